@@ -72,6 +72,7 @@ type failure struct {
 	// else than damage has failed, or a goroutine stays in it for good.
 	unsound chan struct{}
 	ending  sync.Once
+	telling atomic.Bool // that the disk is slow
 }
 
 func newFailure(cfg *Config) *failure {
@@ -162,9 +163,7 @@ func (f *failure) events() *pebble.EventListener {
 			f.fail(fmt.Errorf("background work: %w", err))
 		},
 		DataCorruption: func(info pebble.DataCorruptionInfo) { f.fail(fmt.Errorf("%w: %s", ErrDamaged, info)) },
-		DiskSlow: func(info pebble.DiskSlowInfo) {
-			f.log.Warn(f.name+": disk is slow", "path", info.Path, "operation", info.OpType.String(), "duration", info.Duration)
-		},
+		DiskSlow:       f.diskSlow,
 		WriteStallBegin: func(info pebble.WriteStallBeginInfo) {
 			f.log.Warn(f.name+": writes wait for compaction", "reason", info.Reason)
 		},
@@ -173,4 +172,16 @@ func (f *failure) events() *pebble.EventListener {
 			f.log.Warn(f.name+": disk is nearly full", "available_bytes", info.AvailBytes, "total_bytes", info.TotalBytes)
 		},
 	}
+}
+
+// diskSlow must not block, and the log may be on the same disk. So one line at a time is written by
+// a goroutine that nobody waits for, and reports that come meanwhile are dropped.
+func (f *failure) diskSlow(info pebble.DiskSlowInfo) {
+	if f.telling.Swap(true) {
+		return
+	}
+	go func() {
+		defer f.telling.Store(false)
+		f.log.Warn(f.name+": disk is slow", "path", info.Path, "operation", info.OpType.String(), "duration", info.Duration)
+	}()
 }

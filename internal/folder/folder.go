@@ -96,16 +96,16 @@ func Open(cfg Config, options *pebble.Options) (*Folder, error) {
 		return nil, errors.Join(&DamagedError{Name: cfg.Name, Dir: cfg.Dir, Cause: damage}, f.Close())
 	}
 	if was.version != cfg.Format.Version && !cfg.ReadOnly {
-		if err := f.settle(&cfg, was.version); err != nil {
+		if err := f.adoptFormat(&cfg, was.version); err != nil {
 			return nil, errors.Join(fmt.Errorf("folder: create %s: %w", cfg.Dir, err), f.Close())
 		}
 	}
 	return f, nil
 }
 
-// settle makes the folder one of its format, after it was created or written by an
+// adoptFormat makes the folder one of its format, after it was created or written by an
 // older version.
-func (f *Folder) settle(cfg *Config, version int) error {
+func (f *Folder) adoptFormat(cfg *Config, version int) error {
 	if version > 0 {
 		if err := cfg.Format.write(cfg.FS, cfg.Dir); err != nil {
 			return err

@@ -54,20 +54,6 @@ var (
 	ErrDamagedFormat = fmt.Errorf("%w format file", ErrDamaged)
 )
 
-// takeLock locks dir, or fails with ErrLocked.
-func takeLock(fsys vfs.FS, dir string) (*pebble.Lock, error) {
-	lock, err := pebble.LockDirectory(dir, fsys)
-	if err == nil {
-		return lock, nil
-	}
-	// A lock file that cannot be created is a path error; all else means that
-	// somebody holds it.
-	if _, ok := errors.AsType[*fs.PathError](err); ok {
-		return nil, fmt.Errorf("folder: lock: %w", err)
-	}
-	return nil, fmt.Errorf("%w: %s: %w", ErrLocked, dir, err)
-}
-
 // found is what claim has found in a folder and not changed.
 type found struct {
 	version int              // 0: new, or never finished
@@ -256,7 +242,18 @@ func (m Format) finish(fsys vfs.FS, dir string) error {
 }
 
 // Make creates dir with its missing parents, and makes their names durable.
-func Make(fsys vfs.FS, dir string) error {
+func Make(fsys vfs.FS, dir string) error { return makeWith(fsys, dir, 0o755) }
+
+// MakePrivate is Make for a data folder: only the owner may enter what it creates. A nil
+// fsys is the operating system's.
+func MakePrivate(fsys vfs.FS, dir string) error {
+	if fsys == nil {
+		fsys = vfs.Default
+	}
+	return makeWith(fsys, dir, 0o700)
+}
+
+func makeWith(fsys vfs.FS, dir string, mode fs.FileMode) error {
 	var missing []string
 	for at := dir; ; {
 		_, err := fsys.Stat(at)
@@ -273,7 +270,7 @@ func Make(fsys vfs.FS, dir string) error {
 		}
 		at = parent
 	}
-	if err := fsys.MkdirAll(dir, 0o755); err != nil {
+	if err := fsys.MkdirAll(dir, mode); err != nil {
 		return fmt.Errorf("folder: create: %w", err)
 	}
 	for _, made := range missing {

@@ -97,6 +97,16 @@ func (f *guardedFS) Rename(oldname, newname string) error {
 	return nil
 }
 
+// GetDiskUsage fails in the one way that Pebble does not report as failed background work. It goes
+// on with the last answer: a network file system may give none for a while, and lose nothing.
+func (f *guardedFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
+	usage, err := f.FS.GetDiskUsage(path)
+	if err != nil {
+		return usage, vfs.ErrUnsupported
+	}
+	return usage, nil
+}
+
 // Unwrap implements vfs.FS.
 func (f *guardedFS) Unwrap() vfs.FS { return f.FS }
 

@@ -31,7 +31,7 @@ func (e *MisfitError) Error() string {
 	return fmt.Sprintf("column %q holds values of type %s, which %.40q is not", e.Column, e.Type, e.Cell)
 }
 
-// Value returns what a cell holds: an int64, float64, bool, time.Time, string or what
+// Value returns what a cell holds: an int64, float64, bool, time.Time, []byte, string or what
 // encoding/json makes of a value, but for its integers, which are int64. The second
 // result is false if it holds nothing. The error is a *MisfitError.
 func (c *Column) Value(cell string, quoted bool) (any, bool, error) {
@@ -80,6 +80,11 @@ func (c *Column) read(cell string) (any, bool) {
 	case JSON:
 		v, err := parseJSON(cell)
 		return v, err == nil
+	case Bytes:
+		if b, ok := byteaOf(cell); ok {
+			return b, true
+		}
+		return []byte(cell), true
 	}
 	return cell, true
 }
@@ -254,7 +259,7 @@ func (e *evidence) misfits(c *Column) []place {
 	case Date, Time:
 		return []place{e.moments.misfit}
 	case JSON:
-		return []place{e.objects.misfit}
+		return []place{e.values.misfit}
 	}
 	return nil
 }

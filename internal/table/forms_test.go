@@ -272,6 +272,7 @@ func TestDecided(t *testing.T) {
 		{"12.0", Int, Options{}, int64(12)},
 		{`"[1,{""a"":2.5}]"`, JSON, Options{}, []any{int64(1), map[string]any{"a": 2.5}}},
 		{"007", Text, Options{}, "007"},
+		{`\x00ff`, Bytes, Options{}, []byte{0, 0xff}},
 		{"1,5", Float, Options{Separator: ';'}, 1.5},
 	} {
 		text := "a,b\nx," + x.cell + "\n"
@@ -440,6 +441,7 @@ func TestNotes(t *testing.T) {
 		"45321|45322":                 `--type "cell=date" reads them: 45321 is 2024-01-30`,
 		"45321.25|45322":              `--type "cell=time" reads them: 45321.25 is 2024-01-30T06:00:00Z`,
 		"$5|$12.50":                   `"$5" is kept as text, as are all numbers with a unit`,
+		"[1]|{}|2":                    `"[1]" is kept as text; --type "cell=json"`,
 		"3 mm|4 mm":                   `"3 mm" is kept`,
 		" x|y":                        "1 cells have spaces around them",
 		"31/01/2024|2024-01-31 10:00": "written in several ways",

@@ -14,6 +14,7 @@ func FuzzTable(f *testing.F) {
 	f.Add("sep=|\r\n\"a\"|b|\r\n1| \"x\"\"\r\ny\" |\r\n")
 	f.Add("```\na,,b\n,1.234,5\n```")
 	f.Add("\xff\xfea\x00,\x00b\x00\n\x001\x00")
+	f.Add("a,,,\n,,x,y\nb\nc\nd\n") // an empty column before two without a name
 	f.Add("a | b\n---+---\nTotal | 1\n")
 	f.Fuzz(func(t *testing.T, text string) {
 		table, err := begin(text, "", &Options{})

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"encoding/hex"
 	"slices"
 	"strings"
 )
@@ -16,11 +17,12 @@ const (
 	Date // a day, at midnight UTC
 	Time
 	JSON
+	Bytes // only where it is asked for
 	Text
 	types
 )
 
-var typeNames = [types]string{"int", "float", "bool", "date", "time", "json", "text"}
+var typeNames = [types]string{"int", "float", "bool", "date", "time", "json", "bytes", "text"}
 
 func (t Type) String() string { return typeNames[t] }
 
@@ -52,4 +54,14 @@ func truthOf(cell string) (pair int, truth bool) {
 		}
 	}
 	return -1, false
+}
+
+// byteaOf reads bytes as PostgreSQL writes them: \x00ff.
+func byteaOf(cell string) ([]byte, bool) {
+	digits, ok := strings.CutPrefix(cell, `\x`)
+	if !ok {
+		return nil, false
+	}
+	b, err := hex.DecodeString(digits)
+	return b, err == nil
 }

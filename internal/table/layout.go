@@ -207,12 +207,15 @@ func isSpaced(records []record) bool {
 func nameColumns(r *record, below []record) (header, error) {
 	h := header{row: r.row}
 	used := usedColumns(below)
+	columns := map[string]int{}
 	for i, cell := range r.cells {
 		name := trim(cell)
 		none := name == "" && (i >= len(used) || !used[i])
-		at := slices.Index(h.names, name)
+		at, taken := columns[name]
 		switch {
-		case none || at < 0 || h.none[at]:
+		case none:
+		case !taken:
+			columns[name] = i
 		case name == "":
 			return h, fmt.Errorf("header: columns %d and %d have no name: --header says which row names the columns, --columns gives names", at+1, i+1)
 		default:

@@ -28,6 +28,10 @@ func (e *evidence) notes(c *Column, given bool) []string {
 		switch {
 		case e.truths.all() && !e.mixed && e.pair != [2]int{6, 6}:
 			note("%q is kept as text; %s reads it as a truth", e.odd.cell, as(Bool))
+		case e.values.all() && e.nested.row > 0:
+			note("%.40q is kept as text; %s reads it as JSON", e.nested.cell, as(JSON))
+		case e.bytea.all():
+			note("%.40q is kept as text; %s reads it as PostgreSQL's bytea", e.first.cell, as(Bytes))
 		case e.brackets > 0 && e.brackets == e.numbers.fits && e.numbers.all():
 		case e.numbers.almost():
 			note("it is text because of %.40q in row %d, and %d other cells are numbers; %s --skip-bad reads those and leaves out rows like that", e.numbers.misfit.cell, e.numbers.misfit.row, e.numbers.fits, as(Float))
@@ -45,7 +49,7 @@ func (e *evidence) notes(c *Column, given bool) []string {
 		}
 		return notes
 	}
-	if e.odd.row > 0 {
+	if e.odd.row > 0 && c.Type != Bytes {
 		if v, ok, err := c.Value(e.odd.cell, false); err == nil && ok {
 			note("%.40q is read as %s; %s keeps the text", e.odd.cell, show(v, c.Type), as(Text))
 		}
@@ -73,6 +77,8 @@ func (t *tally) almost() bool {
 func show(v any, t Type) string {
 	at, ok := v.(time.Time)
 	switch {
+	case t == JSON:
+		return "JSON"
 	case ok && t == Date:
 		return at.Format(time.DateOnly)
 	case ok:

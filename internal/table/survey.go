@@ -1,6 +1,7 @@
 package table
 
 import (
+	"encoding/json"
 	"strings"
 )
 
@@ -75,7 +76,10 @@ type evidence struct {
 	pair     [2]int // of truths, the first cell for true and for false, plus one
 	mixed    bool   // of several pairs
 	objects  tally
-	filled   bool // an object has something in it
+	filled   bool  // an object has something in it
+	values   tally // of JSON, whichever
+	nested   place // the first that is a list or an object
+	bytea    tally
 	units    tally
 }
 
@@ -176,6 +180,13 @@ func (e *evidence) see(row int, cell string) bool {
 	}
 	if e.units.open() {
 		e.units.count(hasUnit(cell), row, cell)
+	}
+	if e.values.open() && e.values.count(json.Valid([]byte(cell)), row, cell) && e.nested.row == 0 && (cell[0] == '[' || cell[0] == '{') {
+		e.nested = place{row, cell}
+	}
+	if e.bytea.open() {
+		_, ok := byteaOf(cell)
+		e.bytea.count(ok, row, cell)
 	}
 	if e.objects.open() {
 		object, filled := isObject(cell)

@@ -180,3 +180,18 @@ func TestMalformed(t *testing.T) {
 		}
 	}
 }
+
+// A number that loses digits is found, and none that a program printed from a float.
+func TestRounded(t *testing.T) {
+	for text, want := range map[string]string{
+		`{"x":[1,-12345678901234567.89]}`: "-12345678901234567.89",
+		`9007199254740993.0`:              "9007199254740993.0",
+		`[0.30000000000000004,0.10000000000000001,1.7976931348623157E+308]`: "",
+		`[18446744073709551615,12.500000000000000000,0.000000000000000000]`: "",
+		`{"a\"12345678901234567.89":"12345678901234567.89"}`:                "",
+	} {
+		if got := Rounded([]byte(text)); got != want {
+			t.Errorf("%s: %q, want %q", text, got, want)
+		}
+	}
+}
