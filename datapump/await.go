@@ -11,6 +11,11 @@ const (
 	// awaitPatience is for how long a change is tried again that a sink refuses because
 	// of its other rows, after the last of those has come that could have helped.
 	awaitPatience = 15 * time.Second
+	// briefPatience takes its place if the sink settles the letter by itself, as long as the
+	// partition holds fewer than briefHeld keys back. Rows that exchange values wait for each
+	// other in vain, in an image too: they meet only as letters.
+	briefPatience = 2 * time.Second
+	briefHeld     = DefaultMaxHeld / 2
 	// awaitEvery is how often it is tried.
 	awaitEvery = 250 * time.Millisecond
 	// imageEvery is how often a partition may get an image because of that.
@@ -35,6 +40,8 @@ type awaiting struct {
 	others map[space.PartitionID]space.Seq // what was there before it and has not come
 	moved  time.Time                       // when one of others came last, or the waiting began
 	last   time.Time                       // of such a refusal
+	brief  bool                            // the waiting began for a change that the sink settles: no other has had its time
+	gaveUp time.Time                       // when such a change was last left to the sink
 	imaged time.Time                       // when the partition last got an image instead
 }
 
@@ -46,13 +53,18 @@ func (p *Pump) awaitsLocked(f *feed, s *Section, e *RefusedError) bool {
 	}
 	now := p.cfg.Now()
 	p.awaited = now
+	a := &f.awaiting
+	brief := e.Settles && len(f.held) < briefHeld
+	if brief && len(f.held) > 0 && now.Sub(a.gaveUp) < briefPatience { // many rows exchange values
+		a.gaveUp = now
+		return false
+	}
 	if f.precede(s, e.Seq) {
 		return true
 	}
-	a := &f.awaiting
 	if a.seq != e.Seq {
-		if now.Sub(a.last) > awaitPatience {
-			a.moved = now
+		if now.Sub(a.last) > awaitPatience || a.brief && !e.Settles {
+			a.moved, a.brief = now, e.Settles
 		}
 		a.seq, a.others = e.Seq, map[space.PartitionID]space.Seq{}
 		for id, o := range p.mu.feeds {
@@ -69,6 +81,10 @@ func (p *Pump) awaitsLocked(f *feed, s *Section, e *RefusedError) bool {
 	})
 	if len(a.others) < before {
 		a.moved = now
+	}
+	if brief && now.Sub(a.moved) > briefPatience && !p.movesLocked(a) {
+		a.gaveUp = now
+		return false
 	}
 	if now.Sub(a.moved) > awaitPatience && !p.movesLocked(a) {
 		_, able := p.cfg.Sink.(Resyncer)
@@ -88,6 +104,16 @@ func (p *Pump) awaitsLocked(f *feed, s *Section, e *RefusedError) bool {
 	f.until = e.Seq // alone, until it is taken
 	f.retry.until = now.Add(awaitEvery)
 	return true
+}
+
+// awaitTooLocked lets those that wait also wait for a partition that comes to the pump only now,
+// as they do one by one when a member takes over.
+func (p *Pump) awaitTooLocked(id space.PartitionID, last space.Seq) {
+	for _, f := range p.mu.feeds {
+		if f.awaiting.seq > f.watermark {
+			f.awaiting.others[id] = last
+		}
+	}
 }
 
 // movesLocked reports whether one of those that a waits for does not wait itself.

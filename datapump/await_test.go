@@ -102,8 +102,14 @@ func (s *mutual) Apply(ctx context.Context, b *datapump.Batch) error {
 }
 
 // Partitions that wait for what is behind the changes that they wait with would do so for
-// good: they get images.
+// good: they get images. That holds too if one comes to the pump when the other waits already.
 func TestPartitionsThatWaitForEachOtherGetImages(t *testing.T) {
+	for _, gap := range []time.Duration{0, time.Millisecond, 5 * time.Second} {
+		t.Run(gap.String(), func(t *testing.T) { waitForEachOther(t, gap) })
+	}
+}
+
+func waitForEachOther(t *testing.T, gap time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		sink := &mutual{sinktest.NewMemory()}
 		p := open(t, datapump.Config{Sink: sink, EveryChange: true})
@@ -113,12 +119,57 @@ func TestPartitionsThatWaitForEachOtherGetImages(t *testing.T) {
 			src.Put(1, "refers", "x")
 			src.Put(1, "needed", "x")
 		}
-		add(t, p, one, two)
+		add(t, p, one)
+		time.Sleep(gap)
+		add(t, p, two)
 		flush(t, p)
 		holds(t, sink.Memory, one)
 		holds(t, sink.Memory, two)
 		if s := p.Status().Stats; s.Resyncs == 0 || s.Dead > 0 {
 			t.Errorf("there were %d resyncs, and %d changes were refused for good", s.Resyncs, s.Dead)
+		}
+	})
+}
+
+// contested is a database that refuses all entries because of other rows. It would settle the
+// letters by itself, but for that of the key "refers".
+type contested struct{ *sinktest.Memory }
+
+func (s *contested) Apply(ctx context.Context, b *datapump.Batch) error {
+	for _, x := range b.Sections {
+		for _, c := range x.Changes {
+			if c.Op == space.Written {
+				return &datapump.RefusedError{Partition: x.Partition, Seq: c.Seq, Err: errMissing, Depends: true, Settles: string(c.Key) != "refers"}
+			}
+		}
+	}
+	return s.Memory.Apply(ctx, b)
+}
+
+// What the sink settles by itself is left to it soon, and without images. That does not shorten
+// the wait of a change that it would not settle.
+func TestBriefWaitForWhatTheSinkSettles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := open(t, datapump.Config{Sink: &contested{sinktest.NewMemory()}})
+		one, two := sinktest.NewSource(1, space.History{1}), sinktest.NewSource(2, space.History{1})
+		for _, src := range []*sinktest.Source{one, two} {
+			src.Define(1)
+			for i := range 100 {
+				src.Put(1, strconv.Itoa(i), "x")
+			}
+		}
+		begun := time.Now()
+		add(t, p, one, two)
+		flush(t, p)
+		if s, took := p.Status().Stats, time.Since(begun); s.Dead != 200 || s.Resyncs > 0 || took < 2*time.Second || took > 6*time.Second {
+			t.Errorf("%d letters and %d resyncs after %v", s.Dead, s.Resyncs, took)
+		}
+		begun = time.Now()
+		one.Put(1, "refers", "x")
+		p.Notify(1)
+		flush(t, p)
+		if took := time.Since(begun); took < 15*time.Second {
+			t.Errorf("a change that refers to a missing row was given up after %v", took)
 		}
 	})
 }

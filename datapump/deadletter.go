@@ -37,6 +37,10 @@ type RefusedError struct {
 	// Depends says that the reason lies in other rows, which may be of partitions that
 	// are further behind: the change is tried again for a while.
 	Depends bool
+	// Settles says, with Depends, that the sink writes the dead letter by itself once the
+	// other rows allow it: the partition waits only briefly. It is not passed on from a
+	// sink in another process.
+	Settles bool
 }
 
 // Error names the change and the reason.

@@ -185,6 +185,7 @@ func (p *Pump) Add(id space.PartitionID, src Source) error {
 		f.owed, f.asked = before.owed, before.asked // what was under way ends with it
 	}
 	p.dismissLocked(id)
+	p.awaitTooLocked(id, d.Last)
 	p.mu.feeds[id] = f
 	p.index.Store(id, f)
 	p.enqueueLocked(f)

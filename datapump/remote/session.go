@@ -58,6 +58,9 @@ func (x *session) greet(ctx context.Context, body []byte) error {
 	if err != nil {
 		return toWire(err)
 	}
+	if !wire.MayBe(x.nc, from.Member) {
+		return toWire(fmt.Errorf("remote: the certificate is not that of member %s", from.Member))
+	}
 	sink, err := x.server.cfg.Sink(from)
 	if err != nil {
 		return toWire(err)

@@ -51,6 +51,9 @@ func (w *Writer) Fence(ctx context.Context, f datapump.Fence) (standing datapump
 		_, err = s.tx.Exec(ctx, s.sql.markFence, int16(f.Partition), bytesOf(f.History), int64(f.Epoch))
 		return err
 	})
+	if err == nil && standing.Letters > 0 {
+		w.exchangeSoon() // whoever wrote them may have ended before a round
+	}
 	return standing, err
 }
 
@@ -66,7 +69,7 @@ func ofSpace(x item) bool { return x.change.Op == space.Defined || x.change.Op =
 // refused names an item as one that the database refuses for good.
 func (x *item) refused(err error) error {
 	return &datapump.PartitionError{Partition: x.partition, Err: &datapump.RefusedError{
-		Partition: x.partition, Seq: x.change.Seq, Err: err, Depends: ofOtherRows(err),
+		Partition: x.partition, Seq: x.change.Seq, Err: err, Depends: ofOtherRows(err), Settles: duplicate(err),
 	}}
 }
 
@@ -77,7 +80,23 @@ func (x *item) refused(err error) error {
 // them for good, it does not say which: the batch is then written once more, section by
 // section and those in ever smaller parts, to find the first change of each that cannot be
 // written after those before it. The sections that have none are written.
+//
+// Afterwards, in a transaction of their own, dead letters are written whose unique values
+// have become free.
 func (w *Writer) Apply(ctx context.Context, b *datapump.Batch) error {
+	err := w.applyBatch(ctx, b)
+	if _, partly := errors.AsType[*datapump.PartlyRefusedError](err); err != nil && !partly {
+		return err
+	}
+	if slices.ContainsFunc(b.Sections, func(x datapump.Section) bool { return len(x.Dead) > 0 }) {
+		w.exchange(ctx) // at once: whoever waits for this batch then finds the rows
+	} else {
+		w.exchangeSoon()
+	}
+	return err
+}
+
+func (w *Writer) applyBatch(ctx context.Context, b *datapump.Batch) error {
 	err := w.transact(ctx, func(s *session) error { return s.apply(b) })
 	if _, gap := errors.AsType[*datapump.GapError](err); gap {
 		w.setBack("a partition has less than it had")

@@ -12,12 +12,15 @@ type array struct {
 	n    int
 	null bool // one of them is
 	open int  // where the length of the element under way is
+	// padded is the letters of the longest text that ends with a blank, where only the
+	// table knows how many the column keeps.
+	padded int
 }
 
 const arrayHeader = 20
 
 func (a *array) reset(oid uint32) {
-	a.oid, a.n, a.null = oid, 0, false
+	a.oid, a.n, a.null, a.padded = oid, 0, false, 0
 	if cap(a.buf) < arrayHeader {
 		a.buf = make([]byte, arrayHeader, 512)
 	}

@@ -96,11 +96,21 @@ func modifierOK(name, modifier string) bool {
 // textOK reports whether PostgreSQL keeps b as text: UTF-8 without NUL.
 func textOK(b []byte) bool { return utf8.Valid(b) && bytes.IndexByte(b, 0) < 0 }
 
+// textOf returns the bytes of a value that is a string.
+func textOf(value []byte) []byte {
+	text, _, _ := msgp.ReadString(value)
+	return text
+}
+
 func unlike(value []byte, what string) string {
 	return fmt.Sprintf("a value of kind %s is no %s", msgp.KindOf(value), what)
 }
 
+// appendText takes an integer too, which has one spelling. A float has many: 1.10 would arrive as 1.1.
 func appendText(dst, value []byte) ([]byte, string) {
+	if msgp.KindOf(value) == msgp.Int {
+		return appendNumeric(dst, value)
+	}
 	s, _, err := msgp.ReadString(value)
 	switch {
 	case err != nil:
@@ -123,33 +133,39 @@ func appendBytea(dst, value []byte) ([]byte, string) {
 
 func appendBool(dst, value []byte) ([]byte, string) {
 	v, _, err := msgp.ReadBool(value)
+	why := ""
+	if err != nil {
+		text, _ := appendText(nil, value) // empty if it is neither text nor an integer
+		v, why = boolOfText(text)
+	}
 	switch {
-	case err != nil:
-		return dst, unlike(value, "boolean")
+	case why != "":
+		return dst, why
 	case v:
 		return append(dst, 1), ""
 	}
 	return append(dst, 0), ""
 }
 
-// whole reads an integer, or a float that is one.
+// whole reads an integer, or a float or a text that is one.
 func whole(value []byte, low, high int64) (int64, string) {
-	const outside = "the number is out of the range of the column"
 	switch msgp.KindOf(value) {
+	case msgp.String:
+		return wholeOfText(textOf(value), low, high)
 	case msgp.Int:
 		v, _, err := msgp.ReadInt(value)
 		if err != nil || v < low || v > high {
-			return 0, outside
+			return 0, outOfRange
 		}
 		return v, ""
 	case msgp.Float:
 		f, _, err := msgp.ReadFloat(value)
 		if err != nil || f != math.Trunc(f) {
-			return 0, "the number is not whole"
+			return 0, notWhole
 		}
 		// -low is a power of two and high one less: the comparison is exact.
 		if f < float64(low) || f >= -float64(low) {
-			return 0, outside
+			return 0, outOfRange
 		}
 		return int64(f), ""
 	}
@@ -203,6 +219,12 @@ func appendDouble(dst, value []byte) ([]byte, string) {
 			return dst, "the integer has more digits than a double precision keeps (use bigint or numeric)"
 		}
 		f = v
+	case msgp.String:
+		v, why := doubleOfText(textOf(value))
+		if why != "" {
+			return dst, why
+		}
+		f = v
 	default:
 		return dst, unlike(value, "number")
 	}
@@ -230,6 +252,11 @@ func appendNumeric(dst, value []byte) ([]byte, string) {
 			return append(dst, "-Infinity"...), ""
 		}
 		return strconv.AppendFloat(dst, v, 'g', -1, 64), ""
+	case msgp.String:
+		if text := textOf(value); decimal.Match(text) {
+			return append(dst, text...), ""
+		}
+		return dst, noNumber
 	}
 	return dst, unlike(value, "number")
 }
@@ -239,7 +266,12 @@ var postgresEpoch = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC).UnixMicro()
 
 func appendTimestamp(dst, value []byte) ([]byte, string) {
 	t, _, err := msgp.ReadTime(value)
-	if err != nil {
+	if msgp.KindOf(value) == msgp.String {
+		var why string
+		if t, why = timeOfText(textOf(value)); why != "" {
+			return dst, why
+		}
+	} else if err != nil {
 		return dst, unlike(value, "timestamp")
 	}
 	return binary.BigEndian.AppendUint64(dst, uint64(t.UnixMicro()-postgresEpoch)), ""

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"strconv"
 	"strings"
 	"time"
 
@@ -112,7 +111,8 @@ type Config struct {
 	StatementTimeout time.Duration
 	ConnectTimeout   time.Duration
 	// OnSetBack, if it is not nil, is called when the database may have less than it
-	// had: a copy was restored, a standby took over, or tables were made anew. Whoever
+	// had: a copy was restored, a standby took over, or tables were made anew; and when
+	// dead letters were settled, by another writer or because unique values became free. Whoever
 	// feeds the writer then has to fence every partition again, also those without new
 	// changes. It may be called during a call on the writer and must not wait for one.
 	OnSetBack func()
@@ -170,9 +170,5 @@ func (c *Config) poolConfig() (*pgxpool.Config, error) {
 	}
 	// All that is sent is UTF-8, whatever the database keeps text in.
 	params["client_encoding"] = "UTF8"
-	limit := strconv.FormatInt(max(1, c.StatementTimeout.Milliseconds()), 10)
-	params["statement_timeout"] = limit
-	// A writer that is gone without a word leaves its locks no longer than this.
-	params["idle_in_transaction_session_timeout"] = limit
 	return pc, nil
 }

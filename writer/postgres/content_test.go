@@ -176,6 +176,7 @@ func TestMappedTableDroppedUnderWay(t *testing.T) {
 // A mapped table that is replaced behind the back of two members is filled again by both:
 // by the one that notices nothing too, because the table is there when it looks.
 func TestMappedTableReplacedUnderTwoWriters(t *testing.T) {
+	t.Parallel()
 	dsn := shared.Server(t).NewDatabase(t)
 	var pumps [2]*datapump.Pump
 	var sources [2]*sinktest.Source

@@ -37,14 +37,18 @@
 // wait for each other.
 //
 // A row that the database refuses for good, or that no column can hold, is found
-// and named, so that it can be laid aside; everything else flows.
+// and named, so that it can be laid aside; everything else flows. One that was refused
+// for a unique value is written once that is free, and rows that exchange such values
+// are written together.
+//
+// It works through a pooler of sessions or of transactions, such as PgBouncer.
 //
 // Passwords are in no log and no error.
 //
 // # What it does not do
 //
-// It neither retries nor decides when to write (datapump). It makes nothing more
+// It neither retries batches nor decides when to write them (datapump).
+// It makes nothing more
 // durable than the server does: with fsync or synchronous_commit off a crash of
 // the server loses what was acknowledged, and the writer says so when it connects.
-// It does not work through a pooler that gives every transaction another session.
 package postgres

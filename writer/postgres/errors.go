@@ -38,20 +38,37 @@ type fault struct {
 func (f *fault) Error() string { return fmt.Sprintf("column %s: %s", f.column, f.reason) }
 
 // forGood reports whether the database refuses a row whatever is tried: its
-// constraints, its types, its triggers or its limits on one row say so.
+// constraints, types, triggers, policies or limits on one row say so. A trigger may raise
+// any code, so it is the troubles of the server and of the tables that are listed.
 func forGood(err error) bool {
 	if _, ok := errors.AsType[*fault](err); ok {
 		return true
 	}
 	pg, ok := errors.AsType[*pgconn.PgError](err)
-	if !ok || len(pg.Code) != 5 {
+	if !ok || len(pg.Code) != 5 || pg.SeverityUnlocalized != "ERROR" {
 		return false
 	}
-	switch {
-	case pg.Code[:2] == "22", pg.Code[:2] == "23", pg.Code[:2] == "44", pg.Code == "P0001", pg.Code[:2] == "54":
-		return pg.Code != "54001" // the server's stack: the statement, not the row
+	switch pg.Routine { // unlike the message, it is the same in every language
+	case "exec_stmt_raise", "ExecWithCheckOptions": // RAISE; row-level security
+		return true
 	}
-	return false
+	switch pg.Code[:2] {
+	case "08", "26", "28", "3D", // the connection and its session
+		"25", "2D", "3B", "40", "55", "57", "72", // the transaction, locks, timeouts
+		"53", "58", "F0", "HV", "XX", // the server
+		"0A", "3F", "42": // tables and privileges
+		return false
+	}
+	return pg.Code != "54001" // the server's stack: the statement, not the row
+}
+
+// duplicateReason ends the reason of a letter that duplicate was true of.
+const duplicateReason = "(SQLSTATE 23505)"
+
+// duplicate reports whether a row is refused because another one has its unique value.
+func duplicate(err error) bool {
+	pg, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && pg.Code == "23505"
 }
 
 // ofOtherRows reports whether a row is refused because of others: for a foreign key, or
@@ -65,7 +82,7 @@ func ofOtherRows(err error) bool {
 // words, and leaves the others as they are.
 func explain(err error) error {
 	pg, ok := errors.AsType[*pgconn.PgError](err)
-	if !ok || len(pg.Code) != 5 {
+	if !ok || len(pg.Code) != 5 || forGood(err) {
 		return err
 	}
 	switch {

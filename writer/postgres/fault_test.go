@@ -127,6 +127,7 @@ func TestServerKilledInTransaction(t *testing.T) {
 // A server that is set back to an earlier copy gets again what it lacks, though nothing
 // changes in the grid.
 func TestServerSetBack(t *testing.T) {
+	t.Parallel()
 	server, err := pgtest.Start("fsync = off")
 	if err != nil {
 		t.Fatal(err)

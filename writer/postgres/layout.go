@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -150,6 +151,15 @@ func (l *layout) columnOf(s source) *layoutColumn {
 // keyColumn returns the column that holds entries' keys.
 func (l *layout) keyColumn() *layoutColumn { return l.columnOf(fromKey) }
 
+// keyBytes returns an expression for the key of a row t as it is in the grid.
+func (l *layout) keyBytes() string {
+	key := l.keyColumn()
+	if key.typ.name == "bytea" {
+		return "t." + quote(key.name)
+	}
+	return "convert_to(t." + quote(key.name) + "::text, 'UTF8')"
+}
+
 // whole reports whether rows hold everything that an entry is.
 func (l *layout) whole() bool {
 	for _, s := range []source{fromVersion, fromOrder, fromDeadline, fromAttempts, fromKind, fromValue} {
@@ -224,6 +234,9 @@ func (c *layoutColumn) appendField(a *array, r *row) *fault {
 	if why = cmp.Or(why, c.tooLong(buf[a.open+4:])); why != "" {
 		return &fault{c.name, why}
 	}
+	if text := buf[a.open+4:]; c.most == 0 && c.typ.name == "character varying" && bytes.HasSuffix(text, []byte(" ")) {
+		a.padded = max(a.padded, utf8.RuneCount(text))
+	}
 	a.end(buf)
 	return nil
 }
@@ -234,5 +247,9 @@ func (c *layoutColumn) tooLong(text []byte) string {
 	if c.most == 0 || utf8.RuneCount(text) <= c.most {
 		return ""
 	}
-	return fmt.Sprintf("the text is too long: the column keeps %d letters", c.most)
+	return longerThan(c.most)
+}
+
+func longerThan(letters int) string {
+	return fmt.Sprintf("the text is too long: the column keeps %d letters", letters)
 }

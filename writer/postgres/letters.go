@@ -112,7 +112,8 @@ func (w *Writer) List(ctx context.Context, after datapump.LetterID, limit int) (
 }
 
 // Replay settles a letter as datapump.DeadLetters says, in one transaction. The
-// rows that waited for it are in memory meanwhile.
+// rows that waited for it are in memory meanwhile. The letters of rows with which it
+// exchanges unique values are settled with it.
 func (w *Writer) Replay(ctx context.Context, id datapump.LetterID) error {
 	err := w.settle(ctx, id, false)
 	refused, ok := errors.AsType[*datapump.RefusedError](err)
@@ -123,6 +124,13 @@ func (w *Writer) Replay(ctx context.Context, id datapump.LetterID) error {
 		_, err := s.tx.Exec(ctx, s.sql.letterTell, int16(id.Partition), int64(refused.Seq), s.letters.reason(refused.Err.Error()))
 		return err
 	})
+	if told == nil && duplicate(err) {
+		w.exchange(ctx)
+		left, unknown := w.List(ctx, datapump.LetterID{Partition: id.Partition, Seq: id.Seq - 1}, 1)
+		if unknown != nil || len(left) == 0 || left[0].ID() != id {
+			return unknown
+		}
+	}
 	return errors.Join(err, told)
 }
 
@@ -159,12 +167,17 @@ func (w *Writer) settle(ctx context.Context, id datapump.LetterID, drop bool) er
 				gone = append(gone, int64(seq))
 			}
 		}
-		if _, err := s.tx.Exec(ctx, s.sql.letterDrop, int16(id.Partition), gone); err != nil {
-			return err
-		}
-		_, err = s.tx.Exec(ctx, s.sql.settle, int16(id.Partition))
-		return err
+		return s.removeLetters(id.Partition, gone)
 	})
+}
+
+// removeLetters removes letters of a partition, which is locked, so that its pump learns of it.
+func (s *session) removeLetters(p space.PartitionID, seqs []int64) error {
+	if _, err := s.tx.Exec(s.ctx, s.sql.letterDrop, int16(p), seqs); err != nil {
+		return err
+	}
+	_, err := s.tx.Exec(s.ctx, s.sql.settle, int16(p))
+	return err
 }
 
 // release applies letters that wait no longer.

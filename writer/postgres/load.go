@@ -233,7 +233,7 @@ func (w *Writer) view(ctx context.Context, fn func(*session) error) error {
 	if err != nil {
 		return err
 	}
-	return explain(pgx.BeginTxFunc(ctx, w.pool, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
-		return fn(&session{catalog: c, ctx: ctx, tx: tx, w: w})
+	return explain(w.begin(ctx, "READ ONLY, ISOLATION LEVEL REPEATABLE READ", func(tx pgx.Tx) error {
+		return fn(w.session(ctx, c, tx))
 	}))
 }

@@ -34,7 +34,8 @@ type Column struct {
 	// precision, numeric, numeric(p,s), timestamptz, jsonb or uuid. A number, text
 	// or time goes only into a column that keeps it: what does not fit is refused,
 	// except that numeric(p,s) rounds to s digits and timestamptz cuts to
-	// microseconds. Nil and an absent field are NULL.
+	// microseconds. Text that spells a number, a boolean or a time with its zone goes
+	// into a column of that type, and an integer into text. Nil and an absent field are NULL.
 	Type string `json:"type" yaml:"type"`
 	// From is the path of a field, with dots through nested maps, or a name that
 	// begins with $: $key, $partition, $version, $order, $deadline, $attempts,

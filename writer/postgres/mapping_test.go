@@ -190,13 +190,13 @@ func TestPoisonRows(t *testing.T) {
 		{`{"people":1}`, "null value in column"},
 		{`{"name":"nul\u0000"}`, "NUL"},
 		{`{"name":{"$string":"/w=="}}`, "UTF-8"},
-		{`{"name":7}`, "kind int"},
+		{`{"name":7.5}`, "kind float"},
 		{`{"name":"big","people":3000000000}`, "out of the range"},
 		{`{"name":"half","people":1.5}`, "not whole"},
 		{`{"name":"minus","people":-1}`, "cities_people_check"},
 		{`{"name":"wide","area":1e9}`, "numeric field overflow"},
 		{`{"name":"digits","at":{"lat":9007199254740993}}`, "more digits"},
-		{`{"name":"word","capital":"yes"}`, "kind string"},
+		{`{"name":"word","capital":"maybe"}`, "no boolean"},
 		{`{"name":"clock","founded":5}`, "kind int"},
 		{`{"name":"good 0"}`, "cities_name_key"},
 		{`{"name":"Atlantis"}`, "no such city"},
@@ -289,6 +289,7 @@ func TestMappingRefused(t *testing.T) {
 // A transaction whose entries need each other is refused only if it is at fault
 // itself, whatever else is in its batch.
 func TestTransactionStaysWhole(t *testing.T) {
+	t.Parallel()
 	dsn := shared.Server(t).NewDatabase(t)
 	d := look(t, dsn)
 	d.exec(`CREATE TABLE halls (id text PRIMARY KEY, grid_partition smallint NOT NULL, grid_version bigint NOT NULL);

@@ -95,14 +95,9 @@ func (r *resync) clear(s *session, x *pass, shared []int32, mapped map[*layout]s
 // absent returns the statement that removes the rows of a partition from a mapped
 // table that are not in the table stage.
 func (l *layout) absent(sql *statements) string {
-	key := l.keyColumn()
-	has := "t." + quote(key.name)
-	if key.typ.name != "bytea" {
-		has = "convert_to(" + has + "::text, 'UTF8')" // as it is in the grid
-	}
 	return fmt.Sprintf(`DELETE FROM %s t WHERE t.%s = $1 AND NOT EXISTS (
 		SELECT FROM %s.stage s WHERE s.sink = %s AND s.partition = $1 AND s.build = $2 AND s.space = $3 AND s.key = %s)`,
-		l.table.quoted(), quote(l.columnOf(fromPartition).name), sql.schema, sql.sink, has)
+		l.table.quoted(), quote(l.columnOf(fromPartition).name), sql.schema, sql.sink, l.keyBytes())
 }
 
 // write writes what was put aside, page by page. Once nothing else is compared with that,

@@ -155,7 +155,9 @@ func (r *resync) finish(ctx context.Context, dead []datapump.DeadLetter, x *pass
 			"epoch", r.to.Epoch, "seq", r.to.Seq, "history", r.to.History.String(),
 			"replaced_history", before.History.String(), "replaced_seq", before.Seq)
 	}
+	r.w.exchangeSoon()
 	if len(x.dead) > 0 {
+		r.w.exchange(ctx)
 		// The replacement is in force, but the caller does not know of these
 		// letters: it has to ask how the sink stands.
 		return 0, &datapump.PartitionError{Partition: r.to.Partition, Err: fmt.Errorf(

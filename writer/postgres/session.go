@@ -20,6 +20,10 @@ type session struct {
 	histories map[space.PartitionID]space.History
 }
 
+func (w *Writer) session(ctx context.Context, c *catalog, tx pgx.Tx) *session {
+	return &session{catalog: c, ctx: ctx, tx: tx, w: w, histories: map[space.PartitionID]space.History{}}
+}
+
 // transact runs fn in one transaction and returns once it is durable. An error of
 // fn rolls it back.
 func (w *Writer) transact(ctx context.Context, fn func(*session) error) error {
@@ -27,9 +31,7 @@ func (w *Writer) transact(ctx context.Context, fn func(*session) error) error {
 	if err != nil {
 		return err
 	}
-	err = pgx.BeginFunc(ctx, w.pool, func(tx pgx.Tx) error {
-		return fn(&session{catalog: c, ctx: ctx, tx: tx, w: w, histories: map[space.PartitionID]space.History{}})
-	})
+	err = w.begin(ctx, "", func(tx pgx.Tx) error { return fn(w.session(ctx, c, tx)) })
 	if err == nil {
 		return nil
 	}
@@ -54,18 +56,21 @@ func (s *session) checkNumber() error {
 	}
 }
 
+// allBinary is the formats of any number of parameters or results in binary form.
+var allBinary = []int16{pgx.BinaryFormatCode}
+
 // exec runs a statement whose parameters are arrays in binary form and returns
 // how many rows it touched.
 func (s *session) exec(sql string, params ...[]byte) (int64, error) {
+	if s.w.pooled.Load() {
+		tag, err := s.tx.Conn().PgConn().ExecParams(s.ctx, sql, params, nil, allBinary, nil).Close()
+		return tag.RowsAffected(), err
+	}
 	prepared, err := s.tx.Conn().Prepare(s.ctx, sql, sql)
 	if err != nil {
 		return 0, err
 	}
-	formats := make([]int16, len(params))
-	for i := range formats {
-		formats[i] = pgx.BinaryFormatCode
-	}
-	tag, err := s.tx.Conn().PgConn().ExecPrepared(s.ctx, prepared.Name, params, formats, nil).Close()
+	tag, err := s.tx.Conn().PgConn().ExecPrepared(s.ctx, prepared.Name, params, allBinary, nil).Close()
 	return tag.RowsAffected(), err
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 )
 
 // watchPause is how often a writer looks whether its server is still the same, should
@@ -17,12 +18,18 @@ const watchPause = 5 * time.Second
 // that the first one to the next server tells. Whatever puts data back, a restored copy
 // as well as a standby that takes over, has another start time; a database that was
 // dropped and made again has another number.
+//
+// A pooler is known by the process number that it makes up for the connection.
 func (w *Writer) met(ctx context.Context, conn *pgx.Conn) error {
 	var server string
-	err := conn.QueryRow(ctx, `SELECT extract(epoch FROM pg_postmaster_start_time())::text || ' ' || oid
-		FROM pg_database WHERE datname = current_database()`).Scan(&server)
+	var process uint32
+	err := conn.QueryRow(ctx, `SELECT extract(epoch FROM pg_postmaster_start_time())::text || ' ' || oid, pg_backend_pid()
+		FROM pg_database WHERE datname = current_database()`, pgx.QueryExecModeExec).Scan(&server, &process)
 	if err != nil {
 		return fmt.Errorf("postgres: ask the server when it was started: %w", err)
+	}
+	if process != conn.PgConn().PID() {
+		w.pooled.Store(true)
 	}
 	if before := w.server.Swap(&server); before != nil && *before != server {
 		w.setBack("another server answers than before, or it was started anew")
@@ -40,8 +47,9 @@ func (w *Writer) setBack(why string) {
 }
 
 // watch looks at the tables now and then until the writer is closed. It uses a connection
-// for that: if it is broken, the pool makes another, and met sees the server.
-func (w *Writer) watch() {
+// for that: if it is broken, the pool makes another, and met sees the server. One to a
+// pooler outlives the server, and is asked again.
+func (w *Writer) watch(settled int64) {
 	tick := time.NewTicker(watchPause)
 	defer tick.Stop()
 	for {
@@ -51,7 +59,11 @@ func (w *Writer) watch() {
 		case <-tick.C:
 		}
 		ctx, cancel := context.WithTimeout(w.life, w.cfg.ConnectTimeout)
+		if w.pooled.Load() {
+			_ = w.pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return w.met(ctx, c.Conn()) }) // the next call has the same trouble
+		}
 		w.look(ctx)
+		settled = w.lookAtLetters(ctx, settled)
 		cancel()
 	}
 }
@@ -60,9 +72,7 @@ func (w *Writer) watch() {
 // told nobody, and another member may have made the table again: then no call fails here.
 // It changes nothing itself: who pauses the sink to work on its tables is alone with them.
 func (w *Writer) look(ctx context.Context) {
-	w.mu.Lock()
-	c := w.mu.ready
-	w.mu.Unlock()
+	c := w.checked()
 	if c == nil {
 		_ = w.pool.Ping(ctx) // a server that is away is the trouble of the next call
 		return
@@ -79,4 +89,17 @@ func (w *Writer) look(ctx context.Context) {
 		w.forget()
 		w.setBack("a table is gone, or another one")
 	}
+}
+
+// lookAtLetters returns how often letters have been settled, and tells if that differs from
+// before: another member may have settled those of partitions that are fed from here.
+func (w *Writer) lookAtLetters(ctx context.Context, before int64) (settled int64) {
+	c := w.checked()
+	if c == nil || w.pool.QueryRow(ctx, c.sql.settled).Scan(&settled) != nil {
+		return before
+	}
+	if settled != before {
+		w.cfg.OnSetBack()
+	}
+	return settled
 }

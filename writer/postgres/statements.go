@@ -19,7 +19,7 @@ type statements struct {
 	contentRead, contentPut, contentOther                                                string
 	mappedPut, mappedOwner, mappedLock, mappedDrop, mappedFormer                         string
 	otherSchemas                                                                         string
-	named, held                                                                          string
+	named, held, settled, contested                                                      string
 }
 
 // selectPosition reads what scanPosition takes. A replacement that is not at its end leaves
@@ -92,6 +92,12 @@ func newStatements(schema string, sink int16) statements {
 		named: fill(`SELECT EXISTS (SELECT FROM {schema}.sink WHERE id = {sink} AND name = $1)`),
 		held: fill(`SELECT space, key, min(seq), count(*) FILTER (WHERE NOT parked), count(*) FILTER (WHERE parked)
 			FROM {schema}.dead_letter WHERE sink = {sink} AND partition = $1 GROUP BY space, key`),
+		settled: fill(`SELECT coalesce(sum(settled), 0)::bigint FROM {schema}.watermark WHERE sink = {sink}`),
+		// Partitions with a letter of some reason, as far as all their letters fit a number and a size.
+		contested: fill(`SELECT partition FROM (
+				SELECT partition, sum(count(*)) OVER w AS letters, sum(sum(length(change))) OVER w AS bytes FROM {schema}.dead_letter
+				WHERE sink = {sink} GROUP BY partition HAVING bool_or(NOT parked AND reason LIKE $1) WINDOW w AS (ORDER BY count(*), partition)
+			) x WHERE letters <= $2 AND bytes <= $3 ORDER BY partition`),
 		letters: fill(`SELECT seq, parked, reason, change, at FROM {schema}.dead_letter WHERE sink = {sink} AND partition = $1 ORDER BY seq`),
 		letterList: fill(`SELECT partition, seq, parked, reason, change, at FROM {schema}.dead_letter
 			WHERE sink = {sink} AND (partition, seq) > ($1, $2) ORDER BY partition, seq LIMIT $3`),

@@ -258,7 +258,30 @@ func (set *rowSet) removeRows(s *session) error {
 }
 
 func (set *rowSet) upsertRows(s *session) error {
-	return runArrays(s, set.upsert, set.rows)
+	if err := runArrays(s, set.upsert, set.rows); err != nil {
+		return err
+	}
+	return set.checkPadded(s)
+}
+
+// checkPadded fails if the server has cut blanks off a text, which it does without a word. The
+// length is asked for each time, since the column may be altered between transactions.
+func (set *rowSet) checkPadded(s *session) error {
+	for i := range set.rows {
+		if set.rows[i].padded == 0 {
+			continue
+		}
+		var most int // the modifier counts a header of four bytes, and is -1 if there is none
+		err := s.tx.QueryRow(s.ctx, "SELECT atttypmod - 4 FROM pg_attribute WHERE attrelid = to_regclass($1) AND attname = $2",
+			set.table.quoted(), set.columns[i].name).Scan(&most)
+		if err != nil {
+			return err
+		}
+		if most > 0 && set.rows[i].padded > most {
+			return &fault{set.columns[i].name, longerThan(most)}
+		}
+	}
+	return nil
 }
 
 // runArrays runs a statement for the rows in arrays, if there are any.
@@ -266,12 +289,16 @@ func runArrays(s *session, sql string, arrays []array) error {
 	if arrays[0].n == 0 {
 		return nil
 	}
+	_, err := s.exec(sql, parameters(arrays)...)
+	return err
+}
+
+func parameters(arrays []array) [][]byte {
 	params := make([][]byte, len(arrays))
 	for i := range arrays {
 		params[i] = arrays[i].bytes()
 	}
-	_, err := s.exec(sql, params...)
-	return err
+	return params
 }
 
 // record appends items to the journal, if there is one.

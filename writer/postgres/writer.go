@@ -26,6 +26,9 @@ type Writer struct {
 	end      context.CancelFunc
 	watching sync.WaitGroup
 	server   atomic.Pointer[string] // which one answered last, nil before the first
+	pooled   atomic.Bool            // a pooler stands before it
+
+	exchanger exchanger
 
 	// mu is held while the tables are checked: whoever comes meanwhile needs what
 	// comes of it.
@@ -52,6 +55,7 @@ type catalog struct {
 	shared  *layout            // of all spaces that are not mapped
 	mapped  map[string]*layout // by the name of the space
 	digest  []byte             // of what determines the rows
+	settled int64              // how often letters had been settled at the check
 	sql     statements
 }
 
@@ -84,14 +88,9 @@ func Open(cfg Config) (*Writer, error) {
 			return nil, err
 		}
 	}
-	pc, err := cfg.poolConfig()
-	if err != nil {
+	w := &Writer{cfg: cfg, log: cfg.Logger, exchanger: exchanger{asked: make(chan struct{}, 1)}}
+	if w.pool, err = w.newPool(); err != nil {
 		return nil, err
-	}
-	w := &Writer{cfg: cfg, log: cfg.Logger}
-	pc.AfterConnect = w.met
-	if w.pool, err = pgxpool.NewWithConfig(context.Background(), pc); err != nil {
-		return nil, fmt.Errorf("postgres: %w", err)
 	}
 	w.life, w.end = context.WithCancel(context.Background())
 	return w, nil
@@ -125,6 +124,13 @@ func (w *Writer) forget() {
 	w.mu.ready = nil
 }
 
+// checked returns what the writer knows of the database, nil if it has to be checked.
+func (w *Writer) checked() *catalog {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.mu.ready
+}
+
 // catalog returns what the writer knows of the database, after checking it if
 // that has not been done.
 func (w *Writer) catalog(ctx context.Context) (*catalog, error) {
@@ -146,11 +152,11 @@ func (w *Writer) check(ctx context.Context) (c *catalog, anew bool, err error) {
 	if w.mu.ready != nil {
 		return w.mu.ready, false, nil
 	}
-	var options pgx.TxOptions
+	modes := ""
 	if w.cfg.ReadOnly {
-		options.AccessMode = pgx.ReadOnly
+		modes = "READ ONLY"
 	}
-	err = pgx.BeginTxFunc(ctx, w.pool, options, func(tx pgx.Tx) (err error) {
+	err = w.begin(ctx, modes, func(tx pgx.Tx) (err error) {
 		c, err = w.prepare(ctx, tx)
 		return err
 	})
@@ -159,7 +165,11 @@ func (w *Writer) check(ctx context.Context) (c *catalog, anew bool, err error) {
 	}
 	first := w.mu.digest == nil
 	if first && w.cfg.OnSetBack != nil {
-		w.watching.Go(w.watch)
+		settled := c.settled
+		w.watching.Go(func() { w.watch(settled) })
+	}
+	if first && len(c.mapped) > 0 {
+		w.watching.Go(w.exchanges)
 	}
 	anew = !first && !bytes.Equal(w.mu.digest, c.digest)
 	w.mu.ready, w.mu.digest = c, c.digest
@@ -216,6 +226,9 @@ func (w *Writer) prepare(ctx context.Context, tx pgx.Tx) (*catalog, error) {
 	c.sql, c.digest = newStatements(schema, c.sink), c.contentDigest(w.cfg.Content)
 	if w.cfg.ReadOnly {
 		return c, nil
+	}
+	if err := tx.QueryRow(ctx, c.sql.settled).Scan(&c.settled); err != nil {
+		return nil, err
 	}
 	for _, step := range []func(context.Context, pgx.Tx, *catalog) error{w.checkPlaces, w.claimMapped, w.tellOutdated} {
 		if err := step(ctx, tx, c); err != nil {

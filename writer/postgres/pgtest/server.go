@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,6 +19,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/spacegrid/spacegrid/internal/ports"
 )
 
 const (
@@ -111,12 +114,11 @@ func (s *Server) create(ctx context.Context, settings []string) error {
 
 // freePort returns a port of the loopback address that nobody uses now.
 func freePort(ctx context.Context) (int, error) {
-	var lc net.ListenConfig
-	l, err := lc.Listen(ctx, "tcp", "127.0.0.1:0")
+	addrs, err := ports.Free(ctx, 1)
 	if err != nil {
 		return 0, err
 	}
-	return l.Addr().(*net.TCPAddr).Port, l.Close()
+	return int(netip.MustParseAddrPort(addrs[0]).Port()), nil
 }
 
 // prepare makes cmd run as the server's user and end with the test's process.

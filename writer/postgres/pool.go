@@ -1,0 +1,46 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+)
+
+// unprepared is how statements are sent through a pooler, which may give every transaction
+// another session: one that was prepared would be missing there, or be there already.
+const unprepared = pgx.QueryExecModeCacheDescribe
+
+// newPool returns the writer's connections, none of which is made yet.
+func (w *Writer) newPool() (*pgxpool.Pool, error) {
+	pc, err := w.cfg.poolConfig()
+	if err != nil {
+		return nil, err
+	}
+	pc.BeforeConnect = func(_ context.Context, c *pgx.ConnConfig) error {
+		if w.pooled.Load() {
+			c.DefaultQueryExecMode = unprepared
+		}
+		return nil
+	}
+	pc.AfterConnect = w.met
+	// The connection by which a pooler was noticed is replaced before it is used.
+	pc.PrepareConn = func(_ context.Context, conn *pgx.Conn) (bool, error) {
+		return !w.pooled.Load() || conn.Config().DefaultQueryExecMode == unprepared, nil
+	}
+	pool, err := pgxpool.NewWithConfig(context.Background(), pc)
+	if err != nil {
+		return nil, fmt.Errorf("postgres: %w", err)
+	}
+	return pool, nil
+}
+
+// begin runs fn in a transaction with the given modes of BEGIN. Its time limits are its own, for
+// a pooler refuses them as parameters of a connection and passes those of a session on to others.
+// By the second, a writer that is gone without a word does not keep its locks.
+func (w *Writer) begin(ctx context.Context, modes string, fn func(pgx.Tx) error) error {
+	return pgx.BeginTxFunc(ctx, w.pool, pgx.TxOptions{BeginQuery: fmt.Sprintf(
+		"BEGIN %s; SET LOCAL statement_timeout = %d; SET LOCAL idle_in_transaction_session_timeout = %[2]d",
+		modes, max(1, w.cfg.StatementTimeout.Milliseconds()))}, fn)
+}

@@ -1,0 +1,93 @@
+package postgres
+
+import (
+	"bytes"
+	"math/big"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Redis clients write everything as text, and JSON has no times. Such text is read here and not
+// by the server, which would take "now" for a time, guess a zone, and round.
+
+// maxNumberBytes bounds the text of a number that is calculated with.
+const maxNumberBytes = 1024
+
+// Reasons do not repeat the value: they are logged.
+const (
+	noNumber   = "the text is no number such as 12, -3.50 or 1e6"
+	notWhole   = "the number is not whole"
+	outOfRange = "the number is out of the range of the column"
+)
+
+// decimal matches a number as JSON writes it. 007 and +41 are none: no column gives them back.
+var decimal = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d{1,3})?$`)
+
+// exactly returns the number that a text says, or nil.
+func exactly(text []byte) *big.Rat {
+	if len(text) > maxNumberBytes || !decimal.Match(text) {
+		return nil
+	}
+	n, _ := new(big.Rat).SetString(string(text))
+	return n
+}
+
+// wholeOfText reads an integer from low to high, or says why the text is none.
+func wholeOfText(text []byte, low, high int64) (int64, string) {
+	n := exactly(text)
+	switch {
+	case n == nil:
+		return 0, noNumber
+	case !n.IsInt():
+		return 0, notWhole
+	case !n.Num().IsInt64() || n.Num().Int64() < low || n.Num().Int64() > high:
+		return 0, outOfRange
+	}
+	return n.Num().Int64(), ""
+}
+
+// doubleOfText reads a float that gives back every digit of the text, or says why there is none.
+func doubleOfText(text []byte) (float64, string) {
+	n := exactly(text)
+	if n == nil {
+		return 0, noNumber
+	}
+	f, err := strconv.ParseFloat(string(text), 64)
+	if err != nil {
+		return 0, outOfRange
+	}
+	mantissa, _, _ := strings.Cut(strings.ToLower(string(text)), "e")
+	digits := len(strings.Trim(strings.Replace(mantissa, ".", "", 1), "-0"))
+	for _, precision := range []int{-1, digits - 1} {
+		if back := exactly(strconv.AppendFloat(nil, f, 'e', precision, 64)); back != nil && back.Cmp(n) == 0 {
+			return f, ""
+		}
+	}
+	return 0, "the number has more digits than a double precision keeps (use numeric)"
+}
+
+// boolOfText reads the words that PostgreSQL has for true and false.
+func boolOfText(text []byte) (bool, string) {
+	switch string(bytes.ToLower(text)) {
+	case "true", "t", "yes", "y", "on", "1":
+		return true, ""
+	case "false", "f", "no", "n", "off", "0":
+		return false, ""
+	}
+	return false, "the value is no boolean such as true, f or 1"
+}
+
+// timeOfText reads a time of ISO 8601 that names its zone, also with a blank for the T.
+func timeOfText(text []byte) (time.Time, string) {
+	s := strings.Replace(strings.ToUpper(string(text)), " ", "T", 1)
+	for _, clock := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04"} {
+		for _, zone := range []string{"Z07:00", "Z07", "Z0700", "Z07:00:00", " Z0700", " Z07:00", " UTC"} {
+			if t, err := time.Parse(clock+zone, s); err == nil {
+				return t, ""
+			}
+		}
+	}
+	return time.Time{}, "the text is no time with a zone, such as 2024-01-02T03:04:05Z"
+}
