@@ -47,7 +47,7 @@ func (p *Partition) Apply(now Time, c *Command) []byte {
 		if code != OK {
 			return p.refuse(code)
 		}
-		p.sessions.settle(c)
+		p.sessions.dropAcked(c)
 	}
 	p.busy.Add(1)
 	p.lapse()
@@ -174,7 +174,7 @@ func (p *Partition) prepareOp(o *Op, i int) Code {
 	switch {
 	case o.Code == OpPrepare && i == 0 && p.prep.preparing:
 		return OK
-	case o.isStep(), p.prep.preparing && !o.preparable():
+	case o.isStep(), p.prep.preparing && !o.preparable(p.Level()):
 		return CodeInvalid
 	}
 	if o.Code == OpRespond {
@@ -389,7 +389,7 @@ func (p *Partition) prepareChange(sp *entries, o *Op, i int) Code {
 	if !e.exists {
 		kind, value = o.Kind, emptyValue(o.Kind)
 	}
-	changed, count, code := p.prep.mutate(kind, value, o.Mutations)
+	changed, count, code := p.prep.mutate(p.Level(), kind, value, o.Mutations)
 	if code == OK {
 		code = checkValue(&sp.def, kind, len(changed))
 	}
@@ -536,7 +536,7 @@ func (p *Partition) install() {
 		}
 	}
 	p.installClaims()
-	p.prep.settle()
+	p.prep.fillVersions()
 }
 
 // installEffect makes an entry what the command has made of it. left is how many

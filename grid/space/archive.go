@@ -72,8 +72,8 @@ func (a *absences) note(k entryKey, seq Seq) {
 	a.order = append(a.order, absence{k, seq})
 }
 
-// settle forgets the absences that every store which may be asked knows of.
-func (a *absences) settle(upTo Seq) {
+// trim forgets the absences that every store which may be asked knows of.
+func (a *absences) trim(upTo Seq) {
 	n := 0
 	for ; n < len(a.order) && a.order[n].seq <= upTo; n++ {
 		if seq, ok := a.keys.get(a.order[n].key); ok && seq == a.order[n].seq {

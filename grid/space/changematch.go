@@ -18,7 +18,7 @@ func (p *Partition) prepareChangeMatch(sp *entries, o *Op, i int) Code {
 	base := len(p.prep.values)
 	for j := range found {
 		e := &found[j]
-		if e.Value, _, code = p.prep.mutate(e.Kind, e.Value, o.Mutations); code == OK {
+		if e.Value, _, code = p.prep.mutate(p.Level(), e.Kind, e.Value, o.Mutations); code == OK {
 			code = checkValue(&sp.def, e.Kind, len(e.Value))
 		}
 		if code == OK {

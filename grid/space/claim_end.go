@@ -22,8 +22,8 @@ func (p *Partition) endClaims(limit int) int {
 		if !changed {
 			value = e.entry.Value
 		}
-		if p.guarded(e.space, e.entry.Kind, value) != OK {
-			// A prepared transaction relies on nothing new matching: not yet.
+		if p.AboutToChange(c.space, e.entry.Key) || p.guarded(e.space, e.entry.Kind, value) != OK {
+			// A prepared transaction acknowledges it, or relies on nothing new matching: not yet.
 			c.until = p.clock.Add(guardedPause)
 			p.claims.set(number, c)
 			p.prep.reset()

@@ -98,12 +98,18 @@ func (p *Partition) prepareHeld(o *Op, i int) Code {
 	if !ok || c.epoch != o.Token.Epoch || c.delayed {
 		return CodeFenced
 	}
+	if o.Space != 0 && o.Space != c.space && p.Level() >= LevelManaged {
+		return CodeFenced // tokens can be guessed, and rights go by the space that is named
+	}
 	e, n := p.claimedEffect(&c)
 	if e.edit > 0 {
 		c = p.prep.held[e.edit-1].claim
 	}
 	if c.delayed || e.ends != 0 {
 		return CodeFenced // by an operation before this one
+	}
+	if p.AboutToChange(c.space, e.entry.Key) {
+		return CodeLocked // a prepared transaction acknowledges it
 	}
 	switch o.Code {
 	case OpAck:
@@ -132,7 +138,7 @@ func (p *Partition) prepareNack(o *Op, i int, number Seq, c claim, n int) Code {
 	}
 	value, count := e.entry.Value, 0
 	if len(o.Mutations) > 0 {
-		changed, n, code := p.prep.mutate(e.entry.Kind, value, o.Mutations)
+		changed, n, code := p.prep.mutate(p.Level(), e.entry.Kind, value, o.Mutations)
 		if code == OK {
 			code = checkValue(&e.space.def, e.entry.Kind, len(changed))
 		}

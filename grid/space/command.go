@@ -95,6 +95,9 @@ const (
 	OpLoad    OpCode = 136 // bring back what a store has that had come to Match; Value: keys and entries
 
 	OpLevel OpCode = 137 // raise the partition's level to Target
+	OpClock OpCode = 138 // skip Lease on the clock; Value: the time of day at its zero; from LevelExact on
+
+	OpDismiss OpCode = 139 // end waiting commands; Value: their places; from LevelManaged on
 )
 
 // Mode narrows a write.
@@ -152,7 +155,7 @@ type Op struct {
 	Token Token // OpAck, OpNack, OpExtend
 	// Target is, of OpCancel, a sequence of the session; of OpPrepare and
 	// OpDecide, the moment on the home's clock from which on it does not commit;
-	// of OpDigest, the mark.
+	// of OpDigest, the mark; of an operation that waits, its owner: see [Waiter].
 	Target uint64
 	Txn    TxnID       // OpPrepare, OpDecide, OpFinish; of OpTakeMatch: it reserves what it is granted
 	Home   PartitionID // OpPrepare: the partition that decides
@@ -183,7 +186,7 @@ const (
 	MutSet      MutationCode = 1 // set Field to Arg (canonical msgpack; raw bytes for the whole value)
 	MutUnset    MutationCode = 2 // remove Field; the elements behind an element move up
 	MutDefault  MutationCode = 3 // set Field to Arg if it is absent
-	MutAdd      MutationCode = 4 // add the integer Arg to an integer or to nothing; decimal text stays text
+	MutAdd      MutationCode = 4 // add the integer Arg to an integer or to nothing; decimal text stays text; see AddToAny
 	MutAddFloat MutationCode = 5 // add the float Arg to a number or to nothing; decimal text stays text
 	MutAppend   MutationCode = 6 // append the raw bytes Arg to a string or to bytes
 	MutSetRange MutationCode = 7 // overwrite a string or bytes from Offset with the raw bytes Arg, zero-filling a gap
@@ -194,6 +197,11 @@ const (
 	MutLowest  MutationCode = 11 // set Field to Arg if it is absent or above it
 	MutHighest MutationCode = 12 // set Field to Arg if it is absent or below it
 )
+
+// AddToAny as the Offset of a MutAdd lets it add to a fraction too; the sum is a float.
+// Without it MutAdd takes only those floats that are whole and below 2^53, as the commands
+// of Redis for integers need it. Below LevelExact it takes no float either way.
+const AddToAny uint32 = 1
 
 // Mutation changes one field of an entry, or its whole value. Only the mutation
 // is replicated; every replica computes the same result.

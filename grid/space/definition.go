@@ -78,14 +78,16 @@ type Definition struct {
 	Name  string
 	Shape Shape
 	// Key names the field that clients take an entry's key from when they
-	// write an entry without one. Empty: keys are given or generated. The
-	// state machine itself does not look at it.
+	// write an entry without one. Empty: keys are given or generated.
+	// Package grid refuses a value whose field says another key, and fills in one
+	// that is missing; the state machine itself does not look at it.
 	Key string
 	// Indexes are over one field or several each.
 	Indexes []Index
 	// Fields declares fields and their types, so that a template or a predicate
-	// that could match nothing is refused: see CheckFilter. Entries are not held
-	// against it. Empty: nothing is known of the fields.
+	// that could match nothing is refused: see CheckFilter. Package grid converts
+	// what is written to these types where nothing is lost, and refuses the rest;
+	// entries that are there already stay. Empty: nothing is known of the fields.
 	Fields []Field
 	// Lease is granted when a write asks for none. 0 is forever.
 	Lease time.Duration
@@ -94,7 +96,8 @@ type Definition struct {
 	ScanLimit int
 	// Group names the field whose value orders takes and claims: of the entries
 	// that have the same value only the oldest is handed out, and none while a
-	// claim on one of them lasts. Empty: entries are independent.
+	// claim on one of them lasts. That holds within a partition: name the same
+	// field as Routing for it to hold over the space. Empty: entries are independent.
 	Group string
 	// Routing names the field whose text is the {tag} of every key, so that
 	// entries with the same value lie in one partition. A write whose key says

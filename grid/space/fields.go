@@ -132,9 +132,13 @@ func (d *Definition) refuseFilter(detail string) error {
 		known[i] = f.Path + " " + f.Type.String()
 	}
 	slices.Sort(known)
+	hint := "the declared fields are " + strings.Join(known, ", ")
+	if slices.ContainsFunc(d.Fields, func(f Field) bool { return f.Type == predicate.Time && strings.Contains(detail, f.Path) }) {
+		hint = `a time is ts '2026-12-24T09:00:00Z' in a condition, and {"$time":"2026-12-24T09:00:00Z"} in JSON; ` + hint
+	}
 	return &Error{
 		Code: CodeInvalid, Detail: fmt.Sprintf("space %q: %s", d.Name, detail),
-		Hint: "the declared fields are " + strings.Join(known, ", "),
+		Hint: hint,
 	}
 }
 

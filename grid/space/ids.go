@@ -52,7 +52,8 @@ func ParseHistory(s string) (History, error) {
 
 // Time is a moment on a partition's clock, in nanoseconds since the partition
 // began. The leader advances it and stamps it into commands; it never goes back
-// and stands still while the partition has no leader.
+// and stands still while the partition has no leader. The next one may skip
+// that time: see [ClockCommand].
 type Time int64
 
 // Never is the deadline of an entry whose lease does not end.

@@ -22,6 +22,15 @@ const (
 	// handlers that use one entry are proposed together, each over what those before it leave.
 	LevelRows Level = 2
 
+	// LevelExact lets MutAdd add to floats, an OpAck be prepared, and calls have request ids.
+	// A new leader skips the time that leases have missed without one, with OpClock.
+	LevelExact Level = 3
+
+	// LevelManaged lets the control state say who may do what, which members are away and
+	// which copies are under way, and lets a partition change its group. A claim is settled
+	// only under the name of its own space. Waiters have owners, and OpDismiss ends their waits.
+	LevelManaged Level = 4
+
 	// NewestLevel is the highest one that this program knows.
-	NewestLevel = LevelRows
+	NewestLevel = LevelManaged
 )

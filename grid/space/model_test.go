@@ -171,3 +171,22 @@ func encode(v any) []byte {
 	}
 	return b
 }
+
+// Versions go by the order in which a command first touches its keys. An operation that
+// the level does not have touches none.
+func TestOperationBelowItsLevelTouchesNoKey(t *testing.T) {
+	c := spacetest.NewComparison(5, testHistory)
+	a, b := []byte("a"), []byte("b")
+	for _, command := range []space.Command{
+		space.DefineCommand(&space.Definition{ID: 1, Name: "s"}),
+		{Independent: true, Ops: []space.Op{
+			{Code: space.OpCheckValue, Space: 1, Key: b, Value: space.Fingerprint(b)},
+			{Code: space.OpWrite, Space: 1, Key: a, Value: a},
+			{Code: space.OpWrite, Space: 1, Key: b, Value: b},
+		}},
+	} {
+		if err := c.Step(spacetest.Step{Command: command}); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

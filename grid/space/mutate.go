@@ -24,7 +24,7 @@ const fewEdits = 3
 // which lies in the scratch buffer, and the number of fields and elements that
 // they added or removed. Each mutation sees what those before it did. On any
 // code but OK nothing has changed.
-func (pr *prepared) mutate(kind Kind, value []byte, ms []Mutation) ([]byte, int, Code) {
+func (pr *prepared) mutate(level Level, kind Kind, value []byte, ms []Mutation) ([]byte, int, Code) {
 	if len(ms) == 0 {
 		return nil, 0, CodeInvalid
 	}
@@ -40,7 +40,7 @@ func (pr *prepared) mutate(kind Kind, value []byte, ms []Mutation) ([]byte, int,
 			out, n, err = msgp.EditFields(pr.values, value, edits)
 			code, done = editCode(err), len(edits)
 		} else {
-			out, n, code = ms[0].apply(pr.values, kind, value)
+			out, n, code = ms[0].apply(pr.values, level, kind, value)
 		}
 		if c := ms[0].Code; c == MutInsert || c == MutRemove {
 			pr.mutated += searchWeight * len(value)
@@ -85,10 +85,10 @@ func (pr *prepared) editsIn(kind Kind, ms []Mutation) []msgp.FieldEdit {
 // apply appends the value that m makes of value, and returns how many fields or
 // elements it added or removed. value does not lie behind the end of dst. On any
 // code but OK, what is returned beside it means nothing.
-func (m *Mutation) apply(dst []byte, kind Kind, value []byte) ([]byte, int, Code) {
+func (m *Mutation) apply(dst []byte, level Level, kind Kind, value []byte) ([]byte, int, Code) {
 	switch {
 	case kind == KindBytes && m.Field == "" && len(m.Path) == 0:
-		out, code := m.applyWhole(dst, value)
+		out, code := m.applyWhole(dst, value, level)
 		return out, 0, code
 	case kind == KindBytes:
 		return nil, 0, CodeWrongKind
@@ -99,11 +99,11 @@ func (m *Mutation) apply(dst []byte, kind Kind, value []byte) ([]byte, int, Code
 	if err != nil {
 		return nil, 0, editCode(err)
 	}
-	return m.applyAt(dst, value, &at)
+	return m.applyAt(dst, value, &at, level)
 }
 
 // applyAt is apply for a place in a value of fields.
-func (m *Mutation) applyAt(dst, value []byte, at *msgp.Place) ([]byte, int, Code) {
+func (m *Mutation) applyAt(dst, value []byte, at *msgp.Place, level Level) ([]byte, int, Code) {
 	old, present := at.Value()
 	created, removed := 1, 0
 	if present {
@@ -113,7 +113,7 @@ func (m *Mutation) applyAt(dst, value []byte, at *msgp.Place) ([]byte, int, Code
 	case MutUnset:
 		return at.Unset(dst), removed, OK
 	case MutAdd, MutAddFloat:
-		out, code := m.addAt(dst, at)
+		out, code := m.addAt(dst, at, level)
 		return out, created, code
 	case MutAppend, MutSetRange:
 		out, code := m.textAt(dst, at)

@@ -11,12 +11,15 @@ import (
 // Arithmetic works on numbers and on decimal text alike, and keeps what it
 // finds: a number written as text by one door stays text.
 
+// wholeFloats is the magnitude below which every integer has a float of its own.
+const wholeFloats = 1 << 53
+
 // numberRoom holds any number, encoded or as decimal text: the longest is a
 // float without exponent, of some 330 bytes.
 type numberRoom [352]byte
 
 // addAt adds Arg to the number in a place, or to nothing.
-func (m *Mutation) addAt(dst []byte, at *msgp.Place) ([]byte, Code) {
+func (m *Mutation) addAt(dst []byte, at *msgp.Place, level Level) ([]byte, Code) {
 	old, present := at.Value()
 	kind := msgp.KindOf(old)
 	var decimal []byte
@@ -35,7 +38,7 @@ func (m *Mutation) addAt(dst []byte, at *msgp.Place) ([]byte, Code) {
 		}
 	}
 	var room numberRoom
-	sum, code := m.sum(room[:0], old, decimal)
+	sum, code := m.sum(room[:0], old, decimal, level)
 	if code != OK {
 		return nil, code
 	}
@@ -50,12 +53,15 @@ func (m *Mutation) addAt(dst []byte, at *msgp.Place) ([]byte, Code) {
 
 // sum appends, encoded, Arg added to a number, which is given encoded or as
 // decimal text, or not at all: then it is 0.
-func (m *Mutation) sum(dst, number, decimal []byte) ([]byte, Code) {
+func (m *Mutation) sum(dst, number, decimal []byte, level Level) ([]byte, Code) {
 	var code Code
-	if m.Code == MutAdd {
-		dst, code = m.sumInt(dst, number, decimal)
-	} else {
+	switch {
+	case m.Code == MutAddFloat:
 		dst, code = m.sumFloat(dst, number, decimal)
+	case level >= LevelExact && (msgp.KindOf(number) == msgp.Float || m.Offset == AddToAny && bytes.ContainsAny(decimal, ".eE")):
+		dst, code = m.sumMixed(dst, number, decimal)
+	default:
+		dst, code = m.sumInt(dst, number, decimal)
 	}
 	if code == OK {
 		code = m.within(dst)
@@ -83,6 +89,29 @@ func (m *Mutation) sumInt(dst, number, decimal []byte) ([]byte, Code) {
 		v, code = addInt(v, delta)
 	}
 	return msgp.AppendInt(dst, v), code
+}
+
+// sumMixed adds an integer to a float, which stays one.
+func (m *Mutation) sumMixed(dst, number, decimal []byte) ([]byte, Code) {
+	delta, rest, err := msgp.ReadInt(m.Arg)
+	if err != nil || len(rest) != 0 {
+		return dst, CodeInvalid
+	}
+	var v float64
+	code := OK
+	if decimal != nil {
+		v, code = parseFloat(decimal)
+	} else {
+		v, _, _ = msgp.ReadFloat(number)
+	}
+	sum, whole := v+float64(delta), m.Offset != AddToAny
+	switch {
+	case code != OK, whole && v != math.Trunc(v):
+		return dst, CodeWrongKind
+	case math.IsNaN(sum), math.IsInf(sum, 0), whole && max(math.Abs(v), math.Abs(float64(delta)), math.Abs(sum)) >= wholeFloats:
+		return dst, CodeRange
+	}
+	return msgp.AppendFloat(dst, sum), OK
 }
 
 func (m *Mutation) sumFloat(dst, number, decimal []byte) ([]byte, Code) {

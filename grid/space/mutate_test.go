@@ -42,6 +42,7 @@ func change(t testing.TB, p *space.Partition, kind space.Kind, value []byte, ms 
 // changed nothing.
 func TestMutationsEqualModel(t *testing.T) {
 	p := newPartition(t)
+	apply(t, p, 1, space.LevelCommand(space.NewestLevel))
 	rapid.Check(t, func(rt *rapid.T) {
 		kind, value := space.KindBytes, []byte(rapid.SampledFrom([]string{"", "0", "41", "-1.5", "text"}).Draw(rt, "bytes"))
 		if rapid.IntRange(0, 7).Draw(rt, "fields") > 0 {
@@ -317,4 +318,34 @@ func FuzzMutation(f *testing.F) {
 			t.Fatalf("%x with %+v becomes %x", v, m, e.Value)
 		}
 	})
+}
+
+// An integer is added to a fraction from LevelExact on, and refused below as it always was.
+func TestIntegerIsAddedToAFloat(t *testing.T) {
+	before, now := newPartition(t), newPartition(t)
+	apply(t, before, 1, space.LevelCommand(space.LevelRows))
+	apply(t, now, 1, space.LevelCommand(space.LevelExact))
+	for _, tt := range []struct {
+		old, want any
+		offset    uint32
+		code      space.Code
+	}{
+		{2.5, 3.5, space.AddToAny, space.OK},
+		{"2.5", "3.5", space.AddToAny, space.OK},
+		{"007", "007", space.AddToAny, space.CodeWrongKind},
+		{10.0, 11.0, 0, space.OK},
+		{2.5, 2.5, 0, space.CodeWrongKind},
+		{"10.0", "10.0", 0, space.CodeWrongKind},
+		{1e17, 1e17, 0, space.CodeRange},
+	} {
+		m := at(space.MutAdd, "n", 1)
+		m.Offset = tt.offset
+		old := encode(map[string]any{"n": tt.old})
+		if r, _ := change(t, before, space.KindFields, old, m); r.Code != space.CodeWrongKind {
+			t.Errorf("%+v below the level: %v", tt, r.Code)
+		}
+		if r, got := change(t, now, space.KindFields, old, m); r.Code != tt.code || !bytes.Equal(got, encode(map[string]any{"n": tt.want})) {
+			t.Errorf("%+v: %v, %x", tt, r.Code, got)
+		}
+	}
 }

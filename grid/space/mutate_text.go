@@ -48,7 +48,7 @@ func textOf(v []byte) []byte {
 
 // applyWhole appends what the mutation makes of an entry of bytes. Numbers are
 // decimal text in it, and nothing is 0.
-func (m *Mutation) applyWhole(dst, value []byte) ([]byte, Code) {
+func (m *Mutation) applyWhole(dst, value []byte, level Level) ([]byte, Code) {
 	switch m.Code {
 	case MutSet:
 		return append(dst, m.Arg...), OK
@@ -63,7 +63,7 @@ func (m *Mutation) applyWhole(dst, value []byte) ([]byte, Code) {
 			decimal = value
 		}
 		var room numberRoom
-		sum, code := m.sum(room[:0], nil, decimal)
+		sum, code := m.sum(room[:0], nil, decimal, level)
 		if code != OK {
 			return nil, code
 		}

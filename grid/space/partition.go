@@ -29,7 +29,7 @@ type Partition struct {
 	seq    Seq
 	clock  Time
 	// wall is the wall clock, in nanoseconds since 1970, when the clock stood at
-	// wallAt: an estimate for people, never used to decide anything.
+	// wallAt: Apply decides nothing by it. See clock.go.
 	wall   int64
 	wallAt Time
 	floor  Seq // changes at or below it may have been trimmed

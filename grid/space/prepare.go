@@ -211,10 +211,10 @@ func (pr *prepared) room(o *Op) int {
 	return min(max(o.Limit, 1), max(0, maxTouched-len(pr.effects)))
 }
 
-// settle fills in the versions and orders that the installed effects got. An
+// fillVersions fills in the versions and orders that the installed effects got. An
 // entry that the command itself has written has one version, also where an
 // operation of the command saw it on the way.
-func (pr *prepared) settle() {
+func (pr *prepared) fillVersions() {
 	for i := range pr.results {
 		r := &pr.results[i]
 		n := pr.made[i]

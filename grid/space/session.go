@@ -117,8 +117,8 @@ func (t *sessions) lookup(c *Command, now Time) ([]byte, Code) {
 	return nil, OK
 }
 
-// settle drops the answers below the command's Acked.
-func (t *sessions) settle(c *Command) {
+// dropAcked drops the answers below the command's Acked.
+func (t *sessions) dropAcked(c *Command) {
 	s := t.of(c.Session)
 	if s == nil || c.Acked <= s.base {
 		return

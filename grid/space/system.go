@@ -33,6 +33,10 @@ func (p *Partition) applySystem(c *Command) Reply {
 			code = p.applyLoad(o)
 		case OpLevel:
 			code = p.applyLevel(o)
+		case OpClock:
+			code = p.applyClock(o)
+		case OpDismiss:
+			code = p.applyDismiss(o)
 		}
 	}
 	return p.reply(code)
@@ -45,7 +49,9 @@ func (p *Partition) applyEpoch(o *Op) Code {
 		return CodeInvalid
 	}
 	p.epoch++
-	p.wall, p.wallAt = wall, p.clock
+	if p.Level() < LevelExact || !p.Leased() { // otherwise an OpClock follows
+		p.wall, p.wallAt = wall, p.clock
+	}
 	return OK
 }
 
@@ -72,7 +78,7 @@ func (p *Partition) applyTrim(o *Op) Code {
 		}
 	}
 	if i, ok := p.sink(StoreSink); ok {
-		p.absent.settle(p.sinks[i].watermark)
+		p.absent.trim(p.sinks[i].watermark)
 	}
 	floor := min(t.Floor, p.seq)
 	for i := range p.sinks {

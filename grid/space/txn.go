@@ -25,6 +25,9 @@ import (
 // lease does not end and it cannot be claimed; a space that is dropped takes its
 // part of the transaction with it. So there is nothing left that could refuse.
 //
+// From LevelExact on an OpAck may be prepared. Its entry is locked while it is hidden, and
+// the claim neither ends nor obeys its holder before the outcome.
+//
 // # Serializable among transactions
 //
 // A transaction validates what it read at the moment at which it takes the lock
@@ -110,6 +113,7 @@ type preparedKey struct {
 	space   ID
 	key     []byte
 	version Seq // of the entry before; 0 if there is none
+	claim   Seq // that the transaction acknowledges; 0 if none
 	write   bool
 	exists  bool // after the transaction, if it writes
 	granted bool // deadline counts from the commit
@@ -243,15 +247,17 @@ func (p *Partition) prepareTxn(c *Command) (Code, int) {
 	}
 	t.id, t.home, t.until, t.asks = o.Txn, o.Home, Time(o.Target), p.clock.Add(lease)
 	p.addTxn(t)
-	p.prep.settlePrepared()
+	p.prep.clearVersions()
 	p.prep.results[0].Count = len(t.keys)
 	return OK, -1
 }
 
 // preparable reports whether an operation may be part of a prepared transaction.
 // The others hand out what only a commit may give, or wait.
-func (o *Op) preparable() bool {
+func (o *Op) preparable(level Level) bool {
 	switch o.Code {
+	case OpAck:
+		return level >= LevelExact
 	case OpWrite, OpTake, OpTakeMatch, OpChange, OpChangeMatch, OpRenew, OpCheck, OpCheckMatch, OpRead, OpClear:
 		return o.Wait == 0
 	}
@@ -264,14 +270,14 @@ func (p *Partition) kept(c *Command) *preparedTxn {
 	grants := p.grants(c)
 	for j := range p.prep.effects {
 		x := &p.prep.effects[j]
-		k := preparedKey{space: x.space.def.ID, key: append([]byte(nil), x.entry.Key...), version: x.before(), write: x.real()}
+		k := preparedKey{space: x.space.def.ID, key: append([]byte(nil), x.entry.Key...), version: x.before(), claim: x.ends, write: x.real()}
 		if k.write {
 			k.exists, k.kind, k.cause = x.exists, x.entry.Kind, x.cause
 		}
 		if k.write && k.exists {
 			k.value = append([]byte{}, x.entry.Value...)
 			k.deadline = x.entry.Deadline
-			k.granted = !x.existed || k.deadline != Time(x.old.Deadline()) || grants[j]
+			k.granted = !x.existed || x.ends != 0 || k.deadline != Time(x.old.Deadline()) || grants[j]
 			if k.granted && k.deadline != Never {
 				k.deadline -= p.clock
 			}
@@ -312,9 +318,9 @@ func (p *Partition) grants(c *Command) []bool {
 	return granted
 }
 
-// settlePrepared takes the marks of entries without a version out of the results:
+// clearVersions takes the marks of entries without a version out of the results:
 // what a prepared transaction writes has none before it is finished.
-func (pr *prepared) settlePrepared() {
+func (pr *prepared) clearVersions() {
 	for i := range pr.results {
 		r := &pr.results[i]
 		if r.Version == unnumbered {
@@ -359,9 +365,15 @@ func (p *Partition) stage(t *preparedTxn) {
 		if !k.write {
 			continue
 		}
-		e, _, code := p.touch(p.space(k.space), k.key)
-		if code != OK || e.before() != k.version {
+		e, _, code := p.reach(p.space(k.space), k.key)
+		if code != OK || e.before() != k.version || e.hidden && k.claim == 0 {
 			panic("space: an entry changed under the lock of a transaction")
+		}
+		if k.claim != 0 {
+			if e.hidden { // after a cold start the lock is all that is left of the claim
+				e.ends, e.hidden = k.claim, false
+			}
+			e.remove(Taken)
 		}
 		if !k.exists {
 			e.remove(k.cause)
@@ -384,7 +396,7 @@ func (p *Partition) offerUnlocked(t *preparedTxn, commit bool) {
 			continue
 		}
 		sp := p.space(k.space)
-		if r, ok := sp.table.Get(k.key); ok && !p.gone(sp, r) {
+		if r, ok := sp.table.Get(k.key); ok && !isHidden(r) && !p.gone(sp, r) {
 			p.available(sp, r.Order())
 		}
 	}

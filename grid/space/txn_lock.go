@@ -170,14 +170,14 @@ func (p *Partition) unlock(k *preparedKey) {
 	}
 }
 
-// leased returns the entry under a key if it has a lease that ends.
+// leased returns the entry under a key if it has a lease that ends, and no claim holds that up.
 func (p *Partition) leased(k *preparedKey) (*entries, arena.Record, bool) {
 	sp := p.space(k.space)
 	if sp == nil {
 		return nil, arena.Record{}, false
 	}
 	r, ok := sp.table.Get(k.key)
-	return sp, r, ok && Time(r.Deadline()) != Never
+	return sp, r, ok && Time(r.Deadline()) != Never && !isHidden(r)
 }
 
 // dropLocks takes a space out of all prepared transactions: what they would do

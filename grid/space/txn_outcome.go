@@ -219,6 +219,7 @@ const (
 	keyWritten = 1 << 0
 	keyExists  = 1 << 1
 	keyGranted = 1 << 2
+	keyAcked   = 1 << 3 // the number of the claim follows the value
 )
 
 func (t *preparedTxn) append(dst []byte) []byte {
@@ -228,13 +229,16 @@ func (t *preparedTxn) append(dst []byte) []byte {
 	}
 	for i := range t.keys {
 		k := &t.keys[i]
-		flags := boolByte(k.write)*keyWritten | boolByte(k.exists)*keyExists | boolByte(k.granted)*keyGranted
+		flags := boolByte(k.write)*keyWritten | boolByte(k.exists)*keyExists | boolByte(k.granted)*keyGranted | boolByte(k.claim != 0)*keyAcked
 		dst = append(dst, flags, byte(k.kind), byte(k.cause))
 		for _, v := range []uint64{uint64(k.space), uint64(k.version), uint64(k.deadline)} {
 			dst = binary.AppendUvarint(dst, v)
 		}
 		dst = appendBytes(dst, k.key)
 		dst = appendBytes(dst, k.value)
+		if k.claim != 0 {
+			dst = binary.AppendUvarint(dst, uint64(k.claim))
+		}
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(t.guards)))
 	for i := range t.guards {
@@ -255,6 +259,9 @@ func (d *decoder) preparedTxn() *preparedTxn {
 			kind: Kind(d.u8()), cause: Cause(d.u8()),
 			space: ID(d.uvarint()), version: Seq(d.uvarint()), deadline: Time(d.uvarint()),
 			key: d.bytes(), value: d.bytes(),
+		}
+		if flags&keyAcked != 0 {
+			k.claim = Seq(d.uvarint())
 		}
 		if len(k.key) == 0 || len(k.key) > MaxKeyBytes || len(k.value) > MaxValueBytes || k.kind > KindFields || k.deadline < 0 {
 			d.fail()
@@ -347,6 +354,9 @@ func (p *Partition) lockable(t *preparedTxn) bool {
 		var version Seq
 		if r, ok := sp.table.Get(k.key); ok {
 			version = Seq(r.Version())
+			if c, held := p.claims.byNumber.get(k.claim); isHidden(r) && k.write && (!held || c.space != k.space || c.order != r.Order()) {
+				return false
+			}
 		}
 		if version != k.version {
 			return false

@@ -178,6 +178,9 @@ func (p *Partition) wait(c *Command) {
 		Code: o.Code, Flags: o.Flags, Space: o.Space, Limit: o.Limit, Lease: o.Lease, Wait: o.Wait,
 		Key: o.Key, Template: o.Template, Predicate: o.Predicate, Txn: o.Txn,
 	}
+	if p.Level() >= LevelManaged {
+		x.op.Target = o.Target
+	}
 	p.waits.add(x)
 	p.sessions.attach(x)
 }

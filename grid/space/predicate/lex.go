@@ -59,6 +59,9 @@ var keywords = map[string]keyword{
 // they are names.
 var typed = map[string]tokenKind{"x": tokenBytes, "ts": tokenTime, "float": tokenFloat}
 
+// timeHint is for those who write a time as another language does.
+const timeHint = `a time is written ts '2026-12-24T09:00:00Z', or as an argument: in JSON {"$time":"2026-12-24T09:00:00Z"}`
+
 // symbols are the signs of the language, longer ones first.
 var symbols = []string{"<=", ">=", "<>", "!=", "=", "<", ">", "(", ")", "[", "]", "{", "}", ",", ":", ".", "+", "-", "*", "/", "%"}
 

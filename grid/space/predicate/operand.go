@@ -149,7 +149,7 @@ func (p *parser) field() (expr, *Error) {
 		}
 	}
 	if p.symbol("(") {
-		return expr{}, placed(refuse("compare the field itself", "%s( looks like a function; there are none", excerpt(steps[len(steps)-1])), p.tok.at)
+		return expr{}, placed(refuse("compare the field itself; "+timeHint, "%s( looks like a function; there are none", excerpt(steps[len(steps)-1])), p.tok.at)
 	}
 	path, err := newPath(steps)
 	if err != nil {

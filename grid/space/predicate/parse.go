@@ -106,6 +106,8 @@ func (p *parser) unexpected(want string) *Error {
 	hint := ""
 	if p.tok.word != 0 {
 		hint = "a field of that name is put in double quotes"
+	} else if p.tok.kind == tokenString && strings.Count(p.tok.text, "-") >= 2 {
+		hint = timeHint
 	}
 	return placed(refuse(hint, "%s where %s should be", found, want), p.tok.at)
 }

@@ -97,10 +97,13 @@ func (m *Model) numberClaim(k place, c *space.Command, results []space.Result) {
 func (m *Model) held(o *space.Op, touched *[]place) space.Result {
 	for id, s := range m.spaces {
 		c, ok := s.claims[o.Token.Number]
-		if !ok || c.epoch != o.Token.Epoch || c.delayed {
+		if !ok || c.epoch != o.Token.Epoch || c.delayed || o.Space != 0 && o.Space != id && m.level >= space.LevelManaged {
 			continue
 		}
 		*touched = append(*touched, place{id, c.key})
+		if m.txns.holds(id, c.key) {
+			return space.Result{Code: space.CodeLocked}
+		}
 		e := s.entries[c.key]
 		switch o.Code {
 		case space.OpAck:
@@ -235,7 +238,7 @@ func (m *Model) endClaims() {
 			return
 		}
 		s := m.spaces[id]
-		if e := s.entries[due.key]; m.txns.guarded(id, space.Entry{Kind: e.Kind, Value: due.becomes(e)}) {
+		if e := s.entries[due.key]; m.txns.holds(id, due.key) || m.txns.guarded(id, space.Entry{Kind: e.Kind, Value: due.becomes(e)}) {
 			due.until = m.clock.Add(100 * time.Millisecond)
 			s.claim(number, due)
 			continue
@@ -248,4 +251,21 @@ func (m *Model) endClaims() {
 		m.release(id, number, due, &touched)
 		m.number(&space.Command{}, before, touched, nil)
 	}
+}
+
+// skip lets time pass for everything but claims that are held.
+func (m *Model) skip(d time.Duration) space.Code {
+	if m.level < space.LevelExact || d < 0 {
+		return space.CodeInvalid
+	}
+	m.clock = m.clock.Add(d)
+	for _, s := range m.spaces {
+		for number, c := range s.claims {
+			if !c.delayed {
+				c.until = c.until.Add(d)
+				s.claim(number, c)
+			}
+		}
+	}
+	return space.OK
 }

@@ -73,6 +73,9 @@ func (g *Commands) command() space.Command {
 	t := g.t
 	switch rapid.IntRange(0, 19).Draw(t, "sort") {
 	case 0:
+		if rapid.Bool().Draw(t, "skips") {
+			return space.ClockCommand(time.Duration(rapid.IntRange(0, 6).Draw(t, "skip")), 0)
+		}
 		return space.TickCommand()
 	case 1:
 		if len(g.sent) > 0 {

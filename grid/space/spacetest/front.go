@@ -128,6 +128,9 @@ func (m *Mutation) Encode() (space.Mutation, error) {
 			return out, refused(err)
 		}
 	}
+	if out.Code == space.MutAdd {
+		out.Offset = space.AddToAny
+	}
 	if out.Code == space.MutAdd && msgp.KindOf(out.Arg) == msgp.Float {
 		out.Code = space.MutAddFloat
 	}

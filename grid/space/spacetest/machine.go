@@ -22,8 +22,9 @@ type Machine struct {
 // NewMachine returns the front of an empty partition whose clock runs from now.
 func NewMachine() *Machine {
 	m := &Machine{p: space.New(1, history), ids: map[string]space.ID{}, began: time.Now()}
-	epoch := space.EpochCommand(0)
+	epoch, level := space.EpochCommand(0), space.LevelCommand(space.NewestLevel)
 	m.p.Apply(0, &epoch)
+	m.p.Apply(0, &level)
 	return m
 }
 

@@ -190,6 +190,8 @@ func (m *Model) run(c *space.Command) space.Reply {
 		return m.reply(space.OK)
 	case space.OpTick:
 		return m.reply(space.OK)
+	case space.OpClock:
+		return m.reply(m.skip(c.Ops[0].Lease))
 	case space.OpLevel:
 		m.level = max(m.level, space.Level(c.Ops[0].Target))
 		return m.reply(space.OK)
@@ -283,14 +285,14 @@ func (m *Model) number(c *space.Command, before map[space.ID]*table, touched []p
 		m.numberClaim(k, c, results)
 	}
 	for i := range results {
-		m.settle(&c.Ops[i], &results[i])
+		m.fillVersions(&c.Ops[i], &results[i])
 	}
 }
 
-// settle fills in the versions that a result could not know when it was made: an
+// fillVersions fills in the versions that a result could not know when it was made: an
 // entry written by the command has one version, also where an operation of the
 // same command saw it on the way.
-func (m *Model) settle(o *space.Op, r *space.Result) {
+func (m *Model) fillVersions(o *space.Op, r *space.Result) {
 	if r.Code != space.OK || m.spaces[o.Space] == nil {
 		return
 	}
@@ -344,7 +346,7 @@ func (m *Model) op(o *space.Op, touched *[]place) space.Result {
 		return space.Result{Count: len(keys)}
 	}
 	key := string(o.Key)
-	if key == "" {
+	if key == "" || o.Code == space.OpCheckValue && m.level < space.LevelRows {
 		return space.Result{Code: space.CodeInvalid}
 	}
 	if len(key) > space.MaxKeyBytes {
@@ -395,10 +397,7 @@ func (m *Model) op(o *space.Op, touched *[]place) space.Result {
 		}
 		return space.Result{Version: e.Version}
 	case space.OpCheckValue:
-		switch {
-		case m.level < space.LevelRows:
-			return space.Result{Code: space.CodeInvalid}
-		case !ok || e.Kind != o.Kind || !bytes.Equal(space.Fingerprint(e.Value), o.Value):
+		if !ok || e.Kind != o.Kind || !bytes.Equal(space.Fingerprint(e.Value), o.Value) {
 			return space.Result{Code: space.CodeConflict}
 		}
 		return space.Result{Version: e.Version}
@@ -460,7 +459,7 @@ func (m *Model) change(s *table, o *space.Op, e space.Entry, ok, conflict bool) 
 	if e.Kind == space.KindFields && len(e.Value) == 0 {
 		e.Value = encode(map[string]any{})
 	}
-	value, count, code := Mutate(e.Kind, e.Value, o.Mutations)
+	value, count, code := mutate(m.level, e.Kind, e.Value, o.Mutations)
 	if code != space.OK {
 		return space.Result{Code: code}
 	}

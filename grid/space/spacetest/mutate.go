@@ -1,12 +1,14 @@
 package spacetest
 
 import (
+	"fmt"
 	"maps"
 	"math"
 	"math/big"
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/msgp"
@@ -14,10 +16,21 @@ import (
 
 // Mutate is what mutations mean, computed on decoded values: it returns the new
 // value and how many fields and elements were added or removed, or why the
-// mutations are refused.
+// mutations are refused. It decides as the newest level does.
 func Mutate(kind space.Kind, value []byte, ms []space.Mutation) ([]byte, int, space.Code) {
+	return mutate(space.NewestLevel, kind, value, ms)
+}
+
+// mutation is one that is carried out at a level.
+type mutation struct {
+	space.Mutation
+	level space.Level
+}
+
+func mutate(level space.Level, kind space.Kind, value []byte, ms []space.Mutation) ([]byte, int, space.Code) {
 	count := 0
-	for _, m := range ms {
+	for i := range ms {
+		m := mutation{ms[i], level}
 		if kind == space.KindBytes {
 			if m.Field != "" {
 				return nil, 0, space.CodeWrongKind
@@ -44,7 +57,7 @@ func Mutate(kind space.Kind, value []byte, ms []space.Mutation) ([]byte, int, sp
 	return value, count, space.OK
 }
 
-func mutateWhole(value []byte, m space.Mutation) ([]byte, space.Code) {
+func mutateWhole(value []byte, m mutation) ([]byte, space.Code) {
 	switch m.Code {
 	case space.MutSet:
 		return m.Arg, space.OK
@@ -71,7 +84,7 @@ func mutateWhole(value []byte, m space.Mutation) ([]byte, space.Code) {
 	return nil, space.CodeInvalid
 }
 
-func setRange(old []byte, m space.Mutation) []byte {
+func setRange(old []byte, m mutation) []byte {
 	if len(m.Arg) == 0 {
 		return old
 	}
@@ -82,7 +95,7 @@ func setRange(old []byte, m space.Mutation) []byte {
 }
 
 // mutateAt carries a mutation out on the child that the path names, of v or below.
-func mutateAt(v any, path []string, m space.Mutation) (any, int, space.Code) {
+func mutateAt(v any, path []string, m mutation) (any, int, space.Code) {
 	step, last := path[0], len(path) == 1
 	switch c := v.(type) {
 	case []any:
@@ -141,7 +154,7 @@ func mutateAt(v any, path []string, m space.Mutation) (any, int, space.Code) {
 
 // mutateHere returns what a mutation other than unset makes of a value, and
 // whether there is one afterwards.
-func mutateHere(old any, present bool, m space.Mutation) (out any, n int, keep bool, code space.Code) {
+func mutateHere(old any, present bool, m mutation) (out any, n int, keep bool, code space.Code) {
 	created := 0
 	if !present {
 		created = 1
@@ -196,7 +209,7 @@ func mutateHere(old any, present bool, m space.Mutation) (out any, n int, keep b
 	return mutateElement(old, present, m)
 }
 
-func mutateElement(old any, present bool, m space.Mutation) (out any, n int, keep bool, code space.Code) {
+func mutateElement(old any, present bool, m mutation) (out any, n int, keep bool, code space.Code) {
 	list, ok := old.([]any)
 	if present && !ok {
 		return nil, 0, false, space.CodeWrongKind
@@ -212,8 +225,26 @@ func mutateElement(old any, present bool, m space.Mutation) (out any, n int, kee
 }
 
 // addTo returns an int64 or float64.
-func addTo(old any, present bool, m space.Mutation) (any, space.Code) {
+func addTo(old any, present bool, m mutation) (any, space.Code) {
 	var sum any
+	if m.Code == space.MutAdd && m.level >= space.LevelExact {
+		delta, fraction := float64(decode(m.Arg).(int64)), false
+		switch v := old.(type) {
+		case float64:
+			switch fraction = true; {
+			case m.Offset == space.AddToAny:
+			case v != math.Floor(v):
+				return nil, space.CodeWrongKind
+			case slices.ContainsFunc([]float64{v, delta, v + delta}, func(f float64) bool { return math.Abs(f) >= 1<<53 }):
+				return nil, space.CodeRange
+			}
+		case string, []byte:
+			fraction = m.Offset == space.AddToAny && strings.ContainsAny(fmt.Sprintf("%s", v), ".eE")
+		}
+		if fraction {
+			m.Code, m.Arg = space.MutAddFloat, encode(delta)
+		}
+	}
 	if m.Code == space.MutAdd {
 		n := new(big.Int)
 		switch v := old.(type) {
@@ -286,7 +317,7 @@ func (m *Model) changeMatch(s *table, o *space.Op, touched *[]place) space.Resul
 	}
 	r := space.Result{Count: len(found.Entries)}
 	for _, e := range found.Entries {
-		value, _, code := Mutate(e.Kind, e.Value, o.Mutations)
+		value, _, code := mutate(m.level, e.Kind, e.Value, o.Mutations)
 		if code != space.OK {
 			return space.Result{Code: code}
 		}

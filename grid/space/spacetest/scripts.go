@@ -124,11 +124,11 @@ func entryScripts() []Script {
 		}},
 		{"leases/an entry is gone when its lease has ended, and not before", func(s *Scene) {
 			s.define(fields)
-			s.do(Request{Verb: Write, Key: "short", Fields: f{"n": 1}, Lease: 150 * time.Millisecond})
 			s.do(Request{Verb: Write, Key: "long", Fields: f{"n": 1}, Lease: time.Hour})
 			s.write("forever", f{"n": 1})
+			s.do(Request{Verb: Write, Key: "short", Fields: f{"n": 1}, Lease: shortLease})
 			s.holds("short", f{"n": 1})
-			time.Sleep(160 * time.Millisecond)
+			time.Sleep(shortLease + 10*time.Millisecond)
 			s.soon("the lease has ended", func() bool {
 				_, err := s.try(Request{Verb: Read, Key: "short"})
 				code, known := CodeOf(err)
@@ -329,3 +329,6 @@ func matchScripts() []Script {
 		}},
 	}
 }
+
+// shortLease outlasts the next request, also on a busy machine.
+const shortLease = 750 * time.Millisecond

@@ -25,6 +25,14 @@ func changeScripts() []Script {
 			s.refused(space.ErrWrongKind, change("a", Mutation{Op: "add", Path: "n", Value: 1}, Mutation{Op: "push", Path: "copy", Value: 1}))
 			s.holds("a", want)
 		}},
+		{"changes/integers and fractions add up", func(s *Scene) {
+			s.define(fields)
+			s.write("a", f{"n": 10, "text": "2.5"})
+			s.do(change("a", Mutation{Op: "add", Path: "n", Value: 0.5}))
+			s.do(change("a", Mutation{Op: "add", Path: "n", Value: 1}, Mutation{Op: "add", Path: "text", Value: 1}))
+			s.refused(space.ErrRange, change("a", Mutation{Op: "add", Path: "n", Value: -12, Min: 0}))
+			s.holds("a", f{"n": 11.5, "text": "3.5"})
+		}},
 		{"changes/of an entry that is not there", func(s *Scene) {
 			s.define(fields)
 			s.refused(space.ErrNotFound, change("a", Mutation{Op: "set", Path: "n", Value: 1}))

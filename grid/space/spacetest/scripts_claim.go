@@ -52,7 +52,7 @@ func claimScripts() []Script {
 			s.define(fields)
 			s.write("a", f{"n": 1})
 			r := settle(Nack, s.takes(Request{Verb: Claim}, "a"))
-			r.Lease = 200 * time.Millisecond
+			r.Lease = shortLease
 			s.do(r)
 			s.absent("a")
 			s.refused(space.ErrFenced, r)
@@ -61,7 +61,7 @@ func claimScripts() []Script {
 		{"claims/one whose time is up ends by itself", func(s *Scene) {
 			s.define(fields)
 			s.write("a", f{"n": 1})
-			held := s.takes(Request{Verb: Claim, Lease: 150 * time.Millisecond}, "a")
+			held := s.takes(Request{Verb: Claim, Lease: shortLease}, "a")
 			s.absent("a")
 			s.comesBack("a")
 			s.refused(space.ErrFenced, settle(Ack, held))

@@ -113,8 +113,12 @@ func (m *Model) inTxn(c *space.Command, i int) (r space.Result, done bool) {
 	}
 	if preparing {
 		switch o.Code {
-		case space.OpRespond, space.OpReadMatch, space.OpClaim, space.OpClaimMatch, space.OpAck, space.OpNack, space.OpExtend, space.OpCheckValue:
+		case space.OpRespond, space.OpReadMatch, space.OpClaim, space.OpClaimMatch, space.OpNack, space.OpExtend, space.OpCheckValue:
 			return space.Result{Code: space.CodeInvalid}, true
+		case space.OpAck:
+			if m.level < space.LevelExact {
+				return space.Result{Code: space.CodeInvalid}, true
+			}
 		}
 	}
 	switch o.Code {
@@ -177,7 +181,7 @@ func (m *Model) prepare(c *space.Command, before map[space.ID]*table, touched []
 		old, existed := before[k.space].entries[k.key]
 		e, exists := m.spaces[k.space].entries[k.key]
 		x := txnKey{place: k, exists: exists, entry: e, write: exists && e.Version == unnumbered || existed && !exists}
-		x.granted = !existed || e.Deadline != old.Deadline
+		x.granted = !existed || old.Claimed || e.Deadline != old.Deadline
 		for _, o := range c.Ops {
 			if o.Space == k.space && string(o.Key) == k.key {
 				x.granted = x.granted || o.Code == space.OpRenew || o.Code == space.OpWrite && o.Flags&space.FlagKeepLease == 0
@@ -259,6 +263,11 @@ func (m *Model) finish(o *space.Op) space.Result {
 		m.txns.tags[m.seq] = o.Txn
 		s := m.spaces[k.space]
 		old, existed := s.entries[k.key]
+		for number, c := range s.claims {
+			if c.key == k.key {
+				s.unclaim(number)
+			}
+		}
 		if !k.exists {
 			s.remove(k.key)
 			continue

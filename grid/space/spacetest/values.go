@@ -67,6 +67,7 @@ func DrawMutation(t *rapid.T, fields bool) space.Mutation {
 	switch m.Code {
 	case space.MutAdd:
 		m.Arg = encode(drawInt(t))
+		m.Offset = rapid.SampledFrom([]uint32{0, space.AddToAny}).Draw(t, "to")
 	case space.MutAddFloat:
 		m.Arg = encode(drawFloat(t))
 	case space.MutAppend, space.MutSetRange:

@@ -59,6 +59,7 @@ type Worked struct {
 // front has: all keys have the same tag.
 func Work(ctx context.Context, f Front, spaceName string, seed uint64, requests int) Worked {
 	w := &worker{f: f, name: spaceName, m: NewModel(history), versions: map[space.Seq]space.Seq{}, tokens: map[space.Token]string{}}
+	w.m.level = space.NewestLevel // as a new grid has it
 	def := WorkSpace(spaceName)
 	def.ID = 1
 	c := space.DefineCommand(&def)

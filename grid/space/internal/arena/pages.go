@@ -173,7 +173,7 @@ func (s *pages) fillGap(c *cursor, before *page) {
 	}
 	s.splice(c, c.pi+1, c.pi+1, newSparse(first, minPairs, s.images))
 	if before != nil {
-		s.settle(before.first)
+		s.reshape(before.first)
 	}
 }
 
@@ -205,12 +205,12 @@ func (s *pages) remove(o uint64) {
 	i, _ := p.search(o)
 	p.store(i, 0)
 	p.live--
-	s.settle(p.first)
+	s.reshape(p.first)
 }
 
-// settle brings the page that begins at first into the form that suits what is
+// reshape brings the page that begins at first into the form that suits what is
 // left in it. The last page of all stays as it is, as it is about to grow.
-func (s *pages) settle(first uint64) {
+func (s *pages) reshape(first uint64) {
 	c := s.root.Load().find(first)
 	p := c.page()
 	if _, more := c.end(); !more {
