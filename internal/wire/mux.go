@@ -1,8 +1,10 @@
 package wire
 
 import (
+	"container/list"
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"maps"
 	"net"
@@ -50,6 +52,8 @@ type Mux struct {
 		conns    map[net.Conn]struct{} // at most maxConns
 		requests int                   // of conns, those of PurposeRequests
 		closed   bool
+
+		admitting list.List // of what ends each admission, the oldest first
 	}
 }
 
@@ -123,6 +127,10 @@ func (m *Mux) accept() {
 			}
 			continue
 		}
+		if closed, ok := m.l.(ClosedListener); ok {
+			m.wg.Go(func() { m.serveClosed(closed, nc) })
+			continue
+		}
 		if !m.track(nc) {
 			nc.Close()
 			continue
@@ -143,6 +151,12 @@ func (m *Mux) serve(nc net.Conn) {
 	}
 	if err == nil {
 		err = nc.SetReadDeadline(time.Time{})
+	}
+	if errors.Is(err, errTLS) {
+		_, _ = io.WriteString(nc, noTLS) // a courtesy
+	}
+	if peer, ok := nc.(*Peer); ok && err == nil && peer.Member == "" && p != PurposeRequests {
+		err = errors.New("only members connect for this purpose")
 	}
 	if err != nil {
 		m.log.Debug("wire: connection refused", "remote", nc.RemoteAddr(), "err", err)

@@ -48,6 +48,8 @@ func readPreface(r io.Reader) (Purpose, error) {
 		return 0, fmt.Errorf("read preface: %w", err)
 	}
 	switch {
+	case b[0] == TLSRecord:
+		return 0, errTLS
 	case [4]byte(b[:4]) != magic:
 		return 0, fmt.Errorf("%w: not a member's connection", ErrProtocol)
 	case b[4] != Version:

@@ -89,6 +89,7 @@ func (s *session) receive(ctx context.Context, nc net.Conn) {
 		if err != nil {
 			return
 		}
+		ctx = heedRelay(ctx, f) //nolint:fatcontext // once for a connection
 		if s.dispatch(ctx, f) != nil {
 			return
 		}

@@ -14,6 +14,12 @@ const (
 	// It is about what a socket holds anyway; more would only hide a slow peer.
 	defaultPending = 4 << 20
 
+	// reserve is room beyond that for frames of up to smallFrame bytes whose senders
+	// cannot wait, such as the answer to a ping. One large reply fills the buffer, and
+	// is no reason to give a connection up.
+	reserve    = 64 << 10
+	smallFrame = 32
+
 	// keepBuffer is the largest write buffer kept between writes: one burst
 	// must not pin its memory to an idle connection.
 	keepBuffer = 256 << 10
@@ -30,7 +36,8 @@ const (
 // sends at once, and a busy one sends everything that has gathered during the
 // write before, in one system call, with no timer.
 //
-// Invariant: pending is at most limit bytes, or holds one single frame.
+// Invariant: pending is at most limit bytes, or holds one single frame, apart from
+// what is in the reserve.
 type Writer struct {
 	nc       net.Conn
 	limit    int
@@ -44,6 +51,7 @@ type Writer struct {
 	mu struct {
 		sync.Mutex
 		pending []byte
+		extra   int           // bytes of it that are in the reserve
 		room    chan struct{} // closed at the next swap; nil when nobody waits
 		err     error
 	}
@@ -115,7 +123,7 @@ func (w *Writer) offer(kind uint8, id uint64, body Body, wait bool) (<-chan stru
 		return nil, w.mu.err
 	}
 	before := len(w.mu.pending)
-	if before < w.limit {
+	if before < w.limit || !wait {
 		w.mu.pending = AppendFrame(w.mu.pending, kind, id, body)
 		size := len(w.mu.pending) - before
 		if size-4 > w.maxFrame {
@@ -127,6 +135,10 @@ func (w *Writer) offer(kind uint8, id uint64, body Body, wait bool) (<-chan stru
 			case w.wake <- struct{}{}:
 			default:
 			}
+			return nil, nil
+		}
+		if !wait && size <= smallFrame && w.mu.extra+size <= reserve {
+			w.mu.extra += size // what is before it has woken the flusher
 			return nil, nil
 		}
 		w.mu.pending = w.mu.pending[:before]
@@ -173,7 +185,7 @@ func (w *Writer) swap(empty []byte) []byte {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	out := w.mu.pending
-	w.mu.pending = empty[:0]
+	w.mu.pending, w.mu.extra = empty[:0], 0
 	if w.mu.room != nil {
 		close(w.mu.room)
 		w.mu.room = nil

@@ -147,3 +147,22 @@ func TestWriterGivesUpOnADeafPeer(t *testing.T) {
 		}
 	})
 }
+
+// The answer to a ping fits behind a frame that fills the buffer by itself. Such answers are bounded too.
+func TestSmallFramesFitBehindALargeOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		near, _ := pair(t, wire.NewNetwork())
+		w := wire.NewWriter(near, 8<<20)
+		defer w.Close()
+		for large := wire.Bytes(make([]byte, 5<<20)); w.TrySend(1, 0, large) == nil; {
+			synctest.Wait()
+		}
+		answered := 0
+		for answered < 100_000 && w.Reply(1, nil) == nil {
+			answered++
+		}
+		if answered < 1000 || answered == 100_000 {
+			t.Errorf("%d answers were queued for a peer that does not read", answered)
+		}
+	})
+}

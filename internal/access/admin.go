@@ -1,0 +1,236 @@
+package access
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/cert"
+)
+
+// adminTime bounds reading or changing the roster.
+const adminTime = 10 * time.Second
+
+// Verb says what a Request asks for.
+type Verb string
+
+// The verbs.
+const (
+	WhoAmI      Verb = "whoami"
+	CertStatus  Verb = "cert status"
+	List        Verb = "list"
+	AddUser     Verb = "user add" // with a token if it has no password
+	AlterUser   Verb = "user alter"
+	PutUser     Verb = "user put" // alter, or add as disabled: as ACL SETUSER does
+	RemoveUser  Verb = "user remove"
+	AddToken    Verb = "token add"
+	RemoveToken Verb = "token remove"
+	Invite      Verb = "join-token"
+)
+
+// VerbRights has what each verb takes.
+var VerbRights = map[Verb]Right{
+	WhoAmI: LoggedIn, CertStatus: Monitor,
+	List: Grant, AddUser: Grant, AlterUser: Grant, PutUser: Grant, RemoveUser: Grant, AddToken: Grant, RemoveToken: Grant, Invite: Grant,
+}
+
+// Request is what an administrator asks of a member.
+type Request struct {
+	Verb Verb   `json:"verb"`
+	Name string `json:"name,omitempty"` // of a user, the id of a token, or the role of who is invited
+
+	Grant     Rules   `json:"grant,omitempty"`
+	Revoke    Rules   `json:"revoke,omitempty"`
+	RevokeAll bool    `json:"revoke_all,omitempty"`
+	Password  *string `json:"password,omitempty"` // empty: none
+	Disabled  *bool   `json:"disabled,omitempty"`
+
+	Life time.Duration `json:"life,omitempty"` // of a token; 0: no end
+	Note string        `json:"note,omitempty"`
+	Uses int           `json:"uses,omitempty"` // of a join token
+}
+
+// Do is the verb of an Envelope among those that a member's Operate takes.
+const Do = "access"
+
+// Envelope is a Request on its way to a member.
+type Envelope struct {
+	Do      string  `json:"do"`
+	Request Request `json:"request"`
+}
+
+// ErrOpen is the answer of an open grid to any Request.
+var ErrOpen = invalid("this grid is open: it has no users and no certificates", "docs/security.md says how to close it")
+
+// Answer is the reply to a Request.
+type Answer struct {
+	Users  []User       `json:"users,omitempty"`
+	Tokens []Token      `json:"tokens,omitempty"`
+	Secret string       `json:"token,omitempty"` // which is never told again
+	Cert   *cert.Status `json:"cert,omitempty"`
+	Gossip string       `json:"join,omitempty"` // where who is invited joins
+	// Unreached are the members that have not confirmed a change.
+	Unreached []string `json:"unreached,omitempty"`
+}
+
+// String describes a request without its secrets.
+func (q *Request) String() string {
+	text := fmt.Sprintf("%.16s %.64s", q.Verb, q.Name)
+	if q.RevokeAll {
+		text += " revoke all"
+	}
+	if len(q.Revoke) > 0 {
+		text += fmt.Sprint(" revoke ", q.Revoke)
+	}
+	if len(q.Grant) > 0 {
+		text += fmt.Sprint(" grant ", q.Grant)
+	}
+	if q.Password != nil {
+		text += " password"
+	}
+	if q.Disabled != nil {
+		text += fmt.Sprint(" disabled=", *q.Disabled)
+	}
+	return text
+}
+
+// Administer carries out a request if w may. When it returns, a change is in force on every
+// member that can be reached, and what it has taken away is of no use on the others either.
+// It blocks for ten seconds at most, and for twelve more if it has to wait for those.
+func (w *Who) Administer(ctx context.Context, q Request) (a Answer, err error) {
+	if err := w.Check(Need{Right: VerbRights[q.Verb], For: string(q.Verb)}); err != nil {
+		return a, err
+	}
+	if rest, whole := strings.CutPrefix(q.Name, tokenPrefix); whole && q.Verb == RemoveToken {
+		q.Name, _, _ = strings.Cut(rest, "_")
+	}
+	g := w.gate
+	switch q.Verb {
+	case WhoAmI:
+		u := g.edition.Load().roster.Users[w.user]
+		return Answer{Users: []User{{Name: w.user, Rules: w.Pass().Rules, HasPassword: u != nil && u.Password != ""}}}, nil
+	case CertStatus:
+		return Answer{Cert: new(g.Certs().Status())}, nil
+	case List:
+		if err := g.catchUp(ctx); err != nil {
+			return a, err
+		}
+		return g.edition.Load().roster.list(), nil
+	case Invite:
+		a.Cert, a.Gossip = new(g.Certs().Status()), g.cfg.Gossip()
+		if a.Secret, err = g.Certs().Invite(cert.Role(q.Name), q.Uses, q.Life); err != nil {
+			err = invalid(err.Error(), "")
+		}
+	default:
+		a, err = w.edit(ctx, &q)
+	}
+	w.Audit(q.String(), err)
+	return a, err
+}
+
+func (w *Who) edit(ctx context.Context, q *Request) (a Answer, err error) {
+	var hash string
+	if q.Password != nil && *q.Password != "" {
+		if hash, err = hashPassword(*q.Password); err != nil {
+			return a, err
+		}
+	}
+	var takes bool
+	err = w.gate.change(ctx, func(r *roster) (err error) {
+		// The right may have gone with the very roster that is being changed.
+		w.gate.Sync()
+		if err := w.May(Need{Right: Grant}); err != nil {
+			return err
+		}
+		takes = q.takesAway(r)
+		switch q.Verb {
+		case RemoveUser:
+			return r.removeUser(q.Name)
+		case RemoveToken:
+			return r.removeToken(q.Name)
+		case AddUser, AlterUser, PutUser:
+			if err := r.setUser(q, hash); err != nil || q.Verb != AddUser || hash != "" {
+				return err
+			}
+		}
+		a.Secret, err = r.addToken(q, w.user, time.Now())
+		return err
+	})
+	if err != nil {
+		return Answer{}, err
+	}
+	a.Unreached, err = w.gate.spread(ctx, takes)
+	return a, err
+}
+
+// takesAway reports whether somebody may be able to do less after a request.
+func (q *Request) takesAway(r *roster) bool {
+	less := q.RevokeAll || len(q.Revoke) > 0 || q.Password != nil || q.Disabled != nil && *q.Disabled
+	return q.Verb == RemoveUser || q.Verb == RemoveToken || less && r.Users[q.Name] != nil
+}
+
+// spread brings a change to all members, and returns those that have not confirmed it. A
+// member's trust in its roster is a lease: if the change takes something away, spread waits
+// until theirs has run out.
+func (g *Gate) spread(ctx context.Context, takes bool) ([]string, error) {
+	for end := time.Now().Add(trustTime + reviewEvery); ; {
+		unreached := g.cfg.Register.Spread(ctx, takes)
+		if len(unreached) == 0 || !takes || time.Now().After(end) {
+			return unreached, nil
+		}
+		if !backoff.Pause(ctx, reviewEvery) {
+			return unreached, fmt.Errorf("the change is made, but %s may not obey it for %v: %w", strings.Join(unreached, ", "), trustTime, ctx.Err())
+		}
+	}
+}
+
+// catchUp is confirm with patience for an election.
+func (g *Gate) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, adminTime)
+	defer cancel()
+	for pause := backoff.Min; ; pause = backoff.Next(pause) {
+		if err := g.confirm(ctx); err == nil || !backoff.Pause(ctx, pause) {
+			return err
+		}
+	}
+}
+
+// change has the members agree on an edit, which runs again if another one came first.
+func (g *Gate) change(ctx context.Context, edit func(*roster) error) error {
+	ctx, cancel := context.WithTimeout(ctx, adminTime)
+	defer cancel()
+	if err := g.catchUp(ctx); err != nil {
+		return err
+	}
+	for name := rand.Text()[:12]; ; {
+		old := g.Roster()
+		r, err := parseRoster(old)
+		if err != nil {
+			return err
+		}
+		if slices.Contains(r.Changes, name) {
+			g.Sync()
+			return nil
+		}
+		if err := edit(r); err != nil {
+			return err
+		}
+		r.Changes = slices.Insert(r.Changes[:min(len(r.Changes), keptChanges-1)], 0, name)
+		next, err := json.Marshal(r)
+		if err != nil {
+			return err
+		}
+		if len(next) > maxRosterBytes && len(next) > len(old) {
+			return &space.Error{Code: space.CodeTooLarge, Detail: "there is no room for more users, rules or tokens", Hint: "remove some"}
+		}
+		if err := g.cfg.Register.Swap(ctx, old, string(next)); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,108 @@
+package access
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// Refusals are written refusalBurst at once, and then one every refusalEvery. The next line
+	// counts those that were left out.
+	refusalBurst = 200
+	refusalEvery = 50 * time.Millisecond
+
+	keptRefusals = 128     // in memory, for ACL LOG
+	maxWelcomed  = 1 << 14 // pairs of user and host that are known to have logged in
+)
+
+// Refusal is a line of the audit log.
+type Refusal struct {
+	Origin
+	At         time.Time
+	User, What string
+}
+
+type audit struct {
+	log     *slog.Logger
+	refused atomic.Uint64
+
+	mu struct {
+		sync.Mutex
+		// Strangers and users have an allowance each: wrong passwords do not hide what a user tries.
+		logins, denials allowance
+		omitted         int
+		recent          []Refusal
+		welcomed        map[[2]string]bool
+	}
+}
+
+// Audit notes what w has done or tried, and what came of it. Neither may have a secret or a
+// value in it. Only refusals are ever left out.
+func (w *Who) Audit(what string, err error) {
+	if w == nil {
+		return
+	}
+	a := &w.gate.audit
+	line := []any{"user", w.user, "door", w.from.Door, "addr", w.from.Addr, "action", what}
+	switch {
+	case err == nil:
+		a.log.Info("audit", append(line, "result", "ok")...)
+	case !Refused(err):
+		a.log.Info("audit", append(line, "result", "failed", "reason", err.Error())...)
+	default:
+		a.refused.Add(1)
+		if omitted, due := a.keep(Refusal{w.from, time.Now(), w.user, what}, err); due {
+			a.log.Warn("audit", append(line, "result", "refused", "reason", err.Error(), "omitted", omitted)...)
+		}
+	}
+}
+
+func (a *audit) keep(r Refusal, err error) (omitted int, due bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	lines := &a.mu.logins
+	if errors.Is(err, ErrDenied) {
+		lines = &a.mu.denials
+	}
+	if lines.spent(refusalBurst, refusalEvery) {
+		a.mu.omitted++
+		return 0, false
+	}
+	lines.spend(refusalEvery)
+	a.mu.recent = slices.Insert(a.mu.recent[:min(len(a.mu.recent), keptRefusals-1)], 0, r)
+	omitted, a.mu.omitted = a.mu.omitted, 0
+	return omitted, true
+}
+
+// welcome notes the first login of a user from a host.
+func (a *audit) welcome(w *Who) {
+	key := [2]string{w.user, w.from.host()}
+	a.mu.Lock()
+	known := a.mu.welcomed[key]
+	if a.mu.welcomed == nil || len(a.mu.welcomed) == maxWelcomed {
+		a.mu.welcomed = map[[2]string]bool{}
+	}
+	a.mu.welcomed[key] = true
+	a.mu.Unlock()
+	if !known {
+		w.Audit("login", nil)
+	}
+}
+
+// Refused returns how many logins and requests this member has refused.
+func (g *Gate) Refused() uint64 { return g.audit.refused.Load() }
+
+// Refusals returns the last ones, the newest first, and forgets them if it is told to.
+func (g *Gate) Refusals(forget bool) []Refusal {
+	g.audit.mu.Lock()
+	defer g.audit.mu.Unlock()
+	recent := slices.Clone(g.audit.mu.recent)
+	if forget {
+		g.audit.mu.recent = nil
+	}
+	return recent
+}

@@ -1,0 +1,106 @@
+package access
+
+import (
+	"context"
+	"crypto/hmac"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/cert"
+)
+
+const (
+	// loginTime bounds the wait of a login for its turn, or for a member that has just started.
+	loginTime = 4 * time.Second
+	// refusalTime is how long every refusal takes, so that its time says nothing of its reason.
+	refusalTime = 250 * time.Millisecond
+)
+
+// Login returns who has a secret: the password of a user, or a token. Beside a token the user
+// may be empty or "default". It blocks for a few seconds at most, and fails with ErrLogin, or as
+// unavailable.
+func (g *Gate) Login(ctx context.Context, name, secret string, from Origin) (*Who, error) {
+	if g.cfg.Register == nil {
+		return nil, errNoMember
+	}
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, loginTime)
+	defer cancel()
+	select {
+	case <-g.confirmed:
+	case <-ctx.Done():
+		return nil, g.errStale()
+	}
+	e, w := g.edition.Load(), g.Nobody(from)
+	err := g.identify(ctx, e, w, name, secret)
+	switch {
+	case err == nil:
+		g.audit.welcome(w)
+		return w, nil
+	case errors.Is(err, errBusy):
+		return nil, fmt.Errorf("%w: %w", g.cfg.Unavailable, err)
+	}
+	w.Audit("login", &Error{ErrLogin, err.Error()})
+	select {
+	case <-time.After(refusalTime - time.Since(began)):
+	case <-ctx.Done():
+	}
+	if e.stale {
+		return nil, g.errStale()
+	}
+	return nil, errWrong
+}
+
+// identify fills w in. Its errors are for the audit log. A name that is no user's is left out
+// there: it may be a password in the wrong place.
+func (g *Gate) identify(ctx context.Context, e *edition, w *Who, name, secret string) error {
+	if rest, ok := strings.CutPrefix(secret, tokenPrefix); ok {
+		id, _, _ := strings.Cut(rest, "_")
+		t := e.roster.Tokens[id]
+		if t == nil || !hmac.Equal([]byte(t.Hash), []byte(hashToken(secret))) {
+			return errors.New("no such token")
+		}
+		w.user, w.credential = t.User, t.Hash
+		if e.passes[t.Hash] == nil || name != "" && name != "default" && name != t.User {
+			return errors.New("the token has expired, or its user is disabled or another one")
+		}
+		return nil
+	}
+	u := e.roster.Users[name]
+	if u == nil {
+		return errors.New("no such user")
+	}
+	w.user, w.credential = name, u.Password
+	if e.passes[u.Password] == nil {
+		return errors.New("the user is disabled or has no password")
+	}
+	return g.passwords.verify(ctx, u.Password, secret, w.from.host())
+}
+
+// Desk returns how the port for members uses the gate.
+func (g *Gate) Desk() cert.Desk {
+	origin := func(from net.Addr) Origin { return Origin{Door: "member", Addr: from.String()} }
+	return cert.Desk{
+		Login: func(ctx context.Context, user, secret string, from net.Addr) (any, error) {
+			who, err := g.Login(ctx, user, secret, origin(from))
+			if err != nil && !Refused(err) {
+				err = fmt.Errorf("%w (%w)", err, cert.ErrLater)
+			}
+			return who, err
+		},
+		Note: func(what string, from net.Addr, err error) {
+			if err != nil {
+				err = &Error{ErrLogin, err.Error()}
+			}
+			g.Nobody(origin(from)).Audit(what, err)
+		},
+	}
+}
+
+func (o Origin) host() string {
+	host, _, _ := net.SplitHostPort(o.Addr)
+	return host
+}

@@ -1,0 +1,169 @@
+package access
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"maps"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/crypto/argon2"
+)
+
+const (
+	minPasswordBytes = 8
+	maxPasswordBytes = 256
+
+	// The cost of argon2id. A hash names it, so that a later version can raise it.
+	hashPasses = 2
+	hashKiB    = 19 << 10
+	hashBytes  = 32
+	hashPrefix = "$argon2id$v=19$m=19456,t=2,p=1$"
+
+	// A host has guessBurst wrong passwords for a user, and one more every guessEvery.
+	guessBurst = 10
+	guessEvery = time.Second
+	// slowGuess is for how many of them one counts that has cost a slow hash.
+	slowGuess = 5
+	// guessers is how many such counts are kept. Those that share one are held back together.
+	guessers = 1 << 12
+
+	// restFactor is how many times as long as a wrong password took no other one is hashed.
+	restFactor = 20
+	maxRest    = time.Second
+)
+
+var (
+	errPassword = errors.New("wrong password")
+	errGuessing = errors.New("too many wrong passwords from this host")
+	errBusy     = errors.New("too many passwords are being checked")
+)
+
+// passwords checks passwords at a bounded cost. One slow hash is computed at a time, and only
+// until the right password has been seen once: from then on a keyed digest in memory decides.
+type passwords struct {
+	key  [32]byte
+	seed maphash.Seed
+	turn chan time.Time // holds when the next hash may begin, unless one is being computed
+
+	mu struct {
+		sync.Mutex
+		known   map[string][]byte // digests by hash
+		guesses [guessers]guesses
+	}
+}
+
+// guesses are the wrong passwords of one host for one user. The same one again is no new guess: a
+// program that was left with an old password does not lock its neighbours out.
+type guesses struct {
+	allowance
+	last []byte // its digest
+}
+
+func (g *guesses) add(digest []byte, cost time.Duration) {
+	g.spend(cost)
+	g.last = digest
+}
+
+// allowance is a leaky bucket, as the time at which it is empty.
+type allowance struct{ empty time.Time }
+
+func (a *allowance) spent(burst int, every time.Duration) bool {
+	return time.Until(a.empty) > time.Duration(burst-1)*every
+}
+
+func (a *allowance) spend(every time.Duration) {
+	a.empty = time.Now().Add(max(time.Until(a.empty), 0) + every)
+}
+
+func (p *passwords) prepare() {
+	rand.Read(p.key[:])
+	p.seed, p.turn, p.mu.known = maphash.MakeSeed(), make(chan time.Time, 1), map[string][]byte{}
+	p.turn <- time.Time{}
+}
+
+// hashPassword returns the form in which a new password is kept.
+func hashPassword(password string) (string, error) {
+	if len(password) < minPasswordBytes || len(password) > maxPasswordBytes || strings.HasPrefix(password, tokenPrefix) {
+		return "", invalid(fmt.Sprintf("a password has %d to %d bytes and does not begin with %s", minPasswordBytes, maxPasswordBytes, tokenPrefix), "choose another one")
+	}
+	var salt [16]byte
+	rand.Read(salt[:])
+	return hashWith(password, salt[:]), nil
+}
+
+func hashWith(password string, salt []byte) string {
+	sum := argon2.IDKey([]byte(password), salt, hashPasses, hashKiB, 1, hashBytes)
+	return hashPrefix + base64.RawStdEncoding.EncodeToString(salt) + "$" + base64.RawStdEncoding.EncodeToString(sum)
+}
+
+func matches(hash, password string) bool {
+	text, _, _ := strings.Cut(strings.TrimPrefix(hash, hashPrefix), "$")
+	salt, err := base64.RawStdEncoding.DecodeString(text)
+	return err == nil && hmac.Equal([]byte(hash), []byte(hashWith(password, salt)))
+}
+
+func (p *passwords) verify(ctx context.Context, hash, password, host string) error {
+	mac := hmac.New(sha256.New, p.key[:])
+	mac.Write([]byte(hash + password))
+	digest, guesser := mac.Sum(nil), maphash.String(p.seed, hash+host)%guessers
+	if decided, err := p.recall(hash, digest, guesser); decided {
+		return err
+	}
+	var next time.Time
+	select {
+	case next = <-p.turn:
+		defer func() { p.turn <- next }()
+	case <-ctx.Done():
+		return errBusy
+	}
+	if decided, err := p.recall(hash, digest, guesser); decided { // by those who were ahead
+		return err
+	}
+	time.Sleep(time.Until(next))
+	began := time.Now()
+	right := matches(hash, password)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !right {
+		p.mu.guesses[guesser].add(digest, slowGuess*guessEvery)
+		next = time.Now().Add(min(restFactor*time.Since(began), maxRest))
+		return errPassword
+	}
+	p.mu.known[hash] = digest
+	return nil
+}
+
+// recall decides without the slow hash, if it can. A host that has used up its guesses is not
+// told that one was right.
+func (p *passwords) recall(hash string, digest []byte, guesser uint64) (decided bool, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	known, guesses := p.mu.known[hash], &p.mu.guesses[guesser]
+	switch {
+	case guesses.spent(guessBurst, guessEvery):
+		return true, errGuessing
+	case hmac.Equal(guesses.last, digest):
+		return true, errPassword
+	case known == nil:
+		return false, nil
+	case hmac.Equal(known, digest):
+		return true, nil
+	}
+	guesses.add(digest, guessEvery)
+	return true, errPassword
+}
+
+// keepOnly forgets the passwords that no longer hold.
+func (p *passwords) keepOnly(e *edition) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	maps.DeleteFunc(p.mu.known, func(hash string, _ []byte) bool { return e.passes[hash] == nil })
+}

@@ -1,0 +1,171 @@
+package access
+
+import (
+	"cmp"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// Bounds of the roster, which is agreed on and stored as a whole.
+const (
+	maxRosterBytes = 1 << 20 // some 4,000 users and tokens
+	maxRules       = 64      // of one user
+	maxNoteBytes   = 128
+	keptChanges    = 64
+)
+
+const tokenPrefix = "sgt_"
+
+var userName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.@-]{0,63}$`)
+
+// roster is who belongs to a grid. Its text is JSON, and has no secret but as a hash.
+type roster struct {
+	Users  map[string]*user  `json:"users"`
+	Tokens map[string]*token `json:"tokens"` // by id
+	// Changes name the last ones, so that whoever made one can tell that it went through.
+	Changes []string `json:"changes"`
+}
+
+type user struct {
+	Rules    Rules  `json:"rules"`
+	Password string `json:"password,omitempty"`
+	Disabled bool   `json:"disabled,omitempty"`
+}
+
+type token struct {
+	Token
+	Hash string `json:"hash"`
+}
+
+// User is what administrators see of a user.
+type User struct {
+	Name        string `json:"name"`
+	Rules       Rules  `json:"rules"`
+	HasPassword bool   `json:"has_password"`
+	Disabled    bool   `json:"disabled"`
+}
+
+// Token is what they see of a token. It has the rights of its user.
+type Token struct {
+	ID      string    `json:"id"`
+	User    string    `json:"user"`
+	Note    string    `json:"note,omitempty"`
+	By      string    `json:"by"`
+	Created time.Time `json:"created"`
+	Expires time.Time `json:"expires,omitzero"`
+}
+
+func (t *Token) expired(now time.Time) bool { return !t.Expires.IsZero() && !now.Before(t.Expires) }
+
+// hashToken needs no slow hash: a token has 130 random bits.
+func hashToken(secret string) string {
+	sum := sha256.Sum256([]byte(secret))
+	return base64.RawStdEncoding.EncodeToString(sum[:])
+}
+
+func parseRoster(text string) (*roster, error) {
+	r := &roster{Users: map[string]*user{}, Tokens: map[string]*token{}}
+	if err := json.Unmarshal([]byte(cmp.Or(text, "{}")), r); err != nil {
+		return nil, fmt.Errorf("access: the users of this grid do not read: %w", err)
+	}
+	return r, nil
+}
+
+func noUser(name string) error {
+	return &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("there is no user %.64q", name), Hint: "spacegrid user list shows those there are"}
+}
+
+// setUser carries out a request that adds or changes a user. hash is that of its password.
+func (r *roster) setUser(q *Request, hash string) error {
+	u := r.Users[q.Name]
+	switch {
+	case u != nil && q.Verb == AddUser:
+		return &space.Error{Code: space.CodeExists, Detail: fmt.Sprintf("the user %s exists", q.Name), Hint: "spacegrid user grant and user passwd change it"}
+	case u != nil:
+	case q.Verb == AlterUser:
+		return noUser(q.Name)
+	case !userName.MatchString(q.Name):
+		return invalid(fmt.Sprintf("%.64q is no name for a user", q.Name), "use up to 64 letters, digits, '_', '.', '@' and '-'")
+	default:
+		u = &user{Disabled: q.Verb == PutUser}
+		r.Users[q.Name] = u
+	}
+	for _, rule := range q.Revoke {
+		if !slices.Contains(u.Rules, rule) {
+			return &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("the user %s has no rule %s", q.Name, rule), Hint: "name it as spacegrid user list does"}
+		}
+	}
+	u.Rules = slices.DeleteFunc(u.Rules, func(rule Rule) bool { return q.RevokeAll || slices.Contains(q.Revoke, rule) })
+	for _, rule := range q.Grant {
+		if !slices.Contains(u.Rules, rule) {
+			u.Rules = append(u.Rules, rule)
+		}
+		if len(u.Rules) > maxRules {
+			return invalid(fmt.Sprintf("a user has at most %d rules", maxRules), "one rule such as read:shop* covers many spaces")
+		}
+	}
+	if q.Password != nil {
+		u.Password = hash
+	}
+	if q.Disabled != nil {
+		u.Disabled = *q.Disabled
+	}
+	return nil
+}
+
+func (r *roster) removeUser(name string) error {
+	if r.Users[name] == nil {
+		return noUser(name)
+	}
+	delete(r.Users, name)
+	maps.DeleteFunc(r.Tokens, func(_ string, t *token) bool { return t.User == name })
+	return nil
+}
+
+// addToken returns the secret of a new token. Those that have expired make room.
+func (r *roster) addToken(q *Request, by string, now time.Time) (string, error) {
+	switch {
+	case r.Users[q.Name] == nil:
+		return "", noUser(q.Name)
+	case q.Life < 0 || len(q.Note) > maxNoteBytes:
+		return "", invalid(fmt.Sprintf("a token expires in the future, and its note has at most %d bytes", maxNoteBytes), "")
+	}
+	maps.DeleteFunc(r.Tokens, func(_ string, t *token) bool { return t.expired(now) })
+	t := Token{ID: strings.ToLower(rand.Text()[:12]), User: q.Name, Note: q.Note, By: by, Created: now.UTC().Truncate(time.Second)}
+	if q.Life > 0 {
+		t.Expires = now.UTC().Add(q.Life)
+	}
+	secret := tokenPrefix + t.ID + "_" + strings.ToLower(rand.Text())
+	r.Tokens[t.ID] = &token{t, hashToken(secret)}
+	return secret, nil
+}
+
+func (r *roster) removeToken(id string) error {
+	if r.Tokens[id] == nil {
+		return &space.Error{Code: space.CodeNotFound, Detail: "there is no token with this id", Hint: "spacegrid token list shows those there are"}
+	}
+	delete(r.Tokens, id)
+	return nil
+}
+
+// list returns users and tokens in the order of their names.
+func (r *roster) list() (a Answer) {
+	for _, name := range slices.Sorted(maps.Keys(r.Users)) {
+		u := r.Users[name]
+		a.Users = append(a.Users, User{Name: name, Rules: append(Rules{}, u.Rules...), HasPassword: u.Password != "", Disabled: u.Disabled})
+	}
+	for _, id := range slices.Sorted(maps.Keys(r.Tokens)) {
+		a.Tokens = append(a.Tokens, r.Tokens[id].Token)
+	}
+	return a
+}

@@ -1,0 +1,148 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"sync/atomic"
+)
+
+// Origin is where a request comes from.
+type Origin struct {
+	Door string // resp, http, websocket, member or admin
+	Addr string // of the client
+}
+
+// Who is somebody at a door. The methods that check take a nil Who for the program itself.
+// All methods may be called concurrently.
+type Who struct {
+	gate       *Gate
+	from       Origin
+	user       string // empty: nobody has logged in
+	credential string // what was shown; see edition.passes
+	last       atomic.Pointer[Pass]
+	spare      atomic.Pointer[activity] // that has stopped
+}
+
+// Pass is what a login is worth at one time. It does not change: as long as a Who returns the
+// same one, what was allowed is allowed.
+type Pass struct {
+	Rules Rules
+	// Err says why the rules do not count now, if they do not.
+	Err error
+	of  *edition
+}
+
+// operatorName stands for whoever has a member's data folder. No user has such a name.
+const operatorName = "(operator)"
+
+var operatorPass = &Pass{Rules: adminRules}
+
+// Nobody returns somebody who has not logged in.
+func (g *Gate) Nobody(from Origin) *Who { return &Who{gate: g, from: from} }
+
+// Operator returns the owner of the data folder, who has all rights whatever the roster says.
+func (g *Gate) Operator() *Who { return &Who{gate: g, from: Origin{Door: "admin"}, user: operatorName} }
+
+type whoKey struct{}
+
+// With returns a context whose requests are those of w; of the program itself if w is nil.
+func With(ctx context.Context, w *Who) context.Context { return context.WithValue(ctx, whoKey{}, w) }
+
+// From returns whose requests those of a context are.
+func From(ctx context.Context) *Who {
+	w, _ := ctx.Value(whoKey{}).(*Who)
+	return w
+}
+
+// User returns the name of the user, "" for nobody.
+func (w *Who) User() string { return w.user }
+
+// IsOperator reports whether w has the member's files anyway.
+func (w *Who) IsOperator() bool { return w == nil || w.user == operatorName }
+
+// Owner returns the number by which all members know this login; 0 for the operator.
+func (w *Who) Owner() uint64 {
+	if w.IsOperator() {
+		return 0
+	}
+	return ownerOf(w.credential)
+}
+
+func ownerOf(credential string) uint64 {
+	sum := sha256.Sum256([]byte(credential))
+	return binary.LittleEndian.Uint64(sum[:]) | 1
+}
+
+// Pass returns what w may do now. It takes no lock.
+func (w *Who) Pass() *Pass {
+	if w == nil {
+		return operatorPass
+	}
+	if p := w.last.Load(); p != nil && p.of == w.gate.edition.Load() {
+		return p
+	}
+	return w.lookUp()
+}
+
+func (w *Who) lookUp() *Pass {
+	if w.IsOperator() {
+		return operatorPass
+	}
+	e := w.gate.edition.Load()
+	p := e.passes[w.credential]
+	switch {
+	case w.user == "":
+		p = &Pass{Err: errNoLogin, of: e}
+	case p == nil:
+		p = &Pass{Err: errEnded, of: e}
+	}
+	w.last.Store(p)
+	return p
+}
+
+// May is Check without a line in the audit log, for what is left out rather than refused.
+func (w *Who) May(n Need) error {
+	if w == nil || n.Right == Anyone {
+		return nil
+	}
+	p := w.Pass()
+	// A member that is cut off is the one that people want to look at.
+	if p.Err != nil && (Refused(p.Err) || n.Right != LoggedIn && n.Right != Monitor) {
+		return p.Err
+	}
+	if n.Right == 0 {
+		return errNoRow
+	}
+	if !p.Rules.Allow(n) {
+		return w.lacks(n.String())
+	}
+	return nil
+}
+
+func (w *Who) lacks(what string) error {
+	return &Error{ErrDenied, fmt.Sprintf("user %s has no rule that allows %s (spacegrid user grant adds one)", w.user, what)}
+}
+
+// Check returns nil if w has what is needed. Otherwise it fails with ErrLogin or ErrDenied, or
+// as unavailable if this member cannot know.
+func (w *Who) Check(n Need) error {
+	err := w.May(n)
+	if err != nil && Refused(err) {
+		w.Audit(fmt.Sprintf("%.128s", cmp.Or(n.For, n.String())), err)
+	}
+	return err
+}
+
+// Knows is Check for the definition of a space, whether or not there is one.
+func (w *Who) Knows(space string) error {
+	if w.Pass().Rules.Know(space) {
+		return nil
+	}
+	return w.Check(Need{Right: Read, Name: space, Some: true})
+}
+
+// Ended returns why the login no longer holds, nil if it does.
+func (w *Who) Ended() error { return w.May(Need{Right: LoggedIn}) }

@@ -1,0 +1,191 @@
+package cert
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/wire"
+)
+
+// farewellTime bounds the wait for a client that does not read the end of its connection.
+const farewellTime = 100 * time.Millisecond
+
+var errPlain = errors.New("cert: plain text from beyond loopback")
+
+// doorPair is a certificate that the ports for Redis and HTTP have of their own.
+type doorPair struct {
+	certFile, keyFile string
+	pair              tls.Certificate
+}
+
+// loadDoor makes the doors show the certificate in two PEM files, which are watched from then
+// on. After an error they show what they did.
+func (k *Keeper) loadDoor(certFile, keyFile string) error {
+	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
+	if err != nil {
+		return fmt.Errorf("%s and %s are no pair: %w", certFile, keyFile, err)
+	}
+	if now := time.Now(); now.Before(pair.Leaf.NotBefore) || now.After(pair.Leaf.NotAfter) {
+		return fmt.Errorf("%s holds from %v to %v (replace it, or set the clock)", certFile, pair.Leaf.NotBefore, pair.Leaf.NotAfter)
+	}
+	k.door.Store(&doorPair{certFile, keyFile, pair})
+	return nil
+}
+
+func (k *Keeper) atDoors() *tls.Certificate {
+	if d := k.door.Load(); d != nil {
+		return &d.pair
+	}
+	return &k.held.Load().pair
+}
+
+// Names reports whether a host is one of this member's.
+func (k *Keeper) Names(host string) bool {
+	return slices.Contains(k.cfg.Hosts, host) || k.atDoors().Leaf.VerifyHostname(host) == nil
+}
+
+// Hosts returns the names for the certificate of a member that listens on some addresses.
+func Hosts(names []string, addrs ...string) []string {
+	hosts := append([]string{"localhost", "127.0.0.1", "::1"}, names...)
+	if name, err := os.Hostname(); err == nil {
+		hosts = append(hosts, name)
+	}
+	for _, addr := range addrs {
+		if host, _, _ := net.SplitHostPort(addr); host != "" && !net.ParseIP(host).IsUnspecified() {
+			hosts = append(hosts, host)
+		}
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts)
+}
+
+// Doors is TLS for the ports of Redis and HTTP, which listen before there are certificates.
+type Doors struct {
+	certFile, keyFile string
+	keeper            atomic.Pointer[Keeper]
+	ready             chan struct{} // closed when there is a keeper
+}
+
+// NewDoors returns doors that show the certificate in two PEM files, or without them the member's.
+func NewDoors(certFile, keyFile string) *Doors {
+	return &Doors{certFile: certFile, keyFile: keyFile, ready: make(chan struct{})}
+}
+
+// Use lets k keep the certificate of the doors from now on.
+func (d *Doors) Use(k *Keeper) error {
+	if d.certFile != "" {
+		if err := k.loadDoor(d.certFile, d.keyFile); err != nil {
+			return err
+		}
+	}
+	if d.keeper.Swap(k) == nil {
+		close(d.ready)
+	}
+	return nil
+}
+
+// Listener returns one that speaks TLS, and plain text with clients on loopback. Others who
+// speak plain text are sent refusal, and cut off.
+func (d *Doors) Listener(l net.Listener, refusal string) net.Listener {
+	return &door{Listener: l, refusal: refusal, config: &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: d.certificate}}
+}
+
+func (d *Doors) certificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+	select {
+	case <-d.ready:
+		return d.keeper.Load().atDoors(), nil
+	case <-time.After(askTime):
+		return nil, errors.New("cert: the member has not joined yet")
+	}
+}
+
+type door struct {
+	net.Listener
+	config  *tls.Config
+	refusal string
+}
+
+func (d *door) Accept() (net.Conn, error) {
+	nc, err := d.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return &doorConn{Conn: nc, door: d}, nil
+}
+
+// doorConn finds out at its first Read what the client speaks, so within whatever time its server
+// gives to a first request.
+type doorConn struct {
+	net.Conn
+	door   *door
+	spoken atomic.Pointer[net.Conn] // nil until then
+}
+
+func (c *doorConn) Read(b []byte) (int, error) {
+	if nc := c.spoken.Load(); nc != nil {
+		return (*nc).Read(b)
+	}
+	n, err := c.Conn.Read(b)
+	if n == 0 {
+		return 0, err
+	}
+	if b[0] == wire.TLSRecord {
+		var nc net.Conn = tls.Server(&replayed{c.Conn, slices.Clone(b[:n])}, c.door.config)
+		c.spoken.Store(&nc)
+		return nc.Read(b)
+	}
+	if from, ok := c.RemoteAddr().(*net.TCPAddr); !ok || !from.IP.IsLoopback() {
+		_, err := io.WriteString(c.Conn, c.door.refusal)
+		return 0, errors.Join(errPlain, err, c.Conn.Close())
+	}
+	c.spoken.Store(&c.Conn)
+	return n, err
+}
+
+func (c *doorConn) Write(b []byte) (int, error) {
+	if nc := c.spoken.Load(); nc != nil {
+		return (*nc).Write(b)
+	}
+	return 0, net.ErrClosed // in both protocols the client speaks first
+}
+
+// CloseWrite lets a last answer arrive though not all of its request was read.
+func (c *doorConn) CloseWrite() error {
+	if nc := c.spoken.Load(); nc != nil {
+		if half, ok := (*nc).(interface{ CloseWrite() error }); ok {
+			return half.CloseWrite()
+		}
+	}
+	return errors.ErrUnsupported
+}
+
+func (c *doorConn) Close() error {
+	nc := c.spoken.Load()
+	if nc == nil {
+		return c.Conn.Close()
+	}
+	defer time.AfterFunc(farewellTime, func() { c.Conn.Close() }).Stop()
+	return (*nc).Close()
+}
+
+// replayed is a connection of which the beginning has been read already.
+type replayed struct {
+	net.Conn
+	read []byte
+}
+
+func (c *replayed) Read(b []byte) (int, error) {
+	if len(c.read) == 0 {
+		return c.Conn.Read(b)
+	}
+	n := copy(b, c.read)
+	c.read = c.read[n:]
+	return n, nil
+}

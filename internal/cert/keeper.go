@@ -1,0 +1,247 @@
+package cert
+
+import (
+	"bytes"
+	"context"
+	"crypto/ecdsa"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/wire"
+)
+
+const (
+	// lookEvery is how often the files are read again.
+	lookEvery = 2 * time.Second
+	// warnEvery is how often the log hears of rejected connections, and a writer asks for a certificate.
+	warnEvery = 30 * time.Second
+)
+
+// Config says whose certificates are kept, and where they come from.
+type Config struct {
+	Dir string
+	// Self is who this process is. A writer leaves cluster and name to its certificate.
+	Self Identity
+	// Hosts are the names and addresses in a certificate that a member signs for itself.
+	Hosts []string
+	// Token fills a folder that is empty or of no use, over Dial. Without one, Create makes a
+	// new authority in an empty folder.
+	Token  string
+	Create bool
+	Dial   wire.Dialer
+	// Members returns the addresses of the members, this one's first. Nil for a writer.
+	Members func() []string
+	Logger  *slog.Logger
+}
+
+// Keeper has the certificates of one process. All methods may be called concurrently.
+type Keeper struct {
+	cfg     Config
+	gossip  []byte
+	held    atomic.Pointer[holding]
+	door    atomic.Pointer[doorPair] // nil: the doors show the member's certificate
+	trouble atomic.Pointer[string]   // why the files were refused when they were read last
+	warned  atomic.Int64             // when a rejection was logged last, in seconds since 1970
+	invited invitations
+}
+
+// holding is the content of a folder that has passed every check. It does not change.
+type holding struct {
+	files  files
+	roots  []*x509.Certificate
+	pool   *x509.CertPool // of roots
+	signer *authority     // nil: somebody else signs
+	self   Identity
+	pair   tls.Certificate
+}
+
+// Open reads the folder, after filling it if it has to. With a token it waits for the member
+// that has made it, until ctx ends.
+func Open(ctx context.Context, cfg Config) (*Keeper, error) {
+	k := &Keeper{cfg: cfg}
+	err := k.load()
+	switch {
+	case err == nil:
+	case cfg.Token != "":
+		if err = k.join(ctx); err == nil {
+			err = k.load()
+		}
+	case Present(cfg.Dir):
+	case cfg.Create:
+		if err = NewAuthority(cfg.Dir); err == nil {
+			err = k.load()
+		}
+	default:
+		err = errors.New("there are none (join with a token from spacegrid join-token; the first member makes them with --secure)")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("certificates in %s: %w", cfg.Dir, err)
+	}
+	return k, nil
+}
+
+// load takes the folder into use if it has changed or a certificate is due, and if it is good.
+func (k *Keeper) load() error {
+	f, err := readFiles(k.cfg.Dir)
+	if err != nil {
+		return err
+	}
+	old := k.held.Load()
+	if old == nil || !maps.Equal(old.files, f) {
+		if err = k.take(f, old); err == nil || old == nil {
+			return err
+		}
+	}
+	if old.signer != nil && old.due() { // also while the files are of no use
+		err = errors.Join(err, k.take(old.files, old))
+	}
+	return err
+}
+
+func (k *Keeper) take(f files, old *holding) error {
+	h, err := k.try(f)
+	switch {
+	case err != nil:
+		return err
+	case old == nil && h.self.Role == Member:
+		k.gossip, err = base64.StdEncoding.DecodeString(strings.TrimSpace(f[gossipFile]))
+		if err != nil || len(k.gossip) != gossipKeyBytes {
+			return fmt.Errorf("%s needs %d bytes in base64, the same on all members (openssl rand -base64 32)", gossipFile, gossipKeyBytes)
+		}
+	case old == nil:
+	case !slices.ContainsFunc(h.roots, func(c *x509.Certificate) bool { return slices.ContainsFunc(old.roots, c.Equal) }):
+		return fmt.Errorf("%s has none of the authorities in use (add the new one on all members before the old one goes)", AuthorityFile)
+	default:
+		k.cfg.Logger.Info("a new certificate is in use", "expires", h.pair.Leaf.NotAfter)
+	}
+	k.held.Store(h)
+	return nil
+}
+
+// try checks files as the other end of a connection would.
+func (k *Keeper) try(f files) (h *holding, err error) {
+	h = &holding{files: f}
+	if h.roots, err = parseCerts(f[AuthorityFile]); err != nil {
+		return nil, fmt.Errorf("%s: %w", AuthorityFile, err)
+	}
+	h.pool = poolOf(h.roots)
+	leaf, leafKey := f[leafFile], f[leafKeyFile]
+	if leaf == "" && k.cfg.Self.Role == Member {
+		if h.signer, err = authorityOf(h.roots, f[authorityKeyFile]); err != nil {
+			return nil, err
+		}
+		var key *ecdsa.PrivateKey
+		if key, leafKey, err = newKey(); err != nil {
+			return nil, err
+		}
+		if leaf, err = h.signer.sign(k.cfg.Self, k.cfg.Hosts, key.Public(), time.Now()); err != nil {
+			return nil, err
+		}
+	}
+	if h.pair, err = tls.X509KeyPair([]byte(leaf), []byte(leafKey)); err != nil {
+		return nil, fmt.Errorf("%s and %s are no pair: %w", leafFile, leafKeyFile, err)
+	}
+	chain, err := parseCerts(leaf)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", leafFile, err)
+	}
+	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
+		if h.self, err = verify(chain, h.options(usage), k.cfg.Self); err != nil {
+			return nil, err
+		}
+	}
+	return h, nil
+}
+
+func (h *holding) options(usage x509.ExtKeyUsage) x509.VerifyOptions {
+	return x509.VerifyOptions{Roots: h.pool, KeyUsages: []x509.ExtKeyUsage{usage}}
+}
+
+// due reports whether it is time for the next certificate, also because the clock was set back.
+func (h *holding) due() bool {
+	return time.Until(h.pair.Leaf.NotAfter) < renewBefore || time.Now().Before(h.pair.Leaf.NotBefore)
+}
+
+// Run watches the files and renews the certificate until ctx ends.
+func (k *Keeper) Run(ctx context.Context) {
+	tick := time.NewTicker(lookEvery)
+	defer tick.Stop()
+	var asked time.Time
+	for said := ""; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		if time.Since(asked) >= warnEvery {
+			asked = time.Now()
+			k.renew(ctx)
+		}
+		k.look()
+		if alarm := k.Status().Alarm; alarm != said {
+			if said = alarm; alarm != "" {
+				k.cfg.Logger.Error("certificate alarm", "alarm", alarm)
+			}
+		}
+	}
+}
+
+func (k *Keeper) look() {
+	err := k.load()
+	if d := k.door.Load(); d != nil {
+		err = errors.Join(err, k.loadDoor(d.certFile, d.keyFile))
+	}
+	if err != nil {
+		k.trouble.Store(new("new certificate files are refused, and the old ones stay in use: " + err.Error()))
+		return
+	}
+	k.trouble.Store(nil)
+}
+
+// Status is how the certificates of a process are.
+type Status struct {
+	Identity
+	Hosts   []string  `json:"hosts"`
+	Issuer  string    `json:"issuer"`
+	Renews  bool      `json:"renews"`  // it signs its own
+	Expires time.Time `json:"expires"` // the first of its own, its authority's and that of the doors
+	Alarm   string    `json:"alarm,omitempty"`
+}
+
+// Status does not block.
+func (k *Keeper) Status() Status {
+	h := k.held.Load()
+	leaf := h.pair.Leaf
+	s := Status{Identity: h.self, Hosts: slices.Clone(leaf.DNSNames), Issuer: leaf.Issuer.CommonName, Renews: h.signer != nil}
+	for _, ip := range leaf.IPAddresses {
+		s.Hosts = append(s.Hosts, ip.String())
+	}
+	used := []*x509.Certificate{leaf, k.atDoors().Leaf}
+	for _, root := range h.roots {
+		if bytes.Equal(root.RawSubject, leaf.RawIssuer) {
+			used = append(used, root)
+		}
+	}
+	first := slices.MinFunc(used, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+	s.Expires = first.NotAfter
+	// One that is made to last a day is not about to expire all its life.
+	if time.Until(s.Expires) < min(alarmBefore, s.Expires.Sub(first.NotBefore)/5) {
+		s.Alarm = fmt.Sprintf("the certificate %q expires at %s (replace it)", first.Subject.CommonName, s.Expires.Format(time.RFC3339))
+	}
+	if trouble := k.trouble.Load(); trouble != nil {
+		s.Alarm = *trouble
+	}
+	return s
+}
+
+// GossipKey returns the key that the folder had when it was opened. It must not be changed.
+func (k *Keeper) GossipKey() []byte { return k.gossip }

@@ -1,0 +1,241 @@
+package cert
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/wire"
+)
+
+// Bounds of what is read before, and after, the other end is known.
+const (
+	maxOpeningBytes = 4 << 10
+	maxAnswerBytes  = 256 << 10
+)
+
+// What a connection is opened for.
+const (
+	forMember = "member"
+	forLogin  = "login"
+	forJoin   = "join"
+	forRenew  = "renew"
+)
+
+var (
+	// ErrRefused is what errors.Is finds when the other end has said no.
+	ErrRefused = errors.New("refused")
+	// ErrLater makes the refusal of a login one that is worth another try.
+	ErrLater = errors.New("try again")
+
+	errServed = errors.New("cert: the connection has served its purpose")
+)
+
+// Opening is the first message on a connection: its length in four bytes, and JSON.
+type Opening struct {
+	For    string   `json:"for"`
+	User   string   `json:"user,omitempty"`
+	Secret string   `json:"secret,omitempty"`
+	As     Identity `json:"as,omitzero"`   // who wants to join
+	Key    []byte   `json:"key,omitempty"` // its public key, in PKIX form
+}
+
+// answer is the reply to an Opening, in the same form.
+type answer struct {
+	Refusal string `json:"refusal,omitempty"`
+	Later   bool   `json:"later,omitempty"`
+	Files   files  `json:"files,omitempty"`
+}
+
+func say(w io.Writer, v any) error {
+	b, err := json.Marshal(v)
+	if err == nil {
+		_, err = w.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(b))), b...))
+	}
+	return err
+}
+
+func hear(r io.Reader, v any, limit uint32) error {
+	var n uint32
+	if err := binary.Read(r, binary.BigEndian, &n); err != nil {
+		return err
+	}
+	if n > limit {
+		return wire.ErrFrameTooLarge
+	}
+	b, err := io.ReadAll(io.LimitReader(r, int64(n)))
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(b, v)
+}
+
+// abrupt is a TLS connection that closes without a farewell, which could wait for seconds on a
+// peer that does not read. Frames tell by themselves whether they are whole.
+type abrupt struct{ *tls.Conn }
+
+func (c abrupt) Close() error { return c.NetConn().Close() }
+
+// Desk is what a port does beside admitting members.
+type Desk struct {
+	// Login returns who a client is.
+	Login func(ctx context.Context, user, secret string, from net.Addr) (any, error)
+	// Note hears of every certificate that is asked for, and of those that are refused.
+	Note func(what string, from net.Addr, err error)
+}
+
+// Listener closes a listener to all but the members of this grid and those whom desk lets in.
+func (k *Keeper) Listener(l net.Listener, desk Desk) wire.ClosedListener {
+	return wire.ClosedListener{Listener: l, Admit: func(ctx context.Context, nc net.Conn) (*wire.Peer, error) {
+		h := k.held.Load()
+		tc := tls.Server(nc, &tls.Config{
+			MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{h.pair},
+			// The handshake proves that the other end has the key. Its chain is verified with
+			// the Opening, so that a refusal can be a sentence; no session is resumed past that.
+			ClientAuth: tls.RequestClientCert, SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true,
+		})
+		var o Opening
+		if err := hear(tc, &o, maxOpeningBytes); err != nil {
+			if plain, ok := errors.AsType[tls.RecordHeaderError](err); ok && plain.Conn != nil {
+				_, _ = io.WriteString(nc, wire.OnlyTLS) // a courtesy
+			}
+			return nil, err
+		}
+		peer, given, err := k.receive(ctx, h, tc, &o, desk)
+		switch {
+		case err != nil:
+			return nil, errors.Join(err, say(tc, answer{Refusal: err.Error(), Later: errors.Is(err, ErrLater)}))
+		case peer == nil:
+			return nil, errors.Join(errServed, say(tc, answer{Files: given}))
+		}
+		return peer, say(tc, answer{})
+	}}
+}
+
+// receive returns who is at the other end, or the files that it has come for.
+func (k *Keeper) receive(ctx context.Context, h *holding, tc *tls.Conn, o *Opening, desk Desk) (*wire.Peer, files, error) {
+	from, chain := tc.RemoteAddr(), tc.ConnectionState().PeerCertificates
+	shown := func(role Role) (Identity, error) {
+		id, err := verify(chain, h.options(x509.ExtKeyUsageClientAuth), Identity{Role: role, Cluster: h.self.Cluster})
+		if err != nil {
+			desk.Note("connect as a "+string(role), from, err)
+		}
+		return id, err
+	}
+	switch {
+	case o.For == forMember:
+		id, err := shown(Member)
+		return &wire.Peer{Conn: abrupt{tc}, Member: id.Name}, nil, err
+	case o.For == forLogin:
+		who, err := desk.Login(ctx, o.User, o.Secret, from)
+		return &wire.Peer{Conn: abrupt{tc}, Client: who}, nil, err
+	case o.For == forJoin && h.signer != nil:
+		given, err := k.welcome(h, o)
+		desk.Note(fmt.Sprintf("join as %.8s %.64s", o.As.Role, o.As.Name), from, err)
+		return nil, given, err
+	case o.For == forRenew && h.signer != nil:
+		id, err := shown(Writer)
+		if err != nil {
+			return nil, nil, err
+		}
+		given, err := k.forWriter(h, id.Name, chain[0].PublicKey)
+		desk.Note("renew the certificate of writer "+id.Name, from, err)
+		return nil, given, err
+	}
+	return nil, nil, fmt.Errorf("this %s does not answer %.16q", h.self.Role, o.For)
+}
+
+// call is the dialing end of an Opening.
+type call struct {
+	Opening
+	pair  tls.Certificate // zero: none is shown
+	trust func(chain []*x509.Certificate) error
+}
+
+// open fails with a *wire.RejectedError if one end does not accept the other.
+func (c *call) open(ctx context.Context, dial wire.Dialer, addr string) (net.Conn, files, error) {
+	nc, err := dial(ctx, addr)
+	if err != nil {
+		return nil, nil, err
+	}
+	rejected := func(reason error) error { return &wire.RejectedError{Addr: addr, Reason: reason} }
+	host, _, _ := net.SplitHostPort(addr)
+	tc := tls.Client(nc, &tls.Config{
+		MinVersion: tls.VersionTLS13, ServerName: host, DynamicRecordSizingDisabled: true,
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &c.pair, nil },
+		InsecureSkipVerify:   true, //nolint:gosec // VerifyConnection checks the chain, and the role with it
+		VerifyConnection: func(s tls.ConnectionState) error {
+			if err := c.trust(s.PeerCertificates); err != nil {
+				return rejected(err)
+			}
+			return nil
+		},
+	})
+	stop := context.AfterFunc(ctx, func() { nc.Close() })
+	var a answer
+	if err = say(tc, c.Opening); err == nil {
+		err = hear(tc, &a, maxAnswerBytes)
+	}
+	_, plain := errors.AsType[tls.RecordHeaderError](err)
+	switch {
+	case !stop():
+		err = context.Cause(ctx)
+	case plain:
+		err = rejected(errors.New("it does not speak TLS (it is open and needs no login, or this is another port)"))
+	case err != nil:
+	case a.Later:
+		err = errors.New(a.Refusal)
+	case a.Refusal != "":
+		err = rejected(fmt.Errorf("%w: %s", ErrRefused, a.Refusal))
+	default:
+		return &wire.Peer{Conn: abrupt{tc}}, a.Files, nil
+	}
+	nc.Close()
+	return nil, nil, err
+}
+
+// callOf returns a call with the certificate of this process, to one of its grid that has a role.
+func (h *holding) callOf(purpose string, role Role) *call {
+	return &call{Opening: Opening{For: purpose}, pair: h.pair, trust: func(chain []*x509.Certificate) error {
+		_, err := verify(chain, h.options(x509.ExtKeyUsageServerAuth), Identity{Role: role, Cluster: h.self.Cluster})
+		return err
+	}}
+}
+
+// Dialer returns how this member reaches the processes of its grid that have a role.
+func (k *Keeper) Dialer(role Role) wire.Dialer {
+	return func(ctx context.Context, addr string) (net.Conn, error) {
+		nc, _, err := k.held.Load().callOf(forMember, role).open(ctx, k.cfg.Dial, addr)
+		if _, ok := errors.AsType[*wire.RejectedError](err); ok && time.Since(time.Unix(k.warned.Load(), 0)) >= warnEvery {
+			k.warned.Store(time.Now().Unix())
+			k.cfg.Logger.Warn("a connection within the grid is rejected", "err", err)
+		}
+		return nc, err
+	}
+}
+
+// LoginDialer returns how a client reaches members. It tells its secret only to one whose
+// certificate is a member's, names the host dialed, and is signed by one of roots; nil are those
+// of the system.
+func LoginDialer(dial wire.Dialer, roots *x509.CertPool, user, secret string) wire.Dialer {
+	return func(ctx context.Context, addr string) (net.Conn, error) {
+		host, _, err := net.SplitHostPort(addr)
+		if err != nil {
+			return nil, err
+		}
+		c := call{Opening: Opening{For: forLogin, User: user, Secret: secret}, trust: func(chain []*x509.Certificate) error {
+			_, err := verify(chain, x509.VerifyOptions{Roots: roots, DNSName: cmp.Or(host, "localhost")}, Identity{Role: Member})
+			return err
+		}}
+		nc, _, err := c.open(ctx, dial, addr)
+		return nc, err
+	}
+}
