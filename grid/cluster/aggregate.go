@@ -2,187 +2,354 @@ package cluster
 
 import (
 	"context"
-	"encoding/binary"
-	"errors"
 	"fmt"
+	"runtime"
 	"sync"
+	"sync/atomic"
+	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
-	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// Aggregate asks what the entries of some partitions that pass a filter amount
-// to. It may have to look at every entry, but writes never wait for that; so
-// there is no limit on entries examined.
-type Aggregate struct {
-	Space      space.ID
-	Template   []byte // canonical msgpack map; nil passes every entry
-	Predicate  []byte // binary form of a predicate.Predicate; nil passes every entry
-	Spec       *aggregate.Spec
-	Partitions []space.PartitionID // nil, for a Router only: all
-	// Archive, for a Router only, takes in the archived entries of a space with a
-	// memory limit. Each partition is gone through as by Browse, at no single moment.
-	Archive bool
-	// Whole is as in Match. A Router goes on as with Archive then.
-	Whole bool
-}
+const (
+	// aggregateTurn is how long one answer to an Aggregate may be worked on, but
+	// for the partitions begun by then: a lost one costs no more than that.
+	aggregateTurn = 500 * time.Millisecond
+	// aggregateLook is how many entries are taken in between two looks at the
+	// context and at whether the partition is still the same.
+	aggregateLook = 512
+	// viewTries is how often a partition is read beside its commands before its
+	// content is cut between two of them.
+	viewTries = 2
+)
 
-// Aggregated is the answer to an Aggregate.
-type Aggregated struct {
-	Code space.Code
-	// Done is how many of the partitions, from the first on, are in the answer:
-	// at least one.
-	Done    int
-	Partial []byte // encoded aggregate.Partial
-}
-
-// Aggregate asks every group for its part, all at once, and merges the answers.
-// Each partition is seen at one moment, another one for each. The error may be a
-// *space.Error that says which limit of the aggregate package was exceeded.
-func (r *Router) Aggregate(ctx context.Context, level Level, q Aggregate) (*aggregate.Partial, error) {
-	total, err := r.aggregate(ctx, level, q)
-	if q.Whole && errors.Is(err, space.ErrArchived) {
-		q.Archive, q.Whole = true, false
-		return r.aggregate(ctx, level, q)
+// Aggregate implements Service.
+func (n *Node) Aggregate(ctx context.Context, g GroupID, level Level, q Aggregate) (Aggregated, error) {
+	h := n.held(g)
+	if h == nil {
+		return Aggregated{}, &NotLeaderError{Group: g}
 	}
-	return total, err
-}
-
-// countsAll reports whether the number of entries is all that is asked for: it is known
-// without looking at them, wherever they are.
-func (q *Aggregate) countsAll() bool {
-	return q.Spec.CountsOnly() && len(q.Template) == 0 && len(q.Predicate) == 0
-}
-
-func (r *Router) aggregate(ctx context.Context, level Level, q Aggregate) (*aggregate.Partial, error) {
-	each := r.aggregateGroup
-	if q.Archive && !q.countsAll() {
-		each = r.aggregateArchive // every page of which has a time limit of its own
-	} else {
-		var cancel context.CancelFunc
-		ctx, cancel = bounded(ctx)
-		defer cancel()
+	l := h.serving()
+	if level == Linearizable && l == nil {
+		return Aggregated{}, h.notLeader()
 	}
-	total, err := aggregate.New(q.Spec)
+	if len(q.Partitions) == 0 {
+		return Aggregated{}, &space.Error{Code: space.CodeInvalid, Detail: "an aggregate of no partition"}
+	}
+	for _, id := range q.Partitions {
+		p := h.host.partition(id)
+		if p == nil {
+			return Aggregated{}, &NotLeaderError{Group: g}
+		}
+		if l != nil {
+			if err := h.acquaint(ctx, l, p, q.Space); err != nil {
+				return Aggregated{}, err
+			}
+		}
+		if _, code := p.Get(q.Space, nil); code == space.CodeNoSpace {
+			return Aggregated{Code: code}, nil
+		}
+		if q.Whole && !rpc.CountsAll(&q) && p.ArchivesSpace(q.Space) {
+			return Aggregated{Code: space.CodeArchived}, nil
+		}
+	}
+	if level == Local {
+		l = nil // what is applied here, whatever the leader's clock says
+	}
+	total, done, err := h.aggregate(ctx, l, &q)
+	if err == nil && level == Linearizable {
+		err = h.confirm(ctx, l)
+	}
 	if err != nil {
-		return nil, err
+		return Aggregated{}, err
 	}
-	partitions := q.Partitions
-	if partitions == nil {
-		for p := range r.State().Table {
-			partitions = append(partitions, space.PartitionID(p))
-		}
+	return Aggregated{Done: done, Partial: total.Append(nil)}, nil
+}
+
+// aggregate answers for the first partitions of q, as many as one turn takes.
+func (h *held) aggregate(ctx context.Context, l *leadership, q *Aggregate) (total *aggregate.Partial, done int, err error) {
+	pass, err := space.NewFilter(q.Template, q.Predicate)
+	if err != nil {
+		return nil, 0, err
 	}
-	var mu sync.Mutex // guards total and err
-	ctx, fail := context.WithCancel(ctx)
-	defer fail()
-	eachGroup(r, partitions, func(p space.PartitionID) space.PartitionID { return p }, func(g GroupID, of []space.PartitionID) {
-		failed := each(ctx, g, level, q, of, func(part *aggregate.Partial) error {
-			mu.Lock()
-			defer mu.Unlock()
-			return total.Merge(part)
-		})
-		if failed == nil {
-			return
-		}
-		mu.Lock()
-		defer mu.Unlock()
+	if total, err = aggregate.New(q.Spec); err != nil {
+		return nil, 0, err
+	}
+	if q.Spec.CountsOnly() && pass.All() {
+		n, err := h.count(ctx, l, q)
 		if err == nil {
-			err = failed
-			fail() // the others need not go on
+			total.AddCount(n)
+		}
+		return total, len(q.Partitions), err
+	}
+	turn := aggregateTurns{begun: time.Now(), of: q.Partitions, pass: &pass}
+	turn.scan.Store(pass.All())
+	// One core is left for the commands.
+	workers := min(max(1, runtime.GOMAXPROCS(0)-1), len(q.Partitions))
+	parts := make([]*aggregate.Partial, workers)
+	var wg sync.WaitGroup
+	for w := range workers {
+		wg.Go(func() {
+			mine, err := aggregate.New(q.Spec)
+			for err == nil {
+				id, ok := turn.next()
+				if !ok {
+					break
+				}
+				var part *aggregate.Partial
+				if part, err = h.aggregatePartition(ctx, l, q, &turn, id); err == nil {
+					err = mine.Merge(part)
+				}
+			}
+			parts[w] = mine
+			turn.end(err)
+		})
+	}
+	wg.Wait()
+	if turn.mu.err != nil {
+		return nil, 0, turn.mu.err
+	}
+	for _, part := range parts {
+		if err := total.Merge(part); err != nil {
+			return nil, 0, err
+		}
+	}
+	return total, turn.mu.given, nil
+}
+
+// aggregateTurns gives the partitions of one answer out to those who work on it.
+type aggregateTurns struct {
+	begun time.Time
+	of    []space.PartitionID
+	pass  *space.Filter
+	scan  atomic.Bool // no index leads to what passes: it is not asked for any more
+
+	mu struct {
+		sync.Mutex
+		given int // partitions, from the first on
+		err   error
+	}
+}
+
+// next returns a partition to work on, false if none is left or time is up.
+func (t *aggregateTurns) next() (space.PartitionID, bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.mu.err != nil || t.mu.given == len(t.of) || t.mu.given > 0 && time.Since(t.begun) > aggregateTurn {
+		return 0, false
+	}
+	t.mu.given++
+	return t.of[t.mu.given-1], true
+}
+
+// end notes how one of the workers ended: after a failure the others stop.
+func (t *aggregateTurns) end(err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.mu.err == nil {
+		t.mu.err = err
+	}
+}
+
+// aggregatePartition answers for one partition as it is at one moment. What an
+// index leads to it gathers between two commands. Otherwise it reads beside the
+// commands; where these do not let it finish, what the space holds is cut between
+// two of them and read from there. An entry whose lease has ended by the clock of
+// leadership l, if there is one, is removed first, as in read.
+func (h *held) aggregatePartition(ctx context.Context, l *leadership, q *Aggregate, turn *aggregateTurns, id space.PartitionID) (*aggregate.Partial, error) {
+	p := h.host.partition(id)
+	if p == nil {
+		return nil, &NotLeaderError{Group: h.id}
+	}
+	now := space.Never
+	if l != nil {
+		now = l.now(id)
+	}
+	for tries := 0; ; tries++ {
+		w := walk{ctx: ctx, pass: turn.pass, now: now}
+		var err error
+		if w.part, err = aggregate.New(q.Spec); err != nil {
+			return nil, err
+		}
+		done := false
+		if !turn.scan.Load() {
+			done, err = h.walkGathered(ctx, &w, turn, id, q.Space)
+		}
+		if err == nil && !done && tries >= viewTries {
+			done, err = true, h.walkCut(ctx, &w, id, q.Space)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if !done && !p.ViewLong(func(steady func() bool) {
+			w.steady = steady
+			w.code = p.Scan(q.Space, 0, w.entry)
+		}) {
+			continue
+		}
+		switch {
+		case w.err != nil:
+			return nil, w.err
+		case w.code != space.OK:
+			return nil, w.code.Err()
+		case !w.ended:
+			return w.part, nil
+		}
+		if err := h.tick(ctx, l, id); err != nil {
+			return nil, err
+		}
+		if now, err = h.ended(ctx, id, now); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// ended returns space.Never if all leases of a partition that had to end by a
+// moment have ended, and the moment otherwise. An entry past its lease that is
+// still there then waits for the outcome of a transaction, and counts until it.
+func (h *held) ended(ctx context.Context, id space.PartitionID, by space.Time) (space.Time, error) {
+	err := h.group.Inspect(ctx, func() {
+		if p := h.host.partition(id); p == nil || p.NextDeadline() > by || p.NextDeadline() == space.Never {
+			by = space.Never
 		}
 	})
 	if err != nil {
-		return nil, err
+		return by, h.closing(err)
 	}
-	return total, nil
+	return by, nil
 }
 
-// aggregateGroup asks one group until all of its partitions are in.
-func (r *Router) aggregateGroup(ctx context.Context, g GroupID, level Level, q Aggregate, of []space.PartitionID, merge func(*aggregate.Partial) error) error {
-	for len(of) > 0 {
-		q.Partitions = of
-		a, err := ask(ctx, r, g, level, func(ctx context.Context, svc Service) (Aggregated, error) { return svc.Aggregate(ctx, g, level, q) })
-		if err == nil && level == Local && a.Code == space.CodeNoSpace {
-			level = Linearizable // as in Read
-			continue
+// walkGathered walks through what an index leads to, if it does so in one step.
+func (h *held) walkGathered(ctx context.Context, w *walk, turn *aggregateTurns, id space.PartitionID, of space.ID) (bool, error) {
+	var found []space.Entry
+	reach := space.Unindexed
+	err := h.group.Inspect(ctx, func() {
+		if p := h.host.partition(id); p != nil {
+			found, reach = p.Gather(nil, of, turn.pass)
 		}
-		if err == nil {
-			err = a.Code.Err()
+	})
+	if err != nil {
+		return false, h.closing(err)
+	}
+	if reach == space.Unindexed {
+		turn.scan.Store(true) // all partitions have the same indexes
+	}
+	for _, e := range found {
+		if !w.entry(e) {
+			break
 		}
-		if err != nil {
-			return err
+	}
+	return reach == space.Indexed, nil
+}
+
+// closing is the error of a look between two commands that did not happen.
+func (h *held) closing(err error) error {
+	return fmt.Errorf("%w: the replica of group %d is closing, or the request's time is up: %w", ErrUnavailable, h.id, rpc.WithoutDoubt(err))
+}
+
+// walkCut walks through what a space holds between two commands.
+func (h *held) walkCut(ctx context.Context, w *walk, id space.PartitionID, of space.ID) error {
+	var content *space.Content
+	err := h.group.Inspect(ctx, func() {
+		if p := h.host.partition(id); p != nil {
+			content, w.code = p.Content(of)
 		}
-		if a.Done < 1 || a.Done > len(of) {
-			return fmt.Errorf("cluster: a member answered for %d of %d partitions", a.Done, len(of))
-		}
-		part, err := aggregate.DecodePartial(q.Spec, a.Partial)
-		if err != nil {
-			return err
-		}
-		if err := merge(part); err != nil {
-			return err
-		}
-		of = of[a.Done:]
+	})
+	switch {
+	case err != nil:
+		return h.closing(err)
+	case content != nil:
+		content.Scan(w.entry)
+	case w.code == space.OK:
+		return &NotLeaderError{Group: h.id}
 	}
 	return nil
 }
 
-// Aggregate implements Service.
-func (r *Remote) Aggregate(ctx context.Context, g GroupID, level Level, q Aggregate) (Aggregated, error) {
-	b, err := r.call(ctx, callAggregate, appendAggregate(nil, g, level, &q))
-	if err != nil {
-		return Aggregated{}, err
-	}
-	a, err := parseAggregated(b)
-	return a, damaged(err)
+// walk takes in the entries of one partition.
+type walk struct {
+	ctx    context.Context
+	pass   *space.Filter
+	part   *aggregate.Partial
+	steady func() bool // nil: what is walked through does not change
+	now    space.Time  // leases that end by then have ended; Never: whatever is there counts
+
+	seen  int
+	code  space.Code
+	ended bool // an entry's lease has ended
+	err   error
 }
 
-// maxSpecBytes bounds an encoded specification: the columns' paths and names.
-const maxSpecBytes = 64 << 10
-
-func appendAggregate(dst []byte, g GroupID, level Level, q *Aggregate) []byte {
-	dst = binary.AppendUvarint(dst, uint64(g))
-	dst = append(dst, byte(level))
-	dst = binary.AppendUvarint(dst, uint64(q.Space))
-	dst = wire.AppendBytes(dst, q.Template)
-	dst = wire.AppendBytes(dst, q.Predicate)
-	dst = wire.AppendBytes(dst, q.Spec.Append(nil))
-	dst = binary.AppendUvarint(dst, uint64(len(q.Partitions)))
-	for _, p := range q.Partitions {
-		dst = binary.AppendUvarint(dst, uint64(p))
+// entry takes in one entry; false when there is no sense in going on.
+func (w *walk) entry(e space.Entry) bool {
+	if w.seen++; w.seen%aggregateLook == 0 {
+		if w.err = w.ctx.Err(); w.err != nil {
+			w.err = fmt.Errorf("%w: %w", ErrUnavailable, w.err)
+			return false
+		}
+		if w.steady != nil && !w.steady() {
+			return false
+		}
 	}
-	return wire.AppendBool(dst, q.Whole)
+	if e.Claimed {
+		return true
+	}
+	if w.now != space.Never && past(&e, w.now) {
+		w.ended = true
+		return false
+	}
+	if !w.pass.Matches(e.Kind, e.Value) {
+		return true
+	}
+	w.err = w.part.Add(e.Key, fieldsOf(&e))
+	return w.err == nil
 }
 
-func parseAggregate(b []byte) (GroupID, Level, Aggregate, error) {
-	p := wire.NewParser(b)
-	g, level := GroupID(p.Uvarint()), Level(p.Byte())
-	q := Aggregate{
-		Space: space.ID(p.Uvarint()), Template: p.Bytes(space.MaxValueBytes), Predicate: p.Bytes(space.MaxValueBytes),
+// fieldsOf returns the fields of an entry, nil if it has none.
+func fieldsOf(e *space.Entry) []byte {
+	if e.Kind != space.KindFields {
+		return nil
 	}
-	spec := p.Bytes(maxSpecBytes)
-	for range parseCount(p, MaxPartitions, 1) {
-		q.Partitions = append(q.Partitions, parsePartition(p))
-	}
-	q.Whole = p.Bool()
-	if err := p.End(); err != nil {
-		return 0, 0, Aggregate{}, err
-	}
-	s, err := aggregate.DecodeSpec(spec)
-	q.Spec = &s
-	return g, level, q, err
+	return e.Value
 }
 
-func appendAggregated(dst []byte, a *Aggregated) []byte {
-	dst = append(dst, byte(a.Code))
-	dst = binary.AppendUvarint(dst, uint64(a.Done))
-	return wire.AppendBytes(dst, a.Partial)
-}
-
-func parseAggregated(b []byte) (Aggregated, error) {
-	p := wire.NewParser(b)
-	a := Aggregated{Code: space.Code(p.Byte()), Done: int(min(p.Uvarint(), MaxPartitions)), Partial: p.Bytes(maxRequestBytes)}
-	return a, p.End()
+// count returns the number of entries of q's partitions without reading them.
+// Leases and claims that have ended by the clock of leadership l, if there is
+// one, are ended first.
+func (h *held) count(ctx context.Context, l *leadership, q *Aggregate) (int, error) {
+	for {
+		n, gone := 0, false
+		var due []systemCommand
+		look := func() {
+			for _, id := range q.Partitions {
+				p := h.host.partition(id)
+				if p == nil {
+					gone = true
+					return
+				}
+				if l != nil {
+					if d := p.NextDeadline(); d != space.Never && d <= l.now(id) {
+						due = append(due, systemCommand{id, space.TickCommand()})
+					}
+				}
+				n += p.Count(q.Space)
+			}
+		}
+		if l == nil {
+			look()
+		} else if err := h.group.Inspect(ctx, look); err != nil {
+			return 0, h.closing(err)
+		}
+		switch {
+		case gone:
+			return 0, &NotLeaderError{Group: h.id}
+		case len(due) == 0:
+			return n, nil
+		}
+		if err := h.order(ctx, l, due); err != nil {
+			return 0, fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(err))
+		}
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
@@ -291,16 +292,16 @@ func FuzzAggregateFrames(f *testing.F) {
 	spec := &aggregate.Spec{GroupBy: []string{"section"}, Columns: []aggregate.Column{aggregate.Count(), aggregate.Top(3, "price")}}
 	q := Aggregate{Space: 7, Template: []byte{0x80}, Spec: spec, Partitions: []space.PartitionID{1, 5}}
 	a := Aggregated{Done: 2, Partial: []byte("partial")}
-	f.Add(appendAggregate(nil, 3, Local, &q), appendAggregated(nil, &a))
+	f.Add(rpc.AppendAggregate(nil, 3, Local, &q), rpc.AppendAggregated(nil, &a))
 	f.Fuzz(func(t *testing.T, request, answer []byte) {
-		if g, level, q, err := parseAggregate(request); err == nil {
-			again := appendAggregate(nil, g, level, &q)
-			if g2, level2, q2, err := parseAggregate(again); err != nil || g2 != g || level2 != level || !reflect.DeepEqual(q2, q) {
+		if g, level, q, err := rpc.ParseAggregate(request); err == nil {
+			again := rpc.AppendAggregate(nil, g, level, &q)
+			if g2, level2, q2, err := rpc.ParseAggregate(again); err != nil || g2 != g || level2 != level || !reflect.DeepEqual(q2, q) {
 				t.Fatalf("%+v reads as %+v, %v", q, q2, err)
 			}
 		}
-		if a, err := parseAggregated(answer); err == nil {
-			if b, err := parseAggregated(appendAggregated(nil, &a)); err != nil || !reflect.DeepEqual(a, b) {
+		if a, err := rpc.ParseAggregated(answer); err == nil {
+			if b, err := rpc.ParseAggregated(rpc.AppendAggregated(nil, &a)); err != nil || !reflect.DeepEqual(a, b) {
 				t.Fatalf("%+v reads as %+v, %v", a, b, err)
 			}
 		}
@@ -311,19 +312,19 @@ func FuzzAggregateFrames(f *testing.F) {
 func FuzzBrowseFrames(f *testing.F) {
 	q := Browse{Space: 7, Partition: 3, Template: []byte{0x80}, Behind: []byte("key"), Since: 12, Limit: 10}
 	b := Browsed{Next: []byte("key"), Since: 12, Entries: []space.Entry{{Key: []byte("a"), Value: []byte("b"), Version: 3}}}
-	f.Add(encodeBrowse(3, Local, &q), appendBrowsed(nil, &b))
+	f.Add(rpc.EncodeBrowse(3, Local, &q), rpc.AppendBrowsed(nil, &b))
 	q.Spec = &aggregate.Spec{Columns: []aggregate.Column{aggregate.Count()}}
 	b = Browsed{Partial: []byte("partial")}
-	f.Add(encodeBrowse(3, Linearizable, &q), appendBrowsed(nil, &b))
+	f.Add(rpc.EncodeBrowse(3, Linearizable, &q), rpc.AppendBrowsed(nil, &b))
 	f.Fuzz(func(t *testing.T, request, answer []byte) {
-		if g, level, q, err := parseBrowse(request); err == nil {
-			again := encodeBrowse(g, level, &q)
-			if g2, level2, q2, err := parseBrowse(again); err != nil || g2 != g || level2 != level || !reflect.DeepEqual(q2, q) {
+		if g, level, q, err := rpc.ParseBrowse(request); err == nil {
+			again := rpc.EncodeBrowse(g, level, &q)
+			if g2, level2, q2, err := rpc.ParseBrowse(again); err != nil || g2 != g || level2 != level || !reflect.DeepEqual(q2, q) {
 				t.Fatalf("%+v reads as %+v, %v", q, q2, err)
 			}
 		}
-		if a, err := parseBrowsed(answer); err == nil {
-			if b, err := parseBrowsed(appendBrowsed(nil, &a)); err != nil || !reflect.DeepEqual(a, b) {
+		if a, err := rpc.ParseBrowsed(answer); err == nil {
+			if b, err := rpc.ParseBrowsed(rpc.AppendBrowsed(nil, &a)); err != nil || !reflect.DeepEqual(a, b) {
 				t.Fatalf("%+v reads as %+v, %v", a, b, err)
 			}
 		}

@@ -5,9 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
@@ -50,30 +54,30 @@ func (n *Node) lookup(ctx context.Context, m MemberID, gets []Get) ([]Found, spa
 		}
 		return archive.Lookup(ctx, gets, maxLookupBytes)
 	}
-	b, err := n.call(ctx, m, callLookup, appendRead(nil, 0, Local, gets))
+	b, err := n.call(ctx, m, rpc.CallLookup, rpc.AppendRead(nil, 0, Local, gets))
 	if err != nil {
 		return nil, space.Position{}, err
 	}
 	p := wire.NewParser(b)
-	at := parsePosition(p)
-	found, err := parseFound(b[len(b)-p.Len():], len(gets))
-	return found, at, damaged(err)
+	at := rpc.ParsePosition(p)
+	found, err := rpc.ParseFound(b[len(b)-p.Len():], len(gets))
+	return found, at, rpc.Damaged(err)
 }
 
 // answerLookup answers another member.
 func (n *Node) answerLookup(ctx context.Context, body []byte) ([]byte, error) {
-	_, _, gets, err := parseRead(body)
+	_, _, gets, err := rpc.ParseRead(body)
 	if err == nil && len(gets) == 0 {
 		err = wire.ErrMalformed
 	}
 	if err != nil {
-		return nil, malformed(err)
+		return nil, rpc.Malformed(err)
 	}
 	found, at, err := n.lookup(ctx, n.name, gets)
 	if err != nil {
 		return nil, err
 	}
-	return appendFound(appendPosition(nil, at), found), nil
+	return rpc.AppendFound(rpc.AppendPosition(nil, at), found), nil
 }
 
 // errBehind is why no store has answered that could be reached.
@@ -82,12 +86,21 @@ var errBehind = errors.New("those that answer are not as far as the partition")
 // errAlone is why a store cannot be replaced.
 var errAlone = errors.New("there is no other store")
 
-// stores returns the members whose stores follow the group, this one first.
-func (h *held) stores() []MemberID {
+// stores returns the members whose stores follow the group, this one first, and last those of
+// the group that a partition has just come from.
+func (h *held) stores(p space.PartitionID) []MemberID {
 	all := []MemberID{h.n.name}
 	for _, m := range h.group.Status().Members {
 		if id := MemberID(m.ID.Member); id != h.n.name {
 			all = append(all, id)
+		}
+	}
+	s := h.n.control.State()
+	if mv, ok := control.ScaleOf(s).MoveOf(h.id); ok && mv.Partition == p {
+		for _, r := range s.Groups[mv.From-1].Replicas {
+			if !slices.Contains(all, r.Member) {
+				all = append(all, r.Member)
+			}
 		}
 	}
 	return all
@@ -119,9 +132,9 @@ func (h *held) askStores(ctx context.Context, p *carried, need func() space.Seq,
 	for {
 		var least space.Seq
 		if err := h.group.Inspect(ctx, func() { least = need() }); err != nil {
-			return 0, fmt.Errorf("%w: %w", ErrUnavailable, withoutDoubt(err))
+			return 0, fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(err))
 		}
-		for _, m := range h.stores() {
+		for _, m := range h.stores(p.ID()) {
 			at, err := ask(ctx, m)
 			if err != nil {
 				reason = err
@@ -129,8 +142,8 @@ func (h *held) askStores(ctx context.Context, p *carried, need func() space.Seq,
 				return seq, nil
 			}
 		}
-		if !pause(ctx, archiveEvery) {
-			return 0, fmt.Errorf("%w: no store that holds archived entries of partition %d answers: %w", ErrUnavailable, p.ID(), withoutDoubt(reason))
+		if !backoff.Pause(ctx, archiveEvery) {
+			return 0, fmt.Errorf("%w: no store that holds archived entries of partition %d answers: %w", ErrUnavailable, p.ID(), rpc.WithoutDoubt(reason))
 		}
 	}
 }
@@ -144,7 +157,7 @@ func (h *held) recall(ctx context.Context, p *carried, get *Get, found *Found) e
 		}
 	})
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrUnavailable, withoutDoubt(err))
+		return fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(err))
 	}
 	if !archived {
 		if found.Code == space.CodeArchived {
@@ -225,7 +238,7 @@ func (h *held) loadFrom(ctx context.Context, l *leadership, p *carried, gets []G
 		out := h.propose(ctx, l, []Submission{load})[0]
 		if out.Err != nil {
 			// Loading is no effect of the command that needs it.
-			return fmt.Errorf("%w: %w", ErrUnavailable, withoutDoubt(out.Err))
+			return fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(out.Err))
 		}
 		r, err := space.DecodeReply(out.Reply)
 		switch {
@@ -282,7 +295,7 @@ func (h *held) submitLoaded(ctx context.Context, l *leadership, sub Submission) 
 
 // Stored implements StoreSource. It waits for a store that has come as far as at.
 func (s *storeSource) Stored(ctx context.Context, at space.Seq, fn func(space.ID, *space.Entry) error) error {
-	n, p := s.h.n, s.h.host.partition(s.id)
+	n, p := s.h.n, s.h.host.holds(s.id)
 	archive, ok := n.cfg.Store.(Archive)
 	if !ok || p == nil {
 		return fmt.Errorf("%w: member %s keeps no archive", ErrUnavailable, n.name)
@@ -294,8 +307,8 @@ func (s *storeSource) Stored(ctx context.Context, at space.Seq, fn func(space.ID
 		if err == nil || begun {
 			return err
 		}
-		if !errors.Is(err, errBehind) || !pause(waits, storedEvery) {
-			return fmt.Errorf("%w: no store that holds archived entries of partition %d can be read: %w", ErrUnavailable, s.id, withoutDoubt(err))
+		if !errors.Is(err, errBehind) || !backoff.Pause(waits, storedEvery) {
+			return fmt.Errorf("%w: no store that holds archived entries of partition %d can be read: %w", ErrUnavailable, s.id, rpc.WithoutDoubt(err))
 		}
 	}
 }
@@ -306,7 +319,7 @@ func (s *storeSource) readAny(ctx context.Context, archive Archive, p *carried, 
 	n := s.h.n
 	_, doubted := s.h.doubted.Load(s.id)
 	reason := errAlone
-	for _, m := range s.h.stores() {
+	for _, m := range s.h.stores(s.id) {
 		if m == n.name && (doubted || !s.external) {
 			continue
 		}

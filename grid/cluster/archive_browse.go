@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
 	"github.com/spacegrid/spacegrid/internal/wire"
@@ -22,45 +23,6 @@ const (
 	browseLook  = 1 << 16
 	browseBytes = 16 << 20
 )
-
-// Browse asks for entries of a partition, archived ones included, in the order of keys.
-type Browse struct {
-	Space     space.ID
-	Partition space.PartitionID
-	Template  []byte // as in Match
-	Predicate []byte // as in Match
-	Behind    []byte // the last key that was looked at; nil for none
-	// Since is the change from which on a store may be asked: that of the answer
-	// before, 0 for the first.
-	Since space.Seq
-	Limit int // entries wanted; an answer may have fewer though there are more
-	// Spec, if there is one, asks for what the entries amount to, in place of them.
-	Spec *aggregate.Spec
-}
-
-// Browsed is the answer to a Browse.
-type Browsed struct {
-	Code space.Code
-	// InMemory says that the members keep no stores: a Match finds everything.
-	InMemory bool
-	Entries  []space.Entry
-	Partial  []byte // encoded aggregate.Partial of the entries, if that was asked for
-	Next     []byte // Behind of the next question; nil if there is nothing more
-	Since    space.Seq
-}
-
-// Browse asks the group of a partition for a page of its entries, archived ones
-// included.
-func (r *Router) Browse(ctx context.Context, level Level, q Browse) (Browsed, error) {
-	ctx, cancel := bounded(ctx)
-	defer cancel()
-	table := r.State().Table
-	if int(q.Partition) >= len(table) {
-		return Browsed{}, errNoPartition(q.Partition)
-	}
-	g := table[q.Partition]
-	return ask(ctx, r, g, level, func(ctx context.Context, svc Service) (Browsed, error) { return svc.Browse(ctx, g, level, q) })
-}
 
 // Browse implements Service.
 func (n *Node) Browse(ctx context.Context, g GroupID, level Level, q Browse) (Browsed, error) {
@@ -106,7 +68,7 @@ func (n *Node) Browse(ctx context.Context, g GroupID, level Level, q Browse) (Br
 		err = h.confirm(ctx, l)
 	}
 	if err == nil && q.Spec != nil && !b.InMemory {
-		err = b.sum(q.Spec)
+		err = sumPage(&b, q.Spec)
 	}
 	if err != nil {
 		return Browsed{}, err
@@ -163,14 +125,14 @@ func (n *Node) browse(ctx context.Context, m MemberID, q *Browse) (Browsed, spac
 	if m != n.name {
 		bare := *q
 		bare.Spec = nil // whoever asks has to compare the entries first
-		b, err := n.call(ctx, m, callBrowseStore, encodeBrowse(0, Local, &bare))
+		b, err := n.call(ctx, m, rpc.CallBrowseStore, rpc.EncodeBrowse(0, Local, &bare))
 		if err != nil {
 			return Browsed{}, space.Position{}, err
 		}
 		p := wire.NewParser(b)
-		at := parsePosition(p)
-		found, err := parseBrowsed(b[len(b)-p.Len():])
-		return found, at, damaged(err)
+		at := rpc.ParsePosition(p)
+		found, err := rpc.ParseBrowsed(b[len(b)-p.Len():])
+		return found, at, rpc.Damaged(err)
 	}
 	archive, ok := n.cfg.Store.(Archive)
 	if !ok {
@@ -180,22 +142,22 @@ func (n *Node) browse(ctx context.Context, m MemberID, q *Browse) (Browsed, spac
 	if err != nil {
 		return Browsed{}, space.Position{}, err
 	}
-	page := browsePage{filter: &f, limit: min(q.Limit, maxMatched)}
+	page := browsePage{filter: &f, limit: min(q.Limit, rpc.MaxMatched)}
 	at, err := archive.Browse(ctx, q.Partition, q.Space, q.Behind, q.Since, page.take)
 	return page.Browsed, at, err
 }
 
 // answerBrowse answers another member.
 func (n *Node) answerBrowse(ctx context.Context, body []byte) ([]byte, error) {
-	_, _, q, err := parseBrowse(body)
+	_, _, q, err := rpc.ParseBrowse(body)
 	if err != nil {
-		return nil, malformed(err)
+		return nil, rpc.Malformed(err)
 	}
 	b, at, err := n.browse(ctx, n.name, &q)
 	if err != nil {
 		return nil, err
 	}
-	return appendBrowsed(appendPosition(nil, at), &b), nil
+	return rpc.AppendBrowsed(rpc.AppendPosition(nil, at), &b), nil
 }
 
 // browsePage gathers what passes a filter, within the bounds of one answer.
@@ -226,4 +188,19 @@ func (b *browsePage) take(e *space.Entry) bool {
 		b.Entries = append(b.Entries, own)
 	}
 	return true
+}
+
+// sumPage puts what the entries amount to in their place.
+func sumPage(b *Browsed, s *aggregate.Spec) error {
+	part, err := aggregate.New(s)
+	if err != nil {
+		return err
+	}
+	for i := range b.Entries {
+		if err := part.Add(b.Entries[i].Key, fieldsOf(&b.Entries[i])); err != nil {
+			return err
+		}
+	}
+	b.Entries, b.Partial = nil, part.Append(nil)
+	return nil
 }

@@ -3,6 +3,8 @@ package cluster
 import (
 	"context"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/codec"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -26,7 +28,7 @@ func (c *carried) storesArchive() (least space.Seq) {
 // archived of a partition. Once it has, it may fall behind for a moment like any other. Only
 // the goroutine that applies may call it.
 func (c *carried) stocked(marks map[space.PartitionID]space.Seq, doubted bool) bool {
-	if c.leans.Load() && !doubted { // what the group began with is in the store
+	if c.storeBacked.Load() && !doubted { // what the group began with is in the store
 		c.kept.Store(true)
 	}
 	if c.kept.Load() {
@@ -51,7 +53,15 @@ func (h *held) allStocked(ctx context.Context, l *leadership, replicas []Replica
 	need := map[space.PartitionID]space.Seq{}
 	err := h.group.Inspect(ctx, func() {
 		for id, p := range h.host.all() {
-			if least := p.storesArchive(); least > 0 {
+			least := p.storesArchive()
+			if p.Level() >= space.LevelManaged { // the folder of who leaves may be deleted
+				for _, w := range p.Status().Watermarks {
+					if w.Sink == space.StoreSink {
+						least = max(least, w.Seq)
+					}
+				}
+			}
+			if least > 0 {
 				need[id] = least
 			}
 		}
@@ -95,9 +105,9 @@ func (h *held) reportOf(ctx context.Context, m MemberID) (marks []space.Watermar
 	}
 	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
 	defer cancel()
-	e := &encoder{}
-	e.uint(uint64(h.id))
-	b, err := h.n.call(ctx, m, callReport, e.b)
+	e := &codec.Encoder{}
+	e.Uint(uint64(h.id))
+	b, err := h.n.call(ctx, m, rpc.CallReport, e.B)
 	if err != nil {
 		return nil, false, err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
 const (
@@ -86,7 +87,7 @@ func (h *held) memory(ctx context.Context, p *carried, c *space.Command, until t
 			continue
 		}
 		for p.Resident(id) > limit/int64(partitions)*archiveHold/100 {
-			if !time.Now().Before(until) || !pause(ctx, holdBackEvery) {
+			if !time.Now().Before(until) || !backoff.Pause(ctx, holdBackEvery) {
 				return h.noMemory(id)
 			}
 		}

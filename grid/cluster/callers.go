@@ -6,14 +6,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
 const (
-	// waitSlice is how long a member keeps a request open whose command waits.
-	// Then it answers that the command still waits, and the client sends the same
-	// request again: the place in line is the partition's, not the request's.
-	waitSlice = 30 * time.Second
 	// maxCallers bounds the requests that a replica keeps open. Whoever comes when
 	// there are so many is told at once that the command waits.
 	maxCallers = 1 << 16
@@ -51,7 +49,7 @@ func (c *caller) hear(reply []byte) {
 	case c.answer <- reply:
 	default: // it has one
 	}
-	poke(c.bell)
+	wake.Signal(c.bell)
 }
 
 // join adds a request, before its command is proposed, so that no answer is
@@ -117,8 +115,19 @@ func (cs *callers) release() {
 	}
 }
 
+// releaseOf does so for one partition, which may be leaving the group.
+func (cs *callers) releaseOf(p space.PartitionID) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	for id, c := range cs.mu.by {
+		for ; c != nil && id.partition == p; c = c.next {
+			c.hear(nil)
+		}
+	}
+}
+
 // submitWaiting proposes commands that all may wait, and returns when one of them
-// has its answer, when waitSlice is over, when ctx has ended, or when this replica
+// has its answer, when WaitSlice is over, when ctx has ended, or when this replica
 // does not lead any more. The outcome of the others says that they wait. They then
 // do, as far as is known here: whoever sends them again learns more.
 func (h *held) submitWaiting(ctx context.Context, l *leadership, subs []Submission, ids []waitingCommand) []Outcome {
@@ -139,7 +148,7 @@ func (h *held) submitWaiting(ctx context.Context, l *leadership, subs []Submissi
 	outs := h.submit(ctx, l, subs)
 	waits := func(out Outcome) bool { return out.Err == nil && space.Waits(out.Reply) }
 	if len(cs) == len(ids) && !slices.ContainsFunc(outs, func(out Outcome) bool { return !waits(out) }) && h.serving() != nil {
-		timer := time.NewTimer(waitSlice)
+		timer := time.NewTimer(rpc.WaitSlice)
 		defer timer.Stop()
 		select {
 		case <-bell:

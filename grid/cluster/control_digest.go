@@ -6,6 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/codec"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 )
 
 // The members' control states are compared as the replicas of partitions are. They change
@@ -27,13 +31,13 @@ func (d *controlDigest) comparable(o *controlDigest) bool {
 
 // controlDigest looks at the control state while nothing is applied to it.
 func (n *Node) controlDigest(ctx context.Context) (d controlDigest, err error) {
-	e := &encoder{}
+	e := &codec.Encoder{}
 	err = n.cgroup.Inspect(ctx, func() {
 		d.applied = n.cgroup.Applied()
 		d.since = n.cmachine.madeAt(d.applied)
-		n.control.State().encode(e)
+		control.PutState(e, n.control.State())
 	})
-	sum := sha256.Sum256(e.b)
+	sum := sha256.Sum256(e.B)
 	copy(d.state[:], sum[:])
 	return d, err
 }
@@ -43,24 +47,24 @@ func (n *Node) answerControlDigest(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &encoder{}
-	e.uint(d.since)
-	e.uint(d.applied)
-	e.b = append(e.b, d.state[:]...)
-	return e.b, nil
+	e := &codec.Encoder{}
+	e.Uint(d.since)
+	e.Uint(d.applied)
+	e.B = append(e.B, d.state[:]...)
+	return e.B, nil
 }
 
 func (n *Node) controlDigestOf(ctx context.Context, id MemberID) (c controlDigest, err error) {
 	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
 	defer cancel()
-	b, err := n.call(ctx, id, callControlDigest, nil)
+	b, err := n.call(ctx, id, rpc.CallControlDigest, nil)
 	if err != nil {
 		return c, err
 	}
-	d := &decoder{b: b}
-	c.since, c.applied = d.uint(noLimit), d.uint(noLimit)
-	d.fixed(c.state[:])
-	return c, damaged(d.done())
+	d := &codec.Decoder{B: b}
+	c.since, c.applied = d.Uint(codec.NoLimit), d.Uint(codec.NoLimit)
+	d.Fixed(c.state[:])
+	return c, rpc.Damaged(d.Done())
 }
 
 // compareControl compares the control states of all members with that of this one, which

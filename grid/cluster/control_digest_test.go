@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 )
 
 // controlLeader returns who leads the control group.
@@ -38,7 +40,7 @@ func TestControlStatesAreCompared(t *testing.T) {
 		wrong := *g.nodes[leader].control.State()
 		wrong.LastSpace += 7
 		synctest.Wait()
-		g.nodes[leader].control.state.Store(&wrong)
+		control.SwapState(g.nodes[leader].control, g.nodes[leader].control.State(), &wrong)
 		g.eventually("another member leads", func() bool { return g.controlLeader() != leader })
 		g.eventually("the status says it", func() bool { return said() == stateDiffers })
 		if reply, err := g.nodes["a"].Control(t.Context(), &RaiseLevel{}); err != nil || !errors.Is(reply.Err(), ErrNotUpgraded) {
@@ -61,7 +63,7 @@ func TestComparableControlStates(t *testing.T) {
 		}
 	}
 	m := &controlMachine{control: NewControl(), changed: func() {}}
-	form := EncodeCommand(&Form{Cluster: ClusterID{7}, Durability: Disk, Members: testMembers(1, noZone)})
+	form := EncodeCommand(&Form{Cluster: ClusterID{7}, Durability: Disk, Members: []Member{{ID: "a", Incarnation: 1, Peer: "a:1"}}})
 	m.Apply(4, [][]byte{form})
 	m.Apply(6, [][]byte{form})
 	if m.madeAt(8) != 4 {

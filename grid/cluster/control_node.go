@@ -6,7 +6,12 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/codec"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
 // controlMachine is the control group's state machine as a replica drives it.
@@ -67,18 +72,24 @@ func (controlImage) Close()                     {}
 type controlObserver struct{ n *Node }
 
 // Leading implements replica.Observer.
-func (o controlObserver) Leading(uint64) { o.n.roles.ring() }
+func (o controlObserver) Leading(uint64) { o.n.roles.Ring() }
 
 // Following implements replica.Observer.
-func (o controlObserver) Following(replica.ServerID, uint64) { o.n.roles.ring() }
+func (o controlObserver) Following(replica.ServerID, uint64) { o.n.roles.Ring() }
 
 // Control implements Service. Commands by which members settle among themselves
 // who holds what are refused.
 func (n *Node) Control(ctx context.Context, c Command) (Reply, error) {
+	own := control.MembersOwn(c)
 	switch c := c.(type) {
+	case *DismissMember:
+		return n.dismissal.dismiss(ctx, c)
 	case *RaiseLevel:
-		return n.raiseLevel(ctx, c)
-	case *Form, *AdmitMember, *SetVoters, *SetReplicas, *BeginBootstrap, *EndBootstrap, *MendReplica:
+		return upgrader{n}.raiseLevel(ctx, c)
+	case *Form, *AdmitMember, *SetVoters, *SetReplicas, *BeginBootstrap, *EndBootstrap, *MendReplica, *control.SetAccess:
+		own = true
+	}
+	if own {
 		return Reply{Code: CodeInvalid, Version: n.control.State().Version, Detail: "members settle this among themselves"}, nil
 	}
 	return n.decide(ctx, c)
@@ -87,19 +98,19 @@ func (n *Node) Control(ctx context.Context, c Command) (Reply, error) {
 // decide proposes a command to the control group until it is settled and this
 // member has what came of it. Commands to the control group may be repeated.
 func (n *Node) decide(ctx context.Context, c Command) (Reply, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := router.Bounded(ctx)
 	defer cancel()
 	body := EncodeCommand(c)
-	for wait := backoffMin; ; wait = min(2*wait, backoffMax) {
+	for wait := backoff.Min; ; wait = backoff.Next(wait) {
 		reply, err := n.decideOnce(ctx, body)
 		if err == nil {
 			return reply, n.reach(ctx, reply.Version)
 		}
-		if !repeatable(err) || n.ctx.Err() != nil {
+		if !rpc.Repeatable(err) || n.ctx.Err() != nil {
 			return Reply{}, err
 		}
-		if !pause(ctx, wait) {
-			return Reply{}, indeterminate(err)
+		if !backoff.Pause(ctx, wait) {
+			return Reply{}, rpc.Indeterminate(err)
 		}
 	}
 }
@@ -110,13 +121,13 @@ func (n *Node) decideOnce(ctx context.Context, body []byte) (Reply, error) {
 	b, err := n.proposeControl(ctx, body)
 	var notLeader *NotLeaderError
 	if errors.As(err, &notLeader) && notLeader.Leader != "" {
-		b, err = n.call(ctx, notLeader.Leader, callPropose, body)
+		b, err = n.call(ctx, notLeader.Leader, rpc.CallPropose, body)
 	}
 	if err != nil {
 		return Reply{}, err
 	}
 	reply, err := DecodeReply(b)
-	return reply, damaged(err)
+	return reply, rpc.Damaged(err)
 }
 
 // proposeControl proposes an encoded command here.
@@ -124,7 +135,7 @@ func (n *Node) proposeControl(ctx context.Context, body []byte) ([]byte, error) 
 	if _, leads := n.cgroup.Leading(); !leads {
 		return nil, n.controlNotLeader()
 	}
-	if reply := n.control.State().proposable(body); reply.Code != OK {
+	if reply := control.Proposable(n.control.State(), body); reply.Code != OK {
 		return EncodeReply(reply), nil
 	}
 	b, err := n.cgroup.Propose(ctx, body)
@@ -136,7 +147,7 @@ func (n *Node) proposeControl(ctx context.Context, body []byte) ([]byte, error) 
 	case errors.Is(err, replica.ErrOverloaded):
 		return nil, ErrOverloaded
 	}
-	return nil, indeterminate(err)
+	return nil, rpc.Indeterminate(err)
 }
 
 func (n *Node) controlNotLeader() error {
@@ -150,7 +161,7 @@ func (n *Node) controlNotLeader() error {
 // reach waits until this member has the control state at a version.
 func (n *Node) reach(ctx context.Context, version uint64) error {
 	for {
-		changed := n.states.heard()
+		changed := n.states.Heard()
 		if n.control.State().Version >= version {
 			return nil
 		}
@@ -176,11 +187,11 @@ func (n *Node) agreedVersion(ctx context.Context) (uint64, error) {
 	if !errors.As(err, &notLeader) || notLeader.Leader == "" {
 		return 0, err
 	}
-	b, err := n.call(ctx, notLeader.Leader, callVersion, nil)
+	b, err := n.call(ctx, notLeader.Leader, rpc.CallVersion, nil)
 	if err != nil {
 		return 0, err
 	}
-	d := &decoder{b: b}
-	version := d.uint(noLimit)
-	return version, damaged(d.done())
+	d := &codec.Decoder{B: b}
+	version := d.Uint(codec.NoLimit)
+	return version, rpc.Damaged(d.Done())
 }

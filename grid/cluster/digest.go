@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
 // maxCuts bounds the images that wait to be hashed, beside the one that is: each
@@ -16,7 +17,7 @@ const maxCuts = 1
 // tables and no entry; another goroutine hashes it beside everything else.
 type digests struct {
 	cuts chan cutDigest
-	done bell
+	done wake.Bell
 
 	mu     sync.Mutex
 	latest map[space.PartitionID]digestAt
@@ -68,7 +69,7 @@ func (d *digests) note(p space.PartitionID, at digestAt) {
 		d.latest[p] = at
 	}
 	d.mu.Unlock()
-	d.done.ring()
+	d.done.Ring()
 }
 
 // run hashes what is cut until ctx ends. turn is held meanwhile.
@@ -90,7 +91,7 @@ func (d *digests) run(ctx context.Context, turn *sync.Mutex) {
 // false if this replica has none, or had none when ctx ended.
 func (d *digests) wait(ctx context.Context, p space.PartitionID, mark uint64) (digest space.Digest, known bool) {
 	for {
-		done := d.done.heard()
+		done := d.done.Heard()
 		d.mu.Lock()
 		at := d.latest[p]
 		d.mu.Unlock()

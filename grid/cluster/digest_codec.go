@@ -3,11 +3,14 @@ package cluster
 import (
 	"context"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/codec"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
 // digestQuestion asks a replica for its digest of a partition at a mark, or,
-// without them, tells it that it is an outcast.
+// without them, tells it that it is quarantined.
 type digestQuestion struct {
 	group       GroupID
 	incarnation uint64 // of the replica that is meant
@@ -16,44 +19,44 @@ type digestQuestion struct {
 }
 
 func (q *digestQuestion) encode() []byte {
-	e := &encoder{}
-	e.uint(uint64(q.group))
-	e.uint(q.incarnation)
-	e.uint(uint64(q.partition))
-	e.uint(q.mark)
-	return e.b
+	e := &codec.Encoder{}
+	e.Uint(uint64(q.group))
+	e.Uint(q.incarnation)
+	e.Uint(uint64(q.partition))
+	e.Uint(q.mark)
+	return e.B
 }
 
 func decodeDigestQuestion(b []byte) (digestQuestion, error) {
-	d := &decoder{b: b}
+	d := &codec.Decoder{B: b}
 	q := digestQuestion{
-		group: GroupID(d.uint(MaxGroups)), incarnation: d.uint(noLimit),
-		partition: space.PartitionID(d.uint(MaxPartitions - 1)), mark: d.uint(noLimit),
+		group: GroupID(d.Uint(control.GroupLimit)), incarnation: d.Uint(codec.NoLimit),
+		partition: space.PartitionID(d.Uint(MaxPartitions - 1)), mark: d.Uint(codec.NoLimit),
 	}
-	return q, d.done()
+	return q, d.Done()
 }
 
 // An answer is how the digest is computed, which differs between versions of the
 // program that cannot be compared; whether there is one; and the digest.
 
 func encodeDigest(d space.Digest, known bool) []byte {
-	e := &encoder{}
-	e.uint(space.DigestFormat)
-	e.bool(known)
-	e.b = append(e.b, d.State[:]...)
-	return e.b
+	e := &codec.Encoder{}
+	e.Uint(space.DigestFormat)
+	e.Bool(known)
+	e.B = append(e.B, d.State[:]...)
+	return e.B
 }
 
 func decodeDigest(b []byte) (state [16]byte, known bool, err error) {
-	d := &decoder{b: b}
-	format := d.uint(noLimit)
-	if d.err == nil && format != space.DigestFormat {
+	d := &codec.Decoder{B: b}
+	format := d.Uint(codec.NoLimit)
+	if d.Err == nil && format != space.DigestFormat {
 		return state, false, nil
 	}
-	known = d.bool()
-	d.fixed(state[:])
-	if err := d.done(); err != nil {
-		return state, false, damaged(err)
+	known = d.Bool()
+	d.Fixed(state[:])
+	if err := d.Done(); err != nil {
+		return state, false, rpc.Damaged(err)
 	}
 	return state, known, nil
 }
@@ -62,11 +65,11 @@ func decodeDigest(b []byte) (state [16]byte, known bool, err error) {
 func (n *Node) asked(body []byte) (*held, digestQuestion, error) {
 	q, err := decodeDigestQuestion(body)
 	if err != nil {
-		return nil, q, malformed(err)
+		return nil, q, rpc.Malformed(err)
 	}
 	h := n.held(q.group)
 	if h == nil || h.self.Incarnation != q.incarnation {
-		return nil, q, toWire(&NotLeaderError{Group: q.group})
+		return nil, q, rpc.ToWire(&NotLeaderError{Group: q.group})
 	}
 	return h, q, nil
 }
@@ -83,8 +86,8 @@ func (n *Node) answerDigest(ctx context.Context, body []byte) ([]byte, error) {
 	return encodeDigest(d, known), nil
 }
 
-// answerOutcast takes this member's replica of a group out of use.
-func (n *Node) answerOutcast(body []byte) error {
+// answerQuarantine takes this member's replica of a group out of use.
+func (n *Node) answerQuarantine(body []byte) error {
 	h, _, err := n.asked(body)
 	if err == nil {
 		h.castOut(errDiffers)

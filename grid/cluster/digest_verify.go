@@ -11,8 +11,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
 const (
@@ -59,7 +61,7 @@ type checkedReplica struct {
 // comparisons are what is known of how the replicas of a group compare.
 type comparisons struct {
 	slot chan struct{} // holds a value while a partition is compared
-	told bell          // this replica is an outcast
+	told wake.Bell     // this replica is quarantined
 
 	mu   sync.Mutex
 	last map[space.PartitionID]checkView // by this replica as leader
@@ -102,15 +104,15 @@ func (c *comparisons) forget() {
 }
 
 // verifyAll compares the replicas of one partition after the other while this one
-// leads, and asks for a replica in its own place once it is an outcast, until the
+// leads, and asks for a replica in its own place once it is quarantined, until the
 // group is closed.
 func (h *held) verifyAll() {
 	last := -1
 	for {
-		told := h.compared.told.heard()
+		told := h.compared.told.Heard()
 		wait := h.n.cfg.VerifyEvery / time.Duration(max(len(h.host.all()), 1))
 		switch {
-		case h.outcast.Load():
+		case h.quarantined.Load():
 			wait = mendAgain
 		case h.n.cfg.VerifyEvery < 0:
 			wait = time.Hour
@@ -121,7 +123,7 @@ func (h *held) verifyAll() {
 		}
 		ctx, cancel := context.WithTimeout(h.ctx, verifyTime)
 		switch l := h.serving(); {
-		case h.outcast.Load():
+		case h.quarantined.Load():
 			if err := h.mend(ctx, h.self); err != nil && h.ctx.Err() == nil {
 				h.log.Warn("this replica must not be used and is not replaced yet", "err", err)
 			}
@@ -203,7 +205,7 @@ func (h *held) comparable() ([]replica.ServerID, string) {
 	members := h.members()
 	voters := make([]replica.ServerID, 0, len(g.Replicas))
 	for _, r := range g.Replicas {
-		if id := g.server(r); r.Role == Voter && members[id] {
+		if id := serverID(g, r); r.Role == Voter && members[id] {
 			voters = append(voters, id)
 		}
 	}
@@ -236,7 +238,7 @@ func (h *held) opinions(ctx context.Context, voters []replica.ServerID, p space.
 				return
 			}
 			q := digestQuestion{group: h.id, incarnation: id.Incarnation, partition: p, mark: mark}
-			b, err := h.n.call(ctx, MemberID(id.Member), callDigest, q.encode())
+			b, err := h.n.call(ctx, MemberID(id.Member), rpc.CallDigest, q.encode())
 			if err == nil {
 				opinions[i].state, opinions[i].known, err = decodeDigest(b)
 			}
@@ -249,7 +251,7 @@ func (h *held) opinions(ctx context.Context, voters []replica.ServerID, p space.
 	return opinions, seq
 }
 
-// expel makes replicas go: others are told that they are outcasts, and what the
+// expel makes replicas go: others are told that they are quarantined, and what the
 // table says of them changes; this one first lets somebody else lead.
 func (h *held) expel(ctx context.Context, odd []replica.ServerID) {
 	for _, id := range odd {
@@ -257,7 +259,7 @@ func (h *held) expel(ctx context.Context, odd []replica.ServerID) {
 			continue
 		}
 		q := digestQuestion{group: h.id, incarnation: id.Incarnation}
-		if _, err := h.n.call(ctx, MemberID(id.Member), callOutcast, q.encode()); err != nil {
+		if _, err := h.n.call(ctx, MemberID(id.Member), rpc.CallQuarantine, q.encode()); err != nil {
 			h.log.Warn("a replica that differs is not told so, and will see it in the table", "replica", id.String(), "err", err)
 		}
 		if err := h.mend(ctx, id); err != nil {
@@ -275,7 +277,7 @@ var errDiffers = errors.New("its state differs from that of a majority")
 
 // castOut ends all use of this replica's state at once.
 func (h *held) castOut(why error) {
-	if h.outcast.Swap(true) {
+	if h.quarantined.Swap(true) {
 		return
 	}
 	h.lead.Store(nil)
@@ -284,9 +286,9 @@ func (h *held) castOut(why error) {
 	if h.ctx.Err() == nil { // a replica that ends while it still loads has not been replaced
 		h.log.Error("this replica is not used any more, and another one takes its place", "err", why)
 	}
-	h.compared.told.ring()
-	h.n.roles.ring()
-	poke(h.wake)
+	h.compared.told.Ring()
+	h.n.roles.Ring()
+	wake.Signal(h.wake)
 }
 
 // mend begins another replica in the place of one that must not be used, unless
@@ -297,7 +299,7 @@ func (h *held) mend(ctx context.Context, id replica.ServerID) error {
 		return nil
 	}
 	for _, r := range g.Replicas {
-		if g.server(r) != id {
+		if serverID(g, r) != id {
 			continue
 		}
 		reply, err := h.n.decide(ctx, &MendReplica{

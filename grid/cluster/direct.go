@@ -32,7 +32,8 @@ type Direct struct {
 // solo is what a leadership has at hand for those who work on its partitions directly.
 type solo struct {
 	started time.Time
-	parts   []soloPart // by number
+	of      *map[space.PartitionID]*carried // what the host carried when it was made
+	parts   []soloPart                      // by number
 }
 
 // soloPart is a partition as callers beside each other use it: whoever changes it has its
@@ -50,12 +51,12 @@ func (h *held) solo(l *leadership) *solo {
 	if h.keeps || h.n.cfg.Store != nil {
 		return nil
 	}
-	a := &solo{started: l.started}
-	for id, p := range h.host.all() {
+	a := &solo{started: l.started, of: l.carries}
+	for id, p := range *a.of {
 		for len(a.parts) <= int(id) {
 			a.parts = append(a.parts, soloPart{})
 		}
-		a.parts[id].carried, a.parts[id].base = p, l.bases[id]
+		a.parts[id].carried, a.parts[id].base = p, l.at(id, l.started)
 	}
 	return a
 }
@@ -80,14 +81,17 @@ func (d *Direct) enter(g GroupID) bool {
 		return false
 	}
 	l := h.serving()
-	if l == nil || l.solo == nil || !h.group.Enter() {
+	if l == nil || l.solo.Load() == nil || !h.group.Enter() {
 		return false
 	}
-	if h.serving() != l || h.holdBack.Load() != nil || h.lines.urgent.Load() > 0 {
+	// A partition that moves needs its commands in the log.
+	solo := l.solo.Load()
+	moves := solo.of != h.host.partitions.Load() || h.host.moves.tap.Load() != nil
+	if moves || h.serving() != l || h.holdBack.Load() != nil || h.lines.urgent.Load() > 0 {
 		h.group.Leave()
 		return false
 	}
-	d.held, d.solo, d.since, d.left = h, l.solo, time.Since(l.solo.started), directTurn
+	d.held, d.solo, d.since, d.left = h, solo, time.Since(solo.started), directTurn
 	return true
 }
 

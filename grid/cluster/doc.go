@@ -5,29 +5,34 @@
 // A reader meets:
 //
 //   - [Node]: one member. It holds replicas of groups, leads some of them, and
-//     serves what it leads.
-//   - [Service]: what a member does for those who use its partitions. The Node
-//     implements it; [Remote] is a Node at the other end of a connection.
-//   - [Router]: finds the leader of a partition, repeats commands until their
-//     outcome is known, and gives them the identity that makes a repeat harmless.
-//   - [Control] and [State]: what the members have agreed on: each other, the
-//     definitions of spaces, groups and the table of partitions.
-//   - [Desired]: where replicas should be. It is a function of the State alone.
-//   - [Gossip]: who seems to be alive. It is a hint and never decides.
+//     serves what it leads. It is what the files of this package are about.
 //   - [Store]: what keeps the record of a member's partitions, from which a
 //     cluster starts when all its logs are gone.
+//
+// The rest lies in five packages below internal, whose names aliases.go brings here:
+//
+//   - control: [State], what the members have agreed on, and [Desired], where replicas should be.
+//   - gossip: [Gossip], who seems to be alive. It is a hint and never decides.
+//   - rpc: [Service], what a member does for its clients, and [Remote], the same over a connection.
+//   - router: [Router], which finds leaders and repeats commands until their outcome is known.
+//   - guard: what holds the requests of users against their rights, in a closed grid.
 //
 // # How it works
 //
 // The control group, of at most five voters, agrees on the State; every member
-// learns it. Each member holds the replicas that the table gives it, the leader
-// of a group brings the group's members to what the table says, and the leader of
-// the control group admits members, lets groups begin and changes the table. All
-// of them compare what there is with what there should be, again and again, so
-// that a crash at any point is made good by the next look.
+// learns it. A few loops compare what there is with what there should be, again and
+// again, so that a crash at any point is made good by the next look:
+//
+//	formation.go  the founder forms a cluster, or waits to be admitted to one
+//	reconcile.go  the control group's leader admits members, begins groups, changes the table
+//	keeper.go     the keeper opens and closes the replicas that the table gives this member
+//	leader.go     a group's leader takes over, and brings its members to what the table says
+//	steward.go    the control group's leader finds out who is away, and lets groups follow members
+//	move.go       the leaders of two groups pass a partition from one to the other
 //
 // A leader stamps commands with its time on the partition's clock, which goes on
-// from where the last leader's stood; while there is no leader no lease ends.
+// from where the last leader's stood. While there is no leader no lease ends; the next
+// one makes up for that time (leader_clock.go).
 //
 // # Promises
 //
@@ -54,6 +59,6 @@
 // # What it does not do
 //
 // It does not look inside entries (grid/space), does not agree by itself
-// (grid/replica), does not write stores (datapump, writer), and does not know
-// users: whoever reaches its listener may ask.
+// (grid/replica) and does not write stores (datapump, writer). Without
+// [NodeConfig.Security] it knows no users: whoever reaches its listener may ask.
 package cluster

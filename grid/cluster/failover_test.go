@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/ports"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
@@ -129,12 +129,11 @@ func startProcesses(t testing.TB, timing replica.Timing) *processes {
 
 // freeAddr returns an address on loopback at which nobody listens.
 func freeAddr(t testing.TB) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	addrs, err := ports.Free(t.Context(), 1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
-	return l.Addr().String()
+	return addrs[0]
 }
 
 func (p *processes) logFile(m *memberProcess) string { return filepath.Join(p.dir, m.Name+".log") }

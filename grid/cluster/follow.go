@@ -3,10 +3,14 @@ package cluster
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
 const (
@@ -22,6 +26,8 @@ const (
 
 // hub knows who follows the partitions of a group.
 type hub struct {
+	leader leaderIndex
+
 	mu struct {
 		sync.Mutex
 		streams map[*followStream]struct{}
@@ -113,7 +119,7 @@ func (s *followStream) touch(touched []space.PartitionID) {
 	}
 	s.mu.Unlock()
 	if some {
-		poke(s.wake)
+		wake.Signal(s.wake)
 	}
 }
 
@@ -123,7 +129,7 @@ func (s *followStream) touchAll() {
 		s.mu.dirty[p] = struct{}{}
 	}
 	s.mu.Unlock()
-	poke(s.wake)
+	wake.Signal(s.wake)
 }
 
 // take returns the partitions to look at and forgets them.
@@ -154,7 +160,7 @@ func (n *Node) Follow(ctx context.Context, req FollowRequest, send func(FollowIt
 		if int(f.Partition) < len(table) {
 			h = n.held(table[f.Partition])
 		}
-		if h == nil || h.host.partition(f.Partition) == nil {
+		if h == nil || h.current(f.Partition) == nil {
 			return send(FollowItem{Kind: FollowMoved, Partition: f.Partition})
 		}
 		s.at[f.Partition] = &followPlace{h: h, id: f.Partition, at: f.After, now: f.Now}
@@ -169,6 +175,10 @@ func (n *Node) Follow(ctx context.Context, req FollowRequest, send func(FollowIt
 		if !h.hub.join(s) {
 			return send(FollowItem{Kind: FollowMoved, Partition: req.From[0].Partition})
 		}
+	}
+	// Who begins "now" does not wait, for that would skip what is written meanwhile.
+	if !slices.ContainsFunc(req.From, func(f FollowFrom) bool { return f.Now }) {
+		n.catchUpAll(ctx, maps.Keys(groups))
 	}
 	s.touchAll()
 	err := s.run(ctx)
@@ -195,7 +205,7 @@ func (s *followStream) run(ctx context.Context) error {
 			}
 		}
 		if again {
-			if !pause(ctx, followAgain) {
+			if !backoff.Pause(ctx, followAgain) {
 				return context.Cause(ctx)
 			}
 			continue
@@ -218,7 +228,7 @@ func (s *followStream) mark() error {
 		if !pl.begun || pl.told == pl.at.Seq || time.Since(pl.since) < followMark {
 			continue
 		}
-		if err := s.changes(pl, nil, pl.h.host.partition(pl.id)); err != nil {
+		if err := s.changes(pl, nil, pl.h.current(pl.id)); err != nil {
 			return err
 		}
 	}
@@ -229,7 +239,7 @@ func (s *followStream) mark() error {
 // follower has seen more than this replica.
 func (s *followStream) advance(ctx context.Context, pl *followPlace) (ahead bool, err error) {
 	for {
-		p := pl.h.host.partition(pl.id)
+		p := pl.h.current(pl.id)
 		if p == nil || pl.h.ctx.Err() != nil {
 			return false, errors.Join(errFollowMoved, s.send(FollowItem{Kind: FollowMoved, Partition: pl.id}))
 		}
@@ -320,7 +330,7 @@ func (s *followStream) begin(ctx context.Context, pl *followPlace, p *carried) e
 func (s *followStream) snapshot(ctx context.Context, pl *followPlace) error {
 	var img *space.Image
 	err := pl.h.group.Inspect(ctx, func() {
-		if p := pl.h.host.partition(pl.id); p != nil {
+		if p := pl.h.current(pl.id); p != nil {
 			img = p.Image()
 			pl.at = space.Position{History: p.History(), Seq: img.Seq()}
 		}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -17,8 +18,8 @@ import (
 const DefaultSpace = "default"
 
 const (
-	// settleEvery is how often a member that belongs to no cluster looks around.
-	settleEvery = 100 * time.Millisecond
+	// foundEvery is how often a member that belongs to no cluster looks around.
+	foundEvery = 100 * time.Millisecond
 	// incompleteEvery is how often all stores are read while members are missing;
 	// one that comes is heard at once.
 	incompleteEvery = 2 * time.Second
@@ -77,18 +78,22 @@ func (n *notice) due(text string, now time.Time) bool {
 	return true
 }
 
-// settle founds a cluster, or waits until this member has become part of one;
+// founder gets a member into a cluster. It is one goroutine.
+type founder struct{ n *Node }
+
+// run founds a cluster, or waits until this member has become part of one;
 // afterwards it keeps what others are told of this member true.
-func (n *Node) settle() {
+func (f founder) run() {
 	var why notice
-	for n.ctx.Err() == nil && !n.control.State().Formed() {
-		states, peering := n.states.heard(), n.peering.heard()
-		wait := settleEvery
-		if n.blank() {
-			ctx, cancel := context.WithTimeout(n.ctx, foundTime)
-			if err := n.found(ctx); err != nil && n.ctx.Err() == nil {
+	for f.n.ctx.Err() == nil && !f.n.control.State().Formed() {
+		states, peering := f.n.states.Heard(), f.n.peering.Heard()
+		wait := foundEvery
+		if f.n.blank() {
+			ctx, cancel := context.WithTimeout(f.n.ctx, foundTime)
+			if err := f.found(ctx); err != nil && f.n.ctx.Err() == nil {
+				f.n.unformed.Store(new(err.Error()))
 				if why.due(err.Error(), time.Now()) {
-					n.log.Info("not forming a cluster yet", "reason", err)
+					f.n.log.Info("not forming a cluster yet", "reason", err)
 				}
 				if errors.Is(err, errIncomplete) {
 					wait = incompleteEvery
@@ -96,13 +101,23 @@ func (n *Node) settle() {
 			}
 			cancel()
 		}
-		n.rest(wait, states, peering)
+		f.n.rest(wait, states, peering)
 	}
-	if n.gossip == nil {
+	if f.n.gossip == nil {
 		return
 	}
-	if err := n.gossip.UpdateMeta(n.describe()); err != nil && n.ctx.Err() == nil {
-		n.log.Warn("others are not told that this member is part of the cluster", "err", err)
+	// The description has the cluster's identity once the level allows it.
+	for told := (Meta{}); told.Cluster.IsZero() && f.n.ctx.Err() == nil; {
+		states := f.n.states.Heard()
+		meta := f.n.describe()
+		if meta == told {
+			f.n.rest(time.Hour, states, nil)
+			continue
+		}
+		told = meta
+		if err := f.n.gossip.UpdateMeta(meta); err != nil && f.n.ctx.Err() == nil {
+			f.n.log.Warn("others are not told that this member is part of the cluster", "err", err)
+		}
 	}
 }
 
@@ -122,18 +137,18 @@ func (n *Node) rest(d time.Duration, a, b <-chan struct{}) {
 // it: all are as new as this one, there are as many as are expected, none has a
 // lower name, all agree, and nobody is missing of a cluster that their stores
 // know. An error says what is missing.
-func (n *Node) found(ctx context.Context) error {
-	if err := n.bereft(); err != nil {
+func (f founder) found(ctx context.Context) error {
+	if err := f.n.bereft(); err != nil {
 		return err
 	}
-	if n.gossip != nil && len(n.cfg.Seeds) > 0 {
+	if f.n.gossip != nil && len(f.n.cfg.Seeds) > 0 {
 		select {
-		case <-n.gossip.Joined():
+		case <-f.n.gossip.Joined():
 		default:
 			return fmt.Errorf("no seed has answered")
 		}
 	}
-	peers := n.peers()
+	peers := f.n.peers()
 	for _, p := range peers {
 		if p.Flags&FlagAdmitted != 0 {
 			return fmt.Errorf("member %s belongs to a cluster, which will admit this one", p.Member)
@@ -142,27 +157,27 @@ func (n *Node) found(ctx context.Context) error {
 	switch {
 	case len(peers) == 0:
 		return fmt.Errorf("this member does not see itself yet")
-	case len(peers) < n.cfg.Expect:
-		return fmt.Errorf("%d of %d members are there", len(peers), n.cfg.Expect)
-	case slices.MinFunc(peers, func(a, b Peer) int { return cmp.Compare(a.Member, b.Member) }).Member != n.name:
+	case len(peers) < f.n.cfg.Expect:
+		return fmt.Errorf("%d of %d members are there", len(peers), f.n.cfg.Expect)
+	case slices.MinFunc(peers, func(a, b Peer) int { return cmp.Compare(a.Member, b.Member) }).Member != f.n.name:
 		return fmt.Errorf("another member is to form the cluster")
 	}
 	form := &Form{
-		Partitions: n.cfg.Partitions, Copies: n.cfg.Copies, Groups: n.cfg.Groups, Durability: n.cfg.Durability,
+		Partitions: f.n.cfg.Partitions, Copies: f.n.cfg.Copies, Groups: f.n.cfg.Groups, Durability: f.n.cfg.Durability,
 	}
 	roll := roll{there: map[MemberID]bool{}}
 	level := space.LevelFirst // of the cluster that the stores know
 	var err error
-	if form.Members, err = n.consents(ctx, peers); err != nil {
+	if form.Members, err = f.consents(ctx, peers); err != nil {
 		return err
 	}
 	for _, p := range peers {
-		grid, err := n.storedOf(ctx, p.Member)
+		grid, err := f.n.storedOf(ctx, p.Member)
 		if err != nil {
 			return fmt.Errorf("store of member %s: %w", p.Member, err)
 		}
 		roll.call(p.Member, &grid)
-		if err := form.recall(p.Member, &grid); err != nil {
+		if err := recall(form, p.Member, &grid); err != nil {
 			return err
 		}
 		level = max(level, grid.Level)
@@ -172,14 +187,14 @@ func (n *Node) found(ctx context.Context) error {
 			return fmt.Errorf("the cluster that the stores know is at level %d, and the program of member %s knows levels up to %d (start it with a newer release)", level, p.Member, p.Newest)
 		}
 	}
-	if err := roll.complete(n.cfg.AcceptLoss); err != nil {
+	if err := roll.complete(f.n.cfg.AcceptLoss); err != nil {
 		return err
 	}
 	if absent := roll.absent(); len(absent) > 0 {
-		n.log.Warn("forming the cluster anew without some of its members; what only they hold is lost", "absent", absent)
+		f.n.log.Warn("forming the cluster anew without some of its members; what only they hold is lost", "absent", absent)
 	}
 	// Reading the stores may have taken longer than consent lasts.
-	again, err := n.consents(ctx, peers)
+	again, err := f.consents(ctx, peers)
 	if err != nil {
 		return err
 	}
@@ -191,7 +206,7 @@ func (n *Node) found(ctx context.Context) error {
 		level = newestOfAll(peers)
 	}
 	form.Partitions = cmp.Or(form.Partitions, PartitionsFor(len(form.Members)))
-	return n.foundWith(ctx, form, level)
+	return f.foundWith(ctx, form, level, roll.access)
 }
 
 // newestOfAll returns the highest level that all members know. A new cluster begins there:
@@ -202,11 +217,13 @@ func newestOfAll(peers []Peer) space.Level {
 
 // consents asks members to let this one found, and returns them as they want to
 // be admitted. All must agree.
-func (n *Node) consents(ctx context.Context, peers []Peer) ([]Member, error) {
+func (f founder) consents(ctx context.Context, peers []Peer) ([]Member, error) {
 	var members []Member
 	for _, p := range peers {
-		answer, err := n.probe(ctx, p.Member, probe{Founder: n.name})
+		answer, err := f.n.probe(ctx, p.Member, probe{Founder: f.n.name})
 		switch {
+		case errors.Is(err, ErrIndeterminate): // it gossips before it takes requests, and is asked again
+			return nil, fmt.Errorf("member %s does not answer yet", p.Member)
 		case err != nil:
 			return nil, fmt.Errorf("member %s: %w", p.Member, err)
 		case !answer.Blank:
@@ -220,7 +237,7 @@ func (n *Node) consents(ctx context.Context, peers []Peer) ([]Member, error) {
 }
 
 // recall takes over what a store knows of the cluster that it belonged to.
-func (c *Form) recall(m MemberID, g *StoredGrid) error {
+func recall(c *Form, m MemberID, g *StoredGrid) error {
 	if g.Cluster.IsZero() {
 		return nil
 	}
@@ -242,6 +259,7 @@ var errIncomplete = errors.New("cluster: members are missing")
 type roll struct {
 	version uint64
 	members []MemberID
+	access  string // the users of a closed grid
 	there   map[MemberID]bool
 }
 
@@ -254,7 +272,7 @@ func (r *roll) call(m MemberID, g *StoredGrid) {
 	}
 	r.there[g.Owner] = true
 	if len(r.members) == 0 || g.Version > r.version {
-		r.version, r.members = g.Version, g.Members
+		r.version, r.members, r.access = g.Version, g.Members, g.Access
 	}
 }
 
@@ -280,34 +298,23 @@ func (r *roll) complete(acceptLoss bool) error {
 }
 
 // foundWith makes the formed state the first one of the control group.
-func (n *Node) foundWith(ctx context.Context, form *Form, level space.Level) error {
+func (f founder) foundWith(ctx context.Context, form *Form, level space.Level, access string) error {
 	commands := []Command{form}
 	if len(form.Spaces) == 0 {
 		commands = append(commands, &CreateSpace{Definition: space.Definition{Name: DefaultSpace, Shape: space.ShapeAny}})
 	}
-	commands = append(commands, &SetSink{Name: storeSinkName, Required: n.cfg.Store != nil})
-	made := NewControl()
-	apply := func(c Command) error {
-		reply, err := DecodeReply(made.Apply(EncodeCommand(c)))
-		if err == nil {
-			err = reply.Err()
-		}
+	commands = append(commands, &SetSink{Name: control.StoreSinkName, Required: f.n.cfg.Store != nil})
+	first, err := control.FirstState(commands, level)
+	if err != nil {
 		return err
 	}
-	for _, c := range commands {
-		if err := apply(c); err != nil {
-			return err
-		}
-	}
-	if err := apply(&RaiseLevel{Level: level, Version: made.State().Version}); err != nil {
-		return err
-	}
+	first = control.WithAccess(first, access)
 	// Another founder may have been quicker. What its control group applies here is
 	// not to be replaced, neither now nor when founding fails.
 	var put bool
-	err := n.cgroup.Inspect(ctx, func() {
-		if before := n.control.State(); !before.Formed() {
-			put = n.control.state.CompareAndSwap(before, made.State())
+	err = f.n.cgroup.Inspect(ctx, func() {
+		if before := f.n.control.State(); !before.Formed() {
+			put = control.SwapState(f.n.control, before, first)
 		}
 	})
 	switch {
@@ -316,11 +323,11 @@ func (n *Node) foundWith(ctx context.Context, form *Form, level space.Level) err
 	case !put:
 		return errors.New("cluster: this member has become part of a cluster meanwhile")
 	}
-	if err := n.cgroup.Found(); err != nil {
-		n.control.state.CompareAndSwap(made.State(), &State{})
+	if err := f.n.cgroup.Found(); err != nil {
+		control.SwapState(f.n.control, first, &State{})
 		return fmt.Errorf("cluster: found the control group: %w", err)
 	}
-	n.states.ring()
-	n.log.Info("has formed the cluster", "cluster", form.Cluster.String(), "members", len(form.Members))
+	f.n.states.Ring()
+	f.n.log.Info("has formed the cluster", "cluster", form.Cluster.String(), "members", len(form.Members))
 	return nil
 }

@@ -3,14 +3,12 @@ package cluster
 import (
 	"context"
 	"fmt"
-
-	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
 // HandOver implements Service. Who takes over is who is up to date. The leader
 // that placement prefers has the group back within seconds.
 func (n *Node) HandOver(ctx context.Context, g GroupID) error {
-	ctx, cancel := context.WithTimeout(ctx, handOver)
+	ctx, cancel := context.WithTimeout(ctx, handOverTime)
 	defer cancel()
 	if g == ControlGroup {
 		if _, leads := n.cgroup.Leading(); !leads {
@@ -32,7 +30,7 @@ func (n *Node) HandOver(ctx context.Context, g GroupID) error {
 // raft knows a moment before.
 func (n *Node) over(ctx context.Context, g GroupID, taken bool, ended func() bool) error {
 	for taken {
-		changed := n.roles.heard()
+		changed := n.roles.Heard()
 		if ended() {
 			return nil
 		}
@@ -43,10 +41,4 @@ func (n *Node) over(ctx context.Context, g GroupID, taken bool, ended func() boo
 		}
 	}
 	return fmt.Errorf("%w: nobody could take group %d over", ErrUnavailable, g)
-}
-
-// HandOver implements Service.
-func (r *Remote) HandOver(ctx context.Context, g GroupID) error {
-	_, err := r.call(ctx, callHandOver, wire.AppendBytes(nil, appendGroup(g)))
-	return err
 }

@@ -92,7 +92,7 @@ func TestWall(t *testing.T) {
 	if err := n.Ready(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	s, err := n.statusView(t.Context())
+	s, err := inspector{n}.statusView(t.Context())
 	if err != nil || !s.Wall.Equal(then) {
 		t.Errorf("it shows %v, %v", s, err)
 	}

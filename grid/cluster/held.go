@@ -5,12 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
 // held is a group of partitions that this member holds a replica of: the state
@@ -21,37 +25,39 @@ type held struct {
 	id       GroupID
 	self     replica.ServerID
 	attempt  uint64 // the bootstrap that the replica's state comes from
-	life     uint64 // of the replica; see Group.life
+	life     uint64 // of the replica; see control.ReplicaLife
 	log      *slog.Logger
 	host     *host
 	group    *replica.Group
 	hub      hub
 	callers  callers
 	lines    lines
+	mover    mover
 	digests  digests
 	compared comparisons
 	opened   atomic.Bool // group is there
-	// outcast says that the state of this replica differs from that of the others:
+	// quarantined says that the state of this replica differs from that of the others:
 	// nobody may see it any more. It is never unset; another replica takes its place.
-	outcast atomic.Bool
+	quarantined atomic.Bool
 	// doubted are the partitions whose store on this member is to be replaced whole: it
 	// could not be read, or was fed by a replica that differed from the others.
 	doubted sync.Map  // of space.PartitionID
 	founded time.Time // when this replica founded the group; of the goroutine that holds replicas
 
-	term  atomic.Uint64              // of this replica's leadership as raft knows it; 0: does not lead
-	lead  atomic.Pointer[leadership] // set while this replica serves as leader
-	risen atomic.Pointer[risen]      // nil: the epochs rise when this replica takes over
-	wake  chan struct{}              // term has changed; one slot
-	keeps bool                       // the log outlives this process
+	term       atomic.Uint64              // of this replica's leadership as raft knows it; 0: does not lead
+	lead       atomic.Pointer[leadership] // set while this replica serves as leader
+	epochStart atomic.Pointer[epochStart] // nil: the epochs rise when this replica takes over
+	wake       chan struct{}              // term has changed; one slot
+	keeps      bool                       // the log outlives this process
 
-	leaning chan struct{} // the group may have begun with what the store holds; one slot
+	fromStore chan struct{} // the group may have begun with what the store holds; one slot
 
 	holdBack atomic.Pointer[holdBack] // nil: nothing
 	recency  recency                  // of entries that could be archived
 	feeding  struct {                 // of external sinks; see feedSinks
 		sync.Mutex
 		term uint64 // of the leadership that feeds; 0: none
+		of   *map[space.PartitionID]*carried
 	}
 
 	ctx    context.Context // ends with the group
@@ -63,15 +69,17 @@ type held struct {
 func (n *Node) openHeld(g *Group) (*held, error) {
 	id := g.ID
 	h := &held{
-		n: n, id: id, attempt: g.Bootstrap.Attempt, life: g.life(n.name), self: g.server(Replica{Member: n.name, Incarnation: n.incarnation}),
+		n: n, id: id, attempt: g.Bootstrap.Attempt, life: control.ReplicaLife(g, n.name), self: serverID(g, Replica{Member: n.name, Incarnation: n.incarnation}),
 		log: n.log.With("group", uint32(id)), wake: make(chan struct{}, 1),
-		keeps: n.keeps(id), leaning: make(chan struct{}, 1),
+		keeps: n.keeps(id), fromStore: make(chan struct{}, 1),
 	}
 	h.ctx, h.cancel = context.WithCancel(n.ctx)
 	h.digests.init()
 	h.compared.init()
 	h.host = newHost(id, h.applied, h.restored, h.callers.granted)
 	h.host.marked, h.host.settled, h.host.spill = h.digests.cut, h.attach, n.spillRestored
+	h.mover.h, h.mover.wake, h.host.moves.changed = h, make(chan struct{}, 1), h.regrouped
+	n.intake.snapshots[id].begin(0)
 	h.host.end = n.unreadable
 	if n.cfg.Store != nil {
 		h.host.kept = ownStore{h}
@@ -84,8 +92,9 @@ func (n *Node) openHeld(g *Group) (*held, error) {
 	h.group, err = replica.OpenGroup(replica.GroupConfig{
 		ID: uint32(id), Self: h.self, Storage: storage, Transport: n.transport,
 		StateMachine: h.host, Timing: n.cfg.Timing, Observer: h, Opening: h.opening, Logger: h.log,
-		OnRolledBack:     func() { poke(h.wake) },
+		OnRolledBack:     func() { wake.Signal(h.wake) },
 		OnStateLost:      h.castOut,
+		OnCommit:         n.monitor.Commits.Observe,
 		OnUnread:         h.host.halt,
 		SnapshotLogBytes: n.cfg.SnapshotLogBytes,
 	})
@@ -100,9 +109,10 @@ func (n *Node) openHeld(g *Group) (*held, error) {
 	h.opened.Store(true)
 	h.attach()
 	h.wg.Go(h.run)
+	h.wg.Go(h.mover.run)
 	h.wg.Go(func() { h.digests.run(h.ctx, &n.hashing) })
 	h.wg.Go(h.verifyAll)
-	h.wg.Go(h.settleWhenLeaning)
+	h.wg.Go(h.snapshotAfterColdStart)
 	return h, nil
 }
 
@@ -123,24 +133,19 @@ func (h *held) end() error {
 	h.wg.Wait()
 	h.starveSinks()
 	err := h.group.Close()
+	h.host.moves.copy.Load().close()
 	h.hub.close()
 	return err
 }
 
 // detach no longer feeds the store.
-func (h *held) detach() {
-	if st := h.n.cfg.Store; st != nil {
-		for p := range h.host.all() {
-			st.Detach(p)
-		}
-	}
-}
+func (h *held) detach() { h.n.feeds.store.offer(h, false, nil) }
 
 // Leading implements replica.Observer.
 func (h *held) Leading(term uint64) {
 	h.term.Store(term)
-	poke(h.wake)
-	h.n.roles.ring()
+	wake.Signal(h.wake)
+	h.n.roles.Ring()
 }
 
 // Following implements replica.Observer.
@@ -150,8 +155,8 @@ func (h *held) Following(replica.ServerID, uint64) {
 	h.starveSinks()
 	h.callers.release()
 	h.lines.release(&NotLeaderError{Group: h.id})
-	poke(h.wake)
-	h.n.roles.ring()
+	wake.Signal(h.wake)
+	h.n.roles.Ring()
 }
 
 // applied runs on the applying goroutine after every log entry.
@@ -182,19 +187,30 @@ func (h *held) restored() {
 // attach feeds the store from the partitions as they are now, but for those whose log
 // goes on from what it holds.
 func (h *held) attach() {
-	st := h.n.cfg.Store
-	if st == nil {
-		return
+	wake.Signal(h.fromStore)
+	h.offerToStore(true)
+}
+
+func (h *held) offerToStore(anew bool) {
+	if h.n.cfg.Store != nil {
+		h.n.feeds.store.offer(h, anew, h.storable)
 	}
-	poke(h.leaning)
-	for p, c := range h.host.all() {
-		if c.leans.Load() && h.keeps {
+}
+
+// storable returns the partitions that this replica may feed to the store.
+func (h *held) storable() map[space.PartitionID]*carried {
+	s, all := h.n.control.State(), map[space.PartitionID]*carried{}
+	mv, moving := control.ScaleOf(s).MoveOf(h.id)
+	for p, c := range h.host.withFrozen() {
+		if c.storeBacked.Load() && h.keeps {
 			continue
 		}
-		if err := st.Attach(p, &storeSource{h: h, id: p}); err != nil {
-			h.log.Error("the store does not take a partition", "partition", p, "err", err)
+		// A log that is read again has partitions that left long ago.
+		if !control.ScaleOf(s).HasMoved(p) || s.Table[p] == h.id || moving && mv.Partition == p {
+			all[p] = c
 		}
 	}
+	return all
 }
 
 // notLeader is the refusal of what only the leader may do, with a hint at who it
@@ -227,24 +243,28 @@ func (h *held) translate(err error) error {
 	case errors.Is(err, replica.ErrNotLeader), errors.Is(err, replica.ErrGroupClosed):
 		return &NotLeaderError{Group: h.id}
 	}
-	return indeterminate(err)
+	return rpc.Indeterminate(err)
 }
 
 // leadership is one term of this replica as leader.
 type leadership struct {
 	term uint64
 	// The partition clocks stood at bases when the leader's own clock, which is
-	// monotonic, stood at started. The maps are not changed after the take-over.
+	// monotonic, stood at started. The map is replaced when a partition arrives.
 	started time.Time
-	bases   map[space.PartitionID]space.Time
-	solo    *solo // for callers in this process; nil: they take the way through the log
+	bases   atomic.Pointer[map[space.PartitionID]space.Time]
+	solo    atomic.Pointer[solo] // for callers in this process; nil: they take the way through the log
+	weigher weigher
 
 	// What follows belongs to the goroutine of the duties.
-	told    told
-	trim    trimmer
-	defined uint64    // version of the control state that the sinks have heard of
-	offered time.Time // when the preferred replica was last offered to lead
-	extra   struct {  // a replica that the table does not name
+	carries  *map[space.PartitionID]*carried // as regroup has seen them last
+	exchange exchange
+	told     told
+	reviewed reviewed
+	trim     trimmer
+	defined  uint64    // version of the control state that the sinks have heard of
+	offered  time.Time // when the preferred replica was last offered to lead
+	extra    struct {  // a replica that the table does not name
 		id    replica.ServerID
 		since time.Time
 	}
@@ -261,7 +281,23 @@ func (l *leadership) now(p space.PartitionID) space.Time { return l.at(p, time.N
 
 // at returns the time on a partition's clock at a moment of the leader's own.
 func (l *leadership) at(p space.PartitionID, now time.Time) space.Time {
-	return l.bases[p].Add(now.Sub(l.started))
+	base, ok := (*l.bases.Load())[p]
+	if !ok {
+		return 0 // a stamp that leaves the clock where it is
+	}
+	return base.Add(now.Sub(l.started))
+}
+
+// setClock lets a partition's clock go on from a time that it had at a moment.
+func (l *leadership) setClock(p space.PartitionID, clock space.Time, at time.Time) {
+	for {
+		old := l.bases.Load()
+		bases := maps.Clone(*old)
+		bases[p] = clock - space.Time(at.Sub(l.started))
+		if l.bases.CompareAndSwap(old, &bases) {
+			return
+		}
+	}
 }
 
 // serving returns the leadership under which this replica may serve, or nil.
@@ -275,7 +311,7 @@ type waiting struct {
 	done chan struct{}
 }
 
-func (w *waiting) settle(i int, reply []byte, err error) {
+func (w *waiting) finish(i int, reply []byte, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.outs[i] = Outcome{Reply: reply, Err: err}
@@ -297,7 +333,7 @@ func (w *waiting) wait(ctx context.Context) []Outcome {
 	outs := append([]Outcome(nil), w.outs...)
 	for i := range outs {
 		if outs[i].Reply == nil && outs[i].Err == nil {
-			outs[i].Err = indeterminate(context.Cause(ctx))
+			outs[i].Err = rpc.Indeterminate(context.Cause(ctx))
 		}
 	}
 	return outs
@@ -353,7 +389,7 @@ func (h *held) propose(ctx context.Context, l *leadership, subs []Submission) []
 			if err == nil && len(reply) == 0 {
 				err = &NotLeaderError{Group: h.id} // the partition is not here
 			}
-			w.settle(i, reply, err)
+			w.finish(i, reply, err)
 		})
 	}
 	return w.wait(ctx)
@@ -390,7 +426,7 @@ var _ StoreSource = (*storeSource)(nil)
 
 // Describe implements StoreSource.
 func (s *storeSource) Describe() StoreDescription {
-	p := s.h.host.partition(s.id)
+	p := s.h.host.holds(s.id)
 	if p == nil {
 		return StoreDescription{}
 	}
@@ -408,7 +444,7 @@ func (s *storeSource) Read(dst []space.Change, after space.Seq, maxBytes int) ([
 	if _, doubted := s.h.doubted.Load(s.id); doubted && !s.external {
 		return dst, space.ErrTrimmed
 	}
-	p := s.h.host.partition(s.id)
+	p := s.h.host.holds(s.id)
 	if p == nil {
 		return dst, space.ErrAhead
 	}
@@ -418,7 +454,7 @@ func (s *storeSource) Read(dst []space.Change, after space.Seq, maxBytes int) ([
 // Cut implements StoreSource.
 func (s *storeSource) Cut(ctx context.Context) (img *space.Image, clock space.Time, err error) {
 	err = s.h.group.Inspect(ctx, func() {
-		if p := s.h.host.partition(s.id); p != nil {
+		if p := s.h.host.holds(s.id); p != nil {
 			img, clock = p.Image(), p.Clock()
 		}
 	})

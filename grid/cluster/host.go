@@ -22,7 +22,7 @@ import (
 // partitions may be read by any goroutine, as space.Partition allows.
 type host struct {
 	group GroupID
-	// partitions is replaced as a whole when a snapshot is restored.
+	// partitions is replaced as a whole when a snapshot is restored, or one comes or goes.
 	partitions atomic.Pointer[map[space.PartitionID]*carried]
 	// applied is called after a log entry with the partitions that it touched.
 	// It runs on the applying goroutine and must not block.
@@ -46,6 +46,7 @@ type host struct {
 	// making says that the partitions of the newest snapshot are still being read.
 	making atomic.Bool
 
+	moves   hostMoves
 	touched []space.PartitionID
 	halting
 }
@@ -56,24 +57,28 @@ var _ replica.StateMachine = (*host)(nil)
 type placeReader interface {
 	// stands fails with ErrStoreMoved if the store is not at one of the places. From then
 	// on it stands still there.
-	stands(places []place) error
+	stands(places []storeRef) error
 	// read returns the partitions in the order of places, until there is an error.
-	read(places []place) iter.Seq2[*space.Partition, error]
+	read(places []storeRef) iter.Seq2[*space.Partition, error]
 }
 
 // carried is one partition of a group.
 type carried struct {
 	*space.Partition
 	facts atomic.Pointer[facts]
-	// leans says that the newest snapshot here has no more of the partition than its
-	// place in this member's store; see place.
-	leans atomic.Bool
+	// arrived is the epoch that it had when it was loaded or restored here.
+	arrived space.Epoch
+	// storeBacked says that the newest snapshot here has no more of the partition than its
+	// place in this member's store; see storeRef.
+	storeBacked atomic.Bool
 	// kept says that this member's store has had all that is in the archive.
 	kept atomic.Bool
+	// commands were applied since a weigher has looked. It belongs to the goroutine that applies.
+	commands uint64
 }
 
 // facts are what any goroutine may know of a partition beside Apply. They change
-// with its epoch.
+// with its epoch, and when it is told the time of day.
 type facts struct {
 	origin space.Position
 	epoch  space.Epoch
@@ -83,7 +88,7 @@ type facts struct {
 }
 
 func carry(p *space.Partition) *carried {
-	c := &carried{Partition: p}
+	c := &carried{Partition: p, arrived: p.Epoch()}
 	c.learn()
 	return c
 }
@@ -91,11 +96,7 @@ func carry(p *space.Partition) *carried {
 // learn takes note of a new epoch. Only the goroutine that applies may call it.
 func (c *carried) learn() {
 	st := c.Status()
-	f := &facts{origin: st.Origin, epoch: st.Epoch}
-	if !st.Wall.IsZero() {
-		f.wall = st.Wall.UnixNano() - int64(st.Clock)
-	}
-	c.facts.Store(f)
+	c.facts.Store(&facts{origin: st.Origin, epoch: st.Epoch, wall: c.Zero()})
 }
 
 func newHost(g GroupID, applied func([]space.PartitionID), restored func(), granted func(space.PartitionID, []space.Grant)) *host {
@@ -136,29 +137,43 @@ func (h *host) Apply(_ uint64, commands [][]byte) [][]byte {
 		}
 		p := partitions[id]
 		if p == nil {
+			if id == groupItself {
+				replies[i] = h.applyStep(b[len(b)-parser.Len():])
+				partitions = h.all()
+			}
 			continue
 		}
 		replies[i] = p.ApplyBytes(stamp, b[len(b)-parser.Len():])
-		if err := p.Unread(); err != nil {
-			h.halt(err)
-		}
-		if grants := p.Granted(); len(grants) > 0 {
-			h.granted(id, grants)
-		}
-		if h.marked != nil && p.Marked() != 0 {
-			h.marked(p.Partition)
-		}
-		if p.Epoch() != p.facts.Load().epoch {
-			p.learn()
-		}
-		if n := len(h.touched); n == 0 || h.touched[n-1] != id {
-			h.touched = append(h.touched, id)
-		}
+		h.applyDone(p, stamp, b[len(b)-parser.Len():])
 	}
 	if len(h.touched) > 0 {
 		h.applied(h.touched)
 	}
 	return replies
+}
+
+// applyDone does what follows every command of a partition.
+func (h *host) applyDone(p *carried, stamp space.Time, command []byte) {
+	id := p.ID()
+	p.commands++
+	if t := h.moves.tap.Load(); t != nil && t.partition == id {
+		t.note(stamp, command)
+	}
+	if err := p.Unread(); err != nil {
+		h.halt(err)
+	}
+	if grants := p.Granted(); len(grants) > 0 {
+		h.granted(id, grants)
+	}
+	if h.marked != nil && p.Marked() != 0 {
+		h.marked(p.Partition)
+	}
+	if f := p.facts.Load(); p.Epoch() != f.epoch || p.Zero() != f.wall {
+		p.learn()
+	}
+	if n := len(h.touched); n == 0 || h.touched[n-1] != id {
+		h.touched = append(h.touched, id)
+	}
 }
 
 // Format of a group's image: the format byte, then for each partition a marker and its
@@ -169,6 +184,7 @@ const (
 	hostEnd        = 0
 	hostPartition  = 1
 	hostPlace      = 2 // not in format 1
+	hostMoving     = 3 // from space.LevelManaged on; see movesHead
 	maxHostSection = MaxPartitions
 )
 
@@ -177,6 +193,7 @@ type hostImage struct {
 	host   *host
 	images []*space.Image
 	of     []*carried
+	moves  *movesImage
 }
 
 // Image implements replica.StateMachine. Partitions are cut one after the other,
@@ -185,7 +202,7 @@ func (h *host) Image() (replica.Image, error) {
 	if h.err != nil {
 		return nil, h.err
 	}
-	img := hostImage{host: h, of: sortedPartitions(h.all())}
+	img := hostImage{host: h, of: sortedPartitions(h.all()), moves: h.moves.image()}
 	for _, p := range img.of {
 		img.images = append(img.images, p.Image())
 	}
@@ -200,6 +217,9 @@ func (i *hostImage) Export(w io.Writer) error {
 		if err := exportPartition(w, img); err != nil {
 			return err
 		}
+	}
+	if err := i.moves.export(w); err != nil {
+		return err
 	}
 	_, err := w.Write([]byte{hostEnd})
 	return err
@@ -216,22 +236,25 @@ func exportPartition(w io.Writer, img *space.Image) error {
 func (i *hostImage) Kept() {
 	leant := false
 	for _, p := range i.of {
-		leant = p.leans.Swap(false) || leant
+		leant = p.storeBacked.Swap(false) || leant
 	}
 	if leant {
 		i.host.settled()
 	}
 }
 
-func (i *hostImage) Close() { i.images = nil }
+func (i *hostImage) Close() { i.images, i.moves = nil, nil }
 
 // Restore implements replica.StateMachine.
 func (h *host) Restore(r io.Reader) (rest func() error, err error) {
-	m, places, err := h.readImage(r)
+	var moves hostMoves
+	defer func() { moves.copy.Load().close() }()
+	m, places, err := h.readImage(r, &moves)
 	if err != nil {
 		return nil, err
 	}
 	if len(places) == 0 {
+		h.moves.replace(&moves)
 		h.partitions.Store(&m)
 		h.restored()
 		return nil, nil
@@ -242,11 +265,12 @@ func (h *host) Restore(r io.Reader) (rest func() error, err error) {
 	if err := h.kept.stands(places); err != nil {
 		return nil, err
 	}
+	h.moves.replace(&moves)
 	return h.fill(m, places), nil
 }
 
 // fill returns what reads the partitions of places, to carry them beside those of m.
-func (h *host) fill(m map[space.PartitionID]*carried, places []place) (rest func() error) {
+func (h *host) fill(m map[space.PartitionID]*carried, places []storeRef) (rest func() error) {
 	h.making.Store(true)
 	return func() error {
 		defer h.making.Store(false)
@@ -255,7 +279,7 @@ func (h *host) fill(m map[space.PartitionID]*carried, places []place) (rest func
 				return err
 			}
 			c := carry(p)
-			c.leans.Store(true)
+			c.storeBacked.Store(true)
 			m[p.ID()] = c
 		}
 		h.partitions.Store(&m)
@@ -265,7 +289,7 @@ func (h *host) fill(m map[space.PartitionID]*carried, places []place) (rest func
 }
 
 // readImage reads the partitions that an image holds, and the places of the others.
-func (h *host) readImage(r io.Reader) (m map[space.PartitionID]*carried, places []place, err error) {
+func (h *host) readImage(r io.Reader, moves *hostMoves) (m map[space.PartitionID]*carried, places []storeRef, err error) {
 	var b [1]byte
 	next := func() (byte, error) {
 		_, err := io.ReadFull(r, b[:])
@@ -284,7 +308,7 @@ func (h *host) readImage(r io.Reader) (m map[space.PartitionID]*carried, places 
 		if err != nil {
 			return nil, nil, fmt.Errorf("cluster: snapshot of group %d: %w", h.group, err)
 		}
-		if mark != hostEnd && len(m)+len(places) >= maxHostSection {
+		if mark != hostEnd && mark != hostMoving && len(m)+len(places) >= maxHostSection {
 			return nil, nil, &CorruptError{What: "snapshot of a group"}
 		}
 		switch mark {
@@ -300,6 +324,10 @@ func (h *host) readImage(r io.Reader) (m map[space.PartitionID]*carried, places 
 				return nil, nil, err
 			}
 			places = append(places, at)
+		case hostMoving:
+			if err := moves.read(h, r); err != nil {
+				return nil, nil, err
+			}
 		case hostEnd:
 			return m, places, nil
 		default:

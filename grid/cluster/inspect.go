@@ -1,14 +1,18 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/overview"
 )
 
 // inspectTime bounds one look at a group.
@@ -58,6 +62,10 @@ type groupView struct {
 	// Self is this replica's identity, Voters those that vote as far as it knows.
 	Self   string   `json:"self"`
 	Voters []string `json:"voters"`
+
+	// For samples.
+	raft    replica.GroupStatus
+	content *overview.Content // nil if it is not known
 }
 
 // voters lists the identities of those that vote.
@@ -101,6 +109,8 @@ type partitionView struct {
 }
 
 type digestView struct {
+	Attempt   uint64            `json:"attempt"` // tells groups of one number apart
+	Group     GroupID           `json:"group"`
 	Partition space.PartitionID `json:"partition"`
 	History   string            `json:"history"`
 	Seq       space.Seq         `json:"seq"`
@@ -110,7 +120,8 @@ type digestView struct {
 }
 
 // Inspect implements Service. It knows "status", "members", "partitions",
-// "table", "digest", "verify", "pump", "sinks", "spaces" and "upgrade". All but "verify", which lets
+// "table", "digest", "verify", "pump", "sinks", "spaces", "scale" and "upgrade", and of the whole grid
+// "overview", "history" and "events". All but "verify", which lets
 // the replicas of the partitions that this member leads be compared, are looks.
 func (n *Node) Inspect(ctx context.Context, what string) ([]byte, error) {
 	limit := inspectTime
@@ -119,35 +130,41 @@ func (n *Node) Inspect(ctx context.Context, what string) ([]byte, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+	in := inspector{n}
 	var view any
 	var err error
 	switch what {
 	case "status":
-		view, err = n.statusView(ctx)
+		view, err = in.statusView(ctx)
 	case "members":
-		view = n.memberViews()
+		view = in.memberViews()
 	case "partitions":
-		view, err = n.partitionViews(ctx)
+		view, err = in.partitionViews(ctx)
 	case "table":
 		view = NewTable(n.control.State())
 	case "digest":
-		view, err = n.digestViews(ctx)
+		view, err = in.digestViews(ctx)
 	case "verify":
-		view, err = n.verifyViews(ctx)
+		view, err = in.verifyViews(ctx)
 	case "pump":
-		view = n.pumpView()
+		view = in.pumpView()
 	case "sinks":
 		view = []any{}
 		if s, ok := n.cfg.Sinks.(StoreInspector); ok {
 			view = s.Inspect()
 		}
 	case "spaces":
-		view = n.spaceViews()
+		view = in.spaceViews()
+	case "scale":
+		view, err = surveyor{n}.status(ctx)
 	case "upgrade":
-		view = n.upgradeView(ctx)
+		view = upgrader{n}.upgradeView(ctx)
 	default:
+		if view, err = in.monitored(ctx, what); view != nil || err != nil {
+			break
+		}
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("nothing is known as %q", what),
-			Hint: "ask for status, members, partitions, table, digest, verify, pump, sinks, spaces or upgrade"}
+			Hint: "ask for status, members, partitions, table, digest, verify, pump, sinks, spaces, upgrade, overview, history or events"}
 	}
 	if err != nil {
 		return nil, err
@@ -155,84 +172,95 @@ func (n *Node) Inspect(ctx context.Context, what string) ([]byte, error) {
 	return json.Marshal(view)
 }
 
-func (n *Node) statusView(ctx context.Context) (*statusView, error) {
-	s := n.control.State()
+// inspector makes the views that Inspect answers with.
+type inspector struct{ n *Node }
+
+// statusView fails if a group is too busy to be looked into, and returns all the rest even so.
+func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) {
+	s := in.n.control.State()
 	v := &statusView{
-		Member: n.name, Incarnation: n.incarnation, Boot: n.boot, Cluster: s.Cluster, Version: s.Version,
-		Formed: s.Formed(), Ready: s.Formed(), Addr: n.Addr(), Wall: n.cfg.Wall(), Groups: []groupView{},
+		Member: in.n.name, Incarnation: in.n.incarnation, Boot: in.n.boot, Cluster: s.Cluster, Version: s.Version,
+		Formed: s.Formed(), Ready: s.Formed(), Addr: in.n.Addr(), Wall: in.n.cfg.Wall(), Groups: []groupView{},
 	}
-	if n.spill != nil {
-		v.SpillBytes = n.spill.Bytes()
+	if in.n.spill != nil {
+		v.SpillBytes = in.n.spill.Bytes()
 	}
-	if missing := n.missing.Load(); missing != nil {
+	if missing := in.n.missing.Load(); missing != nil {
 		v.Missing = *missing
 	}
 	var marks map[space.PartitionID]space.Seq
-	if n.cfg.Store != nil {
-		marks = n.cfg.Store.Watermarks()
+	if in.n.cfg.Store != nil {
+		marks = in.n.cfg.Store.Watermarks()
 	}
 	differs := ""
-	if n.controlDiffers() != "" {
+	if in.n.controlDiffers() != "" {
 		differs = stateDiffers
 	}
-	cs := n.cgroup.Status()
+	cs := in.n.cgroup.Status()
 	v.Groups = append(v.Groups, groupView{
 		Group: ControlGroup, Role: cs.Role.String(), Serving: cs.Serving, Term: cs.Term, Leader: cs.Leader.Member,
-		Applied: cs.Applied, Last: cs.Last, Self: n.controlID.String(), Voters: voters(cs.Members), State: differs,
+		Applied: cs.Applied, Last: cs.Last, Self: in.n.controlID.String(), Voters: voters(cs.Members), State: differs, raft: cs,
 	})
 	for i := range s.Groups {
 		g := &s.Groups[i]
-		h := n.groups[g.ID].Load()
+		h := in.n.groups[g.ID].Load()
+		// A member stays ready while it is given one more replica, or an empty group begins.
+		r, mine := g.Replica(in.n.name)
+		extra := !slices.Contains(s.Table, g.ID) ||
+			s.Level >= space.LevelManaged && r.Role == Learner && !control.Returns(g, r) && g.MendedTimes(r.Member) == 0
 		if h == nil {
-			if _, mine := g.Replica(n.name); mine {
+			if mine && !extra {
 				v.Ready = false
 			}
 			continue
 		}
 		st := h.group.Status()
 		state, differing := h.state()
-		v.Ready = v.Ready && st.Leader.Member != "" && state != stateOutcast
+		v.Ready = v.Ready && (extra || st.Leader.Member != "") && state != stateQuarantined
 		voting := voters(st.Members)
 		v.Groups = append(v.Groups, groupView{
-			State: state, Differing: differing, Mended: g.MendedTimes(n.name),
+			State: state, Differing: differing, Mended: g.MendedTimes(in.n.name),
 			Voters: voting, Learners: len(st.Members) - len(voting),
 			Group: g.ID, Role: st.Role.String(), Serving: h.serving() != nil, Term: st.Term, Leader: st.Leader.Member,
 			Applied: st.Applied, Last: st.Last, Partitions: len(h.host.all()),
-			Self: h.self.String(),
+			Self: h.self.String(), raft: st,
 		})
 		if state == stateLoading {
 			continue // what it holds is told when it is there
 		}
 		shown := &v.Groups[len(v.Groups)-1]
 		err := h.group.Inspect(ctx, func() {
+			shown.content = &overview.Content{Partitions: make(map[int]int64, shown.Partitions)}
 			for _, p := range sortedPartitions(h.host.all()) {
 				_, doubted := h.doubted.Load(p.ID())
-				if n.cfg.Store != nil && !p.stocked(marks, doubted) {
+				mv, moving := control.ScaleOf(s).MoveOf(g.ID)
+				arrives := moving && mv.Partition == p.ID() // on all replicas at once, and the source still has it
+				if in.n.cfg.Store != nil && !arrives && !p.stocked(marks, doubted) {
 					shown.Copying = append(shown.Copying, p.ID())
 				}
 				ps := p.Status()
 				v.Entries += ps.Entries
 				v.Bytes += ps.Bytes
 				v.LogBytes += ps.LogBytes
+				shown.content.Partitions[int(ps.ID)] = int64(ps.Entries)
+				shown.content.Waiting += ps.Waiting
 			}
 		})
-		if err != nil {
-			return nil, err
-		}
+		busy = cmp.Or(busy, err)
 		v.Ready = v.Ready && len(shown.Copying) == 0
 	}
-	return v, nil
+	return v, busy
 }
 
-func (n *Node) memberViews() []memberView {
+func (in inspector) memberViews() []memberView {
 	seems := map[MemberID]string{}
-	if n.gossip != nil {
-		for _, p := range n.gossip.Members() {
+	if in.n.gossip != nil {
+		for _, p := range in.n.gossip.Members() {
 			seems[p.Member] = p.Status.String()
 		}
 	}
 	views := []memberView{}
-	s := n.control.State()
+	s := in.n.control.State()
 	for i := range s.Members {
 		m := &s.Members[i]
 		views = append(views, memberView{
@@ -245,9 +273,9 @@ func (n *Node) memberViews() []memberView {
 
 // eachHeld runs fn for the partitions of every group held, where they stand still. Those
 // that are still being read are left out.
-func (n *Node) eachHeld(ctx context.Context, fn func(*held, *carried)) error {
-	for i := range n.groups {
-		h := n.groups[i].Load()
+func (in inspector) eachHeld(ctx context.Context, fn func(*held, *carried)) error {
+	for i := range in.n.groups {
+		h := in.n.groups[i].Load()
 		if h == nil || h.host.making.Load() {
 			continue
 		}
@@ -263,9 +291,9 @@ func (n *Node) eachHeld(ctx context.Context, fn func(*held, *carried)) error {
 	return nil
 }
 
-func (n *Node) partitionViews(ctx context.Context) ([]partitionView, error) {
+func (in inspector) partitionViews(ctx context.Context) ([]partitionView, error) {
 	views := []partitionView{}
-	err := n.eachHeld(ctx, func(h *held, p *carried) {
+	err := in.eachHeld(ctx, func(h *held, p *carried) {
 		st := p.Status()
 		v := partitionView{
 			Partition: st.ID, Group: h.id, History: st.History.String(), Epoch: st.Epoch, Seq: st.Seq, Floor: st.Floor,
@@ -283,16 +311,17 @@ func (n *Node) partitionViews(ctx context.Context) ([]partitionView, error) {
 
 // digestViews cuts an image of every partition held and computes its digest
 // beside the writers.
-func (n *Node) digestViews(ctx context.Context) ([]digestView, error) {
+func (in inspector) digestViews(ctx context.Context) ([]digestView, error) {
 	type cut struct {
+		of      *held
 		id      space.PartitionID
 		history space.History
 		applied uint64
 		image   *space.Image
 	}
 	var cuts []cut
-	err := n.eachHeld(ctx, func(h *held, p *carried) {
-		cuts = append(cuts, cut{p.ID(), p.History(), h.group.Applied(), p.Image()})
+	err := in.eachHeld(ctx, func(h *held, p *carried) {
+		cuts = append(cuts, cut{h, p.ID(), p.History(), h.group.Applied(), p.Image()})
 	})
 	if err != nil {
 		return nil, err
@@ -304,7 +333,7 @@ func (n *Node) digestViews(ctx context.Context) ([]digestView, error) {
 		}
 		d := c.image.Digest()
 		views = append(views, digestView{
-			Partition: c.id, History: c.history.String(), Seq: d.Seq, Applied: c.applied,
+			Group: c.of.id, Attempt: c.of.attempt, Partition: c.id, History: c.history.String(), Seq: d.Seq, Applied: c.applied,
 			Content: hex.EncodeToString(d.Content[:]), State: hex.EncodeToString(d.State[:]),
 		})
 	}
@@ -312,17 +341,17 @@ func (n *Node) digestViews(ctx context.Context) ([]digestView, error) {
 }
 
 // pumpView shows how far this member's own store has come.
-func (n *Node) pumpView() any {
-	if s, ok := n.cfg.Store.(StoreInspector); ok {
+func (in inspector) pumpView() any {
+	if s, ok := in.n.cfg.Store.(StoreInspector); ok {
 		return s.Inspect()
 	}
 	views := []map[string]any{}
-	if n.cfg.Store == nil {
+	if in.n.cfg.Store == nil {
 		return views
 	}
-	marks := n.cfg.Store.Watermarks()
-	for i := range n.groups {
-		h := n.groups[i].Load()
+	marks := in.n.cfg.Store.Watermarks()
+	for i := range in.n.groups {
+		h := in.n.groups[i].Load()
 		if h == nil {
 			continue
 		}

@@ -17,14 +17,14 @@ type spaceView struct {
 
 // spaceViews counts the entries of every space on this member. The counts of
 // partitions are not of one moment.
-func (n *Node) spaceViews() []spaceView {
+func (in inspector) spaceViews() []spaceView {
 	views := []spaceView{}
-	s := n.control.State()
+	s := in.n.control.State()
 	for i := range s.Spaces {
 		id := s.Spaces[i].ID
 		v := spaceView{Name: s.Spaces[i].Name, MemoryLimit: s.Spaces[i].MemoryLimit}
-		for j := range n.groups {
-			h := n.groups[j].Load()
+		for j := range in.n.groups {
+			h := in.n.groups[j].Load()
 			if h == nil {
 				continue
 			}

@@ -14,16 +14,16 @@ const verifyAllTime = 10 * time.Minute
 
 // States of a replica in a listing; empty is what all should be.
 const (
-	stateDiffers = replicasDiffer // of some partition, as the leader has found; nobody knows which is right
-	stateOutcast = "taken out"    // this replica differed from a majority, or its store cannot be read, and is being replaced
-	stateLoading = "loading"      // it takes part, and still reads what it holds from its member's store
+	stateDiffers     = replicasDiffer // of some partition, as the leader has found; nobody knows which is right
+	stateQuarantined = "taken out"    // this replica differed from a majority, or its store cannot be read, and is being replaced
+	stateLoading     = "loading"      // it takes part, and still reads what it holds from its member's store
 )
 
 // state tells what is not as it should be with the states of a group's replicas,
 // and of which partitions.
 func (h *held) state() (string, []space.PartitionID) {
-	if h.outcast.Load() {
-		return stateOutcast, nil
+	if h.quarantined.Load() {
+		return stateQuarantined, nil
 	}
 	if h.host.making.Load() {
 		return stateLoading, nil
@@ -37,13 +37,13 @@ func (h *held) state() (string, []space.PartitionID) {
 }
 
 // verifyViews compares the replicas of all partitions that this member leads, now.
-func (n *Node) verifyViews(ctx context.Context) ([]checkView, error) {
-	if _, leads := n.cgroup.Leading(); leads {
-		n.compareControl(ctx)
+func (in inspector) verifyViews(ctx context.Context) ([]checkView, error) {
+	if _, leads := in.n.cgroup.Leading(); leads {
+		in.n.compareControl(ctx)
 	}
 	views := []checkView{}
-	for i := range n.groups {
-		h := n.groups[i].Load()
+	for i := range in.n.groups {
+		h := in.n.groups[i].Load()
 		if h == nil {
 			continue
 		}

@@ -5,73 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
 )
-
-// handlerView is a partition as one run of a handler sees it.
-type handlerView struct {
-	ctx context.Context //nolint:containedctx // of the one run that the view is for
-	h   *held
-	p   *carried
-	// now is the leader's time on the partition's clock. Entries whose lease has
-	// ended by then are hidden, and hid says that the handler has asked for one.
-	now space.Time
-	hid atomic.Bool
-	// left is what the calls before this one in its row leave; nil: it is in none. over says
-	// that the handler has seen something of it, and overContent that it was content.
-	left              *leavings
-	over, overContent atomic.Bool
-}
-
-var _ View = (*handlerView)(nil)
-
-func (v *handlerView) Partitions() int { return len(v.h.n.control.State().Table) }
-
-func (v *handlerView) Definition(name string) *space.Definition {
-	if def, ok := v.h.n.control.State().Space(name); ok {
-		return def
-	}
-	// The partition may know a space that this member has not heard of yet.
-	for _, def := range v.p.Definitions() {
-		if def.Name == name {
-			return &def
-		}
-	}
-	// A call must not be refused for what this member is the last to hear of.
-	if v.h.n.agree(v.ctx) == nil {
-		if def, ok := v.h.n.control.State().Space(name); ok {
-			return def
-		}
-	}
-	return nil
-}
-
-func (v *handlerView) Get(id space.ID, key []byte) (space.Entry, space.Code) {
-	if at := v.left.get(id, key); at != nil {
-		v.over.Store(true)
-		if !at.present {
-			return space.Entry{}, space.CodeNotFound
-		}
-		v.overContent.Store(true)
-		return at.entry, space.OK
-	}
-	e, code := v.p.Get(id, key)
-	if code == space.CodeArchived {
-		var found Found
-		if err := v.h.recall(v.ctx, v.p, &Get{Partition: v.p.ID(), Space: id, Key: key}, &found); err != nil {
-			return space.Entry{}, space.CodeArchived
-		}
-		e, code = found.Entry, found.Code
-	}
-	if code == space.OK && past(&e, v.now) {
-		v.hid.Store(true)
-		return space.Entry{}, space.CodeNotFound
-	}
-	return e, code
-}
 
 // invoke runs a handler until its transaction is applied over what it has read,
 // and returns the reply of that command. Every run proposes another attempt of
@@ -112,7 +50,10 @@ func (h *held) invoke(ctx context.Context, l *leadership, p *carried, call *Invo
 func (h *held) invokeAlone(l *leadership, p *carried, q *queued, passed bool) (reply, behind []byte, err error) {
 	ctx, call := q.ctx, q.call
 	for {
-		ops, err := h.handle(ctx, l, p, call)
+		ops, err := h.handleAside(l, p, q)
+		if abandoned, ok := errors.AsType[abandonedError](err); ok {
+			return nil, nil, abandoned.error
+		}
 		if err != nil {
 			var handler *HandlerError
 			var refused *space.Error
@@ -147,12 +88,13 @@ func (h *held) invokeAlone(l *leadership, p *carried, q *queued, passed bool) (r
 			return out.Reply, nil, out.Err
 		case !q.again(v.kept):
 			return spentReply(), nil, nil
-		case v.locked && !pause(ctx, lockWait):
+		case v.locked && !backoff.Pause(ctx, lockWait):
 			return nil, nil, fmt.Errorf("%w: %w", ErrUnavailable, space.CodeLocked.Err())
 		case ctx.Err() != nil:
 			return nil, nil, fmt.Errorf("%w: others change what the handler reads before it is done: %w", ErrUnavailable, context.Cause(ctx))
 		case !v.locked && !passed:
-			if len(v.met) == 0 {
+			if len(v.met) == 0 || q.searches.Load() {
+				// What a search finds is another entry each time.
 				v.met = call.Key
 			}
 			return nil, v.met, nil
@@ -162,7 +104,11 @@ func (h *held) invokeAlone(l *leadership, p *carried, q *queued, passed bool) (r
 
 // respondRefusal returns what says in the log that a handler refuses, over what it has read.
 func respondRefusal(ops []space.Op, refused *HandlerError) []space.Op {
-	return append(checks(ops), space.Op{Code: space.OpRespond, Value: []byte(refused.Message), Limit: Refused})
+	ops = checks(ops)
+	if refused.Code != "" {
+		ops = append(ops, space.Op{Code: space.OpRespond, Value: []byte(refused.Code)})
+	}
+	return append(ops, space.Op{Code: space.OpRespond, Value: []byte(refused.Message), Limit: Refused})
 }
 
 // aftermath is what an outcome means for a call.
@@ -186,7 +132,7 @@ func aftermathOf(out Outcome, command []byte, stamp space.Time) aftermath {
 	switch r.Results[r.Failed].Code {
 	case space.CodeLocked:
 		v.locked = true
-	case space.CodeConflict:
+	case space.CodeConflict, space.CodeTrimmed:
 		var c space.Command
 		if !v.kept && space.DecodeCommand(&c, command) == nil && r.Failed < len(c.Ops) {
 			v.met = c.Ops[r.Failed].Key
@@ -204,14 +150,40 @@ func spentReply() []byte {
 	return r.Append(nil)
 }
 
+// handleAside is handle on another goroutine: a handler that does not return keeps neither
+// its caller nor the member from going on.
+func (h *held) handleAside(l *leadership, p *carried, q *queued) ([]space.Op, error) {
+	var ops []space.Op
+	go func() {
+		var err error
+		ops, err = h.handle(l, p, q)
+		q.finish(Outcome{Reply: []byte{}, Err: err})
+	}()
+	select {
+	case out := <-q.answer:
+		if out.Reply == nil {
+			return nil, abandonedError{out.Err}
+		}
+		return ops, out.Err
+	case <-q.ctx.Done():
+		return nil, fmt.Errorf("%w: the handler has not returned: %w", ErrUnavailable, context.Cause(q.ctx))
+	case <-h.ctx.Done():
+		return nil, &NotLeaderError{Group: h.id}
+	}
+}
+
+// abandonedError holds the answer to a call whose handler still runs.
+type abandonedError struct{ error }
+
 // handle runs the handler once, or twice: a refusal because of what was hidden
 // from the handler counts only when the log says so too, and the entry may have
 // had its lease renewed on the way there. A transaction needs no such care: it
 // is stamped later than the handler's view.
-func (h *held) handle(ctx context.Context, l *leadership, p *carried, call *Invocation) ([]space.Op, error) {
-	v := &handlerView{ctx: ctx, h: h, p: p, now: l.now(p.ID())}
+func (h *held) handle(l *leadership, p *carried, q *queued) ([]space.Op, error) {
+	ctx, call := q.ctx, q.call
+	v := &handlerView{ctx: ctx, h: h, l: l, q: q, p: p, now: l.now(p.ID())}
 	ops, err := h.n.cfg.Handlers.Invoke(ctx, call, v)
-	if err != nil && v.hid.Load() {
+	if err != nil && v.hid.Load() && !errors.Is(err, ErrUnavailable) {
 		if err := h.tick(ctx, l, p.ID()); err != nil {
 			return nil, err
 		}
@@ -225,7 +197,9 @@ func (h *held) handle(ctx context.Context, l *leadership, p *carried, call *Invo
 
 // checks keeps the operations that say what a transaction depends on.
 func checks(ops []space.Op) []space.Op {
-	return slices.DeleteFunc(ops, func(o space.Op) bool { return o.Code != space.OpCheck && o.Code != space.OpCheckValue })
+	return slices.DeleteFunc(ops, func(o space.Op) bool {
+		return o.Code != space.OpCheck && o.Code != space.OpCheckValue && o.Code != space.OpCheckMatch
+	})
 }
 
 // lockWait is how long a handler waits for a transaction over several partitions
@@ -237,7 +211,8 @@ func refusal(err error) error {
 	var handler *HandlerError
 	var refused *space.Error
 	switch {
-	case errors.Is(err, ErrUnknownHandler), errors.As(err, &handler), errors.As(err, &refused):
+	case errors.Is(err, ErrUnknownHandler), errors.Is(err, ErrUnavailable), errors.Is(err, ErrOverloaded),
+		errors.As(err, &handler), errors.As(err, &refused):
 		return err
 	}
 	return &HandlerError{Message: err.Error()}

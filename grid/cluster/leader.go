@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -16,7 +17,7 @@ const (
 	takeOverTime = 5 * time.Second
 	// clockEvery is how many rounds lie between two ticks of a partition that has
 	// leases or kept answers and nothing else to do. A tick writes the clock down:
-	// what passes after the last one is added to the leases when the leader dies.
+	// what passes after the last one is added to the claims when the leader dies.
 	clockEvery = 50
 )
 
@@ -26,7 +27,7 @@ func (h *held) run() {
 	timer := time.NewTimer(dutyEvery)
 	defer timer.Stop()
 	for {
-		changed := h.n.states.heard()
+		changed := h.n.states.Heard()
 		h.duties()
 		if h.ctx.Err() != nil {
 			return
@@ -63,7 +64,7 @@ func (h *held) duties() {
 		}
 		return
 	}
-	if h.outcast.Load() {
+	if h.quarantined.Load() {
 		ctx, cancel := context.WithTimeout(h.ctx, takeOverTime)
 		defer cancel()
 		h.handOver(ctx)
@@ -89,10 +90,11 @@ func (h *held) duties() {
 	h.round(ctx, l)
 }
 
-// risen says that the epochs have risen for a leadership that has not begun to serve.
-type risen struct {
+// epochStart says that the epochs have risen for a leadership that has not begun to serve.
+type epochStart struct {
 	term uint64
-	at   time.Time // when the wall clock was read
+	at   time.Time                      // when the wall clock was read
+	of   map[space.PartitionID]*carried // the log before may yet bring others
 }
 
 // opening implements replica.GroupConfig: the epochs rise with the entry by which a new
@@ -101,56 +103,67 @@ func (h *held) opening(term uint64) [][]byte {
 	if !h.approved() {
 		return nil // it may take long until this replica may serve
 	}
-	h.risen.Store(&risen{term, time.Now()})
+	all := h.host.all()
+	h.epochStart.Store(&epochStart{term, time.Now(), all})
 	var commands [][]byte
-	for _, c := range h.epochs() {
+	for _, c := range h.epochs(all) {
 		commands = append(commands, appendCommand(nil, c.partition, 0, c.command.Append(nil)))
 	}
 	return commands
 }
 
-// epochs returns the commands by which the epochs of all partitions rise.
-func (h *held) epochs() []systemCommand {
+// epochs returns the commands by which the epochs of partitions rise.
+func (h *held) epochs(of map[space.PartitionID]*carried) []systemCommand {
 	wall := h.n.cfg.Wall().UnixNano()
 	var commands []systemCommand
-	for _, p := range sortedPartitions(h.host.all()) {
+	for _, p := range sortedPartitions(of) {
 		commands = append(commands, systemCommand{p.ID(), space.EpochCommand(wall)})
 	}
 	return commands
 }
 
 // takeOver begins a leadership: the partition clocks go on from where they
-// stand, the epochs rise if they have not yet, definitions that partitions lack are
-// brought to them, and then this replica serves.
+// stand, the epochs rise if they have not yet, leases catch up, definitions that partitions
+// lack are brought to them, and then this replica serves.
 func (h *held) takeOver(term uint64) (*leadership, error) {
 	ctx, cancel := context.WithTimeout(h.ctx, takeOverTime)
 	defer cancel()
-	l := &leadership{term: term, bases: map[space.PartitionID]space.Time{}, stocked: map[stockedStore]struct{}{}}
+	l := &leadership{term: term, stocked: map[stockedStore]struct{}{}}
+	l.exchange.h, l.exchange.l = h, l
+	bases := map[space.PartitionID]space.Time{}
+	l.bases.Store(&bases)
 	err := h.group.Inspect(ctx, func() {
+		l.carries = h.host.partitions.Load()
 		for id, p := range h.host.all() {
-			l.bases[id] = p.Clock()
+			bases[id] = p.Clock()
 		}
 		l.started = time.Now()
 	})
 	if err != nil {
 		return nil, err
 	}
-	if up := h.risen.Swap(nil); up != nil && up.term == term {
+	unraised := maps.Clone(*l.carries)
+	if up := h.epochStart.Swap(nil); up != nil && up.term == term {
 		l.started = up.at
-	} else if err := h.order(ctx, l, h.epochs()); err != nil {
+		maps.DeleteFunc(unraised, func(id space.PartitionID, _ *carried) bool { return up.of[id] != nil })
+	}
+	if err := h.order(ctx, l, h.epochs(unraised)); err != nil {
+		return nil, err
+	}
+	if err := h.skipOutage(ctx, l); err != nil {
 		return nil, err
 	}
 	if err := h.define(ctx, l); err != nil {
 		return nil, err
 	}
 	h.compared.forget()
-	l.solo = h.solo(l)
+	l.solo.Store(h.solo(l))
 	h.lead.Store(l)
-	if h.term.Load() != term || h.outcast.Load() {
+	if h.term.Load() != term || h.quarantined.Load() {
 		h.lead.CompareAndSwap(l, nil)
 	}
-	h.n.roles.ring()
-	h.log.Info("leads", "term", term, "partitions", len(l.bases))
+	h.n.roles.Ring()
+	h.log.Info("leads", "term", term, "partitions", len(bases))
 	return l, nil
 }
 
@@ -160,7 +173,8 @@ func (h *held) round(ctx context.Context, l *leadership) {
 		what string
 		do   func(context.Context, *leadership) error
 	}{
-		{"definitions", h.define}, {"expiry", h.expire}, {"trim", h.trimLogs}, {"memory", h.archive}, {"members", h.align}, {"refill", h.refill},
+		{"partitions", h.regroup}, {"definitions", h.define}, {"expiry", h.expire}, {"time of day", h.tellTime}, {"rights", h.reviewWaiters},
+		{"trim", h.trimLogs}, {"memory", h.archive}, {"members", h.align}, {"refill", h.refill},
 	} {
 		if err := duty.do(ctx, l); err != nil && h.lead.Load() == l && h.ctx.Err() == nil {
 			h.log.Debug("a duty of the leader is put off", "duty", duty.what, "err", err)

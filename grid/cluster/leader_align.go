@@ -6,7 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
 const (
@@ -58,16 +61,16 @@ func (h *held) align(ctx context.Context, l *leadership) error {
 // member once more would stop the group for good.
 func outlived(s *State, g *Group, members map[replica.ServerID]bool) (replica.ServerID, bool) {
 	for id := range members {
-		if m, ok := s.Member(MemberID(id.Member)); ok && id.Incarnation < m.Incarnation+g.life(m.ID)-1 {
+		if m, ok := s.Member(MemberID(id.Member)); ok && id.Incarnation < m.Incarnation+control.ReplicaLife(g, m.ID)-1 {
 			return id, true
 		}
 	}
 	return replica.ServerID{}, false
 }
 
-// over reports whether a replica of the table is of an earlier life of its member: the
+// superseded reports whether a replica of the table is of an earlier life of its member: the
 // table names it until the later one votes.
-func (r Replica) over(s *State) bool {
+func superseded(r Replica, s *State) bool {
 	m, ok := s.Member(r.Member)
 	return ok && m.Incarnation > r.Incarnation
 }
@@ -86,17 +89,17 @@ func (h *held) members() map[replica.ServerID]bool {
 func (h *held) complete(ctx context.Context, s *State, g *Group, members map[replica.ServerID]bool) (settled bool, err error) {
 	settled = true
 	for _, r := range g.Replicas {
-		if m, ok := s.Member(r.Member); ok && m.State == Lost || r.over(s) {
+		if m, ok := s.Member(r.Member); ok && m.State == Lost || superseded(r, s) {
 			continue
 		}
-		id := g.server(r)
+		id := serverID(g, r)
 		votes, there := members[id]
 		switch {
 		case !there:
 			return false, h.group.AddLearner(ctx, id)
 		case !votes && r.Role == Voter && h.group.CaughtUp(id):
 			return false, h.group.AddVoter(ctx, id)
-		case !votes && r.Role == Voter:
+		case !votes && r.Role == Voter && !control.IsAway(s, r.Member):
 			settled = false
 		}
 	}
@@ -123,25 +126,25 @@ func (h *held) raise() {
 func (h *held) raised(g *Group) bool {
 	members := h.members()
 	for _, r := range g.Replicas {
-		if r.Role == Voter && !members[g.server(r)] && h.n.staying(r.Member) {
+		if r.Role == Voter && !members[serverID(g, r)] && h.n.staying(r.Member) {
 			return false
 		}
 	}
 	return members[h.self]
 }
 
-// server returns a replica's identity among the group's. It is another one for
+// serverID returns a replica's identity among the group's. It is another one for
 // each life of the replica, so that what is left of an earlier one, which may
 // have the same places in its log, is never taken for a part of this one.
-func (g *Group) server(r Replica) replica.ServerID {
-	return replica.ServerID{Member: string(r.Member), Incarnation: r.Incarnation + g.life(r.Member) - 1}
+func serverID(g *Group, r Replica) replica.ServerID {
+	return replica.ServerID{Member: string(r.Member), Incarnation: r.Incarnation + control.ReplicaLife(g, r.Member) - 1}
 }
 
 // removeExtra removes a replica that the table does not name.
 func (h *held) removeExtra(ctx context.Context, l *leadership, g *Group, members map[replica.ServerID]bool) (done bool, err error) {
 	wanted := map[replica.ServerID]bool{}
 	for _, r := range g.Replicas {
-		wanted[g.server(r)] = true
+		wanted[serverID(g, r)] = true
 	}
 	for id := range members {
 		if wanted[id] {
@@ -168,12 +171,15 @@ func (h *held) removeExtra(ctx context.Context, l *leadership, g *Group, members
 // changes first and the group follows. A living replica stays until the stores of the
 // others have what is archived.
 func (h *held) move(ctx context.Context, l *leadership, s *State, g *Group) (done bool, err error) {
+	if s.Level >= space.LevelManaged {
+		return l.exchange.step(ctx, s, g)
+	}
 	for _, m := range Desired(s) {
 		if m.Group != h.id {
 			continue
 		}
 		step := m.Next(g)
-		if step.Kind == Promote && !h.group.CaughtUp(g.server(step.Replica)) {
+		if step.Kind == Promote && !h.group.CaughtUp(serverID(g, step.Replica)) {
 			return true, nil
 		}
 		if h.needed(s, &step) && !h.allStocked(ctx, l, step.Replicas) {
@@ -200,14 +206,14 @@ func (h *held) move(ctx context.Context, l *leadership, s *State, g *Group) (don
 // needed reports whether a step removes a replica whose store others may need.
 func (h *held) needed(s *State, step *Step) bool {
 	r := step.Replica
-	return step.Kind == Remove && r.Role == Voter && !r.over(s) && h.n.seemsAlive(r.Member)
+	return step.Kind == Remove && r.Role == Voter && !superseded(r, s) && h.n.seemsAlive(r.Member)
 }
 
 // prefer hands the leadership to the preferred replica, so that leaders are spread
 // as placement wants them.
 func (h *held) prefer(ctx context.Context, l *leadership, g *Group, members map[replica.ServerID]bool) error {
 	r, ok := g.Preferred()
-	to := g.server(r)
+	to := serverID(g, r)
 	if !ok || to == h.self || !members[to] || !h.group.CaughtUp(to) || !h.n.staying(r.Member) {
 		return nil
 	}
@@ -240,7 +246,7 @@ func (h *held) transfer(ctx context.Context, to replica.ServerID) error {
 	return h.group.Transfer(ctx, to)
 }
 
-// handOver makes some other replica lead. It waits for one that is up to date,
+// handOverTime makes some other replica lead. It waits for one that is up to date,
 // while there is one that seems to be alive, and reports whether another one leads or is
 // about to.
 func (h *held) handOver(ctx context.Context) bool {
@@ -255,7 +261,7 @@ func (h *held) handOver(ctx context.Context) bool {
 			}
 			hope = true
 		}
-		hope = hope && pause(ctx, handOverAgain)
+		hope = hope && backoff.Pause(ctx, handOverAgain)
 	}
 	return h.term.Load() == 0
 }

@@ -128,7 +128,7 @@ func (h *held) acquaint(ctx context.Context, l *leadership, p *carried, id space
 	// Numbers are given out in order: a higher one means that this one has been
 	// dropped, or that its definition is here.
 	for {
-		changed := h.n.states.heard()
+		changed := h.n.states.Heard()
 		s := h.n.control.State()
 		if def, ok := s.SpaceByID(id); ok {
 			// A failure shows in the command that follows: it finds no space.

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/codec"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -26,13 +28,6 @@ const (
 	// in the control state meanwhile.
 	raiseTries = 5
 )
-
-// ErrTooNew is why a member ends: the others have agreed on what its program does not know.
-var ErrTooNew = errors.New("cluster: the grid was upgraded, and this program is of an earlier release (start the member with the release that the others run: spacegrid upgrade status)")
-
-func tooNew(level space.Level) error {
-	return fmt.Errorf("%w: it is at level %d, this program knows levels up to %d", ErrTooNew, level, space.NewestLevel)
-}
 
 // newest returns the highest level that this member goes along with.
 func (n *Node) newest() space.Level {
@@ -82,19 +77,22 @@ func (v *upgradeView) reasons() string {
 	return strings.Join(why, "; ")
 }
 
+// upgrader is a member's part in raising the level.
+type upgrader struct{ n *Node }
+
 // upgradeView asks every member that is not declared lost which levels it knows. What
 // gossip says is not enough to raise the level: it may be of a member's last life.
-func (n *Node) upgradeView(ctx context.Context) *upgradeView {
-	s := n.control.State()
+func (u upgrader) upgradeView(ctx context.Context) *upgradeView {
+	s := u.n.control.State()
 	v := &upgradeView{
-		Agreed: s.Level, Newest: max(s.Level, n.newest()), Members: []upgradeMember{}, HeldBy: []MemberID{}, version: s.Version,
+		Agreed: s.Level, Newest: max(s.Level, u.n.newest()), Members: []upgradeMember{}, HeldBy: []MemberID{}, version: s.Version,
 	}
-	for _, id := range s.kept() {
+	for _, id := range keptMembers(s) {
 		v.Members = append(v.Members, upgradeMember{Name: id})
 	}
 	var wg sync.WaitGroup
 	for i := range v.Members {
-		wg.Go(func() { n.askLevel(ctx, &v.Members[i]) })
+		wg.Go(func() { u.askLevel(ctx, &v.Members[i]) })
 	}
 	wg.Wait()
 	for i := range v.Members {
@@ -116,30 +114,30 @@ func (n *Node) upgradeView(ctx context.Context) *upgradeView {
 }
 
 // askLevel fills in what a member says of its program, or that it is away.
-func (n *Node) askLevel(ctx context.Context, m *upgradeMember) {
-	if m.Name == n.name {
-		m.Version, m.Level = n.version(), n.newest()
+func (u upgrader) askLevel(ctx context.Context, m *upgradeMember) {
+	if m.Name == u.n.name {
+		m.Version, m.Level = u.n.version(), u.n.newest()
 		return
 	}
-	heard := n.peers()
-	if n.gossip != nil {
-		heard = n.gossip.Members() // also what those who are away said last
+	heard := u.n.peers()
+	if u.n.gossip != nil {
+		heard = u.n.gossip.Members() // also what those who are away said last
 	}
 	for _, p := range heard {
 		if p.Member == m.Name {
 			m.Version, m.Level = p.Version, p.Newest
-			if (p.Status == Alive || p.Status == Suspect) && n.tooOld(&p) != nil {
+			if (p.Status == Alive || p.Status == Suspect) && u.n.tooOld(&p) != nil {
 				return
 			}
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
 	defer cancel()
-	answer, err := n.askKnown(ctx, m.Name, space.LevelFirst)
+	answer, err := u.askKnown(ctx, m.Name, space.LevelFirst)
 	switch {
 	case err == nil:
 		m.Version, m.Level = answer.version, answer.newest
-	case repeatable(err), errors.Is(err, ErrIndeterminate):
+	case rpc.Repeatable(err), errors.Is(err, ErrIndeterminate):
 		m.State = upgradeAway
 	default:
 		m.Version, m.Level = "", space.LevelFirst // it has answered that it does not know the question
@@ -153,46 +151,46 @@ type known struct {
 }
 
 // askKnown asks a member for its program, after it has written down a level.
-func (n *Node) askKnown(ctx context.Context, to MemberID, written space.Level) (k known, err error) {
-	e := &encoder{}
-	e.uint(uint64(written))
-	b, err := n.call(ctx, to, callLevel, e.b)
+func (u upgrader) askKnown(ctx context.Context, to MemberID, written space.Level) (k known, err error) {
+	e := &codec.Encoder{}
+	e.Uint(uint64(written))
+	b, err := u.n.call(ctx, to, rpc.CallLevel, e.B)
 	if err != nil {
 		return k, err
 	}
-	d := &decoder{b: b} // later programs may say more
-	k = known{version: d.string(MaxVersionBytes), newest: readLevel(d)}
-	return k, damaged(d.err)
+	d := &codec.Decoder{B: b} // later programs may say more
+	k = known{version: d.String(MaxVersionBytes), newest: codec.Level(d)}
+	return k, rpc.Damaged(d.Err)
 }
 
 // answerLevel answers askKnown.
-func (n *Node) answerLevel(ctx context.Context, body []byte) ([]byte, error) {
-	d := &decoder{b: body}
-	written := readLevel(d)
-	if d.err != nil {
-		return nil, malformed(d.err)
+func (u upgrader) answerLevel(ctx context.Context, body []byte) ([]byte, error) {
+	d := &codec.Decoder{B: body}
+	written := codec.Level(d)
+	if d.Err != nil {
+		return nil, rpc.Malformed(d.Err)
 	}
-	if err := n.writeDown(ctx, written); err != nil {
+	if err := u.writeDown(ctx, written); err != nil {
 		return nil, err
 	}
-	e := &encoder{}
-	e.string(n.version())
-	e.uint(uint64(n.newest()))
-	return e.b, nil
+	e := &codec.Encoder{}
+	e.String(u.n.version())
+	e.Uint(uint64(u.n.newest()))
+	return e.B, nil
 }
 
 // version returns that of the program, as much of it as others are told.
 func (n *Node) version() string { return n.cfg.Version[:min(len(n.cfg.Version), MaxVersionBytes)] }
 
 // writeDown returns when this member's newest snapshot of the control state has a level.
-func (n *Node) writeDown(ctx context.Context, level space.Level) error {
+func (u upgrader) writeDown(ctx context.Context, level space.Level) error {
 	if level == space.LevelFirst {
 		return nil
 	}
 	for {
-		changed := n.states.heard()
-		if n.control.State().Level >= level {
-			return n.cgroup.Snapshot(ctx)
+		changed := u.n.states.Heard()
+		if u.n.control.State().Level >= level {
+			return u.n.cgroup.Snapshot(ctx)
 		}
 		select {
 		case <-changed:
@@ -204,24 +202,24 @@ func (n *Node) writeDown(ctx context.Context, level space.Level) error {
 
 // raiseLevel raises the level to the newest that there is, if every member knows it. It may
 // be repeated. Only the leader of the control group does it; others pass it on.
-func (n *Node) raiseLevel(ctx context.Context, c *RaiseLevel) (Reply, error) {
+func (u upgrader) raiseLevel(ctx context.Context, c *RaiseLevel) (Reply, error) {
 	for range raiseTries {
-		v := n.upgradeView(ctx)
+		v := u.upgradeView(ctx)
 		if len(v.HeldBy) > 0 {
 			return Reply{Code: CodeNotUpgraded, Version: v.version, Detail: v.reasons()}, nil
 		}
-		if _, leads := n.cgroup.Leading(); !leads {
-			return n.passOn(ctx, c)
+		if _, leads := u.n.cgroup.Leading(); !leads {
+			return u.passOn(ctx, c)
 		}
-		if n.compareControl(ctx); n.controlDiffers() != "" {
-			return Reply{Code: CodeNotUpgraded, Version: v.version, Detail: n.controlDiffers()}, nil
+		if u.n.compareControl(ctx); u.n.controlDiffers() != "" {
+			return Reply{Code: CodeNotUpgraded, Version: v.version, Detail: u.n.controlDiffers()}, nil
 		}
-		reply, err := n.decide(ctx, &RaiseLevel{Level: v.Newest, Version: v.version})
+		reply, err := u.n.decide(ctx, &RaiseLevel{Level: v.Newest, Version: v.version})
 		if err != nil {
 			return Reply{}, err
 		}
 		if reply.Code == OK {
-			return n.allWriteDown(ctx, v, reply)
+			return u.allWriteDown(ctx, v, reply)
 		}
 		if reply.Code != CodeConflict {
 			return reply, nil
@@ -231,26 +229,26 @@ func (n *Node) raiseLevel(ctx context.Context, c *RaiseLevel) (Reply, error) {
 }
 
 // passOn lets the leader of the control group carry out what only it does.
-func (n *Node) passOn(ctx context.Context, c Command) (Reply, error) {
+func (u upgrader) passOn(ctx context.Context, c Command) (Reply, error) {
 	var notLeader *NotLeaderError
-	err := n.controlNotLeader()
+	err := u.n.controlNotLeader()
 	if !errors.As(err, &notLeader) || notLeader.Leader == "" {
 		return Reply{}, err
 	}
-	b, err := n.call(ctx, notLeader.Leader, callControl, EncodeCommand(c))
+	b, err := u.n.call(ctx, notLeader.Leader, rpc.CallControl, EncodeCommand(c))
 	if err != nil {
 		return Reply{}, err
 	}
 	reply, err := DecodeReply(b)
 	if err != nil {
-		return Reply{}, damaged(err)
+		return Reply{}, rpc.Damaged(err)
 	}
-	return reply, n.reach(ctx, reply.Version)
+	return reply, u.n.reach(ctx, reply.Version)
 }
 
 // allWriteDown returns when every member has written the level down, so that an earlier
 // program cannot be started over what it has.
-func (n *Node) allWriteDown(ctx context.Context, v *upgradeView, reply Reply) (Reply, error) {
+func (u upgrader) allWriteDown(ctx context.Context, v *upgradeView, reply Reply) (Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, sealTime)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -259,10 +257,10 @@ func (n *Node) allWriteDown(ctx context.Context, v *upgradeView, reply Reply) (R
 		wg.Go(func() {
 			id := v.Members[i].Name
 			var err error
-			if id == n.name {
-				err = n.writeDown(ctx, v.Newest)
+			if id == u.n.name {
+				err = u.writeDown(ctx, v.Newest)
 			} else {
-				_, err = n.askKnown(ctx, id, v.Newest)
+				_, err = u.askKnown(ctx, id, v.Newest)
 			}
 			if err != nil {
 				missing[i] = fmt.Errorf("member %s: %w", id, err)
@@ -299,7 +297,7 @@ type life struct {
 func (n *Node) keepOut() {
 	var told []life
 	for n.ctx.Err() == nil {
-		peering := n.peering.heard()
+		peering := n.peering.Heard()
 		var now []life
 		for _, p := range n.peers() {
 			if err := n.tooOld(&p); err != nil {

@@ -1,73 +1,35 @@
 package cluster
 
 import (
-	"bytes"
 	"encoding/hex"
-	"fmt"
-	"os"
-	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// firstForms are forms that are kept or sent, as they are at the first level.
-func firstForms(t *testing.T) map[string][]byte {
-	forms := map[string][]byte{}
-	for _, c := range everyCommand() {
-		forms[fmt.Sprintf("command %T", c)] = EncodeCommand(c)
-	}
-	c := formedControl(t, 3)
-	for _, command := range everyCommand() {
-		switch command.(type) {
-		case *CreateSpace, *AlterSpace, *SetSink, *SetReplicas, *MendReplica:
-			forms[fmt.Sprintf("reply to %T", command)] = c.Apply(EncodeCommand(command))
-		}
-	}
-	var w bytes.Buffer
-	if err := c.Snapshot(&w); err != nil {
+// At the first level a member tells what its store holds as version 0.1.0-dev did, which wrote
+// both the control state and the answer here.
+func TestStoredGridOfTheFirstRelease(t *testing.T) {
+	const (
+		state = "736763746c01000000ec0700000000000000000000000000000003010303036d303001000d31302e302e302e303a373338310000000101" +
+			"036d303101000d31302e302e302e313a373338310000000101036d303201000d31302e302e302e323a373338310000000101011d010173" +
+			"810269648080c58bc6d10101010169010166000000000000000a0102010573746f726501020270670102030101010103036d3031010203" +
+			"6d30300102036d30320102000000000201010103036d30320102036d30310102036d30300102000000000301010103036d30300102036d" +
+			"30310102036d30320102000000008002560155025503000000009ceb9c4d"
+		want = "0100000000000000000000000000000007026d3102026d31026d3202011d010173810269648080c58bc6d1010101016901016600000000" +
+			"0000000a0302010573746f72650102027067010101050000000000000000000000000000000802c601000104"
+	)
+	c := NewControl()
+	if err := c.Restore(hex.NewDecoder(strings.NewReader(state))); err != nil {
 		t.Fatal(err)
 	}
-	forms["control state"] = w.Bytes()
-	m := Meta{Member: "m1", Incarnation: 3, Boot: 2, Peer: "h:1", RESP: "h:2", HTTP: "h:3", Zone: "z", StateVersion: 9, Flags: FlagAdmitted | FlagDisk}
-	meta, err := m.encode()
-	if err != nil {
-		t.Fatal(err)
-	}
-	forms["gossip"] = meta
-	forms["stored"] = encodeStored(&StoredGrid{
+	got := encodeStored(&StoredGrid{
 		Cluster: ClusterID{1}, Version: 7, Owner: "m1", Members: []MemberID{"m1", "m2"}, Count: 2, Begun: true,
 		Spaces: c.State().Spaces, LastSpace: 3, Sinks: c.State().Sinks,
 		Partitions: []StoredPartition{{ID: 1, Position: space.Position{History: space.History{5}, Seq: 8}, Epoch: 2, Clock: 99, Unfinished: 4}},
 	})
-	return forms
-}
-
-// At the first level every byte is as version 0.1.0-dev has written it: the file was made by that
-// version, with this test and WRITE_FIRST_FORMS set. Members of both can then read each other.
-func TestFirstLevelWritesWhatTheFirstReleaseWrote(t *testing.T) {
-	name := filepath.Join("testdata", "level0.txt")
-	forms := firstForms(t)
-	if os.Getenv("WRITE_FIRST_FORMS") != "" {
-		var lines []string
-		for what, b := range forms {
-			lines = append(lines, what+"\t"+hex.EncodeToString(b)+"\n")
-		}
-		slices.Sort(lines)
-		if err := os.WriteFile(name, []byte(strings.Join(lines, "")), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	b, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for line := range strings.Lines(string(b)) {
-		what, want, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "\t")
-		if got := hex.EncodeToString(forms[what]); got != want {
-			t.Errorf("%s:\n%s, was\n%s", what, got, want)
-		}
+	if hex.EncodeToString(got) != want {
+		t.Errorf("%x, was\n%s", got, want)
 	}
 }

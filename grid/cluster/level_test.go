@@ -14,68 +14,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
-
-// The level only rises, and not if somebody may have joined since the members were asked.
-func TestLevelRises(t *testing.T) {
-	c := formedControl(t, 3)
-	ok(t, c, &CreateSpace{space.Definition{Name: "orders"}})
-	ok(t, c, &RaiseLevel{space.LevelFirst, 0})
-	seen := c.State().Version
-	ok(t, c, &AdmitMember{Member{ID: "new", Incarnation: 1, Peer: "new:1"}})
-	refused(t, c, &RaiseLevel{space.LevelFields, seen}, ErrConflict)
-	ok(t, c, &RaiseLevel{space.LevelFields, c.State().Version})
-	ok(t, c, &RaiseLevel{space.LevelFields, 0})
-	ok(t, c, &RaiseLevel{space.LevelFirst, c.State().Version})
-	if c.State().Level != space.LevelFields {
-		t.Errorf("the level is %d", c.State().Level)
-	}
-	var w bytes.Buffer
-	if err := c.Snapshot(&w); err != nil {
-		t.Fatal(err)
-	}
-	again := NewControl()
-	if err := again.Restore(&w); err != nil || !reflect.DeepEqual(again.State(), c.State()) {
-		t.Errorf("after a snapshot: %+v, %v", again.State(), err)
-	}
-}
-
-// What cannot be read is refused at the first level, by every release alike, and ends a
-// member above it. A level that the program does not know ends it in any case.
-func TestWhatCannotBeReadEndsAMemberAboveTheFirstLevel(t *testing.T) {
-	c := formedControl(t, 1)
-	refuse := func(b []byte) {
-		t.Helper()
-		if r, err := DecodeReply(c.Apply(b)); err != nil || r.Code != CodeInvalid {
-			t.Fatalf("%v, %v", r, err)
-		}
-	}
-	refuse([]byte{1, 99})
-	if err := c.Unread(); err != nil {
-		t.Fatalf("at the first level: %v", err)
-	}
-	ok(t, c, &RaiseLevel{space.LevelFields, c.State().Version})
-	refuse([]byte{1, 99})
-	if c.Unread() == nil {
-		t.Error("a command that cannot be read is passed over")
-	}
-	c = formedControl(t, 1)
-	refuse(EncodeCommand(&RaiseLevel{space.NewestLevel + 1, c.State().Version}))
-	if err := c.Unread(); !errors.Is(err, ErrTooNew) {
-		t.Errorf("a level that nobody here knows: %v", err)
-	}
-	s := *c.State()
-	s.Level = space.NewestLevel + 1
-	var w bytes.Buffer
-	if err := s.Snapshot(&w); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.Restore(&w); !errors.Is(err, ErrTooNew) {
-		t.Errorf("a snapshot of such a level: %v", err)
-	}
-}
 
 // startEarly has members of version 0.1.0-dev form the cluster, and starts them again with this
 // program.
@@ -174,7 +117,7 @@ func TestWhatALevelAllowsNeedsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 2, NodeConfig{Dir: "data", Partitions: 4})
 		g.startEarly("a", "b")
-		create := &CreateSpace{space.Definition{Name: "later", Extra: []byte{7, 1, 9}}}
+		create := &CreateSpace{Definition: space.Definition{Name: "later", Extra: []byte{7, 1, 9}}}
 		for _, n := range g.nodes {
 			applied := n.cgroup.Applied()
 			reply, err := n.Control(t.Context(), create)
@@ -202,7 +145,7 @@ func TestWhatALevelAllowsNeedsIt(t *testing.T) {
 				return true
 			})
 		}
-		seen, _ := g.nodes["a"].control.State().at(space.LevelFirst).SpaceByID(reply.Space)
+		seen, _ := control.AtLevel(g.nodes["a"].control.State(), space.LevelFirst).SpaceByID(reply.Space)
 		if seen == nil || seen.Extra != nil {
 			t.Errorf("an early client sees %+v", seen)
 		}
@@ -274,14 +217,14 @@ func TestEarlierProgramsAfterAnUpgrade(t *testing.T) {
 		if reply, err := g.nodes["a"].Control(t.Context(), &RaiseLevel{}); err != nil || reply.Code != OK {
 			t.Fatalf("%+v, %v", reply, err)
 		}
-		s := &server{service: g.nodes["a"]}
+		s := &rpc.Server{Service: g.nodes["a"]}
 		for _, asked := range []struct {
 			body []byte
 			want byte
-		}{{nil, snapshotFirst}, {[]byte{byte(space.LevelFields)}, snapshotFormat}, {[]byte{200, 1, 7}, snapshotFormat}} {
-			b, err := s.call(t.Context(), callState, asked.body)
-			if err != nil || b[len(snapshotMagic)] != asked.want {
-				t.Errorf("asked with %v: format %d, %v", asked.body, b[len(snapshotMagic)], err)
+		}{{nil, 1}, {[]byte{byte(space.LevelFields)}, 2}, {[]byte{200, 1, 7}, 2}} {
+			b, err := s.Call(t.Context(), rpc.CallState, asked.body)
+			if err != nil || b[len("sgctl")] != asked.want {
+				t.Errorf("asked with %v: format %d, %v", asked.body, b[len("sgctl")], err)
 			}
 			if err := NewControl().Restore(bytes.NewReader(b)); err != nil {
 				t.Error(err)

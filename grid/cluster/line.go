@@ -20,6 +20,8 @@ type queued struct {
 	ready   time.Time // it is not run before; zero: at any time
 	fate    atomic.Uint32
 	answer  chan Outcome // one slot
+	// searches says that its handler finds entries by a filter.
+	searches atomic.Bool
 }
 
 // Fates of a call in line. From calledOn on its command may take effect.
@@ -39,8 +41,8 @@ func (q *queued) reopen() bool { return q.fate.CompareAndSwap(fateProposed, fate
 // abandon notes that the caller has gone, and reports whether the call may take effect.
 func (q *queued) abandon() (maybe bool) { return q.fate.Swap(fateGone) == fateProposed }
 
-// settle answers the call, and waits for nobody.
-func (q *queued) settle(out Outcome) {
+// finish answers the call, and waits for nobody.
+func (q *queued) finish(out Outcome) {
 	select {
 	case q.answer <- out:
 	default: // it has an answer

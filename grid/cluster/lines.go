@@ -10,7 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
 // Calls of handlers that use one entry would undo each other's work: of those that have read
@@ -18,8 +20,6 @@ import (
 // entry waits in line behind it, on the leader, and the line is served in rows: see row_serve.go.
 
 const (
-	// maxLine bounds the calls that stand in one line. Whoever comes then is refused at once.
-	maxLine = 16384
 	// lineLingers is how long a line of several stays when it is empty: those who have just
 	// been answered tend to come back.
 	lineLingers = 100 * time.Millisecond
@@ -27,23 +27,6 @@ const (
 	// quicker than. A row is applied in a fraction of it.
 	giveWayTime = handlerTime
 )
-
-// ErrLineFull is returned when too many calls of handlers wait for one entry. The call had
-// no effect. A [Router] does not repeat it: that is up to the caller, after a while. To
-// errors.Is it is an [ErrOverloaded] and an [ErrUnavailable].
-var ErrLineFull error = lineFullError{}
-
-type lineFullError struct{}
-
-// Error says that nothing was done, and what to do.
-func (lineFullError) Error() string {
-	return fmt.Sprintf("cluster: %d calls wait for the same entry, and there is no room for more (nothing was done: come back later)", maxLine)
-}
-
-// Is makes errors.Is find what the error is a case of.
-func (lineFullError) Is(target error) bool {
-	return target == ErrOverloaded || target == ErrUnavailable
-}
 
 // errPassedOver tells a call that its line has gone on without it.
 var errPassedOver = errors.New("cluster: the line has gone on")
@@ -54,7 +37,7 @@ type lines struct {
 	count atomic.Int32  // lines: where there are none, calls pass by without the lock
 	// urgent counts the lines for which others have to wait; calm is rung when one has been served.
 	urgent atomic.Int32
-	calm   bell
+	calm   wake.Bell
 
 	mu struct {
 		sync.Mutex
@@ -125,7 +108,7 @@ func (h *held) stand(l *leadership, p space.PartitionID, key []byte, q *queued) 
 	default:
 	}
 	if maybe {
-		return nil, indeterminate(context.Cause(q.ctx))
+		return nil, rpc.Indeterminate(context.Cause(q.ctx))
 	}
 	return nil, fmt.Errorf("%w: the caller has left the line: %w", ErrUnavailable, context.Cause(q.ctx))
 }
@@ -148,11 +131,11 @@ func (h *held) join(l *leadership, p space.PartitionID, key []byte, q *queued) e
 		ls.count.Add(1)
 		go h.serveLine(ln)
 	}
-	if len(ln.calls) >= maxLine {
+	if len(ln.calls) >= rpc.MaxLine {
 		return ErrLineFull
 	}
 	ln.join(q)
-	poke(ln.wake)
+	wake.Signal(ln.wake)
 	return nil
 }
 
@@ -183,7 +166,7 @@ func (ls *lines) back(ln *line, q *queued, met []byte) {
 		ln = ln.into
 	}
 	if ln.over {
-		q.settle(Outcome{Err: errPassedOver}) // it finds out who leads
+		q.finish(Outcome{Err: errPassedOver}) // it finds out who leads
 		return
 	}
 	if len(met) > 0 && !ln.of(met) {
@@ -198,7 +181,7 @@ func (ls *lines) back(ln *line, q *queued, met []byte) {
 		}
 	}
 	ln.join(q)
-	poke(ln.wake)
+	wake.Signal(ln.wake)
 }
 
 func (ls *lines) removeLocked(ln *line) {
@@ -213,7 +196,7 @@ func (ls *lines) removeLocked(ln *line) {
 		}
 		ls.count.Add(-1)
 	}
-	poke(ln.wake)
+	wake.Signal(ln.wake)
 }
 
 // hurry makes others leave the entry of a line alone if they were quicker than its last row, and
@@ -241,7 +224,7 @@ func (ls *lines) calmLocked(ln *line) {
 	if ln.urgent {
 		ln.urgent = false
 		ls.urgent.Add(-1)
-		ls.calm.ring()
+		ls.calm.Ring()
 	}
 }
 
@@ -254,7 +237,7 @@ func (ls *lines) giveWay(ctx context.Context, p space.PartitionID, ops []space.O
 	timer := time.NewTimer(giveWayTime)
 	defer timer.Stop()
 	for {
-		calm := ls.calm.heard()
+		calm := ls.calm.Heard()
 		ls.mu.Lock()
 		waits := slices.ContainsFunc(ls.mu.by[p], func(ln *line) bool { return ln.urgent && ln.disturbs(ops) })
 		ls.mu.Unlock()
@@ -322,7 +305,7 @@ func (ls *lines) release(err error) {
 	for _, all := range ls.mu.by {
 		for _, ln := range slices.Clone(all) {
 			for _, q := range ln.calls {
-				q.settle(Outcome{Err: err})
+				q.finish(Outcome{Err: err})
 			}
 			ln.calls = nil
 			ls.removeLocked(ln)

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -306,7 +307,7 @@ func TestAFullLineRefusesAtOnce(t *testing.T) {
 		var got numbers
 		other := NewRouter(RouterConfig{Topology: topology{x.n}, Self: x.n.name, Local: x.n})
 		defer other.Close()
-		for i := range maxLine {
+		for i := range rpc.MaxLine {
 			r := []*Router{x.r, other}[i%2] // no client has so many requests open in one partition
 			x.wg.Go(func() {
 				n, err := pass(t.Context(), r, "hot")
@@ -322,14 +323,14 @@ func TestAFullLineRefusesAtOnce(t *testing.T) {
 			if !errors.Is(err, ErrLineFull) || !errors.Is(err, ErrOverloaded) || !errors.Is(err, ErrUnavailable) || time.Since(start) != 0 {
 				t.Errorf("after %v: %v", time.Since(start), err)
 			}
-			if again := fromWire(toWire(err)); !errors.Is(again, ErrLineFull) {
+			if again := rpc.FromWire(rpc.ToWire(err)); !errors.Is(again, ErrLineFull) {
 				t.Errorf("over a connection: %v", again)
 			}
 		})
 		x.wg.Wait()
 		got.add(1) // the first call's
 		got.once(t)
-		if n, err := pass(t.Context(), x.r, "hot"); n != maxLine+2 || err != nil {
+		if n, err := pass(t.Context(), x.r, "hot"); n != rpc.MaxLine+2 || err != nil {
 			t.Errorf("later: %d, %v", n, err)
 		}
 	})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -32,7 +33,7 @@ func (n *Node) readLoading(ctx context.Context, id GroupID, gets []Get) ([]Found
 	src := &g.Bootstrap.Sources[at]
 	found, stands, err := n.lookup(ctx, cmp.Or(src.Member, g.Bootstrap.Member), gets)
 	if err != nil {
-		return nil, fmt.Errorf("%w: group %d is being loaded: %w", ErrUnavailable, id, withoutDoubt(err))
+		return nil, fmt.Errorf("%w: group %d is being loaded: %w", ErrUnavailable, id, rpc.WithoutDoubt(err))
 	}
 	// Only the partition's clock tells whether a lease has ended.
 	leased := slices.ContainsFunc(found, func(f Found) bool { return f.Entry.Deadline != space.Never })

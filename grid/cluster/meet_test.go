@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
 )
@@ -21,11 +22,11 @@ func TestUnknownOutcomesCanBeAskedFor(t *testing.T) {
 		keys := keysApart(r, 2)
 		parts := []*TxnPart{partOf(r, writeOp(id, keys[0], "1")), partOf(r, writeOp(id, keys[1], "1"))}
 		ref := prepared(t, r, parts)
-		if committed, err := r.decideTxn(t.Context(), ref); !committed || err != nil {
+		if committed, err := router.CoordinatorOf(r).Decide(t.Context(), ref); !committed || err != nil {
 			t.Fatal(committed, err)
 		}
-		r.txns.add(r, txnDuty{ref: ref, left: commitLeft}) // as Transact does beside a TxnUnknownError
-		time.Sleep(TxnTime + outcomeStays/2)
+		router.CoordinatorOf(r).Later(ref, router.CommitLeft) // as Transact does beside a TxnUnknownError
+		time.Sleep(TxnTime + router.OutcomeStays/2)
 		if got, _ := read(t, r, id, keys[1]); got != "1" {
 			t.Fatalf("the commit is not in force: %q", got)
 		}
@@ -57,7 +58,7 @@ func TestAggregatesCountTheLocked(t *testing.T) {
 		if rows := rowsOf(t, p, err); rows[0][0] != int64(1) {
 			t.Errorf("counted %v", rows)
 		}
-		if err := r.finishTxn(t.Context(), ref, false); err != nil {
+		if err := router.CoordinatorOf(r).Finish(t.Context(), ref, false); err != nil {
 			t.Error(err)
 		}
 	})

@@ -15,9 +15,9 @@ const maxMissingNamed = 8
 // errMissing puts the beginning of a group off until a store has its partitions.
 var errMissing = errors.New("cluster: partitions are missing")
 
-// begun reports whether every partition of the grid has served. From then on one that no
+// allBegun reports whether every partition of the grid has served. From then on one that no
 // store has is lost and not new.
-func (s *State) begun() bool {
+func allBegun(s *State) bool {
 	return s.Formed() && !slices.ContainsFunc(s.Groups, func(g Group) bool { return g.Stage != Serving })
 }
 

@@ -7,13 +7,20 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/overview"
 	"github.com/spacegrid/spacegrid/internal/spill"
+	"github.com/spacegrid/spacegrid/internal/wake"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
@@ -124,6 +131,9 @@ type NodeConfig struct {
 	// not looked at.
 	Logs      replica.LogStorageConfig
 	Snapshots replica.SnapshotStoreConfig
+	// Security closes the grid; nil leaves it open to whoever reaches a port.
+	Security *Security
+
 	// Network replaces TCP and UDP, for simulations.
 	Network Network
 
@@ -143,7 +153,7 @@ type Network struct {
 //
 // Its goroutines are: one that forms or joins a cluster, one that opens and
 // closes replicas as the table says, one that governs the cluster while this
-// member leads the control group, and one for each replica held.
+// member leads the control group, its steward and its sweeper, and some for each replica held.
 type Node struct {
 	cfg         NodeConfig
 	log         *slog.Logger
@@ -161,34 +171,45 @@ type Node struct {
 	mux       *wire.Mux
 	addr      string // told to others
 	transport *replica.Transport
-	links     links
+	links     rpc.Links
 	control   *Control
 	cgroup    *replica.Group
 	gossip    *Gossip // nil: alone
 	router    *Router
 
-	states  bell // the control state has changed
-	roles   bell // this member has begun or ceased to lead a group
-	peering bell // what gossip knows has changed
+	states  wake.Bell // the control state has changed
+	roles   wake.Bell // this member has begun or ceased to lead a group
+	peering wake.Bell // what gossip knows has changed
 	consent consent
+	closure closure
+	clocks  clocks
+
+	feeds     feeds
+	intake    intake
+	dismissal dismissal
+	front     router.Forwarder // the member as its callers see it
 
 	backlog  atomic.Int64 // bytes that all changelogs here take of memory, about
 	caughtUp atomic.Bool  // the control state has been the newest one since the start
-	groups   [MaxGroups + 1]atomic.Pointer[held]
+	groups   [control.GroupLimit + 1]atomic.Pointer[held]
 	// holding has one slot, which is filled while replicas are opened and closed. That may take a
 	// while: waiting for a channel lets the clock of a simulation go on, waiting for a lock does not.
 	holding chan struct{}
-	hashing sync.Mutex  // held while a digest is computed: one at a time, whatever the number of groups
-	bound   *StoredGrid // what the store has been told; of the goroutine that holds replicas
+	hashing sync.Mutex // held while a digest is computed: one at a time, whatever the number of groups
 
 	missing atomic.Pointer[string] // what keeps groups from beginning, while this member governs
 
-	opened atomic.Bool     // cgroup and router are there
-	ctx    context.Context // ends with Close
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
-	closed sync.Once
-	failed error // of Close
+	monitor  *overview.Monitor
+	unformed atomic.Pointer[string] // why this member does not form a cluster
+	twin     atomic.Pointer[notice] // where and when another process of its name was last heard of
+
+	opened  atomic.Bool     // cgroup and router are there
+	ctx     context.Context // ends with Close
+	cancel  context.CancelFunc
+	wg      sync.WaitGroup
+	closing chan struct{} // one slot, filled during Close; a channel for the reason of holding
+	closed  sync.Once
+	failed  error // of Close
 
 	cmachine *controlMachine
 	differs  atomic.Pointer[string] // how the control states differ; see compareControl
@@ -197,7 +218,9 @@ type Node struct {
 // OpenNode starts a member. It returns once the member runs; Ready tells when the
 // cluster serves. Errors are those of its folder and addresses.
 func OpenNode(ctx context.Context, cfg NodeConfig) (*Node, error) {
-	n := &Node{cfg: cfg, log: cfg.Logger, control: NewControl(), holding: make(chan struct{}, 1)}
+	n := &Node{cfg: cfg, log: cfg.Logger, control: NewControl(), holding: make(chan struct{}, 1), closing: make(chan struct{}, 1)}
+	n.feeds.init(cfg.Store, cfg.Sinks)
+	n.intake.n, n.dismissal.n, n.dismissal.why = n, n, make(chan error, 1)
 	if n.log == nil {
 		n.log = slog.New(slog.DiscardHandler)
 	}
@@ -213,6 +236,10 @@ func OpenNode(ctx context.Context, cfg NodeConfig) (*Node, error) {
 	n.cfg.Retention = cmp.Or(n.cfg.Retention, DefaultRetention)
 	n.cfg.VerifyEvery = cmp.Or(n.cfg.VerifyEvery, DefaultVerifyEvery)
 	n.cfg.RetentionBytes = cmp.Or(n.cfg.RetentionBytes, DefaultRetentionBytes)
+	n.monitor = overview.New(inspector{n}, n.log)
+	if n.cfg.Logs.OnSync == nil {
+		n.cfg.Logs.OnSync = n.monitor.Syncs.Observe
+	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	if err := n.open(ctx); err != nil {
 		return nil, errors.Join(err, n.Close())
@@ -226,7 +253,8 @@ func (n *Node) open(ctx context.Context) error {
 	if n.cfg.Durability == Disk && n.cfg.Dir == "" {
 		return errors.New("cluster: durability disk needs a data directory (set Dir, or choose memory)")
 	}
-	for _, step := range []func() error{n.openStorage, n.openSpill, n.identify, n.listen, n.openGossip, n.outlive, n.openTransport, n.openControl} {
+	listen := func() error { return n.listen(ctx) }
+	for _, step := range []func() error{n.openStorage, n.openSpill, n.identify, listen, n.openGossip, n.outlive, n.openTransport, n.openControl} {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -234,12 +262,20 @@ func (n *Node) open(ctx context.Context) error {
 			return err
 		}
 	}
-	n.router = NewRouter(RouterConfig{Topology: topology{n}, Self: n.name, Local: n, Dial: n.dial})
+	n.router = NewRouter(RouterConfig{Topology: topology{n}, Self: n.name, Local: &n.front, Dial: n.dial})
+	n.front = router.Forwarder{Service: n, Router: n.router}
+	if err := n.openGuard(); err != nil {
+		return err
+	}
+	n.loadZeros()
 	n.serve()
-	n.wg.Go(n.settle)
-	n.wg.Go(n.hold)
+	n.wg.Go(founder{n}.run)
+	n.wg.Go((&keeper{n: n}).run)
 	n.wg.Go(n.govern)
+	n.wg.Go(func() { runSteward(n) })
+	n.wg.Go((&sweeper{n: n}).run)
 	n.wg.Go(n.resolve)
+	n.wg.Go(n.watchClocks)
 	if n.spill != nil {
 		n.wg.Go(n.spillLogs)
 	}
@@ -280,8 +316,8 @@ func (n *Node) Ready(ctx context.Context) error {
 		return err
 	}
 	for _, g := range n.control.State().Groups {
-		for {
-			_, err := ask(ctx, n.router, g.ID, Linearizable, func(ctx context.Context, s Service) ([]Greeting, error) { return s.Hello(ctx, g.ID) })
+		for slices.Contains(n.control.State().Table, g.ID) {
+			_, err := router.Ask(ctx, n.router, g.ID, Linearizable, func(ctx context.Context, s Service) ([]Greeting, error) { return s.Hello(ctx, g.ID) })
 			if err == nil {
 				break
 			}
@@ -292,12 +328,12 @@ func (n *Node) Ready(ctx context.Context) error {
 	}
 	// A member that was away knows spaces again once it has what was agreed on
 	// meanwhile.
-	for wait := backoffMin; ; wait = min(2*wait, backoffMax) {
+	for wait := backoff.Min; ; wait = backoff.Next(wait) {
 		err := n.Refresh(ctx)
 		if err == nil {
 			return nil
 		}
-		if !pause(ctx, wait) {
+		if !backoff.Pause(ctx, wait) {
 			return fmt.Errorf("cluster: this member does not know what the cluster has decided meanwhile: %w", err)
 		}
 	}
@@ -308,28 +344,30 @@ func (n *Node) held(g GroupID) *held {
 	if int64(g) >= int64(len(n.groups)) {
 		return nil
 	}
-	if h := n.groups[g].Load(); h != nil && !h.outcast.Load() {
+	if h := n.groups[g].Load(); h != nil && !h.quarantined.Load() {
 		return h
 	}
 	return nil
 }
 
 const (
-	// handOver bounds how long a closing member waits for others to take over
+	// handOverTime bounds how long a closing member waits for others to take over
 	// what it leads, and flushTime how long for its store.
-	handOver  = 2 * time.Second
-	flushTime = 10 * time.Second
-	leaveTime = time.Second
+	handOverTime = 2 * time.Second
+	flushTime    = 10 * time.Second
+	leaveTime    = time.Second
 )
 
 // Close hands over what this member leads, tells the others that it goes, lets
 // its store catch up, each for a bounded time, and stops. It is safe to call
 // twice.
 func (n *Node) Close() error {
+	n.closing <- struct{}{}
+	defer func() { <-n.closing }()
 	n.closed.Do(func() {
 		if n.router != nil && n.ctx.Err() == nil {
 			n.handOver()
-			n.settleInTime()
+			n.feedStoreInTime()
 		}
 		// Most of the backlog, while the others are served yet.
 		flushed := n.flush()
@@ -338,9 +376,9 @@ func (n *Node) Close() error {
 	return n.failed
 }
 
-// settleInTime lets the store have everything, if that does not take too long: without
+// feedStoreInTime lets the store have everything, if that does not take too long: without
 // it what the store lacks is in the logs.
-func (n *Node) settleInTime() {
+func (n *Node) feedStoreInTime() {
 	ctx, cancel := context.WithTimeout(n.ctx, flushTime)
 	defer cancel()
 	if err := n.Settle(ctx); err != nil {
@@ -367,13 +405,21 @@ func (n *Node) leave(ended []*held) error {
 	if err := n.flush(); err != nil {
 		return err
 	}
+	n.keepZeros(ended)
 	var all []Unfinished
 	for _, h := range ended {
-		for id, p := range h.host.all() {
+		for id, p := range h.host.withFrozen() {
+			if by := n.feeds.store.feeder(id); by != nil && by != h {
+				continue
+			}
+			index := h.group.Applied()
+			if h.current(id) == nil {
+				index = 1 // it has moved: whatever its new group leaves is newer
+			}
 			if txns := p.Unfinished(); txns != nil {
 				all = append(all, Unfinished{
 					Partition: id, At: space.Position{History: p.History(), Seq: p.Changelog().Last()},
-					Index: h.group.Applied(), Clock: p.Clock(), Transactions: txns,
+					Index: index, Clock: p.Clock(), Transactions: txns,
 				})
 			}
 		}
@@ -383,7 +429,7 @@ func (n *Node) leave(ended []*held) error {
 	return n.cfg.Store.Leave(ctx, all)
 }
 
-// handOver makes other members lead what this one leads, where they can.
+// handOverTime makes other members lead what this one leads, where they can.
 func (n *Node) handOver() {
 	if n.gossip != nil {
 		// So that nobody hands back what this member hands over.
@@ -393,7 +439,7 @@ func (n *Node) handOver() {
 			n.log.Debug("others do not hear that this member goes", "err", err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, handOver)
+	ctx, cancel := context.WithTimeout(n.ctx, handOverTime)
 	defer cancel()
 	var wg sync.WaitGroup
 	for i := range n.groups {
@@ -448,11 +494,12 @@ func (n *Node) stop(leave func([]*held) error) error {
 	if n.router != nil {
 		note(n.router.Close())
 	}
-	if n.links.mu != nil {
-		note(n.links.close())
-	}
+	note(n.links.Close())
 	if n.transport != nil {
 		note(n.transport.Close())
+	}
+	if n.closure.admin != nil {
+		note(n.closure.admin.Close())
 	}
 	if n.mux != nil {
 		note(n.mux.Close())

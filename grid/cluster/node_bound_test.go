@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -27,12 +29,12 @@ func TestAnswersToQuestionsAreBounded(t *testing.T) {
 		}
 		for _, level := range []Level{Linearizable, Local} {
 			found, err := n.Read(t.Context(), 1, level, gets)
-			if size := len(appendFound(nil, found)); err != nil || len(found) == 0 || size > bound {
+			if size := len(rpc.AppendFound(nil, found)); err != nil || len(found) == 0 || size > bound {
 				t.Errorf("read: %d found, %d bytes, %v", len(found), size, err)
 			}
 			q := Match{Space: id, Partitions: []space.PartitionID{0}, Limit: 1000, AllowScan: true}
 			m, err := n.Match(t.Context(), 1, level, q)
-			if size := len(appendMatched(nil, &m)); err != nil || len(m.Entries) == 0 || m.Done != 0 || size > bound {
+			if size := len(rpc.AppendMatched(nil, &m)); err != nil || len(m.Entries) == 0 || m.Done != 0 || size > bound {
 				t.Errorf("match: %d found, %d partitions done, %d bytes, %v", len(m.Entries), m.Done, size, err)
 			}
 		}
@@ -52,11 +54,11 @@ func TestLongAnswersToQuestionsComeInParts(t *testing.T) {
 	}
 	r.Do(t.Context(), calls)
 	for i, c := range calls {
-		if err := c.failure(); err != nil {
+		if err := router.Failure(c); err != nil {
 			t.Fatalf("write %d: %v", i, err)
 		}
 	}
-	lookups := make([]*Lookup, maxSubmissions+entries)
+	lookups := make([]*Lookup, rpc.MaxSubmissions+entries)
 	for i := range lookups {
 		key := fmt.Append(nil, "k", i)
 		lookups[i] = &Lookup{Get: Get{Partition: at(r, string(key)), Space: id, Key: key}}

@@ -8,6 +8,9 @@ import (
 	"io"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/codec"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
@@ -36,35 +39,35 @@ type probed struct {
 }
 
 func (p *probe) encode() []byte {
-	e := &encoder{}
-	putMemberID(e, &p.Founder)
-	putMemberID(e, &p.Asker)
-	e.uint(p.Known)
-	return e.b
+	e := &codec.Encoder{}
+	control.PutMemberID(e, &p.Founder)
+	control.PutMemberID(e, &p.Asker)
+	e.Uint(p.Known)
+	return e.B
 }
 
 func (p *probed) encode() []byte {
-	e := &encoder{}
-	putMember(e, &p.Member)
-	e.uint(p.Control)
-	e.b = append(e.b, p.Cluster[:]...)
+	e := &codec.Encoder{}
+	control.PutMember(e, &p.Member)
+	e.Uint(p.Control)
+	e.B = append(e.B, p.Cluster[:]...)
 	for _, v := range []bool{p.Blank, p.Granted, p.Disk, p.Store} {
-		e.bool(v)
+		e.Bool(v)
 	}
-	e.uint(p.Former)
-	return e.b
+	e.Uint(p.Former)
+	return e.B
 }
 
 func decodeProbed(b []byte) (p probed, err error) {
-	d := &decoder{b: b}
-	p.Member = member(d)
-	p.Control = d.uint(noLimit)
-	d.fixed(p.Cluster[:])
+	d := &codec.Decoder{B: b}
+	p.Member = control.ReadMember(d)
+	p.Control = d.Uint(codec.NoLimit)
+	d.Fixed(p.Cluster[:])
 	for _, v := range []*bool{&p.Blank, &p.Granted, &p.Disk, &p.Store} {
-		*v = d.bool()
+		*v = d.Bool()
 	}
-	p.Former = d.uint(noLimit)
-	return p, damaged(d.done())
+	p.Former = d.Uint(codec.NoLimit)
+	return p, rpc.Damaged(d.Done())
 }
 
 // call asks another member.
@@ -73,12 +76,12 @@ func (n *Node) call(ctx context.Context, to MemberID, kind uint8, body []byte) (
 	if err != nil {
 		return nil, err
 	}
-	conn, err := n.links.connect(ctx, addr)
+	conn, err := n.links.Connect(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
 	b, err := conn.Call(ctx, kind, body)
-	return b, fromWire(err)
+	return b, rpc.FromWire(err)
 }
 
 // peerAddr returns where a member listens for other members.
@@ -103,52 +106,60 @@ func (n *Node) peerAddr(id string) (string, error) {
 // memberCall answers another member.
 func (n *Node) memberCall(ctx context.Context, kind uint8, body []byte) ([]byte, error) {
 	switch kind {
-	case callPropose:
+	case rpc.CallPropose:
 		return n.proposeControl(ctx, body)
-	case callVersion:
+	case rpc.CallVersion:
 		if _, leads := n.cgroup.Leading(); !leads {
 			return nil, n.controlNotLeader()
 		}
 		version, err := n.agreedVersion(ctx)
-		e := &encoder{}
-		e.uint(version)
-		return e.b, err
-	case callProbe:
-		d := &decoder{b: body}
-		p := probe{Founder: memberID(d), Asker: memberID(d), Known: d.uint(noLimit)}
-		if err := d.done(); err != nil {
-			return nil, malformed(err)
+		e := &codec.Encoder{}
+		e.Uint(version)
+		return e.B, err
+	case rpc.CallProbe:
+		d := &codec.Decoder{B: body}
+		p := probe{Founder: control.ReadMemberID(d), Asker: control.ReadMemberID(d), Known: d.Uint(codec.NoLimit)}
+		if err := d.Done(); err != nil {
+			return nil, rpc.Malformed(err)
 		}
 		answer := n.probed(p)
 		return answer.encode(), nil
-	case callReport:
-		d := &decoder{b: body}
-		g := GroupID(d.uint(MaxGroups))
-		if err := d.done(); err != nil {
-			return nil, malformed(err)
+	case rpc.CallReport:
+		d := &codec.Decoder{B: body}
+		g := GroupID(d.Uint(control.GroupLimit))
+		if err := d.Done(); err != nil {
+			return nil, rpc.Malformed(err)
 		}
 		return encodeReport(n.report(g), n.cfg.Store != nil), nil
-	case callStored:
+	case rpc.CallStored:
 		grid, err := n.stored(ctx)
 		return encodeStored(&grid), err
-	case callDigest:
+	case rpc.CallDigest:
 		return n.answerDigest(ctx, body)
-	case callOutcast:
-		return nil, n.answerOutcast(body)
-	case callLookup:
+	case rpc.CallQuarantine:
+		return nil, n.answerQuarantine(body)
+	case rpc.CallLookup:
 		return n.answerLookup(ctx, body)
-	case callBrowseStore:
+	case rpc.CallBrowseStore:
 		return n.answerBrowse(ctx, body)
-	case callControlDigest:
+	case rpc.CallControlDigest:
 		if !n.cfg.first {
 			return n.answerControlDigest(ctx)
 		}
-	case callLevel:
+	case rpc.CallEnforce:
+		if n.cfg.Security != nil {
+			return nil, register{n}.enforce(ctx, body)
+		}
+	case rpc.CallArrival, rpc.CallRoom, rpc.CallSurvey, rpc.CallReach, rpc.CallFarewell, rpc.CallKept:
+		return scaleCalls{n}.answer(ctx, kind, body)
+	case rpc.CallClocks:
+		return n.answerClocks(), nil
+	case rpc.CallLevel:
 		if !n.cfg.first {
-			return n.answerLevel(ctx, body)
+			return upgrader{n}.answerLevel(ctx, body)
 		}
 	}
-	return nil, &wire.Error{Code: errInvalid, Message: fmt.Sprintf("unknown request %d among members (is the other member newer?)", kind)}
+	return nil, &wire.Error{Code: rpc.CodeInvalid, Message: fmt.Sprintf("unknown request %d among members (is the other member newer?)", kind)}
 }
 
 // probed answers a probe.
@@ -171,7 +182,7 @@ func (n *Node) probe(ctx context.Context, to MemberID, p probe) (probed, error) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
 	defer cancel()
-	b, err := n.call(ctx, to, callProbe, p.encode())
+	b, err := n.call(ctx, to, rpc.CallProbe, p.encode())
 	if err != nil {
 		return probed{}, err
 	}
@@ -193,7 +204,7 @@ func (n *Node) storedOf(ctx context.Context, id MemberID) (StoredGrid, error) {
 	if id == n.name {
 		return n.stored(ctx)
 	}
-	b, err := n.call(ctx, id, callStored, nil)
+	b, err := n.call(ctx, id, rpc.CallStored, nil)
 	if err != nil {
 		return StoredGrid{}, err
 	}
@@ -201,61 +212,67 @@ func (n *Node) storedOf(ctx context.Context, id MemberID) (StoredGrid, error) {
 }
 
 func encodeStored(g *StoredGrid) []byte {
-	e := &encoder{}
-	e.b = append(e.b, g.Cluster[:]...)
-	e.uint(g.Version)
-	putMemberID(e, &g.Owner)
-	putList(e, g.Members, putMemberID)
-	e.uint(uint64(g.Count))
-	putList(e, g.Spaces, putDefinition)
-	e.uint(uint64(g.LastSpace))
-	putList(e, g.Sinks, putSink)
-	putList(e, g.Partitions, func(e *encoder, p *StoredPartition) {
-		e.uint(uint64(p.ID))
-		e.b = append(e.b, p.Position.History[:]...)
-		e.uint(uint64(p.Position.Seq))
-		e.uint(uint64(p.Epoch))
-		e.int(int64(p.Clock))
+	e := &codec.Encoder{}
+	e.B = append(e.B, g.Cluster[:]...)
+	e.Uint(g.Version)
+	control.PutMemberID(e, &g.Owner)
+	codec.PutList(e, g.Members, control.PutMemberID)
+	e.Uint(uint64(g.Count))
+	codec.PutList(e, g.Spaces, control.PutDefinition)
+	e.Uint(uint64(g.LastSpace))
+	codec.PutList(e, g.Sinks, control.PutSink)
+	codec.PutList(e, g.Partitions, func(e *codec.Encoder, p *StoredPartition) {
+		e.Uint(uint64(p.ID))
+		e.B = append(e.B, p.Position.History[:]...)
+		e.Uint(uint64(p.Position.Seq))
+		e.Uint(uint64(p.Epoch))
+		e.Int(int64(p.Clock))
 	})
-	putAllSettings(e, g.Sinks)
-	e.bool(g.Begun)
+	control.PutSinkSettings(e, g.Sinks)
+	e.Bool(g.Begun)
 	for i := range g.Partitions {
-		e.uint(g.Partitions[i].Unfinished)
+		e.Uint(g.Partitions[i].Unfinished)
 	}
 	if g.Level > space.LevelFirst {
-		e.uint(uint64(g.Level)) // a program that does not know levels founds nothing on it
+		e.Uint(uint64(g.Level)) // a program that does not know levels founds nothing on it
 	}
-	return e.b
+	if g.Access != "" {
+		e.String(g.Access)
+	}
+	return e.B
 }
 
 func decodeStored(b []byte) (StoredGrid, error) {
-	d := &decoder{b: b}
+	d := &codec.Decoder{B: b}
 	var g StoredGrid
-	d.fixed(g.Cluster[:])
-	g.Version = d.uint(noLimit)
-	g.Owner = memberID(d)
-	g.Members = list(d, MaxMembers, memberID)
-	g.Count = int(d.uint(MaxPartitions))
-	g.Spaces = list(d, space.MaxSpaces, definition)
-	g.LastSpace = space.ID(d.uint(uint64(^space.ID(0))))
-	g.Sinks = list(d, space.MaxSinks, sink)
-	g.Partitions = list(d, MaxPartitions, func(d *decoder) StoredPartition {
-		p := StoredPartition{ID: space.PartitionID(d.uint(MaxPartitions - 1))}
-		d.fixed(p.Position.History[:])
-		p.Position.Seq = space.Seq(d.uint(noLimit))
-		p.Epoch = space.Epoch(d.uint(noLimit))
-		p.Clock = space.Time(d.int())
+	d.Fixed(g.Cluster[:])
+	g.Version = d.Uint(codec.NoLimit)
+	g.Owner = control.ReadMemberID(d)
+	g.Members = codec.List(d, MaxMembers, control.ReadMemberID)
+	g.Count = int(d.Uint(MaxPartitions))
+	g.Spaces = codec.List(d, space.MaxSpaces, control.ReadDefinition)
+	g.LastSpace = space.ID(d.Uint(uint64(^space.ID(0))))
+	g.Sinks = codec.List(d, space.MaxSinks, control.ReadSink)
+	g.Partitions = codec.List(d, MaxPartitions, func(d *codec.Decoder) StoredPartition {
+		p := StoredPartition{ID: space.PartitionID(d.Uint(MaxPartitions - 1))}
+		d.Fixed(p.Position.History[:])
+		p.Position.Seq = space.Seq(d.Uint(codec.NoLimit))
+		p.Epoch = space.Epoch(d.Uint(codec.NoLimit))
+		p.Clock = space.Time(d.Int())
 		return p
 	})
-	allSettings(d, g.Sinks)
-	g.Begun = d.bool()
+	control.ReadSinkSettings(d, g.Sinks)
+	g.Begun = d.Bool()
 	for i := range g.Partitions {
-		g.Partitions[i].Unfinished = d.uint(noLimit)
+		g.Partitions[i].Unfinished = d.Uint(codec.NoLimit)
 	}
-	if d.more() {
-		g.Level = readLevel(d)
+	if d.More() {
+		g.Level = codec.Level(d)
 	}
-	return g, damaged(d.done())
+	if d.More() {
+		g.Access = d.String(control.MaxAccessBytes)
+	}
+	return g, rpc.Damaged(d.Done())
 }
 
 // report returns how far this member's store has come with the partitions of a
@@ -275,34 +292,34 @@ func (n *Node) report(g GroupID) []space.Watermark {
 }
 
 func encodeReport(marks []space.Watermark, keeps bool) []byte {
-	e := &encoder{}
-	putList(e, marks, func(e *encoder, w *space.Watermark) {
-		e.uint(uint64(w.Sink))
-		e.uint(uint64(w.Seq))
+	e := &codec.Encoder{}
+	codec.PutList(e, marks, func(e *codec.Encoder, w *space.Watermark) {
+		e.Uint(uint64(w.Sink))
+		e.Uint(uint64(w.Seq))
 	})
-	e.bool(keeps)
-	return e.b
+	e.Bool(keeps)
+	return e.B
 }
 
 // decodeReport reads how far a member's store has come, and whether it keeps one.
 func decodeReport(b []byte) (marks []space.Watermark, keeps bool, err error) {
-	d := &decoder{b: b}
-	marks = list(d, MaxPartitions, func(d *decoder) space.Watermark {
-		return space.Watermark{Sink: space.SinkID(d.uint(MaxPartitions - 1)), Seq: space.Seq(d.uint(noLimit))}
+	d := &codec.Decoder{B: b}
+	marks = codec.List(d, MaxPartitions, func(d *codec.Decoder) space.Watermark {
+		return space.Watermark{Sink: space.SinkID(d.Uint(MaxPartitions - 1)), Seq: space.Seq(d.Uint(codec.NoLimit))}
 	})
-	keeps = d.bool()
-	return marks, keeps, damaged(d.done())
+	keeps = d.Bool()
+	return marks, keeps, rpc.Damaged(d.Done())
 }
 
 // exportTo streams a partition out of the store to another member.
 func (n *Node) exportTo(ctx context.Context, body []byte, send func([]byte) error) error {
-	d := &decoder{b: body}
-	p := space.PartitionID(d.uint(MaxPartitions - 1))
-	if err := d.done(); err != nil {
-		return malformed(err)
+	d := &codec.Decoder{B: body}
+	p := space.PartitionID(d.Uint(MaxPartitions - 1))
+	if err := d.Done(); err != nil {
+		return rpc.Malformed(err)
 	}
 	if n.cfg.Store == nil {
-		return toWire(ErrUnavailable)
+		return rpc.ToWire(ErrUnavailable)
 	}
 	w := bufio.NewWriterSize(writerFunc(func(b []byte) (int, error) { return len(b), send(b) }), exportChunk)
 	err := n.cfg.Store.Export(ctx, p, w)
@@ -310,7 +327,7 @@ func (n *Node) exportTo(ctx context.Context, body []byte, send func([]byte) erro
 		err = w.Flush()
 	}
 	if err != nil {
-		return toWire(err)
+		return rpc.ToWire(err)
 	}
 	return nil
 }
@@ -337,15 +354,15 @@ func (n *Node) exportOf(ctx context.Context, m MemberID, p space.PartitionID) (*
 	if err != nil {
 		return nil, err
 	}
-	conn, err := n.links.connect(ctx, addr)
+	conn, err := n.links.Connect(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
-	e := &encoder{}
-	e.uint(uint64(p))
-	stream, err := conn.Stream(ctx, callExport, e.b)
+	e := &codec.Encoder{}
+	e.Uint(uint64(p))
+	stream, err := conn.Stream(ctx, rpc.CallExport, e.B)
 	if err != nil {
-		return nil, fromWire(err)
+		return nil, rpc.FromWire(err)
 	}
 	return &streamReader{ctx: ctx, stream: stream}, nil
 }
@@ -364,7 +381,7 @@ func (r *streamReader) Read(b []byte) (int, error) {
 			return 0, io.EOF
 		}
 		if err != nil {
-			return 0, fromWire(err)
+			return 0, rpc.FromWire(err)
 		}
 		r.rest = item
 	}

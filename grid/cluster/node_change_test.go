@@ -14,17 +14,23 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// A lease is measured by the leaders' clocks: time without a leader does not
-// count, and an idle partition loses no more than a few seconds of it.
-func TestLeasesStandStillWithoutALeader(t *testing.T) {
+// Time without a leader counts for a lease. Below the level that brings this it does not,
+// and an idle partition loses no more than a few seconds of the rest.
+func TestLeasesOverAnOutage(t *testing.T) {
+	leaseOverAnOutage(t, NodeConfig{Dir: "data"}, time.Hour+time.Minute)
+	leaseOverAnOutage(t, NodeConfig{Dir: "data", first: true}, time.Minute)
+}
+
+// leaseOverAnOutage sees a lease end after a minute with members and an hour without.
+func leaseOverAnOutage(t *testing.T, cfg NodeConfig, lease time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newRig(t, 3, NodeConfig{Dir: "data"})
+		g := newRig(t, 3, cfg)
 		g.start("a", "b", "c")
 		g.ready()
 		g.eventually("the cluster is whole", g.whole)
 		r := g.nodes["a"].Router()
 		id := defaultSpace(t, r)
-		one(t, r, "k", space.Op{Code: space.OpWrite, Space: id, Key: []byte("k"), Value: []byte("v"), Lease: time.Minute})
+		one(t, r, "k", space.Op{Code: space.OpWrite, Space: id, Key: []byte("k"), Value: []byte("v"), Lease: lease})
 		time.Sleep(40 * time.Second)
 		for _, m := range []string{"a", "b", "c"} {
 			g.crash(m)
@@ -35,11 +41,11 @@ func TestLeasesStandStillWithoutALeader(t *testing.T) {
 		r = g.nodes["a"].Router()
 		time.Sleep(10 * time.Second)
 		if _, ok := read(t, r, id, "k"); !ok {
-			t.Error("the lease ended though the members were away for most of the time")
+			t.Errorf("a lease of %v has ended early", lease)
 		}
 		time.Sleep(20 * time.Second)
 		if _, ok := read(t, r, id, "k"); ok {
-			t.Error("the lease has not ended: time that passed with a leader was forgotten")
+			t.Errorf("a lease of %v has not ended", lease)
 		}
 	})
 }

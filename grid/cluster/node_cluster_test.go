@@ -164,7 +164,7 @@ func (g *rig) whole() bool {
 				return false
 			}
 			for _, m := range st.Members {
-				if !m.Voter || !slices.ContainsFunc(s.Groups[i].Replicas, func(r Replica) bool { return s.Groups[i].server(r) == m.ID }) {
+				if !m.Voter || !slices.ContainsFunc(s.Groups[i].Replicas, func(r Replica) bool { return serverID(&s.Groups[i], r) == m.ID }) {
 					return false
 				}
 			}

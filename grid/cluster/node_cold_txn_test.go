@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
 )
 
 // When all members stop in peace and their logs are lost, transactions that were under way
@@ -22,13 +24,13 @@ func TestTransactionsGoOnAfterAColdStart(t *testing.T) {
 			refs = append(refs, prepared(t, r, []*TxnPart{partOf(r, writeOp(id, keys[2*i], "new")), partOf(r, writeOp(id, keys[2*i+1], "new"))}))
 		}
 		for _, ref := range refs[:2] {
-			if committed, err := r.decideTxn(t.Context(), ref); !committed || err != nil {
+			if committed, err := router.CoordinatorOf(r).Decide(t.Context(), ref); !committed || err != nil {
 				t.Fatal(committed, err)
 			}
 		}
 		half := refs[0]
 		half.Partitions = half.Partitions[:1]
-		if err := r.finishTxn(t.Context(), half, true); err != nil {
+		if err := router.CoordinatorOf(r).Finish(t.Context(), half, true); err != nil {
 			t.Fatal(err)
 		}
 		var wg sync.WaitGroup

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -106,7 +107,7 @@ func TestADamagedReplicaIsReplaced(t *testing.T) {
 					found := false
 					h := g.nodes[odd].held(g.nodes[odd].control.State().Table[space.PartitionOf([]byte("k7"), g.cfg.Partitions)])
 					g.eventually("the replica is begun anew", func() bool {
-						found = found || h.outcast.Load()
+						found = found || h.quarantined.Load()
 						if v := g.seen(odd, "k7", id); found && v != "" && v != "right" {
 							t.Fatalf("after it was found the replica says %q", v)
 						}
@@ -318,7 +319,7 @@ func TestAReplicaIsMendedWhileItsMemberIsAway(t *testing.T) {
 		before := map[GroupID]replica.ServerID{}
 		for i := range table {
 			r, _ := table[i].Replica("c")
-			before[table[i].ID] = table[i].server(r)
+			before[table[i].ID] = serverID(&table[i], r)
 			reply, err := n.decide(t.Context(), &MendReplica{Group: table[i].ID, Member: "c", Incarnation: r.Incarnation, Times: 1})
 			if err == nil {
 				err = reply.Err()
@@ -367,7 +368,7 @@ func TestTheStoreOfADamagedReplicaIsReplaced(t *testing.T) {
 		g.damage(odd, "k7", id, 1)
 		c := &Call{Partition: p, Ops: []space.Op{{Code: space.OpChange, Space: id, Key: []byte("k7"), Mutations: []space.Mutation{{Code: space.MutAppend, Arg: []byte("!")}}}}}
 		r.Do(t.Context(), []*Call{c})
-		if err := c.failure(); err != nil {
+		if err := router.Failure(c); err != nil {
 			t.Fatal(err)
 		}
 		g.eventually("the damage has reached the store", func() bool { return stored() == "sight!" })

@@ -69,15 +69,19 @@ func (n *Node) identify() error {
 	return n.keep(control)
 }
 
-// renewed returns the incarnation that told has made a note of, if it is above kept.
-// What the control group has sent to the life before meanwhile is dropped: that one
-// was told while it had nothing.
+// renewed returns the incarnation that this member has made a note of, if it is above kept.
+// The logs of the life before are dropped: it was told while it had nothing, or after the
+// others had made its copies anew.
 func (n *Node) renewed(kept uint64) (uint64, error) {
 	next, err := n.keptNumber(metaNext, 0)
 	if err != nil || next <= kept {
 		return kept, err
 	}
-	return next, errors.Join(n.storage.DropGroup(uint32(ControlGroup)), replica.RemoveSnapshots(n.snapshots(ControlGroup)))
+	groups, err := n.storage.Groups()
+	for _, g := range append(groups, uint32(ControlGroup)) {
+		err = errors.Join(err, n.storage.DropGroup(g), replica.RemoveSnapshots(n.snapshots(GroupID(g))))
+	}
+	return next, err
 }
 
 // keep makes the identity durable, and the control incarnation part of it.

@@ -1,12 +1,18 @@
 package cluster
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"net"
 	"path/filepath"
 	"strconv"
+	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
@@ -22,7 +28,7 @@ const (
 // aloneAddr is where a member without a listener listens, on a network of its own.
 const aloneAddr = "alone:1"
 
-func (n *Node) listen() error {
+func (n *Node) listen(ctx context.Context) error {
 	listen, addr := n.cfg.Network.Listen, n.cfg.Listen
 	n.dial = n.cfg.Network.Dial
 	switch {
@@ -46,12 +52,14 @@ func (n *Node) listen() error {
 	if err != nil {
 		return fmt.Errorf("cluster: listen for other members: %w", err)
 	}
-	n.addr = l.Addr().String()
-	n.links = newLinks(n.dial)
-	n.mux = wire.NewMux(l, wire.MuxConfig{Log: n.log})
-	if n.cfg.Advertise != "" {
-		n.addr = n.cfg.Advertise
-	} else if tcp, ok := l.Addr().(*net.TCPAddr); ok && tcp.IP.IsUnspecified() {
+	n.addr = cmp.Or(n.cfg.Advertise, l.Addr().String())
+	port, err := n.closePort(ctx, l)
+	if err != nil {
+		return errors.Join(err, l.Close())
+	}
+	n.links = rpc.NewLinks(n.dial)
+	n.mux = wire.NewMux(port, wire.MuxConfig{Log: n.log})
+	if tcp, ok := l.Addr().(*net.TCPAddr); ok && tcp.IP.IsUnspecified() && n.cfg.Advertise == "" {
 		return fmt.Errorf("cluster: this member listens on all addresses of its host at %s (say which one to advertise)", n.addr)
 	}
 	return nil
@@ -60,15 +68,18 @@ func (n *Node) listen() error {
 // serve begins to answer requests, when there is something to answer with.
 func (n *Node) serve() {
 	n.opened.Store(true)
-	s := &server{service: n, node: n}
-	n.mux.Handle(wire.PurposeRequests, wire.NewServer(wire.ServerConfig{Handle: s.call, Stream: s.stream, MaxFrame: maxRequestBytes}).Serve)
+	s := &rpc.Server{Service: newCounted(n), MemberCall: n.memberCall, Export: n.exportTo}
+	n.mux.Handle(wire.PurposeRequests, n.serveRequests(s))
+	if n.closure.admin != nil {
+		n.closure.admin.Handle(wire.PurposeRequests, func(nc net.Conn) { n.serveOperator(nc, s.Service) })
+	}
 	n.wg.Go(n.keepOut)
 }
 
 func (n *Node) openTransport() error {
 	var err error
 	cfg := replica.TransportConfig{
-		Mux: n.mux, Dial: n.dial, HeartbeatTimeout: n.cfg.Timing.Heartbeat, Log: n.log,
+		Mux: n.mux, Dial: n.dial, HeartbeatTimeout: n.cfg.Timing.Heartbeat, Log: n.log, Receive: n.intake.snapshot,
 		Confirm: func(group uint32, term uint64) bool {
 			if !n.opened.Load() {
 				return false
@@ -134,11 +145,11 @@ func (n *Node) openControl() error {
 	if err != nil {
 		return err
 	}
-	n.cmachine = &controlMachine{control: n.control, changed: n.states.ring, halting: halting{end: n.unreadable}}
+	n.cmachine = &controlMachine{control: n.control, changed: n.stateChanged, halting: halting{end: n.unreadable}}
 	n.cgroup, err = replica.OpenGroup(replica.GroupConfig{
 		ID: uint32(ControlGroup), Self: n.controlID, Storage: storage, Transport: n.transport,
 		StateMachine: n.cmachine, Timing: n.cfg.Timing,
-		Observer: controlObserver{n}, OnRolledBack: n.roles.ring, OnUnread: n.cmachine.halt, Logger: n.log.With("group", uint32(ControlGroup)),
+		Observer: controlObserver{n}, OnRolledBack: n.roles.Ring, OnUnread: n.cmachine.halt, Logger: n.log.With("group", uint32(ControlGroup)),
 	})
 	if err != nil {
 		return n.damaged(fmt.Errorf("cluster: open the control group: %w", err))
@@ -153,9 +164,11 @@ func (n *Node) openGossip() error {
 	var err error
 	n.gossip, err = StartGossip(GossipConfig{
 		Meta: n.describe(), Cluster: n.cfg.ClusterName, Bind: n.cfg.GossipAddr, Advertise: n.cfg.GossipAdvertise,
-		Seeds: n.cfg.Seeds, Key: n.cfg.GossipKey, Source: n.cfg.Source, Transport: n.cfg.Network.Gossip, Logger: n.log,
-		OnChange: n.peering.ring,
+		Seeds: n.cfg.Seeds, Key: n.cfg.GossipKey, Source: n.cfg.Source, Transport: n.cfg.Network.Gossip,
+		Logger:   n.cfg.Logger, // gossip names the member itself
+		OnChange: n.peering.Ring,
 		OnConflict: func(c *ConflictError) {
+			n.twin.Store(&notice{c.Other.String(), time.Now()})
 			n.log.Error("another process uses this member's name", "err", c)
 		},
 	})
@@ -180,6 +193,9 @@ func (n *Node) describe() Meta {
 	s := n.control.State()
 	if s.Formed() {
 		meta.Flags |= FlagAdmitted
+	}
+	if s.Level >= space.LevelManaged {
+		meta.Cluster = s.Cluster
 	}
 	if n.storage != nil {
 		meta.Flags |= FlagDisk

@@ -6,13 +6,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
 const (
-	// maxMatched bounds the entries of one answer to a Match: the goroutine that
-	// applies commands works them out, so an answer is a step that it can afford.
-	maxMatched = 1024
 	// maxFoundBytes bounds keys and values of one answer to a Read or Match, but
 	// for its last entry, so that a short question cannot ask for gigabytes.
 	maxFoundBytes = 4 << 20
@@ -51,8 +49,18 @@ func (n *Node) Hello(_ context.Context, g GroupID) ([]Greeting, error) {
 		return nil, err
 	}
 	var gs []Greeting
+	// Commands for a partition that stands still are made now and repeated until it serves.
+	greet := func(p *parked) {
+		if p != nil {
+			gs = append(gs, Greeting{Partition: p.ID(), History: p.History(), Clock: p.clock})
+		}
+	}
+	greet(h.host.moves.sealed.Load())
 	for _, p := range sortedPartitions(h.host.all()) {
 		gs = append(gs, Greeting{Partition: p.ID(), History: p.History(), Clock: l.now(p.ID())})
+	}
+	if p := h.host.moves.frozen.Load(); p != nil && h.current(p.ID()) != nil {
+		greet(p)
 	}
 	return gs, nil
 }
@@ -60,10 +68,10 @@ func (n *Node) Hello(_ context.Context, g GroupID) ([]Greeting, error) {
 // Await implements Service. It ends after a while, so that whoever waits shows
 // that it is there.
 func (n *Node) Await(ctx context.Context, g GroupID) error {
-	timer := time.NewTimer(waitSlice)
+	timer := time.NewTimer(rpc.WaitSlice)
 	defer timer.Stop()
 	for {
-		changed := n.roles.heard()
+		changed := n.roles.Heard()
 		h := n.held(g)
 		switch {
 		case h == nil:
@@ -254,7 +262,7 @@ func (h *held) read(ctx context.Context, l *leadership, get *Get, found *Found) 
 // inspect runs fn while nothing is applied, for a question that has no effect.
 func (h *held) inspect(ctx context.Context, fn func()) error {
 	if err := h.group.Inspect(ctx, fn); err != nil {
-		return fmt.Errorf("%w: %w", ErrUnavailable, withoutDoubt(err))
+		return fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(err))
 	}
 	return nil
 }
@@ -264,7 +272,7 @@ func (h *held) inspect(ctx context.Context, fn func()) error {
 func (h *held) tick(ctx context.Context, l *leadership, id space.PartitionID) error {
 	if err := h.order(ctx, l, []systemCommand{{id, space.TickCommand()}}); err != nil {
 		// That leases end is no effect of the question that found it out.
-		return fmt.Errorf("%w: %w", ErrUnavailable, withoutDoubt(err))
+		return fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(err))
 	}
 	return nil
 }
@@ -280,10 +288,10 @@ func anyPast(es []space.Entry, now space.Time) bool {
 // confirm makes sure that what was read before is not out of date.
 func (h *held) confirm(ctx context.Context, l *leadership) error {
 	err := h.translate(h.group.Confirm(ctx, l.term))
-	if err != nil && !repeatable(err) {
+	if err != nil && !rpc.Repeatable(err) {
 		return err
 	}
-	if h.outcast.Load() {
+	if h.quarantined.Load() {
 		return h.notLeader() // what was read may be wrong
 	}
 	if err != nil {
@@ -291,7 +299,7 @@ func (h *held) confirm(ctx context.Context, l *leadership) error {
 		if h.serving() == nil {
 			return h.notLeader()
 		}
-		return fmt.Errorf("%w: %w", ErrUnavailable, withoutDoubt(err))
+		return fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(err))
 	}
 	return nil
 }
@@ -322,7 +330,7 @@ func (n *Node) Match(ctx context.Context, g GroupID, level Level, q Match) (Matc
 	}
 	m := Matched{Next: q.From}
 	room := maxFoundBytes
-	for i := 0; i < len(q.Partitions) && len(m.Entries) < min(q.Limit, maxMatched) && room > 0; i++ {
+	for i := 0; i < len(q.Partitions) && len(m.Entries) < min(q.Limit, rpc.MaxMatched) && room > 0; i++ {
 		had := len(m.Entries)
 		more, err := h.match(ctx, l, &q, q.Partitions[i], room, &m)
 		if err != nil {
@@ -349,7 +357,7 @@ func (n *Node) Match(ctx context.Context, g GroupID, level Level, q Match) (Matc
 // lease has ended by the clock of leadership l, if there is one, the partition
 // learns so first, as in read.
 func (h *held) match(ctx context.Context, l *leadership, q *Match, id space.PartitionID, room int, m *Matched) (more bool, err error) {
-	want := min(q.Limit, maxMatched) - len(m.Entries)
+	want := min(q.Limit, rpc.MaxMatched) - len(m.Entries)
 	var found []space.Entry
 	var seq space.Seq
 	search := func() error {
@@ -437,4 +445,13 @@ func (n *Node) agree(ctx context.Context) error {
 		return fmt.Errorf("%w: the control group does not answer: %w", ErrUnavailable, err)
 	}
 	return nil
+}
+
+// checkCommand validates a client's command before it is proposed, so that a
+// hostile client cannot make replicas apply what they take for granted.
+func checkCommand(b []byte, c *space.Command) error {
+	if err := space.DecodeCommand(c, b); err != nil {
+		return err
+	}
+	return c.Validate()
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/gossip"
 )
 
 // A follower that comes back with an older copy of its disk costs nothing that was
@@ -64,7 +66,7 @@ func testRolledBack(t *testing.T, members int, delay time.Duration, rebooted boo
 	// A member that ends waits for what it is announcing. While that lasts it is away,
 	// and one of two would lead no more, and could not tell in its next term what the
 	// other one has lost.
-	time.Sleep(2 * announceTimeout)
+	time.Sleep(2 * gossip.AnnounceTimeout)
 	if now, _ := g.roles("k7"); now != leader {
 		t.Fatalf("%s leads, not %s", now, leader)
 	}

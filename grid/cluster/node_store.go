@@ -83,6 +83,8 @@ type StoredGrid struct {
 	LastSpace  space.ID
 	Sinks      []Sink
 	Partitions []StoredPartition
+	// Access is the users of a closed grid, as text to be kept as it is; empty: the grid is open.
+	Access string
 }
 
 // StoredPartition is how far a store has come with one partition.

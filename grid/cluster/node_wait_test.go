@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -210,7 +212,7 @@ func TestWaitersKeepTheirPlaces(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		g.crash(victim)
-		time.Sleep(2*waitSlice + time.Second)
+		time.Sleep(2*rpc.WaitSlice + time.Second)
 		if n := q.waiting(); n != 8 {
 			t.Errorf("%d wait at the new leader", n)
 		}
@@ -478,11 +480,11 @@ func TestWaitsEnd(t *testing.T) {
 		// Longer than one command waits.
 		var wg sync.WaitGroup
 		wg.Go(func() {
-			if ok := q.take(t.Context(), r, 0, space.Op{Wait: 2 * maxRound}); !ok {
+			if ok := q.take(t.Context(), r, 0, space.Op{Wait: 2 * router.MaxRound}); !ok {
 				t.Error("got nothing in the second round")
 			}
 		})
-		time.Sleep(maxRound + time.Minute)
+		time.Sleep(router.MaxRound + time.Minute)
 		q.put(t.Context(), r, "{q}late")
 		wg.Wait()
 		q.check(r)
@@ -530,7 +532,8 @@ func TestWaitersHoldUpNobody(t *testing.T) {
 		if took := time.Since(begun); took > time.Second {
 			t.Errorf("the other calls took %v", took)
 		}
-		if c := (&Call{Partition: at(r, "{q}"), Ops: []space.Op{{Code: space.OpTakeMatch, Space: q.id, Wait: 1}}}); !refuseWait(c) {
+		c := &Call{Partition: at(r, "{q}"), Ops: []space.Op{{Code: space.OpTakeMatch, Space: q.id, Wait: 1}}}
+		if r.Do(t.Context(), []*Call{c}); !errors.Is(c.Err, space.ErrInvalid) {
 			t.Error("a call that waits is taken for another one")
 		}
 		for i := range takers {

@@ -51,7 +51,7 @@ func (n *Node) govern() {
 	g := &governor{n: n}
 	g.forget()
 	for n.ctx.Err() == nil {
-		states, roles, peering := n.states.heard(), n.roles.heard(), n.peering.heard()
+		states, roles, peering := n.states.Heard(), n.roles.Heard(), n.peering.Heard()
 		wait := governIdle
 		if _, leads := n.cgroup.Leading(); leads && n.control.State().Formed() {
 			ctx, cancel := context.WithTimeout(n.ctx, governTime)
@@ -287,7 +287,9 @@ func (g *governor) begin(ctx context.Context) error {
 		// Another attempt takes what the first one was to take, if that is still
 		// to be had.
 		from := group.Bootstrap.Sources
-		if group.Stage != Bootstrapping || g.sourceGone(s, group) {
+		if !slices.Contains(s.Table, group.ID) {
+			from = nil
+		} else if group.Stage != Bootstrapping || g.sourceGone(s, group) {
 			if stored == nil {
 				var err error
 				if stored, err = g.stores(ctx, s); err != nil {

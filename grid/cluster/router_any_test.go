@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -41,7 +42,7 @@ func (q *queue) takeAny(ctx context.Context, r *Router, taker int, o space.Op) {
 func (q *queue) checkAll(r *Router) {
 	t := q.g.t
 	t.Helper()
-	time.Sleep(anyRound + holdTime + waitMargin)
+	time.Sleep(router.AnyRound + router.HoldTime + router.WaitMargin)
 	left := map[string]bool{}
 	for p := range r.State().Table {
 		id := space.PartitionID(p)
@@ -232,7 +233,7 @@ func TestWaitsEverywhereEnd(t *testing.T) {
 		g.eventually("the cluster is whole", g.whole)
 		r := g.client("client")
 		q := g.queue(defaultSpace(t, r))
-		take := space.Op{Code: space.OpTakeMatch, Space: q.id, Wait: anyRound + 7*time.Second}
+		take := space.Op{Code: space.OpTakeMatch, Space: q.id, Wait: router.AnyRound + 7*time.Second}
 		begun := time.Now()
 		if reply, err := r.WaitAny(t.Context(), take); err != nil || !errors.Is(reply.Err(), space.ErrNotFound) {
 			t.Error(err, reply.Err())

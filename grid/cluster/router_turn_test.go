@@ -1,16 +1,15 @@
 package cluster
 
 import (
-	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
 )
 
 // busiest returns the member that leads most groups, and one of its groups.
@@ -109,113 +108,6 @@ func writeOver(t *testing.T, fault func(g *rig, leader string)) time.Duration {
 	return took
 }
 
-// A leader that takes its time is left in peace: nothing is given up and nothing is
-// sent twice, however often it is asked whether somebody else leads.
-func TestASlowLeaderIsNotGivenUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a := &claimant{slow: 5 * time.Second, leads: true}
-		b := &claimant{}
-		r := claimants(t, a, b)
-		c := &Call{Ops: []space.Op{{Code: space.OpRead, Space: 1, Key: []byte("k")}}}
-		r.Do(t.Context(), []*Call{c})
-		if c.Err != nil || a.submits.Load() != 1 || b.submits.Load() != 0 {
-			t.Errorf("%v; %d and %d sendings", c.Err, a.submits.Load(), b.submits.Load())
-		}
-		if b.awaited.Load() == 0 {
-			t.Error("the other was not asked whether it leads; nothing was tested")
-		}
-	})
-}
-
-// A member that says it leads and refuses all the same is not asked in a tight
-// loop, and a search ends with the last request that needs it.
-func TestABoastIsNotBelievedForEver(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a, b := &claimant{boasts: true}, &claimant{boasts: true}
-		r := claimants(t, a, b)
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-		defer cancel()
-		c := &Call{Ops: []space.Op{{Code: space.OpRead, Space: 1, Key: []byte("k")}}}
-		r.Do(ctx, []*Call{c})
-		if n := a.hellos.Load() + b.hellos.Load(); c.Err == nil || n > 200 {
-			t.Errorf("asked %d times in 10 s: %v", n, c.Err)
-		}
-		r.searches.mu.Lock()
-		defer r.searches.mu.Unlock()
-		if n := len(r.searches.mu.by); n > 0 {
-			t.Errorf("%d searches go on for nobody", n)
-		}
-	})
-}
-
-// claimant is a member that leads, or only says so.
-type claimant struct {
-	Service
-	slow                     time.Duration
-	leads, boasts            bool
-	hellos, submits, awaited atomic.Int64
-}
-
-func (c *claimant) Hello(context.Context, GroupID) ([]Greeting, error) {
-	c.hellos.Add(1)
-	if !c.leads {
-		return nil, &NotLeaderError{Group: 1}
-	}
-	return []Greeting{{History: space.History{1}}}, nil
-}
-
-func (c *claimant) Await(ctx context.Context, _ GroupID) error {
-	c.awaited.Add(1)
-	if c.leads || c.boasts {
-		return nil
-	}
-	<-ctx.Done()
-	return ctx.Err()
-}
-
-func (c *claimant) Submit(ctx context.Context, _ GroupID, subs []Submission) []Outcome {
-	c.submits.Add(1)
-	outs := make([]Outcome, len(subs))
-	select {
-	case <-time.After(c.slow):
-	case <-ctx.Done():
-	}
-	for i := range outs {
-		reply := space.Reply{Failed: -1}
-		outs[i] = Outcome{Reply: reply.Append(nil), Err: ctx.Err()}
-	}
-	return outs
-}
-
-// pair is a Topology of two members, a and b, and one partition.
-type pair struct{ onlyA }
-
-func (pair) State() *State {
-	return &State{
-		Table:   []GroupID{1},
-		Groups:  []Group{{ID: 1, Replicas: []Replica{{Member: "a"}, {Member: "b"}}}},
-		Members: []Member{{ID: "a", Peer: "a:1"}, {ID: "b", Peer: "b:1"}},
-	}
-}
-
-// claimants returns a router to members a and b.
-func claimants(t *testing.T, a, b Service) *Router {
-	network := wire.NewNetwork()
-	for name, s := range map[string]Service{"a": a, "b": b} {
-		l, err := network.Listen(name + ":1")
-		if err != nil {
-			t.Fatal(err)
-		}
-		mux := wire.NewMux(l, wire.MuxConfig{})
-		answers := &server{service: s}
-		mux.Handle(wire.PurposeRequests, wire.NewServer(wire.ServerConfig{Handle: answers.call, MaxFrame: maxRequestBytes}).Serve)
-		t.Cleanup(func() { mux.Close() })
-	}
-	r := NewRouter(RouterConfig{Topology: pair{}, Dial: network.Dialer("client")})
-	t.Cleanup(func() { r.Close() })
-	return r
-}
-
 // Whoever cannot be asked for the state of the cluster does not keep the others
 // from being asked.
 func TestAMuteMemberHoldsNoRefreshUp(t *testing.T) {
@@ -228,9 +120,85 @@ func TestAMuteMemberHoldsNoRefreshUp(t *testing.T) {
 		defer topology.Close()
 		g.net.Cut("a", "client")
 		began := time.Now()
-		if err := topology.Refresh(t.Context()); err != nil || time.Since(began) > askTime+10*time.Millisecond {
+		if err := topology.Refresh(t.Context()); err != nil || time.Since(began) > router.AskTime+10*time.Millisecond {
 			t.Errorf("%v after %v", err, time.Since(began))
 		}
 		g.net.Heal("a", "client")
 	})
+}
+
+// Callers who share requests go on with the next leader as soon as one that is alone,
+// see TestClientsGoOnWithTheNextLeader, also those who came after the request that
+// found the leader dead or silent.
+func TestManyCallersGoOnWithTheNextLeader(t *testing.T) {
+	for _, x := range []struct {
+		name  string
+		fault func(g *rig, leader string)
+		most  time.Duration
+	}{
+		{"dead", func(g *rig, leader string) { g.crash(leader) }, 50 * time.Millisecond},
+		{"paused", func(g *rig, leader string) {
+			for _, other := range append(sortedKeys(g.nodes), "client") {
+				if other != leader {
+					g.net.Cut(leader, other)
+				}
+			}
+		}, time.Second},
+	} {
+		t.Run(x.name, func(t *testing.T) {
+			var took []time.Duration
+			for range 3 {
+				synctest.Test(t, func(t *testing.T) { took = append(took, longestOver(t, x.fault)) })
+			}
+			t.Log(took)
+			if slices.Sort(took); took[1] > x.most {
+				t.Errorf("the longest writes took %v, want %v at most", took, x.most)
+			}
+		})
+	}
+}
+
+// longestOver returns how long the longest of many callers' writes takes while their leader
+// comes under a fault.
+func longestOver(t *testing.T, fault func(g *rig, leader string)) time.Duration {
+	g := newRig(t, 3, NodeConfig{Dir: "data"})
+	g.start("a", "b", "c")
+	g.ready()
+	g.eventually("the cluster is whole", g.whole)
+	time.Sleep(5 * time.Second) // leaders are where they are preferred
+	r := g.client("client")
+	id := defaultSpace(t, r)
+	leader, group := g.busiest()
+	key := keyIn(r, group)
+	var longest atomic.Int64
+	var all sync.WaitGroup
+	stop := make(chan struct{})
+	for i := range 16 {
+		all.Go(func() {
+			for wait := time.Duration(i) * time.Millisecond; ; wait = 16 * time.Millisecond {
+				select {
+				case <-stop:
+					return
+				case <-time.After(wait):
+				}
+				began := time.Now()
+				write(t, r, id, key, "v")
+				for took := int64(time.Since(began)); ; {
+					if old := longest.Load(); took <= old || longest.CompareAndSwap(old, took) {
+						break
+					}
+				}
+			}
+		})
+	}
+	time.Sleep(100 * time.Millisecond)
+	fault(g, leader)
+	time.Sleep(time.Second)
+	close(stop)
+	all.Wait()
+	for _, a := range sortedKeys(g.nodes) {
+		g.net.Heal(leader, a)
+		g.net.Heal(leader, "client")
+	}
+	return time.Duration(longest.Load())
 }

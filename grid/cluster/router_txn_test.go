@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
 // keysApart returns n keys that lie in n partitions.
@@ -112,7 +115,7 @@ func TestPlainWritesWaitForALock(t *testing.T) {
 		go func() {
 			c := &Call{Partition: at(r, keys[0]), Ops: []space.Op{add}}
 			r.Do(t.Context(), []*Call{c})
-			done <- c.failure()
+			done <- router.Failure(c)
 		}()
 		time.Sleep(time.Second)
 		select {
@@ -123,10 +126,10 @@ func TestPlainWritesWaitForALock(t *testing.T) {
 		if got, ok := read(t, r, id, keys[0]); ok {
 			t.Fatalf("a reader sees %q before the outcome", got)
 		}
-		if committed, err := r.decideTxn(t.Context(), ref); !committed || err != nil {
+		if committed, err := router.CoordinatorOf(r).Decide(t.Context(), ref); !committed || err != nil {
 			t.Fatal(committed, err)
 		}
-		if err := r.finishTxn(t.Context(), ref, true); err != nil {
+		if err := router.CoordinatorOf(r).Finish(t.Context(), ref, true); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-done; err != nil {
@@ -142,10 +145,10 @@ func TestPlainWritesWaitForALock(t *testing.T) {
 		defer cancel()
 		c := &Call{Partition: at(r, keys[0]), Ops: []space.Op{add}}
 		r.Do(ctx, []*Call{c})
-		if err := c.failure(); !errors.Is(err, space.ErrLocked) || errors.Is(err, ErrIndeterminate) {
+		if err := router.Failure(c); !errors.Is(err, space.ErrLocked) || errors.Is(err, ErrIndeterminate) {
 			t.Errorf("out of time before a lock: %v", err)
 		}
-		r.giveUp(t.Context(), ref)
+		router.CoordinatorOf(r).GiveUp(t.Context(), ref)
 	})
 }
 
@@ -172,7 +175,7 @@ func TestSettledReadsMeetWriters(t *testing.T) {
 		expect(keys[0], false, "old", space.OK)
 		expect(keys[0], true, "", space.CodeLocked)
 		expect(keys[1], true, "old", space.OK)
-		if err := r.finishTxn(t.Context(), ref, true); err != nil {
+		if err := router.CoordinatorOf(r).Finish(t.Context(), ref, true); err != nil {
 			t.Fatal(err)
 		}
 		expect(keys[0], true, "new", space.OK)
@@ -216,7 +219,7 @@ func TestIndependentWritesWaitForALock(t *testing.T) {
 		}
 		go func() {
 			time.Sleep(time.Second)
-			r.giveUp(t.Context(), ref)
+			router.CoordinatorOf(r).GiveUp(t.Context(), ref)
 		}()
 		c := try(false, 10*time.Second)
 		for j, want := range []string{"1", "3", "2"} {
@@ -230,9 +233,9 @@ func TestIndependentWritesWaitForALock(t *testing.T) {
 // prepared prepares a transaction as a coordinator does that is about to die.
 func prepared(t *testing.T, r *Router, parts []*TxnPart) TxnRef {
 	t.Helper()
-	ref, err := r.beginTxn(t.Context(), parts)
+	ref, err := router.CoordinatorOf(r).Begin(t.Context(), parts)
 	if err == nil {
-		err = r.prepareTxn(t.Context(), ref, parts)
+		err = router.CoordinatorOf(r).Prepare(t.Context(), ref, parts)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -251,9 +254,9 @@ func TestCoordinatorsMayDie(t *testing.T) {
 		commit bool
 	}{
 		{"before all are prepared", func(t *testing.T, r *Router, parts []*TxnPart) TxnRef {
-			ref, err := r.beginTxn(t.Context(), parts)
+			ref, err := router.CoordinatorOf(r).Begin(t.Context(), parts)
 			if err == nil {
-				err = r.prepareTxn(t.Context(), ref, parts[:2])
+				err = router.CoordinatorOf(r).Prepare(t.Context(), ref, parts[:2])
 			}
 			if err != nil {
 				t.Fatal(err)
@@ -263,29 +266,29 @@ func TestCoordinatorsMayDie(t *testing.T) {
 		{"before it decides", prepared, false},
 		{"after it has decided", func(t *testing.T, r *Router, parts []*TxnPart) TxnRef {
 			ref := prepared(t, r, parts)
-			if committed, err := r.decideTxn(t.Context(), ref); !committed || err != nil {
+			if committed, err := router.CoordinatorOf(r).Decide(t.Context(), ref); !committed || err != nil {
 				t.Fatal(committed, err)
 			}
 			return ref
 		}, true},
 		{"before all have finished", func(t *testing.T, r *Router, parts []*TxnPart) TxnRef {
 			ref := prepared(t, r, parts)
-			if committed, err := r.decideTxn(t.Context(), ref); !committed || err != nil {
+			if committed, err := router.CoordinatorOf(r).Decide(t.Context(), ref); !committed || err != nil {
 				t.Fatal(committed, err)
 			}
 			some := ref
 			some.Partitions = ref.Partitions[:1]
-			if err := r.finishTxn(t.Context(), some, true); err != nil {
+			if err := router.CoordinatorOf(r).Finish(t.Context(), some, true); err != nil {
 				t.Fatal(err)
 			}
 			return ref
 		}, true},
 		{"before it has settled", func(t *testing.T, r *Router, parts []*TxnPart) TxnRef {
 			ref := prepared(t, r, parts)
-			if committed, err := r.decideTxn(t.Context(), ref); !committed || err != nil {
+			if committed, err := router.CoordinatorOf(r).Decide(t.Context(), ref); !committed || err != nil {
 				t.Fatal(committed, err)
 			}
-			if err := r.finishTxn(t.Context(), ref, true); err != nil {
+			if err := router.CoordinatorOf(r).Finish(t.Context(), ref, true); err != nil {
 				t.Fatal(err)
 			}
 			return ref
@@ -313,7 +316,7 @@ func TestCoordinatorsMayDie(t *testing.T) {
 				for _, key := range keys[:2] {
 					c := &Call{Partition: at(r, key), Ops: []space.Op{{Code: space.OpRenew, Space: id, Key: []byte(key)}}}
 					g.nodes["b"].Router().Do(ctx, []*Call{c})
-					if err := c.failure(); err != nil {
+					if err := router.Failure(c); err != nil {
 						t.Fatalf("%s stays locked: %v", key, err)
 					}
 				}
@@ -347,12 +350,12 @@ func TestACommitIsNotForgottenAsGivenUp(t *testing.T) {
 		id := defaultSpace(t, r)
 		keys := keysApart(r, 2)
 		ref := prepared(t, r, []*TxnPart{partOf(r, writeOp(id, keys[0], "1")), partOf(r, writeOp(id, keys[1], "1"))})
-		if committed, err := r.decideTxn(t.Context(), ref); !committed || err != nil {
+		if committed, err := router.CoordinatorOf(r).Decide(t.Context(), ref); !committed || err != nil {
 			t.Fatal(committed, err)
 		}
-		r.txns.add(r, txnDuty{ref: ref, left: commitLeft}) // as for a caller who was not told
+		router.CoordinatorOf(r).Later(ref, router.CommitLeft) // as for a caller who was not told
 		asked := time.Now()
-		for time.Since(asked) < 2*outcomeStays {
+		for time.Since(asked) < 2*router.OutcomeStays {
 			time.Sleep(time.Second)
 			committed, err := r.TxnStatus(t.Context(), ref)
 			if errors.Is(err, ErrTxnForgotten) {
@@ -362,7 +365,7 @@ func TestACommitIsNotForgottenAsGivenUp(t *testing.T) {
 				t.Fatalf("after %v: committed %v, %v", time.Since(asked), committed, err)
 			}
 		}
-		if kept := time.Since(asked); kept < outcomeStays || kept > 2*outcomeStays {
+		if kept := time.Since(asked); kept < router.OutcomeStays || kept > 2*router.OutcomeStays {
 			t.Errorf("it was forgotten after %v", kept)
 		}
 	})
@@ -380,13 +383,13 @@ func TestStatusGivesUpTheUndecided(t *testing.T) {
 		if committed, err := r.TxnStatus(t.Context(), ref); committed || err != nil {
 			t.Fatal(committed, err)
 		}
-		if committed, err := r.decideTxn(t.Context(), ref); committed || err != nil {
+		if committed, err := router.CoordinatorOf(r).Decide(t.Context(), ref); committed || err != nil {
 			t.Fatal("committed after it was given up", err)
 		}
 		write(t, r, id, keys[1], "2") // nothing is locked
 
 		ref = prepared(t, r, parts)
-		if _, err := r.decideTxn(t.Context(), ref); err != nil {
+		if _, err := router.CoordinatorOf(r).Decide(t.Context(), ref); err != nil {
 			t.Fatal(err)
 		}
 		if committed, err := r.TxnStatus(t.Context(), ref); !committed || err != nil {
@@ -395,11 +398,11 @@ func TestStatusGivesUpTheUndecided(t *testing.T) {
 		if got, _ := read(t, r, id, keys[1]); got != "1" {
 			t.Errorf("the status says committed and a reader sees %q", got)
 		}
-		time.Sleep(TxnTime + outcomeStays/2)
+		time.Sleep(TxnTime + router.OutcomeStays/2)
 		if committed, err := r.TxnStatus(t.Context(), ref); !committed || err != nil {
 			t.Error("asked within its time:", committed, err)
 		}
-		time.Sleep(outcomeStays)
+		time.Sleep(router.OutcomeStays)
 		write(t, r, id, keys[1], "3")
 		if committed, err := r.TxnStatus(t.Context(), ref); committed || !errors.Is(err, ErrTxnForgotten) {
 			t.Error("asked too late:", committed, err)
@@ -423,7 +426,7 @@ func TestLeaseWaitsForTheOutcomeOfATransaction(t *testing.T) {
 		if got, ok := read(t, r, id, keys[0]); !ok || got != "v" {
 			t.Fatalf("a locked entry is gone: %q", got)
 		}
-		r.giveUp(t.Context(), ref)
+		router.CoordinatorOf(r).GiveUp(t.Context(), ref)
 		if got, ok := read(t, r, id, keys[0]); ok {
 			t.Fatalf("after its lease and the lock the entry is %q", got)
 		}
@@ -514,12 +517,12 @@ func TestGivenUpKeysAreFreeSoon(t *testing.T) {
 		defer r.Close()
 		for _, keys := range [][]string{there, here} {
 			ref := prepared(t, n.Router(), []*TxnPart{partOf(r, writeOp(id, keys[0], "1")), partOf(r, writeOp(id, keys[1], "1"))})
-			r.txns.add(r, txnDuty{ref: ref, left: abortLeft}) // as Transact does when its time is over
+			router.CoordinatorOf(r).Later(ref, router.AbortLeft) // as Transact does when its time is over
 		}
 		for _, x := range []struct {
 			key  string
 			most time.Duration
-		}{{here[0], 2 * txnDutyTime}, {there[0], TxnTime - time.Second}} {
+		}{{here[0], 2 * router.TxnDutyTime}, {there[0], TxnTime - time.Second}} {
 			began := time.Now()
 			write(t, n.Router(), id, x.key, "free")
 			if took := time.Since(began); took > x.most {
@@ -546,13 +549,13 @@ func TestATransactionEndsWithItsHistory(t *testing.T) {
 		}
 		store.thaw()
 		r = alone(t, NodeConfig{Store: store}).Router()
-		if commit, err := r.decideTxn(t.Context(), ref); commit || !errors.Is(err, ErrUnavailable) {
+		if commit, err := router.CoordinatorOf(r).Decide(t.Context(), ref); commit || !errors.Is(err, ErrUnavailable) {
 			t.Errorf("it is decided in a history that knows nothing of it: %v, %v", commit, err)
 		}
-		if err := r.finishTxn(t.Context(), ref, true); !errors.Is(err, errBegunAnew) {
+		if err := router.CoordinatorOf(r).Finish(t.Context(), ref, true); !errors.Is(err, router.ErrBegunAnew) {
 			t.Errorf("a commit is finished where nothing was prepared: %v", err)
 		}
-		if err := r.finishTxn(t.Context(), ref, false); err != nil {
+		if err := router.CoordinatorOf(r).Finish(t.Context(), ref, false); err != nil {
 			t.Errorf("there is nothing to give up, and that fails: %v", err)
 		}
 		if _, err := r.TxnStatus(t.Context(), ref); !errors.Is(err, ErrTxnForgotten) {
@@ -561,5 +564,33 @@ func TestATransactionEndsWithItsHistory(t *testing.T) {
 		if err := r.Transact(t.Context(), parts); err != nil {
 			t.Errorf("the next transaction: %v", err)
 		}
+	})
+}
+
+// Nobody waits for a lock that somebody else has run into.
+func TestALockHoldsUpNobodyElse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := alone(t, NodeConfig{Partitions: 4}).Router()
+		id := defaultSpace(t, r)
+		keys := keysApart(r, 2)
+		ref := prepared(t, r, []*TxnPart{partOf(r, writeOp(id, keys[0], "10")), partOf(r, writeOp(id, keys[1], "10"))})
+		var all, locked sync.WaitGroup
+		for range 4 {
+			locked.Go(func() { write(t, r, id, keys[0], "late") })
+		}
+		began := time.Now()
+		for i := range 64 {
+			all.Go(func() {
+				for j := range 20 {
+					write(t, r, id, fmt.Sprintf("{%s}%d", keys[j%2], i), "v")
+				}
+			})
+		}
+		all.Wait()
+		if took := time.Since(began); took >= backoff.Min {
+			t.Errorf("the others waited for %v", took)
+		}
+		router.CoordinatorOf(r).GiveUp(t.Context(), ref)
+		locked.Wait()
 	})
 }

@@ -10,6 +10,7 @@ import (
 // they are proposed, over the partition as it is. Nil are none.
 type leavings struct {
 	entries map[entryAt]*leaving
+	counts  map[space.ID]int // of entries
 }
 
 type entryAt struct {
@@ -38,6 +39,31 @@ func (x *leavings) get(id space.ID, key []byte) *leaving {
 
 func (x *leavings) has(id space.ID, key []byte) bool { return x.get(id, key) != nil }
 
+// count returns how many entries of a space the row has written or deleted.
+func (x *leavings) count(id space.ID) int {
+	if x == nil {
+		return 0
+	}
+	return x.counts[id]
+}
+
+// matches reports whether the row leaves an entry in a space that passes a filter.
+func (x *leavings) matches(id space.ID, f *space.Filter) bool {
+	if x.count(id) == 0 {
+		return false
+	}
+	for where, at := range x.entries {
+		if where.space == id && at.matches(f) {
+			return true
+		}
+	}
+	return false
+}
+
+func (at *leaving) matches(f *space.Filter) bool {
+	return at.present && f.Matches(at.entry.Kind, at.entry.Value)
+}
+
 // add puts what a command leaves over what is there. now is the time on the partition's
 // clock, lease what a space grants unless a write says otherwise. It returns false if nobody
 // can be run over the command, because it cannot be told what it leaves.
@@ -59,7 +85,8 @@ func (x *leavings) add(ops []space.Op, now space.Time, lease func(space.ID) time
 			if asked > 0 {
 				deadline = now.Add(asked)
 			}
-			told = told && o.Flags&space.FlagKeepLease == 0 && (asked <= 0 || asked >= shortLease)
+			// A write that keeps the lease may say what is left of it.
+			told = told && (o.Flags&space.FlagKeepLease == 0 || o.Lease != 0) && (asked <= 0 || asked >= shortLease)
 			at.entry = space.Entry{Key: o.Key, Value: o.Value, Kind: o.Kind, Deadline: deadline}
 			at.present = true
 		default:
@@ -67,9 +94,11 @@ func (x *leavings) add(ops []space.Op, now space.Time, lease func(space.ID) time
 			continue
 		}
 		if x.entries == nil {
-			x.entries = map[entryAt]*leaving{}
+			x.entries, x.counts = map[entryAt]*leaving{}, map[space.ID]int{}
 		}
+		had := len(x.entries)
 		x.entries[entryAt{o.Space, string(o.Key)}] = at
+		x.counts[o.Space] += len(x.entries) - had
 	}
 	return told
 }

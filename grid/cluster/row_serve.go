@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
 // A line is served in rows. The handlers of a row run one after the other, each over what
@@ -127,7 +128,7 @@ func (r *row) run() bool {
 			return false
 		default:
 			r.h.log.Warn("a handler takes long: the others do not wait for it", "unit", q.call.Unit, "handler", q.call.Handler, "time", time.Since(at))
-			q.settle(Outcome{Err: errPassedOver})
+			q.finish(Outcome{Err: errPassedOver})
 			return false
 		}
 	}
@@ -141,9 +142,9 @@ func (r *row) run() bool {
 func (r *row) serve(q *queued, now space.Time, c *space.Command) (s served, some bool) {
 	c.Ops = c.Ops[:0]
 	h, l := r.h, r.ln.l
-	v := &handlerView{ctx: q.ctx, h: h, p: r.p, now: now, left: &r.left}
+	v := &handlerView{ctx: q.ctx, h: h, l: l, q: q, p: r.p, now: now, left: &r.left}
 	ops, err := h.n.cfg.Handlers.Invoke(q.ctx, q.call, v)
-	if v.overContent.Load() && r.p.Level() < space.LevelRows {
+	if errors.Is(err, errEarly) || v.overContent.Load() && r.p.Level() < space.LevelRows && !errors.Is(err, ErrUnavailable) {
 		// There is no check yet for what has no version.
 		h.lines.back(r.ln, q, nil)
 		r.full = true
@@ -161,10 +162,10 @@ func (r *row) serve(q *queued, now space.Time, c *space.Command) (s served, some
 		case refuses && !q.call.Repeat && !seen:
 			return served{q: q, refused: err}, true
 		case refuses && !own && !q.call.Repeat:
-			q.settle(Outcome{Err: errPassedOver})
+			q.finish(Outcome{Err: errPassedOver})
 			return s, false
 		case !own:
-			q.settle(Outcome{Err: err})
+			q.finish(Outcome{Err: err})
 			return s, false
 		}
 		// What it was refused for may never happen, or be its own earlier effect: the log says.
@@ -173,7 +174,7 @@ func (r *row) serve(q *queued, now space.Time, c *space.Command) (s served, some
 	command := q.command(ops)
 	sub := Submission{Partition: r.p.ID(), Command: command.Append(nil)}
 	if err := h.admit(q.ctx, l, &sub, c, r.until); err != nil {
-		q.settle(Outcome{Err: err})
+		q.finish(Outcome{Err: err})
 		return s, false
 	}
 	return served{q: q, command: sub.Command}, q.propose()
@@ -205,11 +206,14 @@ func (r *row) finish() {
 	if len(refused) > 0 {
 		wg.Go(func() {
 			unsure := h.confirm(h.ctx, l)
+			if h.host.partition(r.p.ID()) != r.p {
+				unsure = h.notLeader() // calls may have joined the row after the partition had left
+			}
 			for _, s := range refused {
 				if unsure != nil {
 					s.refused = unsure
 				}
-				s.q.settle(Outcome{Err: s.refused})
+				s.q.finish(Outcome{Err: s.refused})
 			}
 		})
 	}
@@ -221,12 +225,12 @@ func (r *row) finish() {
 		switch {
 		case v.final:
 			beaten = false
-			q.settle(out)
+			q.finish(out)
 		case !q.again(v.kept):
-			q.settle(Outcome{Reply: spentReply()})
+			q.finish(Outcome{Reply: spentReply()})
 		case q.reopen():
 			if v.locked {
-				q.ready = time.Now().Add(jittered(lockWait))
+				q.ready = time.Now().Add(backoff.Jittered(lockWait))
 			}
 			h.lines.back(r.ln, q, v.met)
 		}

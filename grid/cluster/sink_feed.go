@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
 // feedSinks has the member's sinks fed from the partitions of a group that this
 // replica leads. It is called in every round; only the first of a leadership and
-// those after a change of the sinks do something.
+// those after a change of the sinks or the partitions do something.
 func (h *held) feedSinks(l *leadership) {
 	sinks := h.n.cfg.Sinks
 	if sinks == nil {
@@ -24,13 +25,11 @@ func (h *held) feedSinks(l *leadership) {
 	}
 	h.feeding.Lock()
 	defer h.feeding.Unlock()
-	if h.lead.Load() != l || h.feeding.term == l.term {
+	if h.lead.Load() != l || h.feeding.term == l.term && h.feeding.of == l.carries {
 		return
 	}
-	h.feeding.term = l.term
-	for p := range h.host.all() {
-		sinks.Lead(p, &storeSource{h: h, id: p, external: true})
-	}
+	h.n.feeds.sinks.offer(h, h.feeding.term != l.term, func() map[space.PartitionID]*carried { return *l.carries })
+	h.feeding.term, h.feeding.of = l.term, l.carries
 }
 
 // starveSinks ends that. It must be called after the leadership is over.
@@ -45,9 +44,7 @@ func (h *held) starveSinks() {
 		return
 	}
 	h.feeding.term = 0
-	for p := range h.host.all() {
-		sinks.Unlead(p)
-	}
+	h.n.feeds.sinks.offer(h, false, nil)
 }
 
 // Operate passes a request about sinks on to whoever feeds them on this member.
@@ -69,11 +66,11 @@ func (n *Node) Watermark(ctx context.Context, p space.PartitionID, sink space.Si
 	if h == nil {
 		return 0, &NotLeaderError{Group: s.Table[p]}
 	}
+	c := h.host.holds(p)
+	if c == nil {
+		return 0, &NotLeaderError{Group: h.id}
+	}
 	err = h.group.Inspect(ctx, func() {
-		c := h.host.partition(p)
-		if c == nil {
-			return
-		}
 		st := c.Status()
 		for _, w := range st.Watermarks {
 			if w.Sink == sink {
@@ -104,7 +101,7 @@ func (n *Node) AwaitDurable(ctx context.Context, p space.PartitionID, seq space.
 		return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("there is no partition %d", p)}
 	}
 	for {
-		h, _, err := n.leading(s.Table[p])
+		h, _, err := n.leading(n.control.State().Table[p])
 		if err != nil {
 			return err
 		}
@@ -126,8 +123,29 @@ func (n *Node) AwaitDurable(ctx context.Context, p space.PartitionID, seq space.
 		if durable {
 			return nil
 		}
-		if !pause(ctx, durableEvery) {
+		if !backoff.Pause(ctx, durableEvery) {
 			return ctx.Err()
 		}
 	}
+}
+
+// Sinks feeds external sinks from the partitions that a member leads. The methods
+// may be called concurrently and must not block, but for Operate.
+type Sinks interface {
+	// Define says which sinks there are, the embedded store among them, as of a
+	// version of the control state. An older version than one before is ignored.
+	Define(version uint64, sinks []Sink)
+	// Lead begins to feed all sinks from a partition that this member leads from
+	// now on, and Unlead ends it. src may be used as long as it tells of the
+	// partition.
+	Lead(p space.PartitionID, src StoreSource)
+	Unlead(p space.PartitionID)
+	// Notify says that a partition that is led has new changes.
+	Notify(p space.PartitionID)
+	// Watermarks returns the last durable change of every partition that is fed,
+	// by sink.
+	Watermarks() map[space.SinkID]map[space.PartitionID]space.Seq
+	// Operate carries out what an operator, or a writer who waits, asks of the
+	// sinks of this member.
+	Operate(ctx context.Context, request []byte) ([]byte, error)
 }

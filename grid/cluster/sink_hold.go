@@ -3,13 +3,12 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
 const (
@@ -29,25 +28,6 @@ const (
 	// sinkSeparator stands between the names of sinks that are behind.
 	sinkSeparator = ", "
 )
-
-// ErrHeldBack is what errors.Is finds in a [*HeldBackError].
-var ErrHeldBack = errors.New("cluster: held back")
-
-// HeldBackError is returned for a command that would add to the changes that a
-// required sink has not got yet, when the member keeps as many as it may. The
-// command had no effect and may be repeated later. Nothing is ever dropped.
-type HeldBackError struct {
-	Partition space.PartitionID
-	Sinks     string // names of those that are behind, with commas between
-}
-
-// Error names the sinks and says what to do.
-func (e *HeldBackError) Error() string {
-	return fmt.Sprintf("cluster: held back: sink %s is too far behind with partition %d (repeat later; spacegrid pump status shows why)", e.Sinks, e.Partition)
-}
-
-// Is makes errors.Is find ErrHeldBack.
-func (e *HeldBackError) Is(target error) bool { return target == ErrHeldBack }
 
 // holdBack is what a leader may have to hold back. It does not change.
 type holdBack struct {
@@ -133,7 +113,7 @@ func (h *held) room(ctx context.Context, p space.PartitionID, c *space.Command, 
 			h.n.backlog.Add(int64(size))
 			return nil
 		}
-		if !time.Now().Before(until) || !pause(ctx, holdBackEvery) {
+		if !time.Now().Before(until) || !backoff.Pause(ctx, holdBackEvery) {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
 	"github.com/spacegrid/spacegrid/internal/spill"
 )
 
@@ -53,7 +54,7 @@ func (n *Node) backlogLimit() int64 { return cmp.Or(n.cfg.BacklogBytes, DefaultB
 // has room. It is the only one to spill changelogs of partitions that are in use.
 func (n *Node) spillLogs() {
 	full := false
-	for pause(n.ctx, spillEvery) {
+	for backoff.Pause(n.ctx, spillEvery) {
 		logs, memory := n.changelogs()
 		if memory < n.backlogLimit()/8*spillFrom {
 			continue

@@ -172,7 +172,7 @@ func (g *Group) ask(do func() error) error {
 // reopen replaces the instance. between is called while there is none and
 // returns the index of the snapshot whose state the state machine holds.
 func (g *Group) reopen(between func() (uint64, error)) error {
-	if err := g.settle(g.current.Load().raft, 0); err != nil {
+	if err := g.leaveDirect(g.current.Load().raft, 0); err != nil {
 		return err
 	}
 	if err := g.current.Load().stop(g.cfg.Timing.Lease); err != nil {

@@ -86,6 +86,9 @@ type GroupConfig struct {
 	// a later program can read. The StateMachine has to stand still from then on: whatever
 	// follows would be applied to another state than the others have. nil panics.
 	OnUnread func(error)
+	// OnCommit is told how long each entry that this replica has proposed took to be agreed on
+	// and applied. It must not block; nil if nobody needs to know.
+	OnCommit func(time.Duration)
 	// Logger gets one line for each change of state; nil discards them.
 	Logger *slog.Logger
 }

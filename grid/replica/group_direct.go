@@ -19,7 +19,7 @@ var errUnsettled = errors.New("replica: no snapshot of what is not in the log; n
 //
 // What makes that safe is the way back. Before another replica is added, and before raft
 // starts anew in this process, the gate is shut to callers, the last of them leaves, and a
-// snapshot is taken that has their changes: see Group.settle. A new replica has nothing, and
+// snapshot is taken that has their changes: see Group.leaveDirect. A new replica has nothing, and
 // the log of a group begins behind the snapshot that founded it. So that replica is sent the
 // newest snapshot and only what follows it.
 //
@@ -93,7 +93,7 @@ func (g *Group) admit() {
 // of it, callers may enter again.
 func (g *Group) joining(start func(*raft.Raft) raft.Future) func(*raft.Raft) raft.Future {
 	return func(r *raft.Raft) raft.Future {
-		err := g.settle(r, 1)
+		err := g.leaveDirect(r, 1)
 		if err == nil {
 			if err = start(r).Error(); !refused(err) {
 				return answered{err}
@@ -107,11 +107,11 @@ func (g *Group) joining(start func(*raft.Raft) raft.Future) func(*raft.Raft) raf
 	}
 }
 
-// settle shuts the gate to callers and takes a snapshot of what they have changed. From then on
+// leaveDirect shuts the gate to callers and takes a snapshot of what they have changed. From then on
 // so many more replicas count as added.
 //
 // The entry before the snapshot gives the state that it has a place of its own in the log.
-func (g *Group) settle(r *raft.Raft, others int) error {
+func (g *Group) leaveDirect(r *raft.Raft, others int) error {
 	m := g.machine
 	s := <-g.solitude
 	defer func() { g.solitude <- s }()

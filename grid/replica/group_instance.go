@@ -66,7 +66,7 @@ func (g *Group) openInstance(held uint64) (*instance, error) {
 		onGone:              func(member raft.ServerAddress) { g.hinted(hint{gone: member}) },
 		onTestimony:         func(t testimony) { g.hinted(hint{said: t}) },
 		onRefusal:           func(c candidacy) { g.hinted(hint{refused: &c}) },
-		settle:              stable.settle,
+		awaitDurable:        stable.awaitDurable,
 		follows:             in.follows,
 		mute:                in.hangs,
 		declines:            g.machine.replaying.Load,

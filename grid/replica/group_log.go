@@ -2,19 +2,38 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// raftRepeat is for how long a warning of raft is not given again about the same
-// member. While one is away, raft complains several times a second in every group.
-const raftRepeat = time.Minute
+const (
+	// raftRepeat is for how long a warning of raft is not given again about the same
+	// member. While one is away, raft complains several times a second in every group.
+	raftRepeat = time.Minute
+	// raftGrace is for how long a member may be out of reach without a warning: members
+	// do not start or stop at the same moment.
+	raftGrace = 10 * time.Second
+	// raftCalm without a complaint ends such an absence. Raft's longest pause is shorter.
+	raftCalm = 15 * time.Second
+)
+
+// raftRoutine are raft's warnings and errors about the ordinary steps of an election, of a
+// handover, and of a follower that catches up.
+var raftRoutine = []string{
+	"skipping application of old log", "appendEntries rejected, sending older logs", "peer has newer term, stopping replication",
+	"failed to contact",
+}
 
 // raftSink hands raft's lines on to slog. Raft calls much of what it does normal
 // a warning, so every level is one lower here.
@@ -23,24 +42,51 @@ type raftSink struct {
 
 	mu    sync.Mutex
 	given map[string]time.Time // warnings, by text and member
+	away  map[string]absence   // likewise
 }
+
+// absence is when raft has complained of a member that is out of reach.
+type absence struct{ first, last time.Time }
 
 func newRaftLogger(log *slog.Logger) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Off, Output: io.Discard})
-	l.RegisterSink(&raftSink{log: log, given: map[string]time.Time{}})
+	l.RegisterSink(&raftSink{log: log, given: map[string]time.Time{}, away: map[string]absence{}})
 	return l
 }
 
 // Accept takes one line from raft.
 func (r *raftSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	to := slog.LevelDebug
-	switch {
+	switch err := cause(args); {
+	case level < hclog.Warn, slices.Contains(raftRoutine, msg):
+	case errors.Is(err, raft.ErrLogNotFound) && (msg == "failed to get log" || msg == "failed to get previous log"):
+		// Older entries are sent instead, or a snapshot.
+	case outOfReach(err) && !r.lasts(msg+about(args), time.Now()):
 	case level == hclog.Error && !r.repeats(msg+about(args), time.Now()):
 		to = slog.LevelWarn
 	case level == hclog.Warn:
 		to = slog.LevelInfo
 	}
 	r.log.Log(context.Background(), to, "raft: "+msg, args...)
+}
+
+// outOfReach reports whether a call failed as calls do while a member starts or stops.
+func outOfReach(err error) bool {
+	return errors.Is(err, wire.ErrUnreachable) || errors.Is(err, wire.ErrBroken) || errors.Is(err, ErrNoGroup) ||
+		errors.Is(err, raft.ErrTransportShutdown) || errors.Is(err, raft.ErrPipelineShutdown)
+}
+
+// lasts notes a complaint and tells whether it has been made for raftGrace.
+func (r *raftSink) lasts(complaint string, now time.Time) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.away, func(_ string, a absence) bool { return now.Sub(a.last) >= raftCalm })
+	first := now
+	if a, ok := r.away[complaint]; ok {
+		first = a.first
+	}
+	r.away[complaint] = absence{first, now}
+	return now.Sub(first) >= raftGrace
 }
 
 // repeats tells whether a warning was given not long ago, and notes it if not.
@@ -63,4 +109,14 @@ func about(args []any) string {
 		}
 	}
 	return ""
+}
+
+// cause returns the error that a line names, if it does.
+func cause(args []any) error {
+	for _, arg := range args {
+		if err, ok := arg.(error); ok {
+			return err
+		}
+	}
+	return nil
 }

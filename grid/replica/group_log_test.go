@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
 // While a member is away, raft has the same to say of it many times a second. The log
@@ -27,6 +29,34 @@ func TestRaftsWarningsAreNotRepeated(t *testing.T) {
 			if n := strings.Count(out.String(), fmt.Sprint("peer=", m)); n != 3 {
 				t.Errorf("%d warnings about %s in two and a half minutes, want 3:\n%s", n, m, &out)
 			}
+		}
+	})
+}
+
+// What raft says while members start and stop is not in the log. A member that stays away is.
+func TestRaftIsQuietAtAStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out bytes.Buffer
+		log := newRaftLogger(slog.New(slog.NewTextHandler(&out, nil)))
+		away := func(seconds int, err error) {
+			for range seconds {
+				log.Error("failed to heartbeat to", "peer", raft.ServerAddress("m1"), "error", err)
+				time.Sleep(time.Second)
+			}
+			time.Sleep(time.Minute)
+		}
+		log.Warn("skipping application of old log", "index", 0)
+		log.Warn("failed to get previous log", "error", raft.ErrLogNotFound)
+		log.Error("failed to get log", "index", 1, "error", raft.ErrLogNotFound)
+		away(5, ErrNoGroup)
+		away(5, wire.ErrUnreachable)
+		if out.Len() > 0 {
+			t.Errorf("the log has\n%s", &out)
+		}
+		away(30, wire.ErrUnreachable)
+		log.Error("failed to get log", "index", 1, "error", bytes.ErrTooLarge)
+		if n := strings.Count(out.String(), "level=WARN"); n != 2 {
+			t.Errorf("%d warnings of a member that is away and a log that cannot be read:\n%s", n, &out)
 		}
 	})
 }

@@ -109,11 +109,22 @@ func (g *Group) change(ctx context.Context, id ServerID, start func(*raft.Raft) 
 // Transfer hands the leadership to a voter, which then stands for election; it
 // waits until this replica leads no more. While it is under way commands are
 // refused as by a NotLeaderError. The transfer fails when the voter cannot catch
-// up within Timing.Election; this replica then leads on.
+// up within Timing.Election; this replica then leads on. Further ones to that voter
+// fail at once, until it takes entries again.
 func (g *Group) Transfer(ctx context.Context, to ServerID) error {
 	in := g.current.Load()
+	// A transfer that fails leaves a request with raft's sender of entries, which has room for
+	// one. The next would wait for that room, with all commands refused, until the voter is back.
+	term := in.raft.CurrentTerm()
+	if failed, _ := in.trans.stalled.Load(to.raftID()); failed == term && in.leadsIn(term) {
+		return fmt.Errorf("replica: transfer to %v: it has taken no entries since the last one failed", to)
+	}
 	answered, err := g.await(ctx, in, func(r *raft.Raft) raft.Future {
-		return r.LeadershipTransferToServer(to.raftID(), to.raftAddress())
+		transfer := r.LeadershipTransferToServer(to.raftID(), to.raftAddress())
+		if err := transfer.Error(); err != nil && !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
+			in.trans.stalled.Store(to.raftID(), term)
+		}
+		return transfer
 	})
 	switch {
 	case !answered || err == nil:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -179,7 +180,11 @@ func (g *Group) propose() {
 		if batch == nil {
 			break
 		}
+		began := time.Now()
 		replies, err := g.proposeEntry(batch)
+		if err == nil && g.cfg.OnCommit != nil {
+			g.cfg.OnCommit(time.Since(began))
+		}
 		for i, w := range batch {
 			if err != nil {
 				w.done(nil, err)

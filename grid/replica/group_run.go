@@ -37,6 +37,7 @@ func (g *Group) run() {
 	var v view
 	stander := newStander(g)
 	defer stander.timer.Stop()
+	rest := newRest(g.cfg.Storage.ring)
 	for {
 		in := g.current.Load()
 		select {
@@ -57,7 +58,12 @@ func (g *Group) run() {
 			g.restartRaft()
 			v.barrier = 0
 		case <-g.machine.due:
-			g.snapshotSoon(in)
+			g.snapshotSoon(in, g.cfg.trailing())
+			continue
+		case <-rest.due:
+			if rest.sheds(g.machine.covered.Load()) {
+				g.snapshotSoon(in, restingEntries)
+			}
 			continue
 		case <-g.stop:
 			return
@@ -185,14 +191,19 @@ func (g *Group) restartRaft() {
 	}
 }
 
-// snapshotSoon takes a snapshot beside everything else.
-func (g *Group) snapshotSoon(in *instance) {
+// snapshotSoon takes a snapshot beside everything else, and leaves so many entries behind it.
+func (g *Group) snapshotSoon(in *instance, trailing uint64) {
 	if !in.begin() {
 		return
 	}
 	g.wg.Go(func() {
 		defer in.end()
-		err := in.raft.Snapshot().Error()
+		settings := in.raft.ReloadableConfig()
+		settings.TrailingLogs = trailing
+		err := in.raft.ReloadConfig(settings)
+		if err == nil {
+			err = in.raft.Snapshot().Error()
+		}
 		if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) {
 			return
 		}

@@ -64,6 +64,9 @@ type GroupStatus struct {
 	Early     uint64 // how often it has told itself to, because the leader was lost
 	Restarts  uint64 // of raft after a snapshot since OpenGroup
 
+	// Appending is for how long the disk has been busy with what is appended to the log, 0 if it is not.
+	Appending time.Duration
+
 	Members []GroupMember
 }
 
@@ -87,6 +90,9 @@ func (g *Group) Status() GroupStatus {
 		Applied: g.Applied(), Last: in.raft.LastIndex(),
 		Snapshot: g.machine.covered.Load(), LogBytes: g.machine.since.Load(),
 		Waiting: g.queue.len(), Elections: g.elections.Load(), Early: g.early.Load(), Restarts: g.restarts.Load(),
+	}
+	if since := in.log.appendingSince(); !since.IsZero() {
+		s.Appending = time.Since(since)
 	}
 	for _, server := range in.servers() {
 		m := GroupMember{ID: serverID(server.ID), Voter: server.Suffrage == raft.Voter, Heard: -1}

@@ -398,3 +398,27 @@ func TestInspectAndWaitApplied(t *testing.T) {
 		c.wg.Go(leader.close)
 	})
 }
+
+// However often a leader tries to hand over to a voter that is gone, it goes on serving. When
+// that one is back, the transfer succeeds.
+func TestTransfersToTheDeadStopNoWrites(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := newCluster(t, 1, true)
+		defer c.close()
+		threeMembers(t, c)
+		leader := c.leader()
+		dead := c.others(leader)[0]
+		disk := c.crash(dead)
+		for i := range 5 {
+			if _, err := leader.group.Propose(t.Context(), []byte("k=v")); err != nil {
+				t.Fatalf("after %d transfers: %v", i, err)
+			}
+			if leader.group.Transfer(t.Context(), dead.id) == nil {
+				t.Fatal("a dead voter has taken over")
+			}
+			time.Sleep(time.Second)
+		}
+		back := c.start(dead.name, 1, disk)
+		c.until("the leader hands over", func() bool { return leader.group.Transfer(t.Context(), back.id) == nil })
+	})
+}

@@ -18,6 +18,8 @@ type raftTransport struct {
 	// rolledBack is told of a follower that is found to be so; it must not block.
 	rolledBack func(raft.ServerID)
 	by         atomic.Pointer[instance] // nil until raft has started
+	// stalled has, by server id, the term in which a transfer has failed, until that voter takes entries.
+	stalled sync.Map
 
 	mu    sync.Mutex
 	heard map[raft.ServerID]contact // at most the group's replicas, past ones included
@@ -115,6 +117,9 @@ func (t *raftTransport) judge(id raft.ServerID, floor uint64, args *raft.AppendE
 	found, err := t.acks.judge(id, floor, args, resp)
 	if found {
 		t.rolledBack(id)
+	}
+	if err == nil && resp.Success && !isHeartbeat(args) {
+		t.stalled.Delete(id)
 	}
 	return err
 }

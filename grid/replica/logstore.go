@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -55,6 +56,9 @@ type LogStorageConfig struct {
 	// on a broken disk, a full disk, a corrupt file. It should end the process and must neither panic nor call back into
 	// the LogStorage, since it may run with locks of the storage held. From then on every operation fails. Nil ends the process by a panic.
 	OnFatal func(error)
+	// OnSync is told how long each append to a log took, its sync included. It is called concurrently and must not block; nil if
+	// nobody needs to know.
+	OnSync func(time.Duration)
 	// MemTableBytes is the size of one write buffer, of which up to four exist; default DefaultMemTableBytes.
 	MemTableBytes uint64
 	// CacheBytes is the size of the block cache for all groups; default DefaultLogCacheBytes.

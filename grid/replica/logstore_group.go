@@ -200,6 +200,9 @@ func (g *GroupLog) StoreLogs(logs []*raft.Log) error {
 	now := time.Now()
 	g.appending.Store(&now)
 	defer g.appending.Store(nil)
+	if tell := g.storage.cfg.OnSync; tell != nil {
+		defer func() { tell(time.Since(now)) }()
+	}
 	done, err := g.beginWrite()
 	if err != nil {
 		return err

@@ -166,7 +166,7 @@ func TestWhatFollowsATermKeepsIt(t *testing.T) {
 	for name, follows := range map[string]func(*GroupLog, *termStore) error{
 		"a vote":   func(_ *GroupLog, s *termStore) error { return castVote(s, 7, "m2") },
 		"an entry": func(g *GroupLog, _ *termStore) error { return g.StoreLogs(testEntries(1, 1, 7)) },
-		"settle":   func(_ *GroupLog, s *termStore) error { return s.settle() },
+		"answer":   func(_ *GroupLog, s *termStore) error { return s.awaitDurable() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk := vfs.NewCrashableMem()

@@ -14,7 +14,7 @@ import (
 // write. Here a new term is written without waiting. What is stored behind it, the vote or an
 // entry, is in the same write-ahead log, and so is not there after a crash unless the term is.
 //
-// What raft answers waits for settle, so that no other member ever relies on a term that could
+// What raft answers waits for awaitDurable, so that no other member ever relies on a term that could
 // be forgotten. Only a request for votes may leave before its term is on disk. If the candidate
 // forgets that one in a crash, it has not led in it, for it counts its own vote when that is on
 // disk; it may stand in that term again, and who voted for it before does so again.
@@ -62,8 +62,8 @@ func (s *termStore) Set(name, value []byte) error {
 	return err
 }
 
-// settle returns when the current term is durable.
-func (s *termStore) settle() error {
+// awaitDurable returns when the current term is durable.
+func (s *termStore) awaitDurable() error {
 	if !s.loose.Load() {
 		return nil
 	}

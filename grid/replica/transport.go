@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"sync"
@@ -80,6 +81,9 @@ type TransportConfig struct {
 	Resolve func(raft.ServerAddress) (string, error)
 	// Confirm answers other members' Confirm; nil answers false.
 	Confirm ConfirmHandler
+	// Receive returns the reader through which a group gets a snapshot of size bytes, to count
+	// or to slow them. A read must not take as long as TransferStall. nil reads r itself.
+	Receive func(group uint32, size int64, r io.Reader) io.Reader
 	// OnLink is told about connections and dials. It is called from the
 	// transport's goroutines, one call at a time per connection, and must not
 	// block. nil ignores.

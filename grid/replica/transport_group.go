@@ -42,9 +42,9 @@ type GroupTransportConfig struct {
 	onGone      func(member raft.ServerAddress)
 	onTestimony func(testimony)
 	onRefusal   func(candidacy)
-	// settle is called before each answer of raft's is sent, and may block; an error is
+	// awaitDurable is called before each answer of raft's is sent, and may block; an error is
 	// sent instead. nil sends at once.
-	settle func() error
+	awaitDurable func() error
 	// follows tells, without waiting, whether the replica follows a leader in a term, and
 	// where its log ends. nil: it does not say.
 	follows func(leader raft.ServerID, term uint64) (last uint64, ok bool)

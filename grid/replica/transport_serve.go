@@ -75,13 +75,14 @@ func (t *Transport) served(serve func(net.Conn)) func(net.Conn) {
 type asker struct {
 	t      *Transport
 	w      *wire.Writer
+	nc     net.Conn
 	member raft.ServerAddress // empty until it has introduced itself
 }
 
 // serveLink reads a control or bulk connection. It only decodes and queues, in
 // the order of arrival; raft answers in its own time.
 func (t *Transport) serveLink(nc net.Conn) {
-	a := &asker{t: t, w: wire.NewWriter(nc, t.cfg.MaxFrame)}
+	a := &asker{t: t, nc: nc, w: wire.NewWriter(nc, t.cfg.MaxFrame)}
 	defer a.w.Close()
 	idle := max(minIdle, 4*t.cfg.RPCTimeout)
 	frames := wire.NewFrameReader(&stallConn{Conn: nc, timeout: idle}, t.cfg.MaxFrame)
@@ -113,7 +114,7 @@ func (a *asker) handle(f wire.Frame) error {
 		switch err := p.End(); {
 		case err != nil:
 			return fmt.Errorf("replica: introduction: %w", err)
-		case member == "" || a.member != "":
+		case member == "" || a.member != "" || !wire.MayBe(a.nc, string(member)):
 			return fmt.Errorf("replica: introduction of %q as %q: %w", a.member, member, wire.ErrProtocol)
 		}
 		a.member = member
@@ -367,10 +368,10 @@ func (g *GroupTransport) refused(cmd any, r raft.RPCResponse) {
 
 // settled returns an answer when what it says of this replica is durable.
 func (g *GroupTransport) settled(r raft.RPCResponse) raft.RPCResponse {
-	if _, empty := r.Response.(*raft.TimeoutNowResponse); empty || g.cfg.settle == nil {
+	if _, empty := r.Response.(*raft.TimeoutNowResponse); empty || g.cfg.awaitDurable == nil {
 		return r // it says nothing; and raft is about to stand, which takes the disk
 	}
-	if err := g.cfg.settle(); err != nil {
+	if err := g.cfg.awaitDurable(); err != nil {
 		return raft.RPCResponse{Error: err}
 	}
 	return r

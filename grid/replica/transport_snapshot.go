@@ -133,8 +133,12 @@ func (t *Transport) receiveSnapshot(f wire.Frame, frames *wire.FrameReader, w io
 	if _, err := w.Write(alive); err != nil {
 		return nil, err
 	}
+	data := frames.Stream()
+	if t.cfg.Receive != nil {
+		data = t.cfg.Receive(group, req.Size, data)
+	}
 	// A failed sign of life needs no answer: the transfer fails by itself.
-	r := g.install(req, frames.Stream(), func() { _, _ = w.Write(alive) })
+	r := g.install(req, data, func() { _, _ = w.Write(alive) })
 	if r.Error != nil {
 		return nil, r.Error
 	}

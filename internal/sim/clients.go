@@ -164,6 +164,9 @@ func (c *crowd) every(client, kind int, do func(ctx context.Context, client int,
 				return
 			case <-time.After(time.Duration(rng.Int64N(int64(pause)))):
 			}
+			if c.w.calm.Load() && rng.IntN(16) > 0 {
+				continue
+			}
 			patience := giveUp
 			if rng.IntN(4) == 0 {
 				patience = giveUpSoon

@@ -17,6 +17,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/internal/scale"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
@@ -41,6 +42,7 @@ type world struct {
 	gossip  *cluster.MemNet
 	seeds   []string
 	reached *Reached
+	sinks   map[string]grid.SinkKind
 	gone    sync.WaitGroup // members that crashed and have not noticed yet
 
 	mu      sync.Mutex
@@ -48,7 +50,9 @@ type world struct {
 
 	transfers atomic.Int64 // transactions under way
 	formed    atomic.Bool  // elections before do not count
+	calm      atomic.Bool  // between two strikes, where clients do little
 	states    states
+	trap      atomic.Pointer[trap]
 }
 
 // member is a place for a process: a name, a disk, and the process if it runs.
@@ -89,7 +93,7 @@ func (w *world) start(m *member) {
 	l := &life{gossip: w.gossip.Transport(m.name)}
 	cfg := grid.Config{
 		Name: m.name, Listen: m.name + ":1", Join: w.seeds, Expect: w.o.Members, Partitions: w.o.Partitions, Copies: w.o.Copies,
-		Logger: slog.New(listener{w.heard}),
+		Logger: slog.New(listener{w.heard}), Sinks: w.sinks,
 		// A disk that fails was not asked for.
 		OnFatal: func(err error) {
 			if !l.dead.Load() {
@@ -145,8 +149,23 @@ func (w *world) crash(m *member) {
 }
 
 // heard listens to what members log.
-func (w *world) heard(message string) {
-	switch message {
+func (w *world) heard(r slog.Record) {
+	switch r.Message {
+	case scale.MoveMessage:
+		r.Attrs(func(step slog.Attr) bool {
+			w.heardStep(step.Value.String())
+			return false
+		})
+	case "a frozen partition serves again":
+		w.reached.Note(Thawed)
+	case "the store forgets a partition that other members have":
+		w.reached.Note(Swept)
+	case "a group is added":
+		w.reached.Note(GroupAdded)
+	case "a group is retired":
+		w.reached.Note(GroupRetired)
+	case "the copy of a partition differs from it":
+		w.t.Error(r.Message)
 	case "leads":
 		if !w.formed.Load() {
 			return
@@ -215,6 +234,10 @@ func (w *world) describe() (s string) {
 		b, err := g.Node().Inspect(context.Background(), "status")
 		s += fmt.Sprintf("\n%s: %s %v", ms[i].name, b, err)
 	}
+	if len(gs) > 0 {
+		b, err := gs[0].Node().Inspect(context.Background(), "scale")
+		s += fmt.Sprintf("\n%s %v", b, err)
+	}
 	return s
 }
 
@@ -242,6 +265,8 @@ func (w *world) end() {
 
 // digest is what a member says of one of its replicas.
 type digest struct {
+	Group     int    `json:"group"`
+	Attempt   int    `json:"attempt"`
 	Partition int    `json:"partition"`
 	History   string `json:"history"`
 	Seq       uint64 `json:"seq"`
@@ -288,7 +313,7 @@ func (w *world) look() {
 			continue // It has just crashed.
 		}
 		for _, d := range ds {
-			w.compare(ms[i].name, moment{d.Partition, d.History, "log entry", d.Applied}, d.State)
+			w.compare(ms[i].name, moment{d.Partition, d.History, fmt.Sprintf("group %d.%d, log entry", d.Group, d.Attempt), d.Applied}, d.State)
 			w.compare(ms[i].name, moment{d.Partition, d.History, "change", d.Seq}, d.Content)
 		}
 	}
@@ -304,8 +329,10 @@ func (w *world) lookOn() (stop func()) {
 			case <-over:
 				return
 			case <-time.After(lookTime):
-				w.look()
-				w.count()
+				if !w.calm.Load() {
+					w.look()
+					w.count()
+				}
 			}
 		}
 	})

@@ -34,6 +34,10 @@ type Options struct {
 	Slow time.Duration
 	// Length is how long faults and clients go on.
 	Length time.Duration
+	// Moving: partitions move and groups come and go during the faults.
+	Moving bool
+	// Strikes take the place of the faults, if there are any.
+	Strikes []Strike
 }
 
 // Derive returns the options of a seed.
@@ -58,7 +62,13 @@ func Derive(seed uint64) Options {
 
 // String tells the options and how to run them again.
 func (o Options) String() string {
-	return fmt.Sprintf("%+v\nrepeat with: go test ./internal/sim -count=1 -run 'TestClusters$' -sim.seed=%d", struct {
+	test := "'TestClusters$'"
+	if o.Moving {
+		test = "TestMovesUnderFaults -sim.time=1s"
+	} else if o.Strikes != nil {
+		test = "TestCrashes -sim.strikes=1"
+	}
+	return fmt.Sprintf("%+v\nrepeat with: go test ./internal/sim -count=1 -run %s -sim.seed=%d", struct {
 		Members, Copies, Partitions int
 		Disk                        bool
 		Unsynced                    int
@@ -66,5 +76,5 @@ func (o Options) String() string {
 		SnapshotLogBytes            int64
 		Lease                       time.Duration
 		Retention, Slow, Length     time.Duration
-	}{o.Members, o.Copies, o.Partitions, o.Disk, o.Unsynced, o.Liveness, o.ColdStart, o.SnapshotLogBytes, o.Lease, o.Retention, o.Slow, o.Length}, o.Seed)
+	}{o.Members, o.Copies, o.Partitions, o.Disk, o.Unsynced, o.Liveness, o.ColdStart, o.SnapshotLogBytes, o.Lease, o.Retention, o.Slow, o.Length}, test, o.Seed)
 }

@@ -55,6 +55,13 @@ func (r *Reached) add(state string, n int) {
 	r.counts[state] += n
 }
 
+// Count returns how often a state was reached.
+func (r *Reached) Count(state string) int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.counts[state]
+}
+
 // Merge adds what another run went through.
 func (r *Reached) Merge(o *Reached) {
 	o.mu.Lock()
@@ -89,14 +96,14 @@ func (r *Reached) String() string {
 }
 
 // listener is the log of a member. It knows states by the lines that tell them.
-type listener struct{ heard func(message string) }
+type listener struct{ heard func(slog.Record) }
 
 // Enabled implements slog.Handler.
 func (l listener) Enabled(context.Context, slog.Level) bool { return true }
 
 // Handle implements slog.Handler.
 func (l listener) Handle(_ context.Context, r slog.Record) error {
-	l.heard(r.Message)
+	l.heard(r)
 	return nil
 }
 

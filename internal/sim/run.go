@@ -62,14 +62,26 @@ func (w *world) run(c *crowd) *remains {
 	defer unwatch()
 	defer c.end()
 	c.begin()
+	for _, s := range w.o.Strikes {
+		w.heal()
+		w.strike(s)
+	}
+	stay := func() {}
+	if w.o.Moving {
+		stay = w.moveOn()
+	}
+	defer stay()
 	// The rest is drawn; these are part of every run.
 	always := []int{isolation, powerLoss, diskLoss}
-	for start := time.Now(); time.Since(start) < w.o.Length || len(always) > 0; {
+	for start := time.Now(); w.o.Strikes == nil && (time.Since(start) < w.o.Length || len(always) > 0); {
 		w.fault(w.rng.IntN(faults))
 		if len(always) > 0 {
 			w.fault(always[0])
 			always = always[1:]
 		}
+	}
+	if stay(); w.o.Moving {
+		w.movesEnded(c.all[0])
 	}
 	if w.o.Liveness {
 		w.liveness()

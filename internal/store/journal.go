@@ -35,8 +35,8 @@ func (s *Store) KeepJournal() error {
 	return nil
 }
 
-// settleJournal finds out whether the store keeps a journal.
-func (s *Store) settleJournal() error {
+// findJournal finds out whether the store keeps a journal.
+func (s *Store) findJournal() error {
 	_, err := s.Meta(metaJournal)
 	s.journaling.Store(err == nil)
 	if errors.Is(err, ErrNoMeta) {

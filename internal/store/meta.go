@@ -16,6 +16,8 @@ const (
 	MetaCluster = "cluster"
 	// MetaFeed holds which sink feeds the store, if a writer keeps it.
 	MetaFeed = "feed"
+	// MetaClocks holds the time of day at zero on each partition's clock.
+	MetaClocks = "clocks"
 )
 
 const (
@@ -67,9 +69,9 @@ func (s *Store) SetMeta(name string, value []byte) error {
 	})
 }
 
-// settlePartitions compares the recorded partition count with the configured
+// checkPartitions compares the recorded partition count with the configured
 // one, or records it.
-func (s *Store) settlePartitions() error {
+func (s *Store) checkPartitions() error {
 	b, err := s.Meta(MetaPartitions)
 	switch {
 	case errors.Is(err, ErrNoMeta):

@@ -163,7 +163,7 @@ func (s *Store) prepare() error {
 	if err := s.refuseNewer(); err != nil {
 		return err
 	}
-	if err := errors.Join(s.settlePartitions(), s.settleJournal()); err != nil {
+	if err := errors.Join(s.checkPartitions(), s.findJournal()); err != nil {
 		return err
 	}
 	if s.cfg.ReadOnly {

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -99,6 +100,15 @@ func (s *Store) Room() error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	return s.measureSpace()
+}
+
+// RoomFor fails if so many bytes more would use up the reserve. A disk that does not tell has room.
+func (s *Store) RoomFor(bytes int64) error {
+	usage, err := cmp.Or(s.cfg.FS, vfs.Default).GetDiskUsage(s.cfg.Dir)
+	if need := bytes + max(s.cfg.ReserveBytes, 0); err == nil && usage.AvailBytes < uint64(need) {
+		return fmt.Errorf("%w: %d bytes free, %d needed", ErrDiskFull, usage.AvailBytes, need)
+	}
+	return nil
 }
 
 // checkSpace looks at the free space of the disk often enough that the reserve

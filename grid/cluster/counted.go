@@ -1,0 +1,215 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/meter"
+	"github.com/spacegrid/spacegrid/internal/wire"
+)
+
+// opWords name the operations of commands as the other doors do. The others are the checks and
+// steps of transactions.
+var opWords = map[space.OpCode]string{
+	space.OpWrite: "write", space.OpTake: "take", space.OpTakeMatch: "take_match", space.OpClear: "take_match",
+	space.OpChange: "change", space.OpRenew: "change", space.OpChangeMatch: "change_match",
+	space.OpRead: "read", space.OpReadMatch: "read_match", space.OpClaim: "claim", space.OpClaimMatch: "claim",
+	space.OpAck: "ack", space.OpNack: "nack", space.OpExtend: "extend", space.OpCancel: "cancel",
+}
+
+// uncounted is the result of what the client's router sends again, here or elsewhere, as a matter
+// of course.
+const uncounted = ""
+
+// codeWords name results as the other doors do. Codes that are missing are uncounted.
+var codeWords = [256]string{
+	space.OK: meter.OK, space.CodeNotFound: "not_found", space.CodeExists: "exists", space.CodeConflict: "conflict",
+	space.CodeAborted: "conflict", space.CodeWrongKind: "wrong_kind", space.CodeInvalid: "invalid", space.CodeTooLarge: "too_large",
+	space.CodeNoSpace: "space_not_found", space.CodeScanRefused: "scan_refused", space.CodeRange: "out_of_range",
+	space.CodeUnmet: "unmet", space.CodeFenced: "fenced", space.CodeClaimed: "claimed", space.CodeCancelled: "cancelled",
+	space.CodeLocked: "locked", space.CodeTrimmed: "trimmed", space.CodeFull: meter.Full, space.CodeBusy: meter.Full,
+	space.CodeUnprepared: "unprepared", space.CodeArchived: "archived", space.CodeForgotten: meter.Indeterminate,
+}
+
+// counted is a Node as the clients at its own port see it: it counts what they ask for.
+type counted struct {
+	Service
+	n        *Node
+	ops      [256]*meter.Op // by space.OpCode
+	commands sync.Pool      // of *space.Command
+}
+
+func newCounted(n *Node) *counted {
+	c := &counted{Service: &n.front, n: n, commands: sync.Pool{New: func() any { return new(space.Command) }}}
+	for code := range c.ops {
+		c.ops[code] = n.monitor.Requests.Op(meter.Member, cmp.Or(opWords[space.OpCode(code)], "transaction"))
+	}
+	return c
+}
+
+// counts reports whether a request is a client's. Below LevelManaged members do not say that they
+// are members, and what they pass on would be counted twice.
+func (c *counted) counts(ctx context.Context) bool {
+	return !wire.Relayed(ctx) && c.n.control.State().Level >= space.LevelManaged
+}
+
+// Submit counts each operation of each command.
+func (c *counted) Submit(ctx context.Context, g GroupID, subs []Submission) []Outcome {
+	if !c.counts(ctx) {
+		return c.Service.Submit(ctx, g, subs)
+	}
+	began := time.Now()
+	outs := c.Service.Submit(ctx, g, subs)
+	run := streak{took: time.Since(began)}
+	command := c.commands.Get().(*space.Command)
+	for i := range outs {
+		if space.DecodeCommand(command, subs[i].Command) == nil {
+			c.countCommand(&run, command, &outs[i])
+		}
+	}
+	run.end()
+	c.commands.Put(command)
+	return outs
+}
+
+func (c *counted) countCommand(run *streak, command *space.Command, out *Outcome) {
+	var reply space.Reply
+	err := out.Err
+	if err == nil {
+		reply, err = space.DecodeReply(out.Reply)
+	}
+	whole := resultWord(reply.Code, err)
+	for i := range command.Ops {
+		result := whole
+		if i < len(reply.Results) && (reply.Code == space.OK || i == reply.Failed) {
+			result = codeWords[reply.Results[i].Code]
+		}
+		run.add(c.ops[command.Ops[i].Code], result)
+	}
+}
+
+// Read counts each key.
+func (c *counted) Read(ctx context.Context, g GroupID, level Level, gets []Get) ([]Found, error) {
+	if !c.counts(ctx) {
+		return c.Service.Read(ctx, g, level, gets)
+	}
+	began := time.Now()
+	found, err := c.Service.Read(ctx, g, level, gets)
+	run := streak{op: c.ops[space.OpRead], took: time.Since(began)}
+	if err != nil {
+		run.result, run.n = resultWord(space.OK, err), len(gets)
+	}
+	for i := range found {
+		run.add(run.op, codeWords[found[i].Code])
+	}
+	run.end()
+	return found, err
+}
+
+// Match counts one step of a query.
+func (c *counted) Match(ctx context.Context, g GroupID, level Level, q Match) (Matched, error) {
+	began := time.Now()
+	m, err := c.Service.Match(ctx, g, level, q)
+	c.one(ctx, "query", began, m.Code, err)
+	return m, err
+}
+
+// Browse counts one step of a query.
+func (c *counted) Browse(ctx context.Context, g GroupID, level Level, q Browse) (Browsed, error) {
+	began := time.Now()
+	b, err := c.Service.Browse(ctx, g, level, q)
+	c.one(ctx, "query", began, b.Code, err)
+	return b, err
+}
+
+// Aggregate counts one step of an aggregation.
+func (c *counted) Aggregate(ctx context.Context, g GroupID, level Level, q Aggregate) (Aggregated, error) {
+	began := time.Now()
+	a, err := c.Service.Aggregate(ctx, g, level, q)
+	c.one(ctx, "aggregate", began, a.Code, err)
+	return a, err
+}
+
+// Explain counts the question to one group.
+func (c *counted) Explain(ctx context.Context, g GroupID, q Match) (Explained, error) {
+	began := time.Now()
+	e, err := c.Service.Explain(ctx, g, q)
+	c.one(ctx, "explain", began, space.OK, err)
+	return e, err
+}
+
+// Invoke counts the call. A handler's refusal is an answer like any other here; the metrics of
+// units tell them apart.
+func (c *counted) Invoke(ctx context.Context, g GroupID, call Invocation) ([]byte, error) {
+	began := time.Now()
+	b, err := c.Service.Invoke(ctx, g, call)
+	c.one(ctx, "invoke", began, space.OK, err)
+	return b, err
+}
+
+// Control counts a change of spaces, sinks or members.
+func (c *counted) Control(ctx context.Context, command Command) (Reply, error) {
+	began := time.Now()
+	r, err := c.Service.Control(ctx, command)
+	c.one(ctx, "control", began, space.OK, err)
+	return r, err
+}
+
+func (c *counted) one(ctx context.Context, op string, began time.Time, code space.Code, err error) {
+	if result := resultWord(code, err); result != uncounted && c.counts(ctx) {
+		c.n.monitor.Requests.Op(meter.Member, op).Add(1, result, time.Since(began))
+	}
+}
+
+// resultWord names what became of a request: its error, or without one its code.
+func resultWord(code space.Code, err error) string {
+	if err == nil {
+		return codeWords[code]
+	}
+	var elsewhere *NotLeaderError
+	var refused *space.Error
+	switch {
+	case errors.As(err, &elsewhere):
+		return uncounted
+	case errors.Is(err, ErrIndeterminate):
+		return meter.Indeterminate
+	case errors.Is(err, ErrOverloaded), errors.Is(err, ErrHeldBack):
+		return meter.Full
+	case errors.Is(err, context.Canceled):
+		return codeWords[space.CodeCancelled]
+	case rpc.Repeatable(err):
+		return meter.Unavailable
+	case errors.Is(err, ErrUnknownHandler):
+		return "unknown_handler"
+	case errors.As(err, &refused):
+		return codeWords[refused.Code]
+	}
+	return "refused"
+}
+
+// streak counts operations of one request that follow each other and are alike in one go.
+type streak struct {
+	took   time.Duration
+	op     *meter.Op
+	result string
+	n      int
+}
+
+func (s *streak) add(op *meter.Op, result string) {
+	if op != s.op || result != s.result {
+		s.end()
+		s.op, s.result, s.n = op, result, 0
+	}
+	s.n++
+}
+
+func (s *streak) end() {
+	if s.result != uncounted {
+		s.op.Add(s.n, s.result, s.took)
+	}
+}

@@ -1,0 +1,104 @@
+package cluster
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// ErrRemoved is why a member stops by itself after it was removed from its cluster.
+var ErrRemoved = errors.New("cluster: this member was removed from its cluster (its data folder can be deleted; with an empty one it joins anew)")
+
+// farewell tells a process that it is no member any more.
+type farewell struct {
+	Cluster     ClusterID `json:"cluster"`
+	Version     uint64    `json:"version"` // of the control state that says so
+	Incarnation uint64    `json:"incarnation"`
+	Lost        bool      `json:"lost"` // otherwise it was removed
+}
+
+// dismissal ends a member that the others go on without.
+type dismissal struct {
+	n    *Node
+	once sync.Once
+	why  chan error // one slot
+}
+
+// Dismissed delivers [ErrRemoved] or [ErrOutlived], once, when the cluster goes on without this
+// member. Close it then. Otherwise it closes by itself: at once if it is outlived, and after a
+// minute, in which it still passes requests on, if it was removed.
+func (n *Node) Dismissed() <-chan error { return n.dismissal.why }
+
+// hear reports whether a farewell is for this member, which ends then.
+func (d *dismissal) hear(f farewell) bool {
+	n := d.n
+	if s := n.control.State(); !s.Formed() || s.Cluster != f.Cluster || s.Version > f.Version || n.incarnation != f.Incarnation {
+		return false
+	}
+	why := ErrRemoved
+	if f.Lost {
+		why = givenUpError{}
+		if n.storage != nil {
+			next := max(n.incarnation+nextLife, uint64(n.cfg.Wall().UnixNano()))
+			why = errors.Join(why, n.storage.SetMeta(metaNext, binary.AppendUvarint(nil, next)))
+		}
+	}
+	d.end(why)
+	return true
+}
+
+// givenUpError is an ErrOutlived that the next start mends by itself.
+type givenUpError struct{}
+
+func (givenUpError) Error() string {
+	return "cluster: this member was declared lost, and others hold its copies (start it again: it drops its logs and joins as a new member)"
+}
+
+func (givenUpError) Is(target error) bool { return target == ErrOutlived }
+
+func (d *dismissal) end(why error) {
+	d.once.Do(func() {
+		if errors.Is(why, ErrRemoved) {
+			d.n.log.Info("this member has left its cluster")
+		} else {
+			d.n.log.Error("this member must not go on", "err", why)
+		}
+		d.why <- why
+		// Close waits for the caller. What it returns the owner gets too, from its own call.
+		go func() {
+			if errors.Is(why, ErrRemoved) {
+				d.n.rest(time.Minute, nil, nil)
+			}
+			if d.n.ctx.Err() == nil {
+				_ = d.n.Close()
+			}
+		}()
+	})
+}
+
+// dismiss carries out an operator's DismissMember.
+func (d *dismissal) dismiss(ctx context.Context, c *DismissMember) (Reply, error) {
+	n := d.n
+	if err := n.agree(ctx); err != nil {
+		return Reply{}, err
+	}
+	s := n.control.State()
+	if _, known := s.Member(c.Member); known && c.Lost && !isLost(s, c.Member) && answers(ctx, n, c.Member) {
+		return Reply{Code: CodeInvalid, Version: s.Version, Detail: fmt.Sprintf("member %s answers: let it leave, or stop it first", c.Member)}, nil
+	}
+	if s.Level >= space.LevelManaged {
+		return n.decide(ctx, c)
+	}
+	// A dead member holds an upgrade up, so this has to work before one.
+	plain, refusal := control.Dismissal(s, c)
+	if plain == nil {
+		return refusal, nil
+	}
+	return n.decide(ctx, plain)
+}

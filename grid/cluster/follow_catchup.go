@@ -1,0 +1,96 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"iter"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/backoff"
+)
+
+// catchUpTime bounds how long the start of a stream waits for the leader. A replica that
+// cannot reach one serves what it has, within the second that a poll over HTTP may take.
+const catchUpTime = 750 * time.Millisecond
+
+// catchUpAll lets replicas catch up side by side, for catchUpTime at most.
+func (n *Node) catchUpAll(ctx context.Context, replicas iter.Seq[*held]) {
+	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
+	defer cancel()
+	var wg sync.WaitGroup
+	for h := range replicas {
+		wg.Go(func() { n.catchUp(ctx, h) })
+	}
+	wg.Wait()
+}
+
+// catchUp waits until a replica has applied what its leader has by now. The leader answers a
+// write before the others hear that it is committed, so without this a client could miss its
+// own write in a snapshot or a poll.
+func (n *Node) catchUp(ctx context.Context, h *held) {
+	for h.serving() == nil {
+		if index, ok := h.hub.leader.get(ctx, func() (uint64, bool) { return n.leaderApplied(ctx, h) }); ok {
+			_ = h.group.WaitApplied(ctx, index) // what is late follows as changes
+			return
+		}
+		if !backoff.Pause(ctx, followAgain) {
+			return
+		}
+	}
+}
+
+// leaderApplied asks a group's leader for the last log entry that it has applied. Members of
+// every release tell that in their status.
+func (n *Node) leaderApplied(ctx context.Context, h *held) (index uint64, ok bool) {
+	name := MemberID(h.group.Status().Leader.Member)
+	if name == "" {
+		return 0, false
+	}
+	leader, err := n.Router().Member(ctx, name)
+	if err != nil {
+		return 0, false
+	}
+	var status statusView
+	if answer, err := leader.Inspect(ctx, "status"); err != nil || json.Unmarshal(answer, &status) != nil {
+		return 0, false
+	}
+	for _, g := range status.Groups {
+		if g.Group == h.id {
+			return g.Applied, g.Serving
+		}
+	}
+	return 0, false
+}
+
+// leaderIndex lets streams that begin together share a question to the leader: one is under
+// way at a time, and its answer serves all who came before it was sent.
+type leaderIndex struct {
+	asked atomic.Uint64 // questions so far
+	once  sync.Once
+	turn  chan struct{} // one slot, which guards the rest
+
+	answered uint64 // the question that index answers
+	index    uint64
+}
+
+// get returns the answer of an ask that began after get was called.
+func (x *leaderIndex) get(ctx context.Context, ask func() (uint64, bool)) (index uint64, ok bool) {
+	x.once.Do(func() { x.turn = make(chan struct{}, 1) })
+	before := x.asked.Load()
+	select {
+	case x.turn <- struct{}{}:
+	case <-ctx.Done():
+		return 0, false
+	}
+	defer func() { <-x.turn }()
+	if x.answered > before {
+		return x.index, true
+	}
+	question := x.asked.Add(1)
+	if index, ok = ask(); ok {
+		x.answered, x.index = question, index
+	}
+	return index, ok
+}

@@ -1,0 +1,210 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/gossip"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/overview"
+)
+
+// sampleTime is how long a sample waits for groups that are busy. What they hold is unknown then.
+const sampleTime = 300 * time.Millisecond
+
+// Monitor returns the member's meters and its view of the grid, for the doors of this module.
+// Programs get the view as JSON from Inspect("overview").
+func (n *Node) Monitor() *overview.Monitor { return n.monitor }
+
+// monitored answers the questions that are the monitor's, and others with nil.
+func (in inspector) monitored(ctx context.Context, question string) (any, error) {
+	m := in.n.monitor
+	what, number, _ := strings.Cut(question, " ")
+	after, _ := strconv.ParseUint(number, 10, 63) // 0, the beginning, if there is none
+	switch what {
+	case "overview":
+		return m.View(ctx)
+	case "history":
+		return m.History(int64(after)), nil
+	case "events":
+		_, err := m.View(ctx) // with which they are fetched
+		return m.Events(after), err
+	case "log":
+		return m.Log(after), nil
+	case "sample":
+		shared, err := m.Sample(ctx)
+		if err != nil {
+			return nil, err
+		}
+		s := *shared
+		s.Wall = in.n.cfg.Wall()
+		return &s, nil
+	}
+	return nil, nil
+}
+
+// Ask implements overview.Source.
+func (in inspector) Ask(ctx context.Context, m *overview.Member, what string) ([]byte, error) {
+	if m.Name == string(in.n.name) {
+		return in.n.Inspect(ctx, what)
+	}
+	svc, err := in.n.links.Service(ctx, m.Peer)
+	if err != nil {
+		return nil, err
+	}
+	return svc.Inspect(ctx, what)
+}
+
+// Sample implements overview.Source.
+func (in inspector) Sample() *overview.Sample {
+	ctx, cancel := context.WithTimeout(in.n.ctx, sampleTime)
+	defer cancel()
+	status, busy := in.statusView(ctx)
+	s := &overview.Sample{Ready: status.Ready, Missing: status.Missing}
+	if busy == nil {
+		s.Entries = new(int64(status.Entries))
+	}
+	if in.n.gossip != nil {
+		s.Twins = gossip.Twins(in.n.gossip)
+		if own := in.n.twin.Load(); own != nil && time.Since(own.at) < gossip.TwinTime {
+			s.Twins[string(in.n.name)] = own.text
+		}
+	}
+	if gate := in.n.closure.gate; gate != nil {
+		s.Certificate = &overview.Certificate{Trouble: gate.Certs().Status().Alarm}
+	}
+	var stalled time.Duration
+	for _, g := range status.Groups {
+		if g.content != nil {
+			g.content.Spaces = in.sizes(g.Group)
+		}
+		if g.State == stateDiffers {
+			g.State = overview.StateDiffers
+		}
+		stalled = max(stalled, g.raft.Appending)
+		s.Groups = append(s.Groups, overview.GroupSample{
+			Group: int(g.Group), Role: g.Role, Term: g.Term, Leader: g.Leader, Last: g.Last, State: g.State,
+			Differing: partitionNumbers(g.Differing), Copying: partitionNumbers(g.Copying), Queued: g.raft.Waiting, Content: g.content,
+		})
+	}
+	if in.n.storage != nil {
+		s.Disk = &overview.Disk{Dir: in.n.cfg.Dir, Stalled: stalled}
+	}
+	return s
+}
+
+func partitionNumbers(ps []space.PartitionID) (numbers []int) {
+	for _, p := range ps {
+		numbers = append(numbers, int(p))
+	}
+	return numbers
+}
+
+// sizes reads the counts that the partitions of a group keep of their spaces, beside the writer.
+func (in inspector) sizes(g GroupID) map[string]overview.Size {
+	h := in.n.groups[g].Load()
+	if h == nil {
+		return nil
+	}
+	sizes := map[string]overview.Size{}
+	s := in.n.control.State()
+	spaces := s.Spaces
+	for i := range min(len(spaces), overview.MaxSpaces) {
+		var size overview.Size
+		for id, p := range h.host.all() {
+			if int(id) >= len(s.Table) || s.Table[id] != g {
+				continue // it moves, and counts in the other group
+			}
+			size.Entries += int64(p.Count(spaces[i].ID))
+			size.Bytes += p.Resident(spaces[i].ID)
+		}
+		if size.Entries > 0 {
+			sizes[spaces[i].Name] = size
+		}
+	}
+	return sizes
+}
+
+// Agreed implements overview.Source.
+func (in inspector) Agreed() *overview.View {
+	s := in.n.control.State()
+	v := &overview.View{
+		Cluster: cmp.Or(in.n.cfg.ClusterName, "spacegrid"), By: string(in.n.name), Addr: in.n.Addr(),
+		Formed: s.Formed(), Level: int(s.Level), Copies: s.Copies, Members: in.agreedMembers(s), Groups: agreedGroups(s),
+		Partitions: make([]overview.Partition, len(s.Table)), Spaces: []overview.Space{}, Sinks: []overview.Sink{},
+	}
+	if !v.Formed {
+		v.Waiting = "this member has yet to hear from the leader of its cluster"
+		if why := in.n.unformed.Load(); why != nil {
+			v.Waiting = strings.TrimPrefix(*why, "cluster: ")
+		}
+	}
+	for p, g := range s.Table {
+		v.Partitions[p].Group = int(g)
+	}
+	for _, move := range control.ScaleOf(s).Moves {
+		v.Partitions[move.Partition].To = int(move.To)
+	}
+	for i := range s.Spaces {
+		v.Spaces = append(v.Spaces, overview.Space{Name: s.Spaces[i].Name, MemoryLimit: s.Spaces[i].MemoryLimit})
+	}
+	for _, k := range s.Sinks {
+		v.Sinks = append(v.Sinks, overview.Sink{Name: k.Name, Kind: k.Kind, Required: k.Required, Paused: k.Paused})
+	}
+	return v
+}
+
+// agreedMembers returns the members of the cluster, or before there is one those in sight.
+func (in inspector) agreedMembers(s *State) []overview.Member {
+	members := []overview.Member{}
+	for _, m := range s.Members {
+		if m.State != Lost {
+			absence, _ := control.AbsenceOf(s, m.ID)
+			members = append(members, overview.Member{
+				Name: string(m.ID), Place: m.State.String(), Problem: absence.Problem, Peer: m.Peer, RESP: m.RESP, HTTP: m.HTTP, Zone: m.Zone,
+			})
+		}
+	}
+	peers := in.n.peers()
+	if !s.Formed() {
+		for _, p := range peers {
+			members = append(members, overview.Member{Name: string(p.Member), Peer: p.Peer, RESP: p.RESP, HTTP: p.HTTP, Zone: p.Zone})
+		}
+	} else if in.n.gossip != nil {
+		peers = in.n.gossip.Members()
+	}
+	for _, p := range peers {
+		if i := slices.IndexFunc(members, func(m overview.Member) bool { return m.Name == string(p.Member) }); i >= 0 {
+			m := &members[i]
+			m.Version, m.Level, m.Gossip, m.Heard = p.Version, new(int(p.Newest)), p.Status.String(), p.LastAck
+		}
+	}
+	return members
+}
+
+func agreedGroups(s *State) []overview.Group {
+	if !s.Formed() {
+		return []overview.Group{}
+	}
+	groups := []overview.Group{{ID: int(ControlGroup)}}
+	for _, m := range s.Members {
+		if m.State != Lost {
+			groups[0].Replicas = append(groups[0].Replicas, overview.Replica{Member: string(m.ID), Voter: m.Voter})
+		}
+	}
+	for _, g := range s.Groups {
+		shown := overview.Group{ID: int(g.ID), Replicas: []overview.Replica{}}
+		for _, r := range g.Replicas {
+			if newest, _ := g.Replica(r.Member); newest == r {
+				shown.Replicas = append(shown.Replicas, overview.Replica{Member: string(r.Member), Voter: r.Role == Voter})
+			}
+		}
+		groups = append(groups, shown)
+	}
+	return groups
+}

@@ -1,0 +1,4 @@
+package guard
+
+// The tables, for the sweep.
+var InspectRights, OperateRights, ControlRights = inspectRights, operateRights, controlRights

@@ -1,0 +1,259 @@
+package guard_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/guard"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/aggregate"
+	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/access/accesstest"
+	"github.com/spacegrid/spacegrid/internal/wire"
+)
+
+var must = accesstest.Must
+
+func failure[T any](_ T, err error) error { return err }
+
+// everyCommand returns a control command of each kind that the decoder knows, with fields of zero.
+func everyCommand() map[string]control.Command {
+	all := map[string]control.Command{"CreateSpace": &control.CreateSpace{Definition: space.Definition{Name: accesstest.Space}}}
+	for kind := range 256 {
+		for size := range 64 {
+			if c, err := control.DecodeCommand(append([]byte{1, byte(kind)}, make([]byte, size)...)); err == nil {
+				all[reflect.TypeOf(c).Elem().Name()] = c
+			}
+		}
+	}
+	return all
+}
+
+// A command, an operation, a verb or a word that is new fails here until it has a row.
+func TestSweepHasEveryRow(t *testing.T) {
+	for _, x := range []struct {
+		files, pattern string
+		table          map[string]access.Right
+	}{
+		{"../control/*.go", `func \(\w* ?\*(\w+)\) kind\(\)`, guard.ControlRights},
+		{"../../../internal/assembly/operate.go", `\tDo\w+ += "(\w+)"`, guard.OperateRights},
+		{"../../inspect*.go", `\n\tcase "(\w+)":`, guard.InspectRights},
+	} {
+		files, _ := filepath.Glob(x.files)
+		found := 0
+		for _, file := range slices.DeleteFunc(files, func(f string) bool { return strings.HasSuffix(f, "_test.go") }) {
+			text, err := os.ReadFile(file)
+			must(t, err)
+			for _, m := range regexp.MustCompile(x.pattern).FindAllSubmatch(text, -1) {
+				found++
+				if _, ok := x.table[string(m[1])]; !ok {
+					t.Errorf("%s of %s has no row in table.go", m[1], file)
+				}
+			}
+		}
+		if found == 0 {
+			t.Errorf("nothing is found in %s", x.files)
+		}
+	}
+	for code, rule := range access.OpRules {
+		c := space.Command{Ops: []space.Op{{Code: space.OpCode(code)}}}
+		if known := !strings.Contains(fmt.Sprint(c.Validate()), "unknown operation"); known != (rule.Right != 0) {
+			t.Errorf("operation %d: clients may send it: %t; its row: %v", code, known, rule)
+		}
+	}
+}
+
+// sweep is one role at the member port.
+type sweep struct {
+	*testing.T
+	role  accesstest.Role
+	tally func(*accesstest.Role, any, bool, bool)
+	id    space.ID
+}
+
+func (s *sweep) expect(what any, right, level access.Right, err error) {
+	s.Helper()
+	s.tally(&s.role, fmt.Sprint(what, ": ", err), s.role.May(right, level), !access.Refused(err))
+}
+
+// Every purpose, request, operation and command gets the answer that the tables say, over TLS.
+func TestSweepOfTheMemberPort(t *testing.T) {
+	g, ca := accesstest.Open(t, grid.Config{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0"})
+	tally, commands := accesstest.Tally(t), everyCommand()
+	for _, role := range accesstest.Roles() {
+		def, err := g.CreateSpace(t.Context(), space.Definition{Name: accesstest.Space})
+		must(t, err)
+		s := &sweep{t, role, tally, def.ID}
+		var conn *wire.Conn
+		who := g.Gate().Nobody(access.Origin{})
+		role.Enter(t, g, func(token string) {
+			dial := grid.Login{Token: token, CAFile: ca}.Dial
+			s.purposes(dial, g.Node().Addr())
+			conn, err = wire.Connect(t.Context(), dial, g.Node().Addr(), wire.PurposeRequests, 0)
+			must(t, err)
+			who, err = g.Gate().Login(t.Context(), "", token, access.Origin{})
+			must(t, err)
+		})
+		if conn != nil {
+			s.kinds(conn)
+			s.methods(rpc.NewRemote(conn))
+			s.submits(rpc.NewRemote(conn))
+			s.commands(rpc.NewRemote(conn), commands, g)
+			conn.Close()
+		} else {
+			plain, _ := wire.TCPDialer("")
+			s.purposes(plain, g.Node().Addr())
+		}
+		s.inProcess(access.With(t.Context(), who), g)
+	}
+}
+
+func (s *sweep) purposes(dial wire.Dialer, addr string) {
+	for p := range wire.PurposeSink + 2 {
+		conn, err := wire.Connect(s.Context(), dial, addr, p, 0)
+		must(s, err)
+		s.tally(&s.role, p, p == wire.PurposeRequests && s.role.Name != "nobody", conn.Ping(s.Context()) == nil)
+		conn.Close()
+	}
+}
+
+// kinds tries the requests and streams that are no method of a Service.
+func (s *sweep) kinds(conn *wire.Conn) {
+	served := func(err error) bool {
+		return !access.Refused(rpc.FromWire(err)) && !strings.HasPrefix(fmt.Sprint(err), "unknown ")
+	}
+	for kind := uint8(1); kind <= wire.MaxKind; kind++ {
+		if kind > rpc.CallBrowse && kind != rpc.CallOperate && kind != rpc.CallAgreed {
+			s.tally(&s.role, fmt.Sprint("request ", kind), false, served(failure(conn.Call(s.Context(), kind, nil))))
+		}
+		if kind != rpc.CallFollow {
+			stream, err := conn.Stream(s.Context(), kind, []byte{0})
+			must(s, err)
+			s.tally(&s.role, fmt.Sprint("stream ", kind), false, served(failure(stream.Recv(s.Context()))))
+		}
+	}
+}
+
+func (s *sweep) methods(svc rpc.Service) {
+	ctx, r, first := s.Context(), &s.role, []space.PartitionID{0}
+	tried := map[string]bool{"Submit": true, "Control": true}
+	try := func(method string, right, level access.Right, err error) {
+		tried[strings.Fields(method)[0]] = true
+		s.expect(method, right, level, err)
+	}
+	count := &aggregate.Spec{Columns: []aggregate.Column{aggregate.Count()}}
+	try("State", access.LoggedIn, 0, failure(svc.State(ctx)))
+	try("AgreedState", access.LoggedIn, 0, failure(svc.AgreedState(ctx)))
+	try("Hello", access.LoggedIn, 0, failure(svc.Hello(ctx, 1)))
+	try("Await", access.LoggedIn, 0, svc.Await(ctx, 1))
+	try("Read", access.Read, r.OnKey, failure(svc.Read(ctx, 1, rpc.Local, []rpc.Get{{Space: s.id, Key: []byte(accesstest.Key)}})))
+	try("Match", access.Read, r.OnSome, failure(svc.Match(ctx, 1, 0, rpc.Match{Space: s.id, Partitions: first, Limit: 1})))
+	try("Browse", access.Read, r.OnSome, failure(svc.Browse(ctx, 1, 0, rpc.Browse{Space: s.id, Limit: 1})))
+	try("Browse for a sum", access.Read, r.OnAll, failure(svc.Browse(ctx, 1, 0, rpc.Browse{Space: s.id, Limit: 1, Spec: count})))
+	try("Aggregate", access.Read, r.OnAll, failure(svc.Aggregate(ctx, 1, 0, rpc.Aggregate{Space: s.id, Partitions: first, Spec: count})))
+	try("Explain", access.Read, r.OnAll, failure(svc.Explain(ctx, 1, rpc.Match{Space: s.id, Partitions: first, Limit: 1})))
+	try("Invoke", access.Call, 0, failure(svc.Invoke(ctx, 1, rpc.Invocation{Unit: accesstest.Unit, Handler: "h", Session: 1, Sequence: 1})))
+	try("Follow", access.Read, r.OnSome, svc.Follow(ctx, rpc.FollowRequest{Space: s.id, From: []rpc.FollowFrom{{}}}, func(rpc.FollowItem) error { return io.EOF }))
+	try("HandOver", access.Operate, 0, svc.HandOver(ctx, 7))
+	for _, what := range append(slices.Collect(maps.Keys(guard.InspectRights)), "unknown") {
+		try("Inspect "+what, guard.InspectRights[what], 0, failure(svc.Inspect(ctx, what)))
+	}
+	for _, do := range append(slices.Collect(maps.Keys(guard.OperateRights)), "unknown") {
+		try("Operate "+do, guard.OperateRights[do], 0, failure(svc.Operate(ctx, fmt.Appendf(nil, `{"do":"durable","DO":%q,"request":{"verb":"whoami"}}`, do))))
+	}
+	try("Operate with any path", 0, 0, failure(svc.Operate(ctx, fmt.Appendf(nil, `{"do":"copy","dir":%q}`, s.TempDir()))))
+	for _, verb := range append(slices.Collect(maps.Keys(access.VerbRights)), "unknown") {
+		try("Operate "+string(verb), access.VerbRights[verb], 0, failure(svc.Operate(ctx, fmt.Appendf(nil, `{"do":"access","request":{"verb":%q}}`, verb))))
+	}
+	for m := range reflect.TypeFor[rpc.Service]().Methods() {
+		if !tried[m.Name] {
+			s.Errorf("%s is not swept", m.Name)
+		}
+	}
+}
+
+func (s *sweep) op(code int) space.Op {
+	return space.Op{Code: space.OpCode(code), Space: s.id, Key: []byte(accesstest.Key)}
+}
+
+func (s *sweep) expectOp(way string, code int, err error) {
+	rule, level := access.OpRules[code], s.role.OnAll
+	if rule.Keyed {
+		level = s.role.OnKey
+	}
+	s.expect(fmt.Sprint("operation ", code, way), rule.Right, level, err)
+}
+
+// submits sends every operation alone and behind a prepare, all in one request.
+func (s *sweep) submits(svc rpc.Service) {
+	var subs []rpc.Submission
+	add := func(ops ...space.Op) {
+		c := space.Command{Session: 1, Sequence: 1, Ops: ops}
+		subs = append(subs, rpc.Submission{Command: c.Append(nil)})
+	}
+	add(space.Op{Code: space.OpNack, Space: s.id, Mutations: []space.Mutation{{Code: space.MutUnset, Field: "n"}}})
+	for code := range access.OpRules {
+		add(s.op(code))
+		add(space.Op{Code: space.OpPrepare, Txn: space.TxnID{Number: 1}}, s.op(code))
+	}
+	outs := svc.Submit(s.Context(), 1, subs)
+	s.expect("a nack that changes", access.Write, s.role.OnAll, outs[0].Err)
+	for i, out := range outs[1:] {
+		s.expectOp(" submitted", i/2, out.Err)
+	}
+}
+
+func (s *sweep) commands(svc rpc.Service, all map[string]control.Command, g *grid.Grid) {
+	for name, right := range guard.ControlRights {
+		switch c := all[name].(type) {
+		case nil:
+			s.Fatalf("everyCommand lacks %s", name)
+		case *control.AlterSpace:
+			c.Space = s.id
+		case *control.DropSpace:
+			c.Space = s.id
+		}
+		s.expect(name, right, s.role.OnAll, failure(svc.Control(s.Context(), all[name])))
+		def, err := g.CreateSpace(s.Context(), space.Definition{Name: accesstest.Space})
+		must(s, err)
+		s.id = def.ID
+	}
+}
+
+// inProcess tries every operation as a door would: in place, through the router, and in a transaction.
+func (s *sweep) inProcess(ctx context.Context, g *grid.Grid) {
+	for code := range access.OpRules {
+		b := g.NewBatch()
+		b.Do(s.op(code))
+		must(s, g.Run(ctx, b))
+		s.expectOp(" in place", code, failure(b.Result(0)))
+
+		call := &router.Call{Ops: []space.Op{s.op(code)}}
+		g.Node().Guard().Do(ctx, []*router.Call{call})
+		s.expectOp(" routed", code, call.Err)
+		s.expectOp(" transacted", code, g.Node().Guard().Transact(ctx, []*router.TxnPart{{Ops: call.Ops}}))
+	}
+	b := g.NewBatch()
+	b.Get(s.id, []byte(accesstest.Key))
+	must(s, g.Run(ctx, b))
+	s.expect("a read in place", access.Read, s.role.OnKey, failure(b.Result(0)))
+	get := &router.Lookup{Get: rpc.Get{Space: s.id, Key: []byte(accesstest.Key)}}
+	g.Node().Guard().Read(ctx, rpc.Local, []*router.Lookup{get})
+	s.expect("a read", access.Read, s.role.OnKey, get.Err)
+	s.expect("a settled read", access.Read, s.role.OnKey, failure(g.Node().Guard().ReadSettled(ctx, get.Get)))
+	s.expect("a call", access.Call, 0, failure(g.Call(ctx, accesstest.Unit, "h", get.Key, nil)))
+	s.expect("a look", access.Monitor, 0, failure(g.Inspect(ctx, g.Node().Name(), "status")))
+}

@@ -1,0 +1,39 @@
+package guard
+
+import "github.com/spacegrid/spacegrid/internal/access"
+
+// inspectRights has what it takes to ask a member about itself.
+var inspectRights = map[string]access.Right{
+	"status": access.Monitor, "members": access.Monitor, "partitions": access.Monitor, "table": access.Monitor,
+	"pump": access.Monitor, "sinks": access.Monitor, "spaces": access.Monitor, "upgrade": access.Monitor,
+	"overview": access.Monitor, "sample": access.Monitor, "history": access.Monitor, "scale": access.Monitor,
+	// Lines of the log may name keys.
+	"events": access.Operate, "log": access.Operate,
+	// These go through all data.
+	"digest": access.Operate, "verify": access.Operate,
+}
+
+// operateRights has what the verbs of Service.Operate take.
+var operateRights = map[string]access.Right{
+	"flush": access.Operate, "resync": access.Operate, "dead": access.Operate, "replay": access.Operate, "drop": access.Operate,
+	"copy":    access.Operate,
+	"durable": access.LoggedIn,
+	access.Do: access.LoggedIn, // and what access.VerbRights says
+}
+
+// membersOnly is the right that no user has.
+const membersOnly access.Right = 0
+
+// controlRights has what the commands of the control group take, by the name of their type.
+var controlRights = map[string]access.Right{
+	"CreateSpace": access.Own, "AlterSpace": access.Own, "DropSpace": access.Own,
+
+	"DrainMember": access.Operate, "RemoveMember": access.Operate, "DeclareLost": access.Operate, "RaiseLevel": access.Operate,
+	"SetSink": access.Operate, "AddSink": access.Operate, "AlterSink": access.Operate, "RemoveSink": access.Operate,
+	"DismissMember": access.Operate, "SetScale": access.Operate, "MovePartition": access.Operate, "CancelMove": access.Operate,
+
+	"Form": membersOnly, "AdmitMember": membersOnly, "SetVoters": membersOnly, "SetReplicas": membersOnly,
+	"MendReplica": membersOnly, "BeginBootstrap": membersOnly, "EndBootstrap": membersOnly, "SetAccess": membersOnly,
+	"DecideMove": membersOnly, "AbortMove": membersOnly, "FinishMove": membersOnly, "SetAbsence": membersOnly,
+	"GiveUpMember": membersOnly, "AddGroup": membersOnly, "RetireGroup": membersOnly, "SetUneven": membersOnly,
+}

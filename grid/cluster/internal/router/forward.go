@@ -1,0 +1,327 @@
+package router
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
+)
+
+const (
+	// forwarded marks the group of a request that a member has passed on. It is not passed on again,
+	// so that members whose tables differ cannot send it round in a circle.
+	forwarded control.GroupID = 1 << 16
+	// forwardTries is how many members a request is passed on to that say that they do not lead.
+	// Then it is the client's turn again.
+	forwardTries = 3
+	// greetTime bounds how long a greeting waits for other groups.
+	greetTime = 250 * time.Millisecond
+	// waitGrace is how long commands that wait in one group hold up an answer from another that has
+	// found nothing: theirs is mostly about to come.
+	waitGrace = 100 * time.Millisecond
+	// forwardBytes bounds the entries of an answer that is put together, but for the last one.
+	forwardBytes = 4 << 20
+)
+
+// Forwarder is a member's Service for callers whose table is out of date: what they ask of a group
+// that a partition has left is passed on to the group that has it now. So a request keeps the
+// group that it began with, and clients of releases that know no moves go on working.
+//
+// A command is passed on as it is, and once only unless it is proven to have had no effect. Its
+// identity and its repeats stay the caller's.
+type Forwarder struct {
+	rpc.Service
+	Router *Router
+}
+
+// home returns the group that is to answer for a partition which was asked of g.
+func home(s *control.State, g control.GroupID, p space.PartitionID) control.GroupID {
+	if g&forwarded != 0 || int(p) >= len(s.Table) || s.Table[p] == g || s.Level < space.LevelManaged {
+		return g
+	}
+	if m, ok := control.ScaleOf(s).MoveOf(g); ok && m.Partition == p && m.To == g {
+		return g // the caller has heard of the decision first
+	}
+	return s.Table[p]
+}
+
+// strays returns the places of items by the group that is to answer, or nil if that is g for all.
+func strays[T any](s *control.State, g control.GroupID, items []T, partition func(*T) space.PartitionID) map[control.GroupID][]int {
+	first := 0
+	for first < len(items) && home(s, g, partition(&items[first])) == g {
+		first++
+	}
+	if first == len(items) {
+		return nil
+	}
+	by := map[control.GroupID][]int{}
+	for i := range items {
+		to := home(s, g, partition(&items[i]))
+		by[to] = append(by[to], i)
+	}
+	return by
+}
+
+func pick[T any](items []T, places []int) []T {
+	picked := make([]T, len(places))
+	for i, at := range places {
+		picked[i] = items[at]
+	}
+	return picked
+}
+
+// firstRun returns the first partitions, as far as one group is to answer for them.
+func (x *Forwarder) firstRun(g control.GroupID, ps []space.PartitionID) (control.GroupID, []space.PartitionID) {
+	if len(ps) == 0 {
+		return g, ps
+	}
+	s := x.Router.State()
+	to, n := home(s, g, ps[0]), 1
+	for n < len(ps) && home(s, g, ps[n]) == to {
+		n++
+	}
+	return to, ps[:n]
+}
+
+// pass has the group to answer a request that was sent to g.
+func pass[T any](ctx context.Context, x *Forwarder, g, to control.GroupID, over *rpc.Links, ask func(context.Context, rpc.Service, control.GroupID) (T, error)) (answer T, err error) {
+	if to == g {
+		return ask(ctx, x.Service, g&^forwarded)
+	}
+	turn := x.Router.turn(ctx, to)
+	defer turn.end()
+	turn.links = over
+	for {
+		var svc rpc.Service
+		if svc, err = turn.service(); err == nil {
+			if answer, err = ask(turn.now, svc, to|forwarded); !isNotLeader(err) {
+				return answer, err
+			}
+		}
+		if !turn.again(err) || turn.tried == forwardTries {
+			return answer, &rpc.NotLeaderError{Group: g}
+		}
+	}
+}
+
+func isNotLeader(err error) bool {
+	_, is := errors.AsType[*rpc.NotLeaderError](err)
+	return is
+}
+
+// Submit implements rpc.Service.
+func (x *Forwarder) Submit(ctx context.Context, g control.GroupID, subs []rpc.Submission) []rpc.Outcome {
+	by := strays(x.Router.State(), g, subs, func(s *rpc.Submission) space.PartitionID { return s.Partition })
+	if by == nil {
+		return x.Service.Submit(ctx, g&^forwarded, subs)
+	}
+	return x.submitApart(ctx, g, subs, by)
+}
+
+var errOtherAnswered = errors.New("cluster: another group has answered a request that waits")
+
+func granted(out rpc.Outcome) bool {
+	reply, err := decoded(out)
+	return err == nil && reply.Code == space.OK
+}
+
+// submitApart submits to several groups at once.
+func (x *Forwarder) submitApart(ctx context.Context, g control.GroupID, subs []rpc.Submission, by map[control.GroupID][]int) []rpc.Outcome {
+	var c space.Command
+	waits := space.DecodeCommand(&c, subs[0].Command) == nil && len(c.Ops) > 0 && c.Ops[0].Wait > 0
+	over := &x.Router.links
+	if waits {
+		seat, ok := x.Router.waits.board()
+		if !ok {
+			return slices.Repeat([]rpc.Outcome{{Err: rpc.ErrOverloaded}}, len(subs))
+		}
+		defer x.Router.waits.alight(seat)
+		over = &x.Router.waits.links[seat]
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var open atomic.Int32
+	open.Store(int32(len(by)))
+	outs := make([]rpc.Outcome, len(subs))
+	var wg sync.WaitGroup
+	for to, places := range by {
+		wg.Go(func() {
+			some, err := pass(ctx, x, g, to, over, func(ctx context.Context, svc rpc.Service, to control.GroupID) ([]rpc.Outcome, error) {
+				some := svc.Submit(ctx, to, pick(subs, places))
+				if slices.ContainsFunc(some, func(o rpc.Outcome) bool { return !isNotLeader(o.Err) }) {
+					return some, nil
+				}
+				return nil, some[0].Err
+			})
+			for i, at := range places {
+				if outs[at].Err = err; err == nil {
+					outs[at] = some[i]
+				}
+				if rpc.Repeatable(outs[at].Err) && errors.Is(context.Cause(ctx), errOtherAnswered) {
+					// The caller takes it to be in line, and sends it again without doubting this member.
+					outs[at] = rpc.Outcome{Reply: (&space.Reply{Code: space.CodeWaiting, Failed: -1}).Append(nil)}
+				}
+			}
+			if waits {
+				if open.Add(-1) > 0 && (err == nil || to != g) && !slices.ContainsFunc(some, granted) {
+					backoff.Pause(ctx, waitGrace)
+				}
+				cancel(errOtherAnswered)
+			}
+		})
+	}
+	wg.Wait()
+	return outs
+}
+
+// Read implements rpc.Service.
+func (x *Forwarder) Read(ctx context.Context, g control.GroupID, level rpc.Level, gets []rpc.Get) ([]rpc.Found, error) {
+	by := strays(x.Router.State(), g, gets, func(get *rpc.Get) space.PartitionID { return get.Partition })
+	if by == nil {
+		return x.Service.Read(ctx, g&^forwarded, level, gets)
+	}
+	found, answered := make([]rpc.Found, len(gets)), len(gets)
+	for to, places := range by {
+		some, err := pass(ctx, x, g, to, &x.Router.links, func(ctx context.Context, svc rpc.Service, to control.GroupID) ([]rpc.Found, error) {
+			return svc.Read(ctx, to, level, pick(gets, places))
+		})
+		if err != nil {
+			return nil, err
+		}
+		for i := range some {
+			found[places[i]] = some[i]
+		}
+		if len(some) < len(places) {
+			answered = min(answered, places[len(some)])
+		}
+	}
+	n := 0
+	for size := 0; n < answered && size < forwardBytes; n++ {
+		size += len(found[n].Entry.Key) + len(found[n].Entry.Value)
+	}
+	return found[:n], nil
+}
+
+// Match implements rpc.Service.
+func (x *Forwarder) Match(ctx context.Context, g control.GroupID, level rpc.Level, q rpc.Match) (rpc.Matched, error) {
+	var to control.GroupID
+	to, q.Partitions = x.firstRun(g, q.Partitions)
+	return pass(ctx, x, g, to, &x.Router.links, func(ctx context.Context, svc rpc.Service, to control.GroupID) (rpc.Matched, error) {
+		return svc.Match(ctx, to, level, q)
+	})
+}
+
+// Aggregate implements rpc.Service.
+func (x *Forwarder) Aggregate(ctx context.Context, g control.GroupID, level rpc.Level, q rpc.Aggregate) (rpc.Aggregated, error) {
+	var to control.GroupID
+	to, q.Partitions = x.firstRun(g, q.Partitions)
+	return pass(ctx, x, g, to, &x.Router.links, func(ctx context.Context, svc rpc.Service, to control.GroupID) (rpc.Aggregated, error) {
+		return svc.Aggregate(ctx, to, level, q)
+	})
+}
+
+// Browse implements rpc.Service.
+func (x *Forwarder) Browse(ctx context.Context, g control.GroupID, level rpc.Level, q rpc.Browse) (rpc.Browsed, error) {
+	to := home(x.Router.State(), g, q.Partition)
+	return pass(ctx, x, g, to, &x.Router.links, func(ctx context.Context, svc rpc.Service, to control.GroupID) (rpc.Browsed, error) {
+		return svc.Browse(ctx, to, level, q)
+	})
+}
+
+// Explain implements rpc.Service.
+func (x *Forwarder) Explain(ctx context.Context, g control.GroupID, q rpc.Match) (all rpc.Explained, err error) {
+	by := strays(x.Router.State(), g, q.Partitions, func(p *space.PartitionID) space.PartitionID { return *p })
+	if by == nil {
+		return x.Service.Explain(ctx, g&^forwarded, q)
+	}
+	for to, places := range by {
+		part := q
+		part.Partitions = pick(q.Partitions, places)
+		one, err := pass(ctx, x, g, to, &x.Router.links, func(ctx context.Context, svc rpc.Service, to control.GroupID) (rpc.Explained, error) {
+			return svc.Explain(ctx, to, part)
+		})
+		if err != nil {
+			return rpc.Explained{}, err
+		}
+		rpc.MergeExplained(&all, one)
+	}
+	return all, nil
+}
+
+// Invoke implements rpc.Service.
+func (x *Forwarder) Invoke(ctx context.Context, g control.GroupID, call rpc.Invocation) ([]byte, error) {
+	to, over := home(x.Router.State(), g, call.Partition), &x.Router.invocations[call.Partition%invocationLinks]
+	return pass(ctx, x, g, to, over, func(ctx context.Context, svc rpc.Service, to control.GroupID) ([]byte, error) {
+		return svc.Invoke(ctx, to, call)
+	})
+}
+
+// Hello implements rpc.Service. It also greets for the partitions that the caller may look for
+// in the group, as far as theirs answer.
+func (x *Forwarder) Hello(ctx context.Context, g control.GroupID) (all []rpc.Greeting, err error) {
+	s := x.Router.State()
+	if _, there := s.Group(g); there || g == 0 || g > control.ScaleOf(s).Retired() {
+		if all, err = x.Service.Hello(ctx, g&^forwarded); err != nil || g&forwarded != 0 {
+			return all, err
+		}
+		s = x.Router.State()
+	}
+	elsewhere := map[control.GroupID]bool{}
+	for p, to := range s.Table {
+		if to != g && control.ScaleOf(s).SoughtIn(space.PartitionID(p), g) {
+			elsewhere[to] = true
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, greetTime)
+	defer cancel()
+	var mu sync.Mutex // guards all
+	var wg sync.WaitGroup
+	for to := range elsewhere {
+		wg.Go(func() {
+			// A caller that misses its partition asks again.
+			more, _ := x.Router.greetings(ctx, to)
+			mu.Lock()
+			defer mu.Unlock()
+			all = append(all, slices.DeleteFunc(more, func(one rpc.Greeting) bool { return home(s, g, one.Partition) != to })...)
+		})
+	}
+	wg.Wait()
+	return all, nil
+}
+
+// Own returns what to say hello to for the greetings of a group's own partitions alone.
+func Own(s *control.State, g control.GroupID) control.GroupID {
+	if control.ScaleOf(s).Moved > 0 {
+		return g | forwarded
+	}
+	return g
+}
+
+// greetings asks the leader of a group for those of its partitions.
+func (r *Router) greetings(ctx context.Context, g control.GroupID) ([]rpc.Greeting, error) {
+	return Ask(ctx, r, g, rpc.Linearizable, func(ctx context.Context, svc rpc.Service) ([]rpc.Greeting, error) {
+		return svc.Hello(ctx, Own(r.State(), g))
+	})
+}
+
+// Follow implements rpc.Service. A stream names no group that could be marked, so it is passed
+// on only by the newest table.
+func (x *Forwarder) Follow(ctx context.Context, req rpc.FollowRequest, send func(rpc.FollowItem) error) error {
+	elsewhere := func() bool {
+		s := x.Router.State()
+		return s.Level >= space.LevelManaged && slices.ContainsFunc(req.From, func(f rpc.FollowFrom) bool {
+			return int(f.Partition) < len(s.Table) && !x.Router.holds(s.Table[f.Partition])
+		})
+	}
+	if elsewhere() && x.Router.cfg.Topology.Agree(ctx) == nil && elsewhere() {
+		return x.Router.Follow(ctx, req, send)
+	}
+	return x.Service.Follow(ctx, req, send)
+}

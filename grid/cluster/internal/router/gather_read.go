@@ -1,0 +1,136 @@
+package router
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// errNotRead marks a lookup that readQuickly has no answer for.
+var errNotRead = errors.New("cluster: not read yet")
+
+// deadline returns when the time of a request that begins now is up.
+func deadline(ctx context.Context) time.Time {
+	if end, ok := ctx.Deadline(); ok {
+		return end
+	}
+	return time.Now().Add(DefaultTimeout)
+}
+
+// readQuickly makes the one attempt that nearly all reads need, and returns the lookups that
+// it has left without an answer. Linearizable ones share a request with those of other
+// callers, see gathering. The request leaves after all of them have come, so each sees what
+// was acknowledged before it began.
+func (r *Router) readQuickly(ctx context.Context, level rpc.Level, lookups []*Lookup, end time.Time) []*Lookup {
+	state := r.State()
+	if ctx.Err() != nil || r.closed.Load() || !promptReads(state, lookups) {
+		return lookups
+	}
+	for _, l := range lookups {
+		l.Err = errNotRead
+	}
+	if len(lookups) == 1 {
+		r.readOnce(ctx, state.Table[lookups[0].Partition], level, lookups, end)
+	} else {
+		eachGroup(r, lookups, func(l *Lookup) space.PartitionID { return l.Partition }, func(g control.GroupID, of []*Lookup) {
+			r.readOnce(ctx, g, level, of, end)
+		})
+	}
+	var rest []*Lookup
+	for _, l := range lookups {
+		if l.Err != nil || level == rpc.Local && l.Found.Code == space.CodeNoSpace {
+			rest = append(rest, l)
+		}
+	}
+	return rest
+}
+
+// promptReads reports whether lookups are few, and answered from memory without a wait.
+func promptReads(state *control.State, lookups []*Lookup) bool {
+	size, last := 0, space.ID(0)
+	for _, l := range lookups {
+		if l.Settled || len(l.Key) > space.MaxKeyBytes || int(l.Partition) >= len(state.Table) {
+			return false
+		}
+		if l.Space != last {
+			if def, ok := state.SpaceByID(l.Space); !ok || def.MemoryLimit != 0 {
+				return false
+			}
+			last = l.Space
+		}
+		size += len(l.Key)
+	}
+	return len(lookups) <= rpc.MaxSubmissions && size <= maxSharedBytes
+}
+
+// readOnce is readQuickly for one group.
+func (r *Router) readOnce(ctx context.Context, g control.GroupID, level rpc.Level, lookups []*Lookup, end time.Time) {
+	x := r.rider()
+	for _, l := range lookups {
+		// The keys are copied: a caller who leaves may change its own.
+		get, at := l.Get, len(x.keys)
+		x.keys = append(x.keys, l.Key...)
+		get.Key = x.keys[at:]
+		x.gets = append(x.gets, get)
+	}
+	x.size = len(x.keys)
+	if level == rpc.Local {
+		if r.holds(g) {
+			x.found, _ = r.cfg.Local.Read(ctx, g, level, x.gets) // the next attempt says what is wrong
+		}
+	} else if r.readings[g].ride(ctx, x, func(lot []*rider) { r.carryReads(ctx, g, lot, end) }) != back {
+		return
+	}
+	for i, found := range x.found {
+		if e := &found.Entry; found.Code == space.OK {
+			// Nothing may point into the rider, nor keep the frame with the answers of all.
+			e.Key = bytes.Clone(e.Key)
+			if x.company && x.member != r.cfg.Self {
+				e.Value = bytes.Clone(e.Value)
+			}
+		}
+		lookups[i].Found, lookups[i].Err = found, nil
+	}
+	r.recycle(x)
+}
+
+// carryReads asks once for the gets of a lot, and tells their riders. Those without an answer
+// go on alone, and so learn the reason.
+func (r *Router) carryReads(ctx context.Context, g control.GroupID, lot []*rider, end time.Time) {
+	w, start := &r.readings[g], time.Now()
+	gets := lot[0].gets
+	if len(lot) > 1 {
+		if most := start.Add(DefaultTimeout); end.After(most) {
+			end = most // others may have less time
+		}
+		gets = make([]rpc.Get, 0, len(lot))
+		for _, x := range lot {
+			gets = append(gets, x.gets...)
+		}
+	}
+	ctx, cancel := until(ctx, end)
+	defer cancel()
+	turn := r.turn(ctx, g)
+	turn.doubted = sync.OnceFunc(w.arrived)
+	var found []rpc.Found
+	if svc, err := turn.service(); err == nil {
+		if answers, err := svc.Read(turn.now, g, rpc.Linearizable, gets); err == nil {
+			found = answers
+			w.answered(turn.member, time.Since(start))
+		}
+	}
+	turn.end()
+	turn.doubted()
+	for _, x := range lot {
+		n := min(len(x.gets), len(found))
+		x.trip = trip{found: found[:n], member: turn.member, company: len(lot) > 1}
+		found = found[n:]
+	}
+	w.home(lot[1:])
+}

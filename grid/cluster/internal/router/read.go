@@ -1,0 +1,321 @@
+package router
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
+)
+
+// Lookup is one read by key, and what it found.
+type Lookup struct {
+	rpc.Get
+	// Found is valid if Err is nil.
+	Found rpc.Found
+	Err   error
+}
+
+// Read carries out reads and returns when each has an answer or ctx has ended. A Local one
+// of a space that the asked member does not know yet, because it has just started, is the
+// leader's to answer.
+func (r *Router) Read(ctx context.Context, level rpc.Level, lookups []*Lookup) {
+	end := deadline(ctx)
+	if lookups = r.readQuickly(ctx, level, lookups, end); len(lookups) == 0 {
+		return
+	}
+	ctx, cancel := until(ctx, end)
+	defer cancel()
+	r.read(ctx, level, lookups)
+	if level != rpc.Local {
+		return
+	}
+	var behind []*Lookup
+	for _, l := range lookups {
+		if l.Err == nil && l.Found.Code == space.CodeNoSpace {
+			behind = append(behind, l)
+		}
+	}
+	if len(behind) > 0 {
+		r.read(ctx, rpc.Linearizable, behind)
+	}
+}
+
+func (r *Router) read(ctx context.Context, level rpc.Level, lookups []*Lookup) {
+	eachGroup(r, lookups, func(l *Lookup) space.PartitionID { return l.Partition }, func(g control.GroupID, of []*Lookup) {
+		gets := make([]rpc.Get, len(of))
+		for i, l := range of {
+			gets[i] = l.Get
+		}
+		for done := 0; done < len(gets); {
+			lot := gets[done:min(len(gets), done+rpc.MaxSubmissions)]
+			found, err := Ask(ctx, r, g, level, func(ctx context.Context, svc rpc.Service) ([]rpc.Found, error) {
+				return svc.Read(ctx, g, level, lot)
+			})
+			if err != nil {
+				for _, l := range of[done:] {
+					l.Err = err
+				}
+				return
+			}
+			for i := range found {
+				of[done+i].Found, of[done+i].Err = found[i], nil
+			}
+			done += len(found)
+		}
+	})
+}
+
+// Match asks the group of the first partition in q for the entries that match;
+// partitions of other groups have to be asked for by themselves. It goes through
+// the partitions until Limit entries are found or all are searched.
+func (r *Router) Match(ctx context.Context, level rpc.Level, q rpc.Match) (rpc.Matched, error) {
+	ctx, cancel := Bounded(ctx)
+	defer cancel()
+	table := r.State().Table
+	if len(q.Partitions) == 0 || int(q.Partitions[0]) >= len(table) {
+		return rpc.Matched{}, fmt.Errorf("%w: no such partitions", rpc.ErrUnavailable)
+	}
+	g := table[q.Partitions[0]]
+	var all rpc.Matched
+	for all.Done < len(q.Partitions) && len(all.Entries) < q.Limit && all.Code == space.OK {
+		part := q
+		part.Partitions, part.From, part.Limit = q.Partitions[all.Done:], max(all.Next, q.From), q.Limit-len(all.Entries)
+		if all.Done > 0 {
+			part.From = all.Next
+		}
+		m, err := Ask(ctx, r, g, level, func(ctx context.Context, svc rpc.Service) (rpc.Matched, error) { return svc.Match(ctx, g, level, part) })
+		if err != nil {
+			return rpc.Matched{}, err
+		}
+		if level == rpc.Local && m.Code == space.CodeNoSpace {
+			level = rpc.Linearizable // as in Read
+			continue
+		}
+		all.Entries = append(all.Entries, m.Entries...)
+		if again := len(all.Seqs) - all.Done; again >= 0 && again <= len(m.Seqs) {
+			all.Seqs = append(all.Seqs, m.Seqs[again:]...)
+		}
+		all.Code, all.Done, all.Next = m.Code, all.Done+m.Done, m.Next
+	}
+	return all, nil
+}
+
+// Groups returns the partitions of the cluster by the group that holds them.
+func (r *Router) Groups() [][]space.PartitionID {
+	var groups [][]space.PartitionID
+	for p, g := range r.State().Table {
+		for len(groups) <= int(g) {
+			groups = append(groups, nil)
+		}
+		groups[g] = append(groups[g], space.PartitionID(p))
+	}
+	return groups
+}
+
+// Ask repeats a question, which changes nothing, until it is answered.
+func Ask[T any](ctx context.Context, r *Router, g control.GroupID, level rpc.Level, question func(context.Context, rpc.Service) (T, error)) (T, error) {
+	var none T
+	if g == 0 {
+		return none, errNoPartition(0)
+	}
+	turn := r.turn(ctx, g)
+	defer turn.end()
+	if level == rpc.Local && r.holds(g) {
+		if answer, err := question(ctx, r.cfg.Local); err == nil || !rpc.Repeatable(err) {
+			return answer, err
+		}
+	}
+	for {
+		svc, err := turn.service()
+		if err == nil {
+			var answer T
+			if answer, err = question(turn.now, svc); err == nil || !rpc.Repeatable(err) {
+				return answer, err
+			}
+		}
+		if !turn.again(err) {
+			return none, fmt.Errorf("%w: %w", rpc.ErrUnavailable, rpc.WithoutDoubt(turn.reason))
+		}
+	}
+}
+
+// holds reports whether the member in this process holds a replica of a group.
+func (r *Router) holds(g control.GroupID) bool {
+	if r.cfg.Local == nil {
+		return false
+	}
+	group, ok := r.State().Group(g)
+	if !ok {
+		return false
+	}
+	_, ok = group.Replica(r.cfg.Self)
+	return ok
+}
+
+// Invoke runs a unit's handler beside the partition of a key and returns the
+// reply of the command that its transaction became. Repeats are handled like
+// those of Do.
+func (r *Router) Invoke(ctx context.Context, unit, handler string, p space.PartitionID, key, body []byte) (space.Reply, error) {
+	return r.InvokeOnce(ctx, "", unit, handler, p, key, body)
+}
+
+// InvokeOnce is Invoke for a request that has an id of its caller's.
+func (r *Router) InvokeOnce(ctx context.Context, id, unit, handler string, p space.PartitionID, key, body []byte) (space.Reply, error) {
+	ctx, cancel := Bounded(ctx)
+	defer cancel()
+	table := r.State().Table
+	if int(p) >= len(table) {
+		return space.Reply{}, errNoPartition(p)
+	}
+	if len(key) > space.MaxKeyBytes || len(body) > space.MaxValueBytes {
+		return space.Reply{}, &space.Error{Code: space.CodeTooLarge, Detail: "key or request of an invocation", Hint: "send less at once"}
+	}
+	g := table[p]
+	c := &Call{Partition: p}
+	defer r.release(c)
+	inv := rpc.Invocation{Partition: p, Unit: unit, Handler: handler, Key: key, Body: body, ID: id, Session: r.mu.session}
+	turn := r.turn(ctx, g)
+	turn.links = &r.invocations[p%invocationLinks]
+	defer turn.end()
+	for {
+		svc, err := turn.service()
+		if err == nil && !c.begun {
+			if c.id, err = r.identify(turn.now, g, svc, p); err == nil {
+				c.begun = true
+				inv.History, inv.Sequence, inv.Acked, inv.Deadline = c.id.history, c.id.sequence, c.id.acked, c.id.deadline
+			}
+		}
+		if err == nil {
+			var b []byte
+			if b, err = svc.Invoke(turn.now, g, inv); err == nil {
+				c.Reply, err = space.DecodeReply(b)
+			}
+			if err == nil {
+				if err = r.conclude(c); err == nil {
+					return c.Reply, c.Err
+				}
+			}
+		}
+		switch {
+		case errors.Is(err, rpc.ErrLineFull) && !c.maybe:
+			return space.Reply{}, err
+		case errors.Is(err, rpc.ErrIndeterminate):
+			c.maybe, inv.Repeat = true, true
+		case !rpc.Repeatable(err) && c.maybe:
+			// This refusal says nothing about the sending that may have arrived.
+			c.fail(err)
+			return space.Reply{}, c.Err
+		case !rpc.Repeatable(err):
+			return space.Reply{}, err
+		}
+		if !turn.again(err) {
+			c.fail(turn.reason)
+			return space.Reply{}, c.Err
+		}
+	}
+}
+
+// Control proposes a command to the control group through any member, and
+// returns when the member that answered has the change in its own state.
+func (r *Router) Control(ctx context.Context, cmd control.Command) (control.Reply, error) {
+	ctx, cancel := Bounded(ctx)
+	defer cancel()
+	if r.closed.Load() {
+		return control.Reply{}, rpc.ErrAfterClose
+	}
+	for wait := backoff.Min; ; wait = backoff.Next(wait) {
+		svc, err := r.anyone(ctx)
+		if err == nil {
+			var reply control.Reply
+			// Commands to the control group find their effect in place when
+			// they are repeated, so an unknown outcome may be tried again.
+			if reply, err = svc.Control(ctx, cmd); err == nil {
+				return reply, errors.Join(reply.Err(), r.caughtUp(ctx, reply.Version))
+			}
+			if !rpc.Repeatable(err) {
+				return control.Reply{}, err
+			}
+		}
+		if !backoff.Pause(ctx, wait) || r.closed.Load() {
+			return control.Reply{}, rpc.Indeterminate(err)
+		}
+	}
+}
+
+// caughtUp waits until this router knows the control group's state at a version.
+func (r *Router) caughtUp(ctx context.Context, version uint64) error {
+	for wait := backoff.Min; r.State().Version < version; wait = backoff.Next(wait) {
+		err := r.cfg.Topology.Refresh(ctx)
+		if r.State().Version >= version {
+			return nil
+		}
+		if !backoff.Pause(ctx, wait) {
+			return fmt.Errorf("cluster: the change is made but not seen here yet: %w", errors.Join(err, ctx.Err()))
+		}
+	}
+	return nil
+}
+
+// anyone returns the service of some member, this one if there is one.
+func (r *Router) anyone(ctx context.Context) (rpc.Service, error) {
+	if r.cfg.Local != nil {
+		return r.cfg.Local, nil
+	}
+	err := fmt.Errorf("%w: no member is known", rpc.ErrUnavailable)
+	for _, m := range r.State().Members {
+		var svc rpc.Service
+		if svc, err = r.member(ctx, m.ID); err == nil {
+			return svc, nil
+		}
+	}
+	return nil, err
+}
+
+// Browse asks the group of a partition for a page of its entries, archived ones
+// included.
+func (r *Router) Browse(ctx context.Context, level rpc.Level, q rpc.Browse) (rpc.Browsed, error) {
+	ctx, cancel := Bounded(ctx)
+	defer cancel()
+	table := r.State().Table
+	if int(q.Partition) >= len(table) {
+		return rpc.Browsed{}, errNoPartition(q.Partition)
+	}
+	g := table[q.Partition]
+	return Ask(ctx, r, g, level, func(ctx context.Context, svc rpc.Service) (rpc.Browsed, error) { return svc.Browse(ctx, g, level, q) })
+}
+
+// Explain asks every group's leader how it finds what matches, all at once. Of a
+// Match, From does not count, and Partitions nil are all.
+func (r *Router) Explain(ctx context.Context, q rpc.Match) (rpc.Explained, error) {
+	ctx, cancel := Bounded(ctx)
+	defer cancel()
+	partitions := q.Partitions
+	if partitions == nil {
+		for p := range r.State().Table {
+			partitions = append(partitions, space.PartitionID(p))
+		}
+	}
+	var mu sync.Mutex // guards all and err
+	var all rpc.Explained
+	var err error
+	eachGroup(r, partitions, func(p space.PartitionID) space.PartitionID { return p }, func(g control.GroupID, of []space.PartitionID) {
+		part := q
+		part.Partitions = of
+		e, failed := Ask(ctx, r, g, rpc.Linearizable, func(ctx context.Context, svc rpc.Service) (rpc.Explained, error) { return svc.Explain(ctx, g, part) })
+		mu.Lock()
+		defer mu.Unlock()
+		rpc.MergeExplained(&all, e)
+		if err == nil {
+			err = failed
+		}
+	})
+	if err == nil {
+		err = all.Code.Err()
+	}
+	return all, err
+}

@@ -1,0 +1,64 @@
+package router
+
+import (
+	"context"
+	"testing"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/aggregate"
+)
+
+// young is a member that has just started: what it has applied is from before the space was
+// defined. Asked as the leader it knows everything.
+type young struct {
+	rpc.Service
+	t *testing.T
+}
+
+func (young) code(level rpc.Level) space.Code {
+	if level == rpc.Local {
+		return space.CodeNoSpace
+	}
+	return space.OK
+}
+
+func (m young) Read(_ context.Context, _ control.GroupID, level rpc.Level, gets []rpc.Get) ([]rpc.Found, error) {
+	found := make([]rpc.Found, len(gets))
+	for i := range found {
+		found[i].Code = m.code(level)
+	}
+	return found, nil
+}
+
+func (m young) Match(_ context.Context, _ control.GroupID, level rpc.Level, q rpc.Match) (rpc.Matched, error) {
+	return rpc.Matched{Code: m.code(level), Done: len(q.Partitions)}, nil
+}
+
+func (m young) Aggregate(_ context.Context, _ control.GroupID, level rpc.Level, q rpc.Aggregate) (rpc.Aggregated, error) {
+	part, err := aggregate.New(q.Spec)
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	return rpc.Aggregated{Code: m.code(level), Done: len(q.Partitions), Partial: part.Append(nil)}, nil
+}
+
+// A local read of a space that there is never fails because the member that was asked has
+// just started.
+func TestLocalReadsOfAMemberThatHasJustStarted(t *testing.T) {
+	r := NewRouter(RouterConfig{Topology: onlyA{}, Self: "a", Local: young{t: t}})
+	l := &Lookup{Get: rpc.Get{Space: 1, Key: []byte("k")}}
+	if r.Read(t.Context(), rpc.Local, []*Lookup{l}); l.Err != nil || l.Found.Code != space.OK {
+		t.Errorf("by key: %v, %v", l.Found.Code, l.Err)
+	}
+	if m, err := r.Match(t.Context(), rpc.Local, rpc.Match{Space: 1, Partitions: []space.PartitionID{0}, Limit: 1}); err != nil || m.Code != space.OK {
+		t.Errorf("by a filter: %v, %v", m.Code, err)
+	}
+	if _, err := r.Aggregate(t.Context(), rpc.Local, rpc.Aggregate{Spec: &aggregate.Spec{Columns: []aggregate.Column{aggregate.Count()}}}); err != nil {
+		t.Errorf("a count: %v", err)
+	}
+	if err := r.Close(); err != nil {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,513 @@
+package router
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/wire"
+)
+
+const (
+	// DefaultTimeout bounds a request whose context has no deadline.
+	DefaultTimeout = 10 * time.Second
+	// answerMargin is how much longer than the request an answer is kept, so
+	// that the last repeat of a request still finds it.
+	answerMargin = 5 * time.Second
+	// maxBudget bounds the time that a command's deadline leaves for repeats,
+	// however much longer the request may take: partitions refuse to keep answers
+	// for more than an hour.
+	maxBudget = 10 * time.Minute
+
+	// What a command and a plain write usually take beside key and value, in bytes.
+	commandMargin, opMargin = 48, 12
+
+	// invocationLinks is over how many connections to a member calls of handlers are spread.
+	invocationLinks = 4
+)
+
+// Topology tells a router who holds what.
+type Topology interface {
+	// State returns the newest state known; it never blocks.
+	State() *control.State
+	// Refresh tries to learn a newer one. It blocks for one exchange at most.
+	Refresh(ctx context.Context) error
+	// Agree returns when State is what the control group had agreed on when it was
+	// called, or a newer one. It fails with ErrUnavailable if nobody can say.
+	Agree(ctx context.Context) error
+}
+
+// RouterConfig is what a Router needs.
+type RouterConfig struct {
+	Topology Topology
+	// Self and Local are the member in this process, if there is one.
+	Self  control.MemberID
+	Local rpc.Service
+	// Dial opens connections to members.
+	Dial wire.Dialer
+}
+
+// Router sends commands and reads to whoever leads their partition, repeats
+// them until their outcome is known, and gives commands the identity that makes
+// a repeat harmless. One router is one session in every partition. All methods
+// may be called concurrently.
+type Router struct {
+	cfg   RouterConfig
+	links rpc.Links
+	// invocations go over links of their own, by partition: those that stand in line take up the
+	// room that a connection has for requests, and others are not to wait for them.
+	invocations [invocationLinks]rpc.Links
+	waits       waitPool
+	txns        *Coordinator
+
+	searches searches
+	lookout  lookout
+	closed   atomic.Bool
+
+	gatherings [control.GroupLimit + 1]gathering
+	readings   [control.GroupLimit + 1]gathering // of reads by key
+	riders     sync.Pool                         // of *rider
+
+	mu struct {
+		sync.Mutex
+		session    space.SessionID
+		partitions []*session
+		leaders    [control.GroupLimit + 1]control.MemberID // as last heard; empty: ask the preferred one
+	}
+}
+
+// NewRouter returns a router. Close it after use.
+func NewRouter(cfg RouterConfig) *Router {
+	r := &Router{cfg: cfg, links: rpc.NewLinks(cfg.Dial), waits: newWaitPool(cfg.Dial)}
+	r.txns = newCoordinator(r)
+	for i := range r.invocations {
+		r.invocations[i] = rpc.NewLinks(cfg.Dial)
+	}
+	r.markRelays()
+	for r.mu.session == 0 {
+		r.mu.session = space.SessionID(rand.Uint64())
+	}
+	return r
+}
+
+// Close closes the router's connections. Requests in flight end as unknown.
+func (r *Router) Close() error {
+	r.closed.Store(true)
+	r.searches.close()
+	r.lookout.close()
+	r.txns.close()
+	err := errors.Join(r.links.Close(), r.waits.close())
+	for i := range r.invocations {
+		err = errors.Join(err, r.invocations[i].Close())
+	}
+	return err
+}
+
+// State returns the control group's state as the router knows it.
+func (r *Router) State() *control.State { return r.cfg.Topology.State() }
+
+// Ready waits until the cluster is formed and its partition count known.
+func (r *Router) Ready(ctx context.Context) error {
+	for wait := backoff.Min; ; wait = backoff.Next(wait) {
+		switch {
+		case r.closed.Load():
+			return rpc.ErrAfterClose
+		case len(r.State().Table) > 0:
+			return nil
+		}
+		err := r.cfg.Topology.Refresh(ctx)
+		if !backoff.Pause(ctx, wait) {
+			return fmt.Errorf("%w: the cluster is not formed: %w", rpc.ErrUnavailable, errors.Join(err, ctx.Err()))
+		}
+	}
+}
+
+// Call is one command for one partition, and what became of it.
+type Call struct {
+	Partition   space.PartitionID
+	Ops         []space.Op
+	Independent bool // see space.Command
+	// Once makes an operation that meets the lock of a transaction fail. Otherwise
+	// it is tried again for as long as there is time; of an independent command,
+	// by itself.
+	Once bool
+
+	// Reply is valid if Err is nil. Err is about the way there: refusals of
+	// operations are in the Reply.
+	Reply space.Reply
+	Err   error
+
+	// in is the only history that the call means anything in; zero: whichever is there.
+	in      space.History
+	id      identity
+	begun   bool
+	maybe   bool // an attempt may have taken effect
+	body    []byte
+	attempt uint8 // proposals that ran into a lock
+	part    *callPart
+}
+
+// encode makes the command that the call stands for.
+func (c *Call) encode(session space.SessionID) {
+	history := c.id.history
+	if !c.in.IsZero() {
+		history = c.in
+	}
+	cmd := space.Command{
+		History: history, Session: session, Sequence: c.id.sequence, Acked: c.id.acked,
+		Deadline: c.id.deadline, Attempt: c.attempt, Independent: c.Independent, Ops: c.Ops,
+	}
+	size := commandMargin
+	for i := range c.Ops {
+		size += opMargin + len(c.Ops[i].Key) + len(c.Ops[i].Value)
+	}
+	c.body = cmd.Append(slices.Grow(c.body[:0], size))
+}
+
+// Do carries out calls and returns when the outcome of each is known or ctx has
+// ended. Calls are repeated one by one: operations whose order matters belong into
+// one call. Operations that wait are for Wait.
+func (r *Router) Do(ctx context.Context, calls []*Call) {
+	eachGroup(r, calls, func(c *Call) space.PartitionID { return c.Partition }, func(g control.GroupID, of []*Call) {
+		if g == 0 {
+			for _, c := range of {
+				c.Err = errNoPartition(c.Partition)
+			}
+			return
+		}
+		if of = slices.DeleteFunc(of, refuseWait); len(of) > 0 {
+			r.gathered(ctx, g, of)
+		}
+	})
+}
+
+// refuseWait fails a call that waits: it would hold the answers of all others.
+func refuseWait(c *Call) bool {
+	for i := range c.Ops {
+		if c.Ops[i].Wait != 0 {
+			c.Err = &space.Error{Code: space.CodeInvalid, Detail: "an operation that waits among others", Hint: "use Router.Wait"}
+			return true
+		}
+	}
+	return false
+}
+
+func errNoPartition(p space.PartitionID) error {
+	return fmt.Errorf("%w: partition %d is in no group", rpc.ErrUnavailable, p)
+}
+
+// eachGroup runs fn for the items of each group, concurrently if there are
+// several groups. Group 0 stands for partitions that have none.
+func eachGroup[T any](r *Router, items []T, partition func(T) space.PartitionID, fn func(control.GroupID, []T)) {
+	s := r.State()
+	table, groups := s.Table, make([][]T, control.MaxGroups+1)
+	if len(s.Groups) > control.MaxGroups {
+		groups = make([][]T, len(s.Groups)+1)
+	}
+	for _, it := range items {
+		g := control.GroupID(0)
+		if p := int(partition(it)); p < len(table) {
+			g = table[p]
+		}
+		groups[g] = append(groups[g], it)
+	}
+	var wg sync.WaitGroup
+	var first control.GroupID // this goroutine's own
+	var firstOf []T
+	for g, of := range groups {
+		switch {
+		case len(of) == 0:
+		case firstOf == nil:
+			first, firstOf = control.GroupID(g), of
+		default:
+			wg.Go(func() { fn(control.GroupID(g), of) })
+		}
+	}
+	if firstOf != nil {
+		fn(first, firstOf)
+	}
+	wg.Wait()
+}
+
+// Bounded gives a context without deadline the default one.
+func Bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, ok := ctx.Deadline(); ok {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, DefaultTimeout)
+}
+
+// until returns a context that ends at a time, or sooner.
+func until(ctx context.Context, end time.Time) (context.Context, context.CancelFunc) {
+	if sooner, ok := ctx.Deadline(); ok && !sooner.After(end) {
+		return ctx, func() {}
+	}
+	return context.WithDeadline(ctx, end)
+}
+
+// submit sends the calls of one group, lot by lot, until each has an outcome.
+func (r *Router) submit(ctx context.Context, g control.GroupID, calls []*Call) {
+	turn := r.turn(ctx, g)
+	defer turn.end()
+	r.repeat(turn, calls, nil)
+}
+
+// repeat does so after an attempt that has failed for a reason, if there is one.
+func (r *Router) repeat(turn *turn, calls []*Call, reason error) {
+	most := rpc.MaxSubmissions // calls of one lot
+	sent := len(calls)
+	for len(calls) > 0 {
+		switch {
+		case reason == nil:
+		case errors.Is(reason, rpc.ErrCut) && turn.ctx.Err() == nil:
+			// The member is there and keeps the answers: no need to wait.
+			most = max(1, sent/2)
+		case !turn.again(reason):
+			for _, c := range calls {
+				c.fail(turn.reason)
+				r.release(c)
+			}
+			return
+		}
+		var svc rpc.Service
+		if svc, reason = turn.service(); reason != nil {
+			continue
+		}
+		if sent, reason = r.begin(turn.now, turn.group, svc, calls[:min(len(calls), most)]); reason != nil {
+			continue
+		}
+		var again []*Call
+		again, reason = r.attempt(turn.now, turn.group, svc, calls[:sent])
+		calls = append(again, calls[sent:]...)
+	}
+}
+
+// attempt sends calls once and returns those that have to be sent again, with
+// one of the reasons: ErrCut only if there is no other.
+func (r *Router) attempt(ctx context.Context, g control.GroupID, svc rpc.Service, calls []*Call) (again []*Call, reason error) {
+	if c := calls[0]; len(c.body) > space.MaxCommandBytes {
+		// It is alone: more than one never exceed MaxSubmitBytes.
+		c.Err = &space.Error{Code: space.CodeTooLarge, Detail: "command", Hint: "split it"}
+		r.release(c)
+		return nil, nil
+	}
+	subs := make([]rpc.Submission, len(calls))
+	for i, c := range calls {
+		subs[i] = rpc.Submission{Partition: c.Partition, Command: c.body}
+	}
+	return r.hear(calls, svc.Submit(ctx, g, subs), len(calls) == 1)
+}
+
+// hear takes in the outcomes of calls, and returns like attempt. alone says that there was
+// one command in the request.
+func (r *Router) hear(calls []*Call, outs []rpc.Outcome, alone bool) (again []*Call, reason error) {
+	for i, c := range calls {
+		err := outs[i].Err
+		if err == nil {
+			c.Reply, err = space.DecodeReply(outs[i].Reply)
+		}
+		if err == nil {
+			err = r.conclude(c)
+		}
+		if errors.Is(err, rpc.ErrIndeterminate) {
+			c.maybe = true
+		}
+		switch {
+		case err == nil:
+			r.release(c)
+		case errors.Is(err, rpc.ErrCut) && alone, !rpc.Repeatable(err) && c.maybe:
+			// Even alone the answer fits no frame; or the refusal says nothing
+			// about an earlier sending that may have arrived.
+			c.fail(err)
+			r.release(c)
+		case !rpc.Repeatable(err):
+			c.Err = err
+			r.release(c)
+		default:
+			again = append(again, c)
+			if reason == nil || errors.Is(reason, rpc.ErrCut) {
+				reason = err
+			}
+		}
+	}
+	return again, reason
+}
+
+// conclude acts on the reply to a call, and returns why it has to be sent again, if it has.
+func (r *Router) conclude(c *Call) error {
+	v, err := r.judge(c.Partition, c.Reply.Code, c.maybe)
+	over := c.Reply.Code == space.CodeHistory && !c.in.IsZero()
+	switch v {
+	case answered:
+		return r.locked(c)
+	case outcomeLost:
+		if c.Err = err; over {
+			c.Err = fmt.Errorf("%w: %w", rpc.ErrIndeterminate, ErrBegunAnew)
+		}
+		return nil
+	case noEffect:
+		r.release(c)
+		if over {
+			c.Err = ErrBegunAnew
+			return nil
+		}
+		c.begun = false
+	}
+	return err
+}
+
+// ErrBegunAnew is the end of a call for a history that is over. The call had no effect.
+var ErrBegunAnew = errors.New("cluster: the partition has begun another history since, from its store")
+
+// fail ends a call whose time is up.
+func (c *Call) fail(reason error) {
+	if c.part != nil && !c.maybe {
+		c.part.end(c) // what ran into a lock says so, the rest is done
+		return
+	}
+	if c.maybe {
+		c.Err = rpc.Indeterminate(reason)
+		return
+	}
+	c.Err = fmt.Errorf("%w: %w", rpc.ErrUnavailable, reason)
+}
+
+// begin gives identities to the calls that have none, as far as one lot goes, and
+// returns how many calls that is: at least one unless there is an error.
+func (r *Router) begin(ctx context.Context, g control.GroupID, svc rpc.Service, calls []*Call) (int, error) {
+	size := 0
+	for i, c := range calls {
+		if !c.begun {
+			id, err := r.identify(ctx, g, svc, c.Partition)
+			if err != nil {
+				return 0, err
+			}
+			c.id, c.begun = id, true
+			c.encode(r.mu.session)
+		}
+		if size += len(c.body); size > rpc.MaxSubmitBytes && i > 0 {
+			return i, nil
+		}
+	}
+	return len(calls), nil
+}
+
+// identify returns the identity for a new command, after saying hello to the
+// group if the partition is not known yet.
+func (r *Router) identify(ctx context.Context, g control.GroupID, svc rpc.Service, p space.PartitionID) (identity, error) {
+	deadline, _ := ctx.Deadline()
+	return r.identifyIn(ctx, g, svc, p, r.session(p), budget(time.Until(deadline)))
+}
+
+// budget returns how long a command may be repeated whose caller has some time left.
+func budget(left time.Duration) time.Duration { return min(left, maxBudget) + answerMargin }
+
+// identifyIn is identify with a session and a time for repeats that are given.
+func (r *Router) identifyIn(ctx context.Context, g control.GroupID, svc rpc.Service, p space.PartitionID, s *session, budget time.Duration) (identity, error) {
+	known := r.session(p)
+	for range 2 {
+		if s != known {
+			s.learn(known)
+		}
+		now := time.Now()
+		if id, ok := s.begin(now, budget); ok {
+			return id, nil
+		}
+		greetings, err := r.hello(ctx, g, svc, p)
+		if err != nil {
+			if errors.Is(err, rpc.ErrIndeterminate) {
+				// A lost hello changed nothing.
+				err = fmt.Errorf("%w: %w", rpc.ErrUnavailable, context.Cause(ctx))
+			}
+			return identity{}, err
+		}
+		for _, x := range greetings {
+			r.session(x.Partition).greet(x.History, x.Clock, now)
+		}
+	}
+	return identity{}, fmt.Errorf("%w: group %d does not know partition %d yet", rpc.ErrUnavailable, g, p)
+}
+
+// hello asks a member of g for greetings, or else the group that a partition has gone to.
+func (r *Router) hello(ctx context.Context, g control.GroupID, svc rpc.Service, p space.PartitionID) ([]rpc.Greeting, error) {
+	if home(r.State(), g, p) == g {
+		all, err := svc.Hello(ctx, Own(r.State(), g))
+		if err != nil || slices.ContainsFunc(all, func(x rpc.Greeting) bool { return x.Partition == p }) {
+			return all, err
+		}
+		if err := r.Refresh(ctx); err != nil || home(r.State(), g, p) == g {
+			return nil, fmt.Errorf("%w: group %d does not know partition %d yet", rpc.ErrUnavailable, g, p)
+		}
+	}
+	return r.greetings(ctx, home(r.State(), g, p))
+}
+
+func (r *Router) session(p space.PartitionID) *session {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for len(r.mu.partitions) <= int(p) {
+		r.mu.partitions = append(r.mu.partitions, newSession(r.mu.session))
+	}
+	return r.mu.partitions[p]
+}
+
+func (r *Router) release(c *Call) {
+	if c.begun {
+		r.session(c.Partition).release(c.id)
+	}
+}
+
+// member returns the service of a member.
+func (r *Router) member(ctx context.Context, id control.MemberID) (rpc.Service, error) {
+	return r.memberOver(ctx, &r.links, id)
+}
+
+func (r *Router) memberOver(ctx context.Context, over *rpc.Links, id control.MemberID) (rpc.Service, error) {
+	if id == r.cfg.Self && r.cfg.Local != nil {
+		return r.cfg.Local, nil
+	}
+	m, ok := r.State().Member(id)
+	if !ok || m.Peer == "" {
+		return nil, fmt.Errorf("%w: member %s has no address", rpc.ErrUnavailable, id)
+	}
+	svc, err := over.Service(ctx, m.Peer)
+	if t, ok := r.cfg.Topology.(*RemoteTopology); ok && err == nil {
+		r.lookout.used(t, svc.(*rpc.Remote))
+	}
+	return svc, err
+}
+
+// Member returns the service of one member, for questions about itself.
+func (r *Router) Member(ctx context.Context, id control.MemberID) (rpc.Service, error) {
+	return r.member(ctx, id)
+}
+
+// Agree brings State up to what the control group had agreed on when it was called.
+// Whoever says that something does not exist has to call it first: a member that has
+// just come back, or is cut off, knows an old state. It fails with ErrUnavailable if
+// the control group's leader cannot be reached until ctx ends, or for DefaultTimeout.
+func (r *Router) Agree(ctx context.Context) error {
+	ctx, cancel := Bounded(ctx)
+	defer cancel()
+	for wait := backoff.Min; ; wait = backoff.Next(wait) {
+		if r.closed.Load() {
+			return rpc.ErrAfterClose
+		}
+		err := r.cfg.Topology.Agree(ctx)
+		if err == nil || !backoff.Pause(ctx, wait) {
+			return err
+		}
+	}
+}
+
+// Refresh tries to learn a newer state of the control group.
+func (r *Router) Refresh(ctx context.Context) error { return r.cfg.Topology.Refresh(ctx) }

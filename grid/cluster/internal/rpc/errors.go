@@ -1,0 +1,258 @@
+package rpc
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/wire"
+)
+
+// ErrUnavailable is returned when nobody could take a request up in time. It had
+// no effect and may be repeated.
+var ErrUnavailable = errors.New("cluster: no member could take the request up (wait for a leader, or check that a majority of the members is running)")
+
+// ErrIndeterminate is returned when a request may or may not have taken effect:
+// the answer was lost and could not be had again in time. Reading tells; a
+// repeat with the same identity within its deadline is safe.
+var ErrIndeterminate = errors.New("cluster: outcome unknown, the request may have taken effect (read to find out)")
+
+// Indeterminate returns an ErrIndeterminate that tells the reason in words only. The reason
+// is that of one attempt, and may well be a refusal: whoever looks for one with errors.Is
+// and repeats the request must not find it here, since an earlier attempt may have arrived.
+func Indeterminate(reason error) error { return fmt.Errorf("%w: %v", ErrIndeterminate, reason) } //nolint:errorlint // see above
+
+// ErrOverloaded is returned when a member has too many requests waiting. The
+// request had no effect; repeat it after a pause.
+var ErrOverloaded = errors.New("cluster: too many requests are waiting on the member (slow down and repeat)")
+
+// ErrUnknownHandler is returned when no unit of that name has such a handler on
+// the leading member.
+var ErrUnknownHandler = errors.New("cluster: no such unit or handler on the leading member (deploy the unit on every member)")
+
+// NotLeaderError is returned by a member that does not lead the group asked
+// for. The request had no effect.
+type NotLeaderError struct {
+	Group  control.GroupID
+	Leader control.MemberID // who leads as far as this member knows; empty if unknown
+}
+
+// Error names the group and the leader.
+func (e *NotLeaderError) Error() string {
+	if e.Leader == "" {
+		return fmt.Sprintf("cluster: this member does not lead group %d and knows no leader (repeat shortly)", e.Group)
+	}
+	return fmt.Sprintf("cluster: this member does not lead group %d, %s does (ask it)", e.Group, e.Leader)
+}
+
+// HandlerError is a refusal by a unit's handler: the transaction it ran in had no
+// effect.
+type HandlerError struct {
+	Message string
+	// Code is what programs branch on, such as "sold-out"; it may be empty. The grid's own
+	// are "panic", "timeout" and "id-reused".
+	Code string
+}
+
+// Is makes refusals with the same code equal to errors.Is.
+func (e *HandlerError) Is(target error) bool {
+	t, ok := target.(*HandlerError)
+	return ok && e.Code != "" && t.Code == e.Code
+}
+
+// Error returns the handler's message.
+func (e *HandlerError) Error() string { return e.Message }
+
+// ErrLineFull is returned when too many calls of handlers wait for one entry. The call had
+// no effect. A [Router] does not repeat it: that is up to the caller, after a while. To
+// errors.Is it is an [ErrOverloaded] and an [ErrUnavailable].
+var ErrLineFull error = lineFullError{}
+
+type lineFullError struct{}
+
+// Error says that nothing was done, and what to do.
+func (lineFullError) Error() string {
+	return fmt.Sprintf("cluster: %d calls wait for the same entry, and there is no room for more (nothing was done: come back later)", MaxLine)
+}
+
+// Is makes errors.Is find what the error is a case of.
+func (lineFullError) Is(target error) bool {
+	return target == ErrOverloaded || target == ErrUnavailable
+}
+
+// ErrHeldBack is what errors.Is finds in a [*HeldBackError].
+var ErrHeldBack = errors.New("cluster: held back")
+
+// HeldBackError is returned for a command that would add to the changes that a
+// required sink has not got yet, when the member keeps as many as it may. The
+// command had no effect and may be repeated later. Nothing is ever dropped.
+type HeldBackError struct {
+	Partition space.PartitionID
+	Sinks     string // names of those that are behind, with commas between
+}
+
+// Error names the sinks and says what to do.
+func (e *HeldBackError) Error() string {
+	return fmt.Sprintf("cluster: held back: sink %s is too far behind with partition %d (repeat later; spacegrid pump status shows why)", e.Sinks, e.Partition)
+}
+
+// Is makes errors.Is find ErrHeldBack.
+func (e *HeldBackError) Is(target error) bool { return target == ErrHeldBack }
+
+// ErrRouterClosed is what requests fail with that come after Close, besides
+// ErrUnavailable.
+var ErrRouterClosed = errors.New("grid: closed")
+
+// ErrAfterClose is the error of a request over closed links. It had no effect.
+var ErrAfterClose = fmt.Errorf("%w: %w", ErrUnavailable, ErrRouterClosed)
+
+// Repeatable reports whether an error lets the same request be sent again
+// without a decision by the caller.
+func Repeatable(err error) bool {
+	_, notLeader := errors.AsType[*NotLeaderError](err)
+	return notLeader || errors.Is(err, ErrUnavailable) ||
+		errors.Is(err, ErrOverloaded) || errors.Is(err, ErrIndeterminate)
+}
+
+// WithoutDoubt makes an unknown outcome of a mere question a plain failure.
+func WithoutDoubt(err error) error {
+	if errors.Is(err, ErrIndeterminate) {
+		return errors.New(err.Error())
+	}
+	return err
+}
+
+// Codes of errors as they cross a connection.
+const (
+	errNotLeader      uint16 = 1
+	errUnavailable    uint16 = 2
+	errIndeterminate  uint16 = 3
+	errOverloaded     uint16 = 4
+	errUnknownHandler uint16 = 5
+	errHandler        uint16 = 6
+	CodeInvalid       uint16 = 7
+	errOther          uint16 = 8
+	errAnswerCut      uint16 = 9
+	errHeldBack       uint16 = 12
+	errLogin          uint16 = 13
+	errDenied         uint16 = 14
+	errSpace          uint16 = 16 // plus the space.Code
+)
+
+// lineFull is the message of an errOverloaded that is an ErrLineFull. Programs of version
+// 0.1.0-dev do not look at it.
+const lineFull = "line"
+
+// ToWire turns an error of a Service into the form that crosses a connection.
+func ToWire(err error) *wire.Error {
+	var notLeader *NotLeaderError
+	var handler *HandlerError
+	var refused *space.Error
+	var crossing *wire.Error
+	var heldBack *HeldBackError
+	switch {
+	case errors.As(err, &crossing):
+		return crossing
+	case errors.Is(err, ErrLineFull):
+		return &wire.Error{Code: errOverloaded, Message: lineFull}
+	case errors.As(err, &notLeader):
+		detail := binary.AppendUvarint(nil, uint64(notLeader.Group))
+		return &wire.Error{Code: errNotLeader, Detail: wire.AppendString(detail, string(notLeader.Leader))}
+	case errors.Is(err, ErrUnavailable):
+		return &wire.Error{Code: errUnavailable}
+	case errors.Is(err, ErrCut):
+		return &wire.Error{Code: errAnswerCut}
+	case errors.Is(err, ErrIndeterminate):
+		return &wire.Error{Code: errIndeterminate}
+	case errors.Is(err, ErrOverloaded):
+		return &wire.Error{Code: errOverloaded}
+	case errors.As(err, &heldBack):
+		return &wire.Error{Code: errHeldBack, Message: heldBack.Sinks, Detail: binary.AppendUvarint(nil, uint64(heldBack.Partition))}
+	case errors.Is(err, access.ErrLogin):
+		return &wire.Error{Code: errLogin, Message: err.Error()}
+	case errors.Is(err, access.ErrDenied):
+		return &wire.Error{Code: errDenied, Message: err.Error()}
+	case errors.Is(err, ErrUnknownHandler):
+		return &wire.Error{Code: errUnknownHandler}
+	case errors.As(err, &handler):
+		return &wire.Error{Code: errHandler, Message: handler.Message, Detail: []byte(handler.Code)}
+	case errors.As(err, &refused):
+		return &wire.Error{Code: errSpace + uint16(refused.Code), Message: refused.Detail, Detail: []byte(refused.Hint)}
+	}
+	return &wire.Error{Code: errOther, Message: err.Error()}
+}
+
+// FromWire turns an error of a connection back into that of a Service. What
+// broke on the way is classed by what it proves.
+func FromWire(err error) error {
+	var e *wire.Error
+	switch {
+	case err == nil:
+		return nil
+	case errors.As(err, &e):
+	case errors.Is(err, wire.ErrUnreachable):
+		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+	case errors.Is(err, wire.ErrBusy):
+		return ErrOverloaded
+	case errors.Is(err, wire.ErrFrameTooLarge) && !errors.Is(err, wire.ErrBroken):
+		// It was not sent, and would not be if it were repeated.
+		return &space.Error{Code: space.CodeTooLarge, Detail: "request", Hint: "send less at once"}
+	default:
+		// A context that ended, a connection that broke: it may have arrived.
+		return Indeterminate(err)
+	}
+	switch e.Code {
+	case errNotLeader:
+		p := wire.NewParser(e.Detail)
+		return &NotLeaderError{Group: control.GroupID(p.Uvarint()), Leader: control.MemberID(p.String(control.MaxMemberIDBytes))}
+	case errUnavailable:
+		return ErrUnavailable
+	case errIndeterminate:
+		return ErrIndeterminate
+	case errAnswerCut:
+		return ErrCut
+	case errOverloaded:
+		if e.Message == lineFull {
+			return ErrLineFull
+		}
+		return ErrOverloaded
+	case errHeldBack:
+		p := wire.NewParser(e.Detail)
+		return &HeldBackError{Partition: parsePartition(p), Sinks: e.Message}
+	case errLogin:
+		return &access.Error{Kind: access.ErrLogin, Reason: e.Message}
+	case errDenied:
+		return &access.Error{Kind: access.ErrDenied, Reason: e.Message}
+	case errUnknownHandler:
+		return ErrUnknownHandler
+	case errHandler:
+		return &HandlerError{Message: e.Message, Code: string(e.Detail)}
+	case CodeInvalid, errOther:
+		return fmt.Errorf("cluster: the member answered: %s", e.Message)
+	}
+	if e.Code > errSpace && e.Code <= errSpace+255 {
+		return &space.Error{Code: space.Code(e.Code - errSpace), Detail: e.Message, Hint: string(e.Detail)}
+	}
+	// Such as an answer that no frame takes: the request was carried out.
+	return fmt.Errorf("%w: the member answered with the unknown error %d: %s", ErrIndeterminate, e.Code, e.Message)
+}
+
+// ErrCut is the outcome of a command whose answer had no room beside those of
+// the others. It is kept: a repeat in smaller company has it.
+var ErrCut = fmt.Errorf("%w: the answers are longer than a frame (ask for less at once)", ErrIndeterminate)
+
+// Malformed is the answer to a request that does not parse.
+func Malformed(err error) error {
+	return &wire.Error{Code: CodeInvalid, Message: "malformed request: " + err.Error()}
+}
+
+// Damaged marks an answer that does not parse. What was asked has happened.
+func Damaged(err error) error {
+	if err == nil {
+		return nil
+	}
+	return Indeterminate(fmt.Errorf("damaged answer: %w", err))
+}

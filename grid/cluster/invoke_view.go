@@ -1,0 +1,126 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// handlerView is a partition as one run of a handler sees it.
+type handlerView struct {
+	ctx context.Context //nolint:containedctx // of the one run that the view is for
+	h   *held
+	l   *leadership
+	q   *queued
+	p   *carried
+	// now is the leader's time on the partition's clock. Entries whose lease has
+	// ended by then are hidden, and hid says that the handler has asked for one.
+	now space.Time
+	hid atomic.Bool
+	// left is what the calls before this one in its row leave; nil: it is in none. over says
+	// that the handler has seen something of it, and overContent that it was content.
+	left              *leavings
+	over, overContent atomic.Bool
+}
+
+var _ View = (*handlerView)(nil)
+
+func (v *handlerView) Partitions() int { return len(v.h.n.control.State().Table) }
+
+func (v *handlerView) Definition(name string) *space.Definition {
+	if def, ok := v.h.n.control.State().Space(name); ok {
+		return def
+	}
+	// The partition may know a space that this member has not heard of yet.
+	for _, def := range v.p.Definitions() {
+		if def.Name == name {
+			return &def
+		}
+	}
+	// A call must not be refused for what this member is the last to hear of.
+	if v.h.n.agree(v.ctx) == nil {
+		if def, ok := v.h.n.control.State().Space(name); ok {
+			return def
+		}
+	}
+	return nil
+}
+
+func (v *handlerView) Get(id space.ID, key []byte) (space.Entry, space.Code) {
+	if at := v.left.get(id, key); at != nil {
+		v.over.Store(true)
+		if !at.present {
+			return space.Entry{}, space.CodeNotFound
+		}
+		v.overContent.Store(true)
+		return at.entry, space.OK
+	}
+	e, code := v.p.Get(id, key)
+	if code == space.CodeArchived {
+		var found Found
+		if err := v.h.recall(v.ctx, v.p, &Get{Partition: v.p.ID(), Space: id, Key: key}, &found); err != nil {
+			return space.Entry{}, space.CodeArchived
+		}
+		e, code = found.Entry, found.Code
+	}
+	if code == space.OK && past(&e, v.now) {
+		v.hid.Store(true)
+		return space.Entry{}, space.CodeNotFound
+	}
+	return e, code
+}
+
+// Now returns the time of the run on the partition's clock.
+func (v *handlerView) Now() space.Time { return v.now }
+
+// Abandon answers the call while its handler still runs. The Invoker then has to fail with
+// ErrUnavailable, so that nothing is proposed.
+func (v *handlerView) Abandon(err error) { v.q.finish(Outcome{Err: err}) }
+
+// errEarly ends a run that is repeated in the next row.
+var errEarly = fmt.Errorf("%w: a search has to wait for the calls before it", ErrUnavailable)
+
+// Search returns at most limit matches, the oldest first. If they are fewer, they were all as
+// of the change seq.
+//
+// In a row, everybody who wants some match gets one that those before have left. That there
+// are no more than those found cannot be checked over changes that have no number yet: if
+// the row has a bearing on it, the call begins the next one.
+func (v *handlerView) Search(id space.ID, template, condition []byte, limit int) (found []space.Entry, seq space.Seq, err error) {
+	v.q.searches.Store(true)
+	filter, err := space.NewFilter(template, condition)
+	if err == nil {
+		err = v.h.acquaint(v.ctx, v.l, v.p, id)
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	q := Match{Space: id, Template: template, Predicate: condition, Limit: limit + v.left.count(id), Whole: true}
+	var m Matched
+	touched := false
+	for more := true; more; m.Entries = nil {
+		if more, err = v.h.match(v.ctx, v.l, &q, v.p.ID(), maxFoundBytes, &m); err == nil {
+			err = m.Code.Err()
+		}
+		if err != nil {
+			return nil, 0, err
+		}
+		for _, e := range m.Entries {
+			if at := v.left.get(id, e.Key); at != nil {
+				if touched = true; !at.matches(&filter) {
+					continue
+				}
+				e, _ = v.Get(id, e.Key)
+			}
+			if found = append(found, e); len(found) == limit {
+				return found, m.Seqs[0], nil
+			}
+		}
+	}
+	if touched || v.left.matches(id, &filter) {
+		return nil, 0, errEarly
+	}
+	return found, m.Seqs[0], nil
+}

@@ -1,0 +1,412 @@
+package cluster
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"iter"
+	"runtime"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+const (
+	// keepEvery is how often a member compares what it holds with the table when
+	// nothing tells it to.
+	keepEvery = 2 * time.Second
+	// keepAgain is how soon it tries again what has failed, at first: the pause
+	// doubles up to keepEvery while it goes on failing.
+	keepAgain = 50 * time.Millisecond
+	// raiseTime is how long a new group waits for its replicas before it serves
+	// with those there are.
+	raiseTime = 5 * time.Second
+)
+
+// errRaising says that a group waits for its other replicas.
+var errRaising = errors.New("cluster: a new group waits for its other replicas")
+
+// keeper keeps the replicas of a member as the table says. It is one goroutine.
+type keeper struct {
+	n     *Node
+	bound *StoredGrid // what the store has been told
+}
+
+// run opens and closes replicas until they are those that the table gives this
+// member, and makes the first state of groups that it is told to.
+func (k *keeper) run() {
+	again := keepAgain
+	for k.n.ctx.Err() == nil {
+		states := k.n.states.Heard()
+		wait := keepEvery
+		if err := k.n.outlived(); err != nil {
+			k.n.dismissal.end(err)
+			return
+		}
+		switch err := k.keepAll(k.n.control.State()); {
+		case err == nil:
+			again = keepAgain
+		case errors.Is(err, errRaising), errors.Is(err, errLookAgain):
+			wait = keepAgain
+		default:
+			if k.n.ctx.Err() == nil {
+				k.n.log.Warn("a replica is not as the table says yet", "err", err)
+			}
+			wait, again = again, min(2*again, keepEvery)
+		}
+		k.n.rest(wait, states, nil)
+	}
+}
+
+func (k *keeper) keepAll(s *State) error {
+	failed := k.bindStore(s)
+	if failed != nil && k.bound == nil {
+		return failed // nothing may reach a store that could be another cluster's
+	}
+	for id := GroupID(1); id <= max(GroupID(len(s.Groups)), control.ScaleOf(s).Retired()); id++ {
+		g, ok := s.Group(id)
+		if !ok {
+			g = &Group{ID: id} // retired: it has no replicas
+		}
+		switch err := k.keepGroup(g); {
+		case errors.Is(err, errLookAgain):
+			return err // s is not the table that this member is sure of
+		case err != nil:
+			failed = errors.Join(failed, fmt.Errorf("group %d: %w", id, err))
+		}
+	}
+	return failed
+}
+
+// ErrOutlived is why a member stops by itself: the others know of a later life of
+// it, or have declared this one lost.
+var ErrOutlived = errors.New("cluster: this life of the member is over (start it with an empty data directory; it takes its state from the others)")
+
+// outlived reports whether the others have gone on without this life of the
+// member: its disk was rolled back or copied, or it was given up.
+//
+// It is not asked before this member votes and acknowledges. The boot is known to
+// the others once the control group has agreed on it, and for that the control
+// group needs a leader: when all members start at once, as after a loss of power,
+// the votes of members whose boots are not agreed on yet are the only ones there
+// are, and if they waited nobody would ever start. Nor would it tell a copy made
+// in the last life from an ordinary restart: both start under the next boot. That
+// one is found out by what it had acknowledged; see replica.Group.RolledBack.
+func (n *Node) outlived() error {
+	m, ok := n.control.State().Member(n.name)
+	switch {
+	case !ok || m.Incarnation < n.incarnation:
+		return nil
+	case m.Incarnation > n.incarnation, m.Boot > n.boot:
+		return fmt.Errorf("%w: incarnation %d, boot %d, was seen, this is %d, %d", ErrOutlived, m.Incarnation, m.Boot, n.incarnation, n.boot)
+	case m.State == Lost:
+		return fmt.Errorf("%w: it was declared lost", ErrOutlived)
+	}
+	return nil
+}
+
+// keptMembers returns the members whose stores count at a cold start.
+func keptMembers(s *State) []MemberID {
+	var ids []MemberID
+	for i := range s.Members {
+		if s.Members[i].State != Lost {
+			ids = append(ids, s.Members[i].ID)
+		}
+	}
+	return ids
+}
+
+// bindStore tells the store what its partitions have in common, when that has
+// changed. A store that belongs to another cluster takes nothing.
+func (k *keeper) bindStore(s *State) error {
+	b := k.bound
+	members, begun := keptMembers(s), allBegun(s)
+	if k.n.cfg.Store == nil || !s.Formed() ||
+		b != nil && (b.Begun || !begun) && b.Level == s.Level && b.Access == control.Access(s) && sameList(b.Spaces, s.Spaces) && sameList(b.Sinks, s.Sinks) && slices.Equal(b.Members, members) {
+		return nil
+	}
+	if b == nil {
+		has, err := k.n.stored(k.n.ctx)
+		if err != nil && !errors.Is(err, ErrStoreLost) {
+			return fmt.Errorf("cluster: look into the store: %w", err)
+		}
+		if !has.Cluster.IsZero() && has.Cluster != s.Cluster {
+			return fmt.Errorf("cluster: the store belongs to cluster %s, this member to %s (move the store's folder away)", has.Cluster, s.Cluster)
+		}
+		if has.Version > s.Version {
+			// This member has not heard yet of all that its store was told before: its log
+			// is read again once the control group has a leader. Should none come, a cold
+			// start needs what the store has.
+			return nil
+		}
+		b = &has
+	}
+	// What has begun once has, also while a cold start is under way.
+	begun = begun || b.Begun
+	b = &StoredGrid{
+		Cluster: s.Cluster, Version: s.Version, Level: s.Level, Owner: k.n.name, Members: members, Count: len(s.Table),
+		Begun: begun, Spaces: s.Spaces, LastSpace: s.LastSpace, Sinks: s.Sinks, Access: control.Access(s),
+	}
+	if err := k.n.cfg.Store.Bind(k.n.ctx, *b); err != nil {
+		return fmt.Errorf("cluster: bind the store: %w", err)
+	}
+	k.bound = b
+	return nil
+}
+
+// keepGroup brings this member's replica of one group to what the table says.
+func (k *keeper) keepGroup(g *Group) error {
+	k.n.holding <- struct{}{}
+	defer func() { <-k.n.holding }()
+	if k.n.ctx.Err() != nil {
+		return k.n.ctx.Err()
+	}
+	mine := slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Member == k.n.name && r.Incarnation == k.n.incarnation })
+	h := k.n.groups[g.ID].Load()
+	b := &g.Bootstrap
+	first := g.Stage == Bootstrapping && b.Member == k.n.name && b.Incarnation == k.n.incarnation
+	switch {
+	case g.Stage == Unborn:
+		return nil
+	case !mine && h == nil:
+		return k.dropStored(g.ID)
+	case h != nil && (!mine || h.life < control.ReplicaLife(g, k.n.name)):
+		// Moved away, or begun anew, here or elsewhere: what is here is void.
+		if err := k.discard(h); err != nil || !mine {
+			return err
+		}
+		h = nil
+	}
+	if h == nil {
+		if err := k.dropOutdated(g); err != nil {
+			return err
+		}
+		var err error
+		if h, err = k.n.openHeld(g); err != nil {
+			return k.n.damaged(err)
+		}
+		k.n.groups[g.ID].Store(h)
+	}
+	if control.ScaleOf(k.n.control.State()).Moved > 0 && !h.host.making.Load() {
+		h.offerToStore(false)
+	}
+	if first {
+		return k.bootstrap(h, g)
+	}
+	return nil
+}
+
+// errNotSure puts off what cannot be undone.
+var errNotSure = errors.New("cluster: this member does not know yet whether its table is the newest one")
+
+// errLookAgain says that it is now.
+var errLookAgain = errors.New("cluster: the table is looked at again")
+
+// sure reports whether this member's control state has caught up with the others
+// since the start. Right after a restart it may be older than before, and must not
+// be a reason to throw anything away.
+func (k *keeper) sure() error {
+	if k.n.caughtUp.Load() {
+		return nil
+	}
+	if err := k.n.Refresh(k.n.ctx); err != nil {
+		return fmt.Errorf("%w: %w", errNotSure, err)
+	}
+	k.n.caughtUp.Store(true)
+	return errLookAgain
+}
+
+// discard closes a replica and forgets what it held.
+func (k *keeper) discard(h *held) error {
+	if err := k.sure(); err != nil {
+		return err
+	}
+	k.n.groups[h.id].Store(nil)
+	return errors.Join(h.close(), k.dropStored(h.id))
+}
+
+// dropStored removes what is on disk of a group that this member does not hold.
+func (k *keeper) dropStored(g GroupID) error {
+	if k.n.storage == nil {
+		return nil
+	}
+	ids, err := k.n.storage.Groups()
+	if err != nil || !slices.Contains(ids, uint32(g)) {
+		return err
+	}
+	if err := k.sure(); err != nil {
+		return err
+	}
+	if err := k.n.storage.DropGroup(uint32(g)); err != nil {
+		return err
+	}
+	return replica.RemoveSnapshots(k.n.snapshots(g))
+}
+
+// dropOutdated removes what is on disk of an earlier life of the replica of a group
+// here, and notes which one this is.
+func (k *keeper) dropOutdated(g *Group) error {
+	if k.n.storage == nil {
+		return nil
+	}
+	life := control.ReplicaLife(g, k.n.name)
+	name := metaAttempt + strconv.Itoa(int(g.ID))
+	kept, err := k.n.keptNumber(name, 0)
+	if err != nil || kept == life {
+		return err
+	}
+	if kept > life {
+		return errNotSure
+	}
+	if err := k.dropStored(g.ID); err != nil {
+		return err
+	}
+	return k.n.storage.SetMeta(name, binary.AppendUvarint(nil, life))
+}
+
+// bootstrap makes the first state of a group, unless a bootstrap that was
+// interrupted has, and lets the group serve.
+func (k *keeper) bootstrap(h *held, g *Group) error {
+	empty, err := h.group.Empty()
+	if err != nil {
+		return err
+	}
+	if empty {
+		// The log that is read again may be at a bootstrap of a group that was given away since.
+		if k.n.boot > 1 {
+			if err := k.sure(); err != nil {
+				return err
+			}
+		}
+		places, others, err := k.n.storeRefs(g.Bootstrap.Sources)
+		if err != nil {
+			return err
+		}
+		first := &firstImage{host: h.host, places: places, coming: k.firstPartitions(others), made: map[space.PartitionID]*carried{}}
+		var rest func() error
+		if len(places) > 0 {
+			rest = h.host.fill(first.made, places)
+		}
+		if err := h.group.FoundWith(first, rest); err != nil {
+			h.host.making.Store(false)
+			return err
+		}
+		h.attach()
+	}
+	if h.quarantined.Load() {
+		return fmt.Errorf("%w: its first state cannot be read from the store of this member", ErrDamaged)
+	}
+	// A group that serves on one replica dies with it. If the others stay away,
+	// it serves all the same.
+	if h.founded.IsZero() {
+		h.founded = time.Now()
+	}
+	if h.host.making.Load() || !(h.raised(g) && h.kept(g)) && time.Since(h.founded) < raiseTime {
+		return errRaising
+	}
+	ctx, cancel := context.WithTimeout(k.n.ctx, memberCallTime)
+	defer cancel()
+	reply, err := k.n.decide(ctx, &EndBootstrap{Group: g.ID, Attempt: g.Bootstrap.Attempt})
+	if err != nil {
+		return err
+	}
+	return reply.Err()
+}
+
+// kept reports whether the store here has heard of the partitions that began with
+// nothing: once the group serves, one that no store has counts as lost.
+func (h *held) kept(g *Group) bool {
+	if h.n.cfg.Store == nil {
+		return true
+	}
+	marks := h.n.cfg.Store.Watermarks()
+	return !slices.ContainsFunc(g.Bootstrap.Sources, func(src Source) bool {
+		_, has := marks[src.Partition]
+		return src.Kind == FromNothing && !has
+	})
+}
+
+// firstPartitions makes partitions from their sources. Each begins a history.
+func (k *keeper) firstPartitions(sources []Source) iter.Seq2[*space.Partition, error] {
+	return abreast(k.n.ctx, runtime.GOMAXPROCS(0), len(sources), func(ctx context.Context, i int) (*space.Partition, error) {
+		src := &sources[i]
+		p, err := k.firstPartition(ctx, src)
+		if err != nil {
+			err = fmt.Errorf("partition %d from the %s of %q: %w", src.Partition, src.Kind, src.Member, err)
+		}
+		return p, err
+	})
+}
+
+// abreast makes count partitions, so many at a time, and yields them in order. It ends with
+// the first error.
+func abreast(ctx context.Context, workers, count int, one func(ctx context.Context, i int) (*space.Partition, error)) iter.Seq2[*space.Partition, error] {
+	return func(yield func(*space.Partition, error) bool) {
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		ctx, cancel := context.WithCancelCause(ctx)
+		defer cancel(nil)
+		made := make([]chan *space.Partition, count)
+		for i := range made {
+			made[i] = make(chan *space.Partition, 1)
+		}
+		var next atomic.Int64
+		for range min(workers, count) {
+			wg.Go(func() {
+				for i := next.Add(1) - 1; int(i) < count && ctx.Err() == nil; i = next.Add(1) - 1 {
+					p, err := one(ctx, int(i))
+					if err != nil {
+						cancel(err)
+						return
+					}
+					made[i] <- p
+				}
+			})
+		}
+		for _, c := range made {
+			select {
+			case p := <-c:
+				if !yield(p, nil) {
+					return
+				}
+			case <-ctx.Done():
+				yield(nil, context.Cause(ctx))
+				return
+			}
+		}
+	}
+}
+
+func (k *keeper) firstPartition(ctx context.Context, src *Source) (*space.Partition, error) {
+	var h space.History
+	rand.Read(h[:])
+	switch {
+	case src.Kind == FromNothing:
+		return space.New(src.Partition, h), nil
+	case k.n.cfg.Store == nil:
+		return nil, errors.New("this member has no store to read with (open it with one)")
+	case src.Member == k.n.name || src.Member == "":
+		return k.n.cfg.Store.Load(ctx, src.Partition, k.beginning(src, h))
+	}
+	return k.n.importFrom(ctx, src.Member, src.Partition, k.beginning(src, h))
+}
+
+func (k *keeper) beginning(src *Source, h space.History) space.Beginning {
+	b := space.Beginning{History: h, Above: src.Epoch}
+	s := k.n.control.State()
+	g, _ := s.Group(s.Table[src.Partition])
+	// Only the stores of replicas are asked for archived entries later. Of any other one
+	// everything is loaded, and goes to the archive when the replicas' stores have it.
+	if _, stays := g.Replica(src.Member); stays || src.Member == "" {
+		b.Partitions = len(s.Table)
+	}
+	return b
+}

@@ -1,0 +1,349 @@
+package cluster
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/scale"
+)
+
+const (
+	// partBytes is how much of a copy one log entry carries. The commands of clients wait behind it.
+	partBytes = 128 << 10
+	// catchUpRounds bounds how often the commands are sent that came while the last ones were.
+	catchUpRounds = 32
+	// targetTime is how long a source waits for an answer of the target, and frozenTime how long
+	// while the partition is frozen: for about one election.
+	targetTime = 10 * time.Second
+	frozenTime = 2 * time.Second
+	// compareTries is how often digests are asked for: a replica that is busy with others makes none.
+	compareTries = 5
+)
+
+// send does what is left of the move of a partition that leaves this group.
+func (m *mover) send(l *leadership) error {
+	h := m.h
+	frozen := h.host.moves.frozen.Load()
+	s := h.n.control.State()
+	if frozen != nil && control.MoveIsOver(s, frozen.move) {
+		h.log.Info("a frozen partition serves again", "partition", frozen.ID())
+		return m.resume(l, stepThaw, frozen)
+	}
+	mv, ok := control.ScaleOf(s).MoveOf(h.id)
+	if !ok || mv.From != h.id || frozen != nil && frozen.move != mv.ID {
+		return nil
+	}
+	d := &departure{m: m, h: h, l: l, mv: mv}
+	if mv.Decided {
+		return d.finish()
+	}
+	var err error
+	if frozen == nil {
+		frozen, err = d.copy()
+	} else {
+		err = d.sealed() // what was remembered of the last commands is gone with the last leader
+	}
+	switch {
+	case h.serving() != l:
+		return nil
+	case err != nil:
+		h.log.Warn("the move of a partition is given up", "partition", mv.Partition, "to", mv.To, "err", err)
+		return h.n.settle(h.ctx, &control.AbortMove{ID: mv.ID, Reason: err.Error()})
+	}
+	return d.decide(frozen.seq)
+}
+
+// departure is one leader's work on one move.
+type departure struct {
+	m  *mover
+	h  *held
+	l  *leadership
+	mv control.PartitionMove
+
+	tap    *tap
+	offset uint64 // of the next byte of the copy
+	paced  bool   // the bytes count against the rate of copies
+}
+
+func (d *departure) did(step string) {
+	d.m.progress.reach(step)
+	logStep(d.h.log, d.mv, step)
+}
+
+// copy brings the partition into the target's log, and returns it frozen when that is sealed.
+func (d *departure) copy() (*parked, error) {
+	h := d.h
+	if d.m.tried == [2]uint64{d.mv.ID, d.l.term} {
+		return nil, errors.New("its copy has failed") // and the control group has not heard of it
+	}
+	d.m.tried = [2]uint64{d.mv.ID, d.l.term}
+	if err := d.prepare(); err != nil {
+		return nil, err
+	}
+	d.tap = &tap{partition: d.mv.Partition}
+	defer h.host.moves.tap.Store(nil)
+	var img *space.Image
+	err := d.look(func(p *carried) {
+		img = p.Image()
+		h.host.moves.tap.Store(d.tap)
+	})
+	if err != nil {
+		return nil, err
+	}
+	d.paced = true
+	w := bufio.NewWriterSize(d, partBytes)
+	if err := cmp.Or(img.Export(w), w.Flush()); err != nil {
+		return nil, err
+	}
+	d.paced = false // the commands have to be outrun
+	d.did(scale.StepCopy)
+	if err := d.catchUp(); err != nil {
+		return nil, err
+	}
+	d.did(scale.StepCatchUp)
+	if err := d.compare(); err != nil {
+		return nil, err
+	}
+	d.did(scale.StepCompare)
+	return d.freeze()
+}
+
+// look runs fn with the partition while nothing is applied.
+func (d *departure) look(fn func(*carried)) error {
+	gone := errStep
+	err := d.h.group.Inspect(d.h.ctx, func() {
+		if p := d.h.host.partition(d.mv.Partition); p != nil {
+			gone = nil
+			fn(p)
+		}
+	})
+	return cmp.Or(err, gone)
+}
+
+// prepare makes sure that the members of both groups are fit for the move.
+func (d *departure) prepare() error {
+	h, s := d.h, d.h.n.control.State()
+	var st space.Status
+	spilled := false
+	if err := d.look(func(p *carried) { st, spilled = p.Status(), p.spilled() }); err != nil {
+		return err
+	}
+	if spilled {
+		return errors.New("a sink is so far behind that its changes wait on disk (spacegrid pump status)")
+	}
+	d.m.progress.begin(st.Bytes + st.LogBytes)
+	for _, id := range []GroupID{d.mv.From, d.mv.To} {
+		g, ok := s.Group(id)
+		if !ok {
+			return errStep
+		}
+		need := roomQuestion{Move: true}
+		if id == d.mv.To {
+			need.Bytes, need.Store = st.Bytes+st.LogBytes, h.n.cfg.Store != nil
+		}
+		for _, r := range g.Replicas {
+			lack, err := askMember[string](h.ctx, h.n, r.Member, rpc.CallRoom, need)
+			if err != nil {
+				return fmt.Errorf("member %s does not answer: %w", r.Member, rpc.WithoutDoubt(err))
+			}
+			if lack != "" {
+				return fmt.Errorf("member %s: %s", r.Member, lack)
+			}
+		}
+	}
+	d.did(scale.StepBegin)
+	return nil
+}
+
+// spilled reports whether more of the partition's changes wait on disk than a copy should carry.
+func (c *carried) spilled() bool { return c.Changelog().Bytes()-c.Changelog().Memory() > maxTapBytes }
+
+// Write sends the next bytes of the copy, and returns when the target's log has them.
+func (d *departure) Write(b []byte) (int, error) {
+	for part := range slices.Chunk(b, partBytes) {
+		if err := d.put(&moveStep{kind: stepPart, data: part}); err != nil {
+			return 0, err
+		}
+	}
+	return len(b), nil
+}
+
+func (d *departure) put(step *moveStep) error {
+	step.move, step.partition, step.attempt, step.offset = d.mv.ID, d.mv.Partition, d.l.term, d.offset
+	patience := targetTime
+	if d.h.host.moves.frozen.Load() != nil {
+		patience = frozenTime
+	}
+	if _, err := d.ask(patience, &arrivalQuestion{step: step, paced: d.paced}); err != nil {
+		return err
+	}
+	d.offset += uint64(len(step.data))
+	d.m.progress.advance(int64(len(step.data)))
+	return nil
+}
+
+// catchUp sends commands until those that come meanwhile are few.
+func (d *departure) catchUp() error {
+	for range catchUpRounds {
+		b, err := d.tap.take()
+		if err == nil {
+			_, err = d.Write(b)
+		}
+		if err != nil || len(b) <= 2*partBytes {
+			return err
+		}
+	}
+	return errOutrun
+}
+
+// compare has both groups hash the partition at the same command.
+func (d *departure) compare() error {
+	h, p := d.h, d.mv.Partition
+	ctx, cancel := context.WithTimeout(h.ctx, verifyTime)
+	defer cancel()
+	select {
+	case h.compared.slot <- struct{}{}: // another mark would take the place of this one
+		defer func() { <-h.compared.slot }()
+	case <-ctx.Done():
+	}
+	for range compareTries {
+		mark := rand.Uint64() | 1
+		if err := h.order(ctx, d.l, []systemCommand{{p, space.DigestCommand(mark)}}); err != nil {
+			return err
+		}
+		ours, known := h.digests.wait(ctx, p, mark)
+		if err := d.catchUp(); err != nil {
+			return err
+		}
+		theirs, err := d.ask(verifyTime, &arrivalQuestion{mark: mark})
+		switch {
+		case err != nil:
+			return err
+		case !known || theirs.Digest == nil:
+			backoff.Pause(ctx, backoff.Max)
+		case bytes.Equal(theirs.Digest, ours.State[:]):
+			return nil
+		default:
+			h.log.Error("the copy of a partition differs from it", "partition", p, "seq", ours.Seq)
+			return errors.New("the copy differs from the partition (spacegrid status --verify compares its replicas)")
+		}
+	}
+	return errors.New("no digests could be compared")
+}
+
+// freeze stops the partition and seals its copy.
+func (d *departure) freeze() (*parked, error) {
+	h := d.h
+	// Without the control group the partition could neither go nor stay.
+	if err := h.n.router.Agree(h.ctx); err != nil {
+		return nil, err
+	}
+	if err := d.catchUp(); err != nil {
+		return nil, err
+	}
+	if _, err := d.ask(targetTime, &arrivalQuestion{}); err != nil {
+		return nil, err
+	}
+	err := d.m.propose(h.ctx, d.l, &moveStep{kind: stepFreeze, move: d.mv.ID, partition: d.mv.Partition, clock: d.l.now(d.mv.Partition)})
+	frozen := h.host.moves.frozen.Load()
+	if err != nil || frozen == nil {
+		return nil, cmp.Or(err, errStep)
+	}
+	d.did(scale.StepFreeze)
+	last, err := d.tap.take()
+	if err != nil {
+		return nil, err
+	}
+	cut := max(0, len(last)-partBytes)
+	if _, err := d.Write(last[:cut]); err != nil {
+		return nil, err
+	}
+	if err := d.put(&moveStep{kind: stepSeal, data: last[cut:], seq: frozen.seq, clock: frozen.clock}); err != nil {
+		return nil, err
+	}
+	d.did(scale.StepSeal)
+	return frozen, nil
+}
+
+// sealed fails unless the target has all of the frozen partition.
+func (d *departure) sealed() error {
+	a, err := d.ask(frozenTime, &arrivalQuestion{})
+	if err == nil && !a.Sealed {
+		err = errors.New("the leader of its group has changed while it was frozen")
+	}
+	return err
+}
+
+// decide has the table name the target. It asks twice: followers hear that an entry is agreed on
+// with the next one, and the partition stands still until the target's leader has.
+func (d *departure) decide(seq space.Seq) error {
+	ctx, cancel := context.WithTimeout(d.h.ctx, targetTime)
+	defer cancel()
+	c := &control.DecideMove{ID: d.mv.ID, Seq: seq}
+	if reply, err := d.h.n.decideOnce(ctx, EncodeCommand(c)); err != nil || reply.Code != OK {
+		return cmp.Or(err, reply.Err())
+	}
+	d.did(scale.StepDecide)
+	return d.h.n.settle(ctx, c)
+}
+
+// finish drops the partition once it is safe in the target, and ends the move.
+func (d *departure) finish() error {
+	h := d.h
+	d.m.progress.reach(scale.StepDecide)
+	a, err := d.ask(targetTime, &arrivalQuestion{kept: true})
+	if err != nil {
+		return err
+	}
+	if a.Lacks != "" {
+		return errors.New(a.Lacks)
+	}
+	if err := d.m.propose(h.ctx, d.l, &moveStep{kind: stepDrop, move: d.mv.ID}); err != nil {
+		return err
+	}
+	d.did(scale.StepDrop)
+	return h.n.settle(h.ctx, &control.FinishMove{ID: d.mv.ID})
+}
+
+// ask repeats a question until the target's leader answers it.
+func (d *departure) ask(patience time.Duration, q *arrivalQuestion) (a arrivalAnswer, err error) {
+	h := d.h
+	ctx, cancel := context.WithTimeout(h.ctx, patience)
+	defer cancel()
+	q.group, q.move = d.mv.To, d.mv.ID
+	body := q.encode()
+	for tried, wait := 0, backoff.Min; ; tried, wait = tried+1, backoff.Next(wait) {
+		s := h.n.control.State()
+		if control.MoveIsOver(s, d.mv.ID) || h.serving() != d.l {
+			return a, errors.New("it has ended meanwhile")
+		}
+		rs := s.Groups[d.mv.To-1].Replicas
+		if _, ok := s.Groups[d.mv.To-1].Replica(d.m.target); !ok || d.m.targetOf != d.mv.To {
+			d.m.target, d.m.targetOf = rs[tried%len(rs)].Member, d.mv.To
+		}
+		var b []byte
+		if b, err = callMember(ctx, h.n, d.m.target, rpc.CallArrival, body); err == nil {
+			err = json.Unmarshal(b, &a)
+			return a, err
+		}
+		d.m.target = ""
+		if other, ok := errors.AsType[*NotLeaderError](err); ok {
+			d.m.target = other.Leader
+		}
+		if !rpc.Repeatable(err) || !backoff.Pause(ctx, wait) {
+			return a, fmt.Errorf("group %d does not take it: %w", d.mv.To, rpc.WithoutDoubt(err))
+		}
+	}
+}

@@ -1,0 +1,150 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/codec"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/internal/scale"
+)
+
+// arrivalQuestion is what the source's leader asks of the target's.
+type arrivalQuestion struct {
+	group GroupID
+	move  uint64
+	mark  uint64    // asks for the digest of the copy there
+	kept  bool      // asks what the target lacks before the source may drop the partition
+	paced bool      // the step waits for its share of the rate of copies
+	step  *moveStep // a part or the seal, to be proposed; may be nil
+}
+
+// arrivalAnswer is how a move stands in the target.
+type arrivalAnswer struct {
+	Sealed bool   `json:"sealed"`
+	Digest []byte `json:"digest"`
+	Lacks  string `json:"lacks"`
+}
+
+func (q *arrivalQuestion) encode() []byte {
+	e := &codec.Encoder{}
+	e.Uint(uint64(q.group))
+	e.Uint(q.move)
+	e.Uint(q.mark)
+	e.Bool(q.kept)
+	e.Bool(q.paced)
+	if q.step == nil {
+		return e.B
+	}
+	return append(e.B, q.step.encode()...)
+}
+
+func decodeArrival(b []byte) (q *arrivalQuestion, err error) {
+	d := &codec.Decoder{B: b}
+	q = &arrivalQuestion{
+		group: GroupID(d.Uint(control.GroupLimit)), move: d.Uint(codec.NoLimit), mark: d.Uint(codec.NoLimit), kept: d.Bool(), paced: d.Bool(),
+	}
+	if !d.More() {
+		return q, d.Err
+	}
+	if q.step, err = decodeMoveStep(d.B); err == nil && (q.step.move != q.move || q.step.kind != stepPart && q.step.kind != stepSeal) {
+		err = errStep
+	}
+	return q, err
+}
+
+// answer answers the source, on the goroutine of its request.
+func (m *mover) answer(ctx context.Context, l *leadership, q *arrivalQuestion) (a arrivalAnswer, err error) {
+	h := m.h
+	if err := h.n.reach(ctx, q.move); err != nil {
+		return a, err
+	}
+	s := h.n.control.State()
+	mv, ok := control.ScaleOf(s).MoveOf(h.id)
+	if !ok || mv.ID != q.move || mv.To != h.id || !h.approved() {
+		return a, errStep
+	}
+	switch {
+	case q.step != nil:
+		err = m.take(ctx, l, q)
+	case q.mark != 0:
+		ctx, cancel := context.WithTimeout(ctx, verifyTime/2)
+		defer cancel()
+		if digest, known := h.digests.wait(ctx, mv.Partition, q.mark); known {
+			a.Digest = digest.State[:]
+		}
+	case q.kept:
+		a.Lacks = m.lacks(ctx, s, mv)
+	}
+	sealed := h.host.moves.sealed.Load()
+	a.Sealed = sealed != nil && sealed.move == mv.ID
+	return a, err
+}
+
+// take puts a part of the copy into the log.
+func (m *mover) take(ctx context.Context, l *leadership, q *arrivalQuestion) error {
+	h := m.h
+	// The table may name voters that do not vote yet.
+	if g, ok := h.n.control.State().Group(h.id); q.step.offset == 0 && ok && !h.raised(g) {
+		return fmt.Errorf("%w: %w", ErrUnavailable, errRaising)
+	}
+	h.n.intake.admit(ctx, len(q.step.data), q.paced)
+	came := time.Now()
+	if err := m.propose(ctx, l, q.step); err != nil {
+		return err
+	}
+	if p := h.host.moves.sealed.Load(); p != nil {
+		h.n.clocks.readings.Store(p.ID(), clockReading{p.History(), p.clock, came})
+	}
+	return nil
+}
+
+// lacks says why the source still has to keep a partition, or nothing: it must serve here, and
+// the stores of all voters that are there must have what it held.
+func (m *mover) lacks(ctx context.Context, s *State, mv control.PartitionMove) string {
+	h, g := m.h, &s.Groups[mv.To-1]
+	p := h.host.partition(mv.Partition)
+	if p == nil || !mv.Decided || !control.HasMajority(s, g, "") {
+		return fmt.Sprintf("group %d does not serve it yet", h.id)
+	}
+	need := min(mv.Seq, p.Changelog().Last()) // less if the group has begun anew from stores
+	for _, r := range g.Replicas {
+		if r.Role != Voter || superseded(r, s) || isLost(s, r.Member) || control.IsAway(s, r.Member) {
+			continue
+		}
+		if has, keeps := storeReaches(ctx, h.n, r.Member, mv.Partition, need); keeps && !has {
+			return fmt.Sprintf("the store of member %s does not have it yet", r.Member)
+		}
+	}
+	return ""
+}
+
+// receive adopts a copy when the table names this group, and discards one whose move is over.
+func (m *mover) receive(l *leadership) error {
+	h := m.h
+	c, p := h.host.moves.copy.Load(), h.host.moves.sealed.Load()
+	s := h.n.control.State()
+	mv, _ := control.ScaleOf(s).MoveOf(h.id)
+	switch {
+	case c != nil && control.MoveIsOver(s, c.move):
+		return m.propose(h.ctx, l, &moveStep{kind: stepDiscard, move: c.move})
+	case p != nil && control.MoveIsOver(s, p.move):
+		return m.propose(h.ctx, l, &moveStep{kind: stepDiscard, move: p.move})
+	case p == nil || mv.ID != p.move || !mv.Decided:
+		return nil
+	}
+	if _, has := h.n.clocks.reading(p.ID()); p.leased && !has {
+		h.n.borrowReadings(h.ctx, mv.From)
+	}
+	if err := m.resume(l, stepAdopt, p); err != nil {
+		return err
+	}
+	logStep(h.log, mv, scale.StepAdopt)
+	return nil
+}
+
+func isLost(s *State, id MemberID) bool {
+	m, ok := s.Member(id)
+	return ok && m.State == Lost
+}

@@ -1,0 +1,72 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/scale"
+)
+
+// atStep is a log that calls a function when a member has done a step of a move.
+type atStep struct {
+	slog.Handler
+	do func(step string)
+}
+
+func (atStep) Enabled(context.Context, slog.Level) bool { return true }
+func (l atStep) WithAttrs([]slog.Attr) slog.Handler     { return l }
+
+func (l atStep) Handle(_ context.Context, r slog.Record) error {
+	if r.Message == scale.MoveMessage {
+		r.Attrs(func(step slog.Attr) bool {
+			l.do(step.Value.String())
+			return false
+		})
+	}
+	return nil
+}
+
+// Whichever step a cancellation meets, one group has the partition afterwards, with all that was
+// written at every step. Never do two serve it, or one that the table does not name.
+func TestACancellationAtEachStep(t *testing.T) {
+	var hook func(step string)
+	log := slog.New(atStep{slog.DiscardHandler, func(step string) { hook(step) }})
+	inRig(t, 1, NodeConfig{Groups: 2, Logger: log}, func(t *testing.T, g *rig, r *Router) {
+		n, id, p := g.nodes["a"], defaultSpace(t, r), at(r, "k")
+		var cancelAt, written atomic.Int64
+		hook = func(step string) {
+			go func() {
+				c := &Call{Partition: p, Ops: []space.Op{{Code: space.OpWrite, Space: id, Key: fmt.Append(nil, "{k}", written.Add(1))}}}
+				if r.Do(t.Context(), []*Call{c}); c.Err != nil {
+					t.Errorf("a write at %s: %v", step, c.Err)
+				}
+			}()
+			time.Sleep(10 * time.Millisecond)
+			if other := 3 - r.State().Table[p]; n.held(other).host.partition(p) != nil {
+				t.Errorf("at %s group %d serves the partition", step, other)
+			}
+			if step == scale.Steps[cancelAt.Load()] {
+				n.Control(t.Context(), &CancelMove{Partition: p})
+			}
+		}
+		for i, step := range scale.Steps {
+			cancelAt.Store(int64(i))
+			home := r.State().Table[p]
+			g.order(&MovePartition{Partition: p, To: 3 - home})
+			time.Sleep(time.Second)
+			if i >= slices.Index(scale.Steps, scale.StepDecide) {
+				home = 3 - home
+			}
+			has, other := n.held(home).host.partition(p), n.held(3-home).host
+			if r.State().Table[p] != home || has == nil || has.Count(id) != int(written.Load()) || other.holds(p) != nil || other.moves.sealed.Load() != nil {
+				t.Fatalf("cancelled at %s, group %d is not alone with %d entries: %+v", step, home, written.Load(), g.scale())
+			}
+		}
+	})
+}

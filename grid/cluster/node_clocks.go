@@ -1,0 +1,234 @@
+package cluster
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/codec"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+const (
+	// clocksEvery is how soon after a change of leaders a member reads the clocks of its
+	// partitions and writes their zeros down. It also bounds the question to a leader.
+	clocksEvery = 500 * time.Millisecond
+	// readingAge is when a clock is read again under one leader: no two run quite alike.
+	readingAge = time.Minute
+	// zerosFormat is the first byte of the record of zeros.
+	zerosFormat = 1
+)
+
+// clockStore is a Store that keeps one record for the clocks. With any other, leases go on
+// after a cold start where they stood.
+type clockStore interface {
+	// Clocks returns what KeepClocks was given last, or nil.
+	Clocks() ([]byte, error)
+	// KeepClocks returns when the record is durable.
+	KeepClocks(record []byte) error
+}
+
+// clocks is what a member knows of the clocks of its partitions, for when it comes to lead
+// them: see skipOutage.
+type clocks struct {
+	stored   map[space.PartitionID]storedZero // as at the start; never changed
+	written  map[space.PartitionID]storedZero // of watchClocks, and then of whoever closes
+	readings sync.Map                         // of clockReading, by space.PartitionID
+}
+
+// storedZero is a partition's Zero in an epoch.
+type storedZero struct {
+	Partition space.PartitionID
+	Epoch     space.Epoch
+	Zero      int64
+}
+
+// clockReading says that a partition's clock had come at least so far at a moment.
+type clockReading struct {
+	history space.History
+	clock   space.Time
+	at      time.Time
+}
+
+func (c *clocks) reading(p space.PartitionID) (clockReading, bool) {
+	v, _ := c.readings.Load(p)
+	r, ok := v.(clockReading)
+	return r, ok
+}
+
+// loadZeros reads what the store has, before any replica is opened.
+func (n *Node) loadZeros() {
+	store, ok := n.cfg.Store.(clockStore)
+	if !ok {
+		return
+	}
+	b, err := store.Clocks()
+	if err == nil {
+		n.clocks.stored, err = decodeZeros(b)
+	}
+	if err != nil {
+		n.log.Warn("after a cold start leases would go on where they stood", "err", err)
+	}
+	n.clocks.written = n.clocks.stored
+}
+
+func decodeZeros(b []byte) (map[space.PartitionID]storedZero, error) {
+	if len(b) == 0 {
+		return nil, nil
+	}
+	list := make([]storedZero, (len(b)-1)/binary.Size(storedZero{}))
+	if n, err := binary.Decode(b[1:], binary.LittleEndian, list); err != nil || b[0] != zerosFormat || n != len(b)-1 {
+		return nil, fmt.Errorf("cluster: the store's record of clocks, of format %d, does not read", b[0])
+	}
+	zeros := map[space.PartitionID]storedZero{}
+	for _, z := range list {
+		zeros[z.Partition] = z
+	}
+	return zeros, nil
+}
+
+// watchClocks keeps readings and stored zeros up to date until the member is closed.
+func (n *Node) watchClocks() {
+	type asked struct {
+		epoch space.Epoch
+		at    time.Time
+	}
+	last := map[GroupID]asked{}
+	ticker := time.NewTicker(clocksEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-n.ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		var all []*held
+		for g := range n.groups {
+			if h := n.held(GroupID(g)); h != nil {
+				all = append(all, h)
+			}
+		}
+		n.keepZeros(all)
+		for _, h := range all {
+			epoch := space.Epoch(0)
+			for _, p := range h.host.all() {
+				if p.Level() >= space.LevelExact {
+					epoch += p.facts.Load().epoch // also a partition that arrives changes the sum
+				}
+			}
+			if was := last[h.id]; epoch != 0 && (epoch != was.epoch || time.Since(was.at) > readingAge) && n.readClocks(h.id) {
+				last[h.id] = asked{epoch, time.Now()}
+			}
+		}
+	}
+}
+
+// readClocks asks the leader of a group for its clocks, and reports whether it has answered.
+func (n *Node) readClocks(g GroupID) bool {
+	ctx, cancel := context.WithTimeout(n.ctx, clocksEvery)
+	defer cancel()
+	greetings, err := router.Ask(ctx, n.router, g, Linearizable, func(ctx context.Context, s Service) ([]Greeting, error) {
+		return s.Hello(ctx, router.Own(n.control.State(), g))
+	})
+	if err != nil {
+		return false
+	}
+	now := time.Now()
+	for _, x := range greetings {
+		n.clocks.readings.Store(x.Partition, clockReading{x.History, x.Clock, now})
+	}
+	return true
+}
+
+// answerClocks answers borrowReadings.
+func (n *Node) answerClocks() []byte {
+	var list []Greeting
+	for p := range n.control.State().Table {
+		if r, ok := n.clocks.reading(space.PartitionID(p)); ok {
+			list = append(list, Greeting{Partition: space.PartitionID(p), History: r.history, Clock: r.clock.Add(time.Since(r.at))})
+		}
+	}
+	e := &codec.Encoder{}
+	codec.PutList(e, list, func(e *codec.Encoder, x *Greeting) {
+		e.Uint(uint64(x.Partition))
+		e.B = append(e.B, x.History[:]...)
+		e.Int(int64(x.Clock))
+	})
+	return e.B
+}
+
+// borrowReadings takes the readings that this member lacks from the first other replica of
+// a group that has some. It blocks for clocksEvery at most.
+func (n *Node) borrowReadings(ctx context.Context, id GroupID) {
+	s := n.control.State()
+	g, ok := s.Group(id)
+	if !ok {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, clocksEvery)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, other := range g.Replicas {
+		if other.Member == n.name {
+			continue
+		}
+		wg.Go(func() {
+			b, err := n.call(ctx, other.Member, rpc.CallClocks, nil)
+			now, d := time.Now(), &codec.Decoder{B: b}
+			list := codec.List(d, len(s.Table), func(d *codec.Decoder) (x Greeting) {
+				x.Partition = space.PartitionID(d.Uint(uint64(len(s.Table) - 1)))
+				d.Fixed(x.History[:])
+				x.Clock = space.Time(d.Int())
+				return x
+			})
+			if err != nil || d.Err != nil {
+				return
+			}
+			for _, x := range list {
+				if mv, moving := control.ScaleOf(s).MoveOf(id); s.Table[x.Partition] == id || moving && mv.Partition == x.Partition {
+					n.clocks.readings.LoadOrStore(x.Partition, clockReading{x.History, x.Clock, now})
+					cancel()
+				}
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// keepZeros writes the zeros of the replicas into the store if any is new. What fails is
+// done by the next call.
+func (n *Node) keepZeros(all []*held) {
+	store, ok := n.cfg.Store.(clockStore)
+	if !ok {
+		return
+	}
+	zeros := map[space.PartitionID]storedZero{}
+	maps.Copy(zeros, n.clocks.written)
+	for _, h := range all {
+		for id, p := range h.host.all() {
+			if level, f := p.Level(), p.facts.Load(); level >= space.LevelExact && (n.feeds.store.feeder(id) == h || n.feeds.store.feeder(id) == nil) {
+				zeros[id] = storedZero{id, f.epoch, f.wall}
+			}
+		}
+	}
+	if maps.Equal(zeros, n.clocks.written) {
+		return
+	}
+	list := slices.SortedFunc(maps.Values(zeros), func(a, b storedZero) int { return int(a.Partition) - int(b.Partition) })
+	b, err := binary.Append([]byte{zerosFormat}, binary.LittleEndian, list)
+	if err == nil {
+		err = store.KeepClocks(b)
+	}
+	if err != nil {
+		n.log.Debug("the clocks are not written down yet", "err", err)
+		return
+	}
+	n.clocks.written = zeros
+}

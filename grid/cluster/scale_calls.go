@@ -1,0 +1,106 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// callMember is Node.call for any member, also this one.
+func callMember(ctx context.Context, n *Node, to MemberID, kind uint8, body []byte) ([]byte, error) {
+	if to == n.name {
+		return scaleCalls{n}.answer(ctx, kind, body)
+	}
+	return n.call(ctx, to, kind, body)
+}
+
+// askMember asks a question that is answered from memory. These are rare, and travel as JSON, to
+// which later releases can add.
+func askMember[T any](ctx context.Context, n *Node, to MemberID, kind uint8, question any) (answer T, err error) {
+	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
+	defer cancel()
+	b, err := json.Marshal(question)
+	if err == nil {
+		b, err = callMember(ctx, n, to, kind, b)
+	}
+	if err == nil {
+		err = json.Unmarshal(b, &answer)
+	}
+	return answer, err
+}
+
+// answerWith answers askMember.
+func answerWith[Q, A any](body []byte, answer func(Q) A) ([]byte, error) {
+	var q Q
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, rpc.Malformed(err)
+	}
+	return json.Marshal(answer(q))
+}
+
+// scaleCalls answers what members ask each other about copies and absences.
+type scaleCalls struct{ n *Node }
+
+func (c scaleCalls) answer(ctx context.Context, kind uint8, body []byte) ([]byte, error) {
+	n := c.n
+	switch kind {
+	case rpc.CallRoom:
+		return answerWith(body, n.intake.lack)
+	case rpc.CallSurvey:
+		return json.Marshal(surveyor{n}.own(ctx))
+	case rpc.CallReach:
+		return answerWith(body, func(id MemberID) bool { return answers(ctx, n, id) })
+	case rpc.CallFarewell:
+		return answerWith(body, n.dismissal.hear)
+	case rpc.CallKept:
+		return answerWith(body, c.kept)
+	}
+	q, err := decodeArrival(body)
+	if err != nil {
+		return nil, rpc.Malformed(err)
+	}
+	h, l, err := n.leading(q.group)
+	if err != nil {
+		return nil, err
+	}
+	a, err := h.mover.answer(ctx, l, q)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(a)
+}
+
+// keptAnswer is how far a member's store is with a partition.
+type keptAnswer struct {
+	Store bool      `json:"store"` // there is one
+	Fed   bool      `json:"fed"`   // it follows the partition
+	Seq   space.Seq `json:"seq"`
+}
+
+func (c scaleCalls) kept(p space.PartitionID) (a keptAnswer) {
+	if a.Store = c.n.cfg.Store != nil; a.Store {
+		a.Seq, a.Fed = c.n.cfg.Store.Watermarks()[p]
+	}
+	return a
+}
+
+// storeReaches reports whether a member's store has a partition up to a change, and whether the
+// member keeps a store. One that does not answer may.
+func storeReaches(ctx context.Context, n *Node, m MemberID, p space.PartitionID, seq space.Seq) (has, keeps bool) {
+	a, err := askMember[keptAnswer](ctx, n, m, rpc.CallKept, p)
+	return err == nil && a.Fed && a.Seq >= seq, err != nil || a.Store
+}
+
+// reachTime is how long a member may take to show that it is there.
+const reachTime = time.Second
+
+// answers reports whether a member of this cluster answers this one.
+func answers(ctx context.Context, n *Node, id MemberID) bool {
+	ctx, cancel := context.WithTimeout(ctx, reachTime)
+	defer cancel()
+	a, err := n.probe(ctx, id, probe{})
+	return err == nil && a.Member.ID == id && (a.Cluster.IsZero() || a.Cluster == n.control.State().Cluster)
+}

@@ -1,0 +1,217 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/scale"
+)
+
+// status answers Inspect("scale").
+func (sv surveyor) status(ctx context.Context) (*scale.Status, error) {
+	agreed := sv.n.agree(ctx) == nil
+	s := sv.n.control.State()
+	if !s.Formed() {
+		return nil, fmt.Errorf("%w: this member belongs to no cluster yet", ErrUnavailable)
+	}
+	return scaleStatus(s, sv.all(ctx, s), agreed), nil
+}
+
+// scaleReport is a scale.Status in the making.
+type scaleReport struct {
+	scale.Status
+	s   *State
+	x   *control.Scale
+	all surveys
+}
+
+// scaleStatus says how a cluster stands. Its plan comes from the functions that leaders and
+// steward act by. agreed says that the control group has confirmed the state.
+func scaleStatus(s *State, all surveys, agreed bool) *scale.Status {
+	r := &scaleReport{s: s, x: control.ScaleOf(s), all: all}
+	r.Status = scale.Status{Settled: true, WantedCopies: s.Copies, Settings: r.settings(), Moved: r.x.Moved, Copies: []scale.Copy{}, Plan: []scale.Step{}, Notes: []string{}}
+	if !agreed {
+		r.troublef("the control group has no leader: nothing can change until most of %v run (if they are gone for good, start cold from the stores: docs/scale.md)", s.Voters())
+	}
+	if s.Level < space.LevelManaged {
+		r.notef("losses are not repaired and partitions do not move before the upgrade is finished (spacegrid upgrade status)")
+	}
+	weights, _ := all.weights(s)
+	for i := range s.Groups {
+		r.group(&s.Groups[i], weights)
+	}
+	for i := range s.Members {
+		r.member(&s.Members[i])
+	}
+	r.planReplicas()
+	r.planPartitions(weights)
+	r.Hot = control.Hot(len(s.Groups), weights)
+	for _, p := range r.Hot {
+		r.notef("partition %d alone gets %.0f commands a second: no move can help that, only keys that spread", p, weights[p].Load)
+	}
+	if last := r.x.GivenUp; last.ID != 0 {
+		r.notef("the last move, of partition %d, was given up: %s", last.Partition, last.Reason)
+	}
+	r.Settled = r.Settled && len(r.Copies)+len(r.Plan) == 0
+	return &r.Status
+}
+
+func (r *scaleReport) notef(format string, args ...any) {
+	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
+}
+
+func (r *scaleReport) troublef(format string, args ...any) {
+	r.Settled = false
+	r.notef(format, args...)
+}
+
+func (r *scaleReport) planf(size int64, format string, args ...any) {
+	r.Plan = append(r.Plan, scale.Step{What: fmt.Sprintf(format, args...), Bytes: size})
+}
+
+func (r *scaleReport) settings() scale.Settings {
+	p := r.x.Pace()
+	v := scale.Settings{
+		Groups: strconv.Itoa(control.WantedGroups(r.s)), Moves: scale.Auto, CopyRate: p.CopyRate,
+		LostAfter: p.LostAfter.String(), GrowAfter: p.GrowAfter.String(), ShrinkAfter: p.ShrinkAfter.String(),
+	}
+	if r.x.Follow {
+		v.Groups = scale.Auto
+	}
+	if r.x.Manual {
+		v.Moves = scale.Manual
+	}
+	if p.LostAfter < 0 {
+		v.LostAfter = scale.Never
+	}
+	return v
+}
+
+func (r *scaleReport) group(g *Group, weights []control.Weight) {
+	led := r.all.group(g.ID)
+	v := scale.Group{Group: int(g.ID), Leader: string(led.leader), Voters: append([]string{}, led.Voters...)}
+	for _, p := range r.s.PartitionsOf(g.ID) {
+		v.Partitions++
+		v.Bytes += weights[p].Bytes
+		v.Commands += weights[p].Load
+	}
+	r.Groups = append(r.Groups, v)
+	switch {
+	case !control.HasMajority(r.s, g, "") && v.Leader == "":
+		r.troublef("group %d has no majority: bring a member of it back (if they are gone for good, start cold from the stores: docs/scale.md)", g.ID)
+	case v.Leader == "":
+		r.troublef("no leader of group %d answers", g.ID)
+	case led.Waits != "":
+		r.troublef("group %d waits: %s", g.ID, led.Waits)
+	case len(led.Voters) != len(g.Replicas) || led.leader != g.Replicas[0].Member:
+		r.Settled = false
+	}
+	for _, learner := range g.Replicas {
+		if learner.Role != Learner {
+			continue
+		}
+		c := scale.Copy{Waits: "the member does not answer"}
+		if its := r.all[learner.Member]; its != nil {
+			if c = its.Snapshots[g.ID]; c.Total > 0 && c.Done == c.Total {
+				c.Waits = "it has the snapshot, and catches up with the log"
+			}
+		}
+		c.Kind, c.Group, c.Member, c.Total = scale.OfReplica, int(g.ID), string(learner.Member), cmp.Or(c.Total, v.Bytes)
+		r.Copies = append(r.Copies, c)
+	}
+	if m, ok := r.x.MoveOf(g.ID); ok && m.From == g.ID {
+		c := led.Leaving
+		c.Kind, c.Group, c.From, c.Partition = scale.OfPartition, int(m.To), int(m.From), new(int(m.Partition))
+		r.Copies = append(r.Copies, c)
+	}
+}
+
+func (r *scaleReport) member(m *Member) {
+	v := scale.Member{Name: string(m.ID), State: scale.Active, Zone: m.Zone, Voter: m.Voter, Replicas: []int{}, Leads: []int{}}
+	for i, g := range r.Groups {
+		if _, holds := r.s.Groups[i].Replica(m.ID); holds || slices.Contains(g.Voters, v.Name) {
+			v.Replicas = append(v.Replicas, g.Group)
+		}
+		if g.Leader == v.Name {
+			v.Leads = append(v.Leads, g.Group)
+		}
+	}
+	switch {
+	case m.State == Active:
+	case m.State == Lost:
+		v.State = scale.Lost
+	case slices.Contains(r.x.Departing, m.ID):
+		v.State, r.Settled = scale.Leaving, false
+	case m.Voter || len(v.Replicas) > 0:
+		v.State = scale.Draining
+	default:
+		v.State = scale.Drained
+	}
+	switch a, absent := control.AbsenceOf(r.s, m.ID); {
+	case absent && a.Problem != "":
+		v.Problem = a.Problem
+		r.troublef("member %s gets no copies for now: %s", m.ID, a.Problem)
+	case absent:
+		v.AwaySince = time.Unix(a.Since, 0).UTC()
+		if why := control.WhyKept(r.s, m.ID); why != "" {
+			r.troublef("member %s is away and is not declared lost: %s", m.ID, why)
+		} else {
+			r.troublef("member %s is away and is declared lost after %v (sooner: spacegrid member lost %[1]s)", m.ID, r.x.Pace().LostAfter)
+		}
+	case r.all[m.ID] == nil && m.State != Lost:
+		r.troublef("member %s does not answer", m.ID)
+	}
+	if its := r.all[m.ID]; its != nil {
+		v.Received = its.Received
+	}
+	r.Members = append(r.Members, v)
+}
+
+func (r *scaleReport) planReplicas() {
+	if want := slices.Sorted(slices.Values(DesiredVoters(r.s))); !slices.Equal(want, r.s.Voters()) {
+		r.planf(0, "let %v vote in the control group", want)
+	}
+	for _, m := range Desired(r.s) {
+		for _, add := range m.Add {
+			r.planf(r.Groups[m.Group-1].Bytes, "copy group %d to member %s", m.Group, add.Member)
+		}
+		for _, gone := range m.Remove {
+			r.planf(0, "take group %d from member %s", m.Group, gone.Member)
+		}
+		if leader := m.Want[0].Member; leader != r.s.Groups[m.Group-1].Replicas[0].Member {
+			r.planf(0, "let member %s lead group %d", leader, m.Group)
+		}
+	}
+}
+
+func (r *scaleReport) planPartitions(weights []control.Weight) {
+	want, have := control.WantedGroups(r.s), len(r.s.Groups)
+	moves := control.Balance(r.s, want, weights)
+	switch pace := r.x.Pace(); {
+	case r.s.Level < space.LevelManaged, want == have && !r.x.Uneven && !control.Pays(r.s, weights, moves):
+		return
+	case whyStill(r.s) != "":
+		r.notef("groups and partitions wait: %s", whyStill(r.s))
+	case want > have && r.x.Follow:
+		r.notef("groups are added once the number of members has been steady for %v", pace.GrowAfter)
+	case want < have && r.x.Follow && len(r.x.Moves) == 0:
+		r.notef("groups are retired once the number of members has been steady for %v", pace.ShrinkAfter)
+	case want == have && !r.x.Uneven:
+		r.notef("partitions move if the groups stay this uneven for %v", unevenTime)
+	}
+	for g := have + 1; g <= want; g++ {
+		r.planf(0, "add group %d", g)
+	}
+	for _, m := range moves {
+		r.planf(weights[m.Partition].Bytes, "move partition %d from group %d to %d", m.Partition, m.From, m.To)
+	}
+	for g := have; g > want; g-- {
+		r.planf(0, "retire group %d", g)
+	}
+}

@@ -1,0 +1,114 @@
+package cluster
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"math"
+	"slices"
+	"sync"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/codec"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/backoff"
+)
+
+// register keeps the users of a closed grid in the control state.
+type register struct{ n *Node }
+
+var _ access.Register = register{}
+
+func (r register) Roster() string                    { return control.Access(r.n.control.State()) }
+func (r register) Changed() <-chan struct{}          { return r.n.states.Heard() }
+func (r register) Confirm(ctx context.Context) error { return r.n.agree(ctx) }
+
+func (r register) Swap(ctx context.Context, old, next string) error {
+	reply, err := r.n.decide(ctx, &control.SetAccess{Before: sha256.Sum256([]byte(old)), Text: next})
+	if err != nil || reply.Code == CodeConflict {
+		return err
+	}
+	return reply.Err()
+}
+
+func (r register) Spread(ctx context.Context, drain bool) []string {
+	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
+	defer cancel()
+	s := r.n.control.State()
+	unreached := make([]string, len(s.Members))
+	body := append(binary.AppendUvarint(nil, s.Version), 0)
+	if drain {
+		body[len(body)-1] = 1
+	}
+	var wg sync.WaitGroup
+	for i, m := range s.Members {
+		if m.State == Lost {
+			continue
+		}
+		wg.Go(func() {
+			var err error
+			if m.ID == r.n.name {
+				err = r.enforce(ctx, body)
+			} else {
+				_, err = r.n.call(ctx, m.ID, rpc.CallEnforce, body)
+			}
+			if err != nil {
+				unreached[i] = string(m.ID)
+			}
+		})
+	}
+	wg.Wait()
+	return slices.DeleteFunc(unreached, func(name string) bool { return name == "" })
+}
+
+// enforce is the other end of Spread.
+func (r register) enforce(ctx context.Context, body []byte) error {
+	d := &codec.Decoder{B: body}
+	version, drain := d.Uint(codec.NoLimit), d.Uint(1) == 1
+	if err := d.Done(); err != nil {
+		return rpc.Malformed(err)
+	}
+	err := r.n.reach(ctx, version)
+	r.n.closure.gate.Sync()
+	for _, g := range r.n.control.State().Groups {
+		if h := r.n.held(g.ID); h != nil && drain && err == nil {
+			err = h.awaitPrepared(ctx)
+		}
+	}
+	return err
+}
+
+// awaitPrepared waits for the end of the transactions that are prepared now. Rights are checked
+// when one is prepared, and not again at its commit.
+func (h *held) awaitPrepared(ctx context.Context) error {
+	var open map[space.TxnID]bool
+	for pause := backoff.Min; ; pause = backoff.Next(pause) {
+		still := map[space.TxnID]bool{}
+		err := h.inspect(ctx, func() {
+			for _, p := range h.host.withFrozen() {
+				for _, t := range p.Lapsed(math.MaxInt64, space.MaxPrepared) {
+					if open == nil || open[t.Txn] {
+						still[t.Txn] = true
+					}
+				}
+			}
+		})
+		if err != nil || len(still) == 0 {
+			return err
+		}
+		if open = still; !backoff.Pause(ctx, pause) {
+			return ctx.Err()
+		}
+	}
+}
+
+// stateChanged tells those who wait for another control state. A member without certificates
+// whose log turns out to be that of a closed grid ends.
+func (n *Node) stateChanged() {
+	if n.cfg.Security == nil && control.Access(n.control.State()) != "" {
+		n.closure.missing.Do(func() { n.unreadable(access.ErrClosedGrid) })
+	}
+	n.states.Ring()
+}

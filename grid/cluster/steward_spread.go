@@ -1,0 +1,137 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+const (
+	// weighEvery is how often the partitions of a quiet cluster are weighed, and unevenTime how
+	// long moves must have been worth it before they are made.
+	weighEvery = 30 * time.Second
+	unevenTime = 5 * time.Minute
+	// restTime is how long a partition stays where it was moved, unless the groups change.
+	restTime = 10 * time.Minute
+	// firstSetback is the pause after a move was given up. It doubles up to restTime.
+	firstSetback = 5 * time.Second
+)
+
+// spreader makes the number of groups follow that of the members, and spreads the partitions
+// over them. It belongs to a steward, and takes one step in a round.
+type spreader struct {
+	n *Node
+
+	want   int       // groups
+	steady time.Time // since when
+
+	weighed time.Time
+	pays    time.Time // since when moves have been worth it; zero: they are not
+	moved   map[space.PartitionID]time.Time
+
+	givenUp uint64 // the last move that was
+	setback time.Duration
+	resume  time.Time
+}
+
+func (sp *spreader) round(ctx context.Context) error {
+	n, s, now := sp.n, sp.n.control.State(), time.Now()
+	x, have := control.ScaleOf(s), len(s.Groups)
+	if want := control.WantedGroups(s); want != sp.want {
+		sp.want, sp.steady = want, now
+		clear(sp.moved)
+	}
+	sp.noteSetback(x.GivenUp, now)
+	delay := x.Pace().GrowAfter
+	if sp.want < have {
+		delay = x.Pace().ShrinkAfter
+	}
+	missing := slices.ContainsFunc(keptMembers(s), func(id MemberID) bool { return !n.seemsAlive(id) })
+	if missing || whyStill(s) != "" || now.Before(sp.resume) || x.Follow && sp.want != have && now.Sub(sp.steady) < delay {
+		return nil
+	}
+	retire := &control.RetireGroup{Group: GroupID(have)}
+	switch {
+	case sp.want > have:
+		n.log.Info("a group is added", "group", have+1)
+		return n.settle(ctx, &control.AddGroup{Group: GroupID(have + 1)})
+	case sp.want < have && control.Try(s, retire).Code == OK:
+		n.log.Info("a group is retired", "group", have)
+		return n.settle(ctx, retire)
+	case sp.want < have, x.Uneven, have > 1 && now.Sub(cmp.Or(sp.weighed, sp.steady)) >= weighEvery:
+		sp.weighed = now
+		return sp.spread(ctx, s)
+	}
+	return nil
+}
+
+// whyStill says why groups and partitions stay as they are for now, or nothing.
+func whyStill(s *State) string {
+	switch x := control.ScaleOf(s); {
+	case x.Manual:
+		return "moves are manual (spacegrid scale set --moves auto)"
+	case len(x.Away) > 0:
+		return fmt.Sprintf("member %s takes no copies", x.Away[0].Member)
+	case !allBegun(s):
+		return "a group has yet to begin"
+	case len(Desired(s)) > 0:
+		return "replicas move first"
+	}
+	return ""
+}
+
+func (sp *spreader) noteSetback(last control.GivenUp, now time.Time) {
+	switch last.ID {
+	case 0:
+		sp.setback = 0
+	case sp.givenUp:
+	default:
+		sp.setback = min(max(2*sp.setback, firstSetback), restTime)
+		sp.givenUp, sp.resume = last.ID, now.Add(sp.setback)
+		delete(sp.moved, last.Partition)
+	}
+}
+
+// spread begins the first move of the plan whose turn it is.
+func (sp *spreader) spread(ctx context.Context, s *State) error {
+	n, x := sp.n, control.ScaleOf(s)
+	weights, whole := surveyor{n}.all(ctx, s).weights(s)
+	if !whole {
+		return errOpen
+	}
+	for p, at := range sp.moved {
+		weights[p].Stays = weights[p].Stays || time.Since(at) < restTime
+	}
+	moves := control.Balance(s, sp.want, weights)
+	if !x.Uneven && sp.want == len(s.Groups) {
+		if !control.Pays(s, weights, moves) {
+			sp.pays = time.Time{}
+		} else if sp.pays = cmp.Or(sp.pays, time.Now()); time.Since(sp.pays) >= unevenTime {
+			sp.pays = time.Time{}
+			return n.settle(ctx, &control.SetUneven{Uneven: true})
+		}
+		return nil
+	}
+	if len(moves)+len(x.Moves) == 0 {
+		return n.settle(ctx, &control.SetUneven{})
+	}
+	if x.GivenUp.ID != 0 { // those that cannot move must not hold up the others
+		rand.Shuffle(len(moves), func(i, j int) { moves[i], moves[j] = moves[j], moves[i] })
+	}
+	for _, m := range moves {
+		if c := (&MovePartition{Partition: m.Partition, To: m.To}); control.Try(s, c).Code == OK {
+			err := n.settle(ctx, c)
+			if err == nil {
+				sp.moved[m.Partition] = time.Now()
+			}
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,140 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/scale"
+)
+
+// loadWindow is the least time over which the commands of a partition are counted.
+const loadWindow = 10 * time.Second
+
+// survey is what one member tells of the groups that it leads and the copies that it receives.
+type survey struct {
+	Leads     map[GroupID]groupSurvey `json:"leads"`
+	Snapshots map[GroupID]scale.Copy  `json:"snapshots"`
+	Received  int64                   `json:"received"`
+}
+
+type groupSurvey struct {
+	Term    uint64                               `json:"term"`
+	Weights map[space.PartitionID]control.Weight `json:"weights"`
+	Voters  []string                             `json:"voters"` // as raft has them
+	Waits   string                               `json:"waits"`  // why its replicas do not change
+	Leaving scale.Copy                           `json:"leaving"`
+
+	leader MemberID
+}
+
+// weigher weighs the partitions of a leadership. It is used while nothing is applied.
+type weigher struct {
+	at    time.Time
+	loads map[space.PartitionID]float64
+}
+
+// weigh returns nil if the group is closing or ctx has ended.
+func (m *weigher) weigh(ctx context.Context, h *held) (weights map[space.PartitionID]control.Weight) {
+	_ = h.group.Inspect(ctx, func() {
+		all := h.host.withFrozen()
+		if since := time.Since(m.at); since >= loadWindow {
+			m.loads = map[space.PartitionID]float64{}
+			for id, p := range all {
+				if !m.at.IsZero() {
+					m.loads[id] = float64(p.commands) / since.Seconds()
+				}
+				p.commands = 0
+			}
+			m.at = time.Now()
+		}
+		weights = map[space.PartitionID]control.Weight{}
+		for id, p := range all {
+			weights[id] = control.Weight{Bytes: p.Status().Bytes, Load: m.loads[id], Stays: p.spilled()}
+		}
+	})
+	return weights
+}
+
+// surveyor gathers surveys.
+type surveyor struct{ n *Node }
+
+func (sv surveyor) own(ctx context.Context) *survey {
+	n := sv.n
+	own := &survey{Leads: map[GroupID]groupSurvey{}, Snapshots: map[GroupID]scale.Copy{}, Received: n.intake.received.Load()}
+	for _, g := range n.control.State().Groups {
+		if r, ok := g.Replica(n.name); ok && r.Role == Learner {
+			own.Snapshots[g.ID] = n.intake.snapshots[g.ID].view()
+		}
+		h, l, err := n.leading(g.ID)
+		if err != nil {
+			continue
+		}
+		led := groupSurvey{Term: l.term, Weights: l.weigher.weigh(ctx, h), Leaving: h.mover.progress.view()}
+		for id, votes := range h.members() {
+			if votes {
+				led.Voters = append(led.Voters, id.Member)
+			}
+		}
+		slices.Sort(led.Voters)
+		if why := l.exchange.waits.Load(); why != nil {
+			led.Waits = *why
+		}
+		own.Leads[g.ID] = led
+	}
+	return own
+}
+
+// surveys are those of the members that have answered.
+type surveys map[MemberID]*survey
+
+// all asks every member that is not known to be gone.
+func (sv surveyor) all(ctx context.Context, s *State) surveys {
+	ctx, cancel := context.WithTimeout(ctx, reachTime)
+	defer cancel()
+	all := surveys{}
+	var mu sync.Mutex // guards all
+	var wg sync.WaitGroup
+	for _, id := range keptMembers(s) {
+		if control.IsAway(s, id) {
+			continue
+		}
+		wg.Go(func() {
+			if its, err := askMember[survey](ctx, sv.n, id, rpc.CallSurvey, nil); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				all[id] = &its
+			}
+		})
+	}
+	wg.Wait()
+	return all
+}
+
+// group returns what the newest leader of a group has said.
+func (all surveys) group(g GroupID) (newest groupSurvey) {
+	for id, its := range all {
+		if led := its.Leads[g]; led.Term > newest.Term {
+			newest = led
+			newest.leader = id
+		}
+	}
+	return newest
+}
+
+// weights returns those of all partitions, and whether each is known.
+func (all surveys) weights(s *State) (weights []control.Weight, whole bool) {
+	weights, known := make([]control.Weight, len(s.Table)), make([]bool, len(s.Table))
+	for _, g := range s.Groups {
+		for p, w := range all.group(g.ID).Weights {
+			if int(p) < len(weights) && (!known[p] || s.Table[p] == g.ID) {
+				weights[p], known[p] = w, true
+			}
+		}
+	}
+	return weights, !slices.Contains(known, false)
+}

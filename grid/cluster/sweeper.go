@@ -1,0 +1,84 @@
+package cluster
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// sweepEvery is how often a member looks for what it keeps of the past. It removes what it has
+// found twice in a row: by then no batch is on its way to the store any more.
+const sweepEvery = 30 * time.Second
+
+// sweptStore is a Store that can forget a partition which is not attached.
+type sweptStore interface {
+	Forget(p space.PartitionID) error
+}
+
+// sweeper frees the store of partitions that have left this member, and gossip of members that
+// have left the cluster. It is one goroutine.
+type sweeper struct {
+	n     *Node
+	stray map[space.PartitionID]bool // at the last look
+	table uint64                     // version at which there was none
+}
+
+func (sw *sweeper) run() {
+	n := sw.n
+	for n.rest(sweepEvery, nil, nil); n.ctx.Err() == nil; n.rest(sweepEvery, nil, nil) {
+		s := n.control.State()
+		if s.Level < space.LevelManaged || n.gossip == nil {
+			continue
+		}
+		for _, p := range n.gossip.Members() {
+			if _, known := s.Member(p.Member); !known {
+				n.gossip.Forget(p.Member)
+			}
+		}
+		if store, ok := n.cfg.Store.(sweptStore); ok && s.TableVersion != sw.table {
+			if err := sw.sweep(store); err != nil && n.ctx.Err() == nil {
+				n.log.Debug("the store is not swept yet", "err", err)
+			}
+		}
+	}
+}
+
+func (sw *sweeper) sweep(store sweptStore) error {
+	n := sw.n
+	if err := n.agree(n.ctx); err != nil {
+		return err
+	}
+	s := n.control.State()
+	stored, err := n.stored(n.ctx)
+	if err != nil || stored.Cluster != s.Cluster || !allBegun(s) {
+		return err
+	}
+	before := sw.stray
+	sw.stray = map[space.PartitionID]bool{}
+	for _, p := range stored.Partitions {
+		g := &s.Groups[s.Table[p.ID]-1]
+		if _, mine := g.Replica(n.name); mine {
+			continue
+		}
+		sw.stray[p.ID] = n.feeds.store.feeder(p.ID) == nil
+		lacking := func(r Replica) bool {
+			has, _ := storeReaches(n.ctx, n, r.Member, p.ID, p.Position.Seq)
+			return !has
+		}
+		if !before[p.ID] || slices.ContainsFunc(g.Replicas, lacking) {
+			continue
+		}
+		n.feeds.store.unfed(p.ID, func() {
+			if n.control.State().TableVersion == s.TableVersion {
+				err = errors.Join(err, store.Forget(p.ID))
+				n.log.Info("the store forgets a partition that other members have", "partition", p.ID)
+			}
+		})
+	}
+	if len(sw.stray) == 0 {
+		sw.table = s.TableVersion
+	}
+	return err
+}

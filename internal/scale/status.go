@@ -1,0 +1,137 @@
+package scale
+
+import (
+	"slices"
+	"time"
+)
+
+// Status is a member's answer to Inspect("scale"). It is about the whole cluster.
+type Status struct {
+	// Settled says that nobody is away, and that nothing is under way or planned.
+	Settled  bool     `json:"settled"`
+	Settings Settings `json:"settings"`
+	// WantedCopies is how many voters each group is to have.
+	WantedCopies int      `json:"wanted_copies"`
+	Members      []Member `json:"members"`
+	Groups       []Group  `json:"groups"`
+	Copies       []Copy   `json:"copies"`
+	Plan         []Step   `json:"plan"`
+	// Hot are the partitions that get more commands than a whole group should.
+	Hot []int `json:"hot"`
+	// Notes say what holds the plan up, and what an operator could do.
+	Notes []string `json:"notes"`
+	// Moved counts the moves of partitions since the cluster was formed or started cold.
+	Moved uint64 `json:"moved"`
+}
+
+// Settings are those of the whole cluster, as operators write them. In a request, an empty
+// one stays as it is.
+type Settings struct {
+	Groups      string `json:"groups,omitempty"`       // a number, or "auto"
+	LostAfter   string `json:"lost_after,omitempty"`   // a duration, or "never"
+	GrowAfter   string `json:"grow_after,omitempty"`   // a duration
+	ShrinkAfter string `json:"shrink_after,omitempty"` // a duration
+	CopyRate    int64  `json:"copy_rate,omitempty"`    // bytes per second and receiving member
+	Moves       string `json:"moves,omitempty"`        // "auto" or "manual"
+}
+
+// Words of Settings.
+const (
+	Auto   = "auto"
+	Manual = "manual"
+	Never  = "never"
+)
+
+// Member is one member of the cluster.
+type Member struct {
+	Name      string    `json:"name"`
+	State     string    `json:"state"`
+	AwaySince time.Time `json:"away_since,omitzero"`
+	// Problem is why it gets no new copies though it answers.
+	Problem  string `json:"problem,omitempty"`
+	Zone     string `json:"zone,omitempty"`
+	Voter    bool   `json:"voter"` // in the control group
+	Replicas []int  `json:"replicas"`
+	Leads    []int  `json:"leads"`
+	// Received counts the bytes of snapshots and partitions sent to it since its start.
+	Received int64 `json:"received_bytes"`
+}
+
+// States of a Member.
+const (
+	Active   = "active"
+	Draining = "draining"
+	Drained  = "drained" // it holds nothing any more
+	Leaving  = "leaving" // it is drained, and removed then
+	Lost     = "lost"
+)
+
+// Group is one group that carries partitions.
+type Group struct {
+	Group      int      `json:"group"`
+	Leader     string   `json:"leader"` // empty: none has answered
+	Voters     []string `json:"voters"`
+	Partitions int      `json:"partitions"`
+	Bytes      int64    `json:"bytes"`
+	Commands   float64  `json:"commands_per_second"`
+}
+
+// Copy is a replica or a partition on its way.
+type Copy struct {
+	Kind      string `json:"kind"`
+	Group     int    `json:"group"`            // where it arrives
+	Member    string `json:"member,omitempty"` // of a replica
+	Partition *int   `json:"partition,omitempty"`
+	From      int    `json:"from,omitempty"` // the group that a partition leaves
+	Step      string `json:"step,omitempty"`
+	Done      int64  `json:"bytes_done"`
+	Total     int64  `json:"bytes_total"` // of a partition an estimate
+	Rate      int64  `json:"bytes_per_second"`
+	Left      int64  `json:"seconds_left"`
+	Waits     string `json:"waits,omitempty"`
+}
+
+// Kinds of a Copy.
+const (
+	OfReplica   = "replica"
+	OfPartition = "partition"
+)
+
+// Step is one thing that the cluster is going to do.
+type Step struct {
+	What  string `json:"what"`
+	Bytes int64  `json:"bytes"` // that it copies, about
+}
+
+// The steps of a partition's move, in order. Members log each with MoveMessage when it is done.
+const (
+	StepBegin   = "begin"
+	StepCopy    = "copy"
+	StepCatchUp = "catch-up"
+	StepCompare = "compare"
+	StepFreeze  = "freeze"
+	StepSeal    = "seal"
+	StepDecide  = "decide"
+	StepAdopt   = "adopt"
+	StepDrop    = "drop"
+
+	MoveMessage = "a partition moves"
+)
+
+// Steps lists them.
+var Steps = []string{StepBegin, StepCopy, StepCatchUp, StepCompare, StepFreeze, StepSeal, StepDecide, StepAdopt, StepDrop}
+
+// DoneWith reports whether the cluster needs a member no more: it holds nothing, is removed if
+// it was to leave, and no replica is missing in its place.
+func (s *Status) DoneWith(name string) bool {
+	active := 0
+	for _, m := range s.Members {
+		if m.Name == name && (m.State != Drained && m.State != Lost || m.Voter || len(m.Replicas) > 0) {
+			return false
+		}
+		if m.State == Active {
+			active++
+		}
+	}
+	return !slices.ContainsFunc(s.Groups, func(g Group) bool { return len(g.Voters) < min(s.WantedCopies, active) })
+}
