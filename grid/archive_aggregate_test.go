@@ -16,6 +16,7 @@ import (
 // of a space with a memory limit once, through every member, while entries are brought
 // back and archived again. Without it those in the archive are missing.
 func TestAnAggregateCanIncludeTheArchive(t *testing.T) {
+	t.Parallel()
 	v := openVault(t)
 	orders := v.overflow(t)
 	ctx, stop := context.WithCancel(v.ctx)

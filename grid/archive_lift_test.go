@@ -30,6 +30,7 @@ func (v *vault) overflow(t *testing.T) space.Definition {
 // queries and aggregates see every entry without asking for the archive. The entries
 // come back into memory by themselves, and can be taken by a filter then.
 func TestALiftedMemoryLimit(t *testing.T) {
+	t.Parallel()
 	v := openVault(t)
 	v.overflow(t)
 	if _, err := v.members[0].AlterSpace(v.ctx, "orders", grid.Alteration{MemoryLimit: new(int64)}); err != nil {
@@ -65,6 +66,7 @@ func TestALiftedMemoryLimit(t *testing.T) {
 // refused in a space with a memory limit, wherever its matches are, and whether it waits
 // or not: it never says that there is none.
 func TestAFilterHandsNothingOutOfAnArchive(t *testing.T) {
+	t.Parallel()
 	v := openVault(t)
 	v.overflow(t)
 	g := v.members[0]
@@ -87,6 +89,7 @@ func TestAFilterHandsNothingOutOfAnArchive(t *testing.T) {
 // TestPagesHaveTheArchive: going through a space with a memory limit page by page, as SCAN
 // and KEYS do, meets every entry exactly once, also those in the archive.
 func TestPagesHaveTheArchive(t *testing.T) {
+	t.Parallel()
 	v := openVault(t)
 	v.fill(0, 0, 3*vaultEntries) // more than a page has of each partition
 	v.settles()

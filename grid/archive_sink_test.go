@@ -26,6 +26,7 @@ func (c *counted) BeginResync(ctx context.Context, to datapump.Target) (datapump
 // what rests in the stores too, while the space is written, with one image of each
 // partition: the stores are always a little behind, and they are waited for.
 func TestANewSinkGetsTheArchive(t *testing.T) {
+	t.Parallel()
 	sink := &counted{Memory: sinktest.NewMemory()}
 	v := openVault(t, func(c *grid.Config) { c.Sinks = map[string]grid.SinkKind{"counted": kind(sink)} })
 	v.fill(0, 0, vaultEntries)
@@ -59,6 +60,7 @@ func TestANewSinkGetsTheArchive(t *testing.T) {
 // TestAllStoresAnew: the stores of all members are replaced at once, while the space is
 // written. Each needs what another one has, so they must go on following meanwhile.
 func TestAllStoresAnew(t *testing.T) {
+	t.Parallel()
 	v := openVault(t)
 	v.fill(0, 0, vaultEntries)
 	v.settles()

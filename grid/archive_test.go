@@ -172,6 +172,7 @@ func (v *vault) settles() {
 // entry all the same, through every member, whatever is done with those in the archive;
 // also on a member that has lost its store, and after a start from stores alone.
 func TestASpaceLargerThanItsMemory(t *testing.T) {
+	t.Parallel()
 	v := openVault(t)
 	v.fill(0, 0, vaultEntries)
 	v.settles()
@@ -293,6 +294,7 @@ func (v *vault) stores(member int) {
 // memory limit that is there all the while exactly once, through every member, while
 // others are brought back, archived, written and removed; and nothing that does not pass.
 func TestAQueryCanIncludeTheArchive(t *testing.T) {
+	t.Parallel()
 	v := openVault(t)
 	v.fill(0, 0, vaultEntries)
 	v.settles()

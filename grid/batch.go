@@ -1,10 +1,13 @@
 package grid
 
 import (
+	"cmp"
 	"context"
+	"errors"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/access"
 )
 
 // Bounds of the commands that a batch is cut into. They lie below what one log
@@ -19,7 +22,9 @@ const (
 // order in which they were added; between partitions there is no order. A Batch
 // is used by one goroutine and may be reset and used again.
 type Batch struct {
+	g      *Grid
 	atomic bool
+	unfit  bool // Do has refused an operation
 	steps  []step
 
 	lookups []cluster.Lookup
@@ -50,7 +55,9 @@ type link struct {
 }
 
 // NewBatch returns an empty batch whose operations succeed or fail one by one.
-func (g *Grid) NewBatch() *Batch { return &Batch{lasts: make([]int, len(g.router.State().Table))} }
+func (g *Grid) NewBatch() *Batch {
+	return &Batch{g: g, lasts: make([]int, len(g.router.State().Table))}
+}
 
 // borrow returns an empty batch for a few operations, to be released when their results
 // have been taken out of it.
@@ -86,6 +93,7 @@ func (b *Batch) Reset() {
 	clear(b.results)
 	b.steps, b.lookups, b.ops, b.links = b.steps[:0], b.lookups[:0], b.ops[:0], b.links[:0]
 	b.results, b.firsts, b.staged = b.results[:0], b.firsts[:0], false
+	b.unfit = false
 	b.outbox.reset()
 }
 
@@ -93,12 +101,21 @@ func (b *Batch) Reset() {
 func (b *Batch) Len() int { return len(b.steps) }
 
 // Do adds an operation on a key and returns its place. The operation's slices
-// must not change before the batch has run.
+// must not change before the batch has run. Fields that it writes are held against the
+// key field and the declared fields of their space: see [space.Definition]. What does
+// not fit has the result ErrInvalid.
 func (b *Batch) Do(op space.Op) int {
+	if op.Kind == space.KindFields || len(op.Mutations) > 0 && op.Mutations[0].Field != "" {
+		if err := b.g.conform(&op); err != nil {
+			b.unfit = true
+			return b.Refuse(err)
+		}
+	}
 	return b.DoIn(space.PartitionOf(op.Key, len(b.lasts)), op)
 }
 
-// DoIn adds an operation for a given partition, for those without a key.
+// DoIn adds an operation for a given partition, for those without a key. It is sent as
+// it is, whatever its space declares.
 func (b *Batch) DoIn(p space.PartitionID, op space.Op) int {
 	b.ops, b.links = append(b.ops, op), append(b.links, link{partition: p})
 	n := len(b.ops)
@@ -116,7 +133,7 @@ func (b *Batch) DoIn(p space.PartitionID, op space.Op) int {
 }
 
 // Get adds a read of a key and returns its place. It sees the operations that
-// were added before it.
+// were added before it, and none of those added after.
 func (b *Batch) Get(id space.ID, key []byte) int {
 	p := space.PartitionOf(key, len(b.lasts))
 	if b.atomic || b.lasts[p] > 0 {
@@ -145,9 +162,18 @@ func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 	if b.atomic && len(b.firsts) > 1 {
 		return ErrCrossPartition
 	}
+	if b.unfit && b.atomic && !joint {
+		for i := range b.steps {
+			b.steps[i].refuse = cmp.Or(b.steps[i].refuse, space.ErrAborted)
+		}
+		return nil
+	}
 	// A batch that runs again repeats its requests, which is harmless.
 	if !b.staged {
 		b.staged = true
+		if g.gate != nil && !b.permitted(access.From(ctx)) {
+			return nil
+		}
 		if b.atomic || g.node == nil || ctx.Err() != nil || !b.runDirectly(g.node) {
 			b.stage(joint)
 		}
@@ -159,7 +185,7 @@ func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 // stage puts everything into the outbox.
 func (b *Batch) stage(joint bool) {
 	for i := range b.lookups {
-		b.outbox.lookups = append(b.outbox.lookups, &b.lookups[i])
+		b.outbox.ask(b, &b.lookups[i])
 	}
 	for _, first := range b.firsts {
 		b.outbox.pack(b, first, joint)
@@ -174,6 +200,9 @@ func (b *Batch) Result(at int) (space.Result, error) {
 	var r space.Result
 	switch {
 	case s.refuse != nil:
+		if refused, ok := errors.AsType[*space.Error](s.refuse); ok && b.unfit {
+			r.Code = refused.Code
+		}
 		return r, s.refuse
 	case s.op == 0:
 		l := &b.lookups[s.lookup]

@@ -15,14 +15,14 @@ func (b *Batch) runDirectly(node *cluster.Node) bool {
 	defer b.direct.Close()
 	for i := range b.lookups {
 		if l := &b.lookups[i]; !b.direct.Get(&l.Get, &l.Found) {
-			b.outbox.lookups = append(b.outbox.lookups, l)
+			b.outbox.ask(b, l)
 		}
 	}
 	for len(b.results) < len(b.ops) {
 		b.results = append(b.results, space.Result{})
 	}
 	for _, first := range b.firsts {
-		if !b.doDirectly(first) {
+		if b.outbox.readFirst || !b.doDirectly(first) {
 			b.outbox.pack(b, first, false)
 		}
 	}

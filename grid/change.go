@@ -70,14 +70,18 @@ func (s *Space[T]) Change(ctx context.Context, key any, parts ...ChangePart) (Ch
 	return s.changed(e)
 }
 
-// ChangeMatch changes the first entries that pass a filter, at most limit of
-// one partition, and returns what they have become, or ErrNotFound. They are
-// changed together or not at all, otherwise as by [Space.Change]. Within a
-// partition they are the oldest ones; which partition is asked first is left to
-// chance.
+// ChangeMatch changes limit entries that pass a filter, or all if there are fewer, each
+// once and as by [Space.Change], and returns what they have become, or ErrNotFound.
+// Within a partition they are the oldest ones; which partition is asked first is left to
+// chance. One call changes at most 4,096 entries or 4 MiB in a partition, and about
+// 64 MiB in all.
+//
+// The entries of one partition are changed together or not at all. If a partition fails
+// after others have changed theirs, those are returned with [ErrPartial], or with
+// [ErrIndeterminate]. [Grid.Transact] changes all or nothing.
 func (s *Space[T]) ChangeMatch(ctx context.Context, f Filter, limit int, parts ...ChangePart) ([]Changed[T], error) {
 	es, err := s.g.changeMatch(ctx, &s.typed, f, limit, parts)
-	if err != nil {
+	if len(es) == 0 {
 		return nil, err
 	}
 	list := make([]Changed[T], len(es))
@@ -119,31 +123,40 @@ func (g *Grid) ChangeMatch(ctx context.Context, spaceName string, f Filter, limi
 // change is Change once the space is known. field makes the value of the field
 // that holds the key.
 func (g *Grid) change(ctx context.Context, def *space.Definition, key any, field func(key any) (any, error), parts []ChangePart) (Changed[Entry], error) {
-	k, err := Key(key)
+	op, err := keyedChangeOp(def, key, field, parts)
 	if err != nil {
 		return Changed[Entry]{}, err
-	}
-	op, err := changeOp(space.OpChange, def, parts)
-	if err != nil {
-		return Changed[Entry]{}, err
-	}
-	op.Key = k
-	if def.Key != "" && op.Flags&space.FlagCreate != 0 {
-		first := space.Mutation{Code: space.MutDefault, Field: def.Key}
-		v, err := field(key)
-		if err == nil {
-			first.Arg, err = valueOf(v)
-		}
-		if err != nil {
-			return Changed[Entry]{}, err
-		}
-		op.Mutations = append([]space.Mutation{first}, op.Mutations...)
 	}
 	r, err := g.do(ctx, op)
 	if err != nil {
 		return Changed[Entry]{}, err
 	}
 	return Changed[Entry]{Value: entryOf(r.Entries[0]), Version: r.Version, Fields: r.Count}, nil
+}
+
+// keyedChangeOp returns the operation that changes the entry under a key.
+func keyedChangeOp(def *space.Definition, key any, field func(key any) (any, error), parts []ChangePart) (space.Op, error) {
+	k, err := Key(key)
+	if err != nil {
+		return space.Op{}, err
+	}
+	op, err := changeOp(space.OpChange, def, parts)
+	if err != nil {
+		return space.Op{}, err
+	}
+	op.Key = k
+	if def.Key != "" && op.Flags&space.FlagCreate != 0 {
+		first := space.Mutation{Code: space.MutDefault, Field: def.Key}
+		v, err := field(ownKey(def, key))
+		if err == nil {
+			first.Arg, err = valueOf(v)
+		}
+		if err != nil {
+			return space.Op{}, err
+		}
+		op.Mutations = append([]space.Mutation{first}, op.Mutations...)
+	}
+	return op, nil
 }
 
 // keyField returns what the field of a key holds in an entry without a Go type:
@@ -153,6 +166,19 @@ func keyField(key any) (any, error) {
 		return string(b), nil
 	}
 	return key, nil
+}
+
+// ownKey returns a key without the part that routes it.
+func ownKey(def *space.Definition, key any) any {
+	switch k := key.(type) {
+	case RoutedKey:
+		return k.Key
+	case string, []byte:
+		if b, err := Key(k); err == nil && def.Routing != "" {
+			return unrouted(b)
+		}
+	}
+	return key
 }
 
 // keyField returns what T's key field holds under a key.
@@ -201,7 +227,11 @@ func (g *Grid) changeMatch(ctx context.Context, def *space.Definition, f Filter,
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: "a change by template looks for entries: it knows no version, and creates none", Hint: "use If, or Change with a key"}
 	}
 	op.Limit = limit
-	return g.doMatch(ctx, op)
+	if err := g.conform(&op); err != nil {
+		return nil, err
+	}
+	es, err := g.handOutMany(ctx, def, op)
+	return entriesOf(es), err
 }
 
 // changeOp puts the parts of a change together.

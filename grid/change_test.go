@@ -78,7 +78,7 @@ func TestChangeTells(t *testing.T) {
 		hint  string
 	}{
 		{[]grid.ChangePart{grid.IfVersion(first.Version), grid.Add("stock", 1)}, grid.ErrConflict, "read again"},
-		{[]grid.ChangePart{grid.Add("best", 1)}, grid.ErrWrongKind, ""},
+		{[]grid.ChangePart{grid.Push("best", 1)}, grid.ErrWrongKind, ""},
 		{[]grid.ChangePart{grid.Set("buyers.7", "x")}, grid.ErrRange, "nothing was changed"},
 		{nil, grid.ErrInvalid, "changes nothing"},
 		{[]grid.ChangePart{grid.Set("id", "t")}, grid.ErrInvalid, "key"},

@@ -69,7 +69,8 @@ func (g *Grid) Claim(ctx context.Context, spaceName string, key any, o ClaimOpti
 // ClaimMatch hides entries that pass a filter and returns them, or ErrNotFound:
 // as [Grid.TakeMatch] takes them, but for the time of a lease. Work that is
 // claimed is done at least once: a holder that dies loses its claims when their
-// leases end, and others get the entries.
+// leases end, and others get the entries. It spends at most about a quarter of the
+// lease on filling its limit.
 func (g *Grid) ClaimMatch(ctx context.Context, spaceName string, f Filter, o ClaimOptions) ([]*Claim, error) {
 	def, err := g.Describe(ctx, spaceName)
 	if err != nil {
@@ -84,18 +85,18 @@ func (g *Grid) claimMatch(ctx context.Context, def *space.Definition, f Filter, 
 	if err != nil {
 		return nil, err
 	}
-	es, err := g.handOut(ctx, def, space.Op{
+	es, err := g.handOutMany(ctx, def, space.Op{
 		Code: space.OpClaimMatch, Space: def.ID, Template: template, Predicate: condition,
 		Limit: o.Limit, Lease: o.Lease, Wait: o.Wait, Flags: scanFlag(o.AllowScan),
 	})
-	if err != nil {
+	if len(es) == 0 {
 		return nil, err
 	}
 	claims := make([]*Claim, len(es))
 	for i, e := range es {
 		claims[i] = g.claimOf(def, e, o.Lease)
 	}
-	return claims, nil
+	return claims, err
 }
 
 func (g *Grid) claimOf(def *space.Definition, e space.Entry, lease time.Duration) *Claim {
@@ -135,6 +136,9 @@ func (g *Grid) Nack(ctx context.Context, spaceName string, key []byte, t Token, 
 		}
 		if op.Match != 0 || op.Lease != 0 || op.Flags != space.FlagReturn || op.Template != nil || op.Predicate != nil {
 			return &space.Error{Code: space.CodeInvalid, Detail: "a nack takes mutations only", Hint: "the token is its condition"}
+		}
+		if err := g.conform(&op); err != nil {
+			return err
 		}
 	}
 	op.Flags, op.Kind, op.Token, op.Lease = 0, 0, t, o.Delay

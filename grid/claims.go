@@ -79,6 +79,7 @@ func (s *Space[T]) Claims(ctx context.Context, f Filter, o ClaimOptions) iter.Se
 				return
 			}
 			if err != nil {
+				s.g.giveBack(ctx, cs)
 				yield(nil, err)
 				return
 			}

@@ -115,7 +115,31 @@ func (c *codec[T]) decode(e space.Entry, v *T) error {
 	if e.Kind != space.KindFields {
 		return &space.Error{Code: space.CodeWrongKind, Detail: "the entry holds bytes, not fields"}
 	}
-	return Unmarshal(e.Value, v)
+	err := Unmarshal(e.Value, v)
+	if err != nil {
+		if value, ok := c.withTypedKey(e.Value); ok {
+			return Unmarshal(value, v)
+		}
+	}
+	return err
+}
+
+// withTypedKey returns fields whose key field has T's type, if it holds such a key as text:
+// so it is filled in for a writer that names the key alone.
+func (c *codec[T]) withTypedKey(fields []byte) ([]byte, bool) {
+	field, _ := msgp.Field(fields, c.keyName)
+	text, _, err := msgp.ReadString(field)
+	if err != nil {
+		return nil, false
+	}
+	key, err := c.keyField(unrouted(text))
+	if err == nil {
+		field, err = valueOf(key)
+	}
+	if err == nil {
+		fields, err = msgp.SetField(nil, fields, c.keyName, field)
+	}
+	return fields, err == nil
 }
 
 // Marshal returns the canonical msgpack form of a Go value. Structs become maps

@@ -25,6 +25,11 @@ type Config struct {
 	Listen string
 	// Gossip is the address (IP:port) for membership. It is needed with Listen.
 	Gossip string
+	// Advertise is the host, a name or an IP address, at which others reach this member
+	// if that is not the one it listens on, as with 0.0.0.0 in a container. Members and
+	// clients are told it with the ports of Listen, Gossip, RESP and HTTP; those of the
+	// four that are on loopback stay as they are. Open fails if a name cannot be resolved.
+	Advertise string
 	// Join lists gossip addresses of other members.
 	Join []string
 	// Expect is how many members form the cluster together, this one included;
@@ -42,6 +47,9 @@ type Config struct {
 	RESP, HTTP string
 	// Version of the program, for listings; others are told its first 32 bytes.
 	Version string
+	// Security closes the grid: TLS, users and rules. Nil: whoever reaches a port may do everything.
+	Security *Security
+
 	// Partitions of the grid, fixed when it is formed; default 64 if up to eight members
 	// form it, else 256.
 	Partitions int
@@ -60,12 +68,16 @@ type Config struct {
 	// its store has, entries can be read by key, and all else waits. See [Grid.Ready].
 	Early bool
 	// Wall tells the time of day wherever a decision depends on it, such as when a
-	// lease ends that was given as a date. Leases themselves do not run by it. It is
+	// lease ends that was given as a date, or how long no member has run. While a
+	// partition has a leader its leases do not run by it. It is
 	// there to try out clocks that are wrong or jump; nil is the system's.
 	Wall func() time.Time
 	// Sinks are the kinds of external sinks that this program knows, by name. Sinks
 	// are defined for the whole grid: see [Grid.AddSink].
 	Sinks map[string]SinkKind
+	// Units names the processing units that the program is going to deploy. The member may
+	// lead before it has them; calls then wait, where they would fail with ErrUnknownHandler.
+	Units []string
 	// Alarms say when a sink, the member's own store among them, is worth a line in
 	// the log and an alarm in its status; zero fields mean their defaults.
 	Alarms datapump.AlarmLimits
@@ -79,9 +91,3 @@ type Config struct {
 	// it starts: for simulations, such as gridtest, and for measurements.
 	Tune func(*cluster.NodeConfig)
 }
-
-// Folders of a member inside of Config.Dir.
-const (
-	logDir   = "raft"  // logs, votes, snapshots: gone with them is what the store has not got
-	storeDir = "store" // the member's record of its partitions
-)

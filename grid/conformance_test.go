@@ -280,6 +280,9 @@ func changes(r spacetest.Request) (parts []grid.ChangePart) {
 }
 
 func addition(m spacetest.Mutation) grid.ChangePart {
+	if f, ok := m.Value.(float64); ok {
+		return grid.Add(m.Path, f)
+	}
 	add := grid.Add(m.Path, integer(m.Value))
 	if m.Min != nil {
 		add = add.Min(integer(m.Min))

@@ -22,7 +22,7 @@ var cursorTable = crc32.MakeTable(crc32.Castagnoli)
 
 // cursor returns the cursor of some positions, which are of all partitions.
 func (w *Watcher) cursor(at map[space.PartitionID]space.Position) Cursor {
-	b := appendCursorScope(nil, w.scope.ids(), w.scope.all)
+	b := appendCursorScope(make([]byte, 0, 2<<10), w.scope.ids(), w.scope.all)
 	b = binary.AppendUvarint(b, uint64(len(w.req.From)))
 	for p := range w.req.From {
 		x := at[space.PartitionID(p)]

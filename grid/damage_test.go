@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/ports"
 )
 
 // trio is three members with real folders, that meet over loopback.
@@ -27,17 +27,9 @@ type trio struct {
 
 func newTrio(t testing.TB, change ...func(*grid.Config)) *trio {
 	x := &trio{t: t, members: make([]*grid.Grid, 3), fatal: make(chan error, 16)}
-	var gossip []string
-	for range 3 {
-		// A port that is free now, and the same after every restart.
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		gossip = append(gossip, l.Addr().String())
-		if err := l.Close(); err != nil {
-			t.Fatal(err)
-		}
+	gossip, err := ports.Free(t.Context(), 3) // the same after every restart
+	if err != nil {
+		t.Fatal(err)
 	}
 	for i := range 3 {
 		x.configs = append(x.configs, grid.Config{
@@ -174,6 +166,7 @@ func gone([]byte) []byte { return nil }
 // are right through every member, its store is filled again, also with what was
 // written meanwhile, and what was damaged is kept beside.
 func TestAMemberWithDamagedFilesIsWholeAgain(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name string
 		dirs []string
@@ -183,7 +176,10 @@ func TestAMemberWithDamagedFilesIsWholeAgain(t *testing.T) {
 		{"a table of the store", []string{"store"}, ".sst", flip},
 		{"the manifests of both", []string{"raft", "store"}, "MANIFEST", gone},
 	} {
-		t.Run(c.name, func(t *testing.T) { testDamagedFiles(t, c.dirs, c.kind, c.do) })
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			testDamagedFiles(t, c.dirs, c.kind, c.do)
+		})
 	}
 }
 

@@ -2,9 +2,13 @@ package grid_test
 
 import (
 	"context"
+	"errors"
 	"net"
+	"net/http/httptest"
+	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
 )
@@ -55,5 +59,17 @@ func TestClosedHandleLeavesNoConnection(t *testing.T) {
 	}
 	if n := open.Load(); n != 0 {
 		t.Errorf("%d connections are open after Close", n)
+	}
+}
+
+// Dial does not wait for a member at a port that speaks something else.
+func TestDialNamesAWrongPort(t *testing.T) {
+	server := httptest.NewServer(nil)
+	defer server.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	_, err := grid.Dial(ctx, server.Listener.Addr().String())
+	if ctx.Err() != nil || !errors.Is(err, grid.ErrUnavailable) || errors.Is(err, grid.ErrIndeterminate) || !strings.Contains(err.Error(), "speaks HTTP") {
+		t.Errorf("the error is %v", err)
 	}
 }

@@ -43,7 +43,8 @@
 //
 //	key            the entry's key: a string, []byte or an integer
 //	routing        entries with the same value lie in one partition: see RoutedKey
-//	group          orders takes and claims: see space.Definition
+//	group          orders takes and claims within a partition: tag the field
+//	               "group,routing" for an order over the whole space
 //	lease          the entry's lease when it is written: a time.Duration, or the
 //	               time.Time of its end; zero is the space's default
 //	index          a hash index on this field

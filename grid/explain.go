@@ -2,6 +2,7 @@ package grid
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
@@ -49,6 +50,9 @@ func (g *Grid) Building(ctx context.Context, def *space.Definition) ([]IndexBuil
 		return nil, nil
 	}
 	e, err := g.router.Explain(ctx, cluster.Match{Space: def.ID, Limit: 1})
+	if errors.Is(err, ErrDenied) {
+		return nil, nil // who may read only some keys sees the definition alone
+	}
 	if err != nil {
 		return nil, fmt.Errorf("how far the indexes are: %w", err)
 	}

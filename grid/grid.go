@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"slices"
 	"sync"
@@ -11,25 +12,34 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/assembly"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/declared"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
 // Grid is a handle to a grid: of the member in this process, or of a remote
 // cluster. All methods may be called concurrently.
 type Grid struct {
-	router *cluster.Router
-	node   *cluster.Node // nil: remote
+	router    routes
+	unguarded *cluster.Router // behind router, or the same
+	gate      *access.Gate    // nil: the grid is open
+	node      *cluster.Node   // nil: remote
 	// topology is where a remote handle learns of the cluster; nil: from node.
 	topology *cluster.RemoteTopology
 	// handlers are those of the member; nil: remote.
 	handlers *handlers
-	record   *record // the embedded store; nil: remote, or nothing is kept
-	sinks    *sinks  // external sinks; nil: remote
+	host     hosting.Host
+	member   *assembly.Member // node with its store and sinks; nil: remote
 	hints    hints
 	batches  sync.Pool        // of *Batch, for single operations
 	wall     func() time.Time // nil: the system's
-	closed   atomic.Bool
+	log      *slog.Logger     // nil: remote
+
+	refresher refresher // of a remote handle
+	closed    atomic.Bool
 }
 
 // DefaultSpace is the space that every grid has from the start: database 0 of
@@ -38,7 +48,8 @@ const DefaultSpace = "default"
 
 // Dial returns a handle to a remote cluster, given the peer addresses
 // (host:port) of some of its members. It blocks until one of them has answered
-// and the cluster is formed, or ctx ends.
+// and the cluster is formed, or ctx ends. It fails with ErrUnavailable, and does so
+// at once if every address speaks another protocol, such as HTTP or that of Redis.
 func Dial(ctx context.Context, addrs ...string) (*Grid, error) {
 	dial, err := wire.TCPDialer("")
 	if err != nil {
@@ -48,22 +59,35 @@ func Dial(ctx context.Context, addrs ...string) (*Grid, error) {
 }
 
 // DialWith is Dial over connections that dial opens, given an address that a
-// member has told of itself.
+// member has told of itself. With [Login.Dial] it reaches a closed grid. It fails
+// at once if every address refuses the login, with ErrLogin, or has a certificate
+// that does not verify.
 func DialWith(ctx context.Context, dial func(ctx context.Context, addr string) (net.Conn, error), addrs ...string) (*Grid, error) {
 	if len(addrs) == 0 {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: "no address to dial", Hint: "give the peer address of a member, such as 127.0.0.1:7381"}
 	}
-	topology := cluster.NewRemoteTopology(dial, addrs)
+	var loggedIn atomic.Bool
+	topology := cluster.NewRemoteTopology(func(ctx context.Context, addr string) (net.Conn, error) {
+		nc, err := dial(ctx, addr)
+		if _, shown := nc.(*wire.Peer); shown {
+			loggedIn.Store(true)
+		}
+		return nc, err
+	}, addrs)
 	router := cluster.NewRouter(cluster.RouterConfig{Topology: topology, Dial: dial})
-	if err := router.Ready(ctx); err != nil {
+	if err := awaitMembers(ctx, router.Ready, dial, addrs); err != nil {
 		return nil, errors.Join(err, router.Close(), topology.Close())
 	}
-	return &Grid{router: router, topology: topology}, nil
+	g := &Grid{router: router, unguarded: router, topology: topology}
+	if loggedIn.Load() {
+		g.gate = access.NewGate(access.Config{}) // a door before this handle must not lend its rights to anybody
+	}
+	return g, nil
 }
 
 // Router returns the way to the partitions, for doors and tools that speak of
 // partitions and operations themselves.
-func (g *Grid) Router() *cluster.Router { return g.router }
+func (g *Grid) Router() *cluster.Router { return g.unguarded }
 
 // Node returns the member in this process, nil for a remote handle.
 func (g *Grid) Node() *cluster.Node { return g.node }
@@ -78,19 +102,18 @@ func (g *Grid) Wall() time.Time {
 }
 
 // Close ends the handle; an embedded member stops after what it has
-// acknowledged is in its store. It is safe to call twice.
+// acknowledged is in its store. The workers of units finish their jobs first. It is safe to
+// call twice.
 func (g *Grid) Close() error {
+	g.host.Stop(context.Background())
 	if g.closed.Swap(true) {
 		return nil
 	}
 	if g.node == nil {
-		return errors.Join(g.router.Close(), g.topology.Close())
+		g.refresher.close()
+		return errors.Join(g.unguarded.Close(), g.topology.Close())
 	}
-	err := errors.Join(g.node.Close(), g.sinks.close())
-	if g.record != nil {
-		err = errors.Join(err, g.record.close())
-	}
-	return err
+	return g.member.Close()
 }
 
 // Partitions returns the number of partitions, which never changes.
@@ -101,9 +124,10 @@ func (g *Grid) Spaces(ctx context.Context) ([]space.Definition, error) {
 	if g.closed.Load() {
 		return nil, ErrClosed
 	}
-	defs := make([]space.Definition, 0, len(g.router.State().Spaces))
-	for i := range g.router.State().Spaces {
-		defs = append(defs, g.router.State().Spaces[i].Clone())
+	known := g.knownSpaces(ctx)
+	defs := make([]space.Definition, 0, len(known))
+	for i := range known {
+		defs = append(defs, known[i].Clone())
 	}
 	slices.SortFunc(defs, func(a, b space.Definition) int {
 		if a.Name < b.Name {
@@ -134,6 +158,9 @@ func (g *Grid) CreateSpace(ctx context.Context, def space.Definition) (space.Def
 	if !ok {
 		return space.Definition{}, noSpace(def.Name) // dropped at once by somebody else
 	}
+	if warning := declared.Scattered(made, g.Partitions()); warning != "" && g.log != nil {
+		g.log.Warn("groups hold within each partition only", "space", made.Name, "hint", warning)
+	}
 	return made.Clone(), nil
 }
 
@@ -151,6 +178,11 @@ func (g *Grid) DropSpace(ctx context.Context, name string) error {
 // on none of that name. It fails with ErrUnavailable if it does not know the name and
 // cannot find out what the cluster has agreed on.
 func (g *Grid) Describe(ctx context.Context, name string) (space.Definition, error) {
+	if g.gate != nil {
+		if err := access.From(ctx).Knows(name); err != nil {
+			return space.Definition{}, err
+		}
+	}
 	if def, ok := g.router.State().Space(name); ok {
 		return def.Clone(), nil
 	}
@@ -160,6 +192,11 @@ func (g *Grid) Describe(ctx context.Context, name string) (space.Definition, err
 	}
 	if def, ok := g.router.State().Space(name); ok {
 		return def.Clone(), nil
+	}
+	if g.gate != nil && g.node == nil {
+		return space.Definition{}, &space.Error{
+			Code: space.CodeNoSpace, Detail: fmt.Sprintf("space %q does not exist, or the user has no rule for it", name), Hint: "spacegrid user whoami shows the rules",
+		}
 	}
 	return space.Definition{}, noSpace(name)
 }

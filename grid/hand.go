@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/access"
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
@@ -46,6 +47,12 @@ func (g *Grid) handOut(ctx context.Context, def *space.Definition, op space.Op) 
 	wait, err := waitOf(op.Wait)
 	if err != nil {
 		return nil, err
+	}
+	if g.gate != nil { // now, and not only when the search has found something
+		check := access.From(ctx).Checker(g.router.State())
+		if err := check.Ops([]space.Op{op}); access.Refused(err) {
+			return nil, err
+		}
 	}
 	op.Wait = wait
 	if p, ok := g.routed(def, op.Template, op.Predicate); ok {
@@ -117,6 +124,11 @@ func handed(c *cluster.Call) ([]space.Entry, error) {
 // routed returns the only partition that can have entries that pass a filter, if
 // there is one: the filter asks for one value of the space's routing field.
 func (g *Grid) routed(def *space.Definition, template, condition []byte) (space.PartitionID, bool) {
+	return routedAmong(g.Partitions(), def, template, condition)
+}
+
+// routedAmong is routed in a grid of so many partitions.
+func routedAmong(partitions int, def *space.Definition, template, condition []byte) (space.PartitionID, bool) {
 	if def.Routing == "" {
 		return 0, false
 	}
@@ -140,7 +152,7 @@ func (g *Grid) routed(def *space.Definition, template, condition []byte) (space.
 		if err != nil || len(tag) == 0 || bytes.ContainsAny(tag, "{}") {
 			return 0, false
 		}
-		p := int(space.PartitionOf(routedKey(tag, nil), g.Partitions()))
+		p := int(space.PartitionOf(routedKey(tag, nil), partitions))
 		if found >= 0 && p != found {
 			return 0, false
 		}
@@ -265,12 +277,6 @@ func (s *search) carryOut(ctx context.Context, x sighting) ([]space.Entry, error
 		x = s.look(ctx, x.rest)
 	}
 	return nil, x.err
-}
-
-// doMatch carries out an operation by filter that does not wait.
-func (g *Grid) doMatch(ctx context.Context, op space.Op) ([]Entry, error) {
-	es, err := g.handOutNow(ctx, op)
-	return entriesOf(es), err
 }
 
 func entriesOf(es []space.Entry) []Entry {

@@ -2,14 +2,12 @@ package grid
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"log/slog"
-	"runtime/debug"
 	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
 // Handler is application code that runs on the member that leads a partition,
@@ -31,116 +29,29 @@ type Handler interface {
 	Serve(ctx context.Context, tx *Txn, request []byte) (response []byte, err error)
 }
 
-// Txn is one transaction of a handler, on one partition. It is used by one
-// goroutine and ends with the handler.
-type Txn struct {
-	partition space.PartitionID
-	count     int // partitions of the grid
-	key       []byte
-	state     func(name string) *space.Definition
-	get       func(space.ID, []byte) (space.Entry, space.Code)
-	ops       []space.Op
-	seen      map[txnKey]*txnEntry
-}
-
-type txnKey struct {
-	space space.ID
-	key   string
-}
-
-// txnEntry is an entry as the transaction sees it.
-type txnEntry struct {
-	entry   space.Entry
-	present bool
-}
-
-// Key returns the key that the request was routed by.
-func (tx *Txn) Key() []byte { return tx.key }
-
-// Read returns the entry under a key of a space, as the transaction left it, or
-// ErrNotFound. The key must lie in the transaction's partition.
-func (tx *Txn) Read(spaceName string, key []byte) (Entry, error) {
-	def, err := tx.space(spaceName, key)
-	if err != nil {
-		return Entry{}, err
-	}
-	e := tx.look(def.ID, key)
-	if !e.present {
-		return Entry{}, ErrNotFound
-	}
-	return entryOf(e.entry), nil
-}
-
-// Write writes an entry; its Key, Value and Kind count.
-func (tx *Txn) Write(spaceName string, e Entry) error {
-	def, err := tx.space(spaceName, e.Key)
-	if err != nil {
-		return err
-	}
-	op := space.Op{Code: space.OpWrite, Space: def.ID, Key: e.Key, Value: e.Value, Kind: e.Kind, Lease: e.Lease}
-	// A blind write needs no look: nothing was read that could have changed.
-	tx.seen[txnKey{def.ID, string(e.Key)}] = &txnEntry{
-		entry: space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, present: true,
-	}
-	tx.ops = append(tx.ops, op)
-	return nil
-}
-
-// Delete removes the entry under a key and reports whether there was one.
-func (tx *Txn) Delete(spaceName string, key []byte) (bool, error) {
-	def, err := tx.space(spaceName, key)
-	if err != nil {
-		return false, err
-	}
-	seen := tx.look(def.ID, key)
-	if !seen.present {
-		return false, nil
-	}
-	seen.entry, seen.present = space.Entry{}, false
-	tx.ops = append(tx.ops, space.Op{Code: space.OpTake, Space: def.ID, Key: key})
-	return true, nil
-}
-
-func (tx *Txn) space(name string, key []byte) (*space.Definition, error) {
-	def := tx.state(name)
-	if def == nil {
-		return nil, noSpace(name)
-	}
-	if space.PartitionOf(key, tx.count) != tx.partition {
-		return nil, ErrCrossPartition
-	}
-	return def, nil
-}
-
-// look returns the transaction's view of an entry. The first look at a stored
-// entry, or at its absence, is validated at commit.
-func (tx *Txn) look(id space.ID, key []byte) *txnEntry {
-	k := txnKey{id, string(key)}
-	if e, ok := tx.seen[k]; ok {
-		return e
-	}
-	e := &txnEntry{}
-	stored, code := tx.get(id, key)
-	if code == space.OK {
-		e.entry, e.present = stored, true
-	}
-	// Version 0 asks for absence.
-	tx.ops = append(tx.ops, space.Op{Code: space.OpCheck, Space: id, Key: key, Match: e.entry.Version})
-	tx.seen[k] = e
-	return e
-}
-
 // handlers are the handlers that this process hosts, by unit and name. It is the
 // cluster's Invoker.
 type handlers struct {
 	mu     sync.RWMutex
-	byName map[string]Handler // "unit\x00handler"
-	log    *slog.Logger
+	byName map[handlerName]*hosted
+	host   *hosting.Host
 }
 
 var _ cluster.Invoker = (*handlers)(nil)
 
-func handlerName(unit, name string) string { return unit + "\x00" + name }
+type handlerName struct{ unit, name string }
+
+func newHandlers(host *hosting.Host, c *Config) *handlers {
+	host.SetLogger(c.Logger)
+	for _, unit := range c.Units {
+		host.Expect(unit, true)
+	}
+	return &handlers{byName: map[handlerName]*hosted{}, host: host}
+}
+
+// Host joins the handle to package processingunit and to the gateways. Its type is internal:
+// it is not for applications.
+func (g *Grid) Host() *hosting.Host { return &g.host }
 
 // Handle makes a handler of a unit available on the member in this process. A
 // handler has to be available on every member that may lead one of its
@@ -151,11 +62,15 @@ func (g *Grid) Handle(unit, name string, h Handler) error {
 	}
 	g.handlers.mu.Lock()
 	defer g.handlers.mu.Unlock()
-	key := handlerName(unit, name)
+	key := handlerName{unit, name}
 	if _, taken := g.handlers.byName[key]; taken {
 		return &space.Error{Code: space.CodeExists, Detail: fmt.Sprintf("unit %q already has a handler %q", unit, name)}
 	}
-	g.handlers.byName[key] = h
+	bounds := hosting.Bounds{Remember: hosting.DefaultRemember}
+	if b, ok := h.(hosting.Bounded); ok {
+		bounds = b.Bounds()
+	}
+	g.handlers.byName[key] = &hosted{h, bounds, g.host.Task(unit, hosting.Handler, name, nil)}
 	return nil
 }
 
@@ -166,47 +81,30 @@ func (g *Grid) Unhandle(unit, name string) {
 	}
 	g.handlers.mu.Lock()
 	defer g.handlers.mu.Unlock()
-	delete(g.handlers.byName, handlerName(unit, name))
+	delete(g.handlers.byName, handlerName{unit, name})
 }
 
 // Invoke implements cluster.Invoker.
 func (h *handlers) Invoke(ctx context.Context, call *cluster.Invocation, v cluster.View) ([]space.Op, error) {
-	h.mu.RLock()
-	handler := h.byName[handlerName(call.Unit, call.Handler)]
-	h.mu.RUnlock()
+	handler := h.find(call)
 	if handler == nil {
-		return nil, ErrUnknownHandler
-	}
-	tx := &Txn{
-		partition: call.Partition, count: v.Partitions(), key: call.Key,
-		state: v.Definition, get: v.Get, seen: map[txnKey]*txnEntry{},
-	}
-	response, err := h.serve(ctx, handler, tx, call)
-	if errors.Is(err, ErrUnknownHandler) {
-		return nil, ErrUnknownHandler
-	}
-	if err != nil {
-		if refusal, ok := errors.AsType[*HandlerError](err); ok {
-			return tx.ops, refusal
+		if h.host.Expected(call.Unit) {
+			return nil, fmt.Errorf("%w: unit %s is being deployed", ErrUnavailable, call.Unit)
 		}
-		return tx.ops, &HandlerError{Message: err.Error()}
+		handler = h.find(call) // it may have come this moment
 	}
-	if response == nil {
-		response = []byte{}
+	if handler == nil {
+		// Names that callers make up do not become metrics.
+		h.host.Task("", hosting.Handler, "", nil).Report(hosting.Unknown, "a handler is called that this member does not have", "called", call.Unit+"/"+call.Handler)
+		return nil, ErrUnknownHandler
 	}
-	return append(tx.ops, space.Op{Code: space.OpRespond, Value: response}), nil
+	return handler.invoke(ctx, call, v.(leaderView))
 }
 
-// serve runs a handler. One that panics refuses its request: the caller would
-// otherwise repeat it to the next leader, and one request would end every member.
-func (h *handlers) serve(ctx context.Context, handler Handler, tx *Txn, call *cluster.Invocation) (response []byte, err error) {
-	defer func() {
-		if r := recover(); r != nil {
-			h.log.Error("a handler has panicked", "unit", call.Unit, "handler", call.Handler, "panic", r, "stack", string(debug.Stack()))
-			err = &HandlerError{Message: fmt.Sprintf("handler %s of unit %s has panicked: %v (the log of the member has the stack)", call.Handler, call.Unit, r)}
-		}
-	}()
-	return handler.Serve(ctx, tx, call.Body)
+func (h *handlers) find(call *cluster.Invocation) *hosted {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	return h.byName[handlerName{call.Unit, call.Handler}]
 }
 
 // Call sends a request to a unit's handler on the leader of the key's partition
@@ -214,14 +112,25 @@ func (h *handlers) serve(ctx context.Context, handler Handler, tx *Txn, call *cl
 // exactly once, however often the request has to be repeated; a refusal by the
 // handler is a *HandlerError. ErrLineFull says that too many wait for the same entry.
 func (g *Grid) Call(ctx context.Context, unit, handler string, key, request []byte) ([]byte, error) {
+	if err := g.checkCall(key); err != nil {
+		return nil, err
+	}
+	return responseOf(g.router.Invoke(ctx, unit, handler, space.PartitionOf(key, g.Partitions()), key, request))
+}
+
+func (g *Grid) checkCall(key []byte) error {
 	if g.closed.Load() {
-		return nil, ErrClosed
+		return ErrClosed
 	}
 	if len(key) == 0 || len(key) > space.MaxKeyBytes {
-		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("the routing key has %d bytes", len(key)), Hint: fmt.Sprintf("1 to %d", space.MaxKeyBytes)}
+		return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("the routing key has %d bytes", len(key)), Hint: fmt.Sprintf("1 to %d", space.MaxKeyBytes)}
 	}
-	p := space.PartitionOf(key, g.Partitions())
-	reply, err := g.router.Invoke(ctx, unit, handler, p, key, request)
+	return nil
+}
+
+// responseOf takes the response, or the refusal, out of the last result of a reply. The code
+// of a refusal is in the result before: checks and writes return no entry.
+func responseOf(reply space.Reply, err error) ([]byte, error) {
 	if err == nil {
 		err = reply.Err()
 	}
@@ -233,7 +142,11 @@ func (g *Grid) Call(ctx context.Context, unit, handler string, key, request []by
 	case len(last.Entries) != 1:
 		return nil, fmt.Errorf("%w: the answer has no response", ErrIndeterminate)
 	case last.Count == cluster.Refused:
-		return nil, &HandlerError{Message: string(last.Entries[0].Value)}
+		refusal := &HandlerError{Message: string(last.Entries[0].Value)}
+		if n := len(reply.Results); n > 1 && len(reply.Results[n-2].Entries) == 1 {
+			refusal.Code = string(reply.Results[n-2].Entries[0].Value)
+		}
+		return nil, refusal
 	}
 	return last.Entries[0].Value, nil
 }

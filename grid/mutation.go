@@ -129,15 +129,16 @@ type Number interface {
 // Addition is a mutation that adds, and that may have bounds.
 type Addition[N Number] struct{ m Mutation }
 
-// Add adds to a number; nothing is 0. An integer is added to integers only, a
-// float to either, and the sum is a float then: Add("price", 1.0) suits a field
-// of type float64. The sum of integers has 64 bits, beyond which Add fails with
-// [ErrRange].
+// Add adds to a number; nothing is 0. The sum is a float if either is one. The sum of
+// integers has 64 bits, beyond which Add fails with [ErrRange]. A grid below level 3
+// refuses to add an integer to a float, with [ErrWrongKind].
 func Add[N Number](path string, n N) Addition[N] {
 	m := mutation("add", space.MutAdd, path)
 	if arg, err := numberOf(n); m.err == nil {
 		if m.m.Arg, m.err = arg, err; msgp.KindOf(arg) == msgp.Float {
 			m.m.Code = space.MutAddFloat
+		} else {
+			m.m.Offset = space.AddToAny
 		}
 	}
 	return Addition[N]{m}

@@ -5,12 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/assembly"
 	"github.com/spacegrid/spacegrid/grid/replica"
-	"github.com/spacegrid/spacegrid/internal/store"
 )
 
 // Open starts a member in this process and returns a handle to its grid. A grid
@@ -20,11 +19,12 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	g := &Grid{handlers: &handlers{byName: map[string]Handler{}, log: c.Logger}, wall: c.Wall}
+	g := &Grid{wall: c.Wall, log: c.Logger}
+	g.handlers = newHandlers(&g.host, &c)
 	node := cluster.NodeConfig{
 		Name: cluster.MemberID(c.Name), Listen: c.Listen, GossipAddr: c.Gossip, Seeds: c.Join,
 		ClusterName: c.Cluster, Zone: c.Zone, RESP: c.RESP, HTTP: c.HTTP, Version: c.Version, Expect: c.Expect,
-		Source: c.Source, Wall: c.Wall,
+		Source: c.Source, Wall: c.Wall, Security: securityOf(&c),
 		Partitions: c.Partitions, Copies: c.Copies, Groups: c.Groups, AcceptLoss: c.AcceptLoss,
 		Handlers: g.handlers, Logger: c.Logger, Logs: replica.LogStorageConfig{OnFatal: c.OnFatal},
 	}
@@ -32,42 +32,24 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 		node.Durability = cluster.Memory
 	}
 	if c.Dir != "" {
-		node.Dir = filepath.Join(c.Dir, logDir)
+		node.Dir = filepath.Join(c.Dir, assembly.LogDir)
+	}
+	if err := advertise(ctx, &node, c.Advertise); err != nil {
+		return nil, err
 	}
 	if c.Tune != nil {
 		c.Tune(&node)
 	}
-	var err error
-	if c.Dir != "" {
-		// One disk has all of a member's folders.
-		disk := store.Config{Dir: filepath.Join(c.Dir, storeDir), FS: node.Logs.FS, Logger: c.Logger, OnFatal: c.OnFatal}
-		if disk.FS == nil {
-			if err = checkFolder(disk, node.Dir); err != nil {
-				return nil, fmt.Errorf("grid: data folder: %w", err)
-			}
-			if err = os.MkdirAll(c.Dir, 0o700); err != nil {
-				return nil, fmt.Errorf("grid: data folder: %w", err)
-			}
-		}
-		if g.record, err = openRecord(disk, c.AcceptLoss, c.Alarms); err != nil {
-			return nil, fmt.Errorf("grid: store: %w", err)
-		}
-		node.Store = g.record
-	}
-	g.sinks = newSinks(&c, g.record)
-	node.Sinks = g.sinks
-	if g.node, err = cluster.OpenNode(ctx, node); err != nil {
-		err = errors.Join(err, g.sinks.close())
-		if g.record != nil {
-			err = errors.Join(err, g.record.close())
-		}
+	m, err := assembly.Open(ctx, assembly.Config{
+		Dir: c.Dir, AcceptLoss: c.AcceptLoss, Sinks: c.Sinks, Alarms: c.Alarms, Logger: c.Logger, OnFatal: c.OnFatal,
+	}, node)
+	if err != nil {
 		return nil, fmt.Errorf("grid: %w", err)
 	}
-	g.sinks.node.Store(g.node)
-	if g.record != nil {
-		g.record.node.Store(g.node)
+	g.member, g.node, g.router, g.unguarded = m, m.Node, m.Node.Router(), m.Node.Router()
+	if guard := m.Node.Guard(); guard != nil {
+		g.router, g.gate = guard, guard.Gate()
 	}
-	g.router = g.node.Router()
 	if c.Expect <= 1 && len(c.Join) == 0 && !c.Early {
 		if err := g.Ready(ctx); err != nil {
 			return nil, errors.Join(err, g.Close())

@@ -2,6 +2,7 @@ package grid
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
@@ -12,30 +13,61 @@ import (
 type outbox struct {
 	rounds  [][]*cluster.Call
 	lookups []*cluster.Lookup
+	// readFirst says that a lookup is followed by an operation in its partition, which it must not see.
+	readFirst bool
+	spare     []*cluster.Call // empty ones, with room for an operation
+}
+
+// maxSpareCalls bounds what a batch keeps for its next use.
+const maxSpareCalls = 16
+
+// call returns an empty call.
+func (o *outbox) call() *cluster.Call {
+	last := len(o.spare) - 1
+	if last < 0 {
+		return &cluster.Call{}
+	}
+	c := o.spare[last]
+	o.spare = o.spare[:last]
+	return c
 }
 
 // send has everything carried out and returns when the outcomes are known or ctx has ended.
-func (o *outbox) send(ctx context.Context, r *cluster.Router) {
-	if len(o.rounds) == 0 {
-		if len(o.lookups) > 0 {
-			r.Read(ctx, cluster.Linearizable, o.lookups)
-		}
-		return
-	}
-	var wg sync.WaitGroup
-	if len(o.lookups) > 0 {
+func (o *outbox) send(ctx context.Context, r routes) {
+	switch {
+	case len(o.lookups) == 0:
+	case len(o.rounds) == 0 || o.readFirst:
+		r.Read(ctx, cluster.Linearizable, o.lookups)
+	default:
+		var wg sync.WaitGroup
+		defer wg.Wait()
 		wg.Go(func() { r.Read(ctx, cluster.Linearizable, o.lookups) })
 	}
 	for _, calls := range o.rounds {
 		r.Do(ctx, calls)
 	}
-	wg.Wait()
+}
+
+// ask adds a lookup of a batch.
+func (o *outbox) ask(b *Batch, l *cluster.Lookup) {
+	o.lookups = append(o.lookups, l)
+	o.readFirst = o.readFirst || b.lasts[l.Partition] > 0
 }
 
 func (o *outbox) reset() {
-	clear(o.rounds)
+	for i, calls := range o.rounds {
+		for _, c := range calls {
+			if len(o.spare) < maxSpareCalls && cap(c.Ops) == 1 {
+				clear(c.Ops[:1])
+				*c = cluster.Call{Ops: c.Ops[:0]}
+				o.spare = append(o.spare, c)
+			}
+		}
+		clear(calls)
+		o.rounds[i] = calls[:0]
+	}
 	clear(o.lookups)
-	o.rounds, o.lookups = o.rounds[:0], o.lookups[:0]
+	o.rounds, o.lookups, o.readFirst = o.rounds[:0], o.lookups[:0], false
 }
 
 // pack makes the commands of one partition, from its first operation on.
@@ -50,9 +82,10 @@ func (o *outbox) pack(b *Batch, first int, joint bool) {
 		}
 		if c == nil || !b.atomic && (len(c.Ops) >= maxBatchOps || bytes+size > maxBatchBytes) {
 			// What is tried again is not seen together with the rest.
-			c = &cluster.Call{Partition: x.partition, Independent: !b.atomic || joint, Once: joint}
+			c = o.call()
+			c.Partition, c.Independent, c.Once = x.partition, !b.atomic || joint, joint
 			if round == len(o.rounds) {
-				o.rounds = append(o.rounds, nil)
+				o.rounds = slices.Grow(o.rounds, 1)[:round+1]
 			}
 			o.rounds[round] = append(o.rounds[round], c)
 			bytes, round = 0, round+1

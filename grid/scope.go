@@ -57,11 +57,11 @@ func (g *Grid) WatchSpaces(ctx context.Context, names []string, o WatchOptions) 
 	if !of.all {
 		return g.watchScope(of, everything, o)
 	}
-	of.addAll(g.router.State().Spaces)
+	of.addAll(g.knownSpaces(ctx))
 	w, err := g.watchScope(of, everything, o)
 	if errors.Is(err, ErrInvalid) && g.router.Agree(ctx) == nil {
 		// The cursor may be of a space that was created elsewhere a moment ago.
-		of.addAll(g.router.State().Spaces)
+		of.addAll(g.knownSpaces(ctx))
 		return g.watchScope(of, everything, o)
 	}
 	return w, err

@@ -5,50 +5,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/assembly"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
-
-// SinkKind is a kind of external sink that a member's program knows: see
-// Config.Sinks. Every member that may lead a partition needs the kinds of all
-// sinks.
-type SinkKind struct {
-	// Open returns a sink for settings. It may block until ctx ends and is tried
-	// again when it fails. A sink that is also an io.Closer is closed when it is no
-	// longer fed from this member.
-	Open func(ctx context.Context, s SinkSettings) (datapump.Sink, error)
-	// EveryChange hands every single change to the sink; otherwise those of one
-	// entry within a batch are folded into the last.
-	EveryChange bool
-}
-
-// SinkSettings are what a SinkKind gets to open a sink with.
-type SinkSettings struct {
-	Name   string
-	Spaces []string // that the sink gets; empty: all
-	Config string   // as the sink was defined
-	Member MemberID // who feeds it
-	Logger *slog.Logger
-	// Partitions is how many the grid has.
-	Partitions int
-	// SpaceName returns the name of a space that the cluster has agreed on. It fails
-	// with datapump.ErrDroppedSpace if the space is gone, and with
-	// datapump.ErrUnknownSpace if this member has not heard of it yet.
-	SpaceName func(space.ID) (string, error)
-	// Watermark returns what the replicas of a partition agree on to be durable in
-	// the sink, for sinks that cannot keep that themselves. If that is nothing, it is
-	// the last change that is no longer kept: the sink begins behind it.
-	Watermark func(ctx context.Context, p space.PartitionID) (space.Seq, error)
-	// Refence has the sink asked again how far it has come: for sinks that notice by
-	// themselves that what they stand for went away, and may come back with less.
-	Refence func()
-}
 
 // SinkDefinition is a sink as the cluster has agreed on it.
 type SinkDefinition struct {
@@ -91,7 +56,7 @@ func (g *Grid) Sinks() []SinkDefinition {
 	for _, s := range g.router.State().Sinks {
 		d := SinkDefinition{Name: s.Name, Kind: s.Kind, Required: s.Required, Config: s.Config, Paused: s.Paused}
 		if s.Kind == "" {
-			d.Kind = storeSinkName
+			d.Kind = assembly.StoreSinkName
 		}
 		if s.Spaces != "" {
 			d.Spaces = strings.Split(s.Spaces, ",")
@@ -105,7 +70,7 @@ func (g *Grid) Sinks() []SinkDefinition {
 // from the beginning or from an image. Adding it again with the same definition
 // is not an error.
 func (g *Grid) AddSink(ctx context.Context, d SinkDefinition) error {
-	if d.Kind == storeSinkName || d.Kind == "" {
+	if d.Kind == assembly.StoreSinkName || d.Kind == "" {
 		return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("a sink of kind %q cannot be added", d.Kind), Hint: "name one of the kinds that the members' program knows"}
 	}
 	names := slices.Compact(slices.Sorted(slices.Values(d.Spaces)))
@@ -138,14 +103,14 @@ func (g *Grid) RemoveSink(ctx context.Context, name string) error {
 // FlushSink waits until a sink has everything that was written before the call.
 // Of the embedded store, every member's that answers.
 func (g *Grid) FlushSink(ctx context.Context, name string) error {
-	return g.operateAll(ctx, &sinkRequest{Do: doFlush, Sink: name})
+	return g.operateAll(ctx, &assembly.SinkRequest{Do: assembly.DoFlush, Sink: name})
 }
 
 // ResyncSink has a sink brought up again from images of all partitions, whatever
 // it holds, also what another grid has left in it. It returns when that has begun
 // everywhere; FlushSink waits for the end.
 func (g *Grid) ResyncSink(ctx context.Context, name string) error {
-	return g.operateAll(ctx, &sinkRequest{Do: doResync, Sink: name})
+	return g.operateAll(ctx, &assembly.SinkRequest{Do: assembly.DoResync, Sink: name})
 }
 
 const operateAgain = 50 * time.Millisecond
@@ -161,29 +126,11 @@ func rest(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// DeadLetterID names a dead letter of a sink.
-type DeadLetterID struct {
-	Partition space.PartitionID `json:"partition"`
-	Seq       space.Seq         `json:"seq"`
-}
-
-// DeadLetter is a change that a sink has refused for good, or that waits for one.
-type DeadLetter struct {
-	DeadLetterID
-	Parked bool      `json:"parked"` // it waits for another
-	Reason string    `json:"reason"`
-	Space  string    `json:"space"`
-	Key    []byte    `json:"key"`
-	Op     string    `json:"op"`
-	Value  []byte    `json:"value,omitempty"` // after the change, as entries have it
-	At     time.Time `json:"at"`              // when it was refused
-}
-
 // DeadLetters returns at most limit dead letters of a sink that come after one;
 // the zero DeadLetterID comes before all. Large ones come fewer at a time: there are
 // no more only when none come.
 func (g *Grid) DeadLetters(ctx context.Context, sink string, after DeadLetterID, limit int) ([]DeadLetter, error) {
-	b, err := g.operateOne(ctx, &sinkRequest{Do: doDead, Sink: sink, ID: after, Limit: limit})
+	b, err := g.operateOne(ctx, &assembly.SinkRequest{Do: assembly.DoDead, Sink: sink, ID: after, Limit: limit})
 	if err != nil {
 		return nil, err
 	}
@@ -197,13 +144,13 @@ func (g *Grid) DeadLetters(ctx context.Context, sink string, after DeadLetterID,
 // ReplayDeadLetter has a sink take a dead letter after all, and what waited for
 // it. A letter that is refused again stays.
 func (g *Grid) ReplayDeadLetter(ctx context.Context, sink string, id DeadLetterID) error {
-	_, err := g.operateOne(ctx, &sinkRequest{Do: doReplay, Sink: sink, ID: id})
+	_, err := g.operateOne(ctx, &assembly.SinkRequest{Do: assembly.DoReplay, Sink: sink, ID: id})
 	return err
 }
 
 // DropDeadLetter gives a dead letter up and has the sink take what waited for it.
 func (g *Grid) DropDeadLetter(ctx context.Context, sink string, id DeadLetterID) error {
-	_, err := g.operateOne(ctx, &sinkRequest{Do: doDrop, Sink: sink, ID: id})
+	_, err := g.operateOne(ctx, &assembly.SinkRequest{Do: assembly.DoDrop, Sink: sink, ID: id})
 	return err
 }
 
@@ -213,14 +160,14 @@ func (g *Grid) DropDeadLetter(ctx context.Context, sink string, id DeadLetterID)
 // is there.
 func (g *Grid) WaitDurable(ctx context.Context, p space.PartitionID, version space.Seq) error {
 	for {
-		b, err := g.operateOne(ctx, &sinkRequest{Do: doDurable, ID: DeadLetterID{p, version}, Version: g.router.State().Version})
+		b, err := g.operateOne(ctx, &assembly.SinkRequest{Do: assembly.DoDurable, ID: DeadLetterID{Partition: p, Seq: version}, Version: g.router.State().Version})
 		if err == nil {
-			var dead *refusedVersion
+			var dead *assembly.RefusedVersion
 			if err := json.Unmarshal(b, &dead); err != nil {
 				return fmt.Errorf("grid: wait until durable: %w", err)
 			}
 			if dead != nil {
-				return dead.error()
+				return dead.Err()
 			}
 			return nil
 		}
@@ -230,15 +177,10 @@ func (g *Grid) WaitDurable(ctx context.Context, p space.PartitionID, version spa
 	}
 }
 
-// refusedVersion says that a sink has a change among its dead letters.
-type refusedVersion struct {
-	Sink   string       `json:"sink"`
-	ID     DeadLetterID `json:"id"`
-	Reason string       `json:"reason"`
-}
-
-func (r *refusedVersion) error() error {
-	return &datapump.DeadLetteredError{Sink: r.Sink, Letter: datapump.Letter{
-		Partition: r.ID.Partition, DeadLetter: datapump.DeadLetter{Seq: r.ID.Seq, Reason: r.Reason},
-	}}
+// SinkAlarms lists the alarms that a sink can have, in the words of its status.
+func SinkAlarms() (words []string) {
+	for _, a := range datapump.Alarms() {
+		words = append(words, a.String())
+	}
+	return words
 }

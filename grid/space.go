@@ -49,17 +49,11 @@ func IfVersion(v Version) WriteOption { return func(o *space.Op) { o.Match = v }
 
 // Write writes a value under its key and returns the version made.
 func (s *Space[T]) Write(ctx context.Context, v T, options ...WriteOption) (Version, error) {
-	value, err := s.codec.encode(&v)
+	e, err := s.entry(&v)
 	if err != nil {
 		return 0, err
 	}
-	lease, err := s.codec.leaseOf(&v)
-	if err != nil {
-		return 0, err
-	}
-	op := space.Op{
-		Code: space.OpWrite, Space: s.def.ID, Key: s.codec.keyOf(&v), Value: value, Kind: space.KindFields, Lease: lease,
-	}
+	op := space.Op{Code: space.OpWrite, Space: s.def.ID, Key: e.Key, Value: e.Value, Kind: e.Kind, Lease: e.Lease}
 	r, err := s.do(ctx, op, options)
 	return r.Version, err
 }

@@ -47,10 +47,15 @@ func (g *Grid) takeKey(ctx context.Context, op space.Op, key any) (e space.Entry
 }
 
 // TakeMatch removes entries that pass a filter and returns them, or ErrNotFound:
-// at least one if there is any, at most TakeOptions.Limit, all of one partition
-// and there the oldest ones. Which partition is asked is left to chance; if the
+// TakeOptions.Limit of them if there are so many, from as many partitions as that needs
+// and of each the oldest ones. Which partition is asked first is left to chance; if the
 // filter names one value of the space's routing field, it is the one that has
 // such entries.
+//
+// There are fewer though more match if they exceed about 64 MiB, if others wait behind
+// them in their groups, or if a partition fails after another has served: that error
+// comes when nothing else is left. With [ErrIndeterminate] come the entries that are known
+// to be taken.
 //
 // With TakeOptions.Wait it waits for the first entry that somebody writes. Those
 // who wait are served in the order in which they came, partition by partition,
@@ -77,7 +82,7 @@ func (g *Grid) takeMatch(ctx context.Context, def *space.Definition, f Filter, o
 	if op.Template, op.Predicate, err = filterFor(def, f); err != nil {
 		return nil, err
 	}
-	return g.handOut(ctx, def, op)
+	return g.handOutMany(ctx, def, op)
 }
 
 // Wait makes a take wait so long for its entry, where it would fail with

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/declared"
 )
 
 // Bounds of one transaction. They keep what a partition has to lock and to keep
@@ -17,6 +18,9 @@ const (
 	MaxTransactionKeys       = 1024                  // keys read, found and written
 	MaxTransactionBytes      = 1 << 20               // keys, values and templates sent at the commit
 	MaxTransactionPartitions = space.MaxParticipants // a query counts all that it searches
+
+	// fewKeys is how many entries are searched one by one before a map pays.
+	fewKeys = 8
 
 	// transactionWait and transactionWaitMax are the first and the longest pause
 	// before a transaction that met another one is run again.
@@ -40,29 +44,54 @@ var (
 	ErrTransactionForgotten = cluster.ErrTxnForgotten
 )
 
-// Tx is one run of a transaction: see [Grid.Transact]. It is used by one goroutine
-// and ends with the function that got it.
+// Tx is one run of a transaction: of [Grid.Transact], over any partitions, or of a handler,
+// where keys outside of the request's partition are ErrCrossPartition. It is used by one
+// goroutine and ends with the function that got it. Values that it is given or returns
+// must not be changed.
 type Tx struct {
-	g   *Grid
-	ctx context.Context // of Transact; a Tx does not outlive it
+	ctx context.Context // a Tx does not outlive it
+	g   *Grid           // of Transact
+	// call and view are those of a handler.
+	call *cluster.Invocation
+	view leaderView
 
-	seen    map[txnKey]*txEntry
-	order   []*txEntry // in the order of the first touch
+	seen    map[txnKey]*txEntry // filled once there are many
+	order   []*txEntry          // in the order of the first touch
 	queries []txQuery
 	bytes   int
 	// conflict is set once it is plain that what was read does not hold any more.
 	conflict error
+	// broken is why the run of a handler is void, whatever it returns.
+	broken error
+}
+
+type txnKey struct {
+	space space.ID
+	key   string
 }
 
 // txEntry is an entry as the transaction sees it.
 type txEntry struct {
 	key     txnKey
 	looked  bool          // it was read: version has to hold at the commit
-	version space.Seq     // as read; 0: absent
+	version space.Seq     // as read; 0: absent, or written by a call just ahead
+	stored  bool          // it was there when it was read
 	entry   Entry         // as the transaction leaves it
 	present bool          // the transaction leaves it there
 	written bool          // the transaction wrote or removed it
 	lease   time.Duration // asked for by the write
+
+	keepsLease bool  // the write is a change of what is stored
+	deleted    bool  // the removal is no take
+	token      Token // of the claim that the transaction acknowledges
+}
+
+// found notes what is stored. What the transaction has written it goes on seeing.
+func (x *txEntry) found(e *space.Entry, present bool) {
+	x.looked, x.stored, x.version = true, present, e.Version
+	if present && !x.written {
+		x.entry, x.present = entryOf(*e), true
+	}
 }
 
 // txQuery is a search of one partition that has to find nothing new at the commit.
@@ -105,7 +134,7 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 	}
 	var before error // why the last run came to nothing
 	for wait := transactionWait; ; wait = min(2*wait, transactionWaitMax) {
-		tx := &Tx{g: g, ctx: ctx, seen: map[txnKey]*txEntry{}}
+		tx := &Tx{g: g, ctx: ctx}
 		err := tx.run(f)
 		switch {
 		case again(err):
@@ -196,18 +225,48 @@ func (tx *Tx) Read(spaceName string, key []byte) (Entry, error) {
 
 // Write writes an entry; its Key, Value, Kind and Lease count.
 func (tx *Tx) Write(spaceName string, e Entry) error {
+	if e.Kind == Fields && tx.broken == nil {
+		def, err := tx.definition(spaceName)
+		if err == nil {
+			e.Value, err = declared.Value(def, e.Key, e.Kind, e.Value)
+		}
+		if err != nil {
+			return err
+		}
+	}
 	x, err := tx.touch(spaceName, e.Key)
 	if err != nil {
 		return err
 	}
-	x.entry = Entry{Key: x.entry.Key, Value: e.Value, Kind: e.Kind}
-	x.present, x.written, x.lease = true, true, e.Lease
-	tx.bytes += len(e.Value)
+	x.lease, x.keepsLease = e.Lease, false
+	tx.put(x, Entry{Key: x.entry.Key, Value: e.Value, Kind: e.Kind})
 	return tx.within()
+}
+
+// put makes e what the transaction leaves.
+func (tx *Tx) put(x *txEntry, e Entry) {
+	if x.written {
+		tx.bytes -= len(x.entry.Value)
+	}
+	tx.bytes += len(e.Value)
+	x.entry, x.present, x.written = e, true, true
 }
 
 // Take removes the entry under a key and returns it, or ErrNotFound.
 func (tx *Tx) Take(spaceName string, key []byte) (Entry, error) {
+	return tx.remove(spaceName, key, false)
+}
+
+// Delete removes the entry under a key and reports whether there was one.
+func (tx *Tx) Delete(spaceName string, key []byte) (bool, error) {
+	_, err := tx.remove(spaceName, key, true)
+	if errors.Is(err, ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+func (tx *Tx) remove(spaceName string, key []byte, deleted bool) (Entry, error) {
 	x, err := tx.touch(spaceName, key)
 	if err == nil && !x.looked {
 		// Also if the transaction has written it: the commit has to know whether
@@ -221,17 +280,37 @@ func (tx *Tx) Take(spaceName string, key []byte) (Entry, error) {
 		return Entry{}, ErrNotFound
 	}
 	taken := x.entry
-	x.entry, x.present, x.written = Entry{Key: taken.Key}, false, true
+	x.entry, x.present, x.written, x.deleted = Entry{Key: taken.Key}, false, true, deleted
 	return taken, nil
+}
+
+// definition returns that of a space, which is not to be changed.
+func (tx *Tx) definition(name string) (*space.Definition, error) {
+	if !tx.local() {
+		tx.g.keepCurrent()
+		def, err := tx.g.Describe(tx.ctx, name)
+		return &def, err
+	}
+	if def := tx.view.Definition(name); def != nil {
+		return def, nil
+	}
+	return nil, noSpace(name)
 }
 
 // touch returns the transaction's view of an entry, whether or not it was read.
 func (tx *Tx) touch(spaceName string, key []byte) (*txEntry, error) {
-	def, err := tx.g.Describe(tx.ctx, spaceName)
+	if tx.broken != nil {
+		return nil, tx.broken
+	}
+	def, err := tx.definition(spaceName)
 	if err != nil {
 		return nil, err
 	}
-	if len(key) == 0 || len(key) > space.MaxKeyBytes {
+	if tx.local() {
+		if space.PartitionOf(key, tx.view.Partitions()) != tx.call.Partition {
+			return nil, ErrCrossPartition
+		}
+	} else if len(key) == 0 || len(key) > space.MaxKeyBytes {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("a key of %d bytes", len(key)), Hint: fmt.Sprintf("1 to %d", space.MaxKeyBytes)}
 	}
 	return tx.entry(txnKey{def.ID, string(key)})
@@ -239,18 +318,46 @@ func (tx *Tx) touch(spaceName string, key []byte) (*txEntry, error) {
 
 // entry returns the view of an entry, a new one if it was not touched so far.
 func (tx *Tx) entry(k txnKey) (*txEntry, error) {
-	if x, ok := tx.seen[k]; ok {
+	if x := tx.lookup(k); x != nil {
 		return x, nil
 	}
 	x := &txEntry{key: k, entry: Entry{Key: []byte(k.key)}}
-	tx.seen[k] = x
 	tx.order = append(tx.order, x)
 	tx.bytes += len(k.key)
 	return x, tx.within()
 }
 
-// within checks the bounds of what the transaction has gathered.
+// lookup returns the view of an entry, nil if it was not touched so far.
+func (tx *Tx) lookup(k txnKey) *txEntry {
+	if len(tx.order) <= fewKeys {
+		for _, x := range tx.order {
+			if x.key == k {
+				return x
+			}
+		}
+		return nil
+	}
+	if tx.seen == nil {
+		tx.seen = map[txnKey]*txEntry{}
+	}
+	for _, x := range tx.order[len(tx.seen):] {
+		tx.seen[x.key] = x
+	}
+	return tx.seen[k]
+}
+
+// within checks the bounds of what the transaction has gathered. Those of a handler are
+// those of one command.
 func (tx *Tx) within() error {
+	if tx.local() {
+		if len(tx.order) <= space.MaxOps && tx.bytes <= space.MaxCommandBytes {
+			return nil
+		}
+		tx.broken = &space.Error{
+			Code: space.CodeTooLarge, Detail: fmt.Sprintf("a handler uses more than %d keys or %d bytes", space.MaxOps, space.MaxCommandBytes), Hint: "split the request",
+		}
+		return tx.broken
+	}
 	if len(tx.order) > MaxTransactionKeys {
 		return &space.Error{Code: space.CodeTooLarge, Detail: fmt.Sprintf("a transaction on more than %d keys", MaxTransactionKeys), Hint: "split it"}
 	}
@@ -260,9 +367,11 @@ func (tx *Tx) within() error {
 	return nil
 }
 
-// fetch reads what is stored under a key. What the transaction has written it
-// goes on seeing.
+// fetch reads what is stored under a key.
 func (tx *Tx) fetch(x *txEntry) error {
+	if tx.local() {
+		return tx.fetchLocal(x)
+	}
 	p := space.PartitionOf(x.entry.Key, tx.g.Partitions())
 	found, err := tx.g.router.ReadSettled(tx.ctx, cluster.Get{Partition: p, Space: x.key.space, Key: x.entry.Key})
 	switch {
@@ -274,9 +383,6 @@ func (tx *Tx) fetch(x *txEntry) error {
 	case found.Code != space.OK && found.Code != space.CodeNotFound:
 		return found.Code.Err()
 	}
-	x.looked, x.version = true, found.Entry.Version
-	if !x.written && found.Code == space.OK {
-		x.entry, x.present = entryOf(found.Entry), true
-	}
+	x.found(&found.Entry, found.Code == space.OK)
 	return nil
 }

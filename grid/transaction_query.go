@@ -1,6 +1,7 @@
 package grid
 
 import (
+	"fmt"
 	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
@@ -15,16 +16,42 @@ import (
 // It searches all partitions, each of which then takes part in the transaction. A
 // template that fixes the space's routing field searches the one partition that
 // has such entries. More entries than a transaction may touch are ErrTooLarge.
+//
+// In a handler it searches the request's partition alone. If the space has a routing field,
+// the filter has to fix it to a value of that partition: otherwise it is ErrCrossPartition.
 func (tx *Tx) Query(spaceName string, f Filter) ([]Entry, error) {
-	def, err := tx.g.Describe(tx.ctx, spaceName)
+	def, err := tx.definition(spaceName)
 	if err != nil {
 		return nil, err
 	}
-	return tx.query(&def, f)
+	return tx.query(def, f, false)
 }
 
-// query is Query once the space is known.
-func (tx *Tx) query(def *space.Definition, f Filter) ([]Entry, error) {
+// First returns one entry that passes a filter, as a rule the oldest of its partition, or
+// ErrNotFound. It looks where [Tx.Query] does, however many entries pass. The commit checks
+// that this one has not changed, or that there still is none.
+func (tx *Tx) First(spaceName string, f Filter) (Entry, error) {
+	def, err := tx.definition(spaceName)
+	if err != nil {
+		return Entry{}, err
+	}
+	return tx.first(def, f)
+}
+
+// first is First once the space is known.
+func (tx *Tx) first(def *space.Definition, f Filter) (Entry, error) {
+	found, err := tx.query(def, f, true)
+	switch {
+	case err != nil:
+		return Entry{}, err
+	case len(found) == 0:
+		return Entry{}, ErrNotFound
+	}
+	return found[0], nil
+}
+
+// query is Query once the space is known. With one it may stop at the first match.
+func (tx *Tx) query(def *space.Definition, f Filter, one bool) ([]Entry, error) {
 	tmpl, condition, err := filterFor(def, f)
 	if err != nil {
 		return nil, err
@@ -32,7 +59,7 @@ func (tx *Tx) query(def *space.Definition, f Filter) ([]Entry, error) {
 	passes := func(x *txEntry) bool {
 		return x.present && space.MatchesBoth(tmpl, condition, x.entry.Kind, x.entry.Value)
 	}
-	stored, err := tx.search(def, tmpl, condition)
+	stored, queries, err := tx.search(def, txQuery{space: def.ID, template: tmpl, condition: condition}, tx.wanted(def.ID, one))
 	if err != nil {
 		return nil, err
 	}
@@ -47,8 +74,15 @@ func (tx *Tx) query(def *space.Definition, f Filter) ([]Entry, error) {
 			return nil, err
 		}
 		if passes(x) {
-			found = append(found, x.entry)
+			if found = append(found, x.entry); one {
+				return found, nil
+			}
 		}
+	}
+	tx.queries = append(tx.queries, queries...)
+	tx.bytes += len(queries) * (len(tmpl) + len(condition))
+	if err := tx.within(); err != nil {
+		return nil, err
 	}
 	for _, x := range tx.order {
 		if x.key.space == def.ID && !matched[x.key] && passes(x) {
@@ -62,35 +96,58 @@ func (tx *Tx) query(def *space.Definition, f Filter) ([]Entry, error) {
 	return found, nil
 }
 
+// wanted returns how many stored matches a search asks for: more than the transaction may
+// touch, or if one will do, one more than it may have changed.
+func (tx *Tx) wanted(id space.ID, one bool) int {
+	switch {
+	case !one && tx.local():
+		return space.MaxOps + 1
+	case !one:
+		return MaxTransactionKeys + 1
+	}
+	n := 1
+	for _, x := range tx.order {
+		if x.key.space == id && x.written {
+			n++
+		}
+	}
+	return n
+}
+
 // note takes over that an entry was found stored.
 func (tx *Tx) note(k txnKey, e *space.Entry) (*txEntry, error) {
 	x, err := tx.entry(k)
 	switch {
 	case err != nil:
 		return nil, err
+	case x.acks():
+		return nil, ErrFenced // it would be hidden
 	case x.looked && x.version != e.Version:
 		return nil, tx.overtaken()
 	case x.looked:
 		return x, nil
 	}
-	x.looked, x.version = true, e.Version
-	if !x.written {
-		x.entry, x.present = entryOf(*e), true
-	}
+	x.found(e, true)
 	return x, nil
 }
 
 // overtaken gives the run up: what it has read does not hold any more.
 func (tx *Tx) overtaken() error {
 	tx.conflict = ErrConflict
+	if tx.local() {
+		tx.broken = fmt.Errorf("%w: others change what the handler reads before it is done", ErrUnavailable)
+	}
 	return ErrConflict
 }
 
-// search looks for stored matches in the partitions that can have some, and notes
-// what the commit has to check.
-func (tx *Tx) search(def *space.Definition, tmpl, condition []byte) ([]space.Entry, error) {
+// search looks for stored matches in the partitions that can have some, until it has limit
+// of them, and returns with them what a commit has to check that relies on having all.
+func (tx *Tx) search(def *space.Definition, q txQuery, limit int) (entries []space.Entry, queries []txQuery, err error) {
+	if tx.local() {
+		return tx.searchLocal(def, q, limit)
+	}
 	groups := tx.g.router.Groups()
-	if p, ok := tx.g.routed(def, tmpl, condition); ok {
+	if p, ok := tx.g.routed(def, q.template, q.condition); ok {
 		groups = [][]space.PartitionID{{p}}
 	}
 	type part struct {
@@ -104,28 +161,26 @@ func (tx *Tx) search(def *space.Definition, tmpl, condition []byte) ([]space.Ent
 		if len(partitions) > 0 {
 			wg.Go(func() {
 				x := &parts[i]
-				x.entries, x.queries, x.err = tx.searchGroup(txQuery{space: def.ID, template: tmpl, condition: condition}, partitions)
+				x.entries, x.queries, x.err = tx.searchGroup(q, partitions, limit)
 			})
 		}
 	}
 	wg.Wait()
-	var entries []space.Entry
 	for i := range parts {
 		if parts[i].err != nil {
-			return nil, parts[i].err
+			return nil, nil, parts[i].err
 		}
 		entries = append(entries, parts[i].entries...)
-		tx.queries = append(tx.queries, parts[i].queries...)
-		tx.bytes += len(parts[i].queries) * (len(tmpl) + len(condition))
+		queries = append(queries, parts[i].queries...)
 	}
-	return entries, tx.within()
+	return entries, queries, nil
 }
 
 // searchGroup searches partitions of one group, page by page. The commit checks
 // from the first page of each partition on.
-func (tx *Tx) searchGroup(what txQuery, partitions []space.PartitionID) (entries []space.Entry, queries []txQuery, err error) {
+func (tx *Tx) searchGroup(what txQuery, partitions []space.PartitionID, limit int) (entries []space.Entry, queries []txQuery, err error) {
 	q := cluster.Match{
-		Space: what.space, Template: what.template, Predicate: what.condition, Partitions: partitions, Limit: queryPage,
+		Space: what.space, Template: what.template, Predicate: what.condition, Partitions: partitions, Limit: min(limit, queryPage),
 	}
 	for len(q.Partitions) > 0 {
 		m, err := tx.g.router.Match(tx.ctx, cluster.Linearizable, q)
@@ -141,8 +196,8 @@ func (tx *Tx) searchGroup(what txQuery, partitions []space.PartitionID) (entries
 				queries = append(queries, what)
 			}
 		}
-		if entries = append(entries, m.Entries...); len(entries) > MaxTransactionKeys {
-			return entries, queries, nil // more than the transaction takes
+		if entries = append(entries, m.Entries...); len(entries) >= limit {
+			return entries, queries, nil
 		}
 		q.Partitions, q.From = q.Partitions[m.Done:], m.Next
 	}

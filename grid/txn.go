@@ -2,7 +2,25 @@ package grid
 
 import (
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/declared"
 )
+
+// Txn is the [Tx] of a [Handler], with the key of its request. It ends with the handler.
+type Txn struct{ *Tx }
+
+// Key returns the key that the request was routed by.
+func (tx *Txn) Key() []byte { return tx.call.Key }
+
+// Read is [Tx.Read].
+func (tx *Txn) Read(spaceName string, key []byte) (Entry, error) { return tx.Tx.Read(spaceName, key) }
+
+// Write is [Tx.Write].
+func (tx *Txn) Write(spaceName string, e Entry) error { return tx.Tx.Write(spaceName, e) }
+
+// Delete is [Tx.Delete].
+func (tx *Txn) Delete(spaceName string, key []byte) (bool, error) {
+	return tx.Tx.Delete(spaceName, key)
+}
 
 // ReadIn returns the value under a key of a space of structs, inside of a
 // transaction, or ErrNotFound.
@@ -38,5 +56,9 @@ func WriteIn[T any](tx *Txn, spaceName string, v T) error {
 	if err != nil {
 		return err
 	}
-	return tx.Write(spaceName, Entry{Key: c.keyOf(&v), Value: value, Kind: Fields, Lease: lease})
+	def, err := tx.definition(spaceName)
+	if err != nil {
+		return err
+	}
+	return tx.Write(spaceName, Entry{Key: declared.Route(def, c.keyOf(&v), value), Value: value, Kind: Fields, Lease: lease})
 }

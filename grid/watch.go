@@ -19,7 +19,8 @@ const (
 	// Snapshot: an entry that was there when the watch began.
 	Snapshot EventKind = iota
 	// SnapshotEnd: every partition's snapshot is complete; changes follow. (Those
-	// of partitions that were complete earlier may have come before.)
+	// of partitions that were complete earlier may have come before.) In a watch
+	// without a snapshot it says that every partition has answered.
 	SnapshotEnd
 	// Written, Updated, Removed: a change, see space.ChangeOp.
 	Written
@@ -79,16 +80,16 @@ type WatchOptions struct {
 
 // Watcher follows what happens in a space. It is used by one goroutine.
 type Watcher struct {
-	g        *Grid
-	scope    *scope
-	filter   space.Filter
-	claims   bool
-	req      cluster.FollowRequest
-	at       map[space.PartitionID]space.Position
-	snapshot map[space.PartitionID]bool // partitions whose snapshot is not complete
-	ended    bool                       // SnapshotEnd was sent
-	settled  settled
-	scratch  []Event
+	g       *Grid
+	scope   *scope
+	filter  space.Filter
+	claims  bool
+	req     cluster.FollowRequest
+	at      map[space.PartitionID]space.Position
+	ready   map[space.PartitionID]bool // partitions that have answered, with all of their snapshot
+	ended   bool                       // SnapshotEnd was sent
+	settled settled
+	scratch []Event
 }
 
 // Watch prepares to follow a space. It fails with ErrInvalid if the cursor is
@@ -115,7 +116,7 @@ func (g *Grid) watch(def space.Definition, template, condition []byte, o WatchOp
 }
 
 func (g *Grid) watchScope(of *scope, filter space.Filter, o WatchOptions) (w *Watcher, err error) {
-	w = &Watcher{g: g, scope: of, filter: filter, claims: o.Claims, at: map[space.PartitionID]space.Position{}, snapshot: map[space.PartitionID]bool{}}
+	w = &Watcher{g: g, scope: of, filter: filter, claims: o.Claims, at: map[space.PartitionID]space.Position{}, ready: map[space.PartitionID]bool{}}
 	if o.From != "" {
 		if w.at, err = o.From.decode(of.ids(), of.all, g.Partitions()); err != nil {
 			return nil, err
@@ -125,7 +126,6 @@ func (g *Grid) watchScope(of *scope, filter space.Filter, o WatchOptions) (w *Wa
 	for p := range g.Partitions() {
 		id := space.PartitionID(p)
 		from := cluster.FollowFrom{Partition: id, After: w.at[id], Now: o.Now}
-		w.snapshot[id] = from.After.History.IsZero() && !o.Now
 		w.req.From = append(w.req.From, from)
 	}
 	w.settled.at = maps.Clone(w.at)
@@ -172,7 +172,8 @@ func (w *Watcher) item(ctx context.Context, it cluster.FollowItem, yield func(Ev
 	switch it.Kind {
 	case cluster.FollowReset:
 		delete(w.at, p)
-		w.snapshot[p], w.ended = true, false
+		delete(w.ready, p)
+		w.ended = false
 		return yield(Event{Kind: Reset, Partition: p, Cause: it.Reason})
 	case cluster.FollowEntries:
 		about, ok := w.about(ctx, it.Space)
@@ -187,10 +188,8 @@ func (w *Watcher) item(ctx context.Context, it cluster.FollowItem, yield func(Ev
 		}
 	case cluster.FollowReady:
 		w.at[p] = it.Position
-		if w.snapshot[p] {
-			delete(w.snapshot, p)
-		}
-		if !w.ended && w.complete() {
+		w.ready[p] = true
+		if !w.ended && len(w.ready) == len(w.req.From) {
 			w.ended = true
 			return yield(Event{Kind: SnapshotEnd, Partition: p})
 		}
@@ -198,15 +197,6 @@ func (w *Watcher) item(ctx context.Context, it cluster.FollowItem, yield func(Ev
 		return w.changes(ctx, it, yield)
 	}
 	return true
-}
-
-func (w *Watcher) complete() bool {
-	for _, open := range w.snapshot {
-		if open {
-			return false
-		}
-	}
-	return len(w.at) == len(w.req.From)
 }
 
 func (w *Watcher) changes(ctx context.Context, it cluster.FollowItem, yield func(Event) bool) bool {

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/processingunit"
 )
 
 const (
@@ -35,6 +36,7 @@ type Cluster struct {
 	gossip  *cluster.MemNet
 	seeds   []string
 	members []*grid.Grid // nil: not running
+	units   []func() *processingunit.Unit
 }
 
 // Option changes what New and Run start.
@@ -84,6 +86,7 @@ func (c *Cluster) check(err error) {
 func (c *Cluster) end() {
 	for _, g := range c.members {
 		if g != nil {
+			abort(g)
 			// The cluster is going: the last members cannot agree on anything.
 			_ = g.Close()
 		}
@@ -103,6 +106,12 @@ func (c *Cluster) open(member int) {
 	config := c.config
 	config.Name, config.Listen, config.Join = name, c.addr(member), c.seeds
 	config.Dir, config.Gossip = "", ""
+	var units []*processingunit.Unit
+	config.Units = slices.Clone(config.Units)
+	for _, newUnit := range c.units {
+		u := newUnit()
+		units, config.Units = append(units, u), append(config.Units, u.Name())
+	}
 	tune := config.Tune
 	config.Tune = func(n *cluster.NodeConfig) {
 		n.Network = cluster.Network{Listen: c.net.Listen, Dial: c.net.Dialer(name), Gossip: c.gossip.Transport(name)}
@@ -113,6 +122,7 @@ func (c *Cluster) open(member int) {
 	g, err := grid.Open(context.WithoutCancel(c.t.Context()), config)
 	c.check(err)
 	c.members[member] = g
+	c.deployLater(g, units)
 }
 
 // Member returns the handle of a running member.
@@ -167,6 +177,7 @@ func (c *Cluster) Kill(member int) {
 	c.gossip.Isolate(c.Name(member))
 	c.net.Crash(c.Name(member))
 	c.members[member] = nil
+	abort(g)
 	// It is cut off from the others, so its farewell fails.
 	_ = g.Close()
 }

@@ -1,4 +1,4 @@
-package grid
+package assembly
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/access"
 	"github.com/spacegrid/spacegrid/internal/store"
 	"github.com/spacegrid/spacegrid/reader"
 	"github.com/spacegrid/spacegrid/writer"
@@ -57,11 +58,11 @@ func openRecord(cfg store.Config, acceptLoss bool, alarms datapump.AlarmLimits) 
 	}
 	r.writer = writer.New(s, cfg.Logger)
 	r.pump, err = datapump.Open(datapump.Config{
-		Name: storeSinkName, Sink: r.writer, Logger: cfg.Logger,
+		Name: StoreSinkName, Sink: r.writer, Logger: cfg.Logger,
 		// The member's partitions are the truth: a store that holds another
 		// history belongs to a replica that was replaced or started cold.
 		Takeover: true, Linger: writer.Linger, Alarms: alarms,
-		HeldBack: func() bool { return holdsBack(r.node.Load(), storeSinkName) },
+		HeldBack: func() bool { return holdsBack(r.node.Load(), StoreSinkName) },
 	})
 	if err != nil {
 		return nil, errors.Join(err, s.Close())
@@ -152,7 +153,8 @@ func (r *record) rebuilt() {
 	}
 }
 
-const storeSinkName = "store"
+// StoreSinkName is the name and the kind of the embedded store among the sinks.
+const StoreSinkName = "store"
 
 // holdsBack reports whether a member, if there is one yet, holds writes back because
 // of a sink.
@@ -173,6 +175,7 @@ type boundGrid struct {
 	LastSpace space.ID           `json:"last_space"`
 	Spaces    [][]byte           `json:"spaces"` // encoded definitions
 	Sinks     []boundSink        `json:"sinks"`
+	Access    string             `json:"access,omitempty"`
 }
 
 type boundSink struct {
@@ -201,7 +204,7 @@ func (r *record) Bind(_ context.Context, g cluster.StoredGrid) error {
 	}
 	bound := boundGrid{
 		Cluster: g.Cluster, Version: g.Version, Level: g.Level, Owner: g.Owner, Members: g.Members,
-		Count: g.Count, Begun: g.Begun, LastSpace: g.LastSpace,
+		Count: g.Count, Begun: g.Begun, LastSpace: g.LastSpace, Access: g.Access,
 	}
 	for i := range g.Spaces {
 		bound.Spaces = append(bound.Spaces, space.AppendDefinition(nil, &g.Spaces[i]))
@@ -232,6 +235,16 @@ func (r *record) Stored(context.Context) (cluster.StoredGrid, error) {
 		g.LastSpace = max(g.LastSpace, defs[i].ID)
 	}
 	return g, err
+}
+
+// checkOpen refuses the store of a closed grid. What is wrong with it otherwise, the node finds out.
+func (r *record) checkOpen() error {
+	if b, err := r.store.Meta(store.MetaCluster); err == nil {
+		if g, err := DecodeAccount(b); err == nil && g.Access != "" {
+			return access.ErrClosedGrid
+		}
+	}
+	return nil
 }
 
 // account returns what the store holds.
@@ -268,7 +281,7 @@ func DecodeAccount(b []byte) (cluster.StoredGrid, error) {
 	}
 	g := cluster.StoredGrid{
 		Cluster: bound.Cluster, Version: bound.Version, Level: bound.Level, Owner: bound.Owner, Members: bound.Members,
-		Count: bound.Count, Begun: bound.Begun, LastSpace: bound.LastSpace,
+		Count: bound.Count, Begun: bound.Begun, LastSpace: bound.LastSpace, Access: bound.Access,
 	}
 	for _, b := range bound.Spaces {
 		def, err := space.DecodeDefinition(b)
@@ -348,6 +361,16 @@ func (r *record) Attach(p space.PartitionID, src cluster.StoreSource) error {
 // Detach implements cluster.Store.
 func (r *record) Detach(p space.PartitionID) { r.pump.Remove(p) }
 
+// Forget removes a partition that is not attached, and returns when that is durable.
+func (r *record) Forget(p space.PartitionID) error {
+	return r.store.Update(func(tx *store.Tx) error { return tx.Drop(p) })
+}
+
+// Room fails if the disk cannot take so many bytes more. One that does not tell is taken to.
+func (r *record) Room(bytes int64) error {
+	return r.store.RoomFor(bytes)
+}
+
 // Notify implements cluster.Store.
 func (r *record) Notify(p space.PartitionID) { r.pump.Notify(p) }
 
@@ -387,58 +410,15 @@ func (s pumpSource) Cut(ctx context.Context) (datapump.Cut, error) {
 	return datapump.Cut{Image: img, Clock: clock, Stored: s.Stored}, err
 }
 
-// PumpStatus is how far a member's store is, as Inspect("pump") tells.
-type PumpStatus struct {
-	Sink  string `json:"sink"`
-	State string `json:"state"` // following, behind, paused, failing
-	// Alarm is the worst of the Alarms in force: behind, refused, away, held back; or ok.
-	Alarm          string   `json:"alarm"`
-	Alarms         []string `json:"alarms,omitempty"`
-	BacklogChanges uint64   `json:"backlog_changes"`
-	BacklogBytes   uint64   `json:"backlog_bytes"`
-	LagMillis      int64    `json:"lag_ms"`
-	Written        uint64   `json:"written"` // changes handed over, after folding
-	Durable        uint64   `json:"durable"` // changes that the sink has got, folded ones too
-	Batches        uint64   `json:"batches"`
-	Resyncs        uint64   `json:"resyncs"`
-	Failures       uint64   `json:"failures"`
-	DeadLetters    uint64   `json:"dead_letters"`
-	Trouble        string   `json:"trouble,omitempty"`
+// Clocks returns what KeepClocks was given last, or nil.
+func (r *record) Clocks() ([]byte, error) {
+	b, err := r.store.Meta(store.MetaClocks)
+	if errors.Is(err, store.ErrNoMeta) {
+		return nil, nil
+	}
+	return b, err
 }
 
-// Inspect implements cluster.StoreInspector: it returns a PumpStatus.
-func (r *record) Inspect() any {
-	s := r.pump.Status()
-	return pumpStatus(&s)
-}
-
-// pumpStatus sums up how a pump is.
-func pumpStatus(s *datapump.Status) PumpStatus {
-	v := PumpStatus{
-		Sink: s.Sink, State: "following", Written: s.Stats.Written, Batches: s.Stats.Batches,
-		Durable: s.Stats.Durable, Resyncs: s.Stats.Resyncs, Failures: s.Stats.Failures, Alarm: s.Alarm().String(),
-	}
-	for _, a := range s.Alarms {
-		v.Alarms = append(v.Alarms, a.String())
-	}
-	trouble := s.Err
-	for i := range s.Partitions {
-		p := &s.Partitions[i]
-		v.BacklogChanges += p.BacklogChanges
-		v.BacklogBytes += p.BacklogBytes
-		v.DeadLetters += p.DeadLetters
-		v.LagMillis = max(v.LagMillis, p.Lag.Milliseconds())
-		if trouble == nil {
-			trouble = p.Err
-		}
-	}
-	switch {
-	case s.Paused:
-		v.State = "paused"
-	case trouble != nil:
-		v.State, v.Trouble = "failing", datapump.Trouble(trouble)
-	case v.BacklogChanges > 0:
-		v.State = "behind"
-	}
-	return v
-}
+// KeepClocks stores what the member needs to end leases on time after a cold start, and
+// returns when it is durable.
+func (r *record) KeepClocks(b []byte) error { return r.store.SetMeta(store.MetaClocks, b) }

@@ -1,17 +1,16 @@
-package grid
+package assembly
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/cluster"
@@ -26,6 +25,7 @@ type sinks struct {
 	log    *slog.Logger
 	record *record // the embedded store, for status; may be nil
 	node   atomic.Pointer[cluster.Node]
+	copied atomic.Pointer[time.Time] // when the store was last copied
 	// fed are the pumps, for those who come by after every command. The slice is
 	// replaced, never changed.
 	fed atomic.Pointer[[]*sinkPump]
@@ -146,7 +146,7 @@ func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 		Watermark: func(ctx context.Context, p space.PartitionID) (space.Seq, error) {
 			node := s.node.Load()
 			if node == nil {
-				return 0, ErrUnavailable
+				return 0, cluster.ErrUnavailable
 			}
 			return node.Watermark(ctx, p, def.ID)
 		},
@@ -161,7 +161,7 @@ func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 		case !known:
 			return nil, fmt.Errorf("grid: this member's program does not know sinks of kind %q (start it with one that does, or remove the sink)", def.Kind)
 		case node == nil:
-			return nil, ErrUnavailable
+			return nil, cluster.ErrUnavailable
 		}
 		settings.Member, settings.Partitions = node.Name(), len(node.Router().State().Table)
 		return kind.Open(ctx, settings)
@@ -277,7 +277,7 @@ func (s *sinks) Watermarks() map[space.SinkID]map[space.PartitionID]space.Seq {
 
 // pumpOf returns the pump of a sink; of the embedded store too.
 func (s *sinks) pumpOf(name string) (*datapump.Pump, error) {
-	if name == storeSinkName && s.record != nil {
+	if name == StoreSinkName && s.record != nil {
 		return s.record.pump, nil
 	}
 	for _, x := range *s.fed.Load() {
@@ -292,192 +292,8 @@ func (s *sinks) pumpOf(name string) (*datapump.Pump, error) {
 			if len(s.mu.led) == 0 {
 				return nil, &cluster.NotLeaderError{} // nothing to do with it here
 			}
-			return nil, fmt.Errorf("%w: the sink is about to be fed", ErrUnavailable)
+			return nil, fmt.Errorf("%w: the sink is about to be fed", cluster.ErrUnavailable)
 		}
 	}
 	return nil, &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("there is no sink %q", name), Hint: "spacegrid sink list shows those there are"}
-}
-
-// openSink is a sink that is opened when the pump first needs it: a failure to
-// open it is then trouble of the sink like any other, tried again and shown.
-type openSink struct {
-	open func(context.Context) (datapump.Sink, error)
-
-	mu   sync.Mutex // held while it is opened
-	sink datapump.Sink
-}
-
-var (
-	_ datapump.Sink        = (*openSink)(nil)
-	_ datapump.Resyncer    = (*openSink)(nil)
-	_ datapump.DeadLetters = (*openSink)(nil)
-)
-
-func (o *openSink) get(ctx context.Context) (datapump.Sink, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.sink == nil {
-		var err error
-		if o.sink, err = o.open(ctx); err != nil {
-			o.sink = nil
-			return nil, err
-		}
-	}
-	return o.sink, nil
-}
-
-func (o *openSink) close() error {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if c, ok := o.sink.(io.Closer); ok {
-		return c.Close()
-	}
-	return nil
-}
-
-// Fence implements datapump.Sink.
-func (o *openSink) Fence(ctx context.Context, f datapump.Fence) (datapump.Standing, error) {
-	s, err := o.get(ctx)
-	if err != nil {
-		return datapump.Standing{}, err
-	}
-	return s.Fence(ctx, f)
-}
-
-// Apply implements datapump.Sink.
-func (o *openSink) Apply(ctx context.Context, b *datapump.Batch) error {
-	s, err := o.get(ctx)
-	if err != nil {
-		return err
-	}
-	return s.Apply(ctx, b)
-}
-
-// BeginResync implements datapump.Resyncer.
-func (o *openSink) BeginResync(ctx context.Context, to datapump.Target) (datapump.Resync, error) {
-	s, err := o.get(ctx)
-	if err != nil {
-		return nil, err
-	}
-	r, ok := s.(datapump.Resyncer)
-	if !ok {
-		return nil, datapump.ErrNoResync
-	}
-	return r.BeginResync(ctx, to)
-}
-
-func (o *openSink) deadLetters(ctx context.Context) (datapump.DeadLetters, error) {
-	s, err := o.get(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if d, ok := s.(datapump.DeadLetters); ok {
-		return d, nil
-	}
-	return nil, datapump.ErrNoDeadLetters
-}
-
-// List implements datapump.DeadLetters.
-func (o *openSink) List(ctx context.Context, after datapump.LetterID, limit int) ([]datapump.Letter, error) {
-	d, err := o.deadLetters(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return d.List(ctx, after, limit)
-}
-
-// Replay implements datapump.DeadLetters.
-func (o *openSink) Replay(ctx context.Context, id datapump.LetterID) error {
-	d, err := o.deadLetters(ctx)
-	if err != nil {
-		return err
-	}
-	return d.Replay(ctx, id)
-}
-
-// Drop implements datapump.DeadLetters.
-func (o *openSink) Drop(ctx context.Context, id datapump.LetterID) error {
-	d, err := o.deadLetters(ctx)
-	if err != nil {
-		return err
-	}
-	return d.Drop(ctx, id)
-}
-
-// SinkAlarms lists the alarms that a sink can have, in the words of its status.
-func SinkAlarms() (words []string) {
-	for _, a := range datapump.Alarms() {
-		words = append(words, a.String())
-	}
-	return words
-}
-
-// SinkStatus is how one sink is fed from one member, as Inspect("sinks") tells.
-type SinkStatus struct {
-	PumpStatus
-	Kind       string                `json:"kind"`
-	Required   bool                  `json:"required"`
-	Breaker    string                `json:"breaker"` // closed, open, half-open
-	Retries    int                   `json:"retries"` // failures of the sink in a row
-	RetryMS    int64                 `json:"retry_ms,omitempty"`
-	Rate       float64               `json:"rate"`       // changes that became durable, a second
-	BatchMean  float64               `json:"batch_mean"` // changes in a batch
-	Parked     uint64                `json:"parked"`
-	Partitions []SinkPartitionStatus `json:"partitions"`
-}
-
-// SinkPartitionStatus is how far a sink is with one partition.
-type SinkPartitionStatus struct {
-	Partition      space.PartitionID `json:"partition"`
-	State          string            `json:"state"`
-	Watermark      space.Seq         `json:"watermark"`
-	Last           space.Seq         `json:"last"`
-	BacklogChanges uint64            `json:"backlog_changes"`
-	BacklogBytes   uint64            `json:"backlog_bytes"`
-	LagMillis      int64             `json:"lag_ms"`
-	Rate           float64           `json:"rate"`
-	Retries        int               `json:"retries"`
-	DeadLetters    uint64            `json:"dead_letters"`
-	Parked         uint64            `json:"parked"`
-	Trouble        string            `json:"trouble,omitempty"`
-}
-
-// Inspect implements cluster.StoreInspector: it returns a []SinkStatus, the
-// embedded store first.
-func (s *sinks) Inspect() any {
-	all := []SinkStatus{}
-	if s.record != nil {
-		all = append(all, sinkStatus(s.record.pump, storeSinkName, true))
-	}
-	for _, x := range *s.fed.Load() {
-		all = append(all, sinkStatus(x.pump, x.def.Kind, x.def.Required))
-	}
-	return all
-}
-
-func sinkStatus(p *datapump.Pump, kind string, required bool) SinkStatus {
-	st := p.Status()
-	v := SinkStatus{
-		PumpStatus: pumpStatus(&st), Kind: kind, Required: required, Breaker: st.Breaker.String(), Retries: st.Failures,
-		BatchMean: st.BatchMean, Partitions: make([]SinkPartitionStatus, 0, len(st.Partitions)),
-	}
-	if !st.Retry.IsZero() {
-		v.RetryMS = max(0, st.RetryIn.Milliseconds())
-	}
-	for i := range st.Partitions {
-		q := &st.Partitions[i]
-		x := SinkPartitionStatus{
-			Partition: q.Partition, State: q.State.String(), Watermark: q.Watermark, Last: q.Last,
-			BacklogChanges: q.BacklogChanges, BacklogBytes: q.BacklogBytes, LagMillis: q.Lag.Milliseconds(),
-			Rate: q.Rate, Retries: q.Retries, DeadLetters: q.DeadLetters, Parked: q.Parked,
-		}
-		if q.Err != nil {
-			x.Trouble = datapump.Trouble(q.Err)
-		}
-		v.Rate += q.Rate
-		v.Parked += q.Parked
-		v.Partitions = append(v.Partitions, x)
-	}
-	slices.SortFunc(v.Partitions, func(a, b SinkPartitionStatus) int { return cmp.Compare(a.Partition, b.Partition) })
-	return v
 }

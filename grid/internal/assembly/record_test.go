@@ -1,4 +1,4 @@
-package grid
+package assembly
 
 import (
 	"context"
@@ -51,7 +51,7 @@ func (s led) elect(leaders int) {
 
 // Stored implements cluster.StoreSource: nothing is archived.
 func (s led) Stored(context.Context, space.Seq, func(space.ID, *space.Entry) error) error {
-	return ErrUnavailable
+	return cluster.ErrUnavailable
 }
 
 func (s led) write(entries int) {

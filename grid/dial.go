@@ -1,0 +1,69 @@
+package grid
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/wire"
+)
+
+const (
+	// identifyAfter is how long members may take to answer before the addresses are asked what
+	// else listens there, identifyEvery how often that is repeated.
+	identifyAfter = 200 * time.Millisecond
+	identifyEvery = time.Second
+
+	whichPort = "use the address of --listen, by default port 7381"
+)
+
+// awaitMembers waits for ready, but not if every address turns out to be that of something else.
+func awaitMembers(ctx context.Context, ready func(context.Context) error, dial wire.Dialer, addrs []string) error {
+	waiting, stop := context.WithCancel(ctx)
+	defer stop()
+	var wrong error
+	var asking sync.WaitGroup
+	asking.Go(func() {
+		defer stop()
+		for pause := identifyAfter; wrong == nil && rest(waiting, pause); pause = identifyEvery {
+			wrong = wrongPorts(waiting, dial, addrs)
+		}
+	})
+	err := ready(waiting)
+	stop()
+	asking.Wait()
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(wrong, wire.ErrOnlyTLS):
+		return fmt.Errorf("%w: %w", ErrLogin, wrong)
+	case errors.As(wrong, new(*wire.RejectedError)):
+		return fmt.Errorf("grid: %w", wrong)
+	case wrong != nil:
+		return &dialError{fmt.Errorf("grid: %w (%s)", wrong, whichPort)}
+	case errors.Is(err, ErrIndeterminate) && ctx.Err() != nil: // a question has no outcome that could be unknown
+		return &dialError{fmt.Errorf("grid: something listens at %s, but no member of a formed cluster has answered (%s): %w",
+			strings.Join(addrs, " or "), whichPort, ctx.Err())}
+	}
+	return err
+}
+
+// wrongPorts says what answers at each address, nil if one may be a member's.
+func wrongPorts(ctx context.Context, dial wire.Dialer, addrs []string) (all error) {
+	for _, addr := range addrs {
+		wrong := wire.Identify(ctx, dial, addr)
+		if wrong == nil {
+			return nil
+		}
+		all = errors.Join(all, wrong)
+	}
+	return all
+}
+
+// dialError is an ErrUnavailable without that error's advice to try again.
+type dialError struct{ error }
+
+func (e *dialError) Unwrap() []error { return []error{e.error, ErrUnavailable} }

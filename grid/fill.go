@@ -1,0 +1,158 @@
+package grid
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+const (
+	// maxFillBytes is the size of keys and values at which no further partition is asked.
+	maxFillBytes = 64 << 20
+	// fullReplyBytes is the size at which a partition stops, whatever it was asked for.
+	fullReplyBytes = 4 << 20
+	// fillPatience is how long entries that were taken or claimed are kept from their
+	// caller by one group that does not answer.
+	fillPatience = 2 * time.Second
+)
+
+// ErrPartial comes with the entries that a change by filter has changed, when a further
+// partition refused it or could not be reached. Its text has the reason.
+var ErrPartial = errors.New("grid: done in part")
+
+// filling brings a take, claim or change that one partition has served up to its limit from
+// the others. No partition is asked twice for a change, since what it has changed may
+// still match.
+type filling struct {
+	g       *Grid
+	op      space.Op
+	until   time.Time // no partition is asked after it; zero: no such time
+	entries []space.Entry
+	bytes   int
+}
+
+// handOutMany is handOut from as many partitions as the operation's limit needs. Entries
+// that are returned have been handed out, also if an error comes with them.
+func (g *Grid) handOutMany(ctx context.Context, def *space.Definition, op space.Op) ([]space.Entry, error) {
+	es, err := g.handOut(ctx, def, op)
+	if err != nil || len(es) >= op.Limit {
+		return es, err
+	}
+	op.Wait = 0
+	f := filling{g: g, op: op}
+	if op.Code == space.OpClaimMatch { // the first claims are running out meanwhile
+		f.until = time.Now().Add(cmp.Or(op.Lease, def.ClaimLease, space.DefaultClaimLease) / 4)
+	}
+	first, again := space.PartitionOf(es[0].Key, g.Partitions()), f.add(es)
+	groups := g.router.Groups()
+	if _, ok := g.routed(def, op.Template, op.Predicate); ok {
+		groups = [][]space.PartitionID{{first}}
+	}
+	for _, i := range rand.Perm(len(groups)) {
+		rest := slices.DeleteFunc(slices.Clone(groups[i]), func(p space.PartitionID) bool { return p == first && !again })
+		if len(rest) == 0 {
+			continue
+		}
+		switch err := f.from(ctx, turned(rest)); {
+		case errors.Is(err, ErrIndeterminate):
+			return f.entries, fmt.Errorf("grid: after %d entries: %w", len(f.entries), err)
+		case err != nil && op.Code == space.OpChangeMatch:
+			// The reason is not wrapped: to callers it means that nothing has changed.
+			return f.entries, fmt.Errorf("%w: %d entries were changed, and others were not: %s", ErrPartial, len(f.entries), err.Error())
+		}
+		// A take or claim passes over a group that fails: callers drop what comes with an
+		// error. They hear of it when nothing else is left.
+	}
+	return f.entries, nil
+}
+
+// add takes what a partition has handed out, and reports whether to ask it again, because
+// it has stopped at the bounds of a command.
+func (f *filling) add(es []space.Entry) (again bool) {
+	size := 0
+	for i := range es {
+		size += len(es[i].Key) + len(es[i].Value)
+	}
+	f.entries, f.bytes = append(f.entries, es...), f.bytes+size
+	return f.op.Code != space.OpChangeMatch && (len(es) >= space.MaxOps || size >= fullReplyBytes)
+}
+
+// wanted returns how many entries to ask for next.
+func (f *filling) wanted() int {
+	if f.bytes >= maxFillBytes || !f.until.IsZero() && time.Now().After(f.until) {
+		return 0
+	}
+	return min(f.op.Limit-len(f.entries), space.MaxOps)
+}
+
+// from goes through partitions of one group. A read tells how many matches each has, so
+// that many of them are asked in one round of the log, and none in vain.
+func (f *filling) from(ctx context.Context, rest []space.PartitionID) error {
+	for wanted := f.wanted(); wanted > 0 && len(rest) > 0; wanted = f.wanted() {
+		m, err := f.look(ctx, rest, wanted)
+		if err != nil {
+			return err
+		}
+		shares := map[space.PartitionID]int{}
+		for i := range m.Entries {
+			shares[space.PartitionOf(m.Entries[i].Key, f.g.Partitions())]++
+		}
+		if m.Done == 0 { // the first one may have enough by itself
+			m.Done, shares[rest[0]] = 1, wanted
+		}
+		var calls []*cluster.Call
+		for _, p := range rest[:m.Done] {
+			if op := f.op; shares[p] > 0 {
+				op.Limit = shares[p]
+				calls = append(calls, &cluster.Call{Partition: p, Ops: []space.Op{op}})
+			}
+		}
+		rest = rest[m.Done:]
+		f.g.router.Do(ctx, calls)
+		var failed error
+		for _, c := range calls {
+			es, err := handed(c)
+			if f.add(es) {
+				rest = append(rest, c.Partition)
+			}
+			if err != nil && !errors.Is(err, ErrNotFound) && !errors.Is(failed, ErrIndeterminate) {
+				failed = err
+			}
+		}
+		if failed != nil {
+			return failed
+		}
+	}
+	return nil
+}
+
+// look reads the first matches in partitions of one group.
+func (f *filling) look(ctx context.Context, partitions []space.PartitionID, limit int) (cluster.Matched, error) {
+	if f.op.Code != space.OpChangeMatch {
+		patience := fillPatience
+		if !f.until.IsZero() {
+			patience = min(patience, time.Until(f.until))
+		}
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, patience)
+		defer cancel()
+	}
+	m, err := f.g.router.Match(ctx, cluster.Linearizable, cluster.Match{
+		Space: f.op.Space, Template: f.op.Template, Predicate: f.op.Predicate, Partitions: partitions,
+		Limit: limit, AllowScan: f.op.Flags&space.FlagAllowScan != 0, Whole: true,
+	})
+	switch {
+	case errors.Is(err, ErrIndeterminate): // a read has no effect
+		return m, ErrUnavailable
+	case err != nil:
+		return m, err
+	}
+	return m, m.Code.Err()
+}

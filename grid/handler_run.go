@@ -1,0 +1,124 @@
+package grid
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/hosting"
+)
+
+// Codes of the refusals that the grid makes in a handler's place.
+const (
+	codePanic    = "panic"
+	codeTimeout  = "timeout"
+	codeIDReused = "id-reused"
+)
+
+// errAbandoned ends a run whose caller has had its answer.
+var errAbandoned = fmt.Errorf("%w: the handler has run out of time", ErrUnavailable)
+
+// hosted is a handler with its bounds and its counts.
+type hosted struct {
+	Handler
+	hosting.Bounds
+	task *hosting.Task
+}
+
+// invoke runs one call, and returns what cluster.Invoker does.
+func (h *hosted) invoke(ctx context.Context, call *cluster.Invocation, v leaderView) ([]space.Op, error) {
+	tx := &Tx{ctx: ctx, call: call, view: v}
+	if call.ID != "" {
+		return h.invokeOnce(tx)
+	}
+	response, err := h.run(tx)
+	switch {
+	case tx.broken != nil:
+		return nil, tx.broken
+	case err != nil:
+		return tx.command(false), refusalOf(err)
+	}
+	return append(tx.command(true), respond(response)), nil
+}
+
+func respond(response []byte) space.Op {
+	if response == nil {
+		response = []byte{}
+	}
+	return space.Op{Code: space.OpRespond, Value: response}
+}
+
+// refusalOf returns what the caller hears of a handler's error.
+func refusalOf(err error) *HandlerError {
+	refusal, ok := errors.AsType[*HandlerError](err)
+	switch {
+	case !ok:
+		return &HandlerError{Message: err.Error()}
+	case refusal.Code != "":
+		return &HandlerError{Code: refusal.Code, Message: err.Error()}
+	}
+	return refusal
+}
+
+// run runs the handler within its bounds. If what it returns is no answer to the call,
+// tx.broken says why.
+func (h *hosted) run(tx *Tx) (response []byte, err error) {
+	if !h.Slots.Acquire(tx.ctx) {
+		h.task.Report(hosting.Overloaded, "calls are sent back: the unit runs as many handlers as it may")
+		tx.broken = cluster.ErrOverloaded
+		return nil, tx.broken
+	}
+	defer h.Slots.Release()
+	var limit *time.Timer
+	if h.Timeout > 0 {
+		var cancel context.CancelCauseFunc
+		tx.ctx, cancel = context.WithCancelCause(tx.ctx)
+		defer cancel(nil)
+		limit = time.AfterFunc(h.Timeout, func() {
+			h.task.Abandon()
+			h.task.Report(hosting.TimedOut, "a handler has run out of time and is abandoned", "timeout", h.Timeout)
+			tx.view.Abandon(&HandlerError{
+				Code: codeTimeout, Message: fmt.Sprintf("handler %s of unit %s took more than %v; nothing was done", tx.call.Handler, tx.call.Unit, h.Timeout),
+			})
+			cancel(context.DeadlineExceeded)
+		})
+	}
+	begun := h.task.Begin()
+	response, err = h.serve(tx)
+	late := limit != nil && !limit.Stop()
+	h.task.End(begun, late)
+	refusal, refused := errors.AsType[*HandlerError](err)
+	switch {
+	case late:
+		<-tx.ctx.Done() // the caller hears of the timeout, and not of this
+		tx.broken = errAbandoned
+	case tx.broken != nil:
+	case err == nil:
+		h.task.Count(hosting.OK)
+	case errors.Is(err, ErrUnknownHandler):
+		tx.broken = ErrUnknownHandler
+	case !refused:
+		h.task.Count(hosting.Failed)
+	case refusal.Code != codePanic:
+		h.task.Count(hosting.Refused)
+	}
+	return response, err
+}
+
+// serve calls the handler. One that panics refuses its request: the caller would
+// otherwise repeat it to the next leader, and one request would end every member.
+func (h *hosted) serve(tx *Tx) (response []byte, err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			h.task.Report(hosting.Panicked, "a handler has panicked", "panic", r, "stack", string(debug.Stack()))
+			err = &HandlerError{
+				Code: codePanic, Message: fmt.Sprintf("handler %s of unit %s has panicked: %v (the log of the member has the stack)", tx.call.Handler, tx.call.Unit, r),
+			}
+		}
+	}()
+	return h.Serve(tx.ctx, &Txn{tx}, tx.call.Body)
+}

@@ -1,0 +1,156 @@
+package assembly
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"sync"
+
+	"github.com/spacegrid/spacegrid/datapump"
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// SinkKind is a kind of external sink that a member's program knows: see
+// Config.Sinks. Every member that may lead a partition needs the kinds of all
+// sinks.
+type SinkKind struct {
+	// Open returns a sink for settings. It may block until ctx ends and is tried
+	// again when it fails. A sink that is also an io.Closer is closed when it is no
+	// longer fed from this member.
+	Open func(ctx context.Context, s SinkSettings) (datapump.Sink, error)
+	// EveryChange hands every single change to the sink; otherwise those of one
+	// entry within a batch are folded into the last.
+	EveryChange bool
+}
+
+// MemberID names a member.
+type MemberID = cluster.MemberID
+
+// SinkSettings are what a SinkKind gets to open a sink with.
+type SinkSettings struct {
+	Name   string
+	Spaces []string // that the sink gets; empty: all
+	Config string   // as the sink was defined
+	Member MemberID // who feeds it
+	Logger *slog.Logger
+	// Partitions is how many the grid has.
+	Partitions int
+	// SpaceName returns the name of a space that the cluster has agreed on. It fails
+	// with datapump.ErrDroppedSpace if the space is gone, and with
+	// datapump.ErrUnknownSpace if this member has not heard of it yet.
+	SpaceName func(space.ID) (string, error)
+	// Watermark returns what the replicas of a partition agree on to be durable in
+	// the sink, for sinks that cannot keep that themselves. If that is nothing, it is
+	// the last change that is no longer kept: the sink begins behind it.
+	Watermark func(ctx context.Context, p space.PartitionID) (space.Seq, error)
+	// Refence has the sink asked again how far it has come: for sinks that notice by
+	// themselves that what they stand for went away, and may come back with less.
+	Refence func()
+}
+
+// openSink is a sink that is opened when the pump first needs it: a failure to
+// open it is then trouble of the sink like any other, tried again and shown.
+type openSink struct {
+	open func(context.Context) (datapump.Sink, error)
+
+	mu   sync.Mutex // held while it is opened
+	sink datapump.Sink
+}
+
+var (
+	_ datapump.Sink        = (*openSink)(nil)
+	_ datapump.Resyncer    = (*openSink)(nil)
+	_ datapump.DeadLetters = (*openSink)(nil)
+)
+
+func (o *openSink) get(ctx context.Context) (datapump.Sink, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.sink == nil {
+		var err error
+		if o.sink, err = o.open(ctx); err != nil {
+			o.sink = nil
+			return nil, err
+		}
+	}
+	return o.sink, nil
+}
+
+func (o *openSink) close() error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if c, ok := o.sink.(io.Closer); ok {
+		return c.Close()
+	}
+	return nil
+}
+
+// Fence implements datapump.Sink.
+func (o *openSink) Fence(ctx context.Context, f datapump.Fence) (datapump.Standing, error) {
+	s, err := o.get(ctx)
+	if err != nil {
+		return datapump.Standing{}, err
+	}
+	return s.Fence(ctx, f)
+}
+
+// Apply implements datapump.Sink.
+func (o *openSink) Apply(ctx context.Context, b *datapump.Batch) error {
+	s, err := o.get(ctx)
+	if err != nil {
+		return err
+	}
+	return s.Apply(ctx, b)
+}
+
+// BeginResync implements datapump.Resyncer.
+func (o *openSink) BeginResync(ctx context.Context, to datapump.Target) (datapump.Resync, error) {
+	s, err := o.get(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r, ok := s.(datapump.Resyncer)
+	if !ok {
+		return nil, datapump.ErrNoResync
+	}
+	return r.BeginResync(ctx, to)
+}
+
+func (o *openSink) deadLetters(ctx context.Context) (datapump.DeadLetters, error) {
+	s, err := o.get(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if d, ok := s.(datapump.DeadLetters); ok {
+		return d, nil
+	}
+	return nil, datapump.ErrNoDeadLetters
+}
+
+// List implements datapump.DeadLetters.
+func (o *openSink) List(ctx context.Context, after datapump.LetterID, limit int) ([]datapump.Letter, error) {
+	d, err := o.deadLetters(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return d.List(ctx, after, limit)
+}
+
+// Replay implements datapump.DeadLetters.
+func (o *openSink) Replay(ctx context.Context, id datapump.LetterID) error {
+	d, err := o.deadLetters(ctx)
+	if err != nil {
+		return err
+	}
+	return d.Replay(ctx, id)
+}
+
+// Drop implements datapump.DeadLetters.
+func (o *openSink) Drop(ctx context.Context, id datapump.LetterID) error {
+	d, err := o.deadLetters(ctx)
+	if err != nil {
+		return err
+	}
+	return d.Drop(ctx, id)
+}

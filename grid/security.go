@@ -1,0 +1,114 @@
+package grid
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/cert"
+	"github.com/spacegrid/spacegrid/internal/wire"
+)
+
+// Security closes a grid: see [Config].
+type Security = cluster.Security
+
+// Refusals of a closed grid, for errors.Is. The request had no effect.
+var (
+	// ErrLogin: the user, password or token is missing or wrong, or has ceased to hold.
+	ErrLogin = access.ErrLogin
+	// ErrDenied: no rule of the user allows the request.
+	ErrDenied = access.ErrDenied
+)
+
+// Login is how a client gets into a closed grid:
+//
+//	login := grid.Login{CAFile: "ca.crt", Token: os.Getenv("SPACEGRID_TOKEN")}
+//	g, err := grid.DialWith(ctx, login.Dial, "10.0.0.1:7381")
+type Login struct {
+	// User and Password are those of a user. A Token takes the place of both.
+	User, Password, Token string
+	// CAFile is a PEM file with the authority of the grid: a copy of a member's certs/ca.crt.
+	// It is read for every connection. Empty: the authorities of the system.
+	CAFile string
+}
+
+// Dial opens a TLS connection to a member and logs in, for [DialWith]. It blocks until that is
+// done or ctx ends, and fails with ErrLogin if the member refuses. The secret is told only to a
+// member whose certificate names the host of addr.
+func (l Login) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	var roots *x509.CertPool
+	if l.CAFile != "" {
+		roots = x509.NewCertPool()
+		text, err := os.ReadFile(l.CAFile)
+		if err == nil && !roots.AppendCertsFromPEM(text) {
+			err = fmt.Errorf("%s has no certificate in PEM form (copy certs/ca.crt from the data folder of a member)", l.CAFile)
+		}
+		if err != nil {
+			return nil, &wire.RejectedError{Addr: addr, Reason: err}
+		}
+	}
+	dial, err := wire.TCPDialer("")
+	if err != nil {
+		return nil, err
+	}
+	nc, err := cert.LoginDialer(dial, roots, l.User, cmp.Or(l.Token, l.Password))(ctx, addr)
+	if rejected, ok := errors.AsType[*wire.RejectedError](err); ok && errors.Is(err, cert.ErrRefused) {
+		rejected.Reason = &access.Error{Kind: ErrLogin, Reason: rejected.Reason.Error()}
+	}
+	return nc, err
+}
+
+// Gate is for the doors of this module: where users log in. It is nil in an open grid.
+func (g *Grid) Gate() *access.Gate { return g.gate }
+
+// securityOf returns the settings of a closed grid with their defaults, nil for an open one.
+func securityOf(c *Config) *Security {
+	if c.Security == nil {
+		return nil
+	}
+	s := *c.Security
+	if c.Dir != "" {
+		s.Certs = cmp.Or(s.Certs, filepath.Join(c.Dir, cert.Folder))
+		s.AdminDir = cmp.Or(s.AdminDir, filepath.Join(c.Dir, access.AdminFolder))
+	}
+	return &s
+}
+
+// knownSpaces returns the definitions that the caller may know of. They must not be changed.
+func (g *Grid) knownSpaces(ctx context.Context) []space.Definition {
+	defs := g.router.State().Spaces
+	if g.gate == nil {
+		return defs
+	}
+	rules := access.From(ctx).Pass().Rules
+	return slices.DeleteFunc(slices.Clone(defs), func(d space.Definition) bool { return !rules.Know(d.Name) })
+}
+
+// permitted reports whether a batch may run, and refuses all of it if not. A batch that is
+// carried out in place passes no router, and so no other check.
+func (b *Batch) permitted(who *access.Who) bool {
+	if who == nil {
+		return true
+	}
+	check := who.Checker(b.g.unguarded.State())
+	err := check.Ops(b.ops)
+	for i := 0; i < len(b.lookups) && err == nil; i++ {
+		err = check.Key(access.Read, b.lookups[i].Space, b.lookups[i].Key)
+	}
+	if err == nil {
+		return true
+	}
+	for i := range b.steps {
+		b.steps[i].refuse = err
+	}
+	return false
+}

@@ -1,0 +1,77 @@
+package grid
+
+import (
+	"errors"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/declared"
+)
+
+// Change changes the entry under a key as [Grid.Change] does, and returns what it has become.
+// Other fields and the lease stay as they are. It counts as a read and a write. After an
+// error the entry is as it was, and the transaction may go on. [IfVersion] is ErrInvalid:
+// a transaction checks versions by itself.
+func (tx *Tx) Change(spaceName string, key []byte, parts ...ChangePart) (Entry, error) {
+	return tx.change(spaceName, key, keyField, parts)
+}
+
+// change is Change. field makes the value of the field that holds the key.
+func (tx *Tx) change(spaceName string, key any, field func(key any) (any, error), parts []ChangePart) (Entry, error) {
+	def, err := tx.definition(spaceName)
+	if err != nil {
+		return Entry{}, err
+	}
+	op, err := keyedChangeOp(def, key, field, parts)
+	if err == nil {
+		err = declared.Conform(def, &op)
+	}
+	if err != nil {
+		return Entry{}, err
+	}
+	if op.Match != 0 {
+		return Entry{}, &space.Error{Code: space.CodeInvalid, Detail: "IfVersion in a transaction", Hint: "leave it out, or use If"}
+	}
+	e, err := tx.Read(spaceName, op.Key)
+	creates := errors.Is(err, ErrNotFound) && op.Flags&space.FlagCreate != 0 && op.Predicate == nil
+	switch {
+	case creates:
+		e = Entry{Key: op.Key, Kind: Fields, Lease: op.Lease}
+	case err != nil:
+		return Entry{}, err
+	case !space.MatchesBoth(nil, op.Predicate, e.Kind, e.Value):
+		return Entry{}, ErrUnmet
+	}
+	if e.Value, err = space.Mutate(e.Kind, e.Value, op.Mutations); err != nil {
+		return Entry{}, err
+	}
+	x := tx.lookup(txnKey{def.ID, string(op.Key)})
+	switch {
+	case creates:
+		x.lease, x.keepsLease = op.Lease, false
+	case !x.written:
+		x.lease, x.keepsLease = Forever, true
+		if tx.local() && e.Deadline != space.Never {
+			// Apply does not look at it; the calls behind this one in a row do.
+			x.lease = max(e.Deadline.Sub(tx.view.Now()), 1)
+		}
+	}
+	tx.put(x, Entry{Key: e.Key, Value: e.Value, Kind: e.Kind, Deadline: e.Deadline})
+	return x.entry, tx.within()
+}
+
+// Ack acknowledges a claim as part of the transaction: its entry is removed if, and only if,
+// all else takes effect. If the claim has ended, the commit fails with ErrFenced. A write
+// to the entry's key in the same transaction puts a new value in its place, with no attempts
+// counted. Over several partitions it needs a grid at level 3; below, the commit is ErrInvalid.
+func (tx *Tx) Ack(c *Claim) error {
+	if c.Token == (Token{}) {
+		return &space.Error{Code: space.CodeInvalid, Detail: "a claim without a token", Hint: "give the claim as it was granted"}
+	}
+	x, err := tx.touch(c.Space, c.Entry.Key)
+	if err != nil {
+		return err
+	}
+	x.token, x.looked, x.stored, x.version = c.Token, true, false, 0
+	x.present = x.present && x.written
+	return nil
+}

@@ -1,0 +1,64 @@
+package grid
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// The transaction of a handler is local: it reads the memory of one partition on its leader,
+// and the member commits it.
+
+// leaderView is the partition of a local transaction. The views of a cluster.Node are such.
+type leaderView interface {
+	cluster.View
+	// Now returns the time on the partition's clock.
+	Now() space.Time
+	// Search returns at most limit matches. If they are fewer, they were all as of the change seq.
+	Search(id space.ID, template, condition []byte, limit int) (found []space.Entry, seq space.Seq, err error)
+	// Abandon answers the call while its handler still runs. Any goroutine may call it.
+	Abandon(err error)
+}
+
+func (tx *Tx) local() bool { return tx.view != nil }
+
+// fetchLocal is fetch in a handler.
+func (tx *Tx) fetchLocal(x *txEntry) error {
+	e, code := tx.view.Get(x.key.space, x.entry.Key)
+	if code == space.CodeArchived {
+		tx.broken = fmt.Errorf("%w: an entry does not come back from the archive", ErrUnavailable)
+		return tx.broken
+	}
+	x.found(&e, code == space.OK)
+	return nil
+}
+
+// searchLocal is search in a handler. In a space with a routing field it refuses a filter
+// whose matches may lie elsewhere.
+func (tx *Tx) searchLocal(def *space.Definition, q txQuery, limit int) ([]space.Entry, []txQuery, error) {
+	q.partition = tx.call.Partition
+	if p, ok := routedAmong(tx.view.Partitions(), def, q.template, q.condition); def.Routing != "" && (!ok || p != q.partition) {
+		return nil, nil, fmt.Errorf("%w: a handler searches space %q for the %q of its request", ErrCrossPartition, def.Name, def.Routing)
+	}
+	found, seq, err := tx.view.Search(def.ID, q.template, q.condition, limit)
+	if _, refused := errors.AsType[*space.Error](err); err != nil && !refused {
+		tx.broken = err
+	}
+	q.seq = seq
+	return found, []txQuery{q}, err
+}
+
+// command returns the operations that commit a local transaction; without writes they only
+// check what it has read.
+func (tx *Tx) command(writes bool) []space.Op {
+	ops := make([]space.Op, 0, len(tx.queries)+2*len(tx.order)+1)
+	for _, x := range tx.order {
+		ops = x.appendOps(ops, writes)
+	}
+	for i := range tx.queries {
+		ops = append(ops, tx.queries[i].check())
+	}
+	return ops
+}

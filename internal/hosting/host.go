@@ -1,0 +1,96 @@
+package hosting
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+)
+
+// Host is the application code of one handle. The zero value has none. All methods may be
+// called concurrently.
+type Host struct {
+	mu       sync.Mutex
+	log      *slog.Logger
+	expected map[string]bool
+	tasks    []*Task
+	stops    []func(context.Context)
+	stopped  bool
+}
+
+// SetLogger says where tasks that are added from now on write their log.
+func (h *Host) SetLogger(log *slog.Logger) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.log = log
+}
+
+// Expect notes that a unit is about to be deployed, or no longer is.
+func (h *Host) Expect(unit string, coming bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.expected == nil {
+		h.expected = map[string]bool{}
+	}
+	h.expected[unit] = coming
+}
+
+// Expected reports whether a unit is about to be deployed.
+func (h *Host) Expected(unit string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.expected[unit]
+}
+
+// Task returns the task of a name, a new one if there is none: counts go on when a unit is
+// deployed again. A nil log is the host's.
+func (h *Host) Task(unit string, kind Kind, name string, log *slog.Logger) *Task {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	t := &Task{unit: unit, kind: kind, name: name}
+	at, found := slices.BinarySearchFunc(h.tasks, t, func(a, b *Task) int {
+		return cmp.Or(cmp.Compare(a.unit, b.unit), cmp.Compare(a.kind, b.kind), cmp.Compare(a.name, b.name))
+	})
+	if !found {
+		t.log = cmp.Or(log, h.log, slog.New(slog.DiscardHandler)).With("unit", unit, string(kind), name)
+		h.tasks = slices.Insert(h.tasks, at, t)
+	}
+	return h.tasks[at]
+}
+
+// Status returns that of every task, by unit, kind and name.
+func (h *Host) Status() []Status {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	all := make([]Status, len(h.tasks))
+	for i, t := range h.tasks {
+		all[i] = t.status()
+	}
+	return all
+}
+
+// OnStop has Stop call a function, perhaps more than once. It reports false, and does
+// nothing, if Stop has been called.
+func (h *Host) OnStop(stop func(context.Context)) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.stopped {
+		h.stops = append(h.stops, stop)
+	}
+	return !h.stopped
+}
+
+// Stop ends the workers of all units and waits for them. They finish what they have begun
+// until their grace is over or ctx ends. Handlers go on.
+func (h *Host) Stop(ctx context.Context) {
+	h.mu.Lock()
+	h.stopped = true
+	stops := h.stops
+	h.mu.Unlock()
+	var wg sync.WaitGroup
+	for _, stop := range stops {
+		wg.Go(func() { stop(ctx) })
+	}
+	wg.Wait()
+}

@@ -1,0 +1,116 @@
+package hosting
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+)
+
+// Kind is a way in which application code is called.
+type Kind string
+
+// The kinds of tasks.
+const (
+	Handler Kind = "handler"
+	Claim   Kind = "claim"
+	Every   Kind = "every"
+	Watch   Kind = "watch"
+)
+
+// Result is what came of a run, or why there was none.
+type Result int
+
+// The results.
+const (
+	OK         Result = iota
+	Refused           // on purpose
+	Failed            // with any other error
+	Panicked          // or ended its goroutine
+	TimedOut          // and was abandoned
+	Overloaded        // not run: there was no room
+	Repeated          // not run: its id had an answer
+	Unfit             // not run: this program does not understand the entry
+	Unknown           // not run: this process has no such handler
+	results
+)
+
+var resultNames = [results]string{"ok", "refused", "failed", "panicked", "timeout", "overloaded", "repeated", "unfit", "unknown"}
+
+// logEvery is the least time between two lines of a task about one result: what fails at
+// every call must not fill the disk.
+const logEvery = time.Second
+
+// Task is one function of a unit, with the counts of its runs.
+type Task struct {
+	unit, name string
+	kind       Kind
+	log        *slog.Logger
+
+	runs               [results]atomic.Uint64
+	logged             [results]atomic.Pointer[time.Time]
+	took               atomic.Int64
+	running, abandoned atomic.Int64
+}
+
+// Status is what a task has done in this process.
+type Status struct {
+	Unit      string            `json:"unit"`
+	Kind      Kind              `json:"kind"`
+	Name      string            `json:"name"`
+	Runs      map[string]uint64 `json:"runs"`      // by result
+	Seconds   float64           `json:"seconds"`   // of all runs that have returned
+	Running   int64             `json:"running"`   // abandoned ones included
+	Abandoned int64             `json:"abandoned"` // runs that go on though nobody waits for them
+}
+
+func (t *Task) status() Status {
+	s := Status{
+		Unit: t.unit, Kind: t.kind, Name: t.name, Runs: map[string]uint64{},
+		Seconds: time.Duration(t.took.Load()).Seconds(), Running: t.running.Load(), Abandoned: max(t.abandoned.Load(), 0),
+	}
+	for r, name := range resultNames {
+		s.Runs[name] = t.runs[r].Load()
+	}
+	return s
+}
+
+// Begin notes that a run begins, and returns the time for End.
+func (t *Task) Begin() time.Time {
+	t.running.Add(1)
+	return time.Now()
+}
+
+// Abandon notes that nobody waits for a run any more.
+func (t *Task) Abandon() { t.abandoned.Add(1) }
+
+// End notes that a run has returned.
+func (t *Task) End(begun time.Time, abandoned bool) {
+	t.took.Add(int64(time.Since(begun)))
+	t.running.Add(-1)
+	if abandoned {
+		t.abandoned.Add(-1)
+	}
+}
+
+// Count counts a result.
+func (t *Task) Count(r Result) { t.runs[r].Add(1) }
+
+// Report counts a result and logs it.
+func (t *Task) Report(r Result, message string, args ...any) {
+	t.Count(r)
+	t.Log(r, message, args...)
+}
+
+// Log writes a line about a result, unless there has just been one.
+func (t *Task) Log(r Result, message string, args ...any) {
+	now, last := time.Now(), t.logged[r].Load()
+	if last != nil && now.Sub(*last) < logEvery || !t.logged[r].CompareAndSwap(last, &now) {
+		return
+	}
+	level := slog.LevelWarn
+	if r == Panicked || r == TimedOut {
+		level = slog.LevelError
+	}
+	t.log.Log(context.Background(), level, message, args...)
+}

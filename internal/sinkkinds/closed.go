@@ -1,0 +1,37 @@
+package sinkkinds
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spacegrid/spacegrid/datapump"
+	"github.com/spacegrid/spacegrid/grid"
+)
+
+// Closed is All for a member of a closed grid. It reaches writers by dial, and whoever defines a
+// sink has it read no file but those below secrets.
+func Closed(cluster, secrets string, dial func(context.Context, string) (net.Conn, error)) map[string]grid.SinkKind {
+	return map[string]grid.SinkKind{
+		kindWriter: {Open: openWriter(cluster, dial)},
+		Postgres: {EveryChange: true, Open: func(ctx context.Context, from grid.SinkSettings) (datapump.Sink, error) {
+			if s, err := parsePostgres(from.Config); err == nil {
+				if path, isFile := strings.CutPrefix(s.DSN, "file:"); isFile && !below(secrets, path) {
+					return nil, fmt.Errorf("a closed grid reads connection strings only from files below %s (put it there, or start member %s with --secrets-dir)", secrets, from.Member)
+				}
+			}
+			return openPostgres(ctx, from)
+		}},
+	}
+}
+
+// below looks at the names alone, so that the answer tells nothing of the files that there are.
+func below(root, path string) bool {
+	const slash = string(filepath.Separator)
+	root, rootErr := filepath.Abs(root)
+	whole, err := filepath.Abs(path)
+	return rootErr == nil && err == nil && strings.HasPrefix(whole, strings.TrimSuffix(root, slash)+slash) && !slices.Contains(strings.Split(path, slash), "..")
+}

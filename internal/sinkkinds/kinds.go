@@ -1,0 +1,208 @@
+// Package sinkkinds has the kinds of sinks that every member program knows, and reads their
+// settings.
+package sinkkinds
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	yaml "go.yaml.in/yaml/v3"
+
+	"github.com/spacegrid/spacegrid/datapump"
+	"github.com/spacegrid/spacegrid/datapump/filter"
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/writer/postgres"
+)
+
+// Postgres is the kind of sinks that are databases of PostgreSQL.
+const Postgres = "postgres"
+
+// All are the kinds of sinks that the members of a cluster know. A database
+// gets every change: the writer folds those of an entry by itself, and its journal is
+// of all of them.
+func All(cluster string) map[string]grid.SinkKind {
+	return map[string]grid.SinkKind{
+		Postgres:   {EveryChange: true, Open: openPostgres},
+		kindWriter: {Open: openWriter(cluster, nil)},
+	}
+}
+
+// Check reports what is wrong with the settings of a sink before the cluster is
+// asked to agree on it. Kinds of other programs are for their members to judge.
+func Check(kind, config string) error {
+	var err error
+	switch kind {
+	case Postgres:
+		err = checkPostgres(config)
+	case kindWriter:
+		_, _, err = parseWriter(config)
+	}
+	if err != nil {
+		return fmt.Errorf("settings of kind %s: %w", kind, err)
+	}
+	return nil
+}
+
+// decodeSettings reads the one document of a sink's settings. A name that means
+// nothing is an error.
+func decodeSettings(text string, into any) error {
+	d := yaml.NewDecoder(bytes.NewReader([]byte(text)))
+	d.KnownFields(true)
+	if err := d.Decode(into); err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	if err := d.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
+		return errors.New("there is more than one document")
+	}
+	return nil
+}
+
+// postgresSettings are what a sink of kind postgres is defined with, as YAML or
+// JSON:
+//
+//	dsn: env:ORDERS_DSN        # or file:/path; of the members, who read it
+//	schema: spacegrid          # of the writer's own tables
+//	mappings:                  # spaces with tables of their own
+//	  - space: orders
+//	    table: orders
+//	    columns:
+//	      - {name: id, type: text, from: $key}
+//	      - {name: total, type: "numeric(12,2)"}
+//	journal: false             # keep every change ever written
+//	check_only: false          # never create a table
+//	filter:                    # what passes, and how
+//	  steps:
+//	    - drop: [internal.notes]
+type postgresSettings struct {
+	DSN       string             `yaml:"dsn"`
+	Schema    string             `yaml:"schema"`
+	Mappings  []postgres.Mapping `yaml:"mappings"`
+	Journal   bool               `yaml:"journal"`
+	CheckOnly bool               `yaml:"check_only"`
+	Filter    *filter.Config     `yaml:"filter"`
+}
+
+// parsePostgres reads settings.
+func parsePostgres(text string) (*postgresSettings, error) {
+	s := new(postgresSettings)
+	if err := decodeSettings(text, s); err != nil {
+		return nil, err
+	}
+	if from, _, _ := strings.Cut(s.DSN, ":"); from != "env" && from != "file" || len(s.DSN) == len(from)+1 {
+		return nil, errors.New("dsn says where the members find the connection string: env:NAME or file:path")
+	}
+	return s, nil
+}
+
+// writer returns the configuration of the writer, but for whom it is and where it
+// connects to.
+func (s *postgresSettings) writer() postgres.Config {
+	return postgres.Config{Schema: s.Schema, Mappings: s.Mappings, Journal: s.Journal, CheckOnly: s.CheckOnly}
+}
+
+// PostgresConfig returns the configuration of the writer that settings describe, with the
+// connection string as this process finds it.
+func PostgresConfig(text string) (postgres.Config, error) {
+	s, err := parsePostgres(text)
+	if err != nil {
+		return postgres.Config{}, err
+	}
+	c := s.writer()
+	c.DSN, err = postgres.LoadDSN(s.DSN, os.LookupEnv)
+	return c, err
+}
+
+// contentOf says what determines what a sink is given of the grid, in the same words
+// however the settings are written. A change of it replaces what is there.
+func contentOf(spaces []string, f *filter.Config) (string, error) {
+	text, err := yaml.Marshal(struct {
+		Spaces []string       `yaml:"spaces"`
+		Filter *filter.Config `yaml:"filter"`
+	}{slices.Sorted(slices.Values(spaces)), f})
+	return string(text), err
+}
+
+// pipeOf returns the filter of a sink, nil if there is none.
+func pipeOf(c *filter.Config) (*filter.Pipe, error) {
+	if c == nil {
+		return nil, nil
+	}
+	if len(c.Branches) > 0 {
+		return nil, errors.New("the filter of a sink has no branches: define a sink for each")
+	}
+	pipes, err := c.Pipes()
+	return pipes[""], err
+}
+
+// checkPostgres reports what is wrong with settings wherever they are used. Where
+// the database is only the members know.
+func checkPostgres(text string) error {
+	s, err := parsePostgres(text)
+	if err != nil {
+		return err
+	}
+	if _, err := pipeOf(s.Filter); err != nil {
+		return err
+	}
+	c := s.writer()
+	c.Name, c.DSN = "check", "host=localhost"
+	w, err := postgres.Open(c) // it does not connect
+	if err != nil {
+		return err
+	}
+	return w.Close()
+}
+
+// openPostgres opens the writer of a sink, behind its filter.
+func openPostgres(_ context.Context, from grid.SinkSettings) (datapump.Sink, error) {
+	s, err := parsePostgres(from.Config)
+	if err != nil {
+		return nil, fmt.Errorf("the settings of the sink: %w (spacegrid sink alter %s --config)", err, from.Name)
+	}
+	pipe, err := pipeOf(s.Filter)
+	if err != nil {
+		return nil, err
+	}
+	c := s.writer()
+	c.Name, c.Partitions, c.Logger, c.OnSetBack = from.Name, from.Partitions, from.Logger, from.Refence
+	if c.Content, err = contentOf(from.Spaces, s.Filter); err != nil {
+		return nil, err
+	}
+	if c.DSN, err = postgres.LoadDSN(s.DSN, os.LookupEnv); err != nil {
+		return nil, fmt.Errorf("%w: member %s needs it when it starts", err, from.Member)
+	}
+	w, err := postgres.Open(c)
+	if err != nil {
+		return nil, err
+	}
+	return behind(pipe, w, from), nil
+}
+
+// closingSink is a sink that is closed when it is no longer fed.
+type closingSink interface {
+	filter.FullSink
+	io.Closer
+}
+
+// behind puts a sink behind its filter, if it has one.
+func behind(pipe *filter.Pipe, sink closingSink, from grid.SinkSettings) datapump.Sink {
+	if pipe == nil {
+		return sink
+	}
+	return filteredSink{filter.Sink(sink, pipe, from.SpaceName), sink}
+}
+
+// filteredSink is a sink behind a filter, which is closed with it.
+type filteredSink struct {
+	*filter.Filtered
+	sink io.Closer
+}
+
+// Close implements io.Closer.
+func (f filteredSink) Close() error { return f.sink.Close() }
