@@ -1,52 +1,15 @@
-// Package processingunit hosts application code beside the data that it works
-// on. A [Unit] is a named set of handlers; it is deployed on every member of a
-// grid, and each request runs on the member that leads the partition of its key,
-// as one transaction.
-//
-//	tickets := processingunit.New("tickets")
-//	processingunit.Handle(tickets, "sell", func(ctx context.Context, tx *grid.Txn, r Sell) (Sold, error) {
-//		seat, err := grid.ReadIn[Seat](tx, "seats", r.Seat)
-//		if err != nil {
-//			return Sold{}, err
-//		}
-//		if seat.Buyer != "" {
-//			return Sold{}, processingunit.Refuse("seat %s is sold", r.Seat)
-//		}
-//		seat.Buyer = r.Buyer
-//		return Sold{Seat: r.Seat}, grid.WriteIn(tx, "seats", seat)
-//	})
-//	if err := tickets.Deploy(ctx, g); err != nil { … }
-//
-//	sold, err := processingunit.Call[Sold](ctx, g, "tickets", "sell", seatID, Sell{Seat: seatID, Buyer: "ann"})
-//
-// # Promises
-//
-// What a handler reads is validated when its transaction commits; what it writes
-// takes effect together with its response, in one log record, exactly once for
-// each request. A handler may be run several times and must therefore have no
-// effect but through its transaction. Requests with one key are never interleaved
-// in their effects.
-//
-// Requests that want the same entry wait for each other on the member that leads its
-// partition, in the order of their coming, and are agreed on hundreds at a time. Only when
-// 16,384 wait already is the next one refused, with grid.ErrLineFull.
-//
-// # What it does not do
-//
-// A transaction has one partition: the keys it uses share a {tag} or are the
-// routing key itself.
-//
-// A member does not give the partitions that it leads away because it lacks a unit:
-// requests for them fail with grid.ErrUnknownHandler. A member that leaves closes its
-// grid, which hands them over, and needs no [Unit.Drain] before.
 package processingunit
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"sync"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
 // State says what a unit does.
@@ -72,23 +35,75 @@ func (s State) String() string {
 	return fmt.Sprintf("state(%d)", int(s))
 }
 
-// Unit is a named set of handlers. Handlers are added before it is deployed.
+// Config bounds a unit in one process. A zero field means its default.
+type Config struct {
+	// Runs is how many of its handlers run at once, abandoned ones included; default 1,024.
+	Runs int
+	// Waiting is how many calls wait for one of those to end; default 16,384. Further ones
+	// are sent back and repeated until their time is up; then they are grid.ErrUnavailable.
+	Waiting int
+	// Timeout is how long one run of a handler may take. Then its context ends, nothing that
+	// it does counts, and the caller is refused with the code "timeout". Default 5 seconds
+	// for a [Method]; none for what is added by [Handle].
+	Timeout time.Duration
+	// Remember is how long the answer to a request with an id is kept; default an hour.
+	Remember time.Duration
+	// Grace is how long jobs may go on when the unit stops; default 5 seconds.
+	Grace time.Duration
+	// Logger hears what goes wrong in workers; default that of the member, if there is one.
+	Logger *slog.Logger
+}
+
+// The defaults of Config. Timeout is half of what a caller waits, so that it hears why;
+// Grace lets a member close within ten seconds.
+const (
+	defaultRuns    = 1024
+	defaultWaiting = 16384
+	defaultTimeout = 5 * time.Second
+	defaultGrace   = 5 * time.Second
+)
+
+// Unit is a named set of spaces, handlers and workers. They are added before it is deployed,
+// and it is deployed once. Adding something twice, or too late, panics: both are mistakes
+// of the program.
 type Unit struct {
-	name string
+	name   string
+	config Config
+	slots  *hosting.Slots
+
+	// What is added does not change once deploying has begun.
+	handlers map[string]grid.Handler
+	spaces   map[any]string // names, by *grid.Space
+	setups   []func(context.Context, *grid.Grid) error
+	workers  []func(*crew)
 
 	mu struct {
 		sync.Mutex
-		state    State
-		handlers map[string]grid.Handler
-		g        *grid.Grid
-		running  sync.WaitGroup
+		state     State
+		added     map[string]bool
+		untimed   bool // a handler has no timeout
+		deploying bool
+		handles   bool // the handlers are registered with g
+		g         *grid.Grid
+		crew      *crew
+		running   sync.WaitGroup
 	}
 }
 
-// New returns a unit without handlers.
-func New(name string) *Unit {
-	u := &Unit{name: name}
-	u.mu.handlers = map[string]grid.Handler{}
+// New returns an empty unit with the default bounds.
+func New(name string) *Unit { return NewWith(name, Config{}) }
+
+// NewWith returns an empty unit. It panics if a bound is negative.
+func NewWith(name string, c Config) *Unit {
+	if min(c.Runs, c.Waiting) < 0 || min(c.Timeout, c.Remember, c.Grace) < 0 {
+		panic(fmt.Sprintf("processingunit: a bound of unit %q is negative", name))
+	}
+	c.Remember, c.Grace = cmp.Or(c.Remember, hosting.DefaultRemember), cmp.Or(c.Grace, defaultGrace)
+	u := &Unit{
+		name: name, config: c, slots: hosting.NewSlots(cmp.Or(c.Runs, defaultRuns), cmp.Or(c.Waiting, defaultWaiting)),
+		handlers: map[string]grid.Handler{}, spaces: map[any]string{},
+	}
+	u.mu.added = map[string]bool{}
 	return u
 }
 
@@ -102,118 +117,50 @@ func (u *Unit) State() State {
 	return u.mu.state
 }
 
-// Handle adds a handler. Request and response are structs or plain values, sent
-// as msgpack under the names in their grid tags. It panics if the unit is
-// deployed or has a handler of that name: both are mistakes of the program.
-func Handle[Request, Response any](u *Unit, name string, serve func(context.Context, *grid.Txn, Request) (Response, error)) {
+// Grid returns the handle that the unit is deployed on, for its workers; nil before.
+func (u *Unit) Grid() *grid.Grid {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.mu.g != nil || u.mu.handlers[name] != nil {
-		panic(fmt.Sprintf("processingunit: handler %q of unit %q is added twice or too late", name, u.name))
-	}
-	u.mu.handlers[name] = typed[Request, Response]{unit: u, serve: serve}
+	return u.mu.g
 }
 
-// Deploy makes the unit's handlers available on the member in this process and
-// returns when the grid can serve.
-func (u *Unit) Deploy(ctx context.Context, g *grid.Grid) error {
-	if err := g.Router().Ready(ctx); err != nil {
-		return err
-	}
+// add runs what adds a part to the unit, unless it has that part or is deployed.
+func (u *Unit) add(what, name string, add func()) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.mu.g != nil {
-		return fmt.Errorf("processingunit: unit %q is deployed already", u.name)
+	part := fmt.Sprintf("%s %q", what, name)
+	if u.mu.deploying || u.mu.added[part] {
+		panic(fmt.Sprintf("processingunit: %s of unit %q is added twice or too late", part, u.name))
 	}
-	for name, h := range u.mu.handlers {
-		if err := g.Handle(u.name, name, h); err != nil {
+	u.mu.added[part] = true
+	add()
+}
+
+// Space declares a space of the unit. It is opened as by grid.OpenSpace when the unit is
+// deployed, before any of its code runs; until then the result must not be used, except to
+// be given to [Claim] and [Watch].
+func Space[T any](u *Unit, name string) *grid.Space[T] {
+	s := new(grid.Space[T])
+	u.add("space", name, func() {
+		u.spaces[s] = name
+		u.setups = append(u.setups, func(ctx context.Context, g *grid.Grid) error {
+			opened, err := grid.OpenSpace[T](ctx, g, name)
+			if err == nil {
+				*s = *opened
+			}
 			return err
-		}
-	}
-	u.mu.g, u.mu.state = g, Ready
-	return nil
+		})
+	})
+	return s
 }
 
-// Drain takes the unit's handlers away from the member in this process and waits for
-// the requests in progress. A new unit of the same name can then be deployed.
-//
-// The member goes on leading its partitions. Requests for their keys fail with
-// grid.ErrUnknownHandler until a unit of that name is deployed on it again or another
-// member leads, also if all others have the unit. To leave, call grid.Grid.Close
-// instead while the unit is deployed: it hands the partitions over, and callers go on
-// to the members that lead them then.
-func (u *Unit) Drain() {
-	u.mu.Lock()
-	g := u.mu.g
-	u.mu.state = Draining
-	u.mu.Unlock()
-	if g == nil {
-		return
-	}
-	for name := range u.mu.handlers {
-		g.Unhandle(u.name, name)
-	}
-	u.mu.running.Wait()
-}
-
-// begin admits one request, unless Drain has been called since the member looked its
-// handler up. The caller gets the error that it would have got a moment later.
-func (u *Unit) begin() error {
+// spaceName returns the name of what Space has returned.
+func (u *Unit) spaceName(s any) string {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.mu.state == Draining {
-		return grid.ErrUnknownHandler
+	name, ok := u.spaces[s]
+	if !ok {
+		panic(fmt.Sprintf("processingunit: unit %q is given a space that processingunit.Space has not declared for it", u.name))
 	}
-	u.mu.running.Add(1)
-	return nil
-}
-
-// typed is a handler whose request and response have Go types.
-type typed[Request, Response any] struct {
-	unit  *Unit
-	serve func(context.Context, *grid.Txn, Request) (Response, error)
-}
-
-// Serve implements grid.Handler.
-func (h typed[Request, Response]) Serve(ctx context.Context, tx *grid.Txn, body []byte) ([]byte, error) {
-	if err := h.unit.begin(); err != nil {
-		return nil, err
-	}
-	defer h.unit.mu.running.Done()
-	var request Request
-	if err := grid.Unmarshal(body, &request); err != nil {
-		return nil, Refuse("malformed request: %v", err)
-	}
-	response, err := h.serve(ctx, tx, request)
-	if err != nil {
-		return nil, err
-	}
-	return grid.Marshal(response)
-}
-
-// Refuse returns the error by which a handler refuses a request: the caller gets
-// it as a *grid.HandlerError, and nothing has changed.
-func Refuse(format string, args ...any) error {
-	return &grid.HandlerError{Message: fmt.Sprintf(format, args...)}
-}
-
-// Call sends a request to a unit's handler, routed by key (a string, []byte or an
-// integer), and returns its response. It blocks until the outcome is known or ctx
-// ends. Errors are those of grid.Grid.Call.
-func Call[Response any](ctx context.Context, g *grid.Grid, unit, handler string, key, request any) (Response, error) {
-	var response Response
-	k, err := grid.Key(key)
-	if err != nil {
-		return response, err
-	}
-	body, err := grid.Marshal(request)
-	if err != nil {
-		return response, err
-	}
-	b, err := g.Call(ctx, unit, handler, k, body)
-	if err != nil {
-		return response, err
-	}
-	err = grid.Unmarshal(b, &response)
-	return response, err
+	return name
 }

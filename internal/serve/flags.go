@@ -1,0 +1,185 @@
+package serve
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/spacegrid/spacegrid/datapump"
+	"github.com/spacegrid/spacegrid/grid"
+)
+
+// portBase is the first of a member's four default ports: RESP, HTTP, members,
+// gossip.
+const portBase = 7379
+
+// defaultDrainDelay is for how long a member beyond loopback serves on with a failing /readyz:
+// enough for a load balancer that asks every second or two, and half of the time after which
+// Docker kills what it stops.
+const defaultDrainDelay = 5 * time.Second
+
+// UsageError is a mistake in the command line.
+type UsageError struct{ error }
+
+func usagef(format string, args ...any) error { return UsageError{fmt.Errorf(format, args...)} }
+
+// Flags are those of serve, and of whatever else runs a member.
+type Flags struct {
+	Config     grid.Config
+	durability string
+	clock      string
+	portBase   int
+	insecure   bool
+	logLevel   string
+	origins    []string
+	DrainDelay *time.Duration // nil until the flag or complete sets it
+
+	security    security
+	hosts       []string
+	backupEvery time.Duration
+}
+
+// Register gives the flags to a command.
+func (f *Flags) Register(c *cobra.Command) {
+	p := c.Flags()
+	p.StringVar(&f.Config.Name, "name", "", "the member's name, unique and stable; drawn once if empty")
+	p.StringVar(&f.Config.Dir, "dir", "", "data folder; without one nothing is kept")
+	p.StringVar(&f.durability, "durability", "", "disk: acknowledge after a majority has synced; memory: after a majority has it, and if all fail at once the last moment is lost (default: disk with --dir)")
+	p.StringSliceVar(&f.Config.Join, "join", nil, "gossip addresses of other members")
+	p.IntVar(&f.Config.Expect, "expect", 1, "how many members form the cluster together")
+	p.StringVar(&f.Config.Cluster, "cluster", "", "name that keeps clusters apart")
+	p.StringVar(&f.Config.Zone, "zone", "", "members of one zone may fail together")
+	p.IntVar(&f.Config.Partitions, "partitions", 0, "partitions of a new cluster, fixed for its life; 64 if up to eight members form it (default 256)")
+	p.IntVar(&f.Config.Copies, "copies", 0, "replicas of every partition of a new cluster (default 3)")
+	p.IntVar(&f.Config.Groups, "groups", 0, "groups that agree on the writes of a new cluster; fewer suit members that share a machine (default: one for each member)")
+	p.BoolVar(&f.Config.AcceptLoss, "accept-loss", false, "start cold without members that do not report; what only they had is lost")
+	p.IntVar(&f.portBase, "port-base", portBase, "first of four ports on loopback: RESP, HTTP, members, gossip")
+	p.StringVar(&f.Config.RESP, "resp", "", "address for Redis clients (default from --port-base; - for none)")
+	p.StringVar(&f.Config.HTTP, "http", "", "address for HTTP and WebSocket (default from --port-base; - for none)")
+	p.StringVar(&f.Config.Listen, "listen", "", "address for members and remote clients (default from --port-base)")
+	p.StringVar(&f.Config.Gossip, "gossip", "", "address for membership (default from --port-base)")
+	p.StringVar(&f.Config.Advertise, "advertise", "", "host at which members and clients reach this member, if not the one listened on; the ports of --port-base then listen on all addresses")
+	p.StringSliceVar(&f.origins, "allow-origin", nil, "origins, such as https://shop.example, whose pages may use HTTP and WebSocket")
+	p.StringSliceVar(&f.hosts, "allow-host", nil, "names and addresses, without port, under which HTTP is answered, and for the certificate of a closed member (default: any, but on loopback only localhost)")
+	p.Func("drain-delay", "`duration` for which a member that is asked to stop fails /readyz and serves on (default: 5s if HTTP listens beyond loopback, else 0s)", func(s string) error {
+		d, err := time.ParseDuration(s)
+		f.DrainDelay = &d
+		return err
+	})
+	p.StringVar(&f.Config.Source, "source", "", "address that connections to other members are bound to (default: the system's choice)")
+	p.DurationVar(&f.Config.Alarms.Lag, "alarm-lag", datapump.DefaultAlarmLag, "raise an alarm when a sink lacks changes that are older")
+	p.Uint64Var(&f.Config.Alarms.Bytes, "alarm-backlog", datapump.DefaultAlarmBytes, "raise an alarm when more bytes wait for a sink")
+	p.DurationVar(&f.Config.Alarms.Away, "alarm-away", datapump.DefaultAlarmAway, "raise an alarm when a sink has failed for so long")
+	p.DurationVar(&f.backupEvery, "alarm-backup", 0, "raise an alarm when the store has not been copied for so long (default: never)")
+	p.StringVar(&f.clock, "clock", "", "file with an offset, such as -5s, that the wall clock is off by")
+	f.security.register(p)
+	p.BoolVar(&f.insecure, "insecure", false, "listen beyond loopback without TLS and users")
+	p.StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")
+	if err := p.MarkHidden("clock"); err != nil {
+		panic(err) // there is no such flag
+	}
+}
+
+// complete fills in what follows from other flags, and refuses what cannot work.
+func (f *Flags) complete(addresses func() error) error {
+	switch f.durability {
+	case "":
+	case "disk":
+		if f.Config.Dir == "" {
+			return usagef("durability disk needs a data folder: --dir")
+		}
+	case "memory":
+		f.Config.InMemory = true
+	default:
+		return usagef("unknown durability %q: disk or memory", f.durability)
+	}
+	if f.Config.Source != "" && net.ParseIP(f.Config.Source) == nil {
+		return usagef("--source %q is no IP address", f.Config.Source)
+	}
+	if f.clock != "" {
+		var err error
+		if f.Config.Wall, err = offClock(f.clock); err != nil {
+			return usagef("--clock: %v", err)
+		}
+	}
+	if f.Config.Expect < 1 {
+		return usagef("--expect %d: a cluster is formed by 1 member or more", f.Config.Expect)
+	}
+	for _, origin := range f.origins {
+		if http.NewCrossOriginProtection().AddTrustedOrigin(origin) != nil {
+			return usagef("--allow-origin %q: write it as https://host or http://host:port, without a path", origin)
+		}
+	}
+	for _, host := range f.hosts {
+		if strings.ContainsAny(host, ":/") && net.ParseIP(host) == nil {
+			return usagef("--allow-host %q: write a name or an address, without scheme and port", host)
+		}
+	}
+	if err := addresses(); err != nil {
+		return err
+	}
+	if f.DrainDelay == nil {
+		f.DrainDelay = new(time.Duration)
+		if host, _, err := net.SplitHostPort(f.Config.HTTP); err == nil && !isLoopback(host) {
+			*f.DrainDelay = defaultDrainDelay
+		}
+	}
+	return nil
+}
+
+// completeAddresses fills in the four addresses that the member listens on.
+func (f *Flags) completeAddresses() error {
+	if f.portBase < 1 || f.portBase > 65535-3 {
+		return usagef("--port-base %d is out of range", f.portBase)
+	}
+	host := "127.0.0.1"
+	if f.Config.Advertise != "" {
+		host = "0.0.0.0"
+	}
+	var exposed error
+	for i, addr := range []*string{&f.Config.RESP, &f.Config.HTTP, &f.Config.Listen, &f.Config.Gossip} {
+		switch *addr {
+		case "":
+			*addr = net.JoinHostPort(host, strconv.Itoa(f.portBase+i))
+		case "-":
+			if i > 1 {
+				return usagef("a member needs addresses for members and gossip")
+			}
+			*addr = ""
+			continue
+		}
+		if _, _, err := net.SplitHostPort(*addr); err != nil {
+			return usagef("address %q is not host:port", *addr)
+		}
+		exposed = cmp.Or(exposed, CheckExposure(*addr, f.insecure, "give the first member --dir and --secure, and the others its join token"))
+	}
+	if err := f.completeSecurity(exposed); err != nil {
+		return err
+	}
+	host, _, _ = net.SplitHostPort(f.Config.Listen) // it was split above
+	if f.Config.Advertise == "" && (host == "" || net.ParseIP(host).IsUnspecified()) {
+		return fmt.Errorf("--listen %s is every address of this machine: say with --advertise HOST at which one others reach it", f.Config.Listen)
+	}
+	return nil
+}
+
+func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
+
+// CheckExposure refuses to listen where strangers are while there is neither TLS
+// nor a user to be. remedy says how to have them.
+func CheckExposure(addr string, insecure bool, remedy string) error {
+	host, _, err := net.SplitHostPort(addr)
+	if err != nil {
+		return usagef("address %q is not host:port", addr)
+	}
+	if isLoopback(host) || insecure {
+		return nil
+	}
+	return usagef("%s is not a loopback address, and there is no TLS and there are no users: %s; or repeat with --insecure if the network is yours alone", addr, remedy)
+}

@@ -1,0 +1,39 @@
+package serve
+
+import (
+	"path/filepath"
+
+	"github.com/spf13/pflag"
+
+	"github.com/spacegrid/spacegrid/internal/cert"
+)
+
+// Joining are the flags by which a member or a writer gets its certificates.
+type Joining struct {
+	Certs     string // the folder; set by Closed unless there is no data folder either
+	Token     string // set by Closed
+	tokenFile string
+}
+
+// Register adds the flags.
+func (j *Joining) Register(p *pflag.FlagSet) {
+	p.StringVar(&j.Certs, "certs", "", "folder with the certificates of a closed grid (default: certs in --dir)")
+	p.StringVar(&j.tokenFile, "join-token-file", "", "file with the token for the first start in a closed grid; or the token in $"+JoinVariable)
+}
+
+// Closed reports whether the process with a data folder has certificates, or is to get them.
+func (j *Joining) Closed(dir string, insecure bool) (closed bool, err error) {
+	closed = j.Certs != ""
+	if !closed && dir != "" {
+		j.Certs = filepath.Join(dir, cert.Folder)
+	}
+	joined := j.Certs != "" && cert.Present(j.Certs)
+	// Once it has joined, the file may go though the command line stays.
+	if j.Token, err = Secret(j.tokenFile, JoinVariable); err != nil && !joined {
+		return false, err
+	}
+	if closed = closed || joined || j.Token != ""; closed && insecure {
+		return false, usagef("this process has the certificates or a join token of a closed grid, and --insecure does not open that: leave it out")
+	}
+	return closed, nil
+}

@@ -1,0 +1,228 @@
+package serve
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"os/signal"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/collector"
+	"github.com/spacegrid/spacegrid/internal/overview"
+	"github.com/spacegrid/spacegrid/internal/sinkkinds"
+	"github.com/spacegrid/spacegrid/internal/version"
+)
+
+// closeTimeout bounds the polite part of stopping: handing leaderships over and
+// letting the doors finish.
+const closeTimeout = 10 * time.Second
+
+// Process is a member or a worker with its doors.
+type Process struct {
+	Flags
+	// Login is how a worker gets into a closed grid.
+	Login Credentials
+	// Out gets the log, and lines for people.
+	Out io.Writer
+	// Opened is called when the grid is open and before its doors are, Ready when it can serve.
+	// Either may be nil.
+	Opened, Ready func(context.Context, *grid.Grid) error
+}
+
+// RunMember runs a member until ctx ends. If its disk fails it ends the process.
+func (p *Process) RunMember(ctx context.Context) error {
+	if err := p.complete(p.completeAddresses); err != nil {
+		return err
+	}
+	return p.run(ctx, func(log *slog.Logger) (*grid.Grid, error) {
+		collector.Tune(ctx, log)
+		c := p.Config
+		c.Logger, c.Sinks, c.OnFatal, c.Early, c.Version = log, sinkkinds.All(c.Cluster), p.fatal, true, version.Program
+		if c.Security != nil {
+			return p.openClosed(ctx, c)
+		}
+		return grid.Open(ctx, c)
+	})
+}
+
+// fatal ends the process. The disk has failed, or the others have agreed on what this program
+// does not know: nothing more may be acknowledged, so nothing more is done.
+func (p *Process) fatal(err error) {
+	p.notef("error: %v", err)
+	if !errors.Is(err, cluster.ErrTooNew) && !errors.Is(err, access.ErrClosedGrid) { // which say themselves what to do
+		p.notef("  free or replace the disk and start the member again: what was acknowledged is on the others")
+	}
+	os.Exit(1) //nolint:revive // see above
+}
+
+// RunWorker runs a process without data until ctx ends. It waits for a member at one of addrs,
+// and opens the door for HTTP if it is given an address for it.
+func (p *Process) RunWorker(ctx context.Context, addrs []string) error {
+	dial, logsIn, err := p.Login.Dialer()
+	if err != nil {
+		return err
+	}
+	err = p.complete(func() error {
+		if p.Config.HTTP == "" || p.Config.HTTP == "-" {
+			p.Config.HTTP = ""
+			return nil
+		}
+		return CheckExposure(p.Config.HTTP, p.insecure || logsIn, "log in to a closed grid, and the port has only probes and metrics")
+	})
+	if err != nil {
+		return err
+	}
+	return p.run(ctx, func(log *slog.Logger) (*grid.Grid, error) {
+		log.Info("waiting for a member", "addr", addrs)
+		g, err := grid.DialWith(ctx, dial, addrs...)
+		switch {
+		case err == nil:
+			g.Host().SetLogger(log)
+		case ctx.Err() != nil:
+			err = ctx.Err()
+		}
+		return g, err
+	})
+}
+
+func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, error)) (err error) {
+	start := time.Now()
+	OutliveReaders()
+	log, err := Logger(p.Out, p.logLevel)
+	if err != nil {
+		return err
+	}
+	doors, err := listenDoors(p.Config.RESP, p.Config.HTTP)
+	if err != nil {
+		return err
+	}
+	log = overview.Record(log)
+	doors.secure(p.security.doors)
+	doors.answerProbes(log)
+	g, err := open(log)
+	if err != nil {
+		if ctx.Err() != nil && errors.Is(err, context.Canceled) {
+			err = nil // stopped while it was opening
+		}
+		return errors.Join(err, doors.closeListeners())
+	}
+	var stopping sync.WaitGroup
+	defer func() {
+		stopping.Wait()
+		err = errors.Join(err, g.Close())
+	}()
+	ctx, dismissed := p.untilDismissed(ctx, g)
+	defer func() { err = errors.Join(err, dismissed()) }()
+	defer p.monitor(ctx, g)()
+	if p.Opened != nil {
+		if err := p.Opened(ctx, g); err != nil {
+			return errors.Join(err, doors.closeListeners())
+		}
+	}
+	if err := doors.serve(g, p.origins, p.hosts, log); err != nil {
+		return errors.Join(err, doors.closeListeners())
+	}
+	defer func() {
+		closing, cancel := context.WithTimeout(context.Background(), closeTimeout)
+		defer cancel()
+		doors.close(closing)
+	}()
+	p.introduce(g)
+	if err = g.Ready(ctx); err == nil && p.Ready != nil {
+		err = p.Ready(ctx, g)
+	}
+	switch {
+	case err == nil:
+		p.notef("ready in %d ms", time.Since(start).Milliseconds())
+	case ctx.Err() == nil:
+		return err
+	case g.Partitions() == 0:
+		return nil // stopped while waiting for the others
+	default: // /readyz may have said yes already, so it stops as one that is ready does
+	}
+	select {
+	case <-ctx.Done():
+		p.notef("stopping")
+		stopping.Go(func() { g.Host().Stop(context.WithoutCancel(ctx)) }) // jobs end while the doors do
+		doors.announceClose(*p.DrainDelay, log)
+		return nil
+	case err := <-doors.failed:
+		return err
+	}
+}
+
+// monitor keeps the member's view of the grid up to date until stop is called. From the end of
+// ctx on the member says that it is stopping.
+func (p *Process) monitor(ctx context.Context, g *grid.Grid) (stop func()) {
+	if g.Node() == nil {
+		return func() {}
+	}
+	m := g.Node().Monitor()
+	m.Extend(func(s *overview.Sample) {
+		if s.Stopping = ctx.Err() != nil; s.Disk != nil {
+			s.Disk.CopyEvery = p.backupEvery
+		}
+	})
+	watching, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { m.Run(watching) })
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+func (p *Process) introduce(g *grid.Grid) {
+	c := &p.Config
+	if g.Node() == nil {
+		p.notef("worker  http %s  (no data here: handlers run on the members)", orNone(c.HTTP))
+		return
+	}
+	p.notef("member %s  redis %s  http %s  members %s  gossip %s", g.Node().Name(), orNone(c.RESP), orNone(c.HTTP), c.Listen, c.Gossip)
+	if g.Gate() != nil {
+		p.introduceClosed(g)
+	}
+}
+
+func (p *Process) notef(format string, args ...any) { fmt.Fprintf(p.Out, format+"\n", args...) }
+
+func orNone(s string) string {
+	if s == "" {
+		return "none"
+	}
+	return s
+}
+
+// OutliveReaders lets the process go on when whoever read its output or its log has
+// gone: those writes fail from now on. Without it Go ends the process at the first one,
+// which suits commands that are there to print.
+func OutliveReaders() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) }
+
+// Logger returns the log of a process, at a level that is given by its name.
+func Logger(out io.Writer, level string) (*slog.Logger, error) {
+	var l slog.Level
+	if err := l.UnmarshalText([]byte(level)); err != nil {
+		return nil, usagef("unknown log level %q", level)
+	}
+	return slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: l})), nil
+}
+
+// Listen opens a listener and explains the usual failure. flag is the one that chooses
+// another port.
+func Listen(addr, door, flag string) (net.Listener, error) {
+	var lc net.ListenConfig
+	l, err := lc.Listen(context.Background(), "tcp", addr)
+	if err != nil {
+		return nil, fmt.Errorf("%s door: %w (is another member or writer running? choose another port with %s)", door, err, flag)
+	}
+	return l, nil
+}

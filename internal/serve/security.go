@@ -1,0 +1,174 @@
+package serve
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/spf13/pflag"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/cert"
+	"github.com/spacegrid/spacegrid/internal/sinkkinds"
+)
+
+// What the doors answer to plain text from beyond loopback.
+const (
+	respNeedsTLS = "-ERR this port takes TLS: use rediss://, or redis-cli --tls --cacert ca.crt\r\n"
+	httpNeedsTLS = "HTTP/1.0 400 Bad Request\r\n\r\nthis port takes TLS: use https://\n"
+)
+
+// security is the flags of a member of a closed grid, and what follows from them.
+type security struct {
+	Joining
+	secure              bool
+	tlsCert, tlsKey     string
+	auditFile           string
+	copyDir, secretsDir string
+
+	founds bool        // this start makes the authority
+	doors  *cert.Doors // nil: the grid is open
+}
+
+func (s *security) register(p *pflag.FlagSet) {
+	s.Register(p)
+	p.BoolVar(&s.secure, "secure", false, "close the grid with a new authority unless there are certificates or a join token (default for a new grid beyond loopback)")
+	p.StringVar(&s.tlsCert, "tls-cert", "", "certificate for the Redis and HTTP ports of a closed grid (default: the member's)")
+	p.StringVar(&s.tlsKey, "tls-key", "", "key of --tls-cert")
+	p.StringVar(&s.auditFile, "audit", "", "file to which a closed grid appends its audit log, as JSON lines (default: the log)")
+	p.StringVar(&s.copyDir, "copy-dir", "", "folder below which users of a closed grid may have the store copied")
+	p.StringVar(&s.secretsDir, "secrets-dir", "", "folder with the files that sinks of a closed grid may read (default: secrets in --dir)")
+}
+
+// completeSecurity decides whether the member is closed. exposed is why it cannot be open.
+func (f *Flags) completeSecurity(exposed error) error {
+	s, c := &f.security, &f.Config
+	closed, err := s.Closed(c.Dir, f.insecure)
+	if err != nil {
+		return err
+	}
+	// Closing is for good, so it happens by itself only to what has just begun.
+	_, stored := os.Stat(filepath.Join(c.Dir, "store"))
+	first := c.Dir != "" && len(c.Join) == 0 && errors.Is(stored, fs.ErrNotExist)
+	create := s.secure || !closed && exposed != nil && first
+	switch closed = closed || create; {
+	case !closed && exposed == nil && s.tlsCert+s.tlsKey+s.auditFile+s.copyDir+s.secretsDir != "":
+		return usagef("--tls-cert, --audit, --copy-dir and --secrets-dir are for a closed grid: add --secure")
+	case !closed:
+		return exposed
+	case f.insecure:
+		return usagef("--secure and --insecure exclude each other")
+	case c.Dir == "":
+		return usagef("a member of a closed grid needs a data folder for its users: --dir")
+	case (s.tlsCert == "") != (s.tlsKey == ""):
+		return usagef("--tls-cert and --tls-key go together")
+	}
+	s.founds, s.doors = create && s.Token == "" && !cert.Present(s.Certs), cert.NewDoors(s.tlsCert, s.tlsKey)
+	c.Security = &grid.Security{Certs: s.Certs, JoinToken: s.Token, NewAuthority: create, Hosts: f.hosts, CopyDir: s.copyDir}
+	return nil
+}
+
+// secure puts TLS before the doors of a closed member.
+func (d *doors) secure(certs *cert.Doors) {
+	if certs != nil && d.respListener != nil {
+		d.respListener = certs.Listener(d.respListener, respNeedsTLS)
+	}
+	if certs != nil && d.webListener != nil {
+		d.webListener = certs.Listener(d.webListener, httpNeedsTLS)
+	}
+}
+
+// openClosed opens a member of a closed grid.
+func (p *Process) openClosed(ctx context.Context, c grid.Config) (*grid.Grid, error) {
+	s := &p.security
+	if s.auditFile != "" {
+		file := auditFile{s.auditFile, c.Logger}
+		if _, err := file.Write(nil); err != nil {
+			return nil, fmt.Errorf("--audit: %w", err)
+		}
+		c.Security.Audit = slog.New(slog.NewJSONHandler(file, nil))
+	}
+	// Probes are answered while the logs are read. What is wrong with the folder, the member tells.
+	if early, err := cert.Open(ctx, cert.Config{
+		Dir: s.Certs, Self: cert.Identity{Role: cert.Member, Cluster: cmp.Or(c.Cluster, "spacegrid"), Name: cmp.Or(c.Name, "starting")},
+		Hosts: cert.Hosts(p.hosts, c.HTTP, net.JoinHostPort(c.Advertise, "0")), Logger: c.Logger,
+	}); err == nil {
+		if err := s.doors.Use(early); err != nil {
+			return nil, err
+		}
+	}
+	var certs atomic.Pointer[cert.Keeper]
+	c.Sinks = sinkkinds.Closed(c.Cluster, cmp.Or(s.secretsDir, filepath.Join(c.Dir, "secrets")), func(ctx context.Context, addr string) (net.Conn, error) {
+		if k := certs.Load(); k != nil {
+			return k.Dialer(cert.Writer)(ctx, addr)
+		}
+		return nil, errors.New("the member is starting")
+	})
+	g, err := grid.Open(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	certs.Store(g.Gate().Certs())
+	if err := s.doors.Use(certs.Load()); err != nil {
+		return nil, errors.Join(err, g.Close())
+	}
+	return g, nil
+}
+
+// introduceClosed tells the operator of a closed member what to do next.
+func (p *Process) introduceClosed(g *grid.Grid) {
+	c := &p.Config
+	p.notef("closed: clients need %s and a user: spacegrid user add NAME RULE... --admin %s", filepath.Join(p.security.Certs, cert.AuthorityFile), c.Dir)
+	if !p.security.founds {
+		return
+	}
+	// No token is printed that nobody has asked for: it would lie in a log.
+	token, err := g.Gate().Certs().Invite(cert.Member, c.Expect-1, cert.JoinTime)
+	if err != nil {
+		p.notef("made a certificate authority; for more members: spacegrid join-token --admin %s", c.Dir)
+		return
+	}
+	p.notef("made a certificate authority; start the other %d within an hour, each with its own HOST:", c.Expect-1)
+	seeds := slices.Compact(slices.Sorted(slices.Values(append([]string{g.Node().GossipAddr()}, c.Join...))))
+	p.notef("  %s --expect %d", JoinLine(token, filepath.Clean(c.Dir), strings.Join(seeds, ","), c.Cluster), c.Expect)
+}
+
+// JoinLine returns the command line of a member that joins with a token.
+func JoinLine(token, dir, gossip, cluster string) string {
+	program := filepath.Base(os.Args[0]) // a program with units of its own has no subcommands
+	if strings.HasPrefix(program, "spacegrid") {
+		program += " serve"
+	}
+	line := fmt.Sprintf("%s=%s %s --dir %s --advertise HOST --join %s", JoinVariable, token, program, dir, gossip)
+	if cluster != "" && cluster != "spacegrid" {
+		line += " --cluster " + cluster
+	}
+	return line
+}
+
+// auditFile is opened for each line, so that it can be moved away at any time.
+type auditFile struct {
+	path string
+	log  *slog.Logger // gets what the file does not take
+}
+
+func (a auditFile) Write(line []byte) (n int, err error) {
+	f, err := os.OpenFile(a.path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	if err == nil {
+		n, err = f.Write(line)
+		err = errors.Join(err, f.Close())
+	}
+	if err != nil && len(line) > 0 {
+		a.log.Error("the audit log cannot be written", "err", err, "line", string(line))
+	}
+	return n, err
+}

@@ -1,0 +1,124 @@
+package processingunit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid"
+)
+
+// Deploy opens the unit's spaces, makes its handlers available on the member in this process
+// and starts its workers. It blocks until the grid can serve or ctx ends. Calls that come
+// meanwhile wait; for those that come before, see grid.Config.Units. The workers run until
+// the unit is drained or the grid is closed.
+func (u *Unit) Deploy(ctx context.Context, g *grid.Grid) error {
+	g.Host().Expect(u.name, true)
+	defer g.Host().Expect(u.name, false)
+	return u.deploy(ctx, g, true)
+}
+
+// DeployWorkers is Deploy without the handlers, for a process that holds no data: g may
+// come from grid.Dial.
+func (u *Unit) DeployWorkers(ctx context.Context, g *grid.Grid) error { return u.deploy(ctx, g, false) }
+
+func (u *Unit) deploy(ctx context.Context, g *grid.Grid, handles bool) error {
+	u.mu.Lock()
+	again := u.mu.deploying
+	u.mu.deploying = true
+	u.mu.Unlock()
+	if again {
+		return fmt.Errorf("processingunit: unit %q is deployed already", u.name)
+	}
+	err := u.setUp(ctx, g)
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if err == nil && handles {
+		err = u.register(g)
+	}
+	if err != nil {
+		u.mu.deploying = false
+		return err
+	}
+	u.mu.g, u.mu.state, u.mu.handles, u.mu.crew = g, Ready, handles, startCrew(u, g)
+	return nil
+}
+
+// setUp makes what the unit needs in the grid. Every step may be repeated, by any process.
+func (u *Unit) setUp(ctx context.Context, g *grid.Grid) error {
+	if err := g.Router().Ready(ctx); err != nil {
+		return err
+	}
+	for _, step := range u.setups {
+		err := step(ctx, g)
+		for passing(err) && sleep(ctx, retryPause) {
+			err = step(ctx, g)
+		}
+		if err != nil {
+			return fmt.Errorf("processingunit: unit %q: %w", u.name, err)
+		}
+	}
+	return nil
+}
+
+// passing reports whether an error is that of a grid that is away for the moment.
+func passing(err error) bool {
+	return !errors.Is(err, grid.ErrClosed) && (errors.Is(err, grid.ErrUnavailable) || errors.Is(err, grid.ErrIndeterminate))
+}
+
+// register makes all handlers available, or none.
+func (u *Unit) register(g *grid.Grid) error {
+	var done []string
+	for name, h := range u.handlers {
+		if err := g.Handle(u.name, name, h); err != nil {
+			for _, name := range done {
+				g.Unhandle(u.name, name)
+			}
+			return err
+		}
+		done = append(done, name)
+	}
+	return nil
+}
+
+// Drain stops the unit's workers, takes its handlers away from the member in this process and
+// waits for the requests in progress: if all handlers have a timeout, no longer than that. Jobs
+// that are not done within Config.Grace are given back. A new unit of the same name can then
+// be deployed.
+//
+// The member goes on leading its partitions. Requests for their keys fail with
+// grid.ErrUnknownHandler until a unit of that name is deployed on it again or another
+// member leads, also if all others have the unit. To leave, call grid.Grid.Close
+// instead while the unit is deployed: it hands the partitions over, and callers go on
+// to the members that lead them then.
+func (u *Unit) Drain() {
+	u.mu.Lock()
+	crew := u.mu.crew
+	u.mu.Unlock()
+	if crew != nil {
+		crew.stop(context.Background()) // first: its jobs may call the handlers
+	}
+	u.mu.Lock()
+	if u.mu.handles {
+		for name := range u.handlers {
+			u.mu.g.Unhandle(u.name, name)
+		}
+	}
+	u.mu.state, u.mu.handles = Draining, false
+	var abandoned <-chan time.Time
+	if !u.mu.untimed {
+		abandoned = time.After(cmp.Or(u.config.Timeout, defaultTimeout))
+	}
+	u.mu.Unlock()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		u.mu.running.Wait()
+	}()
+	select {
+	case <-done:
+	case <-abandoned:
+	}
+}

@@ -1,0 +1,106 @@
+package processingunit
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/hosting"
+)
+
+// Handle adds a handler that is called by its name, with a key beside the request: see
+// [Call]. A [Method] does the same with types that both sides share. Request and response
+// are structs or plain values, sent as msgpack under the names in their grid tags.
+func Handle[Request, Response any](u *Unit, name string, serve func(context.Context, *grid.Txn, Request) (Response, error)) {
+	u.add("handler", name, func() {
+		u.handlers[name] = typed[Request, Response]{u, u.config.Timeout, serve}
+		u.mu.untimed = u.config.Timeout == 0
+	})
+}
+
+// typed is a handler whose request and response have Go types.
+type typed[Request, Response any] struct {
+	unit    *Unit
+	timeout time.Duration
+	serve   func(context.Context, *grid.Txn, Request) (Response, error)
+}
+
+// Bounds implements hosting.Bounded.
+func (h typed[Request, Response]) Bounds() hosting.Bounds {
+	return hosting.Bounds{Slots: h.unit.slots, Timeout: h.timeout, Remember: h.unit.config.Remember}
+}
+
+// Serve implements grid.Handler.
+func (h typed[Request, Response]) Serve(ctx context.Context, tx *grid.Txn, body []byte) ([]byte, error) {
+	if err := h.unit.begin(); err != nil {
+		return nil, err
+	}
+	defer h.unit.mu.running.Done()
+	var request Request
+	if err := grid.Unmarshal(body, &request); err != nil {
+		return nil, Refuse("malformed request: %v", err)
+	}
+	response, err := h.serve(ctx, tx, request)
+	if err != nil {
+		return nil, err
+	}
+	return grid.Marshal(response)
+}
+
+// begin admits one request, unless Drain has been called since the member looked its
+// handler up. The caller gets the error that it would have got a moment later.
+func (u *Unit) begin() error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.mu.state == Draining {
+		return grid.ErrUnknownHandler
+	}
+	u.mu.running.Add(1)
+	return nil
+}
+
+// refusalCode is the form of a code: one word on every port.
+var refusalCode = regexp.MustCompile(`^[a-z][a-z0-9-]{0,63}$`)
+
+// Refusal returns a refusal that a handler and its callers share:
+//
+//	var ErrSoldOut = processingunit.Refusal("sold-out")
+//
+// The handler returns it, or wraps it to say more; the caller finds it with errors.Is, and
+// other clients get the code. It panics unless the code is a lower-case letter followed by
+// at most 63 of them, digits and hyphens.
+func Refusal(code string) error {
+	if !refusalCode.MatchString(code) {
+		panic(fmt.Sprintf("processingunit: %q is no code of a refusal, as sold-out is", code))
+	}
+	return &grid.HandlerError{Code: code, Message: code}
+}
+
+// Refuse returns the error by which a handler refuses a request: the caller gets
+// it as a *grid.HandlerError, and nothing has changed.
+func Refuse(format string, args ...any) error {
+	return &grid.HandlerError{Message: fmt.Sprintf(format, args...)}
+}
+
+// Call sends a request to a unit's handler, routed by key (a string, []byte or an
+// integer), and returns its response. It blocks until the outcome is known or ctx
+// ends. Errors are those of grid.Grid.Call.
+func Call[Response any](ctx context.Context, g *grid.Grid, unit, handler string, key, request any) (Response, error) {
+	var response Response
+	k, err := grid.Key(key)
+	if err != nil {
+		return response, err
+	}
+	body, err := grid.Marshal(request)
+	if err != nil {
+		return response, err
+	}
+	b, err := g.Call(ctx, unit, handler, k, body)
+	if err != nil {
+		return response, err
+	}
+	err = grid.Unmarshal(b, &response)
+	return response, err
+}

@@ -1,0 +1,124 @@
+package processingunit
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// Method names a handler together with the types of its request and response. It is declared
+// once, in a package that the unit and its callers share.
+//
+// Request is a struct. Its field with the tag option routing, or else the one with key,
+// decides beside which partition a request runs:
+//
+//	type Hold struct {
+//		Show  string `grid:"show,routing"`
+//		Buyer string `grid:"buyer"`
+//	}
+type Method[Request, Response any] struct {
+	Unit, Name string
+}
+
+// inHandler marks the context of a method's handler.
+type inHandler struct{}
+
+// Handle adds the method's handler to its unit. serve runs as one transaction, perhaps several
+// times: it must have no effect but through tx. Any error refuses the request without effect.
+// Handle panics if u has another name or Request has no field to be routed by.
+func (m Method[Request, Response]) Handle(u *Unit, serve func(ctx context.Context, tx *grid.Tx, request Request) (Response, error)) {
+	if m.Unit != u.name {
+		panic(fmt.Sprintf("processingunit: method %q of unit %q is added to unit %q", m.Name, m.Unit, u.name))
+	}
+	if _, err := routingField(reflect.TypeFor[Request]()); err != nil {
+		panic(fmt.Sprintf("processingunit: method %q: %v", m.Name, err))
+	}
+	h := typed[Request, Response]{u, cmp.Or(u.config.Timeout, defaultTimeout), func(ctx context.Context, tx *grid.Txn, r Request) (Response, error) {
+		// Other clients send the key apart. With a wrong one a request would work or fail as
+		// the partitions happen to fall, and its id would be another.
+		if key, err := keyOf(&r); err != nil || !bytes.Equal(key, tx.Key()) {
+			var none Response
+			return none, Refuse("malformed request: it is routed by %q, but the key of the call is %q", key, tx.Key())
+		}
+		return serve(context.WithValue(ctx, inHandler{}, true), tx.Tx, r)
+	}}
+	u.add("handler", m.Name, func() { u.handlers[m.Name] = h })
+}
+
+// Call sends a request and returns the response. It blocks until the outcome is known or ctx
+// ends (10 seconds if it has no deadline). Errors are those of grid.Grid.Call. With the
+// context of a method's handler it is grid.ErrInvalid: that would be an effect beside the
+// transaction, and could wait for itself.
+func (m Method[Request, Response]) Call(ctx context.Context, g *grid.Grid, request Request) (Response, error) {
+	return m.call(ctx, &request, func(key, body []byte) ([]byte, error) { return g.Call(ctx, m.Unit, m.Name, key, body) })
+}
+
+// CallOnce is Call for a request that may be sent again, by any process: of all with the same
+// id one takes effect, and the others get its answer. See grid.Grid.CallOnce.
+func (m Method[Request, Response]) CallOnce(ctx context.Context, g *grid.Grid, id string, request Request) (Response, error) {
+	return m.call(ctx, &request, func(key, body []byte) ([]byte, error) { return g.CallOnce(ctx, id, m.Unit, m.Name, key, body) })
+}
+
+func (m Method[Request, Response]) call(ctx context.Context, request *Request, send func(key, body []byte) ([]byte, error)) (response Response, err error) {
+	if ctx.Value(inHandler{}) != nil {
+		return response, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("a handler calls method %q", m.Name), Hint: "write a job that makes the call"}
+	}
+	key, err := keyOf(request)
+	if err != nil {
+		return response, err
+	}
+	body, err := grid.Marshal(request)
+	if err == nil {
+		body, err = send(key, body)
+	}
+	if err != nil {
+		return response, err
+	}
+	if err := grid.Unmarshal(body, &response); err != nil {
+		//nolint:errorlint // the reason is a refusal, and would say that nothing has happened
+		return response, fmt.Errorf("processingunit: the call has taken effect, but its response does not fit %T: %v", response, err)
+	}
+	return response, nil
+}
+
+// keyOf returns the key that a request is routed by.
+func keyOf[Request any](request *Request) ([]byte, error) {
+	v := reflect.ValueOf(request).Elem()
+	i, err := routingField(v.Type())
+	if err != nil {
+		return nil, err
+	}
+	return grid.Key(v.Field(i).Interface())
+}
+
+// routingFields has what routingField has found, by reflect.Type.
+var routingFields sync.Map
+
+// routingField returns the number of the field that requests of a type are routed by.
+func routingField(t reflect.Type) (int, error) {
+	if i, ok := routingFields.Load(t); ok {
+		return i.(int), nil
+	}
+	for _, option := range []string{"routing", "key"} {
+		for i := 0; t.Kind() == reflect.Struct && i < t.NumField(); i++ {
+			f := t.Field(i)
+			if !f.IsExported() || !slices.Contains(strings.Split(f.Tag.Get("grid"), ",")[1:], option) {
+				continue
+			}
+			if _, err := grid.Key(reflect.Zero(f.Type).Interface()); err != nil {
+				return 0, err
+			}
+			routingFields.Store(t, i)
+			return i, nil
+		}
+	}
+	return 0, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s has no field to be routed by", t), Hint: "use a struct, and tag one field with `grid:\"name,routing\"`"}
+}

@@ -1,0 +1,126 @@
+package processingunit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/msgp"
+)
+
+// Step is one step of a saga: see [Steps].
+type Step[T any] struct {
+	// Name is kept in the entries that are at this step, so it stays over versions of the program.
+	Name string
+	// Do does the step. It refuses with a [Refusal] or by [Refuse], and has then done nothing.
+	Do func(ctx context.Context, job *Job[T]) error
+	// Undo takes Do back after a later step has refused. It may be nil, and cannot refuse.
+	Undo func(ctx context.Context, job *Job[T]) error
+}
+
+// progress is where a saga stands, in fields of its entry.
+type progress struct {
+	Step    string `grid:"_step"` // empty: the first
+	Undo    bool   `grid:"_undo,omitempty"`
+	Refusal string `grid:"_refusal,omitempty"` // why it is undone, for people
+}
+
+// Steps returns the function for a [Claim] whose jobs are sagas. Each step is a job of its own,
+// with its own ID and attempts. When it is done the entry moves on to the next step, in the
+// transaction of [Job.Done], with what the step has made of Job.Value until then. When a step
+// refuses, the steps before it are undone, the last one first. At either end the entry is removed.
+//
+// The entry gets the fields _step, _undo and _refusal, and no longer has a lease. One at a step
+// that this program does not know is left to other versions. Steps panics unless there are
+// steps, each with a Do and a name of its own.
+func Steps[T any](steps ...Step[T]) func(ctx context.Context, job *Job[T]) error {
+	s := saga[T](slices.Clone(steps))
+	if len(s) == 0 {
+		panic("processingunit: a saga without steps")
+	}
+	for i, step := range s {
+		if step.Name == "" || step.Do == nil || s.index(step.Name) != i {
+			panic(fmt.Sprintf("processingunit: step %d needs a Do and a name of its own", i+1))
+		}
+	}
+	return s.work
+}
+
+type saga[T any] []Step[T]
+
+func (s saga[T]) index(name string) int {
+	return slices.IndexFunc(s, func(step Step[T]) bool { return step.Name == name || name == "" })
+}
+
+func (s saga[T]) work(ctx context.Context, j *Job[T]) error {
+	var at progress
+	if j.next != nil {
+		return errors.New("processingunit: Steps is for Claim, and not for a schedule or a step")
+	}
+	if err := decode(j.claim.Entry, &at); err != nil {
+		return err
+	}
+	i := s.index(at.Step)
+	if i < 0 || at.Undo && s[i].Undo == nil {
+		return unfitError{fmt.Errorf("it is at step %q", at.Step)}
+	}
+	j.id += "/" + s[i].Name
+	if at.Undo {
+		j.id += "/undo"
+		s.turnBack(j, i, at.Refusal)
+		return s[i].Undo(ctx, j)
+	}
+	if i+1 < len(s) {
+		j.next = func() ([]byte, error) { return moved(j, progress{Step: s[i+1].Name}) }
+	}
+	err := s[i].Do(ctx, j)
+	// A handler that the step has called may have broken down, which is no decision.
+	if refusal, ok := errors.AsType[*grid.HandlerError](err); ok && refusal.Code != "timeout" && refusal.Code != "panic" && !j.settled.Load() {
+		s.turnBack(j, i, err.Error())
+		return j.Done(ctx, nil)
+	}
+	return err
+}
+
+// turnBack makes the job go on with the last step before i that has something to undo.
+func (s saga[T]) turnBack(j *Job[T], i int, refusal string) {
+	j.next = nil
+	for _, step := range slices.Backward(s[:i]) {
+		if step.Undo != nil {
+			j.next = func() ([]byte, error) { return moved(j, progress{step.Name, true, refusal}) }
+			return
+		}
+	}
+}
+
+// moved returns the value of a job's entry at its next step. Fields that T does not have stay:
+// they are another version's.
+func moved[T any](j *Job[T], to progress) ([]byte, error) {
+	var old T
+	err := decode(j.claim.Entry, &old)
+	fieldsOf := func(value []byte, failed error) map[string]any {
+		var v any
+		if failed == nil {
+			v, failed = msgp.Decode(value)
+		}
+		fields, ok := v.(map[string]any)
+		if !ok {
+			err = errors.Join(err, failed, grid.ErrWrongKind)
+		}
+		return fields
+	}
+	fields := fieldsOf(j.claim.Entry.Value, nil)
+	before, after, step := fieldsOf(grid.Marshal(&old)), fieldsOf(grid.Marshal(&j.Value)), fieldsOf(grid.Marshal(&to))
+	if err != nil {
+		return nil, err
+	}
+	for name := range before {
+		delete(fields, name)
+	}
+	maps.Copy(fields, after)
+	maps.Copy(fields, step)
+	return grid.FieldsOf(fields)
+}
