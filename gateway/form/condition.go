@@ -1,11 +1,8 @@
 package form
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"unicode/utf8"
 
@@ -13,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/strictjson"
 )
 
 // ConditionError says what is wrong with the text of a condition, and where.
@@ -175,13 +173,8 @@ func refuse(hint, format string, args ...any) error {
 // decodeStrict decodes exactly one JSON value and refuses members that v does
 // not have: a misspelt one would silently mean something else.
 func decodeStrict(b []byte, v any) error {
-	d := json.NewDecoder(bytes.NewReader(b))
-	d.DisallowUnknownFields()
-	if err := d.Decode(v); err != nil {
-		return refuse("", "malformed JSON: %s", strings.TrimPrefix(err.Error(), "json: "))
-	}
-	if _, err := d.Token(); err != io.EOF {
-		return refuse("", "there is something after the JSON value")
+	if fault, hint := strictjson.Decode(b, v); fault != "" {
+		return refuse(hint, "%s", fault)
 	}
 	return nil
 }

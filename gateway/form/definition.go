@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/declared"
 )
 
 // Definition is a space's definition as JSON says it.
@@ -30,6 +31,9 @@ type Definition struct {
 	MemoryLimit int64 `json:"memory_limit,omitempty"`
 	// Consistency is what this kind of space promises; it cannot be chosen.
 	Consistency string `json:"consistency,omitempty"`
+	// Warning says where the space does less than it seems to; only from Describe, and when
+	// it is created.
+	Warning string `json:"warning,omitempty"`
 }
 
 // Index is an index as JSON says it.
@@ -74,6 +78,7 @@ func DefinitionOf(g *grid.Grid, d *space.Definition) Definition {
 // Describe returns the form of a definition with the progress of its indexes.
 func Describe(ctx context.Context, g *grid.Grid, d *space.Definition) (Definition, error) {
 	out := DefinitionOf(g, d)
+	out.Warning = declared.Scattered(d, g.Partitions())
 	building, err := g.Building(ctx, d)
 	if err != nil {
 		return out, err

@@ -79,7 +79,14 @@ func (m *mutation) encode() (space.Mutation, error) {
 	if err != nil {
 		return out, err
 	}
-	out.Arg, err = m.argument(code, value)
+	switch {
+	case code != space.MutAdd:
+	case msgp.KindOf(value) == msgp.Float:
+		out.Code = space.MutAddFloat
+	default:
+		out.Offset = space.AddToAny
+	}
+	out.Arg, err = m.argument(out.Code, value)
 	return out, err
 }
 
@@ -127,7 +134,7 @@ func (m *mutation) argument(code space.MutationCode, value []byte) ([]byte, erro
 	switch code {
 	case space.MutAdd:
 		if kind != msgp.Int {
-			return nil, refuse("add_float takes any number", "add needs an integer")
+			return nil, refuse("", "add needs a number")
 		}
 	case space.MutAddFloat:
 		return asFloat(value, kind)

@@ -12,6 +12,7 @@ var (
 	pairKeys = KeyRange{First: 1, Last: -1, Step: 2}
 	subKey   = KeyRange{First: 2, Last: 2, Step: 1} // of a subcommand
 	heldKey  = KeyRange{First: 2, Last: 2, Step: 1} // of a claim
+	callKey  = KeyRange{First: 3, Last: 3, Step: 1} // that a call is routed by
 	spaceKey = KeyRange{First: 3, Last: 3, Step: 1, Behind: "KEY"}
 )
 
@@ -62,9 +63,16 @@ func serverCommands() []Spec {
 	return []Spec{
 		{"acl", -2, 0, noKeys, ServerGroup, "6.0.0", "Commands about users and what they may do.", []Spec{
 			{"acl|cat", -2, anytimePlain, noKeys, ServerGroup, "6.0.0", "Lists the categories, or the commands of one.", nil},
+			{"acl|deluser", -3, adminPlain, noKeys, ServerGroup, "6.0.0", "Removes users.", nil},
+			{"acl|dryrun", -4, adminPlain, noKeys, ServerGroup, "7.0.0", "Says whether a user may send a command.", nil},
+			{"acl|genpass", -2, anytimePlain, noKeys, ServerGroup, "6.0.0", "Returns a random password.", nil},
 			{"acl|getuser", 3, adminPlain, noKeys, ServerGroup, "6.0.0", "Describes what a user may do.", nil},
 			{"acl|help", 2, anytime, noKeys, ServerGroup, "6.0.0", "Lists the subcommands.", nil},
 			{"acl|list", 2, adminPlain, noKeys, ServerGroup, "6.0.0", "Lists the users with their rules.", nil},
+			{"acl|load", 2, adminPlain, noKeys, ServerGroup, "6.0.0", "Accepted for compatibility: the grid keeps its users.", nil},
+			{"acl|log", -2, adminPlain, noKeys, ServerGroup, "6.0.0", "Lists the last refusals of this member.", nil},
+			{"acl|save", 2, adminPlain, noKeys, ServerGroup, "6.0.0", "Accepted for compatibility: the grid keeps its users.", nil},
+			{"acl|setuser", -3, adminPlain, noKeys, ServerGroup, "6.0.0", "Adds or changes a user.", nil},
 			{"acl|users", 2, adminPlain, noKeys, ServerGroup, "6.0.0", "Lists the names of the users.", nil},
 			{"acl|whoami", 2, anytimePlain, noKeys, ServerGroup, "6.0.0", "Returns the user of the connection.", nil},
 		}},
@@ -217,6 +225,7 @@ func spaceCommands() []Spec {
 		{"space.ack", 4, Write, heldKey, Spaces, "", "Removes an entry that was claimed: the work is done.", nil},
 		{"space.aggregate", -2, ReadOnly, noKeys, Spaces, "", "Counts, sums and groups the entries that match, beside the data.", nil},
 		{"space.alter", -4, Write | Admin, noKeys, Spaces, "", "Changes indexes, declared fields and the terms of claims of a space.", nil},
+		{"space.call", -5, Write | DenyOOM, callKey, Spaces, "", "Calls a handler of a processing unit, beside the data of a key.", nil},
 		{"space.change", -6, Write | DenyOOM | MovableKeys, spaceKey, Spaces, "", "Changes an entry where it is, by key, or those that match.", nil},
 		{"space.claim", -4, Write | MovableKeys, spaceKey, Spaces, "", "Hides an entry for a while and returns it with a token, and may wait for it.", nil},
 		{"space.count", -2, ReadOnly, noKeys, Spaces, "", "Counts the entries of a space, or those that match.", nil},

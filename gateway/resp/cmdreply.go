@@ -181,7 +181,7 @@ func writeDocs(w *Writer, s *Spec) {
 	w.BulkString(s.Name)
 	w.Map(fields)
 	w.BulkString("summary")
-	w.BulkString(s.Summary)
+	w.BulkString(s.Summary + usage(s.Name))
 	if s.Since != "" {
 		w.BulkString("since")
 		w.BulkString(s.Since)

@@ -215,7 +215,7 @@ func (t *Table) Resolve(c Command) (spec *Spec, refusal string) {
 	case spec == nil:
 		return nil, "ERR unknown subcommand '" + quotable(c.Args[1], refusalQuote) + "'. Try " + strings.ToUpper(container.Name) + " HELP."
 	case !spec.accepts(len(c.Args)):
-		return nil, "ERR wrong number of arguments for '" + spec.Name + "' command"
+		return nil, "ERR wrong number of arguments for '" + spec.Name + "' command" + usage(spec.Name)
 	}
 	return spec, ""
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/access"
 )
 
 const (
@@ -35,7 +36,7 @@ type CommandsConfig struct {
 	// way, so that clients need not know of the cluster.
 	ClusterMode bool
 	// Authenticate reports whether a password is that of a user. Default: there
-	// are no users and no passwords.
+	// are no users and no passwords. A closed grid has its own, and does not ask.
 	Authenticate func(user, password string) bool
 	// Logger takes one line per state change and none per command. Default:
 	// slog.Default().
@@ -57,6 +58,7 @@ type CommandsConfig struct {
 type Commands struct {
 	config   CommandsConfig
 	grid     *grid.Grid
+	gate     *access.Gate // nil: the grid is open
 	table    *Table
 	actions  map[*Spec]action
 	server   atomic.Pointer[Server]
@@ -66,6 +68,7 @@ type Commands struct {
 	setting  settings
 	keyspace keyspace
 	standing standings
+	meters   meters
 }
 
 var (
@@ -91,6 +94,10 @@ type action struct {
 	stepwise func(c Command) bool
 	// direct is a local command that takes effect within MULTI at once.
 	direct bool
+	// op is what it is counted as.
+	op op
+	// need is what it takes in a closed grid.
+	need need
 }
 
 // takesSteps reports whether a command is carried out by alone.
@@ -111,16 +118,20 @@ func NewCommands(config CommandsConfig) *Commands {
 	}
 	orDefault(&config.Port, 7379)
 	h := &Commands{config: config, grid: config.Grid, table: NewTable(), started: time.Now(), runID: newRunID()}
+	h.meters = metersOf(config.Grid)
+	h.gate = config.Grid.Gate()
+	needs := needsByName()
 	h.actions = map[*Spec]action{}
 	for _, actions := range []map[string]action{
 		stringActions(), keyActions(), expiryActions(), hashActions(), scanActions(),
-		transactionActions(), connectionActions(), serverActions(), clusterActions(), spaceActions(),
+		transactionActions(), connectionActions(), serverActions(), clusterActions(), spaceActions(), aclActions(),
 	} {
 		for name, a := range actions {
 			spec := h.table.byName[name]
 			if spec == nil {
 				panic("resp: " + name + " is not in the table")
 			}
+			a.op, a.need = opOf(spec), needs[name]
 			h.actions[spec] = a
 		}
 	}
@@ -139,7 +150,12 @@ func newRunID() string {
 }
 
 // Bind implements Binder.
-func (h *Commands) Bind(server *Server) { h.server.Store(server) }
+func (h *Commands) Bind(server *Server) {
+	if h.gate != nil {
+		server.config.RequireAuth = true
+	}
+	h.server.Store(server)
+}
 
 // Table returns the table of the commands.
 func (h *Commands) Table() *Table { return h.table }
@@ -151,14 +167,25 @@ func (h *Commands) Serve(ctx context.Context, s *Session, commands []Command) {
 		d = newDialog(h, s)
 		s.State = d
 	}
-	d.ctx = ctx
+	if d.ctx = ctx; h.gate != nil {
+		d.enter(ctx)
+	}
+	began := time.Since(h.started) // reads one clock, where time.Now reads two
+	defer func() { d.counts.end(&h.meters, time.Since(h.started)-began) }()
 	for _, c := range commands {
-		if d.take(c); s.Closing() {
+		d.counts.begin()
+		d.take(c)
+		if d.counts.taken(); s.Closing() {
 			return
 		}
 	}
 	d.flush()
 }
 
-// Closed implements Handler. A dialog holds nothing elsewhere.
-func (h *Commands) Closed(s *Session) { s.State = nil }
+// Closed implements Handler.
+func (h *Commands) Closed(s *Session) {
+	if d, ok := s.State.(*dialog); ok {
+		d.login.end()
+	}
+	s.State = nil
+}

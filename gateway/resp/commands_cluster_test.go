@@ -70,3 +70,14 @@ func TestClusterNamesWhoLeadsNow(t *testing.T) {
 		}
 	}, gridtest.WithConfig(func(c *grid.Config) { c.RESP = "0.0.0.0:7379" }))
 }
+
+// A member lists itself among the nodes also when it holds no slot.
+func TestClusterNodesHasMyself(t *testing.T) {
+	gridtest.Run(t, 2, func(t *testing.T, c *gridtest.Cluster) {
+		for i := range 2 {
+			if nodes := dialInMemory(t, c.Member(i)).typed(t, "CLUSTER NODES"); !strings.Contains(nodes, c.Name(i)+":7379@0 myself,") {
+				t.Errorf("%s says %s", c.Name(i), nodes)
+			}
+		}
+	}, gridtest.WithConfig(func(c *grid.Config) { c.RESP, c.Copies, c.Groups = ":7379", 1, 1 }))
+}

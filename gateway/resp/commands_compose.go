@@ -97,6 +97,7 @@ func (d *dialog) commit(commands []Command, watches []watched) (x *composition, 
 	}
 	for _, text := range x.refusals {
 		d.commands.errors.count(text)
+		d.counts.fail(&d.commands.meters, d.counts.deferred(), text)
 	}
 	return x, nil
 }

@@ -66,7 +66,7 @@ const (
 func auth(d *dialog, c Command) {
 	switch len(c.Args) {
 	case 2:
-		if d.commands.config.Authenticate == nil {
+		if d.commands.config.Authenticate == nil && d.login.who == nil {
 			d.error(textAuthUnset)
 			return
 		}
@@ -81,6 +81,10 @@ func auth(d *dialog, c Command) {
 // authenticate shows who the session is, and calls welcome if it is. Without
 // users everybody is the default user, as in Redis.
 func (d *dialog) authenticate(user, password string, welcome func()) {
+	if d.login.who != nil {
+		d.logIn(user, password, welcome)
+		return
+	}
 	check := d.commands.config.Authenticate
 	if check == nil && user != DefaultUser || check != nil && !check(user, password) {
 		d.error(textWrongPass)
@@ -165,7 +169,10 @@ func reset(d *dialog, _ Command) {
 	d.session.Select(0)
 	d.session.SetProto(2)
 	d.session.Describe(func(x *Client) { x.Name = "" })
-	if d.commands.config.Authenticate != nil {
+	if d.login.who != nil {
+		d.become(d.commands.gate.Nobody(d.origin()))
+	}
+	if d.commands.config.Authenticate != nil || d.login.who != nil {
 		d.session.Deauthenticate()
 	}
 	d.out.Status("RESET")

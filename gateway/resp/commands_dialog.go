@@ -7,6 +7,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/access"
 )
 
 const (
@@ -48,7 +49,12 @@ type dialog struct {
 	exec *transaction
 	// held says that no reply may be written yet, not even an error's.
 	held bool
-	keys [][]byte // scratch
+	// alone is the name of the command that runs by itself, if one does.
+	alone string
+	keys  [][]byte // scratch
+
+	counts counts
+	login  login
 }
 
 // operations is what operations are gathered in: a [grid.Batch], whose methods these
@@ -70,6 +76,7 @@ type pending struct {
 	n     int // number of its operations
 	c     Command
 	text  string
+	of    ticket
 }
 
 // emptied is a hash that a command left without fields. It owns its key.
@@ -101,13 +108,19 @@ func (d *dialog) take(c Command) {
 		d.refuse("ERR '" + spec.Name + "' is not supported")
 		return
 	}
+	d.counts.current.op = a.op
+	if d.login.who != nil && !d.permits(spec, &a, c) {
+		return
+	}
 	stepwise := a.takesSteps(c)
 	switch {
 	case d.session.Queue != nil && !a.direct:
 		d.queue(c, spec, stepwise && a.within == nil)
 	case stepwise:
 		d.flush()
+		d.alone = spec.Name
 		a.alone(d, c)
+		d.alone = ""
 	case a.local != nil:
 		d.flush()
 		a.local(d, c)
@@ -144,9 +157,12 @@ func (d *dialog) flush() {
 
 // answer writes the pending replies and empties the batch.
 func (d *dialog) answer() {
+	current := d.counts.current
 	for i := range d.pending {
+		d.counts.current = d.pending[i].of
 		d.pending[i].reply(d, &d.pending[i])
 	}
+	d.counts.current = current
 	clear(d.pending)
 	d.pending = d.pending[:0]
 	if cap(d.pending) > dialogKeep {
@@ -192,7 +208,7 @@ func (d *dialog) run(o operations) {
 
 // then adds a reply for the command whose operations begin at a place.
 func (d *dialog) then(c Command, at, n int, reply func(*dialog, *pending)) *pending {
-	d.pending = append(d.pending, pending{reply: reply, at: at, n: n, c: c})
+	d.pending = append(d.pending, pending{reply: reply, at: at, n: n, c: c, of: d.counts.deferred()})
 	return &d.pending[len(d.pending)-1]
 }
 
@@ -202,7 +218,7 @@ func (d *dialog) refuse(text string) {
 		d.error(text)
 		return
 	}
-	d.pending = append(d.pending, pending{text: text, reply: func(d *dialog, p *pending) { d.error(p.text) }})
+	d.pending = append(d.pending, pending{text: text, of: d.counts.deferred(), reply: func(d *dialog, p *pending) { d.error(p.text) }})
 }
 
 // tally returns how many operations of a command were done, and why the command failed if
@@ -376,6 +392,9 @@ func (d *dialog) absent(err error, empty func()) {
 }
 
 func (d *dialog) createSpace(db int) (space.ID, error) {
+	if d.login.who.May(access.Need{Right: access.Read, Name: databaseName(db), Some: true}) == nil {
+		defer d.asMember()() // to its users a database is always there
+	}
 	def, err := d.commands.grid.CreateSpace(d.ctx, space.Definition{Name: databaseName(db), Shape: space.ShapeAny})
 	if err == nil {
 		d.spaces.ids[db] = def.ID

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/declared"
 )
 
 // A transaction that one command of one partition cannot carry is written as a
@@ -36,7 +37,7 @@ type draft struct {
 	origin origin
 	pages  *space.Partition
 
-	names   map[space.ID]string
+	defs    map[space.ID]*space.Definition
 	copies  map[place]*copied
 	order   []*copied // of the first touch
 	results []outcome
@@ -85,9 +86,12 @@ type origin interface {
 var _ operations = (*draft)(nil)
 
 func newDraft(d *dialog, from origin) *draft {
+	// Only its results are sent, so the level of the grid does not matter.
+	pages, level := space.New(0, space.History{1}), space.LevelCommand(space.NewestLevel)
+	pages.Apply(draftClock, &level)
 	return &draft{
-		d: d, origin: from, pages: space.New(0, space.History{1}),
-		names: map[space.ID]string{}, copies: map[place]*copied{},
+		d: d, origin: from, pages: pages,
+		defs: map[space.ID]*space.Definition{}, copies: map[place]*copied{},
 	}
 }
 
@@ -143,6 +147,9 @@ func (x *draft) carryOut(op space.Op) (space.Result, error) {
 	if x.failed != nil {
 		return space.Result{}, x.failed
 	}
+	if err := declared.Conform(x.defs[op.Space], &op); err != nil {
+		return space.Result{Code: space.CodeInvalid}, err
+	}
 	r := x.apply(op)
 	if r.Code == space.OK && x.copies[at] == nil {
 		x.add(at, &copied{})
@@ -170,7 +177,7 @@ func (x *draft) apply(op space.Op) space.Result {
 
 // define makes the space of a database known to the draft.
 func (x *draft) define(id space.ID) error {
-	if x.names[id] != "" {
+	if x.defs[id] != nil {
 		return nil
 	}
 	db := slices.Index(x.d.spaces.ids[:], id)
@@ -187,12 +194,12 @@ func (x *draft) define(id space.ID) error {
 	if reply, err := space.DecodeReply(x.pages.Apply(draftClock, &c)); err != nil || reply.Err() != nil {
 		return errors.Join(err, reply.Err())
 	}
-	x.names[id] = name
+	x.defs[id] = &def
 	return nil
 }
 
 func (x *draft) add(at place, c *copied) {
-	c.name, c.space, c.key = x.names[at.space], at.space, []byte(at.key)
+	c.name, c.space, c.key = x.defs[at.space].Name, at.space, []byte(at.key)
 	x.copies[at] = c
 	x.order = append(x.order, c)
 }

@@ -34,6 +34,10 @@ func errorText(err error) string {
 	switch {
 	case errors.Is(err, grid.ErrIndeterminate):
 		return textIndeterminate
+	case errors.Is(err, grid.ErrLogin):
+		return "NOAUTH " + err.Error()
+	case errors.Is(err, grid.ErrDenied):
+		return "NOPERM " + err.Error()
 	case errors.Is(err, grid.ErrUnavailable):
 		return textUnavailable
 	case errors.Is(err, grid.ErrCrossPartition):
@@ -106,10 +110,14 @@ func (d *dialog) fail(err error) { d.error(errorText(err)) }
 // error writes an error reply and counts it. One of a draft counts once that is
 // committed.
 func (d *dialog) error(text string) {
+	if text == textSyntax {
+		text += usage(d.alone)
+	}
 	if d.draft != nil {
 		d.draft.refusals = append(d.draft.refusals, text)
 	} else {
 		d.commands.errors.count(text)
+		d.counts.fail(&d.commands.meters, d.counts.current, text)
 	}
 	d.out.Error(text)
 }

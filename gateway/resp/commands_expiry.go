@@ -8,8 +8,7 @@ import (
 )
 
 // Commands on the expiry of keys, which are leases on the partitions' clocks.
-// Those stand still while a partition has no leader, so a key never expires
-// early; moments of Unix time are converted when the command arrives.
+// Moments of Unix time are converted when the command arrives.
 
 func expiryActions() map[string]action {
 	expire := action{stage: stageExpire, alone: expireIf, within: expireIf, stepwise: func(c Command) bool { return len(c.Args) > 3 }}

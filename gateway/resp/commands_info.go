@@ -57,7 +57,7 @@ func info(d *dialog, c Command) {
 	}
 	var b strings.Builder
 	for _, s := range infoSections() {
-		if !wanted(&s) {
+		if !wanted(&s) || !d.seesSection(s.name) {
 			continue
 		}
 		if b.Len() > 0 {
@@ -228,6 +228,7 @@ func (k *keyspace) count(d *dialog) [Databases]keyCount {
 	if begun.Before(k.until) {
 		return k.counts
 	}
+	defer d.asMember()()
 	for db := range k.counts {
 		n, err := d.size(db)
 		if err != nil || n == 0 {

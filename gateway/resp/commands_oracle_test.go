@@ -1,11 +1,13 @@
 package resp
 
 import (
+	"bufio"
+	"flag"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,15 +23,8 @@ func startRedis(t testing.TB) string {
 	if err != nil {
 		t.Skip("SKIPPED: redis-server is not installed, so nothing is compared with it")
 	}
-	// The kernel picks a port that is free now; another process could take it
-	// before the server does, which then fails to start and the test with it.
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := l.Addr().String()
+	address := freeAddresses(t, 1)[0]
 	_, port, _ := net.SplitHostPort(address)
-	l.Close()
 	command := exec.Command(program, "--port", port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--dir", t.TempDir())
 	if err := command.Start(); err != nil {
 		t.Fatal(err)
@@ -57,12 +52,14 @@ type stream struct {
 
 func (s stream) of(words ...string) string { return words[s.IntN(len(words))] }
 
-func (s stream) key() string {
+func (s stream) keys() []string {
 	if s.apart {
-		return fmt.Sprintf("t%d", s.IntN(6))
+		return []string{"t0", "t1", "t2", "t3", "t4", "t5"}
 	}
-	return fmt.Sprintf("{t}%d", s.IntN(6))
+	return []string{"{t}0", "{t}1", "{t}2", "{t}3", "{t}4", "{t}5"}
 }
+
+func (s stream) key() string { return s.of(s.keys()...) }
 
 func (s stream) field() string { return "f" + strconv.Itoa(s.IntN(4)) }
 
@@ -187,100 +184,224 @@ func (s stream) hash() []string {
 	return []string{"HSCAN", s.key(), "0", "MATCH", s.of("*", "f[12]", "x")}
 }
 
-var number = regexp.MustCompile(`^-?\d+$`)
+// rare returns a command that is seldom sent, or seldom right.
+func (s stream) rare() []string {
+	switch s.IntN(12) {
+	case 0:
+		return []string{"SELECT", s.of("0", "0", "1", "16", "x")}
+	case 1:
+		return []string{"COPY", s.key(), s.key(), "DB", s.of("0", "1", "16"), "REPLACE"}
+	case 2:
+		return []string{"SET", s.key(), s.value(), s.of("EXAT", "PXAT"), s.of("1", "0", "x"), s.of("GET", "XX", "NX")}
+	case 3:
+		return []string{"GETEX", s.key(), "EXAT", s.of("4000000000", "1", "0")}
+	case 4:
+		return []string{s.of("PEXPIRE", "EXPIRE"), s.key(), s.of("0", "-1", "900000000"), s.of("NX", "XX")}
+	case 5:
+		return []string{"PEXPIREAT", s.key(), s.of("4000000000000", "1", "-1")}
+	case 6:
+		return []string{"PSETEX", s.key(), s.of("9000000", "0"), s.value()}
+	case 7:
+		return []string{s.of("PING", "ECHO"), s.value()}
+	case 8:
+		return []string{s.of("NOPE", "GET", "MSET", "MSETNX"), s.key(), "1", s.key()}
+	case 9:
+		return []string{"SET", s.key(), s.value(), "KEEPTTL", s.of("GET", "XX", "NX")}
+	case 10:
+		return []string{"SET", s.key(), s.value(), "EXAT", "4000000000"}
+	}
+	return []string{"UNWATCH"}
+}
 
-// comparableReply brings a reply into the form in which the two servers have to agree.
-// What may differ:
-//
-//   - the order of the fields of a hash, which neither promises;
-//   - the last second of what is left of a lease, and of a moment of expiry;
-func comparableReply(command []string, reply string) string {
-	switch command[0] {
-	case "HGETALL", "HKEYS", "HVALS", "HSCAN":
-		words := strings.FieldsFunc(reply, func(r rune) bool { return r == ' ' || r == '[' || r == ']' })
-		slices.Sort(words)
-		return strings.Join(words, " ")
-	case "TTL", "EXPIRETIME":
-		if n, err := strconv.Atoi(reply); err == nil && number.MatchString(reply) && n > 0 {
-			return fmt.Sprint((n + 5) / 10)
+// commands returns up to eight commands.
+func (s stream) commands() [][]string {
+	list := make([][]string, s.IntN(9))
+	for i := range list {
+		if list[i] = s.command(); s.IntN(8) == 0 {
+			list[i] = s.rare()
 		}
 	}
-	return reply
+	return list
 }
 
-// skewed reports whether two replies that differ are the same but for a second
-// at the edge of what comparableReply rounds to.
-func skewed(command []string, a, b string) bool {
-	if command[0] != "TTL" && command[0] != "EXPIRETIME" {
-		return false
+// transaction returns MULTI, commands, and an end. None of them writes a key after an HDEL
+// of it: see differences.
+func (s stream) transaction(table *Table) [][]string {
+	list := [][]string{{"MULTI"}}
+	emptied := map[string]bool{}
+	for _, c := range s.commands() {
+		if spec := table.Find([]byte(c[0])); spec != nil && spec.Flags&Write != 0 && slices.ContainsFunc(c, func(arg string) bool { return emptied[arg] }) {
+			continue
+		}
+		if c[0] == "HDEL" {
+			emptied[c[1]] = true
+		}
+		list = append(list, c)
 	}
-	x, err1 := strconv.Atoi(a)
-	y, err2 := strconv.Atoi(b)
-	return err1 == nil && err2 == nil && x > 0 && y > 0 && max(x-y, y-x) <= 1
+	return append(list, []string{s.of("EXEC", "EXEC", "EXEC", "EXEC", "EXEC", "DISCARD")})
 }
 
-// A Redis server and this one answer the same to the same random commands, also
-// within MULTI, but for what comparableReply lists.
+// reply is a reply with its types: a first line, and a string or elements behind it.
+type reply struct {
+	text     string
+	elements []reply
+}
+
+func (r reply) String() string {
+	if r.elements == nil {
+		return strconv.Quote(r.text)
+	}
+	return fmt.Sprint(r.text, r.elements)
+}
+
+func readReply(t *testing.T, from *bufio.Reader) reply {
+	line, err := from.ReadString('\n')
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := reply{text: strings.TrimSuffix(line, "\r\n")}
+	n, _ := strconv.Atoi(r.text[1:])
+	switch {
+	case line[0] == '$' && n >= 0:
+		b := make([]byte, n+2)
+		if _, err := io.ReadFull(from, b); err != nil {
+			t.Fatal(err)
+		}
+		r.text += " " + string(b[:n])
+	case line[0] == '%':
+		n *= 2
+		fallthrough
+	case line[0] == '*', line[0] == '~':
+		for range n {
+			r.elements = append(r.elements, readReply(t, from))
+		}
+	}
+	return r
+}
+
+// sorted returns a reply as text, with its elements sorted in groups of n.
+func (r reply) sorted(n int) string {
+	var groups []string
+	for group := range slices.Chunk(r.elements, n) {
+		groups = append(groups, fmt.Sprint(group))
+	}
+	slices.Sort(groups)
+	return fmt.Sprint(r.text, groups)
+}
+
+// skewSeconds is by how much two expiries may differ: the servers get a command one after
+// the other, on a machine that may be busy.
+const skewSeconds = 5
+
+// sameReply compares byte for byte, but for the order of keys and fields, and skewSeconds.
+func sameReply(name string, a, b reply) bool {
+	switch name {
+	case "KEYS", "HKEYS", "HVALS":
+		return a.sorted(1) == b.sorted(1)
+	case "HGETALL":
+		return a.sorted(2) == b.sorted(2)
+	case "HSCAN":
+		return a.text == b.text && slices.EqualFunc(a.elements, b.elements, func(a, b reply) bool { return a.sorted(2) == b.sorted(2) })
+	case "TTL", "EXPIRETIME":
+		x, _ := strconv.Atoi(strings.TrimPrefix(a.text, ":"))
+		y, _ := strconv.Atoi(strings.TrimPrefix(b.text, ":"))
+		if x > 0 && y > 0 {
+			return max(x-y, y-x) <= skewSeconds
+		}
+	}
+	return a.String() == b.String()
+}
+
+// noNumber reports whether a reply says that a key or a field holds nothing to add to.
+func noNumber(r reply) bool {
+	return slices.Contains([]string{textWrongType, textHashInteger, textHashFloat}, r.text[1:])
+}
+
+// twins are one client, connected to Redis and to a member.
+type twins struct {
+	t            *testing.T
+	theirs, ours *peer
+}
+
+func dialTwins(t *testing.T, redis, member, protocol string) twins {
+	c := twins{t, dialPeer(t, redis), dialPeer(t, member)}
+	c.theirs.typed(t, "HELLO "+protocol)
+	c.ours.typed(t, "HELLO "+protocol)
+	return c
+}
+
+// compare sends commands to both as one pipeline. A transaction is a pipeline of its own.
+func (c twins) compare(commands ...[]string) {
+	var pipeline strings.Builder
+	for _, command := range commands {
+		fmt.Fprintf(&pipeline, "*%d\r\n", len(command))
+		for _, arg := range command {
+			fmt.Fprintf(&pipeline, "$%d\r\n%s\r\n", len(arg), arg)
+		}
+	}
+	for _, p := range []*peer{c.theirs, c.ours} {
+		p.SetDeadline(time.Now().Add(time.Minute))
+		send(c.t, p, pipeline.String())
+	}
+	check := func(command []string, want, got reply) {
+		// Which error it is depends on what the key holds after the pipeline: see differences.
+		if strings.HasPrefix(command[0], "HINCRBY") && len(commands) > 1 && noNumber(want) && noNumber(got) {
+			return
+		}
+		if !sameReply(command[0], want, got) {
+			c.t.Fatalf("%q: got %v, Redis answers %v\nin %q", command, got, want, commands)
+		}
+	}
+	for _, command := range commands {
+		want, got := readReply(c.t, c.theirs.r), readReply(c.t, c.ours.r)
+		if command[0] != "EXEC" || want.text != got.text {
+			check(command, want, got)
+			continue
+		}
+		for i := range want.elements {
+			check(commands[1+i], want.elements[i], got.elements[i])
+		}
+	}
+}
+
+var redisSeeds = flag.Uint64("redis.seeds", 12, "how many streams of random commands are compared with redis-server; a third as many on three members")
+
+// A Redis server and a grid of one member or three answer the same to the same random
+// commands: alone, in pipelines and in transactions, over one partition or any, in both
+// protocols, and with another client at another member. See differences for the rest.
 func TestAgainstRedis(t *testing.T) {
 	redis := startRedis(t)
-	_, address := startCommands(t, CommandsConfig{})
-	for seed := range uint64(12) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			s := stream{Rand: rand.New(rand.NewPCG(seed, 7)), apart: seed%2 == 1}
-			theirs, ours := dialPeer(t, redis), dialPeer(t, address)
-			queued := [][]string{}
-			in := false
-			step := func(command ...string) {
-				want, err := theirs.call(command...)
-				if err != nil {
-					t.Fatal(err)
-				}
-				got, err := ours.call(command...)
-				if err != nil {
-					t.Fatal(err)
-				}
-				w, g := comparableReply(command, want), comparableReply(command, got)
-				if w != g && !skewed(command, w, g) && !(command[0] == "EXEC" && sameExec(queued, want, got)) {
-					t.Fatalf("%q: got %s, Redis answers %s", command, got, want)
-				}
-			}
-			step("FLUSHALL")
-			for range 1000 {
-				switch n := s.IntN(100); {
-				case n < 3 && !in:
-					if n == 0 {
-						step("WATCH", s.key(), s.key())
+	_, one := startCommands(t, CommandsConfig{})
+	table := NewTable()
+	for _, members := range [][]string{{one}, startThree(t)} {
+		for seed := range *redisSeeds / uint64(len(members)) {
+			t.Run(fmt.Sprintf("members=%d/seed=%d", len(members), seed), func(t *testing.T) {
+				s := stream{Rand: rand.New(rand.NewPCG(seed, uint64(len(members)))), apart: seed%2 == 1}
+				protocol := []string{"2", "3"}[seed/2%2]
+				c := dialTwins(t, redis, members[int(seed)%len(members)], protocol)
+				other := dialTwins(t, redis, members[int(seed+1)%len(members)], protocol)
+				c.compare([]string{"FLUSHALL"})
+				for range 250 / len(members) {
+					switch s.IntN(10) {
+					case 0:
+						c.compare([]string{"WATCH", s.key(), s.key()})
+						other.compare([]string{"SET", s.key(), s.value()})
+						fallthrough
+					case 1, 2, 3:
+						c.compare(s.transaction(table)...)
+					case 4:
+						// Redis counts a key that has expired until somebody looks at it.
+						other.compare(append([]string{"EXISTS"}, s.keys()...), []string{"KEYS", s.of("*", "*[0-2]")}, []string{"DBSIZE"})
+					case 5:
+						key := s.key()
+						other.compare([]string{"GET", key}, []string{"HGETALL", key}, []string{"TTL", key})
+					case 6:
+						other.compare(s.command())
+					default:
+						c.compare(s.commands()...)
 					}
-					step("MULTI")
-					in, queued = true, nil
-				case n < 15 && in:
-					step("EXEC")
-					in = false
-				case n == 15 && in:
-					step("DISCARD")
-					in = false
-				default:
-					command := s.command()
-					if in {
-						if command[0] == "HDEL" && !s.apart {
-							// In one command, a hash that loses its last field is in the way of
-							// another kind of value until the end.
-							continue
-						}
-						queued = append(queued, command)
-					}
-					step(command...)
 				}
-			}
-		})
+			})
+		}
 	}
-}
-
-// sameExec compares the replies of a transaction whose commands include those
-// with an order of their own or a moment.
-func sameExec(queued [][]string, want, got string) bool {
-	loose := slices.ContainsFunc(queued, func(c []string) bool {
-		return slices.Contains([]string{"HGETALL", "HKEYS", "HVALS", "HSCAN", "TTL", "EXPIRETIME"}, c[0])
-	})
-	return loose && len(want) == len(got) && strings.HasPrefix(got, "[")
 }

@@ -16,10 +16,7 @@ func serverActions() map[string]action {
 	ok := action{local: func(d *dialog, _ Command) { d.out.OK() }}
 	return map[string]action{
 		"acl|cat":           {local: aclCat},
-		"acl|getuser":       {local: aclGetUser},
 		"acl|help":          {local: help},
-		"acl|list":          {local: aclList},
-		"acl|users":         {local: aclUsers},
 		"acl|whoami":        {local: func(d *dialog, _ Command) { d.out.BulkString(d.user()) }},
 		"config|get":        {local: configGet},
 		"config|help":       {local: help},

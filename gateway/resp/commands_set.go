@@ -120,16 +120,36 @@ func stageSet(d *dialog, c Command) {
 		d.refuse(refusal)
 		return
 	}
+	if o.past {
+		stageSetExpired(d, c, o.mode)
+		return
+	}
 	d.then(c, d.do(o.write(c.Args[1], c.Args[2])), 1, answerSet)
+}
+
+// stageSetExpired serves a SET whose value has expired already: it removes what the value
+// would have replaced. The shortest lease would still show it to the next command of a pipeline.
+func stageSetExpired(d *dialog, c Command, mode space.Mode) {
+	op := space.Op{Code: space.OpTake, Key: c.Args[1]}
+	if mode == space.ModeInsert {
+		op.Code = space.OpRead
+	}
+	d.then(c, d.do(op), 1, func(d *dialog, p *pending) {
+		switch _, err := d.result(p.at); {
+		case err != nil && !isNotFound(err):
+			d.fail(err)
+		case err == nil && mode == space.ModeInsert, err != nil && mode == space.ModeUpdate:
+			d.out.Null()
+		default:
+			d.out.OK()
+		}
+	})
 }
 
 // write returns the operation for a string under these options.
 func (o *setOptions) write(key, value []byte) space.Op {
 	op := written(key, value)
 	op.Mode, op.Lease = o.mode, o.lease
-	if o.past {
-		op.Lease = 1 // as short as a lease can be
-	}
 	if o.keep {
 		op.Flags |= space.FlagKeepLease
 	}
@@ -194,6 +214,9 @@ func setGet(d *dialog, c Command) {
 	d.exchange(c.Args[1], func(old *space.Entry) (space.Op, bool) {
 		if old == nil && o.mode == space.ModeUpdate || old != nil && o.mode == space.ModeInsert {
 			return space.Op{}, false
+		}
+		if o.past {
+			return space.Op{Code: space.OpTake, Key: c.Args[1]}, old != nil
 		}
 		return o.write(c.Args[1], c.Args[2]), true
 	})

@@ -10,24 +10,11 @@ import (
 	"github.com/spacegrid/spacegrid/gateway/form"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/declared"
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
-// SPACE.*: spaces of any shape, for clients in every language.
-//
-//	SPACE.WRITE space [KEY key] [LEASE ms] [NX|XX] [VERSION v] [IF condition] FIELDS f v [f v …] | JSON object | VALUE bytes
-//	SPACE.READ  space KEY key | filter [LIMIT n] [WAIT ms] [ALLOWSCAN]
-//	SPACE.TAKE  space KEY key [VERSION v] [IF condition] | filter [LIMIT n] [ALLOWSCAN], each [WAIT ms]
-//	SPACE.QUERY space filter [LIMIT n] [ALLOWSCAN] [ARCHIVE]
-//	SPACE.COUNT space [filter] [ALLOWSCAN] [ARCHIVE]
-//	SPACE.CHANGE space KEY key [CREATE] [VERSION v] [IF condition] | filter [LIMIT n] [ALLOWSCAN], each with mutations
-//	SPACE.CLAIM space KEY key | filter [LIMIT n] [ALLOWSCAN], each [LEASE ms] [WAIT ms]
-//	SPACE.ACK space key token
-//	SPACE.NACK space key token [DELAY ms] [UNCOUNTED]
-//	SPACE.EXTEND space key token [LEASE ms]
-//	SPACE.AGGREGATE space [filter] [BY path] … [COLUMN text] … [HAVING condition] [ORDER name] … [LIMIT n] [LOCAL] [ARCHIVE]
-//	SPACE.EXPLAIN space [filter] [LIMIT n] [ALLOWSCAN]
-//	SPACE.CREATE, SPACE.ALTER, SPACE.DROP, SPACE.LIST, SPACE.DESCRIBE: see parseDefinition
+// SPACE.*: spaces of any shape, for clients in every language. Their forms are in spaceSyntax.
 //
 // A filter is MATCH object, WHERE condition, or both. The object of MATCH names
 // fields that an entry must have with equal values; conditions are texts such as
@@ -53,6 +40,7 @@ func spaceActions() map[string]action {
 		"space.ack":       {alone: spaceAck},
 		"space.aggregate": {alone: spaceAggregate},
 		"space.alter":     {alone: spaceAlter},
+		"space.call":      {alone: spaceCall},
 		"space.change":    {alone: spaceChange},
 		"space.claim":     {alone: spaceClaim},
 		"space.count":     {alone: spaceCount},
@@ -289,6 +277,7 @@ func spaceWrite(d *dialog, c Command) {
 		if field, ok := msgp.Field(a.value, def.Key); ok {
 			key, err := grid.KeyOf(field)
 			if err == nil {
+				key = declared.Route(&def, key, a.value)
 				err = checkKey(key)
 			}
 			if err != nil {
@@ -413,6 +402,8 @@ func (d *dialog) waiting(wait time.Duration, array bool, request func(context.Co
 	switch {
 	case err == nil:
 		d.entries(found, array)
+	case array && len(found) > 0:
+		d.show(shownOf(found), true, err)
 	case isNotFound(err) && array:
 		d.out.Array(0)
 	case isNotFound(err):

@@ -64,6 +64,8 @@ func spaceChange(d *dialog, c Command) {
 	switch {
 	case err == nil:
 		d.entries(made, a.matching)
+	case a.matching && len(made) > 0:
+		d.show(shownOf(made), true, err)
 	case isNotFound(err) && a.matching:
 		d.out.Array(0)
 	case isNotFound(err):
@@ -143,6 +145,8 @@ func parseMutation(code space.MutationCode, args [][]byte) (m space.Mutation, n 
 	}
 	if msgp.KindOf(m.Arg) == msgp.Float {
 		m.Code = space.MutAddFloat
+	} else {
+		m.Offset = space.AddToAny
 	}
 	for ; len(args) > n+1; n += 2 {
 		bound := &m.Min

@@ -33,12 +33,12 @@ func spaceClaim(d *dialog, c Command) {
 	gone := ctx.Err() != nil
 	done()
 	switch {
-	case err == nil:
+	case err == nil, a.matching && len(claims) > 0:
 		all := make([]shown, len(claims))
 		for i, x := range claims {
 			all[i] = shown{entry: x.Entry, claim: x}
 		}
-		d.show(all, a.matching)
+		d.show(all, a.matching, err)
 	case isNotFound(err) && a.matching:
 		d.out.Array(0)
 	case isNotFound(err):

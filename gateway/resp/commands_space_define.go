@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/gateway/form"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/declared"
 )
 
 func spaceList(d *dialog, _ Command) {
@@ -41,7 +42,12 @@ func (d *dialog) describe(def *space.Definition) {
 		d.fail(err)
 		return
 	}
-	d.out.Map(15)
+	pairs := 15
+	if warning := declared.Scattered(def, d.commands.grid.Partitions()); warning != "" {
+		pairs++
+		defer d.pair("warning", warning) // last: the others keep their places
+	}
+	d.out.Map(pairs)
 	d.pair("name", def.Name)
 	d.pair("shape", def.Shape.String())
 	d.pair("key", def.Key)
@@ -150,12 +156,6 @@ func spaceAlter(d *dialog, c Command) {
 
 // The options of SPACE.CREATE and SPACE.ALTER. INDEX and ORDERED take a name and
 // one field or more; fields behind the first cannot have the name of an option.
-//
-//	SPACE.CREATE space [SHAPE any|fields|bytes] [KEY field] [LEASE ms] [SCANLIMIT n] [GROUP field] [ROUTING field]
-//	                   and those of SPACE.ALTER but for DROPINDEX and DROPFIELD
-//	SPACE.ALTER  space [INDEX name field …] [ORDERED name field …] [DROPINDEX name] [FIELD path type] [DROPFIELD path]
-//	                   [CLAIMLEASE ms] [ATTEMPTS n] [DEADLETTER space, empty for none] [MEMORYLIMIT bytes],
-//	                   any of them repeatedly
 var (
 	bothWords   = []string{"INDEX", "ORDERED", "FIELD", "CLAIMLEASE", "ATTEMPTS", "DEADLETTER", "MEMORYLIMIT"}
 	createWords = append([]string{"SHAPE", "KEY", "LEASE", "SCANLIMIT", "GROUP", "ROUTING"}, bothWords...)

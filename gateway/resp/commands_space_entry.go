@@ -17,15 +17,19 @@ type shown struct {
 }
 
 // entries writes one entry, or an array of them.
-func (d *dialog) entries(found []grid.Entry, array bool) {
+func (d *dialog) entries(found []grid.Entry, array bool) { d.show(shownOf(found), array, nil) }
+
+func shownOf(found []grid.Entry) []shown {
 	all := make([]shown, len(found))
 	for i, e := range found {
 		all[i].entry = e
 	}
-	d.show(all, array)
+	return all
 }
 
-func (d *dialog) show(all []shown, array bool) {
+// show writes entries. cut is why a request has ended after it had got these, or nil; it is
+// the last element of the array.
+func (d *dialog) show(all []shown, array bool, cut error) {
 	for i := range all {
 		e := &all[i].entry
 		all[i].lease = -1
@@ -46,7 +50,11 @@ func (d *dialog) show(all []shown, array bool) {
 			all[i].json = text
 		}
 	}
-	if array {
+	switch {
+	case cut != nil:
+		d.out.Array(len(all) + 1)
+		defer d.fail(cut)
+	case array:
 		d.out.Array(len(all))
 	}
 	for _, x := range all {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/access"
 )
 
 const (
@@ -61,7 +62,7 @@ func (s *standings) now(ctx context.Context, h *Commands) standing {
 
 // ask adds what one member knows.
 func (s *standing) ask(ctx context.Context, g *grid.Grid, member string) {
-	ctx, cancel := context.WithTimeout(ctx, standingWait)
+	ctx, cancel := context.WithTimeout(access.With(ctx, nil), standingWait) // for all connections
 	defer cancel()
 	var status struct {
 		Groups []struct {

@@ -3,7 +3,6 @@ package resp
 import (
 	"context"
 	"fmt"
-	"net"
 	"slices"
 	"sync"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/ports"
 )
 
 // The usual Go client works against any of three members as with Redis: every
@@ -79,21 +79,11 @@ func startThree(t *testing.T) []string {
 
 // freeAddresses returns addresses on loopback that nobody listens on at the
 // moment.
-func freeAddresses(t *testing.T, n int) []string {
+func freeAddresses(t testing.TB, n int) []string {
 	t.Helper()
-	addresses := make([]string, n)
-	listeners := make([]net.Listener, n)
-	for i := range addresses {
-		var err error
-		if listeners[i], err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
-			t.Fatal(err)
-		}
-		addresses[i] = listeners[i].Addr().String()
+	addrs, err := ports.Free(t.Context(), n)
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, l := range listeners { // all of them first, so that none is given twice
-		if err := l.Close(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return addresses
+	return addrs
 }

@@ -149,6 +149,10 @@ func execute(d *dialog, _ Command) {
 		d.error("EXECABORT Transaction discarded because of previous errors.")
 		return
 	}
+	if err := d.stillPermitted(queue.Commands()); err != nil {
+		d.fail(err)
+		return
+	}
 	if !d.isOneCommand(queue.Commands(), watches) {
 		if !d.onlyReads(queue.Commands()) || !d.takeSnapshot(queue.Commands(), watches) {
 			d.compose(queue.Commands(), watches)
@@ -211,6 +215,7 @@ func (d *dialog) transact(commands []Command, watches []watched) bool {
 	for range execTries {
 		d.session.Select(db)
 		b := d.stageTransaction(commands, watches, guards)
+		d.session.Select(db) // the replies go through the SELECTs once more
 		if len(watches) == 0 {
 			return d.conclude(d.commands.grid.RunJoint(d.ctx, b), len(commands))
 		}

@@ -45,8 +45,8 @@
 //     that was written counts as changed even if its value is the same.
 //   - A key has 1 to 1024 bytes, the name of a field too, a value at most 1 MiB.
 //   - INCR takes an empty string for 0. Sums of floats are those of 64 bits.
-//   - TTL counts on the partition's clock, which stands still while there is no
-//     leader: a key never expires early. PEXPIRETIME is right to milliseconds.
+//   - TTL counts on the partition's clock: setting the clock of a running member
+//     moves no expiry. PEXPIRETIME is right to milliseconds.
 //   - In a space with a memory limit (SPACE.CREATE … MEMORYLIMIT) keys that were not used
 //     lately go to disk, and none is lost. Keys that expire always stay in memory: once
 //     they fill it, writes are refused with OOM until some have expired.

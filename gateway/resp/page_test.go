@@ -2,12 +2,20 @@ package resp
 
 import (
 	"bytes"
+	"context"
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/processingunit"
 )
+
+const pagePath = "../../docs/redis.md"
 
 var update = flag.Bool("update", false, "write the table of commands into docs/redis.md")
 
@@ -15,7 +23,13 @@ var update = flag.Bool("update", false, "write the table of commands into docs/r
 //
 //	go test ./gateway/resp -run TestPageListsTheCommands -update
 func TestPageListsTheCommands(t *testing.T) {
-	const path, begin, end = "../../docs/redis.md", "<!-- commands -->\n", "<!-- /commands -->\n"
+	checkSection(t, "commands", commandTables())
+	checkSection(t, "syntax", syntaxBlock())
+}
+
+// checkSection compares what stands between the marks of a name with text.
+func checkSection(t *testing.T, name string, text []byte) {
+	path, begin, end := pagePath, "<!-- "+name+" -->\n", "<!-- /"+name+" -->\n"
 	page, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -25,7 +39,7 @@ func TestPageListsTheCommands(t *testing.T) {
 	if !opened || !closed {
 		t.Fatalf("%s has no lines %q and %q", path, begin, end)
 	}
-	want := bytes.Join([][]byte{before, []byte(begin), commandTables(), []byte(end), after}, nil)
+	want := bytes.Join([][]byte{before, []byte(begin), text, []byte(end), after}, nil)
 	if bytes.Equal(page, want) {
 		return
 	}
@@ -65,4 +79,90 @@ func commandTables() []byte {
 
 func commandRow(b *bytes.Buffer, s *Spec) {
 	fmt.Fprintf(b, "| `%s` | %s |\n", strings.ToUpper(strings.ReplaceAll(s.Name, "|", " ")), strings.TrimSuffix(s.Summary, "."))
+}
+
+// syntaxBlock returns the forms of the SPACE commands.
+func syntaxBlock() []byte {
+	const indent = 16
+	b := []byte("```text\n")
+	for _, s := range spaceCommands() {
+		for _, form := range spaceSyntax[s.Name] {
+			line := fmt.Sprintf("%-*s%s", indent, strings.ToUpper(s.Name), strings.ReplaceAll(form, "\n", "\n"+strings.Repeat(" ", indent)))
+			b = append(b, strings.TrimSpace(line)+"\n"...)
+		}
+	}
+	return append(b, "```\n"...)
+}
+
+// Every word in the syntax of a SPACE command works, and the program tells that syntax.
+func TestSpaceSyntaxWorks(t *testing.T) {
+	const filter = `s MATCH '{"g":"x"}' WHERE 'n > ?' ARGS [0] ALLOWSCAN`
+	commands, address := startCommands(t, CommandsConfig{})
+	unit := processingunit.New("u")
+	processingunit.Handle(unit, "echo", func(_ context.Context, _ *grid.Txn, n int) (int, error) { return n, nil })
+	if err := unit.Deploy(t.Context(), commands.grid); err != nil {
+		t.Fatal(err)
+	}
+	p := dialPeer(t, address)
+	used := map[string][]string{}
+	var token, version string
+	for _, command := range []string{
+		`CREATE failed SHAPE fields`,
+		`CREATE routed SHAPE fields KEY id GROUP g ROUTING g CLAIMLEASE 60000 ATTEMPTS 3 DEADLETTER failed`,
+		`CREATE cold MEMORYLIMIT 67108864`,
+		`CREATE s SHAPE fields LEASE 600000 SCANLIMIT 100 INDEX i g ORDERED o n FIELD g string FIELD n int FIELD x int`,
+		`ALTER s INDEX j g n ORDERED p g y FIELD y int CLAIMLEASE 60000 ATTEMPTS 9 DEADLETTER failed DROPINDEX i DROPFIELD x`,
+		`ALTER cold MEMORYLIMIT 134217728`,
+		`LIST`, `DESCRIBE s`,
+		`WRITE default KEY a VALUE bytes`,
+		`WRITE s KEY a NX LEASE 600000 FIELDS g x`,
+		`WRITE s KEY a XX JSON '{"g":"x","n":1}'`,
+		`READ s KEY a`,
+		`WRITE s KEY a VERSION $version IF 'n = ?' ARGS [1] JSON '{"g":"x","n":2}'`,
+		`READ ` + filter + ` LIMIT 1 WAIT 1000`,
+		`QUERY ` + filter + ` LIMIT 1 ARCHIVE`,
+		`COUNT ` + filter + ` ARCHIVE`,
+		`EXPLAIN ` + filter + ` LIMIT 1`,
+		`AGGREGATE ` + filter + ` BY g COLUMN 'sum(n) as total' HAVING 'total > 0' ORDER g LIMIT 1 LOCAL ARCHIVE`,
+		`CHANGE s KEY a VERSION $version IF 'n > 0' ADD n 1`,
+		`CHANGE ` + filter + ` LIMIT 1 ADD n 1`,
+		`CLAIM ` + filter + ` LIMIT 1 LEASE 60000 WAIT 1000`,
+		`EXTEND s a $token LEASE 60000`,
+		`NACK s a $token DELAY 0 UNCOUNTED`,
+		`CLAIM s KEY a LEASE 60000 WAIT 1000`,
+		`ACK s a $token`,
+		`CHANGE s KEY b CREATE SET g x ADD n 1`,
+		`TAKE s KEY b VERSION $version IF 'n = ?' ARGS [1]`,
+		`TAKE default KEY a WAIT 1000`,
+		`CHANGE s KEY b CREATE SET g x ADD n 1`,
+		`TAKE ` + filter + ` LIMIT 1 WAIT 1000`,
+		`CALL u echo a 1 ID first`,
+		`DROP s YES`,
+	} {
+		reply := p.typed(t, "SPACE."+strings.NewReplacer("$token", token, "$version", version).Replace(command))
+		if reply[0] == '-' || reply == "nil" || reply == "[]" {
+			t.Errorf("%s: %s", command, reply)
+		}
+		if m := regexp.MustCompile(`"token" (\S+)`).FindStringSubmatch(reply); m != nil {
+			token = m[1]
+		}
+		if m := regexp.MustCompile(`"version" (\d+)`).FindStringSubmatch(reply); m != nil {
+			version = m[1]
+		}
+		words := strings.Fields(command)
+		name := "space." + strings.ToLower(words[0])
+		used[name] = append(used[name], words[1:]...)
+	}
+	for _, s := range spaceCommands() {
+		for _, word := range regexp.MustCompile(`[A-Z]+`).FindAllString(strings.Join(spaceSyntax[s.Name], " "), -1) {
+			if !slices.Contains(used[s.Name], word) {
+				t.Errorf("%s of %s was not tried", word, s.Name)
+			}
+		}
+		for _, command := range []string{"COMMAND DOCS " + s.Name, s.Name + " default a 1-1 no such words"} {
+			if reply := p.typed(t, command); !strings.Contains(reply, "(usage: "+strings.ToUpper(s.Name)) {
+				t.Errorf("%s: %s", command, reply)
+			}
+		}
+	}
 }

@@ -6,6 +6,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/spacegrid/spacegrid/gateway/console"
 )
 
 // place is what the beginning of an address leads to. The door tells its addresses
@@ -109,12 +111,12 @@ func nowhere(r *http.Request) *Problem {
 	return p
 }
 
-// elsewhere serves what is no place of this package. A fallback gets clean paths, as
-// from any http.ServeMux, which sends clients there; but none to or from the API.
+// elsewhere serves what is no place of this package: the console, or a fallback. That gets clean
+// paths, as from any http.ServeMux, which sends clients there; but none to or from the API.
 func elsewhere(fallback http.Handler) http.Handler {
 	nothing := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { nowhere(r).write(w) })
 	if fallback == nil {
-		return nothing
+		return console.Handler(nothing)
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/", fallback)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/declared"
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
@@ -86,7 +87,7 @@ func keyedFields(def *space.Definition, text []byte) (key, value []byte, err err
 		return nil, nil, err
 	}
 	if def.Key == "" {
-		return []byte(rand.Text()), value, nil
+		return declared.Route(def, []byte(rand.Text()), value), value, nil
 	}
 	field, ok := msgp.Field(value, def.Key)
 	if !ok {
@@ -95,7 +96,7 @@ func keyedFields(def *space.Definition, text []byte) (key, value []byte, err err
 	if key, err = grid.KeyOf(field); err != nil {
 		return nil, nil, err
 	}
-	return key, value, nil
+	return declared.Route(def, key, value), value, nil
 }
 
 // written is what became of one entry of a batch.

@@ -7,9 +7,11 @@ import (
 	"mime"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/strictjson"
 )
 
 // The media types of bodies.
@@ -43,6 +45,32 @@ func mediaType(r *http.Request) (string, error) {
 	return "", problem(codeMediaType, t+" is not understood here")
 }
 
+// contentCodings are the registered codings that change a body. Other words in
+// Content-Encoding are ignored: some libraries put the character set there.
+var contentCodings = []string{"aes128gcm", "br", "compress", "dcb", "dcz", "deflate", "exi", "gzip", "pack200-gzip", "x-compress", "x-gzip", "zstd"}
+
+// checkBody refuses a body that is not the whole value as it is to be kept.
+func checkBody(w http.ResponseWriter, r *http.Request) error {
+	if r.Method == http.MethodPut && r.Header.Get("Content-Range") != "" {
+		return invalid("PUT replaces a whole entry, and takes no Content-Range", "PATCH with the op set_range overwrites a part")
+	}
+	if r.ContentLength == 0 {
+		return nil
+	}
+	for coding := range strings.SplitSeq(headerList(r, "Content-Encoding"), ",") {
+		if coding = strings.ToLower(strings.TrimSpace(coding)); slices.Contains(contentCodings, coding) {
+			w.Header().Set("Accept-Encoding", "identity")
+			p := problem(codeMediaType, "the Content-Encoding "+coding+" is not understood here")
+			p.Hint = "Send the body uncompressed; to keep compressed bytes as they are, leave the header out."
+			return p
+		}
+	}
+	return nil
+}
+
+// headerList returns a header that is a list, which may come in several lines.
+func headerList(r *http.Request, name string) string { return strings.Join(r.Header.Values(name), ",") }
+
 // readBody reads the whole body, whose size run has bounded.
 func readBody(r *http.Request) ([]byte, error) {
 	b, err := io.ReadAll(r.Body)
@@ -72,13 +100,8 @@ func readJSON(r *http.Request, v any) error {
 // decodeStrict decodes exactly one JSON value and refuses members that v does
 // not have: a misspelt one would silently mean something else.
 func decodeStrict(b []byte, v any) error {
-	d := json.NewDecoder(bytes.NewReader(b))
-	d.DisallowUnknownFields()
-	if err := d.Decode(v); err != nil {
-		return invalid("malformed JSON: "+strings.TrimPrefix(err.Error(), "json: "), "")
-	}
-	if _, err := d.Token(); err != io.EOF {
-		return invalid("there is something after the JSON value", "")
+	if fault, hint := strictjson.Decode(b, v); fault != "" {
+		return invalid(fault, hint)
 	}
 	return nil
 }

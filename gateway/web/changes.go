@@ -32,8 +32,14 @@ func parseChange(body []byte) (c changeRequest, err error) {
 		c.Mutations = body
 		return c, nil
 	}
-	err = decodeStrict(body, &c)
-	return c, err
+	const hint = `PATCH does not merge: send mutations, such as [{"op":"set","path":"by","value":"ada"}], or an object of mutations, if and args`
+	if err := decodeStrict(body, &c); err != nil {
+		return c, invalid(problemOf(err).Message, hint)
+	}
+	if len(c.Mutations) == 0 {
+		return c, invalid("the body has no mutations", hint)
+	}
+	return c, nil
 }
 
 // changeEntry applies mutations to the entry under the key of the path and
@@ -111,8 +117,5 @@ func (s *Server) changeMatch(w http.ResponseWriter, r *http.Request) error {
 		parts = append(parts, grid.AllowScan())
 	}
 	es, err := s.grid.ChangeMatch(r.Context(), r.PathValue("space"), f, m.Limit, parts...)
-	if err != nil {
-		return err
-	}
-	return sendEntries(w, es)
+	return s.sendMatches(w, r, &m.matchRequest, f, es, es, err)
 }

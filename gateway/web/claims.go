@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"strconv"
 	"time"
 
 	"github.com/spacegrid/spacegrid/gateway/form"
@@ -55,24 +54,22 @@ func (s *Server) claimEntries(w http.ResponseWriter, r *http.Request) error {
 	} else {
 		claims, err = s.grid.ClaimMatch(ctx, r.PathValue("space"), f, o)
 	}
-	if err = end(err); err != nil {
-		return err
+	a := answer{cut: end(err)}
+	switch {
+	case len(q.Key) > 0 && a.cut != nil:
+		return a.cut
+	case len(claims) == 0:
+		return nothingMatches(a.cut)
+	case len(q.Key) == 0:
+		a.more = a.cut != nil || form.More(r.Context(), s.grid, r.PathValue("space"), f, q.AllowScan, nil)
 	}
-	body := []byte(`{"entries":[`)
-	for i, c := range claims {
-		if i > 0 {
-			body = append(body, ',')
-		}
-		if body, err = appendEntry(body, &c.Entry); err != nil {
+	for _, c := range claims {
+		if err := a.add(&c.Entry); err != nil {
 			return err
 		}
-		body = append(body[:len(body)-1], `,"token":"`...)
-		body = append(append(body, c.Token.String()...), `","attempts":`...)
-		body = strconv.AppendInt(body, int64(c.Attempts), 10)
-		body = append(body, `,"claim_ms":`...)
-		body = append(strconv.AppendInt(body, int64(c.Lease/time.Millisecond), 10), '}')
+		a.body = fmt.Appendf(a.body[:len(a.body)-1], `,"token":"%s","attempts":%d,"claim_ms":%d}`, c.Token, c.Attempts, c.Lease.Milliseconds())
 	}
-	return writeBody(w, http.StatusOK, typeJSON, append(body, "]}\n"...))
+	return a.send(w)
 }
 
 // heldRequest is what the holder of a claim says.

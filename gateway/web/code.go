@@ -23,10 +23,12 @@ var (
 	codeNoRoute       = Code{"E1003", "NO_ROUTE", http.StatusNotFound, false, "There is nothing under this path.", "GET /openapi.json lists what there is."}
 	codeMethod        = Code{"E1004", "METHOD_NOT_ALLOWED", http.StatusMethodNotAllowed, false, "The path does not have this method.", "The Allow header lists those it has."}
 	codeForeignHost   = Code{"E1005", "FOREIGN_HOST", http.StatusForbidden, false, "The request reached this member under a name that is not its own.", "Use 127.0.0.1 or localhost, or allow the name in the configuration."}
-	codeForeignPage   = Code{"E1006", "FOREIGN_ORIGIN", http.StatusForbidden, false, "A page of another origin sent the request.", "Allow the origin in the configuration if it is trusted."}
+	codeForeignPage   = Code{"E1006", "FOREIGN_ORIGIN", http.StatusForbidden, false, "A page of another origin sent the request.", "Allow the origin if it is trusted: --allow-origin."}
 	codeMediaType     = Code{"E1007", "MEDIA_TYPE", http.StatusUnsupportedMediaType, false, "The body is of a type that is not understood here.", "Send application/json, application/jsonl or application/octet-stream."}
 	codeUpgrade       = Code{"E1008", "WRONG_PROTOCOL", http.StatusUpgradeRequired, false, "The path speaks WebSocket with the subprotocol grid.v1.", "Connect with a WebSocket client that offers grid.v1."}
 	codeTooMany       = Code{"E1009", "TOO_MANY_CONNECTIONS", http.StatusServiceUnavailable, true, "This member has as many connections as it takes.", "Use another member, or come back later."}
+	codeLogin         = Code{"E1010", "UNAUTHENTICATED", http.StatusUnauthorized, false, "The grid is closed, and the request has no login that holds.", "Send Authorization: Bearer with a token, or Basic with user and password."}
+	codeDenied        = Code{"E1011", "FORBIDDEN", http.StatusForbidden, false, "No rule of the user allows the request. It had no effect.", "GET /v1/whoami shows the rules."}
 	codeNotFound      = Code{"E2001", "NOT_FOUND", http.StatusNotFound, false, "There is no such entry, or none that matches.", ""}
 	codeExists        = Code{"E2002", "EXISTS", http.StatusConflict, false, "The key is present already.", "Write without the condition to replace it."}
 	codeConflict      = Code{"E2003", "CONFLICT", http.StatusPreconditionFailed, false, "The entry has another version than asked for.", "Read it again and decide anew."}
@@ -44,6 +46,7 @@ var (
 	codeFull          = Code{"E2015", "FULL", http.StatusTooManyRequests, true, "A table of waiting commands, claims or transactions is full.", "Slow down: fewer may wait or hold claims at once."}
 	codeUnprepared    = Code{"E2016", "UNPREPARED", http.StatusConflict, true, "Nothing is prepared for the transaction.", "Run the transaction again."}
 	codeArchived      = Code{"E2017", "ARCHIVED", http.StatusUnprocessableEntity, false, "Entries of a space with a memory limit cannot be handed out, changed or cleared by a filter.", "Name their keys, or lift the limit and try again once they are back in memory."}
+	codeCluster       = Code{"E2018", "CLUSTER_CONFLICT", http.StatusConflict, false, "The cluster does not make this change as things are.", "GET /v1/scale shows how it stands."}
 	codeSubsLimit     = Code{"E3001", "TOO_MANY_SUBSCRIPTIONS", http.StatusTooManyRequests, false, "The connection has as many subscriptions as it may.", "End one, or open another connection."}
 	codeNoSub         = Code{"E3002", "NO_SUBSCRIPTION", http.StatusNotFound, false, "The connection has no subscription of this id.", "It may have ended meanwhile."}
 	codeUnavailable   = Code{"E4001", "UNAVAILABLE", http.StatusServiceUnavailable, true, "Nobody could take the request up in time. It had no effect.", "Repeat it after a pause."}
@@ -57,9 +60,9 @@ var (
 // Codes lists every code, in the order of their ids.
 func Codes() []Code {
 	return []Code{
-		codeInvalid, codeTooLarge, codeNoRoute, codeMethod, codeForeignHost, codeForeignPage, codeMediaType, codeUpgrade, codeTooMany,
+		codeInvalid, codeTooLarge, codeNoRoute, codeMethod, codeForeignHost, codeForeignPage, codeMediaType, codeUpgrade, codeTooMany, codeLogin, codeDenied,
 		codeNotFound, codeExists, codeConflict, codeNoSpace, codeWrongKind, codeScanRefused, codeRange, codeOtherSpace,
-		codeUnmet, codeFenced, codeClaimed, codeCancelled, codeLocked, codeTrimmed, codeFull, codeUnprepared, codeArchived,
+		codeUnmet, codeFenced, codeClaimed, codeCancelled, codeLocked, codeTrimmed, codeFull, codeUnprepared, codeArchived, codeCluster,
 		codeSubsLimit, codeNoSub,
 		codeUnavailable, codeIndeterminate, codeDraining, codeInternal,
 		codeNoHandler, codeRefused,

@@ -40,6 +40,6 @@
 //
 // # What it does not do
 //
-// It does not authenticate and does not speak TLS by itself: Serve takes a
-// listener that does.
+// It does not speak TLS by itself: Serve takes a listener that does. It has no users of its
+// own: before a closed grid it asks for a login of that grid.
 package web

@@ -36,7 +36,7 @@ func (s *Server) do(r *http.Request, op space.Op, complete func(*space.Definitio
 		if err != nil {
 			return space.Result{}, err
 		}
-		if conditional, err = precondition(r, &op); err != nil {
+		if conditional, err = s.precondition(r, &op); err != nil {
 			return space.Result{}, err
 		}
 	}
@@ -63,20 +63,23 @@ func (s *Server) readEntry(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	e := &res.Entries[0]
-	tag := etag(e.Version)
-	if notModified(r, tag) {
-		w.Header().Set("ETag", tag)
+	if notModified(r, etag(e.Version)) {
+		setValidator(w.Header(), e.Version)
 		w.WriteHeader(http.StatusNotModified)
 		return nil
 	}
 	return writeEntryBody(w, http.StatusOK, e)
 }
 
+// setValidator lets caches keep an entry, if they ask about its version each time.
+func setValidator(h http.Header, v grid.Version) {
+	h.Set("ETag", etag(v))
+	h.Set("Cache-Control", "no-cache")
+}
+
 // writeEntryBody answers with an entry's value, its version as the ETag.
 func writeEntryBody(w http.ResponseWriter, status int, e *space.Entry) error {
-	h := w.Header()
-	h.Set("ETag", etag(e.Version))
-	h.Set("Cache-Control", "no-cache") // may be kept, but asked about each time
+	setValidator(w.Header(), e.Version)
 	if e.Kind == space.KindBytes {
 		return writeBody(w, status, typeBytes, e.Value)
 	}

@@ -2,12 +2,10 @@ package web
 
 import (
 	"encoding/base64"
-	"errors"
 	"strconv"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
@@ -76,17 +74,3 @@ func parseLease(text string) (time.Duration, error) {
 
 // etag is the entity tag of a version.
 func etag(v grid.Version) string { return `"` + strconv.FormatUint(uint64(v), 10) + `"` }
-
-var errETag = errors.New("web: not a version")
-
-// parseETag reads an entity tag that etag made.
-func parseETag(text string) (grid.Version, error) {
-	if len(text) < 3 || text[0] != '"' || text[len(text)-1] != '"' {
-		return 0, errETag
-	}
-	v, err := strconv.ParseUint(text[1:len(text)-1], 10, 64)
-	if err != nil || v == 0 {
-		return 0, errETag
-	}
-	return space.Seq(v), nil
-}

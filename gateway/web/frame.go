@@ -3,7 +3,9 @@ package web
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spacegrid/spacegrid/gateway/form"
@@ -37,8 +39,12 @@ func (b *breach) Error() string { return b.reason }
 
 func breachf(code closeCode, format string, args ...any) *breach {
 	const most = 123
-	reason := fmt.Sprintf(format, args...)
-	return &breach{code, reason[:min(len(reason), most)]}
+	return &breach{code, shorten(fmt.Sprintf(format, args...), most)}
+}
+
+// shorten cuts a text to at most so many bytes of valid UTF-8.
+func shorten(text string, most int) string {
+	return strings.ToValidUTF8(text[:min(len(text), most)], "")
 }
 
 // clientFrame is a message of a client. Which members count follows from T.
@@ -55,6 +61,11 @@ type clientFrame struct {
 	BatchMS *int   `json:"batch_ms"`
 	Cursor  string `json:"cursor"`
 	N       int    `json:"n"`
+
+	// hello, to a closed grid: user and password, or a token.
+	User     string `json:"user"`
+	Password string `json:"password"`
+	Token    string `json:"token"`
 }
 
 const (
@@ -72,7 +83,7 @@ func parseClientFrame(b []byte) (clientFrame, error) {
 	bad := func(what string) (clientFrame, error) { return f, breachf(closeBadFrame, "%s: %s", f.T, what) }
 	switch f.T {
 	case "hello":
-		f.Client = f.Client[:min(len(f.Client), maxClientName)]
+		f.Client = shorten(f.Client, maxClientName)
 		return f, nil
 	case "ping":
 		return f, nil
@@ -175,8 +186,13 @@ func newErrorFrame(id uint32, p *Problem) []byte {
 	return mustJSON(errorFrame{"error", id, p.Code, p.Name, p.Message, p.Hint, p.Retryable, p.Indeterminate})
 }
 
-func watchingFrame(id uint32, resumed bool) []byte {
-	return fmt.Appendf(nil, `{"t":"watching","id":%d,"resumed":%t}`, id, resumed)
+// watchingFrame confirms a watch, and tells one that has no credit why nothing will come.
+func watchingFrame(id uint32, resumed bool, credit int) []byte {
+	b := fmt.Appendf(nil, `{"t":"watching","id":%d,"resumed":%t`, id, resumed)
+	if credit == 0 {
+		b = fmt.Appendf(b, `,"hint":%q`, fmt.Sprintf(`No entry or event is sent without credit: send {"t":"credit","id":%d,"n":1000}.`, id))
+	}
+	return append(b, '}')
 }
 
 // resetFrame voids what the client has: of one partition, or of all of them if
@@ -194,7 +210,13 @@ func snapshotEndFrame(id uint32, cursor grid.Cursor) []byte {
 }
 
 func markFrame(id uint32, cursor grid.Cursor) []byte {
-	return fmt.Appendf(nil, `{"t":"mark","id":%d,"cursor":%q}`, id, cursor)
+	b := fmt.Appendf(make([]byte, 0, frameMargin+len(cursor)), `{"t":"mark","id":%d`, id)
+	return append(appendCursor(b, cursor), '}')
+}
+
+// appendCursor appends the field with a cursor, which is long and has nothing to escape.
+func appendCursor[T grid.Cursor | []byte](dst []byte, cursor T) []byte {
+	return append(append(append(dst, `,"cursor":"`...), cursor...), '"')
 }
 
 // appendSnapshotEntry appends one entry of a snapshot. Its version is the number
@@ -215,6 +237,7 @@ var eventWords = map[grid.EventKind]string{
 // appendEvent appends one change. Of an entry that is gone or hidden, or has
 // ceased to match, the new value is not said; what it was before is if asked for.
 func appendEvent(dst []byte, e *grid.Event, before bool) ([]byte, error) {
+	dst = slices.Grow(dst, 2*frameMargin+len(e.Entry.Key)+len(e.Entry.Value)*4/3)
 	dst = append(append(append(dst, `{"op":"`...), eventWords[e.Kind]...), `",`...)
 	dst = appendPlace(dst, e)
 	if e.Kind == grid.Dropped {

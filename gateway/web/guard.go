@@ -18,6 +18,8 @@ type guard struct {
 	hosts   []string // lower case; empty: see allowsHost
 	origins []string
 	cross   *http.CrossOriginProtection
+	// certified reports whether a name is in the certificate; nil: the grid is open.
+	certified func(host string) bool
 }
 
 func newGuard(hosts, origins []string) (guard, error) {
@@ -51,6 +53,9 @@ func (g *guard) allowsHost(r *http.Request) bool {
 	host := strings.ToLower(hostOnly(r.Host))
 	if slices.Contains(g.hosts, host) {
 		return true
+	}
+	if g.certified != nil { // nobody can point an address elsewhere
+		return net.ParseIP(host) != nil || g.certified(host)
 	}
 	local, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 	if ok && isLoopback(local) {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/access"
 )
 
 // readyTimeout bounds the checks of /readyz, so that a load balancer that asks
@@ -29,17 +31,22 @@ func checks() []check {
 }
 
 func (s *Server) notDraining(context.Context) error {
-	if s.draining.Load() {
+	if s.unready.Load() {
 		return errors.New("the member is about to stop")
 	}
 	return nil
 }
 
 func (s *Server) formed(context.Context) error {
-	if s.grid.Partitions() == 0 {
-		return errors.New("the cluster is not formed")
+	if s.grid.Partitions() > 0 {
+		return nil
 	}
-	return nil
+	if s.monitor != nil {
+		if why := s.monitor.Waiting(); why != "" {
+			return fmt.Errorf("the cluster is not formed: %s", why)
+		}
+	}
+	return errors.New("the cluster is not formed")
 }
 
 func (s *Server) memberReady(ctx context.Context) error {
@@ -65,7 +72,7 @@ func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) error {
 // readyz says whether requests should be sent here. ?verbose lists the checks,
 // ?exclude=name leaves one out.
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) error {
-	ctx, cancel := context.WithTimeout(r.Context(), readyTimeout)
+	ctx, cancel := context.WithTimeout(access.With(r.Context(), nil), readyTimeout) // the member asks itself
 	defer cancel()
 	query := r.URL.Query()
 	var lines strings.Builder

@@ -3,6 +3,7 @@ package web
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"runtime"
 	"slices"
@@ -15,12 +16,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/meter"
+	"github.com/spacegrid/spacegrid/internal/overview"
 	"github.com/spacegrid/spacegrid/internal/version"
 )
 
 // resultOK is the result of what succeeded. Other results are the names of
 // codes, in lower case.
-const resultOK = "ok"
+const resultOK = meter.OK
 
 // scrapeTimeout bounds what a scrape waits for the member. What it has not said
 // by then is left out.
@@ -28,15 +31,14 @@ const scrapeTimeout = 2 * time.Second
 
 // maxSpaceSeries bounds the spaces that are shown one by one: a grid may have
 // thousands, a monitoring system should not get them all.
-const maxSpaceSeries = 500
+const maxSpaceSeries = overview.MaxSpaces
 
 // Metrics is what /metrics publishes. Labels have few values: operations, doors,
 // results, groups, sinks and spaces, never keys or clients. All methods may be
 // called concurrently.
 type Metrics struct {
 	registry *prometheus.Registry
-	ops      *prometheus.CounterVec
-	seconds  *prometheus.HistogramVec
+	requests meter.Requests
 	resets   *prometheus.CounterVec
 	refused  prometheus.Counter
 	feedEnds *prometheus.CounterVec
@@ -83,13 +85,6 @@ var (
 func NewMetrics() *Metrics {
 	m := &Metrics{
 		registry: prometheus.NewRegistry(),
-		ops: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "spacegrid_ops_total", Help: "Requests by operation, door and result.",
-		}, []string{"op", "door", "result"}),
-		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "spacegrid_op_seconds", Help: "Time that requests took at the door.",
-			Buckets: prometheus.ExponentialBuckets(50e-6, 2, 18), // 50 µs to 6.5 s
-		}, []string{"op", "door"}),
 		resets: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "spacegrid_ws_resets_total", Help: "Subscriptions that had to begin again, by reason.",
 		}, []string{"reason"}),
@@ -105,7 +100,7 @@ func NewMetrics() *Metrics {
 		ConstLabels: prometheus.Labels{"version": version.Program, "go": runtime.Version()},
 	})
 	info.Set(1)
-	m.registry.MustRegister(m.ops, m.seconds, m.resets, m.refused, m.feedEnds, info, (*memberCollector)(m),
+	m.registry.MustRegister(m.resets, m.refused, m.feedEnds, info, (*memberCollector)(m),
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
@@ -123,8 +118,7 @@ type Observation struct {
 
 // Observe counts a request.
 func (m *Metrics) Observe(o Observation) {
-	m.ops.WithLabelValues(o.Op, o.Door, o.Result).Inc()
-	m.seconds.WithLabelValues(o.Op, o.Door).Observe(o.Took.Seconds())
+	m.requests.Op(o.Door, o.Op).Add(1, o.Result, o.Took)
 }
 
 // watch makes s the source of what is computed at a scrape.
@@ -146,6 +140,7 @@ func (c *memberCollector) Describe(chan<- *prometheus.Desc) {}
 // Collect implements prometheus.Collector.
 func (c *memberCollector) Collect(out chan<- prometheus.Metric) {
 	s := c.source.Load()
+	(*Metrics)(c).collectRequests(s, out)
 	if s == nil {
 		return
 	}
@@ -159,28 +154,46 @@ func (c *memberCollector) Collect(out chan<- prometheus.Metric) {
 	feeds, waiting := s.feeds.totals()
 	gauge(descFeeds, float64(feeds))
 	gauge(descWaiting, float64(waiting))
+	s.collectUnits(out)
+	s.collectSecurity(out)
 	if s.config.Self == "" {
 		return
 	}
+	if s.monitor != nil {
+		out <- histogram(descCommits, s.monitor.Commits.Read())
+		out <- histogram(descSyncs, s.monitor.Syncs.Read())
+		collectMonitor(s.ctx, s.monitor, gauge)
+	}
 	ctx, cancel := context.WithTimeout(s.ctx, scrapeTimeout)
 	defer cancel()
-	var st memberStatus
-	if s.ask(ctx, "status", &st) == nil {
-		st.collect(gauge)
-	}
-	var spaces []spaceStatus
-	if s.ask(ctx, "spaces", &spaces) == nil {
-		for _, x := range spaces[:min(len(spaces), maxSpaceSeries)] {
-			gauge(descEntries, x.Entries, x.Name)
-		}
-	}
-	var sinks []grid.SinkStatus
-	if s.ask(ctx, "sinks", &sinks) != nil {
+	said, err := s.scraped.Get(ctx, overview.Fresh, func() scraped { return s.scrape(ctx) })
+	if err != nil {
 		return
 	}
-	for i := range sinks {
-		collectSink(&sinks[i], out)
+	if said.status != nil {
+		said.status.collect(gauge)
 	}
+	for _, x := range said.spaces[:min(len(said.spaces), maxSpaceSeries)] {
+		gauge(descEntries, x.Entries, x.Name)
+	}
+	for i := range said.sinks {
+		collectSink(&said.sinks[i], out)
+	}
+}
+
+// scraped is what the member has said for a scrape. What it has not said is nil.
+type scraped struct {
+	status *memberStatus
+	spaces []spaceStatus
+	sinks  []grid.SinkStatus
+}
+
+func (s *Server) scrape(ctx context.Context) (said scraped) {
+	err := errors.Join(s.ask(ctx, "spaces", &said.spaces), s.ask(ctx, "sinks", &said.sinks), s.ask(ctx, "status", &said.status))
+	if err != nil {
+		s.log.Debug("some metrics are left out", "err", err)
+	}
+	return said
 }
 
 // collectSink publishes how one sink is fed from this member. Its partitions are in

@@ -2,6 +2,7 @@ package web
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -71,4 +72,29 @@ func TestOpenAPIDescribesEveryRoute(t *testing.T) {
 			t.Errorf("the reference %s/%s leads nowhere", kind, name)
 		}
 	}
+}
+
+// Generators of clients leave out every operation with an array that says nothing of its items.
+func TestOpenAPIArraysHaveItems(t *testing.T) {
+	var walk func(at string, v any)
+	walk = func(at string, v any) {
+		switch v := v.(type) {
+		case []any:
+			for _, element := range v {
+				walk(at, element)
+			}
+		case map[string]any:
+			if _, isProperty := v["type"].(map[string]any); !isProperty && strings.Contains(fmt.Sprint(v["type"]), "array") && v["items"] == nil {
+				t.Errorf("%s has no items", at)
+			}
+			for name, member := range v {
+				walk(at+"/"+name, member)
+			}
+		}
+	}
+	var doc any
+	if err := json.Unmarshal(openapiDocument, &doc); err != nil {
+		t.Fatal(err)
+	}
+	walk("", doc)
 }

@@ -31,6 +31,8 @@ type Problem struct {
 	Indeterminate bool `json:"indeterminate"`
 	// Offset is the byte of a condition's text at which it is wrong.
 	Offset *int `json:"offset,omitempty"`
+	// Refusal is the code with which a handler has refused, if it has one.
+	Refusal string `json:"refusal,omitempty"`
 }
 
 // Error returns code, message and hint in one line.
@@ -88,6 +90,10 @@ func problemOf(err error) *Problem {
 		return p
 	case errors.Is(err, grid.ErrIndeterminate):
 		return problem(codeIndeterminate, detail(err))
+	case errors.Is(err, grid.ErrLogin):
+		return problem(codeLogin, detail(err))
+	case errors.Is(err, grid.ErrDenied):
+		return problem(codeDenied, detail(err))
 	case errors.Is(err, grid.ErrUnavailable), errors.Is(err, grid.ErrClosed):
 		return problem(codeUnavailable, detail(err))
 	case errors.Is(err, grid.ErrSpaceConflict):
@@ -95,7 +101,9 @@ func problemOf(err error) *Problem {
 	case errors.Is(err, grid.ErrUnknownHandler):
 		return problem(codeNoHandler, detail(err))
 	case errors.As(err, &handler):
-		return problem(codeRefused, handler.Message)
+		p = problem(codeRefused, handler.Message)
+		p.Refusal = handler.Code
+		return p
 	case errors.As(err, &condition):
 		return problemOfCondition(condition)
 	case errors.As(err, &refused):
@@ -163,6 +171,9 @@ func (p *Problem) write(w http.ResponseWriter) {
 	h.Set("Content-Type", "application/problem+json")
 	h.Set("Cache-Control", "no-store")
 	h.Del("ETag")
+	if p.Status == http.StatusUnauthorized {
+		h.Set("WWW-Authenticate", "Bearer") // not Basic, after which a browser would send the password for any page
+	}
 	if p.Retryable {
 		h.Set("Retry-After", retryAfter)
 	}

@@ -2,7 +2,9 @@ package web
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"strings"
 	"time"
@@ -12,7 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// maxTake bounds what one take removes: it is one command of one partition.
+// maxTake bounds what one take removes: its answer is one object.
 const maxTake = space.MaxOps
 
 // flushBytes is how much of a streamed answer is gathered before it is sent.
@@ -89,10 +91,7 @@ func (s *Server) readMatch(w http.ResponseWriter, r *http.Request) error {
 			return end(notArchived())
 		}
 		es, err := s.grid.ReadMatch(ctx, r.PathValue("space"), f, grid.ReadOptions{Limit: min(max(m.Limit, 1), s.limits.QueryEntries), Wait: wait, AllowScan: m.AllowScan})
-		if err = end(err); err != nil {
-			return err
-		}
-		return sendEntries(w, es)
+		return s.sendMatches(w, r, &m, f, es, es, end(err))
 	}
 	a, err := s.gather(r.WithContext(ctx), m, f)
 	if err = end(err); err != nil {
@@ -123,15 +122,24 @@ func (s *Server) takeMatch(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	es, err := s.grid.TakeMatch(ctx, r.PathValue("space"), f, grid.TakeOptions{Limit: m.Limit, Wait: wait, AllowScan: m.AllowScan})
-	if err = end(err); err != nil {
-		return err
-	}
-	return sendEntries(w, es)
+	return s.sendMatches(w, r, &m, f, es, nil, end(err))
 }
 
-// sendEntries answers with all of some entries.
-func sendEntries(w http.ResponseWriter, es []grid.Entry) error {
-	var a answer
+// nothingMatches says of ErrNotFound that it is about a filter.
+func nothingMatches(err error) error {
+	if errors.Is(err, grid.ErrNotFound) {
+		return problem(codeNotFound, "nothing matches")
+	}
+	return err
+}
+
+// sendMatches answers with the entries and the error that a request by filter has brought.
+// staying are those of them that can still be seen.
+func (s *Server) sendMatches(w http.ResponseWriter, r *http.Request, m *matchRequest, f grid.Filter, es, staying []grid.Entry, err error) error {
+	if len(es) == 0 {
+		return nothingMatches(err)
+	}
+	a := answer{cut: err, more: err != nil || form.More(r.Context(), s.grid, r.PathValue("space"), f, m.AllowScan, staying)}
 	for i := range es {
 		if err := a.add(&es[i]); err != nil {
 			return err
@@ -166,7 +174,8 @@ func (s *Server) query(w http.ResponseWriter, r *http.Request) error {
 type answer struct {
 	body  []byte
 	count int
-	more  bool // there are more than the limits allow
+	more  bool  // there are more than the limits allow
+	cut   error // why the request has ended after it had got these
 }
 
 func (a *answer) add(e *grid.Entry) (err error) {
@@ -184,20 +193,28 @@ func (a *answer) send(w http.ResponseWriter) error {
 	if a.count == 0 {
 		a.body = append(a.body, `{"entries":[`...)
 	}
-	a.body = fmt.Appendf(a.body, `],"more":%t}`+"\n", a.more)
-	return writeBody(w, http.StatusOK, typeJSON, a.body)
+	a.body = fmt.Appendf(a.body, `],"more":%t`, a.more)
+	if a.cut == nil {
+		return writeBody(w, http.StatusOK, typeJSON, append(a.body, "}\n"...))
+	}
+	text, err := json.Marshal(problemOf(a.cut))
+	if err != nil {
+		return err
+	}
+	return writeBody(w, http.StatusMultiStatus, typeJSON, fmt.Appendf(a.body, `,"error":%s}`+"\n", text))
 }
 
 // gather collects the entries that match, up to the limits of one object.
 func (s *Server) gather(r *http.Request, m matchRequest, f grid.Filter) (*answer, error) {
 	a := &answer{}
 	most := s.limits.QueryEntries
-	o := grid.QueryOptions{Limit: m.Limit, AllowScan: m.AllowScan, Local: m.Local, Archive: m.Archive}
-	if o.Limit == 0 || o.Limit > most {
-		o.Limit = most + 1 // one more tells whether there are more
+	if m.Limit > 0 {
+		most = min(most, m.Limit)
 	}
+	// One more tells whether there are more.
+	o := grid.QueryOptions{Limit: most + 1, AllowScan: m.AllowScan, Local: m.Local, Archive: m.Archive}
 	for e, err := range s.grid.Query(r.Context(), r.PathValue("space"), f, o) {
-		if err != nil {
+		if err != nil && a.count < most {
 			return nil, err
 		}
 		if a.count == most || len(a.body)+len(e.Value) > s.limits.QueryBytes {
@@ -233,7 +250,14 @@ func (s *Server) streamQuery(w http.ResponseWriter, r *http.Request, m matchRequ
 	w.Header().Set("Content-Type", typeLines)
 	w.Header().Set("Cache-Control", "no-store")
 	o := grid.QueryOptions{Limit: m.Limit, AllowScan: m.AllowScan, Local: m.Local, Archive: m.Archive}
+	if m.Limit > 0 && m.Limit < math.MaxInt {
+		o.Limit++ // one more tells whether there are more
+	}
 	for e, err := range s.grid.Query(r.Context(), r.PathValue("space"), f, o) {
+		if m.Limit > 0 && count == m.Limit {
+			buf = fmt.Appendf(buf, `{"end":%d,"more":true}`+"\n", count)
+			return flush()
+		}
 		if err == nil {
 			buf, err = appendEntry(buf, &e)
 		}

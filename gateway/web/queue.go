@@ -14,6 +14,8 @@ const (
 	frameBytes = 32 << 10
 	// bulkBytes waiting are sent without waiting for company.
 	bulkBytes = 16 << 10
+	// frameMargin is room for the names and numbers around what a message carries.
+	frameMargin = 56
 )
 
 // itemKind says what an item becomes.
@@ -65,7 +67,7 @@ func (q *queue) fits(it *item) bool {
 func (q *queue) push(it item, now time.Time) {
 	n := len(q.items)
 	if n == 0 {
-		q.since = now
+		q.since, q.items = now, make([]item, 0, 8)
 	}
 	if it.kind == itemCursor && n > 0 && q.items[n-1].kind == itemCursor {
 		q.bytes += len(it.body) - len(q.items[n-1].body)
@@ -130,10 +132,11 @@ func (q *queue) pop(budget int, now time.Time) (frames [][]byte) {
 // the cursor behind them, and returns how many items went into it.
 func (q *queue) list(at int) (n int, frame []byte) {
 	kind := q.items[at].kind
+	frame = make([]byte, 0, frameMargin+min(q.bytes+len(q.items), frameBytes))
 	if kind == itemEntry {
-		frame = fmt.Appendf(nil, `{"t":"snapshot","id":%d,"entries":[`, q.id)
+		frame = fmt.Appendf(frame, `{"t":"snapshot","id":%d,"entries":[`, q.id)
 	} else {
-		frame = fmt.Appendf(nil, `{"t":"events","id":%d,"events":[`, q.id)
+		frame = fmt.Appendf(frame, `{"t":"events","id":%d,"events":[`, q.id)
 	}
 	inside := false // a command
 	for i := at; i < q.sealed && q.items[i].kind == kind; i++ {
@@ -150,7 +153,7 @@ func (q *queue) list(at int) (n int, frame []byte) {
 	}
 	frame = append(frame, ']')
 	if next := at + n; kind == itemEvent && next < q.sealed && q.items[next].kind == itemCursor {
-		frame = fmt.Appendf(frame, `,"cursor":%q`, q.items[next].body)
+		frame = appendCursor(frame, q.items[next].body)
 		n++
 	}
 	return n, append(frame, '}')

@@ -6,10 +6,14 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/manage"
+	"github.com/spacegrid/spacegrid/internal/meter"
 )
 
 // door is the name of this door in metrics.
-const door = "http"
+const door = meter.HTTP
 
 // route is one method of one path. The table below and the OpenAPI document
 // name the same ones, which a test checks.
@@ -33,12 +37,37 @@ func routes() []route {
 		{"GET", "/v1/errors", "describe", (*Server).listErrors, false},
 		{"GET", "/v1/errors/{code}", "describe", (*Server).explainError, false},
 
+		{"GET", "/v1/whoami", "describe", (*Server).whoami, false},
 		{"GET", "/v1/status", "inspect", inspect("status"), false},
 		{"GET", "/v1/members", "inspect", inspect("members"), false},
 		{"GET", "/v1/partitions", "inspect", inspect("partitions"), false},
 		{"GET", "/v1/pump", "inspect", inspect("pump"), false},
 		{"GET", "/v1/sinks", "inspect", inspect("sinks"), false},
 		{"GET", "/v1/subscriptions", "inspect", (*Server).listSubscriptions, false},
+		{"GET", "/v1/overview", "inspect", (*Server).overview, false},
+		{"GET", "/v1/history", "inspect", since("history", "points"), false},
+		{"GET", "/v1/events", "inspect", since("events", "events"), false},
+
+		{"POST", "/v1/sinks", "sink", byOperator((*Server).addSink), false},
+		{"PATCH", "/v1/sinks/{sink}", "sink", byOperator((*Server).alterSink), false},
+		{"DELETE", "/v1/sinks/{sink}", "sink", byOperator(onSink((*grid.Grid).RemoveSink)), false},
+		{"POST", "/v1/sinks/{sink}/resync", "sink", byOperator(onSink((*grid.Grid).ResyncSink)), false},
+		{"POST", "/v1/sinks/{sink}/pause", "sink", setPaused(true), false},
+		{"POST", "/v1/sinks/{sink}/resume", "sink", setPaused(false), false},
+		{"POST", "/v1/sinks/{sink}/flush", "sink", onSink((*grid.Grid).FlushSink), false},
+		{"GET", "/v1/sinks/{sink}/letters", "sink", (*Server).listLetters, false},
+		{"POST", "/v1/sinks/{sink}/letters/{letter}/replay", "sink", onLetter((*grid.Grid).ReplayDeadLetter), false},
+		{"DELETE", "/v1/sinks/{sink}/letters/{letter}", "sink", onLetter((*grid.Grid).DropDeadLetter), false},
+
+		{"GET", "/v1/scale", "inspect", (*Server).scaleStatus, false},
+		{"PATCH", "/v1/scale", "scale", (*Server).setScale, false},
+		{"POST", "/v1/members/{member}/drain", "scale", onMember(manage.Drain), false},
+		{"POST", "/v1/members/{member}/undrain", "scale", onMember(manage.Undrain), false},
+		{"POST", "/v1/members/{member}/leave", "scale", onMember(manage.Leave), false},
+		{"POST", "/v1/members/{member}/lost", "scale", onMember(manage.Lost), false},
+		{"DELETE", "/v1/members/{member}", "scale", onMember(manage.Remove), false},
+		{"POST", "/v1/partitions/{partition}/move", "scale", (*Server).movePartition, false},
+		{"DELETE", "/v1/partitions/{partition}/move", "scale", (*Server).cancelMove, false},
 
 		{"GET", "/v1/spaces", "spaces", (*Server).listSpaces, false},
 		{"POST", "/v1/spaces", "space_create", (*Server).createSpace, false},
@@ -56,6 +85,7 @@ func routes() []route {
 		{"PATCH", "/v1/spaces/{space}/entries/{key}", "change", (*Server).changeEntry, false},
 		{"DELETE", "/v1/spaces/{space}/entries/{key}", "take", (*Server).deleteEntry, false},
 
+		{"GET", "/v1/spaces/{space}/page", "query", (*Server).browse, false},
 		{"POST", "/v1/spaces/{space}/read", "read_match", (*Server).readMatch, true},
 		{"POST", "/v1/spaces/{space}/take", "take_match", (*Server).takeMatch, true},
 		{"POST", "/v1/spaces/{space}/query", "query", (*Server).query, true},
@@ -67,6 +97,7 @@ func routes() []route {
 		{"POST", "/v1/spaces/{space}/aggregate", "aggregate", (*Server).aggregate, false},
 		{"POST", "/v1/spaces/{space}/explain", "explain", (*Server).explain, false},
 
+		{"GET", "/v1/units", "inspect", (*Server).listUnits, false},
 		{"POST", "/v1/units/{unit}/{handler}", "invoke", (*Server).invoke, false},
 		{"GET", "/v1/changes", "changes", (*Server).changes, true},
 		{"POST", "/v1/changes", "changes", (*Server).changes, true},
@@ -86,6 +117,10 @@ func (s *Server) routed() http.Handler {
 			return
 		}
 		r.Pattern = at.pattern // for handlers around this one, as http.ServeMux does
+		if s.guard.isPreflight(r) {
+			answerPreflight(w, r, at.allow)
+			return
+		}
 		method := r.Method
 		if method == http.MethodHead {
 			method = http.MethodGet
@@ -123,7 +158,14 @@ func (s *Server) run(rt route, w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).SetWriteDeadline(began.Add(s.limits.RequestTimeout + s.limits.BodyTimeout))
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, s.limits.BodyBytes)
-	err := rt.serve(s, w, r)
+	r, err := s.authorize(&rt, r)
+	if err == nil {
+		err = checkBody(w, r)
+	}
+	if err == nil {
+		err = rt.serve(s, w, r)
+		s.audit(&rt, r, err)
+	}
 	result := resultOK
 	if err != nil && !errors.Is(err, errAnswered) {
 		p := problemOf(err)
@@ -133,7 +175,11 @@ func (s *Server) run(rt route, w http.ResponseWriter, r *http.Request) {
 		}
 		p.write(w)
 	}
-	s.metrics.Observe(Observation{Door: door, Op: rt.op, Result: result, Took: time.Since(began)})
+	took := time.Since(began)
+	s.metrics.Observe(Observation{Door: door, Op: rt.op, Result: result, Took: took})
+	if s.monitor != nil {
+		s.monitor.Requests.Op(door, rt.op).Add(1, result, took)
+	}
 }
 
 // errAnswered ends a request whose answer has begun and cannot become a problem.

@@ -11,12 +11,13 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/overview"
 )
 
 // Config of a Server. A zero optional field means its default.
 type Config struct {
 	// Grid is what the door leads to. Required; the caller closes it, after the
-	// server.
+	// server. If it is closed, requests need a login, and TLS is the listener's to speak.
 	Grid *grid.Grid
 	// Self is the member that answers questions about itself, and the one whose
 	// state /readyz and /metrics show. Empty if this process is no member: then
@@ -29,16 +30,17 @@ type Config struct {
 	Limits Limits
 	// AllowedHosts are the names, without port, under which this member is
 	// reached. Default: any, but on a loopback address only localhost and
-	// loopback addresses, so that no foreign name can be pointed there.
+	// loopback addresses, so that no foreign name can be pointed there. A closed
+	// grid answers under these, the names in its certificate and any IP address.
 	AllowedHosts []string
 	// AllowedOrigins are the origins, such as https://console.example, whose
-	// pages may change something or subscribe, besides those of the same host.
+	// pages may read, change and subscribe (CORS), besides those of the same host.
 	AllowedOrigins []string
 	// Metrics is what /metrics publishes and requests are counted in. Default:
 	// one of its own.
 	Metrics *Metrics
-	// Fallback serves the paths that this package has nothing under, such as a
-	// console. Default: they are not found.
+	// Fallback serves the paths that this package has nothing under. Default: the
+	// console at / and below /console/, and the others are not found.
 	Fallback http.Handler
 }
 
@@ -50,6 +52,8 @@ type Server struct {
 	limits  Limits
 	log     *slog.Logger
 	metrics *Metrics
+	monitor *overview.Monitor // of the member in this process; nil without one
+	scraped *overview.Rationed[scraped]
 	guard   guard
 	handler http.Handler
 	sockets sockets
@@ -61,6 +65,7 @@ type Server struct {
 	leaving  context.Context
 	leave    context.CancelFunc
 	draining atomic.Bool
+	unready  atomic.Bool  // from AnnounceDrain on
 	open     atomic.Int64 // connections of Serve's listeners
 	feeds    feeds
 
@@ -88,11 +93,17 @@ func New(config Config) (*Server, error) {
 	}
 	s := &Server{
 		config: config, grid: config.Grid, limits: config.Limits.withDefaults(),
-		log: config.Logger, metrics: config.Metrics,
+		log: config.Logger, metrics: config.Metrics, scraped: overview.NewRationed[scraped](),
+	}
+	if node := config.Grid.Node(); node != nil {
+		s.monitor = node.Monitor()
 	}
 	var err error
 	if s.guard, err = newGuard(config.AllowedHosts, config.AllowedOrigins); err != nil {
 		return nil, err
+	}
+	if gate := s.grid.Gate(); gate != nil && gate.Certs() != nil {
+		s.guard.certified = gate.Certs().Names
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.leaving, s.leave = context.WithCancel(s.ctx)
@@ -114,7 +125,11 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Content-Security-Policy", "default-src 'self'; frame-ancestors 'none'")
 	h.Set("Referrer-Policy", "same-origin")
-	s.handler.ServeHTTP(w, r)
+	s.guard.share(h, r)
+	if s.unready.Load() {
+		h.Set("Connection", "close") // the client's next connection may lead elsewhere
+	}
+	s.handler.ServeHTTP(w, s.anonymous(r))
 }
 
 // Serve answers requests that arrive at a listener until Drain or Close, then
@@ -162,11 +177,17 @@ func (s *Server) count(nc net.Conn, state http.ConnState) {
 	}
 }
 
+// AnnounceDrain makes /readyz fail and ends each connection after its next answer, while
+// everything is still served. Call it as long before Drain as a load balancer needs to
+// notice. It does not block and cannot be undone.
+func (s *Server) AnnounceDrain() { s.unready.Store(true) }
+
 // Drain departs politely: /readyz says no from now on, subscribers are told
 // where else to go, waits for entries end, no connection is accepted, and requests
 // under way are finished. It waits for them until ctx ends, then cuts the rest as Close does
 // and returns ctx's error in that case.
 func (s *Server) Drain(ctx context.Context) error {
+	s.AnnounceDrain()
 	s.draining.Store(true)
 	s.leave()
 	s.mu.Lock()

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/gorilla/websocket"
+
+	"github.com/spacegrid/spacegrid/internal/access"
 )
 
 const (
@@ -34,6 +36,9 @@ type socket struct {
 	session string
 	remote  string
 	since   time.Time
+
+	user, secret string      // of the handshake, until hello
+	who          *access.Who // nil: the grid is open
 
 	ctx    context.Context // ends with the connection
 	cancel context.CancelFunc
@@ -123,7 +128,6 @@ func (c *socket) read() *breach {
 		return nil
 	})
 	alive := limits.Ping * 5 / 2
-	c.ws.SetPongHandler(func(string) error { return c.ws.SetReadDeadline(time.Now().Add(alive)) })
 	c.patience(limits.Hello)
 	b, err := c.next()
 	if err != nil {
@@ -136,7 +140,14 @@ func (c *socket) read() *breach {
 	if err != nil {
 		return asBreach(err)
 	}
+	stop, refused := c.logIn(&f)
+	if refused != nil {
+		return refused
+	}
+	defer stop()
 	c.hello(f)
+	// Only now: pongs must not put the hello off.
+	c.ws.SetPongHandler(func(string) error { return c.ws.SetReadDeadline(time.Now().Add(alive)) })
 	allowance := newAllowance(limits.FramesPerSecond)
 	for {
 		if c.patience(alive); c.over() {
@@ -248,7 +259,7 @@ func (c *socket) handle(f clientFrame) error {
 	if s != nil {
 		switch f.T {
 		case "credit":
-			s.queue.credit = min(s.queue.credit+f.N, c.server.limits.Sockets.Credit)
+			s.queue.credit += min(f.N, c.server.limits.Sockets.Credit-s.queue.credit)
 		case "ack":
 			s.acked = time.Now()
 		case "unwatch":
@@ -285,7 +296,7 @@ func (c *socket) watch(f clientFrame) error {
 		s.batch = time.Duration(*f.BatchMS) * time.Millisecond
 	}
 	s.from = from
-	ctx, cancel := context.WithCancel(c.ctx)
+	ctx, cancel := context.WithCancel(access.With(c.ctx, c.who))
 	s.cancel = cancel
 	c.mu.Lock()
 	_, taken := c.mu.subs[f.ID]

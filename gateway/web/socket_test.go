@@ -30,6 +30,7 @@ type message struct {
 	Reason    string  `json:"reason"`
 	Partition *int    `json:"partition"`
 	Name      string  `json:"name"`
+	Hint      string  `json:"hint"`
 	Cursor    string  `json:"cursor"`
 	Entries   []event `json:"entries"`
 	Events    []event `json:"events"`
@@ -513,4 +514,33 @@ func TestConnectionLimits(t *testing.T) {
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
+}
+
+// The close code arrives wherever a long reason has to be cut.
+func TestCloseReasonIsText(t *testing.T) {
+	d := open(t, web.Config{})
+	for shift := range 3 {
+		s := d.connect()
+		s.send(`{"t":"` + strings.Repeat("x", shift) + strings.Repeat("€", 50) + `"}`)
+		if code := s.closed(); code != 4400 {
+			t.Errorf("closed with %d", code)
+		}
+	}
+}
+
+// A watch without credit is told why nothing comes, and no grant is too large.
+func TestWatchWithoutCredit(t *testing.T) {
+	d := open(t, web.Config{})
+	s := d.connect()
+	s.send(`{"t":"watch","id":7,"space":"default"}`)
+	if m := s.want("watching"); !strings.Contains(m.Hint, `{"t":"credit","id":7,`) {
+		t.Errorf("the hint is %q", m.Hint)
+	}
+	s.want("snapshot_end")
+	s.send(`{"t":"credit","id":7,"n":1}`)
+	s.send(`{"t":"credit","id":7,"n":9223372036854775807}`)
+	s.send(`{"t":"ping"}`)
+	s.want("pong")
+	d.want(204, "PUT", anEntry, `{}`)
+	s.want("events")
 }

@@ -39,6 +39,7 @@ func (s *Server) websocket(w http.ResponseWriter, r *http.Request) error {
 		return problem(codeForeignPage, "a page of "+r.Header.Get("Origin")+" may not subscribe")
 	case !websocket.IsWebSocketUpgrade(r), !slices.Contains(websocket.Subprotocols(r), subprotocol):
 		w.Header().Set("Upgrade", "websocket")
+		w.Header().Add("Connection", "Upgrade")
 		return problem(codeUpgrade, "")
 	case s.draining.Load():
 		return problem(codeDraining, "")
@@ -62,6 +63,7 @@ func (s *Server) websocket(w http.ResponseWriter, r *http.Request) error {
 		return invalid("the WebSocket handshake failed: "+err.Error(), "")
 	}
 	c := newSocket(s, ws, hijacked.conn)
+	c.user, c.secret = credentialsOf(r)
 	// The request's goroutine ends here, and gives its stack back. Releasing the
 	// place is the last thing the socket's own does, and what Close waits for.
 	go func() {
@@ -180,8 +182,18 @@ func (s *Server) otherDoors() []string {
 	others := []string{}
 	for _, m := range s.grid.Members() {
 		if m.ID != s.config.Self && m.HTTP != "" && m.State == grid.MemberActive {
-			others = append(others, m.HTTP)
+			others = append(others, reachable(&m))
 		}
 	}
 	return others
+}
+
+// reachable returns a member's HTTP address. One that listens on all of its addresses is
+// reached where the other members reach it.
+func reachable(m *grid.Member) string {
+	host, port, err := net.SplitHostPort(m.HTTP)
+	if err == nil && (host == "" || net.ParseIP(host).IsUnspecified()) {
+		return net.JoinHostPort(hostOnly(m.Peer), port)
+	}
+	return m.HTTP
 }

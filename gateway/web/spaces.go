@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/spacegrid/spacegrid/gateway/form"
+	"github.com/spacegrid/spacegrid/internal/declared"
 )
 
 func (s *Server) listSpaces(w http.ResponseWriter, r *http.Request) error {
@@ -33,7 +34,9 @@ func (s *Server) createSpace(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	w.Header().Set("Location", "/v1/spaces/"+made.Name)
-	return writeJSON(w, http.StatusCreated, form.DefinitionOf(s.grid, &made))
+	d = form.DefinitionOf(s.grid, &made)
+	d.Warning = declared.Scattered(&made, s.grid.Partitions())
+	return writeJSON(w, http.StatusCreated, d)
 }
 
 // describeSpace tells how a space is defined, and how far its new indexes are.

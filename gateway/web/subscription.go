@@ -39,7 +39,7 @@ type subscription struct {
 	sent    uint64    // messages
 	resets  uint64
 	watcher *grid.Watcher // nil while there is none
-	marked  time.Time     // when the writer last asked for a cursor
+	marked  time.Time     // when a cursor was last asked for
 	open    bool          // events were sent, or passed over, since then
 	acked   time.Time     // when the client last acknowledged
 }
@@ -61,7 +61,7 @@ func (s *subscription) run(ctx context.Context) {
 		if !announced {
 			announced = true
 			// Answers go before what is queued, and nothing is queued yet.
-			if err := s.c.answer(watchingFrame(s.id, opts.From != "" && reason == "")); err != nil {
+			if err := s.c.answer(watchingFrame(s.id, opts.From != "" && reason == "", s.credit())); err != nil {
 				s.c.finish(asBreach(err))
 				return
 			}
@@ -80,6 +80,13 @@ func (s *subscription) run(ctx context.Context) {
 		}
 		opts.From, opts.Now = "", false
 	}
+}
+
+// credit returns how many entries and events the client still takes.
+func (s *subscription) credit() int {
+	s.c.mu.Lock()
+	defer s.c.mu.Unlock()
+	return s.queue.credit
 }
 
 // attach lets the writer ask a watcher where it stands.
@@ -125,8 +132,6 @@ func (s *subscription) startOver(ctx context.Context, reason string) error {
 // follow turns what the watcher sees into items. It returns what ended the watch,
 // or errSlow.
 func (s *subscription) follow(ctx context.Context, w *grid.Watcher, snapshot bool) error {
-	said := time.Now() // when the last cursor was queued
-	every := s.c.server.limits.Sockets.CursorEvery
 	for e, err := range w.Events(ctx) {
 		if err != nil {
 			return err
@@ -141,7 +146,7 @@ func (s *subscription) follow(ctx context.Context, w *grid.Watcher, snapshot boo
 			if snapshot {
 				it = item{kind: itemFrame, body: snapshotEndFrame(s.id, w.Cursor())}
 			}
-			snapshot, said = false, time.Now()
+			snapshot = false
 		case grid.Reset:
 			it = item{kind: itemFrame, body: resetFrame(s.id, e.Cause, int(e.Partition))}
 			snapshot = true
@@ -158,9 +163,8 @@ func (s *subscription) follow(ctx context.Context, w *grid.Watcher, snapshot boo
 		}
 		// A busy subscription says where it is now and then; one that rests is
 		// asked by the writer.
-		if err == nil && it.kind == itemEvent && !it.more && time.Since(said) >= every {
+		if err == nil && it.kind == itemEvent && !it.more && s.cursorDue() {
 			if cursor := w.Cursor(); cursor != "" {
-				said = time.Now()
 				err = s.push(ctx, item{kind: itemCursor, body: []byte(cursor)}, nil)
 			}
 		}
@@ -169,6 +173,18 @@ func (s *subscription) follow(ctx context.Context, w *grid.Watcher, snapshot boo
 		}
 	}
 	return ctx.Err()
+}
+
+// cursorDue reports whether it is time for a cursor behind the event that was queued last, and
+// takes it that there will be one.
+func (s *subscription) cursorDue() bool {
+	s.c.mu.Lock()
+	defer s.c.mu.Unlock()
+	due := s.moved.Sub(s.marked) >= s.c.server.limits.Sockets.CursorEvery
+	if due {
+		s.marked = s.moved
+	}
+	return due
 }
 
 // push queues an item, and settles the event that it was made of, if any. Both happen
@@ -185,6 +201,8 @@ func (s *subscription) push(ctx context.Context, it item, of *grid.Event) error 
 		now := time.Now()
 		s.c.mu.Lock()
 		fits := s.queue.fits(&it)
+		// Otherwise the writer knows when the queue is due, and this item does not change that.
+		news := s.queue.sealed == 0 || s.queue.bytes+len(it.body) >= bulkBytes
 		if fits {
 			s.queue.push(it, now)
 			s.moved = now
@@ -195,7 +213,9 @@ func (s *subscription) push(ctx context.Context, it item, of *grid.Event) error 
 		left := s.c.server.limits.Sockets.Slow - now.Sub(s.moved)
 		s.c.mu.Unlock()
 		if fits {
-			s.c.wakeWriter()
+			if news {
+				s.c.wakeWriter()
+			}
 			return nil
 		}
 		if left <= 0 {

@@ -3,8 +3,12 @@ package web
 import (
 	"encoding/json"
 	"net/http"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
@@ -36,7 +40,7 @@ func (s *Server) invoke(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	response, err := s.grid.Call(r.Context(), r.PathValue("unit"), r.PathValue("handler"), key, request)
+	response, err := s.call(r, key, request)
 	if err != nil {
 		return err
 	}
@@ -47,4 +51,50 @@ func (s *Server) invoke(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return writeBody(w, http.StatusOK, typeJSON, append(body, '}', '\n'))
+}
+
+// call makes the call, once for its Idempotency-Key if it has one. Below the level that knows
+// ids the header means nothing, as to the members of the release before.
+func (s *Server) call(r *http.Request, key, request []byte) ([]byte, error) {
+	ctx, unit, handler, id := r.Context(), r.PathValue("unit"), r.PathValue("handler"), r.Header.Get("Idempotency-Key")
+	router := s.grid.Router()
+	if id != "" && router.State().Level < space.LevelExact {
+		// This member may be the last to hear of the level.
+		if err := router.Agree(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if id == "" || router.State().Level < space.LevelExact {
+		return s.grid.Call(ctx, unit, handler, key, request)
+	}
+	if n := len(id); n >= 2 && id[0] == '"' && id[n-1] == '"' { // as a structured field
+		id = id[1 : n-1]
+	}
+	return s.grid.CallOnce(ctx, id, unit, handler, key, request)
+}
+
+// listUnits says what the functions of units have done in this process.
+func (s *Server) listUnits(w http.ResponseWriter, _ *http.Request) error {
+	return writeJSON(w, http.StatusOK, map[string]any{"functions": s.grid.Host().Status()})
+}
+
+var (
+	unitLabels        = []string{"unit", "kind", "name"}
+	descUnitRuns      = prometheus.NewDesc("spacegrid_unit_runs_total", "Runs of a unit's function in this process, by result.", []string{"unit", "kind", "name", "result"}, nil)
+	descUnitSeconds   = prometheus.NewDesc("spacegrid_unit_run_seconds_total", "Time that the runs of a unit's function have taken.", unitLabels, nil)
+	descUnitRunning   = prometheus.NewDesc("spacegrid_unit_running", "Runs of a unit's function that have not returned.", unitLabels, nil)
+	descUnitAbandoned = prometheus.NewDesc("spacegrid_unit_abandoned", "Runs of a unit's function that go on though nobody waits for them.", unitLabels, nil)
+)
+
+// collectUnits publishes what listUnits says.
+func (s *Server) collectUnits(out chan<- prometheus.Metric) {
+	for _, f := range s.grid.Host().Status() {
+		labels := []string{strings.ToValidUTF8(f.Unit, "?"), string(f.Kind), strings.ToValidUTF8(f.Name, "?")}
+		for result, n := range f.Runs {
+			out <- prometheus.MustNewConstMetric(descUnitRuns, prometheus.CounterValue, float64(n), append(labels, result)...)
+		}
+		out <- prometheus.MustNewConstMetric(descUnitSeconds, prometheus.CounterValue, f.Seconds, labels...)
+		out <- prometheus.MustNewConstMetric(descUnitRunning, prometheus.GaugeValue, float64(f.Running), labels...)
+		out <- prometheus.MustNewConstMetric(descUnitAbandoned, prometheus.GaugeValue, float64(f.Abandoned), labels...)
+	}
 }

@@ -2,6 +2,7 @@ package wsclient
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -56,6 +57,10 @@ type Config struct {
 	Batch time.Duration
 	// Client names the program in listings. Default: wsclient.
 	Client string
+	// Token logs in to a closed grid; use it with wss:// addresses.
+	Token string
+	// TLS is for those addresses. Default: the authorities of the system.
+	TLS *tls.Config
 	// Lost is told of every connection that is lost or refused, and why. Optional.
 	Lost func(address string, err error)
 }
@@ -146,8 +151,12 @@ func (w *Watch) connection(ctx context.Context, address string, yield func(Event
 	if !strings.Contains(url, "://") {
 		url = "ws://" + url
 	}
-	dialer := websocket.Dialer{Subprotocols: []string{subprotocol}, HandshakeTimeout: dialTimeout}
-	ws, resp, err := dialer.DialContext(ctx, url+"/v1/ws", http.Header{})
+	dialer := websocket.Dialer{Subprotocols: []string{subprotocol}, HandshakeTimeout: dialTimeout, TLSClientConfig: w.config.TLS}
+	header := http.Header{}
+	if w.config.Token != "" {
+		header.Set("Authorization", "Bearer "+w.config.Token)
+	}
+	ws, resp, err := dialer.DialContext(ctx, url+"/v1/ws", header)
 	if resp != nil {
 		// The library has read what matters of it.
 		defer func() { _ = resp.Body.Close() }()

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -251,7 +252,8 @@ func TestResume(t *testing.T) {
 				continue
 			}
 		}
-		if maps.Equal(v.all(), content) {
+		// Every partition ends with an entry "end…": to compare before that only costs time.
+		if !strings.HasPrefix(e.KeyText(), "k") && maps.Equal(v.all(), content) {
 			break
 		}
 	}

@@ -1,0 +1,81 @@
+// The entries of a space, a page at a time or by a condition. Nothing is read again unasked.
+
+import { html } from '../third_party/htm-preact.js';
+import { path, read } from '../api.js';
+import { clip, command, count, isBytes, keyParameter, keyText, some, valueText, word } from '../format.js';
+import { go, here, useLoad } from '../hooks.js';
+import { Command, Empty, Failure, Same, Table, submitted } from '../parts.js';
+import { Entry } from './entry.js';
+
+const PAGE = 50;
+const FIELDS = 8;
+
+/** A column for each of the first fields, or one for the whole value if some are bytes. */
+function valueColumns(space, entries) {
+  if (entries.some((e) => isBytes(e.value))) return [['Value', (e) => valueText(e.value), 'cut wide']];
+  const names = new Set(entries.flatMap((e) => Object.keys(e.value)));
+  names.delete(space.key);
+  return [...names].slice(0, FIELDS).map((name) => {
+    const of = (e) => (Object.hasOwn(e.value, name) ? e.value[name] : undefined);
+    return [clip(name, 40), (e) => valueText(of(e)), entries.every((e) => typeof (of(e) ?? 0) === 'number') ? 'number' : 'cut'];
+  });
+}
+
+/** How a condition is answered, and what that costs. */
+function Plan({ name, filter }) {
+  const { data: plan } = useLoad(JSON.stringify(filter), () => read(path`spaces/${name}/explain`, filter));
+  const way = (w) => `${w.index ? `Index ${w.index}` : 'No index'} in ${some(w.partitions, 'partition')}: ${count(w.examined)} examined, ${count(w.matched)} matched`;
+  return plan && html`<details class="plan"><summary>${plan.ways.map(way).join(' · ') || 'Explain'}</summary><pre>${plan.text}</pre></details>`;
+}
+
+/** Marks where a condition is wrong; offset counts bytes. */
+function Mistake({ where, offset }) {
+  const before = new TextDecoder().decode(new TextEncoder().encode(where).slice(0, offset));
+  return html`<pre>${before}<mark>${where.slice(before.length) || ' '}</mark></pre>`;
+}
+
+export function Entries({ view, space, query }) {
+  const { name } = space;
+  const { where = '', after = '', scan = '' } = query;
+  const filter = { where, allow_scan: Boolean(scan), limit: PAGE };
+  const { data, error, reload } = useLoad(JSON.stringify([filter, after]),
+    () => (where ? read(path`spaces/${name}/query`, filter) : read(path`spaces/${name}/page?limit=${PAGE}&after=${after}`)));
+  function run(form) {
+    const address = here({ where: form.where.trim(), scan: form.scan, after: '' });
+    if (address === location.hash) reload();
+    else go(address);
+  }
+  const entries = data?.entries ?? [];
+  const args = `query ${word(name)}${where && ` --where ${word(where)}`}${scan && ' --allow-scan'}`;
+  return html`
+    <div class="spread">
+      <form class="filter" onSubmit=${submitted(run)}>
+        <label class="field">where<input name="where" data-key="f" defaultValue=${where} placeholder="price > 10 and status = 'open'" autocomplete="off" spellcheck=${false} /></label>
+        <label class="check"><input type="checkbox" name="scan" defaultChecked=${Boolean(scan)} />Allow a scan</label>
+        <button class="primary">Run</button>
+      </form>
+      <form onSubmit=${submitted(({ key }) => go(here({ key: keyParameter(key) })))}>
+        <label class="field">key<input name="key" placeholder="Open one entry" autocomplete="off" spellcheck=${false} /></label>
+      </form>
+    </div>
+    <${Failure} error=${error} />
+    ${error?.offset >= 0 && html`<${Mistake} where=${where} offset=${error.offset} />`}
+    ${where && (data || error?.name === 'SCAN_REFUSED') ? html`<${Plan} name=${name} filter=${filter} />` : null}
+    ${entries.length > 0 && html`<${Table} label="Entries" rows=${entries} id=${(e) => keyParameter(e.key)} columns=${[
+      [space.key ?? 'Key', (e) => html`<a href=${here({ key: keyParameter(e.key) })}><code>${clip(keyText(e.key))}</code></a>`, 'cut'],
+      ...valueColumns(space, entries),
+      ['Version', (e) => valueText(e.version), 'number dim'],
+    ]} />`}
+    ${data && !entries.length && !data.next && html`
+      <${Empty} title=${where ? 'Nothing matches' : `No ${after && 'more '}entries`}>
+        ${!where && !after && html`<${Command} line=${command(view, `write ${word(name)} ${space.key ? '' : 'first '}${word(JSON.stringify({ [space.key ?? 'name']: 'first' }))}`)} />`}
+      <//>`}
+    ${data && html`
+      <div key="pager" class="row dim">
+        <span class="grow">${count(entries.length)} shown${data.more && '; more match, so narrow the condition'}${where && space.memory_limit && '; only entries in memory are searched'}</span>
+        ${after && html`<a class="button" href=${here({ after: '' })}>First page</a>`}
+        ${data.next && html`<a class="button" data-key="n" href=${here({ after: data.next })}>Next page</a>`}
+      </div>`}
+    ${query.key && html`<${Entry} key=${query.key} space=${name} parameter=${query.key} onChange=${reload} onClose=${() => go(here({ key: '' }))} />`}
+    <${Same} view=${view} args=${args} route=${where ? `POST /v1/spaces/${name}/query` : `GET /v1/spaces/${name}/page`} />`;
+}

@@ -1,0 +1,98 @@
+// The sinks: how far each is, and what it has refused.
+
+import { html, useState } from '../third_party/htm-preact.js';
+import { Alarms } from '../alarms.js';
+import { change, path, read } from '../api.js';
+import { clip, command, count, keyText, millis, moment, short, valueText } from '../format.js';
+import { here, link, useLoad } from '../hooks.js';
+import { Command, Confirm, Empty, Failure, Heading, Same, State, Table, tell, useAction } from '../parts.js';
+import { Plot, useHistory } from '../plot.js';
+
+const LETTERS = 25;
+// Listing letters is work for the sink, so it is done seldom.
+const LETTERS_POLL = 10_000;
+
+function Letters({ sink, after = '', onChange }) {
+  const { data, error, reload } = useLoad(after, () => read(path`sinks/${sink.name}/letters?limit=${LETTERS}&after=${after}`), LETTERS_POLL);
+  const [dropping, setDropping] = useState();
+  const replaying = useAction();
+  async function settle(letter, method, verb, done) {
+    await change(method, path`sinks/${sink.name}/letters/${letter.id}` + verb);
+    tell(`Letter ${letter.id} was ${done}.`);
+    const row = document.activeElement.closest('tr');
+    (row?.nextElementSibling ?? row?.previousElementSibling)?.focus();
+    reload();
+    onChange();
+  }
+  const letters = data?.letters ?? [];
+  return html`
+    <div class="row">
+      <h2 class="grow">Dead letters of ${sink.name}</h2>
+      ${after && html`<a class="button" href=${here({ after: '' })}>First page</a>`}
+      ${letters.length > 0 && letters.length < sink.dead_letters + sink.parked && html`
+        <a class="button" data-key="n" href=${here({ sink: sink.name, after: letters.at(-1).id })}>Next page</a>`}
+    </div>
+    <${Failure} error=${replaying.error ?? error} />
+    ${letters.length > 0 && html`<${Table} label="Dead letters" rows=${letters} id=${(l) => l.id} columns=${[
+      ['Letter', (l) => html`<code>${l.id}</code><small>${moment(l.at)}</small>`],
+      ['Entry', (l) => html`<code>${l.space}/${clip(keyText(l.key))}</code><small>${l.op}</small>`, 'cut'],
+      ['Reason and value', (l) => html`${clip(l.reason, 500)}<small><code>${valueText(l.value)}</code></small>`, 'prose'],
+      ['Actions', (l) => (l.parked ? html`<${State} is="parked" />` : html`
+        <button data-key="r" onClick=${() => replaying.run(() => settle(l, 'POST', '/replay', 'replayed'))}>Replay</button>
+        <button data-key="d" onClick=${() => setDropping(l)}>Drop…</button>`), 'actions'],
+    ]} />`}
+    ${dropping && html`
+      <${Confirm} verb="Drop the letter" name=${dropping.id} action=${() => settle(dropping, 'DELETE', '', 'dropped')} onClose=${() => setDropping()}>
+        ${sink.name} will never get this change. Those that wait for it go on.
+      <//>`}`;
+}
+
+export function Pump({ view, query, who, theme, reload }) {
+  const points = useHistory();
+  const [resyncing, setResyncing] = useState();
+  const [error, setError] = useState();
+  async function order(sink, verb, done) {
+    setError();
+    tell(`Waiting for ${sink.name}…`);
+    await change('POST', path`sinks/${sink.name}/${verb}`);
+    tell(`${sink.name} ${done}.`);
+    reload();
+  }
+  const button = (sink, text, done) => html`<button onClick=${() => order(sink, text.toLowerCase(), done).catch(setError)}>${text}</button>`;
+  const refusing = view.sinks.filter((s) => s.dead_letters > 0);
+  const chosen = refusing.find((s) => s.name === query.sink) ?? refusing[0];
+  return html`
+    <${Heading} title="Pump">Every change flows to the sinks, in order and once.<//>
+    <${Alarms} view=${view} alarms=${view.alarms.filter((a) => a.where.startsWith('sink '))} />
+    <${Failure} error=${error} />
+    ${view.sinks.length > 0 && html`<${Table} label="Sinks" rows=${view.sinks} id=${(s) => s.name} columns=${[
+      ['Sink', (s) => (s.dead_letters ? html`<a href=${link('pump', { sink: s.name })}>${s.name}</a>` : html`<b>${s.name}</b>`)],
+      ['State', (s) => html`<span title=${s.trouble}><${State} is=${s.state} /></span>`],
+      ['Kind', (s) => `${s.kind}, ${s.required ? 'required' : 'optional'}`, 'dim roomy'],
+      ['Backlog', (s) => count(s.backlog_changes), 'number'],
+      ['Lag', (s) => millis(s.lag_ms), 'number'],
+      ['Rate', (s) => `${short(Math.round(s.rate))}/s`, 'number'],
+      ['Dead letters', (s) => count(s.dead_letters), 'number'],
+      ['Actions', (s) => html`
+        ${s.kind !== 'store' && who.closed && html`<button onClick=${() => setResyncing(s)}>Resync…</button>`}
+        ${s.kind !== 'store' && (s.paused ? button(s, 'Resume', 'is fed again') : button(s, 'Pause', 'is paused'))}
+        ${button(s, 'Flush', 'has everything')}`, 'actions'],
+    ]} />`}
+    ${chosen && html`<${Letters} key=${chosen.name} sink=${chosen} after=${query.after} onChange=${reload} />`}
+    ${view.sinks.length > 0 && html`
+      <h2>All sinks, in the last hour</h2>
+      <div class="plots">
+        <${Plot} title="Backlog" series=${{ backlog: 'changes' }} format=${short} hue="hue0" ...${{ points, theme }} />
+        <${Plot} title="Lag" series=${{ lag_ms: 'of the oldest change' }} format=${millis} hue="hue2" ...${{ points, theme }} />
+      </div>`}
+    ${view.sinks.every((s) => s.kind === 'store') && html`
+      <${Empty} title="No database follows this grid yet">
+        <p>With its connection string in the members' environment:</p>
+        <${Command} line=${command(view, "sink add shop --kind postgres --config 'dsn: env:SHOP_DSN'")} />
+      <//>`}
+    ${resyncing && html`
+      <${Confirm} verb="Resync the sink" name=${resyncing.name} action=${() => order(resyncing, 'resync', 'is being filled anew')} onClose=${() => setResyncing()}>
+        All that it holds is replaced by the entries of the grid, and its dead letters are given up.
+      <//>`}
+    <${Same} view=${view} args="pump status" route="GET /v1/overview" />`;
+}

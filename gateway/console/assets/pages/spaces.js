@@ -1,0 +1,70 @@
+// The spaces, and one of them. Sizes come from the overview, for those who may see it.
+
+import { html } from '../third_party/htm-preact.js';
+import { path, read } from '../api.js';
+import { bytes, command, count, some, word } from '../format.js';
+import { link, useLoad } from '../hooks.js';
+import { Bar, Command, Empty, Failure, Heading, Same, Table, Tabs } from '../parts.js';
+import { Entries } from './entries.js';
+import { Live } from './live.js';
+
+export const Spaces = (props) => (props.query.space ? html`<${Space} key=${props.query.space} ...${props} />` : html`<${List} ...${props} />`);
+
+function List({ view }) {
+  const sizes = new Map(view?.spaces.map((s) => [s.name, s]));
+  const { data, error } = useLoad([...sizes.keys()].join(), () => read('spaces'));
+  const spaces = data?.spaces.map((s) => ({ ...s, ...sizes.get(s.name) })) ?? [];
+  const largest = Math.max(...spaces.map((s) => s.bytes ?? 0));
+  return html`
+    <${Heading} title="Spaces">Entries and memory are those of one copy.<//>
+    <${Failure} error=${error} />
+    <${Table} label="Spaces" rows=${spaces} id=${(s) => s.name} columns=${[
+      ['Space', (s) => html`<a href=${link('spaces', { space: s.name })}>${s.name}</a>`],
+      ['Entries', (s) => count(s.entries), 'number'],
+      ['Memory', (s) => html`<${Bar} share=${s.bytes / largest} />${bytes(s.bytes)}${s.memory_limit && ` of ${bytes(s.memory_limit)}`}`],
+      ['Shape', (s) => s.shape, 'dim'],
+      ['Key', (s) => html`<code>${s.key}</code>`],
+      ['Indexes', (s) => s.indexes?.map((index) => html`<code class="tag">${index.name}</code>`)],
+    ]} />
+    ${data && spaces.every((s) => s.name === 'default') && html`
+      <${Empty} title="No spaces of your own yet">
+        <p>A space is a table of entries, with a key and indexes.</p>
+        <${Command} line=${command(view, 'space create orders --key id --index status')} />
+      <//>`}
+    <${Same} view=${view} args="spaces" route="GET /v1/spaces" />`;
+}
+
+function Definition({ view, space }) {
+  const { name, indexes, fields, ...settings } = space;
+  return html`
+    <dl class="card facts">
+      ${Object.entries(settings).map(([setting, value]) => html`
+        <div><dt>${setting.replace('_', ' ')}</dt><dd>${setting === 'memory_limit' ? bytes(value) : String(value)}</dd></div>`)}
+    </dl>
+    ${indexes && html`<${Table} label="Indexes" rows=${indexes} id=${(x) => x.name} columns=${[
+      ['Index', (x) => x.name],
+      ['Fields', (x) => x.fields.map((field) => html`<code class="tag">${field}</code>`)],
+      ['Serves', (x) => (x.ordered ? 'equality and ranges' : 'equality')],
+      ['Built', (x) => html`<${Bar} share=${x.building ?? 1} />${Math.floor((x.building ?? 1) * 100)}%`],
+    ]} />`}
+    ${fields && html`<${Table} label="Fields" rows=${fields} id=${(f) => f.path} columns=${[['Field', (f) => f.path], ['Type', (f) => f.type ?? 'any']]} />`}
+    <${Same} view=${view} args="space describe ${word(name)}" route="GET /v1/spaces/${name}" />`;
+}
+
+const TABS = [['Entries', undefined, Entries], ['Live', 'live', Live], ['Definition', 'definition', Definition]];
+
+function Space({ view, query }) {
+  const name = query.space;
+  const { data: space, error } = useLoad(name, () => read(path`spaces/${name}`));
+  const size = view?.spaces.find((s) => s.name === name);
+  const [, chosen, Tab] = TABS.find(([, tab]) => tab === query.tab) ?? TABS[0];
+  return html`
+    <div class="spread">
+      <${Heading} title=${html`<a href=${link('spaces')}>Spaces</a><span class="slash">/</span>${name}`}>
+        ${size?.entries >= 0 && `${some(size.entries, 'entry', 'entries')} · ${bytes(size.bytes)} in memory`}
+      <//>
+      <${Tabs} label="Space" items=${TABS.map(([text, tab]) => [text, link('spaces', { space: name, tab }), tab === chosen])} />
+    </div>
+    <${Failure} error=${error} />
+    ${space && html`<${Tab} ...${{ view, space, query }} />`}`;
+}

@@ -1,0 +1,29 @@
+package form
+
+import (
+	"context"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid"
+)
+
+// morePatience is how long an answer that is complete waits to be told whether there is more.
+const morePatience = 2 * time.Second
+
+// More reports whether entries of a space pass a filter after a take, claim or change by
+// it, other than those that it has changed. It blocks for a query, at most two seconds, and
+// is true if that fails: the caller is to ask again.
+func More(ctx context.Context, g *grid.Grid, spaceName string, f grid.Filter, allowScan bool, changed []grid.Entry) bool {
+	ctx, cancel := context.WithTimeout(ctx, morePatience)
+	defer cancel()
+	known := make(map[string]bool, len(changed))
+	for i := range changed {
+		known[string(changed[i].Key)] = true
+	}
+	for e, err := range g.Query(ctx, spaceName, f, grid.QueryOptions{Limit: len(changed) + 1, AllowScan: allowScan}) {
+		if err != nil || !known[string(e.Key)] {
+			return true
+		}
+	}
+	return false
+}

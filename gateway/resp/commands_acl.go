@@ -1,0 +1,271 @@
+package resp
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/access"
+)
+
+// aclActions are the commands about the users of a closed grid. An open one has a single user.
+func aclActions() map[string]action {
+	either := func(closed, open func(*dialog, Command)) action {
+		return action{local: func(d *dialog, c Command) {
+			if d.login.who == nil {
+				open(d, c)
+				return
+			}
+			closed(d, c)
+		}}
+	}
+	noUsers := func(d *dialog, _ Command) { d.fail(access.ErrOpen) }
+	kept := func(d *dialog, _ Command) { d.out.OK() } // users are on disk as soon as they are changed
+	return map[string]action{
+		"acl|deluser": either(aclDelUser, noUsers),
+		"acl|dryrun":  either(aclDryRun, noUsers),
+		"acl|genpass": {local: aclGenPass},
+		"acl|getuser": either(aclDescribe, aclGetUser),
+		"acl|list":    either(listUsers(aclLine), aclList),
+		"acl|load":    either(kept, noUsers),
+		"acl|log":     either(aclLog, noUsers),
+		"acl|save":    either(kept, noUsers),
+		"acl|setuser": either(aclSetUser, noUsers),
+		"acl|users":   either(listUsers(func(u *access.User) string { return u.Name }), aclUsers),
+	}
+}
+
+func aclSetUser(d *dialog, c Command) {
+	q, err := parseSetUser(c.Args[3:], databaseName(d.session.DB()))
+	if err == nil {
+		q.Name = string(c.Args[2])
+		_, err = d.login.who.Administer(d.ctx, q)
+	}
+	if err != nil {
+		d.fail(err)
+		return
+	}
+	d.out.OK()
+}
+
+// parseSetUser turns the rules of Redis into rules on one space. What they cannot say exactly is
+// refused, never widened.
+func parseSetUser(args [][]byte, database string) (access.Request, error) {
+	q := access.Request{Verb: access.PutUser}
+	var patterns []string
+	var reads, writes bool
+	for i, arg := range args {
+		switch text, word := string(arg), strings.ToLower(string(arg)); {
+		case word == "on", word == "off":
+			q.Disabled = new(word == "off")
+		case word == "resetpass":
+			q.Password = new("")
+		case strings.HasPrefix(text, ">") && len(text) > 1 && (q.Password == nil || *q.Password == ""):
+			q.Password = new(text[1:])
+		case word == "reset":
+			q = access.Request{Verb: access.PutUser, RevokeAll: true, Password: new(""), Disabled: new(true)}
+			patterns, reads, writes = nil, false, false
+		case word == "resetkeys":
+			q.RevokeAll, q.Grant, patterns = true, nil, nil
+		case word == "-@all", word == "nocommands":
+			q.RevokeAll, q.Grant, reads, writes = true, nil, false, false
+		case word == "+@all", word == "allcommands", word == "+@read", word == "+@write":
+			reads, writes = reads || word != "+@write", writes || word != "+@read"
+		case word == "allkeys":
+			patterns = append(patterns, "~*")
+		case strings.HasPrefix(word, "~"), strings.HasPrefix(word, "%r~"), strings.HasPrefix(word, "%rw~"):
+			patterns = append(patterns, text)
+		case strings.HasPrefix(word, "&"), slices.Contains([]string{"allchannels", "resetchannels", "+@connection", "+@transaction", "+ping"}, word):
+			// There are no channels, and every user has these commands.
+		default:
+			rules, err := access.ParseRules(text)
+			if err != nil { // It is not quoted: it may be a password.
+				return q, fmt.Errorf("modifier %d of ACL SETUSER is not supported: use on, off, one >password, ~prefix*, +@read, +@all, reset, or a rule such as take:jobs", i+1)
+			}
+			q.Grant = append(q.Grant, rules...)
+		}
+	}
+	if (len(patterns) > 0) != reads || writes && !reads {
+		return q, errors.New("ACL SETUSER takes keys and commands together, and who may write may read: say ~prefix* with +@read or +@all")
+	}
+	for _, pattern := range patterns {
+		mode, keys, _ := strings.Cut(pattern, "~")
+		level := "read:"
+		if writes && !strings.EqualFold(mode, "%r") {
+			level = "write:"
+		}
+		rules, err := access.ParseRules(level + database + ":" + keys)
+		if err != nil || strings.ContainsAny(keys, `?[\`) {
+			return q, fmt.Errorf("the pattern '%s' is no prefix: write it as ~orders:*", quotable([]byte(pattern), refusalQuote))
+		}
+		q.Grant = append(q.Grant, rules...)
+	}
+	return q, nil
+}
+
+func aclDelUser(d *dialog, c Command) {
+	var removed int64
+	for _, name := range c.Args[2:] {
+		switch _, err := d.login.who.Administer(d.ctx, access.Request{Verb: access.RemoveUser, Name: string(name)}); {
+		case err == nil:
+			removed++
+		case !isNotFound(err):
+			d.fail(inPart(removed > 0, err))
+			return
+		}
+	}
+	d.out.Int(removed)
+}
+
+// users returns the users of the grid, or replies with why not.
+func (d *dialog) users() ([]access.User, bool) {
+	a, err := d.login.who.Administer(d.ctx, access.Request{Verb: access.List})
+	if err != nil {
+		d.fail(err)
+	}
+	return a.Users, err == nil
+}
+
+// withUser replies by found if there is a user of that name, and by absent if not.
+func (d *dialog) withUser(name []byte, absent func(), found func(*access.User)) {
+	users, ok := d.users()
+	if at := slices.IndexFunc(users, func(u access.User) bool { return u.Name == string(name) }); at >= 0 {
+		found(&users[at])
+	} else if ok {
+		absent()
+	}
+}
+
+func listUsers(line func(*access.User) string) func(*dialog, Command) {
+	return func(d *dialog, _ Command) {
+		if users, ok := d.users(); ok {
+			d.out.Array(len(users))
+			for i := range users {
+				d.out.BulkString(line(&users[i]))
+			}
+		}
+	}
+}
+
+func onOrOff(u *access.User) string {
+	if u.Disabled {
+		return "off"
+	}
+	return "on"
+}
+
+// aclLine describes a user in words that ACL SETUSER takes.
+func aclLine(u *access.User) string {
+	words := []string{"user", u.Name, onOrOff(u)}
+	for _, r := range u.Rules {
+		words = append(words, r.String())
+	}
+	return strings.Join(words, " ")
+}
+
+// aclDescribe tells what a user may do in the selected database.
+func aclDescribe(d *dialog, c Command) {
+	d.withUser(c.Args[2], d.out.Null, func(u *access.User) {
+		commands, keys := "-@all", []string{}
+		for _, r := range u.Rules {
+			switch {
+			case !r.Right.IsLevel() || !r.Names(databaseName(d.session.DB())):
+			case r.Right >= access.Write:
+				commands, keys = "+@all", append(keys, "~"+r.Prefix+"*")
+			default:
+				keys = append(keys, "%R~"+r.Prefix+"*")
+			}
+		}
+		if len(keys) > 0 && commands == "-@all" {
+			commands += " +@read"
+		}
+		d.out.Map(6)
+		d.out.BulkString("flags")
+		d.out.Set(1)
+		d.out.BulkString(onOrOff(u))
+		d.out.BulkString("passwords")
+		d.out.Array(0)
+		d.pair("commands", commands)
+		d.pair("keys", strings.Join(keys, " "))
+		d.pair("channels", "")
+		d.out.BulkString("selectors")
+		d.out.Array(0)
+	})
+}
+
+func aclDryRun(d *dialog, c Command) {
+	tried := Command{Args: c.Args[3:]}
+	spec, refusal := d.commands.table.Resolve(tried)
+	if spec == nil {
+		d.error(refusal)
+		return
+	}
+	d.withUser(c.Args[2], func() { d.error("ERR User '" + quotable(c.Args[2], refusalQuote) + "' not found") }, func(u *access.User) {
+		err := d.commands.actions[spec].need.each(spec, tried, d.session.DB(), func(n access.Need) error {
+			if u.Rules.Allow(n) {
+				return nil
+			}
+			return fmt.Errorf("user %s has no rule that allows %s", u.Name, n)
+		})
+		if err != nil {
+			d.out.BulkString(err.Error())
+			return
+		}
+		d.out.OK()
+	})
+}
+
+func aclGenPass(d *dialog, c Command) {
+	const most = 4096
+	bits, ok := int64(256), len(c.Args) == 2
+	if len(c.Args) == 3 {
+		bits, ok = integer(c.Args[2])
+	}
+	if !ok || bits < 1 || bits > most {
+		d.error("ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096")
+		return
+	}
+	random := make([]byte, (bits+7)/8)
+	rand.Read(random)
+	d.out.BulkString(hex.EncodeToString(random)[:(bits+3)/4])
+}
+
+// aclLog tells the last refusals of this member, at whichever door.
+func aclLog(d *dialog, c Command) {
+	count, ok := int64(10), len(c.Args) == 2
+	if len(c.Args) == 3 {
+		if isWord(c.Args[2], "RESET") {
+			d.commands.gate.Refusals(true)
+			d.out.OK()
+			return
+		}
+		count, ok = integer(c.Args[2])
+	}
+	if !ok || count < 0 {
+		d.error(textSyntax)
+		return
+	}
+	refusals := d.commands.gate.Refusals(false)
+	refusals = refusals[:min(int64(len(refusals)), count)]
+	d.out.Array(len(refusals))
+	for _, r := range refusals {
+		reason := "command"
+		if r.What == "login" {
+			reason = "auth"
+		}
+		d.out.Map(7)
+		d.out.BulkString("count")
+		d.out.Int(1)
+		d.pair("reason", reason)
+		d.pair("context", "toplevel")
+		d.pair("object", r.What)
+		d.pair("username", r.User)
+		d.pair("age-seconds", strconv.FormatFloat(time.Since(r.At).Seconds(), 'f', 3, 64))
+		d.pair("client-info", "addr="+r.Addr+" name="+r.Door+" user="+r.User)
+	}
+}

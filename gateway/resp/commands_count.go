@@ -1,0 +1,155 @@
+package resp
+
+import (
+	"math/bits"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/meter"
+)
+
+// Every command that a client sends is counted once, with the result of its own reply: one that
+// MULTI queues has succeeded, and so has an EXEC that answers with a list. The commands of a
+// pipeline are answered together, so all of them take the time of the whole.
+
+// op is a place in opWords.
+type op uint8
+
+const (
+	opOther       op = iota // also what is refused before it is known what it does
+	opTransaction           // whose reply has those of other commands in it
+)
+
+// opWords are the operations that commands are counted as, in the words of the other doors.
+var opWords = [...]string{
+	opOther: "other", opTransaction: "transaction", "connection", "inspect",
+	"read", "write", "change", "take", "query", "read_match", "take_match", "claim", "ack", "nack", "extend",
+	"aggregate", "explain", "invoke", "spaces", "space_create", "space_describe", "space_alter", "space_drop",
+}
+
+// opOf returns what a command is counted as.
+func opOf(spec *Spec) op { return op(max(0, slices.Index(opWords[:], opWord(spec)))) }
+
+func opWord(spec *Spec) string {
+	verb := strings.TrimPrefix(spec.Name, "space.")
+	switch verb {
+	case "set", "setex", "psetex", "setnx", "getset", "mset", "msetnx", "copy":
+		return "write"
+	case "del", "unlink", "getdel":
+		return "take"
+	case "flushall", "flushdb", "take":
+		return "take_match"
+	case "read":
+		return "read_match"
+	case "keys", "scan", "randomkey", "dbsize", "count":
+		return "query"
+	case "call":
+		return "invoke"
+	case "list":
+		return "spaces"
+	case "create", "describe", "alter", "drop":
+		return "space_" + verb
+	}
+	switch {
+	case spec.Group == Spaces:
+		return verb
+	case spec.Group == Transactions:
+		return "transaction"
+	case spec.Group == Connection:
+		return "connection"
+	case spec.Group == ServerGroup, spec.Group == ClusterGroup:
+		return "inspect"
+	case spec.Flags&Write != 0:
+		return "change"
+	}
+	return "read"
+}
+
+// resultWords name results by the first word of an error reply. Any other is "invalid".
+var resultWords = map[string]string{
+	"INDETERMINATE": meter.Indeterminate, "CLUSTERDOWN": meter.Unavailable, "OOM": meter.Full, "TRYAGAIN": "locked",
+	"WRONGTYPE": "wrong_kind", "UNMET": "unmet", "OUTOFRANGE": "out_of_range", "FENCED": "fenced", "CLAIMED": "claimed",
+	"CANCELLED": "cancelled", "ARCHIVED": "archived", "CONFLICT": "conflict", "SCANREFUSED": "scan_refused",
+	"NOSPACE": "space_not_found", "REFUSED": "refused", "NOHANDLER": "unknown_handler",
+	"NOAUTH": "unauthenticated", "WRONGPASS": "unauthenticated", "NOPERM": "forbidden",
+}
+
+func resultWord(reply string) string {
+	word, rest, _ := strings.Cut(reply, " ")
+	if strings.HasPrefix(rest, grid.ErrHeldBack.Error()) {
+		return meter.Full
+	}
+	if result, ok := resultWords[word]; ok {
+		return result
+	}
+	return "invalid"
+}
+
+// meters are the counters of the operations.
+type meters [len(opWords)]*meter.Op
+
+// metersOf returns those of the member in this process. Without one nobody reads them: the
+// members count what this process asks of them.
+func metersOf(g *grid.Grid) (m meters) {
+	requests := new(meter.Requests)
+	if g.Node() != nil {
+		requests = &g.Node().Monitor().Requests
+	}
+	for i, word := range opWords {
+		m[i] = requests.Op(meter.RESP, word)
+	}
+	return m
+}
+
+// ticket stands for a command of a pipeline. The zero ticket stands for none.
+type ticket struct {
+	number uint32 // from 1
+	op     op
+}
+
+// counts are those of one pipeline, in plain integers until it is answered.
+type counts struct {
+	current    ticket // the command that an error reply would be for
+	lastFailed uint32
+	used       uint32 // a bit for each op with commands
+	of         [len(opWords)]struct{ all, failed int32 }
+}
+
+// begin makes the next command the current one.
+func (c *counts) begin() { c.current = ticket{number: c.current.number + 1} }
+
+// taken counts the current command.
+func (c *counts) taken() {
+	c.used |= 1 << c.current.op
+	c.of[c.current.op].all++
+}
+
+// deferred returns whose failure it is if a reply that is written later is an error.
+func (c *counts) deferred() ticket {
+	if c.current.op == opTransaction {
+		return ticket{}
+	}
+	return c.current
+}
+
+// fail counts an error reply, once for a command.
+func (c *counts) fail(m *meters, t ticket, reply string) {
+	if t.number == 0 || t.number == c.lastFailed {
+		return
+	}
+	c.lastFailed = t.number
+	c.of[t.op].failed++
+	m[t.op].Count(1, resultWord(reply))
+}
+
+// end adds the pipeline to the meters.
+func (c *counts) end(m *meters, took time.Duration) {
+	for used := c.used; used != 0; used &= used - 1 {
+		i := bits.TrailingZeros32(used)
+		m[i].Times.Add(int(c.of[i].all), took)
+		m[i].Count(int(c.of[i].all-c.of[i].failed), meter.OK)
+	}
+	*c = counts{}
+}

@@ -1,0 +1,62 @@
+package resp
+
+import (
+	"os"
+	"strings"
+	"testing"
+)
+
+// differences are where the answers are knowingly not those of Redis, and what the random
+// commands of TestAgainstRedis therefore avoid. The last command of each shows it.
+var differences = []struct{ page, commands string }{
+	{"Lists, sets, sorted sets, streams, scripts", "LPUSH a 1"},
+	{"cannot be queued by", "MULTI; DBSIZE"},
+	{"A watched key that was absent and is absent again", "WATCH a; SET a 1; DEL a; MULTI; EXEC"},
+	{"A key has 1 to 1024 bytes", `SET "" 1`},
+	{"so has the name of a field", `HSET a "" 1`},
+	{"A value has at most 1 MiB", "SETRANGE a 2000000 x"},
+	{"`INCR` takes an empty string for 0", `SET a ""; INCR a`},
+	{"Sums of floats have 64 bits", "SET a 0.1; INCRBYFLOAT a 0.2"},
+	{"a hash that loses its last field", "HSET a f 1; MULTI; HDEL a f; INCR a; EXEC"},
+	{"which of two errors", "HSET a f x; MULTI; HINCRBY a f 1; SET a 1; EXEC"},
+	{"Fields of a hash come in another order", "HSET a y 1 x 2; HKEYS a"},
+}
+
+// Every known difference from Redis is one, and docs/redis.md names it. With -v they are
+// printed.
+func TestDifferencesFromRedis(t *testing.T) {
+	page, err := os.ReadFile(pagePath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	redis := startRedis(t)
+	_, address := startCommands(t, CommandsConfig{})
+	last := func(address, commands string) (reply string) {
+		p := dialPeer(t, address)
+		for command := range strings.SplitSeq("FLUSHALL; "+commands, "; ") {
+			reply = p.typed(t, command)
+		}
+		return reply
+	}
+	for _, d := range differences {
+		theirs, ours := last(redis, d.commands), last(address, d.commands)
+		t.Logf("%s\n\tRedis:     %s\n\tSpacegrid: %s", d.commands, theirs, ours)
+		if theirs == ours {
+			t.Errorf("%s: there is no difference", d.commands)
+		}
+		if !strings.Contains(strings.Join(strings.Fields(string(page)), " "), d.page) {
+			t.Errorf("the page does not say %q", d.page)
+		}
+	}
+}
+
+// typed sends a command as one would type it and returns its reply.
+func (p *peer) typed(t *testing.T, command string) string {
+	t.Helper()
+	send(t, p, command+"\r\n")
+	reply, err := showReply(p.r)
+	if err != nil {
+		t.Fatalf("%s: %v", command, err)
+	}
+	return reply
+}

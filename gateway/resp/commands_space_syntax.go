@@ -1,0 +1,46 @@
+package resp
+
+import "strings"
+
+const (
+	filterSyntax = "[MATCH object] [WHERE condition [ARGS array]]"
+	ifSyntax     = "[VERSION v] [IF condition [ARGS array]]"
+	// termsSyntax are the options of a space that can be set later too.
+	termsSyntax = "[INDEX name field ...] [ORDERED name field ...] [FIELD path type]\n[CLAIMLEASE ms] [ATTEMPTS n] [DEADLETTER space] [MEMORYLIMIT bytes]"
+)
+
+// spaceSyntax has the forms of each SPACE command, as errors, COMMAND DOCS and docs/redis.md
+// show them. A newline is where the page wraps.
+var spaceSyntax = map[string][]string{
+	"space.ack":       {"space key token"},
+	"space.aggregate": {"space " + filterSyntax + " [BY path] ... [COLUMN text] ...\n[HAVING condition] [ORDER name] ... [LIMIT n] [LOCAL] [ARCHIVE]"},
+	"space.alter":     {"space " + termsSyntax + "\n[DROPINDEX name] [DROPFIELD path]"},
+	"space.call":      {"unit handler key json [ID id]"},
+	"space.change":    {"space KEY key [CREATE] " + ifSyntax + " mutation ...", "space " + filterSyntax + " [LIMIT n] [ALLOWSCAN]\nmutation ..."},
+	"space.claim":     {"space KEY key [LEASE ms] [WAIT ms]", "space " + filterSyntax + " [LIMIT n] [ALLOWSCAN]\n[LEASE ms] [WAIT ms]"},
+	"space.count":     {"space " + filterSyntax + " [ALLOWSCAN] [ARCHIVE]"},
+	"space.create":    {"space [SHAPE any|fields|bytes] [KEY field] [LEASE ms] [SCANLIMIT n] [GROUP field]\n[ROUTING field] " + termsSyntax},
+	"space.describe":  {"space"},
+	"space.drop":      {"space YES"},
+	"space.explain":   {"space " + filterSyntax + " [LIMIT n] [ALLOWSCAN]"},
+	"space.extend":    {"space key token [LEASE ms]"},
+	"space.list":      {""},
+	"space.nack":      {"space key token [DELAY ms] [UNCOUNTED]"},
+	"space.query":     {"space " + filterSyntax + " [LIMIT n] [ALLOWSCAN] [ARCHIVE]"},
+	"space.read":      {"space KEY key", "space " + filterSyntax + " [LIMIT n] [ALLOWSCAN] [WAIT ms]"},
+	"space.take":      {"space KEY key " + ifSyntax, "space KEY key WAIT ms", "space " + filterSyntax + " [LIMIT n] [ALLOWSCAN] [WAIT ms]"},
+	"space.write":     {"space [KEY key] [LEASE ms] [NX|XX] " + ifSyntax + "\nFIELDS f v [f v ...] | JSON object | VALUE bytes"},
+}
+
+// usage returns what is added to a text about a command to show its syntax. It is empty for
+// the commands of Redis, whose texts clients compare.
+func usage(name string) string {
+	var forms []string
+	for _, form := range spaceSyntax[name] {
+		forms = append(forms, strings.TrimSpace(strings.ToUpper(name)+" "+strings.ReplaceAll(form, "\n", " ")))
+	}
+	if forms == nil {
+		return ""
+	}
+	return " (usage: " + strings.Join(forms, ", or ") + ")"
+}

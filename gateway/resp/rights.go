@@ -1,0 +1,110 @@
+package resp
+
+import (
+	"strings"
+
+	"github.com/spacegrid/spacegrid/internal/access"
+)
+
+// reach says what a command's right is on.
+type reach uint8
+
+const (
+	onGrid      reach = iota
+	onKeys            // its keys, in the selected database
+	onCopy            // the destination of COPY; its source is read
+	onSomeKeys        // whichever keys of that database the user has
+	onDatabase        // all of them
+	onDatabases       // all keys of all databases
+	onSpace           // some keys of the space that its first argument names
+	onNamed           // all of that space, or that unit
+)
+
+// need is what a command takes in a closed grid. The zero need is refused.
+//
+// The guard behind the grid checks every operation. The door asks first so that a command is
+// refused as a whole, by itself in its pipeline, and when MULTI queues it.
+type need struct {
+	right access.Right
+	on    reach
+}
+
+// commandNeeds has every command once.
+var commandNeeds = map[need]string{
+	{access.Anyone, onGrid}: `auth hello quit reset`,
+	{access.LoggedIn, onGrid}: `echo ping readonly readwrite select time wait role lolwut info multi exec discard unwatch
+		client|caching client|getname client|help client|id client|info client|no-evict client|no-touch client|reply
+		client|setinfo client|setname client|tracking client|trackinginfo
+		command command|count command|docs command|getkeys command|help command|info command|list
+		cluster|help cluster|info cluster|keyslot cluster|myid cluster|nodes cluster|shards cluster|slots
+		acl|cat acl|genpass acl|help acl|whoami config|get config|help latency|help memory|help module|help module|list
+		object|help slowlog|help space.list space.describe`,
+	{access.Monitor, onGrid}: `client|list latency|histogram latency|history latency|latest slowlog|get slowlog|len`,
+	{access.Operate, onGrid}: `client|kill client|pause client|unpause config|resetstat config|set latency|reset slowlog|reset`,
+	{access.Grant, onGrid}:   `acl|deluser acl|dryrun acl|getuser acl|list acl|load acl|log acl|save acl|setuser acl|users`,
+
+	{access.Read, onKeys}: `get getrange mget strlen exists expiretime pexpiretime pttl touch ttl type watch memory|usage
+		object|encoding object|freq object|idletime object|refcount
+		hexists hget hgetall hkeys hlen hmget hrandfield hscan hstrlen hvals`,
+	{access.Take, onKeys}: `del getdel unlink`,
+	{access.Write, onKeys}: `append decr decrby getex getset incr incrby incrbyfloat mset msetnx psetex set setex setnx setrange
+		expire expireat persist pexpire pexpireat rename renamenx hdel hincrby hincrbyfloat hmset hset hsetnx`,
+	{access.Write, onCopy}:      `copy`,
+	{access.Read, onSomeKeys}:   `keys randomkey scan cluster|countkeysinslot`,
+	{access.Read, onDatabase}:   `dbsize`,
+	{access.Write, onDatabase}:  `flushdb`,
+	{access.Write, onDatabases}: `flushall`,
+
+	{access.Read, onSpace}:  `space.read space.query`,
+	{access.Take, onSpace}:  `space.take`,
+	{access.Write, onSpace}: `space.write space.change`,
+	{access.Read, onNamed}:  `space.aggregate space.count space.explain`,
+	{access.Take, onNamed}:  `space.claim space.ack space.nack space.extend`,
+	{access.Own, onNamed}:   `space.create space.alter space.drop`,
+	{access.Call, onNamed}:  `space.call`,
+}
+
+func needsByName() map[string]need {
+	needs := map[string]need{}
+	for n, names := range commandNeeds {
+		for name := range strings.FieldsSeq(names) {
+			needs[name] = n
+		}
+	}
+	return needs
+}
+
+// each asks check for all that a command needs in a database, and returns its first error.
+func (n need) each(spec *Spec, c Command, db int, check func(access.Need) error) (err error) {
+	one := access.Need{Right: n.right, For: spec.Name, Name: databaseName(db), Some: n.on == onSomeKeys || n.on == onSpace}
+	switch n.on {
+	case onGrid:
+		one.Name = ""
+	case onSpace, onNamed:
+		one.Name = string(c.Args[1])
+	case onCopy:
+		if err := check(access.Need{Right: access.Read, Name: one.Name, Key: c.Args[1], For: spec.Name}); err != nil {
+			return err
+		}
+		one.Key = c.Args[2]
+		for i := 4; i < len(c.Args); i++ {
+			if to, ok := parseDB(c.Args[i]); ok && isWord(c.Args[i-1], "DB") {
+				one.Name = databaseName(to)
+			}
+		}
+	case onKeys:
+		var few [4][]byte
+		for _, one.Key = range spec.AppendKeys(few[:0], c) {
+			if err := check(one); err != nil {
+				return err
+			}
+		}
+		return nil
+	case onDatabases:
+		for db := 0; db < Databases && err == nil; db++ {
+			err = check(access.Need{Right: n.right, Name: databaseName(db), For: spec.Name})
+		}
+		return err
+	}
+	return check(one)
+}

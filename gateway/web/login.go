@@ -1,0 +1,118 @@
+package web
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/spacegrid/spacegrid/internal/access"
+)
+
+// closeLogin ends a WebSocket whose login is refused, or has ended.
+const closeLogin closeCode = 4401
+
+// anonymous returns a request as that of nobody, if the grid is closed: without a name in its
+// context it would be the program's own.
+func (s *Server) anonymous(r *http.Request) *http.Request {
+	gate := s.grid.Gate()
+	if gate == nil {
+		return r
+	}
+	return r.WithContext(access.With(r.Context(), gate.Nobody(access.Origin{Door: door, Addr: r.RemoteAddr})))
+}
+
+// authorize returns a request as that of who has sent it, and whether the route is open to them.
+func (s *Server) authorize(rt *route, r *http.Request) (*http.Request, error) {
+	gate := s.grid.Gate()
+	if gate == nil {
+		return r, nil
+	}
+	name := rt.method + " " + rt.path
+	right := routeRights[name]
+	// A worker knows no users, and its metrics are only about itself.
+	if right == access.Anyone || rt.path == "/metrics" && s.config.Self == "" && gate.Certs() == nil {
+		return r, nil
+	}
+	if user, secret := credentialsOf(r); secret != "" {
+		who, err := gate.Login(r.Context(), user, secret, access.Origin{Door: door, Addr: r.RemoteAddr})
+		if err != nil {
+			return r, err
+		}
+		r = r.WithContext(access.With(r.Context(), who))
+	}
+	return r, access.From(r.Context()).Check(access.Need{Right: right, Name: r.PathValue("space") + r.PathValue("unit"), Some: right.IsLevel(), For: name})
+}
+
+// audit notes what an operator has changed: not all of that passes the guard.
+func (s *Server) audit(rt *route, r *http.Request, err error) {
+	if s.grid.Gate() != nil && rt.method != http.MethodGet && routeRights[rt.method+" "+rt.path] == access.Operate {
+		access.From(r.Context()).Audit(fmt.Sprintf("%s %.256s", rt.method, r.URL.Path), err)
+	}
+}
+
+var (
+	descExpiry   = prometheus.NewDesc("spacegrid_tls_expiry_seconds", "Time until the first of this member's certificates expires.", nil, nil)
+	descRefusals = prometheus.NewDesc("spacegrid_refusals_total", "Logins and requests that this member has refused for lack of a right.", nil, nil)
+)
+
+func (s *Server) collectSecurity(out chan<- prometheus.Metric) {
+	if gate := s.grid.Gate(); gate != nil && gate.Certs() != nil {
+		out <- prometheus.MustNewConstMetric(descExpiry, prometheus.GaugeValue, time.Until(gate.Certs().Status().Expires).Seconds())
+		out <- prometheus.MustNewConstMetric(descRefusals, prometheus.CounterValue, float64(gate.Refused()))
+	}
+}
+
+// credentialsOf reads the header Authorization. There are no cookies, so a foreign page has
+// nothing to borrow.
+func credentialsOf(r *http.Request) (user, secret string) {
+	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
+		return "", strings.TrimSpace(token)
+	}
+	user, secret, _ = r.BasicAuth()
+	return user, secret
+}
+
+func (s *Server) whoami(w http.ResponseWriter, r *http.Request) error {
+	answer := map[string]any{"closed": false}
+	if who := access.From(r.Context()); who != nil {
+		answer = map[string]any{"closed": true, "user": who.User(), "rules": append(access.Rules{}, who.Pass().Rules...)}
+	}
+	w.Header().Set("Cache-Control", "no-store")
+	return writeJSON(w, http.StatusOK, answer)
+}
+
+// logIn makes the connection that of the user in its hello, or else in its handshake. Until stop
+// is called, the connection ends with the login.
+func (c *socket) logIn(hello *clientFrame) (stop func(), refused *breach) {
+	gate := c.server.grid.Gate()
+	if gate == nil {
+		return func() {}, nil
+	}
+	user, secret := c.user, c.secret
+	if said := cmp.Or(hello.Token, hello.Password); said != "" {
+		user, secret = hello.User, said
+	}
+	if c.secret = ""; secret == "" {
+		return nil, breachf(closeLogin, "the grid is closed: say user and password, or token, in hello")
+	}
+	var err error
+	switch c.who, err = gate.Login(c.ctx, user, secret, access.Origin{Door: "websocket", Addr: c.remote}); {
+	case access.Refused(err):
+		return nil, breachf(closeLogin, "%v", err)
+	case err != nil:
+		return nil, breachf(closeDrain, "this member cannot check a login now: use another one")
+	}
+	_, stop = c.who.While(c.ctx, func() error {
+		if err := c.who.Ended(); err != nil {
+			c.finish(breachf(closeLogin, "%v", err))
+		} else if c.who.Pass().Err != nil {
+			c.finish(breachf(closeDrain, "this member is cut off from the others: use another one"))
+		}
+		return nil
+	})
+	return stop, nil
+}

@@ -1,0 +1,65 @@
+package web
+
+import "github.com/spacegrid/spacegrid/internal/access"
+
+// routeRights has what a route takes in a closed grid; one without a row is refused. A level is
+// that on some keys of the space in the path: which keys is for the guard behind the grid.
+var routeRights = map[string]access.Right{
+	"GET /healthz": access.Anyone, "GET /readyz": access.Anyone, "GET /openapi.json": access.Anyone,
+	"GET /v1/errors": access.Anyone, "GET /v1/errors/{code}": access.Anyone,
+	"GET /v1/ws": access.Anyone, // a page logs in with its first message
+
+	// These show what the user may see.
+	"GET /v1/whoami": access.LoggedIn, "GET /v1/spaces": access.LoggedIn, "GET /v1/spaces/{space}": access.LoggedIn,
+	"GET /v1/changes": access.LoggedIn, "POST /v1/changes": access.LoggedIn,
+	"POST /v1/spaces": access.LoggedIn, // and to own the space that its body names
+
+	"GET /metrics": access.Monitor, "GET /v1/status": access.Monitor, "GET /v1/members": access.Monitor,
+	"GET /v1/partitions": access.Monitor, "GET /v1/pump": access.Monitor, "GET /v1/sinks": access.Monitor,
+	"GET /v1/subscriptions": access.Monitor, "GET /v1/units": access.Monitor,
+	"GET /v1/overview": access.Monitor, "GET /v1/history": access.Monitor, "GET /v1/scale": access.Monitor,
+
+	"PATCH /v1/scale": access.Operate, "DELETE /v1/members/{member}": access.Operate,
+	"POST /v1/members/{member}/drain": access.Operate, "POST /v1/members/{member}/undrain": access.Operate,
+	"POST /v1/members/{member}/leave": access.Operate, "POST /v1/members/{member}/lost": access.Operate,
+	"POST /v1/partitions/{partition}/move": access.Operate, "DELETE /v1/partitions/{partition}/move": access.Operate,
+
+	"GET /v1/events":                                access.Operate,
+	"POST /v1/sinks":                                access.Operate,
+	"PATCH /v1/sinks/{sink}":                        access.Operate,
+	"DELETE /v1/sinks/{sink}":                       access.Operate,
+	"POST /v1/sinks/{sink}/resync":                  access.Operate,
+	"POST /v1/sinks/{sink}/pause":                   access.Operate,
+	"POST /v1/sinks/{sink}/resume":                  access.Operate,
+	"POST /v1/sinks/{sink}/flush":                   access.Operate,
+	"GET /v1/sinks/{sink}/letters":                  access.Operate,
+	"POST /v1/sinks/{sink}/letters/{letter}/replay": access.Operate,
+	"DELETE /v1/sinks/{sink}/letters/{letter}":      access.Operate,
+
+	"GET /v1/spaces/{space}/entries":       access.Read,
+	"GET /v1/spaces/{space}/entries/{key}": access.Read,
+	"GET /v1/spaces/{space}/page":          access.Read,
+	"POST /v1/spaces/{space}/read":         access.Read,
+	"POST /v1/spaces/{space}/query":        access.Read,
+	"POST /v1/spaces/{space}/aggregate":    access.Read,
+	"POST /v1/spaces/{space}/explain":      access.Read,
+
+	"DELETE /v1/spaces/{space}/entries":       access.Take,
+	"DELETE /v1/spaces/{space}/entries/{key}": access.Take,
+	"POST /v1/spaces/{space}/take":            access.Take,
+	"POST /v1/spaces/{space}/claim":           access.Take,
+	"POST /v1/spaces/{space}/ack":             access.Take,
+	"POST /v1/spaces/{space}/nack":            access.Take,
+	"POST /v1/spaces/{space}/extend":          access.Take,
+
+	"POST /v1/spaces/{space}/entries":        access.Write,
+	"PUT /v1/spaces/{space}/entries":         access.Write,
+	"PATCH /v1/spaces/{space}/entries":       access.Write,
+	"PUT /v1/spaces/{space}/entries/{key}":   access.Write,
+	"PATCH /v1/spaces/{space}/entries/{key}": access.Write,
+	"POST /v1/spaces/{space}/change":         access.Write,
+
+	"PATCH /v1/spaces/{space}": access.Own, "DELETE /v1/spaces/{space}": access.Own,
+
+	"POST /v1/units/{unit}/{handler}": access.Call,
+}

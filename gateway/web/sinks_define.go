@@ -1,0 +1,42 @@
+package web
+
+import (
+	"net/http"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/access"
+)
+
+// byOperator keeps a route from open grids; in closed ones its right decides. Whoever defines a
+// sink has members connect to an address and read a file of their choice, and whoever resyncs or
+// removes one harms a database outside of the grid: more than reaching this port should allow.
+func byOperator(serve func(*Server, http.ResponseWriter, *http.Request) error) func(*Server, http.ResponseWriter, *http.Request) error {
+	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
+		if access.From(r.Context()) == nil {
+			p := problem(codeDenied, "this takes an operator's login, and the grid is open")
+			p.Hint = "Use spacegrid sink and spacegrid pump, or close the grid."
+			return p
+		}
+		return serve(s, w, r)
+	}
+}
+
+func (s *Server) addSink(w http.ResponseWriter, r *http.Request) error {
+	var d grid.SinkDefinition
+	if err := readJSON(r, &d); err != nil {
+		return err
+	}
+	return sinkDone(w, s.grid.AddSink(r.Context(), d))
+}
+
+func (s *Server) alterSink(w http.ResponseWriter, r *http.Request) error {
+	var a struct {
+		Required *bool   `json:"required"`
+		Paused   *bool   `json:"paused"`
+		Config   *string `json:"config"`
+	}
+	if err := readJSON(r, &a); err != nil {
+		return err
+	}
+	return sinkDone(w, s.grid.AlterSink(r.Context(), r.PathValue("sink"), grid.SinkAlteration(a)))
+}

@@ -1,0 +1,142 @@
+package overview
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Alarm is a reason for an operator to act.
+type Alarm struct {
+	Name    string    `json:"name"`
+	Grave   bool      `json:"grave"`   // somebody has to act now
+	Where   string    `json:"where"`   // "cluster", "member m2", "group 3" or "sink shop"
+	Says    string    `json:"says"`    // what is, and what that means for the data
+	Do      string    `json:"do"`      // what to do; it leads up to the command
+	Command string    `json:"command"` // for a shell, as it stands
+	Since   time.Time `json:"since"`
+
+	after time.Duration // for how long it has to hold before it is raised
+}
+
+// Kind is one kind of alarm.
+type Kind struct {
+	Name  string // stays the same over releases: it is a label of a metric
+	Grave bool
+	For   time.Duration // how long it may last before an alert fires
+	Means string
+	// find reports where it holds in a view.
+	find func(v *View, raise func(Alarm))
+}
+
+// Kinds lists all kinds of alarms, the gravest first.
+func Kinds() []Kind {
+	const minute = time.Minute
+	return []Kind{
+		{"not-formed", true, 5 * minute, "The members have not formed a cluster", notFormed},
+		{"partitions-missing", true, minute, "No store has some partitions that the grid had", partitionsMissing},
+		{"no-leader", true, minute, "A group has no leader", noLeader},
+		{"replicas-differ", true, minute, "Replicas differ, and no majority says which is right", replicasDiffer},
+		{"sink-held-back", true, minute, "Writes are refused because a required sink is too far behind", eachSink(sinkHeldBack)},
+		{"name-used-twice", true, minute, "Two processes have the name of one member", eachMember(nameUsedTwice)},
+		{"member-unreachable", true, 2 * minute, "A member runs, but cannot be reached at its address", eachMember(memberUnreachable)},
+		{"member-away", true, 5 * minute, "A member does not answer", eachMember(memberAway)},
+		{"disk-full", true, minute, "A member's disk is nearly full", eachMember(diskFull)},
+		{"memory-high", true, 5 * minute, "A member's memory is near its limit", eachMember(memoryHigh)},
+		{"certificate-trouble", true, 15 * minute, "A certificate expires soon, or new files for it are refused", eachMember(certificateTrouble)},
+		{"sink-away", false, 5 * minute, "A sink fails", eachSink(sinkAway)},
+		{"sink-refused", false, 5 * minute, "A sink has refused changes", eachSink(sinkRefused)},
+		{"sink-paused", false, time.Hour, "Changes pile up for a paused sink", eachSink(sinkPaused)},
+		{"sink-behind", false, 10 * minute, "A sink does not keep up", eachSink(sinkBehind)},
+		{"replica-behind", false, 15 * minute, "A member's replicas are not in step", eachMember(replicaBehind)},
+		{"copies-short", false, 15 * minute, "There are fewer members than copies were asked for", copiesShort},
+		{"move-blocked", false, 2 * minute, "A member cannot take a replica", eachMember(moveBlocked)},
+		{"disk-filling", false, 15 * minute, "Less than a tenth of a member's disk is free", eachMember(diskFilling)},
+		{"disk-slow", false, 5 * minute, "A member's disk takes long to sync", eachMember(diskSlow)},
+		{"clocks-apart", false, 10 * minute, "A member's clock differs from the others'", clocksApart},
+		{"backup-old", false, time.Hour, "A member's store has not been copied in time", eachMember(backupOld)},
+		{"versions-differ", false, time.Hour, "The members run different releases", versionsDiffer},
+		{"upgrade-unfinished", false, 24 * time.Hour, "All members know a higher level than the cluster's", upgradeUnfinished},
+	}
+}
+
+// defaultAddr is where commands look for a member unless they are told.
+const defaultAddr = "127.0.0.1:7381"
+
+// command returns a command line that reaches the grid.
+func (v *View) command(args string) string { return commandAt(v.Addr, args) }
+
+func commandAt(addr, args string) string {
+	if addr != "" && addr != defaultAddr {
+		args += " --addr " + shellWord(addr)
+	}
+	return "spacegrid " + args
+}
+
+// remindOfLogin says in the advice of a closed grid that its command takes a login.
+func (v *View) remindOfLogin(a *Alarm) {
+	own := v.sampleOf(v.By)
+	if own != nil && own.Certificate != nil && !strings.Contains(a.Command, " --admin ") && !strings.Contains(a.Command, " --dir ") {
+		a.Do = strings.TrimSuffix(a.Do, ":") + " (it takes a login, or --admin):"
+	}
+}
+
+// LogInBy gives the commands of the alarms the flags by which their reader has logged in.
+func (v *View) LogInBy(flags []string) {
+	for i := range v.Alarms {
+		c := &v.Alarms[i].Command
+		if strings.Contains(*c, " --admin ") {
+			continue
+		}
+		if slices.Contains(flags, "--admin") {
+			*c, _, _ = strings.Cut(*c, " --addr ")
+		}
+		for _, word := range flags {
+			*c += " " + shellWord(word)
+		}
+	}
+}
+
+// place is what makes two alarms the same one.
+type place struct{ name, where string }
+
+// alarms remembers since when each condition holds.
+type alarms struct {
+	since  map[place]time.Time
+	raised []Alarm
+}
+
+// judge gives a view its alarms, and returns those that have begun and ended with it. An election
+// or a slow answer raises none: most conditions have to hold in all views of some seconds.
+func (s *alarms) judge(v *View) (begun, ended []Alarm) {
+	since := map[place]time.Time{}
+	v.Alarms = []Alarm{}
+	for _, k := range Kinds() {
+		k.find(v, func(a Alarm) {
+			at := place{k.Name, a.Where}
+			since[at] = cmp.Or(s.since[at], v.At)
+			a.Name, a.Grave, a.Since = k.Name, k.Grave, since[at]
+			v.remindOfLogin(&a)
+			switch {
+			case has(s.raised, at):
+			case v.At.Sub(a.Since) < a.after:
+				return
+			default:
+				begun = append(begun, a)
+			}
+			v.Alarms = append(v.Alarms, a)
+		})
+	}
+	for _, a := range s.raised {
+		if !has(v.Alarms, place{a.Name, a.Where}) {
+			ended = append(ended, a)
+		}
+	}
+	s.since, s.raised = since, v.Alarms
+	return begun, ended
+}
+
+func has(list []Alarm, at place) bool {
+	return slices.ContainsFunc(list, func(a Alarm) bool { return place{a.Name, a.Where} == at })
+}

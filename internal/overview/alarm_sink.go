@@ -1,0 +1,101 @@
+package overview
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+)
+
+// The alarms of sinks. The pumps have judged them, by limits that the operator sets; here they
+// are summed up over the members, and of a cause and its effect the cause is told.
+
+// eachSink asks of every sink whether an alarm holds; one that says nothing does not.
+func eachSink(find func(*View, *Sink) Alarm) func(*View, func(Alarm)) {
+	return func(v *View, raise func(Alarm)) {
+		for i := range v.Sinks {
+			if a := find(v, &v.Sinks[i]); a.Says != "" {
+				a.Where = "sink " + v.Sinks[i].Name
+				raise(a)
+			}
+		}
+	}
+}
+
+func (sink *Sink) has(alarm string) bool { return len(sink.alarms[alarm]) > 0 }
+
+// lacks says how far the sink is behind.
+func (sink *Sink) lacks() string {
+	return fmt.Sprintf("lacks %s, the oldest for %s", some(sink.BacklogChanges, "change"), rough(time.Duration(sink.LagMillis)*time.Millisecond))
+}
+
+func sinkHeldBack(v *View, s *Sink) Alarm {
+	if !s.has("held back") {
+		return Alarm{}
+	}
+	a := Alarm{
+		Says:    fmt.Sprintf("Writes are refused because the required sink %s %s.", s.Name, s.lacks()),
+		Do:      "Bring the sink back. Or let writes go on without it, and it gets an image when it returns:",
+		Command: v.command("sink alter " + shellWord(s.Name) + " --required=false"),
+	}
+	if s.Kind == kindStore {
+		a.Do = fmt.Sprintf("Look at the disks of %s. Then wait for the stores:", list(s.alarms["held back"]))
+		a.Command = v.command("pump flush " + shellWord(s.Name))
+	}
+	return a
+}
+
+func sinkAway(v *View, s *Sink) Alarm {
+	if !s.has("away") || s.Paused {
+		return Alarm{}
+	}
+	means := "it gets an image if they are no longer kept"
+	if s.Required {
+		means = "none is lost"
+	}
+	return Alarm{
+		Says: fmt.Sprintf("Sink %s fails on %s: %s. It lacks %s; %s.",
+			s.Name, list(s.alarms["away"]), cmp.Or(s.Trouble, "it does not answer"), some(s.BacklogChanges, "change"), means),
+		Do:      "Bring it back; it is tried again by itself. Then wait until it has caught up:",
+		Command: v.command("pump flush " + shellWord(s.Name)),
+	}
+}
+
+func sinkRefused(v *View, s *Sink) Alarm {
+	switch {
+	case s.DeadLetters > 0:
+		return Alarm{
+			Says:    fmt.Sprintf("Sink %s has refused %s for good. Later changes of the same keys wait; all others flow.", s.Name, some(s.DeadLetters, "change")),
+			Do:      "Put right what the reasons of its dead letters say. Then replay them:",
+			Command: v.command("pump dead replay " + shellWord(s.Name) + " --all"),
+		}
+	case s.has("refused") && s.Trouble != "":
+		return Alarm{
+			Says:    fmt.Sprintf("Sink %s refuses whole partitions, and gets none of their changes: %s.", s.Name, s.Trouble),
+			Do:      "Put that right. To see which partitions they are:",
+			Command: v.command("pump status " + shellWord(s.Name)),
+		}
+	}
+	return Alarm{}
+}
+
+func sinkPaused(v *View, s *Sink) Alarm {
+	if !s.Paused || !s.has("behind") {
+		return Alarm{}
+	}
+	return Alarm{
+		Says: fmt.Sprintf("Sink %s is paused and %s.", s.Name, s.lacks()),
+		Do:   "Feed it again:", Command: v.command("pump resume " + shellWord(s.Name)),
+	}
+}
+
+func sinkBehind(v *View, s *Sink) Alarm {
+	if !s.has("behind") || s.has("away") || s.Paused {
+		return Alarm{}
+	}
+	return Alarm{
+		after:   askTime, // a sink that has just come back is done in a moment
+		Says:    fmt.Sprintf("Sink %s %s.", s.Name, s.lacks()),
+		Do:      "Look for a lock or a slow disk in the sink. Then wait until it has caught up:",
+		Command: v.command("pump flush " + shellWord(s.Name)),
+	}
+}
