@@ -4,7 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spacegrid/spacegrid/grid"
 )
 
 // The parts of a comparison.
@@ -15,12 +20,15 @@ const (
 
 // CompareConfig says how Spacegrid is compared. A zero field means its default.
 type CompareConfig struct {
-	// Parts are what is compared. Default all.
+	// Parts are what is compared: some of [Parts], or "all". Default PartRESP and PartReplicated.
 	Parts []string
 	// Start says how members come to be. Default: in this process.
 	Start Start
 	// Redis is the redis-server program. Default: the one on the search path.
 	Redis string
+	// Peers is the program built from bench/peers, which measures NATS, etcd and Olric. Without
+	// it they are left out, and so is Valkey.
+	Peers string
 	// Pipelines are the depths at which RESP is measured, over Clients
 	// connections. Defaults 1, 16 and 64; 50.
 	Pipelines []int
@@ -29,7 +37,7 @@ type CompareConfig struct {
 	Members int
 	Callers []int
 	// Workload and Load hold for every cell; the share of reads, clients and
-	// pipeline are the cell's own.
+	// pipeline are the cell's own. Without Keys, each part has the number that suits it.
 	Workload Workload
 	Load     Load
 	// Runs is how often each cell is measured; the report has the median.
@@ -44,6 +52,13 @@ func (c CompareConfig) withDefaults() CompareConfig {
 	if len(c.Parts) == 0 {
 		c.Parts = []string{PartRESP, PartReplicated}
 	}
+	if slices.Contains(c.Parts, "all") {
+		c.Parts = Parts()
+	}
+	if len(c.Callers) == 0 {
+		c.Callers = []int{64, 1024}
+	}
+	orDefault(&c.Members, 3)
 	if len(c.Pipelines) == 0 {
 		c.Pipelines = []int{1, 16, 64}
 	}
@@ -56,27 +71,51 @@ func (c CompareConfig) withDefaults() CompareConfig {
 func Compare(ctx context.Context, cfg CompareConfig) (Report, error) {
 	cfg = cfg.withDefaults()
 	report := newReport("compare", cfg.Load.withDefaults().Seed)
-	for _, part := range cfg.Parts {
-		if part != PartRESP && part != PartReplicated {
-			return report, fmt.Errorf("bench: no comparison is called %q (give %q or %q)", part, PartRESP, PartReplicated)
+	for _, name := range cfg.Parts {
+		if !slices.Contains(Parts(), name) {
+			return report, fmt.Errorf("bench: no comparison is called %q (give all, or some of %s)", name, strings.Join(Parts(), ", "))
 		}
 	}
 	report.notef("clients, servers and peers share this machine")
-	if slices.Contains(cfg.Parts, PartRESP) {
-		if err := cfg.resp(ctx, &report); err != nil {
-			return report, err
-		}
-	}
-	if slices.Contains(cfg.Parts, PartReplicated) {
-		replicated := ReplicatedConfig{
-			Start: cfg.Start, Members: cfg.Members, Callers: cfg.Callers,
-			Workload: cfg.Workload, Load: cfg.Load, Runs: cfg.Runs, Progress: cfg.Progress,
-		}
-		if err := replicated.withDefaults().addTo(ctx, &report); err != nil {
-			return report, err
+	for _, part := range parts {
+		if slices.Contains(cfg.Parts, part.name) {
+			if err := part.measure(cfg, ctx, &report); err != nil {
+				return report, err
+			}
 		}
 	}
 	return report, nil
+}
+
+// plan returns how the cells are measured at some members.
+func (c CompareConfig) plan(m *members) plan {
+	return plan{runs: c.Runs, progress: c.Progress, pids: m.pids()}
+}
+
+// withMembers calls fn with n members in memory and a handle from outside.
+func (c CompareConfig) withMembers(ctx context.Context, n int, fn func(*members, *grid.Grid) error) error {
+	m, err := startMembers(ctx, c.Start, n)
+	if err != nil {
+		return err
+	}
+	g, err := m.dial(ctx)
+	if err == nil {
+		err = errors.Join(fn(m, g), g.Close())
+	}
+	return errors.Join(err, m.close())
+}
+
+// withRedis calls fn with a Redis that has further settings. If there is none it makes a note.
+func (c CompareConfig) withRedis(ctx context.Context, report *Report, settings []string, fn func(target) error) error {
+	redis, err := startRedis(ctx, c.Redis, "", settings...)
+	if errors.Is(err, ErrNoRedis) {
+		report.notef("not compared with Redis: %v", err)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(fn(redis.target()), redis.Close())
 }
 
 // resp compares one member with Redis.
@@ -99,7 +138,16 @@ func (c CompareConfig) resp(ctx context.Context, report *Report) (err error) {
 	default:
 		defer func() { err = errors.Join(err, redis.Close()) }()
 		p.pids = append(p.pids, redis.process.pid())
-		targets = append(targets, target{name: redis.Name(), dial: DialRESP(redis.Addr()), server: []int{redis.process.pid()}})
+		targets = append(targets, redis.target())
+	}
+	if c.Peers != "" {
+		valkey, missing := startRedis(ctx, "valkey-server", "", "--io-threads", strconv.Itoa(max(1, runtime.NumCPU()/2)))
+		if missing != nil {
+			report.notef("not compared with Valkey: %v", missing)
+		} else {
+			defer func() { err = errors.Join(err, valkey.Close()) }()
+			p.pids, targets = append(p.pids, valkey.process.pid()), append(targets, valkey.target())
+		}
 	}
 	report.notef("resp: %s", m.where())
 	for _, depth := range c.Pipelines {
@@ -113,10 +161,7 @@ func (c CompareConfig) resp(ctx context.Context, report *Report) (err error) {
 			if err != nil {
 				return err
 			}
-			report.Cells = append(report.Cells, cells...)
-			if len(cells) > 1 {
-				report.Ratios = append(report.Ratios, newRatio(cells[0], cells[1], respAtLeast(depth)))
-			}
+			report.compare(cells, respAtLeast(depth))
 		}
 	}
 	return nil

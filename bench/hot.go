@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strconv"
 	"sync/atomic"
 
@@ -87,7 +85,7 @@ func Hot(ctx context.Context, cfg HotConfig) (report Report, err error) {
 		return report, err
 	}
 	defer func() { err = errors.Join(err, memory.close()) }()
-	durable, err := startDurable(ctx, hotDurable)
+	durable, err := startDurable(ctx, Start{}, hotDurable)
 	if err != nil {
 		return report, err
 	}
@@ -169,33 +167,6 @@ func hotCell(ctx context.Context, p plan, name string, w Workload, l Load, at st
 	}
 	return c, nil
 }
-
-// durable are members that keep everything in a folder, which goes with them.
-type durable struct {
-	*members
-	dir string
-}
-
-func startDurable(ctx context.Context, n int) (*durable, error) {
-	plans, err := planMembers(ctx, n)
-	if err != nil {
-		return nil, err
-	}
-	dir, err := os.MkdirTemp("", "spacegrid-bench-hot-")
-	if err != nil {
-		return nil, fmt.Errorf("bench: a folder for the members: %w", err)
-	}
-	for i := range plans {
-		plans[i].Dir = filepath.Join(dir, plans[i].Name)
-	}
-	m, err := startPlanned(ctx, Start{}, plans, formTimeout)
-	if err != nil {
-		return nil, errors.Join(err, os.RemoveAll(dir))
-	}
-	return &durable{members: m, dir: dir}, nil
-}
-
-func (d *durable) close() error { return errors.Join(d.members.close(), os.RemoveAll(d.dir)) }
 
 // lot is what is bid for, bid the last one of a bidder.
 type lot struct {

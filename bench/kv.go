@@ -47,6 +47,16 @@ type target struct {
 	name   string
 	dial   Dial
 	server []int // its processes, if they are none but its own
+	// peers is the program that starts the server of this name and measures it, in place of dial.
+	peers string
+}
+
+// measure makes one run at the target.
+func (t target) measure(ctx context.Context, w Workload, l Load) (Result, error) {
+	if t.peers != "" {
+		return measurePeer(ctx, t.peers, t.name, w, l)
+	}
+	return RunMetered(ctx, w, l, t.dial, t.server)
 }
 
 // runs are those of one cell at one target.
@@ -84,7 +94,8 @@ func (p plan) cell(ctx context.Context, name string, w Workload, l Load, targets
 			load := l
 			load.Seed += uint64(turn)
 			before := readCores(p.pids)
-			r, err := runPaced(ctx, w, load, t.dial, newPacer, t.server)
+			before.ok = before.ok && t.peers == "" // its processes are not known here
+			r, err := t.measure(ctx, w, load)
 			if err != nil {
 				return nil, fmt.Errorf("%s at %s: %w", name, t.name, err)
 			}

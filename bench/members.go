@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/ports"
 )
 
 const (
@@ -112,14 +115,14 @@ func startPlanned(ctx context.Context, s Start, plans []Member, within time.Dura
 
 // planMembers gives n members their names and addresses.
 func planMembers(ctx context.Context, n int) ([]Member, error) {
-	const ports = 4 // of one member
-	addrs, err := freePorts(ctx, ports*n)
+	const each = 4 // ports of one member
+	addrs, err := ports.Free(ctx, each*n)
 	if err != nil {
 		return nil, err
 	}
 	plans := make([]Member, n)
 	for i := range plans {
-		a := addrs[ports*i:]
+		a := addrs[each*i:]
 		plans[i] = Member{
 			Name: fmt.Sprintf("member-%d", i+1), Listen: a[0], Gossip: a[1], RESP: a[2], HTTP: a[3], Expect: n,
 		}
@@ -185,6 +188,11 @@ func (m *members) dial(ctx context.Context) (*grid.Grid, error) {
 	return grid.Dial(ctx, addrs...)
 }
 
+// target returns the members as what some clients call.
+func (m *members) target(dial Dial) target {
+	return target{name: "spacegrid", dial: dial, server: m.pids()}
+}
+
 // pids returns the ids of the members' processes.
 func (m *members) pids() []int {
 	var pids []int
@@ -220,3 +228,30 @@ func (m *members) close() error {
 	}
 	return err
 }
+
+// durable are members that keep everything in a folder, which goes with them.
+type durable struct {
+	*members
+	dir string
+}
+
+func startDurable(ctx context.Context, s Start, n int) (*durable, error) {
+	plans, err := planMembers(ctx, n)
+	if err != nil {
+		return nil, err
+	}
+	dir, err := os.MkdirTemp("", "spacegrid-bench-durable-")
+	if err != nil {
+		return nil, fmt.Errorf("bench: a folder for the members: %w", err)
+	}
+	for i := range plans {
+		plans[i].Dir, plans[i].Groups = filepath.Join(dir, plans[i].Name), s.Groups
+	}
+	m, err := startPlanned(ctx, s, plans, formTimeout)
+	if err != nil {
+		return nil, errors.Join(err, os.RemoveAll(dir))
+	}
+	return &durable{members: m, dir: dir}, nil
+}
+
+func (d *durable) close() error { return errors.Join(d.members.close(), os.RemoveAll(d.dir)) }

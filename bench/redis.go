@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/ports"
 )
 
 // startTimeout bounds how long a server may take until it answers.
@@ -23,7 +25,7 @@ var ErrNoRedis = errors.New("bench: no redis-server found (install it, on Debian
 type Redis struct {
 	process *process
 	addr    string
-	version string
+	name    string
 }
 
 // StartRedis starts program, or redis-server from the search path if it is
@@ -35,12 +37,12 @@ func StartRedis(ctx context.Context, program string) (*Redis, error) {
 
 // startRedis starts one that has its dump in a folder; "" is one of its own. It may
 // still load the dump when it answers, and saves none by itself.
-func startRedis(ctx context.Context, program, folder string) (*Redis, error) {
+func startRedis(ctx context.Context, program, folder string, settings ...string) (*Redis, error) {
 	orDefault(&program, "redis-server")
 	if _, err := exec.LookPath(program); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoRedis, err)
 	}
-	addrs, err := freePorts(ctx, 1)
+	addrs, err := ports.Free(ctx, 1)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +52,7 @@ func startRedis(ctx context.Context, program, folder string) (*Redis, error) {
 	}
 	p, err := startProcess("redis", program, func(dir string) []string {
 		dir = cmp.Or(folder, dir)
-		return []string{"--port", port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--dir", dir}
+		return append([]string{"--port", port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--dir", dir}, settings...)
 	})
 	if err != nil {
 		return nil, err
@@ -88,7 +90,8 @@ func (r *Redis) ask(ctx context.Context) error {
 	if pid := field("process_id"); pid != strconv.Itoa(r.process.pid()) {
 		return fmt.Errorf("bench: another server, process %q, answers on %s (run again)", pid, r.addr)
 	}
-	r.version = field("redis_version")
+	server := cmp.Or(field("server_name"), "redis")
+	r.name = server + " " + field(server+"_version")
 	return nil
 }
 
@@ -96,7 +99,11 @@ func (r *Redis) ask(ctx context.Context) error {
 func (r *Redis) Addr() string { return r.addr }
 
 // Name returns what it is, with its version.
-func (r *Redis) Name() string { return "redis " + r.version }
+func (r *Redis) Name() string { return r.name }
+
+func (r *Redis) target() target {
+	return target{name: r.name, dial: DialRESP(r.addr), server: []int{r.process.pid()}}
+}
 
 // Close ends the server and removes its folder. It is safe to call twice.
 func (r *Redis) Close() error { return r.process.stop() }

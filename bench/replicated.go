@@ -46,7 +46,7 @@ func Replicated(ctx context.Context, cfg ReplicatedConfig) (Report, error) {
 }
 
 // addTo measures and adds to a report.
-func (c ReplicatedConfig) addTo(ctx context.Context, report *Report) (err error) {
+func (c ReplicatedConfig) addTo(ctx context.Context, report *Report, others ...target) (err error) {
 	if c.Members < 2 {
 		return fmt.Errorf("bench: %d members replicate nothing (give 2 or more)", c.Members)
 	}
@@ -78,21 +78,23 @@ func (c ReplicatedConfig) addTo(ctx context.Context, report *Report) (err error)
 		load := c.Load
 		load.Clients = callers
 		cells, err := p.cell(ctx, fmt.Sprintf("replicated-write-%d", callers), c.Workload, load,
-			target{name: "spacegrid", dial: DialGrid(g), server: m.pids()}, target{name: "primary-backup", dial: dialBackup(conn)})
+			append([]target{m.target(DialGrid(g)), {name: "primary-backup", dial: dialBackup(conn)}}, others...)...)
 		if err != nil {
 			return err
 		}
 		report.Cells = append(report.Cells, cells...)
-		report.Ratios = append(report.Ratios, newRatio(cells[0], cells[1], replicatedAtLeast(callers)))
+		report.Ratios = append(report.Ratios, newRatio(cells[0], cells[1], byCallers(callers, 0.5, 0.7)))
+		for _, other := range cells[2:] {
+			report.Ratios = append(report.Ratios, newRatio(cells[0], other, byCallers(callers, 4, 8)))
+		}
 	}
 	return nil
 }
 
-// replicatedAtLeast is the share of what is possible without consensus that is
-// to be reached with it: more where more callers share a round.
-func replicatedAtLeast(callers int) float64 {
+// byCallers chooses the ratio to reach: more where more callers share a round.
+func byCallers(callers int, few, many float64) float64 {
 	if callers < 1024 {
-		return 0.5
+		return few
 	}
-	return 0.7
+	return many
 }

@@ -24,6 +24,7 @@ type Report struct {
 	Seed    uint64    `json:"seed"`
 	Cells   []Cell    `json:"cells"`
 	Ratios  []Ratio   `json:"ratios"`
+	Limits  []Limit   `json:"limits,omitempty"`
 	// Notes say what a reader of the figures has to know, such as a peer that
 	// was not installed.
 	Notes []string `json:"notes"`
@@ -77,6 +78,34 @@ type Ratio struct {
 	// AtLeast is the ratio to reach; Met whether it was.
 	AtLeast float64 `json:"at_least"`
 	Met     bool    `json:"met"`
+}
+
+// Limit sets a figure of which less is better, such as memory or a wait, beside its bound.
+type Limit struct {
+	Name   string  `json:"name"`
+	Unit   string  `json:"unit"`
+	Ours   float64 `json:"ours"`
+	AtMost float64 `json:"at_most"`
+	Met    bool    `json:"met"`
+}
+
+// limit adds a Limit.
+func (r *Report) limit(name string, ours, atMost float64, unit string) {
+	r.Limits = append(r.Limits, Limit{Name: name, Unit: unit, Ours: ours, AtMost: atMost, Met: ours <= atMost})
+}
+
+// compare adds cells of one name, and the ratios of the first to the others.
+func (r *Report) compare(cells []Cell, atLeast float64) {
+	r.Cells = append(r.Cells, cells...)
+	for _, peer := range cells[1:] {
+		r.Ratios = append(r.Ratios, newRatio(cells[0], peer, atLeast))
+	}
+}
+
+// include adds what another report has, and hands on the error that it came with.
+func (r *Report) include(other Report, err error) error {
+	r.Cells, r.Ratios, r.Notes = append(r.Cells, other.Cells...), append(r.Ratios, other.Ratios...), append(r.Notes, other.Notes...)
+	return err
 }
 
 // newReport begins the report of a command, with the machine as it is now.
@@ -134,7 +163,7 @@ func (r Report) WriteText(w io.Writer) error {
 		fmt.Fprintln(&b)
 		r.table(&b)
 	}
-	if len(r.Ratios) > 0 {
+	if len(r.Ratios)+len(r.Limits) > 0 {
 		fmt.Fprintln(&b)
 		r.ratios(&b)
 	}
@@ -203,13 +232,13 @@ func (r Report) table(b *strings.Builder) {
 
 func (r Report) ratios(b *strings.Builder) {
 	t := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
+	verdict := map[bool]string{true: "met", false: "not met"}
 	for _, x := range r.Ratios {
-		verdict := "met"
-		if !x.Met {
-			verdict = "not met"
-		}
 		fmt.Fprintf(t, "ratio\t%s\t%s %s/s\t%s %s/s\t%.2f ×\tat least %.2f ×\t%s\n",
-			x.Name, x.Target, rateText(x.Ours), x.Peer, rateText(x.Theirs), x.Ratio, x.AtLeast, verdict)
+			x.Name, x.Target, rateText(x.Ours), x.Peer, rateText(x.Theirs), x.Ratio, x.AtLeast, verdict[x.Met])
+	}
+	for _, x := range r.Limits {
+		fmt.Fprintf(t, "limit\t%s\t\t\t%s %s\tat most %s %s\t%s\n", x.Name, rateText(x.Ours), x.Unit, rateText(x.AtMost), x.Unit, verdict[x.Met])
 	}
 	_ = t.Flush() // into memory
 }

@@ -80,6 +80,12 @@ func Run(ctx context.Context, w Workload, l Load, dial Dial) (Result, error) {
 	return runPaced(ctx, w, l, dial, newPacer, nil)
 }
 
+// RunMetered is Run at a server that consists of some processes, given by their ids. On Linux the
+// result has the processor time that they and this process used for an operation.
+func RunMetered(ctx context.Context, w Workload, l Load, dial Dial, server []int) (Result, error) {
+	return runPaced(ctx, w, l, dial, newPacer, server)
+}
+
 // runPaced is Run with a pacer of choice, and metered if the target has processes of its own.
 func runPaced(ctx context.Context, w Workload, l Load, dial Dial, newPacer func() (pacer, error), server []int) (Result, error) {
 	w, l = w.withDefaults(), l.withDefaults()

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -34,7 +35,7 @@ func (f *mutationFlag) Type() string {
 // Set adds a mutation, or a bound to the one before.
 func (f *mutationFlag) Set(text string) error {
 	if f.op == "min" || f.op == "max" {
-		if len(*f.list) == 0 || !strings.HasPrefix((*f.list)[len(*f.list)-1]["op"].(string), "add") {
+		if len(*f.list) == 0 || (*f.list)[len(*f.list)-1]["op"] != "add" {
 			return cli.Usagef("--%s belongs behind --add", f.op)
 		}
 		(*f.list)[len(*f.list)-1][f.op] = json.RawMessage(valueText(text))
@@ -47,9 +48,6 @@ func (f *mutationFlag) Set(text string) error {
 			return cli.Usagef("write path=value")
 		}
 		m["value"] = json.RawMessage(valueText(value))
-		if f.op == "add" && strings.ContainsAny(value, ".eE") {
-			m["op"] = "add_float"
-		}
 	}
 	*f.list = append(*f.list, m)
 	return nil
@@ -80,7 +78,8 @@ func (a *app) changeCommand() *cobra.Command {
 		Long: `Change an entry where it is, or those that match, and print what it has become.
 Mutations take effect in the order given, all of them or none. A path leads
 through objects and, by position, through arrays: owner.name, log.0.text. A
-value is JSON, or else text.`,
+value is JSON, or else text. Entries that match are changed partition by
+partition: after an error, those that are printed have been changed.`,
 		Example: `  spacegrid change seats A1 --add stock=-2 --min 0 --set owner.name=ada --if "not sold"
   spacegrid change jobs --where "state = 'new'" --limit 10 --set state=held`,
 		Args: cobra.RangeArgs(1, 2),
@@ -113,10 +112,14 @@ value is JSON, or else text.`,
 				}
 				return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
 					es, err := g.ChangeMatch(ctx, args[0], f, limit, parts...)
-					if err != nil {
-						return err
+					m := matches{g, args[0], &filter, limit, scan}
+					if len(es) == 0 {
+						return m.none(ctx, err)
 					}
-					return a.showEntries(es)
+					if err = errors.Join(err, a.showEntries(es)); err == nil {
+						a.noteMore(ctx, m, len(es), es)
+					}
+					return err
 				})
 			}
 			if condition.text != "" {
@@ -138,7 +141,7 @@ value is JSON, or else text.`,
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
 				changed, err := g.Change(ctx, args[0], args[1], parts...)
 				if err != nil {
-					return err
+					return absent(args[0], args[1], err)
 				}
 				return a.showEntries([]grid.Entry{changed.Value})
 			})

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -42,15 +43,19 @@ the entry is there again when the lease of the claim ends.`,
 				if len(args) == 2 {
 					one, err := g.Claim(ctx, args[0], args[1], o)
 					if err != nil {
-						return err
+						return absent(args[0], args[1], err)
 					}
 					return a.showClaims([]*grid.Claim{one})
 				}
 				claims, err := g.ClaimMatch(ctx, args[0], f, o)
-				if err != nil {
-					return err
+				m := matches{g, args[0], &filter, o.Limit, o.AllowScan}
+				if len(claims) == 0 {
+					return m.none(ctx, err)
 				}
-				return a.showClaims(claims)
+				if err = errors.Join(err, a.showClaims(claims)); err == nil {
+					a.noteMore(ctx, m, len(claims), nil)
+				}
+				return err
 			})
 		},
 	}

@@ -3,44 +3,51 @@ package main
 import (
 	"context"
 	"net"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/serve"
 	"github.com/spacegrid/spacegrid/internal/version"
 )
 
 func (a *app) devCommand() *cobra.Command {
-	var f serveFlags
+	p := serve.Process{Out: a.Err}
 	c := &cobra.Command{
 		Use:   "dev",
 		Short: "Run one member in memory, all doors open on loopback",
 		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			f.config.Expect = 1
-			if f.config.Name == "" {
-				f.config.Name = "dev"
+			p.Config.Expect = 1
+			if p.DrainDelay == nil {
+				p.DrainDelay = new(time.Duration) // there is no other member to turn to
 			}
-			if err := f.complete(); err != nil {
-				return err
+			if p.Config.Name == "" {
+				p.Config.Name = "dev"
 			}
-			return a.runMember(c.Context(), &f, func(_ context.Context, _ *grid.Grid) error {
+			p.Opened = func(_ context.Context, g *grid.Grid) error {
+				if g.Gate() != nil {
+					return nil // a closed member introduces itself
+				}
 				a.Notef("spacegrid %s  dev: data in memory, no TLS, loopback only; not for production", version.Program)
-				if f.config.RESP != "" {
-					a.Notef("  redis      redis-cli -h %s", hostPortFlags(f.config.RESP))
+				if p.Config.RESP != "" {
+					a.Notef("  redis      redis-cli -h %s", hostPortFlags(p.Config.RESP))
 				}
-				if f.config.HTTP != "" {
-					a.Notef("  http       curl http://%s/v1/spaces", f.config.HTTP)
-					a.Notef("  websocket  ws://%s/v1/ws", f.config.HTTP)
-					a.Notef("  metrics    http://%s/metrics", f.config.HTTP)
+				if p.Config.HTTP != "" {
+					a.Notef("  console    http://%s/", p.Config.HTTP)
+					a.Notef("  http       curl http://%s/v1/spaces", p.Config.HTTP)
+					a.Notef("  websocket  ws://%s/v1/ws", p.Config.HTTP)
+					a.Notef("  metrics    http://%s/metrics", p.Config.HTTP)
 				}
-				a.Notef("  watch      spacegrid watch default --addr %s", f.config.Listen)
-				a.Notef("  go         grid.Dial(ctx, %q)", f.config.Listen)
+				a.Notef("  watch      spacegrid watch default --addr %s", p.Config.Listen)
+				a.Notef("  go         grid.Dial(ctx, %q)", p.Config.Listen)
 				return nil
-			})
+			}
+			return asUsage(p.RunMember(c.Context()))
 		},
 	}
-	f.register(c)
+	p.Register(c)
 	if err := c.Flags().Set("log-level", "warn"); err != nil {
 		panic(err)
 	}

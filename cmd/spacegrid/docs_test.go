@@ -26,6 +26,9 @@ func TestChangesPage(t *testing.T) { tryPage(t, "changes.md", 3) }
 // Those of docs/http.md do.
 func TestHTTPPage(t *testing.T) { tryPage(t, "http.md", 1) }
 
+// Those of docs/entries.md do.
+func TestEntriesPage(t *testing.T) { tryPage(t, "entries.md", 3) }
+
 // Those of docs/postgres.md do, with a server.
 func TestPostgresPage(t *testing.T) {
 	tryPage(t, "postgres.md", 2, "SHOP_DSN="+postgresServer.Server(t).NewDatabase(t))

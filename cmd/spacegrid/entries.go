@@ -6,7 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
+	"strconv"
+	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -14,25 +18,43 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/declared"
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
+// shownKey is a key as it is printed: two that differ never look the same.
+type shownKey string
+
+// MarshalJSON writes a string, or for what is not UTF-8 the object that HTTP has for it.
+func (k shownKey) MarshalJSON() ([]byte, error) {
+	return msgp.AppendJSON(nil, msgp.AppendString(nil, k))
+}
+
+// String quotes a key that a terminal would not show as it is.
+func (k shownKey) String() string {
+	s := string(k)
+	if !utf8.ValidString(s) || strings.ContainsFunc(s, unicode.IsControl) {
+		return strconv.Quote(s)
+	}
+	return s
+}
+
 // entryView is an entry as JSON shows it.
 type entryView struct {
-	Key     string          `json:"key"`
+	Key     shownKey        `json:"key"`
 	Version grid.Version    `json:"version"`
 	Value   json.RawMessage `json:"value"`
 }
 
 func viewEntry(e grid.Entry) (entryView, error) {
-	v := entryView{Key: string(e.Key), Version: e.Version}
+	v := entryView{Key: shownKey(e.Key), Version: e.Version}
 	var err error
 	if e.Kind == grid.Fields {
 		v.Value, err = msgp.AppendJSON(nil, e.Value)
 		return v, err
 	}
 	if utf8.Valid(e.Value) {
-		v.Value, err = json.Marshal(string(e.Value))
+		v.Value, err = msgp.AppendJSON(nil, msgp.AppendString(nil, e.Value))
 		return v, err
 	}
 	v.Value, err = msgp.AppendJSON(nil, msgp.AppendBytes(nil, e.Value))
@@ -95,7 +117,8 @@ func (a *app) writeCommand() *cobra.Command {
 		Short: "Write an entry",
 		Long: `Write an entry. VALUE is a JSON object for a space of fields, text for one of
 bytes, and - for standard input. Without KEY the key is taken from the space's
-key field.`,
+key field, behind the {text} of its routing field if it has one. Declared fields
+are converted to their types where nothing is lost, and refused otherwise.`,
 		Example: `  spacegrid write seats '{"id":"A1","row":1}'
   spacegrid write default greeting hello`,
 		Args: cobra.RangeArgs(2, 3),
@@ -127,11 +150,11 @@ key field.`,
 				}
 				r, err := b.Result(at)
 				if err != nil {
-					return err
+					return absent(def.Name, string(op.Key), err)
 				}
 				t := &cli.Table{Header: []string{"KEY", "VERSION"}}
-				t.Add(string(op.Key), r.Version)
-				return a.Show(map[string]any{"key": string(op.Key), "version": r.Version}, t)
+				t.Add(shownKey(op.Key), r.Version)
+				return a.Show(map[string]any{"key": shownKey(op.Key), "version": r.Version}, t)
 			})
 		},
 	}
@@ -154,7 +177,8 @@ func keyFrom(def *space.Definition, value []byte, kind grid.Kind) ([]byte, error
 	if !ok {
 		return nil, cli.Usagef("the value lacks the key field %q", def.Key)
 	}
-	return grid.KeyOf(field)
+	key, err := grid.KeyOf(field)
+	return declared.Route(def, key, value), err
 }
 
 func (a *app) readCommand() *cobra.Command {
@@ -207,9 +231,17 @@ func (a *app) byKey(ctx context.Context, name string, keys []string, add func(*g
 // keyError says which key of a space an operation failed for.
 func keyError(name, key string, err error) error {
 	if errors.Is(err, grid.ErrNotFound) {
-		return &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("space %q has no entry with the key %q", name, key)}
+		return absent(name, key, err)
 	}
 	return fmt.Errorf("key %q: %w", key, err)
+}
+
+// absent says of ErrNotFound what was not found, and returns other errors as they are.
+func absent(name, key string, err error) error {
+	if errors.Is(err, grid.ErrNotFound) {
+		return &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("space %q has no entry with the key %q", name, key)}
+	}
+	return err
 }
 
 func (a *app) queryCommand() *cobra.Command {
@@ -218,6 +250,7 @@ func (a *app) queryCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "query SPACE [TEMPLATE]",
 		Short: "Print the entries that match",
+		Long:  "Print the entries that match a template, a condition or both.\n\n" + conditionHelp,
 		Example: `  spacegrid query seats '{"row":1}' --limit 10
   spacegrid query seats --where "price < 20 and section = 'A'"`,
 		Args: cobra.RangeArgs(1, 2),
@@ -231,13 +264,32 @@ func (a *app) queryCommand() *cobra.Command {
 			}
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
 				var es []grid.Entry
-				for e, err := range g.Query(ctx, args[0], f, o) {
+				ahead := o
+				if o.Limit > 0 && o.Limit < math.MaxInt {
+					ahead.Limit++ // one more tells whether there are more
+				}
+				more := false
+				for e, err := range g.Query(ctx, args[0], f, ahead) {
+					if more = o.Limit > 0 && len(es) == o.Limit; more {
+						break
+					}
 					if err != nil {
 						return err
 					}
 					es = append(es, e)
 				}
-				return a.showEntries(es)
+				if err := a.showEntries(es); err != nil {
+					return err
+				}
+				if more {
+					a.Notef("more entries match: --limit is %d, and 0 prints all", o.Limit)
+				}
+				if len(es) == 0 && !o.Local {
+					if hint := (matches{g, args[0], &filter, o.Limit, o.AllowScan}).misspelt(ctx); hint != "" {
+						a.Notef("%s", cli.Printable(hint))
+					}
+				}
+				return nil
 			})
 		},
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -114,6 +115,11 @@ func parseText(text []byte) ([]byte, error) {
 	}
 	var s string
 	err := json.Unmarshal(text, &s)
+	if err == nil && strings.ContainsRune(s, utf8.RuneError) { // so it does for half a surrogate pair
+		if _, strict := msgp.FromJSON(nil, text); errors.Is(strict, msgp.ErrJSON) {
+			return nil, strict
+		}
+	}
 	return []byte(s), err
 }
 

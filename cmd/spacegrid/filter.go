@@ -8,6 +8,17 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
+// conditionHelp is the language of conditions, in short.
+const conditionHelp = `Conditions are close to those of SQL:
+
+  price < 20 and not (section = 'A' or sold)    text stands in single quotes
+  row between 1 and 9     row in (1, 2)         owner.name is null
+  name prefix 'an'        tags contains 'vip'   price * seats <= 250
+  start >= ts '2026-12-24T09:00:00Z'            a time, with its zone
+
+Each ? is filled from --args. There and in templates a time is
+{"$time":"2026-12-24T09:00:00Z"}.`
+
 // conditionFlags are a condition and its arguments.
 type conditionFlags struct{ text, args string }
 
@@ -39,7 +50,7 @@ func (f *filterFlags) register(c *cobra.Command) {
 }
 
 func (f *filterFlags) registerWhere(c *cobra.Command) {
-	f.where.register(c, "where", "entries that meet this condition")
+	f.where.register(c, "where", "entries that meet this condition (see help query)")
 }
 
 // given reports whether the flags name entries.

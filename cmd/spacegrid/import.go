@@ -19,6 +19,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/declared"
 	"github.com/spacegrid/spacegrid/internal/msgp"
 	"github.com/spacegrid/spacegrid/internal/table"
 )
@@ -61,7 +62,7 @@ types int, float, bool, date, time, json and text that all its cells can be read
 the whole file is looked at first, of standard input the first 10,000 rows. Empty
 cells are left out, and so is n/a among numbers. Days and times become timestamps in
 UTC. The space that is created declares the columns with their types, so that a filter
-that names none of them is refused.
+that names none of them is refused. --type COLUMN=bytes reads PostgreSQL's bytea.
 
 JSON is read as lines, as one array, or as objects one behind another. A line that
 spacegrid export wrote with its key, {"$key":…,"$value":…}, becomes the entry that it
@@ -219,7 +220,7 @@ func (a *app) openInput(path string) (io.ReadCloser, int64, error) {
 
 // chooseTypes settles how the columns of a table are read: with the types that were asked
 // for, that the space declares, or that fit the cells. A file is read once for it,
-// standard input as far as the rows are kept.
+// standard input or a pipe as far as the rows are kept.
 func (a *app) chooseTypes(rows *rowReader, path string, f *importFlags, def *space.Definition, set map[string]table.Type) error {
 	if rows.table == nil {
 		if len(set) > 0 {
@@ -228,7 +229,7 @@ func (a *app) chooseTypes(rows *rowReader, path string, f *importFlags, def *spa
 		return nil
 	}
 	first := rows
-	if path != "-" {
+	if info, err := os.Stat(path); path != "-" && err == nil && info.Mode().IsRegular() {
 		in, _, err := a.openInput(path)
 		if err != nil {
 			return err
@@ -248,7 +249,7 @@ func (a *app) chooseTypes(rows *rowReader, path string, f *importFlags, def *spa
 	}
 	rows.table.Names = first.table.Names
 	survey := table.NewSurvey(first.table)
-	if err := first.look(survey, path == "-"); err != nil {
+	if err := first.look(survey, first == rows); err != nil {
 		return err
 	}
 	names := first.table.Names
@@ -311,6 +312,9 @@ func (im *importer) run(ctx context.Context) error {
 		l, err := im.rows.next()
 		if err == nil {
 			l.key, err = im.key(&l)
+		}
+		if err == nil {
+			l.value, err = im.conform(&l)
 		}
 		bad, unread := errors.AsType[*table.RowError](err)
 		switch {
@@ -396,7 +400,7 @@ func (im *importer) key(l *entryLine) ([]byte, error) {
 	}
 	if field == "" {
 		im.loose = true
-		return im.keys.key(im.rows.row), nil
+		return declared.Route(&im.def, im.keys.key(im.rows.row), l.value), nil
 	}
 	v, ok := msgp.Field(l.value, field)
 	if !ok {
@@ -406,7 +410,16 @@ func (im *importer) key(l *entryLine) ([]byte, error) {
 	if err != nil || len(key) == 0 || len(key) > space.MaxKeyBytes {
 		return nil, im.rows.bad(fmt.Errorf("field %q cannot be a key: it has 1 to %d bytes, and is a text or an integer without a point", field, space.MaxKeyBytes))
 	}
-	return key, nil
+	return declared.Route(&im.def, key, l.value), nil
+}
+
+// conform returns the value of a row as its space declares it.
+func (im *importer) conform(l *entryLine) ([]byte, error) {
+	value, err := declared.Value(&im.def, l.key, l.kind, l.value)
+	if refused, ok := errors.AsType[*space.Error](err); ok {
+		return nil, im.rows.bad(cli.Usagef("%s (%s)", refused.Detail, refused.Hint))
+	}
+	return value, err
 }
 
 // write writes the rows of the batch, into a new space if there is none.
@@ -449,6 +462,14 @@ func (im *importer) tell(a *app, err error) {
 		if x.count > 0 {
 			a.Notef("column %q: %d cells such as %q hold no value and are left out", im.rows.columns[i].Name, x.count, x.first)
 		}
+	}
+	if im.rows.values != nil {
+		for _, note := range im.rows.values.Notes() {
+			a.Notef("%s", note)
+		}
+	}
+	if im.rows.rounded != "" {
+		a.Notef("%s", im.rows.rounded)
 	}
 	if im.rows.blank > 0 {
 		a.Notef("left out: %d rows without a value", im.rows.blank)

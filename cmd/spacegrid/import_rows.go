@@ -33,6 +33,7 @@ type rowReader struct {
 	kept    []keptRow     // read to guess the types, not yet yielded
 	absent  []absentCells // of each column
 	blank   int           // rows of a table that hold no value
+	rounded string        // says which number was the first to lose digits
 }
 
 // absentCells counts the cells of a column that say that there is no value.
@@ -131,6 +132,7 @@ func (r *rowReader) next() (entryLine, error) {
 	if r.row == 1 {
 		r.list = table.ListIn(text)
 	}
+	r.noteRounded(text)
 	l, err := parseLine(text)
 	if err == nil {
 		return l, nil
@@ -141,6 +143,16 @@ func (r *rowReader) next() (entryLine, error) {
 		}
 	}
 	return l, r.bad(table.Malformed(text, err))
+}
+
+// noteRounded looks whether a number in JSON of the present row loses digits.
+func (r *rowReader) noteRounded(text []byte) {
+	if r.rounded != "" {
+		return
+	}
+	if n := table.Rounded(text); n != "" {
+		r.rounded = fmt.Sprintf("row %d: %.40s has more digits than a float keeps; it is rounded, as are others like it (in quotes it would stay as it is, as text)", r.row, n)
+	}
 }
 
 // read returns the next row of a table, also one that was kept.
@@ -168,6 +180,9 @@ func (r *rowReader) nextOfTable() (entryLine, error) {
 			v, ok, err := r.columns[i].Value(cell, row.Quoted[i])
 			if err != nil {
 				return entryLine{}, r.bad(err)
+			}
+			if r.columns[i].Type == table.JSON {
+				r.noteRounded([]byte(cell))
 			}
 			if ok {
 				fields[r.columns[i].Name] = v

@@ -84,6 +84,8 @@ func typeUnder(guess table.Type, declared predicate.Type) table.Type {
 		return cellText
 	case predicate.Time:
 		return table.Time
+	case predicate.Bytes:
+		return table.Bytes
 	case predicate.List, predicate.Map:
 		return table.JSON
 	}
@@ -101,6 +103,8 @@ func declaredType(t table.Type) predicate.Type {
 		return predicate.Bool
 	case table.Date, table.Time:
 		return predicate.Time
+	case table.Bytes:
+		return predicate.Bytes
 	case table.JSON:
 		return predicate.Any
 	}

@@ -238,7 +238,8 @@ func (l *loader) loadSpace(ctx context.Context, p *heldPart, def *space.Definiti
 		if e.Deadline != space.Never {
 			lease = max(time.Duration(e.Deadline-p.clock), 1) // 0 would be the space's default
 		}
-		b.Do(space.Op{
+		// As it was stored, also where it is older than what its space declares.
+		b.DoIn(space.PartitionOf(e.Key, l.g.Partitions()), space.Op{
 			Code: space.OpWrite, Mode: l.mode, Space: s.id, Kind: e.Kind, Lease: lease, Key: slices.Clone(e.Key), Value: slices.Clone(e.Value),
 		})
 		if size += len(e.Value); b.Len() < loadBatch && size < loadBatchBytes {

@@ -34,9 +34,9 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	root.SetIn(stdin)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
-	err := root.ExecuteContext(ctx)
+	c, err := root.ExecuteContextC(ctx)
 	if err != nil {
-		app.Report(err)
+		app.Report(c, err)
 	}
 	return cli.ExitCode(err)
 }
@@ -66,10 +66,13 @@ Try it:
 	a.Flags.Register(root)
 	root.AddCommand(
 		a.devCommand(), a.serveCommand(), demo.Command(a.App, a.member), trial.Command(a.App),
-		a.statusCommand(), a.membersCommand(), a.spacesCommand(), a.spaceCommand(),
+		a.statusCommand(), a.doctorCommand(), a.eventsCommand(), a.membersCommand(), a.spacesCommand(), a.spaceCommand(),
 		a.writeCommand(), a.readCommand(), a.takeCommand(), a.queryCommand(), a.watchCommand(),
-		a.changeCommand(), a.claimCommand(), a.ackCommand(), a.nackCommand(), a.extendCommand(), a.aggregateCommand(), a.explainCommand(),
+		a.changeCommand(), a.claimCommand(), a.ackCommand(), a.nackCommand(), a.extendCommand(), a.aggregateCommand(), a.explainCommand(), a.callCommand(),
 		a.importCommand(), a.exportCommand(), a.storeCommand(), a.pumpCommand(), a.sinkCommand(), a.writerCommand(), bench.Command(a.App), chaos.Command(a.App), a.upgradeCommand(), a.versionCommand(),
+		a.userCommand(), a.tokenCommand(), a.joinTokenCommand(), a.certCommand(),
 	)
+	root.AddCommand(a.memberCommand(), a.scaleCommand())
+	cli.ExplainArgs(root)
 	return root
 }

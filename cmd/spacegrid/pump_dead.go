@@ -274,7 +274,9 @@ func settleEach(
 			case err == nil:
 				settled, last = settled+1, id
 			case old && errors.Is(err, grid.ErrNotFound): // it went with the rest of its command
-			case errors.Is(err, grid.ErrConflict), errors.Is(err, grid.ErrNotFound):
+			case errors.Is(err, grid.ErrNotFound): // with a row that had its unique value, or by somebody else
+				settled, last = settled+1, id
+			case errors.Is(err, grid.ErrConflict):
 				kept++
 				tell(id, err)
 			default:

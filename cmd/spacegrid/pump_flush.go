@@ -59,11 +59,21 @@ func (a *app) flush(ctx context.Context, g *grid.Grid, sink string) error {
 		l := deadLetters(askAll[[]grid.SinkStatus](ctx, g, "sinks"), sink)
 		switch {
 		case l.partitions >= len(g.Router().State().Table):
+			if l.err(sink) != nil && settledMeanwhile(ctx, g, sink) {
+				return nil
+			}
 			return l.err(sink)
 		case !cli.Sleep(ctx, askAgain):
 			return fmt.Errorf("it is not known whether sink %s has refused changes: %w", sink, ctx.Err())
 		}
 	}
+}
+
+// settledMeanwhile reports whether a sink has no dead letters. It settles some by itself, and
+// members go on counting those for a few seconds.
+func settledMeanwhile(ctx context.Context, g *grid.Grid, sink string) bool {
+	letters, err := g.DeadLetters(ctx, sink, grid.DeadLetterID{}, 1)
+	return err == nil && len(letters) == 0
 }
 
 // lineOf returns the status of a sink, nil if there is none.

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sinkkinds"
 )
 
 // maxConfigBytes bounds a file of settings.
@@ -199,4 +200,12 @@ func (a *app) sinkListCommand() *cobra.Command {
 			})
 		},
 	}
+}
+
+// checkSink reports what is wrong with the settings of a sink as a mistake in the command line.
+func checkSink(kind, config string) error {
+	if err := sinkkinds.Check(kind, config); err != nil {
+		return cli.Usagef("%v", err)
+	}
+	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/overview"
 )
 
 // sinkLine is one sink over all members.
@@ -27,30 +28,10 @@ type sinkLine struct {
 	resyncing, partitions int
 }
 
-// States of a sink, from good to bad: of several members the worst one counts. Beside
-// the alarms there are two that are none: a pause, and trouble that has just begun.
-const (
-	sinkOK       = "ok"
-	sinkRetrying = "retrying"
-	sinkPaused   = "paused"
-	sinkHeldBack = "held back"
-)
+// sinkHeldBack is the state of a sink that writes wait for.
+const sinkHeldBack = "held back"
 
-var sinkStates = []string{sinkOK, "behind", "refused", sinkRetrying, sinkPaused, "away", sinkHeldBack}
-
-// stateOf says in a word how one member does with a sink. One that is paused is not
-// tried: that it was away before says nothing of now.
-func stateOf(s *grid.SinkStatus) string {
-	switch {
-	case s.State == "paused" && s.Alarm != sinkHeldBack:
-		return sinkPaused
-	case s.State == "failing":
-		return worse(sinkStates, sinkRetrying, s.Alarm)
-	}
-	return worse(sinkStates, sinkOK, s.Alarm)
-}
-
-// breakers are ordered likewise.
+// breakers go from good to bad: of several members the worst one counts.
 var breakers = []string{"closed", "half-open", "open"}
 
 func worse(order []string, a, b string) string {
@@ -87,7 +68,7 @@ func sumSinks(all []told[[]grid.SinkStatus], defs []grid.SinkDefinition) []sinkL
 	lines := make([]sinkLine, 0, len(defs))
 	for _, d := range defs {
 		l := sinkLine{
-			name: d.Name, kind: d.Kind, required: d.Required, paused: d.Paused, state: sinkStates[0], breaker: breakers[0],
+			name: d.Name, kind: d.Kind, required: d.Required, paused: d.Paused, state: "ok", breaker: breakers[0],
 			troubles: map[string][]string{},
 		}
 		fed := false
@@ -109,7 +90,7 @@ func sumSinks(all []told[[]grid.SinkStatus], defs []grid.SinkDefinition) []sinkL
 }
 
 func (l *sinkLine) add(member string, s *grid.SinkStatus) {
-	l.state, l.breaker = worse(sinkStates, l.state, stateOf(s)), worse(breakers, l.breaker, s.Breaker)
+	l.state, l.breaker = overview.WorseSinkState(l.state, overview.SinkState(s.State, s.Alarm)), worse(breakers, l.breaker, s.Breaker)
 	l.backlog += s.BacklogChanges
 	l.bytes += s.BacklogBytes
 	l.dead += s.DeadLetters

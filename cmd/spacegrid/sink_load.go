@@ -3,12 +3,12 @@ package main
 import (
 	"context"
 	"errors"
-	"os"
 	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sinkkinds"
 	"github.com/spacegrid/spacegrid/writer/postgres"
 )
 
@@ -41,7 +41,7 @@ replaces all that the sink holds, so load first whatever is still needed of it.
 			if err != nil {
 				return err
 			}
-			if err := checkSink(kindPostgres, text); err != nil {
+			if err := checkSink(sinkkinds.Postgres, text); err != nil {
 				return err
 			}
 			return a.loadPostgres(c.Context(), args[0], text, args[1:], replace)
@@ -54,15 +54,11 @@ replaces all that the sink holds, so load first whatever is still needed of it.
 }
 
 func (a *app) loadPostgres(ctx context.Context, name, config string, names []string, replace bool) (err error) {
-	s, err := parsePostgres(config)
+	cfg, err := sinkkinds.PostgresConfig(config)
 	if err != nil {
 		return err
 	}
-	cfg := s.writer()
 	cfg.Name, cfg.ReadOnly = name, true
-	if cfg.DSN, err = postgres.LoadDSN(s.DSN, os.LookupEnv); err != nil {
-		return err
-	}
 	w, err := postgres.Open(cfg)
 	if err != nil {
 		return err

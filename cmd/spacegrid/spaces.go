@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/declared"
 )
 
 // spaceView is a definition as JSON shows it.
@@ -131,7 +132,7 @@ func (a *app) spaceCreateCommand() *cobra.Command {
 		Short: "Create a space",
 		Example: `  spacegrid space create seats --key id --index section --ordered section,price
   spacegrid space create sessions --shape bytes --lease 30m
-  spacegrid space create jobs --key id --group customer --max-attempts 5 --dead-letter failed`,
+  spacegrid space create jobs --key id --group customer --routing customer --max-attempts 5 --dead-letter failed`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			def.Name, def.ClaimLease, def.MaxAttempts, def.MemoryLimit = args[0], terms.claimLease, terms.maxAttempts, int64(terms.memoryLimit)
@@ -153,6 +154,9 @@ func (a *app) spaceCreateCommand() *cobra.Command {
 					return err
 				}
 				v := viewOf(g, &made)
+				if v.Warning = declared.Scattered(&made, g.Partitions()); v.Warning != "" {
+					a.Notef("warning: %s (--routing %s)", v.Warning, made.Group)
+				}
 				t := &cli.Table{Header: []string{"NAME", "SHAPE", "KEY", "LEASE", "INDEXES"}}
 				t.Add(v.Name, v.Shape, v.Key, v.Lease, v.indexes())
 				return a.Show(v, t)
@@ -161,7 +165,7 @@ func (a *app) spaceCreateCommand() *cobra.Command {
 	}
 	c.Flags().StringVar(&shape, "shape", "fields", "any, fields or bytes")
 	c.Flags().StringVar(&def.Key, "key", "", "field that an entry's key is taken from")
-	c.Flags().StringVar(&def.Group, "group", "", "field by whose value takes and claims hand entries out in order, one at a time")
+	c.Flags().StringVar(&def.Group, "group", "", "field by whose value takes and claims hand entries out in order, one at a time; name it as --routing too")
 	c.Flags().StringVar(&def.Routing, "routing", "", "field whose text is the {tag} of every key, so that equal values lie together")
 	c.Flags().DurationVar(&def.Lease, "lease", 0, "lease of entries written without one; 0 is forever")
 	terms.register(c)
@@ -236,6 +240,7 @@ func (a *app) describe(ctx context.Context, g *grid.Grid, d *space.Definition) e
 	line("lease", v.Lease)
 	line("group", v.Group)
 	line("routing", v.Routing)
+	line("warning", v.Warning)
 	line("claim lease", v.ClaimLease)
 	if v.MaxAttempts > 0 {
 		t.Add("max attempts", v.MaxAttempts)

@@ -5,13 +5,17 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/overview"
 )
 
 // told is what one member says of itself, or why it does not.
@@ -19,6 +23,7 @@ type told[T any] struct {
 	Member string `json:"member"`
 	Error  string `json:"error,omitempty"`
 	Answer T      `json:"answer,omitzero"`
+	err    error
 }
 
 // askAll asks every member of the cluster about itself.
@@ -31,7 +36,7 @@ func askAll[T any](ctx context.Context, g *grid.Grid, what string) []told[T] {
 			id := members[i].ID
 			all[i].Member = string(id)
 			if err := ask(ctx, g, id, what, &all[i].Answer); err != nil {
-				all[i].Error = err.Error()
+				all[i].Error, all[i].err = err.Error(), err
 			}
 		})
 	}
@@ -60,6 +65,7 @@ type statusView struct {
 	Entries int    `json:"entries"`
 	Bytes   int64  `json:"bytes"`
 	Missing string `json:"missing,omitempty"`
+	Waiting string `json:"waiting,omitempty"` // why there is no cluster yet
 	Groups  []struct {
 		Group      uint32 `json:"group"`
 		Role       string `json:"role"`
@@ -79,9 +85,15 @@ func (a *app) statusCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
 		Short: "Show how the grid is: members, groups, leaders, entries",
-		Args:  cobra.NoArgs,
+		Long: `Show how the grid is, with a line for each group on each member. Group 0 agrees on
+the cluster itself and has no partitions; the others hold the entries. The grid's
+alarms follow on standard error.
+
+While there is no cluster it says what the members wait for, and waits with them
+until --timeout; spacegrid doctor does not wait.`,
+		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
+			return a.withCluster(c.Context(), func(ctx context.Context, g *grid.Grid) error {
 				if verify {
 					return a.verify(ctx, g)
 				}
@@ -95,6 +107,9 @@ func (a *app) statusCommand() *cobra.Command {
 
 func (a *app) status(ctx context.Context, g *grid.Grid) error {
 	all := askAll[statusView](ctx, g, "status")
+	for began := time.Now(); slices.ContainsFunc(all, starting) && time.Since(began) < min(startingFor, a.Flags.Timeout/2) && cli.Sleep(ctx, askAgain); {
+		all = askAll[statusView](ctx, g, "status")
+	}
 	t := &cli.Table{Header: []string{"MEMBER", "GROUP", "ROLE", "LEADER", "TERM", "APPLIED", "PARTITIONS", "STATE"}}
 	for i := range all {
 		m := &all[i]
@@ -106,6 +121,9 @@ func (a *app) status(ctx context.Context, g *grid.Grid) error {
 			a.Notef("a part of the grid does not start: %s", m.Answer.Missing)
 		}
 		for _, x := range m.Answer.Groups {
+			if x.Term == 0 {
+				x.State = cmp.Or(x.State, "starting")
+			}
 			t.Add(m.Member, x.Group, x.Role, x.Leader, x.Term, x.Applied, x.Partitions, cmp.Or(x.State, "ok"))
 			if len(x.Differing) > 0 {
 				a.Notef("the replicas of partitions %v of group %d differ, and no majority says which is right: %s serves its own; "+
@@ -113,12 +131,44 @@ func (a *app) status(ctx context.Context, g *grid.Grid) error {
 			}
 		}
 	}
+	defer a.noteAlarms(ctx, g, all)
 	return errors.Join(a.Show(all, t), silent(a, all))
+}
+
+// noteAlarms writes the grid's alarms for people, if a member that has answered knows of alarms.
+func (a *app) noteAlarms(ctx context.Context, g *grid.Grid, all []told[statusView]) {
+	var names []string
+	for i := range all {
+		if all[i].Error == "" {
+			names = append(names, all[i].Member)
+		}
+	}
+	if v := new(overview.View); askFirst(ctx, g, names, "overview", v) == nil {
+		v.LogInBy(a.Flags.Login())
+		writeAlarms(a.Err, v)
+	}
+}
+
+// startingFor is how long status waits for the groups of a cluster that has just been formed.
+const startingFor = time.Second
+
+// starting reports whether a member has a group that has never had a leader, or is yet to open any
+// but the control group.
+func starting(m told[statusView]) bool {
+	for _, x := range m.Answer.Groups {
+		if x.Term <= 1 && x.Leader == "" {
+			return true
+		}
+	}
+	return len(m.Answer.Groups) == 1 && !m.Answer.Ready
 }
 
 // silent says which members did not answer, and makes the command end with the
 // status for that.
 func silent[T any](a *app, all []told[T]) error {
+	if len(all) > 0 && access.Refused(all[0].err) {
+		return all[0].err
+	}
 	n := 0
 	for i := range all {
 		if all[i].Error != "" {
@@ -131,32 +181,4 @@ func silent[T any](a *app, all []told[T]) error {
 	}
 	a.Notef("%d of %d members do not answer: start them again, or look at their logs", n, len(all))
 	return cli.Exit(cli.ExitUnavailable)
-}
-
-func (a *app) membersCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "members",
-		Short: "List the members of the cluster",
-		Args:  cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
-				type view struct {
-					Name  string `json:"name"`
-					State string `json:"state"`
-					Voter bool   `json:"voter"`
-					Peer  string `json:"peer"`
-					RESP  string `json:"resp,omitempty"`
-					HTTP  string `json:"http,omitempty"`
-					Zone  string `json:"zone,omitempty"`
-				}
-				var views []view
-				t := &cli.Table{Header: []string{"NAME", "STATE", "VOTER", "MEMBERS", "REDIS", "HTTP", "ZONE"}}
-				for _, m := range g.Router().State().Members {
-					views = append(views, view{string(m.ID), m.State.String(), m.Voter, m.Peer, m.RESP, m.HTTP, m.Zone})
-					t.Add(m.ID, m.State, m.Voter, m.Peer, m.RESP, m.HTTP, m.Zone)
-				}
-				return a.Show(views, t)
-			})
-		},
-	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/access"
 )
 
 func (a *app) storeCommand() *cobra.Command {
@@ -79,7 +80,7 @@ because files that do not change are shared; elsewhere they are copied, for whic
 				return err
 			}
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
-				id, err := a.memberAsked(g, member)
+				id, err := a.memberAsked(ctx, g, member)
 				if err != nil {
 					return err
 				}
@@ -101,7 +102,14 @@ because files that do not change are shared; elsewhere they are copied, for whic
 
 // memberAsked returns the member of that name, or the one at the address that the
 // flags name.
-func (a *app) memberAsked(g *grid.Grid, name string) (grid.MemberID, error) {
+func (a *app) memberAsked(ctx context.Context, g *grid.Grid, name string) (grid.MemberID, error) {
+	if name == "" && a.Flags.Addrs[0] == access.ThisMember {
+		answer, err := a.Administer(ctx, access.Request{Verb: access.CertStatus})
+		if err != nil {
+			return "", err
+		}
+		name = answer.Cert.Name
+	}
 	members := g.Members()
 	for i := range members {
 		if m := &members[i]; name == string(m.ID) || name == "" && (m.Peer == a.Flags.Addrs[0] || len(members) == 1) {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
+	"github.com/spacegrid/spacegrid/internal/folder"
 	"github.com/spacegrid/spacegrid/internal/store"
 )
 
@@ -41,7 +42,7 @@ have. spacegrid store --help says what holds after such a start.`,
 			if _, err := os.Stat(from); err != nil {
 				return err
 			}
-			if err := os.MkdirAll(data, 0o700); err != nil {
+			if err := folder.MakePrivate(nil, data); err != nil {
 				return err
 			}
 			v, err := store.Restore(c.Context(), from, filepath.Join(data, "store"), partitionsOfAccount)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -58,15 +59,19 @@ func (a *app) takeCommand() *cobra.Command {
 				if len(keys) > 0 {
 					e, err := g.Take(ctx, args[0], keys[0], o)
 					if err != nil {
-						return err
+						return absent(args[0], keys[0], err)
 					}
 					return a.showEntries([]grid.Entry{e})
 				}
 				es, err := g.TakeMatch(ctx, args[0], f, o)
-				if err != nil {
-					return err
+				m := matches{g, args[0], &filter, o.Limit, o.AllowScan}
+				if len(es) == 0 {
+					return m.none(ctx, err)
 				}
-				return a.showEntries(es)
+				if err = errors.Join(err, a.showEntries(es)); err == nil {
+					a.noteMore(ctx, m, len(es), nil)
+				}
+				return err
 			})
 		},
 	}

@@ -19,7 +19,7 @@ type eventView struct {
 	Space     string          `json:"space,omitempty"`
 	Partition uint16          `json:"partition"`
 	Seq       uint64          `json:"seq,omitempty"`
-	Key       string          `json:"key,omitempty"`
+	Key       shownKey        `json:"key,omitempty"`
 	Cause     string          `json:"cause,omitempty"`
 	Value     json.RawMessage `json:"value,omitempty"`
 	Before    json.RawMessage `json:"before,omitempty"`
@@ -139,7 +139,7 @@ func (a *app) printEvents(ctx context.Context, w *grid.Watcher, f *watchFlags) e
 }
 
 func (a *app) printEvent(e grid.Event, at grid.Cursor) error {
-	v := eventView{Op: eventWords[e.Kind], Space: e.Space, Partition: uint16(e.Partition), Seq: uint64(e.Seq), Key: string(e.Entry.Key), Cause: e.Cause}
+	v := eventView{Op: eventWords[e.Kind], Space: e.Space, Partition: uint16(e.Partition), Seq: uint64(e.Seq), Key: shownKey(e.Entry.Key), Cause: e.Cause}
 	if e.Entry.Key != nil && e.Kind != grid.Removed && e.Kind != grid.Claimed {
 		entry, err := viewEntry(e.Entry)
 		if err != nil {
@@ -158,7 +158,7 @@ func (a *app) printEvent(e grid.Event, at grid.Cursor) error {
 		v.Cursor = at
 		return a.JSON(v)
 	}
-	key := v.Key
+	key := v.Key.String()
 	if v.Space != "" {
 		key = v.Space + "/" + key
 	}

@@ -11,13 +11,14 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/datapump/remote"
+	"github.com/spacegrid/spacegrid/internal/folder"
+	"github.com/spacegrid/spacegrid/internal/serve"
+	"github.com/spacegrid/spacegrid/internal/sinkkinds"
 	"github.com/spacegrid/spacegrid/internal/store"
 	"github.com/spacegrid/spacegrid/writer"
 )
 
 const (
-	// defaultWriter is beside the ports of a member.
-	defaultWriter = "127.0.0.1:7390"
 	// writerStoreDir is where the store lies in a writer's folder, as in a member's.
 	writerStoreDir = "store"
 )
@@ -27,6 +28,8 @@ type writerFlags struct {
 	dir, listen string
 	insecure    bool
 	logLevel    string
+	joining     serve.Joining
+	closed      bool
 }
 
 func (a *app) writerCommand() *cobra.Command {
@@ -41,17 +44,21 @@ missed, or an image if that is no longer kept.`,
 		Example: `  spacegrid writer --dir data/archive
   spacegrid sink add archive --kind writer --config 'address: 127.0.0.1:7390' --space orders`,
 		Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			if err := checkExposure(f.listen, f.insecure); err != nil {
-				return err
+		RunE: func(c *cobra.Command, _ []string) (err error) {
+			if f.closed, err = f.joining.Closed(f.dir, f.insecure); err != nil {
+				return asUsage(err)
+			}
+			if err := serve.CheckExposure(f.listen, f.insecure || f.closed, "start it with a token from spacegrid join-token --for writer"); err != nil {
+				return asUsage(err)
 			}
 			return a.runWriter(c.Context(), &f)
 		},
 	}
 	p := c.Flags()
 	p.StringVar(&f.dir, "dir", "", "data folder")
-	p.StringVar(&f.listen, "listen", defaultWriter, "address for the members")
-	p.BoolVar(&f.insecure, "insecure", false, "listen beyond loopback though there is no TLS and there are no users")
+	p.StringVar(&f.listen, "listen", sinkkinds.DefaultWriter, "address for the members")
+	f.joining.Register(p)
+	p.BoolVar(&f.insecure, "insecure", false, "listen beyond loopback without TLS, for an open grid")
 	p.StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")
 	_ = c.MarkFlagRequired("dir") // fails for unknown flags only
 	return c
@@ -59,15 +66,15 @@ missed, or an image if that is no longer kept.`,
 
 // runWriter runs a writer until ctx ends. What it does then is finished first.
 func (a *app) runWriter(ctx context.Context, f *writerFlags) (err error) {
-	outliveReaders()
-	log, err := a.logger(f.logLevel)
+	serve.OutliveReaders()
+	log, err := serve.Logger(a.Err, f.logLevel)
 	if err != nil {
-		return err
+		return asUsage(err)
 	}
 	if err := checkWriterFolder(f.dir); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(f.dir, 0o700); err != nil {
+	if err := folder.MakePrivate(nil, f.dir); err != nil {
 		return fmt.Errorf("data folder: %w", err)
 	}
 	s, err := store.OpenAnew(store.Config{Dir: filepath.Join(f.dir, writerStoreDir), Logger: log, OnFatal: func(err error) {
@@ -79,12 +86,17 @@ func (a *app) runWriter(ctx context.Context, f *writerFlags) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
-	l, err := listen(f.listen, "writer", "--listen")
+	l, err := serve.Listen(f.listen, "writer", "--listen")
 	if err != nil {
 		return err
 	}
+	port, stop, err := f.closePort(ctx, l, log)
+	if err != nil {
+		return errors.Join(err, l.Close())
+	}
+	defer stop()
 	owner := &writerOwner{store: s}
-	server, err := remote.Serve(l, remote.ServerConfig{Logger: log, Sink: func(g remote.Greeting) (remote.FullSink, error) {
+	server, err := remote.Serve(port, remote.ServerConfig{Logger: log, Sink: func(g remote.Greeting) (remote.FullSink, error) {
 		return writer.NewShared(s, log, g.Content), owner.admit(g)
 	}})
 	if err != nil {

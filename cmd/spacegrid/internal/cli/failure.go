@@ -7,10 +7,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/spacegrid/spacegrid/gateway/form"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
 // Exit statuses. They are part of the interface: scripts branch on them.
@@ -19,6 +23,7 @@ const (
 	ExitError         = 1
 	ExitUsage         = 2
 	ExitNotFound      = 3
+	ExitDenied        = 4
 	ExitConflict      = 5
 	ExitUnavailable   = 6
 	ExitIndeterminate = 7
@@ -57,6 +62,8 @@ func ExitCode(err error) int {
 		return ExitUsage
 	case errors.Is(err, grid.ErrIndeterminate):
 		return ExitIndeterminate
+	case access.Refused(err), rejected(err):
+		return ExitDenied
 	case errors.Is(err, grid.ErrNotFound), errors.Is(err, grid.ErrNoSpace), errors.Is(err, grid.ErrNoSink):
 		return ExitNotFound
 	case errors.Is(err, grid.ErrConflict), errors.Is(err, grid.ErrExists), errors.Is(err, cluster.ErrSpaceConflict), errors.Is(err, grid.ErrSinkConflict),
@@ -83,8 +90,8 @@ func misused(err error) bool {
 	})
 }
 
-// Report writes an error the way people can act on it.
-func (a *App) Report(err error) {
+// Report writes the error of a command the way people can act on it.
+func (a *App) Report(c *cobra.Command, err error) {
 	if _, quiet := errors.AsType[*QuietError](err); quiet {
 		return
 	}
@@ -103,7 +110,11 @@ func (a *App) Report(err error) {
 	switch {
 	case hint != "":
 	case ExitCode(err) == ExitUsage:
-		hint = "spacegrid help shows how it is used"
+		hint = helpFor(c) + " shows how it is used"
+	case rejected(err):
+		hint = "a closed grid takes --ca with --token-file, or with --user and --password-file; beside a member, --admin DIR"
+	case errors.As(err, new(*wire.WrongPortError)):
+		hint = "name it with --addr or " + AddrVariable
 	case errors.Is(err, grid.ErrUnavailable):
 		hint = "is a member running at this address? start one with: spacegrid dev"
 	}

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"github.com/spf13/cobra"
 )
 
 // TestReport: an error is one line, whatever it is made of, and control bytes in it do not
@@ -17,7 +19,7 @@ func TestReport(t *testing.T) {
 		"foreign bytes":  {errors.New("key \x1b[2J"), "error: key \ufffd[2J\n"},
 	} {
 		var out strings.Builder
-		(&App{Err: &out}).Report(x.err)
+		(&App{Err: &out}).Report(&cobra.Command{Use: "spacegrid"}, x.err)
 		if out.String() != x.want {
 			t.Errorf("%s: %q, want %q", name, out.String(), x.want)
 		}

@@ -2,12 +2,16 @@ package cli
 
 import (
 	"context"
+	"net"
+	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/serve"
 )
 
 // Addresses at which a member listens unless it is told otherwise: for Redis clients,
@@ -17,11 +21,18 @@ const (
 	DefaultPeer = "127.0.0.1:7381"
 )
 
+// AddrVariable is the environment variable that stands in for --addr.
+const AddrVariable = "SPACEGRID_ADDR"
+
 // Flags are those of every subcommand.
 type Flags struct {
 	Addrs   []string      // of members, for remote clients
 	Output  string        // OutputTable or OutputJSON
 	Timeout time.Duration // of one command
+
+	given *pflag.FlagSet
+	login serve.Credentials
+	admin string // the data folder whose socket is used
 }
 
 // What Flags.Output may be.
@@ -33,26 +44,54 @@ const (
 // Register gives the flags to the root command, which checks them before any subcommand runs.
 func (f *Flags) Register(root *cobra.Command) {
 	p := root.PersistentFlags()
-	p.StringSliceVar(&f.Addrs, "addr", []string{DefaultPeer}, "peer address of a member, or several")
+	p.StringSliceVar(&f.Addrs, "addr", []string{DefaultPeer}, "peer address of a member, or several; also from $"+AddrVariable)
 	p.StringVarP(&f.Output, "output", "o", OutputTable, "table or json")
 	p.DurationVar(&f.Timeout, "timeout", 30*time.Second, "how long a command may take")
+	f.given = p
+	f.login.Register(p)
+	p.StringVar(&f.admin, "admin", "", "data folder of a closed member on this machine: all rights, without a login; also from $"+adminVariable)
 	root.PersistentPreRunE = func(*cobra.Command, []string) error {
+		if addrs := strings.Fields(strings.ReplaceAll(os.Getenv(AddrVariable), ",", " ")); len(addrs) > 0 && !p.Changed("addr") {
+			f.Addrs = addrs
+		}
 		if f.Output != OutputTable && f.Output != OutputJSON {
 			return Usagef("unknown output %q: table or json", f.Output)
 		}
 		if f.Timeout <= 0 {
 			return Usagef("the timeout must be positive")
 		}
-		return nil
+		return f.completeAdmin(p.Changed("addr"))
 	}
+}
+
+// Login returns the flags by which another command line logs in as this one has. None is a secret.
+func (f *Flags) Login() (words []string) {
+	if f.admin != "" {
+		return []string{"--admin", f.admin}
+	}
+	for _, name := range []string{"ca", "user", "password-file", "token-file"} {
+		if f.given.Changed(name) {
+			words = append(words, "--"+name, f.given.Lookup(name).Value.String())
+		}
+	}
+	return words
 }
 
 // Dial connects to the grid that the flags name. It blocks until a member answers, the
 // timeout is over, or every address has refused connections for ten seconds.
 func (a *App) Dial(ctx context.Context) (*grid.Grid, error) {
+	for _, addr := range a.Flags.Addrs {
+		if _, _, err := net.SplitHostPort(addr); err == nil && !strings.Contains(addr, "/") {
+			return a.dial(ctx)
+		}
+	}
+	return nil, Usagef("the address of a member is HOST:PORT, such as %s, not %q", DefaultPeer, strings.Join(a.Flags.Addrs, ","))
+}
+
+func (a *App) dial(ctx context.Context) (*grid.Grid, error) {
 	dialCtx, cancel := context.WithTimeout(ctx, a.Flags.Timeout)
 	defer cancel()
-	dial, err := wire.TCPDialer("")
+	dial, err := a.Dialer()
 	if err != nil {
 		return nil, err
 	}

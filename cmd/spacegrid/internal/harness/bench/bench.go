@@ -3,6 +3,7 @@ package bench
 import (
 	"errors"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -41,7 +42,7 @@ func Command(a *cli.App) *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
-	c.AddCommand(kvCommand(a), embeddedCommand(a), replicatedCommand(a), takesCommand(a), pumpCommand(a), coldStartCommand(a), failoverCommand(a), hotCommand(a), compareCommand(a))
+	c.AddCommand(kvCommand(a), embeddedCommand(a), replicatedCommand(a), takesCommand(a), pumpCommand(a), coldStartCommand(a), failoverCommand(a), hotCommand(a), compareCommand(a), growthCommand(a))
 	return c
 }
 
@@ -114,6 +115,7 @@ func replicatedCommand(a *cli.App) *cobra.Command {
 func compareCommand(a *cli.App) *cobra.Command {
 	var f flags
 	var cfg bench.CompareConfig
+	var groups int
 	c := &cobra.Command{
 		Use:   "compare",
 		Short: "Measure beside the peers, and print the ratios",
@@ -124,12 +126,16 @@ func compareCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			cfg.Workload, cfg.Load, cfg.Runs, cfg.Progress = f.workload, f.load, f.runs, progress(a)
+			cfg.Start.Groups = groups
 			report, err := bench.Compare(c.Context(), cfg)
 			return errors.Join(showReport(a, &report), err)
 		},
 	}
 	f.register(c)
-	c.Flags().StringSliceVar(&cfg.Parts, "parts", nil, "what is compared: resp, replicated (default both)")
+	c.Flags().StringSliceVar(&cfg.Parts, "only", nil, "what is compared: all, or some of "+strings.Join(bench.Parts(), ", ")+" (default resp,replicated)")
+	c.Flags().StringSliceVar(&cfg.Parts, "parts", nil, "the same as --only, such as resp, replicated (default both)")
+	c.Flags().StringVar(&cfg.Peers, "peers", "", "the program of bench/peers, built; without it NATS, etcd, Olric and Valkey are left out")
+	c.Flags().IntVar(&groups, "groups", 0, "groups that agree on writes (default: one for each member)")
 	return c
 }
 
@@ -140,7 +146,7 @@ func progress(a *cli.App) func(line string) {
 
 // showReport prints what was measured, also if not all of it was.
 func showReport(a *cli.App, r *bench.Report) error {
-	if len(r.Cells) == 0 {
+	if len(r.Cells)+len(r.Limits) == 0 {
 		return nil
 	}
 	if a.Flags.Output == cli.OutputJSON {

@@ -43,6 +43,7 @@ broken or if runs prove nothing.`,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	c.AddCommand(listCommand(a), runCommand(a), matrixCommand(a), replayCommand(a), probeCommand(a), soakCommand(a), damageCommand(a), upgradeCommand(a))
+	c.AddCommand(elasticCommand(a), trappedCommand(a))
 	return c
 }
 

@@ -1,0 +1,66 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/msgp"
+)
+
+func (a *app) callCommand() *cobra.Command {
+	var id string
+	c := &cobra.Command{
+		Use:   "call UNIT HANDLER KEY JSON",
+		Short: "Call a handler of a processing unit and print its response",
+		Long: `Call a handler of a processing unit, beside the data of a key, and print its
+response as JSON. A refusal ends with status 5, an unknown handler with 3.`,
+		Example: `  spacegrid call tickets sell A1 '{"id":"A1","buyer":"ann"}' --id order-17`,
+		Args:    cobra.ExactArgs(4),
+		RunE: func(c *cobra.Command, args []string) error {
+			request, err := msgp.FromJSON(nil, []byte(args[3]))
+			if err != nil {
+				return cli.Usagef("the request is no JSON that the grid can hold: %v", err)
+			}
+			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
+				if c.Flags().Changed("id") {
+					return a.showResponse(g.CallOnce(ctx, id, args[0], args[1], []byte(args[2]), request))
+				}
+				return a.showResponse(g.Call(ctx, args[0], args[1], []byte(args[2]), request))
+			})
+		},
+	}
+	c.Flags().StringVar(&id, "id", "", "id of the request: a repeat has no effect and gets the first answer")
+	return c
+}
+
+func (a *app) showResponse(response []byte, err error) error {
+	refusal, refused := errors.AsType[*grid.HandlerError](err)
+	switch {
+	case refused && a.Flags.Output == cli.OutputJSON:
+		if err := a.JSON(map[string]string{"refusal": refusal.Code, "message": refusal.Message}); err != nil {
+			return err
+		}
+		return cli.Exit(cli.ExitConflict)
+	case refused:
+		a.Notef("refused: %s", cli.Printable(refusal.Message))
+		return cli.Exit(cli.ExitConflict)
+	case errors.Is(err, grid.ErrUnknownHandler):
+		a.Notef("error: %v", err)
+		return cli.Exit(cli.ExitNotFound)
+	case err != nil:
+		return err
+	}
+	text := []byte("null")
+	if len(response) > 0 {
+		if text, err = msgp.AppendJSON(nil, response); err != nil {
+			return fmt.Errorf("the call has taken effect, but its response has no JSON: %w", err)
+		}
+	}
+	_, err = fmt.Fprintf(a.Out, "%s\n", text)
+	return err
+}

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/processingunit"
+)
+
+// call prints the response, and tells scripts by its status what else has happened.
+func TestCall(t *testing.T) {
+	t.Parallel()
+	g, err := grid.Open(t.Context(), grid.Config{Partitions: 4, Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer g.Close()
+	u := processingunit.New("shop")
+	processingunit.Handle(u, "add", func(_ context.Context, tx *grid.Txn, n int) (any, error) {
+		e, err := tx.Change(grid.DefaultSpace, tx.Key(), grid.OrCreate(), grid.Add("n", n).Max(5))
+		if err != nil {
+			return nil, processingunit.Refusal("full")
+		}
+		sum, _ := e.Field("n")
+		return sum, nil
+	})
+	if err := u.Deploy(t.Context(), g); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		args, says string
+		status     int
+	}{
+		{"add k 2 --id a", "2\n", 0}, {"add k 2 --id a", "2\n", 0}, {"add k 2", "4\n", 0},
+		{"add k 2", "refused: full", 5}, {"add k 2 -o json", `"refusal":"full"`, 5},
+		{"add k {", "no JSON", 2}, {"add k 1 --id=", "0 bytes", 2}, {"other k 1", "no such unit or handler", 3},
+	} {
+		var out strings.Builder
+		status := run(t.Context(), strings.Fields("--addr "+g.Node().Addr()+" call shop "+c.args), nil, &out, &out)
+		if status != c.status || !strings.Contains(out.String(), c.says) {
+			t.Errorf("%s: status %d: %s", c.args, status, &out)
+		}
+	}
+}

@@ -1,0 +1,139 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
+	"github.com/spacegrid/spacegrid/internal/overview"
+)
+
+// reachTime is how long doctor tries to connect to an address.
+const reachTime = 2 * time.Second
+
+// finding is the result of one check of doctor.
+type finding struct {
+	Check  string `json:"check"`
+	Result string `json:"result"`
+	Says   string `json:"says"`
+}
+
+// The results of a check.
+const (
+	foundOK      = "ok"
+	foundWarning = "warning"
+	foundGrave   = "grave"
+)
+
+func (a *app) doctorCommand() *cobra.Command {
+	var dir string
+	var portBase int
+	c := &cobra.Command{
+		Use:   "doctor",
+		Short: "List everything that is wrong with the grid, or with this machine, and what to do",
+		Long: `Doctor lists the alarms of the grid, each with what to do, and tries whether the
+addresses that members tell their clients can be reached from here. It answers before
+there is a cluster, too.
+
+With --dir or --port-base it looks at this machine instead and needs no member: room
+and sync time of the folder, the limit of open files, and whether the ports are free.
+
+It ends with 1 if anything is grave, and with 6 if no member answers.`,
+		Example: "  spacegrid doctor\n  spacegrid doctor --dir /var/lib/spacegrid --port-base 7379",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if portBase < 0 || portBase > 65535-3 {
+				return cli.Usagef("--port-base %d is out of range", portBase)
+			}
+			v := &overview.View{Alarms: []overview.Alarm{}}
+			if dir != "" || portBase != 0 {
+				return a.diagnose(v, checkMachine(c.Context(), dir, portBase))
+			}
+			if err := a.inquire(c.Context(), "overview", v); err != nil {
+				return err
+			}
+			v.LogInBy(a.Flags.Login())
+			return a.diagnose(v, []finding{checkCluster(v), checkAddresses(c.Context(), v), checkAlarms(v)})
+		},
+	}
+	c.Flags().StringVar(&dir, "dir", "", "data folder to check, or where one is going to be")
+	c.Flags().IntVar(&portBase, "port-base", 0, "first of four ports that should be free")
+	return c
+}
+
+func (a *app) diagnose(v *overview.View, found []finding) error {
+	t := &cli.Table{Header: []string{"CHECK", "RESULT", "FOUND"}}
+	for _, f := range found {
+		t.Add(f.Check, f.Result, f.Says)
+	}
+	if err := a.Show(map[string]any{"checks": found, "alarms": v.Alarms}, t); err != nil {
+		return err
+	}
+	if a.Flags.Output == cli.OutputTable {
+		writeAlarms(a.Out, v)
+	}
+	if slices.ContainsFunc(found, func(f finding) bool { return f.Result == foundGrave }) {
+		return cli.Exit(cli.ExitError)
+	}
+	return nil
+}
+
+func checkCluster(v *overview.View) finding {
+	if !v.Formed {
+		return finding{"cluster", foundGrave, "not formed: " + v.Waiting}
+	}
+	ready, result := len(v.Members), foundOK
+	for _, m := range v.Members {
+		if m.State != "ready" {
+			ready, result = ready-1, foundWarning
+		}
+	}
+	return finding{"cluster", result, fmt.Sprintf("%d of %d members are ready, says %s", ready, len(v.Members), v.By)}
+}
+
+func checkAlarms(v *overview.View) finding {
+	if len(v.Alarms) == 0 {
+		return finding{"alarms", foundOK, "none"}
+	}
+	f := finding{"alarms", foundWarning, fmt.Sprintf("%d raised", len(v.Alarms))}
+	if v.Alarms[0].Grave {
+		f.Result = foundGrave
+	}
+	return f
+}
+
+// checkAddresses connects to every port of the members that run: they may well reach each other
+// where clients do not reach them.
+func checkAddresses(ctx context.Context, v *overview.View) finding {
+	var mu sync.Mutex
+	var trying sync.WaitGroup
+	var failed []string
+	for _, m := range v.Members {
+		for _, addr := range []string{m.Peer, m.RESP, m.HTTP} {
+			if addr == "" || m.Error != "" {
+				continue
+			}
+			trying.Go(func() {
+				if conn, err := (&net.Dialer{Timeout: reachTime}).DialContext(ctx, "tcp", addr); err == nil {
+					conn.Close()
+					return
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				failed = append(failed, m.Name+" at "+addr)
+			})
+		}
+	}
+	if trying.Wait(); len(failed) == 0 {
+		return finding{"addresses", foundOK, "the members that answer can be reached from here"}
+	}
+	slices.Sort(failed)
+	return finding{"addresses", foundWarning, "clients here cannot reach " + strings.Join(failed, ", ") + ": look at the firewall and at --advertise"}
+}

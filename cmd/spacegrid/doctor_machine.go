@@ -1,0 +1,123 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/folder"
+	"github.com/spacegrid/spacegrid/internal/overview"
+)
+
+const (
+	// enoughFiles has room for the connections that one door takes, and for the files of a store.
+	enoughFiles = 16384
+	// syncTries is how many syncs are timed.
+	syncTries = 8
+)
+
+// checkMachine looks at what a member needs of this machine. dir and portBase may be zero.
+func checkMachine(ctx context.Context, dir string, portBase int) []finding {
+	found := []finding{checkOpenFiles()}
+	if dir != "" {
+		dir = nearestExisting(dir)
+		found = append(found, checkRoom(dir), checkSync(dir))
+	}
+	if portBase != 0 {
+		found = append(found, checkPorts(ctx, portBase))
+	}
+	return found
+}
+
+func checkOpenFiles() finding {
+	var limit syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
+		return finding{"open files", foundWarning, "the limit is unknown: " + err.Error()}
+	}
+	if limit.Cur < enoughFiles {
+		return finding{"open files", foundWarning, fmt.Sprintf("%d at most, and each client takes one: raise it to %d (ulimit -n, LimitNOFILE)", limit.Cur, enoughFiles)}
+	}
+	return finding{"open files", foundOK, fmt.Sprintf("%d at most", limit.Cur)}
+}
+
+// nearestExisting returns a folder, or the one in which it would be made.
+func nearestExisting(dir string) string {
+	for {
+		if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || filepath.Dir(dir) == dir {
+			return dir
+		}
+		dir = filepath.Dir(dir)
+	}
+}
+
+func checkRoom(dir string) finding {
+	var d overview.Disk
+	d.Free, d.Total = folder.Room(nil, dir)
+	says := fmt.Sprintf("%s of %s are free in %s", sizeText(d.Free), sizeText(d.Total), dir)
+	switch {
+	case d.Total == 0:
+		return finding{"room", foundWarning, "the file system of " + dir + " does not say"}
+	case d.Full():
+		return finding{"room", foundGrave, says + ": a member ends when a write fails"}
+	case d.Filling():
+		return finding{"room", foundWarning, says + ": keep a tenth free"}
+	}
+	return finding{"room", foundOK, says}
+}
+
+func checkSync(dir string) finding {
+	took, err := timeSync(dir)
+	says := fmt.Sprintf("%s for a write to reach the disk", took.Round(10*time.Microsecond))
+	switch {
+	case err != nil:
+		return finding{"sync", foundGrave, "this user cannot write there: " + err.Error()}
+	case took >= overview.SlowSync:
+		return finding{"sync", foundWarning, says + ": every write of a client waits as long"}
+	}
+	return finding{"sync", foundOK, says}
+}
+
+// timeSync returns the mean time of appending a block to a file in dir and syncing it.
+func timeSync(dir string) (time.Duration, error) {
+	f, err := os.CreateTemp(dir, ".doctor-")
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	err = os.Remove(f.Name()) // nothing is left, however this ends
+	began := time.Now()
+	for i := 0; i < syncTries && err == nil; i++ {
+		if _, err = f.Write(make([]byte, 4096)); err == nil {
+			err = f.Sync()
+		}
+	}
+	return time.Since(began) / syncTries, err
+}
+
+func checkPorts(ctx context.Context, base int) finding {
+	var lc net.ListenConfig
+	var taken error
+	try := func(l io.Closer, err error) {
+		if err == nil {
+			l.Close()
+		} else if taken == nil {
+			taken = err
+		}
+	}
+	at := func(i int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(base+i)) }
+	for i := range 4 {
+		try(lc.Listen(ctx, "tcp", at(i)))
+	}
+	if try(lc.ListenPacket(ctx, "udp", at(3))); taken != nil {
+		return finding{"ports", foundGrave, taken.Error() + ": stop what runs there, or choose another --port-base"}
+	}
+	return finding{"ports", foundOK, fmt.Sprintf("%d to %d are free on loopback", base, base+3)}
+}

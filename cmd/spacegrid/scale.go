@@ -1,0 +1,193 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/manage"
+	"github.com/spacegrid/spacegrid/internal/scale"
+)
+
+// scaleEvery is how often a command that waits looks at the cluster.
+const scaleEvery = 250 * time.Millisecond
+
+func (a *app) scaleCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "scale",
+		Short: "See and steer how groups and partitions follow the members",
+		Example: `  spacegrid scale plan
+  spacegrid scale wait 10m
+  spacegrid scale set --lost-after 30m --copy-rate 200MiB`,
+	}
+	c.AddCommand(
+		a.scaleView("status", "Show the groups, the copies under way, and what they wait for", a.showScale),
+		a.scaleView("plan", "Show what the cluster is going to do", a.showPlan),
+		a.scaleSetCommand(),
+		&cobra.Command{
+			Use: "wait DURATION", Short: "Wait until nobody is away and nothing is under way or planned", Args: cobra.ExactArgs(1),
+			RunE: func(c *cobra.Command, args []string) error {
+				limit, err := time.ParseDuration(args[0])
+				if err != nil || limit <= 0 {
+					return cli.Usagef("%q is no time to wait for: write 90s or 10m", args[0])
+				}
+				return a.manage(c, func(_ context.Context, g *grid.Grid) error {
+					return a.awaitScale(c.Context(), g, limit, func(s *scale.Status) bool { return s.Settled })
+				})
+			},
+		},
+		&cobra.Command{
+			Use: "move PARTITION GROUP", Short: "Begin to move a partition to another group", Args: cobra.ExactArgs(2),
+			RunE: func(c *cobra.Command, args []string) error {
+				group, err := strconv.Atoi(args[1])
+				if err != nil {
+					return cli.Usagef("%q is no number of a group", args[1])
+				}
+				return a.manage(c, func(ctx context.Context, g *grid.Grid) error { return manage.Move(ctx, g, args[0], group) })
+			},
+		},
+		&cobra.Command{
+			Use: "cancel PARTITION", Short: "Give up the move of a partition", Args: cobra.ExactArgs(1),
+			RunE: func(c *cobra.Command, args []string) error {
+				return a.manage(c, func(ctx context.Context, g *grid.Grid) error { return manage.Cancel(ctx, g, args[0]) })
+			},
+		},
+	)
+	return c
+}
+
+// manage is WithGrid for a command that ends with the status of a conflict if the cluster refuses.
+func (a *app) manage(c *cobra.Command, do func(context.Context, *grid.Grid) error) error {
+	err := a.WithGrid(c.Context(), do)
+	if manage.Refused(err) {
+		a.Report(c, err)
+		return cli.Exit(cli.ExitConflict)
+	}
+	return err
+}
+
+func (a *app) scaleView(use, short string, show func(*scale.Status) error) *cobra.Command {
+	return &cobra.Command{
+		Use: use, Short: short, Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
+				s, err := manage.Status(ctx, g)
+				if err == nil {
+					err = show(s)
+				}
+				if err == nil && a.Flags.Output != cli.OutputJSON {
+					a.noteAll(s.Notes)
+				}
+				return err
+			})
+		},
+	}
+}
+
+func (a *app) noteAll(lines []string) {
+	for _, line := range lines {
+		a.Notef("%s", cli.Printable(line))
+	}
+}
+
+func (a *app) showScale(s *scale.Status) error {
+	t := &cli.Table{Header: []string{"GROUP", "LEADER", "VOTERS", "PARTITIONS", "SIZE", "COMMANDS/S"}}
+	for _, g := range s.Groups {
+		t.Add(g.Group, cmp.Or(g.Leader, "-"), commaList(g.Voters), g.Partitions, humanize.IBytes(uint64(g.Bytes)), int(g.Commands))
+	}
+	if err := a.Show(s, t); err != nil || a.Flags.Output == cli.OutputJSON {
+		return err
+	}
+	x := &s.Settings
+	a.Notef("groups %s, moves %s, lost-after %s, grow-after %s, shrink-after %s, copy-rate %s",
+		x.Groups, x.Moves, x.LostAfter, x.GrowAfter, x.ShrinkAfter, humanize.IBytes(uint64(x.CopyRate)))
+	a.noteAll(copyLines(s))
+	if len(s.Plan) > 0 {
+		a.Notef("more is planned: spacegrid scale plan")
+	}
+	return nil
+}
+
+// copyLines says how far each copy is.
+func copyLines(s *scale.Status) (lines []string) {
+	for _, c := range s.Copies {
+		line := fmt.Sprintf("group %d to member %s", c.Group, c.Member)
+		if c.Partition != nil {
+			line = fmt.Sprintf("partition %d from group %d to %d", *c.Partition, c.From, c.Group)
+		}
+		line += fmt.Sprintf(": %s of %s, %s/s, %v left", humanize.IBytes(uint64(c.Done)), humanize.IBytes(uint64(c.Total)),
+			humanize.IBytes(uint64(c.Rate)), time.Duration(c.Left)*time.Second)
+		if c.Waits != "" {
+			line += "; " + c.Waits
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+func (a *app) showPlan(s *scale.Status) error {
+	if len(s.Plan) == 0 && a.Flags.Output != cli.OutputJSON {
+		a.Notef("nothing is planned")
+		return nil
+	}
+	t := &cli.Table{Header: []string{"STEP", "COPIES"}}
+	for _, step := range s.Plan {
+		t.Add(step.What, humanize.IBytes(uint64(step.Bytes)))
+	}
+	return a.Show(s.Plan, t)
+}
+
+func (a *app) scaleSetCommand() *cobra.Command {
+	var s scale.Settings
+	c := &cobra.Command{
+		Use: "set", Short: "Change how the whole cluster follows its members", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if s == (scale.Settings{}) {
+				return cli.Usagef("say what to set; spacegrid scale status shows the settings")
+			}
+			return a.manage(c, func(ctx context.Context, g *grid.Grid) error { return manage.Set(ctx, g, s) })
+		},
+	}
+	p := c.Flags()
+	p.StringVar(&s.Groups, "groups", "", "how many groups there are to be, or auto: one for each member")
+	p.StringVar(&s.Moves, "moves", "", "auto, or manual: groups and partitions stay unless you move them")
+	p.StringVar(&s.LostAfter, "lost-after", "", "how long a member may be away before its copies are made anew, or never")
+	p.StringVar(&s.GrowAfter, "grow-after", "", "how long there must have been more members before groups are added")
+	p.StringVar(&s.ShrinkAfter, "shrink-after", "", "how long there must have been fewer members before groups are retired")
+	p.Var((*cli.ByteSize)(&s.CopyRate), "copy-rate", "what a member receives of copies in a second, such as 64MiB")
+	p.Lookup("copy-rate").DefValue = ""
+	return c
+}
+
+// awaitScale looks at the cluster until done says so, and tells what changes meanwhile.
+func (a *app) awaitScale(ctx context.Context, g *grid.Grid, limit time.Duration, done func(*scale.Status) bool) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	var told []string
+	for last := time.Now(); ; {
+		s, err := manage.Status(ctx, g)
+		if err == nil && done(s) {
+			return nil
+		}
+		if time.Since(last) >= time.Second && ctx.Err() == nil {
+			lines := []string{fmt.Sprint(err)}
+			if err == nil {
+				lines = append(copyLines(s), s.Notes...)
+			}
+			a.noteAll(slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return slices.Contains(told, line) }))
+			told, last = lines, time.Now()
+		}
+		if !backoff.Pause(ctx, scaleEvery) {
+			return fmt.Errorf("not done yet; the cluster goes on with it (spacegrid scale status): %w", ctx.Err())
+		}
+	}
+}

@@ -1,0 +1,75 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"sync"
+
+	"github.com/spf13/cobra"
+
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
+	"github.com/spacegrid/spacegrid/grid"
+)
+
+func (a *app) membersCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "members",
+		Short: "List the members of the cluster",
+		Long: `List the members of the cluster. STATE is a member's place in the cluster, which it
+keeps while it is away. GOSSIP says whether it runs, as the others see it: they
+notice a member that died within some seconds.`,
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error { return a.WithGrid(c.Context(), a.members) },
+	}
+}
+
+func (a *app) members(ctx context.Context, g *grid.Grid) error {
+	type view struct {
+		Name   string `json:"name"`
+		State  string `json:"state"`
+		Voter  bool   `json:"voter"`
+		Peer   string `json:"peer"`
+		RESP   string `json:"resp,omitempty"`
+		HTTP   string `json:"http,omitempty"`
+		Zone   string `json:"zone,omitempty"`
+		Gossip string `json:"gossip"`
+	}
+	var views []view
+	heard := gossipOf(ctx, g)
+	t := &cli.Table{Header: []string{"NAME", "STATE", "VOTER", "MEMBERS", "REDIS", "HTTP", "ZONE", "GOSSIP"}}
+	for _, m := range g.Router().State().Members {
+		gossip := cmp.Or(heard[string(m.ID)], "unknown")
+		views = append(views, view{string(m.ID), m.State.String(), m.Voter, m.Peer, m.RESP, m.HTTP, m.Zone, gossip})
+		t.Add(m.ID, m.State, m.Voter, m.Peer, m.RESP, m.HTTP, m.Zone, gossip)
+	}
+	return a.Show(views, t)
+}
+
+// gossipOf returns what the member that answers first has heard of each, by name.
+func gossipOf(ctx context.Context, g *grid.Grid) map[string]string {
+	ctx, cancel := context.WithTimeout(ctx, askLate)
+	defer cancel()
+	heard := map[string]string{}
+	var first sync.Once
+	var asking sync.WaitGroup
+	for _, m := range g.Router().State().Members {
+		asking.Go(func() {
+			var all []struct {
+				Name   string `json:"member"`
+				Gossip string `json:"gossip"`
+			}
+			if ask(ctx, g, m.ID, "members", &all) != nil {
+				return
+			}
+			first.Do(func() {
+				cancel()
+				for _, x := range all {
+					heard[x.Name] = x.Gossip
+				}
+				heard[string(m.ID)] = "alive" // also one that does not gossip
+			})
+		})
+	}
+	asking.Wait()
+	return heard
+}

@@ -1,0 +1,48 @@
+package main
+
+import (
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
+	"github.com/spacegrid/spacegrid/internal/access"
+)
+
+func (a *app) tokenCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use: "token", Short: "Make and remove the tokens with which applications log in",
+		Long: `A token has the rights of its user. A user may have several, so that one can be
+replaced without a gap: add the next, hand it out, remove the old one.`,
+	}
+	q := access.Request{Verb: access.AddToken}
+	add := &cobra.Command{Use: "add USER", Short: "Print a new token", Args: cobra.ExactArgs(1), RunE: func(c *cobra.Command, args []string) error {
+		q.Name = args[0]
+		return a.administer(c.Context(), q)
+	}}
+	add.Flags().DurationVar(&q.Life, "expires", 0, "how long it holds (default: until it is removed)")
+	add.Flags().StringVar(&q.Note, "note", "", "what it is for")
+	c.AddCommand(add,
+		&cobra.Command{Use: "list", Short: "List the tokens by their ids", Args: cobra.NoArgs, RunE: a.listTokens},
+		&cobra.Command{Use: "remove ID", Short: "Remove a token; its logins end", Args: cobra.ExactArgs(1), RunE: func(c *cobra.Command, args []string) error {
+			return a.administer(c.Context(), access.Request{Verb: access.RemoveToken, Name: args[0]})
+		}},
+	)
+	return c
+}
+
+func (a *app) listTokens(c *cobra.Command, _ []string) error {
+	answer, err := a.Administer(c.Context(), access.Request{Verb: access.List})
+	if err != nil {
+		return err
+	}
+	t := cli.Table{Header: []string{"ID", "USER", "CREATED", "BY", "EXPIRES", "NOTE"}}
+	for _, x := range answer.Tokens {
+		expires := "never"
+		if !x.Expires.IsZero() {
+			expires = x.Expires.Format(time.RFC3339)
+		}
+		t.Add(x.ID, x.User, x.Created.Format(time.RFC3339), x.By, expires, x.Note)
+	}
+	return a.Show(append([]access.Token{}, answer.Tokens...), &t)
+}
