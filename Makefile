@@ -2,12 +2,14 @@
 # CI runs `make ci` and nothing else: what is green here is green there.
 
 # Everything but the race detector is compiled in one way, the one of the released program,
-# and so only once.
+# and so only once. The linters do all that go vet does, so the tests leave it out.
 GO                 ?= go
 export CGO_ENABLED ?= 0
-export GOFLAGS     := -trimpath $(filter-out -trimpath,$(shell $(GO) env GOFLAGS))
+export GOFLAGS     := -trimpath -vet=off $(filter-out -trimpath -vet=off,$(shell $(GO) env GOFLAGS))
 
-LINT     := $(GO) tool -modfile=tools/go.mod golangci-lint
+# Compiler and linters are quicker for collecting less. Tests keep the collector's defaults.
+ROOMY    := GOGC=400 GOMEMLIMIT=6GiB
+LINT     := $(ROOMY) $(GO) tool -modfile=tools/go.mod golangci-lint
 COMMAND  := $(GO) run ./cmd/spacegrid
 
 FUZZTIME   ?= 10s# for each fuzz target
@@ -21,14 +23,14 @@ DATA       ?=# a file for queries and cities
 ARGS       ?=# handed on by trial, takes, claims, demo and bench
 
 .DEFAULT_GOAL := help
-.PHONY: help build install test race model sim bugs fuzz lint fmt format vet verify rules readme trial takes claims queries cities archive
+.PHONY: help build install test race race-build model sim bugs fuzz lint fmt format vet verify rules readme trial takes claims queries cities archive
 .PHONY: chaos chaos-smoke power damage pump-faults soak upgrade upgrade-smoke mixed failover demo bench ci clean
 
 help: ## list the tasks
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: ## compile everything, and bin/spacegrid, without cgo
-	$(GO) build ./...
+	$(ROOMY) $(GO) build ./...
 	mkdir -p bin && $(GO) build -o bin/ ./cmd/...
 
 install: ## put spacegrid into GOBIN
@@ -40,15 +42,38 @@ test: ## run every test
 # In the first of these packages nothing runs beside anything else, and the others try the
 # program in processes of its own, which are not raced, or measure it.
 UNRACED := /(lint|surface|released|msgp|check|bugs|table|predicate|aggregate|pairtree|fault|lab|pumpfaults|bench)$$
+RACE    := -race -gcflags=all=-dwarf=false
+RACED    = $$($(GO) list ./... | grep -vE '$(UNRACED)')
+
+race-build:
+	CGO_ENABLED=1 $(ROOMY) $(GO) list -export -test -f '{{""}}' $(RACE) $(RACED)
 
 race: ## run the tests under the race detector, but those that take long
-	CGO_ENABLED=1 $(GO) test -race -short -timeout 20m $$($(GO) list ./... | grep -vE '$(UNRACED)')
+	@GO=$(GO) .ci/race '$(RACE) -short -timeout 20m' $(RACED)
 
 model: ## compare a partition with its model for TIME or ten million operations, from SEED
 	$(GO) test -C grid/space -count=1 -timeout 0 -run '^TestModelForLong$$' -model.time=$(TIME) -model.seed=$(SEED)
 
 sim: ## run whole clusters in memory, with faults, for TIME from SEED on
 	$(GO) test ./internal/sim -count=1 -timeout 0 -v -run '^TestClustersForLong$$' -sim.time=$(TIME) -sim.seed=$(SEED)
+
+.PHONY: security security-faults security-cost security-clients
+security: ## every request to a closed grid against every kind of user
+	@scripts/security
+
+security-faults: ## intruders, beside the first release; certificates and rights changed while leaders are killed
+	@scripts/security faults
+
+security-cost: ## what guard and TLS cost, and what wrong passwords cost others
+	@scripts/security cost
+
+security-clients: ## Redis clients of four languages, a browser and Go log in over TLS
+	@scripts/security clients
+
+.PHONY: redis-diff
+redis-diff: ## compare random commands with redis-server, and print the known differences
+	$(GO) test ./gateway/resp -count=1 -run '^TestAgainstRedis$$' -redis.seeds=300
+	$(GO) test ./gateway/resp -count=1 -run '^TestDifferencesFromRedis$$' -v
 
 bugs: ## break the product in every known way and demand that a test notices
 	$(GO) test ./internal/chaos/bugs -count=1 -timeout 0 -v -run '^TestBugsAreCaught$$' -bugs.catch $(ARGS)
@@ -58,6 +83,9 @@ fuzz: ## fuzz every target for FUZZTIME, all of them for FUZZBUDGET seconds at m
 
 lint: ## run the linters that tools/go.mod pins
 	$(LINT) run ./...
+	@# What other modules can import is promised, whether or not anything here calls it.
+	@out=$$($(GO) tool -modfile=tools/go.mod deadcode -test -filter "^$$($(GO) list -m)/(cmd|(.*/)?internal)/" ./...) && \
+		if [ -n "$$out" ]; then echo "$$out"; exit 1; fi
 
 format: ## rewrite the Go files in their standard form
 	$(LINT) fmt ./...
@@ -98,6 +126,16 @@ cities: ## compare the cities of DATA (cities.jsonl.gz) in PostgreSQL with the g
 	@[ -f "$(DATA)" ] || { echo "give a file: make cities DATA=/path/to/cities.jsonl.gz"; exit 1; }
 	SPACEGRID_CITIES_DATA="$$(realpath "$(DATA)")" $(GO) test -count=1 -v -run TestCitiesInPostgreSQLEqualTheGrid ./cmd/spacegrid
 
+.PHONY: tickets mistakes auction
+tickets: ## the ticket shop under load, restarts and kills; receipts, bank, grid and PostgreSQL must agree
+	$(GO) test ./examples/tickets -count=1 -v -run '^TestUnderLoad$$' -load 30s $(ARGS)
+
+mistakes: ## the ticket shop with three mistakes, which its check must find
+	$(GO) test ./examples/tickets -count=1 -v -run '^TestMistakesAreFound$$' -load 20s $(ARGS)
+
+auction: ## the auction under load, restarts and kills; receipts, grid and PostgreSQL must agree
+	$(GO) test ./examples/auction -count=1 -v -run '^TestUnderLoad$$' -load 30s -peak 500 $(ARGS)
+
 chaos-smoke: bin/chaos ## real processes under each family of faults, once (5 minutes)
 	bin/chaos chaos matrix --smoke --rounds 1 --under 8s
 
@@ -125,6 +163,22 @@ upgrade-smoke: bin/chaos ## the same in one drawn order, from each release (one 
 	@programs=$$(scripts/released) && for from in $$programs; do \
 		bin/chaos chaos upgrade --from $$from --under 1s --orders 1 $(ARGS) || exit 1; done
 
+.PHONY: elastic elastic-faults elastic-throughput sim-moves
+elastic: bin/chaos ## from 3 members to 5, 4 and 3 under load, with 1 GiB in the grid
+	bin/chaos chaos elastic grow --bytes 1GiB $(ARGS)
+
+elastic-faults: bin/chaos ## losses, restarts, kills at each step of a move, clients of each release; ARGS='--quiet 10m'
+	@for scene in loss restarts strikes; do bin/chaos chaos elastic $$scene $(ARGS) || exit 1; done
+	@programs=$$(scripts/released) && for from in $$programs; do \
+		bin/chaos chaos elastic released --from $$from $(ARGS) || exit 1; done
+
+elastic-throughput: bin/chaos ## writes with 3 to 6 members, each with a processor quota of its own
+	bin/chaos chaos elastic throughput $(ARGS)
+
+sim-moves: ## in memory: moves under all faults for TIME, then 20 crashes of each leader at each step
+	$(GO) test ./internal/sim -count=1 -timeout 0 -v -run '^TestMovesUnderFaults$$' -sim.time=$(TIME) -sim.seed=$(SEED)
+	$(GO) test ./internal/sim -count=1 -timeout 0 -v -run '^TestCrashesAtEachStep$$' -sim.strikes=20 -sim.seed=$(SEED)
+
 mixed: bin/chaos ## the demo and the trial with members of each release beside those of this build
 	@programs=$$(scripts/released) && for from in $$programs; do \
 		bin/chaos demo --released $$from && BROKEN=0 scripts/trial --released $$from $(ARGS) || exit 1; done
@@ -132,6 +186,44 @@ mixed: bin/chaos ## the demo and the trial with members of each release beside t
 failover: bin/chaos ## how long clients cannot write after a member is killed, frozen or cut off, beside Redis and Olric
 	cd bench/failover/olricd && $(GO) build -o ../../../bin/olricd .
 	bin/chaos bench failover --olricd bin/olricd $(ARGS)
+
+.PHONY: compare
+compare: bin/chaos ## every comparison, with NATS, etcd, Olric and Valkey where they are installed
+	$(GO) build -C bench/peers -o ../../bin/peers .
+	bin/chaos bench compare --peers bin/peers $(or $(ARGS),--only all)
+
+# What operators see, tried with real processes: see internal/chaos/drills.
+BROWSER_TOOLS := internal/chaos/drills/browser/node_modules
+drill = mkdir -p bin; rm -f bin/$@.json; $(GO) test -C internal/chaos/drills -count=1 -timeout 0 -v -run '^$(1)$$' -drills -result $(CURDIR)/bin/$@.json $(2) $(ARGS); \
+	status=$$?; cat bin/$@.json; exit $$status
+
+.PHONY: alarms alarms-calm counts console console-shots console-cost console-large alerts
+alarms: ## bring every alarm about, follow its advice, and see it go
+	@$(call drill,TestAlarms,-released "$$(scripts/released 3d75f7a)")
+
+alarms-calm: ## load and a rolling restart for TIME, without a false alarm (needs Prometheus)
+	@$(call drill,TestCalm,-calm $(TIME))
+
+counts: ## compare what clients of every port count with the metrics
+	@$(call drill,TestCounts)
+
+console: $(BROWSER_TOOLS) ## use the console in a browser (needs Node and Chromium)
+	@$(call drill,TestConsole)
+
+console-shots: $(BROWSER_TOOLS) ## put pictures of every page into bin/shots
+	@rm -rf bin/shots; $(call drill,TestConsoleShots,-shots $(CURDIR)/bin/shots)
+
+console-cost: ## measure throughput with and without twenty pages and two scrapers
+	@$(call drill,TestCostOfLooking)
+
+console-large: ## time what the console asks for with 5 million entries in a space
+	@$(call drill,TestLargeSpace)
+
+alerts: ## try the alert rules and the dashboard (needs Prometheus)
+	@$(call drill,TestAlerts)
+
+$(BROWSER_TOOLS): $(dir $(BROWSER_TOOLS))package.json
+	cd $(dir $@) && npm install --no-package-lock --no-audit --no-fund --ignore-scripts && touch node_modules
 
 # Built anew each time: go knows best what has changed.
 .PHONY: bin/chaos

@@ -232,7 +232,7 @@ func (u *upgrade) underLoad(ctx context.Context) error {
 	clients.Go(func() { u.users.work(loading, names) })
 	err := u.phases(ctx)
 	if err == nil {
-		err = u.settle(ctx)
+		err = u.finishUpgrade(ctx)
 	}
 	stop()
 	clients.Wait()

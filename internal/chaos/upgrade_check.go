@@ -59,6 +59,9 @@ var early = []struct {
 		return err
 	}},
 	{"a space with a numbered field", earlyKeys, func(ctx context.Context, g *grid.Grid, n int) error {
+		if g.Router().State().Level >= space.LevelFields {
+			return errors.New("chaos: not asked: the released members have agreed on numbered fields")
+		}
 		_, err := g.CreateSpace(ctx, space.Definition{Name: fmt.Sprintf("chaos-field-%d", n), Extra: []byte{1, 0}})
 		return err
 	}},
@@ -198,9 +201,9 @@ func (u *upgrade) mended(ctx context.Context) error {
 // finished.
 const finishTries = 60
 
-// settle ends the upgrade as an operator does, under load: with the commands that the program
+// finishUpgrade ends the upgrade as an operator does, under load: with the commands that the program
 // names, until it names none. A program without them has nothing to finish.
-func (u *upgrade) settle(ctx context.Context) error {
+func (u *upgrade) finishUpgrade(ctx context.Context) error {
 	u.result.Finish = nothingWord
 	for range finishTries {
 		out, code, err := u.users.run(ctx, current, u.lab.Addrs(), "upgrade", "status")

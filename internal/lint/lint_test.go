@@ -97,7 +97,7 @@ func TestEveryRuleIsProved(t *testing.T) {
 // Every row of the layer table that names a part of this module keeps the parts
 // acyclic: if one layer may import another, the other may not import it back.
 func TestLayersHaveNoCycle(t *testing.T) {
-	parts := []string{"grid", "grid/space", "grid/replica", "grid/cluster", "grid/gossip", "internal/msgp", "internal/store",
+	parts := []string{"grid", "grid/space", "grid/replica", "grid/cluster", "internal/msgp", "internal/store",
 		"datapump", "writer", "reader", "processingunit", "gateway/resp", "gateway/web", "bench", "cmd/spacegrid"}
 	may := func(from, to string) bool {
 		for _, row := range layers {

@@ -83,14 +83,21 @@ var layers = []layer{
 	// The whole-cluster simulator and the fault injector drive the real parts.
 	{pkg: "internal/sim/...", may: []string{"grid/...", "datapump/...", "writer/...", "reader/...", "processingunit/...", "gateway/...", "internal/..."}},
 	{pkg: "internal/chaos/...", may: []string{"grid/...", "datapump/...", "writer/...", "reader/...", "processingunit/...", "gateway/...", "internal/..."}},
+	// A member as a process, for cmd and for the programs of users.
+	{pkg: "internal/serve", may: []string{"grid", "grid/cluster", "datapump", "gateway/...", "internal/..."}},
+	{pkg: "internal/access/accesstest", may: []string{"grid", "grid/space", "internal/..."}},
+	{pkg: "internal/manage", may: []string{"grid", "grid/space", "grid/cluster", "internal/scale"}},
+	{pkg: "internal/sinkkinds", may: []string{"grid", "datapump/...", "writer/postgres"}},
 	{pkg: "internal/...", may: []string{"grid/space/...", "internal/..."}},
 
 	// The cluster, from the inside out. The root wires the parts together, and
 	// with them the pump, writer and reader of the embedded default; no part
 	// knows the root. Handlers reach the grid through a seam that it declares.
 	{pkg: "grid/replica/...", may: []string{"grid/space/...", "internal/..."}},
-	{pkg: "grid/gossip/...", may: []string{"grid/space/...", "internal/..."}},
-	{pkg: "grid/cluster/...", may: []string{"grid/space/...", "grid/replica/...", "grid/gossip/...", "internal/..."}},
+	{pkg: "grid/cluster/internal/control", may: []string{"grid/space/...", "grid/cluster/internal/codec"}, stdOnly: true},
+	{pkg: "grid/cluster/internal/...", may: []string{"grid/space/...", "grid/cluster/internal/...", "internal/..."}},
+	{pkg: "grid/cluster/...", may: []string{"grid/space/...", "grid/replica/...", "internal/..."}},
+	{pkg: "grid/gridtest", may: []string{"grid/...", "processingunit", "internal/..."}},
 	{pkg: "grid/...", may: []string{"grid/...", "datapump/...", "writer/...", "reader/...", "internal/..."}},
 
 	// The outward flow and the way back know entries and changes, not clusters.
@@ -102,13 +109,17 @@ var layers = []layer{
 
 	// What serves people and programs stands on the grid's public face.
 	{pkg: "processingunit/...", may: []string{"grid", "grid/space/...", "internal/..."}},
+	{pkg: "gateway/console", stdOnly: true},
+	{pkg: "gateway/web", may: []string{"grid", "grid/space/...", "gateway/form", "gateway/console", "internal/..."}},
 	{pkg: "gateway/...", may: []string{"grid", "grid/space/...", "gateway/form", "internal/..."}},
-	{pkg: "bench/...", may: []string{"grid", "grid/space/...", "grid/gossip", "datapump/...", "writer/...", "reader/...", "processingunit/...", "gateway/...", "internal/..."}},
-	{pkg: "examples/...", may: []string{"grid", "grid/space", "processingunit/...", "datapump", "writer", "reader"}},
-	{pkg: "docs/...", may: []string{"grid", "grid/space", "processingunit/...", "datapump", "writer", "reader"}},
+	{pkg: "bench/...", may: []string{"grid", "grid/cluster", "grid/space/...", "datapump/...", "writer/...", "reader/...", "processingunit/...", "gateway/...", "internal/..."}},
+	{pkg: "member", may: []string{"grid", "processingunit", "internal/serve"}},
+	{pkg: "examples/internal/rigtest", may: []string{"grid", "writer/postgres/pgtest", "internal/ports"}},
+	{pkg: "examples/...", may: []string{"member", "grid", "grid/space", "processingunit/...", "datapump", "writer", "reader"}},
+	{pkg: "docs/...", may: []string{"member", "grid", "grid/space", "processingunit/...", "datapump", "writer", "reader"}},
 
 	// Only cmd joins everything. What its subcommands share knows the grid and none of them.
-	{pkg: "cmd/spacegrid/internal/cli/...", may: []string{"grid", "grid/space", "grid/cluster", "gateway/form", "internal/wire"}},
+	{pkg: "cmd/spacegrid/internal/cli/...", may: []string{"grid", "grid/space", "grid/cluster", "gateway/form", "internal/wire", "internal/access", "internal/backoff", "internal/serve"}},
 	{pkg: "cmd/...", may: []string{"..."}},
 }
 
@@ -137,8 +148,10 @@ var owners = []owner{
 		"folders belong to internal/folder, keys and formats on disk to internal/store, the group logs to grid/replica"},
 	{"github.com/jackc/pgx", []string{"writer/postgres/...", "bench/..."}, true,
 		"PostgreSQL is written and read by writer/postgres"},
-	{"go.yaml.in/yaml", []string{"datapump/filter", "cmd/..."}, true,
+	{"go.yaml.in/yaml", []string{"datapump/filter", "internal/sinkkinds", "cmd/..."}, true,
 		"configuration is read where it comes in"},
+	{"golang.org/x/crypto", []string{"internal/access"}, false,
+		"passwords are hashed in one place, which bounds what that costs"},
 	{"golang.org/x/text", []string{"internal/table"}, true,
 		"files in other encodings become UTF-8 where they are read"},
 	{"github.com/vmihailenco/msgpack", []string{"grid", "processingunit/...", "gateway/web/...", "bench/...", "examples/...", "cmd/..."}, true,
@@ -149,8 +162,8 @@ var owners = []owner{
 		"WebSocket is spoken by the web door and its clients"},
 	{"github.com/redis/go-redis", []string{"bench/...", "examples/..."}, true,
 		"a Redis client is a peer to measure and to test with, not a part"},
-	{"github.com/spf13/cobra", []string{"cmd/..."}, false,
-		"only cmd reads the command line"},
+	{"github.com/spf13/cobra", []string{"cmd/...", "member", "internal/serve"}, false,
+		"only programs read the command line"},
 	{"github.com/anishathalye/porcupine", []string{"internal/check/...", "internal/sim/...", "internal/chaos/..."}, true,
 		"histories are checked by internal/check"},
 	{"go.uber.org/goleak", nil, true,

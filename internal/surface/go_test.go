@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -32,7 +33,7 @@ func namesIn(t *testing.T, fsys fs.FS) []string {
 		}
 		if entry.IsDir() {
 			_, err := fs.Stat(fsys, name+"/go.mod")
-			if err == nil || slices.Contains([]string{"internal", "testdata", "vendor"}, base) || strings.ContainsAny(base[:1], "._") {
+			if err == nil || slices.Contains([]string{"testdata", "vendor"}, base) || strings.ContainsAny(base[:1], "._") {
 				return fs.SkipDir
 			}
 			return nil
@@ -50,22 +51,32 @@ func namesIn(t *testing.T, fsys fs.FS) []string {
 		}
 		dir := path.Dir(name)
 		if packages[dir] == nil {
-			packages[dir] = &pkg{dir: dir, types: map[string]*ast.TypeSpec{}, methods: map[string][]*ast.FuncDecl{}}
+			packages[dir] = &pkg{
+				dir: dir, types: map[string]*ast.TypeSpec{}, methods: map[string][]*ast.FuncDecl{},
+				items: map[string][]string{}, moved: map[string]string{},
+			}
 		}
 		packages[dir].read(file)
+		if base == "aliases.go" {
+			packages[dir].readAliases(file)
+		}
 		return nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	var all []string
 	for _, p := range packages {
 		for name := range p.types {
 			if ast.IsExported(name) {
 				p.typ(name)
 			}
 		}
-		all = append(all, p.items...)
+	}
+	var all []string
+	for dir, p := range packages {
+		if !slices.Contains(strings.Split(dir, "/"), "internal") {
+			all = append(all, p.list(packages)...)
+		}
 	}
 	slices.Sort(all)
 	return slices.Compact(all) // a name may be declared for each system
@@ -76,11 +87,54 @@ type pkg struct {
 	dir     string
 	types   map[string]*ast.TypeSpec
 	methods map[string][]*ast.FuncDecl // by the name of the receiver's type
-	items   []string
+	items   map[string][]string        // by the name that they are about
+	moved   map[string]string          // names declared in a package below dir/internal, and that package
 }
 
-func (p *pkg) addf(format string, args ...any) {
-	p.items = append(p.items, p.dir+": "+fmt.Sprintf(format, args...))
+func (p *pkg) addf(name, format string, args ...any) {
+	p.items[name] = append(p.items[name], fmt.Sprintf(format, args...))
+}
+
+// readAliases notes the declarations of the form Name = other.Name.
+func (p *pkg) readAliases(file *ast.File) {
+	note := func(name *ast.Ident, value ast.Expr) {
+		if to, ok := strings.CutSuffix(types.ExprString(value), "."+name.Name); ok {
+			p.moved[name.Name] = to
+		}
+	}
+	for n := range ast.Preorder(file) {
+		switch s := n.(type) {
+		case *ast.TypeSpec:
+			if s.Assign.IsValid() {
+				note(s.Name, s.Type)
+			}
+		case *ast.ValueSpec:
+			for i, value := range s.Values {
+				note(s.Names[i], value)
+			}
+		}
+	}
+}
+
+var qualified = regexp.MustCompile(`\w+\.\w+`)
+
+// list returns the items of a package. What has moved is listed as its users see it, with its
+// fields, methods and value: as if it were declared here.
+func (p *pkg) list(packages map[string]*pkg) (all []string) {
+	for name, items := range p.items {
+		if to := packages[p.dir+"/internal/"+p.moved[name]]; to != nil {
+			items = to.items[name]
+		}
+		for _, item := range items {
+			all = append(all, p.dir+": "+qualified.ReplaceAllStringFunc(item, func(full string) string {
+				if from, name, _ := strings.Cut(full, "."); p.moved[name] == from {
+					return name
+				}
+				return full
+			}))
+		}
+	}
+	return all
 }
 
 func (p *pkg) read(file *ast.File) {
@@ -92,7 +146,7 @@ func (p *pkg) read(file *ast.File) {
 				continue
 			}
 			if d.Recv == nil {
-				p.addf("func %s%s%s", d.Name.Name, parameters(d.Type.TypeParams), signature(d.Type))
+				p.addf(d.Name.Name, "func %s%s%s", d.Name.Name, parameters(d.Type.TypeParams), signature(d.Type))
 				continue
 			}
 			_, name := receiver(d)
@@ -180,7 +234,7 @@ func (p *pkg) general(d *ast.GenDecl) {
 					if s.Type != nil {
 						text += " " + types.ExprString(s.Type)
 					}
-					p.addf("%s", text)
+					p.addf(name.Name, "%s", text)
 					continue
 				}
 				if said.Type != nil {
@@ -190,7 +244,7 @@ func (p *pkg) general(d *ast.GenDecl) {
 				if strings.Contains(value, "iota") {
 					value += fmt.Sprintf(", iota %d", at)
 				}
-				p.addf("%s = %s", text, value)
+				p.addf(name.Name, "%s = %s", text, value)
 			}
 		}
 	}
@@ -202,7 +256,7 @@ func (p *pkg) typ(name string) {
 	p.members(name, name, map[string]bool{})
 	switch t := s.Type.(type) {
 	case *ast.StructType:
-		p.addf("type %s struct", full)
+		p.addf(name, "type %s struct", full)
 	case *ast.InterfaceType:
 		var methods []string
 		sealed := false
@@ -218,19 +272,19 @@ func (p *pkg) typ(name string) {
 		}
 		slices.Sort(methods)
 		if !sealed && slices.Contains(implemented, p.dir) {
-			p.addf("type %s interface{%s}", full, strings.Join(methods, "; "))
+			p.addf(name, "type %s interface{%s}", full, strings.Join(methods, "; "))
 			return
 		}
-		p.addf("type %s interface", full)
+		p.addf(name, "type %s interface", full)
 		for _, m := range methods {
-			p.addf("interface %s has %s", name, m)
+			p.addf(name, "interface %s has %s", name, m)
 		}
 	default:
 		equals := ""
 		if s.Assign.IsValid() {
 			equals = "= "
 		}
-		p.addf("type %s %s%s", full, equals, types.ExprString(t))
+		p.addf(name, "type %s %s%s", full, equals, types.ExprString(t))
 	}
 }
 
@@ -243,7 +297,7 @@ func (p *pkg) members(of, from string, seen map[string]bool) {
 	seen[from] = true
 	for _, m := range p.methods[from] {
 		star, _ := receiver(m)
-		p.addf("func (%s%s) %s%s", star, of, m.Name.Name, signature(m.Type))
+		p.addf(of, "func (%s%s) %s%s", star, of, m.Name.Name, signature(m.Type))
 	}
 	t, ok := p.types[from].Type.(*ast.StructType)
 	if !ok {
@@ -258,12 +312,12 @@ func (p *pkg) members(of, from string, seen map[string]bool) {
 			if hidden := strings.TrimPrefix(kind, "*"); !ast.IsExported(hidden[strings.LastIndexByte(hidden, '.')+1:]) {
 				p.members(of, hidden, seen)
 			} else {
-				p.addf("field %s embeds %s%s", of, kind, tag)
+				p.addf(of, "field %s embeds %s%s", of, kind, tag)
 			}
 		}
 		for _, name := range f.Names {
 			if name.IsExported() {
-				p.addf("field %s.%s %s%s", of, name.Name, kind, tag)
+				p.addf(of, "field %s.%s %s%s", of, name.Name, kind, tag)
 			}
 		}
 	}
@@ -330,5 +384,19 @@ func open() {}
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("found\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
+
+// What moves and leaves an alias is listed as before, so a change behind the alias is seen.
+func TestAliasesAreFollowed(t *testing.T) {
+	const id, state = "type ID uint8\nconst Most = 8\n", "type State struct{ Group %s }\nfunc (*State) Formed() bool\n"
+	before := namesIn(t, fstest.MapFS{"p/p.go": {Data: fmt.Appendf(nil, "package p\n"+id+state, "ID")}})
+	after := namesIn(t, fstest.MapFS{
+		"p/aliases.go":      {Data: []byte("package p\ntype ID = a.ID\nconst Most = a.Most\ntype State = b.State")},
+		"p/internal/a/a.go": {Data: []byte("package a\nfunc Unseen()\n" + id)},
+		"p/internal/b/b.go": {Data: fmt.Appendf(nil, "package b\n"+state, "a.ID")},
+	})
+	if len(before) != 5 || !slices.Equal(after, before) {
+		t.Errorf("found\n%s\nwant\n%s", strings.Join(after, "\n"), strings.Join(before, "\n"))
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -115,13 +116,13 @@ func buildUpgrade(ctx context.Context, r *Runner, c Catcher, overlay, dir string
 	}
 	released := strings.Fields(string(out))
 	program := filepath.Join(dir, "spacegrid")
-	args := []string{"build", "-o", program}
+	args := []string{"build", "-ldflags=-s -w", "-o", program}
 	if overlay != "" {
 		args = append(args, "-overlay", overlay)
 	}
 	//nolint:gosec // the package is our own
 	build := exec.CommandContext(ctx, "go", append(args, "./cmd/spacegrid")...)
-	build.Dir = r.Root
+	build.Dir, build.Env = r.Root, compilerEnv()
 	if out, err := build.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("bugs: it does not build: %w\n%s", err, out)
 	}
@@ -137,18 +138,21 @@ func buildUpgrade(ctx context.Context, r *Runner, c Catcher, overlay, dir string
 // compile makes the test program of a package.
 func (r *Runner) compile(ctx context.Context, pkg, overlay, dir string) (string, error) {
 	program := filepath.Join(dir, filepath.Base(pkg)+".test")
-	args := []string{"test", "-c", "-o", program}
+	args := []string{"test", "-c", "-ldflags=-s -w", "-o", program}
 	if overlay != "" {
 		args = append(args, "-overlay", overlay)
 	}
 	//nolint:gosec // the packages are our own
 	cmd := exec.CommandContext(ctx, "go", append(args, pkg)...)
-	cmd.Dir = r.Root
+	cmd.Dir, cmd.Env = r.Root, compilerEnv()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("bugs: it does not build: %w\n%s", err, out)
 	}
 	return program, nil
 }
+
+// compilerEnv lets the compiler collect less: most of a bug's time goes into building it.
+func compilerEnv() []string { return append(os.Environ(), "GOGC=400") }
 
 func (r *Runner) command(ctx context.Context, pkg, program string, args ...string) *exec.Cmd {
 	//nolint:gosec // compile has made it

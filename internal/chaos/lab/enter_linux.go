@@ -28,7 +28,7 @@ func Enter(ctx context.Context) (in bool, status int, err error) {
 		if err := inside(); err != nil {
 			return false, 0, err
 		}
-		return true, 0, settle(ctx)
+		return true, 0, prepareNamespaces(ctx)
 	}
 	if why := enterable(); why != "" {
 		return false, 0, &RightsError{why}
@@ -104,9 +104,9 @@ func inside() error {
 	return nil
 }
 
-// settle makes fresh namespaces usable: mounts are not seen outside, /proc shows
+// prepareNamespaces makes fresh namespaces usable: mounts are not seen outside, /proc shows
 // the processes inside, the loopback interface is up.
-func settle(ctx context.Context) error {
+func prepareNamespaces(ctx context.Context) error {
 	if err := syscall.Mount("none", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("lab: make mounts private: %w", err)
 	}

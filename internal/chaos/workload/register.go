@@ -232,7 +232,7 @@ func registerByRESP(ctx context.Context, d *doorConn, op *Op) error {
 	}
 	done, err := d.command(ctx, "EXEC")
 	if err == nil && done.null {
-		return refusedf("somebody else has written")
+		return refusedf("somebody else has written: %w", grid.ErrConflict)
 	}
 	return err
 }
@@ -265,8 +265,8 @@ func registerByHTTP(ctx context.Context, d *doorConn, op *Op) error {
 		return nil
 	}
 	a, err = d.web(ctx, http.MethodPut, grid.DefaultSpace, op.Key, op.Value, "If-Match", fmt.Sprintf(`"%d"`, a.version))
-	if err == nil && a.status >= 300 {
-		return refusedf("status %d: %s", a.status, a.body)
+	if err == nil && a.status >= 300 { // it has changed, or is gone
+		return refusedf("status %d: %s: %w", a.status, a.body, grid.ErrConflict)
 	}
 	op.Version = a.version
 	return err
