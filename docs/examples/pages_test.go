@@ -55,11 +55,14 @@ func flush(text string) string {
 
 var goBlock = regexp.MustCompile("(?ms)^```go\n(.*?\n)```$")
 
-// What the pages show of Go is part of a program in this folder, which the compiler and
+// What the pages show of Go is part of a program in this folder or in examples, which the compiler and
 // the tests have seen.
 func TestGoOnPagesIsCompiled(t *testing.T) {
 	programs := ""
-	for _, name := range []string{"verbs_test.go", "first/main.go", "tickets/main.go"} {
+	for _, name := range []string{
+		"verbs_test.go", "first/main.go", "tickets/main.go", "unit/main.go",
+		"../../examples/tickets/shop.go", "../../examples/tickets/shop_test.go", "../../examples/auction/main.go",
+	} {
 		programs += flush(read(t, name)) + "\n"
 	}
 	shown := 0

@@ -43,7 +43,7 @@ func main() {
 }
 
 func run(ctx context.Context) (err error) {
-	g, err := grid.Open(ctx, grid.Config{}) // a member in this process, in memory
+	g, err := grid.Open(ctx, grid.Config{Units: []string{"tickets"}}) // a member in this process, in memory
 	if err != nil {
 		return err
 	}
