@@ -90,15 +90,31 @@ func (g *rig) start(names ...string) {
 }
 
 // crash ends a member as a loss of power would.
-func (g *rig) crash(name string) {
+func (g *rig) crash(name string) { g.cutOff(name).stop(nil) }
+
+// cutOff takes networks and disk from a member, and returns its node, which still runs.
+func (g *rig) cutOff(name string) *Node {
 	n := g.nodes[name]
 	g.gossip.Isolate(name)
 	g.net.Crash(name)
 	if d := g.disks[name]; d != nil {
 		g.disks[name] = d.CrashClone(vfs.CrashCloneCfg{})
 	}
-	n.stop(nil)
 	delete(g.nodes, name)
+	return n
+}
+
+// restartWith crashes a member and starts it with another disk in the same instant. The
+// former life may take half a second to end, for which a leader of two would step down.
+func (g *rig) restartWith(name string, disk *vfs.MemFS) {
+	g.t.Helper()
+	former := g.cutOff(name)
+	if err := former.cfg.Network.Gossip.Shutdown(); err != nil {
+		g.t.Fatal(err)
+	}
+	g.disks[name] = disk
+	g.start(name)
+	go former.stop(nil) // the cleanup of the rig outlasts it
 }
 
 func (g *rig) ready() {

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/gossip"
 )
 
 // A follower that comes back with an older copy of its disk costs nothing that was
@@ -63,16 +61,11 @@ func testRolledBack(t *testing.T, members int, delay time.Duration, rebooted boo
 	}
 	put("acknowledged")
 	g.agree()
-	// A member that ends waits for what it is announcing. While that lasts it is away,
-	// and one of two would lead no more, and could not tell in its next term what the
-	// other one has lost.
-	time.Sleep(2 * gossip.AnnounceTimeout)
 	if now, _ := g.roles("k7"); now != leader {
 		t.Fatalf("%s leads, not %s", now, leader)
 	}
-	g.crash(victim)
-	g.disks[victim] = backup
-	g.start(victim)
+	// A leader tells what a follower has lost only within one term.
+	g.restartWith(victim, backup)
 	time.Sleep(delay)
 	if members > 2 {
 		third := followers[1]

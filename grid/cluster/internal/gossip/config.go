@@ -32,7 +32,7 @@ const (
 	gossipToTheDeadTime = 30 * time.Second       // a dead member is told so for as long
 	reclaimTime         = time.Second            // before a dead member's name may come from elsewhere
 	handoffDepth        = 4096                   // messages waiting to be handled, more are lost
-	AnnounceTimeout     = 500 * time.Millisecond // of one announcement of new meta
+	announceTimeout     = 500 * time.Millisecond // of one announcement of new meta
 )
 
 // GossipConfig says who gossips, where and with whom.

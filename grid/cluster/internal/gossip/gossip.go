@@ -271,7 +271,7 @@ func (g *Gossip) announceOnce() {
 	}
 	// A timeout is no loss: the news stays queued, and the next full exchange
 	// carries it as well.
-	if err := g.list.UpdateNode(AnnounceTimeout); err != nil {
+	if err := g.list.UpdateNode(announceTimeout); err != nil {
 		g.log.Debug("announcing takes long", "err", err)
 	}
 }
