@@ -115,6 +115,15 @@ func (n *Node) decide(ctx context.Context, c Command) (Reply, error) {
 	}
 }
 
+// decideOrFail is decide for callers to whom a refusal is an error like any other.
+func (n *Node) decideOrFail(ctx context.Context, c Command) error {
+	reply, err := n.decide(ctx, c)
+	if err != nil {
+		return err
+	}
+	return reply.Err()
+}
+
 // decideOnce proposes here if this member leads the control group, and at the
 // leader otherwise.
 func (n *Node) decideOnce(ctx context.Context, body []byte) (Reply, error) {

@@ -302,12 +302,9 @@ func (h *held) mend(ctx context.Context, id replica.ServerID) error {
 		if serverID(g, r) != id {
 			continue
 		}
-		reply, err := h.n.decide(ctx, &MendReplica{
+		err := h.n.decideOrFail(ctx, &MendReplica{
 			Group: g.ID, Member: r.Member, Incarnation: r.Incarnation, Times: g.MendedTimes(r.Member) + 1,
 		})
-		if err == nil {
-			err = reply.Err()
-		}
 		if err != nil {
 			return fmt.Errorf("mend replica %v of group %d: %w", id, g.ID, err)
 		}

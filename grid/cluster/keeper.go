@@ -314,11 +314,7 @@ func (k *keeper) bootstrap(h *held, g *Group) error {
 	}
 	ctx, cancel := context.WithTimeout(k.n.ctx, memberCallTime)
 	defer cancel()
-	reply, err := k.n.decide(ctx, &EndBootstrap{Group: g.ID, Attempt: g.Bootstrap.Attempt})
-	if err != nil {
-		return err
-	}
-	return reply.Err()
+	return k.n.decideOrFail(ctx, &EndBootstrap{Group: g.ID, Attempt: g.Bootstrap.Attempt})
 }
 
 // kept reports whether the store here has heard of the partitions that began with

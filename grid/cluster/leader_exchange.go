@@ -83,7 +83,7 @@ func (x *exchange) step(ctx context.Context, s *State, g *Group) (done bool, err
 			return true, err
 		}
 	}
-	if err := h.n.settle(ctx, change); err != nil {
+	if err := h.n.decideOrFail(ctx, change); err != nil {
 		return true, fmt.Errorf("move group %d: %w", g.ID, err)
 	}
 	return true, nil
@@ -175,5 +175,5 @@ func (x *exchange) watch(ctx context.Context, r Replica, id replica.ServerID) er
 func (x *exchange) passOver(ctx context.Context, r Replica, problem string) error {
 	n := x.h.n
 	x.h.log.Warn("a member gets no copies for a while", "peer", r.Member, "reason", problem)
-	return n.settle(ctx, &control.SetAbsence{Absence: control.Absence{Member: r.Member, Incarnation: r.Incarnation, Since: n.cfg.Wall().Unix(), Problem: problem}})
+	return n.decideOrFail(ctx, &control.SetAbsence{Absence: control.Absence{Member: r.Member, Incarnation: r.Incarnation, Since: n.cfg.Wall().Unix(), Problem: problem}})
 }

@@ -149,12 +149,3 @@ func (h *held) current(id space.PartitionID) *carried {
 	}
 	return nil
 }
-
-// settle proposes a command to the control group. A refusal is an error.
-func (n *Node) settle(ctx context.Context, c Command) error {
-	reply, err := n.decide(ctx, c)
-	if err != nil {
-		return err
-	}
-	return reply.Err()
-}

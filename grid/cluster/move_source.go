@@ -60,7 +60,7 @@ func (m *mover) send(l *leadership) error {
 		return nil
 	case err != nil:
 		h.log.Warn("the move of a partition is given up", "partition", mv.Partition, "to", mv.To, "err", err)
-		return h.n.settle(h.ctx, &control.AbortMove{ID: mv.ID, Reason: err.Error()})
+		return h.n.decideOrFail(h.ctx, &control.AbortMove{ID: mv.ID, Reason: err.Error()})
 	}
 	return d.decide(frozen.seq)
 }
@@ -296,7 +296,7 @@ func (d *departure) decide(seq space.Seq) error {
 		return cmp.Or(err, reply.Err())
 	}
 	d.did(scale.StepDecide)
-	return d.h.n.settle(ctx, c)
+	return d.h.n.decideOrFail(ctx, c)
 }
 
 // finish drops the partition once it is safe in the target, and ends the move.
@@ -314,7 +314,7 @@ func (d *departure) finish() error {
 		return err
 	}
 	d.did(scale.StepDrop)
-	return h.n.settle(h.ctx, &control.FinishMove{ID: d.mv.ID})
+	return h.n.decideOrFail(h.ctx, &control.FinishMove{ID: d.mv.ID})
 }
 
 // ask repeats a question until the target's leader answers it.

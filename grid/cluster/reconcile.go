@@ -247,11 +247,7 @@ func (g *governor) recordVoters(ctx context.Context, in map[replica.ServerID]boo
 	if slices.Equal(votes, g.n.control.State().Voters()) || len(votes) > MaxVoters {
 		return nil
 	}
-	reply, err := g.n.decide(ctx, &SetVoters{Members: votes})
-	if err != nil {
-		return err
-	}
-	return reply.Err()
+	return g.n.decideOrFail(ctx, &SetVoters{Members: votes})
 }
 
 // handOverControl lets another voter lead the control group, and reports whether one does

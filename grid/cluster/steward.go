@@ -71,7 +71,7 @@ func (st *steward) attend(ctx context.Context) error {
 			wg.Go(func() {
 				if a.Problem != "" || answers(ctx, n, m.ID) {
 					n.log.Info("a member takes copies again", "peer", m.ID)
-					failed[i] = n.settle(ctx, &control.SetAbsence{Absence: a, Over: true})
+					failed[i] = n.decideOrFail(ctx, &control.SetAbsence{Absence: a, Over: true})
 				}
 			})
 		case !n.seemsAlive(m.ID):
@@ -81,7 +81,7 @@ func (st *steward) attend(ctx context.Context) error {
 			wg.Go(func() {
 				if st.silent(ctx, s, m.ID) {
 					n.log.Warn("a member is away", "peer", m.ID)
-					failed[i] = n.settle(ctx, &control.SetAbsence{Absence: control.Absence{Member: m.ID, Incarnation: m.Incarnation, Since: n.cfg.Wall().Unix()}})
+					failed[i] = n.decideOrFail(ctx, &control.SetAbsence{Absence: control.Absence{Member: m.ID, Incarnation: m.Incarnation, Since: n.cfg.Wall().Unix()}})
 				}
 			})
 		}
@@ -121,7 +121,7 @@ func (st *steward) giveUp(ctx context.Context) error {
 				return errOpen // whatever the table says, a group without a leader may need it
 			}
 			st.n.log.Warn("a member is declared lost, and its copies are made anew", "peer", a.Member, "away", time.Since(since).Round(time.Second))
-			return st.n.settle(ctx, &control.GiveUpMember{Member: a.Member})
+			return st.n.decideOrFail(ctx, &control.GiveUpMember{Member: a.Member})
 		}
 	}
 	return nil
@@ -133,7 +133,7 @@ func (st *steward) seeOff(ctx context.Context) (failed error) {
 	n := st.n
 	for _, id := range control.ScaleOf(n.control.State()).Departing {
 		if remove := (&RemoveMember{Member: id}); control.Try(n.control.State(), remove).Code == OK {
-			failed = errors.Join(failed, n.settle(ctx, remove))
+			failed = errors.Join(failed, n.decideOrFail(ctx, remove))
 		}
 	}
 	for _, p := range n.peers() {

@@ -60,10 +60,10 @@ func (sp *spreader) round(ctx context.Context) error {
 	switch {
 	case sp.want > have:
 		n.log.Info("a group is added", "group", have+1)
-		return n.settle(ctx, &control.AddGroup{Group: GroupID(have + 1)})
+		return n.decideOrFail(ctx, &control.AddGroup{Group: GroupID(have + 1)})
 	case sp.want < have && control.Try(s, retire).Code == OK:
 		n.log.Info("a group is retired", "group", have)
-		return n.settle(ctx, retire)
+		return n.decideOrFail(ctx, retire)
 	case sp.want < have, x.Uneven, have > 1 && now.Sub(cmp.Or(sp.weighed, sp.steady)) >= weighEvery:
 		sp.weighed = now
 		return sp.spread(ctx, s)
@@ -114,19 +114,19 @@ func (sp *spreader) spread(ctx context.Context, s *State) error {
 			sp.pays = time.Time{}
 		} else if sp.pays = cmp.Or(sp.pays, time.Now()); time.Since(sp.pays) >= unevenTime {
 			sp.pays = time.Time{}
-			return n.settle(ctx, &control.SetUneven{Uneven: true})
+			return n.decideOrFail(ctx, &control.SetUneven{Uneven: true})
 		}
 		return nil
 	}
 	if len(moves)+len(x.Moves) == 0 {
-		return n.settle(ctx, &control.SetUneven{})
+		return n.decideOrFail(ctx, &control.SetUneven{})
 	}
 	if x.GivenUp.ID != 0 { // those that cannot move must not hold up the others
 		rand.Shuffle(len(moves), func(i, j int) { moves[i], moves[j] = moves[j], moves[i] })
 	}
 	for _, m := range moves {
 		if c := (&MovePartition{Partition: m.Partition, To: m.To}); control.Try(s, c).Code == OK {
-			err := n.settle(ctx, c)
+			err := n.decideOrFail(ctx, c)
 			if err == nil {
 				sp.moved[m.Partition] = time.Now()
 			}
