@@ -29,7 +29,8 @@ const (
 	// verifyTime bounds the comparison of one partition: the slowest replica has to
 	// apply the command and to hash its state.
 	verifyTime = 30 * time.Second
-	// mendAgain is how soon a replica that must go asks again to be let go.
+	// mendAgain is how soon a replica that must go asks again to be let go, and how soon
+	// a leader sees that replicas which differed have been replaced.
 	mendAgain = time.Second
 )
 
@@ -49,6 +50,8 @@ type checkView struct {
 	Reason    string            `json:"reason,omitempty"`
 	Seq       space.Seq         `json:"seq"` // on the leader
 	Replicas  []checkedReplica  `json:"replicas,omitempty"`
+
+	voters []replica.ServerID // that were compared
 }
 
 type checkedReplica struct {
@@ -61,7 +64,7 @@ type checkedReplica struct {
 // comparisons are what is known of how the replicas of a group compare.
 type comparisons struct {
 	slot chan struct{} // holds a value while a partition is compared
-	told wake.Bell     // this replica is quarantined
+	told wake.Bell     // this replica is quarantined, or replicas differ
 
 	mu   sync.Mutex
 	last map[space.PartitionID]checkView // by this replica as leader
@@ -96,6 +99,13 @@ func (c *comparisons) differing() (ps []space.PartitionID) {
 	return ps
 }
 
+// comparedAmong reports whether the last comparison of a partition was one of these voters.
+func (c *comparisons) comparedAmong(p space.PartitionID, voters []replica.ServerID) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Equal(c.last[p].voters, voters)
+}
+
 // forget begins anew, with a leadership.
 func (c *comparisons) forget() {
 	c.mu.Lock()
@@ -107,12 +117,13 @@ func (c *comparisons) forget() {
 // leads, and asks for a replica in its own place once it is quarantined, until the
 // group is closed.
 func (h *held) verifyAll() {
-	last := -1
+	last, rested := -1, time.Now()
 	for {
 		told := h.compared.told.Heard()
-		wait := h.n.cfg.VerifyEvery / time.Duration(max(len(h.host.all()), 1))
+		pause := h.n.cfg.VerifyEvery / time.Duration(max(len(h.host.all()), 1))
+		wait := pause - time.Since(rested)
 		switch {
-		case h.quarantined.Load():
+		case h.quarantined.Load(), len(h.compared.differing()) > 0:
 			wait = mendAgain
 		case h.n.cfg.VerifyEvery < 0:
 			wait = time.Hour
@@ -122,23 +133,43 @@ func (h *held) verifyAll() {
 			return
 		}
 		ctx, cancel := context.WithTimeout(h.ctx, verifyTime)
-		switch l := h.serving(); {
+		l, due := h.serving(), h.n.cfg.VerifyEvery > 0 && time.Since(rested) >= pause
+		switch {
 		case h.quarantined.Load():
 			if err := h.mend(ctx, h.self); err != nil && h.ctx.Err() == nil {
 				h.log.Warn("this replica must not be used and is not replaced yet", "err", err)
 			}
-		case l != nil && h.n.cfg.VerifyEvery > 0:
-			ps := sortedPartitions(h.host.all())
-			i := slices.IndexFunc(ps, func(p *carried) bool { return int(p.ID()) > last })
-			if i < 0 && len(ps) > 0 {
-				i = 0
-			}
-			if i >= 0 {
-				last = int(ps[i].ID())
-				h.verify(ctx, l, ps[i].ID())
-			}
+		case l != nil && due:
+			last = h.verifyNext(ctx, l, last)
+		case l != nil:
+			h.verifyReplaced(ctx, l)
 		}
 		cancel()
+		if due {
+			rested = time.Now()
+		}
+	}
+}
+
+// verifyNext compares the partition that follows last in the round, and returns it.
+func (h *held) verifyNext(ctx context.Context, l *leadership, last int) int {
+	ps := sortedPartitions(h.host.all())
+	if len(ps) == 0 {
+		return last
+	}
+	next := ps[max(0, slices.IndexFunc(ps, func(p *carried) bool { return int(p.ID()) > last }))].ID()
+	h.verify(ctx, l, next)
+	return int(next)
+}
+
+// verifyReplaced compares again what has differed among other replicas than the group has
+// now. Whoever has replaced one should not wait for a round to hear that it has helped.
+func (h *held) verifyReplaced(ctx context.Context, l *leadership) {
+	voters, reason := h.comparable()
+	for _, p := range h.compared.differing() {
+		if reason == "" && h.host.partition(p) != nil && !h.compared.comparedAmong(p, voters) {
+			h.verify(ctx, l, p)
+		}
 	}
 }
 
@@ -164,7 +195,7 @@ func (h *held) verify(ctx context.Context, l *leadership, p space.PartitionID) c
 		return v
 	}
 	opinions, seq := h.opinions(ctx, voters, p, mark)
-	v.Seq = seq
+	v.Seq, v.voters = seq, voters
 	found := judge(opinions)
 	for _, o := range opinions {
 		r := checkedReplica{Member: MemberID(o.voter.Member), Odd: slices.Contains(found.odd, o.voter)}
@@ -191,6 +222,7 @@ func (h *held) verify(ctx context.Context, l *leadership, p space.PartitionID) c
 	case v.Result == replicasDiffer && before != v.Result:
 		h.log.Error("replicas differ, and no majority says which is right: the leader serves on; start a member that is wrong with an empty data directory, and it takes the leader's state",
 			"partition", p, "seq", seq, "replicas", v.Replicas)
+		h.compared.told.Ring()
 	}
 	return v
 }

@@ -210,14 +210,15 @@ func (h *held) needed(s *State, step *Step) bool {
 }
 
 // prefer hands the leadership to the preferred replica, so that leaders are spread
-// as placement wants them.
+// as placement wants them. Not while replicas differ: operators replace those that are
+// wrong by the leader's state, and another leader would not know of the difference.
 func (h *held) prefer(ctx context.Context, l *leadership, g *Group, members map[replica.ServerID]bool) error {
 	r, ok := g.Preferred()
 	to := serverID(g, r)
 	if !ok || to == h.self || !members[to] || !h.group.CaughtUp(to) || !h.n.staying(r.Member) {
 		return nil
 	}
-	if time.Since(l.started) < preferAfter || time.Since(l.offered) < preferAgain {
+	if time.Since(l.started) < preferAfter || time.Since(l.offered) < preferAgain || len(h.compared.differing()) > 0 {
 		return nil
 	}
 	l.offered = time.Now()

@@ -180,6 +180,34 @@ func TestWithoutAMajorityNobodyIsTouched(t *testing.T) {
 	}
 }
 
+// When a replica that differed has been replaced, the leader compares again within seconds,
+// however long a round takes.
+func TestAReplacedReplicaIsComparedAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newRig(t, 3, NodeConfig{VerifyEvery: 24 * time.Hour})
+		g.start("a", "b", "c")
+		g.ready()
+		g.eventually("the cluster is whole", g.whole)
+		id := defaultSpace(t, g.nodes["a"].Router())
+		write(t, g.nodes["a"].Router(), id, "k7", "right")
+		g.agree()
+		leader, followers := g.roles("k7")
+		for i, f := range followers {
+			g.damage(f, "k7", id, byte(1<<i))
+		}
+		differ := func() bool {
+			return slices.ContainsFunc(g.status(leader).Groups, func(v groupView) bool { return v.State == stateDiffers })
+		}
+		if g.inspect(leader, "verify", new([]checkView)); !differ() {
+			t.Fatal("the replicas are not found to differ")
+		}
+		g.crash(followers[0])
+		g.start(followers[0])
+		g.eventually("they differ no more", func() bool { return !differ() })
+		g.eventually("the new majority has replaced the third", func() bool { return g.seen(followers[1], "k7", id) == "right" })
+	})
+}
+
 func (g *rig) status(member string) (v statusView) {
 	g.inspect(member, "status", &v)
 	return v
