@@ -100,7 +100,8 @@ func buildSim(ctx context.Context, r *Runner, c Catcher, overlay, dir string) ([
 	return runs, nil
 }
 
-// buildUpgrade makes the program itself, and the released one from the history.
+// buildUpgrade makes the program itself, and the first released one from the history: an
+// upgrade from that passes every level.
 func buildUpgrade(ctx context.Context, r *Runner, c Catcher, overlay, dir string) ([]*exec.Cmd, error) {
 	first, last, err := c.seeds()
 	if err != nil {
@@ -129,7 +130,7 @@ func buildUpgrade(ctx context.Context, r *Runner, c Catcher, overlay, dir string
 	var runs []*exec.Cmd
 	for seed := first; seed <= last; seed++ {
 		//nolint:gosec // it was made above
-		runs = append(runs, exec.CommandContext(ctx, program, "chaos", "upgrade", "--from", released[len(released)-1],
+		runs = append(runs, exec.CommandContext(ctx, program, "chaos", "upgrade", "--from", released[0],
 			"--orders", "1", "--under", "1s", "--seed", strconv.FormatUint(seed, 10)))
 	}
 	return runs, nil

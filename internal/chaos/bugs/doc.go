@@ -6,7 +6,7 @@
 // catch it, and the lines of source to replace. It is never applied to the source
 // itself: [Bug.Overlay] writes the changed files beside it and a list that `go
 // build -overlay` understands. A catcher is a test by its name, the simulation with
-// a range of seeds, an upgrade from the newest release, or a run of the fault harness; it has
+// a range of seeds, an upgrade from the first release, or a run of the fault harness; it has
 // caught the bug if it builds, runs and fails. What does not build has caught nothing, nor has what
 // hangs.
 //
