@@ -23,7 +23,7 @@ DATA       ?=# a file for queries and cities
 ARGS       ?=# handed on by trial, takes, claims, demo and bench
 
 .DEFAULT_GOAL := help
-.PHONY: help build install test race race-build model sim bugs fuzz lint fmt format vet verify rules readme trial takes claims queries cities archive
+.PHONY: help build install test race race-smoke race-build model sim bugs fuzz lint fmt format vet verify rules readme trial takes claims queries cities archive
 .PHONY: chaos chaos-smoke power damage pump-faults soak upgrade upgrade-smoke mixed failover demo bench ci clean
 
 help: ## list the tasks
@@ -42,13 +42,19 @@ test: ## run every test
 # In the first of these packages nothing runs beside anything else, and the others try the
 # program in processes of its own, which are not raced, or measure it.
 UNRACED := /(lint|surface|released|msgp|check|bugs|table|predicate|aggregate|pairtree|fault|lab|pumpfaults|bench)$$
+# These run again, as whole clusters or programs, what the tests of other packages race.
+WHOLES  := /(cmd|examples|chaos)(/|$$)|/(sim|member|spacetest|failover|primarybackup)$$
 RACE    := -race -gcflags=all=-dwarf=false
 RACED    = $$($(GO) list ./... | grep -vE '$(UNRACED)')
+PARTS    = $$($(GO) list ./... | grep -vE '$(UNRACED)|$(WHOLES)')
 
 race-build:
-	CGO_ENABLED=1 $(ROOMY) $(GO) list -export -test -f '{{""}}' $(RACE) $(RACED)
+	CGO_ENABLED=1 $(ROOMY) $(GO) list -export -test -f '{{""}}' $(RACE) $(PARTS)
 
-race: ## run the tests under the race detector, but those that take long
+race-smoke: ## run the tests of the product's packages under the race detector
+	@GO=$(GO) .ci/race '$(RACE) -short -timeout 20m' $(PARTS)
+
+race: ## the same, and those of the command, the examples and the simulator (15 minutes)
 	@GO=$(GO) .ci/race '$(RACE) -short -timeout 20m' $(RACED)
 
 model: ## compare a partition with its model for TIME or ten million operations, from SEED
