@@ -48,6 +48,7 @@ func (r *run) grow(ctx context.Context) error {
 	}
 	err := r.loaded(rest(warmUp), r.step("quiet", rest(baseline)),
 		r.step("3 to 5", r.join(3, 4), r.settled(5)), spread,
+		rest(warmUp), r.step("quiet with 5", rest(baseline)),
 		r.step("5 to 4", r.leave(4), r.settled(4)),
 		r.step("4 to 3", r.leave(2), r.settled(3)))(ctx)
 	if err != nil {
