@@ -53,8 +53,9 @@
 // log of each of its partitions once, and every voter has hashed its whole state at
 // that mark. A replica against which a majority of the voters agrees is not read any
 // more from that moment, leads no more, and another one with a new identity takes its
-// place. Where there is no majority nobody is touched, and the status says so. What
-// is derived from the state, such as indexes and the table of keys, is not compared.
+// place. Where there is no majority nobody is touched, the status says so, and the leader
+// compares again when an operator has replaced a replica. What is derived from the
+// state, such as indexes and the table of keys, is not compared.
 //
 // # What it does not do
 //
