@@ -253,6 +253,7 @@ func (n *Node) open(ctx context.Context) error {
 	if n.cfg.Durability == Disk && n.cfg.Dir == "" {
 		return errors.New("cluster: durability disk needs a data directory (set Dir, or choose memory)")
 	}
+	n.clocks.slot = make(chan struct{}, 1)
 	listen := func() error { return n.listen(ctx) }
 	for _, step := range []func() error{n.openStorage, n.openSpill, n.identify, listen, n.openGossip, n.outlive, n.openTransport, n.openControl} {
 		if err := ctx.Err(); err != nil {

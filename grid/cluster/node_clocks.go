@@ -39,7 +39,8 @@ type clockStore interface {
 // them: see skipOutage.
 type clocks struct {
 	stored   map[space.PartitionID]storedZero // as at the start; never changed
-	written  map[space.PartitionID]storedZero // of watchClocks, and then of whoever closes
+	written  map[space.PartitionID]storedZero // of who has the slot
+	slot     chan struct{}                    // holds a value while zeros are written: a member may close meanwhile
 	readings sync.Map                         // of clockReading, by space.PartitionID
 }
 
@@ -209,6 +210,8 @@ func (n *Node) keepZeros(all []*held) {
 	if !ok {
 		return
 	}
+	n.clocks.slot <- struct{}{}
+	defer func() { <-n.clocks.slot }()
 	zeros := map[space.PartitionID]storedZero{}
 	maps.Copy(zeros, n.clocks.written)
 	for _, h := range all {
