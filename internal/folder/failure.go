@@ -85,16 +85,17 @@ func newFailure(cfg *Config) *failure {
 // fail records cause if it is the first failure and tells the owner. Without one
 // it ends the process.
 func (f *failure) fail(cause error) {
-	failed := &FailedError{Name: f.name, Dir: f.dir, Cause: cause}
-	if !f.first.CompareAndSwap(nil, failed) {
-		return
-	}
 	// A disk that refuses may be well after the next start. Damage stays, and the
-	// next start must not walk into it again.
-	if isDamage(cause) && !f.readOnly {
+	// next start must not walk into it again. The mark comes first, since whoever
+	// sees the failure may end the process.
+	if isDamage(cause) && !f.readOnly && f.err() == nil {
 		if err := Mark(f.fs, f.dir, cause); err != nil {
 			f.log.Error(f.name+": damage is not noted for the next start", "err", err)
 		}
+	}
+	failed := &FailedError{Name: f.name, Dir: f.dir, Cause: cause}
+	if !f.first.CompareAndSwap(nil, failed) {
+		return
 	}
 	if f.onFatal == nil {
 		endProcess(failed)
