@@ -20,7 +20,9 @@ const (
 	// latency is measured.
 	warmUp   = 10 * time.Second
 	baseline = 15 * time.Second
-	restarts = 10
+	// aftermath lets the stores finish what copies have left them to do.
+	aftermath = 10 * time.Second
+	restarts  = 10
 	// releasedTime is how long clients of a release work. The changes have to fit into it.
 	releasedTime = time.Minute
 )
@@ -47,8 +49,8 @@ func (r *run) grow(ctx context.Context) error {
 		return nil
 	}
 	err := r.loaded(rest(warmUp), r.step("quiet", rest(baseline)),
-		r.step("3 to 5", r.join(3, 4), r.settled(5)), spread,
-		rest(warmUp), r.step("quiet with 5", rest(baseline)),
+		r.step("3 to 5", r.join(3, 4), r.settled(5)), spread, rest(aftermath),
+		r.step("quiet with 5", rest(baseline)),
 		r.step("5 to 4", r.leave(4), r.settled(4)),
 		r.step("4 to 3", r.leave(2), r.settled(3)))(ctx)
 	if err != nil {
