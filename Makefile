@@ -45,6 +45,10 @@ UNRACED := /(lint|surface|released|msgp|check|bugs|table|predicate|aggregate|pai
 # These run again, as whole clusters or programs, what the tests of other packages race.
 WHOLES  := /(cmd|examples|chaos)(/|$$)|/(sim|member|spacetest|failover|primarybackup)$$
 RACE    := -race -gcflags=all=-dwarf=false
+# In Go 1.26 the timers of a synctest bubble share one context of the detector, which crashes when
+# two threads run them at once (golang/go#78156). So each package gets one processor. The detector
+# loses little by that: it looks at what orders two accesses, not at when they happen.
+RACING   = CGO_ENABLED=1 $(GO) test $(RACE) -short -timeout 20m -cpu 1 -p $$(($$(getconf _NPROCESSORS_ONLN) + 1))
 RACED    = $$($(GO) list ./... | grep -vE '$(UNRACED)')
 PARTS    = $$($(GO) list ./... | grep -vE '$(UNRACED)|$(WHOLES)')
 
@@ -52,10 +56,10 @@ race-build:
 	CGO_ENABLED=1 $(ROOMY) $(GO) list -export -test -f '{{""}}' $(RACE) $(PARTS)
 
 race-smoke: ## run the tests of the product's packages under the race detector
-	@GO=$(GO) .ci/race '$(RACE) -short -timeout 20m' $(PARTS)
+	@$(RACING) $(PARTS)
 
 race: ## the same, and those of the command, the examples and the simulator (15 minutes)
-	@GO=$(GO) .ci/race '$(RACE) -short -timeout 20m' $(RACED)
+	@$(RACING) $(RACED)
 
 model: ## compare a partition with its model for TIME or ten million operations, from SEED
 	$(GO) test -C grid/space -count=1 -timeout 0 -run '^TestModelForLong$$' -model.time=$(TIME) -model.seed=$(SEED)
