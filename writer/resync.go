@@ -3,9 +3,11 @@ package writer
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/pace"
 	"github.com/spacegrid/spacegrid/internal/store"
 )
 
@@ -15,7 +17,7 @@ func (w *Writer) BeginResync(ctx context.Context, to datapump.Target) (datapump.
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	r := &resync{w: w, to: to, counts: map[space.ID]uint64{}}
+	r := &resync{w: w, to: to, counts: map[space.ID]uint64{}, job: pace.Begin(resyncPatience)}
 	err := w.store.UpdateSoon(func(tx *store.Tx) error {
 		m, err := tx.Mark(to.Partition)
 		if err != nil {
@@ -52,7 +54,11 @@ type resync struct {
 	to     datapump.Target
 	build  store.Build
 	counts map[space.ID]uint64 // entries written so far
+	job    pace.Job
 }
+
+// resyncPatience bounds the rests of one resync, in which requests have the processor.
+const resyncPatience = time.Second
 
 // current returns the partition's mark, or ErrFenced if the resync is no longer
 // the one under way.
@@ -73,6 +79,8 @@ func (r *resync) Write(ctx context.Context, def *space.Definition, entries []spa
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	r.job.Resume()
+	defer r.job.Step()
 	return r.w.store.UpdateSoon(func(tx *store.Tx) error {
 		if _, err := r.current(tx); err != nil {
 			return err

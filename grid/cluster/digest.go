@@ -3,14 +3,20 @@ package cluster
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/pace"
 	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
 // maxCuts bounds the images that wait to be hashed, beside the one that is: each
 // keeps the memory of its moment. A mark that finds no room has no digest here.
 const maxCuts = 1
+
+// digestPatience bounds the rests of one digest. Whoever has all partitions compared waits for
+// the rests of all.
+const digestPatience = 200 * time.Millisecond
 
 // digests computes what the replicas of a group compare. The command that marks a
 // point of the log lets the applying goroutine cut an image, which copies page
@@ -80,7 +86,8 @@ func (d *digests) run(ctx context.Context, turn *sync.Mutex) {
 			return
 		case c := <-d.cuts:
 			turn.Lock()
-			digest := c.image.Digest()
+			job := pace.Begin(digestPatience)
+			digest := c.image.DigestInSteps(job.Step)
 			turn.Unlock()
 			d.note(c.partition, digestAt{c.mark, digestDone, digest})
 		}

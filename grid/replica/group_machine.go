@@ -9,8 +9,11 @@ import (
 	"math"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/spacegrid/spacegrid/internal/pace"
 )
 
 // A snapshot is format(1) | applied (8, big endian) | what Image.Export writes.
@@ -307,13 +310,20 @@ type cut struct {
 	bytes   int64 // of log since the snapshot before
 	size    int64 // of the snapshot, once it is exported
 	kept    bool  // by a store in memory, which closes it
+	job     pace.Job
 }
+
+// snapshotPatience bounds the rests of a snapshot that is written to disk.
+const snapshotPatience = 10 * time.Second
 
 // Persist writes the snapshot and finishes sink. A store in memory gets the image itself, to
 // export it when somebody reads the snapshot.
 func (c *cut) Persist(sink raft.SnapshotSink) error {
 	memory, ok := sink.(*memorySink)
 	if !ok {
+		if c.bytes >= c.machine.every.Load() { // it is due by the length of the log, and nobody waits
+			c.job = pace.Begin(snapshotPatience)
+		}
 		return c.write(sink)
 	}
 	c.settled() // before the store may close the image; nothing can fail any more
@@ -347,7 +357,7 @@ func (c *cut) settled() {
 
 // Export writes the snapshot's content.
 func (c *cut) Export(w io.Writer) error {
-	out := exporter{w: w, stop: c.machine.stop}
+	out := exporter{w: w, machine: c.machine, job: c.job}
 	_, err := out.Write(binary.BigEndian.AppendUint64([]byte{snapshotFormat}, c.applied))
 	if err == nil {
 		err = c.image.Export(&out)
@@ -389,18 +399,22 @@ func (m *machine) persistFirst(sink raft.SnapshotSink, image Image) error {
 	return nil
 }
 
-// exporter lets Close end a long export.
+// exporter lets Close end a long export, and paces it unless the log grows quickly meanwhile.
 type exporter struct {
-	w    io.Writer
-	stop <-chan struct{}
-	n    int64
+	w       io.Writer
+	machine *machine
+	job     pace.Job
+	n       int64
 }
 
 func (e *exporter) Write(p []byte) (int, error) {
 	select {
-	case <-e.stop:
+	case <-e.machine.stop:
 		return 0, ErrGroupClosed
 	default:
+		if e.machine.since.Load() < e.machine.every.Load()/2 {
+			e.job.Step()
+		}
 		n, err := e.w.Write(p)
 		e.n += int64(n)
 		return n, err

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"crypto/sha256"
 	"encoding/binary"
+	"hash"
 	"hash/crc32"
 	"io"
 	"slices"
@@ -203,8 +204,30 @@ type Digest struct {
 
 // Digest computes the fingerprint of the image; it takes the time of reading
 // every entry once.
-func (img *Image) Digest() Digest {
-	content := sha256.New()
+func (img *Image) Digest() Digest { return img.DigestInSteps(func() {}) }
+
+// stepBytes is how much is hashed between two steps.
+const stepBytes = 128 << 10
+
+// stepping is a hash that calls step now and then.
+type stepping struct {
+	hash.Hash
+	step  func()
+	bytes int // since the last step
+}
+
+func (s *stepping) Write(b []byte) (int, error) {
+	if s.bytes += len(b); s.bytes >= stepBytes {
+		s.bytes = 0
+		s.step()
+	}
+	return s.Hash.Write(b)
+}
+
+// DigestInSteps is Digest that calls step after every 128 KiB or so, for a caller that gives way
+// to other work.
+func (img *Image) DigestInSteps(step func()) Digest {
+	var content, state hash.Hash = &stepping{Hash: sha256.New(), step: step}, &stepping{Hash: sha256.New(), step: step}
 	content.Write([]byte{DigestFormat})
 	var buf []byte
 	buf = binary.AppendUvarint(buf, uint64(img.seq))
@@ -221,7 +244,6 @@ func (img *Image) Digest() Digest {
 	d := Digest{Seq: img.seq}
 	sum := content.Sum(nil)
 	copy(d.Content[:], sum)
-	state := sha256.New()
 	state.Write(sum)
 	state.Write(img.header)
 	for i := range img.spaces {

@@ -9,6 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/spacegrid/spacegrid/internal/stack"
 )
 
 // Config says which folder, and whose.
@@ -143,6 +145,7 @@ func (f *Folder) openPebble(dir string, options *pebble.Options) (*pebble.DB, er
 		compactions := newCompactions()
 		options.Experimental.CompactionScheduler = compactions
 		if db, err = pebble.Open(dir, options); err == nil {
+			f.guard.leisure.begin(db, options)
 			compactions.begin()
 		}
 		return err
@@ -158,7 +161,10 @@ func (f *Folder) openPebble(dir string, options *pebble.Options) (*pebble.DB, er
 // behind: Pebble may have parked it for good, and the caller must be able to stop.
 func (f *Folder) released(call func() error) error {
 	done := make(chan error, 1)
-	go func() { done <- call() }()
+	go func() {
+		stack.Reserve()
+		done <- call()
+	}()
 	select {
 	case err := <-done:
 		return err
@@ -234,6 +240,7 @@ func (f *Folder) Flush() error {
 	if f.ledger == nil {
 		return nil // opened for reading only
 	}
+	defer f.guard.leisure.hurry()()
 	logs := f.ledger.logs()
 	if err := f.released(f.db.Flush); err != nil {
 		return err
@@ -251,6 +258,7 @@ func (f *Folder) Flush() error {
 func (f *Folder) Close() error {
 	f.closing.Do(func() {
 		var err error
+		f.guard.leisure.hurry()
 		if f.Sound() {
 			err = f.released(f.db.Close)
 		}

@@ -6,6 +6,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/stack"
 )
 
 // Handler answers one request. body and the reply belong to the handler until
@@ -138,6 +140,7 @@ func (s *session) run(ctx context.Context, f Frame, stream bool) error {
 		}
 	}
 	s.wg.Go(func() {
+		stack.Reserve()
 		defer cancel()
 		if stream {
 			s.serveStream(ctx, f, r)
