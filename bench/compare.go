@@ -161,19 +161,24 @@ func (c CompareConfig) resp(ctx context.Context, report *Report) (err error) {
 			if err != nil {
 				return err
 			}
-			report.compare(cells, respAtLeast(depth))
+			report.compare(cells, respAtLeast(depth, runtime.NumCPU()))
 		}
 	}
 	return nil
 }
 
+// manyCores leaves the server four cores beside those of the clients.
+const manyCores = 6
+
 // respAtLeast is the ratio to reach beside Redis at a pipeline's depth. At 1 the
 // kernel's TCP does most of the work for both; the deeper, the more a server
-// gains from using every core.
-func respAtLeast(depth int) float64 {
+// gains from using every core, if the clients leave it some.
+func respAtLeast(depth, cores int) float64 {
 	switch {
-	case depth < 16:
+	case depth < 16, cores < manyCores && depth >= 64:
 		return 1.0
+	case cores < manyCores:
+		return 1.2
 	case depth < 64:
 		return 1.6
 	}

@@ -13,6 +13,7 @@ func (b *Batch) runDirectly(node *cluster.Node) bool {
 		return false
 	}
 	defer b.direct.Close()
+	b.lookAhead()
 	for i := range b.lookups {
 		if l := &b.lookups[i]; !b.direct.Get(&l.Get, &l.Found) {
 			b.outbox.ask(b, l)
@@ -27,6 +28,28 @@ func (b *Batch) runDirectly(node *cluster.Node) bool {
 		}
 	}
 	return true
+}
+
+// A batch looks ahead if it has minAhead operations, and at maxAhead of each kind: the entries of
+// more would not stay in the cache.
+const (
+	minAhead = 4
+	maxAhead = 512
+)
+
+func (b *Batch) lookAhead() {
+	if len(b.steps) < minAhead {
+		return
+	}
+	for i := range min(len(b.lookups), maxAhead) {
+		l := &b.lookups[i]
+		b.direct.Expect(l.Partition, l.Space, l.Key, false)
+	}
+	for i := range min(len(b.ops), maxAhead) {
+		o := &b.ops[i]
+		b.direct.Expect(b.links[i].partition, o.Space, o.Key, o.Code != space.OpRead)
+	}
+	b.direct.Fetch()
 }
 
 // doDirectly carries out the operations of one partition, as one command of them would be:

@@ -27,6 +27,7 @@ type Direct struct {
 	since   time.Duration // of the leadership, when held was entered
 	left    int           // of directTurn
 	touched []space.PartitionID
+	ahead   space.Lookahead
 }
 
 // solo is what a leadership has at hand for those who work on its partitions directly.
@@ -124,6 +125,17 @@ func (d *Direct) part(p space.PartitionID) *soloPart {
 	}
 	return &d.solo.parts[p]
 }
+
+// Expect says that an entry is about to be read, or written. Fetch brings all such into the
+// processor's cache at once, which takes less time than one after the other.
+func (d *Direct) Expect(p space.PartitionID, id space.ID, key []byte, writes bool) {
+	if int(p) < len(d.solo.parts) && d.solo.parts[p].carried != nil {
+		d.ahead.Add(d.solo.parts[p].Partition, id, key, writes)
+	}
+}
+
+// Fetch ends a series of calls of Expect.
+func (d *Direct) Fetch() { d.ahead.Run() }
 
 // Get looks an entry up and reports whether it did. If not, the question has to go through
 // the [Router].

@@ -48,6 +48,7 @@ type host struct {
 
 	moves   hostMoves
 	touched []space.PartitionID
+	ahead   lookahead
 	halting
 }
 
@@ -128,6 +129,9 @@ func (h *host) Apply(_ uint64, commands [][]byte) [][]byte {
 	for i, b := range commands {
 		if h.err != nil {
 			return replies
+		}
+		if i%aheadCommands == 0 {
+			h.ahead.over(partitions, commands[i:])
 		}
 		parser := wire.NewParser(b)
 		id, stamp := space.PartitionID(parser.Uvarint()), space.Time(parser.Varint())

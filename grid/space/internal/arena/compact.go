@@ -7,6 +7,10 @@ const (
 	// random, at 15 about 2.5.
 	garbageLimit = 24
 
+	// A small table may have as much garbage as live records, up to smallGarbage bytes: a write
+	// then moves a quarter of a record, and the memory is of no account.
+	smallGarbage = 256 << 10
+
 	// The work of one write. Four moves keep up with any mix of writes, as a write
 	// makes one record of garbage and a victim holds more garbage than the limit.
 	// Scanning passes dead records, so it may go further than moving; the bytes
@@ -67,7 +71,7 @@ func (t *Table) move(rec Record, from ref) {
 // takeVictim returns the finished slab with the most garbage, out of the lists,
 // or nil while garbage is within its limit.
 func (s *slabs) takeVictim() *slabUse {
-	if s.sealedDead*100 <= s.sealedUsed*garbageLimit {
+	if s.sealedDead*100 <= s.sealedUsed*garbageLimit || s.sealedDead <= min(s.live, smallGarbage) {
 		return nil
 	}
 	for b := len(s.victims) - 1; b >= 0; b-- {

@@ -87,8 +87,10 @@ func TestReadersBesideTheWriter(t *testing.T) {
 			}
 		})
 	}
+	var ahead Lookahead // it may meet anything, and must touch nothing that is being written
 	read(0, func(rnd *rand.Rand) error {
 		key := rnd.IntN(keys)
+		ahead.Add(table, number(key), key%2 == 0)
 		before := l.done[key].Load()
 		rec, ok := table.Get(number(key))
 		unchanged := l.begun[key].Load() == before

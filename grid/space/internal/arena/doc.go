@@ -8,6 +8,8 @@
 // besides its key and value. [Record] is a view of a stored entry. [Image] is
 // the content of a table at one moment, readable while the table moves on.
 //
+// [Lookahead] fetches for several keys at once what their look-ups would wait for.
+//
 // Entries are found by key, and by their order: a number that the caller gives
 // an entry when it first appears and that the entry keeps through every rewrite.
 //
@@ -37,7 +39,8 @@
 //     each directory. The longest writes, those that split a segment of the index,
 //     take some tenths of a millisecond.
 //   - In a large table garbage stays near a quarter of the bytes in slabs, so long
-//     as the caller keeps writing; nothing happens between writes.
+//     as the caller keeps writing; nothing happens between writes. In a small one it
+//     stays near a half.
 //   - The content does not depend on the seed of the hash, on the placement of
 //     records, or on how often the table was compacted.
 //

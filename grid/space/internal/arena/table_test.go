@@ -179,6 +179,25 @@ func TestGarbageStaysBounded(t *testing.T) {
 	}
 }
 
+// A small table spends memory rather than moves, but not much more than it holds.
+func TestSmallTableIsSeldomCompacted(t *testing.T) {
+	const n, writes = 1000, 20_000
+	table, draw := New(maphash.MakeSeed()), rand.New(rand.NewPCG(1, 1))
+	for i := range n {
+		table.Put(number(i), Meta{Order: uint64(i)}, value(100))
+	}
+	moves, before := 0, table.pages.at(0)
+	for range writes {
+		table.Put(number(1+draw.IntN(n-1)), Meta{}, value(100))
+		if now := table.pages.at(0); now != before {
+			moves, before = moves+1, now
+		}
+	}
+	if b := table.Bytes(); moves > writes/n || b.Slabs > 3*b.Live {
+		t.Errorf("%+v; an entry that is never written has moved %d times", b, moves)
+	}
+}
+
 // An empty table is next to nothing, and one with a few entries is small.
 func TestSmallTableIsSmall(t *testing.T) {
 	table := New(maphash.MakeSeed())
