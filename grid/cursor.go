@@ -20,12 +20,15 @@ const (
 
 var cursorTable = crc32.MakeTable(crc32.Castagnoli)
 
-// cursor returns the cursor of some positions, which are of all partitions.
-func (w *Watcher) cursor(at map[space.PartitionID]space.Position) Cursor {
+// cursor returns the cursor of the places in all partitions; none if one is not known.
+func (w *Watcher) cursor(places []place) Cursor {
+	if slices.ContainsFunc(places, func(x place) bool { return !x.known }) {
+		return ""
+	}
 	b := appendCursorScope(make([]byte, 0, 2<<10), w.scope.ids(), w.scope.all)
-	b = binary.AppendUvarint(b, uint64(len(w.req.From)))
-	for p := range w.req.From {
-		x := at[space.PartitionID(p)]
+	b = binary.AppendUvarint(b, uint64(len(places)))
+	for p := range places {
+		x := &places[p].at
 		b = append(b, x.History[:]...)
 		b = binary.AppendUvarint(b, uint64(x.Seq))
 	}
@@ -49,43 +52,42 @@ func appendCursorScope(b []byte, ids []space.ID, all bool) []byte {
 	return b
 }
 
-// decode reads a cursor of some spaces, which are in order. One of all spaces can be
-// continued as long as those that it is of are there, and others may have come.
-func (c Cursor) decode(ids []space.ID, all bool, partitions int) (map[space.PartitionID]space.Position, error) {
+// decode reads a cursor of some spaces, which are in order, into a place for each partition. One of
+// all spaces can be continued as long as those that it is of are there, and others may have come.
+func (c Cursor) decode(ids []space.ID, all bool, places []place) error {
 	bad := &space.Error{Code: space.CodeInvalid, Detail: "this is not a cursor of this space", Hint: "begin with a snapshot"}
 	b, err := base64.RawURLEncoding.DecodeString(string(c))
 	const sum, history = 4, len(space.History{})
 	if err != nil || len(b) < 1+sum {
-		return nil, bad
+		return bad
 	}
 	r := cursorReader{b: b[:len(b)-sum]}
 	if binary.LittleEndian.Uint32(b[len(r.b):]) != crc32.Checksum(r.b, cursorTable) {
-		return nil, bad
+		return bad
 	}
 	has, ofAll := r.scope()
-	if ofAll != all || !all && !slices.Equal(has, ids) || r.next() != uint64(partitions) {
-		return nil, bad
+	if ofAll != all || !all && !slices.Equal(has, ids) || r.next() != uint64(len(places)) {
+		return bad
 	}
 	for _, id := range has {
 		if _, there := slices.BinarySearch(ids, id); !there {
-			return nil, bad
+			return bad
 		}
 	}
-	at := make(map[space.PartitionID]space.Position, partitions)
-	for p := range partitions {
+	for p := range places {
 		if len(r.b) < history+1 {
-			return nil, bad
+			return bad
 		}
 		var x space.Position
 		copy(x.History[:], r.b)
 		r.b = r.b[history:]
 		x.Seq = space.Seq(r.next())
-		at[space.PartitionID(p)] = x
+		places[p] = place{at: x, known: true}
 	}
 	if len(r.b) != 0 {
-		return nil, bad
+		return bad
 	}
-	return at, nil
+	return nil
 }
 
 // cursorReader takes a cursor apart. What is not there reads as zero.

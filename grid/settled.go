@@ -1,6 +1,7 @@
 package grid
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -9,8 +10,8 @@ import (
 // settled is where a watch stands according to the loop over its events: behind
 // every event that the loop has dealt with, and behind no other.
 type settled struct {
-	mu sync.Mutex
-	at map[space.PartitionID]space.Position
+	mu     sync.Mutex
+	places []place
 }
 
 // Settled returns the position after the last events that the loop over Events
@@ -21,10 +22,25 @@ type settled struct {
 func (w *Watcher) Settled() Cursor {
 	w.settled.mu.Lock()
 	defer w.settled.mu.Unlock()
-	if len(w.settled.at) < len(w.req.From) {
-		return ""
+	return w.cursor(w.settled.places)
+}
+
+// Abreast reports whether two watchers with the same options have settled the same changes, so
+// that either could go on for the other without gap or repetition. That is never so before
+// both have had their SnapshotEnd. Their cursors may differ all the same, by changes that are
+// for neither. Like Settled it may be called by any goroutine.
+func (w *Watcher) Abreast(other *Watcher) bool {
+	if !slices.Equal(w.scope.ids(), other.scope.ids()) {
+		return false
 	}
-	return w.cursor(w.settled.at)
+	w.settled.mu.Lock()
+	ours := slices.Clone(w.settled.places)
+	w.settled.mu.Unlock()
+	other.settled.mu.Lock()
+	defer other.settled.mu.Unlock()
+	return slices.EqualFunc(ours, other.settled.places, func(a, b place) bool {
+		return a.ready && b.ready && a.at.History == b.at.History && max(a.last, b.last) <= min(a.at.Seq, b.at.Seq)
+	})
 }
 
 // Settle notes, from inside the loop over Events, that the loop is done with an
@@ -37,9 +53,5 @@ func (w *Watcher) Settle(e *Event) { w.settle(e.Partition) }
 func (w *Watcher) settle(p space.PartitionID) {
 	w.settled.mu.Lock()
 	defer w.settled.mu.Unlock()
-	if at, ok := w.at[p]; ok {
-		w.settled.at[p] = at
-	} else {
-		delete(w.settled.at, p)
-	}
+	w.settled.places[p] = w.places[p]
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"maps"
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
@@ -85,11 +84,18 @@ type Watcher struct {
 	filter  space.Filter
 	claims  bool
 	req     cluster.FollowRequest
-	at      map[space.PartitionID]space.Position
-	ready   map[space.PartitionID]bool // partitions that have answered, with all of their snapshot
-	ended   bool                       // SnapshotEnd was sent
+	places  []place // by partition
+	ready   int     // how many of them are
 	settled settled
 	scratch []Event
+}
+
+// place is where a watch stands in one partition.
+type place struct {
+	at    space.Position
+	last  space.Seq // between this and at nothing was for the watch
+	known bool      // there is a position: from a cursor, or behind a snapshot
+	ready bool      // the partition has answered, with all of its snapshot
 }
 
 // Watch prepares to follow a space. It fails with ErrInvalid if the cursor is
@@ -116,31 +122,24 @@ func (g *Grid) watch(def space.Definition, template, condition []byte, o WatchOp
 }
 
 func (g *Grid) watchScope(of *scope, filter space.Filter, o WatchOptions) (w *Watcher, err error) {
-	w = &Watcher{g: g, scope: of, filter: filter, claims: o.Claims, at: map[space.PartitionID]space.Position{}, ready: map[space.PartitionID]bool{}}
+	w = &Watcher{g: g, scope: of, filter: filter, claims: o.Claims, places: make([]place, g.Partitions())}
 	if o.From != "" {
-		if w.at, err = o.From.decode(of.ids(), of.all, g.Partitions()); err != nil {
+		if err = o.From.decode(of.ids(), of.all, w.places); err != nil {
 			return nil, err
 		}
 	}
-	w.req.Space = of.single()
-	for p := range g.Partitions() {
-		id := space.PartitionID(p)
-		from := cluster.FollowFrom{Partition: id, After: w.at[id], Now: o.Now}
-		w.req.From = append(w.req.From, from)
+	w.req = cluster.FollowRequest{Space: of.single(), From: make([]cluster.FollowFrom, len(w.places))}
+	for p := range w.places {
+		w.req.From[p] = cluster.FollowFrom{Partition: space.PartitionID(p), After: w.places[p].at, Now: o.Now}
 	}
-	w.settled.at = maps.Clone(w.at)
+	w.settled.places = slices.Clone(w.places)
 	return w, nil
 }
 
 // Cursor returns the position after the last event that Events has yielded. It
 // may be kept and continued on any member. It is empty until every partition is
 // past its snapshot.
-func (w *Watcher) Cursor() Cursor {
-	if len(w.at) < len(w.req.From) {
-		return ""
-	}
-	return w.cursor(w.at)
-}
+func (w *Watcher) Cursor() Cursor { return w.cursor(w.places) }
 
 // Events yields events until ctx ends, the loop is left, or the watch fails; the
 // last event of a failed watch comes with the error.
@@ -168,12 +167,13 @@ var errLeft = errors.New("grid: the loop over a watch was left")
 
 // item turns one item into events.
 func (w *Watcher) item(ctx context.Context, it cluster.FollowItem, yield func(Event) bool) bool {
-	p := it.Partition
+	p, x := it.Partition, &w.places[it.Partition]
 	switch it.Kind {
 	case cluster.FollowReset:
-		delete(w.at, p)
-		delete(w.ready, p)
-		w.ended = false
+		if x.ready {
+			w.ready--
+		}
+		*x = place{}
 		return yield(Event{Kind: Reset, Partition: p, Cause: it.Reason})
 	case cluster.FollowEntries:
 		about, ok := w.about(ctx, it.Space)
@@ -187,10 +187,12 @@ func (w *Watcher) item(ctx context.Context, it cluster.FollowItem, yield func(Ev
 			}
 		}
 	case cluster.FollowReady:
-		w.at[p] = it.Position
-		w.ready[p] = true
-		if !w.ended && len(w.ready) == len(w.req.From) {
-			w.ended = true
+		again := x.ready // a stream has gone on at another member
+		*x = place{at: it.Position, last: it.Position.Seq, known: true, ready: true}
+		if again {
+			break
+		}
+		if w.ready++; w.ready == len(w.places) {
 			return yield(Event{Kind: SnapshotEnd, Partition: p})
 		}
 	case cluster.FollowChanges:
@@ -201,14 +203,14 @@ func (w *Watcher) item(ctx context.Context, it cluster.FollowItem, yield func(Ev
 
 func (w *Watcher) changes(ctx context.Context, it cluster.FollowItem, yield func(Event) bool) bool {
 	events := w.classifyAll(ctx, it.Changes)
-	reported := false
+	x, reported := &w.places[it.Partition], false
 	for i := range it.Changes {
 		c := &it.Changes[i]
 		e := events[i]
 		// The cursor moves with what is yielded, and not into a command: with the last
 		// event of one it moves behind all of it.
 		if !e.More {
-			w.at[it.Partition] = space.Position{History: it.Position.History, Seq: c.Seq + space.Seq(c.More)}
+			x.at = space.Position{History: it.Position.History, Seq: c.Seq + space.Seq(c.More)}
 		}
 		if e.Kind == Mark {
 			continue
@@ -221,12 +223,12 @@ func (w *Watcher) changes(ctx context.Context, it cluster.FollowItem, yield func
 		if c.Before != nil {
 			e.Before = Entry{Key: c.Key, Value: c.Before, Kind: Fields, Version: c.Previous}
 		}
-		reported = true
+		x.last, reported = c.Seq, true
 		if !yield(e) {
 			return false
 		}
 	}
-	w.at[it.Partition] = it.Position
+	x.at = it.Position
 	return reported || yield(Event{Kind: Mark, Partition: it.Partition, Seq: it.Position.Seq})
 }
 

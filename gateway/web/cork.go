@@ -6,8 +6,20 @@ import (
 	"time"
 )
 
-// keptBytes is how much buffer a resting connection keeps.
-const keptBytes = 16 << 10
+// buffers are shared by the connections that are being written to: one that rests has none.
+var buffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// keptBytes is the largest buffer that is used again.
+const keptBytes = 2 * writeBudget
+
+// borrow returns an empty buffer, which is the caller's until giveBack.
+func borrow() *[]byte { return buffers.Get().(*[]byte) }
+
+func giveBack(b *[]byte) {
+	if *b = (*b)[:0]; cap(*b) <= keptBytes {
+		buffers.Put(b)
+	}
+}
 
 // corked is a connection whose writer can hold back what it writes, so that
 // several WebSocket messages leave in one system call. The library writes each
@@ -18,16 +30,15 @@ type corked struct {
 	timeout time.Duration // for one write to the network
 
 	mu   sync.Mutex
-	held bool
-	buf  []byte
+	held *[]byte // nil: it writes at once
 }
 
 // Write implements net.Conn.
 func (c *corked) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.held {
-		c.buf = append(c.buf, p...)
+	if c.held != nil {
+		*c.held = append(*c.held, p...)
 		return len(p), nil
 	}
 	return c.send(p)
@@ -40,22 +51,19 @@ func (c *corked) SetWriteDeadline(time.Time) error { return nil }
 func (c *corked) hold() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.held = true
+	c.held = borrow()
 }
 
 // release sends what was held back. It blocks until the client has accepted it
 // or the time is up.
-func (c *corked) release() error {
+func (c *corked) release() (err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.held = false
-	if len(c.buf) == 0 {
-		return nil
+	if len(*c.held) > 0 {
+		_, err = c.send(*c.held)
 	}
-	_, err := c.send(c.buf)
-	if c.buf = c.buf[:0]; cap(c.buf) > keptBytes {
-		c.buf = nil
-	}
+	giveBack(c.held)
+	c.held = nil
 	return err
 }
 

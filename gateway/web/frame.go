@@ -209,13 +209,13 @@ func snapshotEndFrame(id uint32, cursor grid.Cursor) []byte {
 	return fmt.Appendf(nil, `{"t":"snapshot_end","id":%d,"cursor":%q}`, id, cursor)
 }
 
-func markFrame(id uint32, cursor grid.Cursor) []byte {
+func markFrame(id uint32, cursor []byte) []byte {
 	b := fmt.Appendf(make([]byte, 0, frameMargin+len(cursor)), `{"t":"mark","id":%d`, id)
 	return append(appendCursor(b, cursor), '}')
 }
 
 // appendCursor appends the field with a cursor, which is long and has nothing to escape.
-func appendCursor[T grid.Cursor | []byte](dst []byte, cursor T) []byte {
+func appendCursor(dst, cursor []byte) []byte {
 	return append(append(append(dst, `,"cursor":"`...), cursor...), '"')
 }
 

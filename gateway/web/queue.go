@@ -1,10 +1,9 @@
 package web
 
 import (
-	"fmt"
+	"slices"
+	"strconv"
 	"time"
-
-	"github.com/spacegrid/spacegrid/grid"
 )
 
 const (
@@ -16,6 +15,8 @@ const (
 	bulkBytes = 16 << 10
 	// frameMargin is room for the names and numbers around what a message carries.
 	frameMargin = 56
+	// keptItems is for how many items an empty queue keeps room.
+	keptItems = 32
 )
 
 // itemKind says what an item becomes.
@@ -67,7 +68,7 @@ func (q *queue) fits(it *item) bool {
 func (q *queue) push(it item, now time.Time) {
 	n := len(q.items)
 	if n == 0 {
-		q.since, q.items = now, make([]item, 0, 8)
+		q.since, q.items = now, slices.Grow(q.items, keptItems/4)
 	}
 	if it.kind == itemCursor && n > 0 && q.items[n-1].kind == itemCursor {
 		q.bytes += len(it.body) - len(q.items[n-1].body)
@@ -78,6 +79,18 @@ func (q *queue) push(it item, now time.Time) {
 	q.bytes += len(it.body)
 	if !it.more {
 		q.sealed = len(q.items)
+	}
+}
+
+// pushAll appends events, which end with a whole command, and the first of which came at a time.
+func (q *queue) pushAll(items []item, since time.Time) {
+	if len(q.items) == 0 {
+		q.since, q.items = since, slices.Grow(q.items, len(items)+1) // a cursor may follow
+	}
+	q.items = append(q.items, items...)
+	q.sealed = len(q.items)
+	for i := range items {
+		q.bytes += len(items[i].body)
 	}
 }
 
@@ -104,21 +117,23 @@ func (q *queue) due(batch time.Duration) (at time.Time, ok bool) {
 }
 
 // pop takes what may be sent off the queue, about budget bytes of it, and
-// returns it as messages.
-func (q *queue) pop(budget int, now time.Time) (frames [][]byte) {
+// returns it as messages. Those that it puts together are appended to room.
+func (q *queue) pop(room *[]byte, budget int, now time.Time) (frames [][]byte) {
 	taken := 0
 	for taken < q.sealed && budget > 0 {
 		it := &q.items[taken]
 		n, frame := 1, it.body
 		switch it.kind {
 		case itemCursor:
-			frame = markFrame(q.id, grid.Cursor(it.body))
+			frame = markFrame(q.id, it.body)
 		case itemEntry, itemEvent:
 			if q.credit <= 0 {
 				budget = 0
 				continue
 			}
-			n, frame = q.list(taken)
+			begin := len(*room)
+			n, *room = q.list(*room, taken)
+			frame = (*room)[begin:]
 		}
 		frames = append(frames, frame)
 		taken += n
@@ -128,19 +143,17 @@ func (q *queue) pop(budget int, now time.Time) (frames [][]byte) {
 	return frames
 }
 
-// list makes one message of the elements from at on that are of one kind, with
+// list appends one message of the elements from at on that are of one kind, with
 // the cursor behind them, and returns how many items went into it.
-func (q *queue) list(at int) (n int, frame []byte) {
-	kind := q.items[at].kind
-	frame = make([]byte, 0, frameMargin+min(q.bytes+len(q.items), frameBytes))
+func (q *queue) list(dst []byte, at int) (n int, frame []byte) {
+	kind, head, list := q.items[at].kind, `{"t":"events","id":`, `,"events":[`
 	if kind == itemEntry {
-		frame = fmt.Appendf(frame, `{"t":"snapshot","id":%d,"entries":[`, q.id)
-	} else {
-		frame = fmt.Appendf(frame, `{"t":"events","id":%d,"events":[`, q.id)
+		head, list = `{"t":"snapshot","id":`, `,"entries":[`
 	}
+	frame = append(strconv.AppendUint(append(dst, head...), uint64(q.id), 10), list...)
 	inside := false // a command
 	for i := at; i < q.sealed && q.items[i].kind == kind; i++ {
-		if !inside && (q.credit <= 0 || n > 0 && len(frame)+len(q.items[i].body) > frameBytes) {
+		if !inside && (q.credit <= 0 || n > 0 && len(frame)-len(dst)+len(q.items[i].body) > frameBytes) {
 			break
 		}
 		if n > 0 {
@@ -168,7 +181,7 @@ func (q *queue) remove(n int, now time.Time) {
 		q.bytes -= len(q.items[i].body)
 	}
 	q.sealed -= n
-	if rest := len(q.items) - n; rest == 0 {
+	if rest := len(q.items) - n; rest == 0 && cap(q.items) > keptItems {
 		q.items = nil
 	} else {
 		copy(q.items, q.items[n:])

@@ -30,7 +30,7 @@ func TestQueue(t *testing.T) {
 				q.credit += n
 				granted += n
 			case 1, 2:
-				for _, f := range q.pop(rapid.IntRange(1, 500).Draw(t, "budget"), now) {
+				for _, f := range q.pop(new([]byte), rapid.IntRange(1, 500).Draw(t, "budget"), now) {
 					ids, events := readFrame(t, f)
 					popped = append(popped, ids...)
 					if used += events; used > granted+maxCommand {
@@ -83,7 +83,7 @@ func TestQueue(t *testing.T) {
 			pushed = append(pushed, id)
 		}
 		q.credit = 1 << 20
-		for _, f := range q.pop(1<<30, now) {
+		for _, f := range q.pop(new([]byte), 1<<30, now) {
 			ids, _ := readFrame(t, f)
 			popped = append(popped, ids...)
 		}

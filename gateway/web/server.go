@@ -57,6 +57,7 @@ type Server struct {
 	guard   guard
 	handler http.Handler
 	sockets sockets
+	topics  topics
 
 	// ctx ends when Close cuts what is still running.
 	ctx    context.Context
@@ -108,6 +109,7 @@ func New(config Config) (*Server, error) {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.leaving, s.leave = context.WithCancel(s.ctx)
 	s.mu.servers = map[*http.Server]struct{}{}
+	s.topics.by = map[topic]*audience{}
 	s.sockets.open = map[*socket]struct{}{}
 	s.feeds.open = map[*feed]struct{}{}
 	s.handler = s.routed()

@@ -288,12 +288,13 @@ func (c *socket) watch(f clientFrame) error {
 		return c.answer(newErrorFrame(f.ID, problemOf(err)))
 	}
 	s := &subscription{
-		c: c, id: f.ID, space: f.Space, before: f.Before, batch: limits.Batch, room: make(chan struct{}, 1),
+		c: c, id: f.ID, space: f.Space, room: make(chan struct{}, 1), left: make(chan struct{}, 1),
+		topic: topic{template: string(f.Template), where: f.Where, args: string(f.Args), before: f.Before, claims: f.Claims, batch: limits.Batch},
 		queue: queue{id: f.ID, maxEvents: limits.QueueEvents, maxBytes: limits.QueueBytes, credit: min(f.Credit, limits.Credit)},
 		moved: time.Now(),
 	}
 	if f.BatchMS != nil {
-		s.batch = time.Duration(*f.BatchMS) * time.Millisecond
+		s.topic.batch = time.Duration(*f.BatchMS) * time.Millisecond
 	}
 	s.from = from
 	ctx, cancel := context.WithCancel(access.With(c.ctx, c.who))

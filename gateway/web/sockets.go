@@ -22,6 +22,10 @@ const (
 	retryMaxMS = 3000
 )
 
+// readBytes is the buffer for a client's messages, which are few and short. With one of its own a
+// connection lets go of what served its request.
+const readBytes = 512
+
 // sockets are the open WebSocket connections of a server.
 type sockets struct {
 	mu      sync.Mutex
@@ -49,6 +53,7 @@ func (s *Server) websocket(w http.ResponseWriter, r *http.Request) error {
 	}
 	hijacked := &corkingWriter{ResponseWriter: w, timeout: s.limits.Sockets.Write}
 	upgrader := websocket.Upgrader{
+		ReadBufferSize:  readBytes,
 		Subprotocols:    []string{subprotocol},
 		WriteBufferPool: &s.sockets.buffers,                       // a resting connection holds none
 		CheckOrigin:     func(*http.Request) bool { return true }, // decided above

@@ -26,8 +26,10 @@ func (c *socket) write() {
 	defer due.Stop()
 	pingNow := false
 	for {
-		out := c.gather(time.Now())
-		if c.send(&out, pingNow) != nil || out.closing != nil {
+		room := borrow()
+		out := c.gather(room, time.Now())
+		err := c.send(&out, pingNow)
+		if giveBack(room); err != nil || out.closing != nil {
 			return
 		}
 		pingNow = false
@@ -55,8 +57,8 @@ func (c *socket) write() {
 func jitter(d time.Duration) time.Duration { return d*9/10 + rand.N(d/5+1) }
 
 // gather takes answers and what is due of each subscription. The subscriptions
-// take turns: the order of a map is drawn anew each time.
-func (c *socket) gather(now time.Time) outgoing {
+// take turns: the order of a map is drawn anew each time. Messages are put together in room.
+func (c *socket) gather(room *[]byte, now time.Time) outgoing {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	out := outgoing{frames: c.mu.control, pong: c.mu.pong, pinged: c.mu.pinged, closing: c.mu.closing}
@@ -71,9 +73,10 @@ func (c *socket) gather(now time.Time) outgoing {
 		}
 	}
 	for _, s := range c.mu.subs {
-		at, ok := s.queue.due(s.batch)
+		at, ok := s.queue.due(s.topic.batch)
 		switch {
 		case !ok:
+			s.tryListening()
 			frame, next := s.mark(now)
 			if frame != nil {
 				out.frames = append(out.frames, frame)
@@ -86,7 +89,7 @@ func (c *socket) gather(now time.Time) outgoing {
 		case budget <= 0:
 			continue // the next pass follows at once
 		}
-		frames := s.queue.pop(budget, now)
+		frames := s.queue.pop(room, budget, now)
 		for _, f := range frames {
 			budget -= len(f)
 		}

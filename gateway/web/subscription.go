@@ -20,18 +20,18 @@ const markEvery = 5 * time.Second
 // goroutine wait, and with it the stream from the member, whose memory is the
 // changelog that it keeps anyway: nothing piles up. A queue that stays full for
 // Limits.Slow is dropped, the client told, and the watch begins again with a
-// snapshot once there is credit.
+// snapshot once there is credit. Among many of one topic, the goroutine rests
+// while a broadcast fills the queue.
 type subscription struct {
 	c     *socket
 	id    uint32
 	space string
 	from  grid.WatchOptions
-	batch time.Duration
-	// before adds to each change the value that it replaced.
-	before bool
+	topic topic // complete before there is a watcher
 
 	cancel context.CancelFunc
 	room   chan struct{} // one token: the queue may have room, or credit came
+	left   chan struct{} // one token: a broadcast has left it behind
 
 	// The rest is guarded by the socket's mu.
 	queue   queue
@@ -39,15 +39,22 @@ type subscription struct {
 	sent    uint64    // messages
 	resets  uint64
 	watcher *grid.Watcher // nil while there is none
-	marked  time.Time     // when a cursor was last asked for
-	open    bool          // events were sent, or passed over, since then
-	acked   time.Time     // when the client last acknowledged
+	// unwatch ends the watch of watcher.
+	unwatch   context.CancelFunc
+	listening listening
+	marked    time.Time // when a cursor was last asked for
+	open      bool      // events were sent, or passed over, since then
+	acked     time.Time // when the client last acknowledged
 }
 
 // run follows the space until ctx ends or the watch fails for good.
 func (s *subscription) run(ctx context.Context) {
 	opts := s.from
 	announced := false
+	if def, err := s.c.server.grid.Describe(ctx, s.space); err == nil { // else Watch says why
+		s.topic.space, s.topic.pass = def.ID, s.c.who.Pass()
+		defer s.c.server.topics.enter(s.topic)()
+	}
 	for ctx.Err() == nil {
 		w, err := s.c.server.grid.Watch(ctx, s.space, opts)
 		reason := ""
@@ -67,8 +74,10 @@ func (s *subscription) run(ctx context.Context) {
 			}
 		}
 		if reason == "" {
-			s.attach(w)
-			err = s.follow(ctx, w, opts.From == "" && !opts.Now)
+			if err = s.watch(ctx, w, opts.From == "" && !opts.Now); errors.Is(err, errListens) {
+				opts.From, opts.Now = s.listen(ctx), false
+				continue
+			}
 			if !errors.Is(err, errSlow) {
 				s.fail(ctx, err)
 				return
@@ -89,11 +98,22 @@ func (s *subscription) credit() int {
 	return s.queue.credit
 }
 
-// attach lets the writer ask a watcher where it stands.
-func (s *subscription) attach(w *grid.Watcher) {
+// watch is follow while the writer may ask the watcher where it stands, and may end it with
+// errListens.
+func (s *subscription) watch(ctx context.Context, w *grid.Watcher, snapshot bool) error {
+	ctx, unwatch := context.WithCancel(ctx)
+	defer unwatch()
+	s.c.mu.Lock()
+	s.watcher, s.unwatch, s.marked = w, unwatch, time.Now()
+	s.c.mu.Unlock()
+	err := s.follow(ctx, w, snapshot)
 	s.c.mu.Lock()
 	defer s.c.mu.Unlock()
-	s.watcher, s.marked = w, time.Now()
+	if s.watcher == nil {
+		return errListens
+	}
+	s.watcher = nil
+	return err
 }
 
 // fail reports why the subscription has ended, unless it was ended on purpose.
@@ -107,7 +127,6 @@ func (s *subscription) fail(ctx context.Context, err error) {
 func (s *subscription) startOver(ctx context.Context, reason string) error {
 	s.c.mu.Lock()
 	s.queue.drop()
-	s.watcher = nil
 	s.resets++
 	s.c.mu.Unlock()
 	s.c.server.metrics.resets.WithLabelValues(reason).Inc()
@@ -155,7 +174,7 @@ func (s *subscription) follow(ctx context.Context, w *grid.Watcher, snapshot boo
 			s.passed(&e)
 			continue
 		default:
-			it.body, err = appendEvent(nil, &e, s.before)
+			it.body, err = appendEvent(nil, &e, s.topic.before)
 			it.more = e.More
 		}
 		if err == nil {
@@ -180,6 +199,10 @@ func (s *subscription) follow(ctx context.Context, w *grid.Watcher, snapshot boo
 func (s *subscription) cursorDue() bool {
 	s.c.mu.Lock()
 	defer s.c.mu.Unlock()
+	return s.cursorDueLocked()
+}
+
+func (s *subscription) cursorDueLocked() bool {
 	due := s.moved.Sub(s.marked) >= s.c.server.limits.Sockets.CursorEvery
 	if due {
 		s.marked = s.moved
@@ -200,6 +223,10 @@ func (s *subscription) push(ctx context.Context, it item, of *grid.Event) error 
 	for {
 		now := time.Now()
 		s.c.mu.Lock()
+		if ctx.Err() != nil { // a broadcast may be filling the queue by now
+			s.c.mu.Unlock()
+			return ctx.Err()
+		}
 		fits := s.queue.fits(&it)
 		// Otherwise the writer knows when the queue is due, and this item does not change that.
 		news := s.queue.sealed == 0 || s.queue.bytes+len(it.body) >= bulkBytes
@@ -238,8 +265,9 @@ func (s *subscription) push(ctx context.Context, it item, of *grid.Event) error 
 // passed notes that the watch has moved on without an event, to where of is.
 func (s *subscription) passed(of *grid.Event) {
 	s.c.mu.Lock()
-	s.open = true
-	s.watcher.Settle(of)
+	if s.open = true; s.watcher != nil {
+		s.watcher.Settle(of)
+	}
 	s.c.mu.Unlock()
 	s.c.wakeWriter()
 }
@@ -248,7 +276,7 @@ func (s *subscription) passed(of *grid.Event) {
 // or when it will be. What the watcher has settled is what was queued, so with an
 // empty queue it has been sent, and nothing else has. The caller holds the socket's mu.
 func (s *subscription) mark(now time.Time) (frame []byte, next time.Time) {
-	if s.watcher == nil || len(s.queue.items) > 0 {
+	if s.watcher == nil && s.listening.to == nil || len(s.queue.items) > 0 {
 		return nil, time.Time{}
 	}
 	every := max(markEvery, s.c.server.limits.Sockets.CursorEvery)
@@ -259,8 +287,8 @@ func (s *subscription) mark(now time.Time) (frame []byte, next time.Time) {
 		return nil, next
 	}
 	s.marked, s.open = now, false
-	cursor := s.watcher.Settled()
-	if cursor == "" {
+	cursor := s.settled()
+	if len(cursor) == 0 {
 		return nil, now.Add(every) // the snapshot is under way
 	}
 	return markFrame(s.id, cursor), now.Add(markEvery)

@@ -33,7 +33,7 @@ func TestMarkIsBehindWhatWasSent(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := &subscription{c: &socket{server: server, wake: make(chan struct{}, 1)}, id: 1, room: make(chan struct{}, 1)}
-	s.attach(w)
+	s.watcher = w
 	now, seen := time.Now(), 0
 	for e, err := range w.Events(t.Context()) {
 		if err != nil {
@@ -57,7 +57,7 @@ func TestMarkIsBehindWhatWasSent(t *testing.T) {
 		s.queue.drop() // the writer has sent it
 		frame, _ := s.mark(now)
 		s.c.mu.Unlock()
-		if want := string(markFrame(s.id, w.Cursor())); string(frame) != want {
+		if want := string(markFrame(s.id, []byte(w.Cursor()))); string(frame) != want {
 			t.Fatalf("behind change %d of partition %d it says %s, not %s", e.Seq, e.Partition, frame, want)
 		}
 		if seen++; seen == 20 {
