@@ -22,9 +22,6 @@ import (
 const (
 	// partBytes is how much of a copy one log entry carries. The commands of clients wait behind it.
 	partBytes = 128 << 10
-	// partRest bounds the rest after a part of an image, which is as long as the part has taken:
-	// so clients have the target's log to themselves half of the time, however fast the machines are.
-	partRest = 20 * time.Millisecond
 	// catchUpRounds bounds how often the commands are sent that came while the last ones were.
 	catchUpRounds = 32
 	// targetTime is how long a source waits for an answer of the target, and frozenTime how long
@@ -176,12 +173,8 @@ func (c *carried) spilled() bool { return c.Changelog().Bytes()-c.Changelog().Me
 // Write sends the next bytes of the copy, and returns when the target's log has them.
 func (d *departure) Write(b []byte) (int, error) {
 	for part := range slices.Chunk(b, partBytes) {
-		began := time.Now()
 		if err := d.put(&moveStep{kind: stepPart, data: part}); err != nil {
 			return 0, err
-		}
-		if d.paced && len(part) == partBytes {
-			d.h.n.rest(min(time.Since(began), partRest), d.h.ctx.Done(), nil)
 		}
 	}
 	return len(b), nil
