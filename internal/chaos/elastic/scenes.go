@@ -1,6 +1,7 @@
 package elastic
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,8 +57,10 @@ func (r *run) grow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// The least of all counts as quiet: a baseline that the machine has disturbed would let anything pass.
+	quiet := slices.MinFunc(r.result.Steps, func(a, b Step) int { return cmp.Compare(a.P99, b.P99) }).P99
 	for _, st := range r.result.Steps {
-		if quiet := r.result.Steps[0].P99; st.P99 > maxSlowdown*quiet {
+		if st.P99 > maxSlowdown*quiet {
 			r.complainf("%s: the p99 is %.1f times the quiet one", st.Name, st.P99/quiet)
 		}
 	}
