@@ -145,7 +145,6 @@ func (f *Folder) openPebble(dir string, options *pebble.Options) (*pebble.DB, er
 		compactions := newCompactions()
 		options.Experimental.CompactionScheduler = compactions
 		if db, err = pebble.Open(dir, options); err == nil {
-			f.guard.leisure.begin(db, options)
 			compactions.begin()
 		}
 		return err
@@ -240,7 +239,6 @@ func (f *Folder) Flush() error {
 	if f.ledger == nil {
 		return nil // opened for reading only
 	}
-	defer f.guard.leisure.hurry()()
 	logs := f.ledger.logs()
 	if err := f.released(f.db.Flush); err != nil {
 		return err
@@ -258,7 +256,6 @@ func (f *Folder) Flush() error {
 func (f *Folder) Close() error {
 	f.closing.Do(func() {
 		var err error
-		f.guard.leisure.hurry()
 		if f.Sound() {
 			err = f.released(f.db.Close)
 		}

@@ -25,7 +25,6 @@ type guardedFS struct {
 	ledger  *ledger // nil: opened for reading only
 	dir     string  // as Pebble writes it before the names of its files
 	copying atomic.Pointer[copying]
-	leisure leisure
 }
 
 // park reports err and keeps the caller for ever, if err is not nil.
@@ -41,7 +40,7 @@ func (f *guardedFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fil
 	}
 	file, err := f.FS.Create(name, category)
 	f.park("create", name, err)
-	return f.leisure.table(f.guard(file, name), name), nil
+	return f.guard(file, name), nil
 }
 
 // guard wraps a file that begins empty.
