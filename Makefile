@@ -48,7 +48,7 @@ RACE    := -race -gcflags=all=-dwarf=false
 # In Go 1.26 the timers of a synctest bubble share one context of the detector, which crashes when
 # two threads run them at once (golang/go#78156). So each package gets one processor. The detector
 # loses little by that: it looks at what orders two accesses, not at when they happen.
-RACING   = CGO_ENABLED=1 $(GO) test $(RACE) -short -timeout 20m -cpu 1 -p $$(($$(getconf _NPROCESSORS_ONLN) + 1))
+RACING   = CGO_ENABLED=1 $(GO) test $(RACE) -short -timeout 20m -cpu 1
 RACED    = $$($(GO) list ./... | grep -vE '$(UNRACED)')
 PARTS    = $$($(GO) list ./... | grep -vE '$(UNRACED)|$(WHOLES)')
 

@@ -197,7 +197,10 @@ func write(ctx context.Context, t *testing.T, g *grid.Grid) map[string]string {
 			}
 			put(b, key, n)
 		}
-		run(b)
+		// Without a pause the changes would pile up for as long as a connection takes.
+		if run(b); n%8 == 7 {
+			time.Sleep(time.Millisecond)
+		}
 	}
 	for i := range 200 { // one at least in every partition
 		b := g.NewBatch()
@@ -217,26 +220,24 @@ func TestResume(t *testing.T) {
 	}
 	limits := web.Limits{Sockets: web.SocketLimits{CursorEvery: 20 * time.Millisecond}}
 	doors := []*door{newDoor(t, g, limits), newDoor(t, g, limits)}
-	writing, stop := context.WithTimeout(t.Context(), 2*time.Second)
+	writing, stop := context.WithCancel(t.Context())
 	defer stop()
 	written := make(chan map[string]string, 1)
 	go func() { written <- write(writing, t, g) }()
-	var cutter sync.WaitGroup
-	cuts := 0
-	cutter.Go(func() {
-		for writing.Err() == nil {
-			time.Sleep(time.Duration(50+rand.IntN(50)) * time.Millisecond)
-			doors[0].cut()
-			doors[1].cut()
-			cuts++
-		}
-	})
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	lost, v, seen := 0, newView(), 0
+	const cuts = 10
+	lost, v, seen, cutAt := 0, newView(), 0, 0
+	draw := rand.New(rand.NewPCG(3, 4))
 	w := wsclient.New(wsclient.Config{
 		Addresses: []string{doors[0].addr, doors[1].addr}, Space: "log", Credit: 50,
-		Lost: func(string, error) { lost++ },
+		Lost: func(string, error) {
+			if lost++; lost < cuts {
+				cutAt = seen + 1 + draw.IntN(200)
+			} else {
+				stop()
+			}
+		},
 	})
 	var content map[string]string
 	for e, err := range w.Events(ctx) {
@@ -244,7 +245,11 @@ func TestResume(t *testing.T) {
 			t.Fatalf("after %d events, %d entries of %d: %v", seen, len(v.all()), len(content), err)
 		}
 		v.see(t, e)
-		seen++
+		// Before the end of its snapshot a subscriber has no cursor.
+		if seen++; e.Op == wsclient.SnapshotEnd && lost == 0 || seen == cutAt {
+			doors[0].cut()
+			doors[1].cut()
+		}
 		if content == nil {
 			select {
 			case content = <-written:
@@ -257,11 +262,9 @@ func TestResume(t *testing.T) {
 			break
 		}
 	}
-	cutter.Wait()
-	if lost < 5 || v.resets > 2 {
-		t.Fatalf("%d cuts, %d connections lost, %d resets: the cursor was not used", cuts, lost, v.resets)
+	if v.resets > 0 {
+		t.Fatalf("%d connections lost, %d resets: the cursor was not used", lost, v.resets)
 	}
-	t.Logf("%d events, %d connections lost, %d resets", seen, lost, v.resets)
 }
 
 // TestContinueElsewhere: a cursor that was stored is continued by another watch,
