@@ -13,6 +13,7 @@ import (
 	"github.com/gorilla/websocket"
 
 	"github.com/spacegrid/spacegrid/gateway/web"
+	"github.com/spacegrid/spacegrid/grid"
 )
 
 // socket is the client's end of a connection, driven message by message.
@@ -543,4 +544,27 @@ func TestWatchWithoutCredit(t *testing.T) {
 	s.want("pong")
 	d.want(204, "PUT", anEntry, `{}`)
 	s.want("events")
+}
+
+// What is written after a watch from now was confirmed is among its events.
+func TestWatchFromNowHasBegunWhenItIsConfirmed(t *testing.T) {
+	g, err := grid.Open(t.Context(), grid.Config{Name: "m1", Partitions: 1024}) // so that it takes a while to begin
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { g.Close() })
+	d := open(t, web.Config{Grid: g})
+	for i := range 50 {
+		s, key := d.connect(), fmt.Sprint("k", i)
+		s.send(`{"t":"watch","id":1,"space":"default","from":"now","credit":10,"batch_ms":0}`)
+		s.want("watching")
+		d.put(key, `{"n":1}`)
+		began := time.Now()
+		for m, _ := s.read(); len(m.Events) == 0 || m.Events[0].Key != key; m, _ = s.read() {
+			if time.Since(began) > 10*time.Second {
+				t.Fatalf("the write of %s has not come", key)
+			}
+		}
+		s.ws.Close()
+	}
 }

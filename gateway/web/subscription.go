@@ -29,6 +29,8 @@ type subscription struct {
 	from  grid.WatchOptions
 	topic topic // complete before there is a watcher
 
+	confirmed bool // the client has its answer; belongs to the goroutine
+
 	cancel context.CancelFunc
 	room   chan struct{} // one token: the queue may have room, or credit came
 	left   chan struct{} // one token: a broadcast has left it behind
@@ -50,7 +52,6 @@ type subscription struct {
 // run follows the space until ctx ends or the watch fails for good.
 func (s *subscription) run(ctx context.Context) {
 	opts := s.from
-	announced := false
 	if def, err := s.c.server.grid.Describe(ctx, s.space); err == nil { // else Watch says why
 		s.topic.space, s.topic.pass = def.ID, s.c.who.Pass()
 		defer s.c.server.topics.enter(s.topic)()
@@ -65,13 +66,8 @@ func (s *subscription) run(ctx context.Context) {
 			s.fail(ctx, err)
 			return
 		}
-		if !announced {
-			announced = true
-			// Answers go before what is queued, and nothing is queued yet.
-			if err := s.c.answer(watchingFrame(s.id, opts.From != "" && reason == "", s.credit())); err != nil {
-				s.c.finish(asBreach(err))
-				return
-			}
+		if !opts.Now && !s.confirm(opts.From != "" && reason == "") { // one from now: see follow
+			return
 		}
 		if reason == "" {
 			if err = s.watch(ctx, w, opts.From == "" && !opts.Now); errors.Is(err, errListens) {
@@ -89,6 +85,19 @@ func (s *subscription) run(ctx context.Context) {
 		}
 		opts.From, opts.Now = "", false
 	}
+}
+
+// confirm tells the client, once, that the watch has begun; false if that has ended the connection.
+func (s *subscription) confirm(resumed bool) bool {
+	if s.confirmed {
+		return true
+	}
+	// Answers go before what is queued, and nothing is queued yet.
+	err := s.c.answer(watchingFrame(s.id, resumed, s.credit()))
+	if s.confirmed = err == nil; err != nil {
+		s.c.finish(asBreach(err))
+	}
+	return s.confirmed
 }
 
 // credit returns how many entries and events the client still takes.
@@ -154,6 +163,15 @@ func (s *subscription) follow(ctx context.Context, w *grid.Watcher, snapshot boo
 	for e, err := range w.Events(ctx) {
 		if err != nil {
 			return err
+		}
+		// A watch from now is confirmed when every partition has its position: a write that follows
+		// the answer could be missed otherwise. What comes before that is before its "now".
+		if !s.confirmed && e.Kind != grid.SnapshotEnd && e.Kind != grid.Reset {
+			continue
+		}
+		if !s.confirm(false) {
+			<-ctx.Done()
+			return ctx.Err()
 		}
 		it := item{kind: itemEvent}
 		switch e.Kind {
