@@ -192,7 +192,7 @@ func (w *Watcher) item(ctx context.Context, it cluster.FollowItem, yield func(Ev
 		if again {
 			break
 		}
-		if w.ready++; w.ready == len(w.places) {
+		if w.ready++; w.ready == len(w.req.From) { // which may ask for some partitions only
 			return yield(Event{Kind: SnapshotEnd, Partition: p})
 		}
 	case cluster.FollowChanges:
