@@ -141,6 +141,7 @@ linters:
     modernize:
       disable: [slicesclip] # x[:n:n] says what happens to the capacity
     nolintlint:
+      allow-unused: true # unparam and gosec find in one run what they miss in the next
       require-explanation: true
       require-specific: true
     predeclared:
