@@ -42,7 +42,8 @@ const (
 //
 // Callers share the way there and back and nothing else. Each gives its commands
 // their identity, makes their bytes and reads their answers itself; what has to be
-// sent again it sends by itself. A caller may leave at any time. If it was the one
+// sent again it sends by itself. Only in a throng do plain writes share commands too:
+// see merged. A caller may leave at any time. If it was the one
 // who carries, the others send theirs again, which is harmless.
 //
 // A request that is in doubt, see doubtAfter, does not count as under way any more,
@@ -54,6 +55,9 @@ const (
 type gathering struct {
 	// crowded says that the last request was shared.
 	crowded atomic.Bool
+	// thronged says that one of the last two was shared by mergeFrom calls.
+	thronged atomic.Bool
+	merger   merger
 	// usual is how long shared requests take at present, in nanoseconds.
 	usual atomic.Int64
 
@@ -61,6 +65,7 @@ type gathering struct {
 		sync.Mutex
 		line     []*rider // in the order in which they came
 		underWay int      // with those that are about to be sent
+		calls    int      // of the last request, if it was shared
 		// fastest is how long the fastest request took to the member that was asked last.
 		fastest time.Duration
 		asked   control.MemberID
@@ -69,11 +74,14 @@ type gathering struct {
 
 // rider is a caller whose calls are to share a request.
 type rider struct {
-	subs []rpc.Submission
-	gets []rpc.Get     // in place of subs, in a gathering of reads
-	keys []byte        // of gets
-	size int           // bytes of their commands or keys
-	told chan struct{} // rung when stage is carries or back; one slot
+	subs   []rpc.Submission
+	writes []*Call       // in place of subs, to be merged
+	seats  []seat        // of writes; they belong to the lock of the merger
+	end    time.Time     // of the caller's time
+	gets   []rpc.Get     // in place of subs, in a gathering of reads
+	keys   []byte        // of gets
+	size   int           // bytes of their commands or keys
+	told   chan struct{} // rung when stage is carries or back; one slot
 
 	stage rideStage // belongs to the lock of the gathering
 	trip
@@ -109,16 +117,17 @@ func (r *Router) gathered(ctx context.Context, g control.GroupID, calls []*Call)
 	if !ok {
 		end = start.Add(DefaultTimeout)
 	}
-	if ctx.Err() != nil || !r.mayShare(calls, start, end) {
+	w, x := &r.gatherings[g], r.rider()
+	x.end = end
+	if ctx.Err() != nil || !r.board(w, x, calls, start) {
+		r.recycle(x)
 		r.submitAlone(ctx, g, calls, end)
 		return
 	}
-	x := r.rider()
-	for _, c := range calls {
-		x.subs = append(x.subs, rpc.Submission{Partition: c.Partition, Command: c.body})
-		x.size += len(c.body)
-	}
-	if stage := r.gatherings[g].ride(ctx, x, func(lot []*rider) { r.carry(ctx, g, lot, end) }); stage != back {
+	if stage := w.ride(ctx, x, func() { r.carry(ctx, g, end) }); stage != back {
+		w.merger.Lock()
+		r.unseat(x)
+		w.merger.Unlock()
 		for _, c := range calls {
 			c.maybe = c.maybe || stage == aboard
 			c.body = nil // the request may still be reading it
@@ -127,22 +136,49 @@ func (r *Router) gathered(ctx context.Context, g control.GroupID, calls []*Call)
 		}
 		return
 	}
-	again, reason := r.hear(calls, x.outs, x.alone)
+	var again []*Call
+	var reason error
+	if x.writes != nil {
+		again, reason = r.hearMerged(ctx, g, x)
+	} else if again, reason = r.hear(calls, x.outs, x.alone); x.company {
+		keepOwn(calls)
+	}
+	r.goOn(ctx, g, x, again, reason)
+	r.recycle(x)
+}
+
+// board gives calls to a rider, and reports whether they may be in one request with those of others.
+func (r *Router) board(w *gathering, x *rider, calls []*Call, now time.Time) bool {
+	if w.thronged.Load() {
+		if size, ok := r.mayMerge(calls); ok {
+			x.writes, x.size = calls, size
+			return true
+		}
+	}
+	if !r.mayShare(calls, now, x.end) {
+		return false
+	}
+	for _, c := range calls {
+		x.subs = append(x.subs, rpc.Submission{Partition: c.Partition, Command: c.body})
+		x.size += len(c.body)
+	}
+	return true
+}
+
+// goOn sends calls in requests of their own, after the trip of a rider has failed them for a reason.
+func (r *Router) goOn(ctx context.Context, g control.GroupID, x *rider, calls []*Call, reason error) {
+	if len(calls) == 0 {
+		return
+	}
 	if x.dropped {
 		reason = nil
 	}
-	if x.company {
-		keepOwn(calls)
-	}
-	if len(again) > 0 {
-		ctx, cancel := until(ctx, end)
-		defer cancel()
-		turn := r.turn(ctx, g)
-		defer turn.end()
-		turn.member = x.member
-		r.repeat(turn, again, reason)
-	}
-	r.recycle(x)
+	ctx, cancel := until(ctx, x.end)
+	defer cancel()
+	turn := r.turn(ctx, g)
+	defer turn.end()
+	turn.member = x.member
+	r.repeat(turn, calls, reason)
 }
 
 // rider returns an empty rider.
@@ -156,7 +192,8 @@ func (r *Router) rider() *rider {
 // recycle keeps a rider that is back for the next caller.
 func (r *Router) recycle(x *rider) {
 	clear(x.subs)
-	*x = rider{subs: x.subs[:0], gets: x.gets[:0], keys: x.keys[:0], told: x.told}
+	clear(x.seats)
+	*x = rider{subs: x.subs[:0], seats: x.seats[:0], gets: x.gets[:0], keys: x.keys[:0], told: x.told}
 	r.riders.Put(x)
 }
 
@@ -232,8 +269,8 @@ func (w *gathering) unusual(took time.Duration) bool {
 }
 
 // ride takes a rider through the line and a request, and returns back; or the stage in
-// which it left because its context had ended.
-func (w *gathering) ride(ctx context.Context, x *rider, carry func(lot []*rider)) rideStage {
+// which it left because its context had ended. carry takes a lot, sends it and sees it home.
+func (w *gathering) ride(ctx context.Context, x *rider, carry func()) rideStage {
 	if !w.join(x) {
 		select {
 		case <-x.told:
@@ -251,7 +288,7 @@ func (w *gathering) ride(ctx context.Context, x *rider, carry func(lot []*rider)
 		// been told, and would miss this one by a moment.
 		runtime.Gosched()
 	}
-	carry(w.take())
+	carry()
 	return back
 }
 
@@ -313,7 +350,7 @@ func (w *gathering) take() []*rider {
 	defer w.mu.Unlock()
 	n, commands, size := 0, 0, 0
 	for _, x := range w.mu.line {
-		commands, size = commands+len(x.subs)+len(x.gets), size+x.size
+		commands, size = commands+len(x.subs)+len(x.writes)+len(x.gets), size+x.size
 		if n > 0 && (commands > rpc.MaxSubmissions || size > rpc.MaxSubmitBytes) {
 			break
 		}
@@ -323,6 +360,11 @@ func (w *gathering) take() []*rider {
 	lot := slices.Clone(w.mu.line[:n])
 	w.mu.line = slices.Delete(w.mu.line, 0, n)
 	w.crowded.Store(n > 1)
+	if n == 1 {
+		commands = 0
+	}
+	w.thronged.Store(max(commands, w.mu.calls) >= mergeFrom)
+	w.mu.calls = commands
 	w.nextLocked()
 	return lot
 }
@@ -345,8 +387,12 @@ func (w *gathering) answered(m control.MemberID, took time.Duration) {
 }
 
 // carry sends the commands of a lot once, in one request, and tells their riders.
-func (r *Router) carry(ctx context.Context, g control.GroupID, lot []*rider, end time.Time) {
+func (r *Router) carry(ctx context.Context, g control.GroupID, end time.Time) {
 	w := &r.gatherings[g]
+	w.merger.Lock()
+	lot := w.take()
+	commands := w.merger.mergeLocked(r, lot)
+	w.merger.Unlock()
 	subs := lot[0].subs
 	start := time.Now()
 	if len(lot) > 1 {
@@ -357,6 +403,14 @@ func (r *Router) carry(ctx context.Context, g control.GroupID, lot []*rider, end
 		for _, x := range lot {
 			subs = append(subs, x.subs...)
 		}
+	}
+	for _, m := range commands {
+		subs = append(subs, rpc.Submission{Partition: m.partition, Command: m.body})
+	}
+	if len(subs) == 0 {
+		w.arrived()
+		w.home(lot[1:])
+		return
 	}
 	ctx, cancel := until(ctx, end)
 	defer cancel()
@@ -387,6 +441,9 @@ func (r *Router) carry(ctx context.Context, g control.GroupID, lot []*rider, end
 		n := len(x.subs)
 		x.trip = trip{outs: outs[:n:n], member: turn.member, alone: len(subs) == 1, company: len(lot) > 1, dropped: i > 0 && ctx.Err() != nil}
 		outs = outs[n:]
+	}
+	for i, m := range commands {
+		m.reply, m.err = decoded(outs[i])
 	}
 	w.home(lot[1:])
 }

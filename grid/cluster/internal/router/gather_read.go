@@ -84,7 +84,7 @@ func (r *Router) readOnce(ctx context.Context, g control.GroupID, level rpc.Leve
 		if r.holds(g) {
 			x.found, _ = r.cfg.Local.Read(ctx, g, level, x.gets) // the next attempt says what is wrong
 		}
-	} else if r.readings[g].ride(ctx, x, func(lot []*rider) { r.carryReads(ctx, g, lot, end) }) != back {
+	} else if r.readings[g].ride(ctx, x, func() { r.carryReads(ctx, g, end) }) != back {
 		return
 	}
 	for i, found := range x.found {
@@ -102,8 +102,9 @@ func (r *Router) readOnce(ctx context.Context, g control.GroupID, level rpc.Leve
 
 // carryReads asks once for the gets of a lot, and tells their riders. Those without an answer
 // go on alone, and so learn the reason.
-func (r *Router) carryReads(ctx context.Context, g control.GroupID, lot []*rider, end time.Time) {
+func (r *Router) carryReads(ctx context.Context, g control.GroupID, end time.Time) {
 	w, start := &r.readings[g], time.Now()
+	lot := w.take()
 	gets := lot[0].gets
 	if len(lot) > 1 {
 		if most := start.Add(DefaultTimeout); end.After(most) {

@@ -147,13 +147,14 @@ type Call struct {
 	Err   error
 
 	// in is the only history that the call means anything in; zero: whichever is there.
-	in      space.History
-	id      identity
-	begun   bool
-	maybe   bool // an attempt may have taken effect
-	body    []byte
-	attempt uint8 // proposals that ran into a lock
-	part    *callPart
+	in       space.History
+	id       identity
+	begun    bool
+	borrowed bool // id and body are those of a merged command, which others may repeat too
+	maybe    bool // an attempt may have taken effect
+	body     []byte
+	attempt  uint8 // proposals that ran into a lock
+	part     *callPart
 }
 
 // encode makes the command that the call stands for.
@@ -166,11 +167,16 @@ func (c *Call) encode(session space.SessionID) {
 		History: history, Session: session, Sequence: c.id.sequence, Acked: c.id.acked,
 		Deadline: c.id.deadline, Attempt: c.attempt, Independent: c.Independent, Ops: c.Ops,
 	}
+	c.body = cmd.Append(slices.Grow(c.body[:0], c.size()))
+}
+
+// size returns about how many bytes the command of a call takes.
+func (c *Call) size() int {
 	size := commandMargin
 	for i := range c.Ops {
 		size += opMargin + len(c.Ops[i].Key) + len(c.Ops[i].Value)
 	}
-	c.body = cmd.Append(slices.Grow(c.body[:0], size))
+	return size
 }
 
 // Do carries out calls and returns when the outcome of each is known or ctx has
@@ -209,6 +215,10 @@ func errNoPartition(p space.PartitionID) error {
 // several groups. Group 0 stands for partitions that have none.
 func eachGroup[T any](r *Router, items []T, partition func(T) space.PartitionID, fn func(control.GroupID, []T)) {
 	s := r.State()
+	if len(items) == 1 && int(partition(items[0])) < len(s.Table) {
+		fn(s.Table[partition(items[0])], []T{items[0]})
+		return
+	}
 	table, groups := s.Table, make([][]T, control.MaxGroups+1)
 	if len(s.Groups) > control.MaxGroups {
 		groups = make([][]T, len(s.Groups)+1)
@@ -461,7 +471,7 @@ func (r *Router) session(p space.PartitionID) *session {
 }
 
 func (r *Router) release(c *Call) {
-	if c.begun {
+	if c.begun && !c.borrowed {
 		r.session(c.Partition).release(c.id)
 	}
 }
