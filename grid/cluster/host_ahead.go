@@ -9,7 +9,7 @@ const (
 	// aheadCommands is how many commands of a log entry have their entries fetched together.
 	aheadCommands = 32
 	// A command of more than aheadBytes is passed over: reading it twice would cost more than is gained.
-	aheadBytes = 4 << 10
+	aheadBytes = 16 << 10
 	// aheadLeast is the fewest commands that are worth it.
 	aheadLeast = 4
 )

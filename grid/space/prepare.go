@@ -2,6 +2,7 @@ package space
 
 import (
 	"bytes"
+	"hash/maphash"
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
 	"github.com/spacegrid/spacegrid/internal/msgp"
@@ -12,6 +13,7 @@ import (
 type prepared struct {
 	command Command // decoded by ApplyBytes
 	effects []effect
+	hashes  []uint64          // of the keys of effects, while they are few
 	byKey   map[effectKey]int // position in effects; filled once there are many
 	results []Result
 	made    []int // for each operation the effect whose version it reports, or -1
@@ -61,7 +63,10 @@ type effectKey struct {
 }
 
 // fewEffects is how many effects are searched one by one before a map pays.
-const fewEffects = 8
+const fewEffects = 128
+
+// keySeed differs from process to process. No result depends on it.
+var keySeed = maphash.MakeSeed()
 
 func (e *effect) real() bool { return e.dirty && (e.existed || e.exists) }
 
@@ -125,7 +130,8 @@ func (p *Partition) reach(sp *entries, key []byte) (*effect, int, Code) {
 		return nil, -1, CodeTooLarge
 	}
 	pr := &p.prep
-	if i := pr.index(sp, key); i >= 0 {
+	hash := maphash.Bytes(keySeed, key)
+	if i := pr.indexBy(hash, sp, key); i >= 0 {
 		return &pr.effects[i], i, OK
 	}
 	e := effect{space: sp, entry: Entry{Key: key}}
@@ -141,9 +147,12 @@ func (p *Partition) reach(sp *entries, key []byte) (*effect, int, Code) {
 	}
 	i := len(pr.effects)
 	pr.effects = append(pr.effects, e)
-	if pr.byKey != nil {
+	switch {
+	case i < fewEffects:
+		pr.hashes = append(pr.hashes, hash)
+	case pr.byKey != nil:
 		pr.byKey[effectKey{sp, string(key)}] = i
-	} else if i+1 > fewEffects {
+	default:
 		pr.byKey = make(map[effectKey]int, 4*fewEffects)
 		for j := range pr.effects {
 			pr.byKey[effectKey{pr.effects[j].space, string(pr.effects[j].entry.Key)}] = j
@@ -153,14 +162,18 @@ func (p *Partition) reach(sp *entries, key []byte) (*effect, int, Code) {
 }
 
 func (pr *prepared) index(sp *entries, key []byte) int {
+	return pr.indexBy(maphash.Bytes(keySeed, key), sp, key)
+}
+
+func (pr *prepared) indexBy(hash uint64, sp *entries, key []byte) int {
 	if pr.byKey != nil {
 		if i, ok := pr.byKey[effectKey{sp, string(key)}]; ok {
 			return i
 		}
 		return -1
 	}
-	for i := range pr.effects {
-		if pr.effects[i].space == sp && bytes.Equal(pr.effects[i].entry.Key, key) {
+	for i, h := range pr.hashes {
+		if h == hash && pr.effects[i].space == sp && bytes.Equal(pr.effects[i].entry.Key, key) {
 			return i
 		}
 	}
@@ -269,7 +282,7 @@ func (pr *prepared) reset() {
 	pr.granted, pr.held = pr.granted[:0], pr.held[:0]
 	pr.preparing, pr.txn, pr.apart = false, TxnID{}, false
 	pr.effects, pr.results, pr.made, pr.byKey, pr.returned = pr.effects[:0], pr.results[:0], pr.made[:0], nil, 0
-	pr.mutated, pr.searches, pr.checked = 0, 0, 0
+	pr.hashes, pr.mutated, pr.searches, pr.checked = pr.hashes[:0], 0, 0, 0
 	if cap(pr.edits) > maxScratchEdits {
 		pr.edits = nil
 	}
