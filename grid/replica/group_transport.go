@@ -13,8 +13,9 @@ import (
 // replies tell how far the followers are.
 type raftTransport struct {
 	*GroupTransport
-	self raft.ServerAddress
-	acks *acknowledgements
+	self   raft.ServerAddress
+	acks   *acknowledgements
+	timing Timing
 	// rolledBack is told of a follower that is found to be so; it must not block.
 	rolledBack func(raft.ServerID)
 	by         atomic.Pointer[instance] // nil until raft has started
@@ -27,9 +28,9 @@ type raftTransport struct {
 
 // contact is what a follower's last reply has told.
 type contact struct {
-	at   time.Time
-	last uint64 // where its log ends
-	lag  uint64 // entries by which that is behind ours at the sending of the request
+	sent, at time.Time // the request, and the reply
+	last     uint64    // where its log ends
+	lag      uint64    // entries by which that is behind ours at the sending of the request
 }
 
 var (
@@ -39,7 +40,7 @@ var (
 
 func newRaftTransport(e *GroupTransport, g *Group) *raftTransport {
 	return &raftTransport{
-		GroupTransport: e, self: g.cfg.Self.raftAddress(), acks: g.acks, rolledBack: g.foundRolledBack,
+		GroupTransport: e, self: g.cfg.Self.raftAddress(), acks: g.acks, timing: g.cfg.Timing, rolledBack: g.foundRolledBack,
 		heard: make(map[raft.ServerID]contact),
 	}
 }
@@ -60,6 +61,12 @@ const appendAgain = 20 * time.Millisecond
 // the end, and would not notice that a follower is back: were another one lost meanwhile,
 // nothing could be agreed on, though there is a majority.
 func (t *raftTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if c, ok := t.contact(id); ok && isHeartbeat(args) {
+		select {
+		case <-time.After(untilBeat(time.Now(), c.sent, t.timing.Heartbeat)):
+		case <-t.ctx.Done():
+		}
+	}
 	for {
 		err := t.append(id, args, resp)
 		if err == nil || isHeartbeat(args) {
@@ -88,6 +95,7 @@ func (t *raftTransport) append(id raft.ServerID, args *raft.AppendEntriesRequest
 		return err
 	}
 	var answer raft.AppendEntriesResponse
+	sent := time.Now()
 	if err := t.GroupTransport.AppendEntries(id, member(id), args, &answer); err != nil {
 		t.lose(id)
 		return err
@@ -98,7 +106,7 @@ func (t *raftTransport) append(id raft.ServerID, args *raft.AppendEntriesRequest
 	*resp = answer
 	if resp.Term <= args.Term {
 		t.mu.Lock()
-		t.heard[id] = contact{at: time.Now(), last: resp.LastLog, lag: ours - min(ours, resp.LastLog)}
+		t.heard[id] = contact{sent: sent, at: time.Now(), last: resp.LastLog, lag: ours - min(ours, resp.LastLog)}
 		t.mu.Unlock()
 	}
 	return nil
@@ -133,6 +141,13 @@ func (t *raftTransport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAdd
 	p.floor = func(args *raft.AppendEntriesRequest) (uint64, error) { return t.acks.floor(id, args) }
 	p.judge = func(floor uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 		return t.judge(id, floor, args, resp)
+	}
+	var last told
+	p.spares = func(args *raft.AppendEntriesRequest) bool {
+		if _, there := t.contact(id); !there {
+			last = told{} // it is to break the pipeline, if the follower is gone
+		}
+		return last.spares(args, time.Now(), maxSpared*t.timing.CommitTimeout)
 	}
 	return p, nil
 }

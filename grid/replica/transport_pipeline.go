@@ -30,6 +30,9 @@ type pipeline struct {
 	floor func(*raft.AppendEntriesRequest) (uint64, error)
 	judge func(floor uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error
 
+	// spares says whether a request may be left out. It is set before the first one, or nil.
+	spares func(*raft.AppendEntriesRequest) bool
+
 	ctx    context.Context // ends with Close and with the first failure
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -63,8 +66,14 @@ func (g *GroupTransport) pipeline(id raft.ServerID, target raft.ServerAddress) (
 }
 
 // AppendEntries sends one more request, and waits while pipelineDepth are
-// unanswered. Like GroupTransport.AppendEntries it may shorten args.Entries.
+// unanswered. Like GroupTransport.AppendEntries it may shorten args.Entries. One that
+// is left out has no future: raft looks only at those that come back.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	// While a request is unanswered none is left out: a leader that hands over sends one after the
+	// other until the follower has caught up, and only the slots keep that loop from spinning.
+	if p.spares != nil && p.spares(args) && len(p.slots) == 0 && p.ctx.Err() == nil {
+		return nil, nil
+	}
 	select {
 	case p.slots <- struct{}{}:
 	case <-p.ctx.Done():
