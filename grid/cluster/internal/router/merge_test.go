@@ -45,6 +45,13 @@ func (s *fickle) Submit(ctx context.Context, g control.GroupID, subs []rpc.Submi
 
 func (*fickle) Await(context.Context, control.GroupID) error { return nil }
 
+// last returns the command that was sent last.
+func (s *fickle) last() space.Command {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.commands[len(s.commands)-1]
+}
+
 // expect compares the keys of each command that was sent, from the second on.
 func (s *fickle) expect(t *testing.T, want ...string) {
 	t.Helper()
@@ -112,7 +119,7 @@ func TestPlainWritesOfAPartitionShareACommand(t *testing.T) {
 				t.Errorf("%s has %d results", c.Ops[0].Key, len(c.Reply.Results))
 			}
 		}
-		if last := s.commands[len(s.commands)-1]; last.Deadline > space.Time(0).Add(time.Second+answerMargin) {
+		if last := s.last(); last.Deadline > space.Time(0).Add(time.Second+answerMargin) {
 			t.Errorf("a write may take effect %v after its caller has begun", time.Duration(last.Deadline))
 		}
 	})
@@ -210,11 +217,11 @@ func TestAMergedCommandTakesEffectOnce(t *testing.T) {
 		select {
 		case answers <- nil:
 		case <-time.After(time.Second):
-			t.Fatalf("the command is not repeated, and %d writes were carried out, of 3", s.count)
+			t.Fatal("the command is not repeated")
 		}
 		synctest.Wait()
 		w.come(t.Context(), writeIn(0, "later"))
-		if later := s.commands[len(s.commands)-1]; later.Acked > lost {
+		if later := s.last(); later.Acked > lost {
 			t.Errorf("the answer to %d is given up while a caller asks for it: %+v", lost, later)
 		}
 		answers <- &rpc.NotLeaderError{Group: 1}
