@@ -260,6 +260,7 @@ func (u upgrader) allWriteDown(ctx context.Context, v *upgradeView, reply Reply)
 			if id == u.n.name {
 				err = u.writeDown(ctx, v.Newest)
 			} else {
+				u.awaitGossip(ctx, id)
 				_, err = u.askKnown(ctx, id, v.Newest)
 			}
 			if err != nil {
@@ -273,6 +274,22 @@ func (u upgrader) allWriteDown(ctx context.Context, v *upgradeView, reply Reply)
 			"the grid is at level %d, and has not written that down everywhere (finish the upgrade once more): %v", v.Newest, err)}, nil
 	}
 	return reply, nil
+}
+
+// awaitGossip returns when a member is not kept out, or ctx has ended. One that has just started
+// has said itself that it knows the level, and gossip may still tell of its earlier program.
+func (u upgrader) awaitGossip(ctx context.Context, id MemberID) {
+	for {
+		peering := u.n.peering.Heard()
+		if !slices.ContainsFunc(u.n.peers(), func(p Peer) bool { return p.Member == id && u.n.tooOld(&p) != nil }) {
+			return
+		}
+		select {
+		case <-peering:
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // tooOld says why a member must take no part: its program does not know what the cluster

@@ -74,7 +74,7 @@ func TestAnUpgradeIsFinishedWhenAllMembersKnowTheLevel(t *testing.T) {
 		g.start("a")
 		g.ready()
 		g.eventually("the cluster is whole", g.whole)
-		finish := func(by string, want Code, heldBy ...MemberID) {
+		finish := func(by string, want Code, heldBy ...MemberID) Reply {
 			t.Helper()
 			reply, err := g.nodes[by].Control(t.Context(), &RaiseLevel{})
 			if err != nil || reply.Code != want {
@@ -89,6 +89,7 @@ func TestAnUpgradeIsFinishedWhenAllMembersKnowTheLevel(t *testing.T) {
 					t.Errorf("%s is not named: %s", m, reply.Detail)
 				}
 			}
+			return reply
 		}
 		finish("a", CodeNotUpgraded, "b", "c")
 		g.crash("b")
@@ -100,9 +101,13 @@ func TestAnUpgradeIsFinishedWhenAllMembersKnowTheLevel(t *testing.T) {
 		finish("b", CodeNotUpgraded, "c")
 		g.start("c")
 		g.ready()
-		finish("c", OK)
+		before := g.nodes["a"].cgroup.Applied()
+		raised := finish("c", OK)
 		for _, n := range g.nodes {
 			made, err := n.controlDigest(t.Context())
+			if n.control.State().Version != raised.Version {
+				made.since = before + 1 // the new start of c was agreed on after the level
+			}
 			if covered := n.cgroup.Status().Snapshot; err != nil || covered < made.since {
 				t.Errorf("%s has a snapshot of entry %d, and the level was raised by %d: an earlier program could start (%v)", n.name, covered, made.since, err)
 			}
