@@ -73,7 +73,7 @@ func TestEveryCodeIsCompared(t *testing.T) {
 var (
 	modelTime = flag.Duration("model.time", 0, "compare with the model for so long; 0 does not")
 	modelOps  = flag.Int64("model.ops", 10_000_000, "end the comparison after so many operations")
-	modelSeed = flag.Uint64("model.seed", 0, "where the comparison begins; 0 is drawn at random")
+	modelSeed = flag.Uint64("model.seed", 0, "where the comparison begins; 0 is drawn at random, if there is a time")
 )
 
 // Millions of operations leave no difference. The outcome is one line of JSON.
@@ -84,7 +84,9 @@ func TestModelForLong(t *testing.T) {
 		limit, most = time.Minute, 20_000
 	}
 	first := *modelSeed
-	if first == 0 {
+	if first == 0 && *modelTime == 0 {
+		first = 1 // a commit gets the same verdict each time
+	} else if first == 0 {
 		first = rand.Uint64() >> 12 // short enough for every reader of JSON
 	}
 	const commands = 400 // of one run

@@ -37,15 +37,16 @@ func TestOpenDoesNotWaitForCompactions(t *testing.T) {
 
 		var tables atomic.Int64
 		counted := errorfs.Wrap(fsys, errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") {
-				tables.Add(1)
+			if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") && tables.Add(1) > 1 {
+				time.Sleep(time.Second) // the first is that of the log, the others are of compactions
 			}
 			return nil
 		}))
+		began := time.Now()
 		f = mustOpen(t, counted)
 		defer mustClose(t, f)
-		if n := tables.Load(); n > 1 { // that of the log
-			t.Errorf("%d tables were written before the folder was open", n)
+		if took := time.Since(began); took >= time.Second {
+			t.Errorf("the folder was open after %v, when a compaction had written", took)
 		}
 		time.Sleep(time.Minute)
 		if m := f.DB().Metrics(); m.Compact.Count == 0 || m.Levels[0].TablesCount > 4 {
