@@ -40,11 +40,11 @@ const (
 // and hands out the answers. So there is no timer and no goroutine, requests grow
 // with the load, and who is alone goes at once.
 //
-// Callers share the way there and back and nothing else. Each gives its commands
-// their identity, makes their bytes and reads their answers itself; what has to be
-// sent again it sends by itself. Only in a throng do plain writes share commands too:
-// see merged. A caller may leave at any time. If it was the one
-// who carries, the others send theirs again, which is harmless.
+// Callers share the way there and back, and in a throng the commands of their plain
+// writes: see merged. Otherwise each gives its commands their identity, makes their
+// bytes and reads their answers itself. What has to be sent again it sends by itself.
+// A caller may leave at any time. If it was the one who carries, the others send
+// theirs again, which is harmless.
 //
 // A request that is in doubt, see doubtAfter, does not count as under way any more,
 // so that it holds up nobody who comes later. If it was much slower than others are,

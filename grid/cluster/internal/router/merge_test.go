@@ -250,7 +250,7 @@ func TestACallerMayLeaveAMergedCommand(t *testing.T) {
 		if err := leaver.calls[0].Err; !errors.Is(err, rpc.ErrIndeterminate) {
 			t.Errorf("who has gone: %v", err)
 		}
-		copy(leaver.calls[0].Ops[0].Key, "XXXX")
+		copy(leaver.calls[0].Ops[0].Key, "anew") // as who uses its bytes again
 		close(held)
 		w.home()
 		s.expect(t, "a", "b+gone")
