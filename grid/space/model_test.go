@@ -192,3 +192,15 @@ func TestOperationBelowItsLevelTouchesNoKey(t *testing.T) {
 		}
 	}
 }
+
+// Runs that meet what few others do.
+func TestModelInRareCases(t *testing.T) {
+	for what, seed := range map[string]uint64{
+		"a repeat whose deadline only a skip of the clock has passed": 953132029315183,
+		"a prepared read of an entry whose ack is prepared":           953132029316055,
+	} {
+		if _, difference := spacetest.Drive(seed, 400); difference != nil {
+			t.Errorf("%s: %v", what, difference)
+		}
+	}
+}

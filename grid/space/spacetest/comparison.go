@@ -130,8 +130,9 @@ func (c *Coverage) note(in map[space.Code]int, r *space.Reply) {
 // still does, and makes the model follow it in that.
 func (c *Comparison) mayDiffer(s *Step, got *space.Reply) bool {
 	x := &s.Command
-	// Past its deadline an answer may still be kept, or be gone already.
-	if x.Session != 0 && x.Deadline <= s.Now && (got.Code == space.CodeLate || got.Code == space.CodeForgotten) {
+	// Past its deadline an answer may still be kept, or be gone already. The clock is ahead of the
+	// stamps once it has skipped.
+	if x.Session != 0 && x.Deadline <= c.Model.clock && (got.Code == space.CodeLate || got.Code == space.CodeForgotten) {
 		return true
 	}
 	// A command that never came leaves no place for its answer that would stay

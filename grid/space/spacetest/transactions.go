@@ -129,7 +129,8 @@ func (m *Model) inTxn(c *space.Command, i int) (r space.Result, done bool) {
 		return space.Result{Code: space.CodeNoSpace}, true
 	}
 	read, written := m.txns.lock(o.Space, string(o.Key))
-	if s := m.spaces[o.Space]; preparing && (o.Code == space.OpCheck || o.Code == space.OpRead) && s.entries[string(o.Key)].Claimed {
+	// Of an entry that is claimed and locked, by an ack that is prepared, the lock is told.
+	if s := m.spaces[o.Space]; preparing && !written && (o.Code == space.OpCheck || o.Code == space.OpRead) && s.entries[string(o.Key)].Claimed {
 		return space.Result{Code: space.CodeClaimed}, true
 	}
 	switch o.Code {
