@@ -17,10 +17,10 @@ var errDiskHangs = errors.New("replica: the leader's disk does not finish a writ
 
 // hangs tells whether the disk has kept what raft appends to its log for too long.
 //
-// Raft's leader appends to its own log before anything else, and does nothing until that is
-// done; yet its heartbeats go on. So a disk that hangs would hold up the group for as long,
-// though a majority is well. A replica whose disk hangs sends nothing as a leader, until the
-// others have another one, and does not pass for one itself.
+// Nothing is agreed on before the leader's own log has it, yet the leader's heartbeats go on.
+// So a disk that hangs would hold up the group for as long, though a majority is well. A replica
+// whose disk hangs sends nothing as a leader, until the others have another one, and does not pass
+// for one itself.
 func (in *instance) hangs() bool {
 	since := in.log.appendingSince()
 	return !since.IsZero() && time.Since(since) >= hungHeartbeats*in.heartbeat

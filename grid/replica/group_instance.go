@@ -1,8 +1,10 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -21,9 +23,10 @@ const leadsBuffer = 64
 // for ever. So everybody who uses a future does so between begin and end, and
 // stop lets all of them have their answers before it shuts raft down.
 type instance struct {
-	raft  *raft.Raft
-	trans *raftTransport
-	log   alignedLog
+	raft   *raft.Raft
+	trans  *raftTransport
+	log    alignedLog
+	stable *termStore
 	// heartbeat is Timing.Heartbeat.
 	heartbeat time.Duration
 	// leads and changed wake the group's goroutine, which then looks for itself.
@@ -58,7 +61,7 @@ func (g *Group) openInstance(held uint64) (*instance, error) {
 	in := &instance{
 		log: s.log, heartbeat: g.cfg.Timing.Heartbeat, leads: make(chan bool, leadsBuffer), changed: make(chan struct{}, 1), ready: make(chan struct{}),
 	}
-	stable := newTermStore(s.stable)
+	in.stable = newTermStore(s.stable)
 	endpoint, err := g.cfg.Transport.Group(GroupTransportConfig{
 		ID: g.cfg.ID, Self: g.cfg.Self.raftID(),
 		LastIndex:           in.lastIndex,
@@ -66,7 +69,7 @@ func (g *Group) openInstance(held uint64) (*instance, error) {
 		onGone:              func(member raft.ServerAddress) { g.hinted(hint{gone: member}) },
 		onTestimony:         func(t testimony) { g.hinted(hint{said: t}) },
 		onRefusal:           func(c candidacy) { g.hinted(hint{refused: &c}) },
-		awaitDurable:        stable.awaitDurable,
+		awaitDurable:        in.awaitDurable,
 		follows:             in.follows,
 		mute:                in.hangs,
 		declines:            g.machine.replaying.Load,
@@ -83,7 +86,7 @@ func (g *Group) openInstance(held uint64) (*instance, error) {
 	config := g.cfg.raftConfig(in.leads)
 	config.NoSnapshotRestoreOnStart = held != 0 && held == index
 	err = g.machine.whileStarting(func() (err error) {
-		in.raft, err = raft.NewRaft(config, g.machine, s.log, stable, s.snapshots, in.trans)
+		in.raft, err = raft.NewRaft(config, g.machine, in.raftLog(), in.stable, s.snapshots, in.trans)
 		return err
 	})
 	if err != nil {
@@ -156,7 +159,9 @@ func (in *instance) stop(grace time.Duration) error {
 		_ = in.trans.Close()
 		<-unused
 	}
-	return in.raft.Shutdown().Error()
+	err := in.raft.Shutdown().Error()
+	_ = in.log.awaitSync(context.Background(), math.MaxUint64) // the storage tells of its own failure
+	return err
 }
 
 // answer returns where the answer to what start begins will be. The caller has called begin;

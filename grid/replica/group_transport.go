@@ -15,6 +15,7 @@ type raftTransport struct {
 	*GroupTransport
 	self   raft.ServerAddress
 	acks   *acknowledgements
+	log    alignedLog
 	timing Timing
 	// rolledBack is told of a follower that is found to be so; it must not block.
 	rolledBack func(raft.ServerID)
@@ -40,7 +41,7 @@ var (
 
 func newRaftTransport(e *GroupTransport, g *Group) *raftTransport {
 	return &raftTransport{
-		GroupTransport: e, self: g.cfg.Self.raftAddress(), acks: g.acks, timing: g.cfg.Timing, rolledBack: g.foundRolledBack,
+		GroupTransport: e, self: g.cfg.Self.raftAddress(), acks: g.acks, log: g.cfg.Storage.log, timing: g.cfg.Timing, rolledBack: g.foundRolledBack,
 		heard: make(map[raft.ServerID]contact),
 	}
 }
@@ -61,16 +62,19 @@ const appendAgain = 20 * time.Millisecond
 // the end, and would not notice that a follower is back: were another one lost meanwhile,
 // nothing could be agreed on, though there is a majority.
 func (t *raftTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if c, ok := t.contact(id); ok && isHeartbeat(args) {
-		select {
-		case <-time.After(untilBeat(time.Now(), c.sent, t.timing.Heartbeat)):
-		case <-t.ctx.Done():
+	if isHeartbeat(args) {
+		if c, ok := t.contact(id); ok {
+			select {
+			case <-time.After(untilBeat(time.Now(), c.sent, t.timing.Heartbeat)):
+			case <-t.ctx.Done():
+			}
 		}
+		return t.append(id, args, resp)
 	}
 	for {
 		err := t.append(id, args, resp)
-		if err == nil || isHeartbeat(args) {
-			return err
+		if err == nil {
+			return nil
 		}
 		select {
 		case <-time.After(appendAgain):
@@ -120,16 +124,18 @@ func (t *raftTransport) lose(id raft.ServerID) {
 	delete(t.heard, id)
 }
 
-// judge decides whether an answer may count.
+// judge decides whether an answer may count. An acknowledgement waits for this replica's own disk:
+// see leaderLog.
 func (t *raftTransport) judge(id raft.ServerID, floor uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	found, err := t.acks.judge(id, floor, args, resp)
 	if found {
 		t.rolledBack(id)
 	}
-	if err == nil && resp.Success && !isHeartbeat(args) {
-		t.stalled.Delete(id)
+	if err != nil || !resp.Success || isHeartbeat(args) {
+		return err
 	}
-	return err
+	t.stalled.Delete(id)
+	return t.log.awaitSync(t.ctx, args.PrevLogEntry+uint64(len(args.Entries)))
 }
 
 // AppendEntriesPipeline returns a pipeline of entries.

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -22,6 +23,8 @@ type alignedLog interface {
 	setCovered(index uint64)
 	// appendingSince returns when the append under way began; zero: there is none.
 	appendingSince() time.Time
+	// awaitSync returns when the entries up to an index are as durable as this log makes them.
+	awaitSync(ctx context.Context, index uint64) error
 }
 
 // AlignLog makes log (a GroupLog or a Ring) fit the snapshot that raft is about to start from, given by its index and term, 0 and 0

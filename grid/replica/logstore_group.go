@@ -38,10 +38,11 @@ var (
 type GroupLog struct {
 	stableStore
 
-	write   sync.Mutex // one writer at a time; taken before mu
-	dropped bool       // guarded by write
+	write   chan struct{} // one slot; who fills it may write. Taken before mu
+	dropped bool          // guarded by write
 
-	appending atomic.Pointer[time.Time] // since when; nil: not
+	appending atomic.Pointer[time.Time]   // since when; nil: not
+	pending   atomic.Pointer[pendingSync] // the last append that has returned early; nil: none has
 
 	mu struct {
 		sync.RWMutex
@@ -57,7 +58,7 @@ type GroupLog struct {
 
 // loadGroupLog reads the ends of the log of group id.
 func loadGroupLog(s *LogStorage, id uint32) (g *GroupLog, err error) {
-	g = &GroupLog{stableStore: stableStore{storage: s, group: id}}
+	g = &GroupLog{stableStore: stableStore{storage: s, group: id}, write: make(chan struct{}, 1)}
 	if err := g.loadVote(); err != nil {
 		return nil, s.newerVote(id, err)
 	}
@@ -197,46 +198,31 @@ func (g *GroupLog) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
 	}
-	now := time.Now()
-	g.appending.Store(&now)
-	defer g.appending.Store(nil)
-	if tell := g.storage.cfg.OnSync; tell != nil {
-		defer func() { tell(time.Since(now)) }()
-	}
-	done, err := g.beginWrite()
+	a, err := g.beginAppend(logs)
 	if err != nil {
 		return err
 	}
-	defer done()
-	if err := checkContinues(g.mu.last, logs); err != nil { // Only writers change it, so no lock is needed to read it.
-		return fmt.Errorf("%w: group %d: %w", ErrLogGap, g.group, err)
-	}
-	newest := logs[len(logs)-1].Index
-	commit := g.commitFor(newest)
-	batch, err := g.appendBatch(logs, commit)
-	if err != nil {
+	defer a.end()
+	if err := g.storage.commit(a.batch, true); err != nil {
 		return err
 	}
-	if err := g.storage.commit(batch, true); err != nil {
-		return err
-	}
-	g.publishAppend(logs, commit)
+	g.publishAppend(logs, a.commit)
 	return nil
 }
 
 // beginWrite takes the writer's turn and returns what ends it.
 func (g *GroupLog) beginWrite() (done func(), err error) {
-	g.write.Lock()
+	g.write <- struct{}{}
 	if g.dropped {
 		err = fmt.Errorf("%w: %d", ErrDropped, g.group)
 	} else {
 		err = g.storage.use()
 	}
 	if err != nil {
-		g.write.Unlock()
+		<-g.write
 		return nil, err
 	}
-	return func() { g.storage.life.RUnlock(); g.write.Unlock() }, nil
+	return func() { g.storage.life.RUnlock(); <-g.write }, nil
 }
 
 // checkContinues reports whether logs are consecutive and follow last.
@@ -299,7 +285,6 @@ func (g *GroupLog) publishAppend(logs []*raft.Log, commit uint64) {
 	for _, log := range logs {
 		g.mu.recent.push(log)
 	}
-	g.mu.recent.evict(g.storage.cfg.RecentEntries, g.storage.cfg.RecentBytes)
 }
 
 // StageCommitIndex keeps index to be stored, atomically, with the entries of the next StoreLogs.
@@ -441,7 +426,7 @@ func (g *GroupLog) deleteBatch(from, to uint64) (*pebble.Batch, error) {
 // retire makes every later write fail with ErrDropped, empties the log for readers, and keeps writers out until the returned
 // function is called.
 func (g *GroupLog) retire() (release func()) {
-	g.write.Lock()
+	g.write <- struct{}{}
 	g.dropped = true
 	g.stableStore.retire()
 	g.mu.Lock()
@@ -449,5 +434,5 @@ func (g *GroupLog) retire() (release func()) {
 	g.mu.first, g.mu.last, g.mu.commit = 0, 0, 0
 	g.mu.recent = entryRing{}
 	g.mu.ahead.cut()
-	return g.write.Unlock
+	return func() { <-g.write }
 }

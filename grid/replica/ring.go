@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -145,6 +146,8 @@ func (r *Ring) GetCommitIndex() (uint64, error) {
 }
 
 func (r *Ring) appendingSince() time.Time { return time.Time{} }
+
+func (r *Ring) awaitSync(context.Context, uint64) error { return nil }
 
 func (r *Ring) setCovered(index uint64) {
 	r.mu.Lock()

@@ -44,7 +44,7 @@ type GroupTransportConfig struct {
 	onRefusal   func(candidacy)
 	// awaitDurable is called before each answer of raft's is sent, and may block; an error is
 	// sent instead. nil sends at once.
-	awaitDurable func() error
+	awaitDurable func(context.Context) error
 	// follows tells, without waiting, whether the replica follows a leader in a term, and
 	// where its log ends. nil: it does not say.
 	follows func(leader raft.ServerID, term uint64) (last uint64, ok bool)

@@ -371,7 +371,7 @@ func (g *GroupTransport) settled(r raft.RPCResponse) raft.RPCResponse {
 	if _, empty := r.Response.(*raft.TimeoutNowResponse); empty || g.cfg.awaitDurable == nil {
 		return r // it says nothing; and raft is about to stand, which takes the disk
 	}
-	if err := g.cfg.awaitDurable(); err != nil {
+	if err := g.cfg.awaitDurable(g.ctx); err != nil {
 		return raft.RPCResponse{Error: err}
 	}
 	return r

@@ -1,0 +1,116 @@
+package replica_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/raft"
+
+	"github.com/spacegrid/spacegrid/grid/replica"
+)
+
+// slowSync is far below every timeout, and far above what else takes time in a simulation.
+const slowSync = 100 * time.Millisecond
+
+// timed returns how long a member takes for a command.
+func (m *groupMember) timed(command string) time.Duration {
+	m.c.t.Helper()
+	began := time.Now()
+	if _, err := m.group.Propose(context.Background(), []byte(command)); err != nil {
+		m.c.t.Fatal(err)
+	}
+	return time.Since(began)
+}
+
+// A write takes as long as one sync, not as the leader's and a follower's in a row.
+func TestTheDisksOfAGroupWorkSideBySide(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := newCluster(t, 1, true)
+		defer c.close()
+		for _, m := range threeMembers(t, c) {
+			m.tap.slow.Store(int64(slowSync))
+		}
+		if took := c.leader().timed("k=v"); took < slowSync || took > slowSync*3/2 {
+			t.Errorf("a write takes %v with syncs of %v", took, slowSync)
+		}
+	})
+}
+
+// Nothing is answered, and nothing applied anywhere, before the leader's disk has it: however
+// quick the others are, and also if they have no vote.
+func TestTheLeadersDiskIsWaitedFor(t *testing.T) {
+	for name, voter := range map[string]bool{"with a voter": true, "with a learner": false} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				c := newCluster(t, 1, true)
+				defer c.close()
+				leader, other := c.found("a"), c.start("b", 1, nil)
+				if voter {
+					c.join(leader, other)
+				} else if err := leader.group.AddLearner(context.Background(), other.id); err != nil {
+					t.Fatal(err)
+				}
+				leader.tap.slow.Store(int64(3 * slowSync))
+				var answered atomic.Bool
+				leader.group.Submit([]byte("k=v"), func([]byte, error) { answered.Store(true) })
+				time.Sleep(2 * slowSync)
+				if answered.Load() || leader.sm.read("k")+other.sm.read("k") != "" {
+					t.Error("the write has taken effect before the leader's disk has it")
+				}
+				leader.tap.slow.Store(0)
+				c.agree(map[string]string{"k": "v"})
+			})
+		})
+	}
+}
+
+// A leader answers its successor only when its disk has the log: any answer may vouch for it.
+func TestALeaderAnswersWhenItsDiskHasTheLog(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := newCluster(t, 1, true)
+		defer c.close()
+		threeMembers(t, c)
+		old := c.leader()
+		term, _ := old.group.Leading()
+		next, err := newHost(t, c.net, "x", nil).transport.Group(replica.GroupTransportConfig{ID: groupID, Self: "x#1"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		old.tap.slow.Store(int64(3 * slowSync))
+		old.group.Submit([]byte("k=v"), func([]byte, error) {})
+		began := time.Now()
+		time.Sleep(slowSync)
+		old.tap.slow.Store(0)
+		// A question that stores no term, whose sync would hide a missing wait for the log.
+		question := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, Addr: []byte("x#1")}, Term: term + 1}
+		if err := next.RequestPreVote(raft.ServerID(old.id.String()), raft.ServerAddress(old.name), question, &raft.RequestPreVoteResponse{}); err != nil {
+			t.Fatal(err)
+		}
+		if took := time.Since(began); took < 3*slowSync {
+			t.Errorf("it answers after %v, and its disk takes %v", took, 3*slowSync)
+		}
+	})
+}
+
+// A leader that loses power with an entry that only the others have returns, and gets it from them.
+func TestALeaderReturnsWithoutWhatItHasSent(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := newCluster(t, 1, true)
+		defer c.close()
+		threeMembers(t, c)
+		old := c.leader()
+		before := old.fs.CrashClone(vfs.CrashCloneCfg{})
+		old.tap.slow.Store(int64(3 * slowSync))
+		old.group.Submit([]byte("k=sent"), func([]byte, error) {})
+		time.Sleep(slowSync)
+		c.crash(old)
+		c.start(old.name, 1, before)
+		c.agree(map[string]string{"k": "sent"})
+		if c.leader().group.RolledBack(old.id) {
+			t.Error("it is taken for rolled back")
+		}
+	})
+}
