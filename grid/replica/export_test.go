@@ -17,3 +17,21 @@ func (g *Group) WhileJoining(f func()) {
 		return answered{raft.ErrEnqueueTimeout}
 	})(in.raft).Error()
 }
+
+// SendAll has the leader send all of its log from an index on to a replica in one call, as raft
+// would, and returns how many of the entries have arrived.
+func (g *Group) SendAll(to ServerID, from uint64) (int, error) {
+	in := g.current.Load()
+	args := &raft.AppendEntriesRequest{
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(in.trans.self), Addr: []byte(in.trans.self)}, Term: in.raft.CurrentTerm(),
+	}
+	for index := from - 1; index <= in.raft.LastIndex(); index++ {
+		args.Entries = append(args.Entries, &raft.Log{})
+		if err := in.log.GetLog(index, args.Entries[len(args.Entries)-1]); err != nil {
+			return 0, err
+		}
+	}
+	args.PrevLogEntry, args.PrevLogTerm, args.Entries = from-1, args.Entries[0].Term, args.Entries[1:]
+	err := in.trans.AppendEntries(to.raftID(), "", args, &raft.AppendEntriesResponse{})
+	return len(args.Entries), err
+}

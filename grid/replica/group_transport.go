@@ -22,6 +22,8 @@ type raftTransport struct {
 	by         atomic.Pointer[instance] // nil until raft has started
 	// stalled has, by server id, the term in which a transfer has failed, until that voter takes entries.
 	stalled sync.Map
+	// learners has, by server id, the *learning of those who are being brought up to date.
+	learners sync.Map
 
 	mu    sync.Mutex
 	heard map[raft.ServerID]contact // at most the group's replicas, past ones included
@@ -72,7 +74,7 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, ar
 		return t.append(id, args, resp)
 	}
 	for {
-		err := t.append(id, args, resp)
+		err := t.appendAll(id, args, resp)
 		if err == nil {
 			return nil
 		}

@@ -1,0 +1,65 @@
+package replica
+
+import (
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/spacegrid/spacegrid/internal/pace"
+)
+
+const (
+	// learnerBytes is how much of the log a learner gets in one request. Those of other groups wait
+	// behind it, on the link and at the learner's disk.
+	learnerBytes = 256 << 10
+	// learnerPatience bounds the rests of one learner's catching up: it has to outrun the group.
+	learnerPatience = 3 * time.Second
+)
+
+// learning is the catching up of one learner in one term. Raft has one goroutine for that.
+type learning struct {
+	term uint64
+	job  pace.Job
+}
+
+// appendAll sends entries in as many requests as they need, and shortens args.Entries to those
+// that have arrived. Raft reads maxAppendEntries at a time whatever their size, and would read
+// again, mostly from disk, what one request has no room for.
+func (t *raftTransport) appendAll(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	size, job := t.paceOf(id, args.Term)
+	all, part := args.Entries, *args
+	part.Entries = fitting(all, size)
+	job.Resume()
+	if err := t.append(id, &part, resp); err != nil {
+		return err
+	}
+	sent := len(part.Entries)
+	for resp.Success && sent < len(all) {
+		job.Step()
+		part.PrevLogEntry, part.PrevLogTerm, part.Entries = all[sent-1].Index, all[sent-1].Term, fitting(all[sent:], size)
+		var answer raft.AppendEntriesResponse
+		if arrived := t.append(id, &part, &answer) == nil && answer.Success; !arrived {
+			break // raft's next request meets the same
+		}
+		*resp, sent = answer, sent+len(part.Entries)
+	}
+	args.Entries = all[:sent]
+	return nil
+}
+
+// paceOf returns the bytes of a request to a replica, and the job that rests between two. A voter
+// is missed by its group and gets all at once; a learner gives way to requests.
+func (t *raftTransport) paceOf(id raft.ServerID, term uint64) (int, *pace.Job) {
+	if by := t.by.Load(); by == nil || slices.Contains(by.voters(), id) {
+		t.learners.Delete(id)
+		return maxAppendBytes, &pace.Job{}
+	}
+	known, _ := t.learners.Load(id)
+	l, ok := known.(*learning)
+	if !ok || l.term != term {
+		l = &learning{term, pace.Begin(learnerPatience)}
+		t.learners.Store(id, l)
+	}
+	return learnerBytes, &l.job
+}
