@@ -28,7 +28,8 @@ const (
 
 const (
 	memTablesMax      = 4         // memtables in memory before writes wait
-	l0CompactAt       = 2         // sublevels of level 0 that start a compaction
+	l0CompactAt       = 6         // twice the sublevels of level 0 that start a compaction: late enough that most entries are deleted by then
+	l0FilesAt         = 256       // tables of level 0, of 2 MiB, that start one too: it bounds the room that deleted entries keep
 	l0StopAt          = 1000      // sublevels that stop writes; the memtables are the real brake
 	compactionsMax    = 2         // concurrent compactions
 	backgroundSyncs   = 512 << 10 // bytes between the background syncs that keep a foreground sync short
@@ -105,6 +106,7 @@ type LogStorage struct {
 	cfg    LogStorageConfig
 	folder *folder.Folder
 	db     *pebble.DB // the folder's
+	spans  spans
 
 	// life is held for reading by every operation and for writing by Close, so that Pebble is never used after it.
 	life   sync.RWMutex
@@ -124,17 +126,20 @@ func OpenLogStorage(cfg LogStorageConfig) (*LogStorage, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := folder.Open(folder.Config{
+	s := &LogStorage{cfg: cfg}
+	s.mu.groups = map[uint32]*GroupLog{}
+	options := cfg.pebbleOptions()
+	options.Experimental.SpanPolicyFunc = s.spans.end
+	s.folder, err = folder.Open(folder.Config{
 		Name: "log storage", Dir: cfg.Dir, Format: logFormat, FS: cfg.FS, CacheBytes: cfg.CacheBytes, Logger: cfg.Logger, OnFatal: cfg.OnFatal,
-	}, cfg.pebbleOptions())
+	}, options)
 	switch {
 	case errors.Is(err, folder.ErrDamaged):
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	case err != nil:
 		return nil, fmt.Errorf("replica: open log storage: %w", err)
 	}
-	s := &LogStorage{cfg: cfg, folder: f, db: f.DB()}
-	s.mu.groups = map[uint32]*GroupLog{}
+	s.db = s.folder.DB()
 	return s, nil
 }
 
@@ -143,6 +148,7 @@ func (c *LogStorageConfig) pebbleOptions() *pebble.Options {
 		MemTableSize:                c.MemTableBytes,
 		MemTableStopWritesThreshold: memTablesMax,
 		L0CompactionThreshold:       l0CompactAt,
+		L0CompactionFileThreshold:   l0FilesAt,
 		L0StopWritesThreshold:       l0StopAt,
 		CompactionConcurrencyRange:  func() (int, int) { return 1, compactionsMax },
 		MaxOpenFiles:                openFilesMax,

@@ -355,6 +355,7 @@ func (g *GroupLog) DeleteRange(lo, hi uint64) error {
 func (g *GroupLog) publishFrontCut(hi uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.storage.spans.cut(g.group, hi+1)
 	g.mu.recent.dropThrough(hi)
 	g.mu.ahead.cut()
 	g.mu.first = hi + 1
