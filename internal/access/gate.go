@@ -3,6 +3,7 @@ package access
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -111,7 +112,7 @@ func (g *Gate) Run(ctx context.Context) {
 			if pause = confirmEvery; g.Roster() == "" {
 				// A roster, also one without users, is what makes a grid closed for good. If it
 				// cannot have one yet, whoever adds a user is told why.
-				_ = g.change(ctx, func(*roster) error { return nil })
+				_ = g.change(ctx, firstRoster)
 			}
 		}
 	})
@@ -127,6 +128,15 @@ func (g *Gate) Run(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// firstRoster is the edit that makes a roster where there is none. It gives way to one that has come
+// meanwhile: a change, even of nothing, begins an edition, and subscribers of two editions share no watch.
+func firstRoster(r *roster) error {
+	if len(r.Changes) > 0 {
+		return errors.New("access: there is a roster already")
+	}
+	return nil
 }
 
 func (g *Gate) confirm(ctx context.Context) error {
