@@ -85,7 +85,9 @@ type upgrade struct {
 	format int     // of the released build's databases
 	read   bool    // the final reads are in the histories
 	users  *users
-	result *UpgradeResult
+	// abreast says that the released build has the level of this one: there is nothing to finish.
+	abreast bool
+	result  *UpgradeResult
 
 	history []*workload.History
 	files   []io.Closer // of the histories
@@ -192,6 +194,7 @@ func (u *upgrade) do(ctx context.Context) (err error) {
 	if err := u.users.begin(ctx); err != nil {
 		return err
 	}
+	u.abreast = u.knowNewestLevel(ctx)
 	u.sayf("%d members of the released build are ready", u.lab.Members())
 	if err := u.underLoad(ctx); err != nil {
 		return err

@@ -27,6 +27,9 @@ func (u *upgrade) without(ctx context.Context, p *phase) error {
 			return ended(ctx, err)
 		}
 	}
+	if u.abreast {
+		return nil
+	}
 	out, code, err := u.users.run(ctx, current, u.lab.Addrs(), "upgrade", "finish")
 	switch {
 	case ctx.Err() != nil:

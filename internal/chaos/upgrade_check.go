@@ -113,12 +113,22 @@ func (u *upgrade) tooEarly(ctx context.Context) error {
 	if f := newestFormat(u.folders()); f > u.format {
 		u.result.violatef("the files of a database are in format %d, and those of the released build in %d", f, u.format)
 	}
-	if u.mixed() {
+	if u.mixed() && !u.abreast {
 		if out, _, err := u.users.run(ctx, current, u.lab.Addrs(), "upgrade", "finish"); err == nil {
 			u.result.violatef("the upgrade could be finished while members of the released build run: %s", out)
 		}
 	}
 	return ctx.Err()
+}
+
+// knowNewestLevel reports whether the members' program knows the highest level of this one. One that
+// cannot be asked is older than levels are.
+func (u *upgrade) knowNewestLevel(ctx context.Context) bool {
+	out, _, err := u.users.run(ctx, released, u.lab.Addrs(), "upgrade", "status")
+	var status struct {
+		Newest space.Level `json:"newest"`
+	}
+	return err == nil && json.Unmarshal(out, &status) == nil && status.Newest >= space.NewestLevel
 }
 
 // verifyTime is for how long a comparison is repeated that did not come to its end.
