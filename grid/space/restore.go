@@ -26,8 +26,9 @@ func Restore(r io.Reader) (*Partition, error) {
 // called whenever some have been read, and may Spill them.
 func RestoreSpilling(r io.Reader, spill func(*Changelog)) (*Partition, error) {
 	b := restorer{held: map[heldEntry]bool{}, spill: spill}
+	var room bytes.Buffer
 	for b.last != sectionEnd {
-		kind, content, err := readSection(r)
+		kind, content, err := readSection(r, &room)
 		if err != nil {
 			return nil, err
 		}
@@ -46,8 +47,9 @@ func RestoreSpilling(r io.Reader, spill func(*Changelog)) (*Partition, error) {
 }
 
 // readSection reads one section; its content is allocated as it arrives, not as
-// it is announced.
-func readSection(r io.Reader) (byte, []byte, error) {
+// it is announced. Entries and changes, which are copied out of it, are read into room
+// and are good until the next call.
+func readSection(r io.Reader, room *bytes.Buffer) (byte, []byte, error) {
 	var head [sectionPrefix]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return 0, nil, fmt.Errorf("space: export ends early: %w", err)
@@ -56,8 +58,11 @@ func readSection(r io.Reader) (byte, []byte, error) {
 	if n > maxSectionBytes {
 		return 0, nil, &CorruptError{What: "export: section length"}
 	}
-	var content bytes.Buffer
-	if _, err := io.CopyN(&content, r, int64(n)); err != nil {
+	content := room
+	if content.Reset(); head[0] != sectionEntries && head[0] != sectionChanges {
+		content = new(bytes.Buffer)
+	}
+	if _, err := io.CopyN(content, r, int64(n)); err != nil {
 		return 0, nil, fmt.Errorf("space: export ends early: %w", err)
 	}
 	if binary.LittleEndian.Uint32(head[5:]) != sectionSum(head[:5], content.Bytes()) {
