@@ -54,11 +54,15 @@ type resync struct {
 	to     datapump.Target
 	build  store.Build
 	counts map[space.ID]uint64 // entries written so far
+	bytes  int                 // of their keys and values
 	job    pace.Job
 }
 
 // resyncPatience bounds the rests of one resync, in which requests have the processor.
-const resyncPatience = time.Second
+const resyncPatience = 5 * time.Second
+
+// apartBytes is from what size a partition that is written anew is worth tables of its own.
+const apartBytes = 2 << 20
 
 // current returns the partition's mark, or ErrFenced if the resync is no longer
 // the one under way.
@@ -78,6 +82,12 @@ func (r *resync) current(tx *store.Tx) (store.Mark, error) {
 func (r *resync) Write(ctx context.Context, def *space.Definition, entries []space.Entry) error {
 	if err := ctx.Err(); err != nil {
 		return err
+	}
+	for i := range entries {
+		r.bytes += len(entries[i].Key) + len(entries[i].Value)
+	}
+	if r.bytes >= apartBytes {
+		r.w.store.KeepApart(r.to.Partition)
 	}
 	r.job.Resume()
 	defer r.job.Step()

@@ -53,11 +53,13 @@ func OpenAnew(c Config) (*Store, error) {
 	return Open(c)
 }
 
-func (c *Config) openFolder() (*folder.Folder, error) {
+func (c *Config) openFolder(spans *spans) (*folder.Folder, error) {
+	options := c.pebbleOptions()
+	options.Experimental.SpanPolicyFunc = spans.end
 	f, err := folder.Open(folder.Config{
 		Name: "store", Dir: c.Dir, Format: format, FS: c.FS, ReadOnly: c.ReadOnly,
 		CacheBytes: c.CacheBytes, Logger: c.Logger, OnFatal: c.OnFatal,
-	}, c.pebbleOptions())
+	}, options)
 	switch {
 	case errors.Is(err, folder.ErrDamaged):
 		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)

@@ -104,6 +104,7 @@ type Store struct {
 	folder     *folder.Folder
 	db         *pebble.DB // the folder's
 	partitions int
+	spans      *spans
 	journaling atomic.Bool // see KeepJournal
 
 	// life counts who uses db, so that Close can wait for them.
@@ -137,11 +138,12 @@ func Open(cfg Config) (*Store, error) {
 	}
 	quiet, opened := folder.UntilOpen(cfg.OnFatal)
 	cfg.OnFatal = quiet
-	f, err := cfg.openFolder()
+	spans := &spans{}
+	f, err := cfg.openFolder(spans)
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{cfg: cfg, folder: f, db: f.DB()}
+	s := &Store{cfg: cfg, spans: spans, folder: f, db: f.DB()}
 	s.writing.recent = newRecent()
 	s.writing.unchecked = cfg.ReserveBytes // look at the disk first
 	if err := s.prepare(); err != nil {
