@@ -24,7 +24,7 @@ const (
 func Tune(ctx context.Context, log *slog.Logger) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(mostPercent)
-		go pace(ctx)
+		go steer(ctx)
 	}
 	limit(memlimit.FromCgroup, log)
 }

@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/pace"
 )
 
 const (
@@ -26,11 +28,11 @@ const (
 	loadBytes = 64 << 20
 )
 
-// pace sets the collector by what the heap holds.
-func pace(ctx context.Context) {
+// steer sets the collector by what the heap holds.
+func steer(ctx context.Context) {
 	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/total:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
 	var l load
-	set := mostPercent
+	set, over := mostPercent, false
 	for tick := time.Tick(paceEvery); ; {
 		select {
 		case <-ctx.Done():
@@ -43,7 +45,9 @@ func pace(ctx context.Context) {
 			debug.SetGCPercent(want)
 			set = want
 		}
-		if l.over(heap[2].Value.Uint64()) {
+		// Handing back holds requests up for a tenth of a second where they lack processors.
+		if over = l.over(heap[2].Value.Uint64()) || over && l.rested > 0; over && !pace.Crowded() {
+			over = false
 			runtime.GC() // pools are emptied by two collections
 			debug.FreeOSMemory()
 		}

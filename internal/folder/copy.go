@@ -41,7 +41,7 @@ func (f *Folder) Copy(ctx context.Context, dir string) error {
 	// What is in memory goes into tables first, so that there is next to no log to
 	// copy while it is written.
 	err := f.released(func() error {
-		if err := f.db.Flush(); err != nil {
+		if err := f.guard.upkeep.await(f.db.Flush)(); err != nil {
 			return err
 		}
 		f.guard.copying.Store(&copying{ctx})

@@ -75,7 +75,7 @@ func Open(cfg Config, options *pebble.Options) (*Folder, error) {
 			return nil, errors.Join(fmt.Errorf("folder: open %s: %w", cfg.Dir, err), lock.Close())
 		}
 	}
-	f.guard = &guardedFS{FS: cfg.FS, failure: f.failure, ledger: f.ledger, dir: cfg.FS.PathJoin(cfg.Dir)}
+	f.guard = &guardedFS{FS: cfg.FS, failure: f.failure, ledger: f.ledger, upkeep: newUpkeep(options), dir: cfg.FS.PathJoin(cfg.Dir)}
 	options.FS = f.guard
 	options.Lock, options.Cache, options.ReadOnly = lock, f.cache, cfg.ReadOnly
 	options.Logger, options.EventListener = f.failure, f.failure.events()
@@ -102,6 +102,7 @@ func Open(cfg Config, options *pebble.Options) (*Folder, error) {
 			return nil, errors.Join(fmt.Errorf("folder: create %s: %w", cfg.Dir, err), f.Close())
 		}
 	}
+	f.guard.upkeep.begin(f.db)
 	return f, nil
 }
 
@@ -240,7 +241,7 @@ func (f *Folder) Flush() error {
 		return nil // opened for reading only
 	}
 	logs := f.ledger.logs()
-	if err := f.released(f.db.Flush); err != nil {
+	if err := f.released(f.guard.upkeep.await(f.db.Flush)); err != nil {
 		return err
 	}
 	// Pebble keeps logs that it does not need, to write over them. To go on checking them
@@ -257,7 +258,7 @@ func (f *Folder) Close() error {
 	f.closing.Do(func() {
 		var err error
 		if f.Sound() {
-			err = f.released(f.db.Close)
+			err = f.released(f.guard.upkeep.await(f.db.Close))
 		}
 		if !f.Sound() {
 			f.closeErr = errors.Join(f.Err(), f.endLedger())

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/spacegrid/spacegrid/internal/pace"
 )
 
 // guardedFS reports every failed write and sync of the files under it to failure,
@@ -24,6 +26,7 @@ type guardedFS struct {
 	failure *failure
 	ledger  *ledger // nil: opened for reading only
 	dir     string  // as Pebble writes it before the names of its files
+	upkeep  *upkeep
 	copying atomic.Pointer[copying]
 }
 
@@ -45,7 +48,7 @@ func (f *guardedFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fil
 
 // guard wraps a file that begins empty.
 func (f *guardedFS) guard(file vfs.File, name string) *guardedFile {
-	g := &guardedFile{File: file, failure: f.failure, name: name}
+	g := &guardedFile{File: file, failure: f.failure, name: name, job: f.upkeep.job(name, tablePatience)}
 	if base := f.PathBase(name); f.ledger != nil && tracks(base) {
 		f.ledger.created(base)
 		g.ledger, g.base = f.ledger, base
@@ -61,10 +64,14 @@ func (f *guardedFS) withdraw(name string) {
 }
 
 func (f *guardedFS) Remove(name string) error {
-	if f.elsewhere(name) == nil {
-		f.withdraw(name)
+	if f.elsewhere(name) != nil {
+		return f.FS.Remove(name)
 	}
-	return f.FS.Remove(name)
+	f.withdraw(name)
+	job := f.upkeep.job(name, deletionPatience)
+	release, err := unlink(f.FS, name, &job)
+	release()
+	return err
 }
 
 // ReuseForWrite renames and opens, which is what every file system does here. Pebble's own
@@ -135,6 +142,7 @@ type guardedFile struct {
 	ahead   bool    // it has room beyond its end
 	ledger  *ledger // nil: no account is kept of the file
 	base    string
+	job     pace.Job
 }
 
 func (f *guardedFile) check(what string, err error) error {
@@ -146,6 +154,7 @@ func (f *guardedFile) check(what string, err error) error {
 
 func (f *guardedFile) Write(p []byte) (int, error) {
 	if f.ledger == nil {
+		f.job.Step()
 		n, err := f.File.Write(p)
 		return n, f.check("write", err)
 	}

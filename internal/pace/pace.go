@@ -4,6 +4,9 @@
 // every processor is busy. The replicas of a group write their snapshots, hash their partitions
 // and fill their stores at the same moment, so no majority is free meanwhile. A [Job] therefore
 // rests between short stints.
+//
+// A fixed rest is too long for a machine with processors to spare, and too short for one without:
+// there the jobs of a process together get a share that shrinks as the machine fills. See [Heed].
 package pace
 
 import "time"
@@ -11,14 +14,17 @@ import "time"
 const (
 	// stint is how long a job works before it rests.
 	stint = time.Millisecond
-	// restShare is how many times as long it rests then.
+	// longStint is the most that one stint counts: a longer one was mostly spent waiting.
+	longStint = 5 * time.Millisecond
+	// restShare is how many times as long as its stint a job of Begin rests at least.
 	restShare = 4
-	// maxRest bounds one rest: a long stint was mostly spent waiting for something else.
-	maxRest = 20 * time.Millisecond
 )
 
 // Job is one piece of bulk work, done by one goroutine at a time. Its zero value never rests.
 type Job struct {
+	machine  *machine // nil: nobody looks at it
+	share    time.Duration
+	hurry    func() bool
 	patience time.Duration
 	worked   time.Duration
 	since    time.Time
@@ -26,22 +32,60 @@ type Job struct {
 
 // Begin returns a job that rests for at most patience in all. After that it goes at full speed,
 // so whoever waits for it waits that much longer at worst.
-func Begin(patience time.Duration) Job { return Job{patience: patience, since: time.Now()} }
+func Begin(patience time.Duration) Job {
+	return Job{machine: heeded.Load(), share: restShare, patience: patience, since: time.Now()}
+}
+
+// Spare is Begin for a job that rests only while the machine is crowded, and so never without
+// [Heed]. hurry is asked before each rest, and cancels it; it may be nil.
+func Spare(patience time.Duration, hurry func() bool) Job {
+	m := heeded.Load()
+	if m == nil {
+		return Job{}
+	}
+	return Job{machine: m, hurry: hurry, patience: patience, since: time.Now()}
+}
+
+// Patient reports whether the job may still rest.
+func (j *Job) Patient() bool { return j.patience > 0 }
 
 // Resume says that the time since the last Step was not the job's.
 func (j *Job) Resume() { j.since = time.Now() }
 
-// Step is called between two pieces of the work, and sleeps if a stint is over.
+// Step is called between two pieces of the work, and sleeps if a stint is over: for a quarter of
+// a second at most.
 func (j *Job) Step() {
-	if j.patience <= 0 {
-		return
+	if rest := j.Due(); rest > 0 {
+		j.Rest(rest)
+	}
+}
+
+// Due is the first half of Step, for those who have something to give up before they rest. It
+// returns what to pass to Rest, or 0.
+func (j *Job) Due() time.Duration {
+	if !j.Patient() {
+		return 0
 	}
 	now := time.Now()
 	j.worked, j.since = j.worked+now.Sub(j.since), now
 	if j.worked < stint {
-		return
+		return 0
 	}
-	time.Sleep(min(restShare*j.worked, maxRest, j.patience))
-	j.worked, j.since = 0, time.Now()
-	j.patience -= j.since.Sub(now)
+	worked := min(j.worked, longStint)
+	j.worked = 0
+	if j.hurry != nil && j.hurry() {
+		return 0
+	}
+	rest := j.share * worked
+	if j.machine != nil {
+		rest = max(rest, j.machine.turn(now, worked))
+	}
+	return min(rest, j.patience)
+}
+
+// Rest is the second half of Step.
+func (j *Job) Rest(d time.Duration) {
+	time.Sleep(d)
+	now := time.Now()
+	j.patience, j.since = j.patience-now.Sub(j.since), now
 }

@@ -25,7 +25,7 @@ func TestRests(t *testing.T) {
 	}{
 		"not within a stint":      {time.Hour, ms / 10, 9, 0},
 		"four times as long":      {time.Hour, ms / 10, 100, 40 * ms},
-		"briefly after a wait":    {time.Hour, time.Second, 1, maxRest},
+		"briefly after a wait":    {time.Hour, time.Second, 1, restShare * longStint},
 		"until patience is spent": {10 * ms, ms, 100, 10 * ms},
 		"never without patience":  {0, ms, 100, 0},
 	} {

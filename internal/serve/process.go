@@ -18,6 +18,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access"
 	"github.com/spacegrid/spacegrid/internal/collector"
 	"github.com/spacegrid/spacegrid/internal/overview"
+	"github.com/spacegrid/spacegrid/internal/pace"
 	"github.com/spacegrid/spacegrid/internal/sinkkinds"
 	"github.com/spacegrid/spacegrid/internal/version"
 )
@@ -45,6 +46,7 @@ func (p *Process) RunMember(ctx context.Context) error {
 	}
 	return p.run(ctx, func(log *slog.Logger) (*grid.Grid, error) {
 		collector.Tune(ctx, log)
+		pace.Heed()
 		c := p.Config
 		c.Logger, c.Sinks, c.OnFatal, c.Early, c.Version = log, sinkkinds.All(c.Cluster), p.fatal, true, version.Program
 		if c.Security != nil {

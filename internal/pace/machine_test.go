@@ -1,0 +1,75 @@
+package pace
+
+import (
+	"runtime"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// busy returns a machine on which so many processors are idle, and so many are this process's.
+func busy(idle, own float64) *machine {
+	began := time.Now()
+	m := newMachine(func() usage {
+		passed := float64(time.Since(began))
+		return usage{idle: time.Duration(idle * passed), own: time.Duration(own * passed)}
+	})
+	time.Sleep(memory)
+	return m
+}
+
+func spare(m *machine, hurry func() bool) Job {
+	return Job{machine: m, hurry: hurry, patience: time.Hour, since: time.Now()}
+}
+
+// The fuller the machine, the longer a job rests, and it always gets on.
+func TestRestsFollowTheMachine(t *testing.T) {
+	const processors = 4
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(processors))
+	for name, c := range map[string]struct {
+		idle, own     float64
+		hurry, urgent bool
+		times         time.Duration // as long as the work
+	}{
+		"room enough":              {idle: 3},
+		"the machine does not say": {idle: -1},
+		"a little crowded":         {idle: roomy - halving, times: 1},
+		"crowded":                  {idle: roomy - 3*halving, times: 7},
+		"full":                     {idle: 0, times: 31},
+		"a container at its limit": {idle: 60, own: processors, times: 31},
+		"full, and in a hurry":     {idle: 0, hurry: true},
+		"full, and all is urgent":  {idle: 0, urgent: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m := busy(c.idle, c.own)
+			m.urgent.Store(new(func() bool { return c.urgent }))
+			got := rested(spare(m, func() bool { return c.hurry }), 100, stint)
+			if want := 100 * stint * c.times; (got - want).Abs() > stint {
+				t.Errorf("%s: it has rested for %v, want %v", name, got, want)
+			}
+		})
+	}
+}
+
+// Four jobs of a process together take no more of a full machine than one does.
+func TestJobsShareTheirTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := busy(0, 0)
+		began := time.Now()
+		var wg sync.WaitGroup
+		for range 4 {
+			wg.Go(func() { rested(spare(m, nil), 100, stint) })
+		}
+		wg.Wait()
+		if took := time.Since(began); took < 31*400*stint || took > 32*400*stint {
+			t.Errorf("400 stints have taken %v", took)
+		}
+	})
+}
+
+func TestNothingIsSparedUnlessHeeded(t *testing.T) {
+	if j := Spare(time.Hour, nil); j.Patient() {
+		t.Error("a job may rest in a program that has not asked for it")
+	}
+}

@@ -1,0 +1,38 @@
+package pace
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"syscall"
+	"time"
+)
+
+// tick is the unit of /proc/stat, on every architecture that Go runs on.
+const tick = 10 * time.Millisecond
+
+func readUsage() usage {
+	u := usage{idle: -1}
+	var own syscall.Rusage
+	if syscall.Getrusage(syscall.RUSAGE_SELF, &own) == nil {
+		u.own = time.Duration(own.Utime.Nano() + own.Stime.Nano())
+	}
+	if f, err := os.Open("/proc/stat"); err == nil {
+		defer f.Close()
+		u.idle = idleOf(f)
+	}
+	return u
+}
+
+// idleOf returns the time that was there for the taking, by the first line of /proc/stat: that of
+// processes which have lowered their priority, and of processors that wait. It is negative if the
+// line tells nothing, as in some sandboxes.
+func idleOf(stat io.Reader) time.Duration {
+	var line [128]byte
+	n, _ := stat.Read(line[:]) // too little does not parse
+	var user, nice, system, idle, iowait time.Duration
+	if _, err := fmt.Sscanf(string(line[:n]), "cpu %d %d %d %d %d", &user, &nice, &system, &idle, &iowait); err != nil || idle == 0 {
+		return -1
+	}
+	return (nice + idle + iowait) * tick
+}
