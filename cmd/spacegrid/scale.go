@@ -163,7 +163,7 @@ func (a *app) scaleSetCommand() *cobra.Command {
 	p.StringVar(&s.LostAfter, "lost-after", "", "how long a member may be away before its copies are made anew, or never")
 	p.StringVar(&s.GrowAfter, "grow-after", "", "how long there must have been more members before groups are added")
 	p.StringVar(&s.ShrinkAfter, "shrink-after", "", "how long there must have been fewer members before groups are retired")
-	p.Var((*cli.ByteSize)(&s.CopyRate), "copy-rate", "what a member receives of copies in a second, such as 64MiB")
+	p.Var((*cli.ByteSize)(&s.CopyRate), "copy-rate", "what a member receives of copies in a second, such as 64MiB; above that, copies do not give way to requests")
 	p.Lookup("copy-rate").DefValue = ""
 	return c
 }

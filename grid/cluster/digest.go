@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/pace"
 	"github.com/spacegrid/spacegrid/internal/wake"
@@ -14,9 +15,12 @@ import (
 // keeps the memory of its moment. A mark that finds no room has no digest here.
 const maxCuts = 1
 
-// digestPatience bounds the rests of one digest. Whoever has all partitions compared waits for
-// the rests of all.
-const digestPatience = 200 * time.Millisecond
+// A digest rests for at most as long as its group has had none to make, within these bounds.
+// Whoever has all partitions compared waits for the rests of all, and gets the lower one.
+const (
+	digestPatience = 200 * time.Millisecond
+	digestLeisure  = 3 * time.Second
+)
 
 // digests computes what the replicas of a group compare. The command that marks a
 // point of the log lets the applying goroutine cut an image, which copies page
@@ -46,7 +50,7 @@ type digestAt struct {
 type digestState uint8
 
 const (
-	digestSkipped digestState = iota + 1 // too many at a time
+	digestSkipped digestState = iota + 1 // too many at a time, or not needed
 	digestBegun
 	digestDone
 )
@@ -54,6 +58,18 @@ const (
 func (d *digests) init() {
 	d.cuts = make(chan cutDigest, maxCuts)
 	d.latest = map[space.PartitionID]digestAt{}
+}
+
+// marked is told of a mark in the log. Nobody asks a learner for its digest, and for a move only
+// the leaders of the two groups compare.
+func (h *held) marked(p *space.Partition) {
+	mv, moving := control.ScaleOf(h.n.control.State()).MoveOf(h.id)
+	moving = moving && !mv.Decided && mv.Partition == p.ID()
+	if h.serving() == nil && (moving || h.opened.Load() && !h.members()[h.self]) {
+		h.digests.note(p.ID(), digestAt{mark: p.Marked(), state: digestSkipped})
+		return
+	}
+	h.digests.cut(p)
 }
 
 // cut cuts a partition that has just been marked. It runs on the applying
@@ -80,13 +96,14 @@ func (d *digests) note(p space.PartitionID, at digestAt) {
 
 // run hashes what is cut until ctx ends. turn is held meanwhile.
 func (d *digests) run(ctx context.Context, turn *sync.Mutex) {
-	for {
+	for last := time.Now(); ; last = time.Now() {
 		select {
 		case <-ctx.Done():
 			return
 		case c := <-d.cuts:
+			patience := min(max(digestPatience, time.Since(last)), digestLeisure)
 			turn.Lock()
-			job := pace.Begin(digestPatience)
+			job := pace.Begin(patience)
 			digest := c.image.DigestInSteps(job.Step)
 			turn.Unlock()
 			d.note(c.partition, digestAt{c.mark, digestDone, digest})

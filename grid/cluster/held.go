@@ -77,9 +77,10 @@ func (n *Node) openHeld(g *Group) (*held, error) {
 	h.digests.init()
 	h.compared.init()
 	h.host = newHost(id, h.applied, h.restored, h.callers.granted)
-	h.host.marked, h.host.settled, h.host.spill = h.digests.cut, h.attach, n.spillRestored
+	h.host.marked, h.host.settled, h.host.spill = h.marked, h.attach, n.spillRestored
 	h.mover.h, h.mover.wake, h.host.moves.changed = h, make(chan struct{}, 1), h.regrouped
 	n.intake.snapshots[id].begin(0)
+	n.intake.begun[id].Store(false)
 	h.host.end = n.unreadable
 	if n.cfg.Store != nil {
 		h.host.kept = ownStore{h}

@@ -10,11 +10,16 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/pace"
 	"github.com/spacegrid/spacegrid/internal/scale"
 )
 
-// paceSlack is how far a copy may be ahead of its rate, so that it does not sleep for every read.
-const paceSlack = 2 * time.Millisecond
+const (
+	// paceSlack is how far a copy may be ahead of its rate, so that it does not sleep for every read.
+	paceSlack = 2 * time.Millisecond
+	// copyPatience bounds how long one copy gives way to requests.
+	copyPatience = 2 * time.Minute
+)
 
 // intake is where copies arrive on a member: it slows them to the cluster's rate, and knows how
 // far they are. Slowing senders instead would let several of them overwhelm one receiver.
@@ -22,15 +27,17 @@ type intake struct {
 	n         *Node
 	received  atomic.Int64
 	snapshots [control.GroupLimit + 1]progress
+	begun     [control.GroupLimit + 1]atomic.Bool // a snapshot for this replica has come before
 
 	mu   sync.Mutex
 	free time.Time // when the bytes so far have had their time
 }
 
 // admit counts bytes, and if they are paced waits until it is their turn or ctx has ended.
-func (in *intake) admit(ctx context.Context, size int, paced bool) {
+// It reports whether it has waited.
+func (in *intake) admit(ctx context.Context, size int, paced bool) (waited bool) {
 	if in.received.Add(int64(size)); !paced {
-		return
+		return false
 	}
 	rate := control.ScaleOf(in.n.control.State()).Pace().CopyRate
 	in.mu.Lock()
@@ -41,6 +48,7 @@ func (in *intake) admit(ctx context.Context, size int, paced bool) {
 	if wait > paceSlack {
 		in.n.rest(wait, ctx.Done(), nil)
 	}
+	return wait > paceSlack
 }
 
 // snapshot is replica.TransportConfig.Receive. Only a new replica is slowed: a voter that has
@@ -54,13 +62,24 @@ func (in *intake) snapshot(group uint32, size int64, r io.Reader) io.Reader {
 	mine, _ := g.Replica(in.n.name)
 	paced := s.Level >= space.LevelManaged && mine.Role == Learner && !control.Returns(g, mine)
 	in.snapshots[group].begin(size)
+	var job pace.Job
+	// A second snapshot says that the log has run away from the first.
+	if again := in.begun[group].Swap(true); paced && !again {
+		job = pace.Spare(copyPatience, nil)
+	}
 	return readerFunc(func(b []byte) (int, error) {
+		job.Step()
 		n, err := r.Read(b[:min(len(b), partBytes)])
 		in.snapshots[group].advance(int64(n))
-		in.admit(in.n.ctx, n, paced)
+		if in.admit(in.n.ctx, n, paced) {
+			job.Resume()
+		}
 		return n, err
 	})
 }
+
+// urgent reports whether copies and what follows them go before requests.
+func (in *intake) urgent() bool { return control.Urgent(in.n.control.State()) }
 
 // roomQuestion asks a member whether it can have a part in a copy.
 type roomQuestion struct {

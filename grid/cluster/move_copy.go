@@ -43,6 +43,13 @@ func (t *tap) note(stamp space.Time, command []byte) {
 	t.stream = wire.AppendBytes(binary.AppendVarint(t.stream, int64(stamp)), command)
 }
 
+// fills reports whether so many commands wait that the copy has no time to lose.
+func (t *tap) fills() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.spoilt || len(t.stream) > maxTapBytes/32
+}
+
 func (t *tap) spoil() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -16,6 +16,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/pace"
 	"github.com/spacegrid/spacegrid/internal/scale"
 )
 
@@ -73,8 +74,9 @@ type departure struct {
 	mv control.PartitionMove
 
 	tap    *tap
-	offset uint64 // of the next byte of the copy
-	paced  bool   // the bytes count against the rate of copies
+	offset uint64   // of the next byte of the copy
+	paced  bool     // the bytes count against the rate of copies
+	job    pace.Job // rests between parts
 }
 
 func (d *departure) did(step string) {
@@ -102,12 +104,12 @@ func (d *departure) copy() (*parked, error) {
 	if err != nil {
 		return nil, err
 	}
-	d.paced = true
+	d.paced, d.job = true, pace.Spare(copyPatience, d.tap.fills)
 	w := bufio.NewWriterSize(d, partBytes)
 	if err := cmp.Or(img.Export(w), w.Flush()); err != nil {
 		return nil, err
 	}
-	d.paced = false // the commands have to be outrun
+	d.paced, d.job = false, pace.Job{} // the commands have to be outrun
 	d.did(scale.StepCopy)
 	if err := d.catchUp(); err != nil {
 		return nil, err
@@ -176,6 +178,7 @@ func (d *departure) Write(b []byte) (int, error) {
 		if err := d.put(&moveStep{kind: stepPart, data: part}); err != nil {
 			return 0, err
 		}
+		d.job.Step()
 	}
 	return len(b), nil
 }

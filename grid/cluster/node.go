@@ -19,6 +19,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backoff"
 	"github.com/spacegrid/spacegrid/internal/overview"
+	"github.com/spacegrid/spacegrid/internal/pace"
 	"github.com/spacegrid/spacegrid/internal/spill"
 	"github.com/spacegrid/spacegrid/internal/wake"
 	"github.com/spacegrid/spacegrid/internal/wire"
@@ -221,6 +222,7 @@ func OpenNode(ctx context.Context, cfg NodeConfig) (*Node, error) {
 	n := &Node{cfg: cfg, log: cfg.Logger, control: NewControl(), holding: make(chan struct{}, 1), closing: make(chan struct{}, 1)}
 	n.feeds.init(cfg.Store, cfg.Sinks)
 	n.intake.n, n.dismissal.n, n.dismissal.why = n, n, make(chan error, 1)
+	pace.Hurry(n.intake.urgent)
 	if n.log == nil {
 		n.log = slog.New(slog.DiscardHandler)
 	}

@@ -15,6 +15,8 @@ const (
 	learnerBytes = 256 << 10
 	// learnerPatience bounds the rests of one learner's catching up: it has to outrun the group.
 	learnerPatience = 3 * time.Second
+	// learnerLeisure is the same where the rests follow the load of the machine.
+	learnerLeisure = time.Minute
 )
 
 // learning is the catching up of one learner in one term. Raft has one goroutine for that.
@@ -44,6 +46,9 @@ func (t *raftTransport) appendAll(id raft.ServerID, args *raft.AppendEntriesRequ
 		}
 		*resp, sent = answer, sent+len(part.Entries)
 	}
+	if sent == maxAppendEntries { // more are to come
+		job.Step()
+	}
 	args.Entries = all[:sent]
 	return nil
 }
@@ -59,6 +64,9 @@ func (t *raftTransport) paceOf(id raft.ServerID, term uint64) (int, *pace.Job) {
 	l, ok := known.(*learning)
 	if !ok || l.term != term {
 		l = &learning{term, pace.Begin(learnerPatience)}
+		if job := pace.Spare(learnerLeisure, nil); job.Patient() {
+			l.job = job
+		}
 		t.learners.Store(id, l)
 	}
 	return learnerBytes, &l.job

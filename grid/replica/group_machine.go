@@ -249,6 +249,21 @@ func (m *machine) whileStarting(start func() error) error {
 	return err
 }
 
+func (m *machine) isStarting() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.mu.starting
+}
+
+func (m *machine) stopped() bool {
+	select {
+	case <-m.stop:
+		return true
+	default:
+		return false
+	}
+}
+
 // Restore replaces the state by a snapshot's.
 func (m *machine) Restore(r io.ReadCloser) error {
 	m.mu.Lock()
@@ -271,7 +286,7 @@ func (m *machine) Restore(r io.ReadCloser) error {
 
 func (m *machine) restore(r io.Reader) error {
 	header := make([]byte, snapshotHeader)
-	in := &counted{r: r}
+	in := &restorer{from: r, machine: m}
 	if _, err := io.ReadFull(in, header); err != nil {
 		return fmt.Errorf("replica: read header of snapshot: %w", err)
 	}
@@ -279,6 +294,9 @@ func (m *machine) restore(r io.Reader) error {
 		return fmt.Errorf("replica: snapshot has format %d, this version reads %d", header[0], snapshotFormat)
 	}
 	m.turn <- struct{}{}
+	if m.applied.Load() == 0 && m.found.Load() == 0 && !m.isStarting() { // a new replica, which nobody misses
+		in.job = pace.Spare(snapshotPatience, m.stopped)
+	}
 	rest, err := m.sm.Restore(in)
 	m.sized(in.n)
 	applied := binary.BigEndian.Uint64(header[1:])
@@ -313,8 +331,8 @@ type cut struct {
 	job     pace.Job
 }
 
-// snapshotPatience bounds the rests of a snapshot that is written to disk.
-const snapshotPatience = 10 * time.Second
+// snapshotPatience bounds the rests of a snapshot that is written to disk, or restored by a new replica.
+const snapshotPatience = 30 * time.Second
 
 // Persist writes the snapshot and finishes sink. A store in memory gets the image itself, to
 // export it when somebody reads the snapshot.
@@ -408,28 +426,33 @@ type exporter struct {
 }
 
 func (e *exporter) Write(p []byte) (int, error) {
-	select {
-	case <-e.machine.stop:
+	if e.machine.stopped() {
 		return 0, ErrGroupClosed
-	default:
-		if e.machine.since.Load() < e.machine.every.Load()/2 {
-			e.job.Step()
-		}
-		n, err := e.w.Write(p)
-		e.n += int64(n)
-		return n, err
 	}
+	if e.machine.since.Load() < e.machine.every.Load()/2 {
+		e.job.Step()
+	}
+	n, err := e.w.Write(p)
+	e.n += int64(n)
+	return n, err
 }
 
-// counted counts what is read.
-type counted struct {
-	r io.Reader
-	n int64
+// restorer counts what a restore reads. It gives the machine's turn up while its job rests.
+type restorer struct {
+	from    io.Reader
+	machine *machine
+	job     pace.Job
+	n       int64
 }
 
-func (c *counted) Read(p []byte) (int, error) {
-	n, err := c.r.Read(p)
-	c.n += int64(n)
+func (r *restorer) Read(p []byte) (int, error) {
+	if rest := r.job.Due(); rest > 0 {
+		<-r.machine.turn
+		r.job.Rest(rest)
+		r.machine.turn <- struct{}{}
+	}
+	n, err := r.from.Read(p)
+	r.n += int64(n)
 	return n, err
 }
 

@@ -28,8 +28,8 @@ const (
 	snapshotWriteBuffer = 256 << 10
 	snapshotReadBuffer  = 256 << 10
 	// snapshotSyncBytes is how much is written before the next background sync, so that the sync at the end, during which raft
-	// may do nothing else, is short.
-	snapshotSyncBytes = 4 << 20
+	// may do nothing else, is short, and so that the syncs of logs never wait for much at the disk.
+	snapshotSyncBytes = 512 << 10
 )
 
 // SnapshotStoreConfig says where the snapshots of one group rest.
@@ -170,7 +170,9 @@ func (d *diskSnapshots) List() ([]*raft.SnapshotMeta, error) {
 		file, meta, _, err := d.openFile(id)
 		switch {
 		case errors.Is(err, ErrSnapshotCorrupt):
-			d.reportDamaged(id, err)
+			if _, gone := d.cfg.FS.Stat(d.path(id)); !errors.Is(gone, fs.ErrNotExist) { // One that is being removed shrinks.
+				d.reportDamaged(id, err)
+			}
 			continue
 		case errors.Is(err, ErrNoSnapshot): // Removed since we looked.
 			continue
@@ -361,7 +363,7 @@ func (d *diskSnapshots) reap() error {
 		if d.mu.readers[id] > 0 || kept == 0 {
 			continue
 		}
-		if err := d.cfg.FS.Remove(d.path(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := folder.Remove(d.cfg.FS, d.path(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("replica: remove old snapshot: %w", err)
 		}
 		delete(d.mu.damaged, id)

@@ -1,6 +1,10 @@
 package replica
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/spacegrid/spacegrid/internal/folder"
+)
 
 // RemoveSnapshots removes the folder that cfg names with all snapshots in it,
 // after LogStorage.DropGroup has removed the group's log. No store may be open on
@@ -9,6 +13,10 @@ func RemoveSnapshots(cfg SnapshotStoreConfig) error {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return err
+	}
+	names, _ := cfg.FS.List(cfg.Dir) // what fails here, RemoveAll tries again and reports
+	for _, name := range names {
+		_ = folder.Remove(cfg.FS, cfg.FS.PathJoin(cfg.Dir, name))
 	}
 	if err := cfg.FS.RemoveAll(cfg.Dir); err != nil {
 		return fmt.Errorf("replica: remove snapshots: %w", err)

@@ -17,7 +17,8 @@ type StateMachine interface {
 	Image() (Image, error)
 
 	// Restore replaces the state by an image that Export wrote, read from r. On
-	// an error the state is as before. It blocks as r does.
+	// an error the state is as before. It blocks as r does. A new replica may be
+	// inspected while it waits for r, so the state changes only after the last read.
 	//
 	// An image may say only where the state is to be had. Then the state is as before
 	// until rest, which is not nil, has made it. The replica takes part in the group

@@ -33,7 +33,7 @@ type SetScale struct {
 	// of the groups follows. At first 30 seconds and 10 minutes.
 	GrowAfter, ShrinkAfter time.Duration
 	// CopyRate bounds what a member receives of copies, in bytes per second, from 1 MiB up. At
-	// first 64 MiB.
+	// first 64 MiB. Above that, copies do not give way to requests: see Urgent.
 	CopyRate int64
 }
 

@@ -173,3 +173,23 @@ func TestAStepNamesWhatItRemoves(t *testing.T) {
 		t.Errorf("%+v", step)
 	}
 }
+
+// Copies take their time only while none is missing and the operator has not asked for speed.
+func TestUrgent(t *testing.T) {
+	c := newScaled(t, 4, 0)
+	is := func(what string, want bool) {
+		t.Helper()
+		if Urgent(c.State()) != want {
+			t.Errorf("%s: urgent is %v", what, !want)
+		}
+	}
+	is("at first", false)
+	c.gets(OK, &SetScale{CopyRate: defaultCopyRate + 1})
+	is("a higher rate", true)
+	c.gets(OK, &SetScale{CopyRate: defaultCopyRate})
+	is("the usual rate", false)
+	c.away("m1")
+	is("a member is away", true)
+	c.gets(OK, &GiveUpMember{Member: "m1"})
+	is("a member is lost", true)
+}

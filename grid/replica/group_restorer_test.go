@@ -1,0 +1,35 @@
+package replica
+
+import (
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/pace"
+)
+
+// slowly is a reader of which every byte takes a millisecond.
+type slowly struct{}
+
+func (slowly) Read([]byte) (int, error) {
+	time.Sleep(time.Millisecond)
+	return 1, nil
+}
+
+// Who wants to look at the state does not wait for the rests of a restore.
+func TestARestoreThatRestsLetsOthersLook(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(&GroupConfig{SnapshotLogBytes: 1 << 20}, nil, nil)
+		m.turn <- struct{}{}
+		began := time.Now()
+		go func() {
+			defer func() { <-m.turn }()
+			_, _ = io.CopyN(io.Discard, &restorer{from: slowly{}, machine: m, job: pace.Begin(time.Minute)}, 100)
+		}()
+		if err := m.inspect(t.Context(), func() {}); err != nil || time.Since(began) > time.Millisecond {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+		time.Sleep(time.Second)
+	})
+}
