@@ -121,21 +121,16 @@ type schedule struct {
 
 	mu                 sync.Mutex
 	acked              []string
-	took               []time.Duration
+	took               latencies
 	done, failed, lost int
 	failure            error // the first
 }
 
-// latencies returns those since the last call, in milliseconds.
-func (s *schedule) latencies() (p99, worst float64) {
+// measure gives a step the latencies since the last call.
+func (s *schedule) measure(st *Step) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	took := s.took
-	if s.took = nil; len(took) == 0 {
-		return 0, 0
-	}
-	slices.Sort(took)
-	return float64(took[len(took)*99/100].Microseconds()) / 1000, float64(took[len(took)-1].Microseconds()) / 1000
+	s.took.moveTo(st)
 }
 
 // offer writes new entries and reads acknowledged ones, in turns, until ctx ends.
@@ -161,7 +156,8 @@ func (r *run) offer(ctx context.Context) {
 			}
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			s.took, s.done, s.lost = append(s.took, time.Since(due)), s.done+1, s.lost+lost
+			s.took.add(time.Since(due))
+			s.done, s.lost = s.done+1, s.lost+lost
 			if err != nil {
 				s.failed, s.failure = s.failed+1, cmp.Or(s.failure, err)
 			} else if writes {

@@ -19,7 +19,7 @@ import (
 
 const (
 	// patience bounds every wait for the cluster, and requestTime one request with its repeats.
-	patience    = 15 * time.Minute
+	patience    = 30 * time.Minute
 	requestTime = 30 * time.Second
 	lookEvery   = 250 * time.Millisecond
 	// maxSlowdown is how many times the quiet p99 that of a change may be.
@@ -62,6 +62,11 @@ type Step struct {
 	Moved   uint64  `json:"moved"`
 	P99     float64 `json:"p99_ms"`
 	Worst   float64 `json:"worst_ms"`
+	// Of the Timed requests, Disturbed fell into seconds in which the host kept back much of the
+	// processors. P99Undisturbed is that of the others.
+	Timed          int     `json:"timed"`
+	Disturbed      int     `json:"disturbed"`
+	P99Undisturbed float64 `json:"p99_undisturbed_ms"`
 }
 
 // scene is a story for a cluster of so many members at first and at most.
@@ -210,12 +215,12 @@ func (r *run) step(name string, acts ...act) act {
 			return err
 		}
 		began, copied := time.Now(), r.copied()
-		r.schedule.latencies()
+		r.schedule.measure(&Step{})
 		if err := inOrder(ctx, acts...); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		st := Step{Name: name, Seconds: time.Since(began).Round(100 * time.Millisecond).Seconds()}
-		st.P99, st.Worst = r.schedule.latencies()
+		r.schedule.measure(&st)
 		after, err := r.status(ctx)
 		if err != nil {
 			return err
@@ -223,6 +228,9 @@ func (r *run) step(name string, acts ...act) act {
 		st.Bytes, st.Moved = r.copied()-copied, after.Moved-min(before.Moved, after.Moved)
 		r.result.Steps = append(r.result.Steps, st)
 		r.Told("%-22s %6.1f s  %5d MiB copied  %3d partitions moved  p99 %6.1f ms  worst %7.1f ms", name, st.Seconds, st.Bytes>>20, st.Moved, st.P99, st.Worst)
+		if st.Disturbed > 0 {
+			r.Told("%-22s p99 %.1f ms without %d of %d requests, in whose seconds the host kept back a fifth of the processors", "", st.P99Undisturbed, st.Disturbed, st.Timed)
+		}
 		return nil
 	}
 }

@@ -1,11 +1,13 @@
 package elastic
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"math"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -17,13 +19,14 @@ import (
 )
 
 const (
-	// warmUp lets what the filling has begun come to an end, and baseline is how long the quiet
-	// latency is measured.
+	// warmUp passes under load before the quiet latency is measured, for baseline.
 	warmUp   = 10 * time.Second
-	baseline = 15 * time.Second
-	// aftermath lets the stores finish what copies have left them to do.
-	aftermath = 10 * time.Second
-	restarts  = 10
+	baseline = 30 * time.Second
+	// stillTime is how long no table and no snapshot must be written for members to be at rest.
+	stillTime = 3 * time.Second
+	// survival is how long the load goes on after a second kill.
+	survival = 15 * time.Second
+	restarts = 10
 	// releasedTime is how long clients of a release work. The changes have to fit into it.
 	releasedTime = time.Minute
 )
@@ -49,22 +52,68 @@ func (r *run) grow(ctx context.Context) error {
 		}
 		return nil
 	}
-	err := r.loaded(rest(warmUp), r.step("quiet", rest(baseline)),
-		r.step("3 to 5", r.join(3, 4), r.settled(5)), spread, rest(aftermath),
+	err := inOrder(ctx, r.atRest, r.loaded(rest(warmUp), r.step("quiet", rest(baseline)),
+		r.step("3 to 5", r.join(3, 4), r.settled(5)), spread, r.atRest,
 		r.step("quiet with 5", rest(baseline)),
 		r.step("5 to 4", r.leave(4), r.settled(4)),
-		r.step("4 to 3", r.leave(2), r.settled(3)))(ctx)
+		r.step("4 to 3", r.leave(2), r.settled(3))))
 	if err != nil {
 		return err
 	}
-	// The least of all counts as quiet: a baseline that the machine has disturbed would let anything pass.
-	quiet := slices.MinFunc(r.result.Steps, func(a, b Step) int { return cmp.Compare(a.P99, b.P99) }).P99
-	for _, st := range r.result.Steps {
-		if st.P99 > maxSlowdown*quiet {
-			r.complainf("%s: the p99 is %.1f times the quiet one", st.Name, st.P99/quiet)
-		}
+	r.compareLatencies()
+	// Not under load: they are on the disk of those who stay, as they would not be elsewhere.
+	if err := errors.Join(os.RemoveAll(r.lab.Member(4).Dir()), os.RemoveAll(r.lab.Member(2).Dir())); err != nil {
+		return err
 	}
 	return inOrder(ctx, r.quiet, r.step("cold start", r.coldStart, r.settled(3)))
+}
+
+// compareLatencies holds each step against the quiet one. The least of all counts as quiet: a
+// baseline that something has slowed would let anything pass.
+func (r *run) compareLatencies() {
+	steps := slices.DeleteFunc(slices.Clone(r.result.Steps), func(st Step) bool { return 2*st.Disturbed >= st.Timed })
+	if len(steps) < len(r.result.Steps) {
+		r.result.Outcome = workload.Undecided
+		r.Told("the host has disturbed most of a step: run it again")
+	}
+	quiet := math.Inf(1)
+	for _, st := range steps {
+		quiet = min(quiet, st.P99Undisturbed)
+	}
+	for _, st := range steps {
+		if st.P99Undisturbed > maxSlowdown*quiet {
+			r.complainf("%s: the p99 is %.1f times the quiet one", st.Name, st.P99Undisturbed/quiet)
+		}
+	}
+}
+
+// atRest waits until the members have finished what the filling or copies have left them to do.
+func (r *run) atRest(ctx context.Context) error {
+	for began, before := time.Now(), int64(-1); time.Since(began) < patience; {
+		var now int64
+		for _, m := range r.running() {
+			now += bulkBytes(m.Dir())
+		}
+		if now == before {
+			return nil
+		}
+		before = now
+		if err := rest(stillTime)(ctx); err != nil {
+			return err
+		}
+	}
+	return errors.New("the members go on writing tables or snapshots")
+}
+
+// bulkBytes returns the size of the tables and snapshots in a folder.
+func bulkBytes(dir string) (bytes int64) {
+	_ = filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
+		if err == nil && slices.Contains([]string{".sst", ".snap", ".tmp"}, filepath.Ext(path)) {
+			bytes += info.Size()
+		}
+		return nil // files come and go
+	})
+	return bytes
 }
 
 func (r *run) join(members ...int) act {
@@ -76,7 +125,7 @@ func (r *run) join(members ...int) act {
 	}
 }
 
-// leave lets a member leave, waits for the end of its process and deletes its folder.
+// leave lets a member leave, and waits for the end of its process.
 func (r *run) leave(i int) act {
 	return func(ctx context.Context) error {
 		m := r.lab.Member(i)
@@ -86,7 +135,7 @@ func (r *run) leave(i int) act {
 		if _, err := r.await(ctx, m.Name()+" has ended", func(*scale.Status) bool { return !m.Running() }); err != nil {
 			return err
 		}
-		return errors.Join(m.Process().Err(), os.RemoveAll(m.Dir()))
+		return m.Process().Err()
 	}
 }
 
@@ -121,7 +170,7 @@ func (r *run) loss(ctx context.Context) error {
 	return inOrder(ctx, r.set(scale.Settings{LostAfter: "10s", ShrinkAfter: "1h"}), r.loaded(
 		r.step("until declared lost", r.kill(2), until("m3 is lost", func(s *scale.Status) bool { return s.Members[2].State == scale.Lost })),
 		r.step("until all copies", until("all copies are there", func(s *scale.Status) bool { return s.DoneWith("m3") })),
-		r.step("a second one is killed", r.kill(3), rest(baseline))), r.quiet)
+		r.step("a second one is killed", r.kill(3), rest(survival))), r.quiet)
 }
 
 // restarts stops or kills one of three again and again.
