@@ -169,8 +169,8 @@ upgrade: bin/chaos ## from each release to this build under load, member by memb
 		bin/chaos chaos upgrade --from $$from $(ARGS) && \
 		bin/chaos chaos upgrade --from $$from --under 1s --orders $(ORDERS) $(ARGS) || exit 1; done
 
-upgrade-smoke: bin/chaos ## the same in one drawn order, from each release (one minute)
-	@programs=$$(scripts/released) && for from in $$programs; do \
+upgrade-smoke: bin/chaos ## the same in one drawn order, from the first release and the last (two minutes)
+	@programs=$$(scripts/released --ends) && for from in $$programs; do \
 		bin/chaos chaos upgrade --from $$from --under 1s --orders 1 $(ARGS) || exit 1; done
 
 .PHONY: elastic elastic-faults elastic-throughput sim-moves
