@@ -15,8 +15,9 @@ const (
 	learnerBytes = 256 << 10
 	// learnerPatience bounds the rests of one learner's catching up: it has to outrun the group.
 	learnerPatience = 3 * time.Second
-	// learnerLeisure is the same where the rests follow the load of the machine.
-	learnerLeisure = time.Minute
+	// learnerLeisure is the same where the rests follow the load of the machine. It ends well
+	// before a cluster gives up a learner that gets no nearer, which is after a minute.
+	learnerLeisure = 40 * time.Second
 )
 
 // learning is the catching up of one learner in one term. Raft has one goroutine for that.
