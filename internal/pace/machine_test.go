@@ -30,7 +30,7 @@ func TestRestsFollowTheMachine(t *testing.T) {
 	for name, c := range map[string]struct {
 		idle, own     float64
 		hurry, urgent bool
-		times         time.Duration // as long as the work
+		times         int // as long as the work
 	}{
 		"room enough":              {idle: 3},
 		"the machine does not say": {idle: -1},
@@ -45,7 +45,7 @@ func TestRestsFollowTheMachine(t *testing.T) {
 			m := busy(c.idle, c.own)
 			m.urgent.Store(new(func() bool { return c.urgent }))
 			got := rested(spare(m, func() bool { return c.hurry }), 100, stint)
-			if want := 100 * stint * c.times; (got - want).Abs() > stint {
+			if want := time.Duration(100*c.times) * stint; (got - want).Abs() > stint {
 				t.Errorf("%s: it has rested for %v, want %v", name, got, want)
 			}
 		})

@@ -23,7 +23,7 @@ const (
 // Job is one piece of bulk work, done by one goroutine at a time. Its zero value never rests.
 type Job struct {
 	machine  *machine // nil: nobody looks at it
-	share    time.Duration
+	share    int      // how many times its stint it rests on any machine
 	hurry    func() bool
 	patience time.Duration
 	worked   time.Duration
@@ -76,7 +76,7 @@ func (j *Job) Due() time.Duration {
 	if j.hurry != nil && j.hurry() {
 		return 0
 	}
-	rest := j.share * worked
+	rest := time.Duration(j.share) * worked
 	if j.machine != nil {
 		rest = max(rest, j.machine.turn(now, worked))
 	}

@@ -30,9 +30,9 @@ func readUsage() usage {
 func idleOf(stat io.Reader) time.Duration {
 	var line [128]byte
 	n, _ := stat.Read(line[:]) // too little does not parse
-	var user, nice, system, idle, iowait time.Duration
+	var user, nice, system, idle, iowait int64
 	if _, err := fmt.Sscanf(string(line[:n]), "cpu %d %d %d %d %d", &user, &nice, &system, &idle, &iowait); err != nil || idle == 0 {
 		return -1
 	}
-	return (nice + idle + iowait) * tick
+	return time.Duration(nice+idle+iowait) * tick
 }
