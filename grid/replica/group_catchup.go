@@ -20,7 +20,9 @@ const (
 	learnerLeisure = 40 * time.Second
 )
 
-// learning is the catching up of one learner in one term. Raft has one goroutine for that.
+// learning is the catching up of one learner in one term. Whoever sends takes it out of
+// raftTransport.learners meanwhile: a replica that is removed and added again has two of raft's
+// goroutines for a moment.
 type learning struct {
 	term uint64
 	job  pace.Job
@@ -30,7 +32,11 @@ type learning struct {
 // that have arrived. Raft reads maxAppendEntries at a time whatever their size, and would read
 // again, mostly from disk, what one request has no room for.
 func (t *raftTransport) appendAll(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	size, job := t.paceOf(id, args.Term)
+	size, job := maxAppendBytes, &pace.Job{} // a voter is missed by its group and gets all at once
+	if l := t.takeLearning(id, args.Term); l != nil {
+		defer t.learners.Store(id, l)
+		size, job = learnerBytes, &l.job
+	}
 	all, part := args.Entries, *args
 	part.Entries = fitting(all, size)
 	job.Resume()
@@ -54,21 +60,18 @@ func (t *raftTransport) appendAll(id raft.ServerID, args *raft.AppendEntriesRequ
 	return nil
 }
 
-// paceOf returns the bytes of a request to a replica, and the job that rests between two. A voter
-// is missed by its group and gets all at once; a learner gives way to requests.
-func (t *raftTransport) paceOf(id raft.ServerID, term uint64) (int, *pace.Job) {
+// takeLearning returns how a learner gives way to requests, and nil for a voter.
+func (t *raftTransport) takeLearning(id raft.ServerID, term uint64) *learning {
+	known, _ := t.learners.LoadAndDelete(id)
 	if by := t.by.Load(); by == nil || slices.Contains(by.voters(), id) {
-		t.learners.Delete(id)
-		return maxAppendBytes, &pace.Job{}
+		return nil
 	}
-	known, _ := t.learners.Load(id)
 	l, ok := known.(*learning)
 	if !ok || l.term != term {
 		l = &learning{term, pace.Begin(learnerPatience)}
 		if job := pace.Spare(learnerLeisure, nil); job.Patient() {
 			l.job = job
 		}
-		t.learners.Store(id, l)
 	}
-	return learnerBytes, &l.job
+	return l
 }
