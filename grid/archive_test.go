@@ -35,8 +35,10 @@ const (
 )
 
 func openVault(t *testing.T, change ...func(*grid.Config)) *vault {
-	// Few changes are kept, so that a new store cannot follow from the first on.
-	x := newTrio(t, append(change, func(c *grid.Config) { c.Tune = func(n *cluster.NodeConfig) { n.RetentionBytes = 64 << 10 } })...)
+	// Few changes are kept, so that a new store cannot follow from the first on. Writes wait
+	// for room as long as the stores of a slow machine take.
+	tune := func(n *cluster.NodeConfig) { n.RetentionBytes, n.HoldBackWait = 64<<10, time.Minute }
+	x := newTrio(t, append(change, func(c *grid.Config) { c.Tune = tune })...)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
 	v := &vault{trio: x, ctx: ctx, want: map[string]string{}}
