@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -226,8 +227,8 @@ func (s *Server) run(ctx context.Context, id uint64, entry *serving) {
 // TLS that would take a handshake, which the accept loop cannot wait for.
 func (s *Server) refuse(nc net.Conn) {
 	s.stats.refused.Add(1)
-	if plain, ok := nc.(*net.TCPConn); ok && plain.SetWriteDeadline(time.Now().Add(refuseTimeout)) == nil {
-		_, _ = plain.Write([]byte("-ERR max number of clients reached\r\n"))
+	if _, plain := nc.(syscall.Conn); plain && nc.SetWriteDeadline(time.Now().Add(refuseTimeout)) == nil {
+		_, _ = nc.Write([]byte("-ERR max number of clients reached\r\n"))
 	}
 	_ = nc.Close()
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/tcp"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
@@ -53,13 +54,13 @@ func (n *Node) listen(ctx context.Context) error {
 		return fmt.Errorf("cluster: listen for other members: %w", err)
 	}
 	n.addr = cmp.Or(n.cfg.Advertise, l.Addr().String())
-	port, err := n.closePort(ctx, l)
+	port, err := n.closePort(ctx, tcp.Listener(l))
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
 	n.links = rpc.NewLinks(n.dial)
 	n.mux = wire.NewMux(port, wire.MuxConfig{Log: n.log})
-	if tcp, ok := l.Addr().(*net.TCPAddr); ok && tcp.IP.IsUnspecified() && n.cfg.Advertise == "" {
+	if at, ok := l.Addr().(*net.TCPAddr); ok && at.IP.IsUnspecified() && n.cfg.Advertise == "" {
 		return fmt.Errorf("cluster: this member listens on all addresses of its host at %s (say which one to advertise)", n.addr)
 	}
 	return nil

@@ -168,6 +168,8 @@ var owners = []owner{
 		"histories are checked by internal/check"},
 	{"go.uber.org/goleak", nil, true,
 		"leaks are looked for by tests"},
+	{"golang.org/x/net", nil, true,
+		"its suite for connections is run by tests"},
 	{"pgregory.net/rapid", []string{"internal/sim/..."}, true,
 		"properties are drawn by tests"},
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/overview"
 	"github.com/spacegrid/spacegrid/internal/pace"
 	"github.com/spacegrid/spacegrid/internal/sinkkinds"
+	"github.com/spacegrid/spacegrid/internal/tcp"
 	"github.com/spacegrid/spacegrid/internal/version"
 )
 
@@ -226,5 +227,5 @@ func Listen(addr, door, flag string) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s door: %w (is another member or writer running? choose another port with %s)", door, err, flag)
 	}
-	return l, nil
+	return tcp.Listener(l), nil
 }

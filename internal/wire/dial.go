@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/tcp"
 )
 
 // Dialer opens a stream to an address. Its errors let IsRefused tell a refusal
@@ -31,7 +33,11 @@ func TCPDialer(source string) (Dialer, error) {
 		d.LocalAddr = local
 	}
 	return func(ctx context.Context, addr string) (net.Conn, error) {
-		return d.DialContext(ctx, "tcp", addr)
+		nc, err := d.DialContext(ctx, "tcp", addr)
+		if err != nil {
+			return nil, err
+		}
+		return tcp.Conn(nc), nil
 	}, nil
 }
 

@@ -1,0 +1,111 @@
+//go:build !race
+
+package tcp
+
+import (
+	"errors"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"syscall"
+	"unsafe"
+)
+
+// callBytes bounds one unannounced call. Until it returns, its goroutine cannot be stopped for
+// the collector or for others.
+const callBytes = 128 << 10
+
+// Conn returns a connection with the methods and errors of nc, if that is a *net.TCPConn, and
+// otherwise nc itself.
+func Conn(nc net.Conn) net.Conn {
+	plain, ok := nc.(*net.TCPConn)
+	if !ok {
+		return nc
+	}
+	raw, err := plain.SyscallConn()
+	if err != nil {
+		return nc
+	}
+	c := &conn{TCPConn: plain, raw: raw}
+	c.in.try, c.out.try = c.in.read, c.out.write
+	return c
+}
+
+type conn struct {
+	*net.TCPConn
+	raw     syscall.RawConn
+	in, out transfer
+}
+
+// transfer is the read or the write that is under way. It is kept, so that neither allocates.
+type transfer struct {
+	try func(fd uintptr) (over bool) // is called again when the socket is ready
+
+	mu    sync.Mutex
+	buf   []byte
+	done  int
+	errno syscall.Errno
+}
+
+func (c *conn) Read(b []byte) (int, error) {
+	if len(b) == 0 {
+		return c.TCPConn.Read(b)
+	}
+	n, err := c.carryOut("read", &c.in, c.raw.Read, b)
+	if n == 0 && err == nil {
+		return 0, io.EOF
+	}
+	return n, err
+}
+
+func (c *conn) Write(b []byte) (int, error) {
+	if len(b) > callBytes {
+		return c.TCPConn.Write(b)
+	}
+	return c.carryOut("write", &c.out, c.raw.Write, b)
+}
+
+func (c *conn) carryOut(op string, t *transfer, until func(func(uintptr) bool) error, b []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.buf, t.done, t.errno = b, 0, 0
+	err := until(t.try)
+	t.buf = nil
+	if t.errno != 0 {
+		err = &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: os.NewSyscallError(op, t.errno)}
+	} else if failed, ok := errors.AsType[*net.OpError](err); ok {
+		failed.Op = op
+	}
+	return t.done, err
+}
+
+func (t *transfer) read(fd uintptr) bool { return t.call(syscall.SYS_READ, fd) }
+
+func (t *transfer) write(fd uintptr) bool {
+	for t.done < len(t.buf) && t.errno == 0 {
+		if !t.call(syscall.SYS_WRITE, fd) {
+			return false
+		}
+	}
+	return true
+}
+
+// call goes on with the buffer, and reports whether the socket was ready.
+func (t *transfer) call(trap, fd uintptr) bool {
+	rest := t.buf[t.done:]
+	for {
+		//nolint:gosec // the kernel is told how long the buffer is
+		n, _, errno := syscall.RawSyscall(trap, fd, uintptr(unsafe.Pointer(&rest[0])), uintptr(min(len(rest), callBytes)))
+		if errno == syscall.EINTR {
+			continue
+		}
+		if errno == syscall.EAGAIN {
+			return false
+		}
+		if t.errno = errno; errno == 0 {
+			t.done += int(n)
+		}
+		return true
+	}
+}
