@@ -24,6 +24,9 @@ const (
 	// not verify and the other one counts.
 	slotBytes   = 4096
 	ledgerSlots = 2
+	// A slot is encoded after every sync, mostly with no more than this in it.
+	usualFiles     = 8
+	usualSlotBytes = 384
 	// ledgerEvery is how long after a sync of Pebble's the ledger may lag behind it
 	// on disk. A loss of power within that time leaves the newest records to
 	// Pebble's own rule for the end of a log; the end of a process does not, because
@@ -125,12 +128,13 @@ func readLedger(fsys vfs.FS, dir string) (claims map[string]claim, seq uint64, e
 // A slot is magic | seq(8) | count(2) | count × (length(1), name, bytes(8),
 // sum(4)) | CRC-32C of all before it(4), with little-endian numbers.
 func encodeSlot(claims map[string]claim, seq uint64) []byte {
-	b := make([]byte, 0, slotBytes)
-	b = append(b, ledgerMagic...)
+	names := slices.AppendSeq(make([]string, 0, usualFiles), maps.Keys(claims))
+	slices.Sort(names)
+	b := append(make([]byte, 0, usualSlotBytes), ledgerMagic...)
 	b = binary.LittleEndian.AppendUint64(b, seq)
 	b = binary.LittleEndian.AppendUint16(b, 0)
 	count := uint16(0)
-	for _, name := range slices.Sorted(maps.Keys(claims)) {
+	for _, name := range names {
 		if len(name) > 255 || len(b)+1+len(name)+8+4+crc32.Size > slotBytes {
 			continue // A hundred files are open at once where five are usual; what finds no room is left to Pebble.
 		}
@@ -382,7 +386,7 @@ func (l *ledger) writeLocked() error {
 	if l.mu.ended {
 		return errLedgerEnded
 	}
-	claims := make(map[string]claim, len(l.mu.files))
+	claims := make(map[string]claim, usualFiles)
 	for name, t := range l.mu.files {
 		if t.named {
 			claims[name] = t.synced
