@@ -28,7 +28,7 @@ const (
 
 const (
 	memTablesMax      = 4         // memtables in memory before writes wait
-	l0CompactAt       = 6         // twice the sublevels of level 0 that start a compaction: late enough that most entries are deleted by then
+	l0CompactAt       = 32        // twice the sublevels of level 0 that start a compaction: late enough that most entries are deleted by then
 	l0FilesAt         = 256       // tables of level 0, of 2 MiB, that start one too: it bounds the room that deleted entries keep
 	l0StopAt          = 1000      // sublevels that stop writes; the memtables are the real brake
 	compactionsMax    = 2         // concurrent compactions

@@ -9,7 +9,7 @@ import (
 )
 
 // Logs that grow and are cut side by side are seldom written again once they are in tables: without
-// spans it is about 1.6 times.
+// spans it is a quarter of them, and all of them if level 0 is compacted early.
 func TestEntriesAreSeldomWrittenAgain(t *testing.T) {
 	const groups, entries, kept, cutEvery = 3, 3000, 600, 200
 	s := openTestStorage(t, vfs.NewMem(), func(c *LogStorageConfig) { c.MemTableBytes = 1 << 20 })
@@ -32,7 +32,7 @@ func TestEntriesAreSeldomWrittenAgain(t *testing.T) {
 		}
 	}
 	all := s.db.Metrics().Total()
-	if again := float64(all.TableBytesCompacted) / (groups * entries * float64(len(data))); again > 1.25 {
+	if again := float64(all.TableBytesCompacted) / (groups * entries * float64(len(data))); again > 0.15 {
 		t.Errorf("each entry was written again %.2f times", again)
 	}
 }
