@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"sync"
@@ -27,6 +28,8 @@ const (
 	ballastBatch = 256
 	// maxOpen bounds the scheduled requests that are under way. Later ones wait, and that counts.
 	maxOpen = 4096
+	// loadGCPercent keeps this process's own collections, which grow with the histories, rare.
+	loadGCPercent = 400
 )
 
 // content returns the value of an entry, which follows from its key and does not compress.
@@ -176,6 +179,7 @@ func (entrance) Members() int { return 2 }
 // loaded does some acts under load, and judges the histories.
 func (r *run) loaded(acts ...act) act {
 	return func(ctx context.Context) error {
+		defer debug.SetGCPercent(debug.SetGCPercent(loadGCPercent))
 		all := workload.All()
 		for _, w := range all {
 			if err := w.Prepare(ctx, entrance{r.lab}); err != nil {

@@ -21,7 +21,10 @@ const (
 	// patience bounds every wait for the cluster, and requestTime one request with its repeats.
 	patience    = 30 * time.Minute
 	requestTime = 30 * time.Second
-	lookEvery   = 250 * time.Millisecond
+	// The status is asked for after a tenth of the time waited so far, within these bounds: to
+	// answer is work for every member, which they do not have while the quiet latency is measured.
+	lookSoon = 250 * time.Millisecond
+	lookLate = 2 * time.Second
 	// maxSlowdown is how many times the quiet p99 that of a change may be.
 	maxSlowdown = 3
 )
@@ -179,7 +182,7 @@ func (r *run) await(ctx context.Context, what string, wanted func(*scale.Status)
 				return s, nil
 			}
 		}
-		if time.Since(began) > patience || !backoff.Pause(ctx, lookEvery) {
+		if time.Since(began) > patience || !backoff.Pause(ctx, min(max(lookSoon, time.Since(began)/10), lookLate)) {
 			return nil, errors.Join(fmt.Errorf("still not: %s: %+v", what, s), err)
 		}
 	}
