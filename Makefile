@@ -50,15 +50,19 @@ RACE    := -race -gcflags=all=-dwarf=false
 # loses little by that: it looks at what orders two accesses, not at when they happen.
 RACING   = CGO_ENABLED=1 $(GO) test $(RACE) -short -timeout 20m -cpu 1
 RACED    = $$($(GO) list ./... | grep -vE '$(UNRACED)')
+# These tests take long under the detector, and call the product from one goroutine.
+ALONE   := TableIsAMapWithOrders FillGrowsFullSegments OrdersCostWhatTheyHold AStoreAndMemoryMakeOneAnswer \
+	DirectEqualsApply EveryCodeIsCompared ArchivingChangesNoAnswer ModelForLong OneCommandTouchesSoMuch \
+	LogStorageSurvivesACrashAfterEveryWrite LogStoresFollowAModel RecentIsWhatTheDiskHas ArrivalsAreSeldomWrittenAgain
 PARTS    = $$($(GO) list ./... | grep -vE '$(UNRACED)|$(WHOLES)')
 
 race-build:
 	CGO_ENABLED=1 $(ROOMY) $(GO) list -export -test -f '{{""}}' $(RACE) $(PARTS)
 
 race-smoke: ## run the tests of the product's packages under the race detector
-	@$(RACING) $(PARTS)
+	@$(RACING) -skip "^Test($$(echo $(ALONE) | tr ' ' '|'))$$" $(PARTS)
 
-race: ## the same, and those of the command, the examples and the simulator (15 minutes)
+race: ## the same with the long ones, and those of the command, the examples and the simulator (15 minutes)
 	@$(RACING) $(RACED)
 
 model: ## compare a partition with its model for TIME or ten million operations, from SEED
