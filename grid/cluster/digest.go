@@ -16,10 +16,11 @@ import (
 const maxCuts = 1
 
 // A digest rests for at most as long as its group has had none to make, within these bounds.
-// Whoever has all partitions compared waits for the rests of all, and gets the lower one.
+// The wait for other groups' digests counts. Whoever has all partitions compared waits for the
+// rests of all, and gets the lower one.
 const (
 	digestPatience = 200 * time.Millisecond
-	digestLeisure  = 3 * time.Second
+	digestLeisure  = 8 * time.Second
 )
 
 // digests computes what the replicas of a group compare. The command that marks a
@@ -101,9 +102,9 @@ func (d *digests) run(ctx context.Context, turn *sync.Mutex) {
 		case <-ctx.Done():
 			return
 		case c := <-d.cuts:
-			patience := min(max(digestPatience, time.Since(last)), digestLeisure)
+			came := time.Now()
 			turn.Lock()
-			job := pace.Begin(patience)
+			job := pace.Begin(max(digestPatience, min(came.Sub(last), digestLeisure)-time.Since(came)))
 			digest := c.image.DigestInSteps(job.Step)
 			turn.Unlock()
 			d.note(c.partition, digestAt{c.mark, digestDone, digest})

@@ -11,11 +11,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
 	"github.com/spacegrid/spacegrid/internal/folder"
+	"github.com/spacegrid/spacegrid/internal/pace"
 )
 
 const (
@@ -30,6 +32,8 @@ const (
 	// snapshotSyncBytes is how much is written before the next background sync, so that the sync at the end, during which raft
 	// may do nothing else, is short, and so that the syncs of logs never wait for much at the disk.
 	snapshotSyncBytes = 512 << 10
+	// verifyPatience bounds the rests while a snapshot is checked before it is sent or restored.
+	verifyPatience = 15 * time.Second
 )
 
 // SnapshotStoreConfig says where the snapshots of one group rest.
@@ -85,7 +89,8 @@ func (c SnapshotStoreConfig) withDefaults() (SnapshotStoreConfig, error) {
 // A snapshot is written under a temporary name, synced, renamed, and the folder synced. Its content carries a checksum
 // that Open verifies before it hands out a byte, because raft applies what it reads as it reads it.
 type diskSnapshots struct {
-	cfg SnapshotStoreConfig
+	cfg   SnapshotStoreConfig
+	found uint64 // the last serial that was there when the store was opened
 
 	mu struct {
 		sync.Mutex
@@ -124,9 +129,10 @@ func OpenSnapshotStore(cfg SnapshotStoreConfig) (SnapshotStore, error) {
 			}
 		}
 		if _, _, serial, ok := parseSnapshotID(strings.TrimSuffix(name, snapshotSuffix)); ok {
-			d.mu.serial = max(d.mu.serial, serial)
+			d.found = max(d.found, serial)
 		}
 	}
+	d.mu.serial = d.found
 	return d, nil
 }
 
@@ -208,13 +214,18 @@ func (d *diskSnapshots) Newest() (*raft.SnapshotMeta, error) {
 // Open verifies snapshot id and returns a reader of its content, from the start. A damaged one is a SnapshotCorruptError and no
 // longer listed. The file is kept until the reader is closed.
 func (d *diskSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	if _, _, _, ok := parseSnapshotID(id); !ok {
+	_, _, serial, ok := parseSnapshotID(id)
+	if !ok {
 		return nil, nil, fmt.Errorf("%w: %q", ErrNoSnapshot, id)
+	}
+	var job pace.Job
+	if serial > d.found { // else a start may be waiting for it
+		job = pace.Spare(verifyPatience, nil)
 	}
 	d.retain(id)
 	file, meta, footer, err := d.openFile(id)
 	if err == nil {
-		if err = verifyContent(file, d.path(id), footer); err != nil {
+		if err = verifyContent(file, d.path(id), footer, &job); err != nil {
 			err = errors.Join(err, file.Close())
 		}
 	}
@@ -232,11 +243,15 @@ func (d *diskSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 }
 
 // verifyContent reads the whole content once.
-func verifyContent(file vfs.File, path string, footer snapshotFooter) error {
-	content := io.NewSectionReader(file, 0, footer.contentLen)
-	_, err := io.CopyBuffer(struct{ io.Writer }{io.Discard}, newCheckedReader(content, path, footer.contentLen, footer.contentSum),
-		make([]byte, snapshotReadBuffer))
-	return err
+func verifyContent(file vfs.File, path string, footer snapshotFooter, job *pace.Job) error {
+	content := newCheckedReader(io.NewSectionReader(file, 0, footer.contentLen), path, footer.contentLen, footer.contentSum)
+	for buf := make([]byte, snapshotReadBuffer); ; job.Step() {
+		if _, err := content.Read(buf); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
 }
 
 // openFile opens the file of snapshot id and verifies its meta.

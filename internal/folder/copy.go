@@ -162,13 +162,15 @@ func (f *copiedFile) Write(p []byte) (int, error) {
 // place where that happens need not be of one moment.
 func (f *guardedFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	file, err := f.FS.Open(name, opts...)
-	if err != nil || f.ledger == nil || f.copying.Load() == nil || f.elsewhere(name) != nil {
-		return file, err
+	if err != nil {
+		return nil, err
 	}
-	if written, tracked := f.ledger.length(f.PathBase(name)); tracked {
-		return &begunFile{file, written}, nil
+	if f.ledger != nil && f.copying.Load() != nil && f.elsewhere(name) == nil {
+		if written, tracked := f.ledger.length(f.PathBase(name)); tracked {
+			return &begunFile{file, written}, nil
+		}
 	}
-	return file, nil
+	return f.upkeep.opened(file, name, opts), nil
 }
 
 // begunFile is the beginning of a file, for reading from one end to the other.

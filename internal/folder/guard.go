@@ -43,12 +43,14 @@ func (f *guardedFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fil
 	}
 	file, err := f.FS.Create(name, category)
 	f.park("create", name, err)
-	return f.guard(file, name), nil
+	g := f.guard(file, name)
+	g.job = f.upkeep.writing(category)
+	return g, nil
 }
 
 // guard wraps a file that begins empty.
 func (f *guardedFS) guard(file vfs.File, name string) *guardedFile {
-	g := &guardedFile{File: file, failure: f.failure, name: name, job: f.upkeep.job(name, tablePatience)}
+	g := &guardedFile{File: file, failure: f.failure, name: name}
 	if base := f.PathBase(name); f.ledger != nil && tracks(base) {
 		f.ledger.created(base)
 		g.ledger, g.base = f.ledger, base
@@ -68,7 +70,7 @@ func (f *guardedFS) Remove(name string) error {
 		return f.FS.Remove(name)
 	}
 	f.withdraw(name)
-	job := f.upkeep.job(name, deletionPatience)
+	job := f.upkeep.removing(name)
 	release, err := unlink(f.FS, name, &job)
 	release()
 	return err

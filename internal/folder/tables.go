@@ -23,7 +23,7 @@ func CheckTables(ctx context.Context, fsys vfs.FS, dir string) (tables int, dama
 		return 0, fmt.Errorf("folder: check tables: %w", err)
 	}
 	for _, name := range names {
-		if !strings.HasSuffix(name, ".sst") {
+		if !strings.HasSuffix(name, tableSuffix) {
 			continue
 		}
 		if err := ctx.Err(); err != nil {

@@ -13,8 +13,8 @@ const (
 	// with each halving of a processor less, down to one part in 32 when only full are left. What
 	// counts is whether a request finds a processor free, so these are no shares of the machine.
 	roomy   = 1.5
-	halving = 0.25
-	full    = 0.25
+	halving = 0.2
+	full    = 0.5
 	// longestRest bounds one rest, however many jobs are in line.
 	longestRest = 250 * time.Millisecond
 
