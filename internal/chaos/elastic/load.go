@@ -116,7 +116,12 @@ func (r *run) readBack(ctx context.Context) error {
 	return nil
 }
 
-const scheduledValue = 100
+const (
+	scheduledValue = 100
+	// scheduleFile tells when each request was due and how long it took, to be held against logs.
+	scheduleFile = "schedule.csv"
+	scheduleHead = "due,write,microseconds\n"
+)
 
 // schedule is what has become of the requests on schedule.
 type schedule struct {
@@ -126,7 +131,8 @@ type schedule struct {
 	acked              []string
 	took               latencies
 	done, failed, lost int
-	failure            error // the first
+	failure            error  // the first
+	lines              []byte // of scheduleFile
 }
 
 // measure gives a step the latencies since the last call.
@@ -159,7 +165,9 @@ func (r *run) offer(ctx context.Context) {
 			}
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			s.took.add(time.Since(due))
+			took := time.Since(due)
+			s.took.add(took)
+			s.lines = fmt.Appendf(s.lines, "%s,%t,%d\n", due.UTC().Format(time.RFC3339Nano), writes, took.Microseconds())
 			s.done, s.lost = s.done+1, s.lost+lost
 			if err != nil {
 				s.failed, s.failure = s.failed+1, cmp.Or(s.failure, err)
@@ -207,7 +215,8 @@ func (r *run) loaded(acts ...act) act {
 		wg.Wait()
 		s := &r.schedule
 		r.result.Requests, r.result.Failed, r.result.AckedLost = s.done, s.failed, s.lost
-		return errors.Join(err, s.failure, errors.Join(failed...), r.judge(ctx))
+		kept := os.WriteFile(filepath.Join(r.Folder, scheduleFile), append([]byte(scheduleHead), s.lines...), 0o600)
+		return errors.Join(err, s.failure, errors.Join(failed...), kept, r.judge(ctx))
 	}
 }
 

@@ -59,12 +59,13 @@ type Result struct {
 
 // Step is one part of a scene.
 type Step struct {
-	Name    string  `json:"name"`
-	Seconds float64 `json:"seconds"`
-	Bytes   int64   `json:"bytes"` // of snapshots and partitions that members have received
-	Moved   uint64  `json:"moved"`
-	P99     float64 `json:"p99_ms"`
-	Worst   float64 `json:"worst_ms"`
+	Name    string    `json:"name"`
+	Began   time.Time `json:"began"`
+	Seconds float64   `json:"seconds"`
+	Bytes   int64     `json:"bytes"` // of snapshots and partitions that members have received
+	Moved   uint64    `json:"moved"`
+	P99     float64   `json:"p99_ms"`
+	Worst   float64   `json:"worst_ms"`
 	// Of the Timed requests, Disturbed fell into seconds in which the host kept back much of the
 	// processors. P99Undisturbed is that of the others.
 	Timed          int     `json:"timed"`
@@ -222,7 +223,7 @@ func (r *run) step(name string, acts ...act) act {
 		if err := inOrder(ctx, acts...); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
-		st := Step{Name: name, Seconds: time.Since(began).Round(100 * time.Millisecond).Seconds()}
+		st := Step{Name: name, Began: began.UTC(), Seconds: time.Since(began).Round(100 * time.Millisecond).Seconds()}
 		r.schedule.measure(&st)
 		after, err := r.status(ctx)
 		if err != nil {
