@@ -185,8 +185,12 @@ func (p *Pump) trimmed(f *feed) {
 	_, able := p.cfg.Sink.(Resyncer)
 	f.needResync(able)
 	f.owed.due, f.owed.doubtful = able, able
-	p.cfg.Logger.Warn("datapump: "+f.state.String()+": the changelog has been trimmed", "sink", p.cfg.Name,
-		"partition", f.id, "epoch", f.epoch, "watermark", f.watermark, "seq", f.last)
+	log := p.cfg.Logger.With("sink", p.cfg.Name, "partition", f.id, "epoch", f.epoch, "watermark", f.watermark, "seq", f.last)
+	if able && f.watermark == 0 { // as the store of a member that has joined
+		log.Info("datapump: filling a sink that has nothing of the partition from an image")
+		return
+	}
+	log.Warn("datapump: " + f.state.String() + ": the changelog has been trimmed")
 }
 
 // stepResync begins the resync of a feed, or goes on with it, by one call of the
