@@ -179,7 +179,7 @@ upgrade-smoke: bin/chaos ## the same in one drawn order, from the first release 
 
 .PHONY: elastic elastic-faults elastic-throughput sim-moves
 elastic: bin/chaos ## from 3 members to 5, 4 and 3 under load, with 1 GiB in the grid
-	bin/chaos chaos elastic grow --bytes 1GiB $(ARGS)
+	bin/chaos chaos elastic grow --bytes 1GiB --baseline 5m $(ARGS)
 
 elastic-faults: bin/chaos ## losses, restarts, kills at each step of a move, clients of each release; ARGS='--quiet 10m'
 	@for scene in loss restarts strikes; do bin/chaos chaos elastic $$scene $(ARGS) || exit 1; done

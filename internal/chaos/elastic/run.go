@@ -40,7 +40,10 @@ type Config struct {
 	CopyRate int64         // bytes a second that a member receives; 0: the grid's default
 	Rounds   int           // how often each strike hits
 	Quiet    time.Duration // how long nothing may happen at the end
-	From     string        // a released program
+	// Baseline is for how long the latency without a change is measured. With less than a step
+	// takes, what the machine does now and then is found in the steps alone.
+	Baseline time.Duration
+	From     string // a released program
 	Told     func(format string, args ...any)
 }
 

@@ -19,9 +19,8 @@ import (
 )
 
 const (
-	// warmUp passes under load before the quiet latency is measured, for baseline.
-	warmUp   = 10 * time.Second
-	baseline = 30 * time.Second
+	// warmUp passes under load before the quiet latency is measured.
+	warmUp = 10 * time.Second
 	// stillTime is how long no table and no snapshot must be written for members to be at rest.
 	stillTime = 3 * time.Second
 	// survival is how long the load goes on after a second kill.
@@ -52,9 +51,9 @@ func (r *run) grow(ctx context.Context) error {
 		}
 		return nil
 	}
-	err := inOrder(ctx, r.atRest, r.loaded(rest(warmUp), r.step("quiet", rest(baseline)),
+	err := inOrder(ctx, r.atRest, r.loaded(rest(warmUp), r.step("quiet", rest(r.Baseline)),
 		r.step("3 to 5", r.join(3, 4), r.settled(5)), spread, r.atRest,
-		r.step("quiet with 5", rest(baseline)),
+		r.step("quiet with 5", rest(r.Baseline)),
 		r.step("5 to 4", r.leave(4), r.settled(4)),
 		r.step("4 to 3", r.leave(2), r.settled(3))))
 	if err != nil {

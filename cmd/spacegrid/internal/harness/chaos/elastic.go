@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -37,6 +38,8 @@ It ends with one line of JSON.`,
 				return cli.Usagef("there is no scene %q: choose from %v", e.Scene, elastic.Scenes())
 			case e.Rate < 1 || e.Rounds < 1:
 				return cli.Usagef("--rate and --rounds are 1 or more")
+			case e.Baseline < time.Second:
+				return cli.Usagef("--baseline is 1s or more")
 			case e.Scene == "released":
 				if e.From, err = harness.Program("from", e.From); err != nil {
 					return err
@@ -65,6 +68,7 @@ It ends with one line of JSON.`,
 	p.Float64Var(&e.Rate, "rate", 100, "operations a second of all workloads, and as many on a fixed schedule")
 	p.IntVar(&e.Rounds, "rounds", 3, "how often each strike hits")
 	p.DurationVar(&e.Quiet, "quiet", 0, "how long nothing may happen at the end")
+	p.DurationVar(&e.Baseline, "baseline", 30*time.Second, "how long grow measures the latency without a change; about as long as a step takes")
 	p.StringVar(&e.From, "from", "", "the older program")
 	return c
 }
