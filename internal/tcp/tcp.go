@@ -1,4 +1,5 @@
-// Package tcp reads and writes sockets without telling Go's scheduler.
+// Package tcp reads and writes sockets without telling Go's scheduler, and waits for idle ones
+// without a goroutine each: see [Poller].
 //
 // Package net announces each read and write as a system call that may block, although its sockets
 // never do. That wakes the runtime's monitor thread, which then looks every 20 µs, and hands the

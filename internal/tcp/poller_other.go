@@ -1,0 +1,17 @@
+//go:build !linux
+
+package tcp
+
+import (
+	"errors"
+	"syscall"
+)
+
+// epoll is Linux's. Elsewhere each connection keeps a goroutine that waits in Read.
+type epoll struct{}
+
+func openEpoll() (*epoll, error) { return nil, errors.ErrUnsupported }
+
+func (*epoll) arm(syscall.RawConn, Rest) error { return errors.ErrUnsupported }
+func (*epoll) run(func(Rest))                  {}
+func (*epoll) close()                          {}
