@@ -41,6 +41,7 @@ type broadcast struct {
 		next       queue     // the next round
 		first      uint64    // how many items were in rounds before
 		passed     time.Time // since when the watch has moved on without an event; zero: it has not
+		joinedAt   []byte    // the cursor of who has joined last; all who join there share it
 	}
 }
 
@@ -213,16 +214,19 @@ func (b *broadcast) dismiss() {
 	}
 }
 
-// join lets a subscription listen if its watcher is abreast, and returns the number of the first
-// item that is for it. The caller holds the socket's mu.
-func (b *broadcast) join(s *subscription) (next uint64, ok bool) {
+// join lets a subscription listen if its watcher is abreast, and returns its part. The caller
+// holds the socket's mu.
+func (b *broadcast) join(s *subscription) (_ listening, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.mu.watcher == nil || !s.watcher.Abreast(b.mu.watcher) {
-		return 0, false
+		return listening{}, false
 	}
 	b.mu.listeners[s] = struct{}{}
-	return b.mu.first + uint64(b.mu.next.sealed), true
+	if at := s.watcher.Settled(); string(at) != string(b.mu.joinedAt) {
+		b.mu.joinedAt = []byte(at)
+	}
+	return listening{to: b, next: b.mu.first + uint64(b.mu.next.sealed), at: b.mu.joinedAt}, true
 }
 
 func (b *broadcast) leave(s *subscription) {

@@ -16,7 +16,10 @@ import (
 const subprotocol = "grid.v1"
 
 // closeCode is why the server ends a connection.
-type closeCode int
+type closeCode uint16
+
+// closeNoWebSocket is the code that RFC 6455 has for frames that break it.
+const closeNoWebSocket closeCode = 1002
 
 // The close codes, in the range that is free for applications.
 const (

@@ -2,6 +2,7 @@ package web
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/http"
 	"strings"
@@ -85,28 +86,28 @@ func (s *Server) whoami(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, answer)
 }
 
-// logIn makes the connection that of the user in its hello, or else in its handshake. Until stop
-// is called, the connection ends with the login.
-func (c *socket) logIn(hello *clientFrame) (stop func(), refused *breach) {
+// logIn makes the connection that of the user in its hello, or else in its handshake. From then
+// on the connection ends with the login. Its errors are breaches.
+func (c *socket) logIn(hello *clientFrame) (err error) {
+	user, secret := c.in.user, c.in.secret
+	c.in.user, c.in.secret = "", ""
 	gate := c.server.grid.Gate()
 	if gate == nil {
-		return func() {}, nil
+		return nil
 	}
-	user, secret := c.user, c.secret
 	if said := cmp.Or(hello.Token, hello.Password); said != "" {
 		user, secret = hello.User, said
 	}
-	if c.secret = ""; secret == "" {
-		return nil, breachf(closeLogin, "the grid is closed: say user and password, or token, in hello")
+	if secret == "" {
+		return breachf(closeLogin, "the grid is closed: say user and password, or token, in hello")
 	}
-	var err error
-	switch c.who, err = gate.Login(c.ctx, user, secret, access.Origin{Door: "websocket", Addr: c.remote}); {
+	switch c.who, err = gate.Login(c.server.ctx, user, secret, access.Origin{Door: "websocket", Addr: c.remote}); {
 	case access.Refused(err):
-		return nil, breachf(closeLogin, "%v", err)
+		return breachf(closeLogin, "%v", err)
 	case err != nil:
-		return nil, breachf(closeDrain, "this member cannot check a login now: use another one")
+		return breachf(closeDrain, "this member cannot check a login now: use another one")
 	}
-	_, stop = c.who.While(c.ctx, func() error {
+	_, c.in.logOut = c.who.While(context.Background(), func() error {
 		if err := c.who.Ended(); err != nil {
 			c.finish(breachf(closeLogin, "%v", err))
 		} else if c.who.Pass().Err != nil {
@@ -114,5 +115,5 @@ func (c *socket) logIn(hello *clientFrame) (stop func(), refused *breach) {
 		}
 		return nil
 	})
-	return stop, nil
+	return nil
 }

@@ -218,8 +218,8 @@ func (s *Server) Drain(ctx context.Context) error {
 		_ = hs.Close()
 	}
 	s.serving.Wait()
-	// Cut sockets end at once, so this wait is short.
-	return errors.Join(errors.Join(errs...), s.sockets.wait(context.Background()))
+	s.sockets.close() // cut sockets end at once, so this is short
+	return errors.Join(errs...)
 }
 
 // Close drains for at most Limits.DrainTimeout, cuts the rest, and waits until

@@ -8,11 +8,11 @@ import (
 	"net/http"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/gorilla/websocket"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/tcp"
 )
 
 // Clients that are sent away come back after a pause drawn from this range, in
@@ -22,18 +22,16 @@ const (
 	retryMaxMS = 3000
 )
 
-// readBytes is the buffer for a client's messages, which are few and short. With one of its own a
-// connection lets go of what served its request.
-const readBytes = 512
-
 // sockets are the open WebSocket connections of a server.
 type sockets struct {
-	mu      sync.Mutex
-	taken   int // places, bounded by SocketLimits.Connections
-	open    map[*socket]struct{}
-	closed  bool
-	buffers sync.Pool     // of the library, for writing
-	empty   chan struct{} // closed when the last one goes; nil: nobody waits
+	poller tcp.Poller // of the readers that rest
+	crew   crew       // of the writers
+
+	mu     sync.Mutex
+	taken  int // places, bounded by SocketLimits.Connections
+	open   map[*socket]struct{}
+	closed bool
+	empty  chan struct{} // closed when the last one goes; nil: nobody waits
 }
 
 // websocket turns the request into a connection that speaks grid.v1.
@@ -51,51 +49,40 @@ func (s *Server) websocket(w http.ResponseWriter, r *http.Request) error {
 	if !s.sockets.reserve(s.limits.Sockets.Connections) {
 		return problem(codeTooMany, "")
 	}
-	hijacked := &corkingWriter{ResponseWriter: w, timeout: s.limits.Sockets.Write}
+	hijacked := &hijacker{ResponseWriter: w}
 	upgrader := websocket.Upgrader{
-		ReadBufferSize:  readBytes,
-		Subprotocols:    []string{subprotocol},
-		WriteBufferPool: &s.sockets.buffers,                       // a resting connection holds none
-		CheckOrigin:     func(*http.Request) bool { return true }, // decided above
-		Error:           func(http.ResponseWriter, *http.Request, int, error) {},
+		HandshakeTimeout: s.limits.Sockets.Write,
+		Subprotocols:     []string{subprotocol},
+		CheckOrigin:      func(*http.Request) bool { return true }, // decided above
+		Error:            func(http.ResponseWriter, *http.Request, int, error) {},
 	}
-	ws, err := upgrader.Upgrade(hijacked, r, nil)
-	if err != nil {
+	// Only the handshake is this library's: its reader cannot stop between two frames.
+	if _, err := upgrader.Upgrade(hijacked, r, nil); err != nil {
 		s.sockets.release(nil)
-		if hijacked.conn != nil {
+		if hijacked.nc != nil {
 			return errAnswered
 		}
 		return invalid("the WebSocket handshake failed: "+err.Error(), "")
 	}
-	c := newSocket(s, ws, hijacked.conn)
-	c.user, c.secret = credentialsOf(r)
-	// The request's goroutine ends here, and gives its stack back. Releasing the
-	// place is the last thing the socket's own does, and what Close waits for.
-	go func() {
-		defer s.sockets.release(c)
-		if !s.sockets.enter(c) {
-			c.finish(breachf(closeDrain, "drain"))
-		}
-		c.run()
-	}()
+	c := newSocket(s, hijacked.nc)
+	c.in.user, c.in.secret = credentialsOf(r)
+	if !s.sockets.enter(c) {
+		c.finish(breachf(closeDrain, "drain"))
+	}
+	go c.read()
 	return nil
 }
 
-// corkingWriter hands the library a corked connection.
-type corkingWriter struct {
+// hijacker remembers the connection that is taken from a response.
+type hijacker struct {
 	http.ResponseWriter
-	timeout time.Duration
-	conn    *corked
+	nc net.Conn
 }
 
 // Hijack implements http.Hijacker.
-func (w *corkingWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	nc, rw, err := http.NewResponseController(w.ResponseWriter).Hijack()
-	if err != nil {
-		return nil, nil, err
-	}
-	w.conn = &corked{Conn: nc, timeout: w.timeout}
-	return w.conn, rw, nil
+func (w *hijacker) Hijack() (_ net.Conn, rw *bufio.ReadWriter, err error) {
+	w.nc, rw, err = http.NewResponseController(w.ResponseWriter).Hijack()
+	return w.nc, rw, err
 }
 
 // reserve takes a place for a connection that is about to be made.
@@ -156,9 +143,16 @@ func (x *sockets) bye(others []string) {
 // cut closes every connection without a word.
 func (x *sockets) cut() {
 	for _, c := range x.all() {
-		c.cancel()
-		_ = c.ws.Close()
+		c.abandon()
+		_ = c.nc.Close()
 	}
+}
+
+// close waits for the connections that were cut, and ends what has served them.
+func (x *sockets) close() {
+	_ = x.wait(context.Background())
+	x.poller.Close()
+	x.crew.wait()
 }
 
 // wait returns when there is no connection left, or ctx ends.

@@ -1,56 +1,73 @@
 package web
 
 import (
+	"bytes"
 	"math/rand/v2"
 	"time"
 
-	"github.com/gorilla/websocket"
+	"github.com/gobwas/ws"
 )
+
+// writeBudget is about how much one pass of the writer gathers before it goes to the network.
+const writeBudget = 256 << 10
 
 // outgoing is what one pass of the writer sends.
 type outgoing struct {
 	frames  [][]byte
 	pong    []byte
 	pinged  bool // pong is to be sent, even if it is empty
+	ping    bool
 	closing *breach
-	// next is when a subscription becomes due; zero: nothing waits.
-	next time.Time
+	last    bool      // the writer ends after it
+	next    time.Time // when something becomes due
 }
 
-// write sends what is queued until the connection ends or has been closed.
+// wakeWriter says that there may be something to write. It does not block.
+func (c *socket) wakeWriter() {
+	if c.out.wakes.Add(1) == 1 {
+		c.server.sockets.crew.add(c.write)
+	}
+}
+
+// write sends what is queued, until nothing is due or the writer has ended.
 func (c *socket) write() {
-	limits := &c.server.limits.Sockets
-	ping := time.NewTimer(jitter(limits.Ping))
-	defer ping.Stop()
-	due := time.NewTimer(time.Hour)
-	defer due.Stop()
-	pingNow := false
 	for {
-		room := borrow()
+		wakes, room := c.out.wakes.Load(), borrow()
 		out := c.gather(room, time.Now())
-		err := c.send(&out, pingNow)
-		if giveBack(room); err != nil || out.closing != nil {
+		err := c.send(&out)
+		if giveBack(room); err != nil || out.last {
+			c.endWriter() // with wakes left, so that nobody starts it again
 			return
 		}
-		pingNow = false
 		if len(out.frames) > 0 {
 			continue // there may be more than one pass takes
 		}
-		var timer <-chan time.Time
-		if !out.next.IsZero() {
-			due.Reset(time.Until(out.next))
-			timer = due.C
+		if c.out.timer == nil {
+			c.out.timer = time.AfterFunc(time.Until(out.next), c.wakeWriter)
+		} else {
+			c.out.timer.Reset(time.Until(out.next))
 		}
-		select {
-		case <-c.wake:
-		case <-timer:
-		case <-ping.C:
-			pingNow = true
-			ping.Reset(jitter(limits.Ping))
-		case <-c.ctx.Done():
+		if c.out.wakes.CompareAndSwap(wakes, 0) {
 			return
 		}
 	}
+}
+
+// endWriter stops the subscriptions. The reader may still wait for the client's close message,
+// not longer.
+func (c *socket) endWriter() {
+	defer c.out.ended.Done()
+	if c.out.timer != nil {
+		c.out.timer.Stop()
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, s := range c.mu.subs {
+		s.stop()
+	}
+	c.mu.endBy = time.Now().Add(closeWait)
+	_ = c.nc.SetReadDeadline(c.mu.endBy)
+	c.server.sockets.poller.Wake(c.mu.rest)
 }
 
 // jitter spreads pings of connections that were opened together.
@@ -61,14 +78,21 @@ func jitter(d time.Duration) time.Duration { return d*9/10 + rand.N(d/5+1) }
 func (c *socket) gather(room *[]byte, now time.Time) outgoing {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	out := outgoing{frames: c.mu.control, pong: c.mu.pong, pinged: c.mu.pinged, closing: c.mu.closing}
+	if c.mu.abandoned && c.mu.closing == nil {
+		return outgoing{last: true}
+	}
+	out := outgoing{frames: c.mu.control, pong: c.mu.pong, pinged: c.mu.pinged, closing: c.mu.closing, last: c.mu.closing != nil}
 	c.mu.control, c.mu.pong, c.mu.pinged = nil, nil, false
-	if out.closing != nil {
+	if out.last {
 		return out
 	}
+	if out.ping = !now.Before(c.out.ping); out.ping {
+		c.out.ping = now.Add(jitter(c.server.limits.Sockets.Ping))
+	}
+	out.next = c.out.ping
 	budget := writeBudget
 	later := func(at time.Time) {
-		if !at.IsZero() && (out.next.IsZero() || at.Before(out.next)) {
+		if !at.IsZero() && at.Before(out.next) {
 			out.next = at
 		}
 	}
@@ -96,63 +120,49 @@ func (c *socket) gather(room *[]byte, now time.Time) outgoing {
 		s.sent += uint64(len(frames))
 		s.moved, s.open = now, true
 		out.frames = append(out.frames, frames...)
-		s.signal()
+		poke(s.room)
 	}
 	return out
 }
 
-// send writes everything of one pass in one go.
-func (c *socket) send(out *outgoing, ping bool) error {
-	c.cork.hold()
-	err := c.compose(out, ping)
-	if flushed := c.cork.release(); err == nil {
-		err = flushed
+// send writes everything of one pass in one go. It blocks until the client has accepted it or the
+// time is up.
+func (c *socket) send(out *outgoing) error {
+	room := borrow()
+	defer giveBack(room)
+	if *room = out.appendTo(*room); len(*room) == 0 {
+		return nil
 	}
+	if err := c.nc.SetWriteDeadline(time.Now().Add(c.server.limits.Sockets.Write)); err != nil {
+		return err
+	}
+	_, err := c.nc.Write(*room)
 	return err
 }
 
-func (c *socket) compose(out *outgoing, ping bool) error {
-	control := func(kind int, payload []byte) error {
-		return c.ws.WriteControl(kind, payload, time.Now().Add(c.cork.timeout))
-	}
+// appendTo appends the frames of WebSocket.
+func (out *outgoing) appendTo(dst []byte) []byte {
 	if out.pinged {
-		if err := control(websocket.PongMessage, out.pong); err != nil {
-			return err
-		}
+		dst = appendFrame(dst, ws.NewPongFrame(out.pong))
 	}
 	for _, f := range out.frames {
-		if err := c.ws.WriteMessage(websocket.TextMessage, f); err != nil {
-			return err
-		}
+		dst = appendFrame(dst, ws.NewTextFrame(f))
 	}
-	if ping {
-		if err := control(websocket.PingMessage, nil); err != nil {
-			return err
-		}
+	if out.ping {
+		dst = appendFrame(dst, ws.NewPingFrame(nil))
 	}
-	if b := out.closing; b != nil {
-		return control(websocket.CloseMessage, websocket.FormatCloseMessage(int(b.code), b.reason))
+	switch b := out.closing; {
+	case b == nil:
+	case b.code == 0: // the answer to a client that has named none
+		dst = appendFrame(dst, ws.NewCloseFrame(nil))
+	default:
+		dst = appendFrame(dst, ws.NewCloseFrame(ws.NewCloseFrameBody(ws.StatusCode(b.code), b.reason)))
 	}
-	return nil
+	return dst
 }
 
-// allowance is how many messages a client may send now: a second's worth at
-// most, refilled steadily.
-type allowance struct {
-	rate, left float64
-	at         time.Time
-}
-
-func newAllowance(perSecond int) allowance {
-	return allowance{rate: float64(perSecond), left: float64(perSecond), at: time.Now()}
-}
-
-func (a *allowance) take(now time.Time) bool {
-	a.left = min(a.rate, a.left+now.Sub(a.at).Seconds()*a.rate)
-	a.at = now
-	if a.left < 1 {
-		return false
-	}
-	a.left--
-	return true
+func appendFrame(dst []byte, f ws.Frame) []byte {
+	b := bytes.NewBuffer(dst)
+	_ = ws.WriteFrame(b, f) // a buffer takes everything
+	return b.Bytes()
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/access"
 )
 
 // errSlow ends a watch whose subscriber has not taken anything for too long.
@@ -20,22 +21,24 @@ const markEvery = 5 * time.Second
 // goroutine wait, and with it the stream from the member, whose memory is the
 // changelog that it keeps anyway: nothing piles up. A queue that stays full for
 // Limits.Slow is dropped, the client told, and the watch begins again with a
-// snapshot once there is credit. Among many of one topic, the goroutine rests
+// snapshot once there is credit. Among many of one topic, there is no goroutine
 // while a broadcast fills the queue.
 type subscription struct {
 	c     *socket
 	id    uint32
 	space string
-	from  grid.WatchOptions
 	topic topic // complete before there is a watcher
 
-	confirmed bool // the client has its answer; belongs to the goroutine
+	// These belong to the goroutine, and then to the next.
+	confirmed bool   // the client has its answer
+	leave     func() // the topic; nil before the first goroutine
 
+	// These are set for each goroutine before it starts, with the socket's mu, and are nil without one.
 	cancel context.CancelFunc
 	room   chan struct{} // one token: the queue may have room, or credit came
-	left   chan struct{} // one token: a broadcast has left it behind
 
 	// The rest is guarded by the socket's mu.
+	from    grid.WatchOptions // where the last goroutine began
 	queue   queue
 	moved   time.Time // when the queue was last pushed to or popped from
 	sent    uint64    // messages
@@ -49,13 +52,41 @@ type subscription struct {
 	acked     time.Time // when the client last acknowledged
 }
 
-// run follows the space until ctx ends or the watch fails for good.
-func (s *subscription) run(ctx context.Context) {
-	opts := s.from
-	if def, err := s.c.server.grid.Describe(ctx, s.space); err == nil { // else Watch says why
-		s.topic.space, s.topic.pass = def.ID, s.c.who.Pass()
-		defer s.c.server.topics.enter(s.topic)()
+// start gives the subscription a goroutine. The caller holds the socket's mu.
+func (s *subscription) start() {
+	ctx, cancel := context.WithCancel(access.With(s.c.server.ctx, s.c.who))
+	s.cancel, s.room = cancel, make(chan struct{}, 1)
+	from := s.from
+	s.c.subs.Go(func() {
+		defer cancel()
+		if s.leave == nil {
+			s.leave = s.enter(ctx)
+		}
+		if listens := s.run(ctx, from); !listens {
+			s.leave()
+		}
+	})
+}
+
+// stop ends the subscription. One that listens gets a goroutine for that, since leaving the topic
+// may wait. The caller holds the socket's mu.
+func (s *subscription) stop() {
+	s.stopListening(s.listening.to)
+	s.cancel()
+}
+
+// enter completes the topic, and counts the subscription among those to it.
+func (s *subscription) enter(ctx context.Context) (leave func()) {
+	def, err := s.c.server.grid.Describe(ctx, s.space)
+	if err != nil {
+		return func() {} // Watch says why
 	}
+	s.topic.space, s.topic.pass = def.ID, s.c.who.Pass()
+	return s.c.server.topics.enter(s.topic)
+}
+
+// run follows the space until ctx ends, the watch fails for good, or the subscription listens.
+func (s *subscription) run(ctx context.Context, opts grid.WatchOptions) (listens bool) {
 	for ctx.Err() == nil {
 		w, err := s.c.server.grid.Watch(ctx, s.space, opts)
 		reason := ""
@@ -64,27 +95,31 @@ func (s *subscription) run(ctx context.Context) {
 			reason = "changed"
 		} else if err != nil {
 			s.fail(ctx, err)
-			return
+			return false
 		}
 		if !opts.Now && !s.confirm(opts.From != "" && reason == "") { // one from now: see follow
-			return
+			return false
 		}
 		if reason == "" {
 			if err = s.watch(ctx, w, opts.From == "" && !opts.Now); errors.Is(err, errListens) {
-				opts.From, opts.Now = s.listen(ctx), false
+				if opts.From, listens = s.listen(ctx); listens {
+					return true
+				}
+				opts.Now = false
 				continue
 			}
 			if !errors.Is(err, errSlow) {
 				s.fail(ctx, err)
-				return
+				return false
 			}
 			reason = "slow"
 		}
 		if s.startOver(ctx, reason) != nil {
-			return
+			return false
 		}
 		opts.From, opts.Now = "", false
 	}
+	return false
 }
 
 // confirm tells the client, once, that the watch has begun; false if that has ended the connection.
@@ -93,10 +128,7 @@ func (s *subscription) confirm(resumed bool) bool {
 		return true
 	}
 	// Answers go before what is queued, and nothing is queued yet.
-	err := s.c.answer(watchingFrame(s.id, resumed, s.credit()))
-	if s.confirmed = err == nil; err != nil {
-		s.c.finish(asBreach(err))
-	}
+	s.confirmed = s.c.answer(watchingFrame(s.id, resumed, s.credit())) == nil
 	return s.confirmed
 }
 
@@ -304,18 +336,13 @@ func (s *subscription) mark(now time.Time) (frame []byte, next time.Time) {
 	if next = s.marked.Add(every); next.After(now) {
 		return nil, next
 	}
+	if !s.open {
+		s.queue.drop() // of an empty one the memory
+	}
 	s.marked, s.open = now, false
 	cursor := s.settled()
 	if len(cursor) == 0 {
 		return nil, now.Add(every) // the snapshot is under way
 	}
 	return markFrame(s.id, cursor), now.Add(markEvery)
-}
-
-// signal tells the goroutine that there is room or credit.
-func (s *subscription) signal() {
-	select {
-	case s.room <- struct{}{}:
-	default:
-	}
 }

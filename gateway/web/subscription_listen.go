@@ -28,37 +28,38 @@ func (s *subscription) tryListening() {
 	if b == nil {
 		return
 	}
-	if next, ok := b.join(s); ok {
-		s.listening, s.watcher = listening{to: b, next: next, at: []byte(s.watcher.Settled())}, nil
+	if part, ok := b.join(s); ok {
+		s.listening, s.watcher = part, nil
 		s.unwatch()
+		s.queue.drop() // of an empty one the memory
 	}
 }
 
-// listen returns where the subscription stands when its broadcast has left it behind, or ctx has ended.
-func (s *subscription) listen(ctx context.Context) grid.Cursor {
-	for {
-		s.c.mu.Lock()
-		if ctx.Err() != nil {
-			s.stopListening(s.listening.to)
-		}
-		now := s.listening
-		s.c.mu.Unlock()
-		if now.to == nil {
-			return grid.Cursor(now.at)
-		}
-		select {
-		case <-s.left:
-		case <-ctx.Done():
-		}
+// listen reports whether the subscription goes on without its goroutine. If not, its broadcast has
+// left it behind already, at a cursor, or ctx has ended.
+func (s *subscription) listen(ctx context.Context) (at grid.Cursor, listens bool) {
+	s.c.mu.Lock()
+	defer s.c.mu.Unlock()
+	if ctx.Err() != nil {
+		s.stopListening(s.listening.to)
 	}
+	if s.listening.to == nil {
+		return grid.Cursor(s.listening.at), false
+	}
+	s.cancel, s.room, s.unwatch, s.from.From = nil, nil, nil, ""
+	return "", true
 }
 
-// stopListening ends the subscription's part in b, if it has one. The caller holds the socket's mu.
+// stopListening ends the subscription's part in b, if it has one; it then has a goroutine. The
+// caller holds the socket's mu.
 func (s *subscription) stopListening(b *broadcast) {
-	if b != nil && s.listening.to == b {
-		b.leave(s)
-		s.listening.to = nil
-		poke(s.left)
+	if b == nil || s.listening.to != b {
+		return
+	}
+	b.leave(s)
+	if s.listening.to = nil; s.cancel == nil {
+		s.from.From, s.from.Now = grid.Cursor(s.listening.at), false
+		s.start()
 	}
 }
 

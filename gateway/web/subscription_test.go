@@ -32,7 +32,8 @@ func TestMarkIsBehindWhatWasSent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &subscription{c: &socket{server: server, wake: make(chan struct{}, 1)}, id: 1, room: make(chan struct{}, 1)}
+	s := &subscription{c: &socket{server: server}, id: 1}
+	s.c.out.wakes.Store(1) // the test is the writer
 	s.watcher = w
 	now, seen := time.Now(), 0
 	for e, err := range w.Events(t.Context()) {

@@ -160,6 +160,8 @@ var owners = []owner{
 		"small hostile inputs stop it; gateway/resp has its own bounded scanner"},
 	{"github.com/gorilla/websocket", []string{"gateway/web/...", "internal/chaos/workload", "bench/...", "examples/...", "cmd/..."}, true,
 		"WebSocket is spoken by the web door and its clients"},
+	{"github.com/gobwas/ws", []string{"gateway/web/..."}, false,
+		"it reads and writes single frames, for a door whose connections rest without a goroutine"},
 	{"github.com/redis/go-redis", []string{"bench/...", "examples/..."}, true,
 		"a Redis client is a peer to measure and to test with, not a part"},
 	{"github.com/spf13/cobra", []string{"cmd/...", "member", "internal/serve"}, false,

@@ -1,0 +1,27 @@
+package web
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+)
+
+// Writers to clients that do not read hold up nobody, however many they are.
+func TestJobsThatBlockHoldUpNoOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var w crew
+		var done atomic.Int64
+		stuck := make(chan struct{})
+		for range 100 {
+			w.add(func() { <-stuck; done.Add(1) })
+			w.add(func() { done.Add(1) })
+		}
+		if synctest.Wait(); done.Load() != 100 {
+			t.Errorf("%d of the 100 jobs that do not block are done", done.Load())
+		}
+		close(stuck)
+		if w.wait(); done.Load() != 200 {
+			t.Errorf("%d of 200 jobs are done", done.Load())
+		}
+	})
+}

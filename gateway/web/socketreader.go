@@ -1,0 +1,212 @@
+package web
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"time"
+
+	"github.com/gobwas/ws"
+)
+
+const (
+	// restAfter is for how long a reader waits for more before it gives up its goroutine.
+	restAfter = 20 * time.Millisecond
+	// closeWait is how long a client may take to answer a close message.
+	closeWait = time.Second
+)
+
+// errRests ends a reader's goroutine, and not its connection.
+var errRests = errors.New("web: the connection rests")
+
+// read is the reader's goroutine. It handles messages until the connection rests, or has ended
+// with all that belongs to it.
+func (c *socket) read() {
+	r := readers.Get().(*bufio.Reader)
+	r.Reset(c.nc)
+	var err error
+	for message := []byte(nil); err == nil; {
+		if message, err = c.next(r); err == nil {
+			err = c.receive(message)
+		}
+	}
+	r.Reset(nil)
+	if readers.Put(r); !errors.Is(err, errRests) {
+		c.end(c.breachOf(err))
+	}
+}
+
+// next reads one message, not more than the limit of it, and heeds the control frames on the way.
+func (c *socket) next(r *bufio.Reader) ([]byte, error) {
+	var message bytes.Buffer
+	most := c.server.limits.Sockets.FrameBytes
+	for state := ws.StateServerSide; ; {
+		if !state.Fragmented() && c.rests(r) {
+			return nil, errRests
+		}
+		c.patience(c.in.silent)
+		h, err := ws.ReadHeader(r)
+		if err == nil {
+			err = ws.CheckHeader(h, state)
+		}
+		switch {
+		case err != nil:
+		case h.OpCode.IsControl():
+			err = c.control(r, h)
+		case h.OpCode == ws.OpBinary:
+			err = breachf(closeBadFrame, "%s is JSON in text messages", subprotocol)
+		case h.Length > int64(most-message.Len()):
+			err = breachf(closeTooBig, "a message has at most %d bytes", most)
+		case h.Fin:
+			err = readPayload(&message, r, h)
+			return message.Bytes(), err
+		default:
+			state, err = state.Set(ws.StateFragmented), readPayload(&message, r, h)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+// readPayload appends what follows a header.
+func readPayload(to *bytes.Buffer, r io.Reader, h ws.Header) error {
+	begin := to.Len()
+	_, err := io.CopyN(to, r, h.Length)
+	ws.Cipher(to.Bytes()[begin:], h.Mask, 0)
+	return err
+}
+
+// control heeds a ping, a pong or a close message. After the last it returns io.EOF.
+func (c *socket) control(r io.Reader, h ws.Header) error {
+	var payload bytes.Buffer
+	if err := readPayload(&payload, r, h); err != nil {
+		return err
+	}
+	switch {
+	case h.OpCode == ws.OpPing:
+		c.mu.Lock()
+		c.mu.pong, c.mu.pinged = payload.Bytes(), true
+		c.mu.Unlock()
+		c.wakeWriter()
+	case h.OpCode == ws.OpClose:
+		code, reason := ws.ParseCloseFrameData(payload.Bytes())
+		if err := ws.CheckCloseFrameData(code, reason); err != nil && !code.Empty() {
+			return err
+		}
+		c.finish(&breach{code: closeCode(code)})
+		return io.EOF
+	case c.in.greeted: // pongs must not put the hello off
+		c.heard()
+	}
+	return nil
+}
+
+// rests waits a moment for the next frame. If none comes, it reports whether the poller has taken
+// over, which reads on in another goroutine.
+func (c *socket) rests(r *bufio.Reader) bool {
+	soon := time.Now().Add(restAfter)
+	if r.Buffered() > 0 || soon.After(c.in.silent) {
+		return false
+	}
+	c.patience(soon)
+	if _, err := r.Peek(1); !errors.Is(err, os.ErrDeadlineExceeded) {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.mu.endBy.IsZero() {
+		return false
+	}
+	c.mu.rest = c.server.sockets.poller.Rest(c.nc, c.in.silent, c.read)
+	return c.mu.rest != 0
+}
+
+// patience sets until when a read may take, which is not beyond the connection's end. One that
+// cannot have a deadline any more is closed, and the read finds that out.
+func (c *socket) patience(until time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.mu.endBy.IsZero() && c.mu.endBy.Before(until) {
+		until = c.mu.endBy
+	}
+	_ = c.nc.SetReadDeadline(until)
+}
+
+// heard notes that the client is alive.
+func (c *socket) heard() { c.in.silent = time.Now().Add(c.server.limits.Sockets.Ping * 5 / 2) }
+
+// receive carries out one message. Its errors are breaches.
+func (c *socket) receive(message []byte) error {
+	if most := c.server.limits.Sockets.FramesPerSecond; c.in.greeted && !c.in.allowance.take(most, time.Now()) {
+		return breachf(closeRate, "more than %d messages a second", most)
+	}
+	if c.over() {
+		return nil // only the client's close message is still of interest
+	}
+	f, err := parseClientFrame(message)
+	switch {
+	case err != nil:
+	case c.in.greeted:
+		err = c.handle(f)
+	case f.T == "hello":
+		err = c.hello(f)
+	default:
+		err = breachf(closeBadFrame, "%s before hello", f.T)
+	}
+	c.heard()
+	return err
+}
+
+// breachOf sorts out why reading has ended: nil if the client or the connection is gone.
+func (c *socket) breachOf(err error) *breach {
+	if b, ok := errors.AsType[*breach](err); ok {
+		return b
+	}
+	if _, ok := errors.AsType[ws.ProtocolError](err); ok || errors.Is(err, ws.ErrHeaderLengthMSB) {
+		return breachf(closeNoWebSocket, "%v", err)
+	}
+	if errors.Is(err, os.ErrDeadlineExceeded) && !c.in.greeted && !c.over() {
+		return breachf(closeNoHello, "no hello within %v", c.server.limits.Sockets.Hello)
+	}
+	return nil
+}
+
+// end closes the connection, after the writer has told the client of its breach, if there is one.
+// Releasing the place is the last thing that is done for a socket, and what Close waits for.
+func (c *socket) end(b *breach) {
+	defer c.server.sockets.release(c)
+	if c.in.logOut != nil {
+		c.in.logOut()
+	}
+	if b != nil {
+		c.server.metrics.refused.Inc()
+		c.finish(b)
+	}
+	c.abandon()
+	c.out.ended.Wait()
+	// Closing a connection with unread bytes would cut off the reason on its way out.
+	if b != nil && c.nc.SetReadDeadline(time.Now().Add(closeWait)) == nil {
+		_, _ = io.Copy(io.Discard, c.nc)
+	}
+	_ = c.nc.Close()
+	c.subs.Wait()
+}
+
+// allowance is how many messages a client may send now: a second's worth at
+// most, refilled steadily. The zero value is full.
+type allowance struct {
+	used float64
+	at   time.Time
+}
+
+func (a *allowance) take(perSecond int, now time.Time) bool {
+	a.used, a.at = max(0, a.used-now.Sub(a.at).Seconds()*float64(perSecond)), now
+	if a.used+1 > float64(perSecond) {
+		return false
+	}
+	a.used++
+	return true
+}

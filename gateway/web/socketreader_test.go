@@ -1,0 +1,139 @@
+package web
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gobwas/ws"
+	"github.com/gorilla/websocket"
+
+	"github.com/spacegrid/spacegrid/internal/access/accesstest"
+)
+
+// bare is a client that writes and reads frames, and has no buffer.
+type bare struct {
+	t *testing.T
+	io.ReadWriteCloser
+}
+
+func dialBare(t *testing.T, url string, secure *tls.Config) (bare, net.Conn) {
+	t.Helper()
+	conn, resp, err := (&websocket.Dialer{Subprotocols: []string{subprotocol}, TLSClientConfig: secure}).DialContext(t.Context(), url, nil)
+	accesstest.Must(t, err)
+	resp.Body.Close()
+	accesstest.Must(t, conn.NetConn().SetDeadline(time.Now().Add(time.Minute)))
+	return bare{t, conn.NetConn()}, conn.NetConn()
+}
+
+func masked(op ws.OpCode, last bool, payload string) []byte {
+	return appendFrame(nil, ws.MaskFrameWith(ws.NewFrame(op, last, []byte(payload)), [4]byte{1, 2, 3, 4}))
+}
+
+func text(payload string) []byte { return masked(ws.OpText, true, payload) }
+
+func (b bare) send(frames ...[]byte) {
+	b.t.Helper()
+	_, err := b.Write(slices.Concat(frames...))
+	accesstest.Must(b.t, err)
+}
+
+// await reads up to a frame of a kind that has some bytes in it, and returns its payload.
+func (b bare) await(op ws.OpCode, part string) string {
+	b.t.Helper()
+	for {
+		var payload bytes.Buffer
+		h, err := ws.ReadHeader(b)
+		if err == nil {
+			err = readPayload(&payload, b, h)
+		}
+		if err != nil {
+			b.t.Fatalf("no frame %d with %q: %v", op, part, err)
+		}
+		if h.OpCode == op && strings.Contains(payload.String(), part) {
+			return payload.String()
+		}
+	}
+}
+
+// Frames are heeded as RFC 6455 says, with and without TLS, and wherever a client pauses for so
+// long that its reader rests.
+func TestFrames(t *testing.T) {
+	code := func(c ws.StatusCode) string { return string(ws.NewCloseFrameBody(c, "")) }
+	ping, long := text(`{"t":"ping"}`), `{"t":"ping"`+strings.Repeat(" ", 900)
+	cases := []struct {
+		name   string
+		bursts [][]byte
+		op     ws.OpCode
+		answer string // its beginning
+	}{
+		{"a pause in header, mask and payload", [][]byte{ping[:1], ping[1:4], ping[4:9], ping[9:]}, ws.OpText, `{"t":"pong"}`},
+		{"fragments around a ping", [][]byte{masked(ws.OpText, false, `{"t":`), masked(ws.OpPing, true, ""), masked(ws.OpContinuation, true, `"ping"}`)}, ws.OpText, `{"t":"pong"}`},
+		{"more than a buffer at once", [][]byte{slices.Concat(text(long+"}"), text(long+"}"), masked(ws.OpPing, true, "last"))}, ws.OpPong, "last"},
+		{"a ping after a pong", [][]byte{masked(ws.OpPong, true, ""), masked(ws.OpPing, true, "x")}, ws.OpPong, "x"},
+		{"a close", [][]byte{masked(ws.OpClose, true, code(1001)+"away")}, ws.OpClose, code(1001)},
+		{"a close without a code", [][]byte{masked(ws.OpClose, true, "")}, ws.OpClose, ""},
+		{"a close with a reserved code", [][]byte{masked(ws.OpClose, true, code(1005))}, ws.OpClose, code(1002)},
+		{"fragments beyond the limit", [][]byte{masked(ws.OpText, false, long), masked(ws.OpContinuation, false, long)}, ws.OpClose, code(4413)},
+		{"a declared terabyte", [][]byte{{0x81, 0xff, 0, 0, 1, 0, 0, 0, 0, 0, 1, 2, 3, 4}}, ws.OpClose, code(4413)},
+		{"no mask", [][]byte{appendFrame(nil, ws.NewTextFrame([]byte("{}")))}, ws.OpClose, code(1002)},
+		{"a message within a message", [][]byte{masked(ws.OpText, false, "{"), ping}, ws.OpClose, code(1002)},
+		{"a continuation of nothing", [][]byte{masked(ws.OpContinuation, true, "}")}, ws.OpClose, code(1002)},
+	}
+	h := openHall(t, openGrid(t), SocketLimits{FrameBytes: 1000})
+	secured := httptest.NewTLSServer(h.server)
+	t.Cleanup(secured.Close)
+	for _, url := range []string{h.url, "ws" + secured.URL[4:] + "/v1/ws"} {
+		for _, x := range cases {
+			t.Run(url[:3]+" "+x.name, func(t *testing.T) {
+				t.Parallel()
+				b, _ := dialBare(t, url, secured.Client().Transport.(*http.Transport).TLSClientConfig)
+				defer b.Close()
+				b.send(text(`{"t":"hello"}`))
+				b.await(ws.OpText, "welcome")
+				for _, burst := range x.bursts {
+					time.Sleep(2 * restAfter)
+					b.send(burst)
+				}
+				if got := b.await(x.op, ""); !strings.HasPrefix(got, x.answer) || x.answer == "" && got != "" {
+					t.Errorf("the answer is %q, want %q", got, x.answer)
+				}
+			})
+		}
+	}
+}
+
+// FuzzFrames: whatever a client sends, no message is longer than the limit, and reading ends with
+// the bytes or with a breach.
+func FuzzFrames(f *testing.F) {
+	f.Add(slices.Concat(masked(ws.OpText, false, "a"), masked(ws.OpPing, true, "b"), masked(ws.OpContinuation, true, "c"), masked(ws.OpClose, true, "")))
+	f.Add(text(strings.Repeat("x", 200)))
+	f.Fuzz(func(t *testing.T, sent []byte) {
+		const most = 100
+		nc, _ := net.Pipe()
+		defer nc.Close()
+		c := newSocket(&Server{limits: Limits{Sockets: SocketLimits{FrameBytes: most}}.withDefaults()}, nc)
+		c.out.wakes.Store(1) // there is no writer
+		for r := bufio.NewReader(bytes.NewReader(sent)); ; {
+			message, err := c.next(r)
+			switch {
+			case len(message) > most:
+				t.Fatalf("a message of %d bytes", len(message))
+			case err == nil:
+			case c.breachOf(err) != nil, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+				return
+			default:
+				t.Fatal(err)
+			}
+		}
+	})
+}
