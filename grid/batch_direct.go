@@ -7,7 +7,7 @@ import (
 
 // runDirectly carries the batch out on this goroutine, as far as that is possible, and puts
 // the rest into the outbox. It returns false and does nothing unless the member in this process
-// is the whole grid, and in memory.
+// is the whole grid.
 func (b *Batch) runDirectly(node *cluster.Node) bool {
 	if !node.Direct(&b.direct) {
 		return false
@@ -23,7 +23,7 @@ func (b *Batch) runDirectly(node *cluster.Node) bool {
 		b.results = append(b.results, space.Result{})
 	}
 	for _, first := range b.firsts {
-		if b.outbox.readFirst || !b.doDirectly(first) {
+		if b.outbox.readFirst || !b.direct.Writes() || !b.doDirectly(first) {
 			b.outbox.pack(b, first, false)
 		}
 	}

@@ -15,8 +15,8 @@ const directTurn = 512
 
 // Direct is a way to the partitions themselves, for a caller in the process of a member
 // that is the whole grid and keeps it in memory: there is nobody to agree with and nothing
-// to replay, so that an operation needs no identity, no log and no other goroutine. See
-// [Node.Direct].
+// to replay, so that an operation needs no identity, no log and no other goroutine. With a
+// folder its writes need the log, and the way is for reads alone. See [Node.Direct].
 //
 // It is used by one goroutine, between Node.Direct and Close, and may be used again.
 type Direct struct {
@@ -24,6 +24,7 @@ type Direct struct {
 	table   []GroupID
 	held    *held // entered; nil: none
 	solo    *solo
+	writes  bool          // held was entered for them too, and nothing else is applied meanwhile
 	since   time.Duration // of the leadership, when held was entered
 	left    int           // of directTurn
 	touched []space.PartitionID
@@ -46,12 +47,8 @@ type soloPart struct {
 	_    [64 - 24]byte
 }
 
-// solo returns what Direct needs of a leadership, nil if the group's partitions are
-// never worked on directly: a store on this member follows the log.
+// solo returns what Direct needs of a leadership.
 func (h *held) solo(l *leadership) *solo {
-	if h.keeps || h.n.cfg.Store != nil {
-		return nil
-	}
 	a := &solo{started: l.started, of: l.carries}
 	for id, p := range *a.of {
 		for len(a.parts) <= int(id) {
@@ -63,7 +60,7 @@ func (h *held) solo(l *leadership) *solo {
 }
 
 // Direct makes d ready and reports whether this member may be the whole grid. If so, Close
-// d after use. Between the two nothing else is applied here: ask for nothing that waits.
+// d after use. Between the two nothing else may be applied here: ask for nothing that waits.
 func (n *Node) Direct(d *Direct) bool {
 	d.node, d.table, d.touched = n, n.control.State().Table, d.touched[:0]
 	return len(d.table) > 0 && d.enter(d.table[0])
@@ -82,18 +79,33 @@ func (d *Direct) enter(g GroupID) bool {
 		return false
 	}
 	l := h.serving()
-	if l == nil || l.solo.Load() == nil || !h.group.Enter() {
+	if l == nil {
+		return false
+	}
+	// A store on this member follows the log.
+	writes := !h.keeps && h.n.cfg.Store == nil && h.group.Enter()
+	if !writes && !h.readsAlone(l) {
 		return false
 	}
 	// A partition that moves needs its commands in the log.
 	solo := l.solo.Load()
 	moves := solo.of != h.host.partitions.Load() || h.host.moves.tap.Load() != nil
-	if moves || h.serving() != l || h.holdBack.Load() != nil || h.lines.urgent.Load() > 0 {
-		h.group.Leave()
+	if moves || h.serving() != l || writes && (h.holdBack.Load() != nil || h.lines.urgent.Load() > 0) {
+		if writes {
+			h.group.Leave()
+		}
 		return false
 	}
-	d.held, d.solo, d.since, d.left = h, solo, time.Since(solo.started), directTurn
+	d.held, d.solo, d.writes, d.since, d.left = h, solo, writes, time.Since(solo.started), directTurn
 	return true
+}
+
+// readsAlone reports whether reads need no confirmation. The only voter has all that was answered
+// until now, and what it applies later has been agreed on: so what is read from here on was the
+// newest at some time since.
+func (h *held) readsAlone(l *leadership) bool {
+	g, ok := h.n.control.State().Group(h.id)
+	return ok && len(g.Replicas) == 1 && h.group.LeadsAlone(l.term)
 }
 
 func (d *Direct) leave() {
@@ -101,8 +113,9 @@ func (d *Direct) leave() {
 	if h == nil {
 		return
 	}
-	d.held = nil
-	h.group.Leave()
+	if d.held = nil; d.writes {
+		h.group.Leave()
+	}
 	if len(d.touched) > 0 {
 		h.applied(d.touched)
 		d.touched = d.touched[:0]
@@ -126,10 +139,13 @@ func (d *Direct) part(p space.PartitionID) *soloPart {
 	return &d.solo.parts[p]
 }
 
+// Writes reports whether Do may be of use, and not only Get.
+func (d *Direct) Writes() bool { return d.writes }
+
 // Expect says that an entry is about to be read, or written. Fetch brings all such into the
 // processor's cache at once, which takes less time than one after the other.
 func (d *Direct) Expect(p space.PartitionID, id space.ID, key []byte, writes bool) {
-	if int(p) < len(d.solo.parts) && d.solo.parts[p].carried != nil {
+	if (d.writes || !writes) && int(p) < len(d.solo.parts) && d.solo.parts[p].carried != nil {
 		d.ahead.Add(d.solo.parts[p].Partition, id, key, writes)
 	}
 }
@@ -141,7 +157,7 @@ func (d *Direct) Fetch() { d.ahead.Run() }
 // the [Router].
 func (d *Direct) Get(get *Get, found *Found) bool {
 	p := d.part(get.Partition)
-	if p == nil || get.Settled {
+	if p == nil || get.Settled || !d.writes && p.Archives() { // reads are noted there
 		return false
 	}
 	found.Entry, found.Code = p.Get(get.Space, get.Key)
@@ -160,7 +176,7 @@ func (d *Direct) Get(get *Get, found *Found) bool {
 // caller's, as those of [space.Partition.Direct].
 func (d *Direct) Do(id space.PartitionID, ops []space.Op, results []space.Result) bool {
 	p := d.part(id)
-	if p == nil {
+	if p == nil || !d.writes {
 		return false
 	}
 	p.Lock()

@@ -143,3 +143,50 @@ func TestDirectAndLoggedAreOne(t *testing.T) {
 		}
 	})
 }
+
+// A lone member with a folder reads directly what it has acknowledged, and writes nothing past
+// its log. Once others may lead, it has to ask them.
+func TestALoneMemberWithAFolderReadsDirectly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newRig(t, 1, NodeConfig{Dir: "data"})
+		g.start("a")
+		g.ready()
+		n := g.nodes["a"]
+		r := n.Router()
+		id := defaultSpace(t, r)
+		var d Direct
+		get := func(key string) (string, bool) {
+			if !n.Direct(&d) {
+				return "", false
+			}
+			defer d.Close()
+			var found Found
+			ok := d.Get(&Get{Partition: at(r, key), Space: id, Key: []byte(key)}, &found)
+			return string(found.Entry.Value), ok
+		}
+		for _, want := range []string{"1", "2"} {
+			write(t, r, id, "k", want)
+			if v, ok := get("k"); !ok || v != want {
+				t.Errorf("after %s was written it reads %q, %v", want, v, ok)
+			}
+		}
+		if put(t, n, &d, id, "k", "3") {
+			t.Error("a write has gone past the log")
+		}
+		one(t, r, "leased", space.Op{Code: space.OpWrite, Space: id, Key: []byte("leased"), Value: []byte("v"), Lease: time.Second})
+		time.Sleep(time.Second)
+		if v, ok := get("leased"); ok && v != "" {
+			t.Errorf("after its lease it is %q", v)
+		}
+		g.start("b", "c")
+		g.ready()
+		g.eventually("the cluster is whole", g.whole)
+		for _, n = range g.nodes {
+			for i := range 50 {
+				if _, ok := get(fmt.Sprint(i)); ok {
+					t.Fatalf("%s reads without asking the others", n.Name())
+				}
+			}
+		}
+	})
+}

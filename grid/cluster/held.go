@@ -254,7 +254,7 @@ type leadership struct {
 	// monotonic, stood at started. The map is replaced when a partition arrives.
 	started time.Time
 	bases   atomic.Pointer[map[space.PartitionID]space.Time]
-	solo    atomic.Pointer[solo] // for callers in this process; nil: they take the way through the log
+	solo    atomic.Pointer[solo] // for callers in this process
 	weigher weigher
 
 	// What follows belongs to the goroutine of the duties.

@@ -74,7 +74,7 @@ func (g *Group) Confirm(ctx context.Context, term uint64) error {
 	if term == 0 || g.leading.Load() != term || !in.leadsIn(term) {
 		return in.notLeader()
 	}
-	if voters := in.voters(); len(voters) == 1 && voters[0] == g.cfg.Self.raftID() {
+	if g.onlyVoter(in) {
 		return nil // Nobody else could have been elected.
 	}
 	r := g.confirm.join()
@@ -90,6 +90,18 @@ func (g *Group) Confirm(ctx context.Context, term uint64) error {
 		return in.notLeader() // It led before and leads again; the read was made in between.
 	}
 	return r.err
+}
+
+// LeadsAlone tells whether this replica leads in term and is the only voter, so that Confirm
+// would ask nobody. It does not block.
+func (g *Group) LeadsAlone(term uint64) bool {
+	in := g.current.Load()
+	return term != 0 && g.leading.Load() == term && in.leadsIn(term) && g.onlyVoter(in)
+}
+
+func (g *Group) onlyVoter(in *instance) bool {
+	voters := in.voters()
+	return len(voters) == 1 && voters[0] == g.cfg.Self.raftID()
 }
 
 // AtTerm tells whether this replica's raft is at term. It is the answer to
