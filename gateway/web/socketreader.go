@@ -27,7 +27,8 @@ func (c *socket) read() {
 	r := readers.Get().(*bufio.Reader)
 	r.Reset(c.nc)
 	var err error
-	for message := []byte(nil); err == nil; {
+	for err == nil {
+		var message []byte
 		if message, err = c.next(r); err == nil {
 			err = c.receive(message)
 		}
