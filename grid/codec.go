@@ -145,6 +145,14 @@ func (c *codec[T]) withTypedKey(fields []byte) ([]byte, bool) {
 // Marshal returns the canonical msgpack form of a Go value. Structs become maps
 // under the names in their grid tags.
 func Marshal(v any) ([]byte, error) {
+	if b := marshalPlain(v); b != nil {
+		return b, nil
+	}
+	return marshalAny(v)
+}
+
+// marshalAny is Marshal by the general encoder.
+func marshalAny(v any) ([]byte, error) {
 	var b bytes.Buffer
 	e := msgpack.GetEncoder()
 	defer msgpack.PutEncoder(e)
@@ -174,7 +182,15 @@ func unstorable(err error, hint string) error {
 // from anywhere: they are checked first, because the decoder trusts lengths. What
 // does not fit v is ErrWrongKind, also a number that its Go type cannot hold; a
 // float32 gets the nearest value that it has.
-func Unmarshal(b []byte, v any) (err error) {
+func Unmarshal(b []byte, v any) error {
+	if unmarshalPlain(b, v) {
+		return nil
+	}
+	return unmarshalAny(b, v)
+}
+
+// unmarshalAny is Unmarshal by the general decoder.
+func unmarshalAny(b []byte, v any) (err error) {
 	if err := msgp.Check(b); err != nil {
 		return &space.Error{Code: space.CodeInvalid, Detail: err.Error()}
 	}

@@ -271,6 +271,10 @@ var encoders = [...]reflect.Type{
 	reflect.TypeFor[encoding.BinaryMarshaler](), reflect.TypeFor[encoding.TextMarshaler](),
 }
 
+func encodesItself(t reflect.Type) bool {
+	return slices.ContainsFunc(encoders[:], func(e reflect.Type) bool { return t.Implements(e) || reflect.PointerTo(t).Implements(e) })
+}
+
 // typeOf returns what the stored form of a Go type is.
 func typeOf(t reflect.Type) predicate.Type {
 	if t.Kind() == reflect.Pointer {
@@ -279,10 +283,8 @@ func typeOf(t reflect.Type) predicate.Type {
 	if t == reflect.TypeFor[time.Time]() {
 		return predicate.Time
 	}
-	for _, e := range encoders {
-		if t.Implements(e) || reflect.PointerTo(t).Implements(e) {
-			return predicate.Any
-		}
+	if encodesItself(t) {
+		return predicate.Any
 	}
 	switch t.Kind() {
 	case reflect.Bool:
