@@ -385,7 +385,8 @@ func DecodeCommand(c *Command, b []byte) error {
 	}
 	const opMin = 5
 	for range d.count(MaxOps, opMin) {
-		ops = append(ops, d.op())
+		ops = append(ops, Op{})
+		d.op(&ops[len(ops)-1])
 	}
 	c.Ops = ops
 	if flags > 7 || !d.done() {
@@ -394,7 +395,8 @@ func DecodeCommand(c *Command, b []byte) error {
 	return nil
 }
 
-func (d *decoder) op() (o Op) {
+// op reads into a zero operation: one is too large to be returned.
+func (d *decoder) op(o *Op) {
 	o.Code = OpCode(d.u8())
 	has := d.uvarint()
 	mk := d.u8()
@@ -444,7 +446,6 @@ func (d *decoder) op() (o Op) {
 	if o.Mode > ModeUpdate || o.Kind > KindFields || has >= hasEnd {
 		d.fail()
 	}
-	return o
 }
 
 // Presence bits of an encoded mutation, beside its code.

@@ -58,6 +58,9 @@ func (r *Reply) Err() error {
 	return r.Code.Err()
 }
 
+// Aborted reports whether an encoded reply says that an operation has aborted its command.
+func Aborted(reply []byte) bool { return len(reply) > 0 && Code(reply[0]) == CodeAborted }
+
 // Append appends the binary form of r, which DecodeReply reads.
 func (r *Reply) Append(dst []byte) []byte {
 	dst = append(dst, byte(r.Code))

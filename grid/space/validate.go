@@ -104,10 +104,10 @@ func (o *Op) validateCondition() *Error {
 
 // checkFields reports why b is not a canonical map whose keys are strings.
 func checkFields(b []byte) error {
-	if err := msgp.Check(b); err != nil {
-		return err
-	}
 	if !msgp.IsCanonical(b) {
+		if err := msgp.Check(b); err != nil {
+			return err
+		}
 		return errors.New("not in canonical form")
 	}
 	n, rest, err := msgp.ReadMapHeader(b)

@@ -358,7 +358,8 @@ func (d *decoder) waiting(p *Partition) {
 	last := d.uvarint()
 	const waiterMin = 16
 	for range d.count(maxWaiters, waiterMin) {
-		x := &waiter{place: d.uvarint(), session: SessionID(d.u64()), sequence: d.uvarint(), end: Time(d.uvarint()), op: d.op()}
+		x := &waiter{place: d.uvarint(), session: SessionID(d.u64()), sequence: d.uvarint(), end: Time(d.uvarint())}
+		d.op(&x.op)
 		c := Command{Session: x.session, Ops: []Op{x.op}}
 		if d.failed || !c.mayWait() || x.place <= w.place || x.place > last || p.mustWait(&c) != CodeWaiting {
 			d.fail()
