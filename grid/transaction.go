@@ -322,6 +322,9 @@ func (tx *Tx) entry(k txnKey) (*txEntry, error) {
 		return x, nil
 	}
 	x := &txEntry{key: k, entry: Entry{Key: []byte(k.key)}}
+	if tx.order == nil {
+		tx.order = make([]*txEntry, 0, fewKeys)
+	}
 	tx.order = append(tx.order, x)
 	tx.bytes += len(k.key)
 	return x, tx.within()

@@ -3,6 +3,7 @@ package grid
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -18,6 +19,8 @@ type leaderView interface {
 	Now() space.Time
 	// Search returns at most limit matches. If they are fewer, they were all as of the change seq.
 	Search(id space.ID, template, condition []byte, limit int) (found []space.Entry, seq space.Seq, err error)
+	// Room returns an empty slice to which the operations of the run may be appended.
+	Room() []space.Op
 	// Abandon answers the call while its handler still runs. Any goroutine may call it.
 	Abandon(err error)
 }
@@ -53,7 +56,7 @@ func (tx *Tx) searchLocal(def *space.Definition, q txQuery, limit int) ([]space.
 // command returns the operations that commit a local transaction; without writes they only
 // check what it has read.
 func (tx *Tx) command(writes bool) []space.Op {
-	ops := make([]space.Op, 0, len(tx.queries)+2*len(tx.order)+1)
+	ops := slices.Grow(tx.view.Room(), len(tx.queries)+2*len(tx.order)+1)
 	for _, x := range tx.order {
 		ops = x.appendOps(ops, writes)
 	}

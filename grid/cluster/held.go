@@ -382,9 +382,10 @@ func (h *held) propose(ctx context.Context, l *leadership, subs []Submission) []
 	}
 	buf := make([]byte, 0, size)
 	w := &waiting{outs: make([]Outcome, len(subs)), left: len(subs), done: make(chan struct{})}
+	now := time.Now()
 	for i := range subs {
 		at := len(buf)
-		buf = appendCommand(buf, subs[i].Partition, l.now(subs[i].Partition), subs[i].Command)
+		buf = appendCommand(buf, subs[i].Partition, l.at(subs[i].Partition, now), subs[i].Command)
 		h.group.Submit(buf[at:len(buf):len(buf)], func(reply []byte, err error) {
 			err = h.translate(err)
 			if err == nil && len(reply) == 0 {

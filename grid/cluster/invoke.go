@@ -121,11 +121,11 @@ type aftermath struct {
 
 // aftermathOf looks at what became of a command that was proposed at a time of the partition's clock.
 func aftermathOf(out Outcome, command []byte, stamp space.Time) aftermath {
-	if out.Err != nil {
+	if out.Err != nil || !space.Aborted(out.Reply) {
 		return aftermath{final: true}
 	}
 	r, err := space.DecodeReply(out.Reply)
-	if err != nil || r.Code != space.CodeAborted || r.Failed < 0 || r.Failed >= len(r.Results) {
+	if err != nil || r.Failed < 0 || r.Failed >= len(r.Results) {
 		return aftermath{final: true}
 	}
 	v := aftermath{kept: r.Clock < stamp}

@@ -23,6 +23,7 @@ type handlerView struct {
 	// that the handler has seen something of it, and overContent that it was content.
 	left              *leavings
 	over, overContent atomic.Bool
+	room              []space.Op
 }
 
 var _ View = (*handlerView)(nil)
@@ -74,6 +75,9 @@ func (v *handlerView) Get(id space.ID, key []byte) (space.Entry, space.Code) {
 
 // Now returns the time of the run on the partition's clock.
 func (v *handlerView) Now() space.Time { return v.now }
+
+// Room returns an empty slice to which the operations of the run may be appended.
+func (v *handlerView) Room() []space.Op { return v.room }
 
 // Abandon answers the call while its handler still runs. The Invoker then has to fail with
 // ErrUnavailable, so that nothing is proposed.

@@ -176,7 +176,13 @@ const (
 // then. The first row runs for held50.
 func newQueueing(t *testing.T, c *turnstile) *queueing {
 	t.Helper()
-	x := &queueing{t: t, c: c}
+	return queueingAt(t, alone(t, NodeConfig{Partitions: 1, Handlers: c}), c)
+}
+
+// queueingAt is newQueueing at the leader of a grid of one partition.
+func queueingAt(t *testing.T, leader *Node, c *turnstile) *queueing {
+	t.Helper()
+	x := &queueing{t: t, n: leader, r: leader.Router(), c: c}
 	met, during := false, c.during
 	c.during = func(ctx context.Context, call *Invocation) {
 		switch {
@@ -191,8 +197,6 @@ func newQueueing(t *testing.T, c *turnstile) *queueing {
 			time.Sleep(held50)
 		}
 	}
-	x.n = alone(t, NodeConfig{Partitions: 1, Handlers: c})
-	x.r = x.n.Router()
 	x.come(t.Context(), opener, func(n int, err error) {
 		if n != 1 || err != nil {
 			t.Errorf("the first call: %d, %v", n, err)

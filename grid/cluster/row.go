@@ -11,6 +11,14 @@ import (
 type leavings struct {
 	entries map[entryAt]*leaving
 	counts  map[space.ID]int // of entries
+	// under is what the row ahead leaves, which is not applied yet; nil: there is none. It does
+	// not change any more, and has nothing under it.
+	under *leavings
+}
+
+// behind returns leavings that begin with what x has itself.
+func (x *leavings) behind() leavings {
+	return leavings{under: &leavings{entries: x.entries, counts: x.counts}}
 }
 
 type entryAt struct {
@@ -29,25 +37,28 @@ type leaving struct {
 // nobody is run.
 const shortLease = time.Second
 
-// get returns an entry if the row has written or deleted it.
+// get returns an entry if the row, or the one ahead, has written or deleted it.
 func (x *leavings) get(id space.ID, key []byte) *leaving {
 	if x == nil {
 		return nil
 	}
-	return x.entries[entryAt{id, string(key)}]
+	if at := x.entries[entryAt{id, string(key)}]; at != nil {
+		return at
+	}
+	return x.under.get(id, key)
 }
 
 func (x *leavings) has(id space.ID, key []byte) bool { return x.get(id, key) != nil }
 
-// count returns how many entries of a space the row has written or deleted.
+// count returns how many entries of a space get knows of, at most.
 func (x *leavings) count(id space.ID) int {
 	if x == nil {
 		return 0
 	}
-	return x.counts[id]
+	return x.counts[id] + x.under.count(id)
 }
 
-// matches reports whether the row leaves an entry in a space that passes a filter.
+// matches reports whether the row, or the one ahead, leaves an entry in a space that passes a filter.
 func (x *leavings) matches(id space.ID, f *space.Filter) bool {
 	if x.count(id) == 0 {
 		return false
@@ -57,7 +68,7 @@ func (x *leavings) matches(id space.ID, f *space.Filter) bool {
 			return true
 		}
 	}
-	return false
+	return x.under.matches(id, f)
 }
 
 func (at *leaving) matches(f *space.Filter) bool {
@@ -71,7 +82,7 @@ func (x *leavings) add(ops []space.Op, now space.Time, lease func(space.ID) time
 	told := true
 	for i := range ops {
 		o := &ops[i]
-		at := &leaving{}
+		var at leaving
 		switch o.Code {
 		case space.OpCheck, space.OpCheckValue, space.OpCheckMatch, space.OpRead, space.OpReadMatch, space.OpRespond:
 			continue
@@ -93,14 +104,23 @@ func (x *leavings) add(ops []space.Op, now space.Time, lease func(space.ID) time
 			told = false
 			continue
 		}
+		*x.place(o.Space, o.Key) = at
+	}
+	return told
+}
+
+// place returns where x keeps an entry.
+func (x *leavings) place(id space.ID, key []byte) *leaving {
+	at := x.entries[entryAt{id, string(key)}]
+	if at == nil {
 		if x.entries == nil {
 			x.entries, x.counts = map[entryAt]*leaving{}, map[space.ID]int{}
 		}
-		had := len(x.entries)
-		x.entries[entryAt{o.Space, string(o.Key)}] = at
-		x.counts[o.Space] += len(x.entries) - had
+		at = &leaving{}
+		x.entries[entryAt{id, string(key)}] = at
+		x.counts[id]++
 	}
-	return told
+	return at
 }
 
 // bind makes the checks of a call that was run over x ask for what x has: content has no

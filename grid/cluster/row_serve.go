@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"errors"
 	"sync"
 	"time"
@@ -13,7 +14,11 @@ import (
 // those before it leave, and their commands are proposed together, in that order. A command
 // checks what it has read, also of those before it: so it takes effect only over what its
 // handler has seen, whatever became of them, and whoever else has come in between. What fails
-// is in the next row, in its old order. That one begins when this one is applied.
+// is in the next row, in its old order.
+//
+// That one begins when this one is applied; or at once, over what this one leaves, while calls are
+// left in line and rows go through whole. It is proposed only if this one does, so that nobody
+// overtakes. Otherwise its calls go back into the line too.
 
 const (
 	// maxRow and maxRowBytes bound the calls of a row and their commands, and rowTime how
@@ -22,6 +27,8 @@ const (
 	maxRow      = 1024
 	maxRowBytes = 1 << 20
 	rowTime     = 5 * time.Millisecond
+	// rowTimeBehind is rowTime while the row ahead is on its way, and this one has to wait anyway.
+	rowTimeBehind = handlerTime / 4
 	// handlerTime is how long a line waits for one handler. Then it goes on without it.
 	handlerTime = 100 * time.Millisecond
 )
@@ -37,11 +44,36 @@ type row struct {
 	bytes int
 	full  bool // nobody can be run over what it leaves
 	timer *time.Timer
+	// cut says that it ended at one of its bounds, and searched that a handler has searched: the
+	// next one would have to look past all that this one leaves.
+	cut, searched bool
+	ahead         *ending // of the row that it is run over; nil: that one is applied
+	// ops and encoded are scratch of the goroutine that runs the handlers.
+	ops     []space.Op
+	encoded []byte
 
 	mu struct {
 		sync.Mutex
 		sealed bool // no more calls come into it
 		served []served
+	}
+}
+
+// ending is what comes of a row that is on its way.
+type ending struct {
+	done  chan struct{}
+	whole bool // all of its calls did what they were run to do; valid once done
+}
+
+func (e *ending) pending() bool {
+	if e == nil {
+		return false
+	}
+	select {
+	case <-e.done:
+		return false
+	default:
+		return true
 	}
 }
 
@@ -55,31 +87,72 @@ type served struct {
 // serveLine serves a line until it is over, or until another goroutine has taken over because
 // a handler takes long.
 func (h *held) serveLine(ln *line) {
-	for h.lines.await(ln) {
+	var ahead *ending
+	var left leavings
+	steady := false // the last row that has ended went through whole
+	for ahead != nil || h.lines.await(ln) {
 		p := h.host.partition(ln.partition)
 		if p == nil {
 			h.lines.release(h.notLeader())
 			return
 		}
-		if h.lines.hurry(ln) {
+		if ahead == nil && h.lines.hurry(ln) {
 			// What is on its way already is applied before the row begins.
 			_ = h.tick(h.ctx, ln.l, ln.partition) // if it fails, so will the row
 		}
-		r := &row{h: h, ln: ln, p: p, begun: time.Now(), until: h.n.patience()}
+		r := &row{h: h, ln: ln, p: p, begun: time.Now(), until: h.n.patience(), ahead: ahead, left: left}
 		r.timer = time.AfterFunc(handlerTime, r.goOn)
 		if !r.run() {
 			return
 		}
-		r.finish()
+		ahead, left = nil, leavings{}
+		switch {
+		case !r.follows():
+			steady = false
+		case steady && r.cut && !r.searched && p.Level() >= space.LevelRows:
+			ahead, left = r.start(), r.left.behind()
+		case len(r.mu.served) > 0 || r.ahead == nil:
+			steady = r.finish()
+		}
 	}
+}
+
+// start finishes the row on another goroutine.
+func (r *row) start() *ending {
+	e := &ending{done: make(chan struct{})}
+	go func() {
+		defer close(e.done)
+		e.whole = r.finish()
+	}()
+	return e
+}
+
+// follows waits for the row ahead, and reports whether that went through whole. If not, the calls of
+// this one are in line again.
+func (r *row) follows() bool {
+	if r.ahead == nil {
+		return true
+	}
+	if <-r.ahead.done; r.ahead.whole {
+		return true
+	}
+	for _, s := range r.mu.served {
+		if s.refused != nil || s.q.reopen() {
+			r.h.lines.back(r.ln, s.q, nil)
+		}
+	}
+	return false
 }
 
 // goOn takes the line over from a goroutine whose handler takes long.
 func (r *row) goOn() {
-	if r.seal() {
-		r.finish()
-		r.h.serveLine(r.ln)
+	if !r.seal() {
+		return
 	}
+	if r.follows() {
+		r.finish()
+	}
+	r.h.serveLine(r.ln)
 }
 
 // seal ends the row, and reports whether it was the caller who did.
@@ -111,13 +184,17 @@ func (r *row) add(s served, ops []space.Op, now space.Time) bool {
 func (r *row) run() bool {
 	var c space.Command
 	at := r.begun
-	for n := 0; !r.full && n < maxRow && r.bytes < maxRowBytes && at.Sub(r.begun) < rowTime; n++ {
+	for n := 0; !r.full; n++ {
+		if r.cut = n == maxRow || r.bytes >= maxRowBytes || r.late(at); r.cut {
+			break
+		}
 		q := r.h.lines.next(r.ln, at)
 		if q == nil {
 			break
 		}
 		now := r.ln.l.at(r.p.ID(), at)
 		s, some := r.serve(q, now, &c)
+		r.searched = r.searched || q.searches.Load()
 		switch {
 		case !some, r.add(s, c.Ops, now):
 			at = time.Now()
@@ -136,13 +213,19 @@ func (r *row) run() bool {
 	return r.seal()
 }
 
+// late reports whether the handlers of the row have had their time.
+func (r *row) late(now time.Time) bool {
+	took := now.Sub(r.begun)
+	return took >= rowTimeBehind || took >= rowTime && !r.ahead.pending()
+}
+
 // serve runs a call over what those before it leave. It returns false if the call has its
 // answer, or comes again. now is the time on the partition's clock. c becomes the command of the
 // call, which has no operations if it needs none.
 func (r *row) serve(q *queued, now space.Time, c *space.Command) (s served, some bool) {
 	c.Ops = c.Ops[:0]
 	h, l := r.h, r.ln.l
-	v := &handlerView{ctx: q.ctx, h: h, l: l, q: q, p: r.p, now: now, left: &r.left}
+	v := &handlerView{ctx: q.ctx, h: h, l: l, q: q, p: r.p, now: now, left: &r.left, room: r.ops[:0]}
 	ops, err := h.n.cfg.Handlers.Invoke(q.ctx, q.call, v)
 	if errors.Is(err, errEarly) || v.overContent.Load() && r.p.Level() < space.LevelRows && !errors.Is(err, ErrUnavailable) {
 		// There is no check yet for what has no version.
@@ -172,7 +255,8 @@ func (r *row) serve(q *queued, now space.Time, c *space.Command) (s served, some
 		ops = respondRefusal(ops, handler)
 	}
 	command := q.command(ops)
-	sub := Submission{Partition: r.p.ID(), Command: command.Append(nil)}
+	r.ops, r.encoded = ops, command.Append(r.encoded[:0])
+	sub := Submission{Partition: r.p.ID(), Command: bytes.Clone(r.encoded)}
 	if err := h.admit(q.ctx, l, &sub, c, r.until); err != nil {
 		q.finish(Outcome{Err: err})
 		return s, false
@@ -189,12 +273,12 @@ func (h *held) leaseOf(id space.ID) time.Duration {
 }
 
 // finish proposes the row and answers its calls. What fails because something else has come
-// in between goes back into the line.
-func (r *row) finish() {
+// in between goes back into the line. It reports whether no command failed.
+func (r *row) finish() (whole bool) {
 	h, l := r.h, r.ln.l
 	h.lines.left(r.ln, &r.left, len(r.mu.served))
-	var subs []Submission
-	var of, refused []served
+	subs, of := make([]Submission, 0, len(r.mu.served)), make([]served, 0, len(r.mu.served))
+	var refused []served
 	for _, s := range r.mu.served {
 		if s.refused != nil {
 			refused = append(refused, s)
@@ -218,10 +302,11 @@ func (r *row) finish() {
 		})
 	}
 	stamp := l.now(r.p.ID())
-	beaten := len(subs) > 0
+	beaten, whole := len(subs) > 0, true
 	for i, out := range h.submit(h.ctx, l, subs) {
 		q := of[i].q
 		v := aftermathOf(out, of[i].command, stamp)
+		whole = whole && out.Err == nil && !space.Aborted(out.Reply)
 		switch {
 		case v.final:
 			beaten = false
@@ -237,4 +322,5 @@ func (r *row) finish() {
 	}
 	h.lines.served(r.ln, beaten)
 	wg.Wait()
+	return whole
 }
