@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"runtime"
 	"sync"
 	"time"
 )
@@ -23,6 +24,11 @@ const (
 	// keepBuffer is the largest write buffer kept between writes: one burst
 	// must not pin its memory to an idle connection.
 	keepBuffer = 256 << 10
+
+	// The goroutine that writes runs right after whoever wakes it, and would send the frames of a crowd
+	// one by one. So after a write of several frames it lets those run first who are ready to: once for
+	// each further frame, and maxCrowded times at most.
+	maxCrowded = 64
 
 	// defaultWriteTimeout bounds one write to the socket. A peer that takes
 	// nothing for that long is as good as gone.
@@ -51,6 +57,7 @@ type Writer struct {
 	mu struct {
 		sync.Mutex
 		pending []byte
+		frames  int           // in it
 		extra   int           // bytes of it that are in the reserve
 		room    chan struct{} // closed at the next swap; nil when nobody waits
 		err     error
@@ -131,6 +138,7 @@ func (w *Writer) offer(kind uint8, id uint64, body Body, wait bool) (<-chan stru
 			return nil, fmt.Errorf("%w: %d bytes, limit %d", ErrFrameTooLarge, size-4, w.maxFrame)
 		}
 		if before == 0 || before+size <= w.limit {
+			w.mu.frames++
 			select {
 			case w.wake <- struct{}{}:
 			default:
@@ -155,13 +163,17 @@ func (w *Writer) offer(kind uint8, id uint64, body Body, wait bool) (<-chan stru
 // flush writes whatever is pending until the Writer breaks.
 func (w *Writer) flush() {
 	var out []byte
+	frames, crowded := 0, 0
 	for {
 		select {
 		case <-w.wake:
 		case <-w.broken:
 			return
 		}
-		out = w.swap(out)
+		if crowded = max(crowded-1, min(frames-1, maxCrowded)); crowded > 0 {
+			runtime.Gosched()
+		}
+		out, frames = w.swap(out)
 		if len(out) == 0 {
 			continue
 		}
@@ -178,19 +190,19 @@ func (w *Writer) flush() {
 
 // swap takes the pending bytes, leaves the emptied buffer in their place and
 // wakes the senders that wait for room.
-func (w *Writer) swap(empty []byte) []byte {
+func (w *Writer) swap(empty []byte) (out []byte, frames int) {
 	if cap(empty) > keepBuffer {
 		empty = nil
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	out := w.mu.pending
-	w.mu.pending, w.mu.extra = empty[:0], 0
+	out, frames = w.mu.pending, w.mu.frames
+	w.mu.pending, w.mu.frames, w.mu.extra = empty[:0], 0, 0
 	if w.mu.room != nil {
 		close(w.mu.room)
 		w.mu.room = nil
 	}
-	return out
+	return out, frames
 }
 
 // fail records the first error and closes the connection.
