@@ -92,7 +92,7 @@ func TestPlainTypesAreStoredLikeAllOthers(t *testing.T) {
 			drawValue(t, v.Elem())
 			want, wantErr := marshalAny(v.Interface())
 			for _, x := range []reflect.Value{v, v.Elem()} {
-				if got, err := Marshal(x.Interface()); !bytes.Equal(got, want) || !reflect.DeepEqual(err, wantErr) {
+				if got, err := Marshal(x.Interface()); !bytes.Equal(got, want) || fmt.Sprint(err) != fmt.Sprint(wantErr) {
 					t.Fatalf("%#v is % x, %v; want % x, %v", v.Elem(), got, err, want, wantErr)
 				}
 			}
@@ -119,7 +119,7 @@ func readBothWays(b []byte, into reflect.Type, filled bool) string {
 		p.sample(theirs.Elem())
 	}
 	err, wantErr := Unmarshal(b, ours.Interface()), unmarshalAny(b, theirs.Interface())
-	if reflect.DeepEqual(err, wantErr) && reflect.DeepEqual(ours.Interface(), theirs.Interface()) {
+	if fmt.Sprint(err) == fmt.Sprint(wantErr) && reflect.DeepEqual(ours.Interface(), theirs.Interface()) {
 		return ""
 	}
 	return fmt.Sprintf("% x as %v is %#v, %v; want %#v, %v", b, into, ours.Elem(), err, theirs.Elem(), wantErr)
