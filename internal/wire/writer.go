@@ -26,8 +26,9 @@ const (
 	keepBuffer = 256 << 10
 
 	// The goroutine that writes runs right after whoever wakes it, and would send the frames of a crowd
-	// one by one. So after a write of several frames it lets those run first who are ready to: once for
-	// each further frame, and maxCrowded times at most.
+	// one by one. So after a write of more than fewFrames it lets those run first who are ready to: before
+	// one write for each further frame, and before maxCrowded at most.
+	fewFrames  = 4
 	maxCrowded = 64
 
 	// defaultWriteTimeout bounds one write to the socket. A peer that takes
@@ -170,7 +171,7 @@ func (w *Writer) flush() {
 		case <-w.broken:
 			return
 		}
-		if crowded = max(crowded-1, min(frames-1, maxCrowded)); crowded > 0 {
+		if crowded = max(crowded-1, min(frames-fewFrames, maxCrowded)); crowded > 0 {
 			runtime.Gosched()
 		}
 		out, frames = w.swap(out)
