@@ -54,17 +54,13 @@ RACED    = $$($(GO) list ./... | grep -vE '$(UNRACED)')
 ALONE   := TableIsAMapWithOrders FillGrowsFullSegments OrdersCostWhatTheyHold AStoreAndMemoryMakeOneAnswer \
 	DirectEqualsApply EveryCodeIsCompared ArchivingChangesNoAnswer ModelForLong OneCommandTouchesSoMuch \
 	LogStorageSurvivesACrashAfterEveryWrite LogStoresFollowAModel RecentIsWhatTheDiskHas ArrivalsAreSeldomWrittenAgain
-# These spend that time on filling spaces and logs; others race the same code with less in them.
-BULKY   := ASpaceLargerThanItsMemory AllStoresAnew PagesHaveTheArchive AFilterHandsNothingOutOfAnArchive \
-	AQueryCanIncludeTheArchive AnAggregateCanIncludeTheArchive AReplicaTakesPartWhileItAppliesItsLog \
-	ADamagedMemberIsRebuiltFromTheOthers EntriesAreSeldomWrittenAgain LogStorageSurvivesCrashes
 PARTS    = $$($(GO) list ./... | grep -vE '$(UNRACED)|$(WHOLES)')
 
 race-build:
 	CGO_ENABLED=1 $(ROOMY) $(GO) list -export -test -f '{{""}}' $(RACE) $(PARTS)
 
 race-smoke: ## run the tests of the product's packages under the race detector
-	@$(RACING) -skip "^Test($$(echo $(ALONE) $(BULKY) | tr ' ' '|'))$$" $(PARTS)
+	@$(RACING) -skip "^Test($$(echo $(ALONE) | tr ' ' '|'))$$" $(PARTS)
 
 race: ## the same with the long ones, and those of the command, the examples and the simulator (15 minutes)
 	@$(RACING) $(RACED)
