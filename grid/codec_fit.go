@@ -165,14 +165,7 @@ var decoders = [...]reflect.Type{
 	reflect.TypeFor[encoding.BinaryUnmarshaler](), reflect.TypeFor[encoding.TextUnmarshaler](),
 }
 
-func decodesItself(t reflect.Type) bool {
-	for _, d := range decoders {
-		if t.Implements(d) || reflect.PointerTo(t).Implements(d) {
-			return true
-		}
-	}
-	return false
-}
+func decodesItself(t reflect.Type) bool { return implementsAny(t, decoders[:]) }
 
 // fitted returns a checked value as the decoder has to be given it to fill a Go value
 // of a type. It is ErrWrongKind if a number does not fit its field.

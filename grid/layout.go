@@ -271,8 +271,11 @@ var encoders = [...]reflect.Type{
 	reflect.TypeFor[encoding.BinaryMarshaler](), reflect.TypeFor[encoding.TextMarshaler](),
 }
 
-func encodesItself(t reflect.Type) bool {
-	return slices.ContainsFunc(encoders[:], func(e reflect.Type) bool { return t.Implements(e) || reflect.PointerTo(t).Implements(e) })
+func encodesItself(t reflect.Type) bool { return implementsAny(t, encoders[:]) }
+
+// implementsAny reports whether a type, or a pointer to it, has one of the interfaces.
+func implementsAny(t reflect.Type, interfaces []reflect.Type) bool {
+	return slices.ContainsFunc(interfaces, func(i reflect.Type) bool { return t.Implements(i) || reflect.PointerTo(t).Implements(i) })
 }
 
 // typeOf returns what the stored form of a Go type is.
