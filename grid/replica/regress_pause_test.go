@@ -3,6 +3,7 @@ package replica_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -47,6 +48,8 @@ func pausedRaft(t *testing.T) {
 	if leaderOf(t, []*instance{old}) != 0 {
 		t.Fatal("the transfer failed")
 	}
+	// Until the first leader has the answer to its handover, it refuses commands if it leads again.
+	synctest.Wait()
 	separate(net)
 	apply(t, others[leaderOf(t, others)], "two")
 	if old.raft.State() != raft.Leader {
