@@ -126,12 +126,14 @@ func (h *host) Apply(_ uint64, commands [][]byte) [][]byte {
 	replies := make([][]byte, len(commands))
 	h.touched = h.touched[:0]
 	partitions := h.all()
+	defer h.ahead.forget()
+	from, to := 0, 0 // the commands that have been looked at
 	for i, b := range commands {
 		if h.err != nil {
 			return replies
 		}
-		if i%aheadCommands == 0 {
-			h.ahead.over(partitions, commands[i:])
+		if i == to {
+			from, to = i, i+h.ahead.over(partitions, commands[i:])
 		}
 		parser := wire.NewParser(b)
 		id, stamp := space.PartitionID(parser.Uvarint()), space.Time(parser.Varint())
@@ -147,7 +149,7 @@ func (h *host) Apply(_ uint64, commands [][]byte) [][]byte {
 			}
 			continue
 		}
-		replies[i] = p.ApplyBytes(stamp, b[len(b)-parser.Len():])
+		replies[i] = h.ahead.apply(i-from, p, stamp, b[len(b)-parser.Len():])
 		h.applyDone(p, stamp, b[len(b)-parser.Len():])
 	}
 	if len(h.touched) > 0 {

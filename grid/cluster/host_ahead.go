@@ -8,35 +8,69 @@ import (
 const (
 	// aheadCommands is how many commands of a log entry have their entries fetched together.
 	aheadCommands = 32
-	// A command of more than aheadBytes is passed over: reading it twice would cost more than is gained.
+	// aheadOps is how many operations of them there is room for without an allocation.
+	aheadOps = 512
+	// A command of more than aheadBytes is passed over: its first entries would leave the cache again.
 	aheadBytes = 16 << 10
 	// aheadLeast is the fewest commands that are worth it.
 	aheadLeast = 4
 )
 
-// lookahead fetches the entries of commands before they are applied. Most of the time of applying
-// a small write is otherwise spent waiting for memory.
+// lookahead reads commands and fetches their entries before they are applied. Most of the time of
+// applying a small write is otherwise spent waiting for memory.
 type lookahead struct {
 	space.Lookahead
-	command space.Command // scratch
+	commands [aheadCommands]space.Command // without Ops: not read
+	looked   int                          // how many of them are in use
+	ops      []space.Op                   // of commands
+	scratch  space.Scratch
 }
 
-// over looks at the first commands of what is left of a log entry. What does not decode is for
-// Apply to refuse.
-func (l *lookahead) over(partitions map[space.PartitionID]*carried, commands [][]byte) {
+// over looks at the first commands of what is left of a log entry, and returns at how many. What
+// does not decode is for the partition to refuse.
+func (l *lookahead) over(partitions map[space.PartitionID]*carried, commands [][]byte) (n int) {
+	l.forget()
 	if len(commands) < aheadLeast {
-		return
+		return len(commands)
 	}
-	for _, b := range commands[:min(len(commands), aheadCommands)] {
+	if l.ops == nil {
+		l.ops = make([]space.Op, 0, aheadOps)
+	}
+	for ; n < min(len(commands), aheadCommands) && len(l.ops) < aheadOps/2; n++ {
+		b, c := commands[n], &l.commands[n]
 		parser := wire.NewParser(b)
 		p, _ := partitions[space.PartitionID(parser.Uvarint())], parser.Varint()
-		if p == nil || len(b) > aheadBytes || space.DecodeCommand(&l.command, b[len(b)-parser.Len():]) != nil {
+		if p == nil || len(b) > aheadBytes {
 			continue
 		}
-		for i := range l.command.Ops {
-			o := &l.command.Ops[i]
-			l.Add(p.Partition, o.Space, o.Key, true)
+		c.Ops = l.ops[len(l.ops):]
+		if space.DecodeCommand(c, b[len(b)-parser.Len():]) != nil {
+			c.Ops, l.ops = nil, l.ops[:aheadOps]
+			continue
+		}
+		l.ops = l.ops[:min(len(l.ops)+len(c.Ops), aheadOps)]
+		for i := range c.Ops {
+			l.Add(p.Partition, c.Ops[i].Space, c.Ops[i].Key, true)
 		}
 	}
 	l.Run()
+	l.looked = n
+	return n
+}
+
+// apply applies the command that was the nth for over.
+func (l *lookahead) apply(n int, p *carried, stamp space.Time, command []byte) []byte {
+	if c := &l.commands[n]; len(c.Ops) > 0 {
+		return p.ApplyWith(&l.scratch, stamp, c)
+	}
+	return p.ApplyBytes(stamp, command)
+}
+
+// forget lets go of the commands, which point into a log entry.
+func (l *lookahead) forget() {
+	for i := range l.looked {
+		l.commands[i].Ops = nil
+	}
+	clear(l.ops)
+	l.ops, l.looked = l.ops[:0], 0
 }

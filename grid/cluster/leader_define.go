@@ -120,7 +120,7 @@ func definitionBytes(d *space.Definition) []byte { return space.DefineCommand(d)
 // yet, though somebody has, it fails with ErrUnavailable: the request may be
 // repeated.
 func (h *held) acquaint(ctx context.Context, l *leadership, p *carried, id space.ID) error {
-	if _, code := p.Get(id, nil); id == 0 || code != space.CodeNoSpace {
+	if id == 0 || p.Has(id) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, definitionWait)
@@ -160,7 +160,7 @@ func defining(p *space.Partition, s *State, def *space.Definition) (commands []s
 		commands = append(commands, systemCommand{p.ID(), c})
 	}
 	if dead, ok := s.SpaceByID(def.DeadLetter); ok {
-		if _, code := p.Get(dead.ID, nil); code == space.CodeNoSpace {
+		if !p.Has(dead.ID) {
 			commands = append(commands, systemCommand{p.ID(), space.DefineCommand(dead)})
 		}
 	}

@@ -62,6 +62,20 @@ func (p *Partition) Apply(now Time, c *Command) []byte {
 	return kept
 }
 
+// Scratch is the memory in which commands are worked out. Each partition has its own. A goroutine that
+// applies to many in turn is faster with one for all, which stays in the processor's cache. The zero
+// value is ready.
+type Scratch struct{ prep prepared }
+
+// ApplyWith is [Partition.Apply] in the caller's scratch, of which it keeps nothing.
+func (p *Partition) ApplyWith(s *Scratch, now Time, c *Command) []byte {
+	own := p.prep
+	p.prep = &s.prep
+	reply := p.Apply(now, c)
+	p.prep = own
+	return reply
+}
+
 // begin makes ready for a command, whatever becomes of it.
 func (p *Partition) begin(now Time) {
 	p.waits.begin()

@@ -3,6 +3,7 @@ package space
 import (
 	"encoding/binary"
 	"errors"
+	"math"
 	"slices"
 	"sort"
 	"sync/atomic"
@@ -20,6 +21,8 @@ const (
 	changelogChunkMin = 4 << 10  // an idle partition costs little
 	changelogChunkMax = 64 << 10 // seeking scans one chunk
 	frameHeader       = 4        // length of the encoded change, little-endian
+	// frameMargin bounds what a frame takes beside key, values and numbered fields.
+	frameMargin = 192
 )
 
 // Changelog keeps the recent changes of a partition, encoded, in the order of
@@ -33,22 +36,46 @@ type Changelog struct {
 	end    atomic.Int64  // encoded size of all changes since the changelog began
 	// next is the writer's: the Seq that the next append must have.
 	next Seq
+	room []byte // the writer's: what is free of the last chunk
 	buf  []byte // writer's scratch
 }
 
 type changeChunk struct {
 	first  Seq   // Seq of the first frame
 	before int64 // encoded size of all changes before it
-	// used is the writer's, and final once there is a chunk behind this one. A reader
-	// stops by Seq and never looks at it.
+	// used is set before there is a chunk behind this one. A reader stops by Seq and never
+	// looks at it.
 	used int
 	lies atomic.Pointer[chunkPlace]
+	// bookmark is the last frame at which a reader has begun: how many frames, in the upper
+	// half, and how many bytes are before it. Who follows the changes need not pass those again.
+	bookmark atomic.Uint64
 }
 
 // chunkPlace is where the bytes of a chunk are: in buf, or where load reads them from.
 type chunkPlace struct {
 	buf  []byte
 	load func() ([]byte, error)
+}
+
+// seek returns what the chunk holds from a change on, which has been published.
+func (c *changeChunk) seek(to Seq) ([]byte, error) {
+	b, err := c.bytes()
+	if err != nil {
+		return nil, err
+	}
+	frames, marked := uint64(to-c.first), c.bookmark.Load()
+	passed, at := marked>>32, marked&math.MaxUint32
+	if passed > frames {
+		passed, at = 0, 0
+	}
+	for ; passed < frames; passed++ {
+		at += uint64(binary.LittleEndian.Uint32(b[at:])) + frameHeader
+	}
+	if mark := frames<<32 | at; mark > marked {
+		c.bookmark.Store(mark)
+	}
+	return b[at:], nil
 }
 
 func (c *changeChunk) bytes() ([]byte, error) {
@@ -72,32 +99,35 @@ func (l *Changelog) append(c *Change) {
 	if c.Seq != l.next {
 		panic("space: changelog append out of order")
 	}
-	l.buf = c.Append(append(l.buf[:0], 0, 0, 0, 0))
-	binary.LittleEndian.PutUint32(l.buf, uint32(len(l.buf)-frameHeader))
-	chunks := *l.chunks.Load()
-	var tail *changeChunk
-	if n := len(chunks); n > 0 {
-		tail = chunks[n-1]
-	}
-	var buf []byte // the tail's, which is always in memory
-	if tail != nil {
-		buf = tail.lies.Load().buf
-	}
-	if tail == nil || len(buf)-tail.used < len(l.buf) {
-		size := changelogChunkMin
-		if tail != nil {
-			size = min(2*len(buf), changelogChunkMax)
+	var frame []byte
+	if len(c.Key)+len(c.Value)+len(c.Before)+len(c.Extra)+frameMargin <= len(l.room) {
+		frame = c.Append(l.room[:frameHeader])
+	} else {
+		l.buf = c.Append(append(l.buf[:0], 0, 0, 0, 0))
+		if len(l.room) < len(l.buf) {
+			l.grow(len(l.buf))
 		}
-		buf = make([]byte, max(size, len(l.buf)))
-		tail = &changeChunk{first: c.Seq, before: l.end.Load()}
-		tail.lies.Store(&chunkPlace{buf: buf})
-		// A fresh slice: readers may hold the old one.
-		grown := append(slices.Clip(chunks), tail)
-		l.chunks.Store(&grown)
+		frame = l.room[:copy(l.room, l.buf)]
 	}
-	tail.used += copy(buf[tail.used:], l.buf)
-	l.end.Add(int64(len(l.buf)))
+	binary.LittleEndian.PutUint32(frame, uint32(len(frame)-frameHeader))
+	l.room = l.room[len(frame):]
+	l.end.Add(int64(len(frame)))
 	l.next++
+}
+
+// grow begins a chunk that has room for a frame of some bytes.
+func (l *Changelog) grow(frame int) {
+	chunks, size := *l.chunks.Load(), changelogChunkMin
+	if n := len(chunks); n > 0 {
+		buf := chunks[n-1].lies.Load().buf // the last one is always in memory
+		chunks[n-1].used, size = len(buf)-len(l.room), min(2*len(buf), changelogChunkMax)
+	}
+	l.room = make([]byte, max(size, frame))
+	tail := &changeChunk{first: l.next, before: l.end.Load()}
+	tail.lies.Store(&chunkPlace{buf: l.room})
+	// A fresh slice: readers may hold the old one.
+	grown := append(slices.Clip(chunks), tail)
+	l.chunks.Store(&grown)
 }
 
 // publish makes everything appended so far visible to readers.
@@ -113,7 +143,7 @@ func (l *Changelog) trim(floor Seq) {
 	// The tail goes too when everything in it is trimmed: an idle partition
 	// keeps nothing.
 	if n+1 == len(chunks) && l.next <= floor+1 {
-		n++
+		n, l.room = n+1, nil
 	}
 	if n > 0 {
 		rest := slices.Clone(chunks[n:])
@@ -204,12 +234,12 @@ func (l *Changelog) Read(dst []Change, after Seq, maxBytes int) ([]Change, error
 		at--
 	}
 	size := 0
-	for seq := chunks[at].first; at < len(chunks); at++ {
+	for seq := after + 1; at < len(chunks); at++ {
 		end := last + 1
 		if at+1 < len(chunks) {
 			end = min(end, chunks[at+1].first)
 		}
-		b, err := chunks[at].bytes()
+		b, err := chunks[at].seek(seq)
 		if err != nil {
 			return dst, err
 		}
@@ -217,9 +247,6 @@ func (l *Changelog) Read(dst []Change, after Seq, maxBytes int) ([]Change, error
 			n := int(binary.LittleEndian.Uint32(b)) + frameHeader
 			frame := b[frameHeader:n]
 			b = b[n:]
-			if seq <= after {
-				continue
-			}
 			c, _, err := DecodeChange(frame)
 			if err != nil || c.Seq != seq {
 				panic("space: changelog holds a damaged change")

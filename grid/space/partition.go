@@ -51,13 +51,20 @@ type Partition struct {
 	mark       uint64     // of the last command, if it was an OpDigest
 	unread     error      // why the last command could not be read
 	predicates predicates // scratch: decoded before
-	prep       prepared   // scratch of Apply
+	prep       *prepared  // scratch of Apply
 }
 
 // spaces never change once they are published, so that they are read without a lock.
 type spaces struct {
 	byID map[ID]*entries
 	all  []*entries // ascending by id: every command looks through them
+	// near has most of byID once more, each at its id modulo the length, to be found without a search.
+	near [8]nearSpace
+}
+
+type nearSpace struct {
+	id ID
+	*entries
 }
 
 // Position is a place in one history.
@@ -77,7 +84,7 @@ func New(id PartitionID, history History) *Partition {
 	p := &Partition{
 		id: id, history: history,
 		claims: newClaims(), sessions: newSessions(), txns: newTransactions(), absent: newAbsences(seed),
-		log: newChangelog(0), seed: seed,
+		log: newChangelog(0), seed: seed, prep: &prepared{},
 	}
 	p.beginWaits()
 	p.spaces.Store(&spaces{})
@@ -192,6 +199,9 @@ func (p *Partition) Get(id ID, key []byte) (Entry, Code) {
 	return entryOf(r), OK
 }
 
+// Has reports whether a space is defined here. Any goroutine may call it.
+func (p *Partition) Has(id ID) bool { return p.space(id) != nil }
+
 // Count returns the number of entries of a space that no claim hides, archived ones
 // included. Any goroutine may call it.
 func (p *Partition) Count(id ID) int {
@@ -275,7 +285,13 @@ func (p *Partition) NextDeadline() Time {
 }
 
 // space returns the entries of a space, or nil.
-func (p *Partition) space(id ID) *entries { return p.spaces.Load().byID[id] }
+func (p *Partition) space(id ID) *entries {
+	s := p.spaces.Load()
+	if near := &s.near[int(id%ID(len(s.near)))]; near.id == id {
+		return near.entries
+	}
+	return s.byID[id]
+}
 
 // setSpace adds, replaces or (nil) removes a space.
 func (p *Partition) setSpace(id ID, sp *entries) {
@@ -288,6 +304,7 @@ func (p *Partition) setSpace(id ID, sp *entries) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.byID)) {
 		s.all = append(s.all, s.byID[id])
+		s.near[int(id%ID(len(s.near)))] = nearSpace{id, s.byID[id]}
 	}
 	p.spaces.Store(s)
 	p.noteUnbuilt()

@@ -543,3 +543,28 @@ func TestALateDefinitionHasNoEffect(t *testing.T) {
 		t.Error(r.Code)
 	}
 }
+
+// Spaces are found by their number whichever others come and go.
+func TestEverySpaceIsFound(t *testing.T) {
+	p, there := space.New(3, testHistory), map[space.ID]bool{}
+	check := func() {
+		t.Helper()
+		for id := range space.ID(50) {
+			e, _ := p.Get(id, []byte("k"))
+			if p.Has(id) != there[id] || there[id] && string(e.Value) != fmt.Sprint(id) {
+				t.Fatalf("space %d: found %v, with %q", id, p.Has(id), e.Value)
+			}
+		}
+	}
+	for id := space.ID(1); id < 40; id++ {
+		apply(t, p, 0, space.DefineCommand(&space.Definition{ID: id, Name: fmt.Sprint("s", id)}))
+		apply(t, p, 0, command(space.Op{Code: space.OpWrite, Space: id, Key: []byte("k"), Value: fmt.Append(nil, id)}))
+		there[id] = true
+		check()
+	}
+	for id := space.ID(39); id > 0; id-- {
+		apply(t, p, 0, space.DropCommand(id))
+		there[id] = false
+		check()
+	}
+}

@@ -129,7 +129,7 @@ func (p *Partition) reach(sp *entries, key []byte) (*effect, int, Code) {
 	if len(key) > MaxKeyBytes {
 		return nil, -1, CodeTooLarge
 	}
-	pr := &p.prep
+	pr := p.prep
 	hash := maphash.Bytes(keySeed, key)
 	if i := pr.indexBy(hash, sp, key); i >= 0 {
 		return &pr.effects[i], i, OK

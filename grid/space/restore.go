@@ -157,7 +157,7 @@ func (b *restorer) header(d *decoder) error {
 	}
 	seed := maphash.MakeSeed()
 	p := &Partition{
-		id: PartitionID(d.uvarint()), seed: seed,
+		id: PartitionID(d.uvarint()), seed: seed, prep: &prepared{},
 		claims: newClaims(), sessions: newSessions(), txns: newTransactions(), absent: newAbsences(seed),
 	}
 	p.history = d.history()

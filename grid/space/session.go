@@ -128,7 +128,11 @@ func (t *sessions) dropAcked(c *Command) {
 	for i := range s.window[:n] {
 		t.forget(s, &s.window[i])
 	}
-	s.window = s.window[n:]
+	if int(n) == len(s.window) {
+		s.window = s.window[:0] // the next answer needs no other memory
+	} else {
+		s.window = s.window[n:]
+	}
 	t.places -= int(n)
 	s.base = c.Acked
 }
