@@ -37,8 +37,9 @@ const (
 //
 // Who comes while a request is under way waits in line. When it is back, the first
 // in line carries the next one: it sends what all of them have, as far as it fits,
-// and hands out the answers. So there is no timer and no goroutine, requests grow
-// with the load, and who is alone goes at once.
+// and hands out the answers. So there is no goroutine, requests grow with the load,
+// and who is alone goes at once. Those of many callers keep step with the requests to
+// other groups: see wave.
 //
 // Callers share the way there and back, and in a throng the commands of their plain
 // writes: see merged. Otherwise each gives its commands their identity, makes their
@@ -58,6 +59,7 @@ type gathering struct {
 	// thronged says that one of the last two was shared by mergeFrom calls.
 	thronged atomic.Bool
 	merger   merger
+	wave     *wave // nil for reads, whose rounds cost too little to wait for
 	// usual is how long shared requests take at present, in nanoseconds.
 	usual atomic.Int64
 
@@ -69,6 +71,8 @@ type gathering struct {
 		// fastest is how long the fastest request took to the member that was asked last.
 		fastest time.Duration
 		asked   control.MemberID
+		took    time.Duration // the last one
+		riders  int           // in it
 	}
 }
 
@@ -283,6 +287,12 @@ func (w *gathering) ride(ctx context.Context, x *rider, carry func()) rideStage 
 			return w.leave(x)
 		}
 	}
+	if took, ok := w.keepsStep(); ok {
+		if w.wave.await(ctx, took); ctx.Err() != nil {
+			return w.leave(x)
+		}
+		defer w.wave.arrive(w.wave.depart())
+	}
 	if w.crowded.Load() {
 		// Those who were in the last request are about to come again: they have just
 		// been told, and would miss this one by a moment.
@@ -290,6 +300,14 @@ func (w *gathering) ride(ctx context.Context, x *rider, carry func()) rideStage 
 	}
 	carry()
 	return back
+}
+
+// keepsStep reports whether the next request belongs into a wave, and how long the last one took.
+// Where the way is long, several are under way at once instead.
+func (w *gathering) keepsStep() (took time.Duration, ok bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.mu.took, w.wave != nil && w.mu.riders >= waveFrom && w.mu.fastest < farAfter
 }
 
 // join puts a rider in line and reports whether it is the one who carries the next
@@ -364,7 +382,7 @@ func (w *gathering) take() []*rider {
 		commands = 0
 	}
 	w.thronged.Store(max(commands, w.mu.calls) >= mergeFrom)
-	w.mu.calls = commands
+	w.mu.calls, w.mu.riders = commands, n
 	w.nextLocked()
 	return lot
 }
@@ -384,6 +402,7 @@ func (w *gathering) answered(m control.MemberID, took time.Duration) {
 	if m != w.mu.asked || took < w.mu.fastest {
 		w.mu.asked, w.mu.fastest = m, took
 	}
+	w.mu.took = took
 }
 
 // carry sends the commands of a lot once, in one request, and tells their riders.

@@ -75,20 +75,27 @@ type Router struct {
 
 	gatherings [control.GroupLimit + 1]gathering
 	readings   [control.GroupLimit + 1]gathering // of reads by key
-	riders     sync.Pool                         // of *rider
+	wave       wave // of gatherings
+	riders     sync.Pool // of *rider
+
+	// sessions are by partition. The list is replaced, under mu, when it grows.
+	sessions atomic.Pointer[[]*session]
 
 	mu struct {
 		sync.Mutex
-		session    space.SessionID
-		partitions []*session
-		leaders    [control.GroupLimit + 1]control.MemberID // as last heard; empty: ask the preferred one
+		session space.SessionID
+		leaders [control.GroupLimit + 1]control.MemberID // as last heard; empty: ask the preferred one
 	}
 }
 
 // NewRouter returns a router. Close it after use.
 func NewRouter(cfg RouterConfig) *Router {
 	r := &Router{cfg: cfg, links: rpc.NewLinks(cfg.Dial), waits: newWaitPool(cfg.Dial)}
+	r.sessions.Store(new([]*session))
 	r.txns = newCoordinator(r)
+	for g := range r.gatherings {
+		r.gatherings[g].wave = &r.wave
+	}
 	for i := range r.invocations {
 		r.invocations[i] = rpc.NewLinks(cfg.Dial)
 	}
@@ -183,6 +190,12 @@ func (c *Call) size() int {
 // ended. Calls are repeated one by one: operations whose order matters belong into
 // one call. Operations that wait are for Wait.
 func (r *Router) Do(ctx context.Context, calls []*Call) {
+	if table := r.State().Table; len(calls) == 1 && int(calls[0].Partition) < len(table) && table[calls[0].Partition] != 0 {
+		if !refuseWait(calls[0]) {
+			r.gathered(ctx, table[calls[0].Partition], calls)
+		}
+		return
+	}
 	eachGroup(r, calls, func(c *Call) space.PartitionID { return c.Partition }, func(g control.GroupID, of []*Call) {
 		if g == 0 {
 			for _, c := range of {
@@ -462,12 +475,17 @@ func (r *Router) hello(ctx context.Context, g control.GroupID, svc rpc.Service, 
 }
 
 func (r *Router) session(p space.PartitionID) *session {
+	if all := *r.sessions.Load(); int(p) < len(all) {
+		return all[p]
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for len(r.mu.partitions) <= int(p) {
-		r.mu.partitions = append(r.mu.partitions, newSession(r.mu.session))
+	all := *r.sessions.Load()
+	for len(all) <= int(p) {
+		all = append(all, newSession(r.mu.session))
 	}
-	return r.mu.partitions[p]
+	r.sessions.Store(&all)
+	return all[p]
 }
 
 func (r *Router) release(c *Call) {

@@ -126,6 +126,10 @@ func (s *session) release(id identity) {
 	for n < len(s.mu.settled) && s.mu.settled[n] {
 		n++
 	}
-	s.mu.settled = s.mu.settled[n:]
+	if n == len(s.mu.settled) {
+		s.mu.settled = s.mu.settled[:0] // the next command needs no other memory
+	} else {
+		s.mu.settled = s.mu.settled[n:]
+	}
 	s.mu.base += uint64(n)
 }
