@@ -29,10 +29,11 @@ const (
 )
 
 // raftRoutine are raft's warnings and errors about the ordinary steps of an election, of a
-// handover, and of a follower that catches up.
+// handover, and of a follower that catches up. That a snapshot has failed is said by who asked
+// for it, unless the group was closed meanwhile.
 var raftRoutine = []string{
 	"skipping application of old log", "appendEntries rejected, sending older logs", "peer has newer term, stopping replication",
-	"failed to contact",
+	"failed to contact", "failed to take snapshot",
 }
 
 // raftSink hands raft's lines on to slog. Raft calls much of what it does normal
