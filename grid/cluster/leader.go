@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
 const (
@@ -32,7 +33,7 @@ func (h *held) run() {
 		if h.ctx.Err() != nil {
 			return
 		}
-		wait := dutyEvery
+		wait := wake.OnBeat(dutyEvery)
 		if h.term.Load() == 0 && !h.founding() {
 			wait = time.Hour // the wake channel ends it
 		}

@@ -14,6 +14,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
 const (
@@ -102,14 +104,7 @@ func (n *Node) watchClocks() {
 		at    time.Time
 	}
 	last := map[GroupID]asked{}
-	ticker := time.NewTicker(clocksEvery)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-n.ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for backoff.Pause(n.ctx, wake.OnBeat(clocksEvery)) {
 		var all []*held
 		for g := range n.groups {
 			if h := n.held(GroupID(g)); h != nil {

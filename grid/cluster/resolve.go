@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
 const (
@@ -37,7 +38,7 @@ func (n *Node) resolve() {
 				}
 			}
 		}
-		timer.Reset(resolveEvery)
+		timer.Reset(wake.OnBeat(resolveEvery))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backoff"
 	"github.com/spacegrid/spacegrid/internal/spill"
+	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
 const (
@@ -54,7 +55,7 @@ func (n *Node) backlogLimit() int64 { return cmp.Or(n.cfg.BacklogBytes, DefaultB
 // has room. It is the only one to spill changelogs of partitions that are in use.
 func (n *Node) spillLogs() {
 	full := false
-	for backoff.Pause(n.ctx, spillEvery) {
+	for backoff.Pause(n.ctx, wake.OnBeat(spillEvery)) {
 		logs, memory := n.changelogs()
 		if memory < n.backlogLimit()/8*spillFrom {
 			continue

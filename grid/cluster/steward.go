@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
 const (
@@ -50,7 +51,7 @@ func runSteward(n *Node) {
 			n.log.Debug("a change of the cluster is put off", "err", err)
 		}
 		cancel()
-		n.rest(stewardEvery, states, roles)
+		n.rest(wake.OnBeat(stewardEvery), states, roles)
 	}
 }
 

@@ -27,6 +27,7 @@ type leaderLog struct {
 
 // StoreLogs appends to the log, and waits for the disk unless the acknowledgements do.
 func (l leaderLog) StoreLogs(logs []*raft.Log) error {
+	defer l.in.appended.Ring()
 	if len(logs) > 0 && logs[0].Type == raft.LogCommand && l.in.needsFollowers() {
 		return l.storeEarly(logs) // raft appends a change of the voters by itself
 	}
@@ -38,7 +39,7 @@ func (in *instance) raftLog() raft.LogStore {
 	if disk, ok := in.log.(*GroupLog); ok {
 		return leaderLog{disk, in}
 	}
-	return in.log
+	return memoryLog{in.log.(*Ring), in}
 }
 
 // needsFollowers tells whether this replica leads and cannot agree on anything alone. It is called

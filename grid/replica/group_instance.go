@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
 // leadsBuffer is how many changes of leadership raft may tell before it waits
@@ -32,6 +34,8 @@ type instance struct {
 	// leads and changed wake the group's goroutine, which then looks for itself.
 	leads   chan bool
 	changed chan struct{}
+	// appended is rung when the log has grown.
+	appended wake.Bell
 	// ready is closed when raft is set: raft's goroutines run before NewRaft returns.
 	ready chan struct{}
 

@@ -155,7 +155,15 @@ func (t *raftTransport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAdd
 		if _, there := t.contact(id); !there {
 			last = told{} // it is to break the pipeline, if the follower is gone
 		}
-		return last.spares(args, time.Now(), maxSpared*t.timing.CommitTimeout)
+		longest := maxSpared * t.timing.CommitTimeout
+		if !last.spares(args, time.Now(), longest) {
+			return false
+		}
+		if !last.rests(longest) || len(p.slots) > 0 || !t.awaitRepetition(p.ctx, id, args, last.at.Add(longest)) {
+			return true
+		}
+		last.at = time.Now()
+		return false
 	}
 	return p, nil
 }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -8,7 +9,7 @@ import (
 
 // What an idle member spends is spent on waking up. Raft has two timers for every follower of every
 // group, each at a moment of its own: one for heartbeats, and one that says the commit index again.
-// So heartbeats leave together, and repetitions grow rare.
+// So heartbeats leave together, and repetitions grow rare and leave with them.
 
 // beatsPerTimeout makes a beat as long as raft's longest pause between two heartbeats: to wait for
 // the next beat makes no pause longer than that.
@@ -42,4 +43,45 @@ func (t *told) spares(args *raft.AppendEntriesRequest, now time.Time, longest ti
 	}
 	t.at = now
 	return false
+}
+
+// rests reports whether everything is agreed on, and the pauses between repetitions are the longest.
+func (t *told) rests(longest time.Duration) bool {
+	return t.commit == t.end && t.at.Sub(t.news) >= longest
+}
+
+// awaitRepetition keeps a request that says nothing new until the first beat after it is due, so that
+// raft's timer does not run meanwhile. It returns false as soon as there is more to say, and if
+// this replica has nothing to say any more.
+func (t *raftTransport) awaitRepetition(ctx context.Context, id raft.ServerID, args *raft.AppendEntriesRequest, due time.Time) bool {
+	in := t.by.Load()
+	if in == nil {
+		return false
+	}
+	appended := in.appended.Heard()
+	if last, err := in.log.LastIndex(); err != nil || last > args.PrevLogEntry {
+		return false
+	}
+	beat := 2 * t.timing.CommitTimeout // raft's timer may be as late
+	timer := time.NewTimer(time.Until(due) + beat - time.Duration(due.UnixNano())%beat)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return in.replicatesTo(id, args.Term)
+	case <-appended:
+	case <-ctx.Done():
+	}
+	return false
+}
+
+// memoryLog is a Ring as raft sees it.
+type memoryLog struct {
+	*Ring
+	in *instance
+}
+
+// StoreLogs appends to the log.
+func (l memoryLog) StoreLogs(logs []*raft.Log) error {
+	defer l.in.appended.Ring()
+	return l.Ring.StoreLogs(logs)
 }

@@ -64,8 +64,23 @@ func TestAnIdleGroupWakesSeldom(t *testing.T) {
 				}
 			}
 		}
-		if len(distinct) > 20*seconds {
+		if len(distinct) > 11*seconds {
 			t.Errorf("the leader has written at %d moments in %d seconds", len(distinct), seconds)
+		}
+	})
+}
+
+// A repetition that waits for its beat holds up no entry.
+func TestAnIdleLeaderSendsAnEntryAtOnce(t *testing.T) {
+	forEachDurability(t, func(t *testing.T, c *cluster) {
+		threeMembers(t, c)
+		leader := c.leader()
+		for i := range 20 {
+			time.Sleep(2*time.Second + time.Duration(i)*17*time.Millisecond)
+			began := time.Now()
+			if _, err := leader.group.Propose(t.Context(), []byte("k=v")); err != nil || time.Since(began) > 10*time.Millisecond {
+				t.Fatalf("a write took %v: %v", time.Since(began), err)
+			}
 		}
 	})
 }

@@ -30,7 +30,8 @@ type pipeline struct {
 	floor func(*raft.AppendEntriesRequest) (uint64, error)
 	judge func(floor uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error
 
-	// spares says whether a request may be left out. It is set before the first one, or nil.
+	// spares says whether a request may be left out, and may keep one waiting that says nothing new.
+	// It is set before the first one, or nil.
 	spares func(*raft.AppendEntriesRequest) bool
 
 	ctx    context.Context // ends with Close and with the first failure

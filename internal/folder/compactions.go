@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
 // grantEvery is how often it is looked whether the database wants to compact more at once;
@@ -46,11 +48,12 @@ func (c *compactions) begin() {
 }
 
 func (c *compactions) run() {
-	tick := time.NewTicker(grantEvery)
+	tick := time.NewTimer(grantEvery)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
+			tick.Reset(wake.OnBeat(grantEvery))
 		case <-c.wake:
 		case <-c.ended:
 			return

@@ -1,9 +1,11 @@
 // Package wake tells goroutines that something has changed: all of them by a [Bell], one by
-// [Signal]. Neither blocks, and neither says what has changed.
+// [Signal]. Neither blocks, and neither says what has changed. Loops that look by themselves do so
+// together: [OnBeat].
 package wake
 
 import (
 	"sync"
+	"time"
 )
 
 // Bell wakes everybody who waits for something to change. Take the channel
@@ -39,4 +41,16 @@ func Signal(c chan<- struct{}) {
 	case c <- struct{}{}:
 	default:
 	}
+}
+
+// beat is the time between two moments at which loops wake up that have nothing to do.
+const beat = 100 * time.Millisecond
+
+// OnBeat returns a pause of up to d, less than a tenth of a second shorter, that ends when other such
+// pauses do. What an idle process spends is spent on waking up, however many loops then run.
+func OnBeat(d time.Duration) time.Duration {
+	if d < beat {
+		return d
+	}
+	return d - time.Duration(time.Now().Add(d).UnixNano())%beat
 }
