@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
 // maxHints bounds the news about a lost leader that wait for the group's
@@ -97,7 +99,7 @@ func (s *stander) look() {
 	if !lost {
 		s.inquest.retract()
 		s.said = time.Time{}
-		s.timer.Reset(max(s.patience()-s.silence(), s.repeat()))
+		s.timer.Reset(s.calm())
 		return
 	}
 	voters := l.in.voters()
@@ -118,6 +120,14 @@ func (s *stander) look() {
 		s.stand(l)
 	}
 	s.timer.Reset(max(next.Sub(now), time.Millisecond))
+}
+
+// calm is for how long there is nothing to look at while no leader is lost.
+func (s *stander) calm() time.Duration {
+	if s.g.current.Load().raft.State() == raft.Leader {
+		return wake.OnBeat(s.repeat())
+	}
+	return max(s.patience()-s.silence(), s.repeat())
 }
 
 // silence is for how long nothing has been heard of the leader.
