@@ -75,8 +75,8 @@ type Router struct {
 
 	gatherings [control.GroupLimit + 1]gathering
 	readings   [control.GroupLimit + 1]gathering // of reads by key
-	wave       wave // of gatherings
-	riders     sync.Pool // of *rider
+	wave       wave                              // of gatherings
+	riders     sync.Pool                         // of *rider
 
 	// sessions are by partition. The list is replaced, under mu, when it grows.
 	sessions atomic.Pointer[[]*session]
