@@ -16,7 +16,6 @@ const containsCost = 64
 // measure counts what the limits are about.
 type measure struct {
 	nodes, depth, cost int
-	paths              []string // with repetitions
 }
 
 // cond counts a condition that lies at the given level, 1 for the outermost.
@@ -38,7 +37,6 @@ func (m *measure) term(t *term, level int) {
 	case termNone:
 		return
 	case termField:
-		m.paths = append(m.paths, t.path.name)
 		m.cost += len(t.path.steps) - 1 // the node itself counts one
 	case termConstant:
 		m.cost-- // it is there already

@@ -20,6 +20,9 @@ func newPath(steps []string) (*path, *Error) {
 	if len(steps) == 0 || len(steps) > maxSteps {
 		return nil, refuse("", "a path has 1 to %d steps, this one %d", maxSteps, len(steps))
 	}
+	if len(steps) == 1 && isWord(steps[0]) {
+		return &path{steps: steps, name: steps[0]}, nil
+	}
 	var b strings.Builder
 	for i, step := range steps {
 		if i > 0 {
@@ -64,6 +67,9 @@ func parsePath(name string) (*path, *Error) {
 // predicate names it: names between dots, those in double quotes taken as they
 // are, with "" for a quote. The error is an [*Error].
 func SplitPath(name string) ([]string, error) {
+	if isWord(name) {
+		return []string{name}, nil
+	}
 	p, err := parsePath(name)
 	if err != nil {
 		return nil, err

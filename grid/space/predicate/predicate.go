@@ -34,8 +34,10 @@ type Predicate struct {
 	root     cond
 	cost     int
 	encoding []byte // what Append appends
-	paths    []string
 }
+
+// usualEncoded is room for the encoding of a comparison or two, in bytes.
+const usualEncoded = 48
 
 // finish checks the limits of what has been built.
 func finish(root cond) (*Predicate, *Error) {
@@ -49,17 +51,11 @@ func finish(root cond) (*Predicate, *Error) {
 	case m.cost > MaxCost:
 		return nil, refuse("split it, or look at fewer fields", "a cost of %d steps, more than %d", m.cost, MaxCost)
 	}
-	encoding := root.append([]byte{version})
+	encoding := root.append(append(make([]byte, 0, usualEncoded), version))
 	if len(encoding) > MaxEncoded {
 		return nil, refuse("use fewer or shorter constants", "an encoding of %d bytes, more than %d", len(encoding), MaxEncoded)
 	}
-	slices.Sort(m.paths)
-	return &Predicate{
-		root:     root,
-		cost:     m.cost,
-		encoding: slices.Clip(encoding),
-		paths:    slices.Clip(slices.Compact(m.paths)),
-	}, nil
+	return &Predicate{root: root, cost: m.cost, encoding: slices.Clip(encoding)}, nil
 }
 
 // finished makes the two results of a constructor into those of the package:
@@ -88,4 +84,25 @@ func (p *Predicate) Match(fields []byte) bool {
 // steps from map to map joined by dots, "seat.row". A step that is empty or has
 // a dot or a double quote in it is put in double quotes, in which a quote is
 // written twice. The caller owns the result.
-func (p *Predicate) Paths() []string { return slices.Clone(p.paths) }
+func (p *Predicate) Paths() []string {
+	paths := p.root.appendPaths(nil)
+	slices.Sort(paths)
+	return slices.Compact(paths)
+}
+
+func (c *cond) appendPaths(dst []string) []string {
+	for i := range c.kids {
+		dst = c.kids[i].appendPaths(dst)
+	}
+	return c.right.appendPaths(c.left.appendPaths(dst))
+}
+
+func (t *term) appendPaths(dst []string) []string {
+	if t.op == termField {
+		return append(dst, t.path.name)
+	}
+	for i := range t.kids {
+		dst = t.kids[i].appendPaths(dst)
+	}
+	return dst
+}
