@@ -29,6 +29,7 @@ type Direct struct {
 	left    int           // of directTurn
 	touched []space.PartitionID
 	ahead   space.Lookahead
+	scratch space.Scratch
 }
 
 // solo is what a leadership has at hand for those who work on its partitions directly.
@@ -186,7 +187,7 @@ func (d *Direct) Do(id space.PartitionID, ops []space.Op, results []space.Result
 		}
 		d.release(id, p)
 	}()
-	return p.Direct(p.base.Add(d.since), ops, results)
+	return p.DirectWith(&d.scratch, p.base.Add(d.since), ops, results)
 }
 
 // endProcess ends the process because a partition is half changed, which must not be seen.

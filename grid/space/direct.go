@@ -18,7 +18,7 @@ func (p *Partition) Direct(now Time, ops []Op, results []Result) bool {
 	}
 	for i := range ops {
 		// What is not valid is refused with its reason where everybody's commands are.
-		if sp := p.space(ops[i].Space); sp == nil || sp.archives() || !ops[i].direct() || ops[i].validate() != nil {
+		if sp := p.space(ops[i].Space); sp == nil || sp.archives() || !ops[i].direct() || ops[i].validate(p.predicates.decode) != nil {
 			return false
 		}
 	}
@@ -33,6 +33,15 @@ func (p *Partition) Direct(now Time, ops []Op, results []Result) bool {
 	p.serve()
 	p.log.publish()
 	p.busy.Add(1)
+	return done
+}
+
+// DirectWith is [Partition.Direct] in the caller's scratch, of which it keeps nothing.
+func (p *Partition) DirectWith(s *Scratch, now Time, ops []Op, results []Result) bool {
+	own := p.prep
+	p.prep = &s.prep
+	done := p.Direct(now, ops, results)
+	p.prep = own
 	return done
 }
 

@@ -61,32 +61,40 @@ const (
 	maxPredicateBytes = 64 << 10 // of their encodings together
 )
 
-func (c *predicates) decode(b []byte) (*predicate.Predicate, Code) {
+func (c *predicates) decode(b []byte) (*predicate.Predicate, error) {
 	if p, ok := c.decoded[string(b)]; ok {
-		return p, OK
+		return p, nil
 	}
 	p, err := predicate.Decode(b)
 	if err != nil {
-		return nil, CodeInvalid
+		return nil, err
 	}
-	if c.decoded == nil || len(c.decoded) >= maxPredicates || c.bytes+len(b) > maxPredicateBytes {
-		c.decoded, c.bytes = make(map[string]*predicate.Predicate), 0
+	if c.decoded == nil {
+		c.decoded = make(map[string]*predicate.Predicate)
+	}
+	if len(c.decoded) >= maxPredicates || c.bytes+len(b) > maxPredicateBytes {
+		clear(c.decoded)
+		c.bytes = 0
 	}
 	if len(b) <= maxPredicateBytes/maxPredicates*8 {
 		c.decoded[string(b)] = p
 		c.bytes += len(b)
 	}
-	return p, OK
+	return p, nil
 }
 
 // filter is newFilter with the predicates that the partition has decoded before.
 // Only the goroutine that applies may call it.
 func (p *Partition) filter(template, pred []byte) (filter, Code) {
 	f, code := newFilter(template, nil)
-	if code == OK && len(pred) > 0 {
-		f.predicate, code = p.predicates.decode(pred)
+	if code != OK || len(pred) == 0 {
+		return f, code
 	}
-	return f, code
+	var err error
+	if f.predicate, err = p.predicates.decode(pred); err != nil {
+		return filter{}, CodeInvalid
+	}
+	return f, OK
 }
 
 func parseTemplate(b []byte) ([]templateField, Code) {

@@ -26,7 +26,7 @@ func (c *Command) Validate() error {
 				return &Error{Code: CodeTooLarge, Detail: fmt.Sprintf("more than %d searches", MaxSearches), Hint: "ask one search for several entries, or send several commands"}
 			}
 		}
-		if err := c.Ops[i].validate(); err != nil {
+		if err := c.Ops[i].validate(predicate.Decode); err != nil {
 			err.Detail = fmt.Sprintf("operation %d: %s", i, err.Detail)
 			return err
 		}
@@ -37,7 +37,10 @@ func (c *Command) Validate() error {
 	return nil
 }
 
-func (o *Op) validate() *Error {
+// decodePredicate is predicate.Decode, or what remembers its results.
+type decodePredicate func([]byte) (*predicate.Predicate, error)
+
+func (o *Op) validate(decode decodePredicate) *Error {
 	if o.Code == OpCancel {
 		return nil // see validateWait
 	}
@@ -74,7 +77,7 @@ func (o *Op) validate() *Error {
 			return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("a template has at most %d fields", maxTemplateFields)}
 		}
 	}
-	if err := o.validateCondition(); err != nil {
+	if err := o.validateCondition(decode); err != nil {
 		return err
 	}
 	for j := range o.Mutations {
@@ -90,9 +93,9 @@ func (o *Op) validate() *Error {
 
 // validateCondition checks the predicate, and that the operation has an entry
 // for its filter to hold of.
-func (o *Op) validateCondition() *Error {
+func (o *Op) validateCondition(decode decodePredicate) *Error {
 	if len(o.Predicate) > 0 {
-		if _, err := predicate.Decode(o.Predicate); err != nil {
+		if _, err := decode(o.Predicate); err != nil {
 			return &Error{Code: CodeInvalid, Detail: err.Error(), Hint: "send what predicate.Predicate.Append returns"}
 		}
 	}

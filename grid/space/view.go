@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
+	"github.com/spacegrid/spacegrid/grid/space/predicate"
 )
 
 // ViewLong is View for a read that takes long: steady tells it whether going on
@@ -53,13 +54,13 @@ type Filter struct {
 
 // NewFilter reads a template and a predicate, which it keeps. What is nil asks
 // for nothing.
-func NewFilter(template, predicate []byte) (Filter, error) {
+func NewFilter(template, condition []byte) (Filter, error) {
 	// What a search would be refused for is refused here.
-	search := Op{Code: OpReadMatch, Template: template, Predicate: predicate}
-	if err := search.validate(); err != nil {
+	search := Op{Code: OpReadMatch, Template: template, Predicate: condition}
+	if err := search.validate(predicate.Decode); err != nil {
 		return Filter{}, err
 	}
-	f, code := newFilter(template, predicate)
+	f, code := newFilter(template, condition)
 	if code != OK {
 		panic(fmt.Sprintf("space: a filter that was checked is refused: %v", code))
 	}
