@@ -36,6 +36,7 @@ type Batch struct {
 
 	staged bool // what was not carried out directly is in the outbox
 	direct cluster.Direct
+	piece  piece
 	outbox outbox
 }
 
@@ -179,6 +180,13 @@ func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 		}
 	}
 	b.outbox.send(ctx, g.router)
+	return nil
+}
+
+// runLocal is Run for a batch of reads that may be old.
+func (g *Grid) runLocal(ctx context.Context, b *Batch) error {
+	b.stage(false)
+	g.router.Read(ctx, cluster.Local, b.outbox.lookups)
 	return nil
 }
 

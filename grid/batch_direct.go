@@ -59,19 +59,32 @@ func (b *Batch) doDirectly(first int) bool {
 	if b.links[first-1].next == 0 {
 		return b.direct.Do(p, b.ops[first-1:first], b.results[first-1:first])
 	}
-	var ops []space.Op
+	c := &b.piece
+	defer c.reset()
 	for i := first; i > 0; i = b.links[i-1].next {
-		if len(ops) == maxBatchOps {
+		if len(c.ops) == maxBatchOps {
 			return false // it is cut into several commands
 		}
-		ops = append(ops, b.ops[i-1])
+		c.ops, c.results = append(c.ops, b.ops[i-1]), append(c.results, space.Result{})
 	}
-	results := make([]space.Result, len(ops))
-	if !b.direct.Do(p, ops, results) {
+	if !b.direct.Do(p, c.ops, c.results) {
 		return false
 	}
+	results := c.results
 	for i := first; i > 0; i = b.links[i-1].next {
 		b.results[i-1], results = results[0], results[1:]
 	}
 	return true
+}
+
+// piece is scratch for the operations of one partition, side by side.
+type piece struct {
+	ops     []space.Op
+	results []space.Result
+}
+
+func (c *piece) reset() {
+	clear(c.ops)
+	clear(c.results)
+	c.ops, c.results = c.ops[:0], c.results[:0]
 }

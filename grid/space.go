@@ -66,6 +66,19 @@ func (s *Space[T]) Read(ctx context.Context, key any) (T, error) {
 
 // ReadVersion returns the value under a key with its version, or ErrNotFound.
 func (s *Space[T]) ReadVersion(ctx context.Context, key any) (T, Version, error) {
+	return s.read(ctx, key, s.g.Run)
+}
+
+// ReadLocal is [Space.Read] from the replica in this process, which asks nobody and answers also
+// while its member is cut off. What it returns may be old: it may lack a write that has been
+// acknowledged, even the caller's own, or be an entry whose lease has just ended. A handle that has no
+// replica of the key's partition asks a member that has one.
+func (s *Space[T]) ReadLocal(ctx context.Context, key any) (T, error) {
+	v, _, err := s.read(ctx, key, s.g.runLocal)
+	return v, err
+}
+
+func (s *Space[T]) read(ctx context.Context, key any, run func(context.Context, *Batch) error) (T, Version, error) {
 	var v T
 	k, err := Key(key)
 	if err != nil {
@@ -74,7 +87,7 @@ func (s *Space[T]) ReadVersion(ctx context.Context, key any) (T, Version, error)
 	b := s.g.borrow()
 	defer s.g.release(b)
 	at := b.Get(s.def.ID, k)
-	if err := s.g.Run(ctx, b); err != nil {
+	if err := run(ctx, b); err != nil {
 		return v, 0, err
 	}
 	e, err := b.Entry(at)

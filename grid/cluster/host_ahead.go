@@ -74,3 +74,15 @@ func (l *lookahead) forget() {
 	clear(l.ops)
 	l.ops, l.looked = l.ops[:0], 0
 }
+
+// fetch brings the entries of the first reads into the processor's cache. Any goroutine may call it.
+func (h *host) fetch(gets []Get) {
+	var ahead space.Lookahead
+	partitions := h.all()
+	for i := range gets[:min(len(gets), aheadOps)] {
+		if p := partitions[gets[i].Partition]; p != nil {
+			ahead.Add(p.Partition, gets[i].Space, gets[i].Key, false)
+		}
+	}
+	ahead.Run()
+}

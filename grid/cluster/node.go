@@ -265,7 +265,7 @@ func (n *Node) open(ctx context.Context) error {
 			return err
 		}
 	}
-	n.router = NewRouter(RouterConfig{Topology: topology{n}, Self: n.name, Local: &n.front, Dial: n.dial})
+	n.router = NewRouter(RouterConfig{Topology: topology{n}, Self: n.name, Local: &n.front, Peek: n.peek, Dial: n.dial})
 	n.front = router.Forwarder{Service: n, Router: n.router}
 	if err := n.openGuard(); err != nil {
 		return err

@@ -163,6 +163,9 @@ func (n *Node) Read(ctx context.Context, g GroupID, level Level, gets []Get) ([]
 		}
 		return nil, err
 	}
+	if len(gets) >= aheadLeast {
+		h.host.fetch(gets)
+	}
 	found, err := readSome(gets, func(get *Get, found *Found) error { return h.read(ctx, l, get, found) })
 	if err != nil {
 		return nil, err
@@ -188,6 +191,20 @@ func (n *Node) readLocal(ctx context.Context, g GroupID, gets []Get) ([]Found, e
 		}
 		return nil
 	})
+}
+
+// peek is readLocal for an entry that is in memory, or known not to be there.
+func (n *Node) peek(g GroupID, get *Get, found *Found) bool {
+	h := n.held(g)
+	if h == nil {
+		return false
+	}
+	p := h.host.partition(get.Partition)
+	if p == nil {
+		return false
+	}
+	found.Entry, found.Code = p.Get(get.Space, get.Key)
+	return found.Code == space.OK || found.Code == space.CodeNotFound
 }
 
 // readSome looks up as many of the gets as one answer takes, at least one.
@@ -238,7 +255,7 @@ func (h *held) read(ctx context.Context, l *leadership, get *Get, found *Found) 
 	case p.Archives():
 		h.recency.hit(get)
 	}
-	for found.Code == space.OK && past(&found.Entry, l.now(get.Partition)) {
+	for found.Code == space.OK && found.Entry.Deadline != space.Never && past(&found.Entry, l.now(get.Partition)) {
 		if err := h.tick(ctx, l, get.Partition); err != nil {
 			return err
 		}

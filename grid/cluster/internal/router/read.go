@@ -24,6 +24,9 @@ type Lookup struct {
 // of a space that the asked member does not know yet, because it has just started, is the
 // leader's to answer.
 func (r *Router) Read(ctx context.Context, level rpc.Level, lookups []*Lookup) {
+	if level == rpc.Local && ctx.Err() == nil && r.peek(lookups) {
+		return
+	}
 	end := deadline(ctx)
 	if lookups = r.readQuickly(ctx, level, lookups, end); len(lookups) == 0 {
 		return
@@ -43,6 +46,21 @@ func (r *Router) Read(ctx context.Context, level rpc.Level, lookups []*Lookup) {
 	if len(behind) > 0 {
 		r.read(ctx, rpc.Linearizable, behind)
 	}
+}
+
+// peek answers lookups from the replicas in this process, and reports whether it has answered all.
+func (r *Router) peek(lookups []*Lookup) bool {
+	if r.cfg.Peek == nil || r.closed.Load() {
+		return false
+	}
+	table := r.State().Table
+	for _, l := range lookups {
+		if int(l.Partition) >= len(table) || !r.holds(table[l.Partition]) || !r.cfg.Peek(table[l.Partition], &l.Get, &l.Found) {
+			return false
+		}
+		l.Err = nil
+	}
+	return true
 }
 
 func (r *Router) read(ctx context.Context, level rpc.Level, lookups []*Lookup) {

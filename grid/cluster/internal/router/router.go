@@ -52,6 +52,9 @@ type RouterConfig struct {
 	// Self and Local are the member in this process, if there is one.
 	Self  control.MemberID
 	Local rpc.Service
+	// Peek, if it is set, answers a read of level Local from the replica in this process without
+	// waiting, or reports false: then Local is asked.
+	Peek func(control.GroupID, *rpc.Get, *rpc.Found) bool
 	// Dial opens connections to members.
 	Dial wire.Dialer
 }

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -92,8 +93,15 @@ func parseCount(p *wire.Parser, limit, min int) int {
 	return int(n)
 }
 
+// entryMargin is what an entry usually takes beside key and value, in bytes.
+const entryMargin = 24
+
+// appendEntryBytes appends an entry behind its length, as wire.AppendBytes would.
 func appendEntryBytes(dst []byte, e *space.Entry) []byte {
-	return wire.AppendBytes(dst, space.AppendEntry(nil, e))
+	at := len(dst)
+	dst = space.AppendEntry(dst, e)
+	var length [binary.MaxVarintLen64]byte
+	return slices.Insert(dst, at, binary.AppendUvarint(length[:0], uint64(len(dst)-at))...)
 }
 
 func parseEntry(p *wire.Parser) space.Entry {
@@ -214,7 +222,11 @@ func ParseRead(b []byte) (control.GroupID, Level, []Get, error) {
 
 // AppendFound appends the answer of Service.Read.
 func AppendFound(dst []byte, found []Found) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(found)))
+	size := 0
+	for i := range found {
+		size += entryMargin + len(found[i].Entry.Key) + len(found[i].Entry.Value)
+	}
+	dst = binary.AppendUvarint(slices.Grow(dst, size), uint64(len(found)))
 	for i := range found {
 		dst = append(dst, byte(found[i].Code))
 		if found[i].Code == space.OK {
