@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"math/rand/v2"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -69,6 +70,7 @@ type Commands struct {
 	keyspace keyspace
 	standing standings
 	meters   meters
+	desks    sync.Pool // of *desk
 }
 
 var (
@@ -170,6 +172,7 @@ func (h *Commands) Serve(ctx context.Context, s *Session, commands []Command) {
 	if d.ctx = ctx; h.gate != nil {
 		d.enter(ctx)
 	}
+	d.borrow()
 	began := time.Since(h.started) // reads one clock, where time.Now reads two
 	defer func() { d.counts.end(&h.meters, time.Since(h.started)-began) }()
 	for _, c := range commands {
@@ -180,6 +183,7 @@ func (h *Commands) Serve(ctx context.Context, s *Session, commands []Command) {
 		}
 	}
 	d.flush()
+	d.giveBack()
 }
 
 // Closed implements Handler.

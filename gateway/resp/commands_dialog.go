@@ -29,6 +29,7 @@ type dialog struct {
 	out      *Writer
 	ctx      context.Context
 
+	desk *desk // during Serve
 	// batch takes the operations of commands. Within a draft it is the draft.
 	batch   operations
 	draft   *draft
@@ -55,6 +56,13 @@ type dialog struct {
 
 	counts counts
 	login  login
+}
+
+// desk is the memory in which a pipeline is gathered. A dialog borrows one for each: the few that
+// are in use stay in the processor's cache, and an idle connection has none.
+type desk struct {
+	batch   *grid.Batch // empty between pipelines
+	pending []pending
 }
 
 // operations is what operations are gathered in: a [grid.Batch], whose methods these
@@ -87,6 +95,26 @@ type emptied struct {
 
 func newDialog(h *Commands, s *Session) *dialog {
 	return &dialog{commands: h, session: s, out: s.Out}
+}
+
+// borrow begins a pipeline.
+func (d *dialog) borrow() {
+	x, ok := d.commands.desks.Get().(*desk)
+	if !ok {
+		x = &desk{}
+	}
+	d.desk, d.pending = x, x.pending
+}
+
+// giveBack ends a pipeline that has been answered.
+func (d *dialog) giveBack() {
+	x := d.desk
+	if x.batch != nil && x.batch.Len() > 0 {
+		x.batch.Reset()
+	}
+	x.pending = d.pending
+	d.desk, d.batch, d.pending = nil, nil, nil
+	d.commands.desks.Put(x)
 }
 
 // take carries one command out, or gathers it.
@@ -313,7 +341,10 @@ func (d *dialog) do(op space.Op) int {
 
 func (d *dialog) current() operations {
 	if d.batch == nil {
-		d.batch = d.commands.grid.NewBatch()
+		if d.desk.batch == nil {
+			d.desk.batch = d.commands.grid.NewBatch()
+		}
+		d.batch = d.desk.batch
 	}
 	return d.batch
 }

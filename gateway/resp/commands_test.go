@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -209,6 +210,40 @@ func TestPipelineOrder(t *testing.T) {
 			t.Fatalf("reply %d: got %s, %v, want %s", i, got, err, reply)
 		}
 	}
+}
+
+// Connections that send pipelines beside each other, with transactions in them and each
+// in a database of its own, get their own replies and nobody else's.
+func TestPipelinesKeepApart(t *testing.T) {
+	_, address := startCommands(t, CommandsConfig{})
+	var wg sync.WaitGroup
+	for db := range Databases {
+		p := dialPeer(t, address)
+		wg.Go(func() {
+			for i := range 40 {
+				value := fmt.Sprint(db, "-", i)
+				quoted := strconv.Quote(value)
+				pipeline := [][]string{
+					{"+OK", "SELECT", strconv.Itoa(db)}, {"+OK", "MSET", "{k}a", value, "{k}b", value}, {quoted, "GET", "{k}a"},
+					{"+OK", "MULTI"}, {"+QUEUED", "INCR", "n"}, {fmt.Sprintf("[%d]", i+1), "EXEC"},
+					{quoted, "GETDEL", "{k}b"}, {"nil", "GET", "{k}b"},
+				}
+				for _, c := range pipeline {
+					if err := p.send(c[1:]...); err != nil {
+						t.Error(err)
+						return
+					}
+				}
+				for _, c := range pipeline {
+					if got, err := showReply(p.r); err != nil || got != c[0] {
+						t.Errorf("database %d, %v: got %s, %v, want %s", db, c[1:], got, err, c[0])
+						return
+					}
+				}
+			}
+		})
+	}
+	wg.Wait()
 }
 
 // An entry is gone when its lease has ended, and not before.

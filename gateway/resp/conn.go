@@ -16,6 +16,8 @@ const (
 	// connWritePiece is what must be accepted within one WriteTimeout: a
 	// client slower than this many bytes in that time is cut.
 	connWritePiece = 64 << 10
+	// connWriteSlack is the part of WriteTimeout that may be over when a write begins.
+	connWriteSlack = 128
 	// connLingerTime and connLingerBytes bound the wait for a client to stop
 	// sending after a protocol error. Closing at once would reset the
 	// connection and could lose the reply that says what was wrong.
@@ -35,6 +37,8 @@ type conn struct {
 
 	// authBy is when an unauthenticated session ends.
 	authBy time.Time
+	// writeBy is the write deadline in force.
+	writeBy time.Time
 	// deadline tells why the read deadline now in force was set.
 	deadline deadline
 	// early is what the client has sent during a wait.
@@ -230,14 +234,25 @@ func (c *conn) wake() {
 	_ = c.net.SetReadDeadline(time.Unix(1, 0))
 }
 
-// connWriter writes to the client in pieces, each with its own deadline.
+// allowWrite gives the next write its time. A deadline that leaves nearly all of it stays: moving
+// one costs as much as a command.
+func (c *conn) allowWrite() error {
+	timeout := c.server.config.WriteTimeout
+	if time.Until(c.writeBy) >= timeout-timeout/connWriteSlack {
+		return nil
+	}
+	c.writeBy = time.Now().Add(timeout)
+	return c.net.SetWriteDeadline(c.writeBy)
+}
+
+// connWriter writes to the client in pieces, each within its own time.
 type connWriter struct{ *conn }
 
 func (c connWriter) Write(b []byte) (int, error) {
 	done := 0
 	for done < len(b) {
 		piece := b[done:min(len(b), done+connWritePiece)]
-		if err := c.net.SetWriteDeadline(time.Now().Add(c.server.config.WriteTimeout)); err != nil {
+		if err := c.allowWrite(); err != nil {
 			return done, err
 		}
 		n, err := c.net.Write(piece)

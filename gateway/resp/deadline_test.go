@@ -158,6 +158,21 @@ func TestSlowReaderIsCut(t *testing.T) {
 	})
 }
 
+// Each reply has its own time, within a hundredth, however long ago the one before it was.
+func TestEachReplyHasItsTime(t *testing.T) {
+	simulate(t, Config{}, func(t *testing.T, _ *Server, listener *pipeListener) {
+		c := listener.dial()
+		for _, pause := range []time.Duration{0, 50 * time.Millisecond, 200 * time.Millisecond, 5 * time.Second, time.Hour} {
+			send(t, c, "PING\r\n")
+			expect(t, c, "+PONG\r\n")
+			time.Sleep(pause)
+			send(t, c, "PING\r\n")
+			time.Sleep(9900 * time.Millisecond)
+			expect(t, c, "+PONG\r\n")
+		}
+	})
+}
+
 // A client that reads slowly but steadily gets all of a large reply.
 func TestSteadyReaderIsServed(t *testing.T) {
 	simulate(t, Config{}, func(t *testing.T, server *Server, listener *pipeListener) {

@@ -46,8 +46,8 @@ type Config struct {
 	// StallTimeout is how long a command that has begun may go without a
 	// further byte. Default 30 s.
 	StallTimeout time.Duration
-	// WriteTimeout is how long a client may take to accept 64 KiB of replies.
-	// Default 10 s.
+	// WriteTimeout is how long a client may take to accept 64 KiB of replies,
+	// to within a hundredth. Default 10 s.
 	WriteTimeout time.Duration
 	// IdleTimeout is how long a connection may send nothing, give or take the
 	// 5 s after which it gives its buffers back. Default: for ever, as Redis.
