@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -61,6 +63,42 @@ func TestRepliesAreMatchedById(t *testing.T) {
 			if err := <-errs; err != nil {
 				t.Error(err)
 			}
+		}
+	})
+}
+
+// Crowd after crowd, no request waits for another one, and soon after the last the server has no more
+// goroutines than before.
+func TestCrowdsLeaveNoGoroutines(t *testing.T) {
+	const crowd = 200
+	synctest.Test(t, func(t *testing.T) {
+		c := served(t, wire.NewNetwork(), wire.ServerConfig{
+			Handle: func(_ context.Context, _ uint8, body []byte) ([]byte, error) {
+				time.Sleep(300 * time.Millisecond)
+				return body, nil
+			},
+		})
+		synctest.Wait()
+		before := runtime.NumGoroutine()
+		for range 9 {
+			began := time.Now()
+			var wg sync.WaitGroup
+			for i := range crowd {
+				wg.Go(func() {
+					if reply, err := c.Call(t.Context(), 7, []byte{byte(i)}); err != nil || !bytes.Equal(reply, []byte{byte(i)}) {
+						t.Errorf("request %d got %v, %v", i, reply, err)
+					}
+				})
+			}
+			wg.Wait()
+			if took := time.Since(began); took >= 600*time.Millisecond {
+				t.Errorf("a crowd took %v", took)
+			}
+		}
+		time.Sleep(time.Second)
+		synctest.Wait()
+		if more := runtime.NumGoroutine() - before; more > crowd/10 {
+			t.Errorf("%d more goroutines", more)
 		}
 	})
 }

@@ -6,8 +6,6 @@ import (
 	"net"
 	"sync"
 	"time"
-
-	"github.com/spacegrid/spacegrid/internal/stack"
 )
 
 // Handler answers one request. body and the reply belong to the handler until
@@ -56,14 +54,14 @@ func (s *Server) Serve(nc net.Conn) {
 	ses.receive(ctx, nc)
 	cancel()
 	ses.w.Close()
-	ses.wg.Wait()
+	ses.runners.wait()
 }
 
 // session is one connection being served.
 type session struct {
-	cfg *ServerConfig
-	w   *Writer
-	wg  sync.WaitGroup
+	cfg     *ServerConfig
+	w       *Writer
+	runners runners
 
 	mu struct {
 		sync.Mutex
@@ -139,8 +137,7 @@ func (s *session) run(ctx context.Context, f Frame, stream bool) error {
 			r.credit <- struct{}{}
 		}
 	}
-	s.wg.Go(func() {
-		stack.Reserve()
+	s.runners.start(func() {
 		defer cancel()
 		if stream {
 			s.serveStream(ctx, f, r)
