@@ -255,6 +255,7 @@ func (h *held) read(ctx context.Context, l *leadership, get *Get, found *Found) 
 	case p.Archives():
 		h.recency.hit(get)
 	}
+	// An entry without a lease needs no look at the clock.
 	for found.Code == space.OK && found.Entry.Deadline != space.Never && past(&found.Entry, l.now(get.Partition)) {
 		if err := h.tick(ctx, l, get.Partition); err != nil {
 			return err

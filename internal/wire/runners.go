@@ -16,7 +16,7 @@ const (
 )
 
 // runners are the goroutines that serve the requests of one connection. Each request has one to
-// itself. In a crowd they are used again: making one and growing its stack costs a fifth of a small
+// itself. In a crowd they are used again: making one and growing its stack is dear beside a small
 // request. The zero value is ready.
 type runners struct {
 	wg sync.WaitGroup
