@@ -93,6 +93,7 @@ func (n *Node) openHeld(g *Group) (*held, error) {
 	h.group, err = replica.OpenGroup(replica.GroupConfig{
 		ID: uint32(id), Self: h.self, Storage: storage, Transport: n.transport,
 		StateMachine: h.host, Timing: n.cfg.Timing, Observer: h, Opening: h.opening, Logger: h.log,
+		Packs:            func() bool { return n.control.State().Level >= space.LevelPacked },
 		OnRolledBack:     func() { wake.Signal(h.wake) },
 		OnStateLost:      h.castOut,
 		OnCommit:         n.monitor.Commits.Observe,

@@ -391,7 +391,7 @@ func appendLater[L any](t *testing.T, log interface {
 		t.Fatal(err)
 	}
 	rest := []byte("what it says")
-	data := binary.BigEndian.AppendUint32([]byte{2}, crc32.Checksum(rest, crc32.MakeTable(crc32.Castagnoli)))
+	data := binary.BigEndian.AppendUint32([]byte{3}, crc32.Checksum(rest, crc32.MakeTable(crc32.Castagnoli)))
 	fields := reflect.ValueOf(&entry).Elem()
 	fields.FieldByName("Index").SetUint(last + 1)
 	fields.FieldByName("Type").SetZero() // a command

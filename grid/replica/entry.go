@@ -14,8 +14,12 @@ import (
 // with counts and lengths as varints. A later format keeps the first two fields. The checksum is made by the proposer and
 // verified by every replica before it applies the entry, so it covers the way
 // through memory, network and disk as a whole.
+//
+// In a packed entry, what follows the checksum is that of the first format, compressed as one
+// block of package s2: see packer.
 const (
 	commandsFormat = 1
+	packedFormat   = 2
 	entryHeader    = 1 + crc32.Size
 )
 
@@ -64,8 +68,8 @@ func sealEntry(b []byte) []byte {
 	return b
 }
 
-// decodeEntry appends an entry's commands to dst. They alias b. On an error dst
-// is as before; what is allocated is bounded by len(b).
+// decodeEntry appends an entry's commands to dst. They alias b, unless that is
+// packed. On an error dst is as before; what is allocated is bounded by len(b) or maxPackedBytes.
 func decodeEntry(dst [][]byte, b []byte) ([][]byte, error) {
 	if len(b) < entryHeader {
 		return dst, fmt.Errorf("%w: cut short", errEntry)
@@ -73,14 +77,20 @@ func decodeEntry(dst [][]byte, b []byte) ([][]byte, error) {
 	if got, want := crc32.Checksum(b[entryHeader:], castagnoli), binary.BigEndian.Uint32(b[1:]); got != want {
 		return dst, fmt.Errorf("%w: checksum %08x, want %08x", errEntry, got, want)
 	}
+	body := b[entryHeader:]
 	switch format := b[0]; {
-	case format > commandsFormat:
-		return dst, fmt.Errorf("%w (%d, this program knows %d)", errNewerEntry, format, commandsFormat)
+	case format > packedFormat:
+		return dst, fmt.Errorf("%w (%d, this program knows %d)", errNewerEntry, format, packedFormat)
+	case format == packedFormat:
+		var err error
+		if body, err = unpack(body); err != nil {
+			return dst, fmt.Errorf("%w: %w", errEntry, err)
+		}
 	case format != commandsFormat:
 		return dst, fmt.Errorf("%w: format %d", errEntry, format)
 	}
 	commands := dst
-	count, b, ok := takeUvarint(b[entryHeader:])
+	count, b, ok := takeUvarint(body)
 	for ; ok && count > 0; count-- {
 		var n uint64
 		if n, b, ok = takeUvarint(b); !ok || n > uint64(len(b)) {

@@ -76,7 +76,7 @@ func TestDamagedEntriesStopTheMember(t *testing.T) {
 // told, and nothing is applied.
 func TestALaterProgramsEntryIsNotApplied(t *testing.T) {
 	entry := entryOf([]byte("a"))
-	entry[0]++
+	entry[0] = packedFormat + 1
 	var told error
 	// There is no state machine: to apply anything would panic.
 	m := newMachine(&GroupConfig{SnapshotLogBytes: 1 << 20, OnUnread: func(err error) { told = err }}, nil, nil)
@@ -86,12 +86,13 @@ func TestALaterProgramsEntryIsNotApplied(t *testing.T) {
 	}
 }
 
-// Decoding reads no further than the entry, allocates no more than it holds, and
-// accepts only what encodes to as many commands.
+// Decoding reads no further than the entry, allocates no more than it holds or a packed one
+// may, and accepts only what encodes to as many commands.
 func FuzzDecodeEntry(f *testing.F) {
 	f.Add(entryOf([]byte("a"), []byte("bc")))
 	f.Add(entryOf())
 	f.Add([]byte{commandsFormat})
+	f.Add(new(packer).pack(entryOf(make([]byte, minPackedBytes))))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		// Give the fuzzer a way past the checksum.
 		if len(b) >= entryHeader {

@@ -75,6 +75,9 @@ type GroupConfig struct {
 	// is called between two entries, and may be called again in the same term. nil if there
 	// are none.
 	Opening func(term uint64) [][]byte
+	// Packs says whether log entries may be compressed: the programs of all replicas, and of
+	// all that may come, have to know that. It must not block; nil means no.
+	Packs func() bool
 	// OnRolledBack is called when a replica is found to be RolledBack. It must not
 	// block; nil if nobody needs to know.
 	OnRolledBack func()

@@ -124,11 +124,12 @@ func (m *machine) give() {
 
 // applyLog applies one entry. The caller has the turn.
 func (m *machine) applyLog(l *raft.Log) (response any) {
+	size := len(l.Data)
 	if l.Type == raft.LogCommand {
-		response = m.applyEntry(l)
+		response, size = m.applyEntry(l), plainLen(l.Data) // what a start would have to apply again
 	}
 	m.applied.Store(l.Index)
-	m.count(int64(len(l.Data)) + entryOverhead)
+	m.count(int64(size) + entryOverhead)
 	return response
 }
 

@@ -175,13 +175,14 @@ func (g *Group) Propose(ctx context.Context, command []byte) ([]byte, error) {
 // smaller ones.
 func (g *Group) propose() {
 	var batch []waiting
+	var p packer
 	for {
 		batch = g.queue.take(batch)
 		if batch == nil {
 			break
 		}
 		began := time.Now()
-		replies, err := g.proposeEntry(batch)
+		replies, err := g.proposeEntry(batch, &p)
 		if err == nil && g.cfg.OnCommit != nil {
 			g.cfg.OnCommit(time.Since(began))
 		}
@@ -200,7 +201,7 @@ func (g *Group) propose() {
 }
 
 // proposeEntry has one entry agreed on and returns its replies.
-func (g *Group) proposeEntry(batch []waiting) ([][]byte, error) {
+func (g *Group) proposeEntry(batch []waiting, p *packer) ([][]byte, error) {
 	in := g.current.Load()
 	if !in.begin() {
 		return nil, &NotLeaderError{}
@@ -215,7 +216,11 @@ func (g *Group) proposeEntry(batch []waiting) ([][]byte, error) {
 	if r := g.cfg.Storage.ring; r != nil && r.Bytes() > r.Limit()*7/8 {
 		return nil, ErrOverloaded // Before raft meets the end of its log, and steps down.
 	}
-	future := in.raft.Apply(encodeEntry(batch), g.cfg.Timing.Election)
+	entry := encodeEntry(batch)
+	if g.cfg.Packs != nil && g.cfg.Packs() {
+		entry = p.pack(entry)
+	}
+	future := in.raft.Apply(entry, g.cfg.Timing.Election)
 	if err := in.outcome(g.agreed(in, future)); err != nil {
 		return nil, err
 	}

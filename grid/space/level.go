@@ -31,6 +31,9 @@ const (
 	// only under the name of its own space. Waiters have owners, and OpDismiss ends their waits.
 	LevelManaged Level = 4
 
+	// LevelPacked lets the leader of a group compress the entries of its log.
+	LevelPacked Level = 5
+
 	// NewestLevel is the highest one that this program knows.
-	NewestLevel = LevelManaged
+	NewestLevel = LevelPacked
 )

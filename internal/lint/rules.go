@@ -146,6 +146,8 @@ var owners = []owner{
 		"metrics are published through one registry; only the libraries that need this one get a sink"},
 	{"github.com/cockroachdb/pebble", []string{"internal/folder", "internal/spill", "internal/store/...", "grid/replica/...", "writer/...", "reader/...", "internal/sim/...", "bench/..."}, true,
 		"folders belong to internal/folder, keys and formats on disk to internal/store, the group logs to grid/replica"},
+	{"github.com/klauspost/compress", []string{"grid/replica"}, false,
+		"entries of a group's log are packed where they are made"},
 	{"github.com/jackc/pgx", []string{"writer/postgres/...", "bench/..."}, true,
 		"PostgreSQL is written and read by writer/postgres"},
 	{"go.yaml.in/yaml", []string{"datapump/filter", "internal/sinkkinds", "cmd/..."}, true,

@@ -1,0 +1,63 @@
+package replica
+
+import (
+	"errors"
+
+	"github.com/klauspost/compress/s2"
+)
+
+const (
+	// Entries from minPackedBytes to maxPackedBytes may be packed. Shorter ones cost by their number
+	// and not by their length. The longest are single commands.
+	minPackedBytes = 8 << 10
+	maxPackedBytes = 2 * maxEntryBytes
+	// packAgain is how many entries stay as they are after one that was not worth packing.
+	packAgain = 32
+)
+
+var errPackedLength = errors.New("it is packed, and longer than such a one may be")
+
+// packer compresses the entries of a leader where that halves them. Commands that wait together are
+// much alike, above all those for one entry of a space; and each byte of a log is sent to every
+// follower, and written twice by every replica with a disk. The zero value is ready.
+type packer struct {
+	pause int // entries
+	buf   []byte
+}
+
+// pack returns an entry of the first format, or the same one packed, in memory of its own.
+func (p *packer) pack(entry []byte) []byte {
+	if len(entry) < minPackedBytes || len(entry) > maxPackedBytes {
+		return entry
+	}
+	if p.pause > 0 {
+		p.pause--
+		return entry
+	}
+	p.buf = s2.Encode(p.buf[:cap(p.buf)], entry[entryHeader:])
+	if len(p.buf) > len(entry)/2 {
+		p.pause = packAgain
+		return entry
+	}
+	packed := append(make([]byte, entryHeader, entryHeader+len(p.buf)), p.buf...)
+	packed[0] = packedFormat
+	return sealEntry(packed)
+}
+
+// unpack returns what follows the header of a packed entry as it was before.
+func unpack(body []byte) ([]byte, error) {
+	if n, err := s2.DecodedLen(body); err == nil && n > maxPackedBytes {
+		return nil, errPackedLength
+	}
+	return s2.Decode(nil, body)
+}
+
+// plainLen returns the length of an entry before it was packed, if it was.
+func plainLen(entry []byte) int {
+	if len(entry) > entryHeader && entry[0] == packedFormat {
+		if n, err := s2.DecodedLen(entry[entryHeader:]); err == nil {
+			return entryHeader + n
+		}
+	}
+	return len(entry)
+}

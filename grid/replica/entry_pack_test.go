@@ -1,0 +1,87 @@
+package replica
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/hashicorp/raft"
+)
+
+// alike returns commands that differ in a number, of about so many bytes in all.
+func alike(size int) (commands [][]byte) {
+	for i := range size / 200 {
+		commands = append(commands, fmt.Appendf(nil, "%0200d", i))
+	}
+	return commands
+}
+
+// Commands that are alike are packed within the bounds of length, and come out as they went in.
+func TestPackedEntriesHaveTheirCommands(t *testing.T) {
+	var p packer
+	var entries [][]byte
+	sizes := []int{minPackedBytes / 2, maxEntryBytes, 2 * minPackedBytes, maxPackedBytes + 1000}
+	for _, size := range sizes {
+		entries = append(entries, p.pack(entryOf(alike(size)...)))
+	}
+	for i, size := range sizes {
+		commands, err := decodeEntry(nil, entries[i])
+		if err != nil || !slices.EqualFunc(commands, alike(size), bytes.Equal) {
+			t.Errorf("%d bytes: %d commands, %v", size, len(commands), err)
+		}
+		if packed, want := len(entries[i]) < size/4, size >= minPackedBytes && size <= maxPackedBytes; packed != want {
+			t.Errorf("%d bytes have become %d", size, len(entries[i]))
+		}
+	}
+}
+
+// What logs on disk hold stays readable, whichever way the library comes to compress.
+func TestPackedEntryEncodingIsFixed(t *testing.T) {
+	// 14 bytes: the count, the length and "ab" as they are, and 10 copied from 2 before.
+	entry := sealEntry([]byte{2, 0, 0, 0, 0, 14, 3 << 2, 1, 12, 'a', 'b', (10-4)<<2 | 1, 2})
+	if got, err := decodeEntry(nil, entry); err != nil || len(got) != 1 || string(got[0]) != "abababababab" {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
+// Noise stays as it is, and packing is tried again after a while.
+func TestNoiseIsNotPacked(t *testing.T) {
+	noise := make([]byte, 2*minPackedBytes)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise) // it never fails
+	var p packer
+	if entry := entryOf(noise); !bytes.Equal(p.pack(entry), entry) {
+		t.Error("noise was packed")
+	}
+	entry := entryOf(alike(2 * minPackedBytes)...)
+	for i := range packAgain + 1 {
+		if packed := p.pack(entry)[0] == packedFormat; packed != (i == packAgain) {
+			t.Fatalf("entry %d after the noise is packed: %t", i, packed)
+		}
+	}
+}
+
+// Nothing is allocated from the length that a packed entry declares beyond its bound.
+func TestPackedEntriesAreBounded(t *testing.T) {
+	entry := sealEntry(binary.AppendUvarint([]byte{packedFormat, 0, 0, 0, 0}, maxPackedBytes+1))
+	if _, err := decodeEntry(nil, entry); !errors.Is(err, errPackedLength) {
+		t.Error(err)
+	}
+}
+
+// mute is a state machine that does nothing with its commands.
+type mute struct{ StateMachine }
+
+func (mute) Apply(_ uint64, commands [][]byte) [][]byte { return make([][]byte, len(commands)) }
+
+// A snapshot is due by what a start would have to apply, however little room that takes in the log.
+func TestPackedEntriesCountInFull(t *testing.T) {
+	m := newMachine(&GroupConfig{StateMachine: mute{}, SnapshotLogBytes: maxEntryBytes / 2}, nil, nil)
+	m.ApplyBatch([]*raft.Log{{Index: 1, Type: raft.LogCommand, Data: new(packer).pack(entryOf(alike(maxEntryBytes)...))}})
+	if len(m.due) == 0 {
+		t.Error("no snapshot is due")
+	}
+}
