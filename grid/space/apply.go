@@ -50,11 +50,7 @@ func (p *Partition) Apply(now Time, c *Command) []byte {
 		p.sessions.dropAcked(c)
 	}
 	p.busy.Add(1)
-	p.lapse()
-	p.expire(maxExpirePerCommand)
-	p.forgetOutcomes()
-	p.build(buildStep)
-	p.serve()
+	p.catchUp()
 	kept := p.run(c)
 	p.serve()
 	p.log.publish()
@@ -81,6 +77,27 @@ func (p *Partition) begin(now Time) {
 	p.waits.begin()
 	p.mark, p.unread = 0, nil
 	p.clock = max(p.clock, now)
+}
+
+// catchUp does what has become due by the clock, and a step of what is done bit by bit.
+func (p *Partition) catchUp() {
+	if p.calm() {
+		return
+	}
+	p.lapse()
+	p.expire(maxExpirePerCommand)
+	p.forgetOutcomes()
+	p.build(buildStep)
+	p.serve()
+}
+
+// calm reports whether there is nothing at all that catchUp looks at.
+func (p *Partition) calm() bool {
+	n := p.waits.ends.Len() + p.waits.offers.waiting.Len() + p.claims.deadlines.Len() + p.txns.ends.Len() + len(p.unbuilt)
+	for _, sp := range p.spaces.Load().all {
+		n += sp.leases.Len()
+	}
+	return n == 0
 }
 
 // run carries out a command that is not a repeat and returns its reply, kept if
@@ -134,6 +151,13 @@ func (p *Partition) reply(code Code) Reply {
 }
 
 func (p *Partition) applyOps(c *Command) Reply {
+	if n := len(c.Ops); n > 0 && c.Ops[0].plain() {
+		if results := slices.Grow(p.prep.results, n)[:n]; p.writePlainly(c, results) {
+			r := p.reply(OK)
+			p.prep.results, r.Results = results, results
+			return r
+		}
+	}
 	if isTxn(c) {
 		return p.applyTxn(c)
 	}

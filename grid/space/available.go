@@ -46,11 +46,8 @@ func (p *Partition) available(sp *entries, order uint64) {
 // could be handed out fits a waiter. That is why no command overtakes an older
 // one that waits.
 func (p *Partition) serve() {
-	for {
-		o, ok := p.waits.offers.take()
-		if !ok {
-			return
-		}
+	for p.waits.offers.waiting.Len() > 0 {
+		o, _ := p.waits.offers.take()
 		for p.serveOne(o) {
 			// The waiter's command came to nothing, so the entry is there for the
 			// next one.

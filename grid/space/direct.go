@@ -24,12 +24,9 @@ func (p *Partition) Direct(now Time, ops []Op, results []Result) bool {
 	}
 	p.begin(now)
 	p.busy.Add(1)
-	p.lapse()
-	p.expire(maxExpirePerCommand)
-	p.forgetOutcomes()
-	p.build(buildStep)
-	p.serve()
-	done := p.directly(&Command{Independent: true, Ops: ops}, results)
+	p.catchUp()
+	c := &Command{Independent: true, Ops: ops}
+	done := p.writePlainly(c, results) || p.directly(c, results)
 	p.serve()
 	p.log.publish()
 	p.busy.Add(1)

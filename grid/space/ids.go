@@ -1,6 +1,7 @@
 package space
 
 import (
+	"bytes"
 	"encoding/hex"
 	"fmt"
 	"math"
@@ -102,44 +103,41 @@ func SlotRange(p PartitionID, count int) (first, last uint16) {
 }
 
 func hashTag(key []byte) []byte {
-	for i, c := range key {
-		if c != '{' {
-			continue
+	if open := bytes.IndexByte(key, '{'); open >= 0 {
+		if n := bytes.IndexByte(key[open+1:], '}'); n > 0 {
+			return key[open+1:][:n]
 		}
-		for j := i + 1; j < len(key); j++ {
-			if key[j] == '}' {
-				if j == i+1 {
-					return key
-				}
-				return key[i+1 : j]
-			}
-		}
-		return key
 	}
 	return key
 }
 
-// crc16Table holds CRC16 with polynomial 0x1021, initial value 0, no reflection
-// (the variant known as XMODEM).
-var crc16Table = func() (t [256]uint16) {
-	for i := range t {
+// crc16Tables hold CRC16 with polynomial 0x1021, initial value 0, no reflection (the variant
+// known as XMODEM): table n that of a byte with n zero bytes behind it. So the look-ups for four
+// bytes do not wait for each other.
+var crc16Tables = func() (t [4][256]uint16) {
+	for i := range 256 {
 		c := uint16(i) << 8
-		for range 8 {
-			if c&0x8000 != 0 {
-				c = c<<1 ^ 0x1021
-			} else {
-				c <<= 1
+		for n := range t {
+			for range 8 {
+				if c&0x8000 != 0 {
+					c = c<<1 ^ 0x1021
+				} else {
+					c <<= 1
+				}
 			}
+			t[n][i] = c
 		}
-		t[i] = c
 	}
 	return t
 }()
 
 func crc16(b []byte) uint16 {
-	var c uint16
+	t, c := &crc16Tables, uint16(0)
+	for ; len(b) >= 4; b = b[4:] {
+		c = t[3][byte(c>>8)^b[0]] ^ t[2][byte(c)^b[1]] ^ t[1][b[2]] ^ t[0][b[3]]
+	}
 	for _, x := range b {
-		c = c<<8 ^ crc16Table[byte(c>>8)^x]
+		c = c<<8 ^ t[0][byte(c>>8)^x]
 	}
 	return c
 }

@@ -135,7 +135,7 @@ func (p *Partition) reach(sp *entries, key []byte) (*effect, int, Code) {
 		return &pr.effects[i], i, OK
 	}
 	e := effect{space: sp, entry: Entry{Key: key}}
-	if r, ok := sp.table.Get(key); ok {
+	if r, ok := sp.table.Find(key); ok {
 		if p.gone(sp, r) {
 			p.expireEntry(sp, r)
 		} else {

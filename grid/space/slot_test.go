@@ -53,3 +53,22 @@ func TestPartitionsShareTheSlots(t *testing.T) {
 		}
 	}
 }
+
+// A key of any length has the slot that the checksum gives when it is worked out bit by bit.
+func TestSlotsOfAllLengths(t *testing.T) {
+	var key []byte
+	var sum uint16
+	for i := range 600 {
+		if got := space.Slot(key); got != sum%space.Slots {
+			t.Fatalf("slot of % x is %d, want %d", key, got, sum%space.Slots)
+		}
+		b := byte(i*i + i/3)
+		if b == '{' {
+			continue
+		}
+		key, sum = append(key, b), sum^uint16(b)<<8
+		for range 8 {
+			sum = sum<<1 ^ sum>>15*0x1021
+		}
+	}
+}

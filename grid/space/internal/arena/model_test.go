@@ -101,6 +101,10 @@ func (m *model) delete(key string) error {
 func (m *model) get(key string) error {
 	want, present := m.byKey[key]
 	rec, ok := m.t.Get([]byte(key))
+	// Whatever is written next, what this has found must not mislead it.
+	if found, there := m.t.Find([]byte(key)); there != ok || ok && found.Version() != rec.Version() {
+		return fmt.Errorf("find %q: not what get has", key)
+	}
 	if ok != present {
 		return fmt.Errorf("get %q: %v, want %v", key, ok, present)
 	}

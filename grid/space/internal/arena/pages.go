@@ -37,6 +37,12 @@ type pageLeaf struct {
 
 // floor returns the last position whose first is not above o, -1 for none.
 func floor(firsts []uint64, o uint64) int {
+	// Where few entries have been removed, one block follows the other.
+	if n := uint64(len(firsts)); n > 0 && o >= firsts[0] {
+		if i := min((o-firsts[0])/blockLen, n-1); firsts[i] <= o && (i == n-1 || o < firsts[i+1]) {
+			return int(i)
+		}
+	}
 	i, found := slices.BinarySearch(firsts, o)
 	if found {
 		return i

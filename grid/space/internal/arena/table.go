@@ -1,6 +1,7 @@
 package arena
 
 import (
+	"bytes"
 	"fmt"
 	"hash/maphash"
 	"iter"
@@ -9,7 +10,7 @@ import (
 
 // Table holds the entries of one space in one partition.
 //
-// One goroutine writes: only it may call Put, Delete, Reserve and Image. Any
+// One goroutine writes: only it may call Find, Put, Delete, Reserve and Image. Any
 // goroutine may call Get, ByOrder, Ascend, Len and Bytes at any time, also while
 // the writer works; none of them waits. An empty table takes a few hundred bytes.
 //
@@ -18,9 +19,10 @@ import (
 // promised about two reads together: a caller who needs several entries of one
 // moment takes an Image, or reads between writes.
 type Table struct {
-	slabs      slabs
 	index      index
 	pages      pages
+	slabs      slabs
+	found      place // by Find, until the next write
 	compaction compaction
 	entries    atomic.Int64
 	sizes      sizes
@@ -41,6 +43,21 @@ func New(seed maphash.Seed) *Table {
 
 // Get returns the entry of a key.
 func (t *Table) Get(key []byte) (Record, bool) { return t.index.lookup(key) }
+
+// Find is Get for the writer. If its next write is of that key, it need not search again.
+func (t *Table) Find(key []byte) (Record, bool) {
+	t.found = t.index.find(key)
+	return t.found.rec, t.found.ref != 0
+}
+
+// place returns where a key is, or belongs, for a write.
+func (t *Table) place(key []byte) place {
+	p := t.found
+	if t.found.ref, t.found.rec = 0, (Record{}); p.ref != 0 && bytes.Equal(p.rec.Key(), key) {
+		return p
+	}
+	return t.index.find(key)
+}
 
 // ByOrder returns the entry with the given order.
 func (t *Table) ByOrder(order uint64) (Record, bool) {
@@ -111,7 +128,7 @@ func (t *Table) Put(key []byte, m Meta, value []byte) (old Record, replaced bool
 	if len(key) > MaxKeyLen || len(value) > MaxValueLen {
 		panic(fmt.Sprintf("arena: key of %d and value of %d bytes", len(key), len(value)))
 	}
-	p := t.index.find(key)
+	p := t.place(key)
 	if p.ref != 0 {
 		m.Order = p.rec.Order()
 	}
@@ -133,7 +150,7 @@ func (t *Table) Put(key []byte, m Meta, value []byte) (old Record, replaced bool
 
 // Delete removes the entry of a key and returns it, if it was there.
 func (t *Table) Delete(key []byte) (old Record, removed bool) {
-	p := t.index.find(key)
+	p := t.place(key)
 	if p.ref == 0 {
 		return Record{}, false
 	}
