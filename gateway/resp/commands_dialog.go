@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"strconv"
@@ -34,10 +35,6 @@ type dialog struct {
 	batch   operations
 	draft   *draft
 	pending []pending
-	// reads holds the slots of keys that the batch looks up beside its commands,
-	// and of hashes that it may leave empty: a later command that writes one of
-	// them has to wait for the batch.
-	reads slotSet
 	// emptied are hashes that lost their last field, to be removed.
 	emptied []emptied
 	// spaces caches the space of each database, as of a version of the cluster.
@@ -63,6 +60,37 @@ type dialog struct {
 type desk struct {
 	batch   *grid.Batch // empty between pipelines
 	pending []pending
+	// reads holds the slots of keys that the batch looks up beside its commands,
+	// and of hashes that it may leave empty: a later command that writes one of
+	// them has to wait for the batch.
+	reads slotSet
+	last  resolved
+}
+
+// resolved is what a name and a number of arguments stand for. The next command mostly has the same.
+type resolved struct {
+	name   []byte
+	args   int // 0: it stands for nothing
+	spec   *Spec
+	action action
+	known  bool // there is an action
+}
+
+// resolve returns what a command stands for, until the next call; or nil and the refusal.
+func (d *dialog) resolve(c Command) (r *resolved, refusal string) {
+	r = &d.desk.last
+	if r.args == len(c.Args) && bytes.Equal(r.name, c.Name()) {
+		return r, ""
+	}
+	r.args = 0
+	if r.spec, refusal = d.commands.table.Resolve(c); r.spec == nil {
+		return nil, refusal
+	}
+	r.action, r.known = d.commands.actions[r.spec]
+	if len(r.spec.Name) == len(c.Name()) { // it is no subcommand
+		r.name, r.args = append(r.name[:0], c.Name()...), len(c.Args)
+	}
+	return r, ""
 }
 
 // operations is what operations are gathered in: a [grid.Batch], whose methods these
@@ -113,31 +141,32 @@ func (d *dialog) giveBack() {
 		x.batch.Reset()
 	}
 	x.pending = d.pending
+	x.reads.clear()
 	d.desk, d.batch, d.pending = nil, nil, nil
 	d.commands.desks.Put(x)
 }
 
 // take carries one command out, or gathers it.
 func (d *dialog) take(c Command) {
-	spec, refusal := d.commands.table.Resolve(c)
-	if spec == nil {
+	r, refusal := d.resolve(c)
+	if r == nil {
 		if d.session.Queue != nil {
 			d.session.Queue.Failed = true
 		}
 		d.refuse(refusal)
 		return
 	}
+	spec, a := r.spec, &r.action
 	if !d.session.Authenticated() && spec.Flags&NoAuth == 0 {
 		d.refuse("NOAUTH Authentication required.")
 		return
 	}
-	a, ok := d.commands.actions[spec]
-	if !ok {
+	if !r.known {
 		d.refuse("ERR '" + spec.Name + "' is not supported")
 		return
 	}
 	d.counts.current.op = a.op
-	if d.login.who != nil && !d.permits(spec, &a, c) {
+	if d.login.who != nil && !d.permits(spec, a, c) {
 		return
 	}
 	stepwise := a.takesSteps(c)
@@ -153,7 +182,7 @@ func (d *dialog) take(c Command) {
 		d.flush()
 		a.local(d, c)
 	default:
-		if spec.Flags&Write != 0 && d.reads.any() && d.readsOneOf(spec, c) || d.batch != nil && d.batch.Len() >= dialogBatch {
+		if spec.Flags&Write != 0 && d.desk.reads.any() && d.readsOneOf(spec, c) || d.batch != nil && d.batch.Len() >= dialogBatch {
 			d.flush()
 		}
 		a.stage(d, c)
@@ -164,7 +193,7 @@ func (d *dialog) take(c Command) {
 func (d *dialog) readsOneOf(spec *Spec, c Command) bool {
 	d.keys = spec.AppendKeys(d.keys[:0], c)
 	for _, key := range d.keys {
-		if d.reads.has(space.Slot(key)) {
+		if d.desk.reads.has(space.Slot(key)) {
 			return true
 		}
 	}
@@ -199,7 +228,7 @@ func (d *dialog) answer() {
 	if d.batch != nil {
 		d.batch.Reset()
 	}
-	d.reads.clear()
+	d.desk.reads.clear()
 }
 
 // tidy removes hashes that have lost their last field, unless somebody has set
@@ -318,7 +347,7 @@ func (d *dialog) get(key []byte) int {
 	if d.exec != nil {
 		return d.exec.do(d, space.Op{Code: space.OpRead, Space: id, Key: key})
 	}
-	d.reads.add(space.Slot(key))
+	d.desk.reads.add(key)
 	return d.current().Get(id, key)
 }
 
@@ -465,7 +494,7 @@ func (d *dialog) lookup(key []byte) (e space.Entry, ok bool, err error) {
 	d.run(b)
 	e, ok, err = d.entry(at)
 	b.Reset()
-	d.reads.clear()
+	d.desk.reads.clear()
 	return e, ok, err
 }
 
@@ -477,33 +506,4 @@ func (d *dialog) one(op space.Op) (space.Result, error) {
 	r, err := b.Result(at)
 	b.Reset()
 	return r, err
-}
-
-// slotSet is a set of hash slots that is cheap to empty.
-type slotSet struct {
-	bits  []uint64 // nil until the first is added
-	slots []uint16
-}
-
-func (s *slotSet) add(slot uint16) {
-	if s.bits == nil {
-		s.bits = make([]uint64, space.Slots/64)
-	}
-	if s.bits[slot/64]>>(slot%64)&1 == 0 {
-		s.bits[slot/64] |= 1 << (slot % 64)
-		s.slots = append(s.slots, slot)
-	}
-}
-
-func (s *slotSet) any() bool { return len(s.slots) > 0 }
-
-func (s *slotSet) has(slot uint16) bool {
-	return int(slot/64) < len(s.bits) && s.bits[slot/64]>>(slot%64)&1 == 1
-}
-
-func (s *slotSet) clear() {
-	for _, slot := range s.slots {
-		s.bits[slot/64] = 0
-	}
-	s.slots = s.slots[:0]
 }

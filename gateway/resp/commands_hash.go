@@ -334,7 +334,7 @@ func stageHDel(d *dialog, c Command) {
 		return
 	}
 	d.then(c, d.do(changeHash(c.Args[1], space.FlagReturn, mutations)), 1, answerHDel)
-	d.reads.add(space.Slot(c.Args[1]))
+	d.desk.reads.add(c.Args[1])
 }
 
 // answerHDel has the hash removed if no field is left.

@@ -158,7 +158,7 @@ func (d *dialog) takeSnapshot(commands []Command, watches []watched) bool {
 		d.batch, d.held = batch, false
 		clear(d.pending)
 		d.pending = d.pending[:0]
-		d.reads.clear()
+		d.desk.reads.clear()
 	}()
 	for range snapshotTries {
 		clear(d.pending)

@@ -45,6 +45,8 @@ type conn struct {
 	early []byte
 	// held is what this connection has added to the level of buffer bytes.
 	held int64
+
+	manners manners
 }
 
 // deadline is the reason of a read deadline.
@@ -110,7 +112,7 @@ func (c *conn) batch(ctx context.Context) error {
 	c.server.config.Handler.Serve(ctx, s, commands)
 	made, complete := s.Out.Replies()
 	c.server.stats.commands.Add(int64(made))
-	c.server.stats.batches.Add(1)
+	c.manners.giveWay(&c.server.stats.batches)
 	if err := s.Out.Flush(); err != nil {
 		return err
 	}
