@@ -10,6 +10,8 @@ import (
 	"sync"
 	"syscall"
 	"unsafe"
+
+	"golang.org/x/sys/unix"
 )
 
 // callBytes bounds one unannounced call. Until it returns, its goroutine cannot be stopped for
@@ -80,23 +82,24 @@ func (c *conn) carryOut(op string, t *transfer, until func(func(uintptr) bool) e
 	return t.done, err
 }
 
-func (t *transfer) read(fd uintptr) bool { return t.call(syscall.SYS_READ, fd) }
+func (t *transfer) read(fd uintptr) bool { return t.call(unix.SYS_RECVFROM, fd, 0) }
 
 func (t *transfer) write(fd uintptr) bool {
 	for t.done < len(t.buf) && t.errno == 0 {
-		if !t.call(syscall.SYS_WRITE, fd) {
+		if !t.call(unix.SYS_SENDTO, fd, unix.MSG_NOSIGNAL) {
 			return false
 		}
 	}
 	return true
 }
 
-// call goes on with the buffer, and reports whether the socket was ready.
-func (t *transfer) call(trap, fd uintptr) bool {
+// call goes on with the buffer, and reports whether the socket was ready. The calls for sockets
+// spare what read and write do for any file.
+func (t *transfer) call(trap, fd, flags uintptr) bool {
 	rest := t.buf[t.done:]
 	for {
 		//nolint:gosec // the kernel is told how long the buffer is
-		n, _, errno := syscall.RawSyscall(trap, fd, uintptr(unsafe.Pointer(&rest[0])), uintptr(min(len(rest), callBytes)))
+		n, _, errno := syscall.RawSyscall6(trap, fd, uintptr(unsafe.Pointer(&rest[0])), uintptr(min(len(rest), callBytes)), flags, 0, 0)
 		if errno == syscall.EINTR {
 			continue
 		}
