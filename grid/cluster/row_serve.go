@@ -27,6 +27,9 @@ const (
 	maxRow      = 1024
 	maxRowBytes = 1 << 20
 	rowTime     = 5 * time.Millisecond
+	// longRow is from how many calls on the next row is run while this one is on its way, though
+	// nobody waits in line yet. Shorter ones gain more by sharing a round of the log.
+	longRow = 128
 	// rowTimeBehind is rowTime while the row ahead is on its way, and this one has to wait anyway.
 	rowTimeBehind = handlerTime / 4
 	// handlerTime is how long a line waits for one handler. Then it goes on without it.
@@ -109,7 +112,7 @@ func (h *held) serveLine(ln *line) {
 		switch {
 		case !r.follows():
 			steady = false
-		case steady && r.cut && !r.searched && p.Level() >= space.LevelRows:
+		case steady && (r.cut || len(r.mu.served) >= longRow) && !r.searched && p.Level() >= space.LevelRows:
 			ahead, left = r.start(), r.left.behind()
 		case len(r.mu.served) > 0 || r.ahead == nil:
 			steady = r.finish()
@@ -184,14 +187,19 @@ func (r *row) add(s served, ops []space.Op, now space.Time) bool {
 func (r *row) run() bool {
 	var c space.Command
 	at := r.begun
-	for n := 0; !r.full; n++ {
+	for n := 0; !r.full; {
 		if r.cut = n == maxRow || r.bytes >= maxRowBytes || r.late(at); r.cut {
 			break
 		}
 		q := r.h.lines.next(r.ln, at)
 		if q == nil {
-			break
+			if !r.awaitCall(at) {
+				break
+			}
+			at = time.Now()
+			continue
 		}
+		n++
 		now := r.ln.l.at(r.p.ID(), at)
 		s, some := r.serve(q, now, &c)
 		r.searched = r.searched || q.searches.Load()
@@ -211,6 +219,22 @@ func (r *row) run() bool {
 	}
 	r.timer.Stop()
 	return r.seal()
+}
+
+// awaitCall waits while the row ahead is on its way, and reports whether somebody may have come.
+func (r *row) awaitCall(now time.Time) bool {
+	if !r.ahead.pending() {
+		return false
+	}
+	over := time.NewTimer(rowTimeBehind - now.Sub(r.begun))
+	defer over.Stop()
+	select {
+	case <-r.ln.wake:
+		return true
+	case <-r.ahead.done:
+	case <-over.C:
+	}
+	return false
 }
 
 // late reports whether the handlers of the row have had their time.

@@ -66,3 +66,43 @@ func TestRowsFollowEachOther(t *testing.T) {
 		}
 	}
 }
+
+// Who comes while a long row is on its way is run meanwhile, though the line was empty.
+func TestLatecomersAreRunBehindALongRow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const way = 5 * time.Millisecond
+		var x *queueing
+		c := &turnstile{}
+		g := newRig(t, 3, NodeConfig{Partitions: 1, Handlers: c})
+		g.start("a", "b", "c")
+		g.ready()
+		g.eventually("the cluster is whole", g.whole)
+		g.eventually("it is at its level", func() bool { return g.levels(space.NewestLevel) })
+		for _, n := range g.nodes {
+			if n.held(1).serving() != nil {
+				x = queueingAt(t, n, c)
+			}
+		}
+		for i := range 9 {
+			g.net.Delay(name(i/3), name(i%3), way)
+		}
+		var got numbers
+		got.add(1)
+		answered := func(n int, err error) {
+			if got.add(n); err != nil {
+				t.Error(err)
+			}
+		}
+		for range longRow {
+			x.come(t.Context(), "", answered)
+		}
+		time.Sleep(held50 + 3*way) // the first row is back, and theirs has reached the followers
+		before := c.runs.Load()
+		x.come(t.Context(), "", answered)
+		if before != longRow+2 || c.runs.Load() != before+1 || len(got.got) != 1 {
+			t.Errorf("%d runs before the latecomer and %d with it, %d answers", before, c.runs.Load(), len(got.got))
+		}
+		x.wg.Wait()
+		got.once(t)
+	})
+}

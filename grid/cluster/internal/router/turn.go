@@ -99,6 +99,9 @@ func (t *turn) begin() {
 	if t.now = t.ctx; !here {
 		t.now, t.drop = context.WithCancelCause(t.ctx)
 	}
+	if here && t.doubted == nil {
+		return
+	}
 	attempt, member := t.attempt, t.member
 	t.timer = time.AfterFunc(doubtAfter, func() {
 		t.mu.Lock()
