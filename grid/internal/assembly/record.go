@@ -38,6 +38,13 @@ var (
 	_ cluster.Archive = (*record)(nil)
 )
 
+// A batch for the member's own store has room for all that a busy member changes within
+// writer.Linger. Smaller ones would follow each other without a pause, each with its sync.
+const (
+	storeBatchChanges = 32 << 10
+	storeBatchBytes   = 4 << 20
+)
+
 // openRecord opens the store that cfg describes and starts the pump. A damaged store is set aside, and a new one is filled from
 // the member's partitions; until it is, it does not count as a store to start from,
 // unless loss is accepted.
@@ -61,7 +68,7 @@ func openRecord(cfg store.Config, acceptLoss bool, alarms datapump.AlarmLimits) 
 		Name: StoreSinkName, Sink: r.writer, Logger: cfg.Logger,
 		// The member's partitions are the truth: a store that holds another
 		// history belongs to a replica that was replaced or started cold.
-		Takeover: true, Linger: writer.Linger, Alarms: alarms,
+		Takeover: true, Linger: writer.Linger, BatchChanges: storeBatchChanges, BatchBytes: storeBatchBytes, Alarms: alarms,
 		HeldBack: func() bool { return holdsBack(r.node.Load(), StoreSinkName) },
 	})
 	if err != nil {
