@@ -103,9 +103,9 @@ func SlotRange(p PartitionID, count int) (first, last uint16) {
 }
 
 func hashTag(key []byte) []byte {
-	if open := bytes.IndexByte(key, '{'); open >= 0 {
-		if n := bytes.IndexByte(key[open+1:], '}'); n > 0 {
-			return key[open+1:][:n]
+	if _, rest, opens := bytes.Cut(key, []byte("{")); opens {
+		if n := bytes.IndexByte(rest, '}'); n > 0 {
+			return rest[:n]
 		}
 	}
 	return key
