@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync/atomic"
 
@@ -26,7 +27,7 @@ const (
 	// hallSeats is how many seats are sold until the next hall is opened.
 	hallSeats = 4096
 	// hotAtLeast is the share of what a change of the entry does that handlers are to reach, and
-	// hotWanted how many of them are to be served a second, at hotCallers and more, by one member.
+	// hotWanted how many of them are to be served a second, at hotCallers and more.
 	hotAtLeast = 0.5
 	hotWanted  = 40_000
 	hotCallers = 1024
@@ -66,7 +67,8 @@ func (c HotConfig) withDefaults() HotConfig {
 // the price is not higher, and writes the lot and the bid: on a member that keeps everything in
 // memory, and on three that keep it on disk. Beside it in the same grid stands a change of the
 // lot under the same condition, and on Redis the same bid as a script, and with WATCH and MULTI.
-// A seat is what a buyer gets who asks for the first free one of a hall.
+// A seat is what a buyer gets who asks for the first free one of a hall, and transact the bid as a
+// transaction of the caller's own.
 func Hot(ctx context.Context, cfg HotConfig) (report Report, err error) {
 	cfg = cfg.withDefaults()
 	report = newReport("hot", cfg.Load.withDefaults().Seed)
@@ -111,13 +113,13 @@ func Hot(ctx context.Context, cfg HotConfig) (report Report, err error) {
 // row measures everything with so many callers.
 func (c HotConfig) row(ctx context.Context, p plan, report *Report, load Load, sites []*hotSite, redis *Redis) error {
 	w := Workload{Keys: 1}
-	var bids, changes []Cell
+	var bids, changes, seats []Cell
 	for _, s := range sites {
 		for _, kind := range []struct {
 			name string
 			do   func(g *grid.Grid, client int) hotCall
 			to   *[]Cell
-		}{{"bid", s.bid, &bids}, {"change", s.change, &changes}, {"seat", s.seat, new([]Cell)}} {
+		}{{"bid", s.bid, &bids}, {"change", s.change, &changes}, {"seat", s.seat, &seats}, {"transact", s.transact, new([]Cell)}} {
 			cell, err := hotCell(ctx, p, fmt.Sprintf("hot-%s-%d", kind.name, load.Clients), w, load, s.name, s.dial(kind.do))
 			if err != nil {
 				return err
@@ -145,10 +147,12 @@ func (c HotConfig) row(ctx context.Context, p plan, report *Report, load Load, s
 		}
 		peer := changes[i]
 		peer.Target = "a change of the lot"
-		report.Ratios = append(report.Ratios, newRatio(bids[i], peer, least))
+		report.Ratios = append(report.Ratios, newRatio(bids[i], peer, least), newRatio(seats[i], peer, least))
 	}
 	if load.Clients >= hotCallers {
-		report.Ratios = append(report.Ratios, newRatio(bids[0], Cell{Target: "what is wanted", Result: Result{PerSecond: hotWanted}}, 1))
+		for _, c := range slices.Concat(bids, seats) {
+			report.Ratios = append(report.Ratios, newRatio(c, Cell{Target: "what is wanted", Result: Result{PerSecond: hotWanted}}, 1))
+		}
 	}
 	return nil
 }
@@ -202,7 +206,8 @@ type hotSite struct {
 	name    string
 	members *members
 	lots    []*grid.Space[lot] // by member
-	price   atomic.Int64       // the highest that was offered
+	bids    []*grid.Space[bid]
+	price   atomic.Int64 // the highest that was offered
 }
 
 // open makes the spaces and entries, and deploys the handlers on every member.
@@ -212,7 +217,11 @@ func (s *hotSite) open(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		s.lots = append(s.lots, lots)
+		bids, err := grid.OpenSpace[bid](ctx, g, hotBids)
+		if err != nil {
+			return err
+		}
+		s.lots, s.bids = append(s.lots, lots), append(s.bids, bids)
 		if i == 0 {
 			if err := s.fill(ctx, g); err != nil {
 				return err
@@ -231,9 +240,6 @@ func (s *hotSite) open(ctx context.Context) error {
 func (s *hotSite) fill(ctx context.Context, g *grid.Grid) error {
 	halls, err := grid.OpenSpace[hall](ctx, g, hotHalls)
 	if err != nil {
-		return err
-	}
-	if _, err := grid.OpenSpace[bid](ctx, g, hotBids); err != nil {
 		return err
 	}
 	if _, err := grid.OpenSpace[seat](ctx, g, hotSeats); err != nil {
@@ -314,6 +320,24 @@ func (s *hotSite) change(_ *grid.Grid, client int) hotCall {
 		price := s.price.Add(1)
 		_, err := lots.Change(ctx, hotLot, grid.If("price < ?", price), grid.Set("price", price), grid.Set("bidder", client))
 		return err
+	}
+}
+
+func (s *hotSite) transact(g *grid.Grid, client int) hotCall {
+	lots, bids := s.lots[client%len(s.lots)], s.bids[client%len(s.bids)]
+	return func(ctx context.Context) error {
+		price := s.price.Add(1)
+		return g.Transact(ctx, func(tx *grid.Tx) error {
+			l, err := lots.In(tx).Read(hotLot)
+			if err != nil {
+				return err
+			}
+			if price <= l.Price {
+				return errOutbid
+			}
+			l.Price, l.Bidder = price, client
+			return errors.Join(lots.In(tx).Write(l), bids.In(tx).Write(bid{ID: "{" + hotLot + "}" + strconv.Itoa(client), Price: price}))
+		})
 	}
 }
 

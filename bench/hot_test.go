@@ -25,13 +25,13 @@ func TestHot(t *testing.T) {
 		}
 	}
 	want := []string{
-		"hot-bid-1", "hot-change-1", "hot-seat-1", "hot-bid-1", "hot-change-1", "hot-seat-1", "hot-bid-1", "hot-bid-1",
-		"hot-bid-40", "hot-change-40", "hot-seat-40", "hot-bid-40", "hot-change-40", "hot-seat-40", "hot-bid-40", "hot-bid-40",
+		"hot-bid-1", "hot-change-1", "hot-seat-1", "hot-transact-1", "hot-bid-1", "hot-change-1", "hot-seat-1", "hot-transact-1", "hot-bid-1", "hot-bid-1",
+		"hot-bid-40", "hot-change-40", "hot-seat-40", "hot-transact-40", "hot-bid-40", "hot-change-40", "hot-seat-40", "hot-transact-40", "hot-bid-40", "hot-bid-40",
 	}
 	if !slices.Equal(names, want) {
 		t.Errorf("cells %v", names)
 	}
-	if len(report.Ratios) != 8 {
+	if len(report.Ratios) != 12 {
 		t.Errorf("ratios %+v", report.Ratios)
 	}
 }
