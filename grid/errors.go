@@ -25,8 +25,8 @@ var (
 	ErrUnavailable = cluster.ErrUnavailable
 	// ErrIndeterminate: the request may or may not have taken effect.
 	ErrIndeterminate = cluster.ErrIndeterminate
-	// ErrLineFull: 16,384 calls of handlers wait for the same entry already. Nothing was done;
-	// repeat the call after a while. It is an ErrUnavailable too.
+	// ErrLineFull: 16,384 calls of handlers, or transactions of one handle, wait for the same entry
+	// already. Nothing was done; repeat the call after a while. It is an ErrUnavailable too.
 	ErrLineFull = cluster.ErrLineFull
 	// ErrUnknownHandler: no unit of that name has such a handler.
 	ErrUnknownHandler = cluster.ErrUnknownHandler

@@ -34,6 +34,7 @@ type Grid struct {
 	host     hosting.Host
 	member   *assembly.Member // node with its store and sinks; nil: remote
 	hints    hints
+	lines    txLines
 	batches  sync.Pool        // of *Batch, for single operations
 	wall     func() time.Time // nil: the system's
 	log      *slog.Logger     // nil: remote
@@ -109,6 +110,7 @@ func (g *Grid) Close() error {
 	if g.closed.Swap(true) {
 		return nil
 	}
+	g.lines.close()
 	if g.node == nil {
 		g.refresher.close()
 		return errors.Join(g.unguarded.Close(), g.topology.Close())

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
 	"github.com/spacegrid/spacegrid/internal/declared"
 )
 
@@ -54,6 +54,8 @@ type Tx struct {
 	// call and view are those of a handler.
 	call *cluster.Invocation
 	view leaderView
+	// place is that of Transact.
+	place txPlace
 
 	seen    map[txnKey]*txEntry // filled once there are many
 	order   []*txEntry          // in the order of the first touch
@@ -80,6 +82,13 @@ type txEntry struct {
 	present bool          // the transaction leaves it there
 	written bool          // the transaction wrote or removed it
 	lease   time.Duration // asked for by the write
+
+	fetched bool // it was asked for by its key
+	// early says that it was read as a transaction just ahead leaves it. In place of a version,
+	// kind and the fingerprint of content have to hold then, if it was there.
+	early   bool
+	kind    space.Kind
+	content []byte
 
 	keepsLease bool  // the write is a change of what is stored
 	deleted    bool  // the removal is no take
@@ -115,6 +124,13 @@ type txQuery struct {
 // seconds if it has no deadline): f must have no effect but through tx. While it
 // runs it may see entries that never were together; such a run is not committed.
 //
+// Transactions of one handle that have met at an entry wait in line for it, in the order
+// of their coming, inside the read that asks for it by its key. Those of one partition
+// that read through [Space.In] are then committed many at once, each over what the one
+// before leaves: a run that has seen what never comes true is not committed either, and
+// its error is not returned. One that runs longer than 100 ms is not waited for. If
+// 16,384 wait already, the read fails with ErrLineFull.
+//
 // An error of f ends the transaction without effect and is returned, unless what
 // f read had changed: then f is run again. Other errors: ErrConflict, ErrLocked
 // or others that say what was in the way when the time was up; ErrTooLarge at one
@@ -133,8 +149,8 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 		defer cancel()
 	}
 	var before error // why the last run came to nothing
-	for wait := transactionWait; ; wait = min(2*wait, transactionWaitMax) {
-		tx := &Tx{g: g, ctx: ctx}
+	for wait, place := transactionWait, g.place(ctx); ; {
+		tx := &Tx{g: g, ctx: ctx, place: place}
 		err := tx.run(f)
 		switch {
 		case again(err):
@@ -145,11 +161,11 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 		default:
 			return err
 		}
-		timer := time.NewTimer(wait/2 + rand.N(wait))
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if place = tx.place.next(); !tx.place.queued {
+			backoff.Pause(ctx, wait)
+			wait = min(2*wait, transactionWaitMax)
+		}
+		if ctx.Err() != nil {
 			return fmt.Errorf("grid: the transaction met others until its time was up: %w", err)
 		}
 	}
@@ -157,6 +173,7 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 
 // run runs f once and commits.
 func (tx *Tx) run(f func(tx *Tx) error) error {
+	defer tx.place.pass()
 	err := f(tx)
 	switch {
 	case tx.conflict != nil:
@@ -165,8 +182,11 @@ func (tx *Tx) run(f func(tx *Tx) error) error {
 		return tx.met(tx.commit(true))
 	}
 	// The reason to give up counts only if it was not seen by mistake.
-	if unsure := tx.met(tx.commit(false)); again(unsure) {
+	switch unsure := tx.met(tx.commit(false)); {
+	case again(unsure):
 		return unsure
+	case unsure != nil && tx.place.early:
+		return &metError{ErrConflict}
 	}
 	return err
 }
@@ -209,14 +229,19 @@ func (g *Grid) TransactionStatus(ctx context.Context, ref TransactionRef) (commi
 
 // Read returns the entry under a key of a space as the transaction leaves it, or
 // ErrNotFound.
-func (tx *Tx) Read(spaceName string, key []byte) (Entry, error) {
+func (tx *Tx) Read(spaceName string, key []byte) (Entry, error) { return tx.read(spaceName, key, true) }
+
+// read is Read. Unless it is versioned, the caller looks at nothing but the content.
+func (tx *Tx) read(spaceName string, key []byte, versioned bool) (Entry, error) {
 	x, err := tx.touch(spaceName, key)
 	if err == nil && !x.looked && !x.written {
-		err = tx.fetch(x)
+		err = tx.fetch(x, versioned)
 	}
 	switch {
 	case err != nil:
 		return Entry{}, err
+	case versioned && x.early && !x.written:
+		return Entry{}, tx.runAgainExactly()
 	case !x.present:
 		return Entry{}, ErrNotFound
 	}
@@ -254,6 +279,9 @@ func (tx *Tx) put(x *txEntry, e Entry) {
 
 // Take removes the entry under a key and returns it, or ErrNotFound.
 func (tx *Tx) Take(spaceName string, key []byte) (Entry, error) {
+	if _, err := tx.Read(spaceName, key); err != nil && !errors.Is(err, ErrNotFound) {
+		return Entry{}, err
+	}
 	return tx.remove(spaceName, key, false)
 }
 
@@ -271,7 +299,7 @@ func (tx *Tx) remove(spaceName string, key []byte, deleted bool) (Entry, error) 
 	if err == nil && !x.looked {
 		// Also if the transaction has written it: the commit has to know whether
 		// there is anything to remove.
-		err = tx.fetch(x)
+		err = tx.fetch(x, false)
 	}
 	switch {
 	case err != nil:
@@ -371,9 +399,12 @@ func (tx *Tx) within() error {
 }
 
 // fetch reads what is stored under a key.
-func (tx *Tx) fetch(x *txEntry) error {
+func (tx *Tx) fetch(x *txEntry, versioned bool) error {
 	if tx.local() {
 		return tx.fetchLocal(x)
+	}
+	if known, err := tx.fetchInLine(x, versioned); known || err != nil {
+		return err
 	}
 	p := space.PartitionOf(x.entry.Key, tx.g.Partitions())
 	found, err := tx.g.router.ReadSettled(tx.ctx, cluster.Get{Partition: p, Space: x.key.space, Key: x.entry.Key})
@@ -387,5 +418,8 @@ func (tx *Tx) fetch(x *txEntry) error {
 		return found.Code.Err()
 	}
 	x.found(&found.Entry, found.Code == space.OK)
+	if r := tx.place.row; r != nil {
+		r.read(x.key, &found.Entry, found.Code == space.OK)
+	}
 	return nil
 }

@@ -31,7 +31,7 @@ func (tx *Tx) change(spaceName string, key any, field func(key any) (any, error)
 	if op.Match != 0 {
 		return Entry{}, &space.Error{Code: space.CodeInvalid, Detail: "IfVersion in a transaction", Hint: "leave it out, or use If"}
 	}
-	e, err := tx.Read(spaceName, op.Key)
+	e, err := tx.read(spaceName, op.Key, false)
 	creates := errors.Is(err, ErrNotFound) && op.Flags&space.FlagCreate != 0 && op.Predicate == nil
 	switch {
 	case creates:

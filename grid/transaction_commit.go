@@ -30,7 +30,7 @@ func (tx *Tx) commit(writes bool) error {
 	for _, p := range slices.Sorted(maps.Keys(parts)) {
 		list = append(list, parts[p])
 	}
-	return tx.g.router.Transact(tx.ctx, list)
+	return tx.send(list)
 }
 
 // parts returns the operations of the commit by partition, and the partition of
@@ -54,7 +54,7 @@ func (tx *Tx) parts(writes bool) (parts map[space.PartitionID]*cluster.TxnPart, 
 		ops = x.appendOps(ops[:0], writes)
 		for _, op := range ops {
 			add(p, op)
-			if home < 0 && op.Code != space.OpCheck {
+			if home < 0 && op.Code != space.OpCheck && op.Code != space.OpCheckValue {
 				home = int(p)
 			}
 		}
@@ -76,6 +76,8 @@ func (x *txEntry) appendOps(ops []space.Op, writes bool) []space.Op {
 	switch {
 	case x.acks() && writes:
 		ops = append(ops, space.Op{Code: space.OpAck, Space: x.key.space, Token: x.token})
+	case x.content != nil && !x.acks():
+		ops = append(ops, space.Op{Code: space.OpCheckValue, Space: x.key.space, Key: x.entry.Key, Kind: x.kind, Value: x.content})
 	case x.looked && !x.acks():
 		ops = append(ops, space.Op{Code: space.OpCheck, Space: x.key.space, Key: x.entry.Key, Match: x.version})
 	}

@@ -146,6 +146,12 @@ func (tx *Tx) search(def *space.Definition, q txQuery, limit int) (entries []spa
 	if tx.local() {
 		return tx.searchLocal(def, q, limit)
 	}
+	if tx.place.early {
+		return nil, nil, tx.runAgainExactly()
+	}
+	if err := tx.settle(); err != nil {
+		return nil, nil, err
+	}
 	groups := tx.g.router.Groups()
 	if p, ok := tx.g.routed(def, q.template, q.condition); ok {
 		groups = [][]space.PartitionID{{p}}

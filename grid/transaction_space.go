@@ -17,7 +17,7 @@ func (v TxSpace[T]) Read(key any) (value T, err error) {
 	if err != nil {
 		return value, err
 	}
-	return v.decoded(v.tx.Read(v.s.def.Name, k))
+	return v.decoded(v.tx.read(v.s.def.Name, k, false))
 }
 
 // Take removes the entry under a key and returns its value, or ErrNotFound. An
@@ -31,7 +31,7 @@ func (v TxSpace[T]) Take(key any) (T, error) {
 	}
 	value, err := v.Read(k)
 	if err == nil {
-		_, err = v.tx.Take(v.s.def.Name, k)
+		_, err = v.tx.remove(v.s.def.Name, k, false)
 	}
 	return value, err
 }

@@ -32,7 +32,8 @@ type TxnPart struct {
 	Partition space.PartitionID
 	Ops       []space.Op
 	// Results is what came of Ops, once the transaction is committed. Versions of
-	// what was written are there only if it had one part.
+	// what was written are there only if it had one part; such a one also says here which
+	// operation has aborted it.
 	Results []space.Result
 }
 
@@ -147,11 +148,8 @@ func (t *Coordinator) GiveUp(ctx context.Context, ref TxnRef) {
 func (r *Router) transactOne(ctx context.Context, p *TxnPart) error {
 	c := &Call{Partition: p.Partition, Ops: p.Ops, Once: true}
 	r.Do(ctx, []*Call{c})
-	if err := Failure(c); err != nil {
-		return err
-	}
 	p.Results = c.Reply.Results
-	return nil
+	return Failure(c)
 }
 
 // Failure returns what went wrong with a call, on the way or there.
