@@ -99,8 +99,11 @@ func TestLatecomersAreRunBehindALongRow(t *testing.T) {
 		time.Sleep(held50 + 3*way) // the first row is back, and theirs has reached the followers
 		before := c.runs.Load()
 		x.come(t.Context(), "", answered)
-		if before != longRow+2 || c.runs.Load() != before+1 || len(got.got) != 1 {
-			t.Errorf("%d runs before the latecomer and %d with it, %d answers", before, c.runs.Load(), len(got.got))
+		got.mu.Lock()
+		answers := len(got.got)
+		got.mu.Unlock()
+		if before != longRow+2 || c.runs.Load() != before+1 || answers != 1 {
+			t.Errorf("%d runs before the latecomer and %d with it, %d answers", before, c.runs.Load(), answers)
 		}
 		x.wg.Wait()
 		got.once(t)
