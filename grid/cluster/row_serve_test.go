@@ -28,19 +28,7 @@ func TestRowsFollowEachOther(t *testing.T) {
 						}
 						time.Sleep(each)
 					}}
-					g := newRig(t, 3, NodeConfig{Partitions: 1, Handlers: c})
-					g.start("a", "b", "c")
-					g.ready()
-					g.eventually("the cluster is whole", g.whole)
-					g.eventually("it is at its level", func() bool { return g.levels(space.NewestLevel) })
-					for _, n := range g.nodes {
-						if n.held(1).serving() != nil {
-							x = queueingAt(t, n, c)
-						}
-					}
-					for i := range 9 {
-						g.net.Delay(name(i/3), name(i%3), applying/2)
-					}
+					x = queueingAmongThree(t, c, applying/2)
 					start, got := time.Now(), make([]int, callers)
 					for i := range callers {
 						if between == "a failure" && i == place {
@@ -71,21 +59,8 @@ func TestRowsFollowEachOther(t *testing.T) {
 func TestLatecomersAreRunBehindALongRow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const way = 5 * time.Millisecond
-		var x *queueing
 		c := &turnstile{}
-		g := newRig(t, 3, NodeConfig{Partitions: 1, Handlers: c})
-		g.start("a", "b", "c")
-		g.ready()
-		g.eventually("the cluster is whole", g.whole)
-		g.eventually("it is at its level", func() bool { return g.levels(space.NewestLevel) })
-		for _, n := range g.nodes {
-			if n.held(1).serving() != nil {
-				x = queueingAt(t, n, c)
-			}
-		}
-		for i := range 9 {
-			g.net.Delay(name(i/3), name(i%3), way)
-		}
+		x := queueingAmongThree(t, c, way)
 		var got numbers
 		got.add(1)
 		answered := func(n int, err error) {
@@ -108,4 +83,23 @@ func TestLatecomersAreRunBehindALongRow(t *testing.T) {
 		x.wg.Wait()
 		got.once(t)
 	})
+}
+
+// queueingAmongThree is newQueueing at the leader of three members, whose messages take a while from then on.
+func queueingAmongThree(t *testing.T, c *turnstile, way time.Duration) (x *queueing) {
+	t.Helper()
+	g := newRig(t, 3, NodeConfig{Partitions: 1, Handlers: c})
+	g.start("a", "b", "c")
+	g.ready()
+	g.eventually("the cluster is whole", g.whole)
+	g.eventually("it is at its level", func() bool { return g.levels(space.NewestLevel) })
+	for _, n := range g.nodes {
+		if n.held(1).serving() != nil {
+			x = queueingAt(t, n, c)
+		}
+	}
+	for i := range 9 {
+		g.net.Delay(name(i/3), name(i%3), way)
+	}
+	return x
 }
