@@ -28,7 +28,6 @@ type folder struct {
 	// slots is an open-addressing table of positions+1 in the section, negative
 	// where nothing is folded.
 	slots []int32
-	hash  maphash.Hash
 }
 
 func newFolder() *folder { return &folder{seed: maphash.MakeSeed()} }
@@ -102,10 +101,8 @@ func (f *folder) fold(changes []space.Change, plain func(*space.Change) bool) (k
 // find returns the slot of the latest change of c's entry, or the free one where
 // it belongs.
 func (f *folder) find(changes []space.Change, c *space.Change) int {
-	f.hash.SetSeed(f.seed)
-	f.hash.Write(c.Key)
 	mask := len(f.slots) - 1
-	for slot := int(f.hash.Sum64()^uint64(c.Space)*0x9e3779b97f4a7c15) & mask; ; slot = (slot + 1) & mask {
+	for slot := int(maphash.Bytes(f.seed, c.Key)^uint64(c.Space)*0x9e3779b97f4a7c15) & mask; ; slot = (slot + 1) & mask {
 		at := f.slots[slot]
 		if at == 0 {
 			return slot

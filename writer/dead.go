@@ -223,7 +223,7 @@ func release(tx *store.Tx, p space.PartitionID, m *store.Mark, letters []datapum
 				c.Op, there[k] = space.Written, true
 			}
 		}
-		if err := sw.write(&c); err != nil {
+		if err := sw.write(&c, false); err != nil {
 			return err
 		}
 	}

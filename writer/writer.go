@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"hash/maphash"
 	"log/slog"
 	"slices"
 	"time"
@@ -178,9 +179,10 @@ func (w *Writer) writeSection(tx *store.Tx, s *datapump.Section) error {
 		return err
 	}
 	sw := sectionWriter{tx: tx, partition: s.Partition, history: m.History, generation: m.Generation, spaces: map[space.ID]*counted{}}
-	for _, c := range byKey(s.Changes) {
+	ordered, replaced := byKey(s.Changes)
+	for i, c := range ordered {
 		if c.Seq > m.Seq {
-			if err := sw.write(c); err != nil {
+			if err := sw.write(c, i < replaced); err != nil {
 				return err
 			}
 		}
@@ -200,20 +202,51 @@ func (w *Writer) writeSection(tx *store.Tx, s *datapump.Section) error {
 }
 
 // byKey returns changes in the order of their keys, those of one key as they came: writing
-// keys that lie side by side costs the store less. Where a space itself changes, everything
-// stays in its place.
-func byKey(changes []space.Change) []*space.Change {
-	ordered, apart := make([]*space.Change, len(changes)), true
+// keys that lie side by side costs the store less. Before them stand so many that are replaced,
+// which need no row. Where a space itself changes, everything stays in its place.
+func byKey(changes []space.Change) (ordered []*space.Change, replaced int) {
+	ordered = make([]*space.Change, len(changes))
+	apart, transactions := true, false
 	for i := range changes {
-		ordered[i] = &changes[i]
-		apart = apart && changes[i].Op != space.Defined && changes[i].Op != space.Dropped
+		c := &changes[i]
+		ordered[i] = c
+		apart = apart && c.Op != space.Defined && c.Op != space.Dropped
+		transactions = transactions || c.More > 0
 	}
-	if apart {
-		slices.SortStableFunc(ordered, func(a, b *space.Change) int {
-			return cmp.Or(cmp.Compare(a.Space, b.Space), bytes.Compare(a.Key, b.Key))
-		})
+	if !apart {
+		return ordered, 0
 	}
-	return ordered
+	if transactions { // the pump has folded the others
+		replaced = replacedFirst(ordered)
+	}
+	slices.SortStableFunc(ordered[replaced:], func(a, b *space.Change) int {
+		return cmp.Or(cmp.Compare(a.Space, b.Space), bytes.Compare(a.Key, b.Key))
+	})
+	return ordered, replaced
+}
+
+// replacedFirst moves the changes to the front of whose row a later one leaves nothing, and returns how
+// many they are. Both parts keep their order. A hot entry has thousands of them in a section.
+func replacedFirst(changes []*space.Change) int {
+	seed := maphash.MakeSeed()
+	last := make(map[uint64]*space.Change, len(changes)/2) // of two entries with one hash, the later
+	var replaced []*space.Change
+	rest := len(changes)
+	for _, c := range slices.Backward(changes) {
+		hash := maphash.Bytes(seed, c.Key) + uint64(c.Space)
+		later := last[hash]
+		if later != nil && later.Space == c.Space && bytes.Equal(later.Key, c.Key) {
+			replaced = append(replaced, c)
+			continue
+		}
+		if later == nil && c.Op != space.Claimed {
+			last[hash] = c
+		}
+		rest--
+		changes[rest] = c
+	}
+	slices.Reverse(replaced)
+	return copy(changes, replaced)
 }
 
 // sectionWriter writes the changes of one partition in one transaction, and
@@ -233,7 +266,8 @@ type counted struct {
 	changed bool // to be written again
 }
 
-func (w *sectionWriter) write(c *space.Change) error {
+// write counts a change, and writes its row unless the same transaction replaces that.
+func (w *sectionWriter) write(c *space.Change, replaced bool) error {
 	err := w.tx.Journal(&store.Journaled{
 		Partition: w.partition, Change: space.Position{History: w.history, Seq: c.Seq}, Op: c.Op, Space: c.Space, Key: c.Key,
 	})
@@ -256,6 +290,9 @@ func (w *sectionWriter) write(c *space.Change) error {
 	case space.Written, space.Updated, space.Released:
 		if c.Op == space.Written {
 			sp.Entries, sp.changed = sp.Entries+1, true
+		}
+		if replaced {
+			return nil
 		}
 		return w.tx.Put(w.partition, w.generation, c.Space, c.Key, &store.Row{
 			Kind: c.Kind, Version: c.Seq, Order: c.Order, Deadline: c.Deadline, Attempts: uint64(c.Attempts), Value: c.Value,
