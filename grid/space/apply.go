@@ -216,7 +216,7 @@ func (p *Partition) prepareOp(o *Op, i int) Code {
 		return CodeInvalid
 	}
 	if o.Code == OpRespond {
-		p.prep.results[i].Entries = p.prep.list(Entry{Value: o.Value})
+		p.prep.results[i].Entries = p.prep.respond(o.Value)
 		p.prep.results[i].Count = o.Limit
 		return OK
 	}
@@ -609,8 +609,10 @@ func (p *Partition) installEffect(x *effect, left int) {
 	}
 	ch.Order, ch.Kind, ch.Value, ch.Deadline = x.entry.Order, x.entry.Kind, x.entry.Value, x.entry.Deadline
 	ch.Attempts = x.entry.Attempts
-	x.space.put(&x.entry, x.old, x.existed)
+	// In this order the processor waits once for the memory of both: the table's atomic writes
+	// wait for all writes before them.
 	p.log.append(&ch)
+	x.space.put(&x.entry, x.old, x.existed)
 	if x.claimed == 0 {
 		p.offer(x.space, x.entry.Order)
 	}

@@ -245,7 +245,7 @@ func Needs(reply []byte) bool { return len(reply) > 0 && Code(reply[0]) == CodeA
 // replaced ones, and tables, without indexes on fields. Any goroutine may call it.
 func (p *Partition) Resident(id ID) int64 {
 	if sp := p.space(id); sp != nil {
-		return int64(sp.table.Bytes().Total())
+		return sp.table.Size()
 	}
 	return 0
 }
@@ -489,5 +489,5 @@ const ArchivedTo = 70
 
 // filled reports whether a space that is being loaded has what it is to have in memory.
 func (sp *entries) filled(partitions int) bool {
-	return sp.def.MemoryLimit > 0 && int64(sp.table.Bytes().Total()) >= sp.def.Share(partitions)*ArchivedTo/100
+	return sp.def.MemoryLimit > 0 && sp.table.Size() >= sp.def.Share(partitions)*ArchivedTo/100
 }

@@ -33,9 +33,10 @@ const (
 type Changelog struct {
 	chunks atomic.Pointer[[]*changeChunk]
 	last   atomic.Uint64 // published last Seq
-	end    atomic.Int64  // encoded size of all changes since the changelog began
+	end    atomic.Int64  // size, as of the last publish or the last chunk's beginning
 	// next is the writer's: the Seq that the next append must have.
 	next Seq
+	size int64  // the writer's: encoded size of all changes since the changelog began
 	room []byte // the writer's: what is free of the last chunk
 	buf  []byte // writer's scratch
 }
@@ -111,7 +112,7 @@ func (l *Changelog) append(c *Change) {
 	}
 	binary.LittleEndian.PutUint32(frame, uint32(len(frame)-frameHeader))
 	l.room = l.room[len(frame):]
-	l.end.Add(int64(len(frame)))
+	l.size += int64(len(frame))
 	l.next++
 }
 
@@ -123,7 +124,8 @@ func (l *Changelog) grow(frame int) {
 		chunks[n-1].used, size = len(buf)-len(l.room), min(2*len(buf), changelogChunkMax)
 	}
 	l.room = make([]byte, max(size, frame))
-	tail := &changeChunk{first: l.next, before: l.end.Load()}
+	l.end.Store(l.size)
+	tail := &changeChunk{first: l.next, before: l.size}
 	tail.lies.Store(&chunkPlace{buf: l.room})
 	// A fresh slice: readers may hold the old one.
 	grown := append(slices.Clip(chunks), tail)
@@ -131,7 +133,10 @@ func (l *Changelog) grow(frame int) {
 }
 
 // publish makes everything appended so far visible to readers.
-func (l *Changelog) publish() { l.last.Store(uint64(l.next - 1)) }
+func (l *Changelog) publish() {
+	l.end.Store(l.size)
+	l.last.Store(uint64(l.next - 1))
+}
 
 // trim drops the chunks whose changes all lie at or below floor.
 func (l *Changelog) trim(floor Seq) {

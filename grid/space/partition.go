@@ -141,7 +141,7 @@ func (p *Partition) Status() Status {
 	}
 	for _, sp := range p.spaces.Load().all {
 		s.Entries += sp.table.Len()
-		s.Bytes += int64(sp.table.Bytes().Total())
+		s.Bytes += sp.table.Size()
 	}
 	for _, id := range p.unbuilt {
 		s.Building = p.space(id).progress(s.Building)

@@ -27,6 +27,8 @@ type prepared struct {
 	checked  int // changes and prepared entries that they went through
 	edits    []msgp.FieldEdit
 	reply    []byte
+	// responses back the entries of OpRespond.
+	responses []Entry
 	// preparing is set while the operations behind an OpPrepare are prepared;
 	// txn tags the changes of the transaction that is being finished.
 	preparing bool
@@ -198,6 +200,13 @@ func (pr *prepared) list(es ...Entry) []Entry {
 	return es
 }
 
+// respond is list for a response, in memory that is used again.
+func (pr *prepared) respond(value []byte) []Entry {
+	pr.responses = append(pr.responses, Entry{Value: value})
+	n := len(pr.responses)
+	return pr.list(pr.responses[n-1 : n : n]...)
+}
+
 // returns reports whether an operation puts entries into the reply.
 func (o *Op) returns() bool {
 	switch o.Code {
@@ -279,7 +288,8 @@ func (pr *prepared) reset() {
 	clear(pr.effects)
 	clear(pr.results)
 	clear(pr.held)
-	pr.granted, pr.held = pr.granted[:0], pr.held[:0]
+	clear(pr.responses)
+	pr.granted, pr.held, pr.responses = pr.granted[:0], pr.held[:0], pr.responses[:0]
 	pr.preparing, pr.txn, pr.apart = false, TxnID{}, false
 	pr.effects, pr.results, pr.made, pr.byKey, pr.returned = pr.effects[:0], pr.results[:0], pr.made[:0], nil, 0
 	pr.hashes, pr.mutated, pr.searches, pr.checked = pr.hashes[:0], 0, 0, 0

@@ -26,8 +26,8 @@ const (
 
 // compaction is the progress in the slab that is being emptied.
 type compaction struct {
-	victim *slabUse // nil between victims
-	at     int      // where the scan goes on
+	victim *slab // nil between victims
+	at     int   // where the scan goes on
 }
 
 // compact does one write's share of compaction: it copies live records of the
@@ -49,7 +49,7 @@ func (t *Table) compact() {
 		if at == victim.used {
 			panic("arena: a scanned slab has live records left")
 		}
-		rec := recordAt(victim.slab.buf[at:])
+		rec := recordAt(victim.buf[at:])
 		t.compaction.at += rec.Size()
 		if !rec.isDead() {
 			t.move(rec, makeRef(victim.id, at))
@@ -70,49 +70,49 @@ func (t *Table) move(rec Record, from ref) {
 
 // takeVictim returns the finished slab with the most garbage, out of the lists,
 // or nil while garbage is within its limit.
-func (s *slabs) takeVictim() *slabUse {
+func (s *slabs) takeVictim() *slab {
 	if s.sealedDead*100 <= s.sealedUsed*garbageLimit || s.sealedDead <= min(s.live, smallGarbage) {
 		return nil
 	}
 	for b := len(s.victims) - 1; b >= 0; b-- {
-		if use := s.victims[b]; use != nil {
-			s.unlist(use)
-			return use
+		if sl := s.victims[b]; sl != nil {
+			s.unlist(sl)
+			return sl
 		}
 	}
 	return nil
 }
 
 // list enters a finished slab into the list for its part of garbage.
-func (s *slabs) list(use *slabUse) {
-	use.bucket = use.dead * victimBuckets / use.used
-	use.next = s.victims[use.bucket]
-	if use.next != nil {
-		use.next.prev = use
+func (s *slabs) list(sl *slab) {
+	sl.bucket = sl.dead * victimBuckets / sl.used
+	sl.next = s.victims[sl.bucket]
+	if sl.next != nil {
+		sl.next.prev = sl
 	}
-	s.victims[use.bucket] = use
+	s.victims[sl.bucket] = sl
 }
 
 // unlist takes a slab out of its list, if it is in one.
-func (s *slabs) unlist(use *slabUse) {
-	if use.bucket == notListed {
+func (s *slabs) unlist(sl *slab) {
+	if sl.bucket == notListed {
 		return
 	}
-	if use.prev != nil {
-		use.prev.next = use.next
+	if sl.prev != nil {
+		sl.prev.next = sl.next
 	} else {
-		s.victims[use.bucket] = use.next
+		s.victims[sl.bucket] = sl.next
 	}
-	if use.next != nil {
-		use.next.prev = use.prev
+	if sl.next != nil {
+		sl.next.prev = sl.prev
 	}
-	use.prev, use.next, use.bucket = nil, nil, notListed
+	sl.prev, sl.next, sl.bucket = nil, nil, notListed
 }
 
 // relist moves a slab whose garbage has grown. The victim in work is in no list.
-func (s *slabs) relist(use *slabUse) {
-	if use.bucket != notListed && use.bucket != use.dead*victimBuckets/use.used {
-		s.unlist(use)
-		s.list(use)
+func (s *slabs) relist(sl *slab) {
+	if sl.bucket != notListed && sl.bucket != sl.dead*victimBuckets/sl.used {
+		s.unlist(sl)
+		s.list(sl)
 	}
 }

@@ -29,7 +29,7 @@
 // that came across one of its records keep it alive, as Go's collector sees
 // their slices; a reader that holds only a reference finds no slab and looks up
 // again. Numbers of slabs are therefore given out in turn and not used again
-// while the table has given out fewer than a billion (128 TiB of writes).
+// while the table has given out fewer than half a billion (64 TiB of writes).
 //
 // # Promises
 //

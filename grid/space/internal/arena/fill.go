@@ -54,7 +54,7 @@ func (f *Filler) Add(key []byte, m Meta, value []byte) {
 	}
 }
 
-// publishEach is how many entries are added before the table's sizes tell of them, if no
+// publishEach is how many entries are added before the table's size tells of them, if no
 // slab is.
 const publishEach = 64
 
@@ -63,8 +63,7 @@ func (f *Filler) publish() {
 	f.t.entries.Store(int64(n))
 	// What the pages will take where orders are dense.
 	f.t.pages.bytes = 8 * n
-	f.t.publishSizes()
-	publish(&f.t.sizes.index, 8*slotsFor(n))
+	f.t.publishSize(f.t.slabs.capacity + 8*slotsFor(n) + f.t.pages.bytes)
 }
 
 // Finish makes the entries visible. It reports whether every key and every order was one
@@ -82,7 +81,7 @@ func (f *Filler) Finish() bool {
 		}
 	}
 	f.t.pages.fill(all)
-	f.t.publishSizes()
+	f.t.publishSize(f.t.Bytes().Total())
 	f.placed = nil
 	return true
 }

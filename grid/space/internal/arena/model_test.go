@@ -371,8 +371,8 @@ func audit(t *Table) error {
 		Index:   t.index.bytes(),
 		Pages:   t.pages.bytes,
 	}
-	if got := t.Bytes(); got != want || got.Total() != want.Slabs+want.Index+want.Pages {
-		return fmt.Errorf("sizes %+v, want %+v", got, want)
+	if got := t.Bytes(); got != want || t.Size() != int64(want.Slabs+want.Index+want.Pages) {
+		return fmt.Errorf("sizes %+v, %d in all; want %+v", got, t.Size(), want)
 	}
 	return nil
 }
@@ -381,50 +381,44 @@ func auditSlabs(t *Table) error {
 	s := &t.slabs
 	var capacity, used, dead, sealedUsed, sealedDead int
 	if dir := s.dir.Load(); dir != nil {
-		for i := range dir.chunks {
-			chunk := dir.chunks[i].Load()
-			if chunk == nil {
+		count := 0
+		for j := range dir.slabs {
+			sl := dir.slabs[j].Load()
+			if sl == nil {
 				continue
 			}
-			count := 0
-			for j := range chunk.slabs {
-				sl := chunk.slabs[j].Load()
-				if sl == nil {
-					continue
-				}
-				count++
-				if sl.use.id != uint64(i*chunkLen+j) || sl.use.slab != sl {
-					return fmt.Errorf("slab %d in the place of %d", sl.use.id, i*chunkLen+j)
-				}
-				live := 0
-				for at := 0; at < sl.use.used; {
-					rec := recordAt(sl.buf[at:])
-					isLive := t.pages.at(rec.Order()) == makeRef(sl.use.id, at)
-					if isLive {
-						live += rec.Size()
-					}
-					if rec.isDead() == isLive {
-						return fmt.Errorf("slab %d: the mark of the record at %d is wrong", sl.use.id, at)
-					}
-					at += rec.Size()
-				}
-				if live != sl.use.used-sl.use.dead {
-					return fmt.Errorf("slab %d: %d live bytes, account says %d", sl.use.id, live, sl.use.used-sl.use.dead)
-				}
-				if live == 0 && sl.use != s.tail {
-					return fmt.Errorf("slab %d is dead and still there", sl.use.id)
-				}
-				capacity += len(sl.buf)
-				used += sl.use.used
-				dead += sl.use.dead
-				if sl.use != s.tail && sl.use != s.kept && !sl.use.own {
-					sealedUsed += sl.use.used
-					sealedDead += sl.use.dead
-				}
+			count++
+			if dir.place(sl.id) != &dir.slabs[j] {
+				return fmt.Errorf("slab %d in the place of %d", sl.id, j)
 			}
-			if count != chunk.count || count == 0 {
-				return fmt.Errorf("chunk %d: %d slabs, account says %d", i, count, chunk.count)
+			live := 0
+			for at := 0; at < sl.used; {
+				rec := recordAt(sl.buf[at:])
+				isLive := t.pages.at(rec.Order()) == makeRef(sl.id, at)
+				if isLive {
+					live += rec.Size()
+				}
+				if rec.isDead() == isLive {
+					return fmt.Errorf("slab %d: the mark of the record at %d is wrong", sl.id, at)
+				}
+				at += rec.Size()
 			}
+			if live != sl.used-sl.dead {
+				return fmt.Errorf("slab %d: %d live bytes, account says %d", sl.id, live, sl.used-sl.dead)
+			}
+			if live == 0 && sl != s.tail {
+				return fmt.Errorf("slab %d is dead and still there", sl.id)
+			}
+			capacity += len(sl.buf)
+			used += sl.used
+			dead += sl.dead
+			if sl != s.tail && sl != s.kept && !sl.own {
+				sealedUsed += sl.used
+				sealedDead += sl.dead
+			}
+		}
+		if count != s.count || 2*count > len(dir.slabs) {
+			return fmt.Errorf("%d slabs in %d places, account says %d", count, len(dir.slabs), s.count)
 		}
 	}
 	got := []int{s.capacity, s.used, s.live, s.sealedUsed, s.sealedDead}

@@ -25,10 +25,8 @@ const (
 	idBits    = 30
 	refBits   = idBits + placeBits
 
-	// The slab directory is an array of chunks. The first begins small.
-	chunkBits     = 9
-	chunkLen      = 1 << chunkBits
-	firstChunkLen = 8
+	// minSlabDir is the length of a table's first slab directory.
+	minSlabDir = 8
 )
 
 // ref says where a record lies: slab number, then place in the slab. No slab has
@@ -40,49 +38,40 @@ func makeRef(id uint64, at int) ref { return ref(id<<placeBits | uint64(at/unit)
 func (r ref) id() uint64 { return uint64(r >> placeBits) }
 func (r ref) at() int    { return int(r&(1<<placeBits-1)) * unit }
 
-// slab is a run of records. Readers use buf only, and only where a published
+// slab is a run of records. Readers use id and buf, and that only where a published
 // reference leads them; the writer appends behind that.
 type slab struct {
+	id  uint64
 	buf []byte
-	// use is the writer's account, kept apart from the line that readers load.
-	use *slabUse
-}
+	_   [lineBytes - 32]byte // the writer's account is not in the line that readers load
 
-// slabUse accounts for one slab. It belongs to the writer.
-type slabUse struct {
-	id     uint64
-	slab   *slab
 	used   int  // bytes appended
 	dead   int  // of these, bytes of records that are garbage
 	own    bool // it holds one long record alone
 	bucket int  // which list of victims it is in, or notListed
 
-	prev, next *slabUse
+	prev, next *slab
+	_          [lineBytes - 48]byte
 }
 
 const notListed = -1
 
-// slabChunk is a part of the slab directory.
-type slabChunk struct {
+// slabDir leads from slab numbers to slabs: each is at its number modulo the length, which is a
+// power of two. Numbers are chosen so that no two slabs meet, and at most half of the places are in use.
+type slabDir struct {
 	slabs []atomic.Pointer[slab]
-	count int // slabs in it; the writer's
 }
 
-// slabDir leads from slab numbers to slabs.
-type slabDir struct {
-	chunks []atomic.Pointer[slabChunk]
+func (d *slabDir) place(id uint64) *atomic.Pointer[slab] {
+	return &d.slabs[id&uint64(len(d.slabs)-1)]
 }
 
 // at returns a slab, or nil if it is gone (or newer than this directory).
 func (d *slabDir) at(id uint64) *slab {
-	if d == nil || id>>chunkBits >= uint64(len(d.chunks)) {
-		return nil
+	if s := d.place(id).Load(); s != nil && s.id == id {
+		return s
 	}
-	chunk := d.chunks[id>>chunkBits].Load()
-	if chunk == nil || id%chunkLen >= uint64(len(chunk.slabs)) {
-		return nil
-	}
-	return chunk.slabs[id%chunkLen].Load()
+	return nil
 }
 
 // record returns the record at a reference, and false if its slab is gone.
@@ -99,21 +88,27 @@ func (d *slabDir) clone() *slabDir {
 	if d == nil {
 		return nil
 	}
-	c := &slabDir{chunks: make([]atomic.Pointer[slabChunk], len(d.chunks))}
-	for i := range d.chunks {
-		if chunk := d.chunks[i].Load(); chunk != nil {
-			c.chunks[i].Store(chunk.clone(len(chunk.slabs)))
+	c := &slabDir{slabs: make([]atomic.Pointer[slab], len(d.slabs))}
+	for i := range d.slabs {
+		if s := d.slabs[i].Load(); s != nil {
+			c.slabs[i].Store(s)
 		}
 	}
 	return c
 }
 
-func (c *slabChunk) clone(n int) *slabChunk {
-	to := &slabChunk{slabs: make([]atomic.Pointer[slab], n), count: c.count}
-	for i := range c.slabs {
-		to.slabs[i].Store(c.slabs[i].Load())
+// doubled returns a directory of the same slabs that is twice as long.
+func (d *slabDir) doubled() *slabDir {
+	if d == nil {
+		return &slabDir{slabs: make([]atomic.Pointer[slab], minSlabDir)}
 	}
-	return to
+	c := &slabDir{slabs: make([]atomic.Pointer[slab], 2*len(d.slabs))}
+	for i := range d.slabs {
+		if s := d.slabs[i].Load(); s != nil {
+			c.place(s.id).Store(s)
+		}
+	}
+	return c
 }
 
 // slabs is all slabs of a table: the directory that readers use, the unfinished
@@ -124,17 +119,18 @@ type slabs struct {
 	// The unfinished slabs: where entries are written, and where compaction puts the
 	// records that it moves. These are older, and mostly of keys that are seldom
 	// written; among the others they would be moved again and again.
-	tail, kept *slabUse // nil at first
+	tail, kept *slab // nil at first
 	nextID     uint64
 	idMask     uint64 // numbers come round after it
 
+	count    int // of slabs
 	live     int // bytes of live records
 	used     int // bytes of records, live or not
 	capacity int // bytes of all slabs
 
 	// The finished slabs that records share, in lists by their part of garbage.
 	sealedUsed, sealedDead int
-	victims                [victimBuckets]*slabUse
+	victims                [victimBuckets]*slab
 }
 
 func newSlabs() slabs { return slabs{nextID: 1, idMask: 1<<idBits - 1} }
@@ -154,25 +150,25 @@ func (s *slabs) mustRecord(r ref) Record {
 // append finds room for a record of n bytes, at the end of one of the unfinished slabs,
 // and returns it with its reference. Nothing leads there yet: the caller fills it, then
 // publishes the reference.
-func (s *slabs) append(n int, end **slabUse) (ref, []byte) {
-	use := *end
+func (s *slabs) append(n int, end **slab) (ref, []byte) {
+	sl := *end
 	if n > ownSlabLen {
-		use = s.add(n)
-		use.own = true
-	} else if use == nil || use.used+n > len(use.slab.buf) {
+		sl = s.add(n)
+		sl.own = true
+	} else if sl == nil || sl.used+n > len(sl.buf) {
 		s.seal(end)
 		shorter := 1
 		if end == &s.kept {
 			shorter = keptSlabs
 		}
-		use = s.add(s.slabLen(n, shorter))
-		*end = use
+		sl = s.add(s.slabLen(n, shorter))
+		*end = sl
 	}
-	at := use.used
-	use.used += n
+	at := sl.used
+	sl.used += n
 	s.used += n
 	s.live += n
-	return makeRef(use.id, at), use.slab.buf[at : at+n : at+n]
+	return makeRef(sl.id, at), sl.buf[at : at+n : at+n]
 }
 
 // slabLen chooses the length of the next slab, which must hold n bytes, some times shorter
@@ -183,112 +179,81 @@ func (s *slabs) slabLen(n, shorter int) int {
 }
 
 // seal finishes a slab: what it holds may be compacted from now on.
-func (s *slabs) seal(end **slabUse) {
-	use := *end
-	if use == nil {
+func (s *slabs) seal(end **slab) {
+	sl := *end
+	if sl == nil {
 		return
 	}
 	*end = nil
-	s.sealedUsed += use.used
-	s.sealedDead += use.dead
-	if use.dead == use.used {
-		s.free(use)
+	s.sealedUsed += sl.used
+	s.sealedDead += sl.dead
+	if sl.dead == sl.used {
+		s.free(sl)
 		return
 	}
-	s.list(use)
+	s.list(sl)
 }
 
 // add makes a slab of n bytes and enters it into the directory.
-func (s *slabs) add(n int) *slabUse {
-	for s.nextID == 0 || s.dir.Load().at(s.nextID) != nil {
+func (s *slabs) add(n int) *slab {
+	dir := s.dir.Load()
+	if s.count++; dir == nil || 2*s.count > len(dir.slabs) {
+		dir = dir.doubled()
+		s.dir.Store(dir)
+	}
+	for s.nextID == 0 || dir.place(s.nextID).Load() != nil {
 		s.nextID = (s.nextID + 1) & s.idMask
 	}
-	use := &slabUse{id: s.nextID, bucket: notListed}
-	use.slab = &slab{buf: make([]byte, n), use: use}
+	sl := &slab{id: s.nextID, buf: make([]byte, n), bucket: notListed}
 	s.nextID = (s.nextID + 1) & s.idMask
-	chunk := s.chunk(use.id)
-	chunk.slabs[use.id%chunkLen].Store(use.slab)
-	chunk.count++
+	dir.place(sl.id).Store(sl)
 	s.capacity += n
-	return use
-}
-
-// chunk returns the chunk of the directory that has a place for id, after making
-// one if needed.
-func (s *slabs) chunk(id uint64) *slabChunk {
-	dir, i := s.dir.Load(), id>>chunkBits
-	if dir == nil || i >= uint64(len(dir.chunks)) {
-		grown := &slabDir{chunks: make([]atomic.Pointer[slabChunk], 1<<bits.Len64(i))}
-		if dir != nil {
-			for j := range dir.chunks {
-				grown.chunks[j].Store(dir.chunks[j].Load())
-			}
-		}
-		s.dir.Store(grown)
-		dir = grown
-	}
-	chunk := dir.chunks[i].Load()
-	switch {
-	case chunk == nil && i > 0:
-		chunk = &slabChunk{slabs: make([]atomic.Pointer[slab], chunkLen)}
-	case chunk == nil:
-		chunk = &slabChunk{slabs: make([]atomic.Pointer[slab], max(firstChunkLen, 1<<bits.Len64(id%chunkLen)))}
-	case id%chunkLen >= uint64(len(chunk.slabs)):
-		chunk = chunk.clone(1 << bits.Len64(id%chunkLen))
-	default:
-		return chunk
-	}
-	dir.chunks[i].Store(chunk)
-	return chunk
+	return sl
 }
 
 // discard marks and accounts for a record that has become garbage: nothing leads to it
 // any more. A slab without live records is freed at once, but for the tail.
 func (s *slabs) discard(r ref, rec Record) {
 	rec.markDead()
-	use, n := s.dir.Load().at(r.id()).use, rec.Size()
-	use.dead += n
+	sl, n := s.dir.Load().at(r.id()), rec.Size()
+	sl.dead += n
 	s.live -= n
 	switch {
-	case use == s.kept && use.dead == use.used:
+	case sl == s.kept && sl.dead == sl.used:
 		s.seal(&s.kept) // which frees it
 		return
-	case use == s.tail, use == s.kept:
+	case sl == s.tail, sl == s.kept:
 		return
 	}
-	if !use.own {
+	if !sl.own {
 		s.sealedDead += n
 	}
-	if use.dead == use.used {
-		s.free(use)
+	if sl.dead == sl.used {
+		s.free(sl)
 		return
 	}
-	s.relist(use)
+	s.relist(sl)
 }
 
 // shorten finishes the slab where entries are written once it is far too long for what is
 // left in the table: it would stay whatever goes.
 func (s *slabs) shorten() {
 	const short = 4 * minSlabLen
-	if use := s.tail; use != nil && len(use.slab.buf) > max(short, 2*s.live) {
+	if sl := s.tail; sl != nil && len(sl.buf) > max(short, 2*s.live) {
 		s.seal(&s.tail)
 	}
 }
 
 // free removes a finished slab without live records. Readers that hold one of
 // its records keep its bytes; references to it lead nowhere from now on.
-func (s *slabs) free(use *slabUse) {
-	s.unlist(use)
-	dir := s.dir.Load()
-	chunk := dir.chunks[use.id>>chunkBits].Load()
-	chunk.slabs[use.id%chunkLen].Store(nil)
-	if chunk.count--; chunk.count == 0 {
-		dir.chunks[use.id>>chunkBits].Store(nil)
+func (s *slabs) free(sl *slab) {
+	s.unlist(sl)
+	s.dir.Load().place(sl.id).Store(nil)
+	s.count--
+	if !sl.own {
+		s.sealedUsed -= sl.used
+		s.sealedDead -= sl.dead
 	}
-	if !use.own {
-		s.sealedUsed -= use.used
-		s.sealedDead -= use.dead
-	}
-	s.used -= use.used
-	s.capacity -= len(use.slab.buf)
+	s.used -= sl.used
+	s.capacity -= len(sl.buf)
 }

@@ -10,8 +10,8 @@ import (
 
 // Table holds the entries of one space in one partition.
 //
-// One goroutine writes: only it may call Find, Put, Delete, Reserve and Image. Any
-// goroutine may call Get, ByOrder, Ascend, Len and Bytes at any time, also while
+// One goroutine writes: only it may call Find, Put, Delete, Reserve, Bytes and Image. Any
+// goroutine may call Get, ByOrder, Ascend, Len and Size at any time, also while
 // the writer works; none of them waits. An empty table takes a few hundred bytes.
 //
 // What a reader holds is never wrong, only old. During its call a write becomes
@@ -25,12 +25,7 @@ type Table struct {
 	found      place // by Find, until the next write
 	compaction compaction
 	entries    atomic.Int64
-	sizes      sizes
-}
-
-// sizes is what Bytes tells, as of the last write.
-type sizes struct {
-	live, used, slabs, index, pages atomic.Int64
+	size       atomic.Int64 // as of the last write
 }
 
 // New returns an empty table. The seed spreads the keys; tables may share one, and
@@ -168,21 +163,13 @@ func (t *Table) Delete(key []byte) (old Record, removed bool) {
 // finish ends every write.
 func (t *Table) finish() {
 	t.compact()
-	t.publishSizes()
+	t.publishSize(t.slabs.capacity + t.index.bytes() + t.pages.bytes)
 }
 
-func (t *Table) publishSizes() {
-	publish(&t.sizes.live, t.slabs.live)
-	publish(&t.sizes.used, t.slabs.used)
-	publish(&t.sizes.slabs, t.slabs.capacity)
-	publish(&t.sizes.index, t.index.bytes())
-	publish(&t.sizes.pages, t.pages.bytes)
-}
-
-// publish stores a number if it has changed; most of them seldom do.
-func publish(to *atomic.Int64, n int) {
-	if to.Load() != int64(n) {
-		to.Store(int64(n))
+// publishSize stores the size if it has changed, which it seldom does.
+func (t *Table) publishSize(n int) {
+	if t.size.Load() != int64(n) {
+		t.size.Store(int64(n))
 	}
 }
 
@@ -192,9 +179,13 @@ func publish(to *atomic.Int64, n int) {
 func (t *Table) Reserve(n int) {
 	if t.Len() == 0 && n > minSegment {
 		t.index.reserve(n)
-		publish(&t.sizes.index, t.index.bytes())
+		t.publishSize(t.Bytes().Total())
 	}
 }
+
+// Size returns the bytes that the table took after the last write. Memory that
+// only readers and images still hold is not counted.
+func (t *Table) Size() int64 { return t.size.Load() }
 
 // Bytes is what a table takes.
 type Bytes struct {
@@ -208,16 +199,8 @@ type Bytes struct {
 // Total returns all bytes of the table, up to small change.
 func (b Bytes) Total() int { return b.Slabs + b.Index + b.Pages }
 
-// Bytes returns what the table took after the last write; beside a write the
-// numbers may not fit together to the byte. Memory that only readers and images
-// still hold is not counted.
+// Bytes is Size part by part, for the writer.
 func (t *Table) Bytes() Bytes {
-	live := t.sizes.live.Load()
-	return Bytes{
-		Live:    int(live),
-		Garbage: int(max(0, t.sizes.used.Load()-live)),
-		Slabs:   int(t.sizes.slabs.Load()),
-		Index:   int(t.sizes.index.Load()),
-		Pages:   int(t.sizes.pages.Load()),
-	}
+	s := &t.slabs
+	return Bytes{Live: s.live, Garbage: s.used - s.live, Slabs: s.capacity, Index: t.index.bytes(), Pages: t.pages.bytes}
 }

@@ -357,6 +357,26 @@ func TestSeedDoesNotShow(t *testing.T) {
 	}
 }
 
+// A reference to a slab that is gone leads nowhere, though another one has its place in the directory.
+func TestAnOldReferenceFindsNoSlab(t *testing.T) {
+	table := New(maphash.MakeSeed())
+	table.Put([]byte("key"), Meta{}, value(100))
+	old, shared := table.index.find([]byte("key")).ref, false
+	for range 1000 {
+		table.Put([]byte("key"), Meta{}, value(100))
+		if table.slabs.tail.id == old.id() {
+			continue
+		}
+		shared = shared || table.slabs.dir.Load().place(old.id()).Load() != nil
+		if _, ok := table.slabs.record(old); ok {
+			t.Fatalf("slab %d is taken for slab %d", table.slabs.tail.id, old.id())
+		}
+	}
+	if !shared {
+		t.Fatal("no slab has come to that place: nothing was tested")
+	}
+}
+
 // Numbers of slabs come round to the ones that are free.
 func TestSlabNumbersComeRound(t *testing.T) {
 	m := newModel()
@@ -369,8 +389,8 @@ func TestSlabNumbersComeRound(t *testing.T) {
 	if err := m.check(); err != nil {
 		t.Fatal(err)
 	}
-	if top := len(m.t.slabs.dir.Load().chunks); top != 1 {
-		t.Fatalf("slab directory of %d chunks", top)
+	if top := len(m.t.slabs.dir.Load().slabs); top > 64 {
+		t.Fatalf("slab directory of %d places", top)
 	}
 }
 
