@@ -24,7 +24,7 @@ const (
 )
 
 const (
-	// maxEntryCommands and maxEntryBytes bound what one log entry carries.
+	// maxEntryCommands and maxEntryBytes bound what one log entry carries, but see packer.room.
 	// More would not raise the throughput, only the time that a command waits
 	// for those beside it.
 	maxEntryCommands = 512

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"encoding/binary"
 	"errors"
 
 	"github.com/klauspost/compress/s2"
@@ -21,13 +22,26 @@ var errPackedLength = errors.New("it is packed, and longer than such a one may b
 // much alike, above all those for one entry of a space; and each byte of a log is sent to every
 // follower, and written twice by every replica with a disk. The zero value is ready.
 type packer struct {
-	pause int // entries
+	pause int  // entries
+	pays  bool // the last entry that was long enough was packed
 	buf   []byte
+}
+
+// room returns how many commands, and bytes of them, the next entry may have. While packing pays that is
+// twice as much, which takes no more of the log, and a row of calls needs one round instead of two.
+func (p *packer) room() (commands, bytes int) {
+	if p.pays {
+		return 2 * maxEntryCommands, maxPackedBytes - entryHeader - binary.MaxVarintLen32
+	}
+	return maxEntryCommands, maxEntryBytes
 }
 
 // pack returns an entry of the first format, or the same one packed, in memory of its own.
 func (p *packer) pack(entry []byte) []byte {
-	if len(entry) < minPackedBytes || len(entry) > maxPackedBytes {
+	if len(entry) < minPackedBytes {
+		return entry
+	}
+	if p.pays = false; len(entry) > maxPackedBytes {
 		return entry
 	}
 	if p.pause > 0 {
@@ -39,6 +53,7 @@ func (p *packer) pack(entry []byte) []byte {
 		p.pause = packAgain
 		return entry
 	}
+	p.pays = true
 	packed := append(make([]byte, entryHeader, entryHeader+len(p.buf)), p.buf...)
 	packed[0] = packedFormat
 	return sealEntry(packed)

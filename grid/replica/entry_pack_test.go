@@ -85,3 +85,30 @@ func TestPackedEntriesCountInFull(t *testing.T) {
 		t.Error("no snapshot is due")
 	}
 }
+
+// Entries are longer while they are packed, and no longer than that: the log keeps so many of them.
+func TestEntriesAreLongerWhilePackingPays(t *testing.T) {
+	var p packer
+	q := newQueue()
+	next := func(command []byte) (entry []byte) {
+		for q.len() < 4*maxEntryCommands {
+			if err := q.put(waiting{command: command}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		commands, bytes := p.room()
+		return p.pack(encodeEntry(q.take(nil, commands, bytes)))
+	}
+	for i, least := range []int{maxEntryBytes * 9 / 10, maxPackedBytes * 9 / 10, maxPackedBytes * 9 / 10} {
+		entry := next(make([]byte, 1000))
+		if n := plainLen(entry); n < least || n > least*10/8 || len(entry) > maxEntryBytes {
+			t.Errorf("entry %d has %d bytes, and %d packed", i, n, len(entry))
+		}
+	}
+	noise := make([]byte, minPackedBytes)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
+	p.pack(entryOf(noise))
+	if n := plainLen(next(nil)); n > maxEntryBytes {
+		t.Errorf("after an entry that was not worth packing the next has %d bytes", n)
+	}
+}

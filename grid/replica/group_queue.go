@@ -56,13 +56,13 @@ func (q *queue) put(w waiting) error {
 	return nil
 }
 
-// take waits for commands and moves what fits into one entry to batch, which it
-// overwrites. It returns nothing once the queue is closed.
+// take waits for commands and moves so many of them and so many bytes at most to batch, which it
+// overwrites; one in any case. It returns nothing once the queue is closed.
 //
 // Before it takes them it lets those run who are ready to. When an entry is answered all
 // its callers are; the first to come with its next command would else go by itself, and
 // the others together after it, time and again.
-func (q *queue) take(batch []waiting) []waiting {
+func (q *queue) take(batch []waiting, commands, bytes int) []waiting {
 	for q.idle() {
 		<-q.wake
 	}
@@ -74,9 +74,9 @@ func (q *queue) take(batch []waiting) []waiting {
 	}
 	items := q.mu.items[q.mu.head:]
 	n, size := 0, 0
-	for ; n < min(len(items), maxEntryCommands); n++ {
+	for ; n < min(len(items), commands); n++ {
 		command := items[n].command
-		if size += entrySize(command); n > 0 && size > maxEntryBytes {
+		if size += entrySize(command); n > 0 && size > bytes {
 			break
 		}
 		q.mu.bytes -= len(command)
@@ -177,7 +177,8 @@ func (g *Group) propose() {
 	var batch []waiting
 	var p packer
 	for {
-		batch = g.queue.take(batch)
+		commands, bytes := p.room()
+		batch = g.queue.take(batch, commands, bytes)
 		if batch == nil {
 			break
 		}

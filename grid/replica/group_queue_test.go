@@ -20,9 +20,9 @@ func TestThoseWhoAreReadyShareAnEntry(t *testing.T) {
 		for range 3 {
 			go put()
 		}
-		shared = max(shared, len(q.take(nil)))
+		shared = max(shared, len(q.take(nil, maxEntryCommands, maxEntryBytes)))
 		for q.len() > 0 {
-			q.take(nil)
+			q.take(nil, maxEntryCommands, maxEntryBytes)
 		}
 	}
 	if shared < 4 {
