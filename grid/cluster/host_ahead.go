@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"bytes"
+
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
@@ -36,6 +38,7 @@ func (l *lookahead) over(partitions map[space.PartitionID]*carried, commands [][
 	if l.ops == nil {
 		l.ops = make([]space.Op, 0, aheadOps)
 	}
+	var first *space.Op // of the command before: those of a row all begin with the same entry
 	for ; n < min(len(commands), aheadCommands) && len(l.ops) < aheadOps/2; n++ {
 		b, c := commands[n], &l.commands[n]
 		parser := wire.NewParser(b)
@@ -50,7 +53,12 @@ func (l *lookahead) over(partitions map[space.PartitionID]*carried, commands [][
 		}
 		l.ops = l.ops[:min(len(l.ops)+len(c.Ops), aheadOps)]
 		for i := range c.Ops {
-			l.Add(p.Partition, c.Ops[i].Space, c.Ops[i].Key, true)
+			if o := &c.Ops[i]; first == nil || !bytes.Equal(o.Key, first.Key) {
+				l.Add(p.Partition, o.Space, o.Key, true)
+			}
+		}
+		if len(c.Ops) > 0 {
+			first = &c.Ops[0]
 		}
 	}
 	l.Run()

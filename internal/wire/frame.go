@@ -61,8 +61,9 @@ func AppendFrame(dst []byte, kind uint8, id uint64, body Body) []byte {
 
 // FrameReader reads frames from a stream. It is for one goroutine.
 type FrameReader struct {
-	r   *bufio.Reader
-	max int
+	header [frameHeader]byte // scratch
+	r      *bufio.Reader
+	max    int
 }
 
 // NewFrameReader returns a FrameReader over r that refuses frames above max
@@ -78,7 +79,7 @@ func NewFrameReader(r io.Reader, max int) *FrameReader {
 // io.ErrUnexpectedEOF inside one, ErrFrameTooLarge or ErrProtocol for a length
 // that cannot be.
 func (fr *FrameReader) Next() (Frame, error) {
-	var header [frameHeader]byte
+	header := &fr.header
 	if _, err := io.ReadFull(fr.r, header[:]); err != nil {
 		return Frame{}, err
 	}

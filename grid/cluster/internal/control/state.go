@@ -1,9 +1,11 @@
 package control
 
 import (
+	"cmp"
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"sort"
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -403,7 +405,6 @@ func (s *State) memberAt(id MemberID) (int, bool) {
 }
 
 func (s *State) spaceAt(id space.ID) (int, bool) {
-	return slices.BinarySearchFunc(s.Spaces, id, func(d space.Definition, id space.ID) int {
-		return int(int64(d.ID) - int64(id))
-	})
+	// By position: a definition is too large to be passed for each comparison.
+	return sort.Find(len(s.Spaces), func(i int) int { return cmp.Compare(id, s.Spaces[i].ID) })
 }
