@@ -152,6 +152,22 @@ func (c *counted) Invoke(ctx context.Context, g GroupID, call Invocation) ([]byt
 	return b, err
 }
 
+// Usher implements rpc.Usher, and counts the call as Invoke does.
+func (c *counted) Usher(ctx context.Context, g GroupID, call *Invocation, answer func(Outcome)) bool {
+	h, l, err := c.n.leading(g)
+	if err != nil {
+		return false
+	}
+	if !c.counts(ctx) {
+		return h.usher(ctx, l, call, answer)
+	}
+	began := time.Now()
+	return h.usher(ctx, l, call, func(out Outcome) {
+		c.one(ctx, "invoke", began, space.OK, out.Err)
+		answer(out)
+	})
+}
+
 // Control counts a change of spaces, sinks or members.
 func (c *counted) Control(ctx context.Context, command Command) (Reply, error) {
 	began := time.Now()

@@ -23,7 +23,37 @@ func (h *held) invoke(ctx context.Context, l *leadership, p *carried, call *Invo
 	if !h.lines.there(l, p.ID(), behind) {
 		behind = nil
 	}
-	for passed := false; ; passed = true {
+	return h.pursue(l, p, q, behind, false)
+}
+
+// usher is invoke without a goroutine that waits, for a call that finds a line: see rpc.Usher.
+func (h *held) usher(ctx context.Context, l *leadership, call *Invocation, answer func(Outcome)) bool {
+	p := h.host.partition(call.Partition)
+	if p == nil || !h.lines.there(l, p.ID(), call.Key) {
+		return false
+	}
+	q := &queued{ctx: ctx, call: call, number: h.lines.came.Add(1)}
+	q.tell = func(out Outcome) {
+		if !errors.Is(out.Err, errPassedOver) {
+			answer(out)
+			return
+		}
+		alone := &queued{ctx: ctx, call: call, number: q.number, attempt: q.attempt, answer: make(chan Outcome, 1)}
+		go func() {
+			reply, err := h.pursue(l, p, alone, nil, true)
+			answer(Outcome{Reply: reply, Err: err})
+		}()
+	}
+	if err := h.join(l, p.ID(), call.Key, q); err != nil {
+		q.finish(Outcome{Err: err})
+	}
+	return true
+}
+
+// pursue lets a call stand in line behind a key, or without one runs it alone, until it has its answer.
+// passed says that a line has gone on without it.
+func (h *held) pursue(l *leadership, p *carried, q *queued, behind []byte, passed bool) ([]byte, error) {
+	for ; ; passed = true {
 		if behind == nil {
 			reply, met, err := h.invokeAlone(l, p, q, passed)
 			if met == nil {

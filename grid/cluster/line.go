@@ -20,6 +20,9 @@ type queued struct {
 	ready   time.Time // it is not run before; zero: at any time
 	fate    atomic.Uint32
 	answer  chan Outcome // one slot
+	// tell takes the place of answer where no goroutine waits for the call; told says that it was called.
+	tell func(Outcome)
+	told atomic.Bool
 	// searches says that its handler finds entries by a filter.
 	searches atomic.Bool
 }
@@ -43,6 +46,12 @@ func (q *queued) abandon() (maybe bool) { return q.fate.Swap(fateGone) == fatePr
 
 // finish answers the call, and waits for nobody.
 func (q *queued) finish(out Outcome) {
+	if q.tell != nil {
+		if !q.told.Swap(true) {
+			q.tell(out)
+		}
+		return
+	}
 	select {
 	case q.answer <- out:
 	default: // it has an answer

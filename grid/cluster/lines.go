@@ -110,7 +110,12 @@ func (h *held) stand(l *leadership, p space.PartitionID, key []byte, q *queued) 
 	if maybe {
 		return nil, rpc.Indeterminate(context.Cause(q.ctx))
 	}
-	return nil, fmt.Errorf("%w: the caller has left the line: %w", ErrUnavailable, context.Cause(q.ctx))
+	return nil, leftLine(q)
+}
+
+// leftLine is the error of a call whose caller has gone before it could take effect.
+func leftLine(q *queued) error {
+	return fmt.Errorf("%w: the caller has left the line: %w", ErrUnavailable, context.Cause(q.ctx))
 }
 
 // join puts a call into the line behind a key. If there is none, there is one now.

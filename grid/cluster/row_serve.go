@@ -248,6 +248,10 @@ func (r *row) late(now time.Time) bool {
 // call, which has no operations if it needs none.
 func (r *row) serve(q *queued, now space.Time, c *space.Command) (s served, some bool) {
 	c.Ops = c.Ops[:0]
+	if q.tell != nil && q.ctx.Err() != nil { // nobody is there to take it out of the line
+		q.finish(Outcome{Err: leftLine(q)})
+		return s, false
+	}
 	h, l := r.h, r.ln.l
 	v := &handlerView{ctx: q.ctx, h: h, l: l, q: q, p: r.p, now: now, left: &r.left, room: r.ops[:0]}
 	ops, err := h.n.cfg.Handlers.Invoke(q.ctx, q.call, v)

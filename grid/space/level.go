@@ -34,6 +34,9 @@ const (
 	// LevelPacked lets the leader of a group compress the entries of its log.
 	LevelPacked Level = 5
 
+	// LevelParties lets a client send calls of handlers for one entry in one request.
+	LevelParties Level = 6
+
 	// NewestLevel is the highest one that this program knows.
-	NewestLevel = LevelPacked
+	NewestLevel = LevelParties
 )

@@ -139,6 +139,16 @@ func (s *service) Invoke(ctx context.Context, g control.GroupID, call rpc.Invoca
 	return s.inner.Invoke(ctx, g, call)
 }
 
+// Usher leaves a refusal to Invoke, which says why and writes it down.
+func (s *service) Usher(ctx context.Context, g control.GroupID, call *rpc.Invocation, answer func(rpc.Outcome)) bool {
+	inner, takes := s.inner.(rpc.Usher)
+	if !takes || s.May(access.Need{Right: access.Call, Name: call.Unit}) != nil {
+		return false
+	}
+	call.ID = s.requestID(call.ID)
+	return inner.Usher(ctx, g, call, answer)
+}
+
 func (s *service) Follow(ctx context.Context, req rpc.FollowRequest, send func(rpc.FollowItem) error) error {
 	return s.follow(ctx, req, send, s.inner.Follow)
 }

@@ -117,6 +117,7 @@ func TestSweepOfTheMemberPort(t *testing.T) {
 			plain, _ := wire.TCPDialer("")
 			s.purposes(plain, g.Node().Addr())
 		}
+		s.party(g.Node().Guard(), who)
 		s.inProcess(access.With(t.Context(), who), g)
 	}
 }
@@ -139,7 +140,7 @@ func (s *sweep) kinds(conn *wire.Conn) {
 		if kind > rpc.CallBrowse && kind != rpc.CallOperate && kind != rpc.CallAgreed {
 			s.tally(&s.role, fmt.Sprint("request ", kind), false, served(failure(conn.Call(s.Context(), kind, nil))))
 		}
-		if kind != rpc.CallFollow {
+		if kind != rpc.CallFollow && kind != rpc.CallParty {
 			stream, err := conn.Stream(s.Context(), kind, []byte{0})
 			must(s, err)
 			s.tally(&s.role, fmt.Sprint("stream ", kind), false, served(failure(stream.Recv(s.Context()))))
@@ -182,6 +183,34 @@ func (s *sweep) methods(svc rpc.Service) {
 		if !tried[m.Name] {
 			s.Errorf("%s is not swept", m.Name)
 		}
+	}
+}
+
+// welcoming is a member with a line for every call. id is the request id that it has seen last.
+type welcoming struct {
+	rpc.Service
+	id string
+}
+
+func (w *welcoming) Invoke(_ context.Context, _ control.GroupID, call rpc.Invocation) ([]byte, error) {
+	w.id = call.ID
+	return nil, nil
+}
+
+func (w *welcoming) Usher(_ context.Context, _ control.GroupID, call *rpc.Invocation, _ func(rpc.Outcome)) bool {
+	w.id = call.ID
+	return true
+}
+
+// party tries a call of a party, which needs what a call by itself does and has its request id.
+func (s *sweep) party(g *guard.Guard, who *access.Who) {
+	var alone, ushered welcoming
+	call := rpc.Invocation{Unit: accesstest.Unit, Handler: "h", ID: "id"}
+	_, _ = g.Service(who, &alone).Invoke(s.Context(), 1, call) // see methods
+	in := g.Service(who, &ushered).(rpc.Usher).Usher(s.Context(), 1, &call, nil)
+	s.tally(&s.role, "a call in a party", s.role.May(access.Call, 0), in)
+	if ushered.id != alone.id {
+		s.Errorf("%s: the request id is %q in a party and %q alone", s.role.Name, ushered.id, alone.id)
 	}
 }
 

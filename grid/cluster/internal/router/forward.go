@@ -257,7 +257,7 @@ func (x *Forwarder) Explain(ctx context.Context, g control.GroupID, q rpc.Match)
 
 // Invoke implements rpc.Service.
 func (x *Forwarder) Invoke(ctx context.Context, g control.GroupID, call rpc.Invocation) ([]byte, error) {
-	to, over := home(x.Router.State(), g, call.Partition), &x.Router.invocations[call.Partition%invocationLinks]
+	to, over := home(x.Router.State(), g, call.Partition), x.Router.linksFor(call.Partition)
 	return pass(ctx, x, g, to, over, func(ctx context.Context, svc rpc.Service, to control.GroupID) ([]byte, error) {
 		return svc.Invoke(ctx, to, call)
 	})

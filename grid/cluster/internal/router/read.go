@@ -175,69 +175,6 @@ func (r *Router) holds(g control.GroupID) bool {
 	return ok
 }
 
-// Invoke runs a unit's handler beside the partition of a key and returns the
-// reply of the command that its transaction became. Repeats are handled like
-// those of Do.
-func (r *Router) Invoke(ctx context.Context, unit, handler string, p space.PartitionID, key, body []byte) (space.Reply, error) {
-	return r.InvokeOnce(ctx, "", unit, handler, p, key, body)
-}
-
-// InvokeOnce is Invoke for a request that has an id of its caller's.
-func (r *Router) InvokeOnce(ctx context.Context, id, unit, handler string, p space.PartitionID, key, body []byte) (space.Reply, error) {
-	ctx, cancel := Bounded(ctx)
-	defer cancel()
-	table := r.State().Table
-	if int(p) >= len(table) {
-		return space.Reply{}, errNoPartition(p)
-	}
-	if len(key) > space.MaxKeyBytes || len(body) > space.MaxValueBytes {
-		return space.Reply{}, &space.Error{Code: space.CodeTooLarge, Detail: "key or request of an invocation", Hint: "send less at once"}
-	}
-	g := table[p]
-	c := &Call{Partition: p}
-	defer r.release(c)
-	inv := rpc.Invocation{Partition: p, Unit: unit, Handler: handler, Key: key, Body: body, ID: id, Session: r.mu.session}
-	turn := r.turn(ctx, g)
-	turn.links = &r.invocations[p%invocationLinks]
-	defer turn.end()
-	for {
-		svc, err := turn.service()
-		if err == nil && !c.begun {
-			if c.id, err = r.identify(turn.now, g, svc, p); err == nil {
-				c.begun = true
-				inv.History, inv.Sequence, inv.Acked, inv.Deadline = c.id.history, c.id.sequence, c.id.acked, c.id.deadline
-			}
-		}
-		if err == nil {
-			var b []byte
-			if b, err = svc.Invoke(turn.now, g, inv); err == nil {
-				c.Reply, err = space.DecodeReply(b)
-			}
-			if err == nil {
-				if err = r.conclude(c); err == nil {
-					return c.Reply, c.Err
-				}
-			}
-		}
-		switch {
-		case errors.Is(err, rpc.ErrLineFull) && !c.maybe:
-			return space.Reply{}, err
-		case errors.Is(err, rpc.ErrIndeterminate):
-			c.maybe, inv.Repeat = true, true
-		case !rpc.Repeatable(err) && c.maybe:
-			// This refusal says nothing about the sending that may have arrived.
-			c.fail(err)
-			return space.Reply{}, c.Err
-		case !rpc.Repeatable(err):
-			return space.Reply{}, err
-		}
-		if !turn.again(err) {
-			c.fail(turn.reason)
-			return space.Reply{}, c.Err
-		}
-	}
-}
-
 // Control proposes a command to the control group through any member, and
 // returns when the member that answered has the change in its own state.
 func (r *Router) Control(ctx context.Context, cmd control.Command) (control.Reply, error) {

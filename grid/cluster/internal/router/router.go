@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -69,6 +70,7 @@ type Router struct {
 	// invocations go over links of their own, by partition: those that stand in line take up the
 	// room that a connection has for requests, and others are not to wait for them.
 	invocations [invocationLinks]rpc.Links
+	demands     demands
 	waits       waitPool
 	txns        *Coordinator
 
@@ -96,6 +98,7 @@ func NewRouter(cfg RouterConfig) *Router {
 	r := &Router{cfg: cfg, links: rpc.NewLinks(cfg.Dial), waits: newWaitPool(cfg.Dial)}
 	r.sessions.Store(new([]*session))
 	r.txns = newCoordinator(r)
+	r.demands.seed, r.demands.began = maphash.MakeSeed(), time.Now()
 	for g := range r.gatherings {
 		r.gatherings[g].wave = &r.wave
 	}

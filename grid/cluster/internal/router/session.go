@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -13,7 +14,8 @@ import (
 type session struct {
 	id space.SessionID
 	// slow says that calls for the partition go alone; see gathering.
-	slow atomic.Bool
+	slow    atomic.Bool
+	parties parties
 
 	mu struct {
 		sync.Mutex
@@ -36,7 +38,7 @@ type identity struct {
 }
 
 func newSession(id space.SessionID) *session {
-	s := &session{id: id}
+	s := &session{id: id, parties: parties{room: make(chan struct{}, rpc.MaxParty)}}
 	s.mu.next, s.mu.base = 1, 1
 	return s
 }

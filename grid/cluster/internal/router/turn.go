@@ -1,6 +1,7 @@
 package router
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,14 +80,16 @@ func (t *turn) service() (rpc.Service, error) {
 	if !ok || len(g.Replicas) == 0 {
 		return nil, fmt.Errorf("%w: group %d has no replicas", rpc.ErrUnavailable, t.group)
 	}
-	t.r.mu.Lock()
-	t.member = t.r.mu.leaders[t.group]
-	t.r.mu.Unlock()
-	if t.member == "" {
-		t.member = g.Replicas[t.tried%len(g.Replicas)].Member
-	}
+	t.member = t.r.presumed(t.group, g, t.tried)
 	t.begin()
 	return t.r.memberOver(t.now, t.links, t.member)
+}
+
+// presumed returns who leads a group as last heard, or else whose turn it is after so many tries.
+func (r *Router) presumed(id control.GroupID, g *control.Group, tried int) control.MemberID {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return cmp.Or(r.mu.leaders[id], g.Replicas[tried%len(g.Replicas)].Member)
 }
 
 // begin begins an attempt at t.member.

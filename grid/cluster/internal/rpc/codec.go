@@ -29,6 +29,7 @@ const (
 	CallBrowse    uint8 = 14
 	CallOperate   uint8 = 24
 	CallAgreed    uint8 = 25
+	CallParty     uint8 = 26 // a stream; from LevelParties on
 	// CallMember is the first kind of those that only members use among
 	// themselves.
 	CallMember     uint8 = 32

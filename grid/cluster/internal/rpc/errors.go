@@ -139,6 +139,7 @@ const (
 	errHeldBack       uint16 = 12
 	errLogin          uint16 = 13
 	errDenied         uint16 = 14
+	errNoLine         uint16 = 15
 	errSpace          uint16 = 16 // plus the space.Code
 )
 
@@ -158,6 +159,8 @@ func ToWire(err error) *wire.Error {
 		return crossing
 	case errors.Is(err, ErrLineFull):
 		return &wire.Error{Code: errOverloaded, Message: lineFull}
+	case errors.Is(err, ErrNoLine):
+		return &wire.Error{Code: errNoLine}
 	case errors.As(err, &notLeader):
 		detail := binary.AppendUvarint(nil, uint64(notLeader.Group))
 		return &wire.Error{Code: errNotLeader, Detail: wire.AppendString(detail, string(notLeader.Leader))}
@@ -212,6 +215,8 @@ func FromWire(err error) error {
 		return ErrUnavailable
 	case errIndeterminate:
 		return ErrIndeterminate
+	case errNoLine:
+		return ErrNoLine
 	case errAnswerCut:
 		return ErrCut
 	case errOverloaded:

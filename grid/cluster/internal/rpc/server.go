@@ -161,6 +161,9 @@ func (s *Server) Stream(ctx context.Context, kind uint8, body []byte, send func(
 	if kind == CallExport && s.Export != nil {
 		return s.Export(ctx, body, send)
 	}
+	if kind == CallParty {
+		return s.serveParty(ctx, body, send)
+	}
 	if kind != CallFollow {
 		return &wire.Error{Code: CodeInvalid, Message: fmt.Sprintf("unknown stream %d (is the other member newer?)", kind)}
 	}

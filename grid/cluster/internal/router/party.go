@@ -1,0 +1,154 @@
+package router
+
+import (
+	"context"
+	"errors"
+	"hash/maphash"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// Calls of handlers for a key that many want at once go to a leader elsewhere in parties: see rpc.Party.
+// Whoever comes while one is put together is in it. Nobody waits for a party that is under way, and only
+// a call's first sending is in one: what has to be sent again goes by itself.
+
+const (
+	// partyFrom is how many calls for one key have to be under way for the next to join a party.
+	partyFrom = 16
+	// partyPause is how long calls for a key go by themselves after one has found no line.
+	partyPause = 250 * time.Millisecond
+	// demandCount is how many demands are counted apart.
+	demandCount = 256
+)
+
+// demands count the calls that are under way, by the hash of their key. Keys that share a count
+// lose no more than a way to the member now and then.
+type demands struct {
+	seed  maphash.Seed
+	began time.Time
+	all   [demandCount]demand
+}
+
+type demand struct {
+	calls  atomic.Int32
+	paused atomic.Int64 // until when, in nanoseconds since began
+}
+
+func (ds *demands) of(key []byte) *demand { return &ds.all[maphash.Bytes(ds.seed, key)%demandCount] }
+
+// parties are those of one partition.
+type parties struct {
+	// room has a place for each call that is in one: as many as a connection has for requests, so that
+	// a client has no more in a line than it had without them. The others wait here, in order.
+	room chan struct{}
+
+	mu   sync.Mutex
+	open *party // that is being put together
+}
+
+// party is the calls of one request.
+type party struct {
+	request rpc.Party
+	answers []chan rpc.Outcome // by place; one slot each
+	member  control.MemberID   // who was asked; valid with an error
+
+	// The request is given up when nobody is interested in it any more.
+	interested atomic.Int32
+	cancel     context.CancelFunc
+}
+
+func (x *party) leave() {
+	if x.interested.Add(-1) == 0 {
+		x.cancel()
+	}
+}
+
+// inParty sends a call in a party if it is one of many. It returns ErrNoLine if it is not, or
+// has to go by itself all the same; and with another error the member that was asked.
+func (r *Router) inParty(ctx context.Context, x *invoking, d *demand) (rpc.Outcome, control.MemberID) {
+	alone := rpc.Outcome{Err: rpc.ErrNoLine}
+	if d.calls.Load() <= partyFrom || len(x.Body)+len(x.ID) > maxSharedBytes || r.State().Level < space.LevelParties ||
+		time.Since(r.demands.began) < time.Duration(d.paused.Load()) || r.leadsHere(x.group) {
+		return alone, ""
+	}
+	s := r.session(x.Partition)
+	select {
+	case s.parties.room <- struct{}{}:
+		defer func() { <-s.parties.room }()
+	case <-ctx.Done():
+	}
+	now := time.Now()
+	end, _ := ctx.Deadline()
+	if ctx.Err() != nil || !x.begin(s.begin(now, budget(end.Sub(now)))) {
+		return alone, ""
+	}
+	answer := make(chan rpc.Outcome, 1)
+	party := r.join(&s.parties, x, answer)
+	defer party.leave()
+	select {
+	case out := <-answer:
+		if errors.Is(out.Err, rpc.ErrNoLine) {
+			d.paused.Store(int64(time.Since(r.demands.began) + partyPause))
+		}
+		return out, party.member
+	case <-ctx.Done():
+		return rpc.Outcome{Err: rpc.Indeterminate(context.Cause(ctx))}, ""
+	}
+}
+
+// leadsHere reports whether the member in this process is thought to lead a group.
+func (r *Router) leadsHere(id control.GroupID) bool {
+	g, ok := r.State().Group(id)
+	return r.cfg.Local != nil && ok && len(g.Replicas) > 0 && r.presumed(id, g, 0) == r.cfg.Self
+}
+
+// join adds a call to the party that is being put together, or begins one.
+func (r *Router) join(ps *parties, x *invoking, answer chan rpc.Outcome) *party {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if ps.open == nil || len(ps.open.answers) == rpc.MaxParty || ps.open.request.Size() > maxSharedBytes {
+		ctx, cancel := context.WithCancel(context.Background())
+		ps.open = &party{cancel: cancel}
+		ps.open.interested.Store(1) // until nobody can join
+		turn := r.turn(ctx, x.group)
+		turn.links = r.linksFor(x.Partition)
+		go ps.send(turn, ps.open)
+	}
+	ps.open.request.Add(x.group, &x.Invocation)
+	ps.open.answers = append(ps.open.answers, answer)
+	ps.open.interested.Add(1)
+	return ps.open
+}
+
+// send sends a party once, and tells each of its callers what came of that.
+func (ps *parties) send(turn *turn, x *party) {
+	defer turn.end()
+	runtime.Gosched() // those who have just been answered are about to come again
+	ps.mu.Lock()
+	if ps.open == x {
+		ps.open = nil
+	}
+	ps.mu.Unlock()
+	x.leave()
+	svc, err := turn.service()
+	x.member = turn.member
+	if remote, ok := svc.(*rpc.Remote); ok {
+		err = x.request.Send(turn.now, remote, func(at int, out rpc.Outcome) {
+			x.answers[at] <- out
+			x.answers[at] = nil
+		})
+	} else if err == nil {
+		err = rpc.ErrNoLine // this member has come to lead
+	}
+	for _, answer := range x.answers {
+		if answer != nil {
+			answer <- rpc.Outcome{Err: err}
+		}
+	}
+}
