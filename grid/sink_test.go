@@ -242,6 +242,43 @@ func TestSinkDeadLetters(t *testing.T) {
 	}, withSinks(map[string]grid.SinkKind{"journal": kind(poisoned)}))
 }
 
+// Any member tells of dead letters, also one that has not yet heard of their space.
+func TestDeadLettersOfANewSpace(t *testing.T) {
+	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		ctx := t.Context()
+		must(t, c.Member(0).AddSink(ctx, grid.SinkDefinition{Name: "db", Kind: "journal", Required: true}))
+		for late := range 3 {
+			key, name := "k", fmt.Sprint("space", late)
+			for c.Leader(key) == late {
+				key += "k"
+			}
+			g := c.Member(c.Leader(key))
+			c.Await("all feed the sink", func() bool { return len(inspectSinks(t, c.Member(late))) > 0 })
+			c.Isolate(late)
+			time.AfterFunc(200*time.Millisecond, c.Heal)
+			def, err := g.CreateSpace(ctx, space.Definition{Name: name, Shape: space.ShapeBytes})
+			must(t, err)
+			call := &cluster.Call{
+				Partition: space.PartitionOf([]byte(key), g.Partitions()),
+				Ops:       []space.Op{{Code: space.OpWrite, Space: def.ID, Key: []byte(key), Value: []byte(sinktest.PoisonPrefix)}},
+			}
+			g.Router().Do(ctx, []*cluster.Call{call})
+			must(t, call.Err)
+			tells := func(member *grid.Grid) bool {
+				b, err := member.Node().Operate(ctx, []byte(`{"do":"dead","sink":"db","limit":10,"anyone":true}`))
+				must(t, err)
+				var letters []grid.DeadLetter
+				must(t, json.Unmarshal(b, &letters))
+				return slices.ContainsFunc(letters, func(l grid.DeadLetter) bool { return l.Space == name })
+			}
+			c.Await("the change is refused", func() bool { return tells(g) })
+			if !tells(c.Member(late)) {
+				t.Fatalf("%s tells of no letter of %s", c.Name(late), name)
+			}
+		}
+	}, withSinks(map[string]grid.SinkKind{"journal": kind(sinktest.Poison(newJournal()))}))
+}
+
 // When a required sink is down and the changes kept for it are as many as may be,
 // writes are refused, with a reason that names the sink; taking goes on. Nothing
 // is lost: when the sink is back, everything arrives and writes are taken again.

@@ -149,6 +149,7 @@ func (s *sinks) letters(ctx context.Context, pump *datapump.Pump, after datapump
 		if len(page) == 0 {
 			break
 		}
+		s.learnSpaces(ctx, page)
 		for i := 0; i < len(page) && size < lettersBytes; i++ {
 			l := &page[i]
 			c, _, err := space.DecodeChange(l.Change)
@@ -164,6 +165,22 @@ func (s *sinks) letters(ctx context.Context, pump *datapump.Pump, after datapump
 		after = page[len(page)-1].ID()
 	}
 	return json.Marshal(out)
+}
+
+// learnSpaces catches up with the control group if a letter is of a space that is too new to be known
+// here: another member may have written it.
+func (s *sinks) learnSpaces(ctx context.Context, letters []datapump.Letter) {
+	node := s.node.Load()
+	if node == nil {
+		return
+	}
+	known := node.Router().State().LastSpace
+	for i := range letters {
+		if letters[i].Space > known {
+			_ = node.Refresh(ctx) // failing that the space is told by its number
+			return
+		}
+	}
 }
 
 // durable waits for a change of a partition that this member leads, and answers
