@@ -609,8 +609,8 @@ func (p *Partition) installEffect(x *effect, left int) {
 	}
 	ch.Order, ch.Kind, ch.Value, ch.Deadline = x.entry.Order, x.entry.Kind, x.entry.Value, x.entry.Deadline
 	ch.Attempts = x.entry.Attempts
-	// In this order the processor waits once for the memory of both: the table's atomic writes
-	// wait for all writes before them.
+	// The change comes first: put may write over the old record, which it tells of. Also the
+	// processor then waits once for the memory of both.
 	p.log.append(&ch)
 	x.space.put(&x.entry, x.old, x.existed)
 	if x.claimed == 0 {

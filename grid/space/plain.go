@@ -57,7 +57,7 @@ func (p *Partition) preparePlain(o *Op, x *effect) bool {
 	if code != OK {
 		return false
 	}
-	if x.old, x.existed = sp.table.Find(o.Key); x.existed {
+	if x.old, x.existed = sp.table.Peek(o.Key); x.existed {
 		if isHidden(x.old) || p.gone(sp, x.old) {
 			return false
 		}

@@ -62,7 +62,7 @@ func (t *Table) compact() {
 // move copies a live record to the others that were moved.
 func (t *Table) move(rec Record, from ref) {
 	to, buf := t.slabs.append(rec.Size(), &t.slabs.kept)
-	copy(buf, rec.buf)
+	rec.copyTo(buf)
 	t.pages.replace(rec.Order(), to)
 	t.index.move(rec.Key(), from, to)
 	t.slabs.discard(from, rec)

@@ -15,12 +15,14 @@
 //
 // # How it is built
 //
-// A record (header, key, value) is appended to a slab and never changed there, but for
-// a mark of the writer's when it is garbage; writing an entry again appends another
-// record. Two directories point into the slabs with 44-bit references: the index (by
-// hash of the key) and the pages (by order). Both are made of small pieces that grow, split and are copied alone;
-// what does grow with the table is only the list of the pieces, some bytes for
-// every few hundred entries, which is copied when it doubles or splits. The record
+// A record (header, key, value) is appended to a slab. Once a reader or an image has
+// it, it is never changed but for its marks, and writing the entry again appends
+// another record; until then one of the same size takes its place (overwrite.go).
+//
+// Two directories point into the slabs with 44-bit references: the index (by hash of
+// the key) and the pages (by order). Both are made of small pieces that grow, split and
+// are copied alone; what does grow with the table is only the list of the pieces, some
+// bytes for every few hundred entries, which is copied when it doubles or splits. The record
 // that its page points at is the live one; all others are garbage, and every write
 // moves a few live records out of the slabs that hold most of it, into slabs of their
 // own: what has lived long is seldom written, and stays there.

@@ -45,9 +45,7 @@ func (f *Filler) Add(key []byte, m Meta, value []byte) {
 		panic(fmt.Sprintf("arena: key of %d and value of %d bytes", len(key), len(value)))
 	}
 	before := f.t.slabs.capacity
-	r, buf := f.t.slabs.append(recordLen(key, m, value), &f.t.slabs.tail)
-	encode(buf, key, m, value)
-	f.placed = append(f.placed, placed{m.Order, r})
+	f.placed = append(f.placed, placed{m.Order, f.t.append(key, m, value)})
 	f.hashes = append(f.hashes, maphash.Bytes(f.t.index.seed, key))
 	if len(f.placed)%publishEach == 0 || f.t.slabs.capacity != before {
 		f.publish()

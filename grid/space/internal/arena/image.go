@@ -20,6 +20,7 @@ type Image struct {
 func (t *Table) Image() *Image {
 	im := &Image{dir: t.slabs.dir.Load().clone(), entries: t.Len()}
 	t.pages.images++
+	t.imaged = t.newest
 	if root := t.pages.root.Load(); root != nil {
 		for i := range root.leaves {
 			im.pages = appendPages(im.pages, root.leaves[i].Load().pages)

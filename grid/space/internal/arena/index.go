@@ -86,7 +86,7 @@ func (g *segment) next(i int) int {
 	return 0
 }
 
-// lookup returns the record of a key. Any goroutine may call it.
+// lookup returns the record of a key, which is not lent yet. Any goroutine may call it.
 func (x *index) lookup(key []byte) (Record, bool) {
 	h := maphash.Bytes(x.seed, key)
 	tag := h & tagMask

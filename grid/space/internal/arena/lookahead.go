@@ -97,20 +97,23 @@ func (p *probe) findRecord() {
 	}
 }
 
-// loadValue loads the end of the key, and for a reader the beginning of the value.
+// loadValue loads the end of the key, and the beginning of a value that is to be read or written over.
+// The writer may be at it: what is loaded is never used.
+//
+//go:norace
 func (p *probe) loadValue() {
 	r := Record{p.record}
 	end := r.keyStart() + r.keyLen()
-	if !p.writes {
+	if !p.writes || !r.marked(markLent) {
 		end += min(r.valueLen(), 2*lineBytes)
 	}
 	p.loaded = uint64(p.record[end-1] + p.record[max(headerLen-1, end-lineBytes)])
 }
 
-// findPage finds the slot in the directory by order that a write replaces.
+// findPage finds the slot in the directory by order that a write replaces, as it does once the record is lent.
 func (p *probe) findPage() {
 	root := p.table.pages.root.Load()
-	if !p.writes || root == nil {
+	if !p.writes || root == nil || !(Record{p.record}).marked(markLent) {
 		return
 	}
 	order := Record{p.record}.Order()

@@ -54,14 +54,17 @@ func (m *model) put(key string, meta Meta, value string) error {
 	if present {
 		passed.Order += 12345
 	}
-	old, replaced := m.t.Put([]byte(key), passed, []byte(value))
+	if present && m.version%2 == 0 { // a write goes with a look before it, and without
+		old, _ := m.t.Peek([]byte(key))
+		if err := same(old, was); err != nil {
+			return err
+		}
+	}
+	replaced := m.t.Put([]byte(key), passed, []byte(value))
 	m.byKey[key] = entry{key, meta, value}
 	m.byOrder[meta.Order] = key
 	if replaced != present {
 		return fmt.Errorf("put %q: replaced %v, want %v", key, replaced, present)
-	}
-	if present {
-		return same(old, was)
 	}
 	return nil
 }
@@ -280,6 +283,13 @@ func TestTableIsAMapWithOrders(t *testing.T) {
 			"put": func(rt *rapid.T) {
 				for range rapid.IntRange(1, 1000).Draw(rt, "n") {
 					put()
+				}
+			},
+			"rewrite": func(rt *rapid.T) { // in the same form, and about as long
+				for range rapid.IntRange(1, 1000).Draw(rt, "n") {
+					if e, ok := m.byKey[key()]; ok {
+						must(m.put(e.key, e.meta, string(bytes.Repeat([]byte{byte(rnd.Uint32())}, max(0, len(e.value)+rnd.IntN(5)-2)))))
+					}
 				}
 			},
 			"delete": func(rt *rapid.T) {

@@ -15,13 +15,10 @@ const (
 	// unit is the alignment of records, in bytes; references count units.
 	unit = 8
 
-	// headerLen covers the key length (2 bytes), kind, flags, the value length
-	// (3 bytes), the writer's mark, version and order. The optional words follow it.
+	// headerLen covers the key length (2 bytes), kind, flags, the value length with the
+	// marks (4 bytes), version and order. The optional words follow it.
 	headerLen = 24
-
-	// deadMark is where the writer marks a record that has become garbage. It is the one
-	// byte of a record that changes, and no reader looks at it.
-	deadMark = 7
+	wordAt    = 4
 
 	hasDeadline byte = 1 << 0
 	hasExtra    byte = 1 << 1
@@ -70,7 +67,7 @@ func (r Record) Kind() byte { return r.buf[2] }
 
 // Deadline returns the end of the entry's lease in partition time, 0 for none.
 func (r Record) Deadline() int64 {
-	if r.buf[3]&hasDeadline == 0 {
+	if r.flags()&hasDeadline == 0 {
 		return 0
 	}
 	return int64(binary.LittleEndian.Uint64(r.buf[headerLen:]))
@@ -78,7 +75,7 @@ func (r Record) Deadline() int64 {
 
 // Extra returns the caller's word.
 func (r Record) Extra() uint64 {
-	if r.buf[3]&hasExtra == 0 {
+	if r.flags()&hasExtra == 0 {
 		return 0
 	}
 	return binary.LittleEndian.Uint64(r.buf[r.keyStart()-8:])
@@ -112,12 +109,20 @@ func (r Record) Value() []byte {
 // Size returns the bytes that the record takes in its slab.
 func (r Record) Size() int { return len(r.buf) }
 
+func (r Record) flags() byte   { return r.buf[3] }
 func (r Record) keyLen() int   { return int(binary.LittleEndian.Uint16(r.buf)) }
-func (r Record) valueLen() int { return int(binary.LittleEndian.Uint16(r.buf[4:])) | int(r.buf[6])<<16 }
-func (r Record) keyStart() int { return headerLen + optionalLen(r.buf[3]) }
+func (r Record) valueLen() int { return int(r.word().Load() & MaxValueLen) }
+func (r Record) keyStart() int { return headerLen + optionalLen(r.flags()) }
 
-func (r Record) isDead() bool { return r.buf[deadMark] != 0 }
-func (r Record) markDead()    { r.buf[deadMark] = 1 }
+func (r Record) isDead() bool { return r.marked(markDead) }
+func (r Record) markDead()    { r.word().Or(markDead) }
+
+// copyTo copies a record without its marks.
+func (r Record) copyTo(buf []byte) {
+	copy(buf, r.buf[:wordAt])
+	binary.NativeEndian.PutUint32(buf[wordAt:], uint32(r.valueLen()))
+	copy(buf[wordAt+4:], r.buf[wordAt+4:])
+}
 
 // recordAt returns the record that begins at the front of buf.
 func recordAt(buf []byte) Record {
@@ -132,26 +137,31 @@ func recordLen(key []byte, m Meta, value []byte) int {
 }
 
 // encode writes a record over buf, whose length is recordLen of the same
-// arguments and whose bytes are still zero.
+// arguments, or more.
 func encode(buf, key []byte, m Meta, value []byte) {
-	flags := m.flags()
 	binary.LittleEndian.PutUint16(buf, uint16(len(key)))
 	buf[2] = m.Kind
-	buf[3] = flags
-	binary.LittleEndian.PutUint32(buf[4:], uint32(len(value))) // and no mark
-	binary.LittleEndian.PutUint64(buf[8:], m.Version)
+	buf[3] = m.flags()
+	binary.NativeEndian.PutUint32(buf[wordAt:], uint32(len(value))) // and no mark
 	binary.LittleEndian.PutUint64(buf[16:], m.Order)
+	at := encodeMeta(buf, m)
+	at += copy(buf[at:], key)
+	copy(buf[at:], value)
+}
+
+// encodeMeta writes the version and the optional words, and returns where the key begins.
+func encodeMeta(buf []byte, m Meta) int {
+	binary.LittleEndian.PutUint64(buf[8:], m.Version)
 	at := headerLen
-	if flags&hasDeadline != 0 {
+	if m.Deadline != 0 {
 		binary.LittleEndian.PutUint64(buf[at:], uint64(m.Deadline))
 		at += 8
 	}
-	if flags&hasExtra != 0 {
+	if m.Extra != 0 {
 		binary.LittleEndian.PutUint64(buf[at:], m.Extra)
 		at += 8
 	}
-	at += copy(buf[at:], key)
-	copy(buf[at:], value)
+	return at
 }
 
 func (m Meta) flags() byte {

@@ -10,7 +10,7 @@ import (
 
 // Table holds the entries of one space in one partition.
 //
-// One goroutine writes: only it may call Find, Put, Delete, Reserve, Bytes and Image. Any
+// One goroutine writes: only it may call Find, Peek, Put, Delete, Reserve, Bytes and Image. Any
 // goroutine may call Get, ByOrder, Ascend, Len and Size at any time, also while
 // the writer works; none of them waits. An empty table takes a few hundred bytes.
 //
@@ -24,6 +24,9 @@ type Table struct {
 	slabs      slabs
 	found      place // by Find, until the next write
 	compaction compaction
+	newest     uint64                 // the highest version of a record so far
+	imaged     uint64                 // newest, when the last image was cut: no image has a record above it
+	standIn    atomic.Pointer[[]byte] // see overwrite
 	entries    atomic.Int64
 	size       atomic.Int64 // as of the last write
 }
@@ -37,12 +40,23 @@ func New(seed maphash.Seed) *Table {
 }
 
 // Get returns the entry of a key.
-func (t *Table) Get(key []byte) (Record, bool) { return t.index.lookup(key) }
+func (t *Table) Get(key []byte) (Record, bool) { return t.lendIf(t.index.lookup(key)) }
 
 // Find is Get for the writer. If its next write is of that key, it need not search again.
-func (t *Table) Find(key []byte) (Record, bool) {
+func (t *Table) Find(key []byte) (Record, bool) { return t.lendIf(t.Peek(key)) }
+
+// Peek is Find for a writer that is done with the record before it puts that key, which may
+// write over it.
+func (t *Table) Peek(key []byte) (Record, bool) {
 	t.found = t.index.find(key)
 	return t.found.rec, t.found.ref != 0
+}
+
+func (t *Table) lendIf(r Record, found bool) (Record, bool) {
+	if !found {
+		return Record{}, false
+	}
+	return t.lend(r), true
 }
 
 // place returns where a key is, or belongs, for a write.
@@ -63,7 +77,7 @@ func (t *Table) ByOrder(order uint64) (Record, bool) {
 		}
 		// The slab may go between the two steps; then the page knows better.
 		if rec, ok := t.slabs.record(r); ok {
-			return rec, true
+			return t.lend(rec), true
 		}
 	}
 }
@@ -103,7 +117,7 @@ func (t *Table) walk(p *page, from uint64, yield func(Record) bool) bool {
 				continue
 			}
 		}
-		if !yield(rec) {
+		if !yield(t.lend(rec)) {
 			return false
 		}
 	}
@@ -113,34 +127,38 @@ func (t *Table) walk(p *page, from uint64, yield func(Record) bool) bool {
 // Len returns the number of entries.
 func (t *Table) Len() int { return int(t.entries.Load()) }
 
-// Put writes an entry and returns the record that it replaces, if the key was
-// there. Key and value are copied, and may lie in the table's own memory. A new
-// key needs an order that no other entry has.
+// Put writes an entry and reports whether the key was there. Key and value are
+// copied, and may lie in the table's own memory. A new key needs an order that no
+// other entry has.
 //
 // It panics if key or value is longer than a record can hold, or the order is
 // taken: the caller has checked.
-func (t *Table) Put(key []byte, m Meta, value []byte) (old Record, replaced bool) {
+func (t *Table) Put(key []byte, m Meta, value []byte) (replaced bool) {
 	if len(key) > MaxKeyLen || len(value) > MaxValueLen {
 		panic(fmt.Sprintf("arena: key of %d and value of %d bytes", len(key), len(value)))
 	}
 	p := t.place(key)
-	if p.ref != 0 {
-		m.Order = p.rec.Order()
-	}
-	size := recordLen(key, m, value)
-	r, buf := t.slabs.append(size, &t.slabs.tail)
-	encode(buf, key, m, value)
-	if p.ref != 0 {
-		t.pages.replace(m.Order, r)
-		p.set(r)
-		t.slabs.discard(p.ref, p.rec)
-	} else {
+	if p.ref == 0 {
+		r := t.append(key, m, value)
 		t.pages.insert(m.Order, r)
 		t.index.insert(p, r)
 		t.entries.Add(1)
+	} else if m.Order = p.rec.Order(); !t.overwrite(p.rec, m, value) {
+		r := t.append(key, m, value)
+		t.pages.replace(m.Order, r)
+		p.set(r)
+		t.slabs.discard(p.ref, p.rec)
 	}
 	t.finish()
-	return p.rec, p.ref != 0
+	return p.ref != 0
+}
+
+// append makes a record to which nothing leads yet.
+func (t *Table) append(key []byte, m Meta, value []byte) ref {
+	t.newest = max(t.newest, m.Version)
+	r, buf := t.slabs.append(recordLen(key, m, value), &t.slabs.tail)
+	encode(buf, key, m, value)
+	return r
 }
 
 // Delete removes the entry of a key and returns it, if it was there.
