@@ -18,6 +18,16 @@ func (g *Group) WhileJoining(f func()) {
 	})(in.raft).Error()
 }
 
+// TwoSenders has two of raft's goroutines begin to send to a learner for which one has sent before, and
+// reports whether each has a job, and one of its own.
+func (g *Group) TwoSenders(to ServerID) bool {
+	in := g.current.Load()
+	take := func() *learning { return in.trans.takeLearning(to.raftID(), in.raft.CurrentTerm()) }
+	in.trans.learners.Store(to.raftID(), take())
+	first, second := take(), take()
+	return first != nil && second != nil && first != second
+}
+
 // SendAll has the leader send all of its log from an index on to a replica in one call, as raft
 // would, and returns how many of the entries have arrived.
 func (g *Group) SendAll(to ServerID, from uint64) (int, error) {

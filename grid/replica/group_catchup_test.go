@@ -20,3 +20,13 @@ func TestWhatWasReadIsSent(t *testing.T) {
 		}
 	})
 }
+
+// A replica that is removed and added again has two senders for a moment. A job is for one goroutine.
+func TestSendersToALearnerShareNoJob(t *testing.T) {
+	forEachDurability(t, func(t *testing.T, c *cluster) {
+		leader, other := c.found("a"), c.start("b", 1, nil)
+		if !leader.group.TwoSenders(other.id) {
+			t.Error("two senders have no job each")
+		}
+	})
+}
