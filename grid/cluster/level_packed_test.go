@@ -18,11 +18,8 @@ func TestEntriesArePackedFromTheirLevelOn(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			g := newRig(t, 1, NodeConfig{Dir: "data", Partitions: 1})
 			g.startEarly("a")
+			g.raiseTo(level)
 			n := g.nodes["a"]
-			if reply, err := n.decide(t.Context(), &RaiseLevel{Level: level, Version: n.control.State().Version}); err != nil || reply.Code != OK {
-				t.Fatal(reply, err)
-			}
-			g.eventually("it is at its level", func() bool { return g.levels(level) })
 			id := defaultSpace(t, n.Router())
 			write(t, n.Router(), id, "key", value)
 			g.crash("a")

@@ -37,6 +37,21 @@ func (g *rig) startEarly(names ...string) {
 	g.eventually("the cluster is whole", g.whole)
 }
 
+// raiseTo brings a cluster to a level, which need not be the newest. Like an upgrade it looks again
+// if the members have decided something else meanwhile.
+func (g *rig) raiseTo(level space.Level) {
+	g.t.Helper()
+	g.eventually("the level is decided", func() bool {
+		n := g.nodes[g.controlLeader()]
+		reply, err := n.decide(g.t.Context(), &RaiseLevel{Level: level, Version: n.control.State().Version})
+		if err != nil || reply.Code != OK && reply.Code != CodeConflict {
+			g.t.Fatal(reply, err)
+		}
+		return reply.Code == OK
+	})
+	g.eventually("it is at its level", func() bool { return g.levels(level) })
+}
+
 // A new cluster begins at the newest level that all its members know, and no earlier program
 // can be started over what any of them has. Whoever comes later has to know the level.
 func TestNewClusterBeginsAtTheNewestLevel(t *testing.T) {

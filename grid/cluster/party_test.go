@@ -25,12 +25,7 @@ func threeAt(t *testing.T, level space.Level, c *turnstile) (*rig, *Node, *Route
 	t.Helper()
 	g := newRig(t, 3, NodeConfig{Dir: "data", Partitions: 1, Groups: 1, Handlers: c})
 	g.startEarly("a", "b", "c")
-	g.eventually("the cluster is whole", g.whole)
-	n := g.nodes[g.controlLeader()]
-	if reply, err := n.decide(t.Context(), &RaiseLevel{Level: level, Version: n.control.State().Version}); err != nil || reply.Code != OK {
-		t.Fatal(reply, err)
-	}
-	g.eventually("it is at its level", func() bool { return g.levels(level) })
+	g.raiseTo(level)
 	client := g.client("client")
 	write(t, client, defaultSpace(t, client), "other", "")
 	leader, _ := g.roles("hot")
