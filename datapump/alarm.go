@@ -17,6 +17,8 @@ const (
 	DefaultAlarmAway = 3 * time.Second
 	// alarmEvery is how often a pump looks for alarms.
 	alarmEvery = time.Second
+	// fillLags is how many times the limit of the lag a new sink may take to be filled.
+	fillLags = 30
 )
 
 // Alarm is a reason for an operator to look at a sink.
@@ -66,7 +68,7 @@ type alarms struct {
 // for a sink that is behind ends at half of what it began at, so that it does not come
 // and go.
 func (a *alarms) judge(now time.Time, s *Status, heldBack bool) (begun, ended []Alarm) {
-	lag, bytes, refused := s.totals()
+	lag, bytes, refused := s.totals(fillLags * a.limits.Lag)
 	share := time.Duration(1)
 	if !a.since[AlarmBehind].IsZero() {
 		share = 2
@@ -128,7 +130,7 @@ func (p *Pump) judge() {
 	p.mu.Lock()
 	begun, ended := p.mu.alarms.judge(p.cfg.Now(), &s, heldBack)
 	p.mu.Unlock()
-	lag, bytes, _ := s.totals()
+	lag, bytes, _ := s.totals(0)
 	for _, x := range begun {
 		log := p.cfg.Logger.With("sink", p.cfg.Name, "alarm", x.String(), "lag", lag.Round(time.Millisecond), "backlog_bytes", bytes)
 		if s.Err != nil {

@@ -76,3 +76,28 @@ func TestTrouble(t *testing.T) {
 		}
 	}
 }
+
+// The store of a member that has joined lacks everything at first. That is no news while it is being filled.
+func TestAFirstFillIsNoAlarm(t *testing.T) {
+	for name, x := range map[string]struct {
+		change func(*Status, *PartitionStatus)
+		want   Alarm
+	}{
+		"under way":       {func(*Status, *PartitionStatus) {}, AlarmNone},
+		"for too long":    {func(_ *Status, p *PartitionStatus) { p.Lag = 5 * time.Minute }, AlarmBehind},
+		"not the first":   {func(_ *Status, p *PartitionStatus) { p.Watermark = 1 }, AlarmBehind},
+		"from the log":    {func(_ *Status, p *PartitionStatus) { p.State = Following }, AlarmBehind},
+		"in trouble":      {func(_ *Status, p *PartitionStatus) { p.Err = errors.New("no") }, AlarmBehind},
+		"the sink fails":  {func(s *Status, _ *PartitionStatus) { s.Err = errors.New("down") }, AlarmBehind},
+		"paused":          {func(s *Status, _ *PartitionStatus) { s.Paused = true }, AlarmBehind},
+		"another is late": {func(s *Status, _ *PartitionStatus) { s.Partitions[1].Lag = time.Minute }, AlarmBehind},
+	} {
+		s := Status{Partitions: []PartitionStatus{{State: Resyncing, Lag: time.Minute, BacklogBytes: 1 << 30}, {}}}
+		x.change(&s, &s.Partitions[0])
+		a := alarms{limits: AlarmLimits{}.withDefaults()}
+		s.Alarms, _ = a.judge(time.Unix(1, 0), &s, false)
+		if s.Alarm() != x.want {
+			t.Errorf("%s: %v, want %v", name, s.Alarm(), x.want)
+		}
+	}
+}

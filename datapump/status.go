@@ -32,13 +32,17 @@ func (s *Status) Alarm() Alarm {
 }
 
 // totals sums up the partitions: the greatest lag, the whole backlog, and whether
-// anything was refused for good.
-func (s *Status) totals() (lag time.Duration, bytes uint64, refused bool) {
+// anything was refused for good. A partition that a healthy sink gets for the first time,
+// from an image, is left out while its lag is under patience.
+func (s *Status) totals(patience time.Duration) (lag time.Duration, bytes uint64, refused bool) {
 	for i := range s.Partitions {
 		p := &s.Partitions[i]
-		lag = max(lag, p.Lag)
-		bytes += p.BacklogBytes
 		refused = refused || p.DeadLetters > 0 || p.State == Stopped
+		filling := p.State == Resyncing && p.Watermark == 0 && p.Err == nil && s.Err == nil && !s.Paused
+		if !filling || p.Lag >= patience {
+			lag = max(lag, p.Lag)
+			bytes += p.BacklogBytes
+		}
 	}
 	return lag, bytes, refused
 }
