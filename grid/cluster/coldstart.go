@@ -253,7 +253,7 @@ func (h *held) snapshotAfterColdStart() {
 			return
 		}
 		for began := time.Now(); h.storeBacked(); {
-			if !backoff.Pause(h.ctx, snapshotAfter) {
+			if !backoff.Pause(h.ctx, snapshotAfter+h.n.cfg.snapshotLate) {
 				return
 			}
 			if (!allBegun(h.n.control.State()) || h.n.making()) && time.Since(began) < snapshotLatest {

@@ -51,8 +51,10 @@ func TestAColdStartReadsEachStore(t *testing.T) {
 		for _, st := range g.stores {
 			st.hideRows()
 		}
+		g.cfg.snapshotLate = time.Hour
 		g.start("a", "b", "c")
 		g.ready()
+		g.cfg.snapshotLate = 0
 		r := g.nodes["a"].Router()
 		id := defaultSpace(t, r)
 		p := at(r, "k")
@@ -62,6 +64,7 @@ func TestAColdStartReadsEachStore(t *testing.T) {
 		write(t, r, id, "k", "second")
 		for m, n := range g.nodes {
 			h := n.held(r.State().Table[p])
+			g.eventually("the store is read", func() bool { return !h.host.making.Load() })
 			if members := h.group.Status().Members; len(members) != 3 {
 				t.Errorf("%s: %d replicas of three serve", m, len(members))
 			}

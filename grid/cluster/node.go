@@ -138,7 +138,8 @@ type NodeConfig struct {
 	// Network replaces TCP and UDP, for simulations.
 	Network Network
 
-	first bool // the member knows space.LevelFirst alone, for tests
+	first        bool          // the member knows space.LevelFirst alone, for tests
+	snapshotLate time.Duration // added to snapshotAfter, for tests
 }
 
 // Network is how a member reaches others.
