@@ -185,6 +185,7 @@ func (p *Partition) applyOps(c *Command) Reply {
 // prepare works out what every operation does, without doing it. It returns OK,
 // or CodeAborted and the operation that failed.
 func (p *Partition) prepare(c *Command) (Code, int) {
+	p.prep.peeks = c.peeks()
 	for i := range c.Ops {
 		p.prep.results = append(p.prep.results, Result{})
 		p.prep.made = append(p.prep.made, -1)

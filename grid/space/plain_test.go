@@ -2,6 +2,7 @@ package space_test
 
 import (
 	"bytes"
+	"fmt"
 	"strconv"
 	"testing"
 	"time"
@@ -26,22 +27,62 @@ func TestAWriteOverAnEndedEntryIsNoUpdate(t *testing.T) {
 	}
 }
 
-// An entry that nobody reads is written over in place. Its change still tells what was there.
+// An entry that nobody reads is written over in place, also behind a check. Its change still tells what was there.
 func TestAWriteOverAnUnreadEntryTellsWhatWasThere(t *testing.T) {
+	for _, checked := range []bool{false, true} {
+		p := newPartition(t)
+		old, next := fieldsEntry("key", 1), fieldsEntry("key", 2)
+		first := apply(t, p, 0, command(old))
+		if checked {
+			apply(t, p, 0, command(space.Op{Code: space.OpCheck, Space: 2, Key: old.Key, Match: first.Seq}, next))
+		} else {
+			apply(t, p, 0, command(next))
+		}
+		changes, err := p.Changelog().Read(nil, first.Seq, 1<<20)
+		if err != nil || len(changes) != 1 {
+			t.Fatalf("checked %t: the changes are %+v, %v", checked, changes, err)
+		}
+		if c := changes[0]; c.Previous != first.Seq || !bytes.Equal(c.Before, old.Value) || !bytes.Equal(c.Value, next.Value) {
+			t.Errorf("checked %t: the change is %+v", checked, c)
+		}
+		for a, want := range map[int64]space.Code{1: space.CodeNotFound, 2: space.OK} {
+			if r := apply(t, p, 0, command(takeWith(a))); r.Results[0].Code != want {
+				t.Errorf("checked %t: a take of %d: %v, want %v", checked, a, r.Results[0].Code, want)
+			}
+		}
+	}
+}
+
+// A command that returns an entry and writes it returns what was there.
+func TestWhatIsReturnedIsNotWrittenOver(t *testing.T) {
+	swap := put("key", "new")
+	swap.Flags = space.FlagReturn
+	for name, c := range map[string]space.Command{
+		"write": command(swap),
+		"read":  command(space.Op{Code: space.OpRead, Space: 1, Key: swap.Key}, put("key", "new")),
+		"take":  command(space.Op{Code: space.OpTake, Space: 1, Key: swap.Key, Flags: space.FlagReturn}, put("key", "new")),
+	} {
+		p := newPartition(t)
+		apply(t, p, 0, command(put("key", "old")))
+		if r := apply(t, p, 0, c).Results[0]; len(r.Entries) != 1 || string(r.Entries[0].Value) != "old" {
+			t.Errorf("a %s returns %+v", name, r)
+		}
+	}
+}
+
+// What a handler commits leaves no garbage behind.
+func TestACheckedWriteTakesNoNewMemory(t *testing.T) {
 	p := newPartition(t)
-	old, next := fieldsEntry("key", 1), fieldsEntry("key", 2)
-	first := apply(t, p, 0, command(old))
-	apply(t, p, 0, command(next))
-	changes, err := p.Changelog().Read(nil, first.Seq, 1<<20)
-	if err != nil || len(changes) != 1 {
-		t.Fatalf("the changes are %+v, %v", changes, err)
+	versions := make([]space.Seq, 100)
+	for i := range versions {
+		versions[i] = apply(t, p, 0, command(put(fmt.Sprint(i), "old"))).Seq
 	}
-	if c := changes[0]; c.Previous != first.Seq || !bytes.Equal(c.Before, old.Value) || !bytes.Equal(c.Value, next.Value) {
-		t.Errorf("the change is %+v", c)
-	}
-	for a, want := range map[int64]space.Code{1: space.CodeNotFound, 2: space.OK} {
-		if r := apply(t, p, 0, command(takeWith(a))); r.Results[0].Code != want {
-			t.Errorf("a take of %d: %v, want %v", a, r.Results[0].Code, want)
+	before := p.Status().Bytes
+	for i := 0; i < len(versions); i += 2 {
+		write := put(fmt.Sprint(i), "new")
+		r := apply(t, p, 0, command(space.Op{Code: space.OpCheck, Space: 1, Key: write.Key, Match: versions[i]}, write))
+		if after := p.Status().Bytes; r.Code != space.OK || after != before {
+			t.Fatalf("entry %d: %v, and %d bytes have become %d", i, r.Code, before, after)
 		}
 	}
 }

@@ -35,6 +35,9 @@ type prepared struct {
 	txn       TxnID
 	// apart marks the changes of the command: see Change.Apart.
 	apart bool
+	// peeks says that nothing of a stored entry is used once it is replaced, so that it may be
+	// written over in place.
+	peeks bool
 }
 
 // effect is one entry as the command leaves it.
@@ -137,7 +140,7 @@ func (p *Partition) reach(sp *entries, key []byte) (*effect, int, Code) {
 		return &pr.effects[i], i, OK
 	}
 	e := effect{space: sp, entry: Entry{Key: key}}
-	if r, ok := sp.table.Find(key); ok {
+	if r, ok := pr.stored(sp, key); ok {
 		if p.gone(sp, r) {
 			p.expireEntry(sp, r)
 		} else {
@@ -161,6 +164,14 @@ func (p *Partition) reach(sp *entries, key []byte) (*effect, int, Code) {
 		}
 	}
 	return &pr.effects[i], i, OK
+}
+
+// stored returns the record of a key.
+func (pr *prepared) stored(sp *entries, key []byte) (arena.Record, bool) {
+	if pr.peeks {
+		return sp.table.Peek(key)
+	}
+	return sp.table.Find(key)
 }
 
 func (pr *prepared) index(sp *entries, key []byte) int {
@@ -216,6 +227,28 @@ func (o *Op) returns() bool {
 		return o.Flags&FlagReturn != 0
 	}
 	return false
+}
+
+// peeks reports whether an operation neither returns a stored entry nor makes the next one of it.
+// Such are those that commit a handler or a transaction.
+func (o *Op) peeks() bool {
+	switch o.Code {
+	case OpCheck, OpCheckValue, OpRespond:
+		return true
+	case OpWrite, OpTake:
+		return !o.returns()
+	}
+	return false
+}
+
+// peeks reports whether all of the command's operations do.
+func (c *Command) peeks() bool {
+	for i := range c.Ops {
+		if !c.Ops[i].peeks() {
+			return false
+		}
+	}
+	return true
 }
 
 // searches reports whether an operation finds its entries by what they are.
@@ -290,7 +323,7 @@ func (pr *prepared) reset() {
 	clear(pr.held)
 	clear(pr.responses)
 	pr.granted, pr.held, pr.responses = pr.granted[:0], pr.held[:0], pr.responses[:0]
-	pr.preparing, pr.txn, pr.apart = false, TxnID{}, false
+	pr.preparing, pr.txn, pr.apart, pr.peeks = false, TxnID{}, false, false
 	pr.effects, pr.results, pr.made, pr.byKey, pr.returned = pr.effects[:0], pr.results[:0], pr.made[:0], nil, 0
 	pr.hashes, pr.mutated, pr.searches, pr.checked = pr.hashes[:0], 0, 0, 0
 	if cap(pr.edits) > maxScratchEdits {
