@@ -47,13 +47,18 @@ func entrySize(command []byte) int { return binary.MaxVarintLen32 + len(command)
 
 // encodeEntry returns the entry of some commands, in memory of its own: raft
 // keeps it.
-func encodeEntry(commands []waiting) []byte {
+func encodeEntry(commands []waiting) []byte { return encodeEntryIn(nil, commands) }
+
+// encodeEntryIn is encodeEntry in the memory of b, if that has room.
+func encodeEntryIn(b []byte, commands []waiting) []byte {
 	size := entryHeader + binary.MaxVarintLen32
 	for _, c := range commands {
 		size += entrySize(c.command)
 	}
-	b := make([]byte, entryHeader, size)
-	b = binary.AppendUvarint(b, uint64(len(commands)))
+	if cap(b) < size {
+		b = make([]byte, 0, size)
+	}
+	b = binary.AppendUvarint(b[:entryHeader], uint64(len(commands)))
 	for _, c := range commands {
 		b = binary.AppendUvarint(b, uint64(len(c.command)))
 		b = append(b, c.command...)
@@ -68,9 +73,9 @@ func sealEntry(b []byte) []byte {
 	return b
 }
 
-// decodeEntry appends an entry's commands to dst. They alias b, unless that is
-// packed. On an error dst is as before; what is allocated is bounded by len(b) or maxPackedBytes.
-func decodeEntry(dst [][]byte, b []byte) ([][]byte, error) {
+// decodeEntry appends an entry's commands to dst. They alias b or, if that is
+// packed, the memory of u. On an error dst is as before; what is allocated is bounded by len(b) or maxPackedBytes.
+func (u *unpacker) decodeEntry(dst [][]byte, b []byte) ([][]byte, error) {
 	if len(b) < entryHeader {
 		return dst, fmt.Errorf("%w: cut short", errEntry)
 	}
@@ -83,7 +88,7 @@ func decodeEntry(dst [][]byte, b []byte) ([][]byte, error) {
 		return dst, fmt.Errorf("%w (%d, this program knows %d)", errNewerEntry, format, packedFormat)
 	case format == packedFormat:
 		var err error
-		if body, err = unpack(body); err != nil {
+		if body, err = u.unpack(body); err != nil {
 			return dst, fmt.Errorf("%w: %w", errEntry, err)
 		}
 	case format != commandsFormat:

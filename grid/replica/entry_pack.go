@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 
@@ -25,15 +26,29 @@ type packer struct {
 	pause int  // entries
 	pays  bool // the last entry that was long enough was packed
 	buf   []byte
+	spare []byte // the longest entry that was packed, and so is nobody's
 }
 
 // room returns how many commands, and bytes of them, the next entry may have. While packing pays that is
 // twice as much, which takes no more of the log, and a row of calls needs one round instead of two.
-func (p *packer) room() (commands, bytes int) {
+func (p *packer) room() (commands, size int) {
 	if p.pays {
 		return 2 * maxEntryCommands, maxPackedBytes - entryHeader - binary.MaxVarintLen32
 	}
 	return maxEntryCommands, maxEntryBytes
+}
+
+// entry returns the entry of some commands, packed if that pays, in memory of its own.
+func (p *packer) entry(commands []waiting) []byte {
+	plain := encodeEntryIn(p.spare, commands)
+	entry := p.pack(plain)
+	switch {
+	case entry[0] == packedFormat:
+		p.spare = plain
+	case cap(plain) == cap(p.spare):
+		entry = bytes.Clone(plain)
+	}
+	return entry
 }
 
 // pack returns an entry of the first format, or the same one packed, in memory of its own.
@@ -59,12 +74,16 @@ func (p *packer) pack(entry []byte) []byte {
 	return sealEntry(packed)
 }
 
-// unpack returns what follows the header of a packed entry as it was before.
-func unpack(body []byte) ([]byte, error) {
+// unpacker has the memory of the last entry that was unpacked. The zero value is ready.
+type unpacker struct{ buf []byte }
+
+// unpack returns what follows the header of a packed entry as it was before. It is valid until the next call.
+func (u *unpacker) unpack(body []byte) (plain []byte, err error) {
 	if n, err := s2.DecodedLen(body); err == nil && n > maxPackedBytes {
 		return nil, errPackedLength
 	}
-	return s2.Decode(nil, body)
+	u.buf, err = s2.Decode(u.buf[:cap(u.buf)], body)
+	return u.buf, err
 }
 
 // plainLen returns the length of an entry before it was packed, if it was.

@@ -20,16 +20,22 @@ func alike(size int) (commands [][]byte) {
 	return commands
 }
 
-// Commands that are alike are packed within the bounds of length, and come out as they went in.
+// Commands that are alike are packed within the bounds of length, and come out as they went in,
+// although the memory in which they are put together is used again.
 func TestPackedEntriesHaveTheirCommands(t *testing.T) {
 	var p packer
+	var u unpacker
 	var entries [][]byte
-	sizes := []int{minPackedBytes / 2, maxEntryBytes, 2 * minPackedBytes, maxPackedBytes + 1000}
+	sizes := []int{minPackedBytes / 2, maxEntryBytes, minPackedBytes / 4, 2 * minPackedBytes, maxPackedBytes + 1000, maxEntryBytes}
 	for _, size := range sizes {
-		entries = append(entries, p.pack(entryOf(alike(size)...)))
+		var commands []waiting
+		for _, c := range alike(size) {
+			commands = append(commands, waiting{command: c})
+		}
+		entries = append(entries, p.entry(commands))
 	}
 	for i, size := range sizes {
-		commands, err := decodeEntry(nil, entries[i])
+		commands, err := u.decodeEntry(nil, entries[i])
 		if err != nil || !slices.EqualFunc(commands, alike(size), bytes.Equal) {
 			t.Errorf("%d bytes: %d commands, %v", size, len(commands), err)
 		}
@@ -43,7 +49,7 @@ func TestPackedEntriesHaveTheirCommands(t *testing.T) {
 func TestPackedEntryEncodingIsFixed(t *testing.T) {
 	// 14 bytes: the count, the length and "ab" as they are, and 10 copied from 2 before.
 	entry := sealEntry([]byte{2, 0, 0, 0, 0, 14, 3 << 2, 1, 12, 'a', 'b', (10-4)<<2 | 1, 2})
-	if got, err := decodeEntry(nil, entry); err != nil || len(got) != 1 || string(got[0]) != "abababababab" {
+	if got, err := new(unpacker).decodeEntry(nil, entry); err != nil || len(got) != 1 || string(got[0]) != "abababababab" {
 		t.Errorf("%q, %v", got, err)
 	}
 }
@@ -67,7 +73,7 @@ func TestNoiseIsNotPacked(t *testing.T) {
 // Nothing is allocated from the length that a packed entry declares beyond its bound.
 func TestPackedEntriesAreBounded(t *testing.T) {
 	entry := sealEntry(binary.AppendUvarint([]byte{packedFormat, 0, 0, 0, 0}, maxPackedBytes+1))
-	if _, err := decodeEntry(nil, entry); !errors.Is(err, errPackedLength) {
+	if _, err := new(unpacker).decodeEntry(nil, entry); !errors.Is(err, errPackedLength) {
 		t.Error(err)
 	}
 }

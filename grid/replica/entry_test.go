@@ -34,7 +34,7 @@ func TestEntriesVerify(t *testing.T) {
 		commands := rapid.SliceOfN(rapid.SliceOf(rapid.Byte()), 1, 20).Draw(t, "commands")
 		entry := entryOf(commands...)
 		before := [][]byte{[]byte("kept")}
-		got, err := decodeEntry(before, entry)
+		got, err := new(unpacker).decodeEntry(before, entry)
 		if err != nil || len(got) != len(commands)+1 {
 			t.Fatalf("%d commands came out as %d, %v", len(commands), len(got)-1, err)
 		}
@@ -45,14 +45,14 @@ func TestEntriesVerify(t *testing.T) {
 		}
 		bit := rapid.IntRange(0, 8*len(entry)-1).Draw(t, "bit")
 		entry[bit/8] ^= 1 << (bit % 8)
-		if _, err := decodeEntry(nil, entry); !errors.Is(err, errEntry) {
+		if _, err := new(unpacker).decodeEntry(nil, entry); !errors.Is(err, errEntry) {
 			t.Fatalf("bit %d changed: %v", bit, err)
 		}
 		entry[bit/8] ^= 1 << (bit % 8)
-		if _, err := decodeEntry(nil, entry[:rapid.IntRange(0, len(entry)-1).Draw(t, "length")]); !errors.Is(err, errEntry) {
+		if _, err := new(unpacker).decodeEntry(nil, entry[:rapid.IntRange(0, len(entry)-1).Draw(t, "length")]); !errors.Is(err, errEntry) {
 			t.Fatalf("cut short: %v", err)
 		}
-		if _, err := decodeEntry(nil, append(entry, 0)); !errors.Is(err, errEntry) {
+		if _, err := new(unpacker).decodeEntry(nil, append(entry, 0)); !errors.Is(err, errEntry) {
 			t.Fatalf("longer: %v", err)
 		}
 	})
@@ -98,14 +98,14 @@ func FuzzDecodeEntry(f *testing.F) {
 		if len(b) >= entryHeader {
 			b = sealEntry(bytes.Clone(b))
 		}
-		commands, err := decodeEntry(nil, b)
+		commands, err := new(unpacker).decodeEntry(nil, b)
 		if err != nil {
 			if commands != nil {
 				t.Error("commands beside an error")
 			}
 			return
 		}
-		again, err := decodeEntry(nil, entryOf(commands...))
+		again, err := new(unpacker).decodeEntry(nil, entryOf(commands...))
 		if err != nil || len(again) != len(commands) {
 			t.Errorf("%d commands came out as %d, %v", len(commands), len(again), err)
 		}

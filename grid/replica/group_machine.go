@@ -57,6 +57,7 @@ type machine struct {
 	// configured is at or after the last change of the group's members.
 	configured atomic.Uint64
 	scratch    [][]byte // of ApplyBatch
+	unpacker   unpacker
 
 	mu struct {
 		sync.Mutex
@@ -136,7 +137,7 @@ func (m *machine) applyLog(l *raft.Log) (response any) {
 // applyEntry applies the commands of one entry. An entry that does not verify
 // is not what was agreed on: to go on would be to differ from the others.
 func (m *machine) applyEntry(l *raft.Log) [][]byte {
-	commands, err := decodeEntry(m.scratch[:0], l.Data)
+	commands, err := m.unpacker.decodeEntry(m.scratch[:0], l.Data)
 	if errors.Is(err, errNewerEntry) && m.unread != nil {
 		m.unread(fmt.Errorf("entry %d of term %d: %w", l.Index, l.Term, err))
 		return nil

@@ -217,11 +217,11 @@ func (g *Group) proposeEntry(batch []waiting, p *packer) ([][]byte, error) {
 	if r := g.cfg.Storage.ring; r != nil && r.Bytes() > r.Limit()*7/8 {
 		return nil, ErrOverloaded // Before raft meets the end of its log, and steps down.
 	}
-	entry := encodeEntry(batch)
+	encode := encodeEntry
 	if g.cfg.Packs != nil && g.cfg.Packs() {
-		entry = p.pack(entry)
+		encode = p.entry
 	}
-	future := in.raft.Apply(entry, g.cfg.Timing.Election)
+	future := in.raft.Apply(encode(batch), g.cfg.Timing.Election)
 	if err := in.outcome(g.agreed(in, future)); err != nil {
 		return nil, err
 	}

@@ -107,7 +107,10 @@ func (c *Comparison) Step(s Step) error {
 		return fmt.Errorf("the partition answers\n  %s\nthe model\n  %s", g, w)
 	}
 	c.asked[commandID{x.Session, x.Sequence}] = true
-	if other := c.second.ApplyBytes(s.Now, b); !bytes.Equal(other, got.Append(nil)) {
+	borrowed := bytes.Clone(b)
+	other := c.second.ApplyBytes(s.Now, borrowed)
+	clear(borrowed) // a replica uses the memory of a command again
+	if !bytes.Equal(other, got.Append(nil)) {
 		return fmt.Errorf("the partition that went through snapshots answers otherwise than %s", FormatReply(&got))
 	}
 	if err := c.compareDigests(s.Snapshot); err != nil {
