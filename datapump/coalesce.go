@@ -47,6 +47,7 @@ func (f *folder) fold(changes []space.Change, plain func(*space.Change) bool) (k
 	clear(f.slots)
 	gone := 0
 	together := false // with the change before, in one command
+	open := false     // there has been a change that others may be folded into
 	for i := range changes {
 		c := &changes[i]
 		barrier := together || c.More > 0 || plain != nil && plain(c)
@@ -63,6 +64,9 @@ func (f *folder) fold(changes []space.Change, plain func(*space.Change) bool) (k
 			}
 			c.Op = 0
 			gone++
+			continue
+		}
+		if open = open || !barrier; !open {
 			continue
 		}
 		slot := f.find(changes, c)

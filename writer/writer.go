@@ -219,8 +219,8 @@ func byKey(changes []space.Change) (ordered []*space.Change, replaced int) {
 	if transactions { // the pump has folded the others
 		replaced = replacedFirst(ordered)
 	}
-	slices.SortStableFunc(ordered[replaced:], func(a, b *space.Change) int {
-		return cmp.Or(cmp.Compare(a.Space, b.Space), bytes.Compare(a.Key, b.Key))
+	slices.SortFunc(ordered[replaced:], func(a, b *space.Change) int {
+		return cmp.Or(cmp.Compare(a.Space, b.Space), bytes.Compare(a.Key, b.Key), cmp.Compare(a.Seq, b.Seq))
 	})
 	return ordered, replaced
 }

@@ -248,6 +248,9 @@ func (l *Changelog) Read(dst []Change, after Seq, maxBytes int) ([]Change, error
 		if err != nil {
 			return dst, err
 		}
+		if at+1 < len(chunks) {
+			fetch(b, maxBytes-size)
+		}
 		for ; seq < end; seq++ {
 			n := int(binary.LittleEndian.Uint32(b)) + frameHeader
 			frame := b[frameHeader:n]
@@ -266,4 +269,16 @@ func (l *Changelog) Read(dst []Change, after Seq, maxBytes int) ([]Change, error
 		}
 	}
 	return dst, nil
+}
+
+// fetch brings the first n bytes of a complete chunk into the processor's cache, all at once. Who decodes
+// them would wait for one after the other: each length says where the next one is.
+//
+//go:noinline
+func fetch(b []byte, n int) (sum byte) {
+	const lineBytes = 64
+	for i := 0; i < min(len(b), n, changelogChunkMax); i += lineBytes {
+		sum += b[i]
+	}
+	return sum
 }
