@@ -20,12 +20,9 @@ type codec[T any] struct {
 	*layout
 }
 
-func newCodec[T any]() (*codec[T], error) {
+func newCodec[T any]() (codec[T], error) {
 	l, err := layoutOf(reflect.TypeFor[T]())
-	if err != nil {
-		return nil, err
-	}
-	return &codec[T]{l}, nil
+	return codec[T]{l}, err
 }
 
 func keyable(t reflect.Type) bool {

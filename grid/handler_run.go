@@ -31,7 +31,7 @@ type hosted struct {
 
 // invoke runs one call, and returns what cluster.Invoker does.
 func (h *hosted) invoke(ctx context.Context, call *cluster.Invocation, v leaderView) ([]space.Op, error) {
-	tx := &Tx{ctx: ctx, call: call, view: v}
+	tx := newLocal(ctx, call, v)
 	if call.ID != "" {
 		return h.invokeOnce(tx)
 	}

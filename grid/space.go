@@ -23,7 +23,7 @@ const queryPage = 256
 type Space[T any] struct {
 	g     *Grid
 	def   space.Definition
-	codec *codec[T]
+	codec codec[T]
 	// typed is def with T's fields declared: a filter may name no other.
 	typed space.Definition
 }

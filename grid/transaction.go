@@ -59,6 +59,7 @@ type Tx struct {
 
 	seen    map[txnKey]*txEntry // filled once there are many
 	order   []*txEntry          // in the order of the first touch
+	spare   []txEntry           // for those that are touched next
 	queries []txQuery
 	bytes   int
 	// conflict is set once it is plain that what was read does not hold any more.
@@ -349,7 +350,11 @@ func (tx *Tx) entry(k txnKey) (*txEntry, error) {
 	if x := tx.lookup(k); x != nil {
 		return x, nil
 	}
-	x := &txEntry{key: k, entry: Entry{Key: []byte(k.key)}}
+	if len(tx.spare) == 0 {
+		tx.spare = make([]txEntry, 1)
+	}
+	x := &tx.spare[0]
+	x.key, x.entry.Key, tx.spare = k, []byte(k.key), tx.spare[1:]
 	if tx.order == nil {
 		tx.order = make([]*txEntry, 0, fewKeys)
 	}

@@ -1,6 +1,7 @@
 package grid
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -23,6 +24,17 @@ type leaderView interface {
 	Room() []space.Op
 	// Abandon answers the call while its handler still runs. Any goroutine may call it.
 	Abandon(err error)
+}
+
+// newLocal returns the transaction of a handler, in one piece with what it needs for its first entries.
+func newLocal(ctx context.Context, call *cluster.Invocation, v leaderView) *Tx {
+	x := &struct {
+		tx      Tx
+		entries [2]txEntry
+		order   [4]*txEntry
+	}{tx: Tx{ctx: ctx, call: call, view: v}}
+	x.tx.spare, x.tx.order = x.entries[:], x.order[:0]
+	return &x.tx
 }
 
 func (tx *Tx) local() bool { return tx.view != nil }

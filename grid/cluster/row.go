@@ -18,7 +18,10 @@ type leavings struct {
 
 // behind returns leavings that begin with what x has itself.
 func (x *leavings) behind() leavings {
-	return leavings{under: &leavings{entries: x.entries, counts: x.counts}}
+	return leavings{
+		entries: make(map[entryAt]*leaving, len(x.entries)), counts: map[space.ID]int{},
+		under: &leavings{entries: x.entries, counts: x.counts},
+	}
 }
 
 type entryAt struct {
