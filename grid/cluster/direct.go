@@ -25,6 +25,7 @@ type Direct struct {
 	held    *held // entered; nil: none
 	solo    *solo
 	writes  bool          // held was entered for them too, and nothing else is applied meanwhile
+	alone   bool          // reads of held need no confirmation; false: not known yet
 	since   time.Duration // of the leadership, when held was entered
 	left    int           // of directTurn
 	touched []space.PartitionID
@@ -34,6 +35,7 @@ type Direct struct {
 
 // solo is what a leadership has at hand for those who work on its partitions directly.
 type solo struct {
+	term    uint64
 	started time.Time
 	of      *map[space.PartitionID]*carried // what the host carried when it was made
 	parts   []soloPart                      // by number
@@ -50,7 +52,7 @@ type soloPart struct {
 
 // solo returns what Direct needs of a leadership.
 func (h *held) solo(l *leadership) *solo {
-	a := &solo{started: l.started, of: l.carries}
+	a := &solo{term: l.term, started: l.started, of: l.carries}
 	for id, p := range *a.of {
 		for len(a.parts) <= int(id) {
 			a.parts = append(a.parts, soloPart{})
@@ -85,7 +87,7 @@ func (d *Direct) enter(g GroupID) bool {
 	}
 	// A store on this member follows the log.
 	writes := !h.keeps && h.n.cfg.Store == nil && h.group.Enter()
-	if !writes && !h.readsAlone(l) {
+	if !writes && !h.single() {
 		return false
 	}
 	// A partition that moves needs its commands in the log.
@@ -97,16 +99,22 @@ func (d *Direct) enter(g GroupID) bool {
 		}
 		return false
 	}
-	d.held, d.solo, d.writes, d.since, d.left = h, solo, writes, time.Since(solo.started), directTurn
+	d.held, d.solo, d.writes, d.alone, d.since, d.left = h, solo, writes, writes, time.Since(solo.started), directTurn
 	return true
+}
+
+// single reports whether the group is meant to have no other replica.
+func (h *held) single() bool {
+	g, ok := h.n.control.State().Group(h.id)
+	return ok && len(g.Replicas) == 1
 }
 
 // readsAlone reports whether reads need no confirmation. The only voter has all that was answered
 // until now, and what it applies later has been agreed on: so what is read from here on was the
-// newest at some time since.
-func (h *held) readsAlone(l *leadership) bool {
-	g, ok := h.n.control.State().Group(h.id)
-	return ok && len(g.Replicas) == 1 && h.group.LeadsAlone(l.term)
+// newest at some time since. Raft is asked at the first read, which spares a batch of writes the cost.
+func (d *Direct) readsAlone() bool {
+	d.alone = d.alone || d.held.group.LeadsAlone(d.solo.term)
+	return d.alone
 }
 
 func (d *Direct) leave() {
@@ -158,7 +166,7 @@ func (d *Direct) Fetch() { d.ahead.Run() }
 // the [Router].
 func (d *Direct) Get(get *Get, found *Found) bool {
 	p := d.part(get.Partition)
-	if p == nil || get.Settled || !d.writes && p.Archives() { // reads are noted there
+	if p == nil || !d.readsAlone() || get.Settled || !d.writes && p.Archives() { // reads are noted there
 		return false
 	}
 	found.Entry, found.Code = p.Get(get.Space, get.Key)
