@@ -22,6 +22,7 @@ const repeats = "entries/a request that is repeated takes effect once"
 
 // A member in this process offers spaces as they are meant to be.
 func TestEmbeddedConforms(t *testing.T) {
+	t.Parallel()
 	g, err := grid.Open(t.Context(), grid.Config{Name: "m1", Partitions: 8})
 	if err != nil {
 		t.Fatal(err)
@@ -36,6 +37,7 @@ func TestEmbeddedConforms(t *testing.T) {
 
 // So does a handle to a cluster of three from outside.
 func TestRemoteConforms(t *testing.T) {
+	t.Parallel()
 	c := gridtest.New(t, 3)
 	spacetest.Run(t, front{c.Dial()}, repeats)
 }

@@ -219,6 +219,7 @@ func TestReleasedDataOpens(t *testing.T) {
 	}
 	for _, archive := range archives {
 		t.Run(strings.TrimSuffix(filepath.Base(archive), ".tar.gz"), func(t *testing.T) {
+			t.Parallel()
 			dir := unpack(t, archive)
 			was := then(t, filepath.Join(dir, "shown"))
 			t.Run("member", func(t *testing.T) { openMember(t, dir, was) })

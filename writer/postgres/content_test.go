@@ -35,6 +35,7 @@ func feedSpaces(t *testing.T, sink datapump.Sink, src *sinktest.Source, ids ...s
 // What a sink holds is what its present settings lead to, whichever it was fed under
 // before, though nothing has changed in the grid; the same settings change nothing.
 func TestContentFollowsSettings(t *testing.T) {
+	t.Parallel()
 	mapped := func(table string, more ...postgres.Column) []postgres.Mapping {
 		return []postgres.Mapping{{Space: "space-1", Table: table, Columns: append([]postgres.Column{
 			{Name: "id", Type: "text", From: "$key"}, {Name: "town", Type: "text", From: "name"},

@@ -173,6 +173,7 @@ func TestMappedResync(t *testing.T) {
 // Every way in which a row can be refused makes a dead letter of that row, and of
 // no other, with a reason that tells.
 func TestPoisonRows(t *testing.T) {
+	t.Parallel()
 	dsn := shared.Server(t).NewDatabase(t)
 	d := look(t, dsn)
 	d.exec(`CREATE TABLE cities (id text PRIMARY KEY, name varchar(10) UNIQUE NOT NULL, people integer CHECK (people >= 0),

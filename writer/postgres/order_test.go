@@ -54,6 +54,7 @@ func TestAValueMovesBetweenPartitions(t *testing.T) {
 // find them whatever partitions those are in, and however many there are. What the table
 // refuses for another reason becomes a dead letter all the same.
 func TestRowsReferToOthersInAnImage(t *testing.T) {
+	t.Parallel()
 	dsn := shared.Server(t).NewDatabase(t)
 	db := look(t, dsn)
 	db.exec(`CREATE TABLE people (id text PRIMARY KEY, chief text REFERENCES people, grid_partition smallint NOT NULL, grid_version bigint NOT NULL);

@@ -20,6 +20,7 @@ func towns(table string) []postgres.Mapping {
 // owner has moved on, when the table is another one, or when somebody does what the
 // error says; it then has its own rows alone.
 func TestMappedTableHasOneOwner(t *testing.T) {
+	t.Parallel()
 	for _, x := range []struct {
 		name string
 		free func(t *testing.T, d *database, refused string, moveOwner func())

@@ -1,8 +1,11 @@
 package postgres_test
 
 import (
+	"flag"
 	"fmt"
 	"os"
+	"runtime"
+	"strconv"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -18,6 +21,10 @@ import (
 var shared = pgtest.Shared{Settings: []string{"fsync = off"}}
 
 func TestMain(m *testing.M) {
+	// Those that run beside each other mostly wait, for the server or for the pump's patience to end.
+	if err := flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0))); err != nil {
+		panic(err) // there is no such flag
+	}
 	code := m.Run()
 	if err := shared.Close(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -147,11 +154,15 @@ func (d *database) content(sink string, p space.PartitionID) (sinktest.Content, 
 }
 
 // The writer keeps the contract of a sink, with tables that it makes.
-func TestContract(t *testing.T) { contract(t, postgres.Config{}, func(*database) {}) }
+func TestContract(t *testing.T) {
+	t.Parallel()
+	contract(t, postgres.Config{}, func(*database) {})
+}
 
 // It does so too with those that the first release has made, and to which a later one has added
 // columns. So a release adds what it needs, and whoever goes back to an earlier one loses nothing.
 func TestContractWithTablesOfOtherReleases(t *testing.T) {
+	t.Parallel()
 	made, err := os.ReadFile("testdata/tables-3d75f7a.sql")
 	if err != nil {
 		t.Fatal(err)
