@@ -61,7 +61,11 @@ func (p *Partition) Apply(now Time, c *Command) []byte {
 // Scratch is the memory in which commands are worked out. Each partition has its own. A goroutine that
 // applies to many in turn is faster with one for all, which stays in the processor's cache. The zero
 // value is ready.
-type Scratch struct{ prep prepared }
+type Scratch struct {
+	prep    prepared
+	encoded []byte // of DirectLogged
+	decoded Command
+}
 
 // ApplyWith is [Partition.Apply] in the caller's scratch, of which it keeps nothing.
 func (p *Partition) ApplyWith(s *Scratch, now Time, c *Command) []byte {

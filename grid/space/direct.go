@@ -13,6 +13,11 @@ import "bytes"
 // the caller's to read for as long as it likes, as those that Get returns are. What Apply asks
 // of its callers holds here too: one at a time.
 func (p *Partition) Direct(now Time, ops []Op, results []Result) bool {
+	return p.takesDirectly(ops) && p.direct(now, ops, results)
+}
+
+// takesDirectly reports whether Direct may try the operations.
+func (p *Partition) takesDirectly(ops []Op) bool {
 	if p.absent.total != 0 {
 		return false
 	}
@@ -22,6 +27,10 @@ func (p *Partition) Direct(now Time, ops []Op, results []Result) bool {
 			return false
 		}
 	}
+	return true
+}
+
+func (p *Partition) direct(now Time, ops []Op, results []Result) bool {
 	p.begin(now)
 	p.busy.Add(1)
 	p.catchUp()
@@ -40,6 +49,40 @@ func (p *Partition) DirectWith(s *Scratch, now Time, ops []Op, results []Result)
 	done := p.Direct(now, ops, results)
 	p.prep = own
 	return done
+}
+
+// DirectLogged is [Partition.DirectWith] for a partition whose log is written afterwards. Right
+// before the operations take effect, log is told the command that does the same to a partition that
+// applies it at now; those bytes are not its to keep. If log returns false, or is not called, nothing at
+// all has changed, and DirectLogged returns false. It takes no operation while a transaction
+// over several partitions holds anything here.
+func (p *Partition) DirectLogged(s *Scratch, now Time, ops []Op, results []Result, log func(command []byte) bool) bool {
+	if len(ops) == 0 || len(ops) > MaxOps || len(p.txns.locks) > 0 || p.txns.guards > 0 {
+		return false
+	}
+	defer s.forget()
+	s.encoded = (&Command{Independent: true, Ops: ops}).Append(s.encoded[:0])
+	// What is carried out is what a start would read.
+	c := &s.decoded
+	if DecodeCommand(c, s.encoded) != nil || !p.takesDirectly(c.Ops) || !log(s.encoded) {
+		return false
+	}
+	own := p.prep
+	p.prep = &s.prep
+	if !p.direct(now, c.Ops, results) {
+		panic("space: an operation has met a lock or the archive where there is none")
+	}
+	p.prep = own
+	return true
+}
+
+// maxScratchBytes bounds the command whose memory a scratch keeps.
+const maxScratchBytes = 64 << 10
+
+func (s *Scratch) forget() {
+	if cap(s.encoded) > maxScratchBytes {
+		s.encoded, s.decoded = nil, Command{}
+	}
 }
 
 func (p *Partition) directly(c *Command, results []Result) bool {

@@ -59,6 +59,59 @@ func TestDirectEqualsApply(t *testing.T) {
 	}
 }
 
+// A partition that applies what DirectLogged has logged has the same results and the same state. What
+// is not logged leaves no trace.
+func TestDirectLoggedEqualsItsLog(t *testing.T) {
+	t.Parallel()
+	direct := 0
+	rapid.Check(t, func(t *rapid.T) {
+		c := spacetest.NewComparison(5, testHistory)
+		g, steps := spacetest.NewCommands(t, c)
+		applied, other := space.New(5, testHistory), space.New(5, testHistory)
+		var scratch space.Scratch
+		kept := map[string][]space.Result{} // by what they said at first
+		for i := range 60 {
+			if i >= len(steps) {
+				steps = append(steps, g.Next())
+			}
+			s := steps[i]
+			if err := c.Step(s); err != nil {
+				t.Fatal(err)
+			}
+			var logged []byte
+			results := make([]space.Result, len(s.Command.Ops))
+			done := other.DirectLogged(&scratch, s.Now, s.Command.Ops, results, func(command []byte) bool {
+				logged = bytes.Clone(command)
+				return i%5 != 0 // else the log has no room
+			})
+			if !done {
+				compareStates(t, applied, other)
+				b := s.Command.Append(nil)
+				if got, want := other.ApplyBytes(s.Now, b), applied.ApplyBytes(s.Now, b); !bytes.Equal(got, want) {
+					t.Fatalf("step %d is answered otherwise after direct operations", i)
+				}
+				continue
+			}
+			direct++
+			want, err := space.DecodeReply(applied.ApplyBytes(s.Now, logged))
+			if err != nil {
+				t.Fatal(err)
+			}
+			kept[formatResults(want.Results)] = results
+			for want, results := range kept {
+				if got := formatResults(results); got != want {
+					t.Fatalf("after step %d at %d: directly %s, from the log %s", i, s.Now, got, want)
+				}
+			}
+			compareGrants(t, applied, other)
+			compareStates(t, applied, other)
+		}
+	})
+	if direct == 0 {
+		t.Error("no operation was carried out directly")
+	}
+}
+
 func compareStates(t *rapid.T, applied, other *space.Partition) {
 	if a, b := applied.Image().Digest(), other.Image().Digest(); a != b {
 		t.Fatalf("digest %v, after direct operations %v", a, b)
