@@ -29,6 +29,7 @@ type cluster struct {
 	net    *wire.Network
 	rng    *rand.Rand
 	disk   bool // else the log is in memory and only votes are on disk
+	ahead  bool // states may be ahead of the entries that they were told of
 	adjust func(*replica.GroupConfig)
 	// dial, if set, is asked instead of the network; it may ask next in turn.
 	dial func(ctx context.Context, from, to string, next wire.Dialer) (net.Conn, error)
@@ -47,6 +48,9 @@ type cluster struct {
 func (c *cluster) saw(index, digest uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.ahead {
+		return
+	}
 	if first, ok := c.digests[index]; ok && first != digest {
 		c.t.Errorf("two states after entry %d: digests %x and %x", index, first, digest)
 	}

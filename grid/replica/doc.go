@@ -34,7 +34,8 @@
 //
 // A group with one replica that keeps its log in memory needs no log. Its owner may
 // change the state machine directly, between Enter and Leave; whoever joins later has
-// those changes too.
+// those changes too. One that keeps its log on disk may have it written afterwards:
+// see [Group.EnterLogging] and [Receipt].
 //
 // A leader whose process dies is replaced in some milliseconds, one that is cut
 // off or paused after one and a half heartbeat timeouts: as soon as a majority of

@@ -45,3 +45,13 @@ func (g *Group) SendAll(to ServerID, from uint64) (int, error) {
 	err := in.trans.AppendEntries(to.raftID(), "", args, &raft.AppendEntriesResponse{})
 	return len(args.Entries), err
 }
+
+// Depose has raft hear of a later term, as from a member that has been forgotten.
+func (g *Group) Depose() {
+	in, self := g.current.Load(), g.cfg.Self.raftID()
+	request := &raft.AppendEntriesRequest{
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(self), Addr: []byte(self)},
+		Term:      in.raft.CurrentTerm() + 1,
+	}
+	_ = in.trans.AppendEntries(self, "", request, &raft.AppendEntriesResponse{})
+}

@@ -104,6 +104,7 @@ func OpenGroup(cfg GroupConfig) (*Group, error) {
 // same. Storage, Transport and StateMachine stay open.
 func (g *Group) Close() error {
 	g.closed.Do(func() {
+		g.closeTail()
 		g.queue.close()
 		close(g.stop)
 		g.confirm.close()

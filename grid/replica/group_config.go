@@ -89,6 +89,14 @@ type GroupConfig struct {
 	// a later program can read. The StateMachine has to stand still from then on: whatever
 	// follows would be applied to another state than the others have. nil panics.
 	OnUnread func(error)
+	// OnTail allows EnterLogging; nil does not. It is called when all that callers have applied until
+	// now goes into a log entry, and what it returns when the disk has that, before their
+	// Receipt is done. Nothing else works on the state during either, and neither may block.
+	OnTail func() (logged func())
+	// OnTailLost is needed with OnTail. It is called, once, if raft has refused what callers have applied,
+	// though the disk has not failed and the group is not closing. The replica is of no use until it
+	// is opened again, with another StateMachine; nothing that was acknowledged is lost.
+	OnTailLost func(error)
 	// OnCommit is told how long each entry that this replica has proposed took to be agreed on
 	// and applied. It must not block; nil if nobody needs to know.
 	OnCommit func(time.Duration)

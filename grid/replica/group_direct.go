@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -15,7 +16,7 @@ var errUnsettled = errors.New("replica: no snapshot of what is not in the log; n
 // gate stands before the state machine. The log goes through it by itself, one entry at a
 // time. While the group is alone, callers in the process go through it beside each other:
 // there is nobody to send a log to, and one in memory is lost together with the state, so
-// what they change needs none.
+// what they change needs none. On disk it does: see tail.
 //
 // What makes that safe is the way back. Before another replica is added, and before raft
 // starts anew in this process, the gate is shut to callers, the last of them leaves, and a
@@ -70,7 +71,7 @@ func (g *Group) Enter() bool {
 	return true
 }
 
-// Leave ends what Enter began.
+// Leave ends what Enter or EnterLogging began.
 func (g *Group) Leave() { g.machine.gate.RUnlock() }
 
 // admit opens the gate to callers if the group is alone. The group's goroutine calls it when
@@ -117,6 +118,10 @@ func (g *Group) leaveDirect(r *raft.Raft, others int) error {
 	defer func() { g.solitude <- s }()
 	s.others += others
 	m.gate.open.Store(false)
+	m.tail.open.Store(false)
+	if err := g.drain(context.Background()); err != nil {
+		return err
+	}
 	if s.opened {
 		m.take() // The last caller has left, and used is as it leaves it.
 		m.give()

@@ -49,6 +49,7 @@ type machine struct {
 	// not a lock, so that waiting for it can be given up.
 	turn    chan struct{}
 	gate    gate
+	tail    tail
 	applied atomic.Uint64
 	covered atomic.Uint64 // by the newest snapshot
 	// replaying is set while entries are applied aside: who led now could not serve yet.
@@ -81,6 +82,7 @@ func newMachine(cfg *GroupConfig, spawn func(func()), stop <-chan struct{}) *mac
 	}
 	m.every.Store(m.least)
 	m.late.room.L = &m.late.mu
+	m.tail.turn = make(chan struct{}, 1)
 	return m
 }
 
@@ -105,7 +107,9 @@ func (m *machine) ApplyBatch(logs []*raft.Log) []any {
 	}
 	for i, l := range logs {
 		m.take()
-		responses[i] = m.applyLog(l)
+		if !m.tail.opened.Load() || !m.late.isLost() { // a tail may have been abandoned meanwhile
+			responses[i] = m.applyLog(l)
+		}
 		m.give()
 	}
 	m.announce()
@@ -137,6 +141,9 @@ func (m *machine) applyLog(l *raft.Log) (response any) {
 // applyEntry applies the commands of one entry. An entry that does not verify
 // is not what was agreed on: to go on would be to differ from the others.
 func (m *machine) applyEntry(l *raft.Log) [][]byte {
+	if f := m.tail.flying.Load(); f != nil {
+		return m.land(f, l)
+	}
 	commands, err := m.unpacker.decodeEntry(m.scratch[:0], l.Data)
 	if errors.Is(err, errNewerEntry) && m.unread != nil {
 		m.unread(fmt.Errorf("entry %d of term %d: %w", l.Index, l.Term, err))
@@ -146,21 +153,29 @@ func (m *machine) applyEntry(l *raft.Log) [][]byte {
 		panic(fmt.Sprintf("replica: entry %d of term %d was damaged after it was agreed on; "+
 			"this member must stop and be rebuilt from the others: %v", l.Index, l.Term, err))
 	}
-	replies := m.sm.Apply(l.Index, commands)
-	if len(replies) != len(commands) {
-		panic(fmt.Sprintf("replica: state machine gave %d replies to %d commands", len(replies), len(commands)))
-	}
+	replies := m.applyCommands(l.Index, commands)
 	clear(commands)
 	m.scratch = commands
 	return replies
 }
 
+func (m *machine) applyCommands(index uint64, commands [][]byte) [][]byte {
+	replies := m.sm.Apply(index, commands)
+	if len(replies) != len(commands) {
+		panic(fmt.Sprintf("replica: state machine gave %d replies to %d commands", len(replies), len(commands)))
+	}
+	return replies
+}
+
 // count measures the log since the last snapshot.
 func (m *machine) count(bytes int64) {
-	if m.since.Add(bytes) >= m.every.Load() {
+	if m.since.Add(bytes); m.overdue() {
 		signal(m.due)
 	}
 }
+
+// overdue tells whether enough was applied for a snapshot.
+func (m *machine) overdue() bool { return m.since.Load() >= m.every.Load() }
 
 // snapshotPart is the part of a snapshot's size that is applied before the next: what a
 // large state costs to write is bounded by what changes it, and the log that a start
@@ -224,8 +239,14 @@ func (m *machine) inspect(ctx context.Context, fn func()) error {
 func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	m.take()
 	defer m.give()
+	if cut := m.tail.cut.Swap(nil); cut != nil {
+		defer (*cut)()
+	}
 	if m.late.isLost() {
 		return nil, errNoState
+	}
+	if m.tail.newest.Load() != nil {
+		return nil, errUnlogged
 	}
 	image, err := m.sm.Image()
 	if err != nil {

@@ -138,9 +138,11 @@ func (g *Group) Transfer(ctx context.Context, to ServerID) error {
 // Snapshot takes a snapshot of the state machine and truncates the log behind
 // it, on this replica alone. It does nothing if nothing has been applied.
 func (g *Group) Snapshot(ctx context.Context) error {
-	answered, err := g.await(ctx, g.current.Load(), func(r *raft.Raft) raft.Future { return r.Snapshot() })
+	ended, err := g.await(ctx, g.current.Load(), func(r *raft.Raft) raft.Future {
+		return answered{g.snapshot(r, func() bool { return true })}
+	})
 	switch {
-	case !answered:
+	case !ended:
 		return err
 	case err == nil, errors.Is(err, raft.ErrNothingNewToSnapshot):
 		return nil

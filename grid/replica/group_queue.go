@@ -32,6 +32,7 @@ type queue struct {
 		items  []waiting // of which those below head are taken
 		head   int
 		bytes  int
+		nudged bool
 		closed bool
 	}
 }
@@ -56,8 +57,16 @@ func (q *queue) put(w waiting) error {
 	return nil
 }
 
+// nudge has take return, also without a command.
+func (q *queue) nudge() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.mu.nudged = true
+	signal(q.wake)
+}
+
 // take waits for commands and moves so many of them and so many bytes at most to batch, which it
-// overwrites; one in any case. It returns nothing once the queue is closed.
+// overwrites; one in any case, unless it was nudged. It returns nil once the queue is closed.
 //
 // Before it takes them it lets those run who are ready to. When an entry is answered all
 // its callers are; the first to come with its next command would else go by itself, and
@@ -72,6 +81,7 @@ func (q *queue) take(batch []waiting, commands, bytes int) []waiting {
 	if q.mu.closed {
 		return nil
 	}
+	q.mu.nudged = false
 	items := q.mu.items[q.mu.head:]
 	n, size := 0, 0
 	for ; n < min(len(items), commands); n++ {
@@ -90,7 +100,7 @@ func (q *queue) take(batch []waiting, commands, bytes int) []waiting {
 func (q *queue) idle() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return !q.mu.closed && q.lenLocked() == 0
+	return !q.mu.closed && !q.mu.nudged && q.lenLocked() == 0
 }
 
 // dropLocked removes the first n commands. What is left moves to the front when
@@ -174,19 +184,16 @@ func (g *Group) Propose(ctx context.Context, command []byte) ([]byte, error) {
 // an entry is on its way share the next. More entries in flight would only make
 // smaller ones.
 func (g *Group) propose() {
-	var batch []waiting
+	batch := []waiting{}
 	var p packer
+	var f flight
 	for {
 		commands, bytes := p.room()
 		batch = g.queue.take(batch, commands, bytes)
 		if batch == nil {
 			break
 		}
-		began := time.Now()
-		replies, err := g.proposeEntry(batch, &p)
-		if err == nil && g.cfg.OnCommit != nil {
-			g.cfg.OnCommit(time.Since(began))
-		}
+		replies, err := g.proposeNext(&f, batch, &p)
 		for i, w := range batch {
 			if err != nil {
 				w.done(nil, err)
@@ -199,6 +206,42 @@ func (g *Group) propose() {
 	for _, w := range g.queue.rest() {
 		w.done(nil, ErrGroupClosed)
 	}
+	_, _ = g.proposeNext(&f, nil, &p) // a tail that Close has not waited for; its receipt tells
+}
+
+// proposeNext has one entry agreed on: the tail and the batch, of which either may be empty.
+func (g *Group) proposeNext(f *flight, batch []waiting, p *packer) (replies [][]byte, err error) {
+	t := &g.machine.tail
+	if len(batch) > 0 {
+		t.hold()
+		defer t.release()
+	}
+	began := time.Now()
+	switch {
+	case g.takeTail(f):
+		replies, err = g.proposeTail(f, batch, p)
+	case len(batch) > 0:
+		replies, err = g.proposeEntry(batch, p)
+	default:
+		return nil, nil
+	}
+	if err != nil {
+		t.open.Store(false)
+		return nil, err
+	}
+	if g.cfg.OnCommit != nil {
+		g.cfg.OnCommit(time.Since(began))
+	}
+	g.openTail()
+	return replies, nil
+}
+
+// encode returns the entry of some commands.
+func (g *Group) encode(commands []waiting, p *packer) []byte {
+	if g.cfg.Packs != nil && g.cfg.Packs() {
+		return p.entry(commands)
+	}
+	return encodeEntry(commands)
 }
 
 // proposeEntry has one entry agreed on and returns its replies.
@@ -217,11 +260,7 @@ func (g *Group) proposeEntry(batch []waiting, p *packer) ([][]byte, error) {
 	if r := g.cfg.Storage.ring; r != nil && r.Bytes() > r.Limit()*7/8 {
 		return nil, ErrOverloaded // Before raft meets the end of its log, and steps down.
 	}
-	encode := encodeEntry
-	if g.cfg.Packs != nil && g.cfg.Packs() {
-		encode = p.entry
-	}
-	future := in.raft.Apply(encode(batch), g.cfg.Timing.Election)
+	future := in.raft.Apply(g.encode(batch, p), g.cfg.Timing.Election)
 	if err := in.outcome(g.agreed(in, future)); err != nil {
 		return nil, err
 	}

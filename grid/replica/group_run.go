@@ -110,6 +110,9 @@ func (g *Group) begins(in *instance, term uint64) error {
 			first = append(first, waiting{command: command})
 		}
 	})
+	if err == nil {
+		err = g.Logged(context.Background()) // of a leadership that a hanging disk has ended
+	}
 	if err != nil {
 		return err
 	}
@@ -184,6 +187,7 @@ func (g *Group) restartRaft() {
 	snapshot := g.installed.Load()
 	g.cfg.Logger.Info("restarting after a snapshot", "snapshot", snapshot)
 	g.restarts.Add(1)
+	g.machine.tail.ended.Store(true)
 	err := g.reopen(func() (uint64, error) { return snapshot, nil })
 	if err != nil {
 		g.cfg.Logger.Error("restart after a snapshot failed; trying again", "err", err)
@@ -202,7 +206,7 @@ func (g *Group) snapshotSoon(in *instance, trailing uint64) {
 		settings.TrailingLogs = trailing
 		err := in.raft.ReloadConfig(settings)
 		if err == nil {
-			err = in.raft.Snapshot().Error()
+			err = g.snapshot(in.raft, g.machine.overdue)
 		}
 		if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) {
 			return
