@@ -38,6 +38,8 @@ type Batch struct {
 	direct cluster.Direct
 	piece  piece
 	outbox outbox
+	// unlogged is the outcome of what was carried out directly, if the disk has not said that it has it.
+	unlogged struct{ read, write error }
 }
 
 // step is an operation as the caller counts them.
@@ -94,7 +96,8 @@ func (b *Batch) Reset() {
 	clear(b.results)
 	b.steps, b.lookups, b.ops, b.links = b.steps[:0], b.lookups[:0], b.ops[:0], b.links[:0]
 	b.results, b.firsts, b.staged = b.results[:0], b.firsts[:0], false
-	b.unfit = false
+	b.unfit, b.unlogged.read, b.unlogged.write = false, nil, nil
+	b.direct.Forget()
 	b.outbox.reset()
 }
 
@@ -175,11 +178,12 @@ func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 		if g.gate != nil && !b.permitted(access.From(ctx)) {
 			return nil
 		}
-		if b.atomic || g.node == nil || ctx.Err() != nil || !b.runDirectly(g.node) {
+		if b.atomic || g.node == nil || ctx.Err() != nil || !b.runDirectly(ctx, g.node) {
 			b.stage(joint)
 		}
 	}
 	b.outbox.send(ctx, g.router)
+	b.unlogged.read, b.unlogged.write = b.direct.Logged(ctx)
 	return nil
 }
 
@@ -214,8 +218,8 @@ func (b *Batch) Result(at int) (space.Result, error) {
 		return r, s.refuse
 	case s.op == 0:
 		l := &b.lookups[s.lookup]
-		if l.Err != nil {
-			return r, l.Err
+		if err := cmp.Or(l.Err, b.unlogged.read); err != nil {
+			return r, err
 		}
 		if r.Code = l.Found.Code; r.Code == space.OK {
 			r.Version, r.Entries = l.Found.Entry.Version, []space.Entry{l.Found.Entry}
@@ -223,6 +227,8 @@ func (b *Batch) Result(at int) (space.Result, error) {
 		return r, r.Code.Err()
 	}
 	switch x := &b.links[s.op-1]; {
+	case x.call == nil && b.unlogged.write != nil:
+		return r, b.unlogged.write
 	case x.call == nil:
 		r = b.results[s.op-1]
 	case x.call.Err != nil:

@@ -1,6 +1,8 @@
 package grid
 
 import (
+	"context"
+
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -8,8 +10,8 @@ import (
 // runDirectly carries the batch out on this goroutine, as far as that is possible, and puts
 // the rest into the outbox. It returns false and does nothing unless the member in this process
 // is the whole grid.
-func (b *Batch) runDirectly(node *cluster.Node) bool {
-	if !node.Direct(&b.direct) {
+func (b *Batch) runDirectly(ctx context.Context, node *cluster.Node) bool {
+	if !node.DirectLogged(ctx, &b.direct, b.ops) {
 		return false
 	}
 	defer b.direct.Close()

@@ -1,6 +1,7 @@
 package grid
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -22,8 +23,8 @@ func (g *Grid) RunJoint(ctx context.Context, b *Batch) error {
 func (b *Batch) Entry(at int) (space.Entry, error) {
 	if s := &b.steps[at]; s.refuse == nil && s.op == 0 {
 		l := &b.lookups[s.lookup]
-		if l.Err != nil {
-			return space.Entry{}, l.Err
+		if err := cmp.Or(l.Err, b.unlogged.read); err != nil {
+			return space.Entry{}, err
 		}
 		return l.Found.Entry, l.Found.Code.Err()
 	}

@@ -59,7 +59,7 @@ func (n *Node) Aggregate(ctx context.Context, g GroupID, level Level, q Aggregat
 		l = nil // what is applied here, whatever the leader's clock says
 	}
 	total, done, err := h.aggregate(ctx, l, &q)
-	if err == nil && level == Linearizable {
+	if err == nil {
 		err = h.confirm(ctx, l)
 	}
 	if err != nil {

@@ -51,7 +51,7 @@ func (n *Node) Browse(ctx context.Context, g GroupID, level Level, q Browse) (Br
 		return Browsed{}, err
 	}
 	first := q.Since == 0
-	if last := p.Changelog().Last(); first || q.Since > last {
+	if last := p.lastLogged(); first || q.Since > last {
 		q.Since = last // the latter after a start from stores that lacked the end
 	}
 	b := Browsed{}
@@ -64,7 +64,7 @@ func (n *Node) Browse(ctx context.Context, g GroupID, level Level, q Browse) (Br
 	if err == nil && !b.InMemory {
 		err = h.refresh(ctx, l, p, &q, &f, &b)
 	}
-	if err == nil && level == Linearizable {
+	if err == nil {
 		err = h.confirm(ctx, l)
 	}
 	if err == nil && q.Spec != nil && !b.InMemory {

@@ -1,11 +1,13 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
 	"runtime/debug"
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -14,9 +16,9 @@ import (
 const directTurn = 512
 
 // Direct is a way to the partitions themselves, for a caller in the process of a member
-// that is the whole grid and keeps it in memory: there is nobody to agree with and nothing
-// to replay, so that an operation needs no identity, no log and no other goroutine. With a
-// folder its writes need the log, and the way is for reads alone. See [Node.Direct].
+// that is the whole grid: there is nobody to agree with, so that an operation needs no identity and no
+// other goroutine. In memory it needs no log either: see [Node.Direct]. With a folder the log is written
+// afterwards: see [Node.DirectLogged].
 //
 // It is used by one goroutine, between Node.Direct and Close, and may be used again.
 type Direct struct {
@@ -31,6 +33,14 @@ type Direct struct {
 	touched []space.PartitionID
 	ahead   space.Lookahead
 	scratch space.Scratch
+
+	// What follows is for DirectLogged.
+	ctx      context.Context // nil: the caller does not wait for the log
+	first    *space.Op       // of those that the caller has; nil: it only reads
+	logs     bool            // held was entered for writes, and has a log for them
+	command  []byte
+	receipts []*replica.Receipt
+	patience *time.Timer
 }
 
 // solo is what a leadership has at hand for those who work on its partitions directly.
@@ -63,7 +73,8 @@ func (h *held) solo(l *leadership) *solo {
 }
 
 // Direct makes d ready and reports whether this member may be the whole grid. If so, Close
-// d after use. Between the two nothing else may be applied here: ask for nothing that waits.
+// d after use. Between the two nothing else may be applied here: ask for nothing that waits. With
+// a folder d only reads.
 func (n *Node) Direct(d *Direct) bool {
 	d.node, d.table, d.touched = n, n.control.State().Table, d.touched[:0]
 	return len(d.table) > 0 && d.enter(d.table[0])
@@ -72,7 +83,7 @@ func (n *Node) Direct(d *Direct) bool {
 // Close lets others have their turn, and tells those who follow the changes.
 func (d *Direct) Close() {
 	d.leave()
-	d.node, d.table = nil, nil
+	d.node, d.table, d.ctx, d.first = nil, nil, nil, nil
 }
 
 // enter begins to work on the partitions of a group.
@@ -90,6 +101,8 @@ func (d *Direct) enter(g GroupID) bool {
 	if !writes && !h.single() {
 		return false
 	}
+	d.logs = h.keeps && d.first != nil && d.node.likelyDirect(d.first) && h.holdBack.Load() == nil && h.group.EnterLogging(d.ctx)
+	writes = writes || d.logs
 	// A partition that moves needs its commands in the log.
 	solo := l.solo.Load()
 	moves := solo.of != h.host.partitions.Load() || h.host.moves.tap.Load() != nil
@@ -129,6 +142,9 @@ func (d *Direct) leave() {
 		h.applied(d.touched)
 		d.touched = d.touched[:0]
 	}
+	if cap(d.command) > maxDirectCommand {
+		d.command = nil
+	}
 }
 
 // part returns a partition, or nil if it cannot be worked on directly.
@@ -166,10 +182,16 @@ func (d *Direct) Fetch() { d.ahead.Run() }
 // the [Router].
 func (d *Direct) Get(get *Get, found *Found) bool {
 	p := d.part(get.Partition)
-	if p == nil || !d.readsAlone() || get.Settled || !d.writes && p.Archives() { // reads are noted there
+	if p == nil || !d.readsAlone() || get.Settled || (!d.writes || d.logs) && p.Archives() { // reads are noted there
 		return false
 	}
 	found.Entry, found.Code = p.Get(get.Space, get.Key)
+	if !p.logged(found) {
+		if d.ctx == nil {
+			return false
+		}
+		d.expect(d.held.group.Unlogged())
+	}
 	switch found.Code {
 	case space.OK:
 		return !past(&found.Entry, p.base.Add(d.since))
@@ -195,6 +217,9 @@ func (d *Direct) Do(id space.PartitionID, ops []space.Op, results []space.Result
 		}
 		d.release(id, p)
 	}()
+	if d.logs {
+		return d.doLogged(p, ops, results)
+	}
 	return p.DirectWith(&d.scratch, p.base.Add(d.since), ops, results)
 }
 
@@ -208,6 +233,10 @@ func endProcess(id space.PartitionID, broken any) {
 
 // release ends the work on one partition.
 func (d *Direct) release(id space.PartitionID, p *soloPart) {
+	if d.logs { // others hear of it when the log has it
+		p.Unlock()
+		return
+	}
 	if grants := p.Granted(); len(grants) > 0 {
 		d.held.host.granted(id, grants)
 	}

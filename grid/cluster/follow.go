@@ -255,7 +255,7 @@ func (s *followStream) advance(ctx context.Context, pl *followPlace) (ahead bool
 			}
 			continue
 		}
-		s.buf, err = p.Changelog().Read(s.buf[:0], pl.at.Seq, followBytes)
+		s.buf, err = p.readLogged(s.buf[:0], pl.at.Seq, followBytes)
 		switch {
 		case errors.Is(err, space.ErrTrimmed):
 			if err := s.reset(pl, "trimmed"); err != nil {
@@ -315,7 +315,7 @@ func (s *followStream) begin(ctx context.Context, pl *followPlace, p *carried) e
 			return nil
 		}
 	case pl.now:
-		pl.at = space.Position{History: p.History(), Seq: p.Changelog().Last()}
+		pl.at = space.Position{History: p.History(), Seq: p.lastLogged()}
 	default:
 		if err := s.snapshot(ctx, pl); err != nil {
 			return err
@@ -329,7 +329,7 @@ func (s *followStream) begin(ctx context.Context, pl *followPlace, p *carried) e
 // becomes the follower's place. The partition goes on meanwhile.
 func (s *followStream) snapshot(ctx context.Context, pl *followPlace) error {
 	var img *space.Image
-	err := pl.h.group.Inspect(ctx, func() {
+	err := pl.h.cut(ctx, func() {
 		if p := pl.h.current(pl.id); p != nil {
 			img = p.Image()
 			pl.at = space.Position{History: p.History(), Seq: img.Seq()}

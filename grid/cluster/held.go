@@ -31,6 +31,7 @@ type held struct {
 	group    *replica.Group
 	hub      hub
 	callers  callers
+	deferred deferredGrants
 	lines    lines
 	mover    mover
 	digests  digests
@@ -81,7 +82,7 @@ func (n *Node) openHeld(g *Group) (*held, error) {
 	h.mover.h, h.mover.wake, h.host.moves.changed = h, make(chan struct{}, 1), h.regrouped
 	n.intake.snapshots[id].begin(0)
 	n.intake.begun[id].Store(false)
-	h.host.end = n.unreadable
+	h.host.end = n.giveUp
 	if n.cfg.Store != nil {
 		h.host.kept = ownStore{h}
 	}
@@ -98,6 +99,8 @@ func (n *Node) openHeld(g *Group) (*held, error) {
 		OnStateLost:      h.castOut,
 		OnCommit:         n.monitor.Commits.Observe,
 		OnUnread:         h.host.halt,
+		OnTail:           h.tail,
+		OnTailLost:       n.giveUp,
 		SnapshotLogBytes: n.cfg.SnapshotLogBytes,
 	})
 	if err != nil {
@@ -436,7 +439,7 @@ func (s *storeSource) Describe() StoreDescription {
 	f := p.facts.Load()
 	log := p.Changelog()
 	return StoreDescription{
-		History: p.History(), Origin: f.origin, Epoch: f.epoch, Last: log.Last(),
+		History: p.History(), Origin: f.origin, Epoch: f.epoch, Last: p.lastLogged(),
 		Kept: log.Len(), ChangeBytes: uint64(log.Bytes()) / max(1, log.Len()),
 	}
 }
@@ -451,12 +454,12 @@ func (s *storeSource) Read(dst []space.Change, after space.Seq, maxBytes int) ([
 	if p == nil {
 		return dst, space.ErrAhead
 	}
-	return p.Changelog().Read(dst, after, maxBytes)
+	return p.readLogged(dst, after, maxBytes)
 }
 
 // Cut implements StoreSource.
 func (s *storeSource) Cut(ctx context.Context) (img *space.Image, clock space.Time, err error) {
-	err = s.h.group.Inspect(ctx, func() {
+	err = s.h.cut(ctx, func() {
 		if p := s.h.host.holds(s.id); p != nil {
 			img, clock = p.Image(), p.Clock()
 		}

@@ -74,6 +74,9 @@ type carried struct {
 	storeBacked atomic.Bool
 	// kept says that this member's store has had all that is in the archive.
 	kept atomic.Bool
+	// unlogged is the seq of the first change that the log may not have yet, 0 if it has all: see
+	// unlogged.go.
+	unlogged atomic.Uint64
 	// commands were applied since a weigher has looked. It belongs to the goroutine that applies.
 	commands uint64
 }

@@ -331,6 +331,9 @@ func (in inspector) digestViews(ctx context.Context) ([]digestView, error) {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
+		if err := c.of.logged(ctx); err != nil {
+			return nil, err
+		}
 		d := c.image.Digest()
 		views = append(views, digestView{
 			Group: c.of.id, Attempt: c.of.attempt, Partition: c.id, History: c.history.String(), Seq: d.Seq, Applied: c.applied,

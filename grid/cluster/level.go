@@ -332,9 +332,9 @@ func (n *Node) keepOut() {
 	}
 }
 
-// unreadable ends this member: the others have agreed on what its program cannot read, and
-// it would differ from them if it went on.
-func (n *Node) unreadable(err error) {
+// giveUp ends this member, which would do harm if it went on: it would differ from its log, or
+// let everybody into a closed grid.
+func (n *Node) giveUp(err error) {
 	n.log.Error("this member must not go on", "err", err)
 	if n.cfg.Logs.OnFatal != nil {
 		n.cfg.Logs.OnFatal(err)

@@ -125,7 +125,7 @@ func (d *departure) copy() (*parked, error) {
 // look runs fn with the partition while nothing is applied.
 func (d *departure) look(fn func(*carried)) error {
 	gone := errStep
-	err := d.h.group.Inspect(d.h.ctx, func() {
+	err := d.h.cut(d.h.ctx, func() {
 		if p := d.h.host.partition(d.mv.Partition); p != nil {
 			gone = nil
 			fn(p)

@@ -422,7 +422,7 @@ func (n *Node) leave(ended []*held) error {
 			}
 			if txns := p.Unfinished(); txns != nil {
 				all = append(all, Unfinished{
-					Partition: id, At: space.Position{History: p.History(), Seq: p.Changelog().Last()},
+					Partition: id, At: space.Position{History: p.History(), Seq: p.lastLogged()},
 					Index: index, Clock: p.Clock(), Transactions: txns,
 				})
 			}

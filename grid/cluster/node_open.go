@@ -146,7 +146,7 @@ func (n *Node) openControl() error {
 	if err != nil {
 		return err
 	}
-	n.cmachine = &controlMachine{control: n.control, changed: n.stateChanged, halting: halting{end: n.unreadable}}
+	n.cmachine = &controlMachine{control: n.control, changed: n.stateChanged, halting: halting{end: n.giveUp}}
 	n.cgroup, err = replica.OpenGroup(replica.GroupConfig{
 		ID: uint32(ControlGroup), Self: n.controlID, Storage: storage, Transport: n.transport,
 		StateMachine: n.cmachine, Timing: n.cfg.Timing,

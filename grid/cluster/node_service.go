@@ -170,7 +170,10 @@ func (n *Node) Read(ctx context.Context, g GroupID, level Level, gets []Get) ([]
 	if err != nil {
 		return nil, err
 	}
-	if err := h.confirm(ctx, l); err != nil {
+	if err := h.foundLogged(ctx, gets, found); err != nil {
+		return nil, err
+	}
+	if err := h.confirmLead(ctx, l); err != nil {
 		return nil, err
 	}
 	return found, nil
@@ -181,7 +184,7 @@ func (n *Node) readLocal(ctx context.Context, g GroupID, gets []Get) ([]Found, e
 	if h == nil {
 		return nil, &NotLeaderError{Group: g}
 	}
-	return readSome(gets, func(get *Get, found *Found) error {
+	found, err := readSome(gets, func(get *Get, found *Found) error {
 		p := h.host.partition(get.Partition)
 		if p == nil {
 			return &NotLeaderError{Group: g}
@@ -191,6 +194,13 @@ func (n *Node) readLocal(ctx context.Context, g GroupID, gets []Get) ([]Found, e
 		}
 		return nil
 	})
+	if err == nil {
+		err = h.foundLogged(ctx, gets, found)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return found, nil
 }
 
 // peek is readLocal for an entry that is in memory, or known not to be there.
@@ -204,7 +214,7 @@ func (n *Node) peek(g GroupID, get *Get, found *Found) bool {
 		return false
 	}
 	found.Entry, found.Code = p.Get(get.Space, get.Key)
-	return found.Code == space.OK || found.Code == space.CodeNotFound
+	return (found.Code == space.OK || found.Code == space.CodeNotFound) && p.logged(found)
 }
 
 // readSome looks up as many of the gets as one answer takes, at least one.
@@ -303,8 +313,16 @@ func anyPast(es []space.Entry, now space.Time) bool {
 	return slices.ContainsFunc(es, func(e space.Entry) bool { return past(&e, now) })
 }
 
-// confirm makes sure that what was read before is not out of date.
+// confirm makes sure that what was read before is in the log and, unless l is nil, not out of date.
 func (h *held) confirm(ctx context.Context, l *leadership) error {
+	if err := h.logged(ctx); err != nil || l == nil {
+		return err
+	}
+	return h.confirmLead(ctx, l)
+}
+
+// confirmLead makes sure that what was read before is not out of date.
+func (h *held) confirmLead(ctx context.Context, l *leadership) error {
 	err := h.translate(h.group.Confirm(ctx, l.term))
 	if err != nil && !rpc.Repeatable(err) {
 		return err
@@ -362,10 +380,8 @@ func (n *Node) Match(ctx context.Context, g GroupID, level Level, q Match) (Matc
 		}
 		m.Done, m.Next = i+1, 0
 	}
-	if level == Linearizable {
-		if err := h.confirm(ctx, l); err != nil {
-			return Matched{}, err
-		}
+	if err := h.confirm(ctx, l); err != nil {
+		return Matched{}, err
 	}
 	return m, nil
 }

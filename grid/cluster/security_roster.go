@@ -108,7 +108,7 @@ func (h *held) awaitPrepared(ctx context.Context) error {
 // whose log turns out to be that of a closed grid ends.
 func (n *Node) stateChanged() {
 	if n.cfg.Security == nil && control.Access(n.control.State()) != "" {
-		n.closure.missing.Do(func() { n.unreadable(access.ErrClosedGrid) })
+		n.closure.missing.Do(func() { n.giveUp(access.ErrClosedGrid) })
 	}
 	n.states.Ring()
 }

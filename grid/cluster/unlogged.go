@@ -1,0 +1,147 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// The partitions of a single member with a folder may be ahead of their log: see Direct. A loss of power
+// would undo such changes, so nobody outside hears of them:
+//
+//   - who reads entries waits afterwards (held.confirm, held.foundLogged, held.cut);
+//   - who follows a changelog gets it as far as the log goes (carried.readLogged);
+//   - who waits for an entry is answered when the log has what gave it (deferredGrants).
+//
+// Only counts and sizes for operators may include them.
+
+// runAhead notes that a change may follow that the log does not have. Its caller may change the partition.
+func (c *carried) runAhead() {
+	if c.unlogged.Load() == 0 {
+		c.unlogged.Store(uint64(c.Changelog().Last() + 1))
+	}
+}
+
+// logged reports whether the log is known to have what has just been found.
+func (c *carried) logged(found *Found) bool {
+	first := space.Seq(c.unlogged.Load())
+	return first == 0 || found.Code == space.OK && found.Entry.Version < first
+}
+
+// lastLogged returns the seq of the last change that the log has.
+func (c *carried) lastLogged() space.Seq {
+	last := c.Changelog().Last()
+	if first := space.Seq(c.unlogged.Load()); first != 0 {
+		return min(last, first-1)
+	}
+	return last
+}
+
+// readLogged is Changelog.Read for the changes that the log has.
+func (c *carried) readLogged(dst []space.Change, after space.Seq, maxBytes int) ([]space.Change, error) {
+	had := len(dst)
+	dst, err := c.Changelog().Read(dst, after, maxBytes)
+	if first := space.Seq(c.unlogged.Load()); first != 0 {
+		n := len(dst)
+		for n > had && dst[n-1].Seq >= first {
+			n--
+		}
+		clear(dst[n:])
+		dst = dst[:n]
+	}
+	return dst, err
+}
+
+// tail implements replica.GroupConfig.OnTail.
+func (h *held) tail() (logged func()) {
+	var (
+		ahead []*carried
+		lasts []space.Seq
+	)
+	for _, p := range h.host.all() {
+		if p.unlogged.Load() != 0 {
+			ahead, lasts = append(ahead, p), append(lasts, p.Changelog().Last())
+		}
+	}
+	grants := h.deferred.take()
+	return func() {
+		touched := make([]space.PartitionID, len(ahead))
+		for i, p := range ahead {
+			first := lasts[i] + 1
+			if p.Changelog().Last() == lasts[i] {
+				first = 0
+			}
+			p.unlogged.Store(uint64(first))
+			touched[i] = p.ID()
+		}
+		for _, g := range grants {
+			h.host.granted(g.partition, g.grants)
+		}
+		h.applied(touched)
+	}
+}
+
+// logged waits until the log has all that could be read until now.
+func (h *held) logged(ctx context.Context) error {
+	if err := h.group.Logged(ctx); err != nil {
+		return unloggedRead(err)
+	}
+	return nil
+}
+
+func unloggedRead(err error) error {
+	return fmt.Errorf("%w: what was read is not on disk: %w", ErrUnavailable, rpc.WithoutDoubt(err))
+}
+
+// foundLogged waits until the log has what was found for the first gets.
+func (h *held) foundLogged(ctx context.Context, gets []Get, found []Found) error {
+	if h.group.Unlogged() == nil {
+		return nil
+	}
+	for i := range found {
+		if p := h.host.partition(gets[i].Partition); p == nil || !p.logged(&found[i]) {
+			return h.logged(ctx)
+		}
+	}
+	return nil
+}
+
+// cut runs fn while nothing is applied, and returns when the log has what fn has seen. After an error
+// fn may have run.
+func (h *held) cut(ctx context.Context, fn func()) error {
+	if err := h.group.Inspect(ctx, fn); err != nil {
+		return err
+	}
+	return h.logged(ctx)
+}
+
+// deferredGrants are answers to commands that had been waiting, decided by what the log does not have yet.
+type deferredGrants struct {
+	mu  sync.Mutex
+	all []partitionGrants
+}
+
+type partitionGrants struct {
+	partition space.PartitionID
+	grants    []space.Grant
+}
+
+func (d *deferredGrants) add(p space.PartitionID, grants []space.Grant) {
+	if len(grants) == 0 {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.all = append(d.all, partitionGrants{p, slices.Clone(grants)})
+}
+
+func (d *deferredGrants) take() (all []partitionGrants) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	all, d.all = d.all, nil
+	return all
+}
