@@ -71,6 +71,10 @@ model: ## compare a partition with its model for TIME or ten million operations,
 sim: ## run whole clusters in memory, with faults, for TIME from SEED on
 	$(GO) test ./internal/sim -count=1 -timeout 0 -v -run '^TestClustersForLong$$' -sim.time=$(TIME) -sim.seed=$(SEED)
 
+.PHONY: sim-alone
+sim-alone: ## in memory: a single member whose disk stalls and whose power fails, for TIME from SEED on
+	$(GO) test ./internal/sim -count=1 -timeout 0 -v -run '^TestAMemberAlone$$' -sim.time=$(TIME) -sim.seed=$(SEED)
+
 .PHONY: security security-faults security-cost security-clients
 security: ## every request to a closed grid against every kind of user
 	@scripts/security

@@ -104,20 +104,12 @@ const clients = 4
 
 // newCrowd makes spaces and clients.
 func newCrowd(w *world) *crowd {
-	c := &crowd{w: w, stop: make(chan struct{}), h: &history{
+	c := &crowd{w: w, h: &history{
 		elements: map[string]check.Outcome{}, bills: map[string]check.Outcome{}, sent: map[string]bill{},
 		mirror: map[string]grid.Version{}, versions: map[versioned]string{},
 	}}
 	c.follower = follower{c: c, at: map[space.PartitionID]uint64{}, in: map[string]space.PartitionID{}}
-	for i := range clients {
-		g := w.client(i)
-		c.all = append(c.all, g)
-		c.registers = append(c.registers, open[register](w, g, "registers"))
-		c.elements = append(c.elements, open[element](w, g, "elements"))
-		c.jobs = append(c.jobs, open[job](w, g, "jobs"))
-		c.accounts = append(c.accounts, open[account](w, g, "accounts"))
-		c.bills = append(c.bills, open[bill](w, g, "bills"))
-	}
+	c.connect()
 	for i := range accounts {
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		if _, err := c.accounts[0].Write(ctx, account{accountName(i), coins}); err != nil {
@@ -127,6 +119,28 @@ func newCrowd(w *world) *crowd {
 	}
 	return c
 }
+
+// connect gives every client its handle. A member that is alone has half of them in its process.
+func (c *crowd) connect() {
+	w := c.w
+	c.all, c.registers, c.elements, c.jobs, c.accounts, c.bills = nil, nil, nil, nil, nil, nil
+	for i := range clients {
+		var g *grid.Grid
+		if c.inside(i) {
+			g = w.members[0].life.g
+		} else {
+			g = w.client(i)
+		}
+		c.all = append(c.all, g)
+		c.registers = append(c.registers, open[register](w, g, "registers"))
+		c.elements = append(c.elements, open[element](w, g, "elements"))
+		c.jobs = append(c.jobs, open[job](w, g, "jobs"))
+		c.accounts = append(c.accounts, open[account](w, g, "accounts"))
+		c.bills = append(c.bills, open[bill](w, g, "bills"))
+	}
+}
+
+func (c *crowd) inside(client int) bool { return c.w.o.Alone && client%2 == 0 }
 
 func accountName(i int) string { return fmt.Sprint("account-", i) }
 
@@ -140,8 +154,9 @@ func open[T any](w *world, g *grid.Grid, name string) *grid.Space[T] {
 	return s
 }
 
-// begin sets all clients to work.
+// begin sets all clients to work, also after end.
 func (c *crowd) begin() {
+	c.stop, c.once = make(chan struct{}), sync.Once{}
 	for i := range clients {
 		c.every(i, 0, c.useRegister)
 		c.every(i, 1, c.addElement)
@@ -185,7 +200,10 @@ func (c *crowd) end() {
 }
 
 func (c *crowd) close() {
-	for _, g := range c.all {
+	for i, g := range c.all {
+		if c.inside(i) {
+			continue
+		}
 		if err := g.Close(); err != nil {
 			c.w.t.Error(err)
 		}

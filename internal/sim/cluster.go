@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
@@ -44,6 +45,7 @@ type world struct {
 	reached *Reached
 	sinks   map[string]grid.SinkKind
 	gone    sync.WaitGroup // members that crashed and have not noticed yet
+	grown   bool           // a member that began alone is joined by the others
 
 	mu      sync.Mutex
 	members []*member
@@ -66,6 +68,7 @@ type member struct {
 type life struct {
 	g      *grid.Grid
 	gossip *cluster.MemTransport
+	syncs  syncs // of its log, if it has begun alone
 	dead   atomic.Bool
 }
 
@@ -104,9 +107,14 @@ func (w *world) start(m *member) {
 	if w.o.Disk {
 		cfg.Dir = dataFolder
 	}
+	var disk vfs.FS = m.disk
+	if w.o.Alone && !w.grown {
+		l.syncs.disk = m.disk
+		cfg.Join, cfg.Expect, disk = nil, 1, errorfs.Wrap(disk, &l.syncs)
+	}
 	cfg.Tune = func(n *cluster.NodeConfig) {
 		n.Network = cluster.Network{Listen: w.net.Listen, Dial: w.dialer(m.name, l), Gossip: l.gossip}
-		n.Logs.FS, n.Snapshots.FS = m.disk, m.disk
+		n.Logs.FS, n.Snapshots.FS = disk, disk
 		n.Logs.MemTableBytes = memTableBytes
 		n.Timing.Lease = w.o.Lease
 		n.SnapshotLogBytes, n.Retention = w.o.SnapshotLogBytes, w.o.Retention
@@ -309,11 +317,13 @@ func (w *world) look() {
 	ms, gs := w.running()
 	for i, g := range gs {
 		ds, err := digestsOf(g)
-		if err != nil {
-			continue // It has just crashed.
+		if _, still := w.running(); err != nil || !slices.Contains(still, g) {
+			continue // It has just crashed, and what it says may be on no disk.
 		}
 		for _, d := range ds {
-			w.compare(ms[i].name, moment{d.Partition, d.History, fmt.Sprintf("group %d.%d, log entry", d.Group, d.Attempt), d.Applied}, d.State)
+			if !w.o.Alone { // where the state is ahead of the log
+				w.compare(ms[i].name, moment{d.Partition, d.History, fmt.Sprintf("group %d.%d, log entry", d.Group, d.Attempt), d.Applied}, d.State)
+			}
 			w.compare(ms[i].name, moment{d.Partition, d.History, "change", d.Seq}, d.Content)
 		}
 	}

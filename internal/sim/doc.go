@@ -11,6 +11,9 @@
 // or go, and a follower misses nothing. Replicas that have applied the same log
 // entry must have the same state, all the time.
 //
+// With [Options.Alone] one member is the whole grid and applies writes before its disk has them. The
+// power fails while that disk is behind, and the same judge looks at what clients were told.
+//
 // In some runs a minority stays broken when the other faults have ended, and the
 // majority must serve all the same. [Reached] counts rare states, so that a test
 // can demand that they were seen.

@@ -36,6 +36,9 @@ type Options struct {
 	Length time.Duration
 	// Moving: partitions move and groups come and go during the faults.
 	Moving bool
+	// Alone: the first member is the whole grid, with clients in its process, until the others join it
+	// at the end. Its only faults are those of its disk and its power. It needs Disk.
+	Alone bool
 	// Strikes take the place of the faults, if there are any.
 	Strikes []Strike
 }
@@ -65,6 +68,8 @@ func (o Options) String() string {
 	test := "'TestClusters$'"
 	if o.Moving {
 		test = "TestMovesUnderFaults -sim.time=1s"
+	} else if o.Alone {
+		test = "TestAMemberAlone"
 	} else if o.Strikes != nil {
 		test = "TestCrashes -sim.strikes=1"
 	}

@@ -31,11 +31,7 @@ func Run(t *testing.T, o Options) *Reached {
 	synctest.Test(t, func(t *testing.T) {
 		w = newWorld(t, o)
 		defer w.end()
-		for _, m := range w.members {
-			w.start(m)
-		}
-		w.ready()
-		w.settled()
+		w.form()
 		w.formed.Store(true)
 		c = newCrowd(w)
 		defer c.close()
@@ -54,6 +50,20 @@ func Run(t *testing.T, o Options) *Reached {
 	return w.reached
 }
 
+// form starts the members that are there at first, and waits until they serve.
+func (w *world) form() {
+	if w.o.Alone {
+		w.start(w.members[0])
+		w.ready()
+		return
+	}
+	for _, m := range w.members {
+		w.start(m)
+	}
+	w.ready()
+	w.settled()
+}
+
 // run lets the faults and the clients go on, brings everything to rest, and
 // returns what is left.
 func (w *world) run(c *crowd) *remains {
@@ -66,6 +76,9 @@ func (w *world) run(c *crowd) *remains {
 		w.heal()
 		w.strike(s)
 	}
+	if w.o.Alone {
+		w.liveAlone(c)
+	}
 	stay := func() {}
 	if w.o.Moving {
 		stay = w.moveOn()
@@ -73,7 +86,7 @@ func (w *world) run(c *crowd) *remains {
 	defer stay()
 	// The rest is drawn; these are part of every run.
 	always := []int{isolation, powerLoss, diskLoss}
-	for start := time.Now(); w.o.Strikes == nil && (time.Since(start) < w.o.Length || len(always) > 0); {
+	for start := time.Now(); w.o.Strikes == nil && !w.o.Alone && (time.Since(start) < w.o.Length || len(always) > 0); {
 		w.fault(w.rng.IntN(faults))
 		if len(always) > 0 {
 			w.fault(always[0])
@@ -90,6 +103,9 @@ func (w *world) run(c *crowd) *remains {
 	w.heal()
 	unwatch()
 	w.ready()
+	if w.o.Alone {
+		time.Sleep(orphanTime)
+	}
 	w.settled()
 	w.count()
 	c.follower.catchUp()
