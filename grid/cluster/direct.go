@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/prefetch"
 )
 
 // directTurn is how often a partition is worked on before others have their turn: log
@@ -52,12 +53,16 @@ type solo struct {
 }
 
 // soloPart is a partition as callers beside each other use it: whoever changes it has its
-// lock. Two never share a cache line.
+// lock, which shares its cache line with nothing.
 type soloPart struct {
-	sync.Mutex
 	*carried
 	base space.Time
-	_    [64 - 24]byte
+	lock *soloLock
+}
+
+type soloLock struct {
+	sync.Mutex
+	_ [prefetch.LineBytes - 8]byte
 }
 
 // solo returns what Direct needs of a leadership.
@@ -67,7 +72,7 @@ func (h *held) solo(l *leadership) *solo {
 		for len(a.parts) <= int(id) {
 			a.parts = append(a.parts, soloPart{})
 		}
-		a.parts[id].carried, a.parts[id].base = p, l.at(id, l.started)
+		a.parts[id] = soloPart{carried: p, base: l.at(id, l.started), lock: new(soloLock)}
 	}
 	return a
 }
@@ -168,9 +173,12 @@ func (d *Direct) part(p space.PartitionID) *soloPart {
 func (d *Direct) Writes() bool { return d.writes }
 
 // Expect says that an entry is about to be read, or written. Fetch brings all such into the
-// processor's cache at once, which takes less time than one after the other.
+// processor's cache at once, which takes less time than one after the other. key is kept until then.
 func (d *Direct) Expect(p space.PartitionID, id space.ID, key []byte, writes bool) {
 	if (d.writes || !writes) && int(p) < len(d.solo.parts) && d.solo.parts[p].carried != nil {
+		if writes {
+			prefetch.Write(d.solo.parts[p].lock, 1)
+		}
 		d.ahead.Add(d.solo.parts[p].Partition, id, key, writes)
 	}
 }
@@ -210,7 +218,7 @@ func (d *Direct) Do(id space.PartitionID, ops []space.Op, results []space.Result
 	if p == nil || !d.writes {
 		return false
 	}
-	p.Lock()
+	p.lock.Lock()
 	defer func() {
 		if broken := recover(); broken != nil {
 			endProcess(id, broken)
@@ -234,12 +242,12 @@ func endProcess(id space.PartitionID, broken any) {
 // release ends the work on one partition.
 func (d *Direct) release(id space.PartitionID, p *soloPart) {
 	if d.logs { // others hear of it when the log has it
-		p.Unlock()
+		p.lock.Unlock()
 		return
 	}
 	if grants := p.Granted(); len(grants) > 0 {
 		d.held.host.granted(id, grants)
 	}
-	p.Unlock()
+	p.lock.Unlock()
 	d.touched = append(d.touched, id)
 }

@@ -586,10 +586,9 @@ func (p *Partition) install() {
 // changes of the command follow.
 func (p *Partition) installEffect(x *effect, left int) {
 	p.seq++
-	ch := Change{
-		Seq: p.seq, Space: x.space.def.ID, Key: x.entry.Key, Previous: x.before(),
-		At: p.clock, More: left, Apart: p.prep.apart, Order: x.entry.Order, Txn: p.prep.txn,
-	}
+	var ch Change // a literal would be made apart and copied
+	ch.Seq, ch.Space, ch.Key, ch.Previous = p.seq, x.space.def.ID, x.entry.Key, x.before()
+	ch.At, ch.More, ch.Apart, ch.Order, ch.Txn = p.clock, left, p.prep.apart, x.entry.Order, p.prep.txn
 	if x.existed && x.space.def.Shape == ShapeFields {
 		ch.Before = x.old.Value()
 	}
@@ -617,7 +616,7 @@ func (p *Partition) installEffect(x *effect, left int) {
 	// The change comes first: put may write over the old record, which it tells of. Also the
 	// processor then waits once for the memory of both.
 	p.log.append(&ch)
-	x.space.put(&x.entry, x.old, x.existed)
+	x.space.put(&x.entry, x.old, x.existed, &p.prep.standIn)
 	if x.claimed == 0 {
 		p.offer(x.space, x.entry.Order)
 	}

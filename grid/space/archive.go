@@ -370,7 +370,7 @@ func (p *Partition) applyLoad(o *Op) Code {
 		case !sp.loadable(&e, o.Match):
 			return CodeInvalid
 		default:
-			sp.put(&e, arena.Record{}, false)
+			sp.put(&e, arena.Record{}, false, nil)
 			p.countArchived(sp, -1)
 		}
 	}

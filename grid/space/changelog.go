@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sort"
 	"sync/atomic"
+
+	"github.com/spacegrid/spacegrid/internal/prefetch"
 )
 
 // ErrTrimmed is returned when the changes asked for are no longer in the
@@ -36,9 +38,10 @@ type Changelog struct {
 	end    atomic.Int64  // size, as of the last publish or the last chunk's beginning
 	// next is the writer's: the Seq that the next append must have.
 	next Seq
-	size int64  // the writer's: encoded size of all changes since the changelog began
-	room []byte // the writer's: what is free of the last chunk
-	buf  []byte // writer's scratch
+	size int64                           // the writer's: encoded size of all changes since the changelog began
+	room []byte                          // the writer's: what is free of the last chunk
+	buf  []byte                          // writer's scratch
+	_    [2*prefetch.LineBytes - 88]byte // so that all before buf is one cache line, and no other's
 }
 
 type changeChunk struct {

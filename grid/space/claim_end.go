@@ -134,7 +134,7 @@ func (p *Partition) hide(x *effect, more int) {
 		panic("space: a claim on an entry that is not there")
 	}
 	x.entry.Claimed = true
-	x.space.put(&x.entry, r, true)
+	x.space.put(&x.entry, r, true, nil)
 	x.entry.Claimed = false
 	p.claims.set(p.seq, claim{epoch: p.epoch, space: x.space.def.ID, order: x.entry.Order, until: x.claimed})
 	x.token = Token{Epoch: p.epoch, Number: p.seq}

@@ -25,13 +25,13 @@ func TestHiddenRuns(t *testing.T) {
 			switch n := rapid.IntRange(0, 9).Draw(t, "step"); {
 			case n < 3:
 				e.Claimed = ok && e.Claimed
-				sp.put(&e, r, ok)
+				sp.put(&e, r, ok, nil)
 			case n < 7:
 				e.Claimed = true
-				sp.put(&e, r, ok)
+				sp.put(&e, r, ok, nil)
 			case ok && n < 9 && e.Claimed:
 				e.Claimed = false
-				sp.put(&e, r, ok)
+				sp.put(&e, r, ok, nil)
 			case ok:
 				sp.remove(r)
 			}

@@ -34,8 +34,8 @@ func newEntries(def Definition, seed maphash.Seed) *entries {
 
 // put stores an entry and keeps leases, indexes and groups in step. old is the
 // record it replaces, if existed. A claimed entry is stored with the hidden mark,
-// outside of leases and indexes.
-func (sp *entries) put(e *Entry, old arena.Record, existed bool) {
+// outside of leases and indexes. standIn may be nil: see [arena.Table.PutWith].
+func (sp *entries) put(e *Entry, old arena.Record, existed bool, standIn *arena.StandIn) {
 	hid := existed && isHidden(old)
 	shown := existed && !hid
 	if existed {
@@ -47,11 +47,13 @@ func (sp *entries) put(e *Entry, old arena.Record, existed bool) {
 	case shown:
 		sp.unindex(old)
 	}
-	sp.table.Put(e.Key, arena.Meta{
+	sp.table.PutWith(standIn, e.Key, &arena.Meta{
 		Version: uint64(e.Version), Order: e.Order, Deadline: int64(e.Deadline),
 		Kind: uint8(e.Kind) | boolByte(e.Claimed)*hiddenMark, Extra: uint64(e.Attempts),
 	}, e.Value)
-	sp.nextOrder = max(sp.nextOrder, e.Order+1)
+	if e.Order >= sp.nextOrder { // a store of the same would take the line from other cores
+		sp.nextOrder = e.Order + 1
+	}
 	if !shown && !e.Claimed {
 		sp.index(e)
 	}

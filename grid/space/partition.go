@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
 	"github.com/spacegrid/spacegrid/grid/space/internal/pairtree"
+	"github.com/spacegrid/spacegrid/internal/prefetch"
 )
 
 // Partition is all that one partition holds: entries, indexes, changelog, kept
@@ -19,6 +20,10 @@ import (
 // goroutine that may also call everything else. Get, View and the Changelog's
 // Read may be called by any goroutine at any time.
 type Partition struct {
+	// These two come first: it is the line that Lookahead fetches.
+	spaces atomic.Pointer[spaces]
+	log    *Changelog
+
 	id      PartitionID
 	history History
 	// origin is where this history began: the history and Seq that a cold start
@@ -26,32 +31,39 @@ type Partition struct {
 	origin Position
 	epoch  Epoch
 	level  atomic.Uint32 // a Level; changed by Apply alone
-	seq    Seq
-	clock  Time
 	// wall is the wall clock, in nanoseconds since 1970, when the clock stood at
 	// wallAt: Apply decides nothing by it. See clock.go.
 	wall   int64
 	wallAt Time
 	floor  Seq // changes at or below it may have been trimmed
 
-	spaces   atomic.Pointer[spaces]
 	sinks    []sinkState // ascending by id
 	claims   *claims
 	sessions sessions
 	waits    waits
 	txns     transactions
 	absent   absences
-	log      *Changelog
 
-	// busy is odd while Apply works, so that View can tell.
-	busy atomic.Uint64
 	seed maphash.Seed // of key tables and indexes; never leaves the process
 	// unbuilt names the spaces with an index that is still being built.
 	unbuilt    []ID
-	mark       uint64     // of the last command, if it was an OpDigest
-	unread     error      // why the last command could not be read
 	predicates predicates // scratch: decoded before
-	prep       *prepared  // scratch of Apply
+
+	_ [prefetch.LineBytes]byte
+	applied
+	_ [prefetch.LineBytes]byte
+}
+
+// applied is what every command writes of a partition. It lies apart, so that the rest stays in the
+// caches of all cores that take turns at it.
+type applied struct {
+	seq   Seq
+	clock Time
+	// busy is odd while Apply works, so that View can tell.
+	busy   atomic.Uint64
+	prep   *prepared // scratch of Apply
+	mark   uint64    // of the last command, if it was an OpDigest
+	unread error     // why the last command could not be read
 }
 
 // spaces never change once they are published, so that they are read without a lock.
@@ -84,7 +96,7 @@ func New(id PartitionID, history History) *Partition {
 	p := &Partition{
 		id: id, history: history,
 		claims: newClaims(), sessions: newSessions(), txns: newTransactions(), absent: newAbsences(seed),
-		log: newChangelog(0), seed: seed, prep: &prepared{},
+		log: newChangelog(0), seed: seed, applied: applied{prep: &prepared{}},
 	}
 	p.beginWaits()
 	p.spaces.Store(&spaces{})

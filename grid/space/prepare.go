@@ -27,6 +27,7 @@ type prepared struct {
 	checked  int // changes and prepared entries that they went through
 	edits    []msgp.FieldEdit
 	reply    []byte
+	standIn  arena.StandIn
 	// responses back the entries of OpRespond.
 	responses []Entry
 	// preparing is set while the operations behind an OpPrepare are prepared;

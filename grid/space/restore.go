@@ -157,7 +157,7 @@ func (b *restorer) header(d *decoder) error {
 	}
 	seed := maphash.MakeSeed()
 	p := &Partition{
-		id: PartitionID(d.uvarint()), seed: seed, prep: &prepared{},
+		id: PartitionID(d.uvarint()), seed: seed, applied: applied{prep: &prepared{}},
 		claims: newClaims(), sessions: newSessions(), txns: newTransactions(), absent: newAbsences(seed),
 	}
 	p.history = d.history()
@@ -254,7 +254,7 @@ func (sp *entries) load(e *Entry) error {
 		return &CorruptError{What: "loaded state: an order number occurs twice"}
 	}
 	before := sp.table.Len()
-	if sp.put(e, arena.Record{}, false); sp.table.Len() == before {
+	if sp.put(e, arena.Record{}, false, nil); sp.table.Len() == before {
 		return &CorruptError{What: "loaded state: a key occurs twice"}
 	}
 	if sp.groups != nil {

@@ -71,8 +71,10 @@ func Waits(reply []byte) bool { return len(reply) > 0 && Code(reply[0]) == CodeW
 
 // begin makes ready for the next command.
 func (w *waits) begin() {
-	clear(w.granted)
-	w.granted = w.granted[:0]
+	if len(w.granted) > 0 { // else its cache line is left alone
+		clear(w.granted)
+		w.granted = w.granted[:0]
+	}
 }
 
 // mayWait reports whether a command has the only form that may wait.

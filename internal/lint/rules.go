@@ -77,8 +77,9 @@ type layer struct {
 var layers = []layer{
 	// The noun. Everything points here, it points nowhere.
 	{pkg: "grid/space/predicate/...", may: []string{"internal/msgp"}, stdOnly: true},
-	{pkg: "grid/space/...", may: []string{"grid/space/...", "internal/msgp"}, stdOnly: true},
+	{pkg: "grid/space/...", may: []string{"grid/space/...", "internal/msgp", "internal/prefetch"}, stdOnly: true},
 	{pkg: "internal/msgp/...", stdOnly: true},
+	{pkg: "internal/prefetch", stdOnly: true},
 
 	// The whole-cluster simulator and the fault injector drive the real parts.
 	{pkg: "internal/sim/...", may: []string{"grid/...", "datapump/...", "writer/...", "reader/...", "processingunit/...", "gateway/...", "internal/..."}},
@@ -188,7 +189,7 @@ var peers = []string{"writer/postgres/pgtest"}
 
 // core lists the packages that must give the same answer for the same input on
 // every replica, today and on replay.
-var core = []string{"grid/space/...", "internal/msgp/..."}
+var core = []string{"grid/space/...", "internal/msgp/...", "internal/prefetch"}
 
 // impureImports may not be imported by the core. sync/atomic may: reads run
 // beside the one writer.

@@ -38,7 +38,11 @@ func (t *Table) compact() {
 	for range maxScanned {
 		// The victim may have died since, or just now by the last move.
 		if c := &t.compaction; c.victim == nil || c.victim.dead == c.victim.used {
-			if c.victim, c.at = t.slabs.takeVictim(), 0; c.victim == nil {
+			next := t.slabs.takeVictim()
+			if next != c.victim { // as a rule there is none, and nothing is written
+				c.victim, c.at = next, 0
+			}
+			if next == nil {
 				return
 			}
 		}

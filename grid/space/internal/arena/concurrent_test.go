@@ -178,7 +178,7 @@ func TestReadersBesideTheWriter(t *testing.T) {
 func TestReaderLooksAgainWhenTheSlabIsGone(t *testing.T) {
 	table := New(maphash.MakeSeed())
 	table.Put([]byte("key"), Meta{Order: 7}, nil)
-	p := table.index.find([]byte("key"))
+	p := *table.place([]byte("key"))
 	c := table.pages.root.Load().find(7)
 	slot, _ := c.page().search(7)
 	nowhere := makeRef(1<<20, 0)

@@ -45,7 +45,7 @@ func (f *Filler) Add(key []byte, m Meta, value []byte) {
 		panic(fmt.Sprintf("arena: key of %d and value of %d bytes", len(key), len(value)))
 	}
 	before := f.t.slabs.capacity
-	f.placed = append(f.placed, placed{m.Order, f.t.append(key, m, value)})
+	f.placed = append(f.placed, placed{m.Order, f.t.append(key, &m, value)})
 	f.hashes = append(f.hashes, maphash.Bytes(f.t.index.seed, key))
 	if len(f.placed)%publishEach == 0 || f.t.slabs.capacity != before {
 		f.publish()
@@ -129,9 +129,9 @@ func bySegment(all []placed, hashes []uint64, depth int) (slots []uint64, ends [
 // add enters a slot whose segment is or was g, unless its key is there.
 func (x *index) add(g *segment, v uint64) bool {
 	if g.full() { // it has been replaced, or will be now
-		p := x.find(x.keyOf(v))
-		if p.ref == 0 {
-			x.insert(p, ref(v&refMask))
+		var p place
+		if x.find(x.keyOf(v), &p); p.ref == 0 {
+			x.insert(&p, ref(v&refMask))
 		}
 		return p.ref == 0
 	}

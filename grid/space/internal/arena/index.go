@@ -125,12 +125,13 @@ type place struct {
 	rec  Record
 }
 
-// find is the writer's lookup.
-func (x *index) find(key []byte) place {
-	p := place{hash: maphash.Bytes(x.seed, key), slot: -1}
+// find is the writer's lookup. It fills in p, which is too large to be returned at no cost.
+func (x *index) find(key []byte, p *place) {
+	*p = place{}
+	p.hash, p.slot = maphash.Bytes(x.seed, key), -1
 	dir := x.dir.Load()
 	if dir == nil {
-		return p
+		return
 	}
 	p.seg = dir.at(p.hash).Load()
 	tag := p.hash & tagMask
@@ -141,7 +142,7 @@ func (x *index) find(key []byte) place {
 			if p.slot < 0 {
 				p.slot = i
 			}
-			return p
+			return
 		case v&refMask == 0:
 			if p.slot < 0 {
 				p.slot = i
@@ -150,7 +151,7 @@ func (x *index) find(key []byte) place {
 			r := ref(v & refMask)
 			if rec := x.slabs.mustRecord(r); bytes.Equal(rec.Key(), key) {
 				p.slot, p.ref, p.rec = i, r, rec
-				return p
+				return
 			}
 		}
 	}
@@ -162,7 +163,7 @@ func (p *place) set(r ref) {
 }
 
 // insert enters a key that was not found.
-func (x *index) insert(p place, r ref) {
+func (x *index) insert(p *place, r ref) {
 	if p.seg == nil {
 		x.reserve(minSegment / 2)
 		p.seg = x.dir.Load().at(p.hash).Load()
@@ -182,7 +183,7 @@ func (x *index) insert(p place, r ref) {
 
 // remove deletes a key that was found. The slot becomes a tombstone, or free
 // again, with the tombstones before it, if no search goes on behind it.
-func (x *index) remove(p place) {
+func (x *index) remove(p *place) {
 	g := p.seg
 	g.live--
 	atomic.StoreUint64(&g.slots[p.slot], tombstone)

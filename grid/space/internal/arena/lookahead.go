@@ -3,24 +3,27 @@ package arena
 import (
 	"hash/maphash"
 	"sync/atomic"
+	"unsafe"
+
+	"github.com/spacegrid/spacegrid/internal/prefetch"
 )
 
 const (
-	// window is about how many loads from memory a processor has under way at once.
-	window = 16
-	// lineBytes is the length of a cache line.
-	lineBytes = 64
+	// Window is how many keys are fetched for together: about as many loads from memory as a processor
+	// has under way at once.
+	Window = 16
+	// recordAhead is how many bytes of a record are fetched. Its length is not known before they have come.
+	recordAhead = 144
 )
 
 // Lookahead brings what is about to be used of tables into the processor's cache.
 //
-// A look-up waits for memory three times, and each address follows from what has come before. So
-// here the look-ups of several keys advance together, stage by stage. A stage that waits for memory
-// does nothing with what it loads: then the processor goes on to the next key meanwhile.
+// A look-up waits for memory several times, and each address follows from what has come before. So
+// here the look-ups of several keys advance together, stage by stage: each asks for what the next one needs.
 //
 // It only reads, as any goroutine may, and nothing depends on what it finds. Its zero value is empty.
 type Lookahead struct {
-	probes [window]probe
+	probes [Window]probe
 	n      int
 }
 
@@ -28,23 +31,22 @@ type Lookahead struct {
 type probe struct {
 	table  *Table
 	writes bool
-	tag    uint64
+	hash   uint64
 	seg    *segment
-	word   *uint64 // what the next stage loads
-	record []byte  // from the record's beginning to the end of its slab
-	loaded uint64  // so that the compiler keeps the loads
+	record []byte // from the record's beginning to the end of its slab
 }
+
+// Fetch asks for what [Lookahead.Add] reads of a table. Any goroutine may call it.
+func (t *Table) Fetch() { prefetch.Read(t, 1) }
 
 // Add notes a key that is about to be read, or written.
 func (l *Lookahead) Add(t *Table, key []byte, writes bool) {
-	dir := t.index.dir.Load()
-	if dir == nil {
-		return
+	if writes {
+		prefetch.Write(&t.written, int(unsafe.Sizeof(t.written)))
 	}
-	h := maphash.Bytes(t.index.seed, key)
-	seg := dir.at(h).Load()
-	l.probes[l.n] = probe{table: t, writes: writes, tag: h & tagMask, seg: seg, word: &seg.slots[seg.home(h&tagMask)]}
-	if l.n++; l.n == window {
+	p := &l.probes[l.n]
+	p.table, p.writes, p.hash = t, writes, maphash.Bytes(t.index.seed, key)
+	if l.n++; l.n == Window {
 		l.Run()
 	}
 }
@@ -52,75 +54,67 @@ func (l *Lookahead) Add(t *Table, key []byte, writes bool) {
 // Run fetches for the keys that Add has not fetched for yet.
 func (l *Lookahead) Run() {
 	probes := l.probes[:l.n]
-	loadWords(probes)
 	for i := range probes {
-		probes[i].findRecord()
+		probes[i].fetchSlot()
 	}
 	for i := range probes {
-		if p := &probes[i]; p.record != nil {
-			// Only the header: what lies behind the record may be being written.
-			p.loaded = uint64(p.record[0] + p.record[headerLen-1])
+		if p := &probes[i]; p.seg != nil {
+			p.fetchRecord()
 		}
 	}
 	for i := range probes {
-		if p := &probes[i]; p.record != nil {
-			p.loadValue()
-			p.findPage()
+		if p := &probes[i]; p.writes && p.record != nil {
+			p.fetchPage()
 		}
 	}
-	loadWords(probes)
 	clear(probes)
 	l.n = 0
 }
 
-func loadWords(probes []probe) {
-	for i := range probes {
-		if p := &probes[i]; p.word != nil {
-			p.loaded, p.word = atomic.LoadUint64(p.word), nil
-		}
+// fetchSlot asks for the slot where the search for the key begins.
+func (p *probe) fetchSlot() {
+	if dir := p.table.index.dir.Load(); dir != nil {
+		p.seg = dir.at(p.hash).Load()
+		prefetch.Read(&p.seg.slots[p.seg.home(p.hash&tagMask)], 1)
 	}
 }
 
-// findRecord follows the first slot with the key's tag, which nearly always is the key's.
-func (p *probe) findRecord() {
-	for i := p.seg.home(p.tag); ; i = p.seg.next(i) {
+// fetchRecord follows the first slot with the key's tag, which nearly always is the key's.
+func (p *probe) fetchRecord() {
+	tag := p.hash & tagMask
+	for i := p.seg.home(tag); ; i = p.seg.next(i) {
 		v := atomic.LoadUint64(&p.seg.slots[i])
 		if v == 0 {
 			return
 		}
-		if r := ref(v & refMask); v>>refBits == p.tag && r != 0 {
-			if s := p.table.slabs.dir.Load().at(r.id()); s != nil {
-				p.record = s.buf[r.at():]
-			}
-			return
+		r := ref(v & refMask)
+		if v>>refBits != tag || r == 0 {
+			continue
 		}
-	}
-}
-
-// loadValue loads the end of the key, and the beginning of a value that is to be read or written over.
-// The writer may be at it: what is loaded is never used.
-//
-//go:norace
-func (p *probe) loadValue() {
-	r := Record{p.record}
-	end := r.keyStart() + r.keyLen()
-	if !p.writes || !r.marked(markLent) {
-		end += min(r.valueLen(), 2*lineBytes)
-	}
-	p.loaded = uint64(p.record[end-1] + p.record[max(headerLen-1, end-lineBytes)])
-}
-
-// findPage finds the slot in the directory by order that a write replaces, as it does once the record is lent.
-func (p *probe) findPage() {
-	root := p.table.pages.root.Load()
-	if !p.writes || root == nil || !(Record{p.record}).marked(markLent) {
+		if s := p.table.slabs.dir.Load().at(r.id()); s != nil {
+			if p.record = s.buf[r.at():]; p.writes {
+				prefetch.Write(&p.record[0], recordAhead)
+			} else {
+				prefetch.Read(&p.record[0], recordAhead)
+			}
+		}
 		return
 	}
-	order := Record{p.record}.Order()
+}
+
+// fetchPage asks for the slot in the directory by order that a write replaces, as it does once the record is lent.
+func (p *probe) fetchPage() {
+	if !(Record{p.record}).marked(markLent) {
+		return
+	}
+	root, order := p.table.pages.root.Load(), Record{p.record}.Order()
+	if root == nil {
+		return
+	}
 	c := root.find(order)
 	if page := c.page(); page != nil {
 		if i, ok := page.search(order); ok {
-			p.word = &page.slots[i]
+			prefetch.Write(&page.slots[i], 1)
 		}
 	}
 }

@@ -84,17 +84,19 @@ func TestWhatSomebodyHasStays(t *testing.T) {
 func TestABusyRecordHasAStandIn(t *testing.T) {
 	table := New(maphash.MakeSeed())
 	table.Put([]byte("key"), Meta{Version: 1}, []byte("old"))
-	table.Put([]byte("key"), Meta{Version: 2}, []byte("new"))
+	table.Put([]byte("key"), Meta{Version: 2}, []byte("mid"))
+	table.PutWith(new(StandIn), []byte("key"), &Meta{Version: 3}, []byte("new"))
 	busy, _ := table.Peek([]byte("key"))
 	busy.word().Or(markBusy)
 	copy(busy.Value(), "ol")
 	rec, _ := table.Get([]byte("key"))
-	if err := same(rec, entry{"key", Meta{Version: 2}, "new"}); err != nil {
+	if err := same(rec, entry{"key", Meta{Version: 3}, "new"}); err != nil {
 		t.Error(err)
 	}
 }
 
-// Readers meet a record while it is written over. What they get is whole, not old, and stays as it is.
+// Readers meet a record while it is written over. What they get is whole, not old, and stays as it is,
+// although the writer has the same stand-in for another table in between.
 func TestReadersMeetAnOverwrite(t *testing.T) {
 	const writes = 200_000
 	valueAt := func(version uint64) []byte { return bytes.Repeat([]byte{byte(version)}, 897+int(version%8)) }
@@ -123,8 +125,10 @@ func TestReadersMeetAnOverwrite(t *testing.T) {
 			runtime.Gosched()
 		}
 	})
+	other, standIn := New(maphash.MakeSeed()), new(StandIn)
 	for version := uint64(2); version <= writes; version++ {
-		table.Put(number(1), Meta{Version: version}, valueAt(version))
+		other.PutWith(standIn, number(1), &Meta{Version: version}, valueAt(version+1))
+		table.PutWith(standIn, number(1), &Meta{Version: version}, valueAt(version))
 		done.Store(version)
 	}
 	readers.Wait()

@@ -132,13 +132,13 @@ func recordAt(buf []byte) Record {
 }
 
 // recordLen returns the bytes that a record takes in a slab.
-func recordLen(key []byte, m Meta, value []byte) int {
+func recordLen(key []byte, m *Meta, value []byte) int {
 	return aligned(headerLen + optionalLen(m.flags()) + len(key) + len(value))
 }
 
 // encode writes a record over buf, whose length is recordLen of the same
 // arguments, or more.
-func encode(buf, key []byte, m Meta, value []byte) {
+func encode(buf, key []byte, m *Meta, value []byte) {
 	binary.LittleEndian.PutUint16(buf, uint16(len(key)))
 	buf[2] = m.Kind
 	buf[3] = m.flags()
@@ -150,7 +150,7 @@ func encode(buf, key []byte, m Meta, value []byte) {
 }
 
 // encodeMeta writes the version and the optional words, and returns where the key begins.
-func encodeMeta(buf []byte, m Meta) int {
+func encodeMeta(buf []byte, m *Meta) int {
 	binary.LittleEndian.PutUint64(buf[8:], m.Version)
 	at := headerLen
 	if m.Deadline != 0 {
@@ -164,7 +164,7 @@ func encodeMeta(buf []byte, m Meta) int {
 	return at
 }
 
-func (m Meta) flags() byte {
+func (m *Meta) flags() byte {
 	var flags byte
 	if m.Deadline != 0 {
 		flags |= hasDeadline

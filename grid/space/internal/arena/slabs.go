@@ -3,6 +3,8 @@ package arena
 import (
 	"math/bits"
 	"sync/atomic"
+
+	"github.com/spacegrid/spacegrid/internal/prefetch"
 )
 
 const (
@@ -43,7 +45,7 @@ func (r ref) at() int    { return int(r&(1<<placeBits-1)) * unit }
 type slab struct {
 	id  uint64
 	buf []byte
-	_   [lineBytes - 32]byte // the writer's account is not in the line that readers load
+	_   [prefetch.LineBytes - 32]byte // the writer's account is not in the line that readers load
 
 	used   int  // bytes appended
 	dead   int  // of these, bytes of records that are garbage
@@ -51,7 +53,7 @@ type slab struct {
 	bucket int  // which list of victims it is in, or notListed
 
 	prev, next *slab
-	_          [lineBytes - 48]byte
+	_          [prefetch.LineBytes - 48]byte
 }
 
 const notListed = -1

@@ -2,15 +2,18 @@ package arena
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"hash/maphash"
 	"iter"
 	"sync/atomic"
+
+	"github.com/spacegrid/spacegrid/internal/prefetch"
 )
 
 // Table holds the entries of one space in one partition.
 //
-// One goroutine writes: only it may call Find, Peek, Put, Delete, Reserve, Bytes and Image. Any
+// One goroutine writes: only it may call Find, Peek, Put, PutWith, Delete, Reserve, Bytes and Image. Any
 // goroutine may call Get, ByOrder, Ascend, Len and Size at any time, also while
 // the writer works; none of them waits. An empty table takes a few hundred bytes.
 //
@@ -20,15 +23,24 @@ import (
 // moment takes an Image, or reads between writes.
 type Table struct {
 	index      index
-	pages      pages
-	slabs      slabs
-	found      place // by Find, until the next write
-	compaction compaction
-	newest     uint64                 // the highest version of a record so far
-	imaged     uint64                 // newest, when the last image was cut: no image has a record above it
-	standIn    atomic.Pointer[[]byte] // see overwrite
 	entries    atomic.Int64
 	size       atomic.Int64 // as of the last write
+	imaged     uint64       // newest, when the last image was cut: no image has a record above it
+	pages      pages
+	slabs      slabs
+	compaction compaction
+	own        StandIn
+
+	_ [prefetch.LineBytes]byte
+	written
+	_ [prefetch.LineBytes]byte
+}
+
+// written is what every write changes. It lies apart, so that the rest stays in the caches of all cores.
+type written struct {
+	found   place                  // by Find, until the next write
+	newest  uint64                 // the highest version of a record so far
+	standIn atomic.Pointer[[]byte] // of the record that is busy, while one is: see overwrite
 }
 
 // New returns an empty table. The seed spreads the keys; tables may share one, and
@@ -48,7 +60,7 @@ func (t *Table) Find(key []byte) (Record, bool) { return t.lendIf(t.Peek(key)) }
 // Peek is Find for a writer that is done with the record before it puts that key, which may
 // write over it.
 func (t *Table) Peek(key []byte) (Record, bool) {
-	t.found = t.index.find(key)
+	t.index.find(key, &t.found)
 	return t.found.rec, t.found.ref != 0
 }
 
@@ -59,13 +71,12 @@ func (t *Table) lendIf(r Record, found bool) (Record, bool) {
 	return t.lend(r), true
 }
 
-// place returns where a key is, or belongs, for a write.
-func (t *Table) place(key []byte) place {
-	p := t.found
-	if t.found.ref, t.found.rec = 0, (Record{}); p.ref != 0 && bytes.Equal(p.rec.Key(), key) {
-		return p
+// place returns where a key is, or belongs, for a write. That holds until finish.
+func (t *Table) place(key []byte) *place {
+	if t.found.ref == 0 || !bytes.Equal(t.found.rec.Key(), key) {
+		t.index.find(key, &t.found)
 	}
-	return t.index.find(key)
+	return &t.found
 }
 
 // ByOrder returns the entry with the given order.
@@ -134,6 +145,11 @@ func (t *Table) Len() int { return int(t.entries.Load()) }
 // It panics if key or value is longer than a record can hold, or the order is
 // taken: the caller has checked.
 func (t *Table) Put(key []byte, m Meta, value []byte) (replaced bool) {
+	return t.PutWith(nil, key, &m, value)
+}
+
+// PutWith is Put with the caller's stand-in; nil is the table's own. It may change m.Order.
+func (t *Table) PutWith(s *StandIn, key []byte, m *Meta, value []byte) (replaced bool) {
 	if len(key) > MaxKeyLen || len(value) > MaxValueLen {
 		panic(fmt.Sprintf("arena: key of %d and value of %d bytes", len(key), len(value)))
 	}
@@ -143,18 +159,19 @@ func (t *Table) Put(key []byte, m Meta, value []byte) (replaced bool) {
 		t.pages.insert(m.Order, r)
 		t.index.insert(p, r)
 		t.entries.Add(1)
-	} else if m.Order = p.rec.Order(); !t.overwrite(p.rec, m, value) {
+	} else if m.Order = p.rec.Order(); !t.overwrite(cmp.Or(s, &t.own), p.rec, m, value) {
 		r := t.append(key, m, value)
 		t.pages.replace(m.Order, r)
 		p.set(r)
 		t.slabs.discard(p.ref, p.rec)
 	}
+	replaced = p.ref != 0
 	t.finish()
-	return p.ref != 0
+	return replaced
 }
 
 // append makes a record to which nothing leads yet.
-func (t *Table) append(key []byte, m Meta, value []byte) ref {
+func (t *Table) append(key []byte, m *Meta, value []byte) ref {
 	t.newest = max(t.newest, m.Version)
 	r, buf := t.slabs.append(recordLen(key, m, value), &t.slabs.tail)
 	encode(buf, key, m, value)
@@ -174,12 +191,14 @@ func (t *Table) Delete(key []byte) (old Record, removed bool) {
 	if t.entries.Add(-1) == 0 {
 		t.index.clear()
 	}
+	old = p.rec
 	t.finish()
-	return p.rec, true
+	return old, true
 }
 
 // finish ends every write.
 func (t *Table) finish() {
+	t.found.ref, t.found.rec = 0, Record{}
 	t.compact()
 	t.publishSize(t.slabs.capacity + t.index.bytes() + t.pages.bytes)
 }

@@ -361,7 +361,7 @@ func TestSeedDoesNotShow(t *testing.T) {
 func TestAnOldReferenceFindsNoSlab(t *testing.T) {
 	table := New(maphash.MakeSeed())
 	table.Put([]byte("key"), Meta{}, value(100))
-	old, shared := table.index.find([]byte("key")).ref, false
+	old, shared := table.place([]byte("key")).ref, false
 	for range 1000 {
 		table.Put([]byte("key"), Meta{}, value(100))
 		if table.slabs.tail.id == old.id() {
