@@ -121,7 +121,22 @@ func (b *Batch) Do(op space.Op) int {
 // DoIn adds an operation for a given partition, for those without a key. It is sent as
 // it is, whatever its space declares.
 func (b *Batch) DoIn(p space.PartitionID, op space.Op) int {
-	b.ops, b.links = append(b.ops, op), append(b.links, link{partition: p})
+	*b.add(p) = op
+	return len(b.steps) - 1
+}
+
+// Set adds a write of opaque bytes with the lease of their space, whatever the key has now, and returns
+// its place. It is [Batch.Do] for the commonest operation, at less cost. Key and value must not change
+// before the batch has run.
+func (b *Batch) Set(id space.ID, key, value []byte) int {
+	op := b.add(space.PartitionOf(key, len(b.lasts)))
+	op.Code, op.Space, op.Key, op.Kind, op.Value = space.OpWrite, id, key, space.KindBytes, value
+	return len(b.steps) - 1
+}
+
+// add makes the place of an operation, and returns it to be filled in.
+func (b *Batch) add(p space.PartitionID) *space.Op {
+	b.ops, b.links = append(b.ops, space.Op{}), append(b.links, link{partition: p})
 	n := len(b.ops)
 	for int(p) >= len(b.lasts) {
 		b.lasts = append(b.lasts, 0)
@@ -133,7 +148,7 @@ func (b *Batch) DoIn(p space.PartitionID, op space.Op) int {
 	}
 	b.lasts[p] = n
 	b.steps = append(b.steps, step{op: n})
-	return len(b.steps) - 1
+	return &b.ops[n-1]
 }
 
 // Get adds a read of a key and returns its place. It sees the operations that

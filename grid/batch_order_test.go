@@ -42,3 +42,33 @@ func TestReadInABatchPrecedesLaterWrites(t *testing.T) {
 		wg.Wait()
 	})
 }
+
+// Set takes its turn among the other operations of its key, and is refused for what they are.
+func TestSetIsAWriteLikeOthers(t *testing.T) {
+	for _, members := range []int{1, 3} {
+		gridtest.Run(t, members, func(t *testing.T, c *gridtest.Cluster) {
+			g := c.Member(0)
+			def, err := g.Describe(t.Context(), grid.DefaultSpace)
+			if err != nil {
+				t.Fatal(err)
+			}
+			b, key := g.NewBatch(), []byte("key")
+			b.Do(space.Op{Code: space.OpWrite, Space: def.ID, Key: key, Value: []byte("old"), Kind: space.KindBytes, Mode: space.ModeInsert})
+			if err := g.Run(t.Context(), b); err != nil {
+				t.Fatal(err)
+			}
+			b.Reset() // nothing of that operation is left in its place
+			b.Set(def.ID, key, []byte("new"))
+			read, keyless := b.Get(def.ID, key), b.Set(def.ID, nil, []byte("new"))
+			if err := g.Run(t.Context(), b); err != nil {
+				t.Fatal(err)
+			}
+			if e, err := b.Entry(read); err != nil || string(e.Value) != "new" || e.Kind != space.KindBytes {
+				t.Errorf("%d members: read %+v, %v", members, e, err)
+			}
+			if _, err := b.Result(keyless); !errors.Is(err, space.ErrInvalid) {
+				t.Errorf("%d members: without a key: %v", members, err)
+			}
+		})
+	}
+}

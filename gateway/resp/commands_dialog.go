@@ -265,8 +265,10 @@ func (d *dialog) run(o operations) {
 
 // then adds a reply for the command whose operations begin at a place.
 func (d *dialog) then(c Command, at, n int, reply func(*dialog, *pending)) *pending {
-	d.pending = append(d.pending, pending{reply: reply, at: at, n: n, c: c, of: d.counts.deferred()})
-	return &d.pending[len(d.pending)-1]
+	d.pending = append(d.pending, pending{})
+	p := &d.pending[len(d.pending)-1]
+	p.reply, p.at, p.n, p.c, p.of = reply, at, n, c, d.counts.deferred()
+	return p
 }
 
 // refuse adds an error reply, in its place among the pending ones.
@@ -366,6 +368,16 @@ func (d *dialog) do(op space.Op) int {
 		return d.exec.do(d, op)
 	}
 	return d.current().Do(op)
+}
+
+// set is do for a write of a string without options.
+func (d *dialog) set(key, value []byte) int {
+	if b, ok := d.current().(*grid.Batch); ok && d.exec == nil && checkKey(key) == nil {
+		if id, err := d.spaceOf(d.session.DB()); err == nil {
+			return b.Set(id, key, value)
+		}
+	}
+	return d.do(written(key, value))
 }
 
 func (d *dialog) current() operations {

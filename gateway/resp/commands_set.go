@@ -112,7 +112,7 @@ func setHasGet(c Command) bool {
 
 func stageSet(d *dialog, c Command) {
 	if len(c.Args) == 3 {
-		d.then(c, d.do(written(c.Args[1], c.Args[2])), 1, (*dialog).answerOK)
+		d.then(c, d.set(c.Args[1], c.Args[2]), 1, (*dialog).answerOK)
 		return
 	}
 	o, refusal := parseSetOptions("set", c.Args[3:], true, d.commands.grid.Wall())

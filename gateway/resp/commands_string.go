@@ -160,7 +160,7 @@ func stageMSet(d *dialog, c Command) {
 	}
 	at := -1
 	for i := 1; i < len(c.Args); i += 2 {
-		if place := d.do(written(c.Args[i], c.Args[i+1])); at < 0 {
+		if place := d.set(c.Args[i], c.Args[i+1]); at < 0 {
 			at = place
 		}
 	}

@@ -35,7 +35,7 @@ const (
 // bytes come; a large value sent in small pieces would then cost the square of
 // its size. This one remembers where it stopped: the arguments it has seen, the
 // length it waits for, how far it has looked for a line end. Every byte is
-// looked at once, moved at most once to the front of the buffer, and copied an
+// looked at twice at most, moved at most once to the front of the buffer, and copied an
 // amortised constant number of times as the buffer doubles. The buffer doubles
 // only when it is full of received bytes; a declared length allocates nothing.
 //
@@ -210,6 +210,9 @@ func (r *Reader) parse() {
 		most = 1
 	}
 	for r.fault == nil && len(r.cmds) < most {
+		if r.whole() {
+			continue
+		}
 		complete, err := r.step()
 		if err != nil {
 			r.fault = err
@@ -219,6 +222,34 @@ func (r *Reader) parse() {
 			return
 		}
 	}
+}
+
+// whole takes what nearly every command is: an array within the limits that has come in one piece.
+// It reports whether the next one was such. If not, nothing has changed, and step finds out why.
+func (r *Reader) whole() bool {
+	b := r.buf[r.head:r.tail]
+	if r.scanned > 0 || !r.authenticated || len(b) == 0 || b[0] != '*' {
+		return false
+	}
+	count, at := shortNumber(b, 1)
+	if count == 0 || count > r.limits.Args {
+		return false
+	}
+	argv := r.argv
+	for range count {
+		if at == len(b) || b[at] != '$' {
+			return false
+		}
+		size, from := shortNumber(b, at+1)
+		to := from + size
+		if at = to + len("\r\n"); from == 0 || at > len(b) || b[to] != '\r' || b[to+1] != '\n' || size > r.limits.Bulk || to > r.limits.Request {
+			return false
+		}
+		argv = append(argv, b[from:to:to])
+	}
+	r.cmds = append(r.cmds, Command{Args: argv[len(r.argv):len(argv):len(argv)]})
+	r.argv, r.head = argv, r.head+at
+	return true
 }
 
 // step goes on with the command under way and reports whether it is now
@@ -295,10 +326,10 @@ func (r *Reader) arguments() (bool, error) {
 // It reports false if the line is not complete.
 func (r *Reader) header(line, number string) (int64, bool, error) {
 	start := r.head + r.pos
-	if n, width := shortNumber(r.buf[start+1 : r.tail]); width > 0 {
-		r.pos += 1 + width
+	if n, next := shortNumber(r.buf[:r.tail], start+1); next > 0 {
+		r.pos = next - r.head
 		r.scanned = r.pos
-		return n, true, nil
+		return int64(n), true, nil
 	}
 	limit := r.lineLimit()
 	end := min(r.tail, start+limit)
@@ -325,20 +356,17 @@ func (r *Reader) header(line, number string) (int64, bool, error) {
 	return n, true, nil
 }
 
-// shortNumber reads what nearly every header is, a few digits and a line end
-// that have all come. It returns the bytes they take, 0 if it is anything else.
-func shortNumber(b []byte) (n int64, width int) {
-	for i := range min(len(b)-1, shortestLine-len("$\r\n")+1) {
-		switch c := b[i]; {
-		case '0' <= c && c <= '9':
-			n = n*10 + int64(c-'0')
-		case c == '\r' && b[i+1] == '\n' && i > 0 && (i == 1 || b[0] != '0'):
-			return n, i + len("\r\n")
-		default:
-			return 0, 0
-		}
+// shortNumber reads what nearly every header is, a few digits and a line end that have all come.
+// It returns where the next line begins, or zeros if there is anything else at from.
+func shortNumber(b []byte, from int) (n, next int) {
+	i := from
+	for ; i < len(b) && b[i]-'0' <= 9 && i-from < shortestLine-len("$\r\n"); i++ {
+		n = n*10 + int(b[i]-'0')
 	}
-	return 0, 0
+	if i == from || i+1 >= len(b) || b[i] != '\r' || b[i+1] != '\n' || b[from] == '0' && i > from+1 {
+		return 0, 0
+	}
+	return n, i + len("\r\n")
 }
 
 func (r *Reader) checkArgs(count int64) error {

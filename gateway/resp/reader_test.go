@@ -134,6 +134,21 @@ func TestReaderRefusesWithTheTextsOfRedis(t *testing.T) {
 	}
 }
 
+// A command that has come in one piece is held against each limit too.
+func TestReaderLimitsAWholeCommand(t *testing.T) {
+	const in = "*2\r\n$1\r\na\r\n$3\r\nabc\r\n"
+	for limits, want := range map[Limits]string{
+		{Args: 2, Bulk: 3, Request: len(in) - len("\r\n")}: `["a" "abc"]`,
+		{Args: 1}:                         "invalid multibulk length",
+		{Bulk: 2}:                         "invalid bulk length",
+		{Request: len(in) - len("c\r\n")}: "request larger than",
+	} {
+		if got := transcript(strings.NewReader(in), true, limits); !strings.Contains(got, want) {
+			t.Errorf("with %+v: %s", limits, got)
+		}
+	}
+}
+
 // Before authentication the small limits hold, and the command that
 // authenticates is the last one judged by them.
 func TestReaderBeforeAuthentication(t *testing.T) {
