@@ -373,8 +373,11 @@ func (d *dialog) do(op space.Op) int {
 // set is do for a write of a string without options.
 func (d *dialog) set(key, value []byte) int {
 	if b, ok := d.current().(*grid.Batch); ok && d.exec == nil && checkKey(key) == nil {
-		if id, err := d.spaceOf(d.session.DB()); err == nil {
+		switch id, err := d.spaceOf(d.session.DB()); {
+		case err == nil:
 			return b.Set(id, key, value)
+		case !errors.Is(err, space.ErrNotFound): // do would wait for the same again
+			return b.Refuse(err)
 		}
 	}
 	return d.do(written(key, value))
