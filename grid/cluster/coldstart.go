@@ -77,7 +77,7 @@ func readPlace(r io.Reader) (at storeRef, err error) {
 
 // ErrStoreMoved is returned when a replica is to begin with what its member's store
 // held at a position, and the store does not stand there.
-var ErrStoreMoved = errors.New("cluster: the store is not where the group's first snapshot says (the replica waits for a whole snapshot from another member)")
+var ErrStoreMoved = errors.New("cluster: the store is not where the group's first snapshot says (the replica needs a whole snapshot from another member)")
 
 // ownStore is a member's store as one of its groups reads it.
 type ownStore struct{ h *held }
@@ -89,6 +89,10 @@ func (s ownStore) stands(places []storeRef) error {
 		s.h.n.cfg.Store.Detach(places[i].Partition) // what is fed does not stand still
 	}
 	stored, err := s.h.n.stored(s.h.ctx)
+	if g, ok := s.h.n.control.State().Group(s.h.id); ok && len(g.Replicas) > 1 && errors.Is(err, ErrStoreLost) {
+		// It would be rebuilt from this replica, which cannot begin without it. The only one waits for an operator.
+		return fmt.Errorf("%w: it was set aside as damaged", ErrStoreMoved)
+	}
 	if err != nil {
 		return fmt.Errorf("cluster: look into the store: %w", err)
 	}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -100,6 +101,42 @@ func TestAColdStartReadsEachStore(t *testing.T) {
 			t.Errorf("the key is %q: what was acknowledged with a snapshot of its own is lost", v)
 		}
 	})
+}
+
+// A member whose store is gone or damaged while its logs still go on from it cannot use them. It
+// says so, and at its next start takes everything from the others.
+func TestAStoreIsLostRightAfterAColdStart(t *testing.T) {
+	for _, damaged := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			g := storesOnly(t)
+			g.cfg.snapshotLate = time.Hour
+			g.start("a", "b", "c")
+			g.ready()
+			g.eventually("the cluster is whole", g.whole)
+			id := defaultSpace(t, g.nodes["a"].Router())
+			write(t, g.nodes["a"].Router(), id, "k", "second")
+			g.crash("c")
+			g.stores["c"] = newMemoryStore()
+			g.stores["c"].lost = damaged
+			g.cfg.snapshotLate = 0
+			g.crash("a")
+			g.start("a")
+			g.crash("b")
+			g.start("b")
+			var ended atomic.Bool
+			g.cfg.Logs.OnFatal = func(err error) { ended.Store(errors.Is(err, ErrStoreMoved)) }
+			g.start("c")
+			g.eventually("the member ends", ended.Load)
+			g.crash("c")
+			g.start("c")
+			g.ready()
+			g.eventually("the cluster is whole again", g.whole)
+			g.agree()
+			if v, _ := read(t, g.nodes["c"].Router(), id, "k"); v != "second" {
+				t.Errorf("the key is %q", v)
+			}
+		})
+	}
 }
 
 // A replica votes and acknowledges while it reads its store. So a group serves as soon as

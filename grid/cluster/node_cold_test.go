@@ -29,6 +29,7 @@ type memoryStore struct {
 	hide bool          // it tells what it holds, and does not give it out
 	slow chan struct{} // nothing is loaded before it is closed; nil: no wait
 	torn bool          // its rows cannot be read
+	lost bool          // it has taken the place of a damaged one
 	wg   sync.WaitGroup
 }
 
@@ -66,6 +67,9 @@ func newMemoryStore() *memoryStore {
 func (s *memoryStore) Stored(context.Context) (StoredGrid, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.lost {
+		return StoredGrid{}, ErrStoreLost
+	}
 	g := s.grid
 	g.Partitions = nil
 	for _, p := range slices.Sorted(maps.Keys(s.rows)) {
