@@ -114,7 +114,9 @@ const (
 )
 
 // Append appends the binary form of c, which DecodeChange reads.
-func (c *Change) Append(dst []byte) []byte {
+func (c *Change) Append(dst []byte) []byte { return c.appendRest(c.appendThroughValue(dst), c.Before) }
+
+func (c *Change) appendThroughValue(dst []byte) []byte {
 	flags := byte(c.Cause)
 	if c.Before != nil {
 		flags |= changeBefore
@@ -141,14 +143,18 @@ func (c *Change) Append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(c.At))
 	dst = binary.AppendUvarint(dst, uint64(c.More))
 	dst = appendBytes(dst, c.Key)
-	dst = appendBytes(dst, c.Value)
+	return appendBytes(dst, c.Value)
+}
+
+// appendRest appends what follows the value, with before in the place of Before.
+func (c *Change) appendRest(dst, before []byte) []byte {
 	if c.Before != nil {
-		dst = appendBytes(dst, c.Before)
+		dst = appendBytes(dst, before)
 	}
 	if c.Attempts != 0 {
 		dst = binary.AppendUvarint(dst, uint64(c.Attempts))
 	}
-	if flags&changeTxn != 0 {
+	if c.Txn != (TxnID{}) {
 		dst = appendTxnID(dst, c.Txn)
 	}
 	if len(c.Extra) > 0 {
@@ -174,14 +180,16 @@ func (c *Change) Bare() Change {
 // aliases b.
 func DecodeChange(b []byte) (Change, []byte, error) {
 	d := decoder{b: b}
-	c := d.change()
+	var c Change
+	d.change(&c)
 	if d.failed {
 		return Change{}, nil, &CorruptError{What: "change"}
 	}
 	return c, d.b, nil
 }
 
-func (d *decoder) change() (c Change) {
+// change reads into a zero change: one is too large to be returned.
+func (d *decoder) change(c *Change) {
 	ok := d.u8()
 	c.Op, c.Kind = ChangeOp(ok>>4), Kind(ok&15)
 	extra := c.Op == changeExtra
@@ -214,5 +222,4 @@ func (d *decoder) change() (c Change) {
 	if c.Op < Written || c.Op > Released || c.Kind > KindFields || c.Deadline < 0 || c.At < 0 {
 		d.fail()
 	}
-	return c
 }

@@ -1,7 +1,6 @@
 package space
 
 import (
-	"encoding/binary"
 	"errors"
 	"math"
 	"slices"
@@ -22,9 +21,6 @@ var ErrAhead = errors.New("space: position is ahead of this replica (wait for it
 const (
 	changelogChunkMin = 4 << 10  // an idle partition costs little
 	changelogChunkMax = 64 << 10 // seeking scans one chunk
-	frameHeader       = 4        // length of the encoded change, little-endian
-	// frameMargin bounds what a frame takes beside key, values and numbered fields.
-	frameMargin = 192
 )
 
 // Changelog keeps the recent changes of a partition, encoded, in the order of
@@ -37,11 +33,12 @@ type Changelog struct {
 	last   atomic.Uint64 // published last Seq
 	end    atomic.Int64  // size, as of the last publish or the last chunk's beginning
 	// next is the writer's: the Seq that the next append must have.
-	next Seq
-	size int64                           // the writer's: encoded size of all changes since the changelog began
-	room []byte                          // the writer's: what is free of the last chunk
-	buf  []byte                          // writer's scratch
-	_    [2*prefetch.LineBytes - 88]byte // so that all before buf is one cache line, and no other's
+	next   Seq
+	size   int64                           // the writer's: encoded size of all changes since the changelog began
+	room   []byte                          // the writer's: what is free of the last chunk
+	buf    []byte                          // writer's scratch
+	recent *recentValues                   // the writer's; nil: there were none
+	_      [2*prefetch.LineBytes - 96]byte // so that all before buf is one cache line, and no other's
 }
 
 type changeChunk struct {
@@ -62,24 +59,24 @@ type chunkPlace struct {
 	load func() ([]byte, error)
 }
 
-// seek returns what the chunk holds from a change on, which has been published.
-func (c *changeChunk) seek(to Seq) ([]byte, error) {
+// seek returns the frames of the chunk from a change on, which has been published.
+func (c *changeChunk) seek(to Seq) (frames, error) {
 	b, err := c.bytes()
 	if err != nil {
-		return nil, err
+		return frames{}, err
 	}
-	frames, marked := uint64(to-c.first), c.bookmark.Load()
+	wanted, marked := uint64(to-c.first), c.bookmark.Load()
 	passed, at := marked>>32, marked&math.MaxUint32
-	if passed > frames {
+	if passed > wanted {
 		passed, at = 0, 0
 	}
-	for ; passed < frames; passed++ {
-		at += uint64(binary.LittleEndian.Uint32(b[at:])) + frameHeader
+	for ; passed < wanted; passed++ {
+		at += uint64(frameLen(b[at:]))
 	}
-	if mark := frames<<32 | at; mark > marked {
+	if mark := wanted<<32 | at; mark > marked {
 		c.bookmark.Store(mark)
 	}
-	return b[at:], nil
+	return frames{chunk: b, rest: b[at:]}, nil
 }
 
 func (c *changeChunk) bytes() ([]byte, error) {
@@ -104,18 +101,25 @@ func (l *Changelog) append(c *Change) {
 		panic("space: changelog append out of order")
 	}
 	var frame []byte
-	if len(c.Key)+len(c.Value)+len(c.Before)+len(c.Extra)+frameMargin <= len(l.room) {
-		frame = c.Append(l.room[:frameHeader])
-	} else {
-		l.buf = c.Append(append(l.buf[:0], 0, 0, 0, 0))
+	size := 0
+	switch {
+	case len(c.Key)+len(c.Value)+len(c.Before)+len(c.Extra)+frameMargin > len(l.room):
+		l.buf = appendFrame(l.buf[:0], c)
 		if len(l.room) < len(l.buf) {
 			l.grow(len(l.buf))
 		}
 		frame = l.room[:copy(l.room, l.buf)]
+	case len(c.Before) < sharedFrom:
+		frame = appendFrame(l.room[:0], c)
+	default:
+		if l.recent == nil {
+			l.recent = new(recentValues)
+		}
+		chunks := *l.chunks.Load()
+		frame, size = l.recent.frame(chunks[len(chunks)-1].lies.Load().buf, l.room, c)
 	}
-	binary.LittleEndian.PutUint32(frame, uint32(len(frame)-frameHeader))
 	l.room = l.room[len(frame):]
-	l.size += int64(len(frame))
+	l.size += int64(max(size, len(frame)))
 	l.next++
 }
 
@@ -128,6 +132,9 @@ func (l *Changelog) grow(frame int) {
 	}
 	l.room = make([]byte, max(size, frame))
 	l.end.Store(l.size)
+	if l.recent != nil {
+		*l.recent = recentValues{}
+	}
 	tail := &changeChunk{first: l.next, before: l.size}
 	tail.lies.Store(&chunkPlace{buf: l.room})
 	// A fresh slice: readers may hold the old one.
@@ -162,7 +169,7 @@ func (l *Changelog) trim(floor Seq) {
 // Last returns the Seq of the last change that readers can see.
 func (l *Changelog) Last() Seq { return Seq(l.last.Load()) }
 
-// Bytes returns the encoded size of the changes kept.
+// Bytes returns the encoded size of the changes kept. They take less where they share values.
 func (l *Changelog) Bytes() int64 { return l.above(*l.chunks.Load()) }
 
 // Len returns how many changes are kept.
@@ -208,7 +215,7 @@ func (l *Changelog) Spill(n int64, keep func(chunk []byte) (load func() ([]byte,
 			return moved, err
 		}
 		c.lies.Store(&chunkPlace{load: load})
-		moved += int64(c.used)
+		moved += chunks[i+1].before - c.before
 	}
 	return moved, nil
 }
@@ -247,22 +254,20 @@ func (l *Changelog) Read(dst []Change, after Seq, maxBytes int) ([]Change, error
 		if at+1 < len(chunks) {
 			end = min(end, chunks[at+1].first)
 		}
-		b, err := chunks[at].seek(seq)
+		frames, err := chunks[at].seek(seq)
 		if err != nil {
 			return dst, err
 		}
 		if at+1 < len(chunks) {
-			fetch(b, maxBytes-size)
+			fetch(frames.rest, maxBytes-size)
 		}
 		for ; seq < end; seq++ {
-			n := int(binary.LittleEndian.Uint32(b)) + frameHeader
-			frame := b[frameHeader:n]
-			b = b[n:]
-			c, _, err := DecodeChange(frame)
-			if err != nil || c.Seq != seq {
+			dst = append(dst, Change{})
+			c := &dst[len(dst)-1]
+			n, ok := frames.next(c)
+			if !ok || c.Seq != seq {
 				panic("space: changelog holds a damaged change")
 			}
-			dst = append(dst, c)
 			if size += n; size >= maxBytes && c.More == 0 {
 				return dst, nil
 			}

@@ -2,6 +2,7 @@ package space
 
 import (
 	"bytes"
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"testing"
@@ -42,6 +43,53 @@ func TestReadersAtAnyPlaceGetWhatWasAppended(t *testing.T) {
 		if draw.IntN(200) == 0 {
 			floor = max(floor, l.Last()-Seq(draw.IntN(3)))
 			l.trim(floor)
+		}
+	}
+}
+
+// Entries that change again and again are in memory about once for each change. Readers get every change
+// whole, also from spilled chunks, and it counts with all of its bytes.
+func TestChangesOfOneEntryShareTheirValues(t *testing.T) {
+	draw := rand.New(rand.NewPCG(3, 4))
+	l := newChangelog(0)
+	var last [3]Change
+	var appended [][]byte
+	size := 0
+	for seq := range Seq(5000) {
+		of := &last[draw.IntN(len(last))]
+		c := Change{Seq: seq + 1, Op: Updated, Kind: KindFields, Key: []byte("k"), Previous: of.Seq, Before: of.Value, Attempts: draw.IntN(2)}
+		c.Value = fmt.Appendf(nil, "%*d", draw.IntN(1200), seq)
+		switch draw.IntN(100) {
+		case 0:
+			c.Before = bytes.Repeat([]byte("other"), 20)
+		case 1:
+			c.Txn, c.Value = TxnID{Session: 1, Number: 2}, nil
+		}
+		l.append(&c)
+		*of, appended = c, append(appended, c.Append(nil))
+		size += len(appended[seq]) + frameHeader
+	}
+	l.publish()
+	kept := 0
+	moved, err := l.Spill(math.MaxInt64, func(chunk []byte) (func() ([]byte, error), error) {
+		kept, chunk = kept+len(chunk), bytes.Clone(chunk)
+		return func() ([]byte, error) { return chunk, nil }, nil
+	})
+	if err != nil || l.Bytes() != int64(size) || moved != l.Bytes()-l.Memory() || kept > size*2/3 {
+		t.Errorf("changes of %d bytes count for %d, and %d of them were spilled as %d: %v", size, l.Bytes(), moved, kept, err)
+	}
+	const limit = 10_000
+	for after := Seq(0); after < l.Last(); {
+		changes, err := l.Read(nil, after, limit)
+		if err != nil {
+			t.Fatal(err)
+		}
+		read := 0
+		for _, c := range changes {
+			if !bytes.Equal(c.Append(nil), appended[after]) || read >= limit {
+				t.Fatalf("change %d, after %d bytes, is %+v", after+1, read, c)
+			}
+			read, after = read+len(appended[after])+frameHeader, after+1
 		}
 	}
 }

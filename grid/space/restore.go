@@ -120,7 +120,8 @@ func (b *restorer) section(kind byte, content []byte) error {
 		}
 	case sectionChanges:
 		for len(d.b) > 0 {
-			c := d.change()
+			var c Change
+			d.change(&c)
 			if d.failed || c.Seq != b.next || c.Seq > b.p.seq {
 				return &CorruptError{What: "export: change"}
 			}

@@ -45,6 +45,8 @@ type session struct {
 	last    Time     // the latest deadline seen; the session may go after it
 	waiting int      // commands of the session that wait
 	cut     uint64   // cuts of the table that had been made when this was: see own
+	// room is the memory through which window slides; nil: all of it is in window.
+	room []answer
 }
 
 type answer struct {
@@ -72,7 +74,7 @@ func (t *sessions) own(id SessionID, s *session) *session {
 		return s
 	}
 	mine := *s
-	mine.window, mine.cut = slices.Clone(s.window), t.byID.cuts
+	mine.window, mine.room, mine.cut = slices.Clone(s.window), nil, t.byID.cuts
 	t.byID.set(id, &mine)
 	return &mine
 }
@@ -174,10 +176,23 @@ func (t *sessions) place(c *Command, sequence uint64) (*session, *answer) {
 	}
 	i := sequence - s.base
 	for uint64(len(s.window)) <= i {
-		s.window = append(s.window, answer{})
+		s.widen()
 		t.places++
 	}
 	return s, &s.window[i]
+}
+
+// widen adds an empty place to the window. One that has slid to the end of its room begins there anew:
+// a client with many calls under way never lets it become empty.
+func (s *session) widen() {
+	if n := len(s.window); n == cap(s.window) {
+		if len(s.room) <= 3*n/2 || len(s.room) > 8*n+8 {
+			s.room = make([]answer, 2*n+1)
+		}
+		s.window = s.room[:copy(s.room, s.window)]
+		clear(s.room[n:])
+	}
+	s.window = append(s.window, answer{})
 }
 
 // fill puts a reply into an empty place.
