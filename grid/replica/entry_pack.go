@@ -15,6 +15,11 @@ const (
 	maxPackedBytes = 2 * maxEntryBytes
 	// packAgain is how many entries stay as they are after one that was not worth packing.
 	packAgain = 32
+
+	// To apply a command costs about as much as commandWeight bytes of log with short ones, and the bytes of
+	// a long one add to that no more than one in plainPerWeight.
+	commandWeight  = 192
+	plainPerWeight = 4
 )
 
 var errPackedLength = errors.New("it is packed, and longer than such a one may be")
@@ -94,4 +99,11 @@ func plainLen(entry []byte) int {
 		}
 	}
 	return len(entry)
+}
+
+// weigh returns for how many bytes of log an entry counts until a snapshot is due. For a packed one that is
+// more than it has: a start would have to apply all of its commands again.
+func weigh(entry []byte, commands int) int {
+	plain := plainLen(entry)
+	return max(len(entry), plain/plainPerWeight, min(plain, commands*commandWeight))
 }

@@ -84,11 +84,21 @@ type mute struct{ StateMachine }
 func (mute) Apply(_ uint64, commands [][]byte) [][]byte { return make([][]byte, len(commands)) }
 
 // A snapshot is due by what a start would have to apply, however little room that takes in the log.
-func TestPackedEntriesCountInFull(t *testing.T) {
-	m := newMachine(&GroupConfig{StateMachine: mute{}, SnapshotLogBytes: maxEntryBytes / 2}, nil, nil)
-	m.ApplyBatch([]*raft.Log{{Index: 1, Type: raft.LogCommand, Data: new(packer).pack(entryOf(alike(maxEntryBytes)...))}})
-	if len(m.due) == 0 {
-		t.Error("no snapshot is due")
+func TestPackedEntriesCountByTheirWork(t *testing.T) {
+	const plain = 256 << 10
+	for _, c := range []struct{ command, least, most int }{
+		{command: 128, least: plain, most: 2 * plain},
+		{command: 512, least: plain / 3, most: plain / 2},
+		{command: 64 << 10, least: plain / 4, most: plain / 3},
+	} {
+		entry := new(packer).pack(entryOf(slices.Repeat([][]byte{make([]byte, c.command)}, plain/c.command)...))
+		for every, due := range map[int]int{c.least: 1, c.most: 0} {
+			m := newMachine(&GroupConfig{StateMachine: mute{}, SnapshotLogBytes: int64(every)}, nil, nil)
+			m.ApplyBatch([]*raft.Log{{Index: 1, Type: raft.LogCommand, Data: entry}})
+			if len(m.due) != due {
+				t.Errorf("commands of %d bytes, packed into %d: %d snapshots are due after %d", c.command, len(entry), len(m.due), every)
+			}
+		}
 	}
 }
 

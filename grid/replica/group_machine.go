@@ -131,7 +131,8 @@ func (m *machine) give() {
 func (m *machine) applyLog(l *raft.Log) (response any) {
 	size := len(l.Data)
 	if l.Type == raft.LogCommand {
-		response, size = m.applyEntry(l), plainLen(l.Data) // what a start would have to apply again
+		replies := m.applyEntry(l)
+		response, size = replies, weigh(l.Data, len(replies))
 	}
 	m.applied.Store(l.Index)
 	m.count(int64(size) + entryOverhead)
