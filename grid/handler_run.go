@@ -31,7 +31,8 @@ type hosted struct {
 
 // invoke runs one call, and returns what cluster.Invoker does.
 func (h *hosted) invoke(ctx context.Context, call *cluster.Invocation, v leaderView) ([]space.Op, error) {
-	tx := newLocal(ctx, call, v)
+	tx, room := newLocal(ctx, call, v)
+	defer room.vacate(tx)
 	if call.ID != "" {
 		return h.invokeOnce(tx)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -26,15 +27,26 @@ type leaderView interface {
 	Abandon(err error)
 }
 
-// newLocal returns the transaction of a handler, in one piece with what it needs for its first entries.
-func newLocal(ctx context.Context, call *cluster.Invocation, v leaderView) *Tx {
-	x := &struct {
-		tx      Tx
-		entries [2]txEntry
-		order   [4]*txEntry
-	}{tx: Tx{ctx: ctx, call: call, view: v}}
-	x.tx.spare, x.tx.order = x.entries[:], x.order[:0]
-	return &x.tx
+// localRoom is what the transaction of a handler needs for its first entries.
+type localRoom struct {
+	entries [4]txEntry
+	order   [4]*txEntry
+}
+
+var localRooms = sync.Pool{New: func() any { return new(localRoom) }}
+
+// newLocal returns the transaction of a handler, and the room that it has until it is vacated.
+func newLocal(ctx context.Context, call *cluster.Invocation, v leaderView) (*Tx, *localRoom) {
+	room := localRooms.Get().(*localRoom)
+	return &Tx{ctx: ctx, call: call, view: v, spare: room.entries[:], order: room.order[:0]}, room
+}
+
+// vacate takes the room from a transaction that has ended. A handler that has kept it reaches nobody else's entries.
+func (r *localRoom) vacate(tx *Tx) {
+	clear(r.entries[:min(len(tx.order), len(r.entries))])
+	clear(r.order[:])
+	tx.spare, tx.order, tx.seen = nil, nil, nil
+	localRooms.Put(r)
 }
 
 func (tx *Tx) local() bool { return tx.view != nil }

@@ -89,3 +89,33 @@ func TestEveryBidderIsAnswered(t *testing.T) {
 		}
 	}
 }
+
+// A handler that keeps its transaction by mistake cannot reach that of a later call through it.
+func TestAKeptTransactionIsNobodyElses(t *testing.T) {
+	g, ctx := openGrid(t)
+	lots, err := grid.OpenSpace[lot](ctx, g, "lots")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var kept *grid.Txn
+	u := processingunit.New("auction")
+	processingunit.Handle(u, "price", func(_ context.Context, tx *grid.Txn, price int) (bool, error) {
+		err := grid.WriteIn(tx, "lots", lot{ID: "lot", Price: price})
+		if kept != nil {
+			_ = grid.WriteIn(kept, "lots", lot{ID: "lot", Price: -1})
+		}
+		kept = tx
+		return true, err
+	})
+	if err := u.Deploy(ctx, g); err != nil {
+		t.Fatal(err)
+	}
+	for price := range 100 {
+		if _, err := processingunit.Call[bool](ctx, g, "auction", "price", "lot", price); err != nil {
+			t.Fatal(err)
+		}
+		if l, err := lots.Read(ctx, "lot"); err != nil || l.Price != price {
+			t.Fatalf("a price of %d is stored as %d: %v", price, l.Price, err)
+		}
+	}
+}

@@ -220,7 +220,13 @@ func byKey(changes []space.Change) (ordered []*space.Change, replaced int) {
 		replaced = replacedFirst(ordered)
 	}
 	slices.SortFunc(ordered[replaced:], func(a, b *space.Change) int {
-		return cmp.Or(cmp.Compare(a.Space, b.Space), bytes.Compare(a.Key, b.Key), cmp.Compare(a.Seq, b.Seq))
+		if a.Space != b.Space {
+			return cmp.Compare(a.Space, b.Space)
+		}
+		if order := bytes.Compare(a.Key, b.Key); order != 0 {
+			return order
+		}
+		return cmp.Compare(a.Seq, b.Seq)
 	})
 	return ordered, replaced
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -347,6 +348,11 @@ func (w *waiting) wait(ctx context.Context) []Outcome {
 // stampBytes bounds what appendCommand puts before a command.
 const stampBytes = 3 + 10
 
+// stampRooms are where commands wait with their stamps, up to maxStampRoom bytes of them.
+var stampRooms = sync.Pool{New: func() any { return new([]byte) }}
+
+const maxStampRoom = 2 * maxRowBytes
+
 // submit proposes clients' commands in order and returns their outcomes. What they need
 // of the archive is loaded right before them. Those that need more are proposed once
 // again, those of different partitions at the same time.
@@ -384,7 +390,8 @@ func (h *held) propose(ctx context.Context, l *leadership, subs []Submission) []
 	for i := range subs {
 		size += len(subs[i].Command) + stampBytes
 	}
-	buf := make([]byte, 0, size)
+	room := stampRooms.Get().(*[]byte)
+	buf := slices.Grow((*room)[:0], size)
 	w := &waiting{outs: make([]Outcome, len(subs)), left: len(subs), done: make(chan struct{})}
 	now := time.Now()
 	for i := range subs {
@@ -398,7 +405,11 @@ func (h *held) propose(ctx context.Context, l *leadership, subs []Submission) []
 			w.finish(i, reply, err)
 		})
 	}
-	return w.wait(ctx)
+	outs := w.wait(ctx)
+	if *room = buf; ctx.Err() == nil && cap(buf) <= maxStampRoom { // otherwise the group may still read it
+		stampRooms.Put(room)
+	}
+	return outs
 }
 
 // order proposes commands of the grid itself and returns the first failure.

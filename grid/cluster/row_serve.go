@@ -93,6 +93,7 @@ func (h *held) serveLine(ln *line) {
 	var ahead *ending
 	var left leavings
 	steady := false // the last row that has ended went through whole
+	calls := 0      // of the last row
 	for ahead != nil || h.lines.await(ln) {
 		p := h.host.partition(ln.partition)
 		if p == nil {
@@ -104,11 +105,12 @@ func (h *held) serveLine(ln *line) {
 			_ = h.tick(h.ctx, ln.l, ln.partition) // if it fails, so will the row
 		}
 		r := &row{h: h, ln: ln, p: p, begun: time.Now(), until: h.n.patience(), ahead: ahead, left: left}
+		r.mu.served = make([]served, 0, calls+calls/4)
 		r.timer = time.AfterFunc(handlerTime, r.goOn)
 		if !r.run() {
 			return
 		}
-		ahead, left = nil, leavings{}
+		ahead, left, calls = nil, leavings{}, len(r.mu.served)
 		switch {
 		case !r.follows():
 			steady = false

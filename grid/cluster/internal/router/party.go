@@ -52,6 +52,21 @@ type parties struct {
 	open *party // that is being put together
 }
 
+// enter takes a place in the room; false if ctx ends first.
+func (ps *parties) enter(ctx context.Context) bool {
+	select {
+	case ps.room <- struct{}{}:
+		return true
+	default:
+	}
+	select {
+	case ps.room <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
 // party is the calls of one request.
 type party struct {
 	request rpc.Party
@@ -69,6 +84,9 @@ func (x *party) leave() {
 	}
 }
 
+// answerSlots are empty channels of one slot, to which nobody will send.
+var answerSlots = sync.Pool{New: func() any { return make(chan rpc.Outcome, 1) }}
+
 // inParty sends a call in a party if it is one of many. It returns ErrNoLine if it is not, or
 // has to go by itself all the same; and with another error the member that was asked.
 func (r *Router) inParty(ctx context.Context, x *invoking, d *demand) (rpc.Outcome, control.MemberID) {
@@ -78,21 +96,21 @@ func (r *Router) inParty(ctx context.Context, x *invoking, d *demand) (rpc.Outco
 		return alone, ""
 	}
 	s := r.session(x.Partition)
-	select {
-	case s.parties.room <- struct{}{}:
-		defer func() { <-s.parties.room }()
-	case <-ctx.Done():
+	if !s.parties.enter(ctx) {
+		return alone, ""
 	}
+	defer func() { <-s.parties.room }()
 	now := time.Now()
 	end, _ := ctx.Deadline()
 	if ctx.Err() != nil || !x.begin(s.begin(now, budget(end.Sub(now)))) {
 		return alone, ""
 	}
-	answer := make(chan rpc.Outcome, 1)
+	answer := answerSlots.Get().(chan rpc.Outcome)
 	party := r.join(&s.parties, x, answer)
 	defer party.leave()
 	select {
 	case out := <-answer:
+		answerSlots.Put(answer)
 		if errors.Is(out.Err, rpc.ErrNoLine) {
 			d.paused.Store(int64(time.Since(r.demands.began) + partyPause))
 		}

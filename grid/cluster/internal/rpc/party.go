@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/internal/wire"
@@ -44,6 +45,9 @@ type Party struct {
 // Add adds a call, of which it keeps nothing.
 func (p *Party) Add(g control.GroupID, call *Invocation) {
 	p.call = appendInvocation(p.call[:0], g, call)
+	if need := len(p.call) + binary.MaxVarintLen32; cap(p.body)-len(p.body) < need {
+		p.body = slices.Grow(p.body, need+len(p.body)) // append would grow it by a quarter
+	}
 	p.body = wire.AppendBytes(p.body, p.call)
 	p.calls++
 }
