@@ -201,6 +201,9 @@ func (g *Grid) Count(ctx context.Context, spaceName string, f Filter) (int64, er
 // CountAll returns how many entries the space of an id has, without looking at
 // them.
 func (g *Grid) CountAll(ctx context.Context, id space.ID) (int64, error) {
+	if g.Partitions() == 0 {
+		return 0, errUnformed
+	}
 	return g.count(ctx, &space.Definition{ID: id}, nil)
 }
 

@@ -24,8 +24,10 @@ const (
 type Batch struct {
 	g      *Grid
 	atomic bool
-	unfit  bool // Do has refused an operation
-	steps  []step
+	unfit  bool // an operation on a key was refused when it was added
+	// partitions are those of the grid; 0: not known yet. A batch may be older than its grid.
+	partitions int
+	steps      []step
 
 	lookups []cluster.Lookup
 	ops     []space.Op
@@ -57,9 +59,32 @@ type link struct {
 	at        int           // in the call
 }
 
-// NewBatch returns an empty batch whose operations succeed or fail one by one.
-func (g *Grid) NewBatch() *Batch {
-	return &Batch{g: g, lasts: make([]int, len(g.router.State().Table))}
+// NewBatch returns an empty batch whose operations succeed or fail one by one. Those on keys have
+// the result ErrUnavailable if they are added before the grid is formed: see [Grid.Ready].
+func (g *Grid) NewBatch() *Batch { return &Batch{g: g} }
+
+// formed reports whether it is known by now which partition a key belongs to.
+func (b *Batch) formed() bool {
+	if b.partitions == 0 {
+		b.learnPartitions()
+	}
+	return b.partitions > 0
+}
+
+func (b *Batch) learnPartitions() {
+	b.partitions = b.g.Partitions()
+	b.reach(b.partitions)
+}
+
+// reach makes room for so many partitions in lasts.
+func (b *Batch) reach(partitions int) {
+	b.lasts = append(b.lasts, make([]int, max(partitions-len(b.lasts), 0))...)
+}
+
+// refuseUnfit is Refuse for what fails an atomic batch as a whole.
+func (b *Batch) refuseUnfit(err error) int {
+	b.unfit = true
+	return b.Refuse(err)
 }
 
 // borrow returns an empty batch for a few operations, to be released when their results
@@ -111,11 +136,13 @@ func (b *Batch) Len() int { return len(b.steps) }
 func (b *Batch) Do(op space.Op) int {
 	if op.Kind == space.KindFields || len(op.Mutations) > 0 && op.Mutations[0].Field != "" {
 		if err := b.g.conform(&op); err != nil {
-			b.unfit = true
-			return b.Refuse(err)
+			return b.refuseUnfit(err)
 		}
 	}
-	return b.DoIn(space.PartitionOf(op.Key, len(b.lasts)), op)
+	if !b.formed() {
+		return b.refuseUnfit(errUnformed)
+	}
+	return b.DoIn(space.PartitionOf(op.Key, b.partitions), op)
 }
 
 // DoIn adds an operation for a given partition, for those without a key. It is sent as
@@ -129,7 +156,10 @@ func (b *Batch) DoIn(p space.PartitionID, op space.Op) int {
 // its place. It is [Batch.Do] for the commonest operation, at less cost. Key and value must not change
 // before the batch has run.
 func (b *Batch) Set(id space.ID, key, value []byte) int {
-	op := b.add(space.PartitionOf(key, len(b.lasts)))
+	if !b.formed() {
+		return b.refuseUnfit(errUnformed)
+	}
+	op := b.add(space.PartitionOf(key, b.partitions))
 	op.Code, op.Space, op.Key, op.Kind, op.Value = space.OpWrite, id, key, space.KindBytes, value
 	return len(b.steps) - 1
 }
@@ -138,8 +168,8 @@ func (b *Batch) Set(id space.ID, key, value []byte) int {
 func (b *Batch) add(p space.PartitionID) *space.Op {
 	b.ops, b.links = append(b.ops, space.Op{}), append(b.links, link{partition: p})
 	n := len(b.ops)
-	for int(p) >= len(b.lasts) {
-		b.lasts = append(b.lasts, 0)
+	if int(p) >= len(b.lasts) {
+		b.reach(int(p) + 1)
 	}
 	if last := b.lasts[p]; last > 0 {
 		b.links[last-1].next = n
@@ -154,7 +184,10 @@ func (b *Batch) add(p space.PartitionID) *space.Op {
 // Get adds a read of a key and returns its place. It sees the operations that
 // were added before it, and none of those added after.
 func (b *Batch) Get(id space.ID, key []byte) int {
-	p := space.PartitionOf(key, len(b.lasts))
+	if !b.formed() {
+		return b.refuseUnfit(errUnformed)
+	}
+	p := space.PartitionOf(key, b.partitions)
 	if b.atomic || b.lasts[p] > 0 {
 		return b.DoIn(p, space.Op{Code: space.OpRead, Space: id, Key: key})
 	}

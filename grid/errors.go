@@ -2,6 +2,7 @@ package grid
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -35,6 +36,9 @@ var (
 // ErrCrossPartition is returned when operations that have to take effect
 // together lie in several partitions.
 var ErrCrossPartition = errors.New("grid: the keys of one atomic batch lie in several partitions (give them a common {tag}, or use Transact)")
+
+// errUnformed refuses what depends on the number of partitions before a member has learned it.
+var errUnformed = fmt.Errorf("%w: this member is in no formed cluster yet", ErrUnavailable)
 
 // ErrClosed is returned by operations on a closed Grid.
 var ErrClosed = cluster.ErrRouterClosed

@@ -118,13 +118,17 @@ func (g *Grid) Close() error {
 	return g.member.Close()
 }
 
-// Partitions returns the number of partitions, which never changes.
+// Partitions returns the number of partitions, which never changes. It is 0 until the member in this
+// process has heard that the grid is formed: see [Grid.Ready].
 func (g *Grid) Partitions() int { return len(g.router.State().Table) }
 
-// Spaces returns the definitions of all spaces, by name.
+// Spaces returns the definitions of all spaces, by name; ErrUnavailable before the grid is formed.
 func (g *Grid) Spaces(ctx context.Context) ([]space.Definition, error) {
 	if g.closed.Load() {
 		return nil, ErrClosed
+	}
+	if g.Partitions() == 0 {
+		return nil, errUnformed
 	}
 	known := g.knownSpaces(ctx)
 	defs := make([]space.Definition, 0, len(known))

@@ -125,6 +125,9 @@ func (g *Grid) checkCall(key []byte) error {
 	if len(key) == 0 || len(key) > space.MaxKeyBytes {
 		return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("the routing key has %d bytes", len(key)), Hint: fmt.Sprintf("1 to %d", space.MaxKeyBytes)}
 	}
+	if g.Partitions() == 0 {
+		return errUnformed
+	}
 	return nil
 }
 

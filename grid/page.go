@@ -32,6 +32,9 @@ type Bookmark struct {
 // walk through what a store has of a partition, and has more entries than were asked for.
 func (g *Grid) Page(ctx context.Context, id space.ID, from Bookmark, limit int) (entries []Entry, next Bookmark, done bool, err error) {
 	table := g.router.State().Table
+	if len(table) == 0 {
+		return nil, from, false, errUnformed
+	}
 	for range pageExchanges {
 		if int(from.Partition) >= len(table) {
 			return entries, from, true, nil

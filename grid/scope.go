@@ -57,6 +57,11 @@ func (g *Grid) WatchSpaces(ctx context.Context, names []string, o WatchOptions) 
 	if !of.all {
 		return g.watchScope(of, everything, o)
 	}
+	if g.Partitions() == 0 {
+		if err := g.router.Agree(ctx); err != nil {
+			return nil, err
+		}
+	}
 	of.addAll(g.knownSpaces(ctx))
 	w, err := g.watchScope(of, everything, o)
 	if errors.Is(err, ErrInvalid) && g.router.Agree(ctx) == nil {

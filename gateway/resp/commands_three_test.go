@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
+	"strings"
 	"testing"
 	"time"
 
@@ -38,41 +38,85 @@ func TestGoRedisOfThreeMembers(t *testing.T) {
 	}
 }
 
+// Clients come before the member knows how many partitions there are. What they write, then and
+// afterwards, is where every other member looks for it.
+func TestCommandsThatComeBeforeTheGridIsFormed(t *testing.T) {
+	dialogs := [][][]string{
+		{{"SET", "a", "v"}},
+		{{"GET", "b"}, {"SET", "b", "v"}},
+		{{"MSET", "c", "v", "d", "v"}},
+		{{"MSETNX", "e", "v", "f", "v"}},
+		{{"MULTI"}, {"SET", "g", "v"}, {"SET", "h", "v"}, {"EXEC"}},
+		{{"APPEND", "i", "v"}},
+	}
+	var clients []*peer
+	addresses := startThreeAround(t, func(address string) {
+		for _, commands := range dialogs {
+			p := dialPeer(t, address)
+			for _, c := range commands {
+				if err := p.send(c...); err != nil {
+					t.Fatal(err)
+				}
+			}
+			clients = append(clients, p)
+		}
+		time.Sleep(100 * time.Millisecond) // they wait in the member
+	})
+	keys := strings.Fields("a b c d e f g h i")
+	for i, p := range clients {
+		for _, c := range dialogs[i] {
+			if reply, err := showReply(p.r); err != nil || strings.HasPrefix(reply, "-") {
+				t.Errorf("%v: %s, %v", c, reply, err)
+			}
+		}
+		keys = append(keys, fmt.Sprint("later", i))
+		if reply, err := p.call("SET", keys[len(keys)-1], "v"); reply != "+OK" {
+			t.Errorf("%s, %v", reply, err)
+		}
+	}
+	other := dialPeer(t, addresses[1])
+	for _, key := range keys {
+		if reply, err := other.call("GET", key); reply != `"v"` {
+			t.Errorf("%s is %s at another member: %v", key, reply, err)
+		}
+	}
+}
+
 // startThree starts a cluster of three members in this process, each with a door,
 // and returns the doors' addresses.
 func startThree(t *testing.T) []string {
+	t.Helper()
+	return startThreeAround(t, func(string) {})
+}
+
+// startThreeAround is startThree that calls early while the first member waits for the others.
+func startThreeAround(t *testing.T, early func(address string)) (addresses []string) {
 	t.Helper()
 	const members = 3
 	ports := freeAddresses(t, 2*members)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	grids := make([]*grid.Grid, members)
-	errs := make([]error, members)
-	var wg sync.WaitGroup
+	var grids []*grid.Grid
 	for i := range members {
-		wg.Go(func() { // they wait for each other
-			gossip := ports[members+i]
-			grids[i], errs[i] = grid.Open(ctx, grid.Config{
-				Name: fmt.Sprint("m", i+1), Listen: ports[i], Gossip: gossip, Expect: members, Partitions: 32,
-				Join:   slices.DeleteFunc(slices.Clone(ports[members:]), func(a string) bool { return a == gossip }),
-				Logger: quiet(),
-			})
-			if errs[i] == nil {
-				errs[i] = grids[i].Ready(ctx)
-			}
+		gossip := ports[members+i]
+		g, err := grid.Open(ctx, grid.Config{
+			Name: fmt.Sprint("m", i+1), Listen: ports[i], Gossip: gossip, Expect: members, Partitions: 32,
+			Join:   slices.DeleteFunc(slices.Clone(ports[members:]), func(a string) bool { return a == gossip }),
+			Logger: quiet(),
 		})
-	}
-	wg.Wait()
-	var addresses []string
-	for i, g := range grids {
-		if g != nil {
-			t.Cleanup(func() { _ = g.Close() })
+		if err != nil {
+			t.Fatal(err)
 		}
-		if errs[i] != nil {
-			t.Fatal(errs[i])
-		}
+		t.Cleanup(func() { _ = g.Close() })
 		_, address := startCommands(t, CommandsConfig{Grid: g})
-		addresses = append(addresses, address)
+		if grids, addresses = append(grids, g), append(addresses, address); i == 0 {
+			early(address)
+		}
+	}
+	for _, g := range grids {
+		if err := g.Ready(ctx); err != nil {
+			t.Fatal(err)
+		}
 	}
 	return addresses
 }

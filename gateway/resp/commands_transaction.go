@@ -2,6 +2,7 @@ package resp
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"slices"
 
@@ -196,9 +197,9 @@ func (d *dialog) keysOf(commands []Command, watches []watched) [][]byte {
 	return d.keys
 }
 
-// together reports whether keys are in one partition.
+// together reports whether keys are in one partition. Before the grid is formed that is known only of those in one slot.
 func (d *dialog) together(keys [][]byte) bool {
-	n := d.commands.grid.Partitions()
+	n := cmp.Or(d.commands.grid.Partitions(), space.Slots)
 	for _, key := range keys {
 		if space.PartitionOf(key, n) != space.PartitionOf(keys[0], n) {
 			return false

@@ -528,7 +528,8 @@ func (r *Router) Member(ctx context.Context, id control.MemberID) (rpc.Service, 
 // Agree brings State up to what the control group had agreed on when it was called.
 // Whoever says that something does not exist has to call it first: a member that has
 // just come back, or is cut off, knows an old state. It fails with ErrUnavailable if
-// the control group's leader cannot be reached until ctx ends, or for DefaultTimeout.
+// the cluster is not formed, or the control group's leader cannot be reached, until ctx
+// ends or for DefaultTimeout.
 func (r *Router) Agree(ctx context.Context) error {
 	ctx, cancel := Bounded(ctx)
 	defer cancel()
@@ -537,6 +538,9 @@ func (r *Router) Agree(ctx context.Context) error {
 			return rpc.ErrAfterClose
 		}
 		err := r.cfg.Topology.Agree(ctx)
+		if err == nil && !r.State().Formed() { // what the stores hold is yet to come
+			err = fmt.Errorf("%w: the cluster is not formed yet", rpc.ErrUnavailable)
+		}
 		if err == nil || !backoff.Pause(ctx, wait) {
 			return err
 		}
