@@ -74,8 +74,9 @@ type Commands struct {
 }
 
 var (
-	_ Handler = (*Commands)(nil)
-	_ Binder  = (*Commands)(nil)
+	_ Handler    = (*Commands)(nil)
+	_ Binder     = (*Commands)(nil)
+	_ foreseeing = (*Commands)(nil)
 )
 
 // action says how a command is carried out.

@@ -7,7 +7,10 @@ import (
 	"io"
 	"net"
 	"runtime/debug"
+	"sync/atomic"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/tcp"
 )
 
 const (
@@ -47,6 +50,12 @@ type conn struct {
 	held int64
 
 	manners manners
+
+	// What follows is for spells: see connbusy.go.
+	foreseeing foreseeing // the handler; nil: there are none
+	traffic    traffic
+	socket     *tcp.Socket // during one
+	attended   atomic.Bool // during one, for other goroutines
 }
 
 // deadline is the reason of a read deadline.
@@ -58,6 +67,7 @@ const (
 	stallDeadline          // a begun command must go on by then
 	trimDeadline           // an idle connection gives its buffers back then
 	idleDeadline           // an idle connection is closed then
+	spellDeadline          // the spell of a busy connection is over then
 )
 
 func newConn(s *Server, id uint64, nc net.Conn) *conn {
@@ -68,6 +78,9 @@ func newConn(s *Server, id uint64, nc net.Conn) *conn {
 	c.session.watch = c.watch
 	c.session.authenticated = !s.config.RequireAuth
 	c.reader.SetAuthenticated(c.session.authenticated)
+	if h, ok := s.config.Handler.(foreseeing); ok && tcp.CanAttend(nc) {
+		c.foreseeing, c.traffic.since = h, now
+	}
 	return c
 }
 
@@ -82,7 +95,11 @@ func (c *conn) serve(ctx context.Context) {
 	}()
 	err := c.handshake(ctx)
 	for err == nil {
-		err = c.batch(ctx)
+		if c.busy() {
+			err = c.spell(ctx)
+		} else {
+			err = c.batch(ctx)
+		}
 	}
 	c.farewell(err)
 }
@@ -106,6 +123,12 @@ func (c *conn) batch(ctx context.Context) error {
 	if err != nil {
 		return c.readFailed(err)
 	}
+	return c.answer(ctx, commands)
+}
+
+// answer has the handler serve a batch, and writes the replies.
+func (c *conn) answer(ctx context.Context, commands []Command) error {
+	c.traffic.batches++
 	s := c.session
 	wasAuthenticated := s.authenticated
 	s.Out.Begin()
@@ -150,31 +173,41 @@ func (c *conn) readFailed(err error) error {
 	return err
 }
 
-// Read reads from the client for the Reader. It sets the deadline that the
-// state of the connection calls for, and none in the common case of a small
-// idle connection.
+// Read reads from the client for the Reader.
 func (c *conn) Read(b []byte) (int, error) {
 	if len(c.early) > 0 {
 		n := copy(b, c.early)
 		c.early = c.early[n:]
 		return n, nil
 	}
-	reason, at := c.nextDeadline()
-	if reason != noDeadline || c.deadline != noDeadline {
-		if err := c.net.SetReadDeadline(at); err != nil {
-			return 0, err
-		}
+	var from io.Reader = c.net
+	if c.socket != nil {
+		from = c.socket
+	} else if err := c.allowRead(); err != nil {
+		return 0, err
 	}
-	c.deadline = reason
 	c.account(int64(c.reader.Held() + c.session.Out.Held()))
 	// Drain raises its flag before it sets a deadline in the past: if that
 	// one was just overwritten, the flag is up by now.
 	if c.server.draining.Load() {
 		return 0, io.EOF
 	}
-	n, err := c.net.Read(b)
-	c.server.stats.bytesIn.Add(int64(n))
+	n, err := from.Read(b)
+	if n > 0 {
+		c.server.stats.bytesIn.Add(int64(n))
+	}
 	return n, err
+}
+
+// allowRead sets the deadline that the state of the connection calls for, and none in
+// the common case of a small idle connection.
+func (c *conn) allowRead() error {
+	reason, at := c.nextDeadline()
+	if reason == noDeadline && c.deadline == noDeadline {
+		return nil
+	}
+	c.deadline = reason
+	return c.net.SetReadDeadline(at)
 }
 
 // account keeps the server's level of buffer bytes true.
@@ -252,6 +285,10 @@ type connWriter struct{ *conn }
 
 func (c connWriter) Write(b []byte) (int, error) {
 	done := 0
+	if c.socket != nil {
+		done = c.socket.Offer(b)
+		c.server.stats.bytesOut.Add(int64(done))
+	}
 	for done < len(b) {
 		piece := b[done:min(len(b), done+connWritePiece)]
 		if err := c.allowWrite(); err != nil {

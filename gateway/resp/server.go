@@ -274,7 +274,7 @@ func (s *Server) Kill(id uint64) bool {
 // cut ends what the connection's goroutine may wait for.
 func (e *serving) cut() {
 	e.cancel()
-	_ = e.conn.net.Close()
+	e.conn.close()
 }
 
 // Drain departs politely: no more connections are accepted, every connection

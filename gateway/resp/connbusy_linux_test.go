@@ -1,0 +1,190 @@
+package resp
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// busyPeer is a client with its connection as the server has it.
+type busyPeer struct {
+	*peer
+	conn *conn
+}
+
+// dialBusy returns a client whose spell has just begun.
+func dialBusy(t *testing.T, server *Server, address string, first ...string) busyPeer {
+	t.Helper()
+	p := dialPeer(t, address)
+	if len(first) > 0 {
+		p.want(t, "+OK", first...)
+	}
+	text, err := p.call("CLIENT", "ID")
+	id, malformed := strconv.ParseUint(text, 10, 64)
+	if err = errors.Join(err, malformed); err != nil {
+		t.Fatal(err)
+	}
+	server.mu.Lock()
+	c := server.mu.conns[id].conn
+	server.mu.Unlock()
+	for !c.attended.Load() { // until the deadline of dial
+		p.want(t, "+PONG", "PING")
+	}
+	return busyPeer{p, c}
+}
+
+func (p *peer) want(t *testing.T, want string, args ...string) {
+	t.Helper()
+	if got, err := p.call(args...); err != nil || got != want {
+		t.Fatalf("%s: %.100s, %v; want %.100s", args[0], got, err, want)
+	}
+}
+
+func awaitClients(t *testing.T, server *Server, n int) {
+	t.Helper()
+	for end := time.Now().Add(10 * time.Second); len(server.Clients()) != n; time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("%d connections, want %d", len(server.Clients()), n)
+		}
+	}
+}
+
+// In a spell a client is served as at any other time.
+func TestBusyConnection(t *testing.T) {
+	t.Parallel()
+	g := openGrid(t)
+	for name, try := range map[string]func(t *testing.T, server *Server, p busyPeer, other *peer){
+		"large values": func(t *testing.T, _ *Server, p busyPeer, _ *peer) {
+			value := strings.Repeat("0123456789", 100_000)
+			p.want(t, "+OK", "SET", "large", value)
+			send(t, p, strings.Repeat("GET large\r\n", 20)) // more than sockets hold
+			for range 20 {
+				expect(t, p.r, "$1000000\r\n"+value+"\r\n")
+			}
+		},
+		"a command in pieces": func(t *testing.T, _ *Server, p busyPeer, _ *peer) {
+			for _, piece := range []string{"*2\r\n$4\r\nEC", "HO\r\n$2\r\nh", "i\r\n"} {
+				send(t, p, piece)
+				time.Sleep(spellTime * 2 / 3)
+			}
+			expect(t, p.r, "$2\r\nhi\r\n")
+		},
+		"its end behind a command": func(t *testing.T, _ *Server, p busyPeer, _ *peer) {
+			corked(t, p.Conn.(*net.TCPConn), "PING\r\n")
+			expect(t, p.r, "+PONG\r\n")
+			expectEnd(t, p.r)
+		},
+		"a protocol error": func(t *testing.T, _ *Server, p busyPeer, _ *peer) {
+			send(t, p, "PING\r\n*x\r\n")
+			expect(t, p.r, "+PONG\r\n-ERR Protocol error: invalid multibulk length\r\n")
+			expectEnd(t, p.r)
+		},
+		"a wait": func(t *testing.T, _ *Server, p busyPeer, other *peer) {
+			send(t, p, "PING\r\nspace.take default KEY awaited WAIT 600000\r\n")
+			time.Sleep(20 * time.Millisecond)
+			other.want(t, "+OK", "SET", "awaited", "it")
+			expect(t, p.r, "+PONG\r\n")
+			if got, err := showReply(p.r); err != nil || !strings.Contains(got, `"it"`) {
+				t.Fatal(got, err)
+			}
+			p.want(t, "+PONG", "PING")
+		},
+		"a wait that it leaves": func(t *testing.T, server *Server, p busyPeer, other *peer) {
+			corked(t, p.Conn.(*net.TCPConn), "SPACE.TAKE default KEY left WAIT 600000\r\n")
+			other.want(t, "+PONG", "PING")
+			awaitClients(t, server, 1)
+			other.want(t, "+OK", "SET", "left", "it")
+			other.want(t, `"it"`, "GET", "left")
+		},
+		"a kill": func(t *testing.T, _ *Server, p busyPeer, other *peer) {
+			other.want(t, "1", "CLIENT", "KILL", "ID", strconv.FormatUint(p.conn.session.ID(), 10))
+			if got, err := p.call("PING"); err == nil {
+				t.Errorf("%s from a connection that was killed", got)
+			}
+		},
+		"a drain": func(t *testing.T, server *Server, p busyPeer, _ *peer) {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			defer cancel()
+			if err := server.Drain(ctx); err != nil {
+				t.Fatal(err)
+			}
+			expectEnd(t, p.r)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h, address := startCommands(t, CommandsConfig{Grid: g})
+			server := h.server.Load()
+			try(t, server, dialBusy(t, server, address), dialPeer(t, address))
+		})
+	}
+}
+
+// corked sends a text and the end of the stream in one packet.
+func corked(t *testing.T, c *net.TCPConn, text string) {
+	t.Helper()
+	raw, err := c.SyscallConn()
+	var refused error
+	if err == nil {
+		err = raw.Control(func(fd uintptr) { refused = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_CORK, 1) })
+	}
+	send(t, c, text)
+	if err = errors.Join(err, refused, c.CloseWrite()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestDeadlinesHoldAfterASpell(t *testing.T) {
+	t.Parallel()
+	const soon, never = 500 * time.Millisecond, time.Hour
+	g := openGrid(t)
+	for last, config := range map[string]Config{
+		"PING\r\n":  {IdleTimeout: soon, StallTimeout: never, AuthTimeout: never},
+		"PI":        {IdleTimeout: never, StallTimeout: soon, AuthTimeout: never},
+		"RESET\r\n": {IdleTimeout: never, StallTimeout: never, AuthTimeout: soon},
+	} {
+		t.Run(strings.TrimSpace(last), func(t *testing.T) {
+			t.Parallel()
+			config.RequireAuth = true
+			config.Handler = NewCommands(CommandsConfig{Grid: g, Logger: quiet(), Authenticate: func(_, _ string) bool { return true }})
+			server, address := start(t, config)
+			p := dialBusy(t, server, address, "AUTH", "any")
+			send(t, p, last)
+			if _, err := io.Copy(io.Discard, p.r); err != nil {
+				t.Errorf("the connection is not closed: %v", err)
+			}
+		})
+	}
+}
+
+// holding is a handler that does not heed its context when it is told to HOLD.
+type holding struct {
+	*Commands
+	held, release chan struct{}
+}
+
+func (h holding) Serve(ctx context.Context, s *Session, commands []Command) {
+	if isWord(commands[0].Name(), "HOLD") {
+		close(h.held)
+		<-h.release
+	}
+	h.Commands.Serve(ctx, s, commands)
+}
+
+// Two clients may kill each other.
+func TestKillDoesNotWaitForASpell(t *testing.T) {
+	t.Parallel()
+	h := holding{NewCommands(CommandsConfig{Grid: openGrid(t), Logger: quiet()}), make(chan struct{}), make(chan struct{})}
+	server, address := start(t, Config{Handler: h})
+	p := dialBusy(t, server, address)
+	send(t, p, "HOLD\r\n")
+	<-h.held
+	defer close(h.release)
+	dialPeer(t, address).want(t, "1", "CLIENT", "KILL", "ID", strconv.FormatUint(p.conn.session.ID(), 10))
+}
