@@ -268,6 +268,9 @@ func (r *run) strike(ctx context.Context, s step, began time.Time) error {
 	r.result.Injuries = append(r.result.Injuries, Injury{
 		Fault: s.fault.Name(), What: injury.String(), At: at.Sub(began), Held: time.Since(at), Verified: err == nil,
 	})
+	if injury.Stuck() {
+		return &brokenError{fmt.Errorf("a member neither serves nor ends: %v", injury)}
+	}
 	return errors.Join(resting, wrapInvalid("heal "+s.fault.Name(), err))
 }
 

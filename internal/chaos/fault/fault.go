@@ -33,6 +33,9 @@ type Injury interface {
 	// whether the member takes it; one that ends instead gets an empty disk. It may be called again if it fails, and does
 	// nothing once it has not.
 	Heal(ctx context.Context) error
+	// Stuck reports whether a member has neither become ready with such a disk nor ended, although
+	// no other fault was in its way. That breaks a promise: nobody would learn what to do.
+	Stuck() bool
 }
 
 // All returns every fault, those about single members first.
@@ -87,7 +90,11 @@ type injury struct {
 	mu    sync.Mutex
 	says  string
 	steps []func(context.Context) error
+	stuck bool
 }
+
+// Stuck implements Injury. Like Heal, it is called by one goroutine at a time.
+func (j *injury) Stuck() bool { return j.stuck }
 
 // String implements Injury.
 func (j *injury) String() string {

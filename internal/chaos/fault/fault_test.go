@@ -56,6 +56,9 @@ func TestStrikeAndHeal(t *testing.T) {
 		if err := j.Heal(ctx); err != nil {
 			t.Fatalf("heal %s (%v): %v", f.Name(), j, err)
 		}
+		if j.Stuck() {
+			t.Errorf("%s: a member neither serves nor ends: %v", f.Name(), j)
+		}
 		healed := time.Since(begun)
 		if err := l.AwaitReady(ctx); err != nil {
 			t.Fatalf("after %s (%v): %v", f.Name(), j, err)

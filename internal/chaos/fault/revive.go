@@ -39,6 +39,7 @@ func (j *injury) try(ctx context.Context, m *lab.Member) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err != nil:
+		j.stuck = true
 		j.addf("it is not ready with it after %s", takeTime)
 	default:
 		j.addf("it ran with it")
