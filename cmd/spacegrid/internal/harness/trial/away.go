@@ -3,10 +3,10 @@ package trial
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -47,7 +47,10 @@ func (t *trial) needSnapshot(ctx context.Context) error {
 		return err
 	}
 	away.Kill()
-	text := strings.Repeat("ballast ", ballastBytes/8)
+	var text string
+	for len(text) < ballastBytes {
+		text += rand.Text() // what can be compressed would not fill the log
+	}
 	for i := range ballastWrites {
 		if _, err := s.Write(ctx, word{ID: fmt.Sprintf("%s%d", ballastTag, i%ballastKeys), Text: text + fmt.Sprint(i)}); err != nil {
 			return fmt.Errorf("write %d: %w", i, err)

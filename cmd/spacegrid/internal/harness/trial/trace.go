@@ -102,6 +102,10 @@ func (c *systemCall) writes() bool {
 	return false
 }
 
+// pong reports whether a write is one frame of 13 bytes, which is a header without a body. So a ping
+// is answered, as a client sends it beside a request, and no write.
+func (c *systemCall) pong() bool { return strings.HasSuffix(c.text, " = 13") }
+
 func (c *systemCall) syncs() bool { return c.name == "fsync" || c.name == "fdatasync" }
 
 // durable returns when the log of a member had a marked record on disk: the end of
@@ -124,7 +128,7 @@ func durable(calls []systemCall, folder, marker string) (float64, error) {
 }
 
 // acknowledged returns when a member began to answer a marked request: the first
-// write to the socket that it came from, after it came. Of a request that came several
+// write to the socket that it came from, after it came, but for pongs. Of a request that came several
 // times the last counts: the member refused it before, while nobody led.
 func acknowledged(calls []systemCall, marker string) (float64, error) {
 	for i := len(calls) - 1; i >= 0; i-- {
@@ -133,7 +137,7 @@ func acknowledged(calls []systemCall, marker string) (float64, error) {
 			continue
 		}
 		for j := i + 1; j < len(calls); j++ {
-			if w := &calls[j]; w.writes() && w.file == r.file && w.start >= r.end {
+			if w := &calls[j]; w.writes() && !w.pong() && w.file == r.file && w.start >= r.end {
 				return w.start, nil
 			}
 		}

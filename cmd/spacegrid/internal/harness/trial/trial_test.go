@@ -144,3 +144,16 @@ func TestFollowerChecks(t *testing.T) {
 		}
 	}
 }
+
+func TestAPongIsNoAnswer(t *testing.T) {
+	calls, err := parseTrace(strings.NewReader(`1 1.0 recvfrom(5<TCP:[a]>, "mark", 4096, 0, NULL, NULL) = 141
+1 2.0 sendto(5<TCP:[a]>, "pong", 13, MSG_NOSIGNAL, NULL, 0) = 13
+1 3.0 sendto(5<TCP:[a]>, "reply", 113, MSG_NOSIGNAL, NULL, 0) = 113
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if at, err := acknowledged(calls, "mark"); at != 3 || err != nil {
+		t.Errorf("answered at %v, %v", at, err)
+	}
+}
