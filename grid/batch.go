@@ -54,6 +54,7 @@ type step struct {
 // link leads from an operation to the next one of its partition, and to its answer.
 type link struct {
 	partition space.PartitionID
+	joined    bool          // it shares a command with the one before it: see Batch.Join
 	next      int           // from 1; 0: none
 	call      *cluster.Call // nil: the answer is in results
 	at        int           // in the call
@@ -208,8 +209,7 @@ func (b *Batch) Refuse(err error) int {
 // an operation is said by Result.
 func (g *Grid) Run(ctx context.Context, b *Batch) error { return g.run(ctx, b, false) }
 
-// run is Run. The operations of a joint batch are in one command that is sent once, and
-// may fail one by one.
+// run is Run. The operations of a joint batch are in one command, and may fail one by one.
 func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 	if b.atomic && len(b.firsts) > 1 {
 		return ErrCrossPartition
@@ -230,7 +230,7 @@ func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 			b.stage(joint)
 		}
 	}
-	b.outbox.send(ctx, g.router)
+	b.outbox.send(ctx, b)
 	b.unlogged.read, b.unlogged.write = b.direct.Logged(ctx)
 	return nil
 }

@@ -69,7 +69,7 @@ func (b *Batch) doDirectly(first int) bool {
 		}
 		c.ops, c.results = append(c.ops, b.ops[i-1]), append(c.results, space.Result{})
 	}
-	if !b.direct.Do(p, c.ops, c.results) {
+	if !b.direct.Do(p, c.ops, c.results) || c.results[0].Code == space.CodeAborted {
 		return false
 	}
 	results := c.results

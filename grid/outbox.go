@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
 )
 
 // outbox is what a batch sends to those who lead its partitions: one command for each
@@ -33,7 +34,8 @@ func (o *outbox) call() *cluster.Call {
 }
 
 // send has everything carried out and returns when the outcomes are known or ctx has ended.
-func (o *outbox) send(ctx context.Context, r routes) {
+func (o *outbox) send(ctx context.Context, b *Batch) {
+	r := b.g.router
 	switch {
 	case len(o.lookups) == 0:
 	case len(o.rounds) == 0 || o.readFirst:
@@ -45,6 +47,9 @@ func (o *outbox) send(ctx context.Context, r routes) {
 	}
 	for _, calls := range o.rounds {
 		r.Do(ctx, calls)
+		if !b.atomic {
+			b.retryInParts(ctx, calls)
+		}
 	}
 }
 
@@ -70,28 +75,66 @@ func (o *outbox) reset() {
 	o.rounds, o.lookups, o.readFirst = o.rounds[:0], o.lookups[:0], false
 }
 
-// pack makes the commands of one partition, from its first operation on.
+// pack makes the commands of one partition, from its first operation on. An atomic batch is one
+// command. Any other is cut to size, though never between operations that are joined.
 func (o *outbox) pack(b *Batch, first int, joint bool) {
 	var c *cluster.Call
 	bytes, round := 0, 0
 	for i := first; i > 0; i = b.links[i-1].next {
-		op, x := &b.ops[i-1], &b.links[i-1]
-		size := len(op.Key) + len(op.Value) + len(op.Template) + len(op.Predicate) + 16
-		for j := range op.Mutations {
-			size += len(op.Mutations[j].Field) + len(op.Mutations[j].Arg) + 16
-		}
-		if c == nil || !b.atomic && (len(c.Ops) >= maxBatchOps || bytes+size > maxBatchBytes) {
-			// What is tried again is not seen together with the rest.
-			c = o.call()
-			c.Partition, c.Independent, c.Once = x.partition, !b.atomic || joint, joint
-			if round == len(o.rounds) {
-				o.rounds = slices.Grow(o.rounds, 1)[:round+1]
+		x := &b.links[i-1]
+		if !x.joined {
+			ops, size := b.groupSize(i)
+			if c == nil || !b.atomic && (len(c.Ops)+ops > maxBatchOps || bytes+size > maxBatchBytes) {
+				c = o.call()
+				c.Partition, c.Independent = x.partition, !b.atomic || joint
+				if round == len(o.rounds) {
+					o.rounds = slices.Grow(o.rounds, 1)[:round+1]
+				}
+				o.rounds[round] = append(o.rounds[round], c)
+				bytes, round = 0, round+1
 			}
-			o.rounds[round] = append(o.rounds[round], c)
-			bytes, round = 0, round+1
+			bytes += size
 		}
-		c.Ops = append(c.Ops, *op)
-		x.call, x.at = c, len(c.Ops)-1
-		bytes += size
+		b.assign(c, i-1)
+	}
+}
+
+// groupSize returns the number of the operations that are joined to the one at position i, counted
+// from 1, with that one, and about their bytes.
+func (b *Batch) groupSize(i int) (ops, bytes int) {
+	for {
+		op := &b.ops[i-1]
+		bytes += len(op.Key) + len(op.Value) + len(op.Template) + len(op.Predicate) + 16
+		for j := range op.Mutations {
+			bytes += len(op.Mutations[j].Field) + len(op.Mutations[j].Arg) + 16
+		}
+		ops++
+		if i = b.links[i-1].next; i == 0 || !b.links[i-1].joined {
+			return ops, bytes
+		}
+	}
+}
+
+// assign appends the operation at index i to a call, and sets what the call does at a lock.
+//
+// A command of several operations is isolated: a lock aborts all of it, so that no operation
+// overtakes another. If it has to stay whole, the router retries it until the lock is gone.
+// If it may be split, it is sent once, and retryInParts takes over.
+//
+// Below LevelAtomic a lock fails the operation alone. The router retries that one, except in a
+// joint batch, where it would take effect apart from the others.
+func (b *Batch) assign(c *cluster.Call, i int) {
+	x := &b.links[i]
+	x.call, x.at = c, len(c.Ops)
+	if c.Ops = append(c.Ops, b.ops[i]); len(c.Ops) == 1 {
+		return
+	}
+	if len(c.Ops) == 2 {
+		c.Isolated = b.g.router.State().Level >= space.LevelAtomic
+	}
+	if c.Isolated {
+		c.Once = c.Once || !b.atomic && !x.joined
+	} else {
+		c.Once = b.atomic && c.Independent
 	}
 }

@@ -36,6 +36,10 @@ type CommandsConfig struct {
 	// is a Redis without cluster support. Every member answers for every key either
 	// way, so that clients need not know of the cluster.
 	ClusterMode bool
+	// AtomicMSET runs an MSET over several partitions as a transaction, as if it stood in
+	// MULTI: it is atomic, takes three round trips in place of one, and has the limits of
+	// a transaction. Default false: it is atomic in each partition.
+	AtomicMSET bool
 	// Authenticate reports whether a password is that of a user. Default: there
 	// are no users and no passwords. A closed grid has its own, and does not ask.
 	Authenticate func(user, password string) bool
@@ -53,8 +57,8 @@ type CommandsConfig struct {
 // sent; operations on different keys of one pipeline may take effect in any
 // order.
 //
-// A transaction takes effect as a whole, whatever keys it has. MSET, DEL and other
-// commands on several keys are not one moment outside of one. What may have taken
+// A transaction takes effect as a whole, whatever keys it has. Outside of one, MSET and
+// DEL are atomic in each partition, but see [CommandsConfig.AtomicMSET]. What may have taken
 // effect without an answer is reported as INDETERMINATE, never as a failure.
 type Commands struct {
 	config   CommandsConfig
@@ -84,6 +88,9 @@ type action struct {
 	// stage adds the operations of the command to the batch under way. It knows
 	// from the arguments what to do, and so may be queued by MULTI.
 	stage func(d *dialog, c Command)
+	// unbatched takes over from stage, outside MULTI, for the forms of a command that cannot be
+	// part of the batch. It reports whether this is one; then it has replied.
+	unbatched func(d *dialog, c Command) bool
 	// local replies from what session and member know, and may be queued.
 	local func(d *dialog, c Command)
 	// alone carries the command out in several steps and replies. It runs when

@@ -1,11 +1,15 @@
 package resp
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
+
+// execTries bounds how often a transaction in one partition is drafted.
+const execTries = 256
 
 // composition is what the commands of a draft reply, and the Writer's destination
 // for it.
@@ -58,7 +62,6 @@ func (d *dialog) composeOne(c Command) {
 
 // uncommitted replies for a transaction that came to nothing, or to nobody knows what.
 func (d *dialog) uncommitted(err error) {
-	var refused *space.Error
 	switch {
 	case errors.Is(err, errWatched):
 		d.out.NullArray()
@@ -66,8 +69,6 @@ func (d *dialog) uncommitted(err error) {
 		d.fail(err)
 	case errors.Is(err, errDraftOvertook), errors.Is(err, grid.ErrConflict), errors.Is(err, grid.ErrLocked):
 		d.error(textTryAgain)
-	case errors.As(err, &refused) && refused.Code == space.CodeTooLarge && refused.Detail != "":
-		d.error("ERR " + refused.Detail + " (split it, give its keys a common {tag}, or send it without MULTI)")
 	default:
 		d.fail(err)
 	}
@@ -91,6 +92,9 @@ func (d *dialog) commit(commands []Command, watches []watched) (x *composition, 
 			x, err = d.draftFrom(manyParts{tx}, commands, watches)
 			return err
 		})
+		if e, ok := errors.AsType[*space.Error](err); ok && e.Code == space.CodeTooLarge && e.Detail != "" {
+			err = &space.Error{Code: e.Code, Detail: e.Detail, Hint: "split it, give its keys a common {tag}, or send it without MULTI"}
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -115,13 +119,13 @@ func (d *dialog) draftFrom(from origin, commands []Command, watches []watched) (
 	w := NewWriter(replies)
 	w.SetProto(d.out.Proto())
 	defer func(out *Writer, batch operations, db int) {
-		d.out, d.batch, d.draft = out, batch, nil
+		d.out, d.batch, d.draft, d.declined = out, batch, nil, nil
 		d.session.Select(db)
 	}(d.out, d.batch, d.session.DB())
-	d.out, d.batch, d.draft = w, x, x
+	d.out, d.batch, d.draft, d.declined = w, x, x, &declinedOps{}
 	for _, c := range commands {
 		d.carryOutWithin(c)
-		if err := errors.Join(x.failed, w.Flush()); err != nil {
+		if err := cmp.Or(x.failed, d.declined.outage, w.Flush()); err != nil {
 			return nil, err
 		}
 		replies.ends = append(replies.ends, len(replies.encoded))

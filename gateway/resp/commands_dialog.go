@@ -15,6 +15,9 @@ const (
 	// dialogBatch is the most operations that a pipeline gathers before they are
 	// sent: enough to share their cost, few enough to bound the replies held.
 	dialogBatch = 1024
+	// dialogReturning is the most changes in a batch that return a whole value, of up to
+	// 1 MiB, of which the reply needs only a length or a field.
+	dialogReturning = 256
 	// dialogKeep is the most pending replies whose memory is kept between pipelines.
 	dialogKeep = 4096
 )
@@ -43,8 +46,8 @@ type dialog struct {
 		ids     [Databases]space.ID
 	}
 	watched []watched
-	// exec is set while the commands of a transaction are staged.
-	exec *transaction
+	// declined is set while a transaction is staged or drafted.
+	declined *declinedOps
 	// held says that no reply may be written yet, not even an error's.
 	held bool
 	// alone is the name of the command that runs by itself, if one does.
@@ -64,7 +67,15 @@ type desk struct {
 	// and of hashes that it may leave empty: a later command that writes one of
 	// them has to wait for the batch.
 	reads slotSet
-	last  resolved
+	// returning counts towards dialogReturning.
+	returning int
+	last      resolved
+}
+
+// endBatch forgets what was noted about the operations of a batch.
+func (x *desk) endBatch() {
+	x.reads.clear()
+	x.returning = 0
 }
 
 // resolved is what a name and a number of arguments stand for. The next command mostly has the same.
@@ -141,7 +152,10 @@ func (d *dialog) giveBack() {
 		x.batch.Reset()
 	}
 	x.pending = d.pending
-	x.reads.clear()
+	x.endBatch()
+	if cap(d.keys) > dialogKeep {
+		d.keys = nil
+	}
 	d.desk, d.batch, d.pending = nil, nil, nil
 	d.commands.desks.Put(x)
 }
@@ -181,12 +195,17 @@ func (d *dialog) take(c Command) {
 	case a.local != nil:
 		d.flush()
 		a.local(d, c)
+	case a.unbatched != nil && a.unbatched(d, c):
 	default:
-		if spec.Flags&Write != 0 && d.desk.reads.any() && d.readsOneOf(spec, c) || d.batch != nil && d.batch.Len() >= dialogBatch {
+		if spec.Flags&Write != 0 && d.desk.reads.any() && d.readsOneOf(spec, c) || d.batchFull() {
 			d.flush()
 		}
 		a.stage(d, c)
 	}
+}
+
+func (d *dialog) batchFull() bool {
+	return d.batch != nil && d.batch.Len() >= dialogBatch || d.desk.returning >= dialogReturning
 }
 
 // readsOneOf reports whether the batch looks up one of the keys of a command.
@@ -228,7 +247,7 @@ func (d *dialog) answer() {
 	if d.batch != nil {
 		d.batch.Reset()
 	}
-	d.desk.reads.clear()
+	d.desk.endBatch()
 }
 
 // tidy removes hashes that have lost their last field, unless somebody has set
@@ -340,14 +359,11 @@ func (d *dialog) whether(done bool, err error) {
 // get adds a read of a key of the selected database and returns its place.
 func (d *dialog) get(key []byte) int {
 	if err := checkKey(key); err != nil {
-		return d.current().Refuse(err)
+		return d.decline(err)
 	}
 	id, err := d.spaceOf(d.session.DB())
 	if err != nil {
-		return d.current().Refuse(err)
-	}
-	if d.exec != nil {
-		return d.exec.do(d, space.Op{Code: space.OpRead, Space: id, Key: key})
+		return d.decline(err)
 	}
 	d.desk.reads.add(key)
 	return d.current().Get(id, key)
@@ -357,30 +373,37 @@ func (d *dialog) get(key []byte) int {
 // does not exist, and returns its place.
 func (d *dialog) do(op space.Op) int {
 	if err := checkKey(op.Key); err != nil {
-		return d.current().Refuse(err)
+		return d.decline(err)
 	}
 	id, err := d.makeSpace(op)
 	if err != nil {
-		return d.current().Refuse(err)
+		return d.decline(err)
 	}
 	op.Space = id
-	if d.exec != nil {
-		return d.exec.do(d, op)
-	}
 	return d.current().Do(op)
 }
 
 // set is do for a write of a string without options.
 func (d *dialog) set(key, value []byte) int {
-	if b, ok := d.current().(*grid.Batch); ok && d.exec == nil && checkKey(key) == nil {
+	if b, ok := d.current().(*grid.Batch); ok && checkKey(key) == nil {
 		switch id, err := d.spaceOf(d.session.DB()); {
 		case err == nil:
 			return b.Set(id, key, value)
 		case !errors.Is(err, space.ErrNotFound): // do would wait for the same again
-			return b.Refuse(err)
+			return d.decline(err)
 		}
 	}
 	return d.do(written(key, value))
+}
+
+// decline adds an operation that is known to fail, and returns its place.
+func (d *dialog) decline(err error) int {
+	at := d.current().Refuse(err)
+	if x := d.declined; x != nil {
+		x.places = append(x.places, at)
+		x.note(err)
+	}
+	return at
 }
 
 func (d *dialog) current() operations {

@@ -3,6 +3,7 @@ package resp
 import (
 	"errors"
 	"slices"
+	"strconv"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -22,12 +23,18 @@ const (
 	// draftReplyBytes bounds the replies of a draft, which are held until it is
 	// committed.
 	draftReplyBytes = 64 << 20
+	// draftLogBytes bounds the changelog of a draft's partition, which has no reader.
+	draftLogBytes = 4 << 20
 )
 
 var (
 	errWatched       = errors.New("resp: a watched key has changed")
-	errDraftReplies  = errors.New("the replies of a transaction over several partitions have at most 64 MiB together (split it)")
+	errDraftReplies  = errors.New("the replies of a transaction have at most 64 MiB together (split it)")
 	errDraftOvertook = errors.New("resp: others have changed what the draft was written from")
+	errDraftKeys     = &space.Error{
+		Code: space.CodeTooLarge, Detail: "a transaction in one partition reads and writes at most " + strconv.Itoa(space.MaxOps) + " keys",
+		Hint: "nothing was changed; split it",
+	}
 )
 
 // draft is what a transaction is about to make of the entries that it touches. It
@@ -159,6 +166,10 @@ func (x *draft) carryOut(op space.Op) (space.Result, error) {
 
 // apply runs one operation on the copies.
 func (x *draft) apply(op space.Op) space.Result {
+	if log := x.pages.Changelog(); log.Bytes() > draftLogBytes {
+		trim := space.TrimCommand(space.Trim{Floor: log.Last()})
+		x.pages.Apply(draftClock, &trim)
+	}
 	ops, results := []space.Op{op}, make([]space.Result, 1)
 	if x.pages.Direct(draftClock, ops, results) {
 		return results[0]
@@ -326,6 +337,9 @@ type onePart struct {
 }
 
 func (o *onePart) read(c *copied) (e grid.Entry, ok bool, err error) {
+	if o.commit.Len() >= space.MaxOps {
+		return e, false, errDraftKeys
+	}
 	b := o.d.commands.grid.NewBatch()
 	at := b.Get(c.space, c.key)
 	o.d.run(b)

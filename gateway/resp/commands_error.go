@@ -105,7 +105,12 @@ func refusalText(e *space.Error) string {
 }
 
 // fail writes the error reply for an error of the grid.
-func (d *dialog) fail(err error) { d.error(errorText(err)) }
+func (d *dialog) fail(err error) {
+	if d.draft != nil {
+		d.declined.note(err)
+	}
+	d.error(errorText(err))
+}
 
 // error writes an error reply and counts it. One of a draft counts once that is
 // committed.

@@ -335,6 +335,7 @@ func stageHDel(d *dialog, c Command) {
 	}
 	d.then(c, d.do(changeHash(c.Args[1], space.FlagReturn, mutations)), 1, answerHDel)
 	d.desk.reads.add(c.Args[1])
+	d.desk.returning++
 }
 
 // answerHDel has the hash removed if no field is left.
@@ -398,6 +399,7 @@ func (d *dialog) stageAddField(c Command, m space.Mutation, reply func(*dialog, 
 		return
 	}
 	m.Field = string(c.Args[2])
+	d.desk.returning++
 	d.then(c, d.do(changeHash(c.Args[1], space.FlagCreate|space.FlagReturn, []space.Mutation{m})), 1, reply)
 }
 

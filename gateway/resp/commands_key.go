@@ -14,8 +14,8 @@ import (
 func keyActions() map[string]action {
 	return map[string]action{
 		"copy":            {alone: (*dialog).composeOne, within: copyWithin},
-		"del":             {stage: stageDel},
-		"exists":          {stage: stageExists},
+		"del":             {stage: stageDel, unbatched: bulkDel},
+		"exists":          {stage: stageExists, unbatched: bulkExists},
 		"flushall":        {alone: flushAll},
 		"flushdb":         {alone: flushDB},
 		"memory|usage":    {stage: stageMemoryUsage},
@@ -32,56 +32,75 @@ func keyActions() map[string]action {
 			alone:  func(d *dialog, c Command) { d.rename(c, true) },
 			within: func(d *dialog, c Command) { d.renameWithin(c, true) },
 		},
-		"touch":  {stage: stageExists},
+		"touch":  {stage: stageExists, unbatched: bulkExists},
 		"type":   {stage: stageType},
-		"unlink": {stage: stageDel},
+		"unlink": {stage: stageDel, unbatched: bulkDel},
 	}
 }
 
 func stageDel(d *dialog, c Command) {
-	for _, key := range c.Args[1:] { // before any of them is removed
+	if err := checkKeys(c.Args[1:]); err != nil {
+		d.refuse(errorText(err))
+		return
+	}
+	at := d.takeAll(c.Args[1:])
+	d.join(c, at)
+	d.then(c, at, len(c.Args)-1, func(d *dialog, p *pending) { d.answerCounted(d.tally(p)) })
+}
+
+// checkKeys reports the first invalid key of a command, before any of the others is touched.
+func checkKeys(keys [][]byte) error {
+	for _, key := range keys {
 		if err := checkKey(key); err != nil {
-			d.refuse(errorText(err))
-			return
+			return err
 		}
 	}
-	at := -1
-	for _, key := range c.Args[1:] {
-		if place := d.do(space.Op{Code: space.OpTake, Key: key}); at < 0 {
-			at = place
-		}
+	return nil
+}
+
+// takeAll adds the removal of each key, and returns the place of the first.
+func (d *dialog) takeAll(keys [][]byte) int {
+	at := d.current().Len()
+	for _, key := range keys {
+		d.do(space.Op{Code: space.OpTake, Key: key})
 	}
-	d.then(c, at, len(c.Args)-1, func(d *dialog, p *pending) {
-		count, err := d.tally(p)
-		if err != nil {
-			d.fail(err)
-			return
-		}
-		d.out.Int(count)
-	})
+	return at
+}
+
+// getAll adds a read of each key, and returns the place of the first.
+func (d *dialog) getAll(keys [][]byte) int {
+	at := d.current().Len()
+	for _, key := range keys {
+		d.get(key)
+	}
+	return at
+}
+
+// answerCounted replies with a count, or with the error if there is one.
+func (d *dialog) answerCounted(count int64, err error) {
+	if err != nil {
+		d.fail(err)
+		return
+	}
+	d.out.Int(count)
 }
 
 func stageExists(d *dialog, c Command) {
-	at := -1
-	for _, key := range c.Args[1:] {
-		if place := d.get(key); at < 0 {
-			at = place
+	d.then(c, d.getAll(c.Args[1:]), len(c.Args)-1, func(d *dialog, p *pending) { d.answerCounted(d.countFound(p)) })
+}
+
+// countFound returns how many reads of a command found an entry.
+func (d *dialog) countFound(p *pending) (count int64, err error) {
+	for i := range p.n {
+		_, ok, err := d.entry(p.at + i)
+		if err != nil {
+			return 0, err
+		}
+		if ok {
+			count++
 		}
 	}
-	d.then(c, at, len(c.Args)-1, func(d *dialog, p *pending) {
-		count := int64(0)
-		for i := range p.n {
-			_, ok, err := d.entry(p.at + i)
-			if err != nil {
-				d.fail(err)
-				return
-			}
-			if ok {
-				count++
-			}
-		}
-		d.out.Int(count)
-	})
+	return count, nil
 }
 
 // typeOf returns the word of TYPE.

@@ -40,13 +40,19 @@ func TestACommandThatReachesAPartOfItsKeys(t *testing.T) {
 // dialInMemory returns a client of a door that no port is needed for, as in a bubble.
 func dialInMemory(t *testing.T, g *grid.Grid) *peer {
 	t.Helper()
+	return dialConfigured(t, CommandsConfig{Grid: g})
+}
+
+// dialConfigured is dialInMemory with further settings.
+func dialConfigured(t *testing.T, config CommandsConfig) *peer {
+	t.Helper()
 	network := wire.NewNetwork()
 	listener, err := network.Listen("door:1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	config := CommandsConfig{Grid: g, Logger: quiet()}
-	if node := g.Node(); node != nil {
+	config.Logger = quiet()
+	if node := config.Grid.Node(); node != nil {
 		config.Self = string(node.Name())
 	}
 	serve(t, Config{Handler: NewCommands(config)}, listener)

@@ -24,8 +24,8 @@ func stringActions() map[string]action {
 		"incr":        {stage: func(d *dialog, c Command) { d.stageAdd(c, 1) }},
 		"incrby":      {stage: func(d *dialog, c Command) { d.stageAddArg(c, false) }},
 		"incrbyfloat": {stage: stageIncrByFloat},
-		"mget":        {stage: stageMGet},
-		"mset":        {stage: stageMSet},
+		"mget":        {stage: stageMGet, unbatched: bulkMGet},
+		"mset":        {stage: stageMSet, unbatched: unbatchedMSet},
 		"msetnx":      {alone: msetnx, within: msetnxWithin},
 		"psetex":      {stage: stageSetEx},
 		"set":         {stage: stageSet, alone: setGet, within: setGet, stepwise: setHasGet},
@@ -111,13 +111,7 @@ func subrange(b []byte, start, end int64) []byte {
 }
 
 func stageMGet(d *dialog, c Command) {
-	at := -1
-	for _, key := range c.Args[1:] {
-		if place := d.get(key); at < 0 {
-			at = place
-		}
-	}
-	d.then(c, at, len(c.Args)-1, func(d *dialog, p *pending) {
+	d.then(c, d.getAll(c.Args[1:]), len(c.Args)-1, func(d *dialog, p *pending) {
 		for i := range p.n {
 			if _, _, err := d.entry(p.at + i); err != nil {
 				d.fail(err)
@@ -144,45 +138,49 @@ func written(key, value []byte) space.Op {
 }
 
 func stageMSet(d *dialog, c Command) {
-	if len(c.Args)%2 == 0 {
-		d.refuse("ERR wrong number of arguments for 'mset' command")
+	if refusal := checkPairs("mset", c); refusal != "" {
+		d.refuse(refusal)
 		return
 	}
-	for i := 1; i < len(c.Args); i += 2 { // before any of them is set
-		err := checkKey(c.Args[i])
-		if err == nil && len(c.Args[i+1]) > space.MaxValueBytes {
-			err = &space.Error{Code: space.CodeTooLarge}
-		}
-		if err != nil {
-			d.refuse(errorText(err))
-			return
-		}
-	}
-	at := -1
-	for i := 1; i < len(c.Args); i += 2 {
-		if place := d.set(c.Args[i], c.Args[i+1]); at < 0 {
-			at = place
-		}
-	}
+	at := d.setAll(c.Args[1:])
+	d.join(c, at)
 	d.then(c, at, len(c.Args)/2, (*dialog).answerOK)
+}
+
+// checkPairs returns the error reply for the keys and values of MSET or MSETNX, before any of them
+// is set; it is empty if all are valid.
+func checkPairs(name string, c Command) (refusal string) {
+	if len(c.Args)%2 == 0 {
+		return "ERR wrong number of arguments for '" + name + "' command"
+	}
+	for i := 1; i < len(c.Args); i += 2 {
+		if err := checkKey(c.Args[i]); err != nil {
+			return errorText(err)
+		}
+		if len(c.Args[i+1]) > space.MaxValueBytes {
+			return textTooLarge
+		}
+	}
+	return ""
+}
+
+// setAll adds a write for each pair of a key and a value, and returns the place of the first.
+func (d *dialog) setAll(pairs [][]byte) int {
+	at := d.current().Len()
+	for i := 0; i < len(pairs); i += 2 {
+		d.set(pairs[i], pairs[i+1])
+	}
+	return at
 }
 
 // msetnxKeys returns the keys of MSETNX. If there is something wrong with the command the
 // error reply is made and ok is false.
 func (d *dialog) msetnxKeys(c Command) (keys [][]byte, ok bool) {
-	if len(c.Args)%2 == 0 {
-		d.error("ERR wrong number of arguments for 'msetnx' command")
+	if refusal := checkPairs("msetnx", c); refusal != "" {
+		d.error(refusal)
 		return nil, false
 	}
 	for i := 1; i < len(c.Args); i += 2 {
-		err := checkKey(c.Args[i])
-		if err == nil && len(c.Args[i+1]) > space.MaxValueBytes {
-			err = &space.Error{Code: space.CodeTooLarge}
-		}
-		if err != nil {
-			d.fail(err)
-			return nil, false
-		}
 		keys = append(keys, c.Args[i])
 	}
 	return keys, true
@@ -257,6 +255,7 @@ func msetnx(d *dialog, c Command) {
 }
 
 func stageAppend(d *dialog, c Command) {
+	d.desk.returning++
 	d.stageWhole(c, space.Mutation{Code: space.MutAppend, Arg: c.Args[2]}, answerLength)
 }
 
@@ -272,6 +271,7 @@ func stageSetRange(d *dialog, c Command) {
 	case offset+int64(len(c.Args[3])) > space.MaxValueBytes:
 		d.refuse(textTooLarge)
 	default:
+		d.desk.returning++
 		d.stageWhole(c, space.Mutation{Code: space.MutSetRange, Offset: uint32(offset), Arg: c.Args[3]}, answerLength)
 	}
 }

@@ -16,23 +16,16 @@ import (
 // within it does not undo the others.
 //
 // If all keys, and the watched ones, are in one partition, and every command knows
-// from its arguments what to do, the transaction is one command of that partition. One
-// that only reads is a snapshot, any other is composed as a draft (see there).
+// from its arguments what to do, the transaction is sent as one command of that partition.
+// Otherwise one that only reads is a snapshot, and any other is composed as a draft (see there).
 //
-// Without watched keys the operations of the one command may fail one by one. With
-// watched keys they are sent behind checks of the versions, in a command that a
-// failure aborts as a whole. If a check fails the reply is null. If another operation
-// fails, the transaction is evaluated: the versions of all its keys are read and
-// checked too, so that what fails is certain to fail, and the operations that fail are
-// left out one after the other until the command goes through. So the replies are
-// those of one moment, in which the watched keys were unchanged.
+// Without watched keys that command is a joint batch: its operations may fail one by one, but a
+// lock or a size limit aborts all of it. With watched keys, and below space.LevelAtomic, it is an
+// atomic batch behind checks of the watched versions, which any failure aborts. If a check fails
+// the reply is null. After any other abort nothing has taken effect, and the fallback is a draft.
 
-const (
-	// execTries bounds how often a transaction with watched keys is sent.
-	execTries = 256
-	// watchMost bounds the keys that a session watches.
-	watchMost = 1024
-)
+// watchMost bounds the keys that a session watches.
+const watchMost = 1024
 
 func transactionActions() map[string]action {
 	return map[string]action{
@@ -50,25 +43,6 @@ type watched struct {
 	db      int
 	key     []byte
 	version space.Seq
-}
-
-// transaction is what is known of an EXEC under way.
-type transaction struct {
-	count int           // operations staged so far
-	skip  map[int]error // operations that are certain to fail, and how
-	index map[int]int   // place in the batch → operation
-}
-
-// do adds an operation, unless it is known to fail.
-func (t *transaction) do(d *dialog, op space.Op) int {
-	n := t.count
-	t.count++
-	if err, known := t.skip[n]; known {
-		return d.batch.Refuse(err)
-	}
-	at := d.batch.Do(op)
-	t.index[at] = n
-	return at
 }
 
 // queue keeps a command until EXEC, unless it is barred from transactions.
@@ -154,23 +128,13 @@ func execute(d *dialog, _ Command) {
 		d.fail(err)
 		return
 	}
-	if !d.isOneCommand(queue.Commands(), watches) {
-		if !d.onlyReads(queue.Commands()) || !d.takeSnapshot(queue.Commands(), watches) {
-			d.compose(queue.Commands(), watches)
-		}
-		return
+	commands := queue.Commands()
+	switch {
+	case d.isOneCommand(commands, watches) && d.transact(commands, watches):
+	case d.onlyReads(commands) && d.takeSnapshot(commands, watches):
+	default:
+		d.compose(commands, watches)
 	}
-	db := d.session.DB()
-	d.exec, d.held = &transaction{}, true
-	done := d.transact(queue.Commands(), watches)
-	d.exec, d.held = nil, false
-	if !done {
-		d.session.Select(db)
-		clear(d.pending)
-		d.pending = d.pending[:0]
-	}
-	d.batch = nil
-	d.tidy()
 }
 
 // isOneCommand reports whether one command of one partition can carry a transaction.
@@ -181,7 +145,8 @@ func (d *dialog) isOneCommand(commands []Command, watches []watched) bool {
 			return false
 		}
 	}
-	return d.together(d.keysOf(commands, watches))
+	keys := d.keysOf(commands, watches)
+	return len(keys) <= space.MaxOps && d.together(keys)
 }
 
 // keysOf returns the keys of a transaction, in scratch memory.
@@ -208,65 +173,98 @@ func (d *dialog) together(keys [][]byte) bool {
 	return true
 }
 
-// transact carries a transaction out and replies. It reports false, having
-// replied, if nothing took effect.
+// transact sends a transaction as one command and replies. It reports false, having neither
+// replied nor changed anything, if that command was aborted and a draft has to take its place.
 func (d *dialog) transact(commands []Command, watches []watched) bool {
 	db := d.session.DB()
-	var guards []watched
-	for range execTries {
-		d.session.Select(db)
-		b := d.stageTransaction(commands, watches, guards)
-		d.session.Select(db) // the replies go through the SELECTs once more
-		if len(watches) == 0 {
-			return d.conclude(d.commands.grid.RunJoint(d.ctx, b), len(commands))
-		}
-		err := d.commands.grid.Run(d.ctx, b)
-		failed := -1
-		if err == nil {
-			failed, err = d.failedAt()
-		}
-		switch {
-		case err != nil || failed < 0:
-			return d.conclude(err, len(commands))
-		case failed < len(watches):
-			d.out.NullArray()
-			return false
-		case failed < len(watches)+len(guards) || guards == nil:
-			// What the transaction looks at has changed, or is not known yet.
-			if guards, err = d.versions(commands, db); err != nil {
-				return d.conclude(err, len(commands))
-			}
-			d.exec.skip = nil
-		default:
-			if d.exec.skip == nil {
-				d.exec.skip = map[int]error{}
-			}
-			_, d.exec.skip[d.exec.index[failed]] = d.batch.Result(failed)
-		}
-	}
-	d.error(textTryAgain)
-	return false
-}
-
-// stageTransaction fills the batch: checks of watched keys, checks of guards,
-// then the queued commands.
-func (d *dialog) stageTransaction(commands []Command, watches, guards []watched) *grid.Batch {
-	clear(d.pending)
-	d.pending = d.pending[:0]
 	b := d.commands.grid.NewAtomicBatch()
-	d.batch = b
-	d.exec.count, d.exec.index = 0, map[int]int{}
-	for _, checks := range [][]watched{watches, guards} {
-		for _, w := range checks {
-			// Without the space, which is the number 0, the check fails.
-			id, _ := d.spaceOf(w.db)
-			d.batch.Do(space.Op{Code: space.OpCheck, Space: id, Key: w.key, Match: w.version})
-		}
+	d.batch, d.held, d.declined = b, true, &declinedOps{}
+	defer func() {
+		d.batch, d.held, d.declined = nil, false, nil
+		clear(d.pending)
+		d.pending = d.pending[:0]
+		d.desk.endBatch()
+		d.tidy()
+	}()
+	for _, w := range watches {
+		// Without the space, which is the number 0, the check fails.
+		id, _ := d.spaceOf(w.db)
+		b.Do(space.Op{Code: space.OpCheck, Space: id, Key: w.key, Match: w.version})
 	}
 	for _, c := range commands {
 		d.stageQueued(c)
 	}
-	return b
+	d.session.Select(db) // the replies go through the SELECTs once more
+	switch failed, err := d.runAtomically(b, len(watches) == 0); {
+	case err != nil:
+		d.fail(err)
+	case failed < 0:
+		d.out.Array(len(commands))
+		d.answer()
+	case failed < len(watches):
+		d.out.NullArray()
+	default:
+		return false
+	}
+	return true
+}
+
+// runAtomically runs the batch of a transaction, as a joint one if that is wanted and the grid's
+// level allows it. It returns the place of the operation that aborted the batch, or -1 if the
+// batch took effect. An error is about the batch as a whole.
+func (d *dialog) runAtomically(b *grid.Batch, joint bool) (failed int, err error) {
+	g := d.commands.grid
+	joint = joint && g.Router().State().Level >= space.LevelAtomic
+	switch {
+	case d.declined.outage != nil:
+		err = d.declined.outage
+	case joint:
+		err = g.RunJoint(d.ctx, b)
+	default:
+		err = g.Run(d.ctx, b)
+	}
+	if err != nil {
+		return -1, err
+	}
+	failed, aborted := -1, !joint
+	for at := range b.Len() {
+		if d.declined.has(at) {
+			continue
+		}
+		switch r, err := b.Result(at); {
+		case err == nil:
+		case r.Code == space.CodeAborted:
+			aborted = true
+		case r.Code == space.OK, r.Code == space.CodeLocked:
+			return -1, err
+		case failed < 0:
+			failed = at
+		}
+	}
+	if !aborted {
+		return -1, nil
+	}
+	return failed, nil
+}
+
+// declinedOps records the operations of a transaction that failed before they were sent.
+type declinedOps struct {
+	places []int // in the batch, ascending
+	// outage is the first failure that says nothing about its command, as when no member
+	// could name the database. It fails the transaction as a whole.
+	outage error
+}
+
+// note records why a command of the transaction failed.
+func (x *declinedOps) note(err error) {
+	if _, refused := errors.AsType[*space.Error](err); !refused && x.outage == nil {
+		x.outage = err
+	}
+}
+
+func (x *declinedOps) has(at int) bool {
+	_, found := slices.BinarySearch(x.places, at)
+	return found
 }
 
 // stageQueued gathers a queued command.
@@ -293,83 +291,4 @@ func (d *dialog) selects(c Command) {
 			d.session.Select(db)
 		}
 	}
-}
-
-// failedAt returns the place of the operation that aborted the batch, -1 if none
-// did. An error is about the batch as a whole.
-func (d *dialog) failedAt() (int, error) {
-	for at := range d.batch.Len() {
-		r, err := d.batch.Result(at)
-		var refused *space.Error
-		switch {
-		case err == nil || r.Code == space.CodeAborted:
-		case r.Code != space.OK:
-			return at, nil
-		case errors.As(err, &refused): // left out
-		default:
-			return -1, err
-		}
-	}
-	return -1, nil
-}
-
-// versions reads the versions of the keys of a transaction.
-func (d *dialog) versions(commands []Command, db int) ([]watched, error) {
-	guards := []watched{}
-	b := d.commands.grid.NewBatch()
-	for _, c := range commands {
-		if isWord(c.Args[0], "SELECT") {
-			if n, ok := parseDB(c.Args[1]); ok {
-				db = n
-			}
-		}
-		spec, _ := d.commands.table.Resolve(c)
-		for _, key := range spec.AppendKeys(nil, c) {
-			if slices.ContainsFunc(guards, func(w watched) bool { return w.db == db && bytes.Equal(w.key, key) }) {
-				continue
-			}
-			guards = append(guards, watched{db: db, key: key})
-			switch id, err := d.spaceOf(db); {
-			case err != nil:
-				b.Refuse(err)
-			case checkKey(key) != nil:
-				b.Refuse(space.ErrNotFound)
-			default:
-				b.Get(id, key)
-			}
-		}
-	}
-	if err := d.commands.grid.Run(d.ctx, b); err != nil {
-		return nil, err
-	}
-	kept := guards[:0]
-	for at := range guards {
-		r, err := b.Result(at)
-		switch {
-		case err == nil:
-			guards[at].version = r.Entries[0].Version
-		case !errors.Is(err, space.ErrNotFound):
-			return nil, err
-		}
-		if checkKey(guards[at].key) == nil {
-			kept = append(kept, guards[at])
-		}
-	}
-	return kept, nil
-}
-
-// conclude replies to a transaction that has run, and reports whether it may
-// have had an effect.
-func (d *dialog) conclude(err error, commands int) bool {
-	if err == nil {
-		// Trouble on the way is that of the whole: one command went through or not.
-		_, err = d.failedAt()
-	}
-	if err != nil {
-		d.fail(err)
-		return false
-	}
-	d.out.Array(commands)
-	d.answer()
-	return true
 }

@@ -135,6 +135,11 @@ func (h *held) admit(ctx context.Context, l *leadership, sub *Submission, c *spa
 	if c.Session == 0 {
 		return &space.Error{Code: space.CodeInvalid, Detail: "a command without a session", Hint: "say hello first"}
 	}
+	if c.Isolated && h.n.control.State().Level < space.LevelAtomic {
+		// A replica of an earlier release could not decode it. The client retries: it has
+		// seen the level raised before this member has.
+		return fmt.Errorf("%w: an isolated command needs level %d", ErrUnavailable, space.LevelAtomic)
+	}
 	p := h.host.partition(sub.Partition)
 	if p == nil {
 		return &NotLeaderError{Group: h.id}

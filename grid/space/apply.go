@@ -189,7 +189,7 @@ func (p *Partition) applyOps(c *Command) Reply {
 // prepare works out what every operation does, without doing it. It returns OK,
 // or CodeAborted and the operation that failed.
 func (p *Partition) prepare(c *Command) (Code, int) {
-	p.prep.peeks = c.peeks()
+	p.prep.peeks, p.prep.isolated = c.peeks(), c.Isolated
 	for i := range c.Ops {
 		p.prep.results = append(p.prep.results, Result{})
 		p.prep.made = append(p.prep.made, -1)
@@ -198,7 +198,7 @@ func (p *Partition) prepare(c *Command) (Code, int) {
 			code = p.prepareOp(&c.Ops[i], i)
 		}
 		p.prep.results[i].Code = code
-		if code != OK && !c.Independent {
+		if code != OK && (!c.Independent || c.Isolated && p.prep.blocked(&c.Ops[i], code)) {
 			return CodeAborted, i
 		}
 	}

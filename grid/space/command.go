@@ -27,7 +27,13 @@ type Command struct {
 	// Independent lets operations fail one by one: a failed one has no effect
 	// and the others take effect all the same. Otherwise one failure aborts all.
 	Independent bool
-	Ops         []Op
+	// Isolated keeps the command whole beside two-phase commits and at its size limits.
+	// An operation that meets the lock of a prepared transaction, or finds a budget of
+	// the command used up (reply bytes, searches, bytes mutated), aborts the command even
+	// if it is Independent: on its own that operation would have succeeded. Reads respect
+	// write locks too. Members accept it from LevelAtomic on.
+	Isolated bool
+	Ops      []Op
 }
 
 // apart reports whether the changes of c have nothing to do with each other: see
@@ -258,6 +264,9 @@ func (c *Command) Append(dst []byte) []byte {
 	if c.Attempt != 0 {
 		flags |= 4
 	}
+	if c.Isolated {
+		flags |= 8
+	}
 	dst = append(dst, flags)
 	if c.Session != 0 {
 		dst = append(dst, c.History[:]...)
@@ -369,7 +378,7 @@ func DecodeCommand(c *Command, b []byte) error {
 		return &Error{Code: CodeInvalid, Detail: "command of an unknown format"}
 	}
 	flags := d.u8()
-	c.Independent = flags&2 != 0
+	c.Independent, c.Isolated = flags&2 != 0, flags&8 != 0
 	if flags&1 != 0 {
 		c.History = d.history()
 		c.Session = SessionID(d.u64())
@@ -389,7 +398,7 @@ func DecodeCommand(c *Command, b []byte) error {
 		d.op(&ops[len(ops)-1])
 	}
 	c.Ops = ops
-	if flags > 7 || !d.done() {
+	if flags > 15 || !d.done() {
 		return &Error{Code: CodeInvalid, Detail: "malformed command"}
 	}
 	return nil

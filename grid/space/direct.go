@@ -7,13 +7,14 @@ import "bytes"
 // encoded answer. It does what Apply does with an independent command of these operations,
 // and reports whether it did: if not, nothing has changed but what has ended by now, and they
 // have to go the ordinary way. That is so if one of them waits, claims or searches, is for a
-// space that is not known here or has an archive, or meets the lock of a transaction.
+// space that is not known here or has an archive, meets the lock of a transaction, or finds a budget
+// of the command used up (see Command.Isolated).
 //
 // results has a place for each operation, and so many are at most MaxOps. Entries in them are
 // the caller's to read for as long as it likes, as those that Get returns are. What Apply asks
 // of its callers holds here too: one at a time.
 func (p *Partition) Direct(now Time, ops []Op, results []Result) bool {
-	return p.takesDirectly(ops) && p.direct(now, ops, results)
+	return p.takesDirectly(ops) && p.direct(now, &Command{Independent: true, Isolated: len(ops) > 1, Ops: ops}, results)
 }
 
 // takesDirectly reports whether Direct may try the operations.
@@ -30,11 +31,10 @@ func (p *Partition) takesDirectly(ops []Op) bool {
 	return true
 }
 
-func (p *Partition) direct(now Time, ops []Op, results []Result) bool {
+func (p *Partition) direct(now Time, c *Command, results []Result) bool {
 	p.begin(now)
 	p.busy.Add(1)
 	p.catchUp()
-	c := &Command{Independent: true, Ops: ops}
 	done := p.writePlainly(c, results) || p.directly(c, results)
 	p.serve()
 	p.log.publish()
@@ -56,12 +56,16 @@ func (p *Partition) DirectWith(s *Scratch, now Time, ops []Op, results []Result)
 // applies it at now; those bytes are not its to keep. If log returns false, or is not called, nothing at
 // all has changed, and DirectLogged returns false. It takes no operation while a transaction
 // over several partitions holds anything here.
+//
+// From LevelAtomic on the command is Isolated. If that aborts it, it is in the log all the same:
+// DirectLogged returns true, and every result is CodeAborted.
 func (p *Partition) DirectLogged(s *Scratch, now Time, ops []Op, results []Result, log func(command []byte) bool) bool {
 	if len(ops) == 0 || len(ops) > MaxOps || len(p.txns.locks) > 0 || p.txns.guards > 0 {
 		return false
 	}
 	defer s.forget()
-	s.encoded = (&Command{Independent: true, Ops: ops}).Append(s.encoded[:0])
+	isolated := len(ops) > 1 && p.Level() >= LevelAtomic
+	s.encoded = (&Command{Independent: true, Isolated: isolated, Ops: ops}).Append(s.encoded[:0])
 	// What is carried out is what a start would read.
 	c := &s.decoded
 	if DecodeCommand(c, s.encoded) != nil || !p.takesDirectly(c.Ops) || !log(s.encoded) {
@@ -69,8 +73,13 @@ func (p *Partition) DirectLogged(s *Scratch, now Time, ops []Op, results []Resul
 	}
 	own := p.prep
 	p.prep = &s.prep
-	if !p.direct(now, c.Ops, results) {
-		panic("space: an operation has met a lock or the archive where there is none")
+	if !p.direct(now, c, results) {
+		if !isolated {
+			panic("space: an operation has met a lock or the archive where there is none")
+		}
+		for i := range ops {
+			results[i] = Result{Code: CodeAborted}
+		}
 	}
 	p.prep = own
 	return true
@@ -87,7 +96,9 @@ func (s *Scratch) forget() {
 
 func (p *Partition) directly(c *Command, results []Result) bool {
 	defer p.prep.reset()
-	p.prepare(c)
+	if code, _ := p.prepare(c); code != OK {
+		return false
+	}
 	for i := range p.prep.results {
 		r := &p.prep.results[i]
 		if r.Code == CodeLocked || r.Code == CodeArchived {

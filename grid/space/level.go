@@ -37,7 +37,7 @@ const (
 	// LevelParties lets a client send calls of handlers for one entry in one request.
 	LevelParties Level = 6
 
-	// LevelAtomic makes a command that meets a lock keep its order and its atomicity.
+	// LevelAtomic lets a command be Isolated.
 	LevelAtomic Level = 7
 
 	// NewestLevel is the highest one that this program knows.

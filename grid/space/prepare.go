@@ -39,6 +39,8 @@ type prepared struct {
 	// peeks says that nothing of a stored entry is used once it is replaced, so that it may be
 	// written over in place.
 	peeks bool
+	// isolated is Command.Isolated.
+	isolated bool
 }
 
 // effect is one entry as the command leaves it.
@@ -267,6 +269,17 @@ func (pr *prepared) room(o *Op) int {
 	return min(max(o.Limit, 1), max(0, maxTouched-len(pr.effects)))
 }
 
+// blocked reports whether an operation has failed because of a lock, or because the command
+// has used up one of its budgets, rather than because of its own arguments or entry.
+func (pr *prepared) blocked(o *Op, code Code) bool {
+	if code != CodeTooLarge {
+		return code == CodeLocked
+	}
+	return o.returns() && pr.returned >= maxReplyBytes ||
+		len(o.Mutations) > 0 && pr.mutated > maxMutated ||
+		o.searches() && (pr.searches > MaxSearches || pr.room(o) == 0 || pr.checked > maxCheckedTogether)
+}
+
 // fillVersions fills in the versions and orders that the installed effects got. An
 // entry that the command itself has written has one version, also where an
 // operation of the command saw it on the way.
@@ -324,7 +337,7 @@ func (pr *prepared) reset() {
 	clear(pr.held)
 	clear(pr.responses)
 	pr.granted, pr.held, pr.responses = pr.granted[:0], pr.held[:0], pr.responses[:0]
-	pr.preparing, pr.txn, pr.apart, pr.peeks = false, TxnID{}, false, false
+	pr.preparing, pr.txn, pr.apart, pr.peeks, pr.isolated = false, TxnID{}, false, false, false
 	pr.effects, pr.results, pr.made, pr.byKey, pr.returned = pr.effects[:0], pr.results[:0], pr.made[:0], nil, 0
 	pr.hashes, pr.mutated, pr.searches, pr.checked = pr.hashes[:0], 0, 0, 0
 	if cap(pr.edits) > maxScratchEdits {

@@ -37,7 +37,8 @@ import (
 // transactions that conflict never overlap; so the order of these moments is a
 // serial order. A command of one partition is the same with all its locks taken
 // and given back in one Apply: its checks fail on keys that a prepared
-// transaction changes, although its reads see the content from before.
+// transaction changes. So do its reads if it is Isolated; otherwise they see the
+// content from before.
 //
 // # Who asks whom, and what may be forgotten
 //

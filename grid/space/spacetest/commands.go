@@ -101,7 +101,7 @@ func (g *Commands) command() space.Command {
 	case 7, 8, 9, 10:
 		return g.txn()
 	}
-	c := space.Command{Independent: rapid.Bool().Draw(t, "independent")}
+	c := space.Command{Independent: rapid.Bool().Draw(t, "independent"), Isolated: rapid.Bool().Draw(t, "isolated")}
 	// Of many operations one is likely to fail, and with it all.
 	most := rapid.SampledFrom([]int{1, 2, 12}).Draw(t, "most")
 	for range rapid.IntRange(1, most).Draw(t, "ops") {

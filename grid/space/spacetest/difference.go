@@ -36,7 +36,7 @@ func (d *DifferenceError) Error() string {
 func (d *DifferenceError) Unwrap() error { return d.Err }
 
 func formatCommand(c *space.Command) string {
-	b := fmt.Appendf(nil, "session %d sequence %d deadline %d attempt %d independent %v", c.Session, c.Sequence, c.Deadline, c.Attempt, c.Independent)
+	b := fmt.Appendf(nil, "session %d sequence %d deadline %d attempt %d independent %v isolated %v", c.Session, c.Sequence, c.Deadline, c.Attempt, c.Independent, c.Isolated)
 	for i := range c.Ops {
 		b = fmt.Appendf(b, "\n      %+v", c.Ops[i])
 	}

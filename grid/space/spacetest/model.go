@@ -225,7 +225,7 @@ func (m *Model) run(c *space.Command) space.Reply {
 			continue
 		}
 		m.spaces = keep
-		if !c.Independent {
+		if !c.Independent || c.Isolated && results[i].Code == space.CodeLocked {
 			m.spaces = before
 			for j := range results {
 				if j != i {

@@ -141,7 +141,7 @@ func (m *Model) inTxn(c *space.Command, i int) (r space.Result, done bool) {
 			return space.Result{Code: space.CodeLocked}, true
 		}
 	case space.OpRead:
-		if written && preparing {
+		if written && (preparing || c.Isolated) {
 			return space.Result{Code: space.CodeLocked}, true
 		}
 	case space.OpWrite, space.OpTake, space.OpChange, space.OpRenew, space.OpClaim:

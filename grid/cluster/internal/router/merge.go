@@ -58,6 +58,9 @@ type draft struct {
 	ops  []space.Op
 	keys []uint64 // hashed
 	size int
+	// isolated says that one of its calls is. A lock then aborts the merged command, and
+	// each call goes on with a command of its own.
+	isolated bool
 }
 
 // merger merges the writes of one request at a time. It is locked while it reads what is the
@@ -90,7 +93,7 @@ func (c *Call) plain() bool {
 			return false
 		}
 	}
-	return c.Independent && !c.Once && !c.begun && c.in.IsZero() && len(c.Ops) > 0 && len(c.Ops) < maxMergedOps
+	return c.Independent && (c.Isolated || !c.Once) && !c.begun && c.in.IsZero() && len(c.Ops) > 0 && len(c.Ops) < maxMergedOps
 }
 
 // mergeLocked seats the writes of a lot, and returns the commands that are to be sent for them.
@@ -104,7 +107,7 @@ func (m *merger) mergeLocked(r *Router, lot []*rider) (commands []*merged) {
 	for i := range m.drafts {
 		d := &m.drafts[i]
 		if id, ok := r.session(d.partition).begin(now, budget(d.end.Sub(now))-mergeSlack); ok {
-			c := Call{Ops: d.ops, Independent: true, id: id}
+			c := Call{Ops: d.ops, Independent: true, Isolated: d.isolated, id: id}
 			c.encode(r.mu.session)
 			d.id, d.body, commands = id, c.body, append(commands, d.merged)
 		}
@@ -132,6 +135,7 @@ func (m *merger) seat(c *Call, end time.Time) seat {
 	d := &m.drafts[at]
 	s := seat{in: d.merged, at: len(d.ops)}
 	d.ops, d.keys, d.size = append(d.ops, c.Ops...), append(d.keys, m.keys...), d.size+size
+	d.isolated = d.isolated || c.Isolated
 	d.seated.Add(1)
 	return s
 }
@@ -171,6 +175,9 @@ func (r *Router) hearMerged(ctx context.Context, g control.GroupID, x *rider) (a
 		switch repeat := repeats[s.in]; {
 		case repeat != nil && repeat.Err != nil:
 			c.Err = repeat.Err
+			continue
+		case repeat != nil && repeat.Reply.Code == space.CodeAborted:
+			again = append(again, c)
 			continue
 		case repeat != nil:
 			reply = &repeat.Reply

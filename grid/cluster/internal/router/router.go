@@ -149,9 +149,10 @@ type Call struct {
 	Partition   space.PartitionID
 	Ops         []space.Op
 	Independent bool // see space.Command
+	Isolated    bool // see space.Command; from space.LevelAtomic on
 	// Once makes an operation that meets the lock of a transaction fail. Otherwise
-	// it is tried again for as long as there is time; of an independent command,
-	// by itself.
+	// it is tried again for as long as there is time; of an independent command
+	// that is not Isolated, by itself.
 	Once bool
 
 	// Reply is valid if Err is nil. Err is about the way there: refusals of
@@ -178,7 +179,7 @@ func (c *Call) encode(session space.SessionID) {
 	}
 	cmd := space.Command{
 		History: history, Session: session, Sequence: c.id.sequence, Acked: c.id.acked,
-		Deadline: c.id.deadline, Attempt: c.attempt, Independent: c.Independent, Ops: c.Ops,
+		Deadline: c.id.deadline, Attempt: c.attempt, Independent: c.Independent, Isolated: c.Isolated, Ops: c.Ops,
 	}
 	c.body = cmd.Append(slices.Grow(c.body[:0], c.size()))
 }
@@ -197,7 +198,7 @@ func (c *Call) size() int {
 // one call. Operations that wait are for Wait.
 func (r *Router) Do(ctx context.Context, calls []*Call) {
 	if table := r.State().Table; len(calls) == 1 && int(calls[0].Partition) < len(table) && table[calls[0].Partition] != 0 {
-		if !refuseWait(calls[0]) {
+		if !refuseUnsendable(calls[0]) {
 			r.gathered(ctx, table[calls[0].Partition], calls)
 		}
 		return
@@ -209,21 +210,34 @@ func (r *Router) Do(ctx context.Context, calls []*Call) {
 			}
 			return
 		}
-		if of = slices.DeleteFunc(of, refuseWait); len(of) > 0 {
+		if of = slices.DeleteFunc(of, refuseUnsendable); len(of) > 0 {
 			r.gathered(ctx, g, of)
 		}
 	})
 }
 
-// refuseWait fails a call that waits: it would hold the answers of all others.
-func refuseWait(c *Call) bool {
+// refuseUnsendable fails a call that no member could decode, and one that waits: that would
+// delay the answers of all others in its request.
+func refuseUnsendable(c *Call) bool {
+	if len(c.Ops) > space.MaxOps {
+		c.Err = errTooLarge(fmt.Sprintf("%d operations for one partition, more than the %d of one command", len(c.Ops), space.MaxOps))
+		return true
+	}
 	for i := range c.Ops {
-		if c.Ops[i].Wait != 0 {
+		switch o := &c.Ops[i]; {
+		case o.Wait != 0:
 			c.Err = &space.Error{Code: space.CodeInvalid, Detail: "an operation that waits among others", Hint: "use Router.Wait"}
+			return true
+		case len(o.Mutations) > space.MaxOps:
+			c.Err = errTooLarge(fmt.Sprintf("%d changes of fields, more than the %d of one operation", len(o.Mutations), space.MaxOps))
 			return true
 		}
 	}
 	return false
+}
+
+func errTooLarge(detail string) error {
+	return &space.Error{Code: space.CodeTooLarge, Detail: detail, Hint: "nothing was changed; split it"}
 }
 
 func errNoPartition(p space.PartitionID) error {
@@ -325,7 +339,7 @@ func (r *Router) repeat(turn *turn, calls []*Call, reason error) {
 func (r *Router) attempt(ctx context.Context, g control.GroupID, svc rpc.Service, calls []*Call) (again []*Call, reason error) {
 	if c := calls[0]; len(c.body) > space.MaxCommandBytes {
 		// It is alone: more than one never exceed MaxSubmitBytes.
-		c.Err = &space.Error{Code: space.CodeTooLarge, Detail: "command", Hint: "split it"}
+		c.Err = errTooLarge(fmt.Sprintf("%d bytes for one partition, more than the %d MiB of one command", len(c.body), space.MaxCommandBytes>>20))
 		r.release(c)
 		return nil, nil
 	}
@@ -357,6 +371,11 @@ func (r *Router) hear(calls []*Call, outs []rpc.Outcome, alone bool) (again []*C
 			// Even alone the answer fits no frame; or the refusal says nothing
 			// about an earlier sending that may have arrived.
 			c.fail(err)
+			r.release(c)
+		case !rpc.Repeatable(err) && c.part != nil:
+			// The first attempt took effect but for its locked operations, so the call
+			// as a whole must not be reported as refused.
+			c.part.end(c)
 			r.release(c)
 		case !rpc.Repeatable(err):
 			c.Err = err

@@ -1,0 +1,143 @@
+package resp
+
+import (
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// Commands on many keys outside MULTI: MSET, DEL, EXISTS and MGET.
+//
+// Up to bulkKeys they are part of the pipeline's batch, and the writes of one command are joined,
+// so that it is atomic in each partition. With more keys the command runs by itself in batches of
+// dialogBatch: an operation takes about fifty times the memory of a short key, and one command may
+// have a million.
+
+const (
+	// bulkKeys is the most keys of a command that is part of the pipeline's batch.
+	bulkKeys = space.MaxOps
+	// joinedBytes is the most bytes of a command whose writes are joined. It leaves room for
+	// the encoding of bulkKeys operations within space.MaxCommandBytes.
+	joinedBytes = space.MaxCommandBytes - 32*bulkKeys
+	// bulkReplyBytes is how many bytes of values MGET holds before it begins its reply.
+	bulkReplyBytes = 64 << 20
+)
+
+// join keeps the writes of a command, from a place on, together in each partition.
+func (d *dialog) join(c Command, at int) {
+	if b, ok := d.batch.(*grid.Batch); ok && b.Len() > at+1 && c.Size() <= joinedBytes {
+		b.Join(at)
+	}
+}
+
+// inBatches runs a command in batches, until one fails. args holds stride arguments for each key;
+// add stages some of them, and count reads their results. It returns the sum of the counts.
+func (d *dialog) inBatches(args [][]byte, stride int, add func([][]byte) int, count func(*pending) (int64, error)) (sum int64, err error) {
+	d.flush()
+	for part := range slices.Chunk(args, stride*dialogBatch) {
+		p := pending{at: add(part), n: len(part) / stride}
+		d.run(d.batch)
+		n, err := count(&p)
+		d.batch.Reset()
+		d.desk.endBatch()
+		if sum += n; err != nil {
+			return sum, err
+		}
+	}
+	return sum, nil
+}
+
+func bulkDel(d *dialog, c Command) bool {
+	keys := c.Args[1:]
+	if len(keys) <= bulkKeys || checkKeys(keys) != nil {
+		return false
+	}
+	removed, err := d.inBatches(keys, 1, d.takeAll, d.tally)
+	d.answerCounted(removed, inPart(removed > 0, err))
+	return true
+}
+
+func bulkExists(d *dialog, c Command) bool {
+	if len(c.Args)-1 <= bulkKeys {
+		return false
+	}
+	d.answerCounted(d.inBatches(c.Args[1:], 1, d.getAll, d.countFound))
+	return true
+}
+
+// unbatchedMSet serves an MSET that is a transaction, or has more than bulkKeys keys.
+func unbatchedMSet(d *dialog, c Command) bool {
+	keys := len(c.Args) / 2
+	atomic := d.commands.config.AtomicMSET && keys > 1
+	if !atomic && keys <= bulkKeys || checkPairs("mset", c) != "" {
+		return false
+	}
+	if atomic {
+		level := d.commands.grid.Router().State().Level
+		if level >= space.LevelAtomic && c.Size() <= joinedBytes && d.isOneCommand([]Command{c}, nil) {
+			return false
+		}
+		d.flush()
+		d.composeOne(c)
+		return true
+	}
+	set, err := d.inBatches(c.Args[1:], 2, d.setAll, d.tally)
+	if err != nil {
+		d.fail(inPart(set > 0, err))
+	} else {
+		d.out.OK()
+	}
+	return true
+}
+
+// bulkMGet holds the values back, so that a failed read fails the command. Past bulkReplyBytes it
+// streams them instead; the error then stands in the place of each value that is left.
+func bulkMGet(d *dialog, c Command) bool {
+	keys := c.Args[1:]
+	if len(keys) <= bulkKeys {
+		return false
+	}
+	var held [][]byte // nil: no string
+	size, written := 0, 0
+	write := func() {
+		if written == 0 {
+			d.out.Array(len(keys))
+		}
+		for _, value := range held {
+			if value == nil {
+				d.out.Null()
+			} else {
+				d.out.Bulk(value)
+			}
+		}
+		written, held = written+len(held), nil
+	}
+	_, err := d.inBatches(keys, 1, d.getAll, func(p *pending) (int64, error) {
+		for i := range p.n {
+			e, ok, err := d.entry(p.at + i)
+			switch {
+			case err != nil:
+				return 0, err
+			case !ok || e.Kind != space.KindBytes:
+				e.Value = nil
+			case e.Value == nil:
+				e.Value = []byte{}
+			}
+			held, size = append(held, e.Value), size+len(e.Value)
+		}
+		if size > bulkReplyBytes {
+			write()
+		}
+		return 0, nil
+	})
+	if err != nil && written == 0 {
+		d.fail(err)
+		return true
+	}
+	write()
+	for range len(keys) - written {
+		d.fail(err)
+	}
+	return true
+}
