@@ -14,6 +14,8 @@ import (
 // MaxRowBytes bounds one row of a file. As text a value takes up to ten times its size.
 const MaxRowBytes = 16 * space.MaxValueBytes
 
+var errLongLine = fmt.Errorf("longer than %d MiB", MaxRowBytes>>20)
+
 // RowError is a row that cannot be read. Those behind it can.
 type RowError struct {
 	Row int // counted from 1, blank rows and those above the header too
@@ -62,22 +64,36 @@ type scanner struct {
 	in        *bufio.Reader
 	separator byte
 	feed      bool // rows end with a line feed, else with a carriage return alone
-	crlf      bool // the first row ends with both
 	row       int
 	line      []byte
-	tail      []byte // the carriage return that stood before the line feed, if any
+	ending    string // the line break behind line
 	text      []byte // the cells of the row, one behind another
 	ends      []int  // where in text they end
 	rec       record
 }
 
+// newScanner returns a scanner for text that begins with head. The separator is 0 if the
+// text is no table, and is only read line by line.
 func newScanner(in *bufio.Reader, head []byte, separator byte) *scanner {
-	feed := bytes.IndexByte(head, '\n')
-	return &scanner{
-		in: in, separator: separator,
-		feed: feed >= 0 || bytes.IndexByte(head, '\r') < 0,
-		crlf: feed > 0 && head[feed-1] == '\r',
+	return &scanner{in: in, separator: separator, feed: endsWithFeed(head, separator != 0)}
+}
+
+// endsWithFeed reports whether rows end with a line feed, and not with a carriage return
+// alone. With cells, line breaks in quotes do not count.
+func endsWithFeed(head []byte, cells bool) bool {
+	quoted, returns := false, false
+	for _, c := range head {
+		switch {
+		case c == '"' && cells:
+			quoted = !quoted
+		case quoted:
+		case c == '\n':
+			return true
+		case c == '\r':
+			returns = true
+		}
 	}
+	return !returns
 }
 
 // readLine reads up to the end of a line into s.line, without that end.
@@ -91,7 +107,7 @@ func (s *scanner) readLine() error {
 		long := bytes.Clone(line)
 		for errors.Is(err, bufio.ErrBufferFull) {
 			if len(long) > MaxRowBytes {
-				return fmt.Errorf("row %d: longer than %d MiB", s.row+1, MaxRowBytes>>20)
+				return fmt.Errorf("row %d: %w", s.row+1, errLongLine)
 			}
 			line, err = s.in.ReadSlice(end)
 			long = append(long, line...)
@@ -101,12 +117,15 @@ func (s *scanner) readLine() error {
 	if err != nil && (!errors.Is(err, io.EOF) || len(line) == 0) {
 		return err
 	}
-	s.tail = nil
+	s.ending = "\r"
+	if s.feed {
+		s.ending = "\n"
+	}
 	if n := len(line); n > 0 && line[n-1] == end {
 		line = line[:n-1]
 	}
 	if n := len(line); s.feed && n > 0 && line[n-1] == '\r' {
-		line, s.tail = line[:n-1], line[n-1:]
+		line, s.ending = line[:n-1], "\r\n"
 	}
 	s.line = line
 	return nil
@@ -173,19 +192,18 @@ func (s *scanner) plainCell(line []byte) (rest []byte, last bool) {
 }
 
 // quotedCell takes the rest of a cell in quotes off the line, and off those behind it if
-// the cell goes on there.
+// the cell goes on there. Line breaks in the cell are kept as they are written.
 func (s *scanner) quotedCell(line []byte) (rest []byte, last bool, err error) {
 	for {
 		at := bytes.IndexByte(line, '"')
 		if at < 0 {
-			s.text = append(s.text, line...)
-			if s.feed && !s.crlf {
-				s.text = append(s.text, s.tail...)
-			} // else it is how the file ends its lines, and no part of the cell
-			s.text = append(s.text, '\n')
-			if err := s.readLine(); errors.Is(err, io.EOF) {
+			s.text = append(append(s.text, line...), s.ending...)
+			switch err := s.readLine(); {
+			case errors.Is(err, io.EOF):
 				return nil, true, s.fail("column %d: the quote that begins the cell is never closed", len(s.ends)+1)
-			} else if err != nil {
+			case errors.Is(err, errLongLine):
+				return nil, true, fmt.Errorf("row %d: %w", s.row, errLongLine)
+			case err != nil:
 				return nil, true, err
 			}
 			if len(s.text) > MaxRowBytes {
