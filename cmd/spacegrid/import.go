@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,7 +19,6 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/declared"
-	"github.com/spacegrid/spacegrid/internal/msgp"
 	"github.com/spacegrid/spacegrid/internal/table"
 )
 
@@ -31,18 +29,25 @@ const (
 	importBatchBytes = 16 << 20
 )
 
+// The values of --duplicates.
+const (
+	duplicatesWarn   = "warn"
+	duplicatesRefuse = "refuse"
+)
+
 type importFlags struct {
-	key       string
-	format    string
-	indexes   []string
-	types     []string
-	skipBad   bool
-	encoding  string
-	separator string
-	decimal   string
-	dates     string
-	rows      string
-	layout    table.Options // what the three above say, and the header and the columns
+	key        string
+	duplicates string
+	format     string
+	indexes    []string
+	types      []string
+	skipBad    bool
+	encoding   string
+	separator  string
+	decimal    string
+	dates      string
+	rows       string
+	layout     table.Options // what the three above say, and the header and the columns
 }
 
 func (a *app) importCommand() *cobra.Command {
@@ -69,7 +74,10 @@ spacegrid export wrote with its key, {"$key":…,"$value":…}, becomes the entr
 was; a space that is created for such lines, without --key, takes fields and bytes.
 Without a key every row is an entry of its own, equal rows too; the keys of one import
 are in the order of its rows. A row that cannot be read ends the import with its
-number, unless --skip-bad.
+number, unless --skip-bad. A CSV file is checked first, so nothing of it is written then.
+
+--key order,line makes keys such as 17:2. Of rows with equal keys the last one stays,
+and the others are counted on stderr; --duplicates refuse refuses the file instead.
 
 An index on several fields is written a,b. With :ordered behind it the last of them
 also serves comparisons, ranges and prefixes: section,price:ordered.`,
@@ -82,7 +90,8 @@ also serves comparisons, ranges and prefixes: section,price:ordered.`,
 			return a.importFile(c.Context(), args[0], args[1], &f)
 		},
 	}
-	c.Flags().StringVar(&f.key, "key", "", "field that is the entry's key; without it keys are generated")
+	c.Flags().StringVar(&f.key, "key", "", "field that is the entry's key, a nested one (customer.id) or several (order,line); without it keys are generated")
+	c.Flags().StringVar(&f.duplicates, "duplicates", duplicatesWarn, "rows with the key of an earlier row: warn keeps the last and counts them, refuse writes nothing")
 	c.Flags().StringVar(&f.format, "format", "", "csv or jsonl; by default from the file's name, or its first lines")
 	c.Flags().StringArrayVar(&f.indexes, "index", nil, "when the space is created: index on a field, or on several, ordered or not: a,b:ordered (repeat for more)")
 	c.Flags().StringArrayVar(&f.types, "type", nil, "type of a CSV column instead of the inferred one: zip=text")
@@ -99,6 +108,9 @@ also serves comparisons, ranges and prefixes: section,price:ordered.`,
 
 // parse reads the flags that describe a table.
 func (f *importFlags) parse() error {
+	if f.duplicates != duplicatesWarn && f.duplicates != duplicatesRefuse {
+		return cli.Usagef("--duplicates %q: use %s or %s", f.duplicates, duplicatesWarn, duplicatesRefuse)
+	}
 	o := &f.layout
 	if f.separator != "" {
 		var err error
@@ -151,11 +163,11 @@ func (a *app) importFile(ctx context.Context, name, path string, f *importFlags)
 	if err != nil {
 		return err
 	}
-	in, size, err := a.openInput(path)
+	in, err := a.openInput(path, f.duplicates == duplicatesRefuse)
 	if err != nil {
 		return err
 	}
-	defer in.Close()
+	defer in.close()
 	counted := &countingReader{r: in}
 	rows, err := newRowReader(counted, path, f)
 	if err != nil {
@@ -170,58 +182,53 @@ func (a *app) importFile(ctx context.Context, name, path string, f *importFlags)
 	missing := errors.Is(err, grid.ErrNoSpace)
 	if missing {
 		err = nil
-		def = space.Definition{Name: name, Key: f.key}
+		def = space.Definition{Name: name}
 	} else if err == nil && !rows.keyed {
 		err = takesKind(&def, grid.Fields)
 	}
 	if err != nil {
 		return err
 	}
-	if err := a.chooseTypes(rows, path, f, &def, set); err != nil {
+	key := newKeySpec(f.key, def.Key)
+	if err := a.chooseTypes(rows, in, f, &def, key, set); err != nil {
 		return err
 	}
 	if missing {
 		if def, err = a.defineImported(name, rows, f); err != nil {
 			return err
 		}
+		if !key.isName() {
+			def.Key = ""
+		}
 	}
 	im := importer{
 		g: g, ops: g.NewBatch(), def: def, missing: missing, rows: rows, flags: f, types: set, timeout: a.Flags.Timeout, keys: newRowKeys(),
-		progress: newProgress(a, size, func() int64 { return counted.n }),
+		keySpec: key, finder: &duplicateFinder{limit: keyBufferBytes},
 	}
-	err = im.run(ctx)
+	defer im.finder.close()
+	err = im.check(ctx, in)
+	im.progress = newProgress(a, in.size, func() int64 { return counted.n })
+	if err == nil {
+		err = im.run(ctx)
+	}
 	if err != nil && im.created && im.written == 0 {
 		err = errors.Join(err, im.undo(ctx, err))
 	}
 	im.progress.end(im.written)
+	duplicates := im.tellDuplicates(a)
 	im.tell(a, err)
 	if a.Flags.Output == cli.OutputJSON {
-		if e := a.JSON(map[string]any{"space": name, "rows": im.written, "skipped": im.skipped, "seconds": im.progress.seconds()}); err == nil {
+		if e := a.JSON(map[string]any{"space": name, "rows": im.written, "skipped": im.skipped, "duplicates": duplicates, "seconds": im.progress.seconds()}); err == nil {
 			err = e
 		}
 	}
 	return err
 }
 
-func (a *app) openInput(path string) (io.ReadCloser, int64, error) {
-	if path == "-" {
-		return io.NopCloser(a.In), 0, nil
-	}
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, 0, err
-	}
-	info, err := file.Stat()
-	if err != nil {
-		return nil, 0, errors.Join(err, file.Close())
-	}
-	return file, info.Size(), nil
-}
-
 // chooseTypes settles how the columns of a table are read: with the types that were asked
 // for, that the space declares, or that fit the cells. A file is read once for it,
 // standard input or a pipe as far as the rows are kept.
-func (a *app) chooseTypes(rows *rowReader, path string, f *importFlags, def *space.Definition, set map[string]table.Type) error {
+func (a *app) chooseTypes(rows *rowReader, in *importInput, f *importFlags, def *space.Definition, key *keySpec, set map[string]table.Type) error {
 	if rows.table == nil {
 		if len(set) > 0 {
 			return cli.Usagef("--type is for CSV: rows of JSON say their types themselves")
@@ -229,23 +236,23 @@ func (a *app) chooseTypes(rows *rowReader, path string, f *importFlags, def *spa
 		return nil
 	}
 	first := rows
-	if info, err := os.Stat(path); path != "-" && err == nil && info.Mode().IsRegular() {
-		in, _, err := a.openInput(path)
-		if err != nil {
+	if in.seekable != nil {
+		var err error
+		if first, err = newRowReader(in.reread(), in.path, f); err != nil {
 			return err
 		}
-		defer in.Close()
-		if first, err = newRowReader(in, path, f); err != nil {
-			return err
-		}
-	}
-	key := f.key
-	if key == "" {
-		key = def.Key
 	}
 	declared := declaredTypes(def.Fields)
-	if note := first.table.Respell(key, slices.Sorted(maps.Keys(declared))); note != "" {
-		a.Notef("%s", note)
+	respell := func(name string) {
+		if note := first.table.Respell(name, slices.Sorted(maps.Keys(declared))); note != "" {
+			a.Notef("%s", note)
+		}
+	}
+	respell(key.text)
+	for _, part := range key.parts {
+		if !slices.Contains(first.table.Names, key.text) {
+			respell(part.text)
+		}
 	}
 	rows.table.Names = first.table.Names
 	survey := table.NewSurvey(first.table)
@@ -253,23 +260,23 @@ func (a *app) chooseTypes(rows *rowReader, path string, f *importFlags, def *spa
 		return err
 	}
 	names := first.table.Names
-	if key != "" && !slices.Contains(names, key) {
-		return fmt.Errorf("%s: there is no column %q to be the key; there are %s", path, key, strings.Join(names, ", "))
+	keyColumns, err := key.settleColumns(names)
+	if err != nil {
+		return fmt.Errorf("%s: %w", in.path, err)
 	}
 	types := make([]table.Type, len(names))
 	for i, name := range names {
 		types[i] = survey.Guess(i)
-		if name == key && types[i] == table.Float && survey.IsWhole(i) {
+		if slices.Contains(keyColumns, name) && types[i] == table.Float && survey.IsWhole(i) {
 			types[i] = table.Int // 1.0 would be no key
 		}
 	}
 	useDeclared(types, names, declared)
-	err := applyTypes(types, names, set)
-	if err != nil {
+	if err := applyTypes(types, names, set); err != nil {
 		return err
 	}
 	if rows.columns, err = survey.Columns(types); err != nil {
-		return fmt.Errorf("%s: %w", path, err)
+		return fmt.Errorf("%s: %w", in.path, err)
 	}
 	if err := survey.Check(rows.columns); err != nil && !f.skipBad {
 		return fmt.Errorf("%w; nothing is written", advise(err, def, set))
@@ -289,7 +296,9 @@ type importer struct {
 	rows     *rowReader
 	flags    *importFlags
 	types    map[string]table.Type // that were asked for
+	keySpec  *keySpec
 	keys     rowKeys
+	finder   *duplicateFinder // of the keys that were written
 	timeout  time.Duration
 	progress *progress
 	written  int
@@ -303,19 +312,14 @@ type importer struct {
 // importedRow is an entry that the next batch writes.
 type importedRow struct {
 	entryLine
-	row int
+	row       int
+	generated bool // its key
 }
 
 func (im *importer) run(ctx context.Context) error {
 	size := 0
 	for {
-		l, err := im.rows.next()
-		if err == nil {
-			l.key, err = im.key(&l)
-		}
-		if err == nil {
-			l.value, err = im.conform(&l)
-		}
+		l, generated, err := im.next()
 		bad, unread := errors.AsType[*table.RowError](err)
 		switch {
 		case errors.Is(err, io.EOF) && im.skipped > 0 && im.written+len(im.batch) == 0:
@@ -335,7 +339,8 @@ func (im *importer) run(ctx context.Context) error {
 			// What came before the bad row is written: the message says where to go on.
 			return errors.Join(advise(err, &im.def, im.types), im.write(ctx))
 		}
-		im.batch = append(im.batch, importedRow{l, im.rows.row})
+		im.loose = im.loose || generated
+		im.batch = append(im.batch, importedRow{l, im.rows.row, generated})
 		if size += len(l.value); len(im.batch) >= importBatch || size >= importBatchBytes {
 			size = 0
 			if err := im.write(ctx); err != nil {
@@ -383,43 +388,49 @@ func newRowKeys() rowKeys {
 // have ten digits at most.
 func (k rowKeys) key(row int) []byte { return fmt.Appendf(nil, "%s-%010d", k, row) }
 
-// key returns the key of a row: its own, that of a field, or a new one.
-func (im *importer) key(l *entryLine) ([]byte, error) {
-	if err := takesKind(&im.def, l.kind); err != nil {
-		return nil, im.rows.bad(err)
+// next returns the next row as the entry that will be written, and whether its key was
+// generated. It fails as rowReader.next does.
+func (im *importer) next() (l entryLine, generated bool, err error) {
+	if l, err = im.rows.next(); err != nil {
+		return l, false, err
 	}
-	if l.key != nil {
-		if len(l.key) == 0 || len(l.key) > space.MaxKeyBytes {
-			return nil, im.rows.bad(fmt.Errorf("a key has 1 to %d bytes, not %d", space.MaxKeyBytes, len(l.key)))
-		}
-		return l.key, nil
+	generated = l.key == nil && im.keySpec.text == ""
+	if l.key, err = im.key(&l); err == nil {
+		l.value, err = im.conform(&l)
 	}
-	field := im.flags.key
-	if field == "" {
-		field = im.def.Key
+	if err != nil {
+		err = im.rows.bad(err)
 	}
-	if field == "" {
-		im.loose = true
-		return declared.Route(&im.def, im.keys.key(im.rows.row), l.value), nil
-	}
-	v, ok := msgp.Field(l.value, field)
-	if !ok {
-		return nil, im.rows.bad(fmt.Errorf("there is no field %q to be the key", field))
-	}
-	key, err := grid.KeyOf(v)
-	if err != nil || len(key) == 0 || len(key) > space.MaxKeyBytes {
-		return nil, im.rows.bad(fmt.Errorf("field %q cannot be a key: it has 1 to %d bytes, and is a text or an integer without a point", field, space.MaxKeyBytes))
-	}
-	return declared.Route(&im.def, key, l.value), nil
+	return l, generated, err
 }
 
-// conform returns the value of a row as its space declares it.
-func (im *importer) conform(l *entryLine) ([]byte, error) {
-	value, err := declared.Value(&im.def, l.key, l.kind, l.value)
-	if refused, ok := errors.AsType[*space.Error](err); ok {
-		return nil, im.rows.bad(cli.Usagef("%s (%s)", refused.Detail, refused.Hint))
+// key returns the key of a row: its own, that of its fields, or a new one.
+func (im *importer) key(l *entryLine) ([]byte, error) {
+	if err := takesKind(&im.def, l.kind); err != nil || l.key != nil {
+		return l.key, err
 	}
-	return value, err
+	if im.keySpec.text == "" {
+		return declared.Route(&im.def, im.keys.key(im.rows.row), l.value), nil
+	}
+	key, err := im.keySpec.of(l.value)
+	if im.missing && !im.keySpec.isName() {
+		im.def.Key = ""
+	}
+	return declared.Route(&im.def, key, l.value), err
+}
+
+// conform returns the value of a row as its space declares it. It checks the limits of an
+// entry too: the grid would refuse the row's whole batch, without naming the row.
+func (im *importer) conform(l *entryLine) ([]byte, error) {
+	if len(l.key) == 0 || len(l.key) > space.MaxKeyBytes {
+		return nil, fmt.Errorf("a key has 1 to %d bytes, not %d", space.MaxKeyBytes, len(l.key))
+	}
+	value, err := declared.Value(&im.def, l.key, l.kind, l.value)
+	if err != nil {
+		return nil, err
+	}
+	write := space.Command{Ops: []space.Op{{Code: space.OpWrite, Kind: l.kind, Key: l.key, Value: value}}}
+	return value, write.Validate()
 }
 
 // write writes the rows of the batch, into a new space if there is none.
@@ -446,6 +457,9 @@ func (im *importer) write(ctx context.Context) error {
 		// Rows go to many partitions: behind one that fails others are written.
 		if _, err := b.Result(i); err == nil {
 			im.written++
+			if r := &im.batch[i]; !r.generated && im.flags.duplicates != duplicatesRefuse {
+				im.finder.add(r.key, r.row)
+			}
 		} else if failed == nil {
 			failed = &table.RowError{Row: im.batch[i].row, Err: err}
 		}
@@ -454,6 +468,20 @@ func (im *importer) write(ctx context.Context) error {
 	im.batch = im.batch[:0]
 	im.progress.at(im.written)
 	return failed
+}
+
+// tellDuplicates warns of written rows that replaced an earlier row of the file. It returns
+// how many they are, or nil if that is unknown.
+func (im *importer) tellDuplicates(a *app) *int {
+	report, err := im.finder.finish()
+	if err != nil {
+		a.Notef("warning: %v", err)
+		return nil
+	}
+	if report.rows > 0 {
+		a.Notef("warning: %s; the last row of each key is kept (--key a,b makes a key of several fields, --duplicates refuse refuses such a file)", report)
+	}
+	return &report.rows
 }
 
 // tell says what became of the rows, and after a failure how to go on.

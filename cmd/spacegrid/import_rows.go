@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/table"
 )
 
@@ -111,7 +112,16 @@ func formatOf(file *table.File, path, asked string) (string, error) {
 	return "", cli.Usagef("cannot tell the format of %q from its name, nor from its first lines: give --format csv or jsonl", path)
 }
 
+// bad returns err as the error of the current row. A *space.Error becomes text, because it
+// would be printed alone, without the row.
 func (r *rowReader) bad(err error) error {
+	if refused, ok := errors.AsType[*space.Error](err); ok && refused.Detail != "" {
+		text := strings.TrimPrefix(refused.Detail, "operation 0: ")
+		if refused.Hint != "" {
+			text += " (" + refused.Hint + ")"
+		}
+		err = cli.Usagef("%s", text)
+	}
 	if r.values != nil {
 		return r.values.Bad(err)
 	}
