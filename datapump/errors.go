@@ -43,7 +43,7 @@ func (e *ForeignError) Error() string {
 	if e.Stored.History.IsZero() {
 		return fmt.Sprintf("datapump: the sink holds nothing of partition %d, whose history %s began elsewhere (resync it)", e.Partition, e.Offered)
 	}
-	return fmt.Sprintf("datapump: the sink holds history %s of partition %d up to %d, not %s (resync the sink to replace what it holds by what the grid has, or remove the sink to keep it)",
+	return fmt.Sprintf("datapump: the sink holds history %s of partition %d up to %d, not %s (nothing is deleted; to keep what it holds, load that with spacegrid store load or sink load; then resync the sink to replace it by what the grid has)",
 		e.Stored.History, e.Partition, e.Stored.Seq, e.Offered)
 }
 

@@ -68,9 +68,9 @@ type cursor struct {
 }
 
 // has reports whether the sink is known to have a change: not if what it holds is about
-// to be replaced.
+// to be replaced, or if it is about to be asked again.
 func (f *feed) has(seq space.Seq) bool {
-	return !f.asked.resync && (f.state == Following || f.state == Ahead) && f.watermark >= seq
+	return f.asked == asked{} && (f.state == Following || f.state == Ahead) && f.watermark >= seq
 }
 
 // backlog returns the number of changes that are not durable.

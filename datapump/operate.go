@@ -168,5 +168,9 @@ func (f *feed) heedLocked() {
 	case a.refence && (f.state == Following || f.state == Ahead):
 		f.state = Fencing
 		f.retry.succeed()
+	case a.refence && f.state == Resyncing && !f.owed.takeover:
+		// The sink may now hold another grid's data, which only a fence finds out. The
+		// snapshot follows the fence.
+		f.state, f.owed.due, f.owed.doubtful = Fencing, true, true
 	}
 }

@@ -303,7 +303,8 @@ func (p *Pump) Watermarks() []Watermark {
 // Flush waits until everything that the partitions had when it was called is
 // durable in the sink. It fails with ErrRemoved if a partition leaves the pump
 // or changes its history meanwhile, with ErrClosed, and at the end of ctx. A
-// paused pump, or a stopped partition with a backlog, keeps it waiting.
+// paused pump, or a stopped partition with a backlog, keeps it waiting. After Refence it
+// waits for the sink's new answer.
 func (p *Pump) Flush(ctx context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -313,18 +314,18 @@ func (p *Pump) Flush(ctx context.Context) error {
 		p.enqueueLocked(f)
 	}
 	return p.awaitLocked(ctx, func() (bool, error) {
-		for len(targets) > 0 {
-			t := targets[len(targets)-1]
+		// All are checked every time: a sink that went back in time has lost what it had.
+		done := true
+		for _, t := range targets {
 			f := p.mu.feeds[t.Partition]
 			switch {
 			case f == nil || f.history != t.History:
 				return false, ErrRemoved
 			case !f.has(t.Seq), f.owed.due:
-				return false, nil
+				done = false
 			}
-			targets = targets[:len(targets)-1]
 		}
-		return true, nil
+		return done, nil
 	})
 }
 

@@ -54,6 +54,7 @@ type Sink struct {
 	// turn is held, as a token, by whoever looks at conn or dials.
 	turn     chan struct{}
 	conn     *wire.Conn
+	lost     func() // calls OnLost for conn, at most once
 	watchers sync.WaitGroup
 }
 
@@ -121,11 +122,17 @@ func (s *Sink) connect(ctx context.Context) (*wire.Conn, error) {
 	}
 	if s.conn != nil {
 		_ = s.conn.Close() // broken: this waits for its goroutines
+		s.lost()           // before any call succeeds on the new connection
 	}
-	s.conn = conn
-	s.watchers.Go(func() {
-		if conn.Watch(s.life, silentTime) != nil && s.life.Err() == nil && s.cfg.OnLost != nil {
+	lost := sync.OnceFunc(func() {
+		if s.life.Err() == nil && s.cfg.OnLost != nil {
 			s.cfg.OnLost()
+		}
+	})
+	s.conn, s.lost = conn, lost
+	s.watchers.Go(func() {
+		if conn.Watch(s.life, silentTime) != nil {
+			lost()
 		}
 	})
 	return conn, nil
@@ -199,6 +206,17 @@ func (s *Sink) Fence(ctx context.Context, f datapump.Fence) (datapump.Standing, 
 		return datapump.Standing{}, err
 	}
 	return parseStanding(reply)
+}
+
+// VerifyWatermarks makes a round trip to the writer, and blocks until that is done or ctx
+// ends. A writer keeps its watermarks for as long as a connection lasts. So either they hold,
+// or this fails, or Config.OnLost has been called when it returns.
+func (s *Sink) VerifyWatermarks(ctx context.Context, _ []datapump.Watermark) error {
+	conn, err := s.connect(ctx)
+	if err != nil {
+		return err
+	}
+	return s.outcome(conn.Ping(ctx))
 }
 
 // Apply implements datapump.Sink.
