@@ -49,7 +49,9 @@ func (a *app) pumpResyncCommand() *cobra.Command {
 		Short: "Bring a sink up again from the entries themselves",
 		Long: `Resync replaces what a sink holds by an image of every partition, whatever it
 holds: also what another grid has left in it, and its dead letters. Then it follows
-as before. It begins at once; spacegrid pump flush waits for the end.`,
+as before. It begins at once; spacegrid pump flush waits for the end.
+
+Rows that no sink wrote stay in a mapped table, unless it has foreign_rows: delete.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !yes {

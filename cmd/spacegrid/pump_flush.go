@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,8 @@ const (
 	askAgain = 100 * time.Millisecond
 	// askLate is how long flush asks why a sink is not done when its time is up.
 	askLate = 3 * time.Second
+	// pausedFlushTimeout bounds the flush of a paused sink, which can only confirm what it has.
+	pausedFlushTimeout = 5 * time.Second
 )
 
 func (a *app) pumpFlushCommand() *cobra.Command {
@@ -30,7 +33,11 @@ func (a *app) pumpFlushCommand() *cobra.Command {
 with status 0 only if all of that is in the sink's tables. Changes that the sink has
 refused, and those that wait for them, are not: then it says how many there are, and
 ends with 1. So it does when changes wait for a sink that is paused, or still wait
-when the time of --timeout is up: then it says why, and what to do.`,
+when the time of --timeout is up: then it says why, and what to do.
+
+A database or a writer is asked even if no change waits for it, so one that is down,
+or was restored from a backup, does not count as up to date. Rows that the sink did
+not write are counted on stderr; they do not change the status.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error { return a.flush(ctx, g, args[0]) })
@@ -41,8 +48,13 @@ when the time of --timeout is up: then it says why, and what to do.`,
 // flush waits for a sink, and fails if it does not get everything, or refuses some of
 // it.
 func (a *app) flush(ctx context.Context, g *grid.Grid, sink string) error {
-	if l := lineOf(ctx, g, sink); l != nil && l.paused && l.backlog > 0 {
-		return a.unfinished(l)
+	if l := lineOf(ctx, g, sink); l != nil && l.paused {
+		if l.backlog > 0 {
+			return a.unfinished(l)
+		}
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, pausedFlushTimeout)
+		defer cancel()
 	}
 	if err := g.FlushSink(ctx, sink); err != nil {
 		if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
@@ -50,11 +62,12 @@ func (a *app) flush(ctx context.Context, g *grid.Grid, sink string) error {
 		}
 		late, cancel := context.WithTimeout(context.WithoutCancel(ctx), askLate)
 		defer cancel()
-		if l := lineOf(late, g, sink); l != nil && (l.backlog > 0 || len(l.troubles) > 0) {
+		if l := lineOf(late, g, sink); l != nil && (l.backlog > 0 || len(l.troubles) > 0 || l.paused) {
 			return a.unfinished(l)
 		}
 		return err
 	}
+	a.warnOfSink(ctx, g, sink)
 	for {
 		l := deadLetters(askAll[[]grid.SinkStatus](ctx, g, "sinks"), sink)
 		switch {
@@ -66,6 +79,26 @@ func (a *app) flush(ctx context.Context, g *grid.Grid, sink string) error {
 		case !cli.Sleep(ctx, askAgain):
 			return fmt.Errorf("it is not known whether sink %s has refused changes: %w", sink, ctx.Err())
 		}
+	}
+}
+
+// warnOfSink prints the warnings of a sink that was just flushed. A member counts foreign rows
+// when its own partitions are done, while others may still overwrite some. So a warning is
+// confirmed by a second flush.
+func (a *app) warnOfSink(ctx context.Context, g *grid.Grid, sink string) {
+	l := lineOf(ctx, g, sink)
+	if l == nil || len(l.warnings) == 0 {
+		return
+	}
+	if len(g.Members()) > 1 && g.FlushSink(ctx, sink) == nil {
+		l = cmp.Or(lineOf(ctx, g, sink), l)
+	}
+	a.warnAll(sink, l.warnings)
+}
+
+func (a *app) warnAll(sink string, warnings []string) {
+	for _, text := range warnings {
+		a.Notef("warning: sink %s: %s", sink, cli.Printable(text))
 	}
 }
 
@@ -88,8 +121,15 @@ func lineOf(ctx context.Context, g *grid.Grid, sink string) *sinkLine {
 
 // unfinished says what a sink lacks, why, and what to do: as its status does.
 func (a *app) unfinished(l *sinkLine) error {
-	a.Notef("error: sink %s does not have everything that was written: %d changes wait", l.name, l.backlog)
 	advice := l.advice()
+	if l.backlog > 0 {
+		a.Notef("error: sink %s does not have everything that was written: %d changes wait", l.name, l.backlog)
+	} else {
+		a.Notef("error: sink %s has not confirmed that it has everything that was written", l.name)
+		if l.paused {
+			advice = append(advice, "paused: spacegrid pump resume "+l.name)
+		}
+	}
 	for _, text := range advice {
 		a.Notef("  %s", cli.Printable(text))
 	}

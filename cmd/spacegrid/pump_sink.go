@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -105,6 +106,9 @@ Of kind writer it is a process of spacegrid writer:
 
   address: 10.0.0.9:7390
 
+Rows that a table has already are not deleted. The command waits up to 3 seconds for a
+sink of these kinds to start, and warns of such rows, and of whatever stops the sink.
+
 Everything that can be set is in docs/postgres.md and docs/writers.md.`,
 		Example: `  spacegrid sink add pg --kind postgres --required --config @pg.yaml
   spacegrid sink add orders --kind postgres --space orders --space customers --config @orders.yaml`,
@@ -118,7 +122,16 @@ Everything that can be set is in docs/postgres.md and docs/writers.md.`,
 			if err := checkSink(d.Kind, d.Config); err != nil {
 				return err
 			}
-			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error { return g.AddSink(ctx, d) })
+			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
+				if err := checkSinkLevel(g, d.Kind, d.Config); err != nil {
+					return err
+				}
+				if err := g.AddSink(ctx, d); err != nil {
+					return err
+				}
+				a.reportSinkStart(ctx, g, d.Name)
+				return nil
+			})
 		},
 	}
 	c.Flags().StringVar(&d.Kind, "kind", "", "what it is: one of the kinds that the members know")
@@ -130,10 +143,10 @@ Everything that can be set is in docs/postgres.md and docs/writers.md.`,
 }
 
 // checkAltered reports what is wrong with new settings of a sink, if they are.
-func checkAltered(sinks []grid.SinkDefinition, name string, config *string) error {
-	for _, d := range sinks {
+func checkAltered(g *grid.Grid, name string, config *string) error {
+	for _, d := range g.Sinks() {
 		if d.Name == name && config != nil {
-			return checkSink(d.Kind, *config)
+			return cmp.Or(checkSink(d.Kind, *config), checkSinkLevel(g, d.Kind, *config))
 		}
 	}
 	return nil
@@ -162,10 +175,14 @@ func (a *app) sinkAlterCommand() *cobra.Command {
 				return cli.Usagef("nothing to alter: say --required or --config")
 			}
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
-				if err := checkAltered(g.Sinks(), args[0], change.Config); err != nil {
+				if err := checkAltered(g, args[0], change.Config); err != nil {
 					return err
 				}
-				return alterSink(ctx, g, args[0], "altered", change)
+				err := alterSink(ctx, g, args[0], "altered", change)
+				if err == nil && change.Config != nil {
+					a.reportSinkStart(ctx, g, args[0])
+				}
+				return err
 			})
 		},
 	}
@@ -206,6 +223,14 @@ func (a *app) sinkListCommand() *cobra.Command {
 func checkSink(kind, config string) error {
 	if err := sinkkinds.Check(kind, config); err != nil {
 		return cli.Usagef("%v", err)
+	}
+	return nil
+}
+
+// checkSinkLevel refuses settings that older members of the cluster could not read.
+func checkSinkLevel(g *grid.Grid, kind, config string) error {
+	if g.Router().State().Level < space.LevelAtomic && sinkkinds.SetsForeignRows(kind, config) {
+		return cli.Usagef("foreign_rows needs level %d, since older members cannot read it; nothing is changed (finish the upgrade first: spacegrid upgrade)", space.LevelAtomic)
 	}
 	return nil
 }

@@ -26,6 +26,10 @@ type sinkLine struct {
 	// troubles say what is wrong, and on which members.
 	troubles              map[string][]string
 	resyncing, partitions int
+	// stopped counts the partitions that get no changes until an operator acts.
+	stopped int
+	// warnings are those of the first member that has any: all count the same tables.
+	warnings []string
 }
 
 // sinkHeldBack is the state of a sink that writes wait for.
@@ -102,13 +106,19 @@ func (l *sinkLine) add(member string, s *grid.SinkStatus) {
 	l.retries = max(l.retries, s.Retries)
 	l.retryIn = max(l.retryIn, time.Duration(s.RetryMS)*time.Millisecond)
 	l.partitions += len(s.Partitions)
+	if len(l.warnings) == 0 {
+		l.warnings = s.Warnings
+	}
 	if s.Trouble != "" && len(s.Partitions) > 0 {
 		l.troubles[s.Trouble] = append(l.troubles[s.Trouble], member)
 	}
 	for i := range s.Partitions {
 		p := &s.Partitions[i]
-		if p.State == "resyncing" {
+		switch p.State {
+		case "resyncing":
 			l.resyncing++
+		case "stopped":
+			l.stopped++
 		}
 		l.retries = max(l.retries, p.Retries)
 		if p.Trouble != "" && p.Trouble != s.Trouble {
@@ -169,7 +179,7 @@ func (l *sinkLine) advice() []string {
 	if l.dead > 0 {
 		say("%d dead letters, %d changes wait for them: spacegrid pump dead list %s, then replay or drop", l.dead, l.parked, l.name)
 	}
-	return lines
+	return append(lines, l.warnings...)
 }
 
 // ahead returns how long the backlog takes at the rate of late, 0 if nothing was taken.

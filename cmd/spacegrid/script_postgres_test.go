@@ -14,19 +14,23 @@ import (
 // postgresServer is the server of all tests that do not end theirs.
 var postgresServer pgtest.Shared
 
-// scriptDatabase is the database of a script; the type is its key among the values of
-// the script.
+// scriptDatabaseKey is the key of a *scriptDatabase among the values of a script.
+type scriptDatabaseKey struct{}
+
+// scriptDatabase is the database of a script.
 type scriptDatabase struct {
 	dsn   string
 	alone *pgtest.Server // nil: it is on the server that all share
+	// restore puts back the files of that server as they were saved.
+	restore func() error
 }
 
 // scriptPostgres gives a script a database of a real PostgreSQL.
 func scriptPostgres(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) == 0 {
-		ts.Fatalf("usage: postgres database NAME | start NAME | stop | restart | query SQL")
+		ts.Fatalf("usage: postgres database NAME | start NAME | stop | restart | save | restore | query SQL")
 	}
-	at := ts.Value(scriptDatabase{}).(*scriptDatabase)
+	at := ts.Value(scriptDatabaseKey{}).(*scriptDatabase)
 	switch {
 	case args[0] == "database" && len(args) == 2:
 		at.dsn = postgresServer.Server(scriptTB{ts: ts}).NewDatabase(scriptTB{ts: ts})
@@ -47,6 +51,12 @@ func scriptPostgres(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Check(at.alone.Stop())
 	case args[0] == "restart" && at.alone != nil:
 		ts.Check(at.alone.Restart())
+	case args[0] == "save" && at.alone != nil:
+		var err error
+		at.restore, err = at.alone.Save()
+		ts.Check(err)
+	case args[0] == "restore" && at.restore != nil:
+		ts.Check(at.restore())
 	default:
 		ts.Fatalf("there is nothing that could %s", args[0])
 	}

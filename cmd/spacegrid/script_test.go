@@ -66,6 +66,7 @@ const portsPerMember = 4
 //	postgres database NAME      puts the connection string of an empty database into $NAME
 //	postgres start NAME         the same on a server that no other script uses
 //	postgres stop|restart       ends that server in good order, and brings it back
+//	postgres save|restore       copies the files of that server while it is stopped, and puts them back
 //	postgres query SQL          writes the first column of the rows to stdout
 //	stored FOLDER               writes what a store holds that nobody has open
 //	until PATTERN spacegrid ARGS…
@@ -76,7 +77,7 @@ func TestScripts(t *testing.T) {
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,
 		Setup: func(env *testscript.Env) error {
-			env.Values[scriptDatabase{}] = &scriptDatabase{}
+			env.Values[scriptDatabaseKey{}] = &scriptDatabase{}
 			released, err := filepath.Abs("../../internal/released/testdata/3d75f7a.tar.gz")
 			if err != nil {
 				return err

@@ -74,6 +74,12 @@ func sinkRefused(v *View, s *Sink) Alarm {
 			Do:      "Put that right. To see which partitions they are:",
 			Command: v.command("pump status " + shellWord(s.Name)),
 		}
+	case s.warning != "":
+		return Alarm{
+			Says:    fmt.Sprintf("Sink %s refuses to delete rows: %s", s.Name, s.warning),
+			Do:      "Load the rows, or set foreign_rows. Then have them counted again:",
+			Command: v.command("pump flush " + shellWord(s.Name)),
+		}
 	}
 	return Alarm{}
 }

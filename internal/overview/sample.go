@@ -70,6 +70,7 @@ type SinkSample struct {
 	Alarm   string   `json:"alarm"`
 	Alarms  []string `json:"alarms,omitempty"`
 	Trouble string   `json:"trouble,omitempty"`
+	Warning string   `json:"warning,omitempty"` // the first of the status
 	Flow
 }
 

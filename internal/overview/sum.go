@@ -134,6 +134,7 @@ func (v *View) sumSinks() {
 func (sink *Sink) add(member string, s *SinkSample) {
 	sink.State = WorseSinkState(sink.State, SinkState(s.State, s.Alarm))
 	sink.Trouble = cmp.Or(sink.Trouble, s.Trouble)
+	sink.warning = cmp.Or(sink.warning, s.Warning)
 	sink.BacklogChanges += s.BacklogChanges
 	sink.BacklogBytes += s.BacklogBytes
 	sink.LagMillis = max(sink.LagMillis, s.LagMillis)

@@ -118,7 +118,8 @@ type Sink struct {
 	Trouble string `json:"trouble,omitempty"`
 	Flow
 
-	alarms map[string][]string // the pumps' alarms, and the members that have each
+	alarms  map[string][]string // the pumps' alarms, and the members that have each
+	warning string              // of the first member that has one
 }
 
 // sampleOf returns what a member has said, nil if nothing.

@@ -49,6 +49,19 @@ func Check(kind, config string) error {
 	return nil
 }
 
+// Known reports whether a kind is one of All.
+func Known(kind string) bool { return kind == Postgres || kind == kindWriter }
+
+// SetsForeignRows reports whether settings use foreign_rows, which members of release 0.4.6
+// and older refuse to read.
+func SetsForeignRows(kind, config string) bool {
+	if kind != Postgres {
+		return false
+	}
+	s, err := parsePostgres(config)
+	return err == nil && slices.ContainsFunc(s.Mappings, func(m postgres.Mapping) bool { return m.ForeignRows != "" })
+}
+
 // decodeSettings reads the one document of a sink's settings. A name that means
 // nothing is an error.
 func decodeSettings(text string, into any) error {
@@ -71,6 +84,7 @@ func decodeSettings(text string, into any) error {
 //	mappings:                  # spaces with tables of their own
 //	  - space: orders
 //	    table: orders
+//	    foreign_rows: warn     # or keep, delete: rows that the sink did not write
 //	    columns:
 //	      - {name: id, type: text, from: $key}
 //	      - {name: total, type: "numeric(12,2)"}
@@ -188,6 +202,7 @@ func openPostgres(_ context.Context, from grid.SinkSettings) (datapump.Sink, err
 type closingSink interface {
 	filter.FullSink
 	io.Closer
+	VerifyWatermarks(ctx context.Context, marks []datapump.Watermark) error
 }
 
 // behind puts a sink behind its filter, if it has one.
@@ -195,14 +210,35 @@ func behind(pipe *filter.Pipe, sink closingSink, from grid.SinkSettings) datapum
 	if pipe == nil {
 		return sink
 	}
-	return filteredSink{filter.Sink(sink, pipe, from.SpaceName), sink}
+	filtered := filteredSink{filter.Sink(sink, pipe, from.SpaceName), sink}
+	if w, ok := sink.(*postgres.Writer); ok {
+		return filteredPostgres{filtered, w}
+	}
+	return filtered
 }
 
 // filteredSink is a sink behind a filter, which is closed with it.
 type filteredSink struct {
 	*filter.Filtered
-	sink io.Closer
+	sink closingSink
 }
 
 // Close implements io.Closer.
 func (f filteredSink) Close() error { return f.sink.Close() }
+
+// VerifyWatermarks forwards to the sink.
+func (f filteredSink) VerifyWatermarks(ctx context.Context, marks []datapump.Watermark) error {
+	return f.sink.VerifyWatermarks(ctx, marks)
+}
+
+// filteredPostgres is a filteredSink that also reports foreign rows.
+type filteredPostgres struct {
+	filteredSink
+	writer *postgres.Writer
+}
+
+// CountForeignRows forwards to the writer.
+func (f filteredPostgres) CountForeignRows(ctx context.Context) { f.writer.CountForeignRows(ctx) }
+
+// ForeignRowWarnings forwards to the writer.
+func (f filteredPostgres) ForeignRowWarnings() []string { return f.writer.ForeignRowWarnings() }

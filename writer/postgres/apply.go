@@ -17,7 +17,8 @@ import (
 // stands in it, as datapump.Sink says.
 //
 // It waits for a transaction of an earlier leader that is still under way in the
-// server: what it returns is final.
+// server: what it returns is final. It fails with a *SchemaError if a mapped table has rows
+// of the partition that another sink wrote; BeginResync replaces those.
 func (w *Writer) Fence(ctx context.Context, f datapump.Fence) (standing datapump.Standing, err error) {
 	err = w.transact(ctx, func(s *session) error {
 		if err := s.checkNumber(); err != nil {
@@ -30,13 +31,16 @@ func (w *Writer) Fence(ctx context.Context, f datapump.Fence) (standing datapump
 		if err := m.admit(f.History, f.Epoch); err != nil {
 			return err
 		}
+		if err := s.checkStamps(f.Partition); err != nil {
+			return err
+		}
 		switch {
 		case m.history == f.History:
 		case m.history.IsZero() && f.Origin.History.IsZero():
 			// Nothing is what a history that began with nothing holds at first.
 		case !m.history.IsZero() && m.position() == f.Origin:
 		default:
-			return &datapump.ForeignError{Partition: f.Partition, Stored: m.position(), Offered: f.History}
+			return s.otherHistory(&f, m)
 		}
 		if err := s.checkContent(f.Partition, m, f.History); err != nil {
 			return err

@@ -31,6 +31,9 @@ func (c *catalog) contentDigest(given string) []byte {
 	for _, name := range slices.Sorted(maps.Keys(c.mapped)) {
 		l := c.mapped[name]
 		fmt.Fprintf(h, "%q %q %d\n", name, l.table, l.oid)
+		if l.foreignRows == foreignDelete {
+			fmt.Fprintln(h, "\tno foreign rows")
+		}
 		columns := slices.SortedFunc(slices.Values(l.columns), func(a, b layoutColumn) int { return cmp.Compare(a.name, b.name) })
 		for _, x := range columns {
 			fmt.Fprintf(h, "\t%q %s%s %d %q\n", x.name, x.typ.name, x.modifier, x.source, x.path)
@@ -61,7 +64,8 @@ func (s *session) checkContent(p space.PartitionID, m *mark, offered space.Histo
 
 // startsRight reports whether a partition of which nothing was recorded can go on as it
 // is: one that an earlier version has written if its spaces rest where they should, a
-// new one if the mapped tables have no rows of it, left by whoever had them before.
+// new one if the mapped tables have no rows of it and no foreign rows. A replay of old changes
+// would overwrite and delete a foreign row whose key once had an entry.
 func (s *session) startsRight(p space.PartitionID, m *mark) (bool, error) {
 	if !m.history.IsZero() {
 		rows, err := s.spaceRows([]int16{int16(p)})
@@ -69,7 +73,7 @@ func (s *session) startsRight(p space.PartitionID, m *mark) (bool, error) {
 	}
 	for _, l := range s.mapped {
 		var left bool
-		sql := fmt.Sprintf("SELECT EXISTS (SELECT FROM %s WHERE %s = $1)", l.table.quoted(), quote(l.columnOf(fromPartition).name))
+		sql := fmt.Sprintf("SELECT EXISTS (SELECT FROM %s t WHERE t.%s = $1 OR %s)", l.table.quoted(), quote(l.columnOf(fromPartition).name), l.unstamped())
 		if err := s.tx.QueryRow(s.ctx, sql, int16(p)).Scan(&left); err != nil || left {
 			return false, err
 		}
@@ -95,7 +99,7 @@ func (w *Writer) tellOutdated(ctx context.Context, tx pgx.Tx, c *catalog) error 
 }
 
 // claimMapped makes the mapped tables those of the sink. Each belongs to one space of one
-// sink, which removes from it whatever is not its own; the record also tells where to
+// sink, which takes every stamped row in it for its own; the record also tells where to
 // clear up once a space rests elsewhere.
 func (w *Writer) claimMapped(ctx context.Context, tx pgx.Tx, c *catalog) error {
 	spaces := map[uint32]string{}
@@ -178,18 +182,37 @@ func (c *catalog) oids() []uint32 {
 	return oids
 }
 
-// clearFormer removes the rows of a partition from tables that no space of the sink
-// is mapped to any longer.
-func (s *session) clearFormer(p space.PartitionID) error {
-	rows, err := s.tx.Query(s.ctx, s.sql.mappedFormer, s.oids())
+// formerTable is a table that no space of the sink is mapped to any longer.
+type formerTable struct {
+	OID             uint32
+	Name            string // quoted for SQL
+	PartitionColumn string
+	HasVersion      bool // it has versionColumn
+}
+
+// clearFormer removes the sink's rows of a partition from former tables; inUse is the result
+// of tablesInUse. The name of a version column of the user's choice is not on record, so such
+// a table keeps its rows: they cannot be told from foreign ones.
+func (s *session) clearFormer(p space.PartitionID, inUse map[uint32]bool) error {
+	rows, err := s.tx.Query(s.ctx, s.sql.mappedFormer, s.oids(), versionColumn)
 	if err != nil {
 		return err
 	}
-	clears, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	tables, err := pgx.CollectRows(rows, pgx.RowToStructByPos[formerTable])
 	if err != nil {
 		return err
 	}
-	for _, sql := range clears {
+	for _, t := range tables {
+		if !inUse[t.OID] {
+			continue
+		}
+		if !t.HasVersion {
+			s.w.log.Warn("postgres: a table that is no longer mapped keeps its rows, because it has no column "+versionColumn,
+				"sink", s.w.cfg.Name, "table", t.Name, "partition", p)
+			continue
+		}
+		column := quote(t.PartitionColumn)
+		sql := fmt.Sprintf("DELETE FROM %s WHERE %s = $1 AND %s", t.Name, column, stampCondition(column, versionColumn))
 		if _, err := s.tx.Exec(s.ctx, sql, int16(p)); err != nil {
 			return err
 		}

@@ -41,6 +41,9 @@
 // for a unique value is written once that is free, and rows that exchange such values
 // are written together.
 //
+// Rows that the writer did not write stay in a mapped table, and are counted: see
+// [Mapping].ForeignRows.
+//
 // It works through a pooler of sessions or of transactions, such as PgBouncer.
 //
 // Passwords are in no log and no error.

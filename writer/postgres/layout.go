@@ -54,6 +54,8 @@ type layout struct {
 	sink    int16
 	columns []layoutColumn
 	keys    []int // positions of the columns that make the unique key
+	// foreignRows is Mapping.ForeignRows with its default; empty if the table is shared.
+	foreignRows string
 
 	upsert string // one array for each column
 	remove string // one array for each key column
@@ -126,8 +128,9 @@ func (l *layout) compose() {
 		l.clear = "DELETE FROM " + table + " WHERE sink = " + sink + " AND partition = $1 AND space = $2"
 	} else {
 		// A later space of the same name may have rows there by the time.
-		l.clear = fmt.Sprintf("DELETE FROM %s t USING unnest($1::smallint[], $2::bigint[]) AS x(partition, seq) WHERE t.%s = x.partition AND t.%s < x.seq",
-			table, quote(l.columnOf(fromPartition).name), quote(l.columnOf(fromVersion).name))
+		l.clear = fmt.Sprintf("DELETE FROM %s t USING unnest($1::smallint[], $2::bigint[]) AS x(partition, seq) WHERE t.%s = x.partition AND t.%s < x.seq AND %s",
+			table, quote(l.columnOf(fromPartition).name), quote(l.columnOf(fromVersion).name), l.stamped())
+		match = append(match, l.stamped())
 	}
 	list := func(s []string) string { return strings.Join(s, ", ") }
 	l.upsert = fmt.Sprintf("INSERT INTO %s (%s) SELECT %s FROM unnest(%s) AS x(%s) ON CONFLICT (%s) DO UPDATE SET %s",

@@ -25,6 +25,14 @@ type Mapping struct {
 	// Whole adds columns with the entry as it is: its bytes, order, lease and
 	// attempts. Only such a table can be loaded back.
 	Whole bool `json:"whole,omitempty" yaml:"whole,omitempty"`
+	// ForeignRows says what happens to rows of the table that the sink did not write:
+	//
+	//   - "warn", the default: they stay, and Writer.ForeignRowWarnings counts them.
+	//   - "keep": they stay, and are not counted.
+	//   - "delete": every resync deletes those whose key has no entry. Setting it starts one.
+	//
+	// An entry always overwrites the row with its key, which is the sink's from then on.
+	ForeignRows string `json:"foreign_rows,omitempty" yaml:"foreign_rows,omitempty"`
 }
 
 // Column is one column of a mapping.
@@ -79,12 +87,15 @@ var sources = map[string]struct {
 	"$fields":    {fromFields, []string{"jsonb"}},
 }
 
+// versionColumn holds an entry's version unless another column is made from $version.
+const versionColumn = "grid_version"
+
 // The columns that a mapped table has whether they are listed or not, unless
 // another column has their source.
 var (
 	bookkeeping = []Column{
 		{Name: "grid_partition", Type: "smallint", From: "$partition", NotNull: true},
-		{Name: "grid_version", Type: "bigint", From: "$version", NotNull: true},
+		{Name: versionColumn, Type: "bigint", From: "$version", NotNull: true},
 	}
 	wholeEntry = []Column{
 		{Name: "grid_order", Type: "bigint", From: "$order", NotNull: true},
@@ -110,7 +121,10 @@ func (m *Mapping) layout(sink int16) (*layout, error) {
 	if m.Space == "" || !nameOK(name.table) || strings.Contains(name.table, ".") || name.schema != "" && !nameOK(name.schema) {
 		return nil, bad("it needs the name of a space and of a table, not %q", m.Table)
 	}
-	l := &layout{table: name, sink: sink}
+	l := &layout{table: name, sink: sink, foreignRows: cmp.Or(m.ForeignRows, foreignWarn)}
+	if !slices.Contains([]string{foreignWarn, foreignKeep, foreignDelete}, l.foreignRows) {
+		return nil, bad("foreign_rows is %s, %s or %s, not %q", foreignWarn, foreignKeep, foreignDelete, m.ForeignRows)
+	}
 	columns := slices.Clone(m.Columns)
 	extra := bookkeeping
 	if m.Whole {

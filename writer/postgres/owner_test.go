@@ -18,7 +18,7 @@ func towns(table string) []postgres.Mapping {
 
 // A mapped table belongs to one sink. Another is told whose it is, and gets it when the
 // owner has moved on, when the table is another one, or when somebody does what the
-// error says; it then has its own rows alone.
+// error says; a resync then leaves it its own rows alone.
 func TestMappedTableHasOneOwner(t *testing.T) {
 	t.Parallel()
 	for _, x := range []struct {
@@ -63,6 +63,14 @@ func oneOwner(t *testing.T, schema string, free func(t *testing.T, d *database, 
 		moved := open(t, postgres.Config{Name: "first", DSN: postgres.DSN(dsn), Mappings: towns("elsewhere")})
 		feedSpaces(t, moved, first, 1)
 	})
+	if one[bool](d, "SELECT to_regclass('towns') IS NOT NULL") && one[int](d, "SELECT count(*) FROM towns") > 0 {
+		if _, err := w.Fence(t.Context(), second.Fence()); !errors.As(err, &refused) {
+			t.Errorf("over the rows of the first sink the fence ends with %v", err)
+		}
+		if err := replace(t, w, second); err != nil {
+			t.Fatal(err)
+		}
+	}
 	feedSpaces(t, w, second, 1)
 	if got := d.lines("SELECT id FROM towns"); !slices.Equal(got, []string{"b"}) {
 		t.Errorf("the table has %q", got)

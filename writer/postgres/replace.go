@@ -35,6 +35,10 @@ func (x *pass) leaves(err error) bool { return x.patient && ofOtherRows(err) }
 // database refuses.
 func (r *resync) replace(s *session, x *pass) error {
 	p := r.to.Partition
+	inUse, err := s.tablesInUse(p)
+	if err != nil {
+		return err
+	}
 	if _, err := s.tx.Exec(s.ctx, s.sql.spacesDrop, int16(p)); err != nil {
 		return err
 	}
@@ -54,6 +58,9 @@ func (r *resync) replace(s *session, x *pass) error {
 	}
 	if !r.cleared {
 		if err := r.clear(s, x, shared, mapped); err != nil {
+			return err
+		}
+		if err := s.clearFormer(p, inUse); err != nil {
 			return err
 		}
 	}
@@ -76,7 +83,10 @@ func (r *resync) clear(s *session, x *pass, shared []int32, mapped map[*layout]s
 		err := s.within(func() error {
 			// No space has the number 0: the table of one that is gone loses all rows.
 			_, err := s.tx.Exec(s.ctx, l.absent(&s.sql), int16(p), r.build, int32(mapped[l]))
-			return err
+			if err != nil || l.foreignRows != foreignDelete {
+				return err
+			}
+			return r.deleteForeign(s, l, mapped[l])
 		})
 		if x.leaves(err) {
 			x.waiting, x.cleared = x.waiting+1, false
@@ -86,18 +96,21 @@ func (r *resync) clear(s *session, x *pass, shared []int32, mapped map[*layout]s
 			return err
 		}
 	}
-	if _, err := s.tx.Exec(s.ctx, "SET LOCAL enable_nestloop TO DEFAULT"); err != nil {
-		return err
-	}
-	return s.clearFormer(p)
+	_, err := s.tx.Exec(s.ctx, "SET LOCAL enable_nestloop TO DEFAULT")
+	return err
 }
 
-// absent returns the statement that removes the rows of a partition from a mapped
+// absent returns the statement that removes the stamped rows of a partition from a mapped
 // table that are not in the table stage.
 func (l *layout) absent(sql *statements) string {
-	return fmt.Sprintf(`DELETE FROM %s t WHERE t.%s = $1 AND NOT EXISTS (
-		SELECT FROM %s.stage s WHERE s.sink = %s AND s.partition = $1 AND s.build = $2 AND s.space = $3 AND s.key = %s)`,
-		l.table.quoted(), quote(l.columnOf(fromPartition).name), sql.schema, sql.sink, l.keyBytes())
+	return fmt.Sprintf("DELETE FROM %s t WHERE t.%s = $1 AND %s AND %s", l.table.quoted(), quote(l.columnOf(fromPartition).name), l.stamped(), l.unstaged(sql))
+}
+
+// unstaged returns the SQL condition for a row t whose key is not in the table stage. Its
+// parameters are the partition, the build and the space.
+func (l *layout) unstaged(sql *statements) string {
+	return fmt.Sprintf("NOT EXISTS (SELECT FROM %s.stage s WHERE s.sink = %s AND s.partition = $1 AND s.build = $2 AND s.space = $3 AND s.key = %s)",
+		sql.schema, sql.sink, l.keyBytes())
 }
 
 // write writes what was put aside, page by page. Once nothing else is compared with that,

@@ -104,7 +104,7 @@ func (r *resync) Write(ctx context.Context, def *space.Definition, entries []spa
 	})
 }
 
-// Finish makes the tables hold what was put aside, in one transaction: rows that
+// Finish makes the tables hold what was put aside, in one transaction: rows of the sink that
 // are not in it are removed, all others written. Its duration is that of writing
 // the partition.
 func (r *resync) Finish(ctx context.Context, dead []datapump.DeadLetter) error {

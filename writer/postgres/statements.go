@@ -10,7 +10,7 @@ type statements struct {
 	schema                                                                               string
 	sink                                                                                 string
 	places, placeUnknown, markNew, markRead, markFence, markMove, markBuild, markReplace string
-	spaces, spacePut, spaceDrop, spacesDrop                                              string
+	spaces, spacePut, spaceDrop, spacesDrop, partitionsIn                                string
 	stagePut, stageDrop, stagePage, stageWritten                                         string
 	letters, letterList, letterPut, letterTell, letterDrop, lettersDrop, settle          string
 	journal                                                                              string
@@ -48,8 +48,9 @@ func newStatements(schema string, sink int16) statements {
 		spaces: fill(`SELECT partition, id, name, relation, definition FROM {schema}.space WHERE sink = {sink} AND partition = ANY ($1) ORDER BY partition, id`),
 		spacePut: fill(`INSERT INTO {schema}.space (sink, partition, id, name, relation, definition) VALUES ({sink}, $1, $2, $3, $4, $5)
 			ON CONFLICT (sink, partition, id) DO UPDATE SET name = EXCLUDED.name, relation = EXCLUDED.relation, definition = EXCLUDED.definition`),
-		spaceDrop:  fill(`DELETE FROM {schema}.space WHERE sink = {sink} AND partition = $1 AND id = $2`),
-		spacesDrop: fill(`DELETE FROM {schema}.space WHERE sink = {sink} AND partition = $1`),
+		spaceDrop:    fill(`DELETE FROM {schema}.space WHERE sink = {sink} AND partition = $1 AND id = $2`),
+		spacesDrop:   fill(`DELETE FROM {schema}.space WHERE sink = {sink} AND partition = $1`),
+		partitionsIn: fill(`SELECT coalesce(string_agg(DISTINCT partition::text, ', '), '') FROM {schema}.space WHERE sink = {sink} AND relation = $1`),
 		stagePut: fill(`INSERT INTO {schema}.stage (sink, partition, build, space, key, entry)
 			SELECT {sink}, $1, $2, $3, x.* FROM unnest($4::bytea[], $5::bytea[]) AS x`),
 		stageDrop: fill(`DELETE FROM {schema}.stage WHERE sink = {sink} AND partition = $1`),
@@ -84,8 +85,9 @@ func newStatements(schema string, sink int16) statements {
 		mappedDrop: fill(`DELETE FROM {schema}.mapped WHERE sink = {sink} AND relation <> ALL ($1) AND NOT EXISTS (
 			SELECT FROM {schema}.watermark w LEFT JOIN {schema}.content c USING (sink, partition)
 			WHERE w.sink = {sink} AND w.history <> '' AND c.digest IS DISTINCT FROM $2)`),
-		// It returns statements. What has lost the column has no rows that could be told from others.
-		mappedFormer: fill(`SELECT format('DELETE FROM %s WHERE %I = $1', m.name, a.attname)
+		// A table that has lost its partition column has no rows that could be told from others.
+		mappedFormer: fill(`SELECT m.relation, m.name, m.partition_column, EXISTS (
+				SELECT FROM pg_attribute v WHERE v.attrelid = c.oid AND v.attname = $2 AND NOT v.attisdropped)
 			FROM {schema}.mapped m JOIN pg_class c ON c.oid = m.relation JOIN pg_namespace n ON n.oid = c.relnamespace
 				JOIN pg_attribute a ON a.attrelid = c.oid AND a.attname = m.partition_column AND NOT a.attisdropped
 			WHERE m.sink = {sink} AND m.relation <> ALL ($1) AND m.name = format('%I.%I', n.nspname, c.relname) ORDER BY m.relation`),

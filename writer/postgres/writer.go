@@ -29,6 +29,7 @@ type Writer struct {
 	pooled   atomic.Bool            // a pooler stands before it
 
 	exchanger exchanger
+	census    rowCensus
 
 	// mu is held while the tables are checked: whoever comes meanwhile needs what
 	// comes of it.
@@ -89,6 +90,7 @@ func Open(cfg Config) (*Writer, error) {
 		}
 	}
 	w := &Writer{cfg: cfg, log: cfg.Logger, exchanger: exchanger{asked: make(chan struct{}, 1)}}
+	w.census.counting = make(chan struct{}, 1)
 	if w.pool, err = w.newPool(); err != nil {
 		return nil, err
 	}
@@ -170,6 +172,9 @@ func (w *Writer) check(ctx context.Context) (c *catalog, anew bool, err error) {
 	}
 	if first && len(c.mapped) > 0 {
 		w.watching.Go(w.exchanges)
+	}
+	if first && len(c.mapped) > 0 && !w.cfg.ReadOnly {
+		w.watching.Go(w.watchForeign)
 	}
 	anew = !first && !bytes.Equal(w.mu.digest, c.digest)
 	w.mu.ready, w.mu.digest = c, c.digest

@@ -5,6 +5,7 @@ import (
 	"io"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/cluster"
@@ -56,6 +57,8 @@ type openSink struct {
 
 	mu   sync.Mutex // held while it is opened
 	sink datapump.Sink
+	// ready points to sink once that is open, for callers that must not wait for mu.
+	ready atomic.Pointer[datapump.Sink]
 }
 
 var (
@@ -73,8 +76,17 @@ func (o *openSink) get(ctx context.Context) (datapump.Sink, error) {
 			o.sink = nil
 			return nil, err
 		}
+		o.ready.Store(new(o.sink))
 	}
 	return o.sink, nil
+}
+
+// opened returns the sink, or nil if it is not open yet. It does not block.
+func (o *openSink) opened() datapump.Sink {
+	if sink := o.ready.Load(); sink != nil {
+		return *sink
+	}
+	return nil
 }
 
 func (o *openSink) close() error {

@@ -74,7 +74,7 @@ func (s *sinks) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		if r.Sink != StoreSinkName && !s.knows(r.Version) {
 			return nil, fmt.Errorf("%w: the sink is about to be fed as it was defined last", cluster.ErrUnavailable)
 		}
-		return operateWhole(ctx, pump, r.Do)
+		return s.operateWhole(ctx, pump, r.Do)
 	}
 	if !r.Anyone && !s.leads(r.ID.Partition) {
 		return nil, &cluster.NotLeaderError{}
@@ -100,7 +100,7 @@ func (s *sinks) knows(version uint64) bool {
 }
 
 // operateWhole does something with all partitions of a pump and answers with them.
-func operateWhole(ctx context.Context, pump *datapump.Pump, do string) ([]byte, error) {
+func (s *sinks) operateWhole(ctx context.Context, pump *datapump.Pump, do string) ([]byte, error) {
 	st := pump.Status()
 	ids := make([]space.PartitionID, 0, len(st.Partitions))
 	for i := range st.Partitions {
@@ -108,7 +108,7 @@ func operateWhole(ctx context.Context, pump *datapump.Pump, do string) ([]byte, 
 	}
 	err := error(nil)
 	if do == DoFlush {
-		err = pump.Flush(ctx)
+		err = s.flush(ctx, pump)
 	} else if len(ids) > 0 {
 		err = pump.Resync(ids...)
 	}

@@ -1,6 +1,7 @@
 package assembly
 
 import (
+	"cmp"
 	"path/filepath"
 	"time"
 
@@ -42,7 +43,7 @@ func (m *Member) extendSamples(dir string, node *cluster.NodeConfig) {
 func (s *sinks) sample(into *overview.Sample) {
 	for _, x := range s.Inspect().([]SinkStatus) {
 		into.Sinks = append(into.Sinks, overview.SinkSample{
-			Sink: x.Sink, State: x.State, Alarm: x.Alarm, Alarms: x.Alarms, Trouble: x.Trouble,
+			Sink: x.Sink, State: x.State, Alarm: x.Alarm, Alarms: x.Alarms, Trouble: x.Trouble, Warning: cmp.Or(x.Warnings...),
 			Flow: overview.Flow{
 				BacklogChanges: x.BacklogChanges, BacklogBytes: x.BacklogBytes, LagMillis: x.LagMillis,
 				Rate: x.Rate, DeadLetters: x.DeadLetters, Parked: x.Parked,

@@ -76,6 +76,9 @@ type SinkStatus struct {
 	BatchMean  float64               `json:"batch_mean"` // changes in a batch
 	Parked     uint64                `json:"parked"`
 	Partitions []SinkPartitionStatus `json:"partitions"`
+	// Warnings are conditions that do not stop the sink, such as rows in its tables that it
+	// did not write.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // SinkPartitionStatus is how far a sink is with one partition.
@@ -102,7 +105,11 @@ func (s *sinks) Inspect() any {
 		all = append(all, sinkStatus(s.record.pump, StoreSinkName, true))
 	}
 	for _, x := range *s.fed.Load() {
-		all = append(all, sinkStatus(x.pump, x.def.Kind, x.def.Required))
+		status := sinkStatus(x.pump, x.def.Kind, x.def.Required)
+		if c, ok := x.sink.opened().(foreignRowCounter); ok {
+			status.Warnings = c.ForeignRowWarnings()
+		}
+		all = append(all, status)
 	}
 	return all
 }
