@@ -230,7 +230,7 @@ func checkSink(kind, config string) error {
 // checkSinkLevel refuses settings that older members of the cluster could not read.
 func checkSinkLevel(g *grid.Grid, kind, config string) error {
 	if g.Router().State().Level < space.LevelAtomic && sinkkinds.SetsForeignRows(kind, config) {
-		return cli.Usagef("foreign_rows needs level %d, since older members cannot read it; nothing is changed (finish the upgrade first: spacegrid upgrade)", space.LevelAtomic)
+		return cli.Usagef("foreign_rows needs level %d, since older members cannot read it; nothing is changed (finish the upgrade first: spacegrid upgrade finish)", space.LevelAtomic)
 	}
 	return nil
 }
