@@ -95,7 +95,7 @@ func (h *hosted) invokeOnce(tx *Tx) ([]space.Op, error) {
 	}
 	a.Response, err = h.run(tx)
 	if tx.broken != nil {
-		return nil, tx.broken
+		return tx.command(false), tx.broken
 	}
 	ops := tx.command(err == nil)
 	if err != nil {

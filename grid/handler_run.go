@@ -39,7 +39,7 @@ func (h *hosted) invoke(ctx context.Context, call *cluster.Invocation, v leaderV
 	response, err := h.run(tx)
 	switch {
 	case tx.broken != nil:
-		return nil, tx.broken
+		return tx.command(false), tx.broken
 	case err != nil:
 		return tx.command(false), refusalOf(err)
 	}

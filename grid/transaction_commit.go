@@ -73,6 +73,11 @@ func (x *txEntry) acks() bool { return x.token != Token{} }
 // appendOps appends the check of what was read and, with writes, what leaves the entry as the
 // transaction wants it.
 func (x *txEntry) appendOps(ops []space.Op, writes bool) []space.Op {
+	return x.appendWrite(x.appendCheck(ops, writes), writes)
+}
+
+// appendCheck appends the check of what was read or, with writes, the ack of a claim.
+func (x *txEntry) appendCheck(ops []space.Op, writes bool) []space.Op {
 	switch {
 	case x.acks() && writes:
 		ops = append(ops, space.Op{Code: space.OpAck, Space: x.key.space, Token: x.token})
@@ -81,6 +86,11 @@ func (x *txEntry) appendOps(ops []space.Op, writes bool) []space.Op {
 	case x.looked && !x.acks():
 		ops = append(ops, space.Op{Code: space.OpCheck, Space: x.key.space, Key: x.entry.Key, Match: x.version})
 	}
+	return ops
+}
+
+// appendWrite appends, with writes, what leaves the entry as the transaction wants it.
+func (x *txEntry) appendWrite(ops []space.Op, writes bool) []space.Op {
 	op := space.Op{Code: space.OpTake, Space: x.key.space, Key: x.entry.Key}
 	switch {
 	case !writes, !x.written, !x.present && !x.stored:

@@ -78,14 +78,18 @@ func (tx *Tx) searchLocal(def *space.Definition, q txQuery, limit int) ([]space.
 }
 
 // command returns the operations that commit a local transaction; without writes they only
-// check what it has read.
+// check what it has read. All checks come first, because Apply reports the first operation that
+// fails: a write that is refused must not hide that the handler has to run again.
 func (tx *Tx) command(writes bool) []space.Op {
 	ops := slices.Grow(tx.view.Room(), len(tx.queries)+2*len(tx.order)+1)
 	for _, x := range tx.order {
-		ops = x.appendOps(ops, writes)
+		ops = x.appendCheck(ops, writes)
 	}
 	for i := range tx.queries {
 		ops = append(ops, tx.queries[i].check())
+	}
+	for _, x := range tx.order {
+		ops = x.appendWrite(ops, writes)
 	}
 	return ops
 }

@@ -71,53 +71,15 @@ func (h *held) pursue(l *leadership, p *carried, q *queued, behind []byte, passe
 
 // invokeAlone runs a call by itself. If it meets another one it returns the key to wait
 // behind, but if its line has passed it over it tries again until its time is up.
-//
-// A refusal by the handler has no effect and needs no command, if this is the
-// call's first sending and the majority confirms that what the handler read was
-// not old. But when an earlier sending may have taken effect, the handler sees
-// that effect and may refuse because of it: then the refusal is proposed like a
-// transaction, and the earlier answer wins if there is one.
 func (h *held) invokeAlone(l *leadership, p *carried, q *queued, passed bool) (reply, behind []byte, err error) {
-	ctx, call := q.ctx, q.call
+	ctx := q.ctx
 	for {
-		ops, err := h.handleAside(l, p, q)
-		if abandoned, ok := errors.AsType[abandonedError](err); ok {
-			return nil, nil, abandoned.error
-		}
-		if err != nil {
-			var handler *HandlerError
-			var refused *space.Error
-			own := errors.As(err, &handler)
-			switch {
-			case !call.Repeat && (own || errors.As(err, &refused)):
-				if unsure := h.confirm(ctx, l); unsure != nil {
-					return nil, nil, unsure
-				}
-				return nil, nil, err
-			case !own:
-				return nil, nil, err
-			}
-			ops = respondRefusal(ops, handler)
-		}
-		if !passed {
-			if behind := h.lines.behind(l, p.ID(), ops); behind != nil {
-				return nil, behind, nil
-			}
-		}
-		c := q.command(ops)
-		sub := Submission{Partition: call.Partition, Command: c.Append(nil)}
-		var scratch space.Command
-		if err := h.admit(ctx, l, &sub, &scratch, h.n.patience()); err != nil {
-			return nil, nil, err
-		}
-		stamp := l.now(p.ID())
-		out := h.submit(ctx, l, []Submission{sub})[0]
-		v := aftermathOf(out, sub.Command, stamp)
+		out, v := h.runAlone(l, p, q, passed)
 		switch {
 		case v.final:
 			return out.Reply, nil, out.Err
-		case !q.again(v.kept):
-			return spentReply(), nil, nil
+		case v.queue != nil:
+			return nil, v.queue, nil
 		case v.locked && !backoff.Pause(ctx, lockWait):
 			return nil, nil, fmt.Errorf("%w: %w", ErrUnavailable, space.CodeLocked.Err())
 		case ctx.Err() != nil:
@@ -125,11 +87,55 @@ func (h *held) invokeAlone(l *leadership, p *carried, q *queued, passed bool) (r
 		case !v.locked && !passed:
 			if len(v.met) == 0 || q.searches.Load() {
 				// What a search finds is another entry each time.
-				v.met = call.Key
+				v.met = q.call.Key
 			}
 			return nil, v.met, nil
 		}
 	}
+}
+
+// runAlone runs the handler and proposes its command. The outcome counts if the aftermath is final.
+//
+// A refusal on the call's first sending needs no command: see pendingRefusal. But when an
+// earlier sending may have taken effect, the handler sees that effect and may refuse because of
+// it. Then the refusal is proposed like a transaction, and the earlier answer wins if there is one.
+func (h *held) runAlone(l *leadership, p *carried, q *queued, passed bool) (Outcome, aftermath) {
+	ctx, call, since := q.ctx, q.call, p.Changelog().Last()
+	ops, err := h.handleAside(l, p, q)
+	if err != nil {
+		if abandoned, ok := errors.AsType[abandonedError](err); ok {
+			return Outcome{Err: abandoned.error}, aftermath{final: true}
+		}
+		handler, own := errors.AsType[*HandlerError](err)
+		switch {
+		case !call.Repeat && dependsOnReads(err):
+			return h.refuseAlone(ctx, l, p, &pendingRefusal{err, checks(ops), since})
+		case !own:
+			return Outcome{Err: err}, aftermath{final: true}
+		}
+		ops = respondRefusal(ops, handler)
+	}
+	if !passed {
+		if behind := h.lines.behind(l, p.ID(), ops); behind != nil {
+			return Outcome{}, aftermath{queue: behind}
+		}
+	}
+	c := q.command(ops)
+	sub := Submission{Partition: call.Partition, Command: c.Append(nil)}
+	var scratch space.Command
+	if err := h.admit(ctx, l, &sub, &scratch, h.n.patience()); err != nil {
+		if !call.Repeat && malformedCommand(err) {
+			return h.refuseAlone(ctx, l, p, &pendingRefusal{err, checks(ops), since})
+		}
+		return Outcome{Err: err}, aftermath{final: true}
+	}
+	stamp := l.now(p.ID())
+	out := h.submit(ctx, l, []Submission{sub})[0]
+	v := aftermathOf(out, sub.Command, stamp)
+	if !v.final && !q.again(v.kept) {
+		return Outcome{Reply: spentReply()}, aftermath{final: true}
+	}
+	return out, v
 }
 
 // respondRefusal returns what says in the log that a handler refuses, over what it has read.
@@ -147,6 +153,7 @@ type aftermath struct {
 	locked bool   // a transaction over several partitions holds an entry
 	met    []byte // the key of an entry that has changed since it was read
 	kept   bool   // the answer is that of an earlier proposal
+	queue  []byte // nothing was proposed, because calls that use the same entries are queued at this key
 }
 
 // aftermathOf looks at what became of a command that was proposed at a time of the partition's clock.

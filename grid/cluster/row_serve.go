@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"sync"
 	"time"
@@ -84,7 +85,7 @@ func (e *ending) pending() bool {
 type served struct {
 	q       *queued
 	command []byte
-	refused error // instead of a command: a refusal that only has to be confirmed
+	refused *pendingRefusal // instead of a command
 }
 
 // serveLine serves a line until it is over, or until another goroutine has taken over because
@@ -255,6 +256,7 @@ func (r *row) serve(q *queued, now space.Time, c *space.Command) (s served, some
 		return s, false
 	}
 	h, l := r.h, r.ln.l
+	since := r.p.Changelog().Last()
 	v := &handlerView{ctx: q.ctx, h: h, l: l, q: q, p: r.p, now: now, left: &r.left, room: r.ops[:0]}
 	ops, err := h.n.cfg.Handlers.Invoke(q.ctx, q.call, v)
 	if errors.Is(err, errEarly) || v.overContent.Load() && r.p.Level() < space.LevelRows && !errors.Is(err, ErrUnavailable) {
@@ -264,19 +266,13 @@ func (r *row) serve(q *queued, now space.Time, c *space.Command) (s served, some
 		return s, false
 	}
 	r.left.bind(ops)
+	speculative := v.over.Load() || v.hid.Load()
 	if err != nil {
-		var handler *HandlerError
-		var refused *space.Error
 		err = refusal(err)
-		own := errors.As(err, &handler)
-		refuses := own || errors.As(err, &refused)
-		seen := v.over.Load() || v.hid.Load()
+		handler, own := errors.AsType[*HandlerError](err)
 		switch {
-		case refuses && !q.call.Repeat && !seen:
-			return served{q: q, refused: err}, true
-		case refuses && !own && !q.call.Repeat:
-			q.finish(Outcome{Err: errPassedOver})
-			return s, false
+		case dependsOnReads(err) && !q.call.Repeat && (!own || !speculative):
+			return deferRefusal(q, &pendingRefusal{err, ops, since}, speculative)
 		case !own:
 			q.finish(Outcome{Err: err})
 			return s, false
@@ -288,6 +284,10 @@ func (r *row) serve(q *queued, now space.Time, c *space.Command) (s served, some
 	r.ops, r.encoded = ops, command.Append(r.encoded[:0])
 	sub := Submission{Partition: r.p.ID(), Command: bytes.Clone(r.encoded)}
 	if err := h.admit(q.ctx, l, &sub, c, r.until); err != nil {
+		if !q.call.Repeat && malformedCommand(err) {
+			c.Ops = c.Ops[:0]
+			return deferRefusal(q, &pendingRefusal{err, ops, since}, speculative)
+		}
 		q.finish(Outcome{Err: err})
 		return s, false
 	}
@@ -316,6 +316,7 @@ func (r *row) finish() (whole bool) {
 		}
 		subs, of = append(subs, Submission{Partition: r.p.ID(), Command: s.command}), append(of, s)
 	}
+	refused, retried := r.validateRefusals(refused)
 	var wg sync.WaitGroup
 	if len(refused) > 0 {
 		wg.Go(func() {
@@ -324,15 +325,12 @@ func (r *row) finish() (whole bool) {
 				unsure = h.notLeader() // calls may have joined the row after the partition had left
 			}
 			for _, s := range refused {
-				if unsure != nil {
-					s.refused = unsure
-				}
-				s.q.finish(Outcome{Err: s.refused})
+				s.q.finish(Outcome{Err: cmp.Or(unsure, s.refused.err)})
 			}
 		})
 	}
 	stamp := l.now(r.p.ID())
-	beaten, whole := len(subs) > 0, true
+	beaten, whole := len(subs)+retried > 0, retried == 0
 	for i, out := range h.submit(h.ctx, l, subs) {
 		q := of[i].q
 		v := aftermathOf(out, of[i].command, stamp)
@@ -344,13 +342,18 @@ func (r *row) finish() (whole bool) {
 		case !q.again(v.kept):
 			q.finish(Outcome{Reply: spentReply()})
 		case q.reopen():
-			if v.locked {
-				q.ready = time.Now().Add(backoff.Jittered(lockWait))
-			}
-			h.lines.back(r.ln, q, v.met)
+			r.retry(q, v)
 		}
 	}
 	h.lines.served(r.ln, beaten)
 	wg.Wait()
 	return whole
+}
+
+// retry puts a call that has lost a conflict, or met a lock, back into the queue.
+func (r *row) retry(q *queued, v aftermath) {
+	if v.locked {
+		q.ready = time.Now().Add(backoff.Jittered(lockWait))
+	}
+	r.h.lines.back(r.ln, q, v.met)
 }

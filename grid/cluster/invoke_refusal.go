@@ -1,0 +1,117 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// A handler reads without locks while commands are applied, so it may see entries that never
+// existed together. A command is safe from that, because Apply validates its checks. A refusal
+// has no command, so the leader validates its read set in memory, without a log entry, and then
+// confirms its leadership as for any read. If validation fails the handler is run again.
+
+// pendingRefusal is an error for the caller that counts only if the reads behind it are valid.
+type pendingRefusal struct {
+	err    error
+	checks []space.Op
+	since  space.Seq // the last change of the partition before the handler began
+}
+
+// validate returns what is to become of the call. Nothing may be applied meanwhile.
+func (r *pendingRefusal) validate(p *carried) aftermath {
+	switch failed, code := p.Recheck(r.since, r.checks); code {
+	case space.OK:
+		return aftermath{final: true}
+	case space.CodeLocked:
+		return aftermath{locked: true}
+	default:
+		return aftermath{met: r.checks[failed].Key}
+	}
+}
+
+// dependsOnReads reports whether an error of an Invoker is an answer to the call, and so may have
+// come of what the handler read. Other errors say that the handler could not be run.
+func dependsOnReads(err error) bool {
+	_, own := errors.AsType[*HandlerError](err)
+	_, refused := errors.AsType[*space.Error](err)
+	return own || refused
+}
+
+// malformedCommand reports whether a command was not admitted because of what the handler put
+// into it, such as a value that is too large.
+func malformedCommand(err error) bool {
+	return errors.Is(err, space.ErrInvalid) || errors.Is(err, space.ErrTooLarge)
+}
+
+// inspectPartition runs fn while nothing is applied, unless p has left this replica.
+func (h *held) inspectPartition(ctx context.Context, p *carried, fn func()) error {
+	here := false
+	err := h.inspect(ctx, func() {
+		if here = h.host.partition(p.ID()) == p; here {
+			fn()
+		}
+	})
+	if err == nil && !here {
+		return h.notLeader()
+	}
+	return err
+}
+
+// refuseAlone validates and confirms the refusal of a call that is in no queue.
+func (h *held) refuseAlone(ctx context.Context, l *leadership, p *carried, r *pendingRefusal) (Outcome, aftermath) {
+	v := aftermath{final: true}
+	var err error
+	if len(r.checks) > 0 {
+		err = h.inspectPartition(ctx, p, func() { v = r.validate(p) })
+	}
+	if err == nil && v.final {
+		if err = h.confirm(ctx, l); err == nil {
+			err = r.err
+		}
+	}
+	return Outcome{Err: err}, v
+}
+
+// deferRefusal returns what row.serve does for a refusal, whose checks are still the row's scratch.
+// A speculative one has read writes that are not applied yet. It cannot be validated in memory, so
+// its call is run again outside of the queue.
+func deferRefusal(q *queued, r *pendingRefusal, speculative bool) (s served, some bool) {
+	if speculative {
+		q.finish(Outcome{Err: errPassedOver})
+		return s, false
+	}
+	r.checks = slices.Clone(checks(r.checks))
+	return served{q: q, refused: r}, true
+}
+
+// validateRefusals validates the refusals of a row, before its commands change what they have
+// read. It returns those that hold, and how many calls have gone back into the queue.
+func (r *row) validateRefusals(refused []served) (valid []served, retried int) {
+	if len(refused) == 0 {
+		return nil, 0
+	}
+	verdicts := make([]aftermath, len(refused))
+	err := r.h.inspectPartition(r.h.ctx, r.p, func() {
+		for i, s := range refused {
+			verdicts[i] = s.refused.validate(r.p)
+		}
+	})
+	valid = refused[:0]
+	for i, s := range refused {
+		switch {
+		case err != nil:
+			s.q.finish(Outcome{Err: err})
+		case verdicts[i].final:
+			valid = append(valid, s)
+		case s.q.ctx.Err() != nil:
+			s.q.finish(Outcome{Err: leftLine(s.q)})
+		default:
+			r.retry(s.q, verdicts[i])
+			retried++
+		}
+	}
+	return valid, retried
+}
