@@ -132,10 +132,12 @@ type txQuery struct {
 // its error is not returned. One that runs longer than 100 ms is not waited for. If
 // 16,384 wait already, the read fails with ErrLineFull.
 //
-// An error of f ends the transaction without effect and is returned, unless what
-// f read had changed: then f is run again. Other errors: ErrConflict, ErrLocked
-// or others that say what was in the way when the time was up; ErrTooLarge at one
-// of the bounds; an *[UnknownTransactionError].
+// An error or a panic of f ends the transaction without effect and reaches the caller,
+// unless what f read had changed: then f is run again. If several reads cannot be
+// validated, for example because ctx has ended, the error says why and quotes that of
+// f without wrapping it. Other errors: ErrConflict, ErrLocked or others that say what
+// was in the way when the time was up; ErrTooLarge at one of the bounds; an
+// *[UnknownTransactionError].
 //
 // The commit of a transaction that touches one partition is one command. One that
 // touches several is prepared in each, decided in the partition of its first
@@ -175,19 +177,17 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 // run runs f once and commits.
 func (tx *Tx) run(f func(tx *Tx) error) error {
 	defer tx.place.pass()
-	err := f(tx)
+	err := tx.callValidated(f)
 	switch {
 	case tx.conflict != nil:
 		return &metError{tx.conflict}
-	case err == nil:
-		return tx.met(tx.commit(true))
+	case err != nil:
+		return tx.validated(err)
 	}
-	// The reason to give up counts only if it was not seen by mistake.
-	switch unsure := tx.met(tx.commit(false)); {
-	case again(unsure):
-		return unsure
-	case unsure != nil && tx.place.early:
-		return &metError{ErrConflict}
+	if err = tx.met(tx.commit(true)); refusedWrite(err) {
+		if unsure := tx.validateReads(); again(unsure) {
+			return unsure
+		}
 	}
 	return err
 }

@@ -1,0 +1,108 @@
+package grid
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// The function of Transact reads optimistically, so it may see entries that never existed
+// together. Whatever it makes of that is discarded: an error, a panic or a write that is refused
+// reaches the caller only after the read set has been validated.
+
+// callValidated runs f. A panic goes on unless the reads behind it are out of date; then the run ends
+// as one that has lost a conflict.
+func (tx *Tx) callValidated(f func(tx *Tx) error) (err error) {
+	returned := false
+	defer func() {
+		if returned {
+			return
+		}
+		if tx.conflict == nil {
+			if unsure := tx.validateReads(); again(unsure) {
+				tx.conflict = unsure
+			}
+		}
+		if tx.conflict != nil {
+			_ = recover() // the next run decides
+		}
+	}()
+	err = f(tx)
+	returned = true
+	return err
+}
+
+// validated returns the error that a run has ended with if its reads hold. Otherwise it returns
+// a *metError, or why that could not be found out.
+func (tx *Tx) validated(failure error) error {
+	unsure := tx.validateReads()
+	switch {
+	case unsure == nil:
+		return failure
+	case again(unsure):
+		return unsure
+	case tx.readOnce(), tx.interruptedBy(failure):
+		return failure
+	case errors.Is(unsure, ErrIndeterminate): // a validation has no effect
+		unsure = ErrUnavailable
+	}
+	// The failure is not wrapped: callers would branch on it.
+	return fmt.Errorf("%w; nothing was changed, and the reads of the transaction could not be validated, so its error may be wrong: %s", unsure, failure.Error())
+}
+
+// validateReads checks that what the run has read still holds. It returns a *metError if not.
+func (tx *Tx) validateReads() error {
+	err := tx.commit(false)
+	if errors.Is(err, ErrClaimed) || errors.Is(err, ErrTooLarge) {
+		err = tx.validateByPartition()
+	}
+	err = tx.met(err)
+	if err != nil && !again(err) && (tx.place.early || errors.Is(err, ErrNoSpace)) {
+		return &metError{ErrConflict}
+	}
+	return err
+}
+
+// validateByPartition validates without locks, one partition after the other. It is for read
+// sets that cannot be prepared: with a claimed entry, or over too many partitions. Each read held
+// from when it was made until its check, so all of them held when the function returned.
+func (tx *Tx) validateByPartition() error {
+	parts, _ := tx.parts(false)
+	for _, p := range slices.Sorted(maps.Keys(parts)) {
+		if err := tx.send([]*cluster.TxnPart{parts[p]}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readOnce reports whether the run has read one key at most, which is always a state that existed.
+func (tx *Tx) readOnce() bool {
+	reads := 0
+	for _, x := range tx.order {
+		if x.looked && !x.acks() {
+			reads++
+		}
+	}
+	return reads <= 1 && len(tx.queries) == 0
+}
+
+// interruptedBy reports whether an error says that the run was cut short, and nothing about entries.
+func (tx *Tx) interruptedBy(err error) bool {
+	return errors.Is(err, ErrUnavailable) || errors.Is(err, ErrClosed) ||
+		tx.ctx.Err() != nil && (errors.Is(err, tx.ctx.Err()) || errors.Is(err, context.Cause(tx.ctx)))
+}
+
+// refusedWrite reports whether a commit had no effect because of what the function wrote.
+func refusedWrite(err error) bool {
+	refused, ok := errors.AsType[*space.Error](err)
+	if !ok || errors.Is(err, ErrIndeterminate) {
+		return false
+	}
+	return slices.Contains([]space.Code{space.CodeClaimed, space.CodeInvalid, space.CodeTooLarge, space.CodeWrongKind}, refused.Code)
+}
