@@ -1,6 +1,7 @@
 package grid
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"sync"
@@ -20,6 +21,12 @@ import (
 // have no effect but through tx. An error refuses the request without effect, and
 // so does a panic, which is logged. ErrUnknownHandler says that the handler is gone,
 // and reaches the caller as if it had not been found.
+//
+// A run may see entries that never existed together. The caller hears nothing of such a run:
+// the reads behind an error or a panic are validated too.
+//
+// A write with ctx that does not go through tx commits by itself, on every run. The member logs
+// a warning for the first one of each handler; processingunit can refuse them.
 //
 // Calls that use the same entry are served one after the other, in the order of their coming,
 // and none of them fails because of the others. An entry that a call before this one has just
@@ -151,5 +158,5 @@ func responseOf(reply space.Reply, err error) ([]byte, error) {
 		}
 		return nil, refusal
 	}
-	return last.Entries[0].Value, nil
+	return bytes.Clone(last.Entries[0].Value), nil // on a member the reply is the partition's kept answer
 }

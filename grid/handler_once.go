@@ -78,7 +78,7 @@ func (h *hosted) invokeOnce(tx *Tx) ([]space.Op, error) {
 		return nil, fmt.Errorf("%w: this member has not heard of space %s", ErrUnavailable, answerSpace)
 	}
 	key, a := answerKey(tx.call, tx.view.Partitions()), answer{Request: space.Fingerprint(tx.call.Body)}
-	kept, err := tx.Read(answerSpace, key)
+	kept, err := tx.read(answerSpace, key, true)
 	if err == nil {
 		var first answer
 		if err := Unmarshal(kept.Value, &first); err != nil {

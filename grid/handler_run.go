@@ -121,5 +121,6 @@ func (h *hosted) serve(tx *Tx) (response []byte, err error) {
 			}
 		}
 	}()
-	return h.Serve(tx.ctx, &Txn{tx}, tx.call.Body)
+	tx.scope = hosting.Run{Context: tx.ctx, Task: h.task, RefuseWrites: h.RefuseWrites}
+	return h.Serve(&tx.scope, &Txn{tx}, tx.call.Body)
 }

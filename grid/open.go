@@ -50,6 +50,7 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 	if guard := m.Node.Guard(); guard != nil {
 		g.router, g.gate = guard, guard.Gate()
 	}
+	g.router = handlerGuard{g.router}
 	if c.Expect <= 1 && len(c.Join) == 0 && !c.Early {
 		if err := g.Ready(ctx); err != nil {
 			return nil, errors.Join(err, g.Close())

@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backoff"
 	"github.com/spacegrid/spacegrid/internal/declared"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
 // Bounds of one transaction. They keep what a partition has to lock and to keep
@@ -46,14 +47,17 @@ var (
 
 // Tx is one run of a transaction: of [Grid.Transact], over any partitions, or of a handler,
 // where keys outside of the request's partition are ErrCrossPartition. It is used by one
-// goroutine and ends with the function that got it. Values that it is given or returns
-// must not be changed.
+// goroutine and ends with the function that got it. The entries that it returns are copies.
+// A value that it is given must not be changed until the transaction has ended.
 type Tx struct {
 	ctx context.Context // a Tx does not outlive it
 	g   *Grid           // of Transact
-	// call and view are those of a handler.
-	call *cluster.Invocation
-	view leaderView
+	// call, view and scope are those of a handler. scope is the context that it is given.
+	call  *cluster.Invocation
+	view  leaderView
+	scope hosting.Run
+	// partial names the spaces of AllowPartialQuery.
+	partial []string
 	// place is that of Transact.
 	place txPlace
 
@@ -230,9 +234,12 @@ func (g *Grid) TransactionStatus(ctx context.Context, ref TransactionRef) (commi
 
 // Read returns the entry under a key of a space as the transaction leaves it, or
 // ErrNotFound.
-func (tx *Tx) Read(spaceName string, key []byte) (Entry, error) { return tx.read(spaceName, key, true) }
+func (tx *Tx) Read(spaceName string, key []byte) (Entry, error) {
+	e, err := tx.read(spaceName, key, true)
+	return e.detached(), err
+}
 
-// read is Read. Unless it is versioned, the caller looks at nothing but the content.
+// read is Read without the copy. Unless it is versioned, the caller looks at nothing but the content.
 func (tx *Tx) read(spaceName string, key []byte, versioned bool) (Entry, error) {
 	x, err := tx.touch(spaceName, key)
 	if err == nil && !x.looked && !x.written {
@@ -280,10 +287,11 @@ func (tx *Tx) put(x *txEntry, e Entry) {
 
 // Take removes the entry under a key and returns it, or ErrNotFound.
 func (tx *Tx) Take(spaceName string, key []byte) (Entry, error) {
-	if _, err := tx.Read(spaceName, key); err != nil && !errors.Is(err, ErrNotFound) {
+	if _, err := tx.read(spaceName, key, true); err != nil && !errors.Is(err, ErrNotFound) {
 		return Entry{}, err
 	}
-	return tx.remove(spaceName, key, false)
+	e, err := tx.remove(spaceName, key, false)
+	return e.detached(), err
 }
 
 // Delete removes the entry under a key and reports whether there was one.
@@ -337,7 +345,7 @@ func (tx *Tx) touch(spaceName string, key []byte) (*txEntry, error) {
 	}
 	if tx.local() {
 		if space.PartitionOf(key, tx.view.Partitions()) != tx.call.Partition {
-			return nil, ErrCrossPartition
+			return nil, tx.foreignKey(spaceName, key)
 		}
 	} else if len(key) == 0 || len(key) > space.MaxKeyBytes {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("a key of %d bytes", len(key)), Hint: fmt.Sprintf("1 to %d", space.MaxKeyBytes)}

@@ -67,8 +67,9 @@ func (tx *Tx) fetchLocal(x *txEntry) error {
 func (tx *Tx) searchLocal(def *space.Definition, q txQuery, limit int) ([]space.Entry, []txQuery, error) {
 	q.partition = tx.call.Partition
 	if p, ok := routedAmong(tx.view.Partitions(), def, q.template, q.condition); def.Routing != "" && (!ok || p != q.partition) {
-		return nil, nil, fmt.Errorf("%w: a handler searches space %q for the %q of its request", ErrCrossPartition, def.Name, def.Routing)
+		return nil, nil, tx.foreignSearch(def)
 	}
+	tx.warnOfPartialSearch(def)
 	found, seq, err := tx.view.Search(def.ID, q.template, q.condition, limit)
 	if _, refused := errors.AsType[*space.Error](err); err != nil && !refused {
 		tx.broken = err

@@ -19,12 +19,15 @@ import (
 //
 // In a handler it searches the request's partition alone. If the space has a routing field,
 // the filter has to fix it to a value of that partition: otherwise it is ErrCrossPartition.
+// If it has none, matches in other partitions are missed, and the member logs a warning
+// unless [Tx.AllowPartialQuery] was called.
 func (tx *Tx) Query(spaceName string, f Filter) ([]Entry, error) {
 	def, err := tx.definition(spaceName)
 	if err != nil {
 		return nil, err
 	}
-	return tx.query(def, f, false)
+	found, err := tx.query(def, f, false)
+	return detachAll(found), err
 }
 
 // First returns one entry that passes a filter, as a rule the oldest of its partition, or
@@ -35,7 +38,8 @@ func (tx *Tx) First(spaceName string, f Filter) (Entry, error) {
 	if err != nil {
 		return Entry{}, err
 	}
-	return tx.first(def, f)
+	e, err := tx.first(def, f)
+	return e.detached(), err
 }
 
 // first is First once the space is known.

@@ -95,6 +95,9 @@ func (tx *Tx) runAgainExactly() error {
 
 // send commits the parts of a transaction: in its row if it has a turn and may, and else by itself.
 func (tx *Tx) send(parts []*cluster.TxnPart) error {
+	if err := checkOutsideCommit(tx.ctx, parts); err != nil {
+		return err
+	}
 	r := tx.place.row
 	if r != nil && len(parts) == 1 && parts[0].Partition == r.line.partition && len(tx.queries) == 0 && !slices.ContainsFunc(tx.order, (*txEntry).acks) {
 		if c := r.add(parts[0].Ops); c != nil {

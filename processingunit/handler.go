@@ -13,9 +13,12 @@ import (
 // Handle adds a handler that is called by its name, with a key beside the request: see
 // [Call]. A [Method] does the same with types that both sides share. Request and response
 // are structs or plain values, sent as msgpack under the names in their grid tags.
+//
+// A write with the handler's context that bypasses its transaction is carried out, and the first
+// one is logged as a warning: see Config.RefuseOutsideWrites.
 func Handle[Request, Response any](u *Unit, name string, serve func(context.Context, *grid.Txn, Request) (Response, error)) {
 	u.add("handler", name, func() {
-		u.handlers[name] = typed[Request, Response]{u, u.config.Timeout, serve}
+		u.handlers[name] = namedHandler[Request, Response]{typed[Request, Response]{u, u.config.Timeout, serve}}
 		u.mu.untimed = u.config.Timeout == 0
 	})
 }
@@ -29,7 +32,17 @@ type typed[Request, Response any] struct {
 
 // Bounds implements hosting.Bounded.
 func (h typed[Request, Response]) Bounds() hosting.Bounds {
-	return hosting.Bounds{Slots: h.unit.slots, Timeout: h.timeout, Remember: h.unit.config.Remember}
+	return hosting.Bounds{Slots: h.unit.slots, Timeout: h.timeout, Remember: h.unit.config.Remember, RefuseWrites: true}
+}
+
+// namedHandler is a handler that Handle has added. Its unit decides on writes outside of its transaction.
+type namedHandler[Request, Response any] struct{ typed[Request, Response] }
+
+// Bounds implements hosting.Bounded.
+func (h namedHandler[Request, Response]) Bounds() hosting.Bounds {
+	b := h.typed.Bounds()
+	b.RefuseWrites = h.unit.config.RefuseOutsideWrites
+	return b
 }
 
 // Serve implements grid.Handler.

@@ -52,6 +52,10 @@ type Config struct {
 	Grace time.Duration
 	// Logger hears what goes wrong in workers; default that of the member, if there is one.
 	Logger *slog.Logger
+	// RefuseOutsideWrites makes a write fail with grid.ErrInvalid if it is made with the context
+	// of a handler and not through its transaction. That is always so for a [Method]. For what is
+	// added by [Handle] the default is to carry the write out, and to log a warning once.
+	RefuseOutsideWrites bool
 }
 
 // The defaults of Config. Timeout is half of what a caller waits, so that it hears why;

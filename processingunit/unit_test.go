@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -161,10 +162,10 @@ func TestMistakesAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	for handler, want := range map[string]string{
-		"sell": grid.ErrNotFound.Error(), "astray": grid.ErrCrossPartition.Error(),
+		"sell": grid.ErrNotFound.Error(), "astray": "lies in another partition",
 	} {
 		_, err := processingunit.Call[sold](ctx, g, "tickets", handler, "x", sell{Seat: "x"})
-		if refusal, ok := errors.AsType[*grid.HandlerError](err); !ok || refusal.Message != want {
+		if refusal, ok := errors.AsType[*grid.HandlerError](err); !ok || !strings.Contains(refusal.Message, want) {
 			t.Errorf("%s: %v, want %s", handler, err, want)
 		}
 	}

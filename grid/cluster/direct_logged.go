@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
 // maxDirectCommand bounds the command whose memory a Direct keeps.
@@ -22,7 +23,8 @@ func (n *Node) DirectLogged(ctx context.Context, d *Direct, ops []space.Op) bool
 	if d.ctx = ctx; len(ops) > 0 {
 		d.first = &ops[0]
 	}
-	if n.Direct(d) {
+	// Writes with the context of a handler take the ordinary way, on which they are checked.
+	if (len(ops) == 0 || hosting.RunOf(ctx) == nil) && n.Direct(d) {
 		return true
 	}
 	d.Close()

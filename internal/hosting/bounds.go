@@ -14,6 +14,8 @@ type Bounds struct {
 	Slots    *Slots        // nil: any number of runs
 	Timeout  time.Duration // of one run; 0: none
 	Remember time.Duration // how long the answer to a request with an id is kept
+	// RefuseWrites refuses writes that are made with the handler's context: see Run.
+	RefuseWrites bool
 }
 
 // Bounded is a handler that has bounds.

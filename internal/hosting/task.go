@@ -3,6 +3,7 @@ package hosting
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -51,6 +52,27 @@ type Task struct {
 	logged             [results]atomic.Pointer[time.Time]
 	took               atomic.Int64
 	running, abandoned atomic.Int64
+
+	warned sync.Map // the set of Topic values
+}
+
+// Topic tells apart the warnings that a task gives once. The zero value is about the task as a whole.
+type Topic struct{ Space string }
+
+// String names the task in a sentence.
+func (t *Task) String() string { return string(t.kind) + " " + t.name + " of unit " + t.unit }
+
+// Warned reports whether the task has warned of a topic.
+func (t *Task) Warned(topic Topic) bool {
+	_, warned := t.warned.Load(topic)
+	return warned
+}
+
+// WarnOnce logs a warning, unless the task has warned of the topic before.
+func (t *Task) WarnOnce(topic Topic, message string, args ...any) {
+	if _, warned := t.warned.LoadOrStore(topic, struct{}{}); !warned {
+		t.log.Warn(message, args...)
+	}
 }
 
 // Status is what a task has done in this process.

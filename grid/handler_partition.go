@@ -1,0 +1,56 @@
+package grid
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/hosting"
+)
+
+// AllowPartialQuery says that this run of a handler means to search a space only in the partition
+// of its request. That is all that [Tx.Query] and [Tx.First] search in a handler; in a space without
+// a routing field the member warns of it, unless this was called before. It changes no result, and
+// has no effect in [Grid.Transact].
+func (tx *Tx) AllowPartialQuery(spaceName string) {
+	if !slices.Contains(tx.partial, spaceName) {
+		tx.partial = append(tx.partial, spaceName)
+	}
+}
+
+// warnOfPartialSearch warns, once for each handler and space, of a search that silently misses
+// the matches in other partitions. With a routing field such a search is refused instead.
+func (tx *Tx) warnOfPartialSearch(def *space.Definition) {
+	if def.Routing != "" || slices.Contains(tx.partial, def.Name) {
+		return
+	}
+	topic := hosting.Topic{Space: def.Name}
+	if task := tx.scope.Task; !task.Warned(topic) && tx.view.Partitions() > 1 {
+		task.WarnOnce(topic, "a handler searches a space without a routing field, and finds only the entries in the partition of its request",
+			"space", def.Name, "partitions", tx.view.Partitions(),
+			"hint", "give the space a routing field, or search outside of the transaction; if one partition is meant, call tx.AllowPartialQuery first")
+	}
+}
+
+// crossPartitionError is ErrCrossPartition in the terms of a handler.
+type crossPartitionError struct{ text string }
+
+func (e *crossPartitionError) Error() string { return e.text }
+
+func (e *crossPartitionError) Unwrap() error { return ErrCrossPartition }
+
+// foreignKey is the error for a key that lies in another partition than the handler's request.
+func (tx *Tx) foreignKey(spaceName string, key []byte) error {
+	return &crossPartitionError{fmt.Sprintf(
+		"grid: key %.128q of space %q lies in another partition than the request's key %.128q, and %s can use only that one "+
+			"(give both the same routing value or {tag}, pass the value in the request, or use Transact in the caller or in a job)",
+		key, spaceName, tx.call.Key, tx.scope.Task)}
+}
+
+// foreignSearch is the error for a filter whose matches may lie in other partitions.
+func (tx *Tx) foreignSearch(def *space.Definition) error {
+	return &crossPartitionError{fmt.Sprintf(
+		"grid: matches in space %q may lie in another partition than the request's key %.128q, and %s can search only that one "+
+			"(fix the routing field %q to the request's value in the filter, or use Transact in the caller or in a job)",
+		def.Name, tx.call.Key, tx.scope.Task, def.Routing)}
+}
