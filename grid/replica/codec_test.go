@@ -195,7 +195,7 @@ func TestFittingSendsAtLeastOneEntry(t *testing.T) {
 		for _, size := range c.sizes {
 			entries = append(entries, entry(size))
 		}
-		if got := fitting(entries, c.limit); len(got) != c.want {
+		if got := entriesWithin(entries, c.limit); len(got) != c.want {
 			t.Errorf("entries of %v bytes within %d: %d sent, want %d", c.sizes, c.limit, len(got), c.want)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// confirmer makes reads linearizable: it asks the voters whether they are still
+// quorumChecker makes reads linearizable: it asks the voters whether they are still
 // at the term in which this replica leads.
 //
 // A voter whose current term is T has not helped to elect a leader of a later
@@ -20,7 +20,7 @@ import (
 //
 // Readers share questions. One round is asked at a time; those who come while
 // it is on its way wait for the next, which begins after they came.
-type confirmer struct {
+type quorumChecker struct {
 	g      *Group
 	ctx    context.Context // ends with close
 	cancel context.CancelFunc
@@ -28,34 +28,34 @@ type confirmer struct {
 	mu struct {
 		sync.Mutex
 		running bool
-		next    *round                      // that has not begun; nil while nobody waits for it
-		asking  map[raft.ServerID]*question // by voter with a goroutine: what to ask next, nil for nothing
+		next    *quorumRound                 // that has not begun; nil while nobody waits for it
+		asking  map[raft.ServerID]*termProbe // by voter with a goroutine: what to ask next, nil for nothing
 	}
 }
 
-// round is one question to all voters and its outcome.
-type round struct {
-	over chan struct{} // closed at the end; term and err are set before
+// quorumRound is one question to all voters and its outcome.
+type quorumRound struct {
+	done chan struct{} // closed at the end; term and err are set before
 	term uint64        // in which this replica led
 	err  error
 }
 
-// question is what one round asks a voter. A voter that is slow skips the
+// termProbe is what one round asks a voter. A voter that is slow skips the
 // questions of rounds that others have settled meanwhile.
-type question struct {
+type termProbe struct {
 	term    uint64
 	answers chan<- bool // with room for all
 }
 
-func newConfirmer(g *Group) *confirmer {
-	c := &confirmer{g: g}
+func newQuorumChecker(g *Group) *quorumChecker {
+	c := &quorumChecker{g: g}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.mu.asking = make(map[raft.ServerID]*question)
+	c.mu.asking = make(map[raft.ServerID]*termProbe)
 	return c
 }
 
 // close ends the round in progress and lets no other begin.
-func (c *confirmer) close() {
+func (c *quorumChecker) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.cancel()
@@ -82,7 +82,7 @@ func (g *Group) Confirm(ctx context.Context, term uint64) error {
 		return ErrGroupClosed
 	}
 	select {
-	case <-r.over:
+	case <-r.done:
 	case <-ctx.Done():
 		return indeterminate(ctx.Err())
 	}
@@ -109,22 +109,22 @@ func (g *Group) onlyVoter(in *instance) bool {
 func (g *Group) AtTerm(term uint64) bool {
 	in := g.current.Load()
 	// An instance that ends may have a successor already, at a later term.
-	if !in.begin() {
+	if !in.acquire() {
 		return false
 	}
-	defer in.end()
+	defer in.release()
 	return in.raft.CurrentTerm() == term
 }
 
 // join returns the round that begins next, nil after close.
-func (c *confirmer) join() *round {
+func (c *quorumChecker) join() *quorumRound {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ctx.Err() != nil {
 		return nil
 	}
 	if c.mu.next == nil {
-		c.mu.next = &round{over: make(chan struct{})}
+		c.mu.next = &quorumRound{done: make(chan struct{})}
 	}
 	if !c.mu.running {
 		c.mu.running = true
@@ -134,7 +134,7 @@ func (c *confirmer) join() *round {
 }
 
 // run asks one round after the other while somebody waits.
-func (c *confirmer) run() {
+func (c *quorumChecker) run() {
 	for {
 		c.mu.Lock()
 		r := c.mu.next
@@ -144,20 +144,20 @@ func (c *confirmer) run() {
 		if r == nil {
 			return
 		}
-		r.term, r.err = c.round()
-		close(r.over)
+		r.term, r.err = c.checkQuorum()
+		close(r.done)
 	}
 }
 
-// round finds out whether this replica still leads, and in which term.
-func (c *confirmer) round() (uint64, error) {
+// checkQuorum finds out whether this replica still leads, and in which term.
+func (c *quorumChecker) checkQuorum() (uint64, error) {
 	in, term := c.g.current.Load(), c.g.leading.Load()
 	for {
 		if term == 0 || !in.leadsIn(term) {
 			return 0, in.notLeader()
 		}
 		voters := in.voters()
-		confirmed := c.ask(voters, term)
+		confirmed := c.pollVoters(voters, term)
 		switch {
 		case c.ctx.Err() != nil:
 			return 0, ErrGroupClosed
@@ -174,9 +174,9 @@ func (c *confirmer) round() (uint64, error) {
 	}
 }
 
-// ask asks voters whether they are at term and waits until a majority has said
+// pollVoters asks voters whether they are at term and waits until a majority has said
 // so, or cannot any more.
-func (c *confirmer) ask(voters []raft.ServerID, term uint64) bool {
+func (c *quorumChecker) pollVoters(voters []raft.ServerID, term uint64) bool {
 	self := c.g.cfg.Self.raftID()
 	answers := make(chan bool, len(voters))
 	missing, open := len(voters)/2+1, 0
@@ -189,7 +189,7 @@ func (c *confirmer) ask(voters []raft.ServerID, term uint64) bool {
 			continue // It may have forgotten a later term.
 		}
 		open++
-		c.question(id, question{term, answers})
+		c.queueProbe(id, termProbe{term, answers})
 	}
 	for missing > 0 && missing <= open {
 		select {
@@ -205,19 +205,19 @@ func (c *confirmer) ask(voters []raft.ServerID, term uint64) bool {
 	return missing <= 0
 }
 
-// question has a voter asked, at once or after what it is being asked.
-func (c *confirmer) question(id raft.ServerID, q question) {
+// queueProbe has a voter asked, at once or after what it is being asked.
+func (c *quorumChecker) queueProbe(id raft.ServerID, q termProbe) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	_, running := c.mu.asking[id]
 	c.mu.asking[id] = &q
 	if !running {
-		c.g.wg.Go(func() { c.asker(id) })
+		c.g.wg.Go(func() { c.probeLoop(id) })
 	}
 }
 
-// asker asks one voter while there are questions.
-func (c *confirmer) asker(id raft.ServerID) {
+// probeLoop asks one voter while there are questions.
+func (c *quorumChecker) probeLoop(id raft.ServerID) {
 	for {
 		c.mu.Lock()
 		q := c.mu.asking[id]

@@ -18,9 +18,9 @@ import (
 // In a packed entry, what follows the checksum is that of the first format, compressed as one
 // block of package s2: see packer.
 const (
-	commandsFormat = 1
-	packedFormat   = 2
-	entryHeader    = 1 + crc32.Size
+	commandsFormat   = 1
+	compressedFormat = 2
+	entryHeader      = 1 + crc32.Size
 )
 
 const (
@@ -47,10 +47,10 @@ func entrySize(command []byte) int { return binary.MaxVarintLen32 + len(command)
 
 // encodeEntry returns the entry of some commands, in memory of its own: raft
 // keeps it.
-func encodeEntry(commands []waiting) []byte { return encodeEntryIn(nil, commands) }
+func encodeEntry(commands []queuedCommand) []byte { return encodeEntryIn(nil, commands) }
 
 // encodeEntryIn is encodeEntry in the memory of b, if that has room.
-func encodeEntryIn(b []byte, commands []waiting) []byte {
+func encodeEntryIn(b []byte, commands []queuedCommand) []byte {
 	size := entryHeader + binary.MaxVarintLen32
 	for _, c := range commands {
 		size += entrySize(c.command)
@@ -74,8 +74,8 @@ func sealEntry(b []byte) []byte {
 }
 
 // decodeEntry appends an entry's commands to dst. They alias b or, if that is
-// packed, the memory of u. On an error dst is as before; what is allocated is bounded by len(b) or maxPackedBytes.
-func (u *unpacker) decodeEntry(dst [][]byte, b []byte) ([][]byte, error) {
+// packed, the memory of u. On an error dst is as before; what is allocated is bounded by len(b) or maxCompressBytes.
+func (u *entryDecompressor) decodeEntry(dst [][]byte, b []byte) ([][]byte, error) {
 	if len(b) < entryHeader {
 		return dst, fmt.Errorf("%w: cut short", errEntry)
 	}
@@ -84,11 +84,11 @@ func (u *unpacker) decodeEntry(dst [][]byte, b []byte) ([][]byte, error) {
 	}
 	body := b[entryHeader:]
 	switch format := b[0]; {
-	case format > packedFormat:
-		return dst, fmt.Errorf("%w (%d, this program knows %d)", errNewerEntry, format, packedFormat)
-	case format == packedFormat:
+	case format > compressedFormat:
+		return dst, fmt.Errorf("%w (%d, this program knows %d)", errNewerEntry, format, compressedFormat)
+	case format == compressedFormat:
 		var err error
-		if body, err = u.unpack(body); err != nil {
+		if body, err = u.decompress(body); err != nil {
 			return dst, fmt.Errorf("%w: %w", errEntry, err)
 		}
 	case format != commandsFormat:

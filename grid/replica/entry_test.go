@@ -10,9 +10,9 @@ import (
 )
 
 func entryOf(commands ...[]byte) []byte {
-	var w []waiting
+	var w []queuedCommand
 	for _, c := range commands {
-		w = append(w, waiting{command: c})
+		w = append(w, queuedCommand{command: c})
 	}
 	return encodeEntry(w)
 }
@@ -34,7 +34,7 @@ func TestEntriesVerify(t *testing.T) {
 		commands := rapid.SliceOfN(rapid.SliceOf(rapid.Byte()), 1, 20).Draw(t, "commands")
 		entry := entryOf(commands...)
 		before := [][]byte{[]byte("kept")}
-		got, err := new(unpacker).decodeEntry(before, entry)
+		got, err := new(entryDecompressor).decodeEntry(before, entry)
 		if err != nil || len(got) != len(commands)+1 {
 			t.Fatalf("%d commands came out as %d, %v", len(commands), len(got)-1, err)
 		}
@@ -45,14 +45,14 @@ func TestEntriesVerify(t *testing.T) {
 		}
 		bit := rapid.IntRange(0, 8*len(entry)-1).Draw(t, "bit")
 		entry[bit/8] ^= 1 << (bit % 8)
-		if _, err := new(unpacker).decodeEntry(nil, entry); !errors.Is(err, errEntry) {
+		if _, err := new(entryDecompressor).decodeEntry(nil, entry); !errors.Is(err, errEntry) {
 			t.Fatalf("bit %d changed: %v", bit, err)
 		}
 		entry[bit/8] ^= 1 << (bit % 8)
-		if _, err := new(unpacker).decodeEntry(nil, entry[:rapid.IntRange(0, len(entry)-1).Draw(t, "length")]); !errors.Is(err, errEntry) {
+		if _, err := new(entryDecompressor).decodeEntry(nil, entry[:rapid.IntRange(0, len(entry)-1).Draw(t, "length")]); !errors.Is(err, errEntry) {
 			t.Fatalf("cut short: %v", err)
 		}
-		if _, err := new(unpacker).decodeEntry(nil, append(entry, 0)); !errors.Is(err, errEntry) {
+		if _, err := new(entryDecompressor).decodeEntry(nil, append(entry, 0)); !errors.Is(err, errEntry) {
 			t.Fatalf("longer: %v", err)
 		}
 	})
@@ -68,7 +68,7 @@ func TestDamagedEntriesStopTheMember(t *testing.T) {
 	}()
 	entry := entryOf([]byte("a"))
 	entry[len(entry)-1]++
-	m := newMachine(&GroupConfig{SnapshotLogBytes: 1 << 20}, nil, nil)
+	m := newRaftFSM(&GroupConfig{SnapshotLogBytes: 1 << 20}, nil, nil)
 	m.ApplyBatch([]*raft.Log{{Index: 1, Type: raft.LogCommand, Data: entry}})
 }
 
@@ -76,10 +76,10 @@ func TestDamagedEntriesStopTheMember(t *testing.T) {
 // told, and nothing is applied.
 func TestALaterProgramsEntryIsNotApplied(t *testing.T) {
 	entry := entryOf([]byte("a"))
-	entry[0] = packedFormat + 1
+	entry[0] = compressedFormat + 1
 	var told error
 	// There is no state machine: to apply anything would panic.
-	m := newMachine(&GroupConfig{SnapshotLogBytes: 1 << 20, OnUnread: func(err error) { told = err }}, nil, nil)
+	m := newRaftFSM(&GroupConfig{SnapshotLogBytes: 1 << 20, OnUnread: func(err error) { told = err }}, nil, nil)
 	m.ApplyBatch([]*raft.Log{{Index: 1, Type: raft.LogCommand, Data: entry}})
 	if !errors.Is(told, errNewerEntry) {
 		t.Errorf("it says %v", told)
@@ -92,20 +92,20 @@ func FuzzDecodeEntry(f *testing.F) {
 	f.Add(entryOf([]byte("a"), []byte("bc")))
 	f.Add(entryOf())
 	f.Add([]byte{commandsFormat})
-	f.Add(new(packer).pack(entryOf(make([]byte, minPackedBytes))))
+	f.Add(new(entryCompressor).compress(entryOf(make([]byte, minCompressBytes))))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		// Give the fuzzer a way past the checksum.
 		if len(b) >= entryHeader {
 			b = sealEntry(bytes.Clone(b))
 		}
-		commands, err := new(unpacker).decodeEntry(nil, b)
+		commands, err := new(entryDecompressor).decodeEntry(nil, b)
 		if err != nil {
 			if commands != nil {
 				t.Error("commands beside an error")
 			}
 			return
 		}
-		again, err := new(unpacker).decodeEntry(nil, entryOf(commands...))
+		again, err := new(entryDecompressor).decodeEntry(nil, entryOf(commands...))
 		if err != nil || len(again) != len(commands) {
 			t.Errorf("%d commands came out as %d, %v", len(commands), len(again), err)
 		}

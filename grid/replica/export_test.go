@@ -3,7 +3,7 @@ package replica
 import "github.com/hashicorp/raft"
 
 // HearGone tells the group that a member is gone, as its transport does.
-func (g *Group) HearGone(member string) { g.hinted(hint{gone: raft.ServerAddress(member)}) }
+func (g *Group) HearGone(member string) { g.postHint(leaderHint{gone: raft.ServerAddress(member)}) }
 
 // RestartRaft has the group put a new raft instance over its storage, as after a snapshot.
 func (g *Group) RestartRaft() { signal(g.restart) }
@@ -11,10 +11,10 @@ func (g *Group) RestartRaft() { signal(g.restart) }
 // WhileJoining calls f while a replica is being added, which raft then refuses.
 func (g *Group) WhileJoining(f func()) {
 	in := g.current.Load()
-	_ = g.joining(func(*raft.Raft) raft.Future {
+	_ = g.withJoinSnapshot(func(*raft.Raft) raft.Future {
 		signal(in.changed)
 		f()
-		return answered{raft.ErrEnqueueTimeout}
+		return resolvedFuture{raft.ErrEnqueueTimeout}
 	})(in.raft).Error()
 }
 
@@ -22,7 +22,7 @@ func (g *Group) WhileJoining(f func()) {
 // reports whether each has a job, and one of its own.
 func (g *Group) TwoSenders(to ServerID) bool {
 	in := g.current.Load()
-	take := func() *learning { return in.trans.takeLearning(to.raftID(), in.raft.CurrentTerm()) }
+	take := func() *learnerCatchUp { return in.trans.takeCatchUp(to.raftID(), in.raft.CurrentTerm()) }
 	in.trans.learners.Store(to.raftID(), take())
 	first, second := take(), take()
 	return first != nil && second != nil && first != second

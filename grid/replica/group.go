@@ -21,25 +21,25 @@ import (
 // them. Everything else happens on the goroutines of the callers or of raft.
 type Group struct {
 	cfg     GroupConfig
-	machine *machine
-	queue   *queue
-	confirm *confirmer
-	acks    *acknowledgements // over all instances
+	machine *raftFSM
+	queue   *proposalQueue
+	confirm *quorumChecker
+	acks    *ackTracker // over all instances
 
 	current atomic.Pointer[instance]
 	// leading is the term in which this replica leads and has applied all that
 	// was answered before, 0 if it does not. It may be a moment behind raft.
-	leading   atomic.Uint64
-	elections atomic.Uint64
-	restarts  atomic.Uint64
-	early     atomic.Uint64
+	leading        atomic.Uint64
+	elections      atomic.Uint64
+	restarts       atomic.Uint64
+	earlyCampaigns atomic.Uint64
 
-	solitude  chan solitude // one slot; whoever has the value may change it, and open the gate
-	requests  chan request  // for run
-	restart   chan struct{} // one slot: a new instance is wanted
-	installed atomic.Uint64 // the snapshot after which it is
-	barriers  chan barrier  // for run
-	hints     chan hint     // for run; at most maxHints
+	singleVoter chan singleVoterState // one slot; whoever has the value may change it, and open the gate
+	requests    chan loopRequest      // for run
+	restart     chan struct{}         // one slot: a new instance is wanted
+	installed   atomic.Uint64         // the snapshot after which it is
+	barriers    chan barrierResult    // for run
+	hints       chan leaderHint       // for run; at most maxHints
 
 	stop   chan struct{} // closed by Close
 	closed sync.Once
@@ -47,8 +47,8 @@ type Group struct {
 	wg     sync.WaitGroup // run, propose and confirm's goroutines
 }
 
-// request asks run for something that replaces the instance.
-type request struct {
+// loopRequest asks run for something that replaces the instance.
+type loopRequest struct {
 	do   func() error
 	done chan<- error // one slot
 }
@@ -69,19 +69,19 @@ func OpenGroup(cfg GroupConfig) (*Group, error) {
 		return nil, err
 	}
 	g := &Group{
-		cfg:      cfg,
-		queue:    newQueue(),
-		acks:     newAcknowledgements(),
-		solitude: make(chan solitude, 1),
-		requests: make(chan request),
-		restart:  make(chan struct{}, 1),
-		barriers: make(chan barrier),
-		hints:    make(chan hint, maxHints),
-		stop:     make(chan struct{}),
+		cfg:         cfg,
+		queue:       newProposalQueue(),
+		acks:        newAckTracker(),
+		singleVoter: make(chan singleVoterState, 1),
+		requests:    make(chan loopRequest),
+		restart:     make(chan struct{}, 1),
+		barriers:    make(chan barrierResult),
+		hints:       make(chan leaderHint, maxHints),
+		stop:        make(chan struct{}),
 	}
-	g.solitude <- solitude{}
-	g.machine = newMachine(&cfg, g.wg.Go, g.stop)
-	g.confirm = newConfirmer(g)
+	g.singleVoter <- singleVoterState{}
+	g.machine = newRaftFSM(&cfg, g.wg.Go, g.stop)
+	g.confirm = newQuorumChecker(g)
 	// It begins before raft, which has the machine start others: wg is never at zero then.
 	g.wg.Go(g.propose)
 	in, err := g.openInstance(0)
@@ -92,7 +92,7 @@ func OpenGroup(cfg GroupConfig) (*Group, error) {
 		return nil, err
 	}
 	g.current.Store(in)
-	g.standAlone(in)
+	g.campaignIfOnlyVoter(in)
 	g.wg.Go(g.run)
 	return g, nil
 }
@@ -135,7 +135,7 @@ func (g *Group) Found() error { return g.FoundWith(nil, nil) }
 // if it is not nil, has done what is left to do. For that the group does not wait; see
 // StateMachine.Restore.
 func (g *Group) FoundWith(first Image, rest func() error) error {
-	return g.ask(func() error {
+	return g.runInLoop(func() error {
 		switch empty, err := g.Empty(); {
 		case err != nil:
 			return err
@@ -147,11 +147,11 @@ func (g *Group) FoundWith(first Image, rest func() error) error {
 				return 0, fmt.Errorf("replica: found group %d: %w", g.cfg.ID, err)
 			}
 			g.cfg.Logger.Info("group founded")
-			s := <-g.solitude
+			s := <-g.singleVoter
 			s.founded = true
-			g.solitude <- s
+			g.singleVoter <- s
 			if rest != nil {
-				g.machine.turn <- struct{}{}
+				g.machine.stateSem <- struct{}{}
 				g.machine.restoreLater(rest, firstIndex)
 			}
 			return firstIndex, nil
@@ -159,11 +159,11 @@ func (g *Group) FoundWith(first Image, rest func() error) error {
 	})
 }
 
-// ask has run do something between two looks at raft.
-func (g *Group) ask(do func() error) error {
+// runInLoop has run do something between two looks at raft.
+func (g *Group) runInLoop(do func() error) error {
 	done := make(chan error, 1)
 	select {
-	case g.requests <- request{do, done}:
+	case g.requests <- loopRequest{do, done}:
 		return <-done
 	case <-g.stop:
 		return ErrGroupClosed
@@ -173,7 +173,7 @@ func (g *Group) ask(do func() error) error {
 // reopen replaces the instance. between is called while there is none and
 // returns the index of the snapshot whose state the state machine holds.
 func (g *Group) reopen(between func() (uint64, error)) error {
-	if err := g.leaveDirect(g.current.Load().raft, 0); err != nil {
+	if err := g.closeFastPath(g.current.Load().raft, 0); err != nil {
 		return err
 	}
 	if err := g.current.Load().stop(g.cfg.Timing.Lease); err != nil {
@@ -185,20 +185,20 @@ func (g *Group) reopen(between func() (uint64, error)) error {
 		return errors.Join(failed, err)
 	}
 	g.current.Store(in)
-	g.standAlone(in)
+	g.campaignIfOnlyVoter(in)
 	return failed
 }
 
-// standAlone saves a replica that is the only voter the wait for a leader that
+// campaignIfOnlyVoter saves a replica that is the only voter the wait for a leader that
 // cannot be. If it cannot be told, it waits.
-func (g *Group) standAlone(in *instance) {
+func (g *Group) campaignIfOnlyVoter(in *instance) {
 	self := g.cfg.Self.raftID()
-	if voters := in.voters(); len(voters) != 1 || voters[0] != self || !in.begin() {
+	if voters := in.voters(); len(voters) != 1 || voters[0] != self || !in.acquire() {
 		return
 	}
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(self), Addr: []byte(self)}
 	g.wg.Go(func() {
-		defer in.end()
+		defer in.release()
 		_ = in.trans.TimeoutNow(self, "", &raft.TimeoutNowRequest{RPCHeader: header}, &raft.TimeoutNowResponse{})
 	})
 }

@@ -117,11 +117,11 @@ type Observer interface {
 	Following(leader ServerID, term uint64)
 }
 
-// nobody is the Observer of a group without one.
-type nobody struct{}
+// noopObserver is the Observer of a group without one.
+type noopObserver struct{}
 
-func (nobody) Leading(uint64)             {}
-func (nobody) Following(ServerID, uint64) {}
+func (noopObserver) Leading(uint64)             {}
+func (noopObserver) Following(ServerID, uint64) {}
 
 func (c GroupConfig) withDefaults() (GroupConfig, error) {
 	if err := c.Self.validate(); err != nil {
@@ -142,7 +142,7 @@ func (c GroupConfig) withDefaults() (GroupConfig, error) {
 		return c, errors.New("replica: GroupConfig.SnapshotLogBytes is negative")
 	}
 	if c.Observer == nil {
-		c.Observer = nobody{}
+		c.Observer = noopObserver{}
 	}
 	if c.Opening == nil {
 		c.Opening = func(uint64) [][]byte { return nil }

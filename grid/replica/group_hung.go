@@ -15,24 +15,24 @@ const hungHeartbeats = 10
 // errDiskHangs is why a leader is not heard of, and answers nothing.
 var errDiskHangs = errors.New("replica: the leader's disk does not finish a write; another replica is to lead")
 
-// hangs tells whether the disk has kept what raft appends to its log for too long.
+// diskHung tells whether the disk has kept what raft appends to its log for too long.
 //
 // Nothing is agreed on before the leader's own log has it, yet the leader's heartbeats go on.
 // So a disk that hangs would hold up the group for as long, though a majority is well. A replica
 // whose disk hangs sends nothing as a leader, until the others have another one, and does not pass
 // for one itself.
-func (in *instance) hangs() bool {
+func (in *instance) diskHung() bool {
 	since := in.log.appendingSince()
 	return !since.IsZero() && time.Since(since) >= hungHeartbeats*in.heartbeat
 }
 
-// agreed returns what becomes of a proposal, or errDiskHangs. The caller is between begin
+// awaitCommit returns what becomes of a proposal, or errDiskHangs. The caller is between begin
 // and end.
-func (g *Group) agreed(in *instance, proposed raft.Future) error {
-	if g.cfg.Storage.ring != nil || !in.begin() {
+func (g *Group) awaitCommit(in *instance, proposed raft.Future) error {
+	if g.cfg.Storage.ring != nil || !in.acquire() {
 		return proposed.Error() // memory does not hang
 	}
-	answer := in.answer(func(*raft.Raft) raft.Future { return proposed })
+	answer := in.goFuture(func(*raft.Raft) raft.Future { return proposed })
 	look := time.NewTicker(in.heartbeat)
 	defer look.Stop()
 	for {
@@ -40,7 +40,7 @@ func (g *Group) agreed(in *instance, proposed raft.Future) error {
 		case err := <-answer:
 			return err
 		case <-look.C:
-			if in.hangs() {
+			if in.diskHung() {
 				return errDiskHangs
 			}
 		}

@@ -70,13 +70,13 @@ func (g *Group) openInstance(held uint64) (*instance, error) {
 		ID: g.cfg.ID, Self: g.cfg.Self.raftID(),
 		LastIndex:           in.lastIndex,
 		OnSnapshotInstalled: g.snapshotInstalled,
-		onGone:              func(member raft.ServerAddress) { g.hinted(hint{gone: member}) },
-		onTestimony:         func(t testimony) { g.hinted(hint{said: t}) },
-		onRefusal:           func(c candidacy) { g.hinted(hint{refused: &c}) },
+		onGone:              func(member raft.ServerAddress) { g.postHint(leaderHint{gone: member}) },
+		onLossReport:        func(t leaderLossReport) { g.postHint(leaderHint{report: t}) },
+		onVoteRefused:       func(c candidateInfo) { g.postHint(leaderHint{refused: &c}) },
 		awaitDurable:        in.awaitDurable,
 		follows:             in.follows,
-		mute:                in.hangs,
-		declines:            g.machine.replaying.Load,
+		mute:                in.diskHung,
+		declinesTransfer:    g.machine.replaying.Load,
 	})
 	if err != nil {
 		return nil, err
@@ -86,7 +86,7 @@ func (g *Group) openInstance(held uint64) (*instance, error) {
 	if err != nil {
 		return nil, errors.Join(err, endpoint.Close())
 	}
-	g.machine.found.Store(last)
+	g.machine.lastAtStart.Store(last)
 	config := g.cfg.raftConfig(in.leads)
 	config.NoSnapshotRestoreOnStart = held != 0 && held == index
 	err = g.machine.whileStarting(func() (err error) {
@@ -97,7 +97,7 @@ func (g *Group) openInstance(held uint64) (*instance, error) {
 		return nil, fmt.Errorf("replica: group %d: start raft: %w", g.cfg.ID, errors.Join(err, endpoint.Close()))
 	}
 	close(in.ready)
-	in.trans.by.Store(in)
+	in.trans.instance.Store(in)
 	in.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		if o.Data == raft.Candidate {
 			g.elections.Add(1)
@@ -128,9 +128,9 @@ func (in *instance) follows(leader raft.ServerID, term uint64) (last uint64, ok 
 	return in.raft.LastIndex(), id == leader && in.raft.CurrentTerm() == term && in.raft.State() == raft.Follower
 }
 
-// begin takes part in the instance, unless it is ending. The caller calls end
+// acquire takes part in the instance, unless it is ending. The caller calls end
 // if and only if begin is true.
-func (in *instance) begin() bool {
+func (in *instance) acquire() bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.mu.ending {
@@ -140,7 +140,7 @@ func (in *instance) begin() bool {
 	return true
 }
 
-func (in *instance) end() { in.users.Done() }
+func (in *instance) release() { in.users.Done() }
 
 // stop shuts raft down and waits for everybody who uses it. What is in progress
 // has up to grace to succeed; then the transport closes, on which raft steps
@@ -168,12 +168,12 @@ func (in *instance) stop(grace time.Duration) error {
 	return err
 }
 
-// answer returns where the answer to what start begins will be. The caller has called begin;
+// goFuture returns where the answer to what start begins will be. The caller has called begin;
 // end is called when raft has answered, whether or not anybody still waits.
-func (in *instance) answer(start func(*raft.Raft) raft.Future) <-chan error {
+func (in *instance) goFuture(start func(*raft.Raft) raft.Future) <-chan error {
 	answer := make(chan error, 1)
 	go func() { // stop waits for it
-		defer in.end()
+		defer in.release()
 		answer <- start(in.raft).Error()
 	}()
 	return answer
@@ -181,7 +181,7 @@ func (in *instance) answer(start func(*raft.Raft) raft.Future) <-chan error {
 
 // leadsIn tells whether raft leads in term at this moment, and can.
 func (in *instance) leadsIn(term uint64) bool {
-	return in.raft.State() == raft.Leader && in.raft.CurrentTerm() == term && !in.hangs()
+	return in.raft.State() == raft.Leader && in.raft.CurrentTerm() == term && !in.diskHung()
 }
 
 // replicatesTo tells whether raft leads in term and sends what it logs to a replica.
@@ -204,8 +204,8 @@ func (in *instance) servers() []raft.Server {
 	return in.raft.GetConfiguration().Configuration().Servers
 }
 
-// votes tells whether a replica has a vote.
-func (in *instance) votes(id ServerID) bool { return slices.Contains(in.voters(), id.raftID()) }
+// isVoter tells whether a replica has a vote.
+func (in *instance) isVoter(id ServerID) bool { return slices.Contains(in.voters(), id.raftID()) }
 
 // voters returns the ids of those who vote.
 func (in *instance) voters() (ids []raft.ServerID) {

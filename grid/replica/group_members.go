@@ -14,9 +14,9 @@ const (
 	// caughtUpLag is how many entries a learner may be behind and count as
 	// caught up. While commands flow, some are always under way.
 	caughtUpLag = 256
-	// heardBeats is how many heartbeat timeouts old the last word of a replica
+	// maxContactAge is how many heartbeat timeouts old the last word of a replica
 	// may be for it to count.
-	heardBeats = 2
+	maxContactAge = 2
 )
 
 // ErrNotCaughtUp is returned by AddVoter for a replica that is not a learner that
@@ -34,7 +34,7 @@ var ErrChanging = errors.New("replica: an earlier change is not agreed on yet; t
 // still happen; to ask for it again does no harm. ErrChanging means that it is not
 // its turn.
 func (g *Group) AddLearner(ctx context.Context, id ServerID) error {
-	return g.change(ctx, id, g.joining(func(r *raft.Raft) raft.Future {
+	return g.change(ctx, id, g.withJoinSnapshot(func(r *raft.Raft) raft.Future {
 		return r.AddNonvoter(id.raftID(), id.raftAddress(), 0, g.cfg.Timing.Election)
 	}))
 }
@@ -52,14 +52,14 @@ func (g *Group) AddVoter(ctx context.Context, id ServerID) error {
 	if !g.CaughtUp(id) && !slices.Contains(in.voters(), id.raftID()) {
 		return fmt.Errorf("%w: %v", ErrNotCaughtUp, id)
 	}
-	return g.change(ctx, id, g.joining(func(r *raft.Raft) raft.Future {
+	return g.change(ctx, id, g.withJoinSnapshot(func(r *raft.Raft) raft.Future {
 		change := r.AddVoter(id.raftID(), id.raftAddress(), 0, g.cfg.Timing.Election)
-		g.followUp(r)
+		g.barrierAfterChange(r)
 		return change
 	}))
 }
 
-// followUp appends an entry behind a change that raft has taken up, and waits until
+// barrierAfterChange appends an entry behind a change that raft has taken up, and waits until
 // it is agreed on.
 //
 // Raft sends the entry that makes a voter before it begins to count that voter's
@@ -68,7 +68,7 @@ func (g *Group) AddVoter(ctx context.Context, id ServerID) error {
 // then stays open until an entry follows. Commands do not see to that: perhaps
 // nobody writes, and if one is under way it stays open with the change, while all
 // others wait for it.
-func (g *Group) followUp(r *raft.Raft) {
+func (g *Group) barrierAfterChange(r *raft.Raft) {
 	for {
 		err := r.Barrier(g.cfg.Timing.Election).Error()
 		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) && !errors.Is(err, raft.ErrEnqueueTimeout) {
@@ -98,7 +98,7 @@ func (g *Group) change(ctx context.Context, id ServerID, start func(*raft.Raft) 
 	in := g.current.Load()
 	answered, err := g.await(ctx, in, start)
 	switch {
-	case !answered, errors.Is(err, errUnsettled):
+	case !answered, errors.Is(err, errJoinSnapshot):
 		return err
 	case errors.Is(err, raft.ErrEnqueueTimeout) && in.raft.State() == raft.Leader:
 		return fmt.Errorf("%w: %v", ErrChanging, id)
@@ -139,7 +139,7 @@ func (g *Group) Transfer(ctx context.Context, to ServerID) error {
 // it, on this replica alone. It does nothing if nothing has been applied.
 func (g *Group) Snapshot(ctx context.Context) error {
 	ended, err := g.await(ctx, g.current.Load(), func(r *raft.Raft) raft.Future {
-		return answered{g.snapshot(r, func() bool { return true })}
+		return resolvedFuture{g.snapshot(r, func() bool { return true })}
 	})
 	switch {
 	case !ended:
@@ -153,19 +153,19 @@ func (g *Group) Snapshot(ctx context.Context) error {
 // await starts something that raft answers to and waits for the answer. The
 // error is raft's, or, if there was no answer, what to return.
 func (g *Group) await(ctx context.Context, in *instance, start func(*raft.Raft) raft.Future) (answered bool, err error) {
-	if !in.begin() {
-		return false, g.gone()
+	if !in.acquire() {
+		return false, g.stoppedError()
 	}
 	select {
-	case err := <-in.answer(start):
+	case err := <-in.goFuture(start):
 		return true, err
 	case <-ctx.Done():
 		return false, indeterminate(ctx.Err())
 	}
 }
 
-// gone returns the error for an instance that has ended.
-func (g *Group) gone() error {
+// stoppedError returns the error for an instance that has ended.
+func (g *Group) stoppedError() error {
 	select {
 	case <-g.stop:
 		return ErrGroupClosed
@@ -183,5 +183,5 @@ func (g *Group) CaughtUp(id ServerID) bool {
 		return false
 	}
 	c, ok := in.trans.contact(id.raftID())
-	return ok && !g.RolledBack(id) && c.lag <= caughtUpLag && c.last >= g.machine.configured.Load() && time.Since(c.at) <= heardBeats*g.cfg.Timing.Heartbeat
+	return ok && !g.RolledBack(id) && c.lag <= caughtUpLag && c.last >= g.machine.configured.Load() && time.Since(c.at) <= maxContactAge*g.cfg.Timing.Heartbeat
 }

@@ -17,19 +17,19 @@ const (
 	maxWaitingBytes = 64 << 20
 )
 
-// waiting is a command that waits to be put into an entry.
-type waiting struct {
+// queuedCommand is a command that waits to be put into an entry.
+type queuedCommand struct {
 	command []byte
 	done    func(reply []byte, err error)
 }
 
-// queue holds the commands that wait for a group, in the order of Submit.
-type queue struct {
+// proposalQueue holds the commands that wait for a group, in the order of Submit.
+type proposalQueue struct {
 	wake chan struct{} // one slot; has a value whenever there may be work
 
 	mu struct {
 		sync.Mutex
-		items  []waiting // of which those below head are taken
+		items  []queuedCommand // of which those below head are taken
 		head   int
 		bytes  int
 		nudged bool
@@ -37,10 +37,10 @@ type queue struct {
 	}
 }
 
-func newQueue() *queue { return &queue{wake: make(chan struct{}, 1)} }
+func newProposalQueue() *proposalQueue { return &proposalQueue{wake: make(chan struct{}, 1)} }
 
 // put appends a command.
-func (q *queue) put(w waiting) error {
+func (q *proposalQueue) put(w queuedCommand) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
@@ -58,7 +58,7 @@ func (q *queue) put(w waiting) error {
 }
 
 // nudge has take return, also without a command.
-func (q *queue) nudge() {
+func (q *proposalQueue) nudge() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.mu.nudged = true
@@ -71,7 +71,7 @@ func (q *queue) nudge() {
 // Before it takes them it lets those run who are ready to. When an entry is answered all
 // its callers are; the first to come with its next command would else go by itself, and
 // the others together after it, time and again.
-func (q *queue) take(batch []waiting, commands, bytes int) []waiting {
+func (q *proposalQueue) take(batch []queuedCommand, commands, bytes int) []queuedCommand {
 	for q.idle() {
 		<-q.wake
 	}
@@ -97,7 +97,7 @@ func (q *queue) take(batch []waiting, commands, bytes int) []waiting {
 }
 
 // idle tells whether there is nothing to take, and more may come.
-func (q *queue) idle() bool {
+func (q *proposalQueue) idle() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return !q.mu.closed && !q.mu.nudged && q.lenLocked() == 0
@@ -105,7 +105,7 @@ func (q *queue) idle() bool {
 
 // dropLocked removes the first n commands. What is left moves to the front when
 // it is no more than what was taken, so that each command moves once at most.
-func (q *queue) dropLocked(n int) {
+func (q *proposalQueue) dropLocked(n int) {
 	clear(q.mu.items[q.mu.head:][:n])
 	q.mu.head += n
 	if left := q.lenLocked(); left <= q.mu.head {
@@ -115,10 +115,10 @@ func (q *queue) dropLocked(n int) {
 	}
 }
 
-func (q *queue) lenLocked() int { return len(q.mu.items) - q.mu.head }
+func (q *proposalQueue) lenLocked() int { return len(q.mu.items) - q.mu.head }
 
-// rest returns what was never taken from a closed queue.
-func (q *queue) rest() []waiting {
+// remaining returns what was never taken from a closed queue.
+func (q *proposalQueue) remaining() []queuedCommand {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	items := q.mu.items[q.mu.head:]
@@ -126,13 +126,13 @@ func (q *queue) rest() []waiting {
 	return items
 }
 
-func (q *queue) len() int {
+func (q *proposalQueue) len() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.lenLocked()
 }
 
-func (q *queue) close() {
+func (q *proposalQueue) close() {
 	q.mu.Lock()
 	q.mu.closed = true
 	q.mu.Unlock()
@@ -155,7 +155,7 @@ func (q *queue) close() {
 func (g *Group) Submit(command []byte, done func(reply []byte, err error)) {
 	err := ErrCommandTooLarge
 	if len(command) <= MaxCommandBytes {
-		err = g.queue.put(waiting{command, done})
+		err = g.queue.put(queuedCommand{command, done})
 	}
 	if err != nil {
 		done(nil, err)
@@ -184,11 +184,11 @@ func (g *Group) Propose(ctx context.Context, command []byte) ([]byte, error) {
 // an entry is on its way share the next. More entries in flight would only make
 // smaller ones.
 func (g *Group) propose() {
-	batch := []waiting{}
-	var p packer
-	var f flight
+	batch := []queuedCommand{}
+	var p entryCompressor
+	var f inflightTail
 	for {
-		commands, bytes := p.room()
+		commands, bytes := p.limits()
 		batch = g.queue.take(batch, commands, bytes)
 		if batch == nil {
 			break
@@ -203,14 +203,14 @@ func (g *Group) propose() {
 		}
 		clear(batch)
 	}
-	for _, w := range g.queue.rest() {
+	for _, w := range g.queue.remaining() {
 		w.done(nil, ErrGroupClosed)
 	}
 	_, _ = g.proposeNext(&f, nil, &p) // a tail that Close has not waited for; its receipt tells
 }
 
 // proposeNext has one entry agreed on: the tail and the batch, of which either may be empty.
-func (g *Group) proposeNext(f *flight, batch []waiting, p *packer) (replies [][]byte, err error) {
+func (g *Group) proposeNext(f *inflightTail, batch []queuedCommand, p *entryCompressor) (replies [][]byte, err error) {
 	t := &g.machine.tail
 	if len(batch) > 0 {
 		t.hold()
@@ -237,7 +237,7 @@ func (g *Group) proposeNext(f *flight, batch []waiting, p *packer) (replies [][]
 }
 
 // encode returns the entry of some commands.
-func (g *Group) encode(commands []waiting, p *packer) []byte {
+func (g *Group) encode(commands []queuedCommand, p *entryCompressor) []byte {
 	if g.cfg.Packs != nil && g.cfg.Packs() {
 		return p.entry(commands)
 	}
@@ -245,23 +245,23 @@ func (g *Group) encode(commands []waiting, p *packer) []byte {
 }
 
 // proposeEntry has one entry agreed on and returns its replies.
-func (g *Group) proposeEntry(batch []waiting, p *packer) ([][]byte, error) {
+func (g *Group) proposeEntry(batch []queuedCommand, p *entryCompressor) ([][]byte, error) {
 	in := g.current.Load()
-	if !in.begin() {
+	if !in.acquire() {
 		return nil, &NotLeaderError{}
 	}
-	defer in.end()
+	defer in.release()
 	if in.raft.State() != raft.Leader {
 		return nil, in.notLeader()
 	}
-	if in.hangs() {
+	if in.diskHung() {
 		return nil, &NotLeaderError{}
 	}
 	if r := g.cfg.Storage.ring; r != nil && r.Bytes() > r.Limit()*7/8 {
 		return nil, ErrOverloaded // Before raft meets the end of its log, and steps down.
 	}
 	future := in.raft.Apply(g.encode(batch, p), g.cfg.Timing.Election)
-	if err := in.outcome(g.agreed(in, future)); err != nil {
+	if err := in.outcome(g.awaitCommit(in, future)); err != nil {
 		return nil, err
 	}
 	replies, applied := future.Response().([][]byte)

@@ -8,9 +8,9 @@ import (
 // Who is ready to submit a command when an entry is made shares it.
 func TestThoseWhoAreReadyShareAnEntry(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // so that nobody runs unless he is let
-	q := newQueue()
+	q := newProposalQueue()
 	put := func() {
-		if err := q.put(waiting{command: []byte("x")}); err != nil {
+		if err := q.put(queuedCommand{command: []byte("x")}); err != nil {
 			t.Error(err)
 		}
 	}

@@ -12,15 +12,15 @@ import (
 // waits for its next attempt.
 const retryPause = 50 * time.Millisecond
 
-// barrier is the end of an attempt to bring a new leader up to date.
-type barrier struct {
+// barrierResult is the end of an attempt to bring a new leader up to date.
+type barrierResult struct {
 	in   *instance
 	term uint64
 	err  error
 }
 
-// view is what run has told the Observer last.
-type view struct {
+// observerState is what run has told the Observer last.
+type observerState struct {
 	leading   uint64 // term, 0 if following
 	following ServerID
 	term      uint64
@@ -32,12 +32,12 @@ func (g *Group) run() {
 	defer func() {
 		g.leading.Store(0)
 		g.machine.gate.open.Store(false)
-		g.err = errors.Join(g.current.Load().stop(g.cfg.Timing.Lease), g.forsake())
+		g.err = errors.Join(g.current.Load().stop(g.cfg.Timing.Lease), g.dropMemoryStorage())
 	}()
-	var v view
-	stander := newStander(g)
-	defer stander.timer.Stop()
-	rest := newRest(g.cfg.Storage.ring)
+	var v observerState
+	campaigner := newEarlyCampaigner(g)
+	defer campaigner.timer.Stop()
+	trimmer := newIdleTrimmer(g.cfg.Storage.ring)
 	for {
 		in := g.current.Load()
 		select {
@@ -47,67 +47,67 @@ func (g *Group) run() {
 			g.afterBarrier(b, &v)
 			continue
 		case h := <-g.hints:
-			stander.hear(h)
+			campaigner.handleHint(h)
 			continue
-		case <-stander.timer.C:
-			stander.look() // and whether the disk hangs
+		case <-campaigner.timer.C:
+			campaigner.check() // and whether the disk hangs
 		case r := <-g.requests:
 			r.done <- r.do()
 			v.barrier = 0
 		case <-g.restart:
 			g.restartRaft()
 			v.barrier = 0
-		case <-g.machine.due:
+		case <-g.machine.snapshotDue:
 			g.snapshotSoon(in, g.cfg.trailing())
 			continue
-		case <-rest.due:
-			if rest.sheds(g.machine.covered.Load()) {
-				g.snapshotSoon(in, restingEntries)
+		case <-trimmer.due:
+			if trimmer.shouldTrim(g.machine.covered.Load()) {
+				g.snapshotSoon(in, idleTrailingEntries)
 			}
 			continue
 		case <-g.stop:
 			return
 		}
-		g.look(&v)
+		g.syncRole(&v)
 	}
 }
 
-// look compares raft with what the Observer knows.
-func (g *Group) look(v *view) {
+// syncRole compares raft with what the Observer knows.
+func (g *Group) syncRole(v *observerState) {
 	in := g.current.Load()
 	term := in.raft.CurrentTerm()
 	if !in.leadsIn(term) {
-		g.follow(v, in.leader(), term)
+		g.reportFollowing(v, in.leader(), term)
 		return
 	}
 	if v.leading == term {
-		g.admit()
+		g.openFastPath()
 		return
 	}
 	if v.leading != 0 {
-		g.follow(v, ServerID{}, term)
+		g.reportFollowing(v, ServerID{}, term)
 	}
-	if v.barrier == term || !in.begin() {
+	if v.barrier == term || !in.acquire() {
 		return
 	}
 	v.barrier = term
 	g.wg.Go(func() {
-		err := g.begins(in, term)
-		in.end()
+		err := g.leaderBarrier(in, term)
+		in.release()
 		select {
-		case g.barriers <- barrier{in, term, err}:
+		case g.barriers <- barrierResult{in, term, err}:
 		case <-g.stop:
 		}
 	})
 }
 
-// begins returns when everything is applied that was agreed on before this replica came to
+// leaderBarrier returns when everything is applied that was agreed on before this replica came to
 // lead, and what it begins with.
-func (g *Group) begins(in *instance, term uint64) error {
-	var first []waiting
+func (g *Group) leaderBarrier(in *instance, term uint64) error {
+	var first []queuedCommand
 	err := g.machine.inspect(context.Background(), func() {
 		for _, command := range g.cfg.Opening(term) {
-			first = append(first, waiting{command: command})
+			first = append(first, queuedCommand{command: command})
 		}
 	})
 	if err == nil {
@@ -128,8 +128,8 @@ func (g *Group) begins(in *instance, term uint64) error {
 	return g.machine.inspect(context.Background(), func() {})
 }
 
-// follow tells the Observer that this replica does not lead, once.
-func (g *Group) follow(v *view, leader ServerID, term uint64) {
+// reportFollowing tells the Observer that this replica does not lead, once.
+func (g *Group) reportFollowing(v *observerState, leader ServerID, term uint64) {
 	if leader == g.cfg.Self {
 		leader = ServerID{} // It was us, a moment ago.
 	}
@@ -137,7 +137,7 @@ func (g *Group) follow(v *view, leader ServerID, term uint64) {
 		return
 	}
 	if v.leading != 0 {
-		if g.current.Load().hangs() {
+		if g.current.Load().diskHung() {
 			g.cfg.Logger.Warn("the disk does not finish a write: another replica is to lead")
 		}
 		g.cfg.Logger.Info("leading no more", "term", v.leading)
@@ -151,7 +151,7 @@ func (g *Group) follow(v *view, leader ServerID, term uint64) {
 // afterBarrier announces the leadership, if it is still the same. The barrier
 // was appended in that term or a later one; as the term is the same now, it was
 // in that one, and everything before it has been applied.
-func (g *Group) afterBarrier(b barrier, v *view) {
+func (g *Group) afterBarrier(b barrierResult, v *observerState) {
 	if b.in != g.current.Load() || v.barrier != b.term {
 		return
 	}
@@ -163,12 +163,12 @@ func (g *Group) afterBarrier(b barrier, v *view) {
 		return
 	}
 	if !b.in.leadsIn(b.term) {
-		g.look(v)
+		g.syncRole(v)
 		return
 	}
 	v.leading, v.following, v.term = b.term, ServerID{}, b.term
 	g.leading.Store(b.term)
-	g.admit()
+	g.openFastPath()
 	g.cfg.Logger.Info("leading", "term", b.term)
 	g.cfg.Observer.Leading(b.term)
 }
@@ -197,11 +197,11 @@ func (g *Group) restartRaft() {
 
 // snapshotSoon takes a snapshot beside everything else, and leaves so many entries behind it.
 func (g *Group) snapshotSoon(in *instance, trailing uint64) {
-	if !in.begin() {
+	if !in.acquire() {
 		return
 	}
 	g.wg.Go(func() {
-		defer in.end()
+		defer in.release()
 		settings := in.raft.ReloadableConfig()
 		settings.TrailingLogs = trailing
 		err := in.raft.ReloadConfig(settings)
@@ -215,7 +215,7 @@ func (g *Group) snapshotSoon(in *instance, trailing uint64) {
 		case <-g.stop:
 		default:
 			g.cfg.Logger.Warn("snapshot failed; trying again", "err", err)
-			time.AfterFunc(g.cfg.Timing.Heartbeat, func() { signal(g.machine.due) })
+			time.AfterFunc(g.cfg.Timing.Heartbeat, func() { signal(g.machine.snapshotDue) })
 		}
 	})
 }

@@ -88,8 +88,8 @@ func (g *Group) Status() GroupStatus {
 	s := GroupStatus{
 		Role: roleOf(in.raft.State()), Term: in.raft.CurrentTerm(), Leader: in.leader(), Serving: serving,
 		Applied: g.Applied(), Last: in.raft.LastIndex(),
-		Snapshot: g.machine.covered.Load(), LogBytes: g.machine.since.Load(),
-		Waiting: g.queue.len(), Elections: g.elections.Load(), Early: g.early.Load(), Restarts: g.restarts.Load(),
+		Snapshot: g.machine.covered.Load(), LogBytes: g.machine.logBytes.Load(),
+		Waiting: g.queue.len(), Elections: g.elections.Load(), Early: g.earlyCampaigns.Load(), Restarts: g.restarts.Load(),
 	}
 	if since := in.log.appendingSince(); !since.IsZero() {
 		s.Appending = time.Since(since)

@@ -140,20 +140,20 @@ func (s *GroupStorage) newest() (index, term uint64, err error) {
 }
 
 // end returns where the log ends, or the newest snapshot if that is further.
-func (s *GroupStorage) end() (position, error) {
+func (s *GroupStorage) end() (logPosition, error) {
 	last, err := s.log.LastIndex()
 	if err != nil {
-		return position{}, err
+		return logPosition{}, err
 	}
 	if last > 0 {
 		var entry raft.Log
 		if err := s.log.GetLog(last, &entry); err != nil {
-			return position{}, err
+			return logPosition{}, err
 		}
-		return position{entry.Term, entry.Index}, nil
+		return logPosition{entry.Term, entry.Index}, nil
 	}
 	index, term, err := s.newest()
-	return position{term, index}, err
+	return logPosition{term, index}, err
 }
 
 // found makes a snapshot with only voter as its voter, out of what persist

@@ -19,7 +19,7 @@ const maxTailBytes = 4 << 20
 // errUnlogged says that the state has changes that the log does not have.
 var errUnlogged = errors.New("replica: the log lacks what has been applied")
 
-// tail is the commands that callers have applied themselves and the log does not have yet. A
+// unsyncedTail is the commands that callers have applied themselves and the log does not have yet. A
 // group on disk with one replica allows that: nobody can outvote it, so a command that it takes
 // up is as good as agreed on, unless the disk fails. Callers work beside each other and beside
 // the disk, and all that they have done meanwhile goes into the next entry. A start applies
@@ -35,31 +35,31 @@ var errUnlogged = errors.New("replica: the log lacks what has been applied")
 //   - A snapshot is of a place in the log. So callers are held until it is cut, behind the tail.
 //
 // If the log refuses a tail, the state is lost: nothing more is applied or told.
-type tail struct {
-	open   atomic.Bool
-	opened atomic.Bool             // it has been open
-	ended  atomic.Bool             // it does not open again: raft is started anew
-	holds  atomic.Int32            // changed under mu
-	newest atomic.Pointer[Receipt] // nil: the log has everything
-	flying atomic.Pointer[flight]  // the entry that comes next, if it has a tail
-	cut    atomic.Pointer[func()]  // is called when a snapshot has been cut
-	turn   chan struct{}           // one slot; who fills it takes a snapshot
+type unsyncedTail struct {
+	open        atomic.Bool
+	opened      atomic.Bool                  // it has been open
+	ended       atomic.Bool                  // it does not open again: raft is started anew
+	holds       atomic.Int32                 // changed under mu
+	newest      atomic.Pointer[Receipt]      // nil: the log has everything
+	inflight    atomic.Pointer[inflightTail] // the entry that comes next, if it has a tail
+	onSnapshot  atomic.Pointer[func()]       // is called when a snapshot has been cut
+	snapshotSem chan struct{}                // one slot; who fills it takes a snapshot
 
 	mu struct {
 		sync.Mutex
-		commands []waiting // in buf, or in what that was before it grew
+		commands []queuedCommand // in buf, or in what that was before it grew
 		buf      []byte
 		bytes    int
-		receipt  *Receipt // of commands; nil if there are none
-		held     *crowd   // nil: nobody is
-		let      *crowd   // were held last, and may still be on their way in
+		receipt  *Receipt        // of commands; nil if there are none
+		held     *blockedCallers // nil: nobody is
+		let      *blockedCallers // were held last, and may still be on their way in
 	}
 }
 
-// crowd is callers who are held together.
-type crowd struct {
+// blockedCallers is callers who are held together.
+type blockedCallers struct {
 	released chan struct{}
-	outside  sync.WaitGroup
+	pending  sync.WaitGroup
 }
 
 // Receipt says when the log has commands that were applied before: see [Group.Log].
@@ -74,9 +74,9 @@ func (r *Receipt) Done() <-chan struct{} { return r.done }
 // Err is nil or an ErrIndeterminate, once Done is closed.
 func (r *Receipt) Err() error { return r.err }
 
-// flight is a tail on its way into the log.
-type flight struct {
-	commands  []waiting
+// inflightTail is a tail on its way into the log.
+type inflightTail struct {
+	commands  []queuedCommand
 	buf       []byte
 	receipt   *Receipt
 	logged    func() // see GroupConfig.OnTail
@@ -89,12 +89,12 @@ type flight struct {
 // longer than ctx or Timing.Election allow.
 func (g *Group) EnterLogging(ctx context.Context) bool {
 	t := &g.machine.tail
-	var among *crowd
-	var patience <-chan time.Time
+	var blocked *blockedCallers
+	var timeout <-chan time.Time
 	for t.open.Load() {
 		g.machine.gate.RLock()
 		held, open := t.holds.Load() > 0, t.open.Load() && g.leading.Load() != 0
-		among.enter()
+		blocked.done()
 		if open && !held {
 			return true
 		}
@@ -102,22 +102,22 @@ func (g *Group) EnterLogging(ctx context.Context) bool {
 		if !open {
 			return false
 		}
-		if among = t.join(); among == nil {
+		if blocked = t.join(); blocked == nil {
 			continue
 		}
-		if patience == nil {
-			patience = time.After(g.cfg.Timing.Election)
+		if timeout == nil {
+			timeout = time.After(g.cfg.Timing.Election)
 		}
 		select {
-		case <-among.released:
+		case <-blocked.released:
 			continue
-		case <-patience:
+		case <-timeout:
 		case <-g.stop:
 		case <-ctx.Done():
 		}
 		break
 	}
-	among.enter()
+	blocked.done()
 	return false
 }
 
@@ -134,7 +134,7 @@ func (g *Group) Log(command []byte) *Receipt {
 	}
 	at := len(t.mu.buf)
 	t.mu.buf = append(t.mu.buf, command...)
-	t.mu.commands = append(t.mu.commands, waiting{command: t.mu.buf[at:]})
+	t.mu.commands = append(t.mu.commands, queuedCommand{command: t.mu.buf[at:]})
 	t.mu.bytes += entrySize(command)
 	if t.mu.receipt == nil {
 		t.mu.receipt = &Receipt{done: make(chan struct{})}
@@ -164,8 +164,8 @@ func (g *Group) Logged(ctx context.Context) error {
 	}
 }
 
-// drain returns when the log has all that callers have applied, who are held or shut out.
-func (g *Group) drain(ctx context.Context) error {
+// drainTail returns when the log has all that callers have applied, who are held or shut out.
+func (g *Group) drainTail(ctx context.Context) error {
 	if !g.machine.tail.opened.Load() {
 		return nil
 	}
@@ -179,40 +179,40 @@ func (g *Group) drain(ctx context.Context) error {
 }
 
 // join adds the caller to those who are held. It returns nil if nobody is any more.
-func (t *tail) join() *crowd {
+func (t *unsyncedTail) join() *blockedCallers {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.holds.Load() == 0 {
 		return nil
 	}
 	if t.mu.held == nil {
-		t.mu.held = &crowd{released: make(chan struct{})}
+		t.mu.held = &blockedCallers{released: make(chan struct{})}
 	}
-	t.mu.held.outside.Add(1)
+	t.mu.held.pending.Add(1)
 	return t.mu.held
 }
 
-// enter says that one of the crowd, which may be nil, is inside or has gone.
-func (c *crowd) enter() {
+// done says that one of the crowd, which may be nil, is inside or has gone.
+func (c *blockedCallers) done() {
 	if c != nil {
-		c.outside.Done()
+		c.pending.Done()
 	}
 }
 
 // hold keeps callers outside until release. Those who were held before have their turn first.
-func (t *tail) hold() {
+func (t *unsyncedTail) hold() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if let := t.mu.let; let != nil {
 		t.mu.let = nil
 		t.mu.Unlock()
-		let.outside.Wait()
+		let.pending.Wait()
 		t.mu.Lock()
 	}
 	t.holds.Add(1)
 }
 
-func (t *tail) release() {
+func (t *unsyncedTail) release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.holds.Add(-1) == 0 && t.mu.held != nil {
@@ -229,19 +229,19 @@ func (g *Group) openTail() {
 		return
 	}
 	select {
-	case s := <-g.solitude:
+	case s := <-g.singleVoter:
 		if s.others == 0 && !t.ended.Load() && len(g.current.Load().servers()) == 1 {
 			t.opened.Store(true)
 			t.open.Store(true)
 		}
-		g.solitude <- s
+		g.singleVoter <- s
 	default: // A replica is being added.
 	}
 }
 
 // takeTail takes what callers have applied into f, whose memory they get in exchange, and
 // reports whether there was anything. The last caller has left then, if they are held.
-func (g *Group) takeTail(f *flight) bool {
+func (g *Group) takeTail(f *inflightTail) bool {
 	t := &g.machine.tail
 	if !t.opened.Load() {
 		return false
@@ -262,7 +262,7 @@ func (g *Group) takeTail(f *flight) bool {
 
 // proposeTail puts a tail into the log, with commands that were submitted, and returns the
 // replies to these. It waits for a disk that hangs: no other replica could lead instead.
-func (g *Group) proposeTail(f *flight, batch []waiting, p *packer) ([][]byte, error) {
+func (g *Group) proposeTail(f *inflightTail, batch []queuedCommand, p *entryCompressor) ([][]byte, error) {
 	if len(batch) > 0 && len(batch[0].command) > maxEntryBytes {
 		if _, err := g.proposeTail(f, nil, p); err != nil {
 			return nil, &NotLeaderError{}
@@ -275,15 +275,15 @@ func (g *Group) proposeTail(f *flight, batch []waiting, p *packer) ([][]byte, er
 	f.commands = append(f.commands, batch...)
 	f.entry = g.encode(f.commands, p)
 	defer f.reset()
-	g.machine.tail.flying.Store(f)
-	in, err := g.current.Load(), g.gone()
+	g.machine.tail.inflight.Store(f)
+	in, err := g.current.Load(), g.stoppedError()
 	var future raft.ApplyFuture
-	if !g.machine.late.isLost() && in.begin() {
+	if !g.machine.deferred.isLost() && in.acquire() {
 		future = in.raft.Apply(f.entry, 0)
 		err = future.Error()
-		in.end()
+		in.release()
 	}
-	if g.machine.abandon(f) && (errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipLost)) {
+	if g.machine.abandonTail(f) && (errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipLost)) {
 		g.cfg.OnTailLost(fmt.Errorf("%w (start the member again: it goes on from its log): %w", errUnlogged, err))
 	}
 	if err != nil {
@@ -297,22 +297,22 @@ func (g *Group) proposeTail(f *flight, batch []waiting, p *packer) ([][]byte, er
 }
 
 // reset keeps no more of a flight than memory for the next, and not too much of that.
-func (f *flight) reset() {
+func (f *inflightTail) reset() {
 	if cap(f.buf) > maxTailBytes/4 {
-		*f = flight{}
+		*f = inflightTail{}
 		return
 	}
 	clear(f.commands)
 	clear(f.submitted)
-	*f = flight{commands: f.commands[:0], buf: f.buf[:0], submitted: f.submitted[:0]}
+	*f = inflightTail{commands: f.commands[:0], buf: f.buf[:0], submitted: f.submitted[:0]}
 }
 
-// land is applyEntry for the entry of a flight. The caller has the turn.
-func (m *machine) land(f *flight, l *raft.Log) [][]byte {
+// applyTail is applyEntry for the entry of a flight. The caller has the turn.
+func (m *raftFSM) applyTail(f *inflightTail, l *raft.Log) [][]byte {
 	if !bytes.Equal(l.Data, f.entry) {
 		panic(fmt.Sprintf("replica: entry %d of term %d has overtaken what was applied before it", l.Index, l.Term))
 	}
-	m.tail.flying.Store(nil)
+	m.tail.inflight.Store(nil)
 	f.logged()
 	m.tail.newest.CompareAndSwap(f.receipt, nil)
 	close(f.receipt.done)
@@ -322,18 +322,18 @@ func (m *machine) land(f *flight, l *raft.Log) [][]byte {
 	return m.applyCommands(l.Index, f.submitted)
 }
 
-// abandon gives the state up unless a flight has landed, and reports whether it did.
-func (m *machine) abandon(f *flight) bool {
-	if m.tail.flying.Load() == nil {
+// abandonTail gives the state up unless a flight has landed, and reports whether it did.
+func (m *raftFSM) abandonTail(f *inflightTail) bool {
+	if m.tail.inflight.Load() == nil {
 		return false
 	}
-	m.take()
-	defer m.give()
-	if m.tail.flying.Swap(nil) == nil {
+	m.lockState()
+	defer m.unlockState()
+	if m.tail.inflight.Swap(nil) == nil {
 		return false
 	}
 	m.tail.open.Store(false)
-	m.late.set(true)
+	m.deferred.finish(true)
 	f.receipt.err = indeterminate(errUnlogged)
 	close(f.receipt.done)
 	return true
@@ -346,18 +346,18 @@ func (g *Group) snapshot(r *raft.Raft, wanted func() bool) error {
 	if g.cfg.OnTail == nil || g.cfg.Storage.ring != nil {
 		return r.Snapshot().Error()
 	}
-	t.turn <- struct{}{} // raft takes one at a time, and callers are not held for the one before
-	defer func() { <-t.turn }()
+	t.snapshotSem <- struct{}{} // raft takes one at a time, and callers are not held for the one before
+	defer func() { <-t.snapshotSem }()
 	if !wanted() {
 		return nil
 	}
 	t.hold()
 	release := sync.OnceFunc(t.release)
 	defer release()
-	if err := g.drain(context.Background()); err != nil {
+	if err := g.drainTail(context.Background()); err != nil {
 		return err
 	}
-	t.cut.Store(&release)
+	t.onSnapshot.Store(&release)
 	return r.Snapshot().Error()
 }
 
@@ -366,5 +366,5 @@ func (g *Group) closeTail() {
 	g.machine.tail.hold()
 	ctx, cancel := context.WithTimeout(context.Background(), g.cfg.Timing.Lease)
 	defer cancel()
-	_ = g.drain(ctx) // their receipts tell
+	_ = g.drainTail(ctx) // their receipts tell
 }

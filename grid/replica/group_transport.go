@@ -14,23 +14,23 @@ import (
 type raftTransport struct {
 	*GroupTransport
 	self   raft.ServerAddress
-	acks   *acknowledgements
+	acks   *ackTracker
 	log    alignedLog
 	timing Timing
 	// rolledBack is told of a follower that is found to be so; it must not block.
 	rolledBack func(raft.ServerID)
-	by         atomic.Pointer[instance] // nil until raft has started
+	instance   atomic.Pointer[instance] // nil until raft has started
 	// stalled has, by server id, the term in which a transfer has failed, until that voter takes entries.
 	stalled sync.Map
 	// learners has, by server id, the *learning of those who are being brought up to date.
 	learners sync.Map
 
-	mu    sync.Mutex
-	heard map[raft.ServerID]contact // at most the group's replicas, past ones included
+	mu       sync.Mutex
+	contacts map[raft.ServerID]followerContact // at most the group's replicas, past ones included
 }
 
-// contact is what a follower's last reply has told.
-type contact struct {
+// followerContact is what a follower's last reply has told.
+type followerContact struct {
 	sent, at time.Time // the request, and the reply
 	last     uint64    // where its log ends
 	lag      uint64    // entries by which that is behind ours at the sending of the request
@@ -44,7 +44,7 @@ var (
 func newRaftTransport(e *GroupTransport, g *Group) *raftTransport {
 	return &raftTransport{
 		GroupTransport: e, self: g.cfg.Self.raftAddress(), acks: g.acks, log: g.cfg.Storage.log, timing: g.cfg.Timing, rolledBack: g.foundRolledBack,
-		heard: make(map[raft.ServerID]contact),
+		contacts: make(map[raft.ServerID]followerContact),
 	}
 }
 
@@ -54,8 +54,8 @@ func member(id raft.ServerID) raft.ServerAddress { return raft.ServerAddress(ser
 // LocalAddr returns this replica's server id.
 func (t *raftTransport) LocalAddr() raft.ServerAddress { return t.self }
 
-// appendAgain is the pause before entries are sent again.
-const appendAgain = 20 * time.Millisecond
+// appendRetryPause is the pause before entries are sent again.
+const appendRetryPause = 20 * time.Millisecond
 
 // AppendEntries sends a heartbeat, or entries that are not pipelined.
 //
@@ -79,11 +79,11 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, ar
 			return nil
 		}
 		select {
-		case <-time.After(appendAgain):
+		case <-time.After(appendRetryPause):
 		case <-t.ctx.Done():
 			return err
 		}
-		if by := t.by.Load(); by == nil || !by.replicatesTo(id, args.Term) {
+		if in := t.instance.Load(); in == nil || !in.replicatesTo(id, args.Term) {
 			return err
 		}
 	}
@@ -93,8 +93,8 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, ar
 // timeout, so that its replies are enough to follow it.
 func (t *raftTransport) append(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	var ours uint64
-	if by := t.by.Load(); by != nil {
-		ours = by.raft.LastIndex()
+	if in := t.instance.Load(); in != nil {
+		ours = in.raft.LastIndex()
 	}
 	floor, err := t.acks.floor(id, args)
 	if err != nil {
@@ -103,33 +103,33 @@ func (t *raftTransport) append(id raft.ServerID, args *raft.AppendEntriesRequest
 	var answer raft.AppendEntriesResponse
 	sent := time.Now()
 	if err := t.GroupTransport.AppendEntries(id, member(id), args, &answer); err != nil {
-		t.lose(id)
+		t.forgetContact(id)
 		return err
 	}
-	if err := t.judge(id, floor, args, &answer); err != nil {
+	if err := t.validateReply(id, floor, args, &answer); err != nil {
 		return err
 	}
 	*resp = answer
 	if resp.Term <= args.Term {
 		t.mu.Lock()
-		t.heard[id] = contact{sent: sent, at: time.Now(), last: resp.LastLog, lag: ours - min(ours, resp.LastLog)}
+		t.contacts[id] = followerContact{sent: sent, at: time.Now(), last: resp.LastLog, lag: ours - min(ours, resp.LastLog)}
 		t.mu.Unlock()
 	}
 	return nil
 }
 
-// lose forgets what a follower has told when it is not reached any more: a leader that
+// forgetContact forgets what a follower has told when it is not reached any more: a leader that
 // handed over to one that has just died would leave the group without any.
-func (t *raftTransport) lose(id raft.ServerID) {
+func (t *raftTransport) forgetContact(id raft.ServerID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.heard, id)
+	delete(t.contacts, id)
 }
 
-// judge decides whether an answer may count. An acknowledgement waits for this replica's own disk:
+// validateReply decides whether an answer may count. An acknowledgement waits for this replica's own disk:
 // see leaderLog.
-func (t *raftTransport) judge(id raft.ServerID, floor uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	found, err := t.acks.judge(id, floor, args, resp)
+func (t *raftTransport) validateReply(id raft.ServerID, floor uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	found, err := t.acks.validate(id, floor, args, resp)
 	if found {
 		t.rolledBack(id)
 	}
@@ -147,19 +147,19 @@ func (t *raftTransport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAdd
 		return nil, err
 	}
 	p.floor = func(args *raft.AppendEntriesRequest) (uint64, error) { return t.acks.floor(id, args) }
-	p.judge = func(floor uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-		return t.judge(id, floor, args, resp)
+	p.validate = func(floor uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+		return t.validateReply(id, floor, args, resp)
 	}
-	var last told
-	p.spares = func(args *raft.AppendEntriesRequest) bool {
+	var last lastSent
+	p.shouldSkip = func(args *raft.AppendEntriesRequest) bool {
 		if _, there := t.contact(id); !there {
-			last = told{} // it is to break the pipeline, if the follower is gone
+			last = lastSent{} // it is to break the pipeline, if the follower is gone
 		}
-		longest := maxSpared * t.timing.CommitTimeout
-		if !last.spares(args, time.Now(), longest) {
+		longest := maxResendTimeouts * t.timing.CommitTimeout
+		if !last.shouldSkip(args, time.Now(), longest) {
 			return false
 		}
-		if !last.rests(longest) || len(p.slots) > 0 || !t.awaitRepetition(p.ctx, id, args, last.at.Add(longest)) {
+		if !last.isIdle(longest) || len(p.slots) > 0 || !t.awaitResend(p.ctx, id, args, last.at.Add(longest)) {
 			return true
 		}
 		last.at = time.Now()
@@ -189,9 +189,9 @@ func (t *raftTransport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, args 
 }
 
 // contact returns what was last heard of a follower, if anything.
-func (t *raftTransport) contact(id raft.ServerID) (contact, bool) {
+func (t *raftTransport) contact(id raft.ServerID) (followerContact, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c, ok := t.heard[id]
+	c, ok := t.contacts[id]
 	return c, ok
 }

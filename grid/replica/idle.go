@@ -15,9 +15,9 @@ import (
 // the next beat makes no pause longer than that.
 const beatsPerTimeout = 5
 
-// maxSpared is for how many commit timeouts a repetition is left out at most. By default that is half
+// maxResendTimeouts is for how many commit timeouts a repetition is left out at most. By default that is half
 // a heartbeat timeout, so that a leader whose own is much longer still keeps its followers.
-const maxSpared = 5
+const maxResendTimeouts = 5
 
 // untilBeat returns how long a heartbeat waits whose forerunner left at last. Beats are counted by the
 // time of day, so they are the same for all groups.
@@ -26,35 +26,35 @@ func untilBeat(now, last time.Time, timeout time.Duration) time.Duration {
 	return min(max(beat-time.Duration(last.UnixNano())%beat-now.Sub(last), 0), beat)
 }
 
-// told is what a follower has last been sent through a pipeline.
-type told struct {
-	end, commit uint64
-	news, at    time.Time // when either last changed, and when it was last sent
+// lastSent is what a follower has last been sent through a pipeline.
+type lastSent struct {
+	end, commit   uint64
+	changedAt, at time.Time // when either last changed, and when it was last sent
 }
 
-// spares reports whether a request may be left out, and otherwise notes it. One that says nothing new
+// shouldSkip reports whether a request may be left out, and otherwise notes it. One that says nothing new
 // is sent after pauses that double, up to longest: the follower may have started anew, unnoticed.
-func (t *told) spares(args *raft.AppendEntriesRequest, now time.Time, longest time.Duration) bool {
+func (t *lastSent) shouldSkip(args *raft.AppendEntriesRequest, now time.Time, longest time.Duration) bool {
 	switch {
 	case len(args.Entries) > 0 || args.PrevLogEntry != t.end || args.LeaderCommitIndex != t.commit:
-		t.end, t.commit, t.news = args.PrevLogEntry+uint64(len(args.Entries)), args.LeaderCommitIndex, now
-	case now.Sub(t.at) < min(t.at.Sub(t.news), longest):
+		t.end, t.commit, t.changedAt = args.PrevLogEntry+uint64(len(args.Entries)), args.LeaderCommitIndex, now
+	case now.Sub(t.at) < min(t.at.Sub(t.changedAt), longest):
 		return true
 	}
 	t.at = now
 	return false
 }
 
-// rests reports whether everything is agreed on, and the pauses between repetitions are the longest.
-func (t *told) rests(longest time.Duration) bool {
-	return t.commit == t.end && t.at.Sub(t.news) >= longest
+// isIdle reports whether everything is agreed on, and the pauses between repetitions are the longest.
+func (t *lastSent) isIdle(longest time.Duration) bool {
+	return t.commit == t.end && t.at.Sub(t.changedAt) >= longest
 }
 
-// awaitRepetition keeps a request that says nothing new until the first beat after it is due, so that
+// awaitResend keeps a request that says nothing new until the first beat after it is due, so that
 // raft's timer does not run meanwhile. It returns false as soon as there is more to say, and if
 // this replica has nothing to say any more.
-func (t *raftTransport) awaitRepetition(ctx context.Context, id raft.ServerID, args *raft.AppendEntriesRequest, due time.Time) bool {
-	in := t.by.Load()
+func (t *raftTransport) awaitResend(ctx context.Context, id raft.ServerID, args *raft.AppendEntriesRequest, due time.Time) bool {
+	in := t.instance.Load()
 	if in == nil {
 		return false
 	}

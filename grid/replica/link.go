@@ -30,9 +30,9 @@ const (
 	minAppendBytes = 16 << 10
 )
 
-// link is the way to one member for one purpose: a connection that is dialled
+// peerLink is the way to one member for one purpose: a connection that is dialled
 // on demand, watched while it lives, and dialled again when it is gone.
-type link struct {
+type peerLink struct {
 	t       *Transport
 	member  raft.ServerAddress
 	purpose wire.Purpose
@@ -54,15 +54,15 @@ type link struct {
 	}
 }
 
-func newLink(t *Transport, member raft.ServerAddress, purpose wire.Purpose) *link {
-	l := &link{t: t, member: member, purpose: purpose}
+func newPeerLink(t *Transport, member raft.ServerAddress, purpose wire.Purpose) *peerLink {
+	l := &peerLink{t: t, member: member, purpose: purpose}
 	l.appendBytes.Store(maxAppendBytes)
 	return l
 }
 
 // get returns the connection, dialling and waiting for it if need be. Errors
 // wrap wire.ErrUnreachable.
-func (l *link) get(ctx context.Context) (*wire.Conn, error) {
+func (l *peerLink) get(ctx context.Context) (*wire.Conn, error) {
 	for {
 		conn, dialling, err := l.current()
 		if dialling == nil {
@@ -78,7 +78,7 @@ func (l *link) get(ctx context.Context) (*wire.Conn, error) {
 
 // current returns the connection, or the dial to wait for, or why there is
 // neither.
-func (l *link) current() (*wire.Conn, <-chan struct{}, error) {
+func (l *peerLink) current() (*wire.Conn, <-chan struct{}, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -100,7 +100,7 @@ func (l *link) current() (*wire.Conn, <-chan struct{}, error) {
 }
 
 // run dials, and then watches the connection until it has ended.
-func (l *link) run(dialling chan struct{}) {
+func (l *peerLink) run(dialling chan struct{}) {
 	conn, err := l.dial()
 	l.mu.Lock()
 	l.mu.conn, l.mu.err, l.mu.dialling = conn, err, nil
@@ -127,7 +127,7 @@ func (l *link) run(dialling chan struct{}) {
 }
 
 // dial opens a connection and introduces this member on it.
-func (l *link) dial() (*wire.Conn, error) {
+func (l *peerLink) dial() (*wire.Conn, error) {
 	addr, err := l.t.cfg.Resolve(l.member)
 	if err != nil {
 		return nil, fmt.Errorf("%w: resolve %s: %w", wire.ErrUnreachable, l.member, err)
@@ -150,7 +150,7 @@ func (l *link) dial() (*wire.Conn, error) {
 // has fallen silent: a stalled stream recovers far more slowly than a new one.
 // On a bulk link a ping waits behind the entries before it, so there it has more
 // time.
-func (l *link) watch(conn *wire.Conn) {
+func (l *peerLink) watch(conn *wire.Conn) {
 	timeout := l.t.cfg.RPCTimeout
 	if l.purpose == wire.PurposeBulk {
 		timeout = l.t.cfg.TransferStall
@@ -174,7 +174,7 @@ func (l *link) watch(conn *wire.Conn) {
 
 // dropSilent ends the connection if it has been silent too, so that the next
 // request dials instead of waiting for a stalled stream to recover.
-func (l *link) dropSilent() {
+func (l *peerLink) dropSilent() {
 	l.mu.Lock()
 	conn := l.mu.conn
 	l.mu.Unlock()
@@ -184,7 +184,7 @@ func (l *link) dropSilent() {
 }
 
 // close ends the link for good.
-func (l *link) close() {
+func (l *peerLink) close() {
 	l.mu.Lock()
 	l.mu.closed = true
 	conn := l.mu.conn
@@ -194,12 +194,12 @@ func (l *link) close() {
 	}
 }
 
-// late and prompt adapt the size of an AppendEntries to the path.
-func (l *link) late() {
+// shrinkAppend and prompt adapt the size of an AppendEntries to the path.
+func (l *peerLink) shrinkAppend() {
 	l.appendBytes.Store(max(l.appendBytes.Load()/2, minAppendBytes))
 }
 
-func (l *link) prompt() {
+func (l *peerLink) growAppend() {
 	if size := l.appendBytes.Load(); size < maxAppendBytes {
 		l.appendBytes.Store(min(size*2, maxAppendBytes))
 	}
@@ -221,7 +221,7 @@ const (
 	kindTimeoutNow
 	kindInstallSnapshot
 	kindConfirm
-	kindTestimony
+	kindLossReport
 )
 
 // appendAddress begins a request with whom it is meant for.

@@ -106,11 +106,11 @@ type LogStorage struct {
 	cfg    LogStorageConfig
 	folder *folder.Folder
 	db     *pebble.DB // the folder's
-	spans  spans
+	spans  tableSplitter
 
-	// life is held for reading by every operation and for writing by Close, so that Pebble is never used after it.
-	life   sync.RWMutex
-	closed bool
+	// closeMu is held for reading by every operation and for writing by Close, so that Pebble is never used after it.
+	closeMu sync.RWMutex
+	closed  bool
 
 	mu struct {
 		sync.Mutex
@@ -159,13 +159,13 @@ func (c *LogStorageConfig) pebbleOptions() *pebble.Options {
 
 // use takes part in life. The caller calls s.life.RUnlock if and only if the error is nil.
 func (s *LogStorage) use() error {
-	s.life.RLock()
+	s.closeMu.RLock()
 	err := s.folder.Err()
 	if err == nil && s.closed {
 		err = ErrStorageClosed
 	}
 	if err != nil {
-		s.life.RUnlock()
+		s.closeMu.RUnlock()
 	}
 	return err
 }
@@ -205,7 +205,7 @@ func (s *LogStorage) Meta(name string) ([]byte, error) {
 	if err := s.use(); err != nil {
 		return nil, err
 	}
-	defer s.life.RUnlock()
+	defer s.closeMu.RUnlock()
 	body, err := s.get(namedKey(memberGroup, kindMeta, name))
 	switch {
 	case errors.Is(err, pebble.ErrNotFound):
@@ -225,7 +225,7 @@ func (s *LogStorage) SetMeta(name string, value []byte) error {
 	if err := s.use(); err != nil {
 		return err
 	}
-	defer s.life.RUnlock()
+	defer s.closeMu.RUnlock()
 	return s.put(namedKey(memberGroup, kindMeta, name), value)
 }
 
@@ -238,7 +238,7 @@ func (s *LogStorage) Group(id uint32) (*GroupLog, error) {
 	if err := s.use(); err != nil {
 		return nil, err
 	}
-	defer s.life.RUnlock()
+	defer s.closeMu.RUnlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if g, ok := s.mu.groups[id]; ok {
@@ -257,7 +257,7 @@ func (s *LogStorage) Groups() (ids []uint32, err error) {
 	if err := s.use(); err != nil {
 		return nil, err
 	}
-	defer s.life.RUnlock()
+	defer s.closeMu.RUnlock()
 	iter, err := s.db.NewIter(&pebble.IterOptions{UpperBound: groupPrefix(memberGroup, 0)})
 	if err != nil {
 		return nil, fmt.Errorf("replica: list groups: %w", err)
@@ -284,7 +284,7 @@ func (s *LogStorage) DropGroup(id uint32) error {
 	if err := s.use(); err != nil {
 		return err
 	}
-	defer s.life.RUnlock()
+	defer s.closeMu.RUnlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.mu.groups, id)
@@ -309,7 +309,7 @@ func (s *LogStorage) Stats() LogStorageStats {
 	if s.use() != nil {
 		return LogStorageStats{}
 	}
-	defer s.life.RUnlock()
+	defer s.closeMu.RUnlock()
 	m := s.db.Metrics()
 	return LogStorageStats{
 		DiskBytes:     m.DiskSpaceUsage() - m.WAL.PhysicalSize + max(m.WAL.PhysicalSize, m.WAL.Size), // The file in use is not in PhysicalSize.
@@ -327,8 +327,8 @@ func (s *LogStorage) Close() error {
 	if !s.folder.Sound() {
 		return s.folder.Close() // A reader may wait for a lock inside the failed Pebble, so life is not waited for.
 	}
-	s.life.Lock()
-	defer s.life.Unlock()
+	s.closeMu.Lock()
+	defer s.closeMu.Unlock()
 	s.closed = true
 	return s.folder.Close()
 }

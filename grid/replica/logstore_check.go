@@ -49,7 +49,7 @@ func (s *LogStorage) Check(root SnapshotStoreConfig, known bool) error {
 	}
 	logged, err := s.Groups()
 	if err != nil {
-		return s.unreadable(err)
+		return s.asCorrupt(err)
 	}
 	kept, err := snapshotGroups(root)
 	if err != nil {
@@ -72,7 +72,7 @@ func (s *LogStorage) Check(root SnapshotStoreConfig, known bool) error {
 	}
 	for _, id := range logged {
 		if err := s.checkGroup(id, root.of(id), slices.Contains(kept, id)); err != nil {
-			return fmt.Errorf("replica: group %d: %w", id, s.unreadable(err))
+			return fmt.Errorf("replica: group %d: %w", id, s.asCorrupt(err))
 		}
 	}
 	return nil
@@ -146,16 +146,16 @@ func (s *LogStorage) checkGroup(id uint32, snapshots SnapshotStoreConfig, kept b
 	return err
 }
 
-// unreadable makes what the database below cannot read a CorruptError.
-func (s *LogStorage) unreadable(err error) error {
+// asCorrupt makes what the database below cannot read a CorruptError.
+func (s *LogStorage) asCorrupt(err error) error {
 	if err == nil || errors.Is(err, ErrCorrupt) || !pebble.IsCorruptionError(err) {
 		return err
 	}
 	return &CorruptError{Group: memberGroup, Record: "table", Reason: err.Error()}
 }
 
-// ended returns err, after it has ended the storage if err says that it is damaged.
-func (s *LogStorage) ended(err error) error {
+// failIfCorrupt returns err, after it has ended the storage if err says that it is damaged.
+func (s *LogStorage) failIfCorrupt(err error) error {
 	if err == nil || !errors.Is(err, ErrCorrupt) {
 		return err
 	}

@@ -123,7 +123,7 @@ func (g *GroupLog) IsMonotonic() bool { return true }
 // CorruptError and the end of the storage: see LogStorage.Damaged. The bytes of log may be shared with other readers and must
 // not be changed.
 func (g *GroupLog) GetLog(index uint64, log *raft.Log) error {
-	return g.storage.ended(g.read(index, log))
+	return g.storage.failIfCorrupt(g.read(index, log))
 }
 
 func (g *GroupLog) read(index uint64, log *raft.Log) error {
@@ -134,9 +134,9 @@ func (g *GroupLog) read(index uint64, log *raft.Log) error {
 	if err := g.storage.use(); err != nil {
 		return err
 	}
-	defer g.storage.life.RUnlock()
+	defer g.storage.closeMu.RUnlock()
 	g.mu.RLock()
-	last, cuts := g.mu.last, g.mu.ahead.cuts
+	last, cuts := g.mu.last, g.mu.ahead.generation
 	g.mu.RUnlock()
 	run, err := g.scan(index, last)
 	if err != nil {
@@ -151,7 +151,7 @@ func (g *GroupLog) read(index uint64, log *raft.Log) error {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.mu.ahead.cuts == cuts {
+	if g.mu.ahead.generation == cuts {
 		g.mu.ahead.keep(run)
 	}
 	return nil
@@ -222,7 +222,7 @@ func (g *GroupLog) beginWrite() (done func(), err error) {
 		<-g.write
 		return nil, err
 	}
-	return func() { g.storage.life.RUnlock(); <-g.write }, nil
+	return func() { g.storage.closeMu.RUnlock(); <-g.write }, nil
 }
 
 // checkContinues reports whether logs are consecutive and follow last.
@@ -357,7 +357,7 @@ func (g *GroupLog) publishFrontCut(hi uint64) {
 	defer g.mu.Unlock()
 	g.storage.spans.cut(g.group, hi+1)
 	g.mu.recent.dropThrough(hi)
-	g.mu.ahead.cut()
+	g.mu.ahead.invalidate()
 	g.mu.first = hi + 1
 	if hi == g.mu.last {
 		g.mu.first, g.mu.last, g.mu.commit = 0, 0, 0
@@ -369,7 +369,7 @@ func (g *GroupLog) publishTailCut(lo uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.mu.recent.dropFrom(lo)
-	g.mu.ahead.cut()
+	g.mu.ahead.invalidate()
 	g.mu.last = lo - 1
 	g.mu.commit = min(g.mu.commit, g.mu.last)
 }
@@ -434,6 +434,6 @@ func (g *GroupLog) retire() (release func()) {
 	defer g.mu.Unlock()
 	g.mu.first, g.mu.last, g.mu.commit = 0, 0, 0
 	g.mu.recent = entryRing{}
-	g.mu.ahead.cut()
+	g.mu.ahead.invalidate()
 	return func() { <-g.write }
 }

@@ -18,9 +18,9 @@ type pendingSync struct {
 	err   error
 }
 
-// storeEarly is StoreLogs that returns before the disk has the entries. Nobody may rely on them
+// storeAsync is StoreLogs that returns before the disk has the entries. Nobody may rely on them
 // until awaitSync has returned for them.
-func (g *GroupLog) storeEarly(logs []*raft.Log) error {
+func (g *GroupLog) storeAsync(logs []*raft.Log) error {
 	a, err := g.beginAppend(logs)
 	if err != nil {
 		return err
@@ -50,8 +50,8 @@ func (g *GroupLog) awaitSync(ctx context.Context, index uint64) error {
 	}
 }
 
-// appending is an append that has the writer's turn, and keeps it until end.
-type appending struct {
+// activeAppend is an append that has the writer's turn, and keeps it until end.
+type activeAppend struct {
 	log    *GroupLog
 	began  time.Time
 	batch  *pebble.Batch
@@ -60,8 +60,8 @@ type appending struct {
 }
 
 // beginAppend waits for the writer's turn and makes the batch of logs, which are not empty.
-func (g *GroupLog) beginAppend(logs []*raft.Log) (a *appending, err error) {
-	a = &appending{log: g, began: time.Now()}
+func (g *GroupLog) beginAppend(logs []*raft.Log) (a *activeAppend, err error) {
+	a = &activeAppend{log: g, began: time.Now()}
 	g.appending.CompareAndSwap(nil, &a.began) // an append that has the turn has waited for longer
 	if a.done, err = g.beginWrite(); err != nil {
 		g.appending.CompareAndSwap(&a.began, nil)
@@ -82,7 +82,7 @@ func (g *GroupLog) beginAppend(logs []*raft.Log) (a *appending, err error) {
 }
 
 // end lets old entries go from memory, now that Pebble has all, and gives up the turn.
-func (a *appending) end() {
+func (a *activeAppend) end() {
 	g, cfg := a.log, &a.log.storage.cfg
 	g.mu.Lock()
 	g.mu.recent.evict(cfg.RecentEntries, cfg.RecentBytes)

@@ -12,7 +12,7 @@ import (
 // acknowledged. It stays inside: raft takes it for a follower that is away.
 var errRolledBack = errors.New("replica: the follower has lost entries that it had acknowledged")
 
-// acknowledgements are what the followers of a group have acknowledged to this
+// ackTracker are what the followers of a group have acknowledged to this
 // replica as their leader, which is what they must still have. One who answers that
 // its log ends before has been rolled back: its disk is a copy from before.
 //
@@ -43,26 +43,26 @@ var errRolledBack = errors.New("replica: the follower has lost entries that it h
 // added again: as a learner it counts for nothing until it has everything, with the
 // entries of the present term, and then its log refuses its vote to whoever might
 // have had use for a second one.
-type acknowledgements struct {
+type ackTracker struct {
 	mu sync.Mutex
-	by map[raft.ServerID]*acknowledged // at most the group's replicas, past ones included
+	by map[raft.ServerID]*followerAck // at most the group's replicas, past ones included
 }
 
-type acknowledged struct {
+type followerAck struct {
 	term  uint64 // to which the rest belongs
 	index uint64 // that was acknowledged
 	lost  bool   // rolled back
 }
 
-func newAcknowledgements() *acknowledgements {
-	return &acknowledgements{by: make(map[raft.ServerID]*acknowledged)}
+func newAckTracker() *ackTracker {
+	return &ackTracker{by: make(map[raft.ServerID]*followerAck)}
 }
 
 // floor returns where a follower's log must not end before, for a question that is
 // about to be sent in a term. It fails for one that is rolled back, unless the
 // question carries no entries: the heartbeats go on, so that the leadership lasts
 // until the follower is out of the group.
-func (a *acknowledgements) floor(id raft.ServerID, args *raft.AppendEntriesRequest) (uint64, error) {
+func (a *ackTracker) floor(id raft.ServerID, args *raft.AppendEntriesRequest) (uint64, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	k := a.by[id]
@@ -75,9 +75,9 @@ func (a *acknowledgements) floor(id raft.ServerID, args *raft.AppendEntriesReque
 	return k.index, nil
 }
 
-// judge takes the answer to a question for which floor was returned, before raft
+// validate takes the answer to a question for which floor was returned, before raft
 // has it. It fails if the answer must not count; found is set when that is news.
-func (a *acknowledgements) judge(id raft.ServerID, floor uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (found bool, err error) {
+func (a *ackTracker) validate(id raft.ServerID, floor uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (found bool, err error) {
 	if resp.Term != args.Term {
 		// It is in a later term: this replica leads no more, and the answer counts for
 		// nothing.
@@ -87,14 +87,14 @@ func (a *acknowledgements) judge(id raft.ServerID, floor uint64, args *raft.Appe
 	defer a.mu.Unlock()
 	k := a.by[id]
 	if k == nil {
-		k = &acknowledged{}
+		k = &followerAck{}
 		a.by[id] = k
 	}
 	if k.term > args.Term {
 		return false, nil // from a leadership that is over
 	}
 	if k.term < args.Term {
-		*k = acknowledged{term: args.Term}
+		*k = followerAck{term: args.Term}
 	}
 	if resp.LastLog < floor && !k.lost {
 		k.lost, found = true, true
@@ -112,7 +112,7 @@ func (a *acknowledgements) judge(id raft.ServerID, floor uint64, args *raft.Appe
 }
 
 // rolledBack tells whether a follower has lost what it had acknowledged.
-func (a *acknowledgements) rolledBack(id raft.ServerID) bool {
+func (a *ackTracker) rolledBack(id raft.ServerID) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	k := a.by[id]
@@ -120,7 +120,7 @@ func (a *acknowledgements) rolledBack(id raft.ServerID) bool {
 }
 
 // forget drops what is known of a replica that is out of the group.
-func (a *acknowledgements) forget(id raft.ServerID) {
+func (a *ackTracker) forget(id raft.ServerID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.by, id)

@@ -63,7 +63,7 @@ func TestAnAnswerAccusesOnlyWhoHasLostEntries(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			a := newAcknowledgements()
+			a := newAckTracker()
 			floors := []uint64{0}
 			for i, s := range script {
 				args := &raft.AppendEntriesRequest{Term: s.term, PrevLogEntry: s.prev, LeaderCommitIndex: s.commit, Entries: make([]*raft.Log, s.entries)}
@@ -73,7 +73,7 @@ func TestAnAnswerAccusesOnlyWhoHasLostEntries(t *testing.T) {
 					t.Fatalf("step %d: to be sent: %v", i, err)
 				}
 				floors = append(floors, floor)
-				found, err := a.judge("f", floors[len(floors)-1-s.before], args, &s.answer)
+				found, err := a.validate("f", floors[len(floors)-1-s.before], args, &s.answer)
 				switch lost := a.rolledBack("f"); {
 				case lost != s.lost, found != (lost && !was):
 					t.Fatalf("step %d: rolled back: %v, news: %v", i, lost, found)

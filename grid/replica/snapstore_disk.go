@@ -32,8 +32,8 @@ const (
 	// snapshotSyncBytes is how much is written before the next background sync, so that the sync at the end, during which raft
 	// may do nothing else, is short, and so that the syncs of logs never wait for much at the disk.
 	snapshotSyncBytes = 512 << 10
-	// verifyPatience bounds the rests while a snapshot is checked before it is sent or restored.
-	verifyPatience = 15 * time.Second
+	// verifyThrottleBudget bounds the rests while a snapshot is checked before it is sent or restored.
+	verifyThrottleBudget = 15 * time.Second
 )
 
 // SnapshotStoreConfig says where the snapshots of one group rest.
@@ -89,8 +89,8 @@ func (c SnapshotStoreConfig) withDefaults() (SnapshotStoreConfig, error) {
 // A snapshot is written under a temporary name, synced, renamed, and the folder synced. Its content carries a checksum
 // that Open verifies before it hands out a byte, because raft applies what it reads as it reads it.
 type diskSnapshots struct {
-	cfg   SnapshotStoreConfig
-	found uint64 // the last serial that was there when the store was opened
+	cfg          SnapshotStoreConfig
+	serialAtOpen uint64 // the last serial that was there when the store was opened
 
 	mu struct {
 		sync.Mutex
@@ -129,10 +129,10 @@ func OpenSnapshotStore(cfg SnapshotStoreConfig) (SnapshotStore, error) {
 			}
 		}
 		if _, _, serial, ok := parseSnapshotID(strings.TrimSuffix(name, snapshotSuffix)); ok {
-			d.found = max(d.found, serial)
+			d.serialAtOpen = max(d.serialAtOpen, serial)
 		}
 	}
-	d.mu.serial = d.found
+	d.mu.serial = d.serialAtOpen
 	return d, nil
 }
 
@@ -219,8 +219,8 @@ func (d *diskSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 		return nil, nil, fmt.Errorf("%w: %q", ErrNoSnapshot, id)
 	}
 	var job pace.Job
-	if serial > d.found { // else a start may be waiting for it
-		job = pace.Spare(verifyPatience, nil)
+	if serial > d.serialAtOpen { // else a start may be waiting for it
+		job = pace.Spare(verifyThrottleBudget, nil)
 	}
 	d.retain(id)
 	file, meta, footer, err := d.openFile(id)

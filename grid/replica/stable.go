@@ -32,43 +32,43 @@ type vote struct {
 	candidate []byte // nil if no vote was ever given
 }
 
-// voteBox turns raft's two writes of a vote into one. Raft stores the term, then the candidate, and grants the vote after
+// voteStager turns raft's two writes of a vote into one. Raft stores the term, then the candidate, and grants the vote after
 // the second. Two separate writes could leave, after a crash between them, the new term beside the old candidate: a vote that
 // was never given, or one that is given again. So the term is only staged, and becomes visible and durable together with
 // the candidate. A term that is staged and never followed by a candidate belongs to a vote that was not granted.
 // (Raft's current term is another name, stored at once.)
-type voteBox struct {
-	given     vote
+type voteStager struct {
+	granted   vote
 	staged    uint64
 	hasStaged bool
 }
 
-func (b *voteBox) stage(term uint64) { b.staged, b.hasStaged = term, true }
+func (b *voteStager) stage(term uint64) { b.staged, b.hasStaged = term, true }
 
 // propose returns the vote that storing candidate would give. The caller makes it durable, then calls give.
-func (b *voteBox) propose(candidate []byte) (vote, error) {
+func (b *voteStager) propose(candidate []byte) (vote, error) {
 	if !b.hasStaged {
 		return vote{}, ErrVoteOrder
 	}
 	v := vote{term: b.staged, candidate: append([]byte{}, candidate...)}
-	again := v.term == b.given.term && bytes.Equal(v.candidate, b.given.candidate)
-	if b.given.candidate != nil && v.term <= b.given.term && !again {
-		return vote{}, fmt.Errorf("%w: term %d, last vote in %d", ErrDoubleVote, v.term, b.given.term)
+	again := v.term == b.granted.term && bytes.Equal(v.candidate, b.granted.candidate)
+	if b.granted.candidate != nil && v.term <= b.granted.term && !again {
+		return vote{}, fmt.Errorf("%w: term %d, last vote in %d", ErrDoubleVote, v.term, b.granted.term)
 	}
 	return v, nil
 }
 
-func (b *voteBox) give(v vote) { b.given, b.hasStaged = v, false }
+func (b *voteStager) grant(v vote) { b.granted, b.hasStaged = v, false }
 
 // get returns the value of one of the two names, as given.
-func (b *voteBox) get(name string) ([]byte, error) {
+func (b *voteStager) get(name string) ([]byte, error) {
 	switch {
-	case b.given.candidate == nil:
+	case b.granted.candidate == nil:
 		return nil, ErrNotFound
 	case name == voteTermName:
-		return binary.BigEndian.AppendUint64(nil, b.given.term), nil
+		return binary.BigEndian.AppendUint64(nil, b.granted.term), nil
 	}
-	return append([]byte{}, b.given.candidate...), nil
+	return append([]byte{}, b.granted.candidate...), nil
 }
 
 // The body of a vote is format(1) | term(8, big endian) | candidate.
@@ -105,7 +105,7 @@ type stableStore struct {
 
 	stable struct {
 		sync.Mutex // held while the disk works: a vote must not be read while its fate is open
-		votes      voteBox
+		votes      voteStager
 		dropped    bool
 	}
 }
@@ -116,7 +116,7 @@ func (s *stableStore) loadVote() error {
 		return nil
 	}
 	if err == nil {
-		s.stable.votes.given, err = decodeVote(body)
+		s.stable.votes.granted, err = decodeVote(body)
 	}
 	if err != nil {
 		return &CorruptError{Group: s.group, Record: "vote", Reason: err.Error()}
@@ -136,7 +136,7 @@ func (s *stableStore) useStable() (done func(), err error) {
 		s.stable.Unlock()
 		return nil, err
 	}
-	return func() { s.storage.life.RUnlock(); s.stable.Unlock() }, nil
+	return func() { s.storage.closeMu.RUnlock(); s.stable.Unlock() }, nil
 }
 
 // Set stores value under name and returns once it is durable. The candidate of a vote is stored with the term that was set
@@ -158,15 +158,15 @@ func (s *stableStore) Set(name, value []byte) error {
 		if err := s.storage.put(groupPrefix(s.group, kindVote), encodeVote(v)); err != nil {
 			return err
 		}
-		s.stable.votes.give(v)
+		s.stable.votes.grant(v)
 		return nil
 	}
 	return s.storage.put(namedKey(s.group, kindStable, string(name)), value)
 }
 
-// setLater stores value under name and does not wait for the disk. It is durable as soon as anything is that the member's logs
+// setNoSync stores value under name and does not wait for the disk. It is durable as soon as anything is that the member's logs
 // store after it.
-func (s *stableStore) setLater(name, value []byte) error {
+func (s *stableStore) setNoSync(name, value []byte) error {
 	done, err := s.useStable()
 	if err != nil {
 		return err
@@ -241,7 +241,7 @@ var _ raft.StableStore = (*MemoryStable)(nil)
 type MemoryStable struct {
 	mu struct {
 		sync.Mutex
-		votes  voteBox
+		votes  voteStager
 		values map[string][]byte // a handful: the names that raft uses
 	}
 }
@@ -263,7 +263,7 @@ func (s *MemoryStable) Set(name, value []byte) error {
 	case voteCandidateName:
 		v, err := s.mu.votes.propose(value)
 		if err == nil {
-			s.mu.votes.give(v)
+			s.mu.votes.grant(v)
 		}
 		return err
 	}

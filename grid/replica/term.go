@@ -20,61 +20,61 @@ import (
 // disk; it may stand in that term again, and who voted for it before does so again.
 type termStore struct {
 	raft.StableStore
-	// later stores without waiting for the disk; nil if there is none to wait for.
-	later func(name, value []byte) error
+	// setNoSync stores without waiting for the disk; nil if there is none to wait for.
+	setNoSync func(name, value []byte) error
 
-	// turn has one slot; who fills it may write. An older term must not replace a newer one.
-	turn  chan struct{}
-	term  uint64
-	loose atomic.Bool // term may not be on disk yet
+	// writeSem has one slot; who fills it may write. An older term must not replace a newer one.
+	writeSem chan struct{}
+	term     uint64
+	unsynced atomic.Bool // term may not be on disk yet
 }
 
 func newTermStore(stable raft.StableStore) *termStore {
-	s := &termStore{StableStore: stable, turn: make(chan struct{}, 1)}
+	s := &termStore{StableStore: stable, writeSem: make(chan struct{}, 1)}
 	if l, ok := stable.(interface {
 		setLater(name, value []byte) error
 	}); ok {
-		s.later = l.setLater
+		s.setNoSync = l.setLater
 	}
 	return s
 }
 
 // SetUint64 stores a number, durably unless it is the current term.
 func (s *termStore) SetUint64(name []byte, value uint64) error {
-	s.turn <- struct{}{}
-	defer func() { <-s.turn }()
-	if s.later == nil || !bytes.Equal(name, termName) {
+	s.writeSem <- struct{}{}
+	defer func() { <-s.writeSem }()
+	if s.setNoSync == nil || !bytes.Equal(name, termName) {
 		return s.StableStore.SetUint64(name, value)
 	}
 	s.term = value
-	s.loose.Store(true)
-	return s.later(name, binary.BigEndian.AppendUint64(nil, value))
+	s.unsynced.Store(true)
+	return s.setNoSync(name, binary.BigEndian.AppendUint64(nil, value))
 }
 
 // Set stores a value durably, and everything before it.
 func (s *termStore) Set(name, value []byte) error {
-	s.turn <- struct{}{}
-	defer func() { <-s.turn }()
+	s.writeSem <- struct{}{}
+	defer func() { <-s.writeSem }()
 	err := s.StableStore.Set(name, value)
 	if err == nil {
-		s.loose.Store(false)
+		s.unsynced.Store(false)
 	}
 	return err
 }
 
 // awaitDurable returns when the current term is durable.
 func (s *termStore) awaitDurable() error {
-	if !s.loose.Load() {
+	if !s.unsynced.Load() {
 		return nil
 	}
-	s.turn <- struct{}{}
-	defer func() { <-s.turn }()
-	if !s.loose.Load() {
+	s.writeSem <- struct{}{}
+	defer func() { <-s.writeSem }()
+	if !s.unsynced.Load() {
 		return nil
 	}
 	err := s.StableStore.SetUint64(termName, s.term)
 	if err == nil {
-		s.loose.Store(false)
+		s.unsynced.Store(false)
 	}
 	return err
 }

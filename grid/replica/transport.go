@@ -176,7 +176,7 @@ type Transport struct {
 }
 
 // memberLinks are the ways to one member.
-type memberLinks struct{ control, bulk *link }
+type memberLinks struct{ control, bulk *peerLink }
 
 // OpenTransport starts a Transport on cfg.Mux. The caller closes it.
 func OpenTransport(cfg TransportConfig) (*Transport, error) {
@@ -190,9 +190,9 @@ func OpenTransport(cfg TransportConfig) (*Transport, error) {
 	t.mu.serving = make(map[net.Conn]struct{})
 	t.mu.callers = make(map[raft.ServerAddress]int)
 	t.mu.probing = make(map[raft.ServerAddress]bool)
-	cfg.Mux.Handle(wire.PurposeControl, t.served(t.serveLink))
-	cfg.Mux.Handle(wire.PurposeBulk, t.served(t.serveLink))
-	cfg.Mux.Handle(wire.PurposeSnapshot, t.served(t.serveSnapshot))
+	cfg.Mux.Handle(wire.PurposeControl, t.tracked(t.serveLink))
+	cfg.Mux.Handle(wire.PurposeBulk, t.tracked(t.serveLink))
+	cfg.Mux.Handle(wire.PurposeSnapshot, t.tracked(t.serveSnapshot))
 	return t, nil
 }
 
@@ -235,7 +235,7 @@ func (t *Transport) Close() error {
 }
 
 // link returns the link for a request, opening it if need be.
-func (t *Transport) link(member raft.ServerAddress, purpose wire.Purpose) (*link, error) {
+func (t *Transport) link(member raft.ServerAddress, purpose wire.Purpose) (*peerLink, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.mu.closed {
@@ -246,7 +246,7 @@ func (t *Transport) link(member raft.ServerAddress, purpose wire.Purpose) (*link
 		if len(t.mu.links) >= maxMembers {
 			return nil, fmt.Errorf("replica: links to %d members are open; forget the ones that are gone", maxMembers)
 		}
-		p = &memberLinks{control: newLink(t, member, wire.PurposeControl), bulk: newLink(t, member, wire.PurposeBulk)}
+		p = &memberLinks{control: newPeerLink(t, member, wire.PurposeControl), bulk: newPeerLink(t, member, wire.PurposeBulk)}
 		t.mu.links[member] = p
 	}
 	if purpose == wire.PurposeBulk {

@@ -52,14 +52,14 @@ func (t *Transport) Confirm(ctx context.Context, member raft.ServerAddress, item
 }
 
 // confirm answers another member's Confirm.
-func (a *asker) confirm(id uint64, p *wire.Parser) error {
+func (a *peerConn) confirm(id uint64, p *wire.Parser) error {
 	items := parseConfirm(p)
 	if err := p.End(); err != nil {
 		return fmt.Errorf("replica: confirm: %w", err)
 	}
 	return a.w.Reply(id, func(dst []byte) []byte {
 		for _, item := range items {
-			_, err := a.t.addressed(item.Group, item.Target)
+			_, err := a.t.lookupTarget(item.Group, item.Target)
 			ok := err == nil && a.t.cfg.Confirm != nil && a.t.cfg.Confirm(item.Group, item.Term)
 			dst = wire.AppendBool(dst, ok)
 		}

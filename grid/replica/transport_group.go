@@ -36,12 +36,12 @@ type GroupTransportConfig struct {
 
 	// onGone is told that a member's process seems to be gone, when raft has
 	// answered all that it had sent: its connections have ended, and nobody
-	// listens at its address. onTestimony is told what other replicas say
-	// about a lost leader, onRefusal of candidates that were not voted for. All are
+	// listens at its address. onLossReport is told what other replicas say
+	// about a lost leader, onVoteRefused of candidates that were not voted for. All are
 	// called from the transport's goroutines and must not block; nil ignores.
-	onGone      func(member raft.ServerAddress)
-	onTestimony func(testimony)
-	onRefusal   func(candidacy)
+	onGone        func(member raft.ServerAddress)
+	onLossReport  func(leaderLossReport)
+	onVoteRefused func(candidateInfo)
 	// awaitDurable is called before each answer of raft's is sent, and may block; an error is
 	// sent instead. nil sends at once.
 	awaitDurable func(context.Context) error
@@ -50,8 +50,8 @@ type GroupTransportConfig struct {
 	follows func(leader raft.ServerID, term uint64) (last uint64, ok bool)
 	// mute tells whether the replica is to send nothing as a leader; nil: never.
 	mute func() bool
-	// declines tells whether the replica would rather not take a leadership over; nil: never.
-	declines func() bool
+	// declinesTransfer tells whether the replica would rather not take a leadership over; nil: never.
+	declinesTransfer func() bool
 }
 
 // RestartAfterSnapshot tells whether a raft instance whose log reached
@@ -73,9 +73,9 @@ type GroupTransport struct {
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
 	consumer chan raft.RPC
-	queue    chan *delivery
-	taken    chan *delivery // by raft, in order, not yet answered
-	working  atomic.Int32   // how many those are
+	queue    chan *inboundRPC
+	taken    chan *inboundRPC // by raft, in order, not yet answered
+	working  atomic.Int32     // how many those are
 	// halted is set between the installation of a snapshot that calls for a
 	// restart and that restart.
 	halted atomic.Bool
@@ -99,8 +99,8 @@ func (t *Transport) Group(cfg GroupTransportConfig) (*GroupTransport, error) {
 	g := &GroupTransport{
 		t: t, cfg: cfg,
 		consumer: make(chan raft.RPC),
-		queue:    make(chan *delivery, maxQueued),
-		taken:    make(chan *delivery, maxTaken),
+		queue:    make(chan *inboundRPC, maxQueued),
+		taken:    make(chan *inboundRPC, maxTaken),
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -229,7 +229,7 @@ func parseReply[R any](body []byte, parse func(*wire.Parser) R, resp *R) error {
 
 // appendCall is an AppendEntries that has been sent.
 type appendCall struct {
-	l       *link
+	l       *peerLink
 	pending *wire.Pending
 	started time.Time
 	stale   time.Duration
@@ -254,7 +254,7 @@ func (g *GroupTransport) startAppend(ctx context.Context, id raft.ServerID, targ
 	if err != nil {
 		return nil, err
 	}
-	args.Entries = fitting(args.Entries, int(l.appendBytes.Load()))
+	args.Entries = entriesWithin(args.Entries, int(l.appendBytes.Load()))
 	pending, err := conn.Start(ctx, kindAppendEntries, func(dst []byte) []byte {
 		return appendAppendEntries(appendAddress(dst, g.cfg.ID, id), args)
 	})
@@ -275,12 +275,12 @@ func (c *appendCall) wait(ctx context.Context, resp *raft.AppendEntriesResponse)
 		err = fmt.Errorf("%w: after %v, limit %v", ErrStaleReply, age, c.stale)
 	case err == nil:
 		if age < c.stale/4 {
-			c.l.prompt()
+			c.l.growAppend()
 		}
 		return parseReply(body, parseAppendEntriesResponse, resp)
 	}
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, ErrStaleReply) {
-		c.l.late()
+		c.l.shrinkAppend()
 	}
 	return decodeError(err)
 }
@@ -291,10 +291,10 @@ func isHeartbeat(r *raft.AppendEntriesRequest) bool {
 	return r.PrevLogEntry == 0 && r.PrevLogTerm == 0 && len(r.Entries) == 0 && r.LeaderCommitIndex == 0
 }
 
-// fitting returns the entries at the front that fit into so many bytes, at
+// entriesWithin returns the entries at the front that fit into so many bytes, at
 // least one. Sending fewer is what a smaller MaxAppendEntries would do: raft
 // counts as stored what the request holds when the reply comes.
-func fitting(entries []*raft.Log, bytes int) []*raft.Log {
+func entriesWithin(entries []*raft.Log, bytes int) []*raft.Log {
 	for i, l := range entries {
 		bytes -= logSize(l)
 		if bytes < 0 && i > 0 {

@@ -13,13 +13,13 @@ import (
 // only make batches smaller.
 const pipelineDepth = 2
 
-// pipeline sends AppendEntries without waiting for each reply.
+// appendPipeline sends AppendEntries without waiting for each reply.
 //
 // Raft takes any future that comes back for contact with the follower, failed
 // or not. So a failed one never does come back: the pipeline breaks instead,
 // and raft learns of it from its next AppendEntries, at the latest when the
 // commit timeout makes it send one.
-type pipeline struct {
+type appendPipeline struct {
 	g      *GroupTransport
 	id     raft.ServerID
 	target raft.ServerAddress
@@ -27,12 +27,12 @@ type pipeline struct {
 	// floor is asked before a request is sent, and what it returns goes to judge with
 	// the answer, before anybody else has it. An error of either breaks the pipeline.
 	// Both are set before the first request, or nil.
-	floor func(*raft.AppendEntriesRequest) (uint64, error)
-	judge func(floor uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error
+	floor    func(*raft.AppendEntriesRequest) (uint64, error)
+	validate func(floor uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error
 
-	// spares says whether a request may be left out, and may keep one waiting that says nothing new.
+	// shouldSkip says whether a request may be left out, and may keep one waiting that says nothing new.
 	// It is set before the first one, or nil.
-	spares func(*raft.AppendEntriesRequest) bool
+	shouldSkip func(*raft.AppendEntriesRequest) bool
 
 	ctx    context.Context // ends with Close and with the first failure
 	cancel context.CancelFunc
@@ -51,11 +51,11 @@ func (g *GroupTransport) AppendEntriesPipeline(id raft.ServerID, target raft.Ser
 	return p, nil
 }
 
-func (g *GroupTransport) pipeline(id raft.ServerID, target raft.ServerAddress) (*pipeline, error) {
+func (g *GroupTransport) pipeline(id raft.ServerID, target raft.ServerAddress) (*appendPipeline, error) {
 	if g.ctx.Err() != nil {
 		return nil, ErrTransportClosed
 	}
-	p := &pipeline{
+	p := &appendPipeline{
 		g: g, id: id, target: target,
 		slots: make(chan struct{}, pipelineDepth),
 		sent:  make(chan *appendFuture, pipelineDepth),
@@ -69,10 +69,10 @@ func (g *GroupTransport) pipeline(id raft.ServerID, target raft.ServerAddress) (
 // AppendEntries sends one more request, and waits while pipelineDepth are
 // unanswered. Like GroupTransport.AppendEntries it may shorten args.Entries. One that
 // is left out has no future: raft looks only at those that come back.
-func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+func (p *appendPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	// While a request is unanswered none is left out: a leader that hands over sends one after the
 	// other until the follower has caught up, and only the slots keep that loop from spinning.
-	if p.spares != nil && p.spares(args) && len(p.slots) == 0 && p.ctx.Err() == nil {
+	if p.shouldSkip != nil && p.shouldSkip(args) && len(p.slots) == 0 && p.ctx.Err() == nil {
 		return nil, nil
 	}
 	select {
@@ -106,17 +106,17 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 }
 
 // Consumer returns the futures that have succeeded, in order.
-func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.done }
+func (p *appendPipeline) Consumer() <-chan raft.AppendFuture { return p.done }
 
 // Close gives up what is unanswered and waits. Closing twice is harmless.
-func (p *pipeline) Close() error {
+func (p *appendPipeline) Close() error {
 	p.cancel()
 	p.wg.Wait()
 	return nil
 }
 
 // receive completes the futures in the order of sending, until one fails.
-func (p *pipeline) receive() {
+func (p *appendPipeline) receive() {
 	defer p.cancel()
 	for {
 		select {
@@ -124,8 +124,8 @@ func (p *pipeline) receive() {
 			ctx, cancel := context.WithDeadline(p.ctx, f.call.started.Add(f.call.stale))
 			err := f.call.wait(ctx, f.resp)
 			cancel()
-			if err == nil && p.judge != nil {
-				err = p.judge(f.floor, f.args, f.resp)
+			if err == nil && p.validate != nil {
+				err = p.validate(f.floor, f.args, f.resp)
 			}
 			f.respond(err)
 			if err != nil {
@@ -145,7 +145,7 @@ func (p *pipeline) receive() {
 }
 
 // abandon fails what has been sent and will not be waited for.
-func (p *pipeline) abandon() {
+func (p *appendPipeline) abandon() {
 	for {
 		select {
 		case f := <-p.sent:

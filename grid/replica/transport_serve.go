@@ -25,13 +25,13 @@ const (
 	minIdle = 30 * time.Second
 )
 
-// delivery is one request on its way to raft and back.
-type delivery struct {
+// inboundRPC is one request on its way to raft and back.
+type inboundRPC struct {
 	cmd    any
 	reader io.Reader // of a snapshot, else nil
-	// settled is closed when a snapshot's consequences are drawn; nothing else
+	// finished is closed when a snapshot's consequences are drawn; nothing else
 	// is delivered until then. nil for other requests.
-	settled <-chan struct{}
+	finished <-chan struct{}
 	// answers has one slot, so raft never waits for us.
 	answers chan raft.RPCResponse
 	// respond sends the answer back. It does not block and is called once.
@@ -40,17 +40,17 @@ type delivery struct {
 	// has answered all requests before this one.
 	reached func()
 	// still, if set, is asked just before raft gets the request.
-	still func() bool
-	// by is when the sender has given up: raft should not be bothered then.
-	by time.Time
+	stillValid func() bool
+	// deadline is when the sender has given up: raft should not be bothered then.
+	deadline time.Time
 }
 
 // refuse answers a request that raft has not seen, or will not answer.
-func (d *delivery) refuse(err error) { d.respond(raft.RPCResponse{Error: err}) }
+func (d *inboundRPC) refuse(err error) { d.respond(raft.RPCResponse{Error: err}) }
 
-// served wraps a handler for the Mux so that Close ends its connections and
+// tracked wraps a handler for the Mux so that Close ends its connections and
 // waits for it.
-func (t *Transport) served(serve func(net.Conn)) func(net.Conn) {
+func (t *Transport) tracked(serve func(net.Conn)) func(net.Conn) {
 	return func(nc net.Conn) {
 		t.mu.Lock()
 		if t.mu.closed {
@@ -71,8 +71,8 @@ func (t *Transport) served(serve func(net.Conn)) func(net.Conn) {
 	}
 }
 
-// asker is another member's link, seen from the side that answers.
-type asker struct {
+// peerConn is another member's link, seen from the side that answers.
+type peerConn struct {
 	t      *Transport
 	w      *wire.Writer
 	nc     net.Conn
@@ -82,7 +82,7 @@ type asker struct {
 // serveLink reads a control or bulk connection. It only decodes and queues, in
 // the order of arrival; raft answers in its own time.
 func (t *Transport) serveLink(nc net.Conn) {
-	a := &asker{t: t, nc: nc, w: wire.NewWriter(nc, t.cfg.MaxFrame)}
+	a := &peerConn{t: t, nc: nc, w: wire.NewWriter(nc, t.cfg.MaxFrame)}
 	defer a.w.Close()
 	idle := max(minIdle, 4*t.cfg.RPCTimeout)
 	frames := wire.NewFrameReader(&stallConn{Conn: nc, timeout: idle}, t.cfg.MaxFrame)
@@ -94,7 +94,7 @@ func (t *Transport) serveLink(nc net.Conn) {
 		}
 	}
 	if a.member != "" {
-		t.called(a.member, -1)
+		t.countInbound(a.member, -1)
 		t.observe(a.member, LinkBroken, err)
 		t.suspect(a.member)
 	}
@@ -102,7 +102,7 @@ func (t *Transport) serveLink(nc net.Conn) {
 
 // handle answers or queues one request. An error ends the connection: the asker
 // has broken the protocol, or does not read its replies.
-func (a *asker) handle(f wire.Frame) error {
+func (a *peerConn) handle(f wire.Frame) error {
 	p := wire.NewParser(f.Body)
 	switch f.Kind {
 	case wire.KindPing:
@@ -118,7 +118,7 @@ func (a *asker) handle(f wire.Frame) error {
 			return fmt.Errorf("replica: introduction of %q as %q: %w", a.member, member, wire.ErrProtocol)
 		}
 		a.member = member
-		a.t.called(member, 1)
+		a.t.countInbound(member, 1)
 		a.t.observe(a.member, LinkUp, nil)
 		return a.w.Reply(f.ID, nil)
 	case kindConfirm:
@@ -126,33 +126,33 @@ func (a *asker) handle(f wire.Frame) error {
 	}
 	group, target := parseAddress(p)
 	var cmd any
-	if f.Kind == kindTestimony {
-		cmd = parseTestimony(p)
+	if f.Kind == kindLossReport {
+		cmd = parseLossReport(p)
 	} else {
 		cmd = parseCommand(f.Kind, p)
 	}
 	if err := p.End(); err != nil {
 		return fmt.Errorf("replica: request of kind %d: %w", f.Kind, err)
 	}
-	g, err := a.t.addressed(group, target)
+	g, err := a.t.lookupTarget(group, target)
 	if err != nil {
 		return a.w.Fail(f.ID, encodeError(err))
 	}
-	if said, ok := cmd.(testimony); ok {
-		a.testimony(g, f.ID, said)
+	if report, ok := cmd.(leaderLossReport); ok {
+		a.handleLossReport(g, f.ID, report)
 		return nil
 	}
-	if f.Kind == kindTimeoutNow && g.cfg.declines != nil && g.cfg.declines() {
+	if f.Kind == kindTimeoutNow && g.cfg.declinesTransfer != nil && g.cfg.declinesTransfer() {
 		return a.w.Fail(f.ID, encodeError(ErrGroupBusy)) // the leader that asked goes on
 	}
 	w, id := a.w, f.ID
-	d := &delivery{
-		cmd:     cmd,
-		answers: make(chan raft.RPCResponse, 1),
-		respond: func(r raft.RPCResponse) { respond(w, id, r) },
-		by:      time.Now().Add(a.t.cfg.RPCTimeout),
+	d := &inboundRPC{
+		cmd:      cmd,
+		answers:  make(chan raft.RPCResponse, 1),
+		respond:  func(r raft.RPCResponse) { respond(w, id, r) },
+		deadline: time.Now().Add(a.t.cfg.RPCTimeout),
 	}
-	if alive, ok := g.alive(cmd); ok {
+	if alive, ok := g.answerHeartbeat(cmd); ok {
 		d.respond(alive)
 		d.respond = func(raft.RPCResponse) {}
 		if len(g.queue) > maxQueued/2 {
@@ -163,12 +163,12 @@ func (a *asker) handle(f wire.Frame) error {
 	return nil
 }
 
-// alive answers a heartbeat in place of raft while that is busy with an earlier request:
+// answerHeartbeat answers a heartbeat in place of raft while that is busy with an earlier request:
 // for as long as the disk takes, it would answer nothing. A leader that hears nothing of a
 // majority gives up, and the election after it needs the same disks. The answer says no
 // more than that the replica follows that leader in that term; see [Transport] for why a
 // heartbeat may not tell of another one.
-func (g *GroupTransport) alive(cmd any) (raft.RPCResponse, bool) {
+func (g *GroupTransport) answerHeartbeat(cmd any) (raft.RPCResponse, bool) {
 	r, ok := cmd.(*raft.AppendEntriesRequest)
 	if !ok || !isHeartbeat(r) || g.working.Load() == 0 || g.halted.Load() || g.cfg.follows == nil {
 		return raft.RPCResponse{}, false
@@ -185,7 +185,7 @@ func parseCommand(kind uint8, p *wire.Parser) any {
 	switch kind {
 	case kindAppendEntries:
 		r := parseAppendEntries(p)
-		r.LeaderCommitIndex = compared(r)
+		r.LeaderCommitIndex = clampCommitIndex(r)
 		return r
 	case kindRequestVote:
 		return parseRequestVote(p)
@@ -198,13 +198,13 @@ func parseCommand(kind uint8, p *wire.Parser) any {
 	return nil
 }
 
-// compared returns how much of the receiver's log a request may call agreed on: what
+// clampCommitIndex returns how much of the receiver's log a request may call agreed on: what
 // the leader has agreed on, up to the last entry that this request compares with the
 // leader's own. Raft's follower takes LeaderCommitIndex up to the end of its whole log,
 // where entries of an earlier leader may stand that nobody agreed on, and applies them.
 // The rest is agreed on with a later request. See "Receiver implementation", step 5, in
 // figure 2 of Ongaro and Ousterhout, In Search of an Understandable Consensus Algorithm.
-func compared(r *raft.AppendEntriesRequest) uint64 {
+func clampCommitIndex(r *raft.AppendEntriesRequest) uint64 {
 	last := r.PrevLogEntry
 	if n := len(r.Entries); n > 0 {
 		last = r.Entries[n-1].Index
@@ -238,8 +238,8 @@ func respond(w *wire.Writer, id uint64, r raft.RPCResponse) {
 	_ = w.Fail(id, encodeError(err))
 }
 
-// addressed finds the group that a request is meant for.
-func (t *Transport) addressed(group uint32, target raft.ServerID) (*GroupTransport, error) {
+// lookupTarget finds the group that a request is meant for.
+func (t *Transport) lookupTarget(group uint32, target raft.ServerID) (*GroupTransport, error) {
 	g := t.group(group)
 	switch {
 	case g == nil:
@@ -251,7 +251,7 @@ func (t *Transport) addressed(group uint32, target raft.ServerID) (*GroupTranspo
 }
 
 // enqueue hands a request to the group, or refuses it.
-func (g *GroupTransport) enqueue(d *delivery) {
+func (g *GroupTransport) enqueue(d *inboundRPC) {
 	if g.ctx.Err() != nil {
 		d.refuse(ErrNoGroup)
 		return
@@ -294,7 +294,7 @@ func (g *GroupTransport) refuseQueued() {
 }
 
 // offer gives raft a request, unless it is too late to.
-func (g *GroupTransport) offer(d *delivery) {
+func (g *GroupTransport) offer(d *inboundRPC) {
 	if g.halted.Load() {
 		d.refuse(ErrGroupRestarting)
 		return
@@ -303,29 +303,29 @@ func (g *GroupTransport) offer(d *delivery) {
 		g.taken <- d
 		return
 	}
-	if d.still != nil && !d.still() {
+	if d.stillValid != nil && !d.stillValid() {
 		return
 	}
-	if err := g.hand(d); err != nil {
+	if err := g.handToRaft(d); err != nil {
 		d.refuse(err)
 		return
 	}
 	g.working.Add(1)
 	g.taken <- d
-	if d.settled != nil {
-		<-d.settled
+	if d.finished != nil {
+		<-d.finished
 	}
 }
 
-// hand waits until raft takes a request.
-func (g *GroupTransport) hand(d *delivery) error {
+// handToRaft waits until raft takes a request.
+func (g *GroupTransport) handToRaft(d *inboundRPC) error {
 	rpc := raft.RPC{Command: d.cmd, Reader: d.reader, RespChan: d.answers}
 	select {
 	case g.consumer <- rpc: // raft is idle: no timer needed
 		return nil
 	default:
 	}
-	expired := time.NewTimer(time.Until(d.by))
+	expired := time.NewTimer(time.Until(d.deadline))
 	defer expired.Stop()
 	select {
 	case g.consumer <- rpc:
@@ -348,8 +348,8 @@ func (g *GroupTransport) answer() {
 		}
 		select {
 		case r := <-d.answers:
-			d.respond(g.settled(r))
-			g.refused(d.cmd, r)
+			d.respond(g.whenDurable(r))
+			g.reportRefusedVote(d.cmd, r)
 		case <-g.ctx.Done():
 			d.refuse(ErrNoGroup)
 		}
@@ -357,17 +357,17 @@ func (g *GroupTransport) answer() {
 	}
 }
 
-// refused tells of a candidate that raft has not voted for.
-func (g *GroupTransport) refused(cmd any, r raft.RPCResponse) {
+// reportRefusedVote tells of a candidate that raft has not voted for.
+func (g *GroupTransport) reportRefusedVote(cmd any, r raft.RPCResponse) {
 	asked, ok := cmd.(*raft.RequestVoteRequest)
 	vote, voted := r.Response.(*raft.RequestVoteResponse)
-	if ok && voted && !vote.Granted && g.cfg.onRefusal != nil {
-		g.cfg.onRefusal(candidacy{asked.Term, position{asked.LastLogTerm, asked.LastLogIndex}})
+	if ok && voted && !vote.Granted && g.cfg.onVoteRefused != nil {
+		g.cfg.onVoteRefused(candidateInfo{asked.Term, logPosition{asked.LastLogTerm, asked.LastLogIndex}})
 	}
 }
 
-// settled returns an answer when what it says of this replica is durable.
-func (g *GroupTransport) settled(r raft.RPCResponse) raft.RPCResponse {
+// whenDurable returns an answer when what it says of this replica is durable.
+func (g *GroupTransport) whenDurable(r raft.RPCResponse) raft.RPCResponse {
 	if _, empty := r.Response.(*raft.TimeoutNowResponse); empty || g.cfg.awaitDurable == nil {
 		return r // it says nothing; and raft is about to stand, which takes the disk
 	}

@@ -125,7 +125,7 @@ func (t *Transport) receiveSnapshot(f wire.Frame, frames *wire.FrameReader, w io
 	if err := p.End(); err != nil || f.Kind != kindInstallSnapshot {
 		return nil, fmt.Errorf("replica: snapshot request of kind %d: %w", f.Kind, errors.Join(err, wire.ErrProtocol))
 	}
-	g, err := t.addressed(group, target)
+	g, err := t.lookupTarget(group, target)
 	if err != nil {
 		return nil, err
 	}
@@ -150,13 +150,13 @@ func (t *Transport) receiveSnapshot(f wire.Frame, frames *wire.FrameReader, w io
 func (g *GroupTransport) install(req *raft.InstallSnapshotRequest, data io.Reader, alive func()) raft.RPCResponse {
 	reader := &snapshotReader{data: io.LimitReader(data, req.Size), lastIndex: g.cfg.LastIndex}
 	answer := make(chan raft.RPCResponse, 1)
-	settled := make(chan struct{})
-	defer close(settled)
-	g.enqueue(&delivery{
-		cmd: req, reader: reader, settled: settled,
-		answers: make(chan raft.RPCResponse, 1),
-		respond: func(r raft.RPCResponse) { answer <- r },
-		by:      time.Now().Add(g.t.cfg.TransferStall),
+	finished := make(chan struct{})
+	defer close(finished)
+	g.enqueue(&inboundRPC{
+		cmd: req, reader: reader, finished: finished,
+		answers:  make(chan raft.RPCResponse, 1),
+		respond:  func(r raft.RPCResponse) { answer <- r },
+		deadline: time.Now().Add(g.t.cfg.TransferStall),
 	})
 	tick := time.NewTicker(g.t.cfg.TransferStall / 4)
 	defer tick.Stop()

@@ -23,14 +23,14 @@ func alike(size int) (commands [][]byte) {
 // Commands that are alike are packed within the bounds of length, and come out as they went in,
 // although the memory in which they are put together is used again.
 func TestPackedEntriesHaveTheirCommands(t *testing.T) {
-	var p packer
-	var u unpacker
+	var p entryCompressor
+	var u entryDecompressor
 	var entries [][]byte
-	sizes := []int{minPackedBytes / 2, maxEntryBytes, minPackedBytes / 4, 2 * minPackedBytes, maxPackedBytes + 1000, maxEntryBytes}
+	sizes := []int{minCompressBytes / 2, maxEntryBytes, minCompressBytes / 4, 2 * minCompressBytes, maxCompressBytes + 1000, maxEntryBytes}
 	for _, size := range sizes {
-		var commands []waiting
+		var commands []queuedCommand
 		for _, c := range alike(size) {
-			commands = append(commands, waiting{command: c})
+			commands = append(commands, queuedCommand{command: c})
 		}
 		entries = append(entries, p.entry(commands))
 	}
@@ -39,7 +39,7 @@ func TestPackedEntriesHaveTheirCommands(t *testing.T) {
 		if err != nil || !slices.EqualFunc(commands, alike(size), bytes.Equal) {
 			t.Errorf("%d bytes: %d commands, %v", size, len(commands), err)
 		}
-		if packed, want := len(entries[i]) < size/4, size >= minPackedBytes && size <= maxPackedBytes; packed != want {
+		if packed, want := len(entries[i]) < size/4, size >= minCompressBytes && size <= maxCompressBytes; packed != want {
 			t.Errorf("%d bytes have become %d", size, len(entries[i]))
 		}
 	}
@@ -49,22 +49,22 @@ func TestPackedEntriesHaveTheirCommands(t *testing.T) {
 func TestPackedEntryEncodingIsFixed(t *testing.T) {
 	// 14 bytes: the count, the length and "ab" as they are, and 10 copied from 2 before.
 	entry := sealEntry([]byte{2, 0, 0, 0, 0, 14, 3 << 2, 1, 12, 'a', 'b', (10-4)<<2 | 1, 2})
-	if got, err := new(unpacker).decodeEntry(nil, entry); err != nil || len(got) != 1 || string(got[0]) != "abababababab" {
+	if got, err := new(entryDecompressor).decodeEntry(nil, entry); err != nil || len(got) != 1 || string(got[0]) != "abababababab" {
 		t.Errorf("%q, %v", got, err)
 	}
 }
 
 // Noise stays as it is, and packing is tried again after a while.
 func TestNoiseIsNotPacked(t *testing.T) {
-	noise := make([]byte, 2*minPackedBytes)
+	noise := make([]byte, 2*minCompressBytes)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise) // it never fails
-	var p packer
-	if entry := entryOf(noise); !bytes.Equal(p.pack(entry), entry) {
+	var p entryCompressor
+	if entry := entryOf(noise); !bytes.Equal(p.compress(entry), entry) {
 		t.Error("noise was packed")
 	}
-	entry := entryOf(alike(2 * minPackedBytes)...)
-	for i := range packAgain + 1 {
-		if packed := p.pack(entry)[0] == packedFormat; packed != (i == packAgain) {
+	entry := entryOf(alike(2 * minCompressBytes)...)
+	for i := range compressBackoff + 1 {
+		if packed := p.compress(entry)[0] == compressedFormat; packed != (i == compressBackoff) {
 			t.Fatalf("entry %d after the noise is packed: %t", i, packed)
 		}
 	}
@@ -72,8 +72,8 @@ func TestNoiseIsNotPacked(t *testing.T) {
 
 // Nothing is allocated from the length that a packed entry declares beyond its bound.
 func TestPackedEntriesAreBounded(t *testing.T) {
-	entry := sealEntry(binary.AppendUvarint([]byte{packedFormat, 0, 0, 0, 0}, maxPackedBytes+1))
-	if _, err := new(unpacker).decodeEntry(nil, entry); !errors.Is(err, errPackedLength) {
+	entry := sealEntry(binary.AppendUvarint([]byte{compressedFormat, 0, 0, 0, 0}, maxCompressBytes+1))
+	if _, err := new(entryDecompressor).decodeEntry(nil, entry); !errors.Is(err, errDecompressedLength) {
 		t.Error(err)
 	}
 }
@@ -91,12 +91,12 @@ func TestPackedEntriesCountByTheirWork(t *testing.T) {
 		{command: 512, least: plain / 3, most: plain / 2},
 		{command: 64 << 10, least: plain / 4, most: plain / 3},
 	} {
-		entry := new(packer).pack(entryOf(slices.Repeat([][]byte{make([]byte, c.command)}, plain/c.command)...))
+		entry := new(entryCompressor).compress(entryOf(slices.Repeat([][]byte{make([]byte, c.command)}, plain/c.command)...))
 		for every, due := range map[int]int{c.least: 1, c.most: 0} {
-			m := newMachine(&GroupConfig{StateMachine: mute{}, SnapshotLogBytes: int64(every)}, nil, nil)
+			m := newRaftFSM(&GroupConfig{StateMachine: mute{}, SnapshotLogBytes: int64(every)}, nil, nil)
 			m.ApplyBatch([]*raft.Log{{Index: 1, Type: raft.LogCommand, Data: entry}})
-			if len(m.due) != due {
-				t.Errorf("commands of %d bytes, packed into %d: %d snapshots are due after %d", c.command, len(entry), len(m.due), every)
+			if len(m.snapshotDue) != due {
+				t.Errorf("commands of %d bytes, packed into %d: %d snapshots are due after %d", c.command, len(entry), len(m.snapshotDue), every)
 			}
 		}
 	}
@@ -104,27 +104,27 @@ func TestPackedEntriesCountByTheirWork(t *testing.T) {
 
 // Entries are longer while they are packed, and no longer than that: the log keeps so many of them.
 func TestEntriesAreLongerWhilePackingPays(t *testing.T) {
-	var p packer
-	q := newQueue()
+	var p entryCompressor
+	q := newProposalQueue()
 	next := func(command []byte) (entry []byte) {
 		for q.len() < 4*maxEntryCommands {
-			if err := q.put(waiting{command: command}); err != nil {
+			if err := q.put(queuedCommand{command: command}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		commands, bytes := p.room()
-		return p.pack(encodeEntry(q.take(nil, commands, bytes)))
+		commands, bytes := p.limits()
+		return p.compress(encodeEntry(q.take(nil, commands, bytes)))
 	}
-	for i, least := range []int{maxEntryBytes * 9 / 10, maxPackedBytes * 9 / 10, maxPackedBytes * 9 / 10} {
+	for i, least := range []int{maxEntryBytes * 9 / 10, maxCompressBytes * 9 / 10, maxCompressBytes * 9 / 10} {
 		entry := next(make([]byte, 1000))
-		if n := plainLen(entry); n < least || n > least*10/8 || len(entry) > maxEntryBytes {
+		if n := uncompressedLen(entry); n < least || n > least*10/8 || len(entry) > maxEntryBytes {
 			t.Errorf("entry %d has %d bytes, and %d packed", i, n, len(entry))
 		}
 	}
-	noise := make([]byte, minPackedBytes)
+	noise := make([]byte, minCompressBytes)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
-	p.pack(entryOf(noise))
-	if n := plainLen(next(nil)); n > maxEntryBytes {
+	p.compress(entryOf(noise))
+	if n := uncompressedLen(next(nil)); n > maxEntryBytes {
 		t.Errorf("after an entry that was not worth packing the next has %d bytes", n)
 	}
 }

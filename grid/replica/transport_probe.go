@@ -12,12 +12,12 @@ import (
 
 const (
 	// A process that dies closes its connections before its listener, so the
-	// first dials after it may still succeed. goneDials are made, gonePause
+	// first dials after it may still succeed. probeDials are made, probePause
 	// apart, until two in a row have been refused.
-	goneDials = 10
-	gonePause = 2 * time.Millisecond
-	// gonePatience bounds one of them: a refusal is prompt.
-	gonePatience = 200 * time.Millisecond
+	probeDials = 10
+	probePause = 2 * time.Millisecond
+	// probeTimeout bounds one of them: a refusal is prompt.
+	probeTimeout = 200 * time.Millisecond
 )
 
 // connected tells whether a connection from a member is open, by which it has
@@ -28,11 +28,11 @@ func (t *Transport) connected(member raft.ServerAddress) bool {
 	return t.mu.callers[member] > 0
 }
 
-// called notes that a member's connection has come or gone.
-func (t *Transport) called(member raft.ServerAddress, by int) {
+// countInbound notes that a member's connection has come or gone.
+func (t *Transport) countInbound(member raft.ServerAddress, delta int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.mu.callers[member] += by; t.mu.callers[member] == 0 {
+	if t.mu.callers[member] += delta; t.mu.callers[member] == 0 {
 		delete(t.mu.callers, member)
 	}
 }
@@ -52,7 +52,7 @@ func (t *Transport) suspect(member raft.ServerAddress) {
 // probe dials a member that has lost its connections, and tells the groups if it
 // is gone.
 func (t *Transport) probe(member raft.ServerAddress) {
-	gone := t.refuses(member)
+	gone := t.refusesDials(member)
 	t.mu.Lock()
 	delete(t.mu.probing, member)
 	var groups []*GroupTransport
@@ -64,15 +64,15 @@ func (t *Transport) probe(member raft.ServerAddress) {
 	t.mu.Unlock()
 	for _, g := range groups {
 		if g.cfg.onGone != nil {
-			g.afterAll(func() { g.cfg.onGone(member) })
+			g.afterQueued(func() { g.cfg.onGone(member) })
 		}
 	}
 }
 
-// refuses tells whether nobody listens where a member should.
-func (t *Transport) refuses(member raft.ServerAddress) bool {
+// refusesDials tells whether nobody listens where a member should.
+func (t *Transport) refusesDials(member raft.ServerAddress) bool {
 	refused := 0
-	for range goneDials {
+	for range probeDials {
 		if t.refusesOnce(member) {
 			refused++
 		} else {
@@ -82,7 +82,7 @@ func (t *Transport) refuses(member raft.ServerAddress) bool {
 			return true
 		}
 		select {
-		case <-time.After(gonePause):
+		case <-time.After(probePause):
 		case <-t.ctx.Done():
 			return false
 		}
@@ -95,7 +95,7 @@ func (t *Transport) refusesOnce(member raft.ServerAddress) bool {
 	if err != nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(t.ctx, gonePatience)
+	ctx, cancel := context.WithTimeout(t.ctx, probeTimeout)
 	defer cancel()
 	nc, err := t.cfg.Dial(ctx, addr)
 	if err == nil {
@@ -105,43 +105,43 @@ func (t *Transport) refusesOnce(member raft.ServerAddress) bool {
 	return wire.IsRefused(err)
 }
 
-// afterAll calls f when raft has answered everything that the group has been sent
+// afterQueued calls f when raft has answered everything that the group has been sent
 // so far. f must not block. It is not called if the group's queue is full, or
 // closed before.
-func (g *GroupTransport) afterAll(f func()) {
-	g.enqueue(&delivery{reached: f, respond: func(raft.RPCResponse) {}})
+func (g *GroupTransport) afterQueued(f func()) {
+	g.enqueue(&inboundRPC{reached: f, respond: func(raft.RPCResponse) {}})
 }
 
-// standNow makes this replica's raft stand for election, behind everything that
+// campaignNow makes this replica's raft stand for election, behind everything that
 // the group has been sent so far, and only if still says so at that moment.
-func (g *GroupTransport) standNow(still func() bool) {
+func (g *GroupTransport) campaignNow(stillValid func() bool) {
 	self := []byte(g.cfg.Self)
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: self, Addr: self}
-	g.enqueue(&delivery{
-		cmd: &raft.TimeoutNowRequest{RPCHeader: header}, still: still,
+	g.enqueue(&inboundRPC{
+		cmd: &raft.TimeoutNowRequest{RPCHeader: header}, stillValid: stillValid,
 		answers: make(chan raft.RPCResponse, 1), respond: func(raft.RPCResponse) {},
-		by: time.Now().Add(g.t.cfg.RPCTimeout),
+		deadline: time.Now().Add(g.t.cfg.RPCTimeout),
 	})
 }
 
-// testify tells another replica about a lost leader. It returns when that one's
+// sendLossReport tells another replica about a lost leader. It returns when that one's
 // raft has answered everything that it had been sent before.
-func (g *GroupTransport) testify(ctx context.Context, id raft.ServerID, target raft.ServerAddress, t *testimony) error {
+func (g *GroupTransport) sendLossReport(ctx context.Context, id raft.ServerID, target raft.ServerAddress, t *leaderLossReport) error {
 	var none struct{}
-	return callIn(ctx, g, id, target, kindTestimony, t, appendTestimony, func(*wire.Parser) struct{} { return none }, &none)
+	return callIn(ctx, g, id, target, kindLossReport, t, appendLossReport, func(*wire.Parser) struct{} { return none }, &none)
 }
 
-// testimony takes another replica's testimony, in its place among what the group
+// handleLossReport takes another replica's testimony, in its place among what the group
 // is sent.
-func (a *asker) testimony(g *GroupTransport, id uint64, t testimony) {
-	d := &delivery{respond: func(r raft.RPCResponse) {
+func (a *peerConn) handleLossReport(g *GroupTransport, id uint64, t leaderLossReport) {
+	d := &inboundRPC{respond: func(r raft.RPCResponse) {
 		if r.Error != nil {
 			_ = a.w.Fail(id, encodeError(r.Error))
 		}
 	}}
 	d.reached = func() {
-		if g.cfg.onTestimony != nil {
-			g.cfg.onTestimony(t)
+		if g.cfg.onLossReport != nil {
+			g.cfg.onLossReport(t)
 		}
 		// Who testifies does not depend on an answer.
 		_ = a.w.Reply(id, nil)
@@ -149,17 +149,17 @@ func (a *asker) testimony(g *GroupTransport, id uint64, t testimony) {
 	g.enqueue(d)
 }
 
-func appendTestimony(dst []byte, t *testimony) []byte {
+func appendLossReport(dst []byte, t *leaderLossReport) []byte {
 	dst = wire.AppendString(wire.AppendString(dst, string(t.from)), string(t.leader))
 	for _, n := range []uint64{t.term, t.last.term, t.last.index} {
 		dst = binary.AppendUvarint(dst, n)
 	}
-	return wire.AppendBool(dst, t.stands)
+	return wire.AppendBool(dst, t.campaigning)
 }
 
-func parseTestimony(p *wire.Parser) testimony {
-	return testimony{
+func parseLossReport(p *wire.Parser) leaderLossReport {
+	return leaderLossReport{
 		from: raft.ServerID(p.String(maxName)), leader: raft.ServerID(p.String(maxName)),
-		term: p.Uvarint(), last: position{p.Uvarint(), p.Uvarint()}, stands: p.Bool(),
+		term: p.Uvarint(), last: logPosition{p.Uvarint(), p.Uvarint()}, campaigning: p.Bool(),
 	}
 }

@@ -7,34 +7,34 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxLateBytes bounds the entries that wait for a state that is being made, as
+// maxDeferredBytes bounds the entries that wait for a state that is being made, as
 // entryOverhead counts them. When there are more the replica takes up no further ones,
 // and the group does without it until the state is there.
-const maxLateBytes = 256 << 20
+const maxDeferredBytes = 256 << 20
 
 // errNoState says that an entry was agreed on and not applied here.
 var errNoState = errors.New("replica: the state of this replica is not there yet")
 
-// late are entries that are agreed on while the state that they go on from is still
+// deferredEntries are entries that are agreed on while the state that they go on from is still
 // being made; see StateMachine.Restore.
-type late struct {
+type deferredEntries struct {
 	mu      sync.Mutex
-	room    sync.Cond
-	making  bool
+	hasRoom sync.Cond
+	active  bool
 	lost    bool // there will be no state
 	entries []*raft.Log
 	bytes   int64
 }
 
-// keep reports whether entries have to wait, or come to nothing. It blocks while there
+// add reports whether entries have to wait, or come to nothing. It blocks while there
 // is no room for them.
-func (l *late) keep(logs []*raft.Log) bool {
+func (l *deferredEntries) add(logs []*raft.Log) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for l.making && l.bytes >= maxLateBytes {
-		l.room.Wait()
+	for l.active && l.bytes >= maxDeferredBytes {
+		l.hasRoom.Wait()
 	}
-	if !l.making {
+	if !l.active {
 		return l.lost
 	}
 	l.entries = append(l.entries, logs...)
@@ -46,31 +46,31 @@ func (l *late) keep(logs []*raft.Log) bool {
 
 // take returns what waits. When that is nothing the state is up to date, and nothing has
 // to wait any more.
-func (l *late) take() (logs []*raft.Log) {
+func (l *deferredEntries) take() (logs []*raft.Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	logs, l.entries, l.bytes = l.entries, nil, 0
-	l.making = len(logs) > 0
-	l.room.Broadcast()
+	l.active = len(logs) > 0
+	l.hasRoom.Broadcast()
 	return logs
 }
 
 // begin has entries wait.
-func (l *late) begin() {
+func (l *deferredEntries) begin() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.making, l.lost = true, false
+	l.active, l.lost = true, false
 }
 
-// set says that nothing is being made any more, and whether the state is lost.
-func (l *late) set(lost bool) {
+// finish says that nothing is being made any more, and whether the state is lost.
+func (l *deferredEntries) finish(lost bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.making, l.lost, l.entries, l.bytes = false, lost, nil, 0
-	l.room.Broadcast()
+	l.active, l.lost, l.entries, l.bytes = false, lost, nil, 0
+	l.hasRoom.Broadcast()
 }
 
-func (l *late) isLost() bool {
+func (l *deferredEntries) isLost() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.lost
@@ -79,48 +79,48 @@ func (l *late) isLost() bool {
 // restoreLater has rest make the state as it is after the entry at index applied, and
 // then applies what was agreed on meanwhile. The caller has the turn, which is over when
 // that is done: until then nobody looks at the state.
-func (m *machine) restoreLater(rest func() error, applied uint64) {
-	m.late.begin()
+func (m *raftFSM) restoreLater(rest func() error, applied uint64) {
+	m.deferred.begin()
 	m.spawn(func() {
-		defer m.announce()
-		defer func() { <-m.turn }()
+		defer m.notifyApplied()
+		defer func() { <-m.stateSem }()
 		if err := rest(); err != nil {
-			m.late.set(true)
+			m.deferred.finish(true)
 			select {
 			case <-m.stop:
 			default:
-				m.lost(err)
+				m.onStateLost(err)
 			}
 			return
 		}
 		configured := m.configured.Load()
 		m.restored(applied)
 		m.configured.Store(max(configured, applied))
-		m.applyLate()
+		m.applyDeferred()
 	})
 }
 
-// applyAside applies entries that the log had already when raft started, and those that
+// replayInBackground applies entries that the log had already when raft started, and those that
 // follow them closely. Raft hands them over all at once, when it hears from a leader, and
 // would neither vote nor acknowledge anything until the last of them is applied.
-func (m *machine) applyAside(logs []*raft.Log) {
-	m.turn <- struct{}{}
-	m.late.begin()
-	m.late.keep(logs)
+func (m *raftFSM) replayInBackground(logs []*raft.Log) {
+	m.stateSem <- struct{}{}
+	m.deferred.begin()
+	m.deferred.add(logs)
 	m.replaying.Store(true)
 	m.spawn(func() {
-		defer func() { <-m.turn }()
+		defer func() { <-m.stateSem }()
 		defer m.replaying.Store(false)
-		m.applyLate()
+		m.applyDeferred()
 	})
 }
 
-// applyLate applies what waits until nothing does. The caller has the turn.
-func (m *machine) applyLate() {
-	for logs := m.late.take(); len(logs) > 0; logs = m.late.take() {
+// applyDeferred applies what waits until nothing does. The caller has the turn.
+func (m *raftFSM) applyDeferred() {
+	for logs := m.deferred.take(); len(logs) > 0; logs = m.deferred.take() {
 		for _, l := range logs {
 			m.applyLog(l)
 		}
-		m.announce()
+		m.notifyApplied()
 	}
 }

@@ -27,38 +27,38 @@ const (
 // when the log since the last snapshot is measured.
 const entryOverhead = 64
 
-// machine is the state machine as raft sees it. It adds what raft does not
+// raftFSM is the state machine as raft sees it. It adds what raft does not
 // keep: how far the state really is, in entries that everybody sees, and turns
 // at the state for those who want to look at it between two entries.
-type machine struct {
+type raftFSM struct {
 	sm StateMachine
-	// due gets a value when enough log was applied to want a snapshot.
-	due chan struct{}
-	// every is how many bytes of log are applied between snapshots: least, or a part of
+	// snapshotDue gets a value when enough log was applied to want a snapshot.
+	snapshotDue chan struct{}
+	// snapshotEvery is how many bytes of log are applied between snapshots: least, or a part of
 	// what the last one took if that is more and the log has room for it.
-	every       atomic.Int64
-	least, most int64
-	since       atomic.Int64
-	late        late
-	lost        func(error)     // told when the state cannot be had; not nil
-	unread      func(error)     // told of an entry that a later program has written
-	spawn       func(func())    // starts a goroutine that the group waits for
-	stop        <-chan struct{} // closed when the group closes
+	snapshotEvery      atomic.Int64
+	minEvery, maxEvery int64
+	logBytes           atomic.Int64
+	deferred           deferredEntries
+	onStateLost        func(error)     // told when the state cannot be had; not nil
+	onUnread           func(error)     // told of an entry that a later program has written
+	spawn              func(func())    // starts a goroutine that the group waits for
+	stop               <-chan struct{} // closed when the group closes
 
-	// turn has one slot; who fills it has the state to itself. A channel and
+	// stateSem has one slot; who fills it has the state to itself. A channel and
 	// not a lock, so that waiting for it can be given up.
-	turn    chan struct{}
-	gate    gate
-	tail    tail
-	applied atomic.Uint64
-	covered atomic.Uint64 // by the newest snapshot
+	stateSem chan struct{}
+	gate     fastPathGate
+	tail     unsyncedTail
+	applied  atomic.Uint64
+	covered  atomic.Uint64 // by the newest snapshot
 	// replaying is set while entries are applied aside: who led now could not serve yet.
-	replaying atomic.Bool
-	found     atomic.Uint64 // index of the last entry that the log had when raft started
+	replaying   atomic.Bool
+	lastAtStart atomic.Uint64 // index of the last entry that the log had when raft started
 	// configured is at or after the last change of the group's members.
-	configured atomic.Uint64
-	scratch    [][]byte // of ApplyBatch
-	unpacker   unpacker
+	configured   atomic.Uint64
+	scratch      [][]byte // of ApplyBatch
+	decompressor entryDecompressor
 
 	mu struct {
 		sync.Mutex
@@ -70,84 +70,84 @@ type machine struct {
 	}
 }
 
-var _ raft.BatchingFSM = (*machine)(nil)
+var _ raft.BatchingFSM = (*raftFSM)(nil)
 
-func newMachine(cfg *GroupConfig, spawn func(func()), stop <-chan struct{}) *machine {
-	m := &machine{
-		sm: cfg.StateMachine, least: cfg.SnapshotLogBytes, most: math.MaxInt64, lost: cfg.OnStateLost, unread: cfg.OnUnread, spawn: spawn, stop: stop,
-		due: make(chan struct{}, 1), turn: make(chan struct{}, 1),
+func newRaftFSM(cfg *GroupConfig, spawn func(func()), stop <-chan struct{}) *raftFSM {
+	m := &raftFSM{
+		sm: cfg.StateMachine, minEvery: cfg.SnapshotLogBytes, maxEvery: math.MaxInt64, onStateLost: cfg.OnStateLost, onUnread: cfg.OnUnread, spawn: spawn, stop: stop,
+		snapshotDue: make(chan struct{}, 1), stateSem: make(chan struct{}, 1),
 	}
 	if cfg.Storage.ring != nil {
-		m.most = m.least
+		m.maxEvery = m.minEvery
 	}
-	m.every.Store(m.least)
-	m.late.room.L = &m.late.mu
-	m.tail.turn = make(chan struct{}, 1)
+	m.snapshotEvery.Store(m.minEvery)
+	m.deferred.hasRoom.L = &m.deferred.mu
+	m.tail.snapshotSem = make(chan struct{}, 1)
 	return m
 }
 
 // Apply applies one entry.
-func (m *machine) Apply(l *raft.Log) any { return m.ApplyBatch([]*raft.Log{l})[0] }
+func (m *raftFSM) Apply(l *raft.Log) any { return m.ApplyBatch([]*raft.Log{l})[0] }
 
 // ApplyBatch applies committed entries in order. The response to a command
 // entry is its replies, or nil while there is no state.
-func (m *machine) ApplyBatch(logs []*raft.Log) []any {
+func (m *raftFSM) ApplyBatch(logs []*raft.Log) []any {
 	responses := make([]any, len(logs))
 	for _, l := range logs {
 		if l.Type == raft.LogConfiguration {
 			m.configured.Store(l.Index)
 		}
 	}
-	if m.late.keep(logs) {
+	if m.deferred.add(logs) {
 		return responses
 	}
-	if logs[len(logs)-1].Index <= m.found.Load() {
-		m.applyAside(logs) // nobody waits for a response
+	if logs[len(logs)-1].Index <= m.lastAtStart.Load() {
+		m.replayInBackground(logs) // nobody waits for a response
 		return responses
 	}
 	for i, l := range logs {
-		m.take()
-		if !m.tail.opened.Load() || !m.late.isLost() { // a tail may have been abandoned meanwhile
+		m.lockState()
+		if !m.tail.opened.Load() || !m.deferred.isLost() { // a tail may have been abandoned meanwhile
 			responses[i] = m.applyLog(l)
 		}
-		m.give()
+		m.unlockState()
 	}
-	m.announce()
+	m.notifyApplied()
 	return responses
 }
 
-// take waits for the state and has it alone until give.
-func (m *machine) take() {
-	m.turn <- struct{}{}
+// lockState waits for the state and has it alone until give.
+func (m *raftFSM) lockState() {
+	m.stateSem <- struct{}{}
 	m.gate.Lock()
 }
 
-func (m *machine) give() {
+func (m *raftFSM) unlockState() {
 	m.gate.Unlock()
-	<-m.turn
+	<-m.stateSem
 }
 
 // applyLog applies one entry. The caller has the turn.
-func (m *machine) applyLog(l *raft.Log) (response any) {
+func (m *raftFSM) applyLog(l *raft.Log) (response any) {
 	size := len(l.Data)
 	if l.Type == raft.LogCommand {
 		replies := m.applyEntry(l)
-		response, size = replies, weigh(l.Data, len(replies))
+		response, size = replies, replayCost(l.Data, len(replies))
 	}
 	m.applied.Store(l.Index)
-	m.count(int64(size) + entryOverhead)
+	m.countLogBytes(int64(size) + entryOverhead)
 	return response
 }
 
 // applyEntry applies the commands of one entry. An entry that does not verify
 // is not what was agreed on: to go on would be to differ from the others.
-func (m *machine) applyEntry(l *raft.Log) [][]byte {
-	if f := m.tail.flying.Load(); f != nil {
-		return m.land(f, l)
+func (m *raftFSM) applyEntry(l *raft.Log) [][]byte {
+	if f := m.tail.inflight.Load(); f != nil {
+		return m.applyTail(f, l)
 	}
-	commands, err := m.unpacker.decodeEntry(m.scratch[:0], l.Data)
-	if errors.Is(err, errNewerEntry) && m.unread != nil {
-		m.unread(fmt.Errorf("entry %d of term %d: %w", l.Index, l.Term, err))
+	commands, err := m.decompressor.decodeEntry(m.scratch[:0], l.Data)
+	if errors.Is(err, errNewerEntry) && m.onUnread != nil {
+		m.onUnread(fmt.Errorf("entry %d of term %d: %w", l.Index, l.Term, err))
 		return nil
 	}
 	if err != nil {
@@ -160,7 +160,7 @@ func (m *machine) applyEntry(l *raft.Log) [][]byte {
 	return replies
 }
 
-func (m *machine) applyCommands(index uint64, commands [][]byte) [][]byte {
+func (m *raftFSM) applyCommands(index uint64, commands [][]byte) [][]byte {
 	replies := m.sm.Apply(index, commands)
 	if len(replies) != len(commands) {
 		panic(fmt.Sprintf("replica: state machine gave %d replies to %d commands", len(replies), len(commands)))
@@ -168,28 +168,28 @@ func (m *machine) applyCommands(index uint64, commands [][]byte) [][]byte {
 	return replies
 }
 
-// count measures the log since the last snapshot.
-func (m *machine) count(bytes int64) {
-	if m.since.Add(bytes); m.overdue() {
-		signal(m.due)
+// countLogBytes measures the log since the last snapshot.
+func (m *raftFSM) countLogBytes(bytes int64) {
+	if m.logBytes.Add(bytes); m.overdue() {
+		signal(m.snapshotDue)
 	}
 }
 
 // overdue tells whether enough was applied for a snapshot.
-func (m *machine) overdue() bool { return m.since.Load() >= m.every.Load() }
+func (m *raftFSM) overdue() bool { return m.logBytes.Load() >= m.snapshotEvery.Load() }
 
-// snapshotPart is the part of a snapshot's size that is applied before the next: what a
+// snapshotDivisor is the part of a snapshot's size that is applied before the next: what a
 // large state costs to write is bounded by what changes it, and the log that a start
 // replays by the snapshot that it loads.
-const snapshotPart = 2
+const snapshotDivisor = 2
 
-// sized notes what a snapshot takes.
-func (m *machine) sized(bytes int64) {
-	m.every.Store(min(max(m.least, bytes/snapshotPart), m.most))
+// noteSnapshotSize notes what a snapshot takes.
+func (m *raftFSM) noteSnapshotSize(bytes int64) {
+	m.snapshotEvery.Store(min(max(m.minEvery, bytes/snapshotDivisor), m.maxEvery))
 }
 
-// announce wakes those who wait for applied.
-func (m *machine) announce() {
+// notifyApplied wakes those who wait for applied.
+func (m *raftFSM) notifyApplied() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.mu.moved != nil {
@@ -199,7 +199,7 @@ func (m *machine) announce() {
 }
 
 // waitApplied blocks until index is applied, the group closes or ctx ends.
-func (m *machine) waitApplied(ctx context.Context, index uint64) error {
+func (m *raftFSM) waitApplied(ctx context.Context, index uint64) error {
 	for {
 		m.mu.Lock()
 		if m.applied.Load() >= index {
@@ -222,28 +222,28 @@ func (m *machine) waitApplied(ctx context.Context, index uint64) error {
 }
 
 // inspect runs fn while nothing is applied.
-func (m *machine) inspect(ctx context.Context, fn func()) error {
+func (m *raftFSM) inspect(ctx context.Context, fn func()) error {
 	select {
-	case m.turn <- struct{}{}:
+	case m.stateSem <- struct{}{}:
 	case <-m.stop:
 		return ErrGroupClosed
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	m.gate.Lock()
-	defer m.give()
+	defer m.unlockState()
 	fn()
 	return nil
 }
 
 // Snapshot cuts the state.
-func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
-	m.take()
-	defer m.give()
-	if cut := m.tail.cut.Swap(nil); cut != nil {
+func (m *raftFSM) Snapshot() (raft.FSMSnapshot, error) {
+	m.lockState()
+	defer m.unlockState()
+	if cut := m.tail.onSnapshot.Swap(nil); cut != nil {
 		defer (*cut)()
 	}
-	if m.late.isLost() {
+	if m.deferred.isLost() {
 		return nil, errNoState
 	}
 	if m.tail.newest.Load() != nil {
@@ -253,13 +253,13 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &cut{machine: m, image: image, applied: m.applied.Load(), bytes: m.since.Swap(0)}, nil
+	return &fsmSnapshot{machine: m, image: image, applied: m.applied.Load(), bytes: m.logBytes.Swap(0)}, nil
 }
 
 // whileStarting runs start, in which raft restores the newest snapshot. Where that
 // fails raft would take the one before, whose log need not be there any more; so
 // the first failure stands.
-func (m *machine) whileStarting(start func() error) error {
+func (m *raftFSM) whileStarting(start func() error) error {
 	m.mu.Lock()
 	m.mu.starting, m.mu.unreadable = true, nil
 	m.mu.Unlock()
@@ -273,13 +273,13 @@ func (m *machine) whileStarting(start func() error) error {
 	return err
 }
 
-func (m *machine) isStarting() bool {
+func (m *raftFSM) isStarting() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.mu.starting
 }
 
-func (m *machine) stopped() bool {
+func (m *raftFSM) stopped() bool {
 	select {
 	case <-m.stop:
 		return true
@@ -289,7 +289,7 @@ func (m *machine) stopped() bool {
 }
 
 // Restore replaces the state by a snapshot's.
-func (m *machine) Restore(r io.ReadCloser) error {
+func (m *raftFSM) Restore(r io.ReadCloser) error {
 	m.mu.Lock()
 	err := m.mu.unreadable
 	m.mu.Unlock()
@@ -304,49 +304,49 @@ func (m *machine) Restore(r io.ReadCloser) error {
 		}
 		return err
 	}
-	m.announce()
+	m.notifyApplied()
 	return nil
 }
 
-func (m *machine) restore(r io.Reader) error {
+func (m *raftFSM) restore(r io.Reader) error {
 	header := make([]byte, snapshotHeader)
-	in := &restorer{from: r, machine: m}
+	in := &restoreReader{from: r, machine: m}
 	if _, err := io.ReadFull(in, header); err != nil {
 		return fmt.Errorf("replica: read header of snapshot: %w", err)
 	}
 	if header[0] != snapshotFormat {
 		return fmt.Errorf("replica: snapshot has format %d, this version reads %d", header[0], snapshotFormat)
 	}
-	m.turn <- struct{}{}
-	if m.applied.Load() == 0 && m.found.Load() == 0 && !m.isStarting() { // a new replica, which nobody misses
-		in.job = pace.Spare(snapshotPatience, m.stopped)
+	m.stateSem <- struct{}{}
+	if m.applied.Load() == 0 && m.lastAtStart.Load() == 0 && !m.isStarting() { // a new replica, which nobody misses
+		in.job = pace.Spare(snapshotThrottleBudget, m.stopped)
 	}
 	rest, err := m.sm.Restore(in)
-	m.sized(in.n)
+	m.noteSnapshotSize(in.n)
 	applied := binary.BigEndian.Uint64(header[1:])
 	if rest != nil && err == nil {
 		m.restoreLater(rest, applied)
 		return nil
 	}
-	defer func() { <-m.turn }()
+	defer func() { <-m.stateSem }()
 	if err == nil {
-		m.late.set(false)
+		m.deferred.finish(false)
 		m.restored(applied)
 	}
 	return err
 }
 
 // restored notes that the state is a snapshot's.
-func (m *machine) restored(applied uint64) {
+func (m *raftFSM) restored(applied uint64) {
 	m.applied.Store(applied)
 	m.covered.Store(applied)
 	m.configured.Store(applied)
-	m.since.Store(0)
+	m.logBytes.Store(0)
 }
 
-// cut is a state that was cut for a snapshot. It is the Image of the whole snapshot.
-type cut struct {
-	machine *machine
+// fsmSnapshot is a state that was cut for a snapshot. It is the Image of the whole snapshot.
+type fsmSnapshot struct {
+	machine *raftFSM
 	image   Image
 	applied uint64
 	bytes   int64 // of log since the snapshot before
@@ -355,42 +355,42 @@ type cut struct {
 	job     pace.Job
 }
 
-// snapshotPatience bounds the rests of a snapshot that is written to disk, or restored by a new replica.
-const snapshotPatience = 30 * time.Second
+// snapshotThrottleBudget bounds the rests of a snapshot that is written to disk, or restored by a new replica.
+const snapshotThrottleBudget = 30 * time.Second
 
 // Persist writes the snapshot and finishes sink. A store in memory gets the image itself, to
 // export it when somebody reads the snapshot.
-func (c *cut) Persist(sink raft.SnapshotSink) error {
+func (c *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	memory, ok := sink.(*memorySink)
 	if !ok {
-		if c.bytes >= c.machine.every.Load() { // it is due by the length of the log, and nobody waits
-			c.job = pace.Begin(snapshotPatience)
+		if c.bytes >= c.machine.snapshotEvery.Load() { // it is due by the length of the log, and nobody waits
+			c.job = pace.Begin(snapshotThrottleBudget)
 		}
 		return c.write(sink)
 	}
-	c.settled() // before the store may close the image; nothing can fail any more
+	c.markPersisted() // before the store may close the image; nothing can fail any more
 	err := memory.keep(c)
 	c.kept = err == nil
 	return err
 }
 
 // write writes the snapshot and finishes sink.
-func (c *cut) write(sink raft.SnapshotSink) error {
+func (c *fsmSnapshot) write(sink raft.SnapshotSink) error {
 	if err := c.Export(sink); err != nil {
-		c.machine.since.Add(c.bytes)
+		c.machine.logBytes.Add(c.bytes)
 		return errors.Join(err, sink.Cancel())
 	}
 	if err := sink.Close(); err != nil {
-		c.machine.since.Add(c.bytes)
+		c.machine.logBytes.Add(c.bytes)
 		return err
 	}
-	c.machine.sized(c.size)
-	c.settled()
+	c.machine.noteSnapshotSize(c.size)
+	c.markPersisted()
 	return nil
 }
 
-// settled notes that there is a snapshot.
-func (c *cut) settled() {
+// markPersisted notes that there is a snapshot.
+func (c *fsmSnapshot) markPersisted() {
 	c.machine.covered.Store(max(c.applied, c.machine.covered.Load()))
 	if k, ok := c.image.(KeptImage); ok {
 		k.Kept()
@@ -398,8 +398,8 @@ func (c *cut) settled() {
 }
 
 // Export writes the snapshot's content.
-func (c *cut) Export(w io.Writer) error {
-	out := exporter{w: w, machine: c.machine, job: c.job}
+func (c *fsmSnapshot) Export(w io.Writer) error {
+	out := exportWriter{w: w, machine: c.machine, job: c.job}
 	_, err := out.Write(binary.BigEndian.AppendUint64([]byte{snapshotFormat}, c.applied))
 	if err == nil {
 		err = c.image.Export(&out)
@@ -409,10 +409,10 @@ func (c *cut) Export(w io.Writer) error {
 }
 
 // Close ends the use of the image.
-func (c *cut) Close() { c.image.Close() }
+func (c *fsmSnapshot) Close() { c.image.Close() }
 
 // Release ends the use of the cut by raft.
-func (c *cut) Release() {
+func (c *fsmSnapshot) Release() {
 	if !c.kept {
 		c.Close()
 	}
@@ -421,18 +421,18 @@ func (c *cut) Release() {
 // persistFirst writes the snapshot that founds the group: image, or the present state if
 // it is nil. It is exported at once, wherever it is kept: an image that is made by that may
 // read from a store that is gone later.
-func (m *machine) persistFirst(sink raft.SnapshotSink, image Image) error {
+func (m *raftFSM) persistFirst(sink raft.SnapshotSink, image Image) error {
 	if image == nil {
 		// Others may be looking at the state already, such as a store that is fed.
-		m.take()
+		m.lockState()
 		var err error
 		image, err = m.sm.Image()
-		m.give()
+		m.unlockState()
 		if err != nil {
 			return errors.Join(err, sink.Cancel())
 		}
 	}
-	first := &cut{machine: m, image: image, applied: firstIndex}
+	first := &fsmSnapshot{machine: m, image: image, applied: firstIndex}
 	defer first.Close()
 	if err := first.write(sink); err != nil {
 		return err
@@ -441,19 +441,19 @@ func (m *machine) persistFirst(sink raft.SnapshotSink, image Image) error {
 	return nil
 }
 
-// exporter lets Close end a long export, and paces it unless the log grows quickly meanwhile.
-type exporter struct {
+// exportWriter lets Close end a long export, and paces it unless the log grows quickly meanwhile.
+type exportWriter struct {
 	w       io.Writer
-	machine *machine
+	machine *raftFSM
 	job     pace.Job
 	n       int64
 }
 
-func (e *exporter) Write(p []byte) (int, error) {
+func (e *exportWriter) Write(p []byte) (int, error) {
 	if e.machine.stopped() {
 		return 0, ErrGroupClosed
 	}
-	if e.machine.since.Load() < e.machine.every.Load()/2 {
+	if e.machine.logBytes.Load() < e.machine.snapshotEvery.Load()/2 {
 		e.job.Step()
 	}
 	n, err := e.w.Write(p)
@@ -461,19 +461,19 @@ func (e *exporter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// restorer counts what a restore reads. It gives the machine's turn up while its job rests.
-type restorer struct {
+// restoreReader counts what a restore reads. It gives the machine's turn up while its job rests.
+type restoreReader struct {
 	from    io.Reader
-	machine *machine
+	machine *raftFSM
 	job     pace.Job
 	n       int64
 }
 
-func (r *restorer) Read(p []byte) (int, error) {
+func (r *restoreReader) Read(p []byte) (int, error) {
 	if rest := r.job.Due(); rest > 0 {
-		<-r.machine.turn
+		<-r.machine.stateSem
 		r.job.Rest(rest)
-		r.machine.turn <- struct{}{}
+		r.machine.stateSem <- struct{}{}
 	}
 	n, err := r.from.Read(p)
 	r.n += int64(n)

@@ -26,101 +26,101 @@ import (
 // stays.
 
 const (
-	// standGrace is how long voters that have said nothing yet are waited for
+	// campaignGrace is how long voters that have said nothing yet are waited for
 	// when a majority has spoken: one of them may have the longer log. It is
 	// several times what the news takes to spread in one place.
-	standGrace = 20 * time.Millisecond
-	// standStep is how long a replica lets each other one go first whose log is
+	campaignGrace = 20 * time.Millisecond
+	// campaignStagger is how long a replica lets each other one go first whose log is
 	// longer: ample for an election with slow disks.
-	standStep = 150 * time.Millisecond
+	campaignStagger = 150 * time.Millisecond
 )
 
-// position is where a log ends. Votes are given by the same order.
-type position struct{ term, index uint64 }
+// logPosition is where a log ends. Votes are given by the same order.
+type logPosition struct{ term, index uint64 }
 
-func (p position) compare(q position) int {
+func (p logPosition) compare(q logPosition) int {
 	return cmp.Or(cmp.Compare(p.term, q.term), cmp.Compare(p.index, q.index))
 }
 
-// testimony is what a voter says about a leader that it has lost.
-type testimony struct {
+// leaderLossReport is what a voter says about a leader that it has lost.
+type leaderLossReport struct {
 	from   raft.ServerID
 	leader raft.ServerID
 	term   uint64 // in which it followed
 	// last is where its log ends, behind everything that it was sent.
-	last position
-	// stands says that its timer has fired already: it asks for pre-votes, which
+	last logPosition
+	// campaigning says that its timer has fired already: it asks for pre-votes, which
 	// are not given while others know the leader, and cannot be told to stand.
-	stands bool
+	campaigning bool
 }
 
-// inquest finds out whether a leader is lost, and who should stand in its place.
+// leaderLossQuorum finds out whether a leader is lost, and who should stand in its place.
 // It is one voter's view, and knows no clock but what it is told.
-type inquest struct {
+type leaderLossQuorum struct {
 	self raft.ServerID
-	// fresh is for how long a testimony counts.
-	fresh time.Duration
-	heard map[raft.ServerID]hearing // by voter, itself included: the latest
-	// agreed is when a majority began to say the same as this voter; zero while
+	// reportTTL is for how long a testimony counts.
+	reportTTL time.Duration
+	reports   map[raft.ServerID]receivedReport // by voter, itself included: the latest
+	// reachedAt is when a majority began to say the same as this voter; zero while
 	// it does not.
-	agreed time.Time
+	reachedAt time.Time
 }
 
-type hearing struct {
-	testimony
+type receivedReport struct {
+	leaderLossReport
 	at time.Time
 }
 
-func newInquest(self raft.ServerID, fresh time.Duration) *inquest {
-	return &inquest{self: self, fresh: fresh, heard: map[raft.ServerID]hearing{}}
+func newLeaderLossQuorum(self raft.ServerID, fresh time.Duration) *leaderLossQuorum {
+	return &leaderLossQuorum{self: self, reportTTL: fresh, reports: map[raft.ServerID]receivedReport{}}
 }
 
-// hear notes what a voter says. What others say, who do not vote, is dropped, so
+// record notes what a voter says. What others say, who do not vote, is dropped, so
 // that there is an end to what is kept.
-func (q *inquest) hear(t testimony, voters []raft.ServerID, now time.Time) {
-	for id := range q.heard {
+func (q *leaderLossQuorum) record(t leaderLossReport, voters []raft.ServerID, now time.Time) {
+	for id := range q.reports {
 		if !slices.Contains(voters, id) {
-			delete(q.heard, id)
+			delete(q.reports, id)
 		}
 	}
 	if slices.Contains(voters, t.from) {
-		q.heard[t.from] = hearing{t, now}
+		q.reports[t.from] = receivedReport{t, now}
 	}
 }
 
 // retract takes back what this voter has said itself.
-func (q *inquest) retract() {
-	delete(q.heard, q.self)
-	q.agreed = time.Time{}
+func (q *leaderLossQuorum) retract() {
+	delete(q.reports, q.self)
+	q.reachedAt = time.Time{}
 }
 
-// verdict returns when this voter should stand, if nobody leads by then; ok is
+// campaignAt returns when this voter should stand, if nobody leads by then; ok is
 // false while it should not at all. The one with the longest log stands at once,
 // of several the one with the lowest id, and the others in turn. Whose timer has
 // fired takes no turn.
-func (q *inquest) verdict(voters []raft.ServerID, now time.Time) (at time.Time, ok bool) {
-	own, spoken := q.heard[q.self]
+func (q *leaderLossQuorum) campaignAt(voters []raft.ServerID, now time.Time) (at time.Time, ok bool) {
+	own, spoken := q.reports[q.self]
 	agree, ahead := 0, 0
 	for _, id := range voters {
-		h, said := q.heard[id]
-		if !said || !spoken || now.Sub(h.at) > q.fresh || h.leader != own.leader || h.term != own.term || id == own.leader {
+		h, said := q.reports[id]
+		if !said || !spoken || now.Sub(h.at) > q.reportTTL || h.leader != own.leader || h.term != own.term || id == own.leader {
 			continue
 		}
 		agree++
-		if c := h.last.compare(own.last); !h.stands && (c > 0 || c == 0 && id < q.self) {
+		if c := h.last.compare(own.last); !h.campaigning && (c > 0 || c == 0 && id < q.self) {
 			ahead++
 		}
 	}
-	if own.stands || agree <= len(voters)/2 {
-		q.agreed = time.Time{}
+	if own.campaigning || agree <= len(voters)/2 {
+		q.reachedAt = time.Time{}
 		return time.Time{}, false
 	}
-	if q.agreed.IsZero() {
-		q.agreed = now
+	if q.reachedAt.IsZero() {
+		q.reachedAt = now
 	}
-	at = q.agreed.Add(time.Duration(ahead) * standStep)
+	at = q.reachedAt.Add(time.Duration(ahead) * campaignStagger)
 	if agree < len(voters)-1 { // The leader itself is not expected to speak.
-		at = at.Add(standGrace)
+		at = at.Add(campaignGrace)
 	}
 	return at, true
 }

@@ -20,9 +20,9 @@ const (
 // raft asks for entries one by one and in order, and a search for each costs ten times as
 // much as to read on. Its zero value is empty. Not safe for concurrent use.
 type readAhead struct {
-	runs [aheadReaders]entryRing
-	turn int
-	cuts int // how often entries of the log were removed
+	runs       [aheadReaders]entryRing
+	next       int
+	generation int // how often entries of the log were removed
 }
 
 func (a *readAhead) get(index uint64, log *raft.Log) bool {
@@ -43,12 +43,12 @@ func (a *readAhead) keep(run entryRing) {
 			return
 		}
 	}
-	a.runs[a.turn] = run
-	a.turn = (a.turn + 1) % aheadReaders
+	a.runs[a.next] = run
+	a.next = (a.next + 1) % aheadReaders
 }
 
-// cut forgets everything: other entries may come under the same indexes.
-func (a *readAhead) cut() { *a = readAhead{cuts: a.cuts + 1} }
+// invalidate forgets everything: other entries may come under the same indexes.
+func (a *readAhead) invalidate() { *a = readAhead{generation: a.generation + 1} }
 
 // scan reads the entries from one index to another, as many as are read at once. It returns
 // none if the first is missing, and fails if any of them does not verify: such a storage has
@@ -57,12 +57,12 @@ func (g *GroupLog) scan(from, to uint64) (run entryRing, err error) {
 	to = min(to, from+aheadEntries-1)
 	iter, err := g.storage.db.NewIter(&pebble.IterOptions{LowerBound: logKey(g.group, from), UpperBound: logKey(g.group, to+1)})
 	if err != nil {
-		return run, g.unread(err)
+		return run, g.readError(err)
 	}
 	for ok := iter.First(); ok && err == nil && keyIndex(iter.Key()) == from+uint64(run.count) && run.bytes < aheadBytes; ok = iter.Next() {
 		var value []byte
 		if value, err = iter.ValueAndErr(); err != nil {
-			err = g.unread(err)
+			err = g.readError(err)
 			break
 		}
 		var e storedEntry
@@ -71,11 +71,11 @@ func (g *GroupLog) scan(from, to uint64) (run entryRing, err error) {
 		}
 	}
 	if closed := iter.Close(); closed != nil && err == nil {
-		err = g.unread(closed)
+		err = g.readError(closed)
 	}
 	return run, err
 }
 
-func (g *GroupLog) unread(err error) error {
-	return fmt.Errorf("replica: read log of group %d: %w", g.group, g.storage.unreadable(err))
+func (g *GroupLog) readError(err error) error {
+	return fmt.Errorf("replica: read log of group %d: %w", g.group, g.storage.asCorrupt(err))
 }

@@ -20,12 +20,12 @@ func (slowly) Read([]byte) (int, error) {
 // Who wants to look at the state does not wait for the rests of a restore.
 func TestARestoreThatRestsLetsOthersLook(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newMachine(&GroupConfig{SnapshotLogBytes: 1 << 20}, nil, nil)
-		m.turn <- struct{}{}
+		m := newRaftFSM(&GroupConfig{SnapshotLogBytes: 1 << 20}, nil, nil)
+		m.stateSem <- struct{}{}
 		began := time.Now()
 		go func() {
-			defer func() { <-m.turn }()
-			_, _ = io.CopyN(io.Discard, &restorer{from: slowly{}, machine: m, job: pace.Begin(time.Minute)}, 100)
+			defer func() { <-m.stateSem }()
+			_, _ = io.CopyN(io.Discard, &restoreReader{from: slowly{}, machine: m, job: pace.Begin(time.Minute)}, 100)
 		}()
 		if err := m.inspect(t.Context(), func() {}); err != nil || time.Since(began) > time.Millisecond {
 			t.Errorf("after %v: %v", time.Since(began), err)

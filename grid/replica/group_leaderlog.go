@@ -29,7 +29,7 @@ type leaderLog struct {
 func (l leaderLog) StoreLogs(logs []*raft.Log) error {
 	defer l.in.appended.Ring()
 	if len(logs) > 0 && logs[0].Type == raft.LogCommand && l.in.needsFollowers() {
-		return l.storeEarly(logs) // raft appends a change of the voters by itself
+		return l.storeAsync(logs) // raft appends a change of the voters by itself
 	}
 	return l.GroupLog.StoreLogs(logs)
 }
