@@ -10,23 +10,22 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// The encoding of raft's requests and responses: every field in declaration
-// order, integers as varints, bytes behind their length. Decoding overwrites
-// the whole target, header included, because raft reuses response values.
+// This file encodes raft's requests and responses: all fields in declaration order, integers as
+// varints, byte slices with a length prefix. Decoding overwrites the whole target, including the
+// header, because raft reuses response values.
 //
-// Decoded byte slices alias the body they were read from. A received frame's
-// body has one owner, whoever decoded it, and is never reused; so the data of
-// its log entries may live in a log store or state machine for ever.
+// Decoded byte slices alias the frame body. The decoder's caller is the body's only owner and the
+// body is never reused, so a log store or state machine may retain entry data indefinitely.
 
 const (
 	// maxName bounds a server's id and address, in bytes.
 	maxName = 512
 	// maxEntries is the most entries that raft itself allows in one request.
 	maxEntries = 1024
-	// maxBytes bounds any other field; frames are smaller anyway.
+	// maxBytes limits every other field. Frames are smaller than this anyway.
 	maxBytes = wire.DefaultMaxFrame
-	// minEntry is the fewest bytes that an encoded entry takes. An announced
-	// count of entries is checked against it before memory is taken.
+	// minEntry is the minimum size of an encoded entry, in bytes. A declared entry count is
+	// validated against it before anything is allocated.
 	minEntry = 6
 )
 
@@ -87,8 +86,8 @@ func appendLog(dst []byte, l *raft.Log) []byte {
 // logSize is an upper bound of what appendLog adds, in bytes.
 func logSize(l *raft.Log) int { return len(l.Data) + len(l.Extensions) + 64 }
 
-// parseLogs reads a count and so many entries, all in one allocation. The
-// count is trusted only as far as the bytes that are really there.
+// parseLogs reads a count and that many entries, which share one allocation. The count is validated
+// against the bytes that remain.
 func parseLogs(p *wire.Parser) []*raft.Log {
 	n := p.Uvarint()
 	if n == 0 {

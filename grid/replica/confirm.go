@@ -8,43 +8,42 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// quorumChecker makes reads linearizable: it asks the voters whether they are still
-// at the term in which this replica leads.
+// quorumChecker makes reads linearizable with a read quorum check, like raft's ReadIndex: it asks
+// the voters whether they are still at the term in which this replica leads.
 //
-// A voter whose current term is T has not helped to elect a leader of a later
-// term. So if a majority says so in answer to a question that was asked after a
-// read, then no later leader can have answered a command before the read; and
-// the leader of T had applied everything that it, or any leader before it, had
-// answered. Answers to earlier questions, heartbeats among them, prove nothing
-// of the kind: they may have been under way while the majority moved on.
+// A voter whose current term is T has not helped to elect a leader of a later term. If a quorum
+// reports T in reply to a probe that was sent after a read, no later leader can have acknowledged a
+// command before that read. The leader of T had also applied everything that it or an earlier
+// leader had acknowledged, so the read was current. Replies to earlier requests, including
+// heartbeats, prove nothing: they may have been in flight while the quorum moved to a later term.
 //
-// Readers share questions. One round is asked at a time; those who come while
-// it is on its way wait for the next, which begins after they came.
+// Checks are batched. One round is in flight at a time, and readers that arrive meanwhile share the
+// next round, which starts after their reads.
 type quorumChecker struct {
 	g      *Group
-	ctx    context.Context // ends with close
+	ctx    context.Context // canceled by close
 	cancel context.CancelFunc
 
 	mu struct {
 		sync.Mutex
 		running bool
-		next    *quorumRound                 // that has not begun; nil while nobody waits for it
-		asking  map[raft.ServerID]*termProbe // by voter with a goroutine: what to ask next, nil for nothing
+		next    *quorumRound                 // not started yet; nil if no reader is waiting
+		asking  map[raft.ServerID]*termProbe // next probe for each voter that has a probeLoop; nil if none
 	}
 }
 
-// quorumRound is one question to all voters and its outcome.
+// quorumRound is one quorum check and its result.
 type quorumRound struct {
-	done chan struct{} // closed at the end; term and err are set before
-	term uint64        // in which this replica led
+	done chan struct{} // closed after term and err are set
+	term uint64        // the term in which this replica led
 	err  error
 }
 
-// termProbe is what one round asks a voter. A voter that is slow skips the
-// questions of rounds that others have settled meanwhile.
+// termProbe is one round's request to one voter. A slow voter skips the probes of rounds that the
+// other voters have decided in the meantime.
 type termProbe struct {
 	term    uint64
-	answers chan<- bool // with room for all
+	answers chan<- bool // buffered for all voters
 }
 
 func newQuorumChecker(g *Group) *quorumChecker {
@@ -54,28 +53,28 @@ func newQuorumChecker(g *Group) *quorumChecker {
 	return c
 }
 
-// close ends the round in progress and lets no other begin.
+// close cancels the round in progress and prevents new ones.
 func (c *quorumChecker) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.cancel()
 }
 
-// Confirm makes a read linearizable that was made on this replica's state while
-// it led in term, after the read: it returns nil if that state was the newest
-// when Confirm was called. The term is Leading's, noted before the read.
+// Confirm makes a read of this replica's state linearizable (a read quorum check, like raft's
+// ReadIndex). Get term from Leading before the read, and call Confirm after it. A nil result means
+// that the state was still current when Confirm was called.
 //
-// It blocks for one exchange with a majority of the voters, up to two when
-// others are confirming; a group with one voter needs none. NotLeaderError means
-// that the read must be made elsewhere, ErrIndeterminate that nothing is
-// confirmed; ErrIndeterminate comes with ctx's error when ctx ended first.
+// Confirm blocks for one round trip to a quorum of the voters, or up to two if another check is
+// already in flight. A group with a single voter needs none. After a NotLeaderError, retry the read
+// on another replica. ErrIndeterminate means that the read is not confirmed; it also wraps ctx's
+// error if ctx ended first.
 func (g *Group) Confirm(ctx context.Context, term uint64) error {
 	in := g.current.Load()
 	if term == 0 || g.leading.Load() != term || !in.leadsIn(term) {
 		return in.notLeader()
 	}
 	if g.onlyVoter(in) {
-		return nil // Nobody else could have been elected.
+		return nil // No other replica can have been elected.
 	}
 	r := g.confirm.join()
 	if r == nil {
@@ -87,13 +86,13 @@ func (g *Group) Confirm(ctx context.Context, term uint64) error {
 		return indeterminate(ctx.Err())
 	}
 	if r.err == nil && r.term != term {
-		return in.notLeader() // It led before and leads again; the read was made in between.
+		return in.notLeader() // The replica was re-elected; the read belongs to the earlier term.
 	}
 	return r.err
 }
 
-// LeadsAlone tells whether this replica leads in term and is the only voter, so that Confirm
-// would ask nobody. It does not block.
+// LeadsAlone reports whether this replica leads in term and is the only voter, in which case
+// Confirm needs no network round trip. It does not block.
 func (g *Group) LeadsAlone(term uint64) bool {
 	in := g.current.Load()
 	return term != 0 && g.leading.Load() == term && in.leadsIn(term) && g.onlyVoter(in)
@@ -104,11 +103,11 @@ func (g *Group) onlyVoter(in *instance) bool {
 	return len(voters) == 1 && voters[0] == g.cfg.Self.raftID()
 }
 
-// AtTerm tells whether this replica's raft is at term. It is the answer to
-// another member's Confirm, and does not block.
+// AtTerm reports whether this replica's current term is term. It answers another member's Confirm,
+// and does not block.
 func (g *Group) AtTerm(term uint64) bool {
 	in := g.current.Load()
-	// An instance that ends may have a successor already, at a later term.
+	// An instance that is shutting down may already have a successor at a later term.
 	if !in.acquire() {
 		return false
 	}
@@ -116,7 +115,7 @@ func (g *Group) AtTerm(term uint64) bool {
 	return in.raft.CurrentTerm() == term
 }
 
-// join returns the round that begins next, nil after close.
+// join returns the next round to start, or nil after close.
 func (c *quorumChecker) join() *quorumRound {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -133,7 +132,7 @@ func (c *quorumChecker) join() *quorumRound {
 	return c.mu.next
 }
 
-// run asks one round after the other while somebody waits.
+// run runs rounds back to back while readers are waiting.
 func (c *quorumChecker) run() {
 	for {
 		c.mu.Lock()
@@ -149,7 +148,7 @@ func (c *quorumChecker) run() {
 	}
 }
 
-// checkQuorum finds out whether this replica still leads, and in which term.
+// checkQuorum verifies that this replica still leads, and returns its term.
 func (c *quorumChecker) checkQuorum() (uint64, error) {
 	in, term := c.g.current.Load(), c.g.leading.Load()
 	for {
@@ -168,25 +167,25 @@ func (c *quorumChecker) checkQuorum() (uint64, error) {
 		case slices.Equal(voters, in.voters()):
 			return term, nil
 		}
-		// The voters changed under the question. Majorities of two sets of
-		// voters have a member in common if the sets are one change apart, and
-		// there may have been more than one change.
+		// The voters changed during the round, so retry. The quorums of two configurations are only
+		// guaranteed to overlap if they are one change apart, and there may have been several
+		// changes.
 	}
 }
 
-// pollVoters asks voters whether they are at term and waits until a majority has said
-// so, or cannot any more.
+// pollVoters asks voters whether they are at term. It returns true once a quorum has confirmed, and
+// false once a quorum has become impossible.
 func (c *quorumChecker) pollVoters(voters []raft.ServerID, term uint64) bool {
 	self := c.g.cfg.Self.raftID()
 	answers := make(chan bool, len(voters))
 	missing, open := len(voters)/2+1, 0
 	for _, id := range voters {
 		if id == self {
-			missing-- // It has just looked.
+			missing-- // The caller has just checked this replica's term.
 			continue
 		}
 		if c.g.acks.rolledBack(id) {
-			continue // It may have forgotten a later term.
+			continue // A rolled-back voter may have forgotten a later term.
 		}
 		open++
 		c.queueProbe(id, termProbe{term, answers})
@@ -205,7 +204,7 @@ func (c *quorumChecker) pollVoters(voters []raft.ServerID, term uint64) bool {
 	return missing <= 0
 }
 
-// queueProbe has a voter asked, at once or after what it is being asked.
+// queueProbe sends a probe to a voter, immediately or after the probe that is in flight to it.
 func (c *quorumChecker) queueProbe(id raft.ServerID, q termProbe) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -216,7 +215,7 @@ func (c *quorumChecker) queueProbe(id raft.ServerID, q termProbe) {
 	}
 }
 
-// probeLoop asks one voter while there are questions.
+// probeLoop sends probes to one voter until none is queued.
 func (c *quorumChecker) probeLoop(id raft.ServerID) {
 	for {
 		c.mu.Lock()

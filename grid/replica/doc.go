@@ -1,55 +1,64 @@
-// Package replica makes the members that hold a group agree on one log of
-// commands, and applies it to a state machine on each of them. It is the only
-// package that knows hashicorp/raft; nothing of raft shows in what it exports.
+// Package replica runs raft groups: it replicates a log of commands among the members that host a
+// group, and applies the log to a state machine on each of them.
 //
-// A reader meets:
+// Applications do not need this package. They use package grid, which reaches it through
+// grid/cluster.
 //
-//   - [Group]: one replica of one group on this member. Submit and Propose ask
-//     for commands to be agreed on and applied, Confirm makes reads linearizable,
-//     and the leader changes who belongs to the group. A new group is founded on
-//     one member; the others are added, first as learners.
-//   - [Observer]: how the owner learns who leads.
-//   - [StateMachine]: what the group agrees on, implemented by the owner.
-//   - [GroupStorage]: where a replica rests. [DiskStorage] uses the member's
-//     [LogStorage], one Pebble for the logs, terms and votes of all its groups;
-//     [MemoryStorage] a [Ring], where memory is durable enough.
-//   - [Transport]: all groups of a member over one listener, one control and one
-//     bulk connection for each pair of members.
+// It is the only package that imports hashicorp/raft. [Group] and [StateMachine] hide raft's types;
+// the log stores, snapshot stores and transports below them implement raft's interfaces.
 //
-// # Promises
+// # Main types
 //
-// A command answered without an error has been applied and is kept by a majority
-// of the group's voters, on disk before the answer where the group's durability
-// is disk. An error says what is known: [ErrNotLeader] and [ErrOverloaded] mean
-// that the command was not taken up, [ErrIndeterminate] that it may or may not
-// take effect.
+//   - [Group] is this member's replica of one raft group. Submit and Propose replicate and apply
+//     commands, Confirm makes reads linearizable, and the leader changes the membership. A new
+//     group is bootstrapped on one member (Found); further replicas join as learners and are then
+//     promoted to voters.
+//   - [Observer] notifies the group's owner of leadership changes.
+//   - [StateMachine] is the replicated state machine, which the owner implements.
+//   - [GroupStorage] holds a replica's log, vote and snapshots. [DiskStorage] uses the member's
+//     [LogStorage], a single Pebble database for the logs, terms and votes of all its groups.
+//     [MemoryStorage] uses a [Ring], for groups that need no durability beyond replication.
+//   - [Transport] multiplexes all groups of a member over one listener, with one control connection
+//     and one bulk connection to each peer.
 //
-// Commands that wait together go into one log entry; the order in which a
-// submitter called Submit is kept.
+// # Writes
 //
-// A read that was made on a leader's state and whose Confirm then succeeded saw
-// every command that had been answered before the read began. Nothing in this
-// rests on clocks. Whoever reads notes the term of Leading before the read and
-// gives it to Confirm after it.
+// A command that returns without an error has been applied, and is stored by a quorum of the
+// group's voters. With disk durability, that quorum has synced it to disk before the reply. Errors
+// say what is known about the outcome: after [ErrNotLeader] or [ErrOverloaded] the command was not
+// accepted, and after [ErrIndeterminate] it may or may not take effect.
 //
-// A group with one replica that keeps its log in memory needs no log. Its owner may
-// change the state machine directly, between Enter and Leave; whoever joins later has
-// those changes too. One that keeps its log on disk may have it written afterwards:
-// see [Group.EnterLogging] and [Receipt].
+// Concurrent commands are batched into one log entry (group commit). Commands from one caller are
+// applied in the order of its Submit calls.
 //
-// A leader whose process dies is replaced in some milliseconds, one that is cut
-// off or paused after one and a half heartbeat timeouts: as soon as a majority of
-// the voters have lost it, the one of them with the longest log stands. Until then
-// nobody does, however often connections of a living leader break, and however slow
-// the disks are.
+// # Reads
 //
-// A replica is known by its [ServerID], member and incarnation. One that has lost
-// what it had is refused under its old id, and returns under the next one like a
-// new member.
+// Reads are made linearizable by a quorum check, like raft's ReadIndex, and do not depend on
+// clocks. Get the term from [Group.Leading], read the leader's state, then pass the term to
+// [Group.Confirm]. If Confirm succeeds, the read saw every command that was acknowledged before the
+// read began.
 //
-// # What it does not do
+// # Single-member fast path
 //
-// It does not decide who should be a replica (grid/cluster), does not repeat
-// commands (grid does, with sessions that grid/space keeps), and does not look
-// inside them.
+// A group with one replica and an in-memory log does not need the log. Its owner may modify the
+// state machine directly between [Group.Enter] and [Group.Leave], and replicas that join later
+// receive those changes in a snapshot. With a log on disk, the owner may apply a command first and
+// have it logged afterwards: see [Group.EnterLogging] and [Receipt].
+//
+// # Failover
+//
+// A leader whose process dies is replaced within milliseconds. A leader that is partitioned or
+// paused is replaced after 1.5 heartbeat timeouts. In both cases, the voter with the longest log
+// campaigns as soon as a quorum of voters reports the leader lost. Until then no voter
+// campaigns early against the leader, so broken connections to a live leader and slow disks do not
+// trigger elections.
+//
+// A replica is identified by its [ServerID], a member and an incarnation. A replica that has lost
+// its state is rejected under its old id, and rejoins under the next incarnation like a new member.
+//
+// # Out of scope
+//
+// The package does not decide which members host a replica (grid/cluster does), does not retry
+// commands (grid does, and grid/space deduplicates the retries by session), and does not interpret
+// commands.
 package replica

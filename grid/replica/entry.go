@@ -7,16 +7,16 @@ import (
 	"hash/crc32"
 )
 
-// A log entry carries the commands that waited together:
+// A log entry carries a batch of commands:
 //
 //	format(1) | CRC-32C of the rest (4, big endian) | count | count × (length, bytes)
 //
-// with counts and lengths as varints. A later format keeps the first two fields. The checksum is made by the proposer and
-// verified by every replica before it applies the entry, so it covers the way
-// through memory, network and disk as a whole.
+// Counts and lengths are varints. Later formats must keep the first two fields. The proposer
+// computes the checksum and every replica verifies it before applying the entry, so it protects the
+// entry end to end, through memory, network and disk.
 //
-// In a packed entry, what follows the checksum is that of the first format, compressed as one
-// block of package s2: see packer.
+// In a compressed entry, the part after the checksum is that of commandsFormat, compressed as one
+// s2 block: see entryCompressor.
 const (
 	commandsFormat   = 1
 	compressedFormat = 2
@@ -24,32 +24,30 @@ const (
 )
 
 const (
-	// maxEntryCommands and maxEntryBytes bound what one log entry carries, but see packer.room.
-	// More would not raise the throughput, only the time that a command waits
-	// for those beside it.
+	// maxEntryCommands and maxEntryBytes limit the batch in one log entry (but see
+	// entryCompressor.limits). Larger batches would add latency without adding throughput.
 	maxEntryCommands = 512
 	maxEntryBytes    = 256 << 10
 
-	// MaxCommandBytes bounds one command. An entry of a single command of this
-	// size crosses in one frame, with room for everything around it.
+	// MaxCommandBytes is the maximum size of one command. An entry with a single command of this
+	// size fits into one frame, including all headers.
 	MaxCommandBytes = 8 << 20
 )
 
 var (
-	// errEntry is wrapped by every reason for which an entry does not decode.
+	// errEntry is wrapped by every error from decoding an entry.
 	errEntry = errors.New("replica: log entry does not verify")
-	// errNewerEntry is there if a later program has written it.
+	// errNewerEntry means that a later release wrote the entry.
 	errNewerEntry = fmt.Errorf("%w: its format is of a later release", errEntry)
 )
 
-// entrySize returns what a command adds to an entry, at most, in bytes.
+// entrySize returns an upper bound on the bytes that a command adds to an entry.
 func entrySize(command []byte) int { return binary.MaxVarintLen32 + len(command) }
 
-// encodeEntry returns the entry of some commands, in memory of its own: raft
-// keeps it.
+// encodeEntry encodes commands as a log entry. It allocates a new buffer, because raft retains it.
 func encodeEntry(commands []queuedCommand) []byte { return encodeEntryIn(nil, commands) }
 
-// encodeEntryIn is encodeEntry in the memory of b, if that has room.
+// encodeEntryIn is like encodeEntry, but reuses b if it is large enough.
 func encodeEntryIn(b []byte, commands []queuedCommand) []byte {
 	size := entryHeader + binary.MaxVarintLen32
 	for _, c := range commands {
@@ -73,8 +71,8 @@ func sealEntry(b []byte) []byte {
 	return b
 }
 
-// decodeEntry appends an entry's commands to dst. They alias b or, if that is
-// packed, the memory of u. On an error dst is as before; what is allocated is bounded by len(b) or maxCompressBytes.
+// decodeEntry appends the commands of entry b to dst. They alias b, or u's buffer if the entry is
+// compressed. On error, dst is unchanged. Allocation is bounded by len(b) or maxCompressBytes.
 func (u *entryDecompressor) decodeEntry(dst [][]byte, b []byte) ([][]byte, error) {
 	if len(b) < entryHeader {
 		return dst, fmt.Errorf("%w: cut short", errEntry)

@@ -9,33 +9,36 @@ import (
 )
 
 const (
-	// Entries from minCompressBytes to maxCompressBytes may be packed. Shorter ones cost by their number
-	// and not by their length. The longest are single commands.
+	// Only entries from minCompressBytes to maxCompressBytes are compressed. Below that range the
+	// cost per entry dominates the cost per byte. Above it, an entry is a single command.
 	minCompressBytes = 8 << 10
 	maxCompressBytes = 2 * maxEntryBytes
-	// compressBackoff is how many entries stay as they are after one that was not worth packing.
+	// compressBackoff is the number of entries left uncompressed after one that compressed poorly.
 	compressBackoff = 32
 
-	// To apply a command costs about as much as commandWeight bytes of log with short ones, and the bytes of
-	// a long one add to that no more than one in plainPerWeight.
+	// The replay cost model: applying a command costs about as much as commandWeight bytes of a log
+	// of short commands, and every plainPerWeight bytes of a long command add at most one byte to
+	// that.
 	commandWeight  = 192
 	plainPerWeight = 4
 )
 
 var errDecompressedLength = errors.New("it is packed, and longer than such a one may be")
 
-// entryCompressor compresses the entries of a leader where that halves them. Commands that wait together are
-// much alike, above all those for one entry of a space; and each byte of a log is sent to every
-// follower, and written twice by every replica with a disk. The zero value is ready.
+// entryCompressor compresses the leader's log entries when that at least halves their size. The
+// commands of a batch tend to be similar, especially those for the same key, and every log byte is
+// sent to every follower and written twice by every replica with a disk. The zero value is ready to
+// use.
 type entryCompressor struct {
-	skip      int  // entries
-	effective bool // the last entry that was long enough was packed
+	skip      int  // entries to leave uncompressed before the next attempt
+	effective bool // the last entry of at least minCompressBytes was compressed
 	buf       []byte
-	spare     []byte // the longest entry that was packed, and so is nobody's
+	spare     []byte // reusable buffer: the input of an entry that was compressed
 }
 
-// limits returns how many commands, and bytes of them, the next entry may have. While packing pays that is
-// twice as much, which takes no more of the log, and a row of calls needs one round instead of two.
+// limits returns the maximum number of commands and bytes for the next entry. The limits double
+// while compression is effective: the entry then takes no more log space, and a batch of calls to a
+// hot key needs one raft round instead of two.
 func (p *entryCompressor) limits() (commands, size int) {
 	if p.effective {
 		return 2 * maxEntryCommands, maxCompressBytes - entryHeader - binary.MaxVarintLen32
@@ -43,7 +46,8 @@ func (p *entryCompressor) limits() (commands, size int) {
 	return maxEntryCommands, maxEntryBytes
 }
 
-// entry returns the entry of some commands, packed if that pays, in memory of its own.
+// entry encodes commands as a log entry, compressed if that is worthwhile. The caller owns the
+// result.
 func (p *entryCompressor) entry(commands []queuedCommand) []byte {
 	plain := encodeEntryIn(p.spare, commands)
 	entry := p.compress(plain)
@@ -56,7 +60,8 @@ func (p *entryCompressor) entry(commands []queuedCommand) []byte {
 	return entry
 }
 
-// compress returns an entry of the first format, or the same one packed, in memory of its own.
+// compress takes an entry in commandsFormat and returns either that entry or a compressed copy in a
+// new buffer.
 func (p *entryCompressor) compress(entry []byte) []byte {
 	if len(entry) < minCompressBytes {
 		return entry
@@ -79,10 +84,11 @@ func (p *entryCompressor) compress(entry []byte) []byte {
 	return sealEntry(compressed)
 }
 
-// entryDecompressor has the memory of the last entry that was unpacked. The zero value is ready.
+// entryDecompressor reuses one buffer to decompress entries. The zero value is ready to use.
 type entryDecompressor struct{ buf []byte }
 
-// decompress returns what follows the header of a packed entry as it was before. It is valid until the next call.
+// decompress returns the original body of a compressed entry. The result is valid until the next
+// call.
 func (u *entryDecompressor) decompress(body []byte) (plain []byte, err error) {
 	if n, err := s2.DecodedLen(body); err == nil && n > maxCompressBytes {
 		return nil, errDecompressedLength
@@ -91,7 +97,7 @@ func (u *entryDecompressor) decompress(body []byte) (plain []byte, err error) {
 	return u.buf, err
 }
 
-// uncompressedLen returns the length of an entry before it was packed, if it was.
+// uncompressedLen returns the length of an entry before compression.
 func uncompressedLen(entry []byte) int {
 	if len(entry) > entryHeader && entry[0] == compressedFormat {
 		if n, err := s2.DecodedLen(entry[entryHeader:]); err == nil {
@@ -101,8 +107,8 @@ func uncompressedLen(entry []byte) int {
 	return len(entry)
 }
 
-// replayCost returns for how many bytes of log an entry counts until a snapshot is due. For a packed one that is
-// more than it has: a start would have to apply all of its commands again.
+// replayCost returns how many bytes an entry counts towards the next snapshot. A compressed entry
+// can count more than its length, because a restart would have to replay all of its commands.
 func replayCost(entry []byte, commands int) int {
 	plain := uncompressedLen(entry)
 	return max(len(entry), plain/plainPerWeight, min(plain, commands*commandWeight))

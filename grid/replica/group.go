@@ -10,56 +10,54 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Group is one replica of one group on this member.
+// Group is this member's replica of one raft group.
 //
-// It runs a raft instance over its storage, and starts another one in its place
-// when raft needs that; nobody notices except that the group has no leader on
-// this member for a moment.
+// It runs a raft instance on top of its storage, and replaces the instance when raft needs a
+// restart. Callers only notice a restart because the replica briefly has no leader.
 //
-// One goroutine, run, owns the instance and tells the Observer; one, propose,
-// puts the waiting commands into log entries and answers those who submitted
-// them. Everything else happens on the goroutines of the callers or of raft.
+// A Group has two long-lived goroutines. The run loop (run) owns the instance and notifies the
+// Observer. The proposer (propose) batches queued commands into log entries and delivers their
+// results. Everything else runs on the goroutines of callers or of raft.
 type Group struct {
 	cfg     GroupConfig
 	machine *raftFSM
 	queue   *proposalQueue
 	confirm *quorumChecker
-	acks    *ackTracker // over all instances
+	acks    *ackTracker // outlives raft restarts
 
 	current atomic.Pointer[instance]
-	// leading is the term in which this replica leads and has applied all that
-	// was answered before, 0 if it does not. It may be a moment behind raft.
+	// leading is the term in which this replica leads and has applied everything acknowledged by
+	// earlier leaders, or 0. It may briefly lag behind raft.
 	leading        atomic.Uint64
 	elections      atomic.Uint64
 	restarts       atomic.Uint64
 	earlyCampaigns atomic.Uint64
 
-	singleVoter chan singleVoterState // one slot; whoever has the value may change it, and open the gate
-	requests    chan loopRequest      // for run
-	restart     chan struct{}         // one slot: a new instance is wanted
-	installed   atomic.Uint64         // the snapshot after which it is
-	barriers    chan barrierResult    // for run
-	hints       chan leaderHint       // for run; at most maxHints
+	singleVoter chan singleVoterState // one slot, used as a lock: the holder may change the value and open the fast path
+	requests    chan loopRequest      // read by run
+	restart     chan struct{}         // one slot; requests a new raft instance
+	installed   atomic.Uint64         // index of the snapshot that requires the restart
+	barriers    chan barrierResult    // read by run
+	hints       chan leaderHint       // read by run; holds at most maxHints
 
 	stop   chan struct{} // closed by Close
 	closed sync.Once
-	err    error          // of the last instance's end; set by run
-	wg     sync.WaitGroup // run, propose and confirm's goroutines
+	err    error          // error from stopping the last instance; set by run
+	wg     sync.WaitGroup // run, propose and the quorumChecker's goroutines
 }
 
-// loopRequest asks run for something that replaces the instance.
+// loopRequest asks the run loop to perform an operation that replaces the raft instance.
 type loopRequest struct {
 	do   func() error
 	done chan<- error // one slot
 }
 
-// OpenGroup starts a replica. With existing storage the state machine is
-// restored from the newest snapshot and what follows in the log is applied, some
-// of it only once a leader is known. On empty storage the replica waits until a
-// leader adds it, or for Found.
+// OpenGroup starts a replica. If the storage has state, it restores the state machine from the
+// newest snapshot and replays the log after it; part of the log may only be applied once a leader
+// is known. With empty storage, the replica waits until a leader adds it or Found is called.
 //
-// It blocks while the snapshot is read. Errors are ErrStateLost,
-// ErrOtherIncarnation, ErrLogHole, ErrCorrupt and those of the storage.
+// OpenGroup blocks while it reads the snapshot. It returns ErrStateLost, ErrOtherIncarnation,
+// ErrLogHole, ErrCorrupt or an error from the storage.
 func OpenGroup(cfg GroupConfig) (*Group, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -82,7 +80,8 @@ func OpenGroup(cfg GroupConfig) (*Group, error) {
 	g.singleVoter <- singleVoterState{}
 	g.machine = newRaftFSM(&cfg, g.wg.Go, g.stop)
 	g.confirm = newQuorumChecker(g)
-	// It begins before raft, which has the machine start others: wg is never at zero then.
+	// Start the proposer before raft, which makes the FSM spawn goroutines: wg must not be zero
+	// then.
 	g.wg.Go(g.propose)
 	in, err := g.openInstance(0)
 	if err != nil {
@@ -97,11 +96,11 @@ func OpenGroup(cfg GroupConfig) (*Group, error) {
 	return g, nil
 }
 
-// Close stops the replica. Commands that wait are refused with ErrGroupClosed;
-// those in progress get their outcome, which takes up to Timing.Lease or twice
-// that when the others cannot be reached. It waits for all goroutines and must
-// not be called from the Observer or a done function. A second call returns the
-// same. Storage, Transport and StateMachine stay open.
+// Close stops the replica. Queued commands fail with ErrGroupClosed. Commands in flight get their
+// result, which takes up to Timing.Lease, or twice that if the other replicas are unreachable.
+//
+// Close waits for all goroutines, so it must not be called from the Observer or from a done
+// callback. Further calls return the same result. Storage, Transport and StateMachine stay open.
 func (g *Group) Close() error {
 	g.closed.Do(func() {
 		g.closeTail()
@@ -113,27 +112,25 @@ func (g *Group) Close() error {
 	return g.err
 }
 
-// Empty tells whether the replica holds neither a log nor a snapshot: it was
-// neither founded nor added yet.
+// Empty reports whether the replica has neither a log nor a snapshot, which means that it has not
+// been bootstrapped by Found or added to a group yet.
 func (g *Group) Empty() (bool, error) { return g.cfg.Storage.empty() }
 
-// Found makes this replica the only voter of a new group, whose first snapshot
-// is the state machine's present state. It stands for election at once; the
-// Observer tells when it leads. It fails with ErrNotEmpty unless the storage is
-// empty.
+// Found bootstraps a new group with this replica as its only voter. The state machine's current
+// state becomes the first snapshot. The replica campaigns immediately, and the Observer is notified
+// when it leads. Found fails with ErrNotEmpty unless the storage is empty.
 //
-// A crash leaves the storage empty or the group founded: Empty tells after the
-// next OpenGroup, as it tells after an error. In the founded case OpenGroup has
-// restored the state machine from that snapshot.
+// Bootstrapping is atomic: a crash or an error leaves the storage either empty or bootstrapped, and
+// Empty reports which. After a crash in the second case, OpenGroup restores the state machine from
+// the first snapshot.
 //
-// The caller makes sure that no other replica of the group exists or ever
-// existed.
+// The caller must ensure that no other replica of the group exists or has ever existed.
 func (g *Group) Found() error { return g.FoundWith(nil, nil) }
 
-// FoundWith is Found with a state that the state machine does not hold yet, so that it can
-// be written while it is made: the state machine holds it once first is exported and rest,
-// if it is not nil, has done what is left to do. For that the group does not wait; see
-// StateMachine.Restore.
+// FoundWith is like Found, for a state that the state machine does not hold yet, so that the
+// snapshot can be written while the state is being built. The state machine must hold the state
+// once first has been exported and rest, if not nil, has returned. The group runs rest in the
+// background; see StateMachine.Restore.
 func (g *Group) FoundWith(first Image, rest func() error) error {
 	return g.runInLoop(func() error {
 		switch empty, err := g.Empty(); {
@@ -159,7 +156,7 @@ func (g *Group) FoundWith(first Image, rest func() error) error {
 	})
 }
 
-// runInLoop has run do something between two looks at raft.
+// runInLoop runs do on the run loop and returns its result.
 func (g *Group) runInLoop(do func() error) error {
 	done := make(chan error, 1)
 	select {
@@ -170,8 +167,8 @@ func (g *Group) runInLoop(do func() error) error {
 	}
 }
 
-// reopen replaces the instance. between is called while there is none and
-// returns the index of the snapshot whose state the state machine holds.
+// reopen replaces the raft instance. It calls between while no instance is running; between returns
+// the index of the snapshot whose state the state machine already holds.
 func (g *Group) reopen(between func() (uint64, error)) error {
 	if err := g.closeFastPath(g.current.Load().raft, 0); err != nil {
 		return err
@@ -189,8 +186,8 @@ func (g *Group) reopen(between func() (uint64, error)) error {
 	return failed
 }
 
-// campaignIfOnlyVoter saves a replica that is the only voter the wait for a leader that
-// cannot be. If it cannot be told, it waits.
+// campaignIfOnlyVoter starts an election immediately if this replica is the only voter, since there
+// is no other leader to wait for. If the request fails, the election timeout applies.
 func (g *Group) campaignIfOnlyVoter(in *instance) {
 	self := g.cfg.Self.raftID()
 	if voters := in.voters(); len(voters) != 1 || voters[0] != self || !in.acquire() {
@@ -203,22 +200,19 @@ func (g *Group) campaignIfOnlyVoter(in *instance) {
 	})
 }
 
-// Applied returns the index of the last log entry that the state machine has
-// applied. Entries that raft keeps for itself are not counted, so it may stay
-// below where raft's log ends.
+// Applied returns the index of the last log entry that the state machine has applied. Raft's
+// internal entries do not count, so it may stay below the last index of the log.
 func (g *Group) Applied() uint64 { return g.machine.applied.Load() }
 
-// WaitApplied blocks until the state machine has applied the entry at index,
-// which some replica's Applied has returned. It ends with ErrGroupClosed or
-// ctx's error.
+// WaitApplied blocks until the state machine has applied the entry at index, which must come from
+// Applied on some replica. It fails with ErrGroupClosed or ctx's error.
 func (g *Group) WaitApplied(ctx context.Context, index uint64) error {
 	return g.machine.waitApplied(ctx, index)
 }
 
-// Inspect runs fn while nothing is applied to the state machine, on whichever
-// replica. The group stands still meanwhile, so fn should be short, and must not
-// call Inspect. It ends with ErrGroupClosed or ctx's error, and fn has then not
-// run.
+// Inspect runs fn with exclusive access to the state machine, on a leader or a follower. Nothing is
+// applied meanwhile, so fn should be short, and it must not call Inspect. If Inspect returns
+// ErrGroupClosed or ctx's error, fn has not run.
 func (g *Group) Inspect(ctx context.Context, fn func()) error {
 	return g.machine.inspect(ctx, fn)
 }

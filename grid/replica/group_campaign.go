@@ -9,57 +9,62 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
-// maxHints bounds the news about a lost leader that wait for the group's
-// goroutine. What is beyond is dropped: without it the election timers rule.
+// maxHints limits the hints queued for the run loop. Further hints are dropped, which leaves
+// failover to raft's election timers.
 const maxHints = 64
 
-// leaderHint is a piece of news about the leader: that a member is gone, what another voter
-// says, or who was not voted for.
+// leaderHint is evidence that the leader may be lost: a member's process is gone, another voter has
+// sent a report, or this replica has refused its vote to a candidate.
 type leaderHint struct {
-	gone    raft.ServerAddress // empty: said is meant
+	gone    raft.ServerAddress // if empty, the hint is report
 	report  leaderLossReport
-	refused *candidateInfo // nil: one of the others is meant
+	refused *candidateInfo // if nil, the hint is gone or report
 }
 
-// candidateInfo is what a candidate says who asks for votes.
+// candidateInfo is the term and log position from a candidate's vote request.
 type candidateInfo struct {
 	term uint64
-	last logPosition // where its log ends
+	last logPosition // end of the candidate's log
 }
 
-// earlyCampaigner decides when this replica stands for election before its timer. It
-// belongs to the group's goroutine.
+// earlyCampaigner decides when this replica campaigns before its election timeout. The run loop
+// owns it. See leaderloss.go for why this is safe.
 //
-// A leader is lost to a follower in one of two ways. Its process is gone: all its
-// connections have ended, and where it listened nobody does. Or it is silent:
-// nothing has been heard of it for one and a half heartbeat timeouts, as when it
-// is cut off, paused, or its host has vanished. Raft's own timers would end that
-// as well, but each follower's fires at a moment of its own, up to three times the
-// timeout after the last contact, and no pre-vote is given before the second one's
-// has; by speaking to each other they know at once what they would find out then.
+// A follower considers its leader lost in two cases:
+//
+//   - The leader's process is gone: all its connections have closed and its address refuses new
+//     ones.
+//   - The leader has been silent for 1.5 heartbeat timeouts, for example because it is partitioned
+//     or paused, or its host has disappeared.
+//
+// Raft's own timers handle both cases too, but slowly. Each follower's timer fires at a random
+// time, up to three timeouts after the last contact, and no pre-vote is granted until a second
+// follower's timer has fired. By exchanging reports, the followers reach the same conclusion
+// immediately.
 type earlyCampaigner struct {
 	g            *Group
 	timer        *time.Timer
 	quorum       *leaderLossQuorum
-	gone         raft.ServerAddress // the member that seems to be; empty: none
+	gone         raft.ServerAddress // member whose process appears to be gone; empty if none
 	last         leaderTerm
-	reportedAt   time.Time  // when this replica last told the others
-	campaignedAt time.Time  // when it last stood early
-	against      leaderTerm // the leader in whose place it then stood
+	reportedAt   time.Time  // when this replica last sent its report
+	campaignedAt time.Time  // when it last campaigned early
+	against      leaderTerm // the leader that it then tried to replace
 }
 
-// leaderTerm is a leader that this replica has followed in a term.
+// leaderTerm identifies a leader that this replica has followed, and the term.
 type leaderTerm struct {
 	leader ServerID
 	term   uint64
 }
 
-// leaderLoss is a leader that is lost to this replica.
+// leaderLoss describes a leader that this replica considers lost.
 type leaderLoss struct {
 	leaderTerm
 	in *instance
-	// campaigning says that this replica's timer has fired already. One that stands early is a
-	// candidate of the old term too, until its vote is on disk: that does not count.
+	// campaigning is set if this replica's election timer has already fired. A replica that
+	// campaigns early is also a candidate at the old term until its vote is on disk; that does not
+	// count.
 	campaigning bool
 }
 
@@ -70,13 +75,13 @@ func newEarlyCampaigner(g *Group) *earlyCampaigner {
 	}
 }
 
-// reportInterval is how often a replica says that a leader is lost, while it is.
+// reportInterval is how often a replica resends its report while the leader is lost.
 func (s *earlyCampaigner) reportInterval() time.Duration { return s.quorum.reportTTL / 2 }
 
-// silenceTimeout is how long a leader may be silent.
+// silenceTimeout is how long a leader may be silent before it counts as lost.
 func (s *earlyCampaigner) silenceTimeout() time.Duration { return s.g.cfg.Timing.Heartbeat * 3 / 2 }
 
-// handleHint takes a piece of news.
+// handleHint processes one hint.
 func (s *earlyCampaigner) handleHint(h leaderHint) {
 	switch {
 	case h.refused != nil:
@@ -85,14 +90,15 @@ func (s *earlyCampaigner) handleHint(h leaderHint) {
 	case h.gone == "":
 		s.quorum.record(h.report, s.g.current.Load().voters(), time.Now())
 	case s.g.cfg.Transport.connected(h.gone):
-		return // it is back
+		return // the member has reconnected
 	default:
 		s.gone, s.reportedAt = h.gone, time.Time{}
 	}
 	s.check()
 }
 
-// check tells the others if the leader is lost, and stands if it is time to.
+// check sends a report to the other voters if the leader is lost, and campaigns when it is this
+// replica's turn.
 func (s *earlyCampaigner) check() {
 	now := time.Now()
 	l, lost := s.loss()
@@ -122,7 +128,7 @@ func (s *earlyCampaigner) check() {
 	s.timer.Reset(max(next.Sub(now), time.Millisecond))
 }
 
-// nextCheck is for how long there is nothing to look at while no leader is lost.
+// nextCheck returns the delay until the next check while the leader is not lost.
 func (s *earlyCampaigner) nextCheck() time.Duration {
 	if s.g.current.Load().raft.State() == raft.Leader {
 		return wake.OnBeat(s.reportInterval())
@@ -130,13 +136,12 @@ func (s *earlyCampaigner) nextCheck() time.Duration {
 	return max(s.silenceTimeout()-s.silence(), s.reportInterval())
 }
 
-// silence is for how long nothing has been heard of the leader.
+// silence returns the time since the last contact with the leader.
 func (s *earlyCampaigner) silence() time.Duration {
 	return time.Since(s.g.current.Load().raft.LastContact())
 }
 
-// loss returns the leader that is lost to this replica, if it follows one that is
-// and has a vote.
+// loss returns the lost leader, if this replica is a voter and has lost the leader it follows.
 func (s *earlyCampaigner) loss() (leaderLoss, bool) {
 	in := s.g.current.Load()
 	now, role := leaderTerm{in.leader(), in.raft.CurrentTerm()}, in.raft.State()
@@ -151,15 +156,15 @@ func (s *earlyCampaigner) loss() (leaderLoss, bool) {
 	return l, follows && in.isVoter(s.g.cfg.Self) && s.lost(l)
 }
 
-// lost tells whether the leader of l is gone or silent.
+// lost reports whether the leader of l is gone or silent.
 func (s *earlyCampaigner) lost(l leaderLoss) bool {
 	if s.gone != "" && s.g.cfg.Transport.connected(s.gone) {
-		s.gone = "" // it is back: whether it is gone another time is found out anew
+		s.gone = "" // the member has reconnected; a new probe must show that it is gone
 	}
 	return s.gone == raft.ServerAddress(l.leader.Member) || s.silence() >= s.silenceTimeout()
 }
 
-// broadcastReport tells the other voters.
+// broadcastReport records this replica's report and sends it to the other voters.
 func (s *earlyCampaigner) broadcastReport(l leaderLoss, voters []raft.ServerID, now time.Time) {
 	last, err := s.g.cfg.Storage.end()
 	if err != nil {
@@ -175,14 +180,14 @@ func (s *earlyCampaigner) broadcastReport(l leaderLoss, voters []raft.ServerID, 
 		s.g.wg.Go(func() {
 			ctx, cancel := context.WithTimeout(context.Background(), s.quorum.reportTTL)
 			defer cancel()
-			// Who cannot be told does not stand early, and that is all.
+			// Best effort: a voter that misses the report merely does not campaign early.
 			_ = l.in.trans.sendLossReport(ctx, id, member(id), &t)
 		})
 	}
 }
 
-// campaign has this replica's raft stand for election, unless it has heard of a
-// leader by the time it gets to it.
+// campaign makes raft start an election, unless it has heard from a leader by the time it processes
+// the request.
 func (s *earlyCampaigner) campaign(l leaderLoss) {
 	gone := s.gone != "" && string(s.gone) == l.leader.Member
 	s.g.cfg.Logger.Info("stands for election early", "lost", l.leader.String(), "term", l.term, "gone", gone)
@@ -194,10 +199,12 @@ func (s *earlyCampaigner) campaign(l leaderLoss) {
 	})
 }
 
-// campaignAfterRefusal stands soon after a candidate that this replica did not vote for, since its own log
-// goes further, unless that one wins without it. Of two survivors neither would lead else
-// before another timer has fired: the one whose timer fired first was not voted for, as the
-// other still took the leader for alive, and now it is the other way round.
+// campaignAfterRefusal campaigns shortly after this replica has refused its vote to a candidate
+// with a shorter log, unless that candidate wins anyway.
+//
+// Without it, two survivors would wait for another election timeout. The first one to time out was
+// refused because the second still considered the leader alive, and the second is refused in turn
+// because its log is shorter.
 func (s *earlyCampaigner) campaignAfterRefusal(c candidateInfo) {
 	in := s.g.current.Load()
 	open := func() bool {
@@ -205,7 +212,7 @@ func (s *earlyCampaigner) campaignAfterRefusal(c candidateInfo) {
 	}
 	last, err := s.g.cfg.Storage.end()
 	if err != nil || last.compare(c.last) <= 0 || !open() || !in.isVoter(s.g.cfg.Self) {
-		return // a log that cannot be read is told of by testify
+		return // broadcastReport logs the error if the log cannot be read
 	}
 	s.g.wg.Go(func() {
 		select {
@@ -221,7 +228,7 @@ func (s *earlyCampaigner) campaignAfterRefusal(c candidateInfo) {
 	})
 }
 
-// postHint hands a piece of news to the group's goroutine. It does not block.
+// postHint queues a hint for the run loop, or drops it if the queue is full.
 func (g *Group) postHint(h leaderHint) {
 	select {
 	case g.hints <- h:

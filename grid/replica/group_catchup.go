@@ -10,29 +10,31 @@ import (
 )
 
 const (
-	// learnerBytes is how much of the log a learner gets in one request. Those of other groups wait
+	// learnerBytes limits the log data in one request to a learner. Requests of other groups queue
 	// behind it, on the link and at the learner's disk.
 	learnerBytes = 256 << 10
-	// learnerThrottleBudget bounds the rests of one learner's catching up: it has to outrun the group.
+	// learnerThrottleBudget limits the total time that one learner's catch-up is throttled, because
+	// the learner has to outrun the group eventually.
 	learnerThrottleBudget = 3 * time.Second
-	// learnerLoadThrottleBudget is the same where the rests follow the load of the machine. It ends well
-	// before a cluster gives up a learner that gets no nearer, which is after a minute.
+	// learnerLoadThrottleBudget is the same limit for throttling that adapts to the machine's load.
+	// It is well below the minute after which the cluster gives up on a learner that is not
+	// catching up.
 	learnerLoadThrottleBudget = 40 * time.Second
 )
 
-// learnerCatchUp is the catching up of one learner in one term. Whoever sends takes it out of
-// raftTransport.learners meanwhile: a replica that is removed and added again has two of raft's
-// goroutines for a moment.
+// learnerCatchUp is the throttle for one learner's catch-up in one term. A sender removes it from
+// raftTransport.learners while using it, because raft briefly runs two replication goroutines for a
+// replica that is removed and added again.
 type learnerCatchUp struct {
 	term uint64
 	job  pace.Job
 }
 
-// appendAll sends entries in as many requests as they need, and shortens args.Entries to those
-// that have arrived. Raft reads maxAppendEntries at a time whatever their size, and would read
-// again, mostly from disk, what one request has no room for.
+// appendAll sends args.Entries in as many requests as necessary, and truncates args.Entries to
+// those that arrived. Raft reads maxAppendEntries entries at a time regardless of their size. If
+// only one request were sent, raft would read the remainder again, usually from disk.
 func (t *raftTransport) appendAll(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	size, job := maxAppendBytes, &pace.Job{} // a voter is missed by its group and gets all at once
+	size, job := maxAppendBytes, &pace.Job{} // voters are not throttled: the group needs them
 	if l := t.takeCatchUp(id, args.Term); l != nil {
 		defer t.learners.Store(id, l)
 		size, job = learnerBytes, &l.job
@@ -49,18 +51,18 @@ func (t *raftTransport) appendAll(id raft.ServerID, args *raft.AppendEntriesRequ
 		part.PrevLogEntry, part.PrevLogTerm, part.Entries = all[sent-1].Index, all[sent-1].Term, entriesWithin(all[sent:], size)
 		var answer raft.AppendEntriesResponse
 		if arrived := t.append(id, &part, &answer) == nil && answer.Success; !arrived {
-			break // raft's next request meets the same
+			break // raft's next request will hit the same failure
 		}
 		*resp, sent = answer, sent+len(part.Entries)
 	}
-	if sent == maxAppendEntries { // more are to come
+	if sent == maxAppendEntries { // more entries will follow
 		job.Step()
 	}
 	args.Entries = all[:sent]
 	return nil
 }
 
-// takeCatchUp returns how a learner gives way to requests, and nil for a voter.
+// takeCatchUp takes the throttle of a learner out of t.learners. It returns nil for a voter.
 func (t *raftTransport) takeCatchUp(id raft.ServerID, term uint64) *learnerCatchUp {
 	known, _ := t.learners.LoadAndDelete(id)
 	if in := t.instance.Load(); in == nil || slices.Contains(in.voters(), id) {

@@ -10,114 +10,112 @@ import (
 )
 
 const (
-	// maxAppendEntries bounds the entries in one request. Raft allocates for
-	// this many at every append, and our entries carry up to 512 commands.
+	// maxAppendEntries limits the entries in one request. Raft allocates room for this many on
+	// every append, and each entry is already a batch of commands.
 	maxAppendEntries = 64
 
-	// trailingEntries stay in the log behind a snapshot, so that a follower
-	// that is a little behind needs no snapshot.
+	// trailingEntries is the number of entries kept in the log after a snapshot, so that a follower
+	// that lags slightly does not need the snapshot.
 	trailingEntries = 2048
 
-	// DefaultSnapshotLogBytes is how much log is applied between snapshots: it
-	// bounds what is replayed at a start and what the log takes on disk.
+	// DefaultSnapshotLogBytes is the default amount of log applied between snapshots. It bounds
+	// both the replay at startup and the log's size on disk.
 	DefaultSnapshotLogBytes = 64 << 20
 )
 
-// Timing are a group's timers. All replicas should have the same; zero fields
-// take their defaults.
+// Timing holds a group's timeouts. All replicas should use the same values. A zero field means its
+// default.
 type Timing struct {
-	// Heartbeat is how long a follower hears nothing from its leader before its
-	// timer makes it ask for votes, up to three times as long at worst. When a
-	// majority has lost the leader they do not wait for that: at once if its
-	// process is gone, after one and a half Heartbeats if it is silent. Default
-	// 500 ms.
+	// Heartbeat is the heartbeat timeout: a follower that has not heard from its leader for this
+	// long starts an election, in the worst case after three times as long. If a quorum has lost
+	// the leader, the election starts earlier: immediately if the leader's process is gone, and
+	// after 1.5 × Heartbeat if it is silent. Default 500 ms.
 	Heartbeat time.Duration
 	// Election is how long a candidate waits for votes. Default 500 ms.
 	Election time.Duration
-	// Lease is how long a leader goes on without hearing from a majority, at most
-	// Heartbeat. It ends useless leaderships early and makes nothing safe, so it
-	// need not be short: three members on two cores beside sixteen processes that
-	// only compute held, in twenty seconds, up to fifteen elections for nothing
-	// with 125 ms and seventeen with 250 ms, and none with 500 ms. Default
-	// Heartbeat.
+	// Lease is how long a leader stays in office without contact to a quorum; at most Heartbeat. It
+	// only makes an isolated leader step down sooner. Safety does not depend on it, so it need not
+	// be short, and values of 250 ms or less can cause spurious elections when the CPUs are
+	// overloaded. Default Heartbeat.
 	Lease time.Duration
-	// CommitTimeout is how late followers learn about the last entry when
-	// nothing follows, at most twice. Shorter costs messages when idle.
-	// Default 50 ms; 250 ms where many groups are idle.
+	// CommitTimeout determines when followers learn that the last entry is committed if no
+	// further entry follows: after at most twice this time. A shorter value costs more messages
+	// in an idle group. Default 50 ms; use 250 ms if many groups are idle.
 	CommitTimeout time.Duration
 }
 
 // GroupConfig describes one replica of a group.
 type GroupConfig struct {
-	// ID names the group, the same on every member.
+	// ID identifies the group. It is the same on every member.
 	ID uint32
-	// Self is this replica. Its Member is the Transport's Self.
+	// Self identifies this replica. Its Member must be the Transport's Self.
 	Self ServerID
-	// Storage is where log, vote and snapshots rest: DiskStorage or
-	// MemoryStorage. It serves one Group at a time and stays the caller's.
+	// Storage holds the log, the vote and the snapshots: see DiskStorage and MemoryStorage. It
+	// serves one Group at a time, and the caller keeps ownership.
 	Storage GroupStorage
-	// Transport carries the group's messages. It stays the caller's, who closes
-	// it after the Group. Its Confirm must lead to the Group's AtTerm.
+	// Transport carries the group's messages. The caller keeps ownership and closes it after the
+	// Group. Its Confirm handler must call the Group's AtTerm.
 	Transport *Transport
-	// StateMachine is what the group agrees on. The Group is its only user
-	// until Close, except for reads that the StateMachine itself allows.
+	// StateMachine is the replicated state machine. Until Close, only the Group may use it, except
+	// for concurrent reads that the StateMachine itself supports.
 	StateMachine StateMachine
-	// Timing are the timers.
+	// Timing holds the timeouts.
 	Timing Timing
-	// SnapshotLogBytes is how much log is applied between snapshots, or half of what a
-	// snapshot takes if that is more. Default DefaultSnapshotLogBytes. Of a log in memory
-	// it is at most a quarter, whatever the snapshots take.
+	// SnapshotLogBytes is the amount of log applied between snapshots. If half the size of the last
+	// snapshot is larger, that is used instead. An in-memory log caps the amount at a quarter of
+	// its limit, regardless of the snapshot size. Default DefaultSnapshotLogBytes.
 	SnapshotLogBytes int64
-	// Observer is told who leads; nil if nobody needs to know.
+	// Observer is notified of leadership changes. It may be nil.
 	Observer Observer
-	// Opening returns the commands with which this replica begins to lead in term: they are
-	// agreed on before the Observer hears of it, in one entry and without a further wait. It
-	// is called between two entries, and may be called again in the same term. nil if there
-	// are none.
+	// Opening returns the first commands of this replica's leadership in term. They are committed
+	// in one entry, at no extra round trip, before the Observer is notified. Opening is called
+	// while no entry is being applied, and may be called more than once in a term. It may be nil.
 	Opening func(term uint64) [][]byte
-	// Packs says whether log entries may be compressed: the programs of all replicas, and of
-	// all that may come, have to know that. It must not block; nil means no.
+	// Packs reports whether log entries may be compressed. All replicas, including any that may
+	// join later, must run a release that can read them. It must not block. Nil disables
+	// compression.
 	Packs func() bool
-	// OnRolledBack is called when a replica is found to be RolledBack. It must not
-	// block; nil if nobody needs to know.
+	// OnRolledBack is called when a follower is found to be rolled back: see Group.RolledBack. It
+	// must not block, and may be nil.
 	OnRolledBack func()
-	// OnStateLost is called when what StateMachine.Restore has left to be done fails.
-	// The replica applies nothing from then on: another one has to take its place. It
-	// must not block; nil if nobody needs to know.
+	// OnStateLost is called when the background part of StateMachine.Restore fails. The replica
+	// then applies nothing more and has to be replaced. It must not block, and may be nil.
 	OnStateLost func(error)
-	// OnUnread is called, where StateMachine.Apply would be, with what was agreed on and only
-	// a later program can read. The StateMachine has to stand still from then on: whatever
-	// follows would be applied to another state than the others have. nil panics.
+	// OnUnread is called instead of StateMachine.Apply for a committed entry that only a later
+	// release can read. The StateMachine must ignore all further commands, because it would apply
+	// them to a different state than the other replicas. If OnUnread is nil, such an entry causes a
+	// panic.
 	OnUnread func(error)
-	// OnTail allows EnterLogging; nil does not. It is called when all that callers have applied until
-	// now goes into a log entry, and what it returns when the disk has that, before their
-	// Receipt is done. Nothing else works on the state during either, and neither may block.
+	// OnTail enables EnterLogging; nil disables it. It is called when the unsynced tail, all
+	// commands that callers have applied so far, is put into a log entry. The function it returns
+	// is called when that entry is on disk, before the commands' Receipt is done. Both run with
+	// exclusive access to the state and must not block.
 	OnTail func() (logged func())
-	// OnTailLost is needed with OnTail. It is called, once, if raft has refused what callers have applied,
-	// though the disk has not failed and the group is not closing. The replica is of no use until it
-	// is opened again, with another StateMachine; nothing that was acknowledged is lost.
+	// OnTailLost is required with OnTail. It is called once if raft rejects commands that callers
+	// have already applied, although the disk has not failed and the group is not closing. The
+	// replica is then unusable until it is reopened with a new StateMachine. No acknowledged
+	// command is lost.
 	OnTailLost func(error)
-	// OnCommit is told how long each entry that this replica has proposed took to be agreed on
-	// and applied. It must not block; nil if nobody needs to know.
+	// OnCommit receives the latency of each entry that this replica proposes, until it is committed
+	// and applied. It must not block, and may be nil.
 	OnCommit func(time.Duration)
-	// Logger gets one line for each change of state; nil discards them.
+	// Logger receives one line for each state change; nil discards them.
 	Logger *slog.Logger
 }
 
-// Observer is told about the leadership of a group as one replica sees it. Its
-// methods are called one at a time from one goroutine of the Group, which does
-// nothing else meanwhile, so they must not block long and must not call Close.
-// Between two calls of Leading there is one of Following. After Close has
-// returned there are no more calls.
+// Observer is notified of a group's leadership as one replica sees it. The Group's run loop calls
+// the methods one at a time and does nothing else meanwhile, so they must return quickly and must
+// not call Close. Two calls of Leading always have a call of Following between them. No calls are
+// made after Close has returned.
 type Observer interface {
-	// Leading: this replica leads in term, and has applied every command that
-	// any leader before it has answered. It may serve.
+	// Leading reports that this replica leads in term and has applied every command that an earlier
+	// leader acknowledged. It may serve requests.
 	Leading(term uint64)
-	// Following: this replica does not lead. leader is zero while none is known.
+	// Following reports that this replica does not lead. leader is zero if no leader is known.
 	Following(leader ServerID, term uint64)
 }
 
-// noopObserver is the Observer of a group without one.
+// noopObserver is the default Observer.
 type noopObserver struct{}
 
 func (noopObserver) Leading(uint64)             {}
@@ -167,10 +165,10 @@ func (c *GroupConfig) raftConfig(leads chan<- bool) *raft.Config {
 	r.CommitTimeout = c.Timing.CommitTimeout
 	r.MaxAppendEntries = maxAppendEntries
 	r.TrailingLogs = c.trailing()
-	// We decide by bytes when to take a snapshot; raft would by entries.
+	// Disable raft's own snapshot trigger, which counts entries. The Group counts bytes.
 	r.SnapshotInterval = math.MaxInt64 / 4
 	r.SnapshotThreshold = math.MaxUint64
-	// A replica that is removed stays as it is; its owner closes it.
+	// A removed replica keeps running until its owner closes it.
 	r.ShutdownOnRemove = false
 	r.RestoreCommittedLogs = true
 	r.NoLegacyTelemetry = true
@@ -179,8 +177,8 @@ func (c *GroupConfig) raftConfig(leads chan<- bool) *raft.Config {
 	return r
 }
 
-// trailing returns how many entries stay behind a snapshot. A log in memory
-// must have room for as many of the usual largest in half of its bound.
+// trailing returns the number of entries to keep after a snapshot. For an in-memory log, that many
+// entries of maxEntryBytes must fit into a quarter of its limit.
 func (c *GroupConfig) trailing() uint64 {
 	if c.Storage.ring == nil {
 		return trailingEntries

@@ -7,27 +7,27 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxDeferredBytes bounds the entries that wait for a state that is being made, as
-// entryOverhead counts them. When there are more the replica takes up no further ones,
-// and the group does without it until the state is there.
+// maxDeferredBytes limits the deferred entries, counted as data plus entryOverhead each. At the
+// limit the replica stops accepting entries (backpressure), and the group continues without it
+// until its state is ready.
 const maxDeferredBytes = 256 << 20
 
-// errNoState says that an entry was agreed on and not applied here.
+// errNoState means that an entry was committed but not applied on this replica.
 var errNoState = errors.New("replica: the state of this replica is not there yet")
 
-// deferredEntries are entries that are agreed on while the state that they go on from is still
-// being made; see StateMachine.Restore.
+// deferredEntries buffers committed entries while the state that they apply to is still being built
+// in the background: see StateMachine.Restore.
 type deferredEntries struct {
 	mu      sync.Mutex
 	hasRoom sync.Cond
 	active  bool
-	lost    bool // there will be no state
+	lost    bool // the state is lost; entries are discarded
 	entries []*raft.Log
 	bytes   int64
 }
 
-// add reports whether entries have to wait, or come to nothing. It blocks while there
-// is no room for them.
+// add buffers logs if entries are being deferred, and blocks while the buffer is full. It returns
+// true if the caller must not apply them, because they were buffered or the state is lost.
 func (l *deferredEntries) add(logs []*raft.Log) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -44,8 +44,8 @@ func (l *deferredEntries) add(logs []*raft.Log) bool {
 	return true
 }
 
-// take returns what waits. When that is nothing the state is up to date, and nothing has
-// to wait any more.
+// take removes and returns the buffered entries. If there are none, the state has caught up and
+// deferring ends.
 func (l *deferredEntries) take() (logs []*raft.Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -55,14 +55,14 @@ func (l *deferredEntries) take() (logs []*raft.Log) {
 	return logs
 }
 
-// begin has entries wait.
+// begin starts deferring entries.
 func (l *deferredEntries) begin() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.active, l.lost = true, false
 }
 
-// finish says that nothing is being made any more, and whether the state is lost.
+// finish stops deferring, drops the buffer and records whether the state is lost.
 func (l *deferredEntries) finish(lost bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -76,9 +76,9 @@ func (l *deferredEntries) isLost() bool {
 	return l.lost
 }
 
-// restoreLater has rest make the state as it is after the entry at index applied, and
-// then applies what was agreed on meanwhile. The caller has the turn, which is over when
-// that is done: until then nobody looks at the state.
+// restoreLater runs rest in the background to build the state as of index applied, and then applies
+// the entries that were committed meanwhile. The caller holds stateSem. The background goroutine
+// releases it at the end, so the incomplete state is never visible.
 func (m *raftFSM) restoreLater(rest func() error, applied uint64) {
 	m.deferred.begin()
 	m.spawn(func() {
@@ -100,9 +100,10 @@ func (m *raftFSM) restoreLater(rest func() error, applied uint64) {
 	})
 }
 
-// replayInBackground applies entries that the log had already when raft started, and those that
-// follow them closely. Raft hands them over all at once, when it hears from a leader, and
-// would neither vote nor acknowledge anything until the last of them is applied.
+// replayInBackground applies, on a separate goroutine, the entries that were already in the log
+// when raft started, and any that arrive before the replay has caught up. Raft delivers the backlog
+// all at once when it hears from a leader, and would otherwise neither vote nor acknowledge
+// anything until all of it was applied.
 func (m *raftFSM) replayInBackground(logs []*raft.Log) {
 	m.stateSem <- struct{}{}
 	m.deferred.begin()
@@ -115,7 +116,7 @@ func (m *raftFSM) replayInBackground(logs []*raft.Log) {
 	})
 }
 
-// applyDeferred applies what waits until nothing does. The caller has the turn.
+// applyDeferred applies buffered entries until none are left. The caller holds stateSem.
 func (m *raftFSM) applyDeferred() {
 	for logs := m.deferred.take(); len(logs) > 0; logs = m.deferred.take() {
 		for _, l := range logs {

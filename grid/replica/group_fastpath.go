@@ -10,51 +10,53 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// errJoinSnapshot says that no replica could be added.
+// errJoinSnapshot means that the snapshot required before adding a replica has failed.
 var errJoinSnapshot = errors.New("replica: no snapshot of what is not in the log; nothing has changed, try again later")
 
-// fastPathGate stands before the state machine. The log goes through it by itself, one entry at a
-// time. While the group is alone, callers in the process go through it beside each other:
-// there is nobody to send a log to, and one in memory is lost together with the state, so
-// what they change needs none. On disk it does: see tail.
+// fastPathGate guards the state machine for the single-member fast path. The log takes the gate
+// exclusively, one entry at a time. While the group has a single replica, in-process callers share
+// the gate and modify the state concurrently. With an in-memory log their changes need no log
+// entry: there is no follower to send it to, and the log would be lost together with the state.
+// With a log on disk they do need one: see unsyncedTail.
 //
-// What makes that safe is the way back. Before another replica is added, and before raft
-// starts anew in this process, the gate is shut to callers, the last of them leaves, and a
-// snapshot is taken that has their changes: see Group.closeFastPath. A new replica has nothing, and
-// the log of a group begins behind the snapshot that founded it. So that replica is sent the
-// newest snapshot and only what follows it.
+// Safety depends on how the fast path ends. Before another replica is added, and before raft is
+// restarted within the process, Group.closeFastPath closes the gate, waits for the last caller to
+// leave, and takes a snapshot that includes the callers' changes. A new replica starts empty, and a
+// group's log begins after its bootstrap snapshot, so the new replica always receives the newest
+// snapshot and only the entries after it.
 //
-// One that has been in the group before would go on from where its own log ends. And raft may
-// send entries to a replica that it has just removed. Therefore a group that has had another
-// replica is not alone again, whoever is removed.
+// A former member of the group would instead resume from the end of its own log, and raft may still
+// send entries to a replica that it has just removed. So once a group has had a second replica, the
+// fast path stays closed even if that replica is removed.
 type fastPathGate struct {
-	// The lock is taken alone by who has the machine's turn and shared by callers. So
-	// neither waits for more than one entry, a look at the state, or the other's change.
+	// The holder of stateSem takes the lock exclusively, and callers share it. Neither side waits
+	// longer than for one entry, one inspection or one caller's change.
 	sync.RWMutex
-	open  atomic.Bool // to callers
-	dirty atomic.Bool // the state has changes that neither the log nor a snapshot need have
+	open  atomic.Bool // callers may enter
+	dirty atomic.Bool // the state may have changes that are in neither the log nor a snapshot
 }
 
-// singleVoterState is what decides whether the gate may be open.
+// singleVoterState decides whether the fast path may be open.
 type singleVoterState struct {
-	founded bool // the group, by this replica
-	others  int  // replicas that were added, or are being added
-	opened  bool // callers may be inside, though the gate is shut by now
+	founded bool // this replica bootstrapped the group
+	others  int  // replicas that have been added or are being added
+	opened  bool // callers may still be inside, even if the gate has been closed since
 }
 
-// Alone tells whether Enter would let a caller in: this replica has founded the group, leads
-// it and keeps its log in memory, and there has never been another one.
+// Alone reports whether the single-member fast path is open, so that Enter would succeed. That is
+// the case if this replica bootstrapped the group, leads it and keeps its log in memory, and the
+// group has never had another replica.
 func (g *Group) Alone() bool { return g.machine.gate.open.Load() }
 
-// Enter lets the caller change the state machine directly, without a log entry, until Leave.
-// It returns false, and Leave must not be called, unless the group is Alone; the change has
-// to go through Submit then.
+// Enter begins the single-member fast path: until Leave, the caller may modify the state machine
+// directly, without a log entry. Enter returns false unless the group is Alone. In that case use
+// Submit instead, and do not call Leave.
 //
-// Several callers may be inside at a time, and see to it that no two of them change the same
-// part of the state. Neither Apply nor Image or Restore runs meanwhile, and nothing that
-// Inspect was given: so a caller should be quick, and must not wait for the group. A change
-// is kept like one that Submit has answered as soon as Leave is called. It has no place in
-// the log: Applied and WaitApplied do not know of it.
+// Several callers may be inside at once, and must ensure that they do not modify the same part of
+// the state concurrently. Apply, Image, Restore and Inspect are blocked meanwhile, so a caller
+// should be quick and must not wait for the group. Once Leave is called, the change is as durable
+// as one that Submit has acknowledged. It has no log index, so Applied and WaitApplied do not
+// reflect it.
 func (g *Group) Enter() bool {
 	e := &g.machine.gate
 	if !e.open.Load() {
@@ -65,19 +67,19 @@ func (g *Group) Enter() bool {
 		e.RUnlock()
 		return false
 	}
-	if !e.dirty.Load() { // to write it each time would take the cache line from the others
+	if !e.dirty.Load() { // an unconditional store would cause cache line contention
 		e.dirty.Store(true)
 	}
 	return true
 }
 
-// Leave ends what Enter or EnterLogging began.
+// Leave ends the access that Enter or EnterLogging began.
 func (g *Group) Leave() { g.machine.gate.RUnlock() }
 
-// openFastPath opens the gate to callers if the group is alone. The group's goroutine calls it when
-// this replica has begun to lead, and when an addition has failed.
+// openFastPath opens the gate if the group qualifies for the fast path. The run loop calls it when
+// this replica becomes leader, and after a failed attempt to add a replica.
 //
-// That raft may have stepped down a moment ago does no harm: nobody else can be elected.
+// It is harmless if raft has just stepped down, because no other replica can be elected.
 func (g *Group) openFastPath() {
 	select {
 	case s := <-g.singleVoter:
@@ -90,8 +92,8 @@ func (g *Group) openFastPath() {
 	}
 }
 
-// withJoinSnapshot returns start, which adds a replica, with what has to happen before. If nothing comes
-// of it, callers may enter again.
+// withJoinSnapshot wraps start, which adds a replica, so that closeFastPath runs first. If the
+// replica is certainly not added, the fast path may reopen.
 func (g *Group) withJoinSnapshot(start func(*raft.Raft) raft.Future) func(*raft.Raft) raft.Future {
 	return func(r *raft.Raft) raft.Future {
 		err := g.closeFastPath(r, 1)
@@ -108,10 +110,11 @@ func (g *Group) withJoinSnapshot(start func(*raft.Raft) raft.Future) func(*raft.
 	}
 }
 
-// closeFastPath shuts the gate to callers and takes a snapshot of what they have changed. From then on
-// so many more replicas count as added.
+// closeFastPath closes the gate and takes a snapshot of the callers' changes. It adds others to the
+// count of added replicas.
 //
-// The entry before the snapshot gives the state that it has a place of its own in the log.
+// It commits an empty entry before the snapshot, so that the modified state gets a log index of its
+// own.
 func (g *Group) closeFastPath(r *raft.Raft, others int) error {
 	m := g.machine
 	s := <-g.singleVoter
@@ -123,7 +126,7 @@ func (g *Group) closeFastPath(r *raft.Raft, others int) error {
 		return err
 	}
 	if s.opened {
-		m.lockState() // The last caller has left, and used is as it leaves it.
+		m.lockState() // Wait for the last caller to leave; dirty is final after that.
 		m.unlockState()
 		s.opened = false
 	}
@@ -140,9 +143,9 @@ func (g *Group) closeFastPath(r *raft.Raft, others int) error {
 	return nil
 }
 
-// dropMemoryStorage drops what a group that has closed keeps in memory, when the last caller has left.
-// Its snapshot may be an image of the state, which the group has no right to any more, and
-// need not have what callers have changed.
+// dropMemoryStorage discards the in-memory log and snapshot of a closed group, after the last
+// caller has left. The snapshot may be an Image of a state that the group does not own any more,
+// and it may lack changes made on the fast path.
 func (g *Group) dropMemoryStorage() error {
 	if g.cfg.Storage.ring == nil {
 		return nil
@@ -156,7 +159,7 @@ func (g *Group) dropMemoryStorage() error {
 	return g.cfg.Storage.forget()
 }
 
-// resolvedFuture is a raft.Future whose answer is there.
+// resolvedFuture is a raft.Future whose result is already known.
 type resolvedFuture struct{ err error }
 
 func (a resolvedFuture) Error() error { return a.err }

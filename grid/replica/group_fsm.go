@@ -23,48 +23,48 @@ const (
 	snapshotHeader = 9
 )
 
-// entryOverhead is what an entry is taken to need beside its data, in bytes,
-// when the log since the last snapshot is measured.
+// entryOverhead is the assumed overhead per entry, in bytes, when measuring the log since the last
+// snapshot.
 const entryOverhead = 64
 
-// raftFSM is the state machine as raft sees it. It adds what raft does not
-// keep: how far the state really is, in entries that everybody sees, and turns
-// at the state for those who want to look at it between two entries.
+// raftFSM adapts a StateMachine to raft.BatchingFSM. It adds two things that raft lacks: the index
+// that has actually been applied, counting only entries that every replica's FSM sees, and
+// exclusive access to the state between two entries.
 type raftFSM struct {
 	sm StateMachine
-	// snapshotDue gets a value when enough log was applied to want a snapshot.
+	// snapshotDue is signaled when enough log has been applied for a snapshot.
 	snapshotDue chan struct{}
-	// snapshotEvery is how many bytes of log are applied between snapshots: least, or a part of
-	// what the last one took if that is more and the log has room for it.
+	// snapshotEvery is the number of log bytes between snapshots: a fraction of the last snapshot's
+	// size, clamped to minEvery and maxEvery.
 	snapshotEvery      atomic.Int64
 	minEvery, maxEvery int64
 	logBytes           atomic.Int64
 	deferred           deferredEntries
-	onStateLost        func(error)     // told when the state cannot be had; not nil
-	onUnread           func(error)     // told of an entry that a later program has written
+	onStateLost        func(error)     // called when the state cannot be restored; not nil
+	onUnread           func(error)     // called for an entry written by a later release
 	spawn              func(func())    // starts a goroutine that the group waits for
 	stop               <-chan struct{} // closed when the group closes
 
-	// stateSem has one slot; who fills it has the state to itself. A channel and
-	// not a lock, so that waiting for it can be given up.
+	// stateSem is a one-slot semaphore that grants access to the state. It is a channel rather than
+	// a mutex so that waiting for it can be canceled.
 	stateSem chan struct{}
 	gate     fastPathGate
 	tail     unsyncedTail
 	applied  atomic.Uint64
-	covered  atomic.Uint64 // by the newest snapshot
-	// replaying is set while entries are applied aside: who led now could not serve yet.
+	covered  atomic.Uint64 // last index in the newest snapshot
+	// replaying is set during replayInBackground. If elected then, the replica could not serve yet.
 	replaying   atomic.Bool
-	lastAtStart atomic.Uint64 // index of the last entry that the log had when raft started
-	// configured is at or after the last change of the group's members.
+	lastAtStart atomic.Uint64 // last index of the log when raft started
+	// configured is at or after the index of the last membership change.
 	configured   atomic.Uint64
-	scratch      [][]byte // of ApplyBatch
+	scratch      [][]byte // reused by ApplyBatch
 	decompressor entryDecompressor
 
 	mu struct {
 		sync.Mutex
-		moved chan struct{} // closed when applied grows; nil while nobody waits
-		// starting is set while raft starts; unreadable is then why the newest
-		// snapshot was not restored.
+		moved chan struct{} // closed when applied advances; nil if there are no waiters
+		// starting is set while raft starts. During that time, unreadable is the error from
+		// restoring the newest snapshot.
 		starting   bool
 		unreadable error
 	}
@@ -89,8 +89,8 @@ func newRaftFSM(cfg *GroupConfig, spawn func(func()), stop <-chan struct{}) *raf
 // Apply applies one entry.
 func (m *raftFSM) Apply(l *raft.Log) any { return m.ApplyBatch([]*raft.Log{l})[0] }
 
-// ApplyBatch applies committed entries in order. The response to a command
-// entry is its replies, or nil while there is no state.
+// ApplyBatch applies committed entries in order. The response for a command entry is its replies,
+// or nil if the state is not available.
 func (m *raftFSM) ApplyBatch(logs []*raft.Log) []any {
 	responses := make([]any, len(logs))
 	for _, l := range logs {
@@ -102,12 +102,12 @@ func (m *raftFSM) ApplyBatch(logs []*raft.Log) []any {
 		return responses
 	}
 	if logs[len(logs)-1].Index <= m.lastAtStart.Load() {
-		m.replayInBackground(logs) // nobody waits for a response
+		m.replayInBackground(logs) // no caller waits for these responses
 		return responses
 	}
 	for i, l := range logs {
 		m.lockState()
-		if !m.tail.opened.Load() || !m.deferred.isLost() { // a tail may have been abandoned meanwhile
+		if !m.tail.opened.Load() || !m.deferred.isLost() { // the tail may have been abandoned in the meantime
 			responses[i] = m.applyLog(l)
 		}
 		m.unlockState()
@@ -116,7 +116,7 @@ func (m *raftFSM) ApplyBatch(logs []*raft.Log) []any {
 	return responses
 }
 
-// lockState waits for the state and has it alone until give.
+// lockState acquires exclusive access to the state until unlockState.
 func (m *raftFSM) lockState() {
 	m.stateSem <- struct{}{}
 	m.gate.Lock()
@@ -127,7 +127,7 @@ func (m *raftFSM) unlockState() {
 	<-m.stateSem
 }
 
-// applyLog applies one entry. The caller has the turn.
+// applyLog applies one entry. The caller holds stateSem.
 func (m *raftFSM) applyLog(l *raft.Log) (response any) {
 	size := len(l.Data)
 	if l.Type == raft.LogCommand {
@@ -139,8 +139,8 @@ func (m *raftFSM) applyLog(l *raft.Log) (response any) {
 	return response
 }
 
-// applyEntry applies the commands of one entry. An entry that does not verify
-// is not what was agreed on: to go on would be to differ from the others.
+// applyEntry applies the commands of one entry. It panics if the entry fails verification: the
+// entry is not what was committed, and continuing would make this replica diverge.
 func (m *raftFSM) applyEntry(l *raft.Log) [][]byte {
 	if f := m.tail.inflight.Load(); f != nil {
 		return m.applyTail(f, l)
@@ -168,27 +168,27 @@ func (m *raftFSM) applyCommands(index uint64, commands [][]byte) [][]byte {
 	return replies
 }
 
-// countLogBytes measures the log since the last snapshot.
+// countLogBytes adds to the log size since the last snapshot, and signals when a snapshot is due.
 func (m *raftFSM) countLogBytes(bytes int64) {
 	if m.logBytes.Add(bytes); m.overdue() {
 		signal(m.snapshotDue)
 	}
 }
 
-// overdue tells whether enough was applied for a snapshot.
+// overdue reports whether a snapshot is due.
 func (m *raftFSM) overdue() bool { return m.logBytes.Load() >= m.snapshotEvery.Load() }
 
-// snapshotDivisor is the part of a snapshot's size that is applied before the next: what a
-// large state costs to write is bounded by what changes it, and the log that a start
-// replays by the snapshot that it loads.
+// snapshotDivisor scales the snapshot interval with the state: the next snapshot is due after
+// 1/snapshotDivisor of the last one's size has been applied. That bounds the cost of snapshotting a
+// large state by the write volume, and the replay at startup by the size of the snapshot.
 const snapshotDivisor = 2
 
-// noteSnapshotSize notes what a snapshot takes.
+// noteSnapshotSize adjusts the snapshot interval to a snapshot's size.
 func (m *raftFSM) noteSnapshotSize(bytes int64) {
 	m.snapshotEvery.Store(min(max(m.minEvery, bytes/snapshotDivisor), m.maxEvery))
 }
 
-// notifyApplied wakes those who wait for applied.
+// notifyApplied wakes the goroutines in waitApplied.
 func (m *raftFSM) notifyApplied() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -221,7 +221,7 @@ func (m *raftFSM) waitApplied(ctx context.Context, index uint64) error {
 	}
 }
 
-// inspect runs fn while nothing is applied.
+// inspect runs fn with exclusive access to the state.
 func (m *raftFSM) inspect(ctx context.Context, fn func()) error {
 	select {
 	case m.stateSem <- struct{}{}:
@@ -236,7 +236,7 @@ func (m *raftFSM) inspect(ctx context.Context, fn func()) error {
 	return nil
 }
 
-// Snapshot cuts the state.
+// Snapshot captures the current state.
 func (m *raftFSM) Snapshot() (raft.FSMSnapshot, error) {
 	m.lockState()
 	defer m.unlockState()
@@ -256,9 +256,9 @@ func (m *raftFSM) Snapshot() (raft.FSMSnapshot, error) {
 	return &fsmSnapshot{machine: m, image: image, applied: m.applied.Load(), bytes: m.logBytes.Swap(0)}, nil
 }
 
-// whileStarting runs start, in which raft restores the newest snapshot. Where that
-// fails raft would take the one before, whose log need not be there any more; so
-// the first failure stands.
+// whileStarting runs start, during which raft restores the newest snapshot. If that fails, raft
+// would fall back to an older snapshot, whose log may already be truncated. So the first failure is
+// sticky and fails the later attempts too.
 func (m *raftFSM) whileStarting(start func() error) error {
 	m.mu.Lock()
 	m.mu.starting, m.mu.unreadable = true, nil
@@ -288,7 +288,7 @@ func (m *raftFSM) stopped() bool {
 	}
 }
 
-// Restore replaces the state by a snapshot's.
+// Restore replaces the state with a snapshot.
 func (m *raftFSM) Restore(r io.ReadCloser) error {
 	m.mu.Lock()
 	err := m.mu.unreadable
@@ -318,7 +318,7 @@ func (m *raftFSM) restore(r io.Reader) error {
 		return fmt.Errorf("replica: snapshot has format %d, this version reads %d", header[0], snapshotFormat)
 	}
 	m.stateSem <- struct{}{}
-	if m.applied.Load() == 0 && m.lastAtStart.Load() == 0 && !m.isStarting() { // a new replica, which nobody misses
+	if m.applied.Load() == 0 && m.lastAtStart.Load() == 0 && !m.isStarting() { // throttle a new replica: the group does not need it yet
 		in.job = pace.Spare(snapshotThrottleBudget, m.stopped)
 	}
 	rest, err := m.sm.Restore(in)
@@ -336,7 +336,7 @@ func (m *raftFSM) restore(r io.Reader) error {
 	return err
 }
 
-// restored notes that the state is a snapshot's.
+// restored resets the counters after the state was loaded from a snapshot.
 func (m *raftFSM) restored(applied uint64) {
 	m.applied.Store(applied)
 	m.covered.Store(applied)
@@ -344,37 +344,39 @@ func (m *raftFSM) restored(applied uint64) {
 	m.logBytes.Store(0)
 }
 
-// fsmSnapshot is a state that was cut for a snapshot. It is the Image of the whole snapshot.
+// fsmSnapshot is a captured state, as a raft.FSMSnapshot. It also implements Image for the whole
+// snapshot, including the header.
 type fsmSnapshot struct {
 	machine *raftFSM
 	image   Image
 	applied uint64
-	bytes   int64 // of log since the snapshot before
-	size    int64 // of the snapshot, once it is exported
-	kept    bool  // by a store in memory, which closes it
+	bytes   int64 // log bytes since the previous snapshot
+	size    int64 // size of the snapshot; set by Export
+	kept    bool  // an in-memory store owns it and will close it
 	job     pace.Job
 }
 
-// snapshotThrottleBudget bounds the rests of a snapshot that is written to disk, or restored by a new replica.
+// snapshotThrottleBudget limits the total time that a snapshot is throttled while it is written to
+// disk or restored by a new replica.
 const snapshotThrottleBudget = 30 * time.Second
 
-// Persist writes the snapshot and finishes sink. A store in memory gets the image itself, to
-// export it when somebody reads the snapshot.
+// Persist writes the snapshot and closes sink. An in-memory store receives the Image itself, and
+// exports it lazily when the snapshot is read.
 func (c *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	memory, ok := sink.(*memorySink)
 	if !ok {
-		if c.bytes >= c.machine.snapshotEvery.Load() { // it is due by the length of the log, and nobody waits
+		if c.bytes >= c.machine.snapshotEvery.Load() { // triggered by log size, so no caller is waiting: throttle it
 			c.job = pace.Begin(snapshotThrottleBudget)
 		}
 		return c.write(sink)
 	}
-	c.markPersisted() // before the store may close the image; nothing can fail any more
+	c.markPersisted() // before the store can close the Image; nothing can fail after this point
 	err := memory.keep(c)
 	c.kept = err == nil
 	return err
 }
 
-// write writes the snapshot and finishes sink.
+// write writes the snapshot and closes or cancels sink.
 func (c *fsmSnapshot) write(sink raft.SnapshotSink) error {
 	if err := c.Export(sink); err != nil {
 		c.machine.logBytes.Add(c.bytes)
@@ -389,7 +391,7 @@ func (c *fsmSnapshot) write(sink raft.SnapshotSink) error {
 	return nil
 }
 
-// markPersisted notes that there is a snapshot.
+// markPersisted records that the snapshot exists, and notifies a KeptImage.
 func (c *fsmSnapshot) markPersisted() {
 	c.machine.covered.Store(max(c.applied, c.machine.covered.Load()))
 	if k, ok := c.image.(KeptImage); ok {
@@ -408,22 +410,22 @@ func (c *fsmSnapshot) Export(w io.Writer) error {
 	return err
 }
 
-// Close ends the use of the image.
+// Close releases the Image.
 func (c *fsmSnapshot) Close() { c.image.Close() }
 
-// Release ends the use of the cut by raft.
+// Release is called when raft is done with the snapshot.
 func (c *fsmSnapshot) Release() {
 	if !c.kept {
 		c.Close()
 	}
 }
 
-// persistFirst writes the snapshot that founds the group: image, or the present state if
-// it is nil. It is exported at once, wherever it is kept: an image that is made by that may
-// read from a store that is gone later.
+// persistFirst writes the group's bootstrap snapshot from image, or from the current state if image
+// is nil. It exports eagerly even to an in-memory store, because an Image that builds the state
+// during Export may read from a store that is gone later.
 func (m *raftFSM) persistFirst(sink raft.SnapshotSink, image Image) error {
 	if image == nil {
-		// Others may be looking at the state already, such as a store that is fed.
+		// The state may already have readers, such as the pump that feeds a store.
 		m.lockState()
 		var err error
 		image, err = m.sm.Image()
@@ -441,7 +443,8 @@ func (m *raftFSM) persistFirst(sink raft.SnapshotSink, image Image) error {
 	return nil
 }
 
-// exportWriter lets Close end a long export, and paces it unless the log grows quickly meanwhile.
+// exportWriter aborts a long export when the group closes, and throttles the export unless the log
+// is growing quickly.
 type exportWriter struct {
 	w       io.Writer
 	machine *raftFSM
@@ -461,7 +464,7 @@ func (e *exportWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// restoreReader counts what a restore reads. It gives the machine's turn up while its job rests.
+// restoreReader counts and throttles the bytes of a restore. It releases stateSem while it sleeps.
 type restoreReader struct {
 	from    io.Reader
 	machine *raftFSM
@@ -480,7 +483,7 @@ func (r *restoreReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// signal makes sure that a channel of one slot has a value.
+// signal does a non-blocking send on a one-slot channel.
 func signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:

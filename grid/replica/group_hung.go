@@ -7,30 +7,30 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// hungHeartbeats is for how many heartbeat timeouts a leader's disk may keep an entry until
-// another replica is to lead. It is well above what a busy disk takes: then the others' are
-// often no better.
+// hungHeartbeats is the number of heartbeat timeouts that an append may take on the leader's disk
+// before the leader gives way to another replica. It is well above the latency of a disk that is
+// merely busy, because the other replicas' disks are then often just as slow.
 const hungHeartbeats = 10
 
-// errDiskHangs is why a leader is not heard of, and answers nothing.
+// errDiskHangs fails the outgoing requests and the proposals of a leader whose disk is hung.
 var errDiskHangs = errors.New("replica: the leader's disk does not finish a write; another replica is to lead")
 
-// diskHung tells whether the disk has kept what raft appends to its log for too long.
+// diskHung reports whether the current log append has been waiting for the disk too long.
 //
-// Nothing is agreed on before the leader's own log has it, yet the leader's heartbeats go on.
-// So a disk that hangs would hold up the group for as long, though a majority is well. A replica
-// whose disk hangs sends nothing as a leader, until the others have another one, and does not pass
-// for one itself.
+// Nothing commits until the leader's own log has it, but the leader's heartbeats continue. A hung
+// disk would therefore stall the group indefinitely, even with a healthy quorum. So a leader with a
+// hung disk stops sending, which makes the followers elect another one, and stops reporting itself
+// as leader.
 func (in *instance) diskHung() bool {
 	since := in.log.appendingSince()
 	return !since.IsZero() && time.Since(since) >= hungHeartbeats*in.heartbeat
 }
 
-// awaitCommit returns what becomes of a proposal, or errDiskHangs. The caller is between begin
-// and end.
+// awaitCommit waits for the result of a proposal, or returns errDiskHangs. The caller has acquired
+// the instance.
 func (g *Group) awaitCommit(in *instance, proposed raft.Future) error {
 	if g.cfg.Storage.ring != nil || !in.acquire() {
-		return proposed.Error() // memory does not hang
+		return proposed.Error() // an in-memory log cannot hang
 	}
 	answer := in.goFuture(func(*raft.Raft) raft.Future { return proposed })
 	look := time.NewTicker(in.heartbeat)

@@ -8,9 +8,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ServerID names one replica of a group: a member, and how often that member has
-// come back without what it had. A replica that has lost its state returns
-// under the next incarnation, so that nobody counts on what the last one held.
+// ServerID identifies one replica of a group: a member, and an incarnation that counts how often
+// the member has come back without its data. A replica that has lost its state rejoins under the
+// next incarnation, so that the group does not rely on what the previous one stored.
 type ServerID struct {
 	Member      string
 	Incarnation uint64
@@ -40,7 +40,7 @@ func ParseServerID(s string) (ServerID, error) {
 	return ServerID{}, fmt.Errorf("replica: server id %.64q: want member#incarnation", s)
 }
 
-// validate refuses what could not be sent.
+// validate rejects an id that the transport could not send.
 func (id ServerID) validate() error {
 	if id.Member == "" || len(id.String()) > maxName {
 		return fmt.Errorf("replica: server id %.64q: a member of 1 to %d bytes is needed", id.String(), maxName-21)
@@ -48,14 +48,14 @@ func (id ServerID) validate() error {
 	return nil
 }
 
-// Raft wants addresses that are unique within a group, yet a member takes part
-// under two incarnations while one replaces the other. So to raft the server id
-// is the address too, and its member part is the transport's.
+// Raft requires addresses to be unique within a group, but a member is in the group under two
+// incarnations while one replaces the other. So the server id also serves as the raft address, and
+// its member part is the Transport's address.
 
 func (id ServerID) raftID() raft.ServerID           { return raft.ServerID(id.String()) }
 func (id ServerID) raftAddress() raft.ServerAddress { return raft.ServerAddress(id.String()) }
 
-// serverID turns raft's id back. Raft only holds ids that came from raftID.
+// serverID is the inverse of raftID. Raft only holds ids that came from raftID.
 func serverID(id raft.ServerID) ServerID {
 	parsed, err := ParseServerID(string(id))
 	if err != nil {

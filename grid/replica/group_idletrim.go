@@ -2,26 +2,26 @@ package replica
 
 import "time"
 
-// A log in memory is kept for followers that fall behind under load. When the load is over it
-// is dropped, for a snapshot that shares its memory with the state.
+// An in-memory log is kept for followers that fall behind under load. Once the group is idle, the
+// log is truncated by a snapshot that shares its memory with the state.
 const (
-	// A group rests if it applies less than idleBytes in idleInterval.
+	// A group is idle if its log grows by less than idleBytes in idleInterval.
 	idleInterval = 5 * time.Second
 	idleBytes    = 64 << 10
-	// minIdleTrimBytes is the least log that is worth dropping. A resting group takes five minutes to
-	// write as much, so a replica that is being sent a snapshot has to begin anew once at most.
+	// minIdleTrimBytes is the smallest log that is worth truncating. An idle group needs five
+	// minutes to write that much, so a snapshot transfer to a replica has to restart at most once.
 	minIdleTrimBytes = 4 << 20
-	// idleTrailingEntries stay behind the snapshot of a resting group.
+	// idleTrailingEntries is the number of entries kept after the snapshot of an idle group.
 	idleTrailingEntries = 4
 )
 
-// idleTrimmer notices when a log in memory has ceased to grow. It belongs to the group's goroutine.
+// idleTrimmer detects that an in-memory log has stopped growing. The run loop owns it.
 type idleTrimmer struct {
 	due       <-chan time.Time // nil if the log is on disk
 	ring      *Ring
-	lastBytes int64  // bytes in the ring at the last look
-	snapshot  uint64 // what the newest snapshot covered then
-	trimmedAt int64  // bytes in the ring when it was shed last
+	lastBytes int64  // ring size at the last check
+	snapshot  uint64 // index of the newest snapshot at the last check
+	trimmedAt int64  // ring size at the last trim
 }
 
 func newIdleTrimmer(ring *Ring) *idleTrimmer {
@@ -31,7 +31,7 @@ func newIdleTrimmer(ring *Ring) *idleTrimmer {
 	return &idleTrimmer{due: time.Tick(idleInterval), ring: ring}
 }
 
-// shouldTrim looks at the log, and reports whether it is to be dropped now.
+// shouldTrim samples the log's size and reports whether to truncate the log now.
 func (r *idleTrimmer) shouldTrim(snapshot uint64) bool {
 	has := r.ring.Bytes()
 	idle := snapshot == r.snapshot && has-r.lastBytes < idleBytes
@@ -39,6 +39,6 @@ func (r *idleTrimmer) shouldTrim(snapshot uint64) bool {
 	if !idle || has-r.trimmedAt < minIdleTrimBytes {
 		return false
 	}
-	r.trimmedAt = has // the entries that stay may be large
+	r.trimmedAt = has // the trailing entries may be large
 	return true
 }

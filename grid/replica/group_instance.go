@@ -14,16 +14,16 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
-// leadsBuffer is how many changes of leadership raft may tell before it waits
-// for us. Each takes an election.
+// leadsBuffer is the number of leadership notifications that raft can send before it blocks. Each
+// one takes an election.
 const leadsBuffer = 64
 
-// instance is one raft instance. A Group goes through several: raft must be
-// started anew after some snapshots, and after Found.
+// instance is one raft instance. A Group uses several in turn, because raft must be restarted after
+// Found and after some snapshots.
 //
-// Raft drops answers when it shuts down: whoever then waits for a future waits
-// for ever. So everybody who uses a future does so between begin and end, and
-// stop lets all of them have their answers before it shuts raft down.
+// Raft does not resolve pending futures when it shuts down, so a goroutine waiting for one would
+// block forever. Futures are therefore only used between acquire and release, and stop waits for
+// all users before it shuts raft down.
 type instance struct {
 	raft   *raft.Raft
 	trans  *raftTransport
@@ -31,24 +31,24 @@ type instance struct {
 	stable *termStore
 	// heartbeat is Timing.Heartbeat.
 	heartbeat time.Duration
-	// leads and changed wake the group's goroutine, which then looks for itself.
+	// leads and changed wake the run loop, which then reads raft's state itself.
 	leads   chan bool
 	changed chan struct{}
-	// appended is rung when the log has grown.
+	// appended is signaled when the log has grown.
 	appended wake.Bell
-	// ready is closed when raft is set: raft's goroutines run before NewRaft returns.
+	// ready is closed once raft is set. Raft's goroutines start before NewRaft returns.
 	ready chan struct{}
 
 	mu struct {
 		sync.Mutex
 		ending bool
 	}
-	users sync.WaitGroup // between begin and end
+	users sync.WaitGroup // goroutines between acquire and release
 }
 
-// openInstance starts raft over g's storage. The state machine is restored from
-// the newest snapshot, unless that is the one at index held, whose state it has
-// already; 0 for none.
+// openInstance starts raft on g's storage. It restores the state machine from the newest snapshot,
+// unless that snapshot is at index held, whose state the state machine already has. held is 0 if it
+// has none.
 func (g *Group) openInstance(held uint64) (*instance, error) {
 	s := &g.cfg.Storage
 	index, term, err := s.newest()
@@ -102,22 +102,21 @@ func (g *Group) openInstance(held uint64) (*instance, error) {
 		if o.Data == raft.Candidate {
 			g.elections.Add(1)
 		}
-		signal(in.changed) // in the role or in who leads; anything else does no harm
+		signal(in.changed) // the role or the leader may have changed; a spurious wakeup is harmless
 		return false
 	}))
 	signal(in.changed)
 	return in, nil
 }
 
-// lastIndex returns where raft's log ends. It is called from raft's own
-// goroutine.
+// lastIndex returns the last index of raft's log. It is called from raft's main goroutine.
 func (in *instance) lastIndex() uint64 {
 	<-in.ready
 	return in.raft.LastIndex()
 }
 
-// follows tells whether the replica follows a leader in a term, and where its log ends.
-// It does not wait.
+// follows reports whether the replica follows leader in term, and returns its last log index. It
+// does not block.
 func (in *instance) follows(leader raft.ServerID, term uint64) (last uint64, ok bool) {
 	select {
 	case <-in.ready:
@@ -128,8 +127,8 @@ func (in *instance) follows(leader raft.ServerID, term uint64) (last uint64, ok 
 	return in.raft.LastIndex(), id == leader && in.raft.CurrentTerm() == term && in.raft.State() == raft.Follower
 }
 
-// acquire takes part in the instance, unless it is ending. The caller calls end
-// if and only if begin is true.
+// acquire registers a user of the instance, and returns false if the instance is stopping. The
+// caller must call release if and only if it returns true.
 func (in *instance) acquire() bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -142,9 +141,8 @@ func (in *instance) acquire() bool {
 
 func (in *instance) release() { in.users.Done() }
 
-// stop shuts raft down and waits for everybody who uses it. What is in progress
-// has up to grace to succeed; then the transport closes, on which raft steps
-// down and answers.
+// stop waits for all users and shuts raft down. Operations in flight get up to grace to succeed.
+// After that, stop closes the transport, which makes raft step down and resolve their futures.
 func (in *instance) stop(grace time.Duration) error {
 	in.mu.Lock()
 	in.mu.ending = true
@@ -159,17 +157,18 @@ func (in *instance) stop(grace time.Duration) error {
 	select {
 	case <-unused:
 	case <-timer.C:
-		// It only ends waiting; its error has no reader.
+		// Closing only unblocks the users, so its error is irrelevant.
 		_ = in.trans.Close()
 		<-unused
 	}
 	err := in.raft.Shutdown().Error()
-	_ = in.log.awaitSync(context.Background(), math.MaxUint64) // the storage tells of its own failure
+	_ = in.log.awaitSync(context.Background(), math.MaxUint64) // the storage reports its own failures
 	return err
 }
 
-// goFuture returns where the answer to what start begins will be. The caller has called begin;
-// end is called when raft has answered, whether or not anybody still waits.
+// goFuture calls start on a new goroutine and returns a channel for the future's result. The caller
+// has acquired the instance. goFuture releases it once raft has resolved the future, even if the
+// caller has stopped waiting.
 func (in *instance) goFuture(start func(*raft.Raft) raft.Future) <-chan error {
 	answer := make(chan error, 1)
 	go func() { // stop waits for it
@@ -179,35 +178,35 @@ func (in *instance) goFuture(start func(*raft.Raft) raft.Future) <-chan error {
 	return answer
 }
 
-// leadsIn tells whether raft leads in term at this moment, and can.
+// leadsIn reports whether raft currently leads in term and its disk is not hung.
 func (in *instance) leadsIn(term uint64) bool {
 	return in.raft.State() == raft.Leader && in.raft.CurrentTerm() == term && !in.diskHung()
 }
 
-// replicatesTo tells whether raft leads in term and sends what it logs to a replica.
+// replicatesTo reports whether raft leads in term and replicates its log to replica id.
 func (in *instance) replicatesTo(id raft.ServerID, term uint64) bool {
 	return in.leadsIn(term) && slices.ContainsFunc(in.servers(), func(s raft.Server) bool { return s.ID == id })
 }
 
-// leader returns who leads as far as this replica knows.
+// leader returns the leader as known to this replica.
 func (in *instance) leader() ServerID {
 	_, id := in.raft.LeaderWithID()
 	return serverID(id)
 }
 
-// notLeader returns the error for what has to be asked of the leader.
+// notLeader returns a NotLeaderError with the current leader as its hint.
 func (in *instance) notLeader() error { return &NotLeaderError{Leader: in.leader()} }
 
-// servers returns the group's replicas as this one knows them. The caller must
-// not change them.
+// servers returns the group's replicas as known to this replica. The caller must not modify the
+// result.
 func (in *instance) servers() []raft.Server {
 	return in.raft.GetConfiguration().Configuration().Servers
 }
 
-// isVoter tells whether a replica has a vote.
+// isVoter reports whether replica id is a voter.
 func (in *instance) isVoter(id ServerID) bool { return slices.Contains(in.voters(), id.raftID()) }
 
-// voters returns the ids of those who vote.
+// voters returns the ids of the voters.
 func (in *instance) voters() (ids []raft.ServerID) {
 	for _, s := range in.servers() {
 		if s.Suffrage == raft.Voter {

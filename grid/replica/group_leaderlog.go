@@ -7,29 +7,32 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// leaderLog is a GroupLog as raft sees it. Raft's leader waits for its own disk and only then sends
-// an entry, so that a write takes two syncs in a row. Here it sends while its disk works, as in
-// section 10.2.1 of Ongaro, Consensus: Bridging Theory and Practice.
+// leaderLog wraps a GroupLog so that the leader replicates an entry in parallel with its own fsync,
+// as in section 10.2.1 of Ongaro, Consensus: Bridging Theory and Practice. By itself, raft waits
+// for the leader's disk before it sends an entry, so a write would take two fsyncs in sequence.
 //
-// Raft then counts the leader's copy too early. That is harmless as long as it counts no other:
+// As a result, raft counts the leader's copy before it is durable. That is safe as long as raft
+// counts no other copy in the meantime:
 //
-//   - A follower's acknowledgement reaches raft when the leader's disk has the entry too
-//     (raftTransport.judge). So what is agreed on is on the disks of all who were counted.
-//   - Whoever votes alone waits for the disk at once, and so does a change of the voters.
-//   - A leader that has stepped down answers nobody before its disk has its log (awaitDurable).
+//   - A follower's acknowledgement is held back until the leader's disk has the entry too
+//     (raftTransport.validateReply). So a committed entry is on the disk of every replica that was
+//     counted.
+//   - A sole voter syncs before StoreLogs returns, and so does every membership change.
+//   - A leader that has stepped down sends no reply until its log is on disk (awaitDurable).
 //
-// A leader that loses power may lack entries that it has sent. It leads no more in that term, so
-// no others ever stand in their place under it.
+// After a power failure, a leader may lack entries that it has sent. It never leads in that term
+// again, so no different entries can appear at the same index and term.
 type leaderLog struct {
 	*GroupLog
 	in *instance
 }
 
-// StoreLogs appends to the log, and waits for the disk unless the acknowledgements do.
+// StoreLogs appends to the log. It waits for the fsync, unless the followers' acknowledgements will
+// wait for it instead.
 func (l leaderLog) StoreLogs(logs []*raft.Log) error {
 	defer l.in.appended.Ring()
 	if len(logs) > 0 && logs[0].Type == raft.LogCommand && l.in.needsFollowers() {
-		return l.storeAsync(logs) // raft appends a change of the voters by itself
+		return l.storeAsync(logs) // raft appends a membership change in a call of its own
 	}
 	return l.GroupLog.StoreLogs(logs)
 }
@@ -42,14 +45,14 @@ func (in *instance) raftLog() raft.LogStore {
 	return memoryLog{in.log.(*Ring), in}
 }
 
-// needsFollowers tells whether this replica leads and cannot agree on anything alone. It is called
-// from raft's own goroutine, which alone changes both.
+// needsFollowers reports whether this replica leads and cannot commit without a follower. It is
+// called from raft's main goroutine, the only one that changes either condition.
 func (in *instance) needsFollowers() bool {
 	<-in.ready
 	return in.raft.State() == raft.Leader && len(in.voters()) > 1
 }
 
-// awaitDurable returns when the disk has the term and all of the log.
+// awaitDurable blocks until the current term and the whole log are on disk.
 func (in *instance) awaitDurable(ctx context.Context) error {
 	if err := in.log.awaitSync(ctx, math.MaxUint64); err != nil {
 		return err

@@ -18,35 +18,36 @@ import (
 )
 
 const (
-	// raftWarnInterval is for how long a warning of raft is not given again about the same
-	// member. While one is away, raft complains several times a second in every group.
+	// raftWarnInterval rate-limits a raft warning about the same member. While a member is down,
+	// raft logs errors several times a second in every group.
 	raftWarnInterval = time.Minute
-	// unreachableGrace is for how long a member may be out of reach without a warning: members
-	// do not start or stop at the same moment.
+	// unreachableGrace is how long a member may be unreachable without a warning, since members do
+	// not start or stop at the same moment.
 	unreachableGrace = 10 * time.Second
-	// unreachableReset without a complaint ends such an absence. Raft's longest pause is shorter.
+	// unreachableReset is the time without errors after which an outage counts as over. It exceeds
+	// raft's longest backoff.
 	unreachableReset = 15 * time.Second
 )
 
-// raftRoutine are raft's warnings and errors about the ordinary steps of an election, of a
-// handover, and of a follower that catches up. That a snapshot has failed is said by who asked
-// for it, unless the group was closed meanwhile.
+// raftRoutine lists raft's warnings and errors for normal steps of an election, a leadership
+// transfer or a follower's catch-up. A failed snapshot is reported by the code that requested it,
+// unless the group has closed in the meantime.
 var raftRoutine = []string{
 	"skipping application of old log", "appendEntries rejected, sending older logs", "peer has newer term, stopping replication",
 	"failed to contact", "failed to take snapshot",
 }
 
-// raftLogSink hands raft's lines on to slog. Raft calls much of what it does normal
-// a warning, so every level is one lower here.
+// raftLogSink forwards raft's log lines to slog. Raft logs many normal events as warnings, so every
+// level is lowered by one.
 type raftLogSink struct {
 	log *slog.Logger
 
 	mu      sync.Mutex
-	warned  map[string]time.Time  // warnings, by text and member
-	outages map[string]peerOutage // likewise
+	warned  map[string]time.Time  // time of the last warning, by message and member
+	outages map[string]peerOutage // by message and member
 }
 
-// peerOutage is when raft has complained of a member that is out of reach.
+// peerOutage is the first and last time that raft reported a member as unreachable.
 type peerOutage struct{ first, last time.Time }
 
 func newRaftLogger(log *slog.Logger) hclog.Logger {
@@ -61,7 +62,7 @@ func (r *raftLogSink) Accept(_ string, level hclog.Level, msg string, args ...an
 	switch err := errorArg(args); {
 	case level < hclog.Warn, slices.Contains(raftRoutine, msg):
 	case errors.Is(err, raft.ErrLogNotFound) && (msg == "failed to get log" || msg == "failed to get previous log"):
-		// Older entries are sent instead, or a snapshot.
+		// Raft falls back to older entries or to a snapshot.
 	case isUnreachable(err) && !r.outlastsGrace(msg+peerArg(args), time.Now()):
 	case level == hclog.Error && !r.warnedRecently(msg+peerArg(args), time.Now()):
 		to = slog.LevelWarn
@@ -71,13 +72,13 @@ func (r *raftLogSink) Accept(_ string, level hclog.Level, msg string, args ...an
 	r.log.Log(context.Background(), to, "raft: "+msg, args...)
 }
 
-// isUnreachable reports whether a call failed as calls do while a member starts or stops.
+// isUnreachable reports whether err is one of the errors expected while a member starts or stops.
 func isUnreachable(err error) bool {
 	return errors.Is(err, wire.ErrUnreachable) || errors.Is(err, wire.ErrBroken) || errors.Is(err, ErrNoGroup) ||
 		errors.Is(err, raft.ErrTransportShutdown) || errors.Is(err, raft.ErrPipelineShutdown)
 }
 
-// outlastsGrace notes a complaint and tells whether it has been made for unreachableGrace.
+// outlastsGrace records a complaint and reports whether it has recurred for unreachableGrace.
 func (r *raftLogSink) outlastsGrace(complaint string, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -90,7 +91,7 @@ func (r *raftLogSink) outlastsGrace(complaint string, now time.Time) bool {
 	return now.Sub(first) >= unreachableGrace
 }
 
-// warnedRecently tells whether a warning was given not long ago, and notes it if not.
+// warnedRecently reports whether warning was logged within raftWarnInterval, and records it if not.
 func (r *raftLogSink) warnedRecently(warning string, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -102,7 +103,7 @@ func (r *raftLogSink) warnedRecently(warning string, now time.Time) bool {
 	return false
 }
 
-// peerArg returns the member that a line names, if it does.
+// peerArg returns the member named in a log line's arguments, if any.
 func peerArg(args []any) string {
 	for i := 0; i+1 < len(args); i += 2 {
 		if args[i] == "peer" || args[i] == "target" {
@@ -112,7 +113,7 @@ func peerArg(args []any) string {
 	return ""
 }
 
-// errorArg returns the error that a line names, if it does.
+// errorArg returns the error among a log line's arguments, if any.
 func errorArg(args []any) error {
 	for _, arg := range args {
 		if err, ok := arg.(error); ok {

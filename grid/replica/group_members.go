@@ -11,39 +11,38 @@ import (
 )
 
 const (
-	// caughtUpLag is how many entries a learner may be behind and count as
-	// caught up. While commands flow, some are always under way.
+	// caughtUpLag is the number of entries that a learner may lag and still count as caught up.
+	// Under load, some entries are always in flight.
 	caughtUpLag = 256
-	// maxContactAge is how many heartbeat timeouts old the last word of a replica
-	// may be for it to count.
+	// maxContactAge is the maximum age, in heartbeat timeouts, of the last reply from a replica
+	// that counts as caught up.
 	maxContactAge = 2
 )
 
-// ErrNotCaughtUp is returned by AddVoter for a replica that is not a learner that
-// has caught up. Nothing has changed; try again later.
+// ErrNotCaughtUp is returned by AddVoter for a replica that is not a caught-up learner. Nothing has
+// changed; retry later.
 var ErrNotCaughtUp = errors.New("replica: not a learner that has caught up")
 
-// ErrChanging is returned for a change of the members while an earlier one, or the
-// start of a leadership, is not agreed on. Nothing has changed; try again later.
+// ErrChanging is returned for a membership change while an earlier change, or the first entry of a
+// new leader, is not committed yet. Nothing has changed; retry later.
 var ErrChanging = errors.New("replica: an earlier change is not agreed on yet; try again later")
 
-// AddLearner adds a replica that receives everything and does not vote. Only the
-// leader can. It blocks until the change is agreed on.
+// AddLearner adds a replica that receives the log but does not vote. It must be called on the
+// leader, and blocks until the change is committed.
 //
-// Here and in AddVoter and Remove, ErrIndeterminate means that the change may
-// still happen; to ask for it again does no harm. ErrChanging means that it is not
-// its turn.
+// For AddLearner, AddVoter and Remove, ErrIndeterminate means that the change may still take
+// effect, and retrying is safe. ErrChanging means that an earlier change has to commit first.
 func (g *Group) AddLearner(ctx context.Context, id ServerID) error {
 	return g.change(ctx, id, g.withJoinSnapshot(func(r *raft.Raft) raft.Future {
 		return r.AddNonvoter(id.raftID(), id.raftAddress(), 0, g.cfg.Timing.Election)
 	}))
 }
 
-// AddVoter gives a learner a vote. It fails with ErrNotCaughtUp unless the learner
-// is CaughtUp: the group might have to wait for it, or, if the others fail, stay
-// without a leader, because a voter refuses its vote to members it has not heard
-// of. For the same reason every voter should know of a new one (GroupStatus.Members
-// on each) before the next change or a planned stop.
+// AddVoter promotes a learner to voter. It fails with ErrNotCaughtUp unless the learner is
+// CaughtUp. Otherwise the group might have to wait for the new voter, or be left without a leader
+// if other voters fail, because a voter does not vote for members that it does not know. For the
+// same reason, wait until every voter knows the new one (see GroupStatus.Members on each) before
+// the next change or a planned shutdown.
 func (g *Group) AddVoter(ctx context.Context, id ServerID) error {
 	in := g.current.Load()
 	if in.raft.State() != raft.Leader {
@@ -59,28 +58,28 @@ func (g *Group) AddVoter(ctx context.Context, id ServerID) error {
 	}))
 }
 
-// barrierAfterChange appends an entry behind a change that raft has taken up, and waits until
-// it is agreed on.
+// barrierAfterChange appends a barrier after a membership change that raft has accepted, and waits
+// until it is committed.
 //
-// Raft sends the entry that makes a voter before it begins to count that voter's
-// answers. An answer that is there first is lost, for nobody is asked twice about
-// an entry. If the change needs that voter, as it does when another one is dead, it
-// then stays open until an entry follows. Commands do not see to that: perhaps
-// nobody writes, and if one is under way it stays open with the change, while all
-// others wait for it.
+// This works around a race in raft, which sends the entry that promotes a voter before it starts
+// counting that voter's acknowledgements. An acknowledgement that arrives first is lost, because
+// raft does not resend an acknowledged entry. If the quorum needs that voter, for example because
+// another voter is down, the change stays uncommitted until another entry follows. Commands cannot
+// be relied on for that: there may be no writes, and an entry in flight is stuck along with the
+// change and blocks all later commands.
 func (g *Group) barrierAfterChange(r *raft.Raft) {
 	for {
 		err := r.Barrier(g.cfg.Timing.Election).Error()
 		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) && !errors.Is(err, raft.ErrEnqueueTimeout) {
-			// It is there, and so is the change; or another leader decides on both.
+			// Either the barrier and the change are committed, or another leader decides both.
 			return
 		}
-		time.Sleep(retryPause) // the transfer may fail, and this replica lead on
+		time.Sleep(retryPause) // the transfer may fail and leave this replica the leader
 	}
 }
 
-// Remove removes a replica. A leader that removes itself steps down. The removed
-// replica learns nothing of it; its owner closes it.
+// Remove removes a replica from the group. A leader that removes itself steps down. The removed
+// replica is not notified; its owner must close it.
 func (g *Group) Remove(ctx context.Context, id ServerID) error {
 	err := g.change(ctx, id, func(r *raft.Raft) raft.Future {
 		return r.RemoveServer(id.raftID(), 0, g.cfg.Timing.Election)
@@ -106,15 +105,16 @@ func (g *Group) change(ctx context.Context, id ServerID, start func(*raft.Raft) 
 	return in.outcome(err)
 }
 
-// Transfer hands the leadership to a voter, which then stands for election; it
-// waits until this replica leads no more. While it is under way commands are
-// refused as by a NotLeaderError. The transfer fails when the voter cannot catch
-// up within Timing.Election; this replica then leads on. Further ones to that voter
-// fail at once, until it takes entries again.
+// Transfer transfers the leadership to a voter, which then campaigns. It blocks until this replica
+// has stepped down. During the transfer, commands fail with a NotLeaderError.
+//
+// The transfer fails if the voter cannot catch up within Timing.Election, and this replica remains
+// the leader. Further transfers to that voter then fail immediately until it accepts entries again.
 func (g *Group) Transfer(ctx context.Context, to ServerID) error {
 	in := g.current.Load()
-	// A transfer that fails leaves a request with raft's sender of entries, which has room for
-	// one. The next would wait for that room, with all commands refused, until the voter is back.
+	// A failed transfer leaves a request in the one-slot queue of raft's replication goroutine. The
+	// next transfer would block on that queue until the voter is back, and all commands would be
+	// rejected meanwhile.
 	term := in.raft.CurrentTerm()
 	if failed, _ := in.trans.stalled.Load(to.raftID()); failed == term && in.leadsIn(term) {
 		return fmt.Errorf("replica: transfer to %v: it has taken no entries since the last one failed", to)
@@ -135,8 +135,8 @@ func (g *Group) Transfer(ctx context.Context, to ServerID) error {
 	return fmt.Errorf("replica: transfer to %v: %w", to, err)
 }
 
-// Snapshot takes a snapshot of the state machine and truncates the log behind
-// it, on this replica alone. It does nothing if nothing has been applied.
+// Snapshot takes a snapshot of the state machine and truncates the log, on this replica only. It
+// does nothing if nothing has been applied.
 func (g *Group) Snapshot(ctx context.Context) error {
 	ended, err := g.await(ctx, g.current.Load(), func(r *raft.Raft) raft.Future {
 		return resolvedFuture{g.snapshot(r, func() bool { return true })}
@@ -150,8 +150,8 @@ func (g *Group) Snapshot(ctx context.Context) error {
 	return fmt.Errorf("replica: snapshot: %w", err)
 }
 
-// await starts something that raft answers to and waits for the answer. The
-// error is raft's, or, if there was no answer, what to return.
+// await starts a raft operation and waits for its future. If answered is true, err is raft's
+// result. Otherwise err is the error to return to the caller.
 func (g *Group) await(ctx context.Context, in *instance, start func(*raft.Raft) raft.Future) (answered bool, err error) {
 	if !in.acquire() {
 		return false, g.stoppedError()
@@ -164,7 +164,7 @@ func (g *Group) await(ctx context.Context, in *instance, start func(*raft.Raft) 
 	}
 }
 
-// stoppedError returns the error for an instance that has ended.
+// stoppedError returns the error for an operation on a stopped instance.
 func (g *Group) stoppedError() error {
 	select {
 	case <-g.stop:
@@ -174,9 +174,9 @@ func (g *Group) stoppedError() error {
 	}
 }
 
-// CaughtUp tells whether a replica has nearly all of the log: it has answered
-// within the last heartbeats, was at most a few messages behind, and knows all
-// members. Only the leader knows; others say no.
+// CaughtUp reports whether a replica has nearly the whole log: it has replied within the last two
+// heartbeat timeouts, lagged by at most a few requests, and has the latest membership change. Only
+// the leader tracks this; other replicas return false.
 func (g *Group) CaughtUp(id ServerID) bool {
 	in := g.current.Load()
 	if in.raft.State() != raft.Leader {

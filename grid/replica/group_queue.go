@@ -10,26 +10,26 @@ import (
 )
 
 const (
-	// maxWaiting bounds the commands that wait for one group: a second or so of
-	// what a group can do. More would only make everybody wait longer.
+	// maxWaiting limits a group's proposal queue to about one second of throughput. A longer queue
+	// would only add latency.
 	maxWaiting = 1 << 16
-	// maxWaitingBytes bounds them by size.
+	// maxWaitingBytes limits the queue by size.
 	maxWaitingBytes = 64 << 20
 )
 
-// queuedCommand is a command that waits to be put into an entry.
+// queuedCommand is a command waiting to be put into a log entry.
 type queuedCommand struct {
 	command []byte
 	done    func(reply []byte, err error)
 }
 
-// proposalQueue holds the commands that wait for a group, in the order of Submit.
+// proposalQueue is the bounded FIFO queue of a group's submitted commands.
 type proposalQueue struct {
-	wake chan struct{} // one slot; has a value whenever there may be work
+	wake chan struct{} // one slot; signaled whenever there may be work
 
 	mu struct {
 		sync.Mutex
-		items  []queuedCommand // of which those below head are taken
+		items  []queuedCommand // items before head have been taken
 		head   int
 		bytes  int
 		nudged bool
@@ -57,7 +57,7 @@ func (q *proposalQueue) put(w queuedCommand) error {
 	return nil
 }
 
-// nudge has take return, also without a command.
+// nudge makes take return even if no command is queued.
 func (q *proposalQueue) nudge() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -65,12 +65,13 @@ func (q *proposalQueue) nudge() {
 	signal(q.wake)
 }
 
-// take waits for commands and moves so many of them and so many bytes at most to batch, which it
-// overwrites; one in any case, unless it was nudged. It returns nil once the queue is closed.
+// take waits for commands and moves the next batch into batch, overwriting it. The batch respects
+// the limits commands and bytes, but has at least one command unless the queue was nudged. take
+// returns nil once the queue is closed.
 //
-// Before it takes them it lets those run who are ready to. When an entry is answered all
-// its callers are; the first to come with its next command would else go by itself, and
-// the others together after it, time and again.
+// It yields the processor first, so that runnable callers can join the batch. Completing an entry
+// wakes all of its callers together. Without the yield, the first to submit again would get an
+// entry to itself and the others would share the next one, over and over.
 func (q *proposalQueue) take(batch []queuedCommand, commands, bytes int) []queuedCommand {
 	for q.idle() {
 		<-q.wake
@@ -96,15 +97,15 @@ func (q *proposalQueue) take(batch []queuedCommand, commands, bytes int) []queue
 	return batch
 }
 
-// idle tells whether there is nothing to take, and more may come.
+// idle reports whether the queue is open and has nothing for take.
 func (q *proposalQueue) idle() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return !q.mu.closed && !q.mu.nudged && q.lenLocked() == 0
 }
 
-// dropLocked removes the first n commands. What is left moves to the front when
-// it is no more than what was taken, so that each command moves once at most.
+// dropLocked removes the first n commands. It compacts the slice only when the remainder is no
+// longer than the part already taken, which keeps the copying amortized.
 func (q *proposalQueue) dropLocked(n int) {
 	clear(q.mu.items[q.mu.head:][:n])
 	q.mu.head += n
@@ -117,7 +118,7 @@ func (q *proposalQueue) dropLocked(n int) {
 
 func (q *proposalQueue) lenLocked() int { return len(q.mu.items) - q.mu.head }
 
-// remaining returns what was never taken from a closed queue.
+// remaining removes and returns the commands left in a closed queue.
 func (q *proposalQueue) remaining() []queuedCommand {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -139,19 +140,17 @@ func (q *proposalQueue) close() {
 	signal(q.wake)
 }
 
-// Submit asks for a command to be agreed on and applied. It never blocks. done
-// is called exactly once with the reply, or with what is known otherwise:
+// Submit queues a command to be replicated and applied. It never blocks. done is called exactly
+// once, with the reply or with an error:
 //
-//   - NotLeaderError, ErrOverloaded, ErrCommandTooLarge, ErrGroupClosed: the
-//     command was not taken up;
-//   - ErrIndeterminate: it may or may not take effect, now or later.
+//   - NotLeaderError, ErrOverloaded, ErrCommandTooLarge, ErrGroupClosed: the command was not
+//     accepted;
+//   - ErrIndeterminate: the command may or may not take effect, now or later.
 //
-// done must not block, and must not call Close. A command that is refused on
-// the spot (ErrOverloaded, ErrCommandTooLarge, ErrGroupClosed) has its done
-// called before Submit returns; all others have it called by one goroutine of
-// the group, in the order in which they were submitted. That is also the order
-// in which they are applied. The group keeps command until then; reply is the
-// receiver's.
+// done must not block or call Close. If the command is rejected immediately (ErrOverloaded,
+// ErrCommandTooLarge, ErrGroupClosed), done is called before Submit returns. Otherwise a single
+// goroutine of the group calls it, in submission order, which is also the order in which commands
+// are applied. The group retains command until then. The callback owns reply.
 func (g *Group) Submit(command []byte, done func(reply []byte, err error)) {
 	err := ErrCommandTooLarge
 	if len(command) <= MaxCommandBytes {
@@ -162,8 +161,8 @@ func (g *Group) Submit(command []byte, done func(reply []byte, err error)) {
 	}
 }
 
-// Propose is Submit that waits. When ctx ends first, it returns
-// ErrIndeterminate together with ctx's error, and command may still be read.
+// Propose is the blocking form of Submit. If ctx ends first, it returns ErrIndeterminate wrapping
+// ctx's error, and the group may still read command afterwards.
 func (g *Group) Propose(ctx context.Context, command []byte) ([]byte, error) {
 	type outcome struct {
 		reply []byte
@@ -179,10 +178,10 @@ func (g *Group) Propose(ctx context.Context, command []byte) ([]byte, error) {
 	}
 }
 
-// propose puts the waiting commands into log entries, one entry at a time, and
-// answers them, until Close. A lone command goes at once; those that come while
-// an entry is on its way share the next. More entries in flight would only make
-// smaller ones.
+// propose is the group commit loop. Until Close, it batches queued commands into a log entry, waits
+// for the result and completes the commands. One entry is in flight at a time: a lone command is
+// sent immediately, and commands that arrive meanwhile share the next entry. More entries in flight
+// would only make the batches smaller.
 func (g *Group) propose() {
 	batch := []queuedCommand{}
 	var p entryCompressor
@@ -206,10 +205,10 @@ func (g *Group) propose() {
 	for _, w := range g.queue.remaining() {
 		w.done(nil, ErrGroupClosed)
 	}
-	_, _ = g.proposeNext(&f, nil, &p) // a tail that Close has not waited for; its receipt tells
+	_, _ = g.proposeNext(&f, nil, &p) // flush a tail that Close did not wait for; its Receipt gets the result
 }
 
-// proposeNext has one entry agreed on: the tail and the batch, of which either may be empty.
+// proposeNext commits one entry with the unsynced tail and the batch. Either may be empty.
 func (g *Group) proposeNext(f *inflightTail, batch []queuedCommand, p *entryCompressor) (replies [][]byte, err error) {
 	t := &g.machine.tail
 	if len(batch) > 0 {
@@ -236,7 +235,7 @@ func (g *Group) proposeNext(f *inflightTail, batch []queuedCommand, p *entryComp
 	return replies, nil
 }
 
-// encode returns the entry of some commands.
+// encode encodes commands as a log entry, with compression if it is enabled.
 func (g *Group) encode(commands []queuedCommand, p *entryCompressor) []byte {
 	if g.cfg.Packs != nil && g.cfg.Packs() {
 		return p.entry(commands)
@@ -244,7 +243,7 @@ func (g *Group) encode(commands []queuedCommand, p *entryCompressor) []byte {
 	return encodeEntry(commands)
 }
 
-// proposeEntry has one entry agreed on and returns its replies.
+// proposeEntry commits one entry and returns its replies.
 func (g *Group) proposeEntry(batch []queuedCommand, p *entryCompressor) ([][]byte, error) {
 	in := g.current.Load()
 	if !in.acquire() {
@@ -258,7 +257,7 @@ func (g *Group) proposeEntry(batch []queuedCommand, p *entryCompressor) ([][]byt
 		return nil, &NotLeaderError{}
 	}
 	if r := g.cfg.Storage.ring; r != nil && r.Bytes() > r.Limit()*7/8 {
-		return nil, ErrOverloaded // Before raft meets the end of its log, and steps down.
+		return nil, ErrOverloaded // Apply backpressure before the log is full, which would make raft step down.
 	}
 	future := in.raft.Apply(g.encode(batch, p), g.cfg.Timing.Election)
 	if err := in.outcome(g.awaitCommit(in, future)); err != nil {

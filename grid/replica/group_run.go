@@ -8,26 +8,25 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// retryPause is how long a snapshot or barrier that failed for a passing reason
-// waits for its next attempt.
+// retryPause is the delay before retrying a snapshot or barrier after a transient failure.
 const retryPause = 50 * time.Millisecond
 
-// barrierResult is the end of an attempt to bring a new leader up to date.
+// barrierResult is the result of leaderBarrier.
 type barrierResult struct {
 	in   *instance
 	term uint64
 	err  error
 }
 
-// observerState is what run has told the Observer last.
+// observerState is what the run loop last reported to the Observer.
 type observerState struct {
 	leading   uint64 // term, 0 if following
 	following ServerID
 	term      uint64
-	barrier   uint64 // term for which one is in progress, 0 if none
+	barrier   uint64 // term of the barrier in progress, 0 if none
 }
 
-// run owns the instance and the Observer until Close.
+// run is the group's event loop. It owns the instance and calls the Observer until Close.
 func (g *Group) run() {
 	defer func() {
 		g.leading.Store(0)
@@ -50,7 +49,7 @@ func (g *Group) run() {
 			campaigner.handleHint(h)
 			continue
 		case <-campaigner.timer.C:
-			campaigner.check() // and whether the disk hangs
+			campaigner.check() // syncRole below also checks for a hung disk
 		case r := <-g.requests:
 			r.done <- r.do()
 			v.barrier = 0
@@ -72,7 +71,8 @@ func (g *Group) run() {
 	}
 }
 
-// syncRole compares raft with what the Observer knows.
+// syncRole compares raft's role with what the Observer was last told. It reports a step-down
+// immediately, and starts leaderBarrier for a new leadership.
 func (g *Group) syncRole(v *observerState) {
 	in := g.current.Load()
 	term := in.raft.CurrentTerm()
@@ -101,8 +101,8 @@ func (g *Group) syncRole(v *observerState) {
 	})
 }
 
-// leaderBarrier returns when everything is applied that was agreed on before this replica came to
-// lead, and what it begins with.
+// leaderBarrier blocks until a new leader has applied everything committed before its term, and the
+// commands from GroupConfig.Opening.
 func (g *Group) leaderBarrier(in *instance, term uint64) error {
 	var first []queuedCommand
 	err := g.machine.inspect(context.Background(), func() {
@@ -111,7 +111,7 @@ func (g *Group) leaderBarrier(in *instance, term uint64) error {
 		}
 	})
 	if err == nil {
-		err = g.Logged(context.Background()) // of a leadership that a hanging disk has ended
+		err = g.Logged(context.Background()) // wait for the tail of an earlier leadership that a hung disk ended
 	}
 	if err != nil {
 		return err
@@ -124,14 +124,14 @@ func (g *Group) leaderBarrier(in *instance, term uint64) error {
 	if err != nil {
 		return err
 	}
-	// What is agreed on may be waiting for the state that it goes on from.
+	// Committed entries may be deferred until the state is restored, so wait for stateSem.
 	return g.machine.inspect(context.Background(), func() {})
 }
 
-// reportFollowing tells the Observer that this replica does not lead, once.
+// reportFollowing notifies the Observer that this replica does not lead, unless nothing changed.
 func (g *Group) reportFollowing(v *observerState, leader ServerID, term uint64) {
 	if leader == g.cfg.Self {
-		leader = ServerID{} // It was us, a moment ago.
+		leader = ServerID{} // This replica was the leader until a moment ago.
 	}
 	if v.leading == 0 && v.following == leader && v.term == term {
 		return
@@ -148,17 +148,17 @@ func (g *Group) reportFollowing(v *observerState, leader ServerID, term uint64) 
 	g.cfg.Observer.Following(leader, term)
 }
 
-// afterBarrier announces the leadership, if it is still the same. The barrier
-// was appended in that term or a later one; as the term is the same now, it was
-// in that one, and everything before it has been applied.
+// afterBarrier announces the leadership if the term has not changed. The barrier was appended in
+// b.term or later. Since the term is still b.term, it was appended in that term, and everything
+// before it has been applied.
 func (g *Group) afterBarrier(b barrierResult, v *observerState) {
 	if b.in != g.current.Load() || v.barrier != b.term {
 		return
 	}
 	v.barrier = 0
 	if b.err != nil {
-		// The leadership is over, or is being handed over. If that fails it
-		// goes on, so look again.
+		// The leadership has ended or is being transferred. A transfer can fail, so check again
+		// later.
 		time.AfterFunc(retryPause, func() { signal(b.in.changed) })
 		return
 	}
@@ -173,7 +173,7 @@ func (g *Group) afterBarrier(b barrierResult, v *observerState) {
 	g.cfg.Observer.Leading(b.term)
 }
 
-// snapshotInstalled is told by the endpoint about a snapshot from the leader.
+// snapshotInstalled is called by the transport after raft has installed a snapshot from the leader.
 func (g *Group) snapshotInstalled(lastBefore, snapshot uint64) {
 	if RestartAfterSnapshot(lastBefore, snapshot) {
 		g.installed.Store(snapshot)
@@ -181,8 +181,8 @@ func (g *Group) snapshotInstalled(lastBefore, snapshot uint64) {
 	}
 }
 
-// restartRaft puts a new raft instance over the log that a snapshot has emptied,
-// because the old one still believes in the log that was there.
+// restartRaft replaces the raft instance after a snapshot has emptied the log, because the old
+// instance still caches the end of the old log.
 func (g *Group) restartRaft() {
 	snapshot := g.installed.Load()
 	g.cfg.Logger.Info("restarting after a snapshot", "snapshot", snapshot)
@@ -195,7 +195,7 @@ func (g *Group) restartRaft() {
 	}
 }
 
-// snapshotSoon takes a snapshot beside everything else, and leaves so many entries behind it.
+// snapshotSoon takes a snapshot in the background and keeps trailing entries in the log.
 func (g *Group) snapshotSoon(in *instance, trailing uint64) {
 	if !in.acquire() {
 		return

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Role is what a replica does at the moment.
+// Role is a replica's current raft role.
 type Role uint8
 
 // The roles.
@@ -18,7 +18,7 @@ const (
 	Closed
 )
 
-// String returns the role in words.
+// String returns the name of the role.
 func (r Role) String() string {
 	switch r {
 	case Follower:
@@ -50,21 +50,22 @@ type GroupStatus struct {
 	Role   Role
 	Term   uint64
 	Leader ServerID // zero while unknown
-	// Serving is set when this replica leads and has applied all that was
-	// answered before it did.
+	// Serving is set if this replica leads and has applied everything that earlier leaders
+	// acknowledged.
 	Serving bool
 
-	Applied  uint64 // by the state machine
-	Last     uint64 // where the log ends
-	Snapshot uint64 // what the newest snapshot covers, 0 if none
-	LogBytes int64  // of log applied since then, roughly
+	Applied  uint64 // last index applied to the state machine
+	Last     uint64 // last index of the log
+	Snapshot uint64 // last index in the newest snapshot, 0 if none
+	LogBytes int64  // approximate bytes of log applied since that snapshot
 
-	Waiting   int    // commands that wait for an entry
-	Elections uint64 // in which this replica stood since OpenGroup
-	Early     uint64 // how often it has told itself to, because the leader was lost
-	Restarts  uint64 // of raft after a snapshot since OpenGroup
+	Waiting   int    // commands in the proposal queue
+	Elections uint64 // campaigns of this replica since OpenGroup
+	Early     uint64 // early campaigns that it requested because the leader was lost
+	Restarts  uint64 // raft restarts after a snapshot since OpenGroup
 
-	// Appending is for how long the disk has been busy with what is appended to the log, 0 if it is not.
+	// Appending is how long the current log append has been waiting for the disk, 0 if there is
+	// none.
 	Appending time.Duration
 
 	Members []GroupMember
@@ -74,9 +75,9 @@ type GroupStatus struct {
 type GroupMember struct {
 	ID    ServerID
 	Voter bool
-	// Heard is the age of its last answer, Lag by how many entries its log was
-	// behind then. Only the leader knows; Heard is negative if it does not, as
-	// of itself.
+	// Heard is the age of the replica's last reply, and Lag is the number of entries that it was
+	// behind at that time. Only the leader tracks them. Heard is negative if unknown, which
+	// includes the leader's own row.
 	Heard time.Duration
 	Lag   uint64
 }
@@ -104,8 +105,8 @@ func (g *Group) Status() GroupStatus {
 	return s
 }
 
-// Leader returns who leads as far as this replica knows, and the term. ok is
-// false while nobody is known to.
+// Leader returns the leader as known to this replica, and the current term. ok is false if no
+// leader is known.
 func (g *Group) Leader() (leader ServerID, term uint64, ok bool) {
 	in := g.current.Load()
 	term = in.raft.CurrentTerm()
@@ -113,9 +114,9 @@ func (g *Group) Leader() (leader ServerID, term uint64, ok bool) {
 	return leader, term, leader != ServerID{}
 }
 
-// Leading returns the term in which this replica leads and has applied all that
-// was answered before; ok is false while it does not. Whoever reads notes the
-// term before, for Confirm.
+// Leading returns the term in which this replica leads. ok is false unless it leads and has applied
+// everything that earlier leaders acknowledged. For a linearizable read, call Leading before the
+// read and pass the term to Confirm after it.
 func (g *Group) Leading() (term uint64, ok bool) {
 	term = g.leading.Load()
 	return term, term != 0 && g.current.Load().leadsIn(term)

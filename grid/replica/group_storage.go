@@ -8,19 +8,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// GroupStorage is where one group's log, vote and snapshots rest on a member.
-// DiskStorage and MemoryStorage make one.
+// GroupStorage holds one group's log, vote and snapshots on a member. Create it with DiskStorage or
+// MemoryStorage.
 type GroupStorage struct {
 	log       alignedLog
-	ring      *Ring // log, if it is in memory
+	ring      *Ring // same as log if that is in memory, else nil
 	stable    raft.StableStore
 	snapshots SnapshotStore
-	kept      *memorySnapshots // snapshots, if they are in memory
+	kept      *memorySnapshots // same as snapshots if they are in memory, else nil
 }
 
-// DiskStorage keeps all of group in files: the log and the vote in logs, the
-// snapshots in the folder that snapshots names, which is the group's own. What
-// is acknowledged has been synced by a majority.
+// DiskStorage stores group on disk: the log and the vote in logs, and the snapshots in
+// snapshots.Dir, which no other group may use. An acknowledged command has been synced by a quorum.
 func DiskStorage(logs *LogStorage, snapshots SnapshotStoreConfig, group uint32) (GroupStorage, error) {
 	log, err := logs.Group(group)
 	if err != nil {
@@ -28,7 +27,7 @@ func DiskStorage(logs *LogStorage, snapshots SnapshotStoreConfig, group uint32) 
 	}
 	snapshots.published = log.noteCovered
 	if snapshots.OnFatal == nil {
-		snapshots.OnFatal = logs.folder.Fail // Nothing is acknowledged any more, and the owner of the logs is told.
+		snapshots.OnFatal = logs.folder.Fail // Stops all acknowledgements and notifies the owner of the logs.
 	}
 	store, err := OpenSnapshotStore(snapshots)
 	if err != nil {
@@ -37,11 +36,11 @@ func DiskStorage(logs *LogStorage, snapshots SnapshotStoreConfig, group uint32) 
 	return GroupStorage{log: log, stable: log, snapshots: store}, nil
 }
 
-// MemoryStorageConfig says what a group in memory may take.
+// MemoryStorageConfig configures MemoryStorage.
 type MemoryStorageConfig struct {
-	// Votes keeps the term and the vote over a restart, where the member has a
-	// folder. Without it a restarted process cannot know whether it has voted,
-	// and nobody but the owner can see to it that it uses another incarnation.
+	// Votes persists the term and the vote across restarts, if the member has a data directory.
+	// Without it, a restarted process cannot know whether it has voted, and the owner must ensure
+	// that it uses a new incarnation.
 	Votes *LogStorage
 	// LogBytes bounds the log; default DefaultRingBytes.
 	LogBytes int64
@@ -49,9 +48,9 @@ type MemoryStorageConfig struct {
 	SnapshotBytes int64
 }
 
-// MemoryStorage keeps the log and the newest snapshot of group in memory. What
-// is acknowledged is held by a majority, and lost with a majority of processes. It
-// serves one Group, and is lost when that closes.
+// MemoryStorage keeps the log and the newest snapshot of group in memory. An acknowledged command
+// is held by a quorum, and is lost if a quorum of processes is lost. The storage serves one Group,
+// and its content is discarded when that Group closes.
 func MemoryStorage(cfg MemoryStorageConfig, group uint32) (GroupStorage, error) {
 	ring := NewRing(cfg.LogBytes)
 	kept := newMemorySnapshots(cfg.SnapshotBytes)
@@ -66,14 +65,14 @@ func MemoryStorage(cfg MemoryStorageConfig, group uint32) (GroupStorage, error) 
 	return s, nil
 }
 
-// Names of what is kept beside raft's own in the stable store.
+// Keys in the stable store.
 var (
-	selfName = []byte("Self")        // the server id under which this storage is written
-	termName = []byte("CurrentTerm") // raft's
+	selfName = []byte("Self")        // the server id that owns this storage
+	termName = []byte("CurrentTerm") // raft's own key
 )
 
-// empty tells whether there is neither a log nor a snapshot. A term alone is
-// no state: it only says that somebody has called.
+// empty reports whether there is neither a log nor a snapshot. A stored term does not count as
+// state: it only shows that a peer has sent a request.
 func (s *GroupStorage) empty() (bool, error) {
 	last, err := s.log.LastIndex()
 	if err != nil || last > 0 {
@@ -92,8 +91,7 @@ func (s *GroupStorage) term() (uint64, error) {
 	return term, err
 }
 
-// claim makes sure that the storage is self's, and writes self into it when it
-// is new.
+// claim verifies that the storage belongs to self, and records self as the owner of new storage.
 func (s *GroupStorage) claim(self ServerID) error {
 	empty, err := s.empty()
 	if err != nil {
@@ -118,19 +116,19 @@ func (s *GroupStorage) claim(self ServerID) error {
 	return s.stable.Set(selfName, []byte(self.String()))
 }
 
-// forget drops the log and the snapshot, which are in memory. claim then refuses the storage
-// to who has led or voted with it.
+// forget drops the in-memory log and snapshot. After that, claim rejects a server id that has led
+// or voted with this storage.
 func (s *GroupStorage) forget() error {
 	s.kept.publish(nil)
 	return s.ring.DeleteRange(0, math.MaxUint64)
 }
 
-// newest returns index and term at which raft will start, 0 and 0 without a
-// snapshot.
+// newest returns the index and term of the snapshot that raft will start from, or zeros if there is
+// none.
 func (s *GroupStorage) newest() (index, term uint64, err error) {
 	meta, err := s.snapshots.Newest()
 	if errors.Is(err, ErrNoSnapshot) {
-		// Raft refuses to start when there are snapshots and none verifies.
+		// If snapshots exist but all are corrupt, raft itself refuses to start.
 		return 0, 0, nil
 	}
 	if err != nil {
@@ -139,7 +137,7 @@ func (s *GroupStorage) newest() (index, term uint64, err error) {
 	return meta.Index, meta.Term, nil
 }
 
-// end returns where the log ends, or the newest snapshot if that is further.
+// end returns the position of the last log entry, or of the newest snapshot if the log is empty.
 func (s *GroupStorage) end() (logPosition, error) {
 	last, err := s.log.LastIndex()
 	if err != nil {
@@ -156,9 +154,8 @@ func (s *GroupStorage) end() (logPosition, error) {
 	return logPosition{term, index}, err
 }
 
-// found makes a snapshot with only voter as its voter, out of what persist
-// writes. The snapshot is there as a whole or not at all; with it the group is
-// founded.
+// found bootstraps the group by creating a snapshot whose configuration has voter as the only
+// voter. persist writes the content. The snapshot is published atomically.
 func (s *GroupStorage) found(voter ServerID, persist func(raft.SnapshotSink) error) error {
 	switch empty, err := s.empty(); {
 	case err != nil:
@@ -166,8 +163,8 @@ func (s *GroupStorage) found(voter ServerID, persist func(raft.SnapshotSink) err
 	case !empty:
 		return ErrNotEmpty
 	}
-	// The term comes first: a snapshot must not be newer than it. Alone it
-	// does no harm.
+	// Store the term first, because a snapshot must not have a later term than the stored one. A
+	// term without a snapshot is harmless.
 	term, err := s.term()
 	if err != nil {
 		return err
@@ -187,7 +184,7 @@ func (s *GroupStorage) found(voter ServerID, persist func(raft.SnapshotSink) err
 	return persist(sink)
 }
 
-// The place of a group's first snapshot. Raft takes index and term 0 for none.
+// The position of a group's bootstrap snapshot. To raft, index and term 0 mean no snapshot.
 const (
 	firstIndex = 1
 	firstTerm  = 1

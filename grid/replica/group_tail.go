@@ -12,81 +12,85 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxTailBytes bounds the commands of a tail, as entrySize counts them. With those that share its
-// entry that is well below MaxCommandBytes.
+// maxTailBytes limits the commands in the unsynced tail, as counted by entrySize. Together with the
+// submitted commands that share its entry, that stays well below MaxCommandBytes.
 const maxTailBytes = 4 << 20
 
-// errUnlogged says that the state has changes that the log does not have.
+// errUnlogged means that the state has changes that are missing from the log.
 var errUnlogged = errors.New("replica: the log lacks what has been applied")
 
-// unsyncedTail is the commands that callers have applied themselves and the log does not have yet. A
-// group on disk with one replica allows that: nobody can outvote it, so a command that it takes
-// up is as good as agreed on, unless the disk fails. Callers work beside each other and beside
-// the disk, and all that they have done meanwhile goes into the next entry. A start applies
-// that entry like any other.
+// unsyncedTail holds the commands that callers have already applied but that are not in the log
+// yet. This is the single-member fast path for a log on disk: apply first, log afterwards. With one
+// replica nothing can outvote the leader, so an accepted command is certain to commit unless the
+// disk fails. Callers run concurrently with each other and with the fsync, and everything that they
+// apply during one fsync goes into the next entry. After a restart, that entry is replayed like any
+// other.
 //
-// Three rules make the log say what has happened:
+// Three rules keep the log consistent with the state:
 //
-//   - Nothing is told before the log has it. Who has changed the state or looked at it waits for
-//     a Receipt first.
-//   - The order of the log is that of the state. So callers are held while an entry of submitted
-//     commands is on its way, which takes the tail with it, ahead of them; and they are shut out
-//     after one whose outcome is unknown, until another has been applied.
-//   - A snapshot is of a place in the log. So callers are held until it is cut, behind the tail.
+//   - No change is exposed before it is durable. A caller that has written or read the state waits
+//     for a Receipt before it replies.
+//   - The log has the same order as the state. Callers are blocked while an entry with submitted
+//     commands is in flight, and that entry carries the tail ahead of those commands. After an
+//     entry with an unknown outcome, the fast path is closed until another entry has been applied.
+//   - A snapshot matches a log index. Callers are blocked until the tail is logged and the state
+//     has been captured.
 //
-// If the log refuses a tail, the state is lost: nothing more is applied or told.
+// If raft rejects a tail, the state is lost: nothing more is applied or acknowledged.
 type unsyncedTail struct {
 	open        atomic.Bool
-	opened      atomic.Bool                  // it has been open
-	ended       atomic.Bool                  // it does not open again: raft is started anew
+	opened      atomic.Bool                  // it has been open at some point
+	ended       atomic.Bool                  // closed permanently, because raft was restarted after a snapshot
 	holds       atomic.Int32                 // changed under mu
-	newest      atomic.Pointer[Receipt]      // nil: the log has everything
-	inflight    atomic.Pointer[inflightTail] // the entry that comes next, if it has a tail
-	onSnapshot  atomic.Pointer[func()]       // is called when a snapshot has been cut
-	snapshotSem chan struct{}                // one slot; who fills it takes a snapshot
+	newest      atomic.Pointer[Receipt]      // nil if everything is logged
+	inflight    atomic.Pointer[inflightTail] // the next entry to be applied, if it carries a tail
+	onSnapshot  atomic.Pointer[func()]       // called once a snapshot has captured the state
+	snapshotSem chan struct{}                // one-slot semaphore; serializes snapshots
 
 	mu struct {
 		sync.Mutex
-		commands []queuedCommand // in buf, or in what that was before it grew
+		commands []queuedCommand // point into buf, or into its array from before it grew
 		buf      []byte
 		bytes    int
-		receipt  *Receipt        // of commands; nil if there are none
-		held     *blockedCallers // nil: nobody is
-		let      *blockedCallers // were held last, and may still be on their way in
+		receipt  *Receipt        // for commands; nil if there are none
+		held     *blockedCallers // currently blocked; nil if none
+		let      *blockedCallers // released last; some may not have entered yet
 	}
 }
 
-// blockedCallers is callers who are held together.
+// blockedCallers is a set of callers that are blocked and released together.
 type blockedCallers struct {
 	released chan struct{}
 	pending  sync.WaitGroup
 }
 
-// Receipt says when the log has commands that were applied before: see [Group.Log].
+// Receipt is a sync future: it completes when commands that were already applied are durable in the
+// log. See [Group.Log].
 type Receipt struct {
 	done chan struct{}
 	err  error
 }
 
-// Done is closed when the disk has the commands and all before them, or has failed.
+// Done returns a channel that is closed when the commands and all earlier ones are on disk, or when
+// logging them has failed.
 func (r *Receipt) Done() <-chan struct{} { return r.done }
 
-// Err is nil or an ErrIndeterminate, once Done is closed.
+// Err returns nil or an error that matches ErrIndeterminate. It is valid once Done is closed.
 func (r *Receipt) Err() error { return r.err }
 
-// inflightTail is a tail on its way into the log.
+// inflightTail is a tail that has been proposed to raft and is not logged yet.
 type inflightTail struct {
 	commands  []queuedCommand
 	buf       []byte
 	receipt   *Receipt
 	logged    func() // see GroupConfig.OnTail
 	entry     []byte
-	submitted [][]byte // follow the tail in the entry
+	submitted [][]byte // submitted commands, which follow the tail in the entry
 }
 
-// EnterLogging is Enter for a group on disk that has no other replica, and has OnTail. The
-// caller tells Log of each change. It waits while submitted commands are on their way, but no
-// longer than ctx or Timing.Election allow.
+// EnterLogging is like Enter, for a single-replica group with a log on disk and GroupConfig.OnTail.
+// The caller must pass each change to Log. EnterLogging blocks while submitted commands are in
+// flight, and returns false if ctx ends or Timing.Election passes first.
 func (g *Group) EnterLogging(ctx context.Context) bool {
 	t := &g.machine.tail
 	var blocked *blockedCallers
@@ -121,10 +125,12 @@ func (g *Group) EnterLogging(ctx context.Context) bool {
 	return false
 }
 
-// Log takes a command that the caller is about to apply, between EnterLogging and Leave, and copies it.
-// Commands for the same part of the state have to come in the order in which they are applied.
-// It does not block. If it returns nil, too much waits for the disk: the command must not be
-// applied, and may be submitted.
+// Log adds a copy of command to the unsynced tail. Call it between EnterLogging and Leave, just
+// before applying the command. Commands for the same part of the state must be logged in the order
+// in which they are applied.
+//
+// Log does not block. It returns nil if too much data is waiting for the disk. In that case do not
+// apply the command; you may Submit it instead.
 func (g *Group) Log(command []byte) *Receipt {
 	t := &g.machine.tail
 	t.mu.Lock()
@@ -144,13 +150,13 @@ func (g *Group) Log(command []byte) *Receipt {
 	return t.mu.receipt
 }
 
-// Unlogged returns the receipt for all that has been applied until now, nil if the log has it.
-// Whoever has looked at the state of a group with OnTail waits for it before telling anybody what
-// was there. Neither Inspect nor Confirm does.
+// Unlogged returns the Receipt for everything applied so far, or nil if all of it is logged. In a
+// group with OnTail, a caller that has read the state must wait for this Receipt before it exposes
+// what it read. Neither Inspect nor Confirm waits for it.
 func (g *Group) Unlogged() *Receipt { return g.machine.tail.newest.Load() }
 
-// Logged waits for what Unlogged returns. It fails with ErrIndeterminate, together with ctx's
-// error if ctx has ended first.
+// Logged waits for the Receipt that Unlogged returns. It fails with ErrIndeterminate, which wraps
+// ctx's error if ctx ended first.
 func (g *Group) Logged(ctx context.Context) error {
 	r := g.Unlogged()
 	if r == nil {
@@ -164,12 +170,13 @@ func (g *Group) Logged(ctx context.Context) error {
 	}
 }
 
-// drainTail returns when the log has all that callers have applied, who are held or shut out.
+// drainTail blocks until everything that callers have applied is logged. New callers must already
+// be blocked, or the fast path closed.
 func (g *Group) drainTail(ctx context.Context) error {
 	if !g.machine.tail.opened.Load() {
 		return nil
 	}
-	g.machine.gate.Lock() // The last one has left.
+	g.machine.gate.Lock() // Wait for the last caller to leave.
 	r := g.Unlogged()
 	g.machine.gate.Unlock()
 	if r == nil {
@@ -178,7 +185,7 @@ func (g *Group) drainTail(ctx context.Context) error {
 	return g.Logged(ctx)
 }
 
-// join adds the caller to those who are held. It returns nil if nobody is any more.
+// join adds the caller to the blocked callers. It returns nil if the last hold has been released.
 func (t *unsyncedTail) join() *blockedCallers {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -192,14 +199,15 @@ func (t *unsyncedTail) join() *blockedCallers {
 	return t.mu.held
 }
 
-// done says that one of the crowd, which may be nil, is inside or has gone.
+// done records that one blocked caller has entered or given up. c may be nil.
 func (c *blockedCallers) done() {
 	if c != nil {
 		c.pending.Done()
 	}
 }
 
-// hold keeps callers outside until release. Those who were held before have their turn first.
+// hold blocks new callers until release. It first lets the callers from the previous hold enter, so
+// that they do not starve.
 func (t *unsyncedTail) hold() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -221,8 +229,8 @@ func (t *unsyncedTail) release() {
 	}
 }
 
-// openTail lets callers in if the group is alone. The proposer calls it when all that it has
-// proposed is applied.
+// openTail opens the fast path if the group has a single replica. The proposer calls it when
+// everything it has proposed is applied.
 func (g *Group) openTail() {
 	t := &g.machine.tail
 	if g.cfg.OnTail == nil || g.cfg.Storage.ring != nil || t.open.Load() {
@@ -239,8 +247,8 @@ func (g *Group) openTail() {
 	}
 }
 
-// takeTail takes what callers have applied into f, whose memory they get in exchange, and
-// reports whether there was anything. The last caller has left then, if they are held.
+// takeTail moves the tail into f, swapping buffers with it, and reports whether the tail had any
+// commands. If a hold is active, no caller is inside afterwards.
 func (g *Group) takeTail(f *inflightTail) bool {
 	t := &g.machine.tail
 	if !t.opened.Load() {
@@ -260,8 +268,8 @@ func (g *Group) takeTail(f *inflightTail) bool {
 	return true
 }
 
-// proposeTail puts a tail into the log, with commands that were submitted, and returns the
-// replies to these. It waits for a disk that hangs: no other replica could lead instead.
+// proposeTail logs a tail, followed by the submitted commands in batch, and returns the replies to
+// batch. It keeps waiting if the disk hangs, because no other replica could take over.
 func (g *Group) proposeTail(f *inflightTail, batch []queuedCommand, p *entryCompressor) ([][]byte, error) {
 	if len(batch) > 0 && len(batch[0].command) > maxEntryBytes {
 		if _, err := g.proposeTail(f, nil, p); err != nil {
@@ -296,7 +304,7 @@ func (g *Group) proposeTail(f *inflightTail, batch []queuedCommand, p *entryComp
 	return replies, nil
 }
 
-// reset keeps no more of a flight than memory for the next, and not too much of that.
+// reset clears f. It keeps the buffers for reuse unless they are large.
 func (f *inflightTail) reset() {
 	if cap(f.buf) > maxTailBytes/4 {
 		*f = inflightTail{}
@@ -307,7 +315,8 @@ func (f *inflightTail) reset() {
 	*f = inflightTail{commands: f.commands[:0], buf: f.buf[:0], submitted: f.submitted[:0]}
 }
 
-// applyTail is applyEntry for the entry of a flight. The caller has the turn.
+// applyTail is applyEntry for the entry that carries f: it completes the Receipt and applies only
+// the submitted commands. The caller holds stateSem.
 func (m *raftFSM) applyTail(f *inflightTail, l *raft.Log) [][]byte {
 	if !bytes.Equal(l.Data, f.entry) {
 		panic(fmt.Sprintf("replica: entry %d of term %d has overtaken what was applied before it", l.Index, l.Term))
@@ -322,7 +331,7 @@ func (m *raftFSM) applyTail(f *inflightTail, l *raft.Log) [][]byte {
 	return m.applyCommands(l.Index, f.submitted)
 }
 
-// abandonTail gives the state up unless a flight has landed, and reports whether it did.
+// abandonTail marks the state as lost if f's entry was not applied, and reports whether it did so.
 func (m *raftFSM) abandonTail(f *inflightTail) bool {
 	if m.tail.inflight.Load() == nil {
 		return false
@@ -339,14 +348,14 @@ func (m *raftFSM) abandonTail(f *inflightTail) bool {
 	return true
 }
 
-// snapshot has raft take a snapshot when the log has all that the state has, unless it is not
-// wanted any more when its turn has come.
+// snapshot makes raft take a snapshot once the log has caught up with the state. In a group that
+// can have a tail, it skips the snapshot if wanted returns false after the wait for an earlier one.
 func (g *Group) snapshot(r *raft.Raft, wanted func() bool) error {
 	t := &g.machine.tail
 	if g.cfg.OnTail == nil || g.cfg.Storage.ring != nil {
 		return r.Snapshot().Error()
 	}
-	t.snapshotSem <- struct{}{} // raft takes one at a time, and callers are not held for the one before
+	t.snapshotSem <- struct{}{} // raft takes one snapshot at a time; do not block callers during the previous one
 	defer func() { <-t.snapshotSem }()
 	if !wanted() {
 		return nil
@@ -361,10 +370,11 @@ func (g *Group) snapshot(r *raft.Raft, wanted func() bool) error {
 	return r.Snapshot().Error()
 }
 
-// closeTail holds callers for good, and gives the disk some time for what they have applied.
+// closeTail blocks callers permanently, and waits up to Timing.Lease for the tail to reach the
+// disk.
 func (g *Group) closeTail() {
 	g.machine.tail.hold()
 	ctx, cancel := context.WithTimeout(context.Background(), g.cfg.Timing.Lease)
 	defer cancel()
-	_ = g.drainTail(ctx) // their receipts tell
+	_ = g.drainTail(ctx) // the Receipts report any failure
 }

@@ -9,31 +9,32 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// raftTransport is the GroupTransport as raft sees it: addresses are server ids, and
-// replies tell how far the followers are.
+// raftTransport adapts a GroupTransport for raft. It maps server ids to member addresses, and
+// tracks the followers' progress from their replies.
 type raftTransport struct {
 	*GroupTransport
 	self   raft.ServerAddress
 	acks   *ackTracker
 	log    alignedLog
 	timing Timing
-	// rolledBack is told of a follower that is found to be so; it must not block.
+	// rolledBack is called when a follower is found to be rolled back. It must not block.
 	rolledBack func(raft.ServerID)
 	instance   atomic.Pointer[instance] // nil until raft has started
-	// stalled has, by server id, the term in which a transfer has failed, until that voter takes entries.
+	// stalled maps a server id to the term in which a leadership transfer to it failed. The key is
+	// deleted when that voter accepts entries again.
 	stalled sync.Map
-	// learners has, by server id, the *learning of those who are being brought up to date.
+	// learners maps a server id to the *learnerCatchUp of a learner that is catching up.
 	learners sync.Map
 
 	mu       sync.Mutex
-	contacts map[raft.ServerID]followerContact // at most the group's replicas, past ones included
+	contacts map[raft.ServerID]followerContact // at most one per current or former replica
 }
 
-// followerContact is what a follower's last reply has told.
+// followerContact describes a follower's last reply.
 type followerContact struct {
-	sent, at time.Time // the request, and the reply
-	last     uint64    // where its log ends
-	lag      uint64    // entries by which that is behind ours at the sending of the request
+	sent, at time.Time // when the request was sent and the reply received
+	last     uint64    // the follower's last log index
+	lag      uint64    // entries behind the leader's log as of sending the request
 }
 
 var (
@@ -54,15 +55,15 @@ func member(id raft.ServerID) raft.ServerAddress { return raft.ServerAddress(ser
 // LocalAddr returns this replica's server id.
 func (t *raftTransport) LocalAddr() raft.ServerAddress { return t.self }
 
-// appendRetryPause is the pause before entries are sent again.
+// appendRetryPause is the delay before entries are resent.
 const appendRetryPause = 20 * time.Millisecond
 
 // AppendEntries sends a heartbeat, or entries that are not pipelined.
 //
-// Entries are sent until they arrive, for as long as this replica leads and the other one
-// belongs to the group. Raft would wait for longer after each failure, for ten seconds in
-// the end, and would not notice that a follower is back: were another one lost meanwhile,
-// nothing could be agreed on, though there is a majority.
+// Entries are retried at a fixed interval until they arrive, as long as this replica leads and the
+// follower is in the group. Raft's own exponential backoff grows to ten seconds, during which it
+// would not notice that the follower is back. If another follower failed in that time, nothing
+// could commit although a quorum is available.
 func (t *raftTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if isHeartbeat(args) {
 		if c, ok := t.contact(id); ok {
@@ -89,8 +90,8 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, ar
 	}
 }
 
-// append sends once. Every follower gets a heartbeat several times in a heartbeat
-// timeout, so that its replies are enough to follow it.
+// append sends one request and records the follower's progress. Every follower gets several
+// heartbeats per heartbeat timeout, so their replies are enough to keep that record current.
 func (t *raftTransport) append(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	var ours uint64
 	if in := t.instance.Load(); in != nil {
@@ -118,16 +119,16 @@ func (t *raftTransport) append(id raft.ServerID, args *raft.AppendEntriesRequest
 	return nil
 }
 
-// forgetContact forgets what a follower has told when it is not reached any more: a leader that
-// handed over to one that has just died would leave the group without any.
+// forgetContact drops the record of a follower that has become unreachable. Transferring the
+// leadership to a follower that has just died would leave the group without a leader.
 func (t *raftTransport) forgetContact(id raft.ServerID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.contacts, id)
 }
 
-// validateReply decides whether an answer may count. An acknowledgement waits for this replica's own disk:
-// see leaderLog.
+// validateReply decides whether raft may count a reply. It holds an acknowledgement back until this
+// replica's own disk has the entries: see leaderLog.
 func (t *raftTransport) validateReply(id raft.ServerID, floor uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	found, err := t.acks.validate(id, floor, args, resp)
 	if found {
@@ -140,7 +141,8 @@ func (t *raftTransport) validateReply(id raft.ServerID, floor uint64, args *raft
 	return t.log.awaitSync(t.ctx, args.PrevLogEntry+uint64(len(args.Entries)))
 }
 
-// AppendEntriesPipeline returns a pipeline of entries.
+// AppendEntriesPipeline returns a replication pipeline that validates replies and skips redundant
+// requests.
 func (t *raftTransport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress) (raft.AppendPipeline, error) {
 	p, err := t.GroupTransport.pipeline(id, member(id))
 	if err != nil {
@@ -153,7 +155,7 @@ func (t *raftTransport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAdd
 	var last lastSent
 	p.shouldSkip = func(args *raft.AppendEntriesRequest) bool {
 		if _, there := t.contact(id); !there {
-			last = lastSent{} // it is to break the pipeline, if the follower is gone
+			last = lastSent{} // send the request, so that the pipeline breaks if the follower is gone
 		}
 		longest := maxResendTimeouts * t.timing.CommitTimeout
 		if !last.shouldSkip(args, time.Now(), longest) {
@@ -173,7 +175,7 @@ func (t *raftTransport) RequestVote(id raft.ServerID, _ raft.ServerAddress, args
 	return t.GroupTransport.RequestVote(id, member(id), args, resp)
 }
 
-// RequestPreVote asks whether a vote would be given.
+// RequestPreVote asks for a pre-vote.
 func (t *raftTransport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	return t.GroupTransport.RequestPreVote(id, member(id), args, resp)
 }
@@ -183,12 +185,12 @@ func (t *raftTransport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, 
 	return t.GroupTransport.InstallSnapshot(id, member(id), args, resp, data)
 }
 
-// TimeoutNow tells a follower to stand for election.
+// TimeoutNow tells a follower to campaign immediately.
 func (t *raftTransport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	return t.GroupTransport.TimeoutNow(id, member(id), args, resp)
 }
 
-// contact returns what was last heard of a follower, if anything.
+// contact returns the record of a follower's last reply, if there is one.
 func (t *raftTransport) contact(id raft.ServerID) (followerContact, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -7,33 +7,36 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// What an idle member spends is spent on waking up. Raft has two timers for every follower of every
-// group, each at a moment of its own: one for heartbeats, and one that says the commit index again.
-// So heartbeats leave together, and repetitions grow rare and leave with them.
+// The CPU cost of an idle member is dominated by wakeups. Raft runs two unsynchronized timers for
+// every follower of every group: one sends heartbeats, and the other resends the commit index. This
+// file coalesces them. Heartbeats are aligned to a common tick (a beat), and resends back off and
+// are aligned as well.
 
-// beatsPerTimeout makes a beat as long as raft's longest pause between two heartbeats: to wait for
-// the next beat makes no pause longer than that.
+// beatsPerTimeout makes a beat as long as raft's longest interval between two heartbeats, so
+// waiting for the next beat never exceeds that interval.
 const beatsPerTimeout = 5
 
-// maxResendTimeouts is for how many commit timeouts a repetition is left out at most. By default that is half
-// a heartbeat timeout, so that a leader whose own is much longer still keeps its followers.
+// maxResendTimeouts limits the interval between resends, in commit timeouts. With the defaults that
+// is half a heartbeat timeout, so a leader keeps its followers even if its own heartbeat timeout is
+// much longer than theirs.
 const maxResendTimeouts = 5
 
-// untilBeat returns how long a heartbeat waits whose forerunner left at last. Beats are counted by the
-// time of day, so they are the same for all groups.
+// untilBeat returns how long to delay a heartbeat if the previous one was sent at last. Beats are
+// aligned to the wall clock, so they coincide for all groups.
 func untilBeat(now, last time.Time, timeout time.Duration) time.Duration {
 	beat := timeout / beatsPerTimeout
 	return min(max(beat-time.Duration(last.UnixNano())%beat-now.Sub(last), 0), beat)
 }
 
-// lastSent is what a follower has last been sent through a pipeline.
+// lastSent is the log end and commit index last sent to a follower through a pipeline.
 type lastSent struct {
 	end, commit   uint64
-	changedAt, at time.Time // when either last changed, and when it was last sent
+	changedAt, at time.Time // when end or commit last changed, and when they were last sent
 }
 
-// shouldSkip reports whether a request may be left out, and otherwise notes it. One that says nothing new
-// is sent after pauses that double, up to longest: the follower may have started anew, unnoticed.
+// shouldSkip reports whether a request can be skipped, and otherwise records it as sent. A request
+// with no new information is still resent with exponential backoff, up to longest, because the
+// follower may have restarted unnoticed.
 func (t *lastSent) shouldSkip(args *raft.AppendEntriesRequest, now time.Time, longest time.Duration) bool {
 	switch {
 	case len(args.Entries) > 0 || args.PrevLogEntry != t.end || args.LeaderCommitIndex != t.commit:
@@ -45,14 +48,14 @@ func (t *lastSent) shouldSkip(args *raft.AppendEntriesRequest, now time.Time, lo
 	return false
 }
 
-// isIdle reports whether everything is agreed on, and the pauses between repetitions are the longest.
+// isIdle reports whether everything is committed and the backoff has reached its maximum.
 func (t *lastSent) isIdle(longest time.Duration) bool {
 	return t.commit == t.end && t.at.Sub(t.changedAt) >= longest
 }
 
-// awaitResend keeps a request that says nothing new until the first beat after it is due, so that
-// raft's timer does not run meanwhile. It returns false as soon as there is more to say, and if
-// this replica has nothing to say any more.
+// awaitResend delays a request with no new information until the first beat after due, which keeps
+// raft's timer from firing in the meantime. It returns false as soon as there are new entries to
+// send, and if this replica has stopped replicating to the follower.
 func (t *raftTransport) awaitResend(ctx context.Context, id raft.ServerID, args *raft.AppendEntriesRequest, due time.Time) bool {
 	in := t.instance.Load()
 	if in == nil {
@@ -62,7 +65,7 @@ func (t *raftTransport) awaitResend(ctx context.Context, id raft.ServerID, args 
 	if last, err := in.log.LastIndex(); err != nil || last > args.PrevLogEntry {
 		return false
 	}
-	beat := 2 * t.timing.CommitTimeout // raft's timer may be as late
+	beat := 2 * t.timing.CommitTimeout // raft's own timer can take this long
 	timer := time.NewTimer(time.Until(due) + beat - time.Duration(due.UnixNano())%beat)
 	defer timer.Stop()
 	select {
@@ -74,7 +77,7 @@ func (t *raftTransport) awaitResend(ctx context.Context, id raft.ServerID, args 
 	return false
 }
 
-// memoryLog is a Ring as raft sees it.
+// memoryLog wraps a Ring to signal instance.appended after each append.
 type memoryLog struct {
 	*Ring
 	in *instance

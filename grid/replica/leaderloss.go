@@ -8,61 +8,61 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A follower that knows its leader to be gone need not wait for its election
-// timer: it tells its own raft to stand at once, with the very message by which
-// a leader hands over. That message only makes a candidate. Who leads is decided
-// by votes as ever: every voter keeps its vote over a crash, gives one in a term,
-// and none to a log that ends before its own, so a leader elected early has
-// every entry that a majority has stored, and nothing that was answered is lost.
-// Nor does anything that is answered rest on there being one leader at a time:
-// entries of the old one are refused once a majority is at the new term, and
-// reads are confirmed by a majority's terms and not by clocks.
+// Fast failover: a follower that knows its leader is gone does not wait for its election timeout.
+// It sends its own raft a TimeoutNow request, the message that a leader uses to transfer the
+// leadership.
 //
-// What could be lost is quiet: a candidate of this kind is voted for though the
-// voters know a leader. So a follower stands early only if a majority of the
-// voters, itself among them, say at the same time that they have lost the same
-// leader in the same term. A reset connection, a firewall, or a full table on
-// one side of a link is not enough, and a leader that a majority still hears
-// stays.
+// This is safe because the request only makes the follower a candidate, and the election follows
+// the usual rules. Every voter persists its vote, votes once per term, and rejects a candidate
+// whose log is behind its own. A leader elected early therefore has every entry that a quorum has
+// stored, and no acknowledged command is lost. Correctness also does not depend on having one
+// leader at a time: the old leader's entries are rejected once a quorum is at the new term, and
+// reads are confirmed by a quorum's terms, not by clocks.
+//
+// The risk is disruption, because voters grant such a candidate their vote even while they know a
+// leader. So a follower campaigns early only if a quorum of voters, including itself, reports at
+// the same time that it has lost the same leader in the same term. A connection reset, a firewall
+// or a full table on one side of a link is not enough, and a leader that still reaches a quorum
+// stays in office.
 
 const (
-	// campaignGrace is how long voters that have said nothing yet are waited for
-	// when a majority has spoken: one of them may have the longer log. It is
-	// several times what the news takes to spread in one place.
+	// campaignGrace is how long to wait for the remaining voters once a quorum has reported, since
+	// one of them may have a longer log. It is several times the delay of a report within one site.
 	campaignGrace = 20 * time.Millisecond
-	// campaignStagger is how long a replica lets each other one go first whose log is
-	// longer: ample for an election with slow disks.
+	// campaignStagger is the head start that a replica gives each voter ranked before it. It is
+	// ample for an election with slow disks.
 	campaignStagger = 150 * time.Millisecond
 )
 
-// logPosition is where a log ends. Votes are given by the same order.
+// logPosition is the term and index of a log's last entry. compare orders positions as raft does
+// when it grants votes.
 type logPosition struct{ term, index uint64 }
 
 func (p logPosition) compare(q logPosition) int {
 	return cmp.Or(cmp.Compare(p.term, q.term), cmp.Compare(p.index, q.index))
 }
 
-// leaderLossReport is what a voter says about a leader that it has lost.
+// leaderLossReport is a voter's report that it has lost its leader.
 type leaderLossReport struct {
 	from   raft.ServerID
 	leader raft.ServerID
-	term   uint64 // in which it followed
-	// last is where its log ends, behind everything that it was sent.
+	term   uint64 // the term in which the voter followed that leader
+	// last is the end of the voter's log, after it has processed everything it received.
 	last logPosition
-	// campaigning says that its timer has fired already: it asks for pre-votes, which
-	// are not given while others know the leader, and cannot be told to stand.
+	// campaigning is set if the voter's election timer has already fired. It is then requesting
+	// pre-votes, which are refused while the others know the leader, and it cannot be told to
+	// campaign.
 	campaigning bool
 }
 
-// leaderLossQuorum finds out whether a leader is lost, and who should stand in its place.
-// It is one voter's view, and knows no clock but what it is told.
+// leaderLossQuorum collects reports to decide whether a quorum has lost the leader, and which voter
+// should campaign first. It is one voter's view. It reads no clock; callers pass the time.
 type leaderLossQuorum struct {
 	self raft.ServerID
-	// reportTTL is for how long a testimony counts.
+	// reportTTL is how long a report stays valid.
 	reportTTL time.Duration
-	reports   map[raft.ServerID]receivedReport // by voter, itself included: the latest
-	// reachedAt is when a majority began to say the same as this voter; zero while
-	// it does not.
+	reports   map[raft.ServerID]receivedReport // latest report of each voter, including self
+	// reachedAt is when a quorum began to agree with this voter's report, or zero if none does.
 	reachedAt time.Time
 }
 
@@ -75,8 +75,7 @@ func newLeaderLossQuorum(self raft.ServerID, fresh time.Duration) *leaderLossQuo
 	return &leaderLossQuorum{self: self, reportTTL: fresh, reports: map[raft.ServerID]receivedReport{}}
 }
 
-// record notes what a voter says. What others say, who do not vote, is dropped, so
-// that there is an end to what is kept.
+// record stores a voter's report. Reports from non-voters are dropped, which bounds the map.
 func (q *leaderLossQuorum) record(t leaderLossReport, voters []raft.ServerID, now time.Time) {
 	for id := range q.reports {
 		if !slices.Contains(voters, id) {
@@ -88,16 +87,16 @@ func (q *leaderLossQuorum) record(t leaderLossReport, voters []raft.ServerID, no
 	}
 }
 
-// retract takes back what this voter has said itself.
+// retract withdraws this voter's own report.
 func (q *leaderLossQuorum) retract() {
 	delete(q.reports, q.self)
 	q.reachedAt = time.Time{}
 }
 
-// campaignAt returns when this voter should stand, if nobody leads by then; ok is
-// false while it should not at all. The one with the longest log stands at once,
-// of several the one with the lowest id, and the others in turn. Whose timer has
-// fired takes no turn.
+// campaignAt returns when this voter should campaign if there is no leader by then. ok is false if
+// it should not campaign at all. The voter with the longest log goes first, with ties broken by the
+// lowest id, and the others follow at intervals of campaignStagger. Voters whose election timer has
+// already fired are left out of the ranking.
 func (q *leaderLossQuorum) campaignAt(voters []raft.ServerID, now time.Time) (at time.Time, ok bool) {
 	own, spoken := q.reports[q.self]
 	agree, ahead := 0, 0
@@ -119,7 +118,7 @@ func (q *leaderLossQuorum) campaignAt(voters []raft.ServerID, now time.Time) (at
 		q.reachedAt = now
 	}
 	at = q.reachedAt.Add(time.Duration(ahead) * campaignStagger)
-	if agree < len(voters)-1 { // The leader itself is not expected to speak.
+	if agree < len(voters)-1 { // The lost leader is not expected to report.
 		at = at.Add(campaignGrace)
 	}
 	return at, true

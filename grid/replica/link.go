@@ -16,40 +16,37 @@ import (
 )
 
 const (
-	// redialBase and redialMax bound the pause after a failed dial, during
-	// which requests fail at once. Raft retries on its own; the pause only
-	// keeps a dead member from being dialled for every request, and is short
-	// because a restarted member should be found quickly.
+	// redialBase and redialMax bound the backoff after a failed dial, during which requests fail
+	// immediately. Raft does its own retries. The backoff only avoids dialing a dead member for
+	// every request, and is short so that a restarted member is found quickly.
 	redialBase = 10 * time.Millisecond
 	redialMax  = 500 * time.Millisecond
 
-	// maxAppendBytes is how much one AppendEntries carries before the rest is
-	// left to the next; minAppendBytes is how far that shrinks when replies
-	// come too late. At least one entry always goes.
+	// maxAppendBytes limits the entries in one AppendEntries request. The limit shrinks as far as
+	// minAppendBytes when replies are late. A request always carries at least one entry.
 	maxAppendBytes = 1 << 20
 	minAppendBytes = 16 << 10
 )
 
-// peerLink is the way to one member for one purpose: a connection that is dialled
-// on demand, watched while it lives, and dialled again when it is gone.
+// peerLink is the outbound connection to one member for one purpose. It is dialed on demand,
+// monitored with pings, and redialed after it breaks.
 type peerLink struct {
 	t       *Transport
 	member  raft.ServerAddress
 	purpose wire.Purpose
 
-	// appendBytes is the current size of an AppendEntries, between
-	// minAppendBytes and maxAppendBytes: halved when a reply is late, doubled
-	// when one is prompt, so that a slow path is loaded with what it can
-	// carry within StaleAfter.
+	// appendBytes is the adaptive size limit of an AppendEntries request, between minAppendBytes
+	// and maxAppendBytes. It is halved after a late reply and doubled after a fast one, so that a
+	// slow link only gets what it can carry within StaleAfter.
 	appendBytes atomic.Int64
 
 	mu struct {
 		sync.Mutex
 		conn      *wire.Conn    // nil when there is none
 		dialling  chan struct{} // closed when the dial in progress has ended
-		failures  int           // dials failed in a row
+		failures  int           // consecutive failed dials
 		notBefore time.Time     // no dial until then
-		err       error         // of the last dial
+		err       error         // error of the last dial
 		closed    bool
 	}
 }
@@ -60,8 +57,8 @@ func newPeerLink(t *Transport, member raft.ServerAddress, purpose wire.Purpose) 
 	return l
 }
 
-// get returns the connection, dialling and waiting for it if need be. Errors
-// wrap wire.ErrUnreachable.
+// get returns the connection, dialing and waiting for it if necessary. Errors wrap
+// wire.ErrUnreachable, except for ErrTransportClosed.
 func (l *peerLink) get(ctx context.Context) (*wire.Conn, error) {
 	for {
 		conn, dialling, err := l.current()
@@ -76,8 +73,7 @@ func (l *peerLink) get(ctx context.Context) (*wire.Conn, error) {
 	}
 }
 
-// current returns the connection, or the dial to wait for, or why there is
-// neither.
+// current returns the connection, a channel to wait on for the dial in progress, or an error.
 func (l *peerLink) current() (*wire.Conn, <-chan struct{}, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -99,7 +95,7 @@ func (l *peerLink) current() (*wire.Conn, <-chan struct{}, error) {
 	return nil, dialling, nil
 }
 
-// run dials, and then watches the connection until it has ended.
+// run dials and then monitors the connection until it ends.
 func (l *peerLink) run(dialling chan struct{}) {
 	conn, err := l.dial()
 	l.mu.Lock()
@@ -126,7 +122,7 @@ func (l *peerLink) run(dialling chan struct{}) {
 	}
 }
 
-// dial opens a connection and introduces this member on it.
+// dial opens a connection and sends the handshake that identifies this member.
 func (l *peerLink) dial() (*wire.Conn, error) {
 	addr, err := l.t.cfg.Resolve(l.member)
 	if err != nil {
@@ -146,10 +142,9 @@ func (l *peerLink) dial() (*wire.Conn, error) {
 	return conn, nil
 }
 
-// watch returns when the connection has ended. It ends it itself when the member
-// has fallen silent: a stalled stream recovers far more slowly than a new one.
-// On a bulk link a ping waits behind the entries before it, so there it has more
-// time.
+// watch blocks until the connection ends. It closes the connection if the member stops answering
+// pings, because a stalled TCP stream takes far longer to recover than a new one takes to open. A
+// bulk link gets a longer timeout, since its pings queue behind log entries.
 func (l *peerLink) watch(conn *wire.Conn) {
 	timeout := l.t.cfg.RPCTimeout
 	if l.purpose == wire.PurposeBulk {
@@ -172,8 +167,8 @@ func (l *peerLink) watch(conn *wire.Conn) {
 	}
 }
 
-// dropSilent ends the connection if it has been silent too, so that the next
-// request dials instead of waiting for a stalled stream to recover.
+// dropSilent closes the connection if it has been silent for RPCTimeout, so that the next request
+// redials instead of waiting for a stalled stream to recover.
 func (l *peerLink) dropSilent() {
 	l.mu.Lock()
 	conn := l.mu.conn
@@ -183,7 +178,7 @@ func (l *peerLink) dropSilent() {
 	}
 }
 
-// close ends the link for good.
+// close closes the link permanently.
 func (l *peerLink) close() {
 	l.mu.Lock()
 	l.mu.closed = true
@@ -194,7 +189,7 @@ func (l *peerLink) close() {
 	}
 }
 
-// shrinkAppend and prompt adapt the size of an AppendEntries to the path.
+// shrinkAppend and growAppend adapt appendBytes to the speed of the link.
 func (l *peerLink) shrinkAppend() {
 	l.appendBytes.Store(max(l.appendBytes.Load()/2, minAppendBytes))
 }
@@ -205,8 +200,8 @@ func (l *peerLink) growAppend() {
 	}
 }
 
-// redialPause is the pause after so many failures in a row, jittered so that
-// members do not dial a returning one in step.
+// redialPause returns the exponential backoff after a number of consecutive failures. It adds
+// jitter so that members do not all dial a restarted member at once.
 func redialPause(failures int) time.Duration {
 	pause := min(redialBase<<min(failures-1, 10), redialMax)
 	return pause/2 + rand.N(pause/2)
@@ -224,7 +219,7 @@ const (
 	kindLossReport
 )
 
-// appendAddress begins a request with whom it is meant for.
+// appendAddress appends the prefix of a request: the target group and server id.
 func appendAddress(dst []byte, group uint32, target raft.ServerID) []byte {
 	return wire.AppendString(binary.BigEndian.AppendUint32(dst, group), string(target))
 }

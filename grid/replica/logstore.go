@@ -14,23 +14,26 @@ import (
 )
 
 const (
-	// DefaultMemTableBytes holds most log entries from append to truncation, so that they never reach a sorted table. Two of them
-	// are on the heap at any time once they have grown to this size: a member with little to do should not need more.
+	// DefaultMemTableBytes is large enough that most log entries are truncated before they reach an
+	// sstable. It is no larger because two memtables stay on the heap once they have grown to this
+	// size, even on a lightly loaded member.
 	DefaultMemTableBytes = 32 << 20
-	// DefaultLogCacheBytes is small because the log is written once and read back from memory: see DefaultRecentBytes. Pebble
-	// takes the write buffers off it, so it has room for two of them.
+	// DefaultLogCacheBytes is small because the log is written once and read back from memory: see
+	// DefaultRecentBytes. Pebble charges its memtables to the cache, so the value includes two of
+	// them.
 	DefaultLogCacheBytes = 2*DefaultMemTableBytes + 8<<20
-	// DefaultRecentEntries covers what followers that keep up ask for: a few messages of 64 entries each in flight.
+	// DefaultRecentEntries covers the reads for followers that keep up: a few requests of 64
+	// entries each in flight.
 	DefaultRecentEntries = 1024
-	// DefaultRecentBytes bounds the same by size, per group.
+	// DefaultRecentBytes limits the same cache by size, per group.
 	DefaultRecentBytes = 8 << 20
 )
 
 const (
-	memTablesMax      = 4         // memtables in memory before writes wait
-	l0CompactAt       = 32        // twice the sublevels of level 0 that start a compaction: late enough that most entries are deleted by then
-	l0FilesAt         = 256       // tables of level 0, of 2 MiB, that start one too: it bounds the room that deleted entries keep
-	l0StopAt          = 1000      // sublevels that stop writes; the memtables are the real brake
+	memTablesMax      = 4         // memtables in memory before writes stall
+	l0CompactAt       = 32        // twice the L0 sublevels that trigger a compaction; late, so that most entries are deleted by then
+	l0FilesAt         = 256       // L0 tables (2 MiB each) that also trigger one; bounds the space held by deleted entries
+	l0StopAt          = 1000      // L0 sublevels that stall writes; in practice the memtable limit applies first
 	compactionsMax    = 2         // concurrent compactions
 	backgroundSyncs   = 512 << 10 // bytes between the background syncs that keep a foreground sync short
 	openFilesMax      = 256
@@ -39,32 +42,35 @@ const (
 	metaValueBytesMax = 64 << 10
 )
 
-// ErrStorageClosed is returned by every operation of a closed LogStorage.
+// ErrStorageClosed is returned by every operation on a closed LogStorage.
 var ErrStorageClosed = errors.New("replica: log storage is closed")
 
 // ErrNoMeta is returned by Meta for a name that was never set.
 var ErrNoMeta = errors.New("replica: no such member record")
 
-// LogStorageConfig says where the logs of a member rest.
+// LogStorageConfig configures a member's LogStorage.
 type LogStorageConfig struct {
-	// Dir is the folder; it is created if it is missing. Nothing else may live in it.
+	// Dir is the directory, which is created if it is missing. It must contain nothing else.
 	Dir string
 	// FS is the file system; nil means the operating system's.
 	FS vfs.FS
-	// Logger receives what an operator should know; nil discards it.
+	// Logger receives messages for operators; nil discards them.
 	Logger *slog.Logger
-	// OnFatal is called exactly once, with an error that matches ErrStorageFailed, when a write, a sync or a background task fails:
-	// on a broken disk, a full disk, a corrupt file. It should end the process and must neither panic nor call back into
-	// the LogStorage, since it may run with locks of the storage held. From then on every operation fails. Nil ends the process by a panic.
+	// OnFatal is called exactly once, with an error that matches ErrStorageFailed, when a write, a
+	// sync or a background task fails, for example on a broken or full disk or a corrupt file.
+	// Every operation fails from then on. OnFatal should terminate the process. It may run with the
+	// storage's locks held, so it must neither panic nor call into the LogStorage. If it is nil,
+	// the process panics.
 	OnFatal func(error)
-	// OnSync is told how long each append to a log took, its sync included. It is called concurrently and must not block; nil if
-	// nobody needs to know.
+	// OnSync receives the duration of each log append, including its fsync. It is called
+	// concurrently and must not block. It may be nil.
 	OnSync func(time.Duration)
-	// MemTableBytes is the size of one write buffer, of which up to four exist; default DefaultMemTableBytes.
+	// MemTableBytes is the size of one memtable, of which up to four exist; default
+	// DefaultMemTableBytes.
 	MemTableBytes uint64
 	// CacheBytes is the size of the block cache for all groups; default DefaultLogCacheBytes.
 	CacheBytes int64
-	// RecentEntries and RecentBytes bound the newest entries that each group keeps in memory for readers;
+	// RecentEntries and RecentBytes limit each group's in-memory cache of its newest entries;
 	// defaults DefaultRecentEntries and DefaultRecentBytes.
 	RecentEntries int
 	RecentBytes   int64
@@ -95,20 +101,23 @@ func (c LogStorageConfig) withDefaults() (LogStorageConfig, error) {
 	return c, nil
 }
 
-// LogStorage keeps the raft logs, votes and terms of every group of one member, and the member's own identity records, in one
-// Pebble, so that one write-ahead log and one set of files serve them all.
+// LogStorage stores the raft logs, votes and terms of all groups of one member, and the member's
+// identity records, in one Pebble database. They all share one write-ahead log and one set of
+// files.
 //
-// What a call acknowledged survives a crash of the process and of the machine. The first error of the disk ends it for good
-// (LogStorageConfig.OnFatal): after a failed sync nobody can say what the disk holds, and a second try would only seem to work.
+// A write that has returned survives a crash of the process or the machine. The first disk error
+// fails the storage permanently (see LogStorageConfig.OnFatal): after a failed fsync the disk's
+// content is unknown, and a retry would only appear to succeed.
 //
-// All methods may be called concurrently.
+// All methods are safe for concurrent use.
 type LogStorage struct {
 	cfg    LogStorageConfig
 	folder *folder.Folder
-	db     *pebble.DB // the folder's
+	db     *pebble.DB // owned by folder
 	spans  tableSplitter
 
-	// closeMu is held for reading by every operation and for writing by Close, so that Pebble is never used after it.
+	// closeMu is read-locked by every operation and write-locked by Close, so that Pebble is never
+	// used after Close.
 	closeMu sync.RWMutex
 	closed  bool
 
@@ -118,9 +127,10 @@ type LogStorage struct {
 	}
 }
 
-// OpenLogStorage opens or creates the log storage in cfg.Dir. It fails with ErrLocked if the folder is in use, with
-// ErrNewerFormat or ErrNotLogFolder, the folder untouched, if it is not for this version, and with ErrStorageFailed, after a call of
-// cfg.OnFatal, if the disk fails meanwhile.
+// OpenLogStorage opens or creates the log storage in cfg.Dir. It fails with ErrLocked if the
+// directory is in use. If this release cannot use the directory, it fails with ErrNewerFormat or
+// ErrNotLogFolder and leaves the directory untouched. If the disk fails, it calls cfg.OnFatal and
+// returns ErrStorageFailed.
 func OpenLogStorage(cfg LogStorageConfig) (*LogStorage, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -157,7 +167,8 @@ func (c *LogStorageConfig) pebbleOptions() *pebble.Options {
 	}
 }
 
-// use takes part in life. The caller calls s.life.RUnlock if and only if the error is nil.
+// use read-locks closeMu and checks that the storage is usable. The caller must call
+// s.closeMu.RUnlock if and only if the error is nil.
 func (s *LogStorage) use() error {
 	s.closeMu.RLock()
 	err := s.folder.Err()
@@ -170,8 +181,8 @@ func (s *LogStorage) use() error {
 	return err
 }
 
-// commit makes batch visible and, with durable, returns only once the write-ahead log is on disk up to and including it. The batch
-// belongs to commit. Every error is a StorageFailedError.
+// commit applies batch and takes ownership of it. If durable is set, it returns only once the
+// write-ahead log is synced up to and including the batch. Every error is a StorageFailedError.
 func (s *LogStorage) commit(batch *pebble.Batch, durable bool) error {
 	return s.folder.Commit(batch, durable)
 }
@@ -216,8 +227,9 @@ func (s *LogStorage) Meta(name string) ([]byte, error) {
 	return body, nil
 }
 
-// SetMeta stores value as the member record called name and returns once it is durable. A record holds what the member must
-// know before any group starts: its id, its incarnation, how often it was started.
+// SetMeta stores value as the member record called name and returns once it is durable. Member
+// records hold what the member needs before any group starts: its id, its incarnation and its start
+// count.
 func (s *LogStorage) SetMeta(name string, value []byte) error {
 	if len(name) == 0 || len(name) > metaNameLenMax || len(value) > metaValueBytesMax {
 		return fmt.Errorf("replica: member record %.32q: name must be 1 to %d bytes, value at most %d", name, metaNameLenMax, metaValueBytesMax)
@@ -229,8 +241,9 @@ func (s *LogStorage) SetMeta(name string, value []byte) error {
 	return s.put(namedKey(memberGroup, kindMeta, name), value)
 }
 
-// Group returns the log of group id, empty if nothing was stored for it. Calls with one id return the same value until
-// DropGroup. It reads the ends of the log and reports ErrCorrupt if they do not verify.
+// Group returns the log of group id, which is empty if nothing was stored for it. Calls with the
+// same id return the same value until DropGroup. Group reads both ends of the log and returns
+// ErrCorrupt if they fail verification.
 func (s *LogStorage) Group(id uint32) (*GroupLog, error) {
 	if id == memberGroup {
 		return nil, fmt.Errorf("replica: group id %d is reserved", id)
@@ -252,7 +265,7 @@ func (s *LogStorage) Group(id uint32) (*GroupLog, error) {
 	return g, nil
 }
 
-// Groups returns the ids of all groups with anything stored, ascending.
+// Groups returns the ids of all groups that have stored anything, in ascending order.
 func (s *LogStorage) Groups() (ids []uint32, err error) {
 	if err := s.use(); err != nil {
 		return nil, err
@@ -271,15 +284,16 @@ func (s *LogStorage) Groups() (ids []uint32, err error) {
 	return ids, iter.Error()
 }
 
-// DropGroup removes everything of group id, durably. Its GroupLog fails with ErrDropped from then on; the caller has shut
-// down the raft instance that used it. To drop a group that does not exist does nothing.
+// DropGroup durably deletes everything stored for group id. The caller must have shut down the raft
+// instance that used it. Its GroupLog fails with ErrDropped from then on. Dropping a group that
+// does not exist does nothing.
 func (s *LogStorage) DropGroup(id uint32) error {
 	g, err := s.Group(id)
 	if err != nil && !errors.Is(err, ErrCorrupt) {
 		return err
 	}
 	if g != nil {
-		defer g.retire()() // Before life is taken, in the order in which every writer takes its locks.
+		defer g.retire()() // Before closeMu, to keep the lock order of all writers.
 	}
 	if err := s.use(); err != nil {
 		return err
@@ -288,7 +302,8 @@ func (s *LogStorage) DropGroup(id uint32) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.mu.groups, id)
-	// The one place where a range deletion is right: rare, and the range never comes back to life in bulk.
+	// This is the only place where a range deletion fits: it is rare, and the range is never
+	// refilled in bulk.
 	batch := s.db.NewBatch()
 	if err := batch.DeleteRange(groupPrefix(id, 0), groupPrefix(id+1, 0), nil); err != nil {
 		return fmt.Errorf("replica: drop group %d: %w", id, err)
@@ -296,15 +311,15 @@ func (s *LogStorage) DropGroup(id uint32) error {
 	return s.commit(batch, true)
 }
 
-// LogStorageStats are figures of a LogStorage at one moment.
+// LogStorageStats holds statistics of a LogStorage at one moment.
 type LogStorageStats struct {
 	DiskBytes     uint64 // all files
-	WALBytes      uint64 // of which write-ahead log that is still needed
+	WALBytes      uint64 // the part of DiskBytes that is live write-ahead log
 	MemTableBytes uint64
 	L0Sublevels   int32 // sorted runs waiting to be merged; grows when compaction falls behind
 }
 
-// Stats returns current figures, zero once the storage failed or closed.
+// Stats returns current statistics, or zeros once the storage has failed or is closed.
 func (s *LogStorage) Stats() LogStorageStats {
 	if s.use() != nil {
 		return LogStorageStats{}
@@ -319,13 +334,15 @@ func (s *LogStorage) Stats() LogStorageStats {
 	}
 }
 
-// Close waits for running operations and closes the folder. The raft instances that use it have been shut down before.
-// After a failure it returns the failure and, unless it is only that something does not verify, leaves the folder locked until the
-// process ends, so that nobody opens what goroutines of the failed storage may still write. A second Close returns what the
-// first one did.
+// Close waits for running operations and closes the directory. Shut down the raft instances that
+// use the storage first. Further calls return the same result.
+//
+// If the storage has failed, Close returns that failure. Unless the failure was only corrupt data,
+// the directory then stays locked until the process exits, because goroutines of the failed storage
+// may still write to it.
 func (s *LogStorage) Close() error {
 	if !s.folder.Sound() {
-		return s.folder.Close() // A reader may wait for a lock inside the failed Pebble, so life is not waited for.
+		return s.folder.Close() // Skip closeMu: a reader may be stuck on a lock inside the failed Pebble.
 	}
 	s.closeMu.Lock()
 	defer s.closeMu.Unlock()

@@ -9,31 +9,35 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ErrLogHole is returned by AlignLog when entries are missing between the newest good snapshot and the log. The replica has lost
-// state: it must be rebuilt from the others under a new identity.
+// ErrLogHole is returned by AlignLog when entries are missing between the newest valid snapshot and
+// the log. The replica has lost state, and must be rebuilt from the others under a new identity.
 var ErrLogHole = errors.New("replica: entries between snapshot and log are missing; remove this replica and let it be rebuilt from the others")
 
-// restoredEntriesMax bounds how many entries raft may apply while it starts: see restorableCommit. Raft's queue towards the state
-// machine takes 128 batches of MaxAppendEntries, which this package never sets below 16.
+// restoredEntriesMax limits the entries that raft may apply during startup: see restorableCommit.
+// Raft's queue to the state machine holds 128 batches of MaxAppendEntries, which this package never
+// sets below 16.
 const restoredEntriesMax = 128 * 16
 
-// alignedLog is a log store that knows up to where a snapshot covers it.
+// alignedLog is a log store that knows the index up to which a snapshot covers it.
 type alignedLog interface {
 	raft.LogStore
 	setCovered(index uint64)
-	// appendingSince returns when the append under way began; zero: there is none.
+	// appendingSince returns when the append in progress began, or zero if there is none.
 	appendingSince() time.Time
-	// awaitSync returns when the entries up to an index are as durable as this log makes them.
+	// awaitSync blocks until the entries up to index are as durable as this log can make them.
 	awaitSync(ctx context.Context, index uint64) error
 }
 
-// AlignLog makes log (a GroupLog or a Ring) fit the snapshot that raft is about to start from, given by its index and term, 0 and 0
-// for none. Call it before every raft.NewRaft, for the newest snapshot that verifies. It reports whether it emptied the log.
+// AlignLog makes log (a GroupLog or a Ring) consistent with the snapshot that raft is about to
+// start from. Call it before every raft.NewRaft with the index and term of the newest valid
+// snapshot, or zeros if there is none. It reports whether it emptied the log.
 //
-// Raft empties a log without holes after it has installed a snapshot. A crash between the two leaves entries from before
-// the snapshot, which may even contradict it, and raft would then refuse every further append for ever. AlignLog
-// finishes the work: a log that ends before the snapshot, or whose entry at the snapshot's index has another term, is emptied.
-// A log that begins after the snapshot, with entries missing in between, is ErrLogHole and is left as it is.
+// Raft empties a monotonic log after it has installed a snapshot. A crash between the two steps
+// leaves entries from before the snapshot, which may even conflict with it, and raft would then
+// reject all further appends. AlignLog completes the second step: it empties a log that ends before
+// the snapshot, or whose entry at the snapshot's index has a different term. If entries are missing
+// between the snapshot and the start of the log, it returns ErrLogHole and leaves the log
+// unchanged.
 func AlignLog(log alignedLog, snapshotIndex, snapshotTerm uint64) (emptied bool, err error) {
 	log.setCovered(snapshotIndex)
 	first, err := log.FirstIndex()
@@ -64,15 +68,18 @@ func AlignLog(log alignedLog, snapshotIndex, snapshotTerm uint64) (emptied bool,
 	return true, nil
 }
 
-// restorableCommit returns the commit index that raft may start from, given the one that was stored and the index that the
-// snapshot covers. It is lower where raft v1.8.0 would go wrong with RestoreCommittedLogs:
+// restorableCommit returns the commit index that raft may start from, given the stored commit index
+// and the index that the snapshot covers. It lowers the stored index to work around two problems
+// with RestoreCommittedLogs in raft v1.8.0:
 //
-//   - It looks for its configuration only above what it has restored, so it would forget every membership change that was
-//     committed since the snapshot, and could then elect a leader by a majority of former members. Hence only entries below
-//     the first configuration entry are restored.
-//   - It queues what it restores before anybody takes it from the queue, and NewRaft would hang on a full one.
+//   - Raft looks for its configuration only above the restored entries. It would forget every
+//     membership change committed since the snapshot, and could then elect a leader with a quorum
+//     of former members. So only entries below the first configuration entry are restored.
+//   - Raft queues the restored entries before the queue's consumer has started, so NewRaft would
+//     hang on a full queue.
 //
-// The entries above are applied as without RestoreCommittedLogs: once the leader says that they are committed.
+// Later entries are applied as they would be without RestoreCommittedLogs, once the leader reports
+// them as committed.
 func restorableCommit(log raft.LogStore, covered, stored uint64) (uint64, error) {
 	first, err := log.FirstIndex()
 	if err != nil || first == 0 {

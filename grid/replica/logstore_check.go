@@ -11,9 +11,10 @@ import (
 	"github.com/spacegrid/spacegrid/internal/folder"
 )
 
-// OpenCheckedLogStorage is OpenLogStorage followed by Check with the snapshots in root. identity names the member record that a
-// folder has once it was used. Damage is an error that IsDamage knows, cfg.OnFatal is not called for it, and the folder is marked:
-// see SetAside.
+// OpenCheckedLogStorage calls OpenLogStorage and then Check with the snapshots in root. identity
+// names the member record that exists in every directory that has been used before. If data is
+// corrupt, it returns an error for which IsDamage is true, and marks the directory as damaged (see
+// SetAside) instead of calling cfg.OnFatal.
 func OpenCheckedLogStorage(cfg LogStorageConfig, root SnapshotStoreConfig, identity string) (*LogStorage, error) {
 	quiet, opened := folder.UntilOpen(cfg.OnFatal)
 	cfg.OnFatal = quiet
@@ -35,13 +36,15 @@ func OpenCheckedLogStorage(cfg LogStorageConfig, root SnapshotStoreConfig, ident
 	return s, nil
 }
 
-// Check reads everything that s and the snapshots in the folder root hold, before anything uses it, and returns the first thing
-// that is not as it was acknowledged, as an error that matches ErrCorrupt, ErrSnapshotCorrupt or ErrLogHole: a replica that
-// stands on it must neither vote nor lead. known says that the member has been here before; without it nothing may be here. What a
-// later version wrote is ErrNewerFormat, which is no damage.
+// Check verifies everything in s and all snapshots under root. Call it before anything uses them.
+// It returns the first difference from what was acknowledged, as an error that matches ErrCorrupt,
+// ErrSnapshotCorrupt or ErrLogHole; a replica with such data must neither vote nor lead. Data
+// written by a later release yields ErrNewerFormat, which does not count as damage. known says that
+// the member has run in this directory before; if it is false, there must be no snapshots.
 //
-// A snapshot that does not verify is no such thing while an older one and the log make up for it. Snapshots of a group whose
-// records are gone are left of a removal that did not end, and are removed.
+// A corrupt snapshot is not an error as long as an older snapshot and the log can replace it.
+// Snapshots of a group that has no records are leftovers of an interrupted removal, and Check
+// deletes them.
 func (s *LogStorage) Check(root SnapshotStoreConfig, known bool) error {
 	root, err := root.withDefaults()
 	if err != nil {
@@ -78,16 +81,16 @@ func (s *LogStorage) Check(root SnapshotStoreConfig, known bool) error {
 	return nil
 }
 
-// of is the configuration of one group's snapshots, in a folder of the root.
+// of returns the configuration for one group's snapshots, in a subdirectory of c.Dir.
 func (c SnapshotStoreConfig) of(id uint32) SnapshotStoreConfig {
 	c.Dir = c.FS.PathJoin(c.Dir, strconv.FormatUint(uint64(id), 10))
 	return c
 }
 
-// snapshotGroups returns the groups that have a folder with snapshots, finished or not.
+// snapshotGroups returns the groups that have a directory with snapshots, complete or not.
 func snapshotGroups(root SnapshotStoreConfig) (ids []uint32, err error) {
 	if _, err := root.FS.Stat(root.Dir); err != nil {
-		//nolint:nilerr // None yet. What else may be wrong with the folder is met when it is used.
+		//nolint:nilerr // No snapshots yet. Any other problem with the directory surfaces when it is used.
 		return nil, nil
 	}
 	names, err := root.FS.List(root.Dir)
@@ -146,7 +149,7 @@ func (s *LogStorage) checkGroup(id uint32, snapshots SnapshotStoreConfig, kept b
 	return err
 }
 
-// asCorrupt makes what the database below cannot read a CorruptError.
+// asCorrupt converts a corruption error from Pebble into a CorruptError.
 func (s *LogStorage) asCorrupt(err error) error {
 	if err == nil || errors.Is(err, ErrCorrupt) || !pebble.IsCorruptionError(err) {
 		return err
@@ -154,7 +157,7 @@ func (s *LogStorage) asCorrupt(err error) error {
 	return &CorruptError{Group: memberGroup, Record: "table", Reason: err.Error()}
 }
 
-// failIfCorrupt returns err, after it has ended the storage if err says that it is damaged.
+// failIfCorrupt fails the storage if err matches ErrCorrupt. The result includes err.
 func (s *LogStorage) failIfCorrupt(err error) error {
 	if err == nil || !errors.Is(err, ErrCorrupt) {
 		return err
@@ -162,7 +165,7 @@ func (s *LogStorage) failIfCorrupt(err error) error {
 	return errors.Join(err, s.Damaged(err))
 }
 
-// verify reads the whole log.
+// verify reads the whole log and checks every entry.
 func (g *GroupLog) verify() (err error) {
 	first, _ := g.FirstIndex()
 	last, _ := g.LastIndex()
@@ -193,20 +196,22 @@ func (g *GroupLog) verify() (err error) {
 	return nil
 }
 
-// IsDamage reports whether an error says that something which a member had stored is gone or changed.
+// IsDamage reports whether err means that data stored by a member is missing or corrupt.
 func IsDamage(err error) bool {
 	return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrSnapshotCorrupt) || errors.Is(err, ErrLogHole) || errors.Is(err, folder.ErrDamaged)
 }
 
-// Damaged ends the storage as a failure of the disk does, because of something that was read and does not verify. The folder is
-// marked first, so that the next OpenLogStorage fails with ErrCorrupt instead of meeting the same again.
+// Damaged fails the storage like a disk error does, because data that was read is corrupt. It first
+// marks the directory as damaged, so that the next OpenLogStorage fails with ErrCorrupt instead of
+// running into the same data again.
 func (s *LogStorage) Damaged(cause error) error { return s.folder.Damaged(cause) }
 
-// SetAside renames root, the folder around that of a LogStorage which is marked as damaged, and returns the new name. Nothing in
-// it changes. It fails with ErrLocked if somebody has it open, and when too many are set aside already.
+// SetAside renames root, the directory that contains a LogStorage marked as damaged, and returns
+// the new name. The content is unchanged. It fails with ErrLocked if the storage is open, and also
+// fails if too many directories have been set aside already.
 func SetAside(cfg LogStorageConfig, root string) (aside string, err error) {
 	return folder.SetAside(cfg.FS, root, cfg.Dir)
 }
 
-// Aside returns the folder that was set aside from root last, "" if none is there.
+// Aside returns the directory that was most recently set aside from root, or "" if there is none.
 func Aside(cfg LogStorageConfig, root string) (string, error) { return folder.Aside(cfg.FS, root) }

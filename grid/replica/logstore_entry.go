@@ -11,11 +11,12 @@ import (
 // entryFormat is the version of the log entry encoding, the first byte after the checksum.
 const entryFormat = 1
 
-// storedEntry is a log entry together with what the store keeps beside it.
+// storedEntry is a log entry plus the metadata stored with it.
 type storedEntry struct {
 	raft.Log
-	// commit is the commit index that was known when the entry was stored, 0 for none. Keeping it inside the entry makes it
-	// durable with the entry or not at all, and makes it disappear with the entry when the tail of the log is cut.
+	// commit is the commit index known when the entry was stored, or 0. Storing it inside the entry
+	// makes it durable atomically with the entry, and removes it when the end of the log is
+	// truncated.
 	commit uint64
 }
 
@@ -93,7 +94,8 @@ func decodeEntryBody(body []byte) (storedEntry, error) {
 	return e, nil
 }
 
-// appendedAtNanos maps an unknown time, and a time that nanoseconds in 64 bits cannot express, to 0. The field only informs.
+// appendedAtNanos returns 0 for an unknown time and for one that does not fit into 64 bits of
+// nanoseconds. The field is informational only.
 func appendedAtNanos(t time.Time) int64 {
 	if t.Year() < 1678 || t.Year() > 2261 {
 		return 0

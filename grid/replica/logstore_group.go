@@ -13,7 +13,8 @@ import (
 )
 
 var (
-	// ErrLogGap is returned for an append that would not continue the log, and for a deletion inside it: a log has no holes.
+	// ErrLogGap is returned for an append that does not continue the log and for a deletion from
+	// its middle. A log must be contiguous.
 	ErrLogGap = errors.New("replica: log would have a hole")
 	// ErrDropped is returned by a GroupLog whose group was dropped.
 	ErrDropped = errors.New("replica: group was dropped")
@@ -26,23 +27,24 @@ var (
 	_ raft.StableStore            = (*GroupLog)(nil)
 )
 
-// GroupLog is the durable log of one group, and its durable term and vote: a raft.LogStore and raft.StableStore over the
-// LogStorage of the member.
+// GroupLog is the durable log, term and vote of one group. It implements raft.LogStore and
+// raft.StableStore on the member's LogStorage.
 //
-// The log is one run of consecutive indexes, first to last. StoreLogs appends to it and returns once the entries are on disk.
-// The newest entries are also kept in memory, where replication and Apply find them; only a start and a follower that is far
-// behind make GetLog read from Pebble, many entries at once.
+// The log is one contiguous range of indexes. StoreLogs appends to it and returns once the entries
+// are on disk. The newest entries are also cached in memory for replication and Apply. GetLog only
+// reads from Pebble at startup and for a follower that is far behind, and then it reads ahead.
 //
-// Raft calls it from its main goroutine (append, cut the tail), from its snapshot goroutine (cut the front) and from one
-// goroutine per follower (read). Writers take turns on write, which is held while the disk works; readers only need mu.
+// Raft calls it from its main goroutine (append, truncate the end), from its snapshot goroutine
+// (truncate the front) and from one goroutine per follower (read). Writers are serialized by write,
+// which is held during disk I/O. Readers only need mu.
 type GroupLog struct {
 	stableStore
 
-	write   chan struct{} // one slot; who fills it may write. Taken before mu
+	write   chan struct{} // one-slot semaphore for writers; acquired before mu
 	dropped bool          // guarded by write
 
-	appending atomic.Pointer[time.Time]   // since when; nil: not
-	pending   atomic.Pointer[pendingSync] // the last append that has returned early; nil: none has
+	appending atomic.Pointer[time.Time]   // start of the append in progress; nil if none
+	pending   atomic.Pointer[pendingSync] // the last storeAsync; nil if there has been none
 
 	mu struct {
 		sync.RWMutex
@@ -66,7 +68,7 @@ func loadGroupLog(s *LogStorage, id uint32) (g *GroupLog, err error) {
 	if err != nil || first == 0 {
 		return g, err
 	}
-	// The lower bound keeps the search away from the deletion marks of what was truncated before.
+	// The lower bound keeps the iterator away from the tombstones of truncated entries.
 	iter, err := s.db.NewIter(&pebble.IterOptions{LowerBound: logKey(id, first), UpperBound: groupPrefix(id, kindLog+1)})
 	if err != nil {
 		return nil, fmt.Errorf("replica: open log of group %d: %w", id, err)
@@ -116,12 +118,13 @@ func (g *GroupLog) LastIndex() (uint64, error) {
 	return g.mu.last, nil
 }
 
-// IsMonotonic tells raft that the log has no holes, so that it empties the log after installing a snapshot.
+// IsMonotonic tells raft that the log cannot have gaps, so that raft empties it after installing a
+// snapshot.
 func (g *GroupLog) IsMonotonic() bool { return true }
 
-// GetLog fills log with the entry at index, or returns raft.ErrLogNotFound. An entry that is lost or does not verify is a
-// CorruptError and the end of the storage: see LogStorage.Damaged. The bytes of log may be shared with other readers and must
-// not be changed.
+// GetLog fills log with the entry at index, or returns raft.ErrLogNotFound. A missing or corrupt
+// entry within the log yields a CorruptError and fails the storage: see LogStorage.Damaged. The
+// bytes of log may be shared with other readers and must not be modified.
 func (g *GroupLog) GetLog(index uint64, log *raft.Log) error {
 	return g.storage.failIfCorrupt(g.read(index, log))
 }
@@ -143,7 +146,7 @@ func (g *GroupLog) read(index uint64, log *raft.Log) error {
 		return err
 	}
 	if !run.get(index, log) {
-		// Truncated since we looked, or lost.
+		// The entry was either truncated since the check above, or is lost.
 		if _, err := g.recentEntry(index, log); err != nil {
 			return err
 		}
@@ -191,9 +194,9 @@ func (g *GroupLog) corrupt(index uint64, reason string) error {
 // StoreLog is StoreLogs of one entry.
 func (g *GroupLog) StoreLog(log *raft.Log) error { return g.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs appends logs and returns once they are on disk: all of them or, after a crash, none. They must continue the log
-// (any first index will do for an empty one), else ErrLogGap. The entries' bytes are kept in memory and must not change
-// afterwards.
+// StoreLogs appends logs atomically and returns once they are on disk. It fails with ErrLogGap
+// unless they continue the log; an empty log accepts any first index. The entries' bytes are
+// retained in memory and must not be modified afterwards.
 func (g *GroupLog) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
@@ -210,7 +213,7 @@ func (g *GroupLog) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// beginWrite takes the writer's turn and returns what ends it.
+// beginWrite acquires the write semaphore and returns the function that releases it.
 func (g *GroupLog) beginWrite() (done func(), err error) {
 	g.write <- struct{}{}
 	if g.dropped {
@@ -240,7 +243,8 @@ func checkContinues(last uint64, logs []*raft.Log) error {
 	return nil
 }
 
-// commitFor returns the commit index to store with entries up to newest: the staged one, never above the entries themselves.
+// commitFor returns the commit index to store with entries up to newest: the staged index, capped
+// at newest.
 func (g *GroupLog) commitFor(newest uint64) uint64 {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -303,8 +307,8 @@ func (g *GroupLog) CommittedIndex() uint64 {
 	return min(g.mu.commit, g.mu.last)
 }
 
-// GetCommitIndex returns the index up to which raft may apply entries while it starts: CommittedIndex, or less where raft would
-// go wrong: see AlignLog, which comes first, and restorableCommit.
+// GetCommitIndex returns the index up to which raft may apply entries during startup. That is
+// CommittedIndex, lowered where necessary by restorableCommit. AlignLog must be called first.
 func (g *GroupLog) GetCommitIndex() (uint64, error) {
 	g.mu.RLock()
 	covered := g.mu.covered
@@ -325,10 +329,13 @@ func (g *GroupLog) setCovered(index uint64) {
 	g.mu.covered = index
 }
 
-// DeleteRange removes the entries from lo to hi, both included, which must reach one end of the log; beyond the ends it is
-// ignored. Entries are deleted one by one in bounded batches, front to back when the front goes and back to front when the tail
-// goes, so that after a crash in between the log is still one run. A cut at the front is not waited for: if a crash
-// undoes it, older entries are back that a snapshot covers anyway. A cut of the tail is durable on return.
+// DeleteRange removes the entries from lo to hi inclusive. The range must include one end of the
+// log, and indexes beyond the ends are ignored.
+//
+// Entries are deleted individually in bounded batches, starting at that end, so the log stays
+// contiguous after a crash between batches. Truncating the front does not wait for the disk: if a
+// crash undoes it, the entries that reappear are covered by a snapshot anyway. Truncating the end
+// is durable on return.
 func (g *GroupLog) DeleteRange(lo, hi uint64) error {
 	done, err := g.beginWrite()
 	if err != nil {
@@ -350,8 +357,8 @@ func (g *GroupLog) DeleteRange(lo, hi uint64) error {
 	return fmt.Errorf("%w: group %d: delete %d to %d of %d to %d", ErrLogGap, g.group, lo, hi, first, last)
 }
 
-// publishFrontCut hides the entries up to hi from readers before they vanish from Pebble, so that a reader who misses one
-// can tell a truncated entry from a lost one.
+// publishFrontCut hides the entries up to hi from readers before they are deleted from Pebble, so
+// that a reader that misses an entry can tell truncation from data loss.
 func (g *GroupLog) publishFrontCut(hi uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -374,7 +381,8 @@ func (g *GroupLog) publishTailCut(lo uint64) {
 	g.mu.commit = min(g.mu.commit, g.mu.last)
 }
 
-// deleteFront deletes lo to hi upwards. With all, hi is the last entry and nothing remains.
+// deleteFront deletes lo to hi in ascending order. all means that hi is the last entry, so the log
+// becomes empty.
 func (g *GroupLog) deleteFront(lo, hi uint64, all bool) error {
 	for from := lo; from <= hi; from += deletesPerBatch {
 		to := min(hi, from+deletesPerBatch-1)
@@ -397,7 +405,8 @@ func (g *GroupLog) deleteFront(lo, hi uint64, all bool) error {
 	return nil
 }
 
-// deleteTail deletes lo to hi, the last entry, downwards. The sync of the last batch covers the others.
+// deleteTail deletes lo to hi, the last entry, in descending order. The sync of the last batch
+// covers the earlier ones.
 func (g *GroupLog) deleteTail(lo, hi uint64) error {
 	for to := hi; ; to -= deletesPerBatch {
 		from := lo
@@ -424,8 +433,8 @@ func (g *GroupLog) deleteBatch(from, to uint64) (*pebble.Batch, error) {
 	return batch, nil
 }
 
-// retire makes every later write fail with ErrDropped, empties the log for readers, and keeps writers out until the returned
-// function is called.
+// retire makes all later writes fail with ErrDropped and empties the log for readers. It blocks
+// writers until release is called.
 func (g *GroupLog) retire() (release func()) {
 	g.write <- struct{}{}
 	g.dropped = true

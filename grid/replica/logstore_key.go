@@ -8,8 +8,8 @@ import (
 	"math"
 )
 
-// A key of the log storage is group(4, big endian) | kind(1) | rest, so that everything of one group is one key range
-// and the log of a group is one range in index order within it.
+// A key in the log storage is group(4, big endian) | kind(1) | rest. All data of one group is
+// therefore one key range, and its log is a subrange in index order.
 const (
 	kindFirst  = 'f' // rest empty; value: index of the first log entry
 	kindLog    = 'l' // rest: index(8, big endian); value: one log entry
@@ -21,17 +21,19 @@ const (
 // memberGroup is the group id under which the member's own records are kept. No raft group may use it.
 const memberGroup uint32 = math.MaxUint32
 
-// castagnoli is the CRC-32C table: the polynomial that processors compute in hardware.
+// castagnoli is the table for CRC-32C, which processors compute in hardware.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // checksumLen is the length of the CRC-32C at the start of every value.
 const checksumLen = 4
 
-// ErrCorrupt is matched by every error that reports stored bytes which do not verify: the replica must be rebuilt from the
-// other members under a new identity, never patched up from what can still be read.
+// ErrCorrupt is matched by every error about stored bytes that fail verification. The replica must
+// be rebuilt from the other members under a new identity, and never repaired from what is still
+// readable.
 var ErrCorrupt = errors.New("replica: stored data is corrupt")
 
-// CorruptError says which record of the log storage does not verify. errors.Is(err, ErrCorrupt) holds for it.
+// CorruptError identifies a record in the log storage that fails verification. It matches
+// ErrCorrupt with errors.Is.
 type CorruptError struct {
 	Group  uint32
 	Index  uint64 // of the log entry; 0 for a record that is not a log entry
@@ -64,7 +66,8 @@ func namedKey(group uint32, kind byte, name string) []byte {
 	return append(groupPrefix(group, kind), name...)
 }
 
-// checksum covers the key as well as the value, so that a value which turns up under another key does not verify.
+// checksum covers the key as well as the value, so that a value stored under the wrong key fails
+// verification.
 func checksum(key, body []byte) uint32 {
 	return crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, body)
 }

@@ -11,15 +11,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// What a later version wrote is no damage: its checksum holds, and only the number of its format is unknown. Such a member does not
-// start, with ErrNewerFormat, and all that it has stays where it is.
+// Data written by a later release is not damaged: its checksum is valid and only its format number
+// is unknown. The member refuses to start, with ErrNewerFormat, and leaves all its data in place.
 
-// newerRecord is the error about a record of the log storage whose checksum holds and whose format is unknown.
+// newerRecord returns the error for a record with a valid checksum and an unknown format.
 func newerRecord(group uint32, record string, format, known byte) error {
 	return fmt.Errorf("%w: group %d, %s: format %d, this program knows %d", ErrNewerFormat, group, record, format, known)
 }
 
-// newerVote returns why the vote of a group does not load: ErrNewerFormat if it is of a later version, else err.
+// newerVote explains a vote that failed to load: it returns ErrNewerFormat if a later release wrote
+// the vote, and err otherwise.
 func (s *LogStorage) newerVote(group uint32, err error) error {
 	body, unread := s.get(groupPrefix(group, kindVote))
 	if unread != nil || len(body) == 0 || body[0] <= voteFormat {
@@ -28,8 +29,9 @@ func (s *LogStorage) newerVote(group uint32, err error) error {
 	return newerRecord(group, "vote", body[0], voteFormat)
 }
 
-// refuseNewerSnapshots fails with ErrNewerFormat if one of a group's snapshots is of a later version. The store of snapshots would
-// skip it for an older one, and remove it in the end.
+// refuseNewerSnapshots fails with ErrNewerFormat if a later release wrote one of a group's
+// snapshots. The snapshot store would otherwise fall back to an older snapshot, and eventually
+// delete the newer one.
 func refuseNewerSnapshots(c SnapshotStoreConfig) error {
 	names, err := c.FS.List(c.Dir)
 	if err != nil {
@@ -51,8 +53,9 @@ func refuseNewerSnapshots(c SnapshotStoreConfig) error {
 	return nil
 }
 
-// newerSnapshot reports whether the end of a snapshot file is of a later version. The version of the footer is covered by no
-// checksum: where the rest verifies as this version's, that byte was changed, and the file is damaged.
+// newerSnapshot reports whether a later release wrote the trailer of a snapshot file. No checksum
+// covers the footer's version byte. If the rest verifies in the current format, a higher version
+// byte is therefore treated as corruption.
 func newerSnapshot(fsys vfs.FS, path string) (newer bool, err error) {
 	file, err := fsys.Open(path)
 	if err != nil {

@@ -11,18 +11,18 @@ const (
 	// aheadEntries and aheadBytes bound what is read from Pebble at once.
 	aheadEntries = 256
 	aheadBytes   = 128 << 10
-	// aheadReaders is for how many readers that is kept: raft, which applies the log after a
-	// start, and followers that are far behind.
+	// aheadReaders is the number of sequential readers that get a read-ahead buffer: raft replaying
+	// the log at startup, and followers that are far behind.
 	aheadReaders = 4
 )
 
-// readAhead holds entries that were read from Pebble together with one that was asked for:
-// raft asks for entries one by one and in order, and a search for each costs ten times as
-// much as to read on. Its zero value is empty. Not safe for concurrent use.
+// readAhead caches the entries that follow one read from Pebble. Raft reads entries one at a time
+// and in order, and a seek for each costs ten times as much as advancing an iterator. The zero
+// value is empty. It is not safe for concurrent use.
 type readAhead struct {
 	runs       [aheadReaders]entryRing
 	next       int
-	generation int // how often entries of the log were removed
+	generation int // incremented whenever entries are removed from the log
 }
 
 func (a *readAhead) get(index uint64, log *raft.Log) bool {
@@ -34,8 +34,7 @@ func (a *readAhead) get(index uint64, log *raft.Log) bool {
 	return false
 }
 
-// keep holds a run in place of the one that its reader has come to the end of, or of the
-// oldest.
+// keep caches run. It replaces the run that it continues, or otherwise the oldest one.
 func (a *readAhead) keep(run entryRing) {
 	for i := range a.runs {
 		if a.runs[i].last()+1 == run.first() {
@@ -47,12 +46,12 @@ func (a *readAhead) keep(run entryRing) {
 	a.next = (a.next + 1) % aheadReaders
 }
 
-// invalidate forgets everything: other entries may come under the same indexes.
+// invalidate empties the cache, because the same indexes may be reused for different entries.
 func (a *readAhead) invalidate() { *a = readAhead{generation: a.generation + 1} }
 
-// scan reads the entries from one index to another, as many as are read at once. It returns
-// none if the first is missing, and fails if any of them does not verify: such a storage has
-// ended, whoever comes upon it first.
+// scan reads the entries in [from, to], up to the read-ahead limits. It returns none if the first
+// is missing. It fails if any of them is corrupt, even one that was not requested, since corruption
+// fails the whole storage anyway.
 func (g *GroupLog) scan(from, to uint64) (run entryRing, err error) {
 	to = min(to, from+aheadEntries-1)
 	iter, err := g.storage.db.NewIter(&pebble.IterOptions{LowerBound: logKey(g.group, from), UpperBound: logKey(g.group, to+1)})

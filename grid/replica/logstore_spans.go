@@ -7,20 +7,22 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// tableSplitter tells Pebble where to end its tables, so that it need not write an entry twice.
+// tableSplitter tells Pebble where to split sstables, so that compaction does not rewrite log
+// entries.
 //
-// Between two flushes a log grows at its end and is cut at its front. A table with both, or with the
-// end of one log and the beginning of the next, would overlap all entries that stay, and be merged
-// with them again and again. Apart, new entries overlap nothing and change their level without being
-// read, and deletions meet only what they delete.
+// Between two flushes, a log grows at its end and is truncated at its front. A table that contained
+// both, or the end of one log and the front of the next, would overlap all live entries and be
+// merged with them repeatedly. With the split, new entries overlap nothing and move between levels
+// without being read, and tombstones only overlap the entries that they delete.
 type tableSplitter struct {
-	fronts sync.Map // by group: the key before which its log has been cut
+	fronts sync.Map // by group: the key before which its log has been truncated
 }
 
-// cut notes that a group has no entries before an index.
+// cut records that a group has no entries before index.
 func (s *tableSplitter) cut(group uint32, index uint64) { s.fronts.Store(group, logKey(group, index)) }
 
-// end is a pebble.SpanPolicyFunc. Pebble calls it while writers wait, so it waits for none of them.
+// end is a pebble.SpanPolicyFunc. Pebble calls it while writers may be stalled, so it must not wait
+// for them.
 func (s *tableSplitter) end(start []byte) (pebble.SpanPolicy, []byte, error) {
 	if len(start) < len(groupPrefix(0, 0)) || keyGroup(start) == memberGroup {
 		return pebble.SpanPolicy{}, nil, nil

@@ -10,16 +10,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// pendingSync is an append that readers see and the disk may not have yet. A log has one at
-// most: the writer's turn ends with it.
+// pendingSync is an append that is visible to readers but may not be on disk yet. A log has at most
+// one, because it holds the write semaphore until the sync is done.
 type pendingSync struct {
 	first uint64        // index of its first entry
 	done  chan struct{} // closed when err is set
 	err   error
 }
 
-// storeAsync is StoreLogs that returns before the disk has the entries. Nobody may rely on them
-// until awaitSync has returned for them.
+// storeAsync is like StoreLogs, but returns before the entries are on disk. They must not be
+// treated as durable until awaitSync has returned for them.
 func (g *GroupLog) storeAsync(logs []*raft.Log) error {
 	a, err := g.beginAppend(logs)
 	if err != nil {
@@ -28,7 +28,7 @@ func (g *GroupLog) storeAsync(logs []*raft.Log) error {
 	pending := &pendingSync{first: logs[0].Index, done: make(chan struct{})}
 	g.pending.Store(pending)
 	g.publishAppend(logs, a.commit)
-	go func() { // the next writer waits for it, as do the end of raft and Close
+	go func() { // the next writer, instance.stop and Close wait for it
 		defer a.end()
 		pending.err = g.storage.commit(a.batch, true)
 		close(pending.done)
@@ -36,7 +36,7 @@ func (g *GroupLog) storeAsync(logs []*raft.Log) error {
 	return nil
 }
 
-// awaitSync returns when the disk has the log up to an index, or as far as it goes.
+// awaitSync blocks until the log is on disk up to index, or up to its end if that is lower.
 func (g *GroupLog) awaitSync(ctx context.Context, index uint64) error {
 	pending := g.pending.Load()
 	if pending == nil || index < pending.first {
@@ -50,7 +50,7 @@ func (g *GroupLog) awaitSync(ctx context.Context, index uint64) error {
 	}
 }
 
-// activeAppend is an append that has the writer's turn, and keeps it until end.
+// activeAppend is an append in progress. It holds the write semaphore until end.
 type activeAppend struct {
 	log    *GroupLog
 	began  time.Time
@@ -59,10 +59,10 @@ type activeAppend struct {
 	done   func()
 }
 
-// beginAppend waits for the writer's turn and makes the batch of logs, which are not empty.
+// beginAppend acquires the write semaphore and builds the batch for logs, which must not be empty.
 func (g *GroupLog) beginAppend(logs []*raft.Log) (a *activeAppend, err error) {
 	a = &activeAppend{log: g, began: time.Now()}
-	g.appending.CompareAndSwap(nil, &a.began) // an append that has the turn has waited for longer
+	g.appending.CompareAndSwap(nil, &a.began) // keep the earlier start time of an append in progress
 	if a.done, err = g.beginWrite(); err != nil {
 		g.appending.CompareAndSwap(&a.began, nil)
 		return nil, err
@@ -81,7 +81,8 @@ func (g *GroupLog) beginAppend(logs []*raft.Log) (a *activeAppend, err error) {
 	return a, nil
 }
 
-// end lets old entries go from memory, now that Pebble has all, and gives up the turn.
+// end evicts old entries from the cache, which is safe once Pebble has them all, and releases the
+// write semaphore.
 func (a *activeAppend) end() {
 	g, cfg := a.log, &a.log.storage.cfg
 	g.mu.Lock()

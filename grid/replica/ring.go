@@ -10,11 +10,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// DefaultRingBytes bounds the log of a group that is kept in memory only.
+// DefaultRingBytes is the default size limit of an in-memory log.
 const DefaultRingBytes = 256 << 20
 
-// ErrRingFull is returned by Ring.StoreLogs when the log would exceed its bound. Nothing has been stored; take a snapshot, so
-// that raft truncates the log.
+// ErrRingFull is returned by Ring.StoreLogs when the log would exceed its limit. Nothing has been
+// stored. Take a snapshot, so that raft truncates the log.
 var ErrRingFull = errors.New("replica: log in memory is full; a snapshot must truncate it first")
 
 var (
@@ -23,16 +23,20 @@ var (
 	_ raft.CommitTrackingLogStore = (*Ring)(nil)
 )
 
-// Ring is the log of a group with memory durability: a raft.LogStore that a restart loses. A member that lost it must come back
-// under a new identity and be caught up by the others. Term and vote are kept elsewhere, because losing those breaks the
-// agreement of the others too: in the GroupLog of the same group when the member has a folder, else in a MemoryStable.
+// Ring is the log of a group with memory durability: a raft.LogStore that is lost on restart. A
+// member that has lost it must rejoin under a new identity and catch up from the others. The term
+// and the vote are stored elsewhere, because losing them would endanger consensus among the other
+// replicas too. They are in the group's GroupLog if the member has a data directory, and in a
+// MemoryStable otherwise.
 //
-// The log is bounded by bytes and only raft truncates it, after a snapshot, since only raft knows what followers still need.
-// So the owner watches Bytes and takes a snapshot well below Limit (a half leaves room for what arrives meanwhile), and keeps
-// raft's TrailingLogs small enough that so many of the largest entries fit into the other half. At the bound StoreLogs
-// refuses: a leader steps down, a follower stops following until it has truncated. A log that is empty takes any entry.
+// The log is limited in bytes. Only raft truncates it, after a snapshot, since only raft knows what
+// the followers still need. The owner must therefore monitor Bytes and take a snapshot well below
+// Limit; half of Limit leaves room for the entries that arrive meanwhile. It must also keep raft's
+// TrailingLogs small enough that this many of the largest entries fit into the other half. At the
+// limit StoreLogs fails: a leader steps down, and a follower stops replicating until it has
+// truncated its log. An empty log accepts an entry of any size.
 //
-// All methods may be called concurrently.
+// All methods are safe for concurrent use.
 type Ring struct {
 	limit int64
 
@@ -46,7 +50,8 @@ type Ring struct {
 	}
 }
 
-// NewRing returns an empty log of at most limit bytes, overhead of the entries included; 0 means DefaultRingBytes.
+// NewRing returns an empty log of at most limit bytes, including the overhead per entry. A limit of
+// 0 means DefaultRingBytes.
 func NewRing(limit int64) *Ring {
 	if limit <= 0 {
 		limit = DefaultRingBytes
@@ -54,7 +59,7 @@ func NewRing(limit int64) *Ring {
 	return &Ring{limit: limit}
 }
 
-// Bytes returns the memory that the entries take.
+// Bytes returns the memory used by the entries.
 func (r *Ring) Bytes() int64 {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -78,7 +83,8 @@ func (r *Ring) LastIndex() (uint64, error) {
 	return r.mu.entries.last(), nil
 }
 
-// IsMonotonic tells raft that the log has no holes, so that it empties the log after installing a snapshot.
+// IsMonotonic tells raft that the log cannot have gaps, so that raft empties it after installing a
+// snapshot.
 func (r *Ring) IsMonotonic() bool { return true }
 
 // GetLog fills log with the entry at index, or returns raft.ErrLogNotFound. The bytes of log are shared with all readers and must
@@ -95,8 +101,9 @@ func (r *Ring) GetLog(index uint64, log *raft.Log) error {
 // StoreLog is StoreLogs of one entry.
 func (r *Ring) StoreLog(log *raft.Log) error { return r.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs appends logs, all or none. They must continue the log (any first index will do for an empty one), else ErrLogGap;
-// they must fit, else ErrRingFull. The entries' bytes are kept and must not change afterwards.
+// StoreLogs appends logs atomically. It fails with ErrLogGap unless they continue the log (an empty
+// log accepts any first index), and with ErrRingFull unless they fit. The entries' bytes are
+// retained and must not be modified afterwards.
 func (r *Ring) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
@@ -155,8 +162,8 @@ func (r *Ring) setCovered(index uint64) {
 	r.mu.covered = index
 }
 
-// DeleteRange removes the entries from lo to hi, both included, which must reach one end of the log; beyond the ends it is
-// ignored.
+// DeleteRange removes the entries from lo to hi inclusive. The range must include one end of the
+// log, and indexes beyond the ends are ignored.
 func (r *Ring) DeleteRange(lo, hi uint64) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -3,14 +3,16 @@ package replica
 import "github.com/hashicorp/raft"
 
 const (
-	// entryOverheadBytes is counted for each entry in memory beside its data: the raft.Log itself and its slice headers.
+	// entryOverheadBytes is the memory counted for each entry in addition to its data: the raft.Log
+	// and its slice headers.
 	entryOverheadBytes = 112
-	// ringSlotsMin is the smallest number of slots, so that a short log does not grow and shrink for ever.
+	// ringSlotsMin is the minimum number of slots, so that a short log is not resized constantly.
 	ringSlotsMin = 64
 )
 
-// entryRing holds consecutive log entries in memory, the newest at the back. Its zero value is empty. It shares the bytes of the
-// entries with whoever stored them. Not safe for concurrent use.
+// entryRing is a ring buffer of consecutive log entries, with the newest at the back. It shares the
+// entries' bytes with the caller of push. The zero value is empty. It is not safe for concurrent
+// use.
 type entryRing struct {
 	slots []raft.Log // len is a power of two
 	head  int        // slot of the oldest entry
@@ -82,7 +84,7 @@ func (r *entryRing) dropFrom(index uint64) {
 	for r.count > 0 && r.last() >= index {
 		newest := r.at(r.count - 1)
 		r.bytes -= entryBytes(newest)
-		*newest = raft.Log{} // Lets go of the data.
+		*newest = raft.Log{} // Release the data to the garbage collector.
 		r.count--
 	}
 	r.shrink()
@@ -91,12 +93,12 @@ func (r *entryRing) dropFrom(index uint64) {
 func (r *entryRing) dropOldest() {
 	oldest := r.at(0)
 	r.bytes -= entryBytes(oldest)
-	*oldest = raft.Log{} // Lets go of the data.
+	*oldest = raft.Log{} // Release the data to the garbage collector.
 	r.head = (r.head + 1) & (len(r.slots) - 1)
 	r.count--
 }
 
-// shrink gives memory back once three quarters of the slots are free.
+// shrink releases memory once three quarters of the slots are free.
 func (r *entryRing) shrink() {
 	slots := len(r.slots)
 	for slots > ringSlotsMin && r.count <= slots/4 {

@@ -8,49 +8,49 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// errRolledBack keeps entries from a follower that has lost some that it had
-// acknowledged. It stays inside: raft takes it for a follower that is away.
+// errRolledBack stops replication to a follower that has lost entries it had acknowledged. Callers
+// of the Group never see it; raft treats the follower as unreachable.
 var errRolledBack = errors.New("replica: the follower has lost entries that it had acknowledged")
 
-// ackTracker are what the followers of a group have acknowledged to this
-// replica as their leader, which is what they must still have. One who answers that
-// its log ends before has been rolled back: its disk is a copy from before.
+// ackTracker detects followers whose disk was rolled back to an older copy. It records the highest
+// index that each follower has acknowledged to this leader. A follower that later reports a shorter
+// log has lost acknowledged entries.
 //
-// Why nothing legitimate looks like that. A follower acknowledges an entry when it
-// is durable, or lives in the memory of a process that never comes back under the
-// same server id. By acknowledging an entry in a term it says that its log is the
-// leader's as far as there. In that term it takes entries from that leader alone,
-// whose log only grows, so nothing conflicts with them and nothing is cut off:
-// conflicting suffixes are cut before the acknowledgement. A later term may cut
-// off what is acknowledged but not committed; therefore an answer is held only
-// against what was acknowledged in its own term. A snapshot counts as the log that it
-// stands for, so neither taking nor installing one moves the end of a log back. And
-// answers that overtake each other accuse nobody: an answer is held against what had
-// been acknowledged when its question was sent.
+// There are no false positives. A follower acknowledges an entry only when it is durable, or held
+// in the memory of a process that never returns under the same server id. An acknowledgement in a
+// term means that the follower's log matches the leader's up to that index, since conflicting
+// suffixes are truncated first. Within that term the follower accepts entries only from that
+// leader, whose log only grows, so nothing more is truncated. A later term may truncate entries
+// that were acknowledged but not committed, so a reply is only validated against acknowledgements
+// from its own term. A snapshot counts as the log that it replaces, so taking or installing one
+// never moves the end of a log back. Reordered replies are harmless, because a reply is validated
+// against what had been acknowledged when its request was sent.
 //
-// What it cannot see. A new leader knows nothing, and the same one in a later term
-// has to begin anew: it can change the group's members only when a majority has
-// agreed with it in that term, so one of two that refused to count the other before
-// would wait for ever. If the only one that had the
-// acknowledgement dies before the follower has answered it again, the follower is
-// brought up to date like any that was away, and an entry that only those two had is
-// lost with the leader. A follower that was rolled back and had acknowledged nothing
-// to this replica since the copy has lost, as far as can be told, nothing; but it
-// may have forgotten a vote. A majority that is rolled back together elects its
-// leader among itself, and the others follow that one.
+// Some rollbacks go undetected:
 //
-// The verdict ends when the follower is out of the group. The same replica may be
-// added again: as a learner it counts for nothing until it has everything, with the
-// entries of the present term, and then its log refuses its vote to whoever might
-// have had use for a second one.
+//   - A new leader has no records, and a re-elected leader starts over. It has to: it can only
+//     change the membership after a quorum has acknowledged an entry in its term, so a leader in a
+//     group of two that kept ignoring the other replica would wait forever.
+//   - If the only replica that saw the acknowledgement dies before the follower replies to it
+//     again, the follower is caught up like any lagging replica. An entry that only those two had
+//     is lost with the leader.
+//   - A rolled-back follower that has acknowledged nothing to this replica since the copy was made
+//     appears to have lost nothing, but it may have forgotten a vote.
+//   - A quorum that is rolled back together elects a leader among itself, and the other replicas
+//     follow that leader.
+//
+// A follower stays flagged until it is removed from the group. The same replica may then be added
+// again. As a learner it does not count until it has caught up, including the entries of the
+// current term, and from then on its log makes it reject any candidate that could have used a
+// second vote from it.
 type ackTracker struct {
 	mu sync.Mutex
-	by map[raft.ServerID]*followerAck // at most the group's replicas, past ones included
+	by map[raft.ServerID]*followerAck // at most one per current or former replica
 }
 
 type followerAck struct {
-	term  uint64 // to which the rest belongs
-	index uint64 // that was acknowledged
+	term  uint64 // the term that the other fields refer to
+	index uint64 // highest acknowledged index
 	lost  bool   // rolled back
 }
 
@@ -58,10 +58,9 @@ func newAckTracker() *ackTracker {
 	return &ackTracker{by: make(map[raft.ServerID]*followerAck)}
 }
 
-// floor returns where a follower's log must not end before, for a question that is
-// about to be sent in a term. It fails for one that is rolled back, unless the
-// question carries no entries: the heartbeats go on, so that the leadership lasts
-// until the follower is out of the group.
+// floor returns the minimum last index that the follower must report in reply to args, which is
+// about to be sent. It fails for a rolled-back follower unless args is a heartbeat. Heartbeats
+// continue so that the leader stays in office until the follower is removed.
 func (a *ackTracker) floor(id raft.ServerID, args *raft.AppendEntriesRequest) (uint64, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -75,12 +74,12 @@ func (a *ackTracker) floor(id raft.ServerID, args *raft.AppendEntriesRequest) (u
 	return k.index, nil
 }
 
-// validate takes the answer to a question for which floor was returned, before raft
-// has it. It fails if the answer must not count; found is set when that is news.
+// validate checks a reply against the floor of its request, before raft sees the reply. It fails if
+// the reply must not count. found is set when the rollback is first detected.
 func (a *ackTracker) validate(id raft.ServerID, floor uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (found bool, err error) {
 	if resp.Term != args.Term {
-		// It is in a later term: this replica leads no more, and the answer counts for
-		// nothing.
+		// The follower is at a later term, so this replica has been deposed and raft will not count
+		// the reply.
 		return false, nil
 	}
 	a.mu.Lock()
@@ -91,7 +90,7 @@ func (a *ackTracker) validate(id raft.ServerID, floor uint64, args *raft.AppendE
 		a.by[id] = k
 	}
 	if k.term > args.Term {
-		return false, nil // from a leadership that is over
+		return false, nil // reply from an earlier leadership
 	}
 	if k.term < args.Term {
 		*k = followerAck{term: args.Term}
@@ -111,7 +110,7 @@ func (a *ackTracker) validate(id raft.ServerID, floor uint64, args *raft.AppendE
 	return false, nil
 }
 
-// rolledBack tells whether a follower has lost what it had acknowledged.
+// rolledBack reports whether a follower has lost acknowledged entries.
 func (a *ackTracker) rolledBack(id raft.ServerID) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -119,19 +118,19 @@ func (a *ackTracker) rolledBack(id raft.ServerID) bool {
 	return k != nil && k.lost
 }
 
-// forget drops what is known of a replica that is out of the group.
+// forget drops the record of a replica that has left the group.
 func (a *ackTracker) forget(id raft.ServerID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.by, id)
 }
 
-// RolledBack tells whether a replica has lost entries that it had acknowledged to
-// this one as its leader. Its acknowledgements are not counted. Its vote is, until
-// Remove, which the leader's owner should call at once; that ends the verdict.
+// RolledBack reports whether a replica has lost entries that it had acknowledged to this replica as
+// leader. Its acknowledgements are ignored, but its vote still counts until it is removed. The
+// leader's owner should call Remove immediately, which also clears the flag.
 func (g *Group) RolledBack(id ServerID) bool { return g.acks.rolledBack(id.raftID()) }
 
-// foundRolledBack is called once for a replica that is found rolled back.
+// foundRolledBack is called once when a replica is found to be rolled back.
 func (g *Group) foundRolledBack(id raft.ServerID) {
 	g.cfg.Logger.Error("a replica has lost entries that it had acknowledged: its disk was rolled back; it does not count any more", "replica", string(id))
 	if g.cfg.OnRolledBack != nil {

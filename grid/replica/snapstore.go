@@ -9,23 +9,27 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// DefaultSnapshotBytes bounds one snapshot. It is received from another member, so its size is not ours to trust.
+// DefaultSnapshotBytes is the default size limit of one snapshot. Snapshots are received from other
+// members, so their size cannot be trusted.
 const DefaultSnapshotBytes = 16 << 30
 
 var (
-	// ErrSnapshotCorrupt is matched by every error about a snapshot whose bytes do not verify. The caller takes an older one.
+	// ErrSnapshotCorrupt is matched by every error about a snapshot that fails verification. The
+	// caller should fall back to an older one.
 	ErrSnapshotCorrupt = errors.New("replica: snapshot is corrupt")
 	// ErrNoSnapshot is returned by Open for an id that does not exist (any more), and by Newest when there is none.
 	ErrNoSnapshot = errors.New("replica: no such snapshot")
-	// ErrSnapshotTooLarge is returned by the Write that would exceed the bound on one snapshot.
+	// ErrSnapshotTooLarge is returned by the Write that would exceed the size limit of a snapshot.
 	ErrSnapshotTooLarge = errors.New("replica: snapshot is larger than its bound")
-	// ErrSnapshotVersion is returned by Create for a version of raft's that this store does not know.
+	// ErrSnapshotVersion is returned by Create for a raft snapshot version that this store does not
+	// support.
 	ErrSnapshotVersion = errors.New("replica: unknown snapshot version")
 	// errSinkClosed is returned by a Write after Close or Cancel.
 	errSinkClosed = errors.New("replica: snapshot is already finished")
 )
 
-// SnapshotCorruptError says which snapshot does not verify. errors.Is(err, ErrSnapshotCorrupt) holds for it.
+// SnapshotCorruptError identifies a snapshot that fails verification. It matches ErrSnapshotCorrupt
+// with errors.Is.
 type SnapshotCorruptError struct {
 	Path   string
 	Reason string
@@ -38,15 +42,16 @@ func (e *SnapshotCorruptError) Error() string {
 // Is makes every SnapshotCorruptError match ErrSnapshotCorrupt.
 func (e *SnapshotCorruptError) Is(target error) bool { return target == ErrSnapshotCorrupt }
 
-// SnapshotStore keeps the newest snapshots of one group: a raft.SnapshotStore, in a folder (OpenSnapshotStore) or in memory
-// (NewMemorySnapshotStore). A snapshot exists from the return of its sink's Close on, whole, or not at all. Both forms
-// stream: memory use does not depend on the size of a snapshot on disk, and one in memory is held once.
+// SnapshotStore is a raft.SnapshotStore that keeps the newest snapshots of one group, in a
+// directory (OpenSnapshotStore) or in memory (NewMemorySnapshotStore). A snapshot is published
+// atomically by its sink's Close. Both implementations stream: on disk, memory use does not depend
+// on the snapshot's size, and in memory there is only one copy.
 //
-// All methods may be called concurrently, and several sinks may be open at a time.
+// All methods are safe for concurrent use, and several sinks may be open at a time.
 type SnapshotStore interface {
 	raft.SnapshotStore
-	// Newest returns the newest snapshot that verifies, the one raft will start from, ErrNoSnapshot if there is none, or a
-	// SnapshotCorruptError if there are only damaged ones.
+	// Newest returns the newest valid snapshot, which is the one that raft will start from. It
+	// returns ErrNoSnapshot if there is none, or a SnapshotCorruptError if all are corrupt.
 	Newest() (*raft.SnapshotMeta, error)
 }
 
@@ -55,8 +60,8 @@ var (
 	_ SnapshotStore = (*memorySnapshots)(nil)
 )
 
-// newSnapshotMeta describes a snapshot that is about to be written; its size is not known yet. Raft's deprecated list of peers
-// stays empty, because the configuration says it all.
+// newSnapshotMeta describes a snapshot that is about to be written, whose size is not known yet.
+// Raft's deprecated peer list stays empty, because the configuration supersedes it.
 func newSnapshotMeta(version raft.SnapshotVersion, index, term, serial uint64, configuration raft.Configuration,
 	configurationIndex uint64) (raft.SnapshotMeta, error) {
 	if version != raft.SnapshotVersionMax {
@@ -72,7 +77,7 @@ func newSnapshotMeta(version raft.SnapshotVersion, index, term, serial uint64, c
 	}, nil
 }
 
-// snapshotID sorts as the snapshots do, oldest first: by index, then term, then the order of their creation.
+// snapshotID returns an id that sorts oldest first: by index, then term, then order of creation.
 func snapshotID(index, term, serial uint64) string {
 	return fmt.Sprintf("%016x-%016x-%016x", index, term, serial)
 }
@@ -83,7 +88,7 @@ func parseSnapshotID(id string) (index, term, serial uint64, ok bool) {
 	return index, term, serial, err == nil && n == 3 && id == snapshotID(index, term, serial)
 }
 
-// newestSnapshot opens the snapshots of store, newest first, until one verifies.
+// newestSnapshot opens the snapshots in store, newest first, until one passes verification.
 func newestSnapshot(store raft.SnapshotStore) (*raft.SnapshotMeta, error) {
 	metas, err := store.List()
 	if err != nil {
@@ -102,8 +107,8 @@ func newestSnapshot(store raft.SnapshotStore) (*raft.SnapshotMeta, error) {
 	return nil, ErrNoSnapshot
 }
 
-// checkedReader reads size bytes of content and, at their end, compares their checksum: the last Read returns a
-// SnapshotCorruptError instead of io.EOF if they differ, or if content ends early.
+// checkedReader reads size bytes of content and verifies their checksum at the end. The last Read
+// returns a SnapshotCorruptError instead of io.EOF if the checksum differs or the content is short.
 type checkedReader struct {
 	content io.Reader // limited to size
 	path    string

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// DefaultSnapshotsKept leaves one snapshot to fall back on when the newest turns out damaged.
+	// DefaultSnapshotsKept leaves one snapshot to fall back on if the newest is corrupt.
 	DefaultSnapshotsKept = 2
 
 	snapshotSuffix = ".snap"
@@ -29,16 +29,17 @@ const (
 	// snapshotWriteBuffer and snapshotReadBuffer are large because the content is read and written once, in order.
 	snapshotWriteBuffer = 256 << 10
 	snapshotReadBuffer  = 256 << 10
-	// snapshotSyncBytes is how much is written before the next background sync, so that the sync at the end, during which raft
-	// may do nothing else, is short, and so that the syncs of logs never wait for much at the disk.
+	// snapshotSyncBytes is the number of bytes between background syncs. They keep the final sync
+	// short, which can block raft, and keep log syncs from queueing behind much dirty data.
 	snapshotSyncBytes = 512 << 10
-	// verifyThrottleBudget bounds the rests while a snapshot is checked before it is sent or restored.
+	// verifyThrottleBudget limits the total time that a snapshot's verification is throttled before
+	// it is sent or restored.
 	verifyThrottleBudget = 15 * time.Second
 )
 
-// SnapshotStoreConfig says where the snapshots of one group rest.
+// SnapshotStoreConfig configures the on-disk snapshot store of one group.
 type SnapshotStoreConfig struct {
-	// Dir is the folder, of this group alone; it is created if it is missing.
+	// Dir is the directory, which no other group may use. It is created if it is missing.
 	Dir string
 	// FS is the file system; nil means the operating system's.
 	FS vfs.FS
@@ -48,11 +49,12 @@ type SnapshotStoreConfig struct {
 	MaxBytes int64
 	// Logger receives a line for every damaged file; nil discards it.
 	Logger *slog.Logger
-	// OnFatal is called, before the call that met it returns its error, when a sync fails: the disk has then lost something that
-	// it had accepted, and the owner should end the process. Nil leaves it at the error.
+	// OnFatal is called when a sync fails, before the failing call returns. The disk has then lost
+	// data that it had accepted, and the owner should terminate the process. If OnFatal is nil, the
+	// call only returns the error.
 	OnFatal func(error)
 
-	// published is called when a snapshot is there for good, before anything that it covers is removed.
+	// published is called once a snapshot is durable, before anything that it covers is removed.
 	published func(index uint64) error
 }
 
@@ -84,13 +86,14 @@ func (c SnapshotStoreConfig) withDefaults() (SnapshotStoreConfig, error) {
 	return c, nil
 }
 
-// diskSnapshots is the SnapshotStore of a folder: one file per snapshot, called by its id.
+// diskSnapshots is the SnapshotStore in a directory, with one file per snapshot, named by its id.
 //
-// A snapshot is written under a temporary name, synced, renamed, and the folder synced. Its content carries a checksum
-// that Open verifies before it hands out a byte, because raft applies what it reads as it reads it.
+// A snapshot is written under a temporary name, synced and renamed, and then the directory is
+// synced. Open verifies the checksum of the whole content before it returns a reader, because raft
+// applies the data while reading it.
 type diskSnapshots struct {
 	cfg          SnapshotStoreConfig
-	serialAtOpen uint64 // the last serial that was there when the store was opened
+	serialAtOpen uint64 // highest serial on disk when the store was opened
 
 	mu struct {
 		sync.Mutex
@@ -100,7 +103,8 @@ type diskSnapshots struct {
 	}
 }
 
-// OpenSnapshotStore opens the snapshots in cfg.Dir and removes what a crash left unfinished.
+// OpenSnapshotStore opens the snapshot store in cfg.Dir and removes incomplete snapshots left by a
+// crash.
 func OpenSnapshotStore(cfg SnapshotStoreConfig) (SnapshotStore, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -113,7 +117,7 @@ func OpenSnapshotStore(cfg SnapshotStoreConfig) (SnapshotStore, error) {
 	if err != nil {
 		return nil, fmt.Errorf("replica: list snapshots: %w", err)
 	}
-	// A rename that a failed sync left undone would otherwise only seem to be there.
+	// If an earlier sync failed, a rename may be visible without being durable.
 	if err := folder.Sync(cfg.FS, cfg.Dir); err != nil {
 		err = fmt.Errorf("replica: sync snapshots: %w", err)
 		cfg.OnFatal(err)
@@ -162,7 +166,8 @@ func (d *diskSnapshots) Create(version raft.SnapshotVersion, index, term uint64,
 	return &diskSink{store: d, meta: meta, file: synced, buffer: bufio.NewWriterSize(synced, snapshotWriteBuffer)}, nil
 }
 
-// List returns the snapshots whose meta verifies, newest first. A damaged one is logged and left out.
+// List returns the snapshots whose metadata is valid, newest first. Corrupt ones are logged and
+// skipped.
 func (d *diskSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	ids, err := d.ids()
 	if err != nil {
@@ -176,11 +181,11 @@ func (d *diskSnapshots) List() ([]*raft.SnapshotMeta, error) {
 		file, meta, _, err := d.openFile(id)
 		switch {
 		case errors.Is(err, ErrSnapshotCorrupt):
-			if _, gone := d.cfg.FS.Stat(d.path(id)); !errors.Is(gone, fs.ErrNotExist) { // One that is being removed shrinks.
+			if _, gone := d.cfg.FS.Stat(d.path(id)); !errors.Is(gone, fs.ErrNotExist) { // A file shrinks while it is being removed.
 				d.reportDamaged(id, err)
 			}
 			continue
-		case errors.Is(err, ErrNoSnapshot): // Removed since we looked.
+		case errors.Is(err, ErrNoSnapshot): // Removed since the directory was listed.
 			continue
 		case err != nil:
 			return nil, err
@@ -193,8 +198,9 @@ func (d *diskSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	return metas, nil
 }
 
-// Newest returns the newest snapshot that verifies, content included, or ErrNoSnapshot. If there are snapshots and none of them
-// verifies, that is a SnapshotCorruptError: the replica has lost state, and must not start as if it never had any.
+// Newest returns the newest snapshot whose metadata and content are valid, or ErrNoSnapshot. If
+// snapshots exist but all are corrupt, it returns a SnapshotCorruptError: the replica has lost
+// state, and must not start as if it never had any.
 func (d *diskSnapshots) Newest() (*raft.SnapshotMeta, error) {
 	meta, err := newestSnapshot(d)
 	if !errors.Is(err, ErrNoSnapshot) {
@@ -211,15 +217,16 @@ func (d *diskSnapshots) Newest() (*raft.SnapshotMeta, error) {
 	return nil, err
 }
 
-// Open verifies snapshot id and returns a reader of its content, from the start. A damaged one is a SnapshotCorruptError and no
-// longer listed. The file is kept until the reader is closed.
+// Open verifies snapshot id and returns a reader of its content. A corrupt snapshot yields a
+// SnapshotCorruptError and is omitted from List from then on. The file is kept until the reader is
+// closed.
 func (d *diskSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	_, _, serial, ok := parseSnapshotID(id)
 	if !ok {
 		return nil, nil, fmt.Errorf("%w: %q", ErrNoSnapshot, id)
 	}
 	var job pace.Job
-	if serial > d.serialAtOpen { // else a start may be waiting for it
+	if serial > d.serialAtOpen { // do not throttle older snapshots: startup may be waiting for them
 		job = pace.Spare(verifyThrottleBudget, nil)
 	}
 	d.retain(id)
@@ -254,7 +261,7 @@ func verifyContent(file vfs.File, path string, footer snapshotFooter, job *pace.
 	}
 }
 
-// openFile opens the file of snapshot id and verifies its meta.
+// openFile opens the file of snapshot id and verifies its metadata.
 func (d *diskSnapshots) openFile(id string) (vfs.File, raft.SnapshotMeta, snapshotFooter, error) {
 	file, err := d.cfg.FS.Open(d.path(id))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -329,7 +336,7 @@ func (d *diskSnapshots) isDamaged(id string) bool {
 	return damaged
 }
 
-// reportDamaged logs once for each file that a snapshot is skipped: List has no other way to say so.
+// reportDamaged marks a snapshot as corrupt and logs that once, since List cannot report it.
 func (d *diskSnapshots) reportDamaged(id string, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -345,7 +352,7 @@ func (d *diskSnapshots) retain(id string) {
 	d.mu.readers[id]++
 }
 
-// release ends a reader and removes what only it kept.
+// release unregisters a reader, and removes an old snapshot that was only kept for it.
 func (d *diskSnapshots) release(id string) error {
 	d.mu.Lock()
 	d.mu.readers[id]--
@@ -360,7 +367,8 @@ func (d *diskSnapshots) release(id string) error {
 	return d.reap()
 }
 
-// reap removes all snapshots but the newest that are to be kept. Damaged ones do not count, and go once a good one is newer.
+// reap removes all but the newest Keep snapshots. Corrupt snapshots do not count, and are removed
+// once a newer valid one exists.
 func (d *diskSnapshots) reap() error {
 	ids, err := d.ids()
 	if err != nil {
@@ -386,7 +394,7 @@ func (d *diskSnapshots) reap() error {
 	return nil
 }
 
-// diskReader reads a verified snapshot. It compares the checksum again at the end, which costs little.
+// diskReader reads a verified snapshot. It verifies the checksum again at the end, which is cheap.
 type diskReader struct {
 	io.Reader
 	store *diskSnapshots
@@ -394,7 +402,7 @@ type diskReader struct {
 	id    string
 }
 
-// Close ends the reader. A second call does nothing.
+// Close closes the reader. A second call does nothing.
 func (r *diskReader) Close() error {
 	if r.file == nil {
 		return nil
@@ -404,7 +412,7 @@ func (r *diskReader) Close() error {
 	return errors.Join(err, r.store.release(r.id))
 }
 
-// diskSink writes one snapshot. One goroutine uses it.
+// diskSink writes one snapshot. It is not safe for concurrent use.
 type diskSink struct {
 	store  *diskSnapshots
 	meta   raft.SnapshotMeta
@@ -425,7 +433,8 @@ func (s *diskSink) Write(p []byte) (int, error) {
 	s.sum = crc32.Update(s.sum, castagnoli, p)
 	written := 0
 	for len(p) > 0 {
-		// Pieces of at most the buffer are copied into it. The file may change the bytes it is given, so p must not reach it.
+		// Write in pieces no larger than the buffer, so that they are always copied. The file may
+		// modify the bytes it is given, so p must not reach it.
 		n, err := s.buffer.Write(p[:min(len(p), snapshotWriteBuffer)])
 		written += n
 		s.meta.Size += int64(n)
@@ -437,8 +446,8 @@ func (s *diskSink) Write(p []byte) (int, error) {
 	return written, nil
 }
 
-// Close publishes the snapshot, durably, and removes those it replaces. After an error there is no snapshot. A second call, and
-// one after Cancel, does nothing.
+// Close durably publishes the snapshot and removes the ones that it replaces. After an error there
+// is no snapshot. Calling it again, or after Cancel, does nothing.
 func (s *diskSink) Close() error {
 	if s.file == nil {
 		return nil
@@ -458,7 +467,7 @@ func (s *diskSink) Close() error {
 	if err := s.store.cfg.published(s.meta.Index); err != nil {
 		return fmt.Errorf("replica: publish snapshot: %w", err)
 	}
-	if err := s.store.reap(); err != nil { // The snapshot is there all the same; the next one tries again.
+	if err := s.store.reap(); err != nil { // The snapshot is published anyway; the next one retries the cleanup.
 		s.store.cfg.Logger.Warn("old snapshots remain", "error", err)
 	}
 	return nil

@@ -9,10 +9,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// snapshotChunkBytes is the unit in which a snapshot in memory grows, so that growing never copies what is there.
+// snapshotChunkBytes is the allocation unit of an in-memory snapshot. Chunks let it grow without
+// copying.
 const snapshotChunkBytes = 256 << 10
 
-// memorySnapshots is the SnapshotStore of a member without a folder: the latest snapshot, in memory.
+// memorySnapshots is the in-memory SnapshotStore. It keeps only the latest snapshot.
 type memorySnapshots struct {
 	limit int64
 
@@ -23,28 +24,29 @@ type memorySnapshots struct {
 	}
 }
 
-// memorySnapshot is either written, like one on disk, or it keeps an image, which shares its memory with the state. Most
-// snapshots are never read: they are there for the log to be truncated. So an image is exported when the snapshot is first
-// opened. Until then it keeps in memory what the state has replaced since, at most as much again as the state had.
+// memorySnapshot holds either serialized content, like a snapshot on disk, or an Image that shares
+// memory with the state. Most snapshots only exist to let raft truncate the log and are never read,
+// so an Image is exported lazily when the snapshot is first opened. Until then it pins the data
+// that the state has replaced since, at most the size of the state when it was captured.
 type memorySnapshot struct {
-	meta  raft.SnapshotMeta // without the size of an image
-	users int               // the store, while it is the latest, and who opens it; guarded by the store's lock
+	meta  raft.SnapshotMeta // Size is not set for an Image
+	users int               // reference count: the store (while latest) and calls of Open; guarded by the store's lock
 
-	// The lock is held while the image is exported. The chunks do not change once they are complete, so readers of them need
-	// no lock and survive the snapshot's replacement.
+	// The lock is held while the Image is exported. Complete chunks are immutable, so their readers
+	// need no lock and stay valid after the snapshot is replaced.
 	sync.Mutex
-	image   Image // nil: content is complete
+	image   Image // nil once content is complete
 	content memoryContent
 }
 
-// memoryContent is what a snapshot consists of.
+// memoryContent is the serialized content of a snapshot.
 type memoryContent struct {
 	limit  int64
 	size   int64
 	chunks [][]byte
 }
 
-// open returns a reader of the content and its size. An image that could not be exported can be the next time.
+// open returns the content's size and a reader of it. A failed export is retried by the next call.
 func (s *memorySnapshot) open() (int64, io.ReadCloser, error) {
 	s.Lock()
 	defer s.Unlock()
@@ -60,7 +62,7 @@ func (s *memorySnapshot) open() (int64, io.ReadCloser, error) {
 	return s.content.size, &chunkReader{chunks: s.content.chunks}, nil
 }
 
-// drop closes the image of a snapshot that nobody can open any more.
+// drop closes the Image of a snapshot that has no references left.
 func (s *memorySnapshot) drop() {
 	s.Lock()
 	defer s.Unlock()
@@ -134,7 +136,8 @@ func (m *memorySnapshots) Newest() (*raft.SnapshotMeta, error) {
 	return metas[0], nil
 }
 
-// publish makes s the latest snapshot, unless that is newer; nil forgets it.
+// publish makes s the latest snapshot, unless the current one is newer. A nil s drops the current
+// one.
 func (m *memorySnapshots) publish(s *memorySnapshot) {
 	m.mu.Lock()
 	out := s
@@ -147,7 +150,7 @@ func (m *memorySnapshots) publish(s *memorySnapshot) {
 	}
 }
 
-// leave ends one use of a snapshot.
+// leave releases one reference to a snapshot.
 func (m *memorySnapshots) leave(s *memorySnapshot) {
 	m.mu.Lock()
 	s.users--
@@ -158,7 +161,7 @@ func (m *memorySnapshots) leave(s *memorySnapshot) {
 	}
 }
 
-// memorySink fills a snapshot. One goroutine uses it.
+// memorySink writes an in-memory snapshot. It is not safe for concurrent use.
 type memorySink struct {
 	store    *memorySnapshots
 	snapshot *memorySnapshot // nil once closed or cancelled
@@ -198,7 +201,8 @@ func (c *memoryContent) Write(p []byte) (written int, err error) {
 	return written, nil
 }
 
-// keep publishes a snapshot of an image, in place of what would be written. The snapshot closes the image.
+// keep publishes the snapshot with image in place of written content. The snapshot takes ownership
+// of image and closes it.
 func (s *memorySink) keep(image Image) error {
 	if s.snapshot == nil {
 		return errSinkClosed

@@ -8,17 +8,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The end of a snapshot file says what is in front of it:
+// A snapshot file ends with a trailer that describes the content:
 //
 //	content | meta | content length(8) | meta length(4) | CRC-32C of content(4) | CRC-32C of meta and of what follows it(4) | magic(8)
 //
-// with big endian numbers. It is written last, so that a snapshot of unknown length is written in one pass.
+// Numbers are big endian. The trailer comes last so that a snapshot of unknown length can be
+// written in one pass.
 const (
 	footerLen   = 8 + 4 + 4 + 4 + 8
 	footerMagic = "SGSNAP\x00\x01" // the last byte is the version of the footer
 
 	snapshotMetaFormat = 1
-	// snapshotMetaMax bounds the meta of one snapshot; a server in it takes some 100 bytes.
+	// snapshotMetaMax limits the metadata of one snapshot. Each server in it takes about 100 bytes.
 	snapshotMetaMax = 1 << 20
 )
 
@@ -41,8 +42,8 @@ func sealFooter(meta []byte, contentLen int64, contentSum uint32) []byte {
 	return append(b, footerMagic...)
 }
 
-// parseFooter reads the fixed part at the end of a file of fileLen bytes. Lengths are plausible if it succeeds; that they are
-// right is for openFooter to say.
+// parseFooter parses the fixed-size footer of a file of fileLen bytes. It only checks that the
+// lengths are plausible; openFooter verifies the checksum.
 func parseFooter(b []byte, fileLen int64) (snapshotFooter, error) {
 	if len(b) != footerLen || string(b[footerLen-len(footerMagic):]) != footerMagic {
 		return snapshotFooter{}, errors.New("footer is missing")
@@ -59,7 +60,7 @@ func parseFooter(b []byte, fileLen int64) (snapshotFooter, error) {
 	}, nil
 }
 
-// openFooter verifies tail, the meta and the footer together, and decodes the meta.
+// openFooter verifies tail, which is the metadata followed by the footer, and decodes the metadata.
 func (f snapshotFooter) openFooter(tail []byte) (raft.SnapshotMeta, error) {
 	covered := tail[:f.metaLen+16]
 	if crc32.Checksum(covered, castagnoli) != f.metaSum {
@@ -104,7 +105,7 @@ func decodeSnapshotMeta(b []byte) (raft.SnapshotMeta, error) {
 		}
 	}
 	m.Version, m.Index, m.Term, m.ConfigurationIndex = raft.SnapshotVersion(header[0]), header[1], header[2], header[3]
-	for range header[4] { // Ends at the first server that is not there, so a large count costs nothing.
+	for range header[4] { // Stops at the first missing server, so a huge count costs nothing.
 		s, rest, err := takeServer(b)
 		if err != nil {
 			return raft.SnapshotMeta{}, err

@@ -6,15 +6,15 @@ import (
 	"github.com/spacegrid/spacegrid/internal/folder"
 )
 
-// RemoveSnapshots removes the folder that cfg names with all snapshots in it,
-// after LogStorage.DropGroup has removed the group's log. No store may be open on
-// it. A folder that does not exist is none.
+// RemoveSnapshots removes cfg.Dir with all snapshots in it. Call it after LogStorage.DropGroup has
+// removed the group's log. No store may be open on the directory. A missing directory is not an
+// error.
 func RemoveSnapshots(cfg SnapshotStoreConfig) error {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return err
 	}
-	names, _ := cfg.FS.List(cfg.Dir) // what fails here, RemoveAll tries again and reports
+	names, _ := cfg.FS.List(cfg.Dir) // RemoveAll below retries and reports any failure
 	for _, name := range names {
 		_ = folder.Remove(cfg.FS, cfg.FS.PathJoin(cfg.Dir, name))
 	}

@@ -11,32 +11,38 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The names under which raft stores its vote. It writes them one after the other, the term first; nothing else is special.
+// The keys under which raft stores its vote. Raft writes them one after the other, the term first.
+// No other key gets special treatment.
 const (
 	voteTermName      = "LastVoteTerm"
 	voteCandidateName = "LastVoteCand"
 )
 
 var (
-	// ErrNotFound is returned by a stable store for a name that was never set. Raft compares the text, so it has no prefix.
+	// ErrNotFound is returned by a stable store for a key that was never set. Raft compares the
+	// error text, so it has no package prefix.
 	ErrNotFound = errors.New("not found")
-	// ErrVoteOrder is returned when a vote's candidate is stored without its term before it, or the term in another form.
+	// ErrVoteOrder is returned when a vote's candidate is stored without a preceding term, or when
+	// the term is not stored as a number.
 	ErrVoteOrder = errors.New("replica: a vote is stored as its term, then its candidate")
-	// ErrDoubleVote is returned for a second vote in one term, or one in an older term: granting it could elect two leaders.
+	// ErrDoubleVote is returned for a second vote in a term, or a vote in an older term. Granting
+	// it could elect two leaders.
 	ErrDoubleVote = errors.New("replica: a vote in this or a later term was already given")
 )
 
-// vote is what raft must never forget or mix: whom this member voted for, and in which term.
+// vote is the candidate that this member voted for, and the term. Raft depends on both being
+// durable and belonging together.
 type vote struct {
 	term      uint64
-	candidate []byte // nil if no vote was ever given
+	candidate []byte // nil if the member has never voted
 }
 
-// voteStager turns raft's two writes of a vote into one. Raft stores the term, then the candidate, and grants the vote after
-// the second. Two separate writes could leave, after a crash between them, the new term beside the old candidate: a vote that
-// was never given, or one that is given again. So the term is only staged, and becomes visible and durable together with
-// the candidate. A term that is staged and never followed by a candidate belongs to a vote that was not granted.
-// (Raft's current term is another name, stored at once.)
+// voteStager makes raft's two writes of a vote atomic. Raft stores the term, then the candidate,
+// and grants the vote after the second write. A crash between two separate writes could leave the
+// new term with the old candidate, which would record a vote that was never granted or allow a
+// second one. So the term is only staged, and becomes visible and durable together with the
+// candidate. A staged term without a candidate belongs to a vote that was not granted. Raft's
+// current term has a different key and is not staged.
 type voteStager struct {
 	granted   vote
 	staged    uint64
@@ -45,7 +51,8 @@ type voteStager struct {
 
 func (b *voteStager) stage(term uint64) { b.staged, b.hasStaged = term, true }
 
-// propose returns the vote that storing candidate would give. The caller makes it durable, then calls give.
+// propose returns the vote that results from storing candidate. The caller makes it durable and
+// then calls grant.
 func (b *voteStager) propose(candidate []byte) (vote, error) {
 	if !b.hasStaged {
 		return vote{}, ErrVoteOrder
@@ -60,7 +67,7 @@ func (b *voteStager) propose(candidate []byte) (vote, error) {
 
 func (b *voteStager) grant(v vote) { b.granted, b.hasStaged = v, false }
 
-// get returns the value of one of the two names, as given.
+// get returns the granted vote's value for one of the two keys.
 func (b *voteStager) get(name string) ([]byte, error) {
 	switch {
 	case b.granted.candidate == nil:
@@ -104,7 +111,7 @@ type stableStore struct {
 	group   uint32
 
 	stable struct {
-		sync.Mutex // held while the disk works: a vote must not be read while its fate is open
+		sync.Mutex // held during disk I/O: a vote must not be read before its write has finished
 		votes      voteStager
 		dropped    bool
 	}
@@ -124,7 +131,7 @@ func (s *stableStore) loadVote() error {
 	return nil
 }
 
-// useStable locks the store for one operation and returns what ends it.
+// useStable locks the store for one operation and returns the function that unlocks it.
 func (s *stableStore) useStable() (done func(), err error) {
 	s.stable.Lock()
 	if s.stable.dropped {
@@ -164,8 +171,8 @@ func (s *stableStore) Set(name, value []byte) error {
 	return s.storage.put(namedKey(s.group, kindStable, string(name)), value)
 }
 
-// setNoSync stores value under name and does not wait for the disk. It is durable as soon as anything is that the member's logs
-// store after it.
+// setNoSync stores value under name without waiting for the disk. It becomes durable with the next
+// synced write to any of the member's logs.
 func (s *stableStore) setNoSync(name, value []byte) error {
 	done, err := s.useStable()
 	if err != nil {
@@ -212,14 +219,16 @@ func (s *stableStore) SetUint64(name []byte, value uint64) error {
 // GetUint64 returns the number stored under name, or ErrNotFound.
 func (s *stableStore) GetUint64(name []byte) (uint64, error) { return uint64Value(s.Get(name)) }
 
-// coveredName is where the index of the newest snapshot is kept, beside raft's own names.
+// coveredName is the key for the index of the newest snapshot. It is stored next to raft's own
+// keys.
 var coveredName = []byte("Snapshot")
 
-// noteCovered notes, durably, that a snapshot covers the log up to index. What is below may go from the log from then on, so a
-// replica that finds neither has lost it.
+// noteCovered durably records that a snapshot covers the log up to index. The log may then be
+// truncated up to there, so a replica that later finds neither the snapshot nor the entries knows
+// that it has lost data.
 func (s *stableStore) noteCovered(index uint64) error { return s.SetUint64(coveredName, index) }
 
-// covered returns what noteCovered has noted, 0 if nothing.
+// covered returns the index recorded by noteCovered, or 0.
 func (s *stableStore) covered() (uint64, error) {
 	index, err := s.GetUint64(coveredName)
 	if errors.Is(err, ErrNotFound) {
@@ -236,8 +245,8 @@ func (s *stableStore) retire() {
 
 var _ raft.StableStore = (*MemoryStable)(nil)
 
-// MemoryStable is the term and vote of a group of a member without a folder. A process that lost it must not come back under
-// the same identity, since it could vote twice in one term.
+// MemoryStable holds a group's term and vote on a member without a data directory. A process that
+// has lost it must not return under the same identity, since it could vote twice in one term.
 type MemoryStable struct {
 	mu struct {
 		sync.Mutex

@@ -8,22 +8,23 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// termStore is the StableStore that raft gets. Whenever raft meets a new term it stores that
-// and waits for the disk, and then, mostly, stores its vote and waits again: in an election
-// two waits of the candidate and two of each voter, one after the other, while nobody can
-// write. Here a new term is written without waiting. What is stored behind it, the vote or an
-// entry, is in the same write-ahead log, and so is not there after a crash unless the term is.
+// termStore wraps raft's StableStore to take the fsync of a new term off the critical path of an
+// election. Raft syncs every new term, and then usually syncs its vote. That makes two fsyncs on
+// the candidate and two on each voter, in sequence, while the group cannot accept writes. termStore
+// writes a new term without syncing. The vote or entry that follows goes into the same write-ahead
+// log, so it cannot survive a crash without the term.
 //
-// What raft answers waits for awaitDurable, so that no other member ever relies on a term that could
-// be forgotten. Only a request for votes may leave before its term is on disk. If the candidate
-// forgets that one in a crash, it has not led in it, for it counts its own vote when that is on
-// disk; it may stand in that term again, and who voted for it before does so again.
+// Raft's replies wait for awaitDurable, so no other member relies on a term that could be
+// forgotten. Only a vote request may be sent before its term is on disk. A candidate that forgets
+// that term in a crash has not led in it, because it only counts its own vote once that is on disk.
+// It may campaign in the same term again, and the voters that voted for it do so again.
 type termStore struct {
 	raft.StableStore
-	// setNoSync stores without waiting for the disk; nil if there is none to wait for.
+	// setNoSync writes without waiting for the disk. It is nil if the store has no disk.
 	setNoSync func(name, value []byte) error
 
-	// writeSem has one slot; who fills it may write. An older term must not replace a newer one.
+	// writeSem is a one-slot semaphore that serializes writes, so that an older term cannot
+	// overwrite a newer one.
 	writeSem chan struct{}
 	term     uint64
 	unsynced atomic.Bool // term may not be on disk yet
@@ -51,7 +52,7 @@ func (s *termStore) SetUint64(name []byte, value uint64) error {
 	return s.setNoSync(name, binary.BigEndian.AppendUint64(nil, value))
 }
 
-// Set stores a value durably, and everything before it.
+// Set stores a value durably, which also makes all earlier writes durable.
 func (s *termStore) Set(name, value []byte) error {
 	s.writeSem <- struct{}{}
 	defer func() { <-s.writeSem }()
@@ -62,7 +63,7 @@ func (s *termStore) Set(name, value []byte) error {
 	return err
 }
 
-// awaitDurable returns when the current term is durable.
+// awaitDurable blocks until the current term is durable.
 func (s *termStore) awaitDurable() error {
 	if !s.unsynced.Load() {
 		return nil

@@ -19,8 +19,8 @@ const (
 	defaultHeartbeatTimeout = 500 * time.Millisecond
 	defaultTransferStall    = 5 * time.Second
 
-	// maxMembers bounds the members that one Transport keeps links to. Members
-	// that are gone for good are dropped with Forget.
+	// maxMembers limits the members that one Transport keeps links to. Use Forget to drop members
+	// that have left permanently.
 	maxMembers = 1024
 )
 
@@ -28,8 +28,8 @@ const (
 // GroupTransport.
 var ErrTransportClosed = errors.New("replica: transport closed")
 
-// LinkEvent is what a Transport observes about another member. It is a hint:
-// a process may be alive behind a reset connection or a refused dial.
+// LinkEvent is a Transport's observation about its connections with another member. It is only a
+// hint: the process may be alive despite a reset connection or a refused dial.
 type LinkEvent uint8
 
 // The observations reported to TransportConfig.OnLink.
@@ -45,7 +45,7 @@ const (
 	LinkUnreachable
 )
 
-// String returns the event in words.
+// String returns the name of the event.
 func (e LinkEvent) String() string {
 	switch e {
 	case LinkUp:
@@ -60,60 +60,56 @@ func (e LinkEvent) String() string {
 	return fmt.Sprintf("LinkEvent(%d)", uint8(e))
 }
 
-// ConfirmHandler tells whether a group's replica on this member is still at
-// term. It is called from the goroutine that reads the asker's connection, so
-// it must not block. The transport has already checked the group and target.
+// ConfirmHandler reports whether this member's replica of group is still at term. It is called from
+// the goroutine that reads the peer's connection, so it must not block. The transport has already
+// validated the group and the target.
 type ConfirmHandler func(group uint32, term uint64) bool
 
 // TransportConfig configures a Transport. Self, Mux, Dial and Resolve are
 // required.
 type TransportConfig struct {
-	// Self is this member's id. It is what the groups call their address.
+	// Self is this member's id. The groups use it as their address.
 	Self raft.ServerAddress
-	// Mux is the listener to share. The Transport serves three of its purposes
-	// until it is closed; the Mux itself stays the caller's.
+	// Mux is the shared listener. The Transport handles three of its purposes until it is closed.
+	// The caller keeps ownership of the Mux.
 	Mux *wire.Mux
-	// Dial opens connections to other members, from a bound source address if
-	// need be.
+	// Dial opens connections to other members, from a bound source address if necessary.
 	Dial wire.Dialer
-	// Resolve maps a member's id to an address for Dial. It is called before
-	// every dial, so a member may move.
+	// Resolve maps a member's id to an address for Dial. It is called before every dial, so a
+	// member's address may change.
 	Resolve func(raft.ServerAddress) (string, error)
-	// Confirm answers other members' Confirm; nil answers false.
+	// Confirm answers other members' Confirm requests. If it is nil, the answer is false.
 	Confirm ConfirmHandler
-	// Receive returns the reader through which a group gets a snapshot of size bytes, to count
-	// or to slow them. A read must not take as long as TransferStall. nil reads r itself.
+	// Receive wraps the reader from which a group receives a snapshot of size bytes, to count or
+	// throttle them. Each read must take less than TransferStall. If Receive is nil, r is read
+	// directly.
 	Receive func(group uint32, size int64, r io.Reader) io.Reader
-	// OnLink is told about connections and dials. It is called from the
-	// transport's goroutines, one call at a time per connection, and must not
-	// block. nil ignores.
+	// OnLink is notified of connections and dials. It is called from the transport's goroutines,
+	// one call at a time per connection, and must not block. It may be nil.
 	OnLink func(member raft.ServerAddress, event LinkEvent)
 
-	// HeartbeatTimeout is the groups' own setting, from which the timeouts
-	// below are derived. Default 500 ms.
+	// HeartbeatTimeout is the groups' heartbeat timeout, from which the defaults below are derived.
+	// Default 500 ms.
 	HeartbeatTimeout time.Duration
-	// StaleAfter bounds the age of a reply to AppendEntries, counted from the
-	// sending of the request: an older one is an error, because raft takes it
-	// for fresh contact and would lead on after a pause of the process. One
-	// log entry must cross the slowest link and reach the disk within it.
-	// Default HeartbeatTimeout / 2.
+	// StaleAfter is the maximum age of a reply to AppendEntries, measured from when the request was
+	// sent. An older reply is an error, because raft would count it as recent contact and keep
+	// leading after a process pause. One log entry must be able to cross the slowest link and reach
+	// the disk in this time. Default HeartbeatTimeout / 2.
 	StaleAfter time.Duration
-	// RPCTimeout bounds a dial and every other request. A control link on which
-	// nothing, not even a ping, is answered for as long is given up. Default
-	// 2 × HeartbeatTimeout.
+	// RPCTimeout is the timeout for a dial and for all other requests. A control link that gets no
+	// reply for this long, not even to a ping, is closed. Default 2 × HeartbeatTimeout.
 	RPCTimeout time.Duration
-	// TransferStall is how long data may be under way without any sign of
-	// progress: a bulk link that answers nothing, or a snapshot that moves in
-	// neither direction, is given up. A snapshot as a whole has no bound.
-	// Default 5 s.
+	// TransferStall is how long a data transfer may go without progress. After that, a bulk link
+	// without replies is closed, and a snapshot transfer without traffic in either direction is
+	// aborted. There is no timeout for a snapshot transfer as a whole. Default 5 s.
 	TransferStall time.Duration
 	// MaxFrame bounds a frame, in bytes. Default wire.DefaultMaxFrame.
 	MaxFrame int
-	// Log receives one line per link that comes or goes; nil discards them.
+	// Log receives one line for each link event; nil discards them.
 	Log *slog.Logger
 }
 
-// validate fills in the defaults.
+// validate checks the configuration and fills in the defaults.
 func (c *TransportConfig) validate() error {
 	if c.Self == "" || c.Mux == nil || c.Dial == nil || c.Resolve == nil {
 		return errors.New("replica: TransportConfig needs Self, Mux, Dial and Resolve")
@@ -140,27 +136,24 @@ func setDefault[T comparable](field *T, value T) {
 	}
 }
 
-// Transport carries the raft traffic of all groups of one member.
+// Transport multiplexes the raft traffic of all groups of one member.
 //
-// Between two members each side keeps two connections for what it asks: one
-// for control (votes, heartbeats, confirmations) and one for bulk (log
-// entries), so that a heartbeat never waits behind data. A snapshot has a
-// connection to itself.
+// A member keeps two outbound connections to each peer: a control link for votes, heartbeats and
+// quorum checks, and a bulk link for log entries. Heartbeats therefore never queue behind data.
+// Each snapshot transfer has a connection of its own.
 //
-// Every request names the group and the server id it is meant for, member and
-// incarnation. A member that holds another incarnation answers
-// ErrWrongIncarnation and the request is never delivered: a replica that has
-// lost its state must not be taken for the one that had it.
+// Every request names its target: the group and the server id, which includes the incarnation. A
+// member that hosts a different incarnation replies with ErrWrongIncarnation and never delivers the
+// request, so a replica that has lost its state cannot be mistaken for its predecessor.
 //
-// Heartbeats are delivered through the group's queue like everything else.
-// Raft offers a short cut that answers them beside its main loop; there a
-// deposed leader can take over the new term while it still appends entries,
-// and its log diverges for good. What is answered beside raft is only that a
-// replica still follows the leader that asks, while its disk keeps raft from
-// saying so.
+// Heartbeats go through the group's queue like all other requests. Raft offers a fast path that
+// handles them outside its main loop, but with it a deposed leader can adopt the new term while it
+// is still appending entries, and its log then diverges permanently. The transport answers a
+// heartbeat itself in one case only: while raft is blocked on the disk, it confirms that the
+// replica still follows that same leader.
 type Transport struct {
 	cfg    TransportConfig
-	ctx    context.Context // ends with Close
+	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // every goroutine and every handler run by the Mux
 
@@ -170,12 +163,12 @@ type Transport struct {
 		groups  map[uint32]*GroupTransport
 		links   map[raft.ServerAddress]*memberLinks // at most maxMembers
 		serving map[net.Conn]struct{}
-		callers map[raft.ServerAddress]int  // connections by which members have introduced themselves
-		probing map[raft.ServerAddress]bool // members that may be gone
+		callers map[raft.ServerAddress]int  // inbound connections that have completed the handshake, by member
+		probing map[raft.ServerAddress]bool // members with a probe in progress
 	}
 }
 
-// memberLinks are the ways to one member.
+// memberLinks holds the two outbound links to one member.
 type memberLinks struct{ control, bulk *peerLink }
 
 // OpenTransport starts a Transport on cfg.Mux. The caller closes it.
@@ -234,7 +227,7 @@ func (t *Transport) Close() error {
 	return nil
 }
 
-// link returns the link for a request, opening it if need be.
+// link returns the link to member for purpose, creating it if necessary.
 func (t *Transport) link(member raft.ServerAddress, purpose wire.Purpose) (*peerLink, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -255,8 +248,8 @@ func (t *Transport) link(member raft.ServerAddress, purpose wire.Purpose) (*peer
 	return p.control, nil
 }
 
-// silent is told when a member has left a ping unanswered. Its bulk link gets
-// more time by itself, but not when the control link has failed as well.
+// silent is called when a ping to member has timed out. The bulk link has a longer timeout of its
+// own, but is closed early if it is silent too.
 func (t *Transport) silent(member raft.ServerAddress) {
 	t.mu.Lock()
 	p := t.mu.links[member]

@@ -10,8 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// maxConfirmItems bounds the groups in one Confirm. A member pair shares far
-// fewer.
+// maxConfirmItems limits the groups in one Confirm request. Two members share far fewer groups.
 const maxConfirmItems = 4096
 
 // ConfirmItem asks one replica whether it is still at a term.
@@ -21,11 +20,10 @@ type ConfirmItem struct {
 	Term   uint64
 }
 
-// Confirm asks a member about many groups at once: item i is true iff the
-// member holds that group under that server id and its current term is that
-// term. It blocks until the answer, ctx or RPCTimeout. Any error means that
-// nothing is confirmed. With no items it only makes sure that the member can be
-// reached.
+// Confirm sends a member a batch of term checks. Result i is true if and only if the member hosts
+// that item's group under that server id and is at that term. Confirm blocks until the reply
+// arrives, ctx ends or RPCTimeout passes. Any error means that nothing is confirmed. With no items,
+// it only checks that the member is reachable.
 func (t *Transport) Confirm(ctx context.Context, member raft.ServerAddress, items []ConfirmItem) ([]bool, error) {
 	if len(items) > maxConfirmItems {
 		return nil, fmt.Errorf("replica: confirm: %d items, at most %d", len(items), maxConfirmItems)
@@ -94,7 +92,7 @@ func parseConfirm(p *wire.Parser) []ConfirmItem {
 	return items
 }
 
-// parseConfirmed reads one answer per item asked.
+// parseConfirmed parses a reply with one result for each of n items.
 func parseConfirmed(body []byte, n int) ([]bool, error) {
 	p := wire.NewParser(body)
 	if p.Len() != n {

@@ -13,71 +13,69 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// GroupTransportConfig configures one group's share of a Transport.
+// GroupTransportConfig configures one group's endpoint on a Transport.
 type GroupTransportConfig struct {
 	// ID names the group; every member uses the same one.
 	ID uint32
-	// Self is this replica's server id, member and incarnation. Requests for
-	// any other are refused.
+	// Self is this replica's server id: member and incarnation. Requests for any other id are
+	// rejected.
 	Self raft.ServerID
 
-	// LastIndex returns the raft instance's LastIndex. It is called when raft
-	// takes a snapshot in, from raft's own goroutine. Needed with
-	// OnSnapshotInstalled.
+	// LastIndex returns the raft instance's LastIndex. It is called from raft's main goroutine when
+	// raft begins to read a snapshot. It is required with OnSnapshotInstalled.
 	LastIndex func() uint64
-	// OnSnapshotInstalled is told after raft has installed a snapshot that
-	// ends at snapIndex over a log that ended at lastBefore. If
-	// RestartAfterSnapshot says so, the owner must then shut this raft
-	// instance down and start another; from here on this GroupTransport
-	// refuses everything with ErrGroupRestarting. It is called from one of the
-	// transport's goroutines, so it must hand the work on and return. nil means
-	// that nobody restarts, and nothing is refused.
+	// OnSnapshotInstalled is called after raft has installed a snapshot that ends at snapIndex over
+	// a log that ended at lastBefore. If RestartAfterSnapshot is true for them, the owner must shut
+	// this raft instance down and start a new one, and this GroupTransport rejects all further
+	// requests with ErrGroupRestarting. The callback runs on one of the transport's goroutines, so
+	// it must hand the work off and return. If it is nil, there is no restart and no request is
+	// rejected.
 	OnSnapshotInstalled func(lastBefore, snapIndex uint64)
 
-	// onGone is told that a member's process seems to be gone, when raft has
-	// answered all that it had sent: its connections have ended, and nobody
-	// listens at its address. onLossReport is told what other replicas say
-	// about a lost leader, onVoteRefused of candidates that were not voted for. All are
-	// called from the transport's goroutines and must not block; nil ignores.
+	// onGone is called when a member's process appears to be gone (its connections have closed and
+	// its address refuses new ones), after raft has answered all requests from it. onLossReport
+	// receives other replicas' reports of a lost leader. onVoteRefused is called when raft refuses
+	// its vote to a candidate. All three are called from the transport's goroutines, must not
+	// block, and may be nil.
 	onGone        func(member raft.ServerAddress)
 	onLossReport  func(leaderLossReport)
 	onVoteRefused func(candidateInfo)
-	// awaitDurable is called before each answer of raft's is sent, and may block; an error is
-	// sent instead. nil sends at once.
+	// awaitDurable is called before a reply from raft is sent, and may block. If it fails, its
+	// error is sent instead. If it is nil, replies are sent immediately.
 	awaitDurable func(context.Context) error
-	// follows tells, without waiting, whether the replica follows a leader in a term, and
-	// where its log ends. nil: it does not say.
+	// follows reports, without blocking, whether the replica follows leader in term, and returns
+	// its last log index. It may be nil.
 	follows func(leader raft.ServerID, term uint64) (last uint64, ok bool)
-	// mute tells whether the replica is to send nothing as a leader; nil: never.
+	// mute reports whether the replica must stop sending AppendEntries. Nil means never.
 	mute func() bool
-	// declinesTransfer tells whether the replica would rather not take a leadership over; nil: never.
+	// declinesTransfer reports whether the replica rejects a leadership transfer to it. Nil means
+	// never.
 	declinesTransfer func() bool
 }
 
-// RestartAfterSnapshot tells whether a raft instance whose log reached
-// lastBefore must be restarted after it has installed a snapshot that ends at
-// snapIndex. Raft keeps the old log's end in memory; when that is at or beyond
-// the snapshot, it compares the entries that follow with a log that is no
-// longer there, and refuses them for ever. A new instance over the emptied log,
-// with NoSnapshotRestoreOnStart and a log store that is monotonic, goes on from
-// the snapshot.
+// RestartAfterSnapshot reports whether a raft instance whose log ended at lastBefore must be
+// restarted after installing a snapshot that ends at snapIndex.
+//
+// Raft caches the end of the old log. If that is at or beyond the snapshot, raft checks later
+// entries against a log that has been deleted, and rejects them forever. A new instance on the
+// emptied log, with NoSnapshotRestoreOnStart and a monotonic log store, continues from the
+// snapshot.
 func RestartAfterSnapshot(lastBefore, snapIndex uint64) bool { return lastBefore >= snapIndex }
 
-// GroupTransport is one group's raft.Transport. Raft closes it when it shuts
-// down; another one can then be made for the same group.
+// GroupTransport is one group's raft.Transport. Raft closes it when it shuts down, and a new one
+// can then be registered for the same group.
 type GroupTransport struct {
 	t   *Transport
 	cfg GroupTransportConfig
 
-	ctx      context.Context // ends with Close or the Transport's
+	ctx      context.Context // canceled when this or the Transport closes
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
 	consumer chan raft.RPC
 	queue    chan *inboundRPC
-	taken    chan *inboundRPC // by raft, in order, not yet answered
-	working  atomic.Int32     // how many those are
-	// halted is set between the installation of a snapshot that calls for a
-	// restart and that restart.
+	taken    chan *inboundRPC // accepted by raft and not answered yet, in order
+	working  atomic.Int32     // number of requests that raft is working on
+	// halted is set once an installed snapshot requires a restart of raft.
 	halted atomic.Bool
 }
 
@@ -130,7 +128,7 @@ func (g *GroupTransport) Close() error {
 	return nil
 }
 
-// stop is Close for a GroupTransport that is no longer registered.
+// stop is Close for a GroupTransport that has already been unregistered.
 func (g *GroupTransport) stop() {
 	g.cancel()
 	g.wg.Wait()
@@ -139,7 +137,7 @@ func (g *GroupTransport) stop() {
 // Consumer returns the channel of requests for raft.
 func (g *GroupTransport) Consumer() <-chan raft.RPC { return g.consumer }
 
-// LocalAddr returns the member's id, which is an address to every Transport.
+// LocalAddr returns the member's id, which every Transport uses as its address.
 func (g *GroupTransport) LocalAddr() raft.ServerAddress { return g.t.cfg.Self }
 
 // EncodePeer returns the address as bytes.
@@ -154,9 +152,8 @@ func (g *GroupTransport) DecodePeer(b []byte) raft.ServerAddress { return raft.S
 // Transport for why.
 func (g *GroupTransport) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// AppendEntries sends entries, or a heartbeat, and waits for the reply. It may
-// shorten args.Entries to what fits one frame; raft goes on after the last
-// entry that args then holds.
+// AppendEntries sends entries or a heartbeat, and waits for the reply. It may truncate args.Entries
+// to what fits into one frame. Raft then continues after the last entry left in args.
 func (g *GroupTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	ctx, cancel := context.WithTimeout(g.ctx, g.t.cfg.StaleAfter)
 	defer cancel()
@@ -172,12 +169,12 @@ func (g *GroupTransport) RequestVote(id raft.ServerID, target raft.ServerAddress
 	return call(g, id, target, kindRequestVote, args, appendRequestVote, parseRequestVoteResponse, resp)
 }
 
-// RequestPreVote asks whether a vote would be given.
+// RequestPreVote asks for a pre-vote.
 func (g *GroupTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	return call(g, id, target, kindRequestPreVote, args, appendRequestPreVote, parseRequestPreVoteResponse, resp)
 }
 
-// TimeoutNow tells a follower to stand for election.
+// TimeoutNow tells a follower to campaign immediately.
 func (g *GroupTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	return call(g, id, target, kindTimeoutNow, args, appendTimeoutNow, parseTimeoutNowResponse, resp)
 }
@@ -189,7 +186,7 @@ func call[Q, R any](g *GroupTransport, id raft.ServerID, target raft.ServerAddre
 	return callIn(g.ctx, g, id, target, kind, args, encode, parse, resp)
 }
 
-// callIn is call that ctx ends too.
+// callIn is like call, but is also canceled by ctx.
 func callIn[Q, R any](ctx context.Context, g *GroupTransport, id raft.ServerID, target raft.ServerAddress, kind uint8, args *Q,
 	encode func([]byte, *Q) []byte, parse func(*wire.Parser) R, resp *R) error {
 	ctx, cancel := context.WithTimeout(ctx, g.t.cfg.RPCTimeout)
@@ -216,7 +213,7 @@ func callIn[Q, R any](ctx context.Context, g *GroupTransport, id raft.ServerID, 
 	return parseReply(body, parse, resp)
 }
 
-// parseReply overwrites resp with the reply in body, or leaves it alone.
+// parseReply overwrites resp with the reply in body. On error, resp is unchanged.
 func parseReply[R any](body []byte, parse func(*wire.Parser) R, resp *R) error {
 	p := wire.NewParser(body)
 	r := parse(p)
@@ -235,8 +232,8 @@ type appendCall struct {
 	stale   time.Duration
 }
 
-// startAppend sends an AppendEntries: a heartbeat on the control link, anything
-// else on the bulk link, where order is kept.
+// startAppend sends an AppendEntries request. Heartbeats use the control link. Everything else uses
+// the bulk link, which preserves the order.
 func (g *GroupTransport) startAppend(ctx context.Context, id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest) (*appendCall, error) {
 	if g.cfg.mute != nil && g.cfg.mute() {
 		return nil, errDiskHangs
@@ -264,9 +261,8 @@ func (g *GroupTransport) startAppend(ctx context.Context, id raft.ServerID, targ
 	return &appendCall{l: l, pending: pending, started: started, stale: g.t.cfg.StaleAfter}, nil
 }
 
-// wait waits for the reply and refuses one that is too old. The age is
-// measured, not left to ctx: after a pause of the process the reply and the
-// end of ctx are both there.
+// wait waits for the reply and rejects it if it is stale. It measures the age instead of relying on
+// ctx, because after a process pause the reply and ctx's deadline are ready at the same time.
 func (c *appendCall) wait(ctx context.Context, resp *raft.AppendEntriesResponse) error {
 	body, err := c.pending.Wait(ctx)
 	age := time.Since(c.started)
@@ -285,15 +281,14 @@ func (c *appendCall) wait(ctx context.Context, resp *raft.AppendEntriesResponse)
 	return decodeError(err)
 }
 
-// isHeartbeat recognises what raft sends as a heartbeat: a term and nothing
-// else.
+// isHeartbeat reports whether r is one of raft's heartbeats, which carry only a term.
 func isHeartbeat(r *raft.AppendEntriesRequest) bool {
 	return r.PrevLogEntry == 0 && r.PrevLogTerm == 0 && len(r.Entries) == 0 && r.LeaderCommitIndex == 0
 }
 
-// entriesWithin returns the entries at the front that fit into so many bytes, at
-// least one. Sending fewer is what a smaller MaxAppendEntries would do: raft
-// counts as stored what the request holds when the reply comes.
+// entriesWithin returns the longest prefix of entries that fits into bytes, but at least one entry.
+// Sending fewer entries is safe and equivalent to a smaller MaxAppendEntries: raft counts as stored
+// only what the request holds when the reply arrives.
 func entriesWithin(entries []*raft.Log, bytes int) []*raft.Log {
 	for i, l := range entries {
 		bytes -= logSize(l)

@@ -8,33 +8,32 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// pipelineDepth is how many AppendEntries of a pipeline are unanswered at most.
-// Two overlap the making of the next request with the wait for the last; more
-// only make batches smaller.
+// pipelineDepth is the maximum number of AppendEntries requests in flight in a pipeline. Two are
+// enough to overlap building a request with waiting for the previous one. More would only make the
+// batches smaller.
 const pipelineDepth = 2
 
-// appendPipeline sends AppendEntries without waiting for each reply.
+// appendPipeline sends AppendEntries requests without waiting for each reply.
 //
-// Raft takes any future that comes back for contact with the follower, failed
-// or not. So a failed one never does come back: the pipeline breaks instead,
-// and raft learns of it from its next AppendEntries, at the latest when the
-// commit timeout makes it send one.
+// Raft counts every future that it receives as contact with the follower, even a failed one. So a
+// failed future is never delivered. The pipeline breaks instead, and raft finds out on its next
+// AppendEntries, at the latest after the commit timeout.
 type appendPipeline struct {
 	g      *GroupTransport
 	id     raft.ServerID
 	target raft.ServerAddress
 
-	// floor is asked before a request is sent, and what it returns goes to judge with
-	// the answer, before anybody else has it. An error of either breaks the pipeline.
-	// Both are set before the first request, or nil.
+	// floor is called before a request is sent. Its result is passed to validate along with the
+	// reply, before raft sees the reply. An error from either breaks the pipeline. Both are nil or
+	// set before the first request.
 	floor    func(*raft.AppendEntriesRequest) (uint64, error)
 	validate func(floor uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error
 
-	// shouldSkip says whether a request may be left out, and may keep one waiting that says nothing new.
-	// It is set before the first one, or nil.
+	// shouldSkip reports whether a request can be skipped, and may delay a request that has no new
+	// information. It is nil or set before the first request.
 	shouldSkip func(*raft.AppendEntriesRequest) bool
 
-	ctx    context.Context // ends with Close and with the first failure
+	ctx    context.Context // canceled by Close and by the first failure
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 	slots  chan struct{}
@@ -66,12 +65,12 @@ func (g *GroupTransport) pipeline(id raft.ServerID, target raft.ServerAddress) (
 	return p, nil
 }
 
-// AppendEntries sends one more request, and waits while pipelineDepth are
-// unanswered. Like GroupTransport.AppendEntries it may shorten args.Entries. One that
-// is left out has no future: raft looks only at those that come back.
+// AppendEntries sends a request, and blocks while pipelineDepth requests are in flight. Like
+// GroupTransport.AppendEntries, it may truncate args.Entries. A skipped request returns no future,
+// which is fine because raft only uses the futures from Consumer.
 func (p *appendPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	// While a request is unanswered none is left out: a leader that hands over sends one after the
-	// other until the follower has caught up, and only the slots keep that loop from spinning.
+	// Never skip while a request is in flight. During a leadership transfer, raft sends requests in
+	// a loop until the follower has caught up, and only the slots keep that loop from spinning.
 	if p.shouldSkip != nil && p.shouldSkip(args) && len(p.slots) == 0 && p.ctx.Err() == nil {
 		return nil, nil
 	}
@@ -100,7 +99,7 @@ func (p *appendPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *ra
 	f := &appendFuture{call: call, floor: floor, args: args, resp: resp, ready: make(chan struct{})}
 	p.sent <- f
 	if p.ctx.Err() != nil {
-		p.abandon() // receive may have gone before f was there
+		p.abandon() // receive may have exited before f was queued
 	}
 	return f, nil
 }
@@ -108,7 +107,7 @@ func (p *appendPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *ra
 // Consumer returns the futures that have succeeded, in order.
 func (p *appendPipeline) Consumer() <-chan raft.AppendFuture { return p.done }
 
-// Close gives up what is unanswered and waits. Closing twice is harmless.
+// Close fails the requests in flight and waits for the receiver. Closing twice is harmless.
 func (p *appendPipeline) Close() error {
 	p.cancel()
 	p.wg.Wait()
@@ -144,7 +143,7 @@ func (p *appendPipeline) receive() {
 	}
 }
 
-// abandon fails what has been sent and will not be waited for.
+// abandon fails the futures that receive will not complete.
 func (p *appendPipeline) abandon() {
 	for {
 		select {

@@ -11,24 +11,23 @@ import (
 )
 
 const (
-	// A process that dies closes its connections before its listener, so the
-	// first dials after it may still succeed. probeDials are made, probePause
-	// apart, until two in a row have been refused.
+	// A dying process closes its connections before its listener, so the first dials may still
+	// succeed. A probe makes up to probeDials dials, probePause apart, until two in a row are
+	// refused.
 	probeDials = 10
 	probePause = 2 * time.Millisecond
-	// probeTimeout bounds one of them: a refusal is prompt.
+	// probeTimeout is the timeout of one dial. A refusal arrives quickly.
 	probeTimeout = 200 * time.Millisecond
 )
 
-// connected tells whether a connection from a member is open, by which it has
-// introduced itself.
+// connected reports whether member has an open inbound connection that has completed the handshake.
 func (t *Transport) connected(member raft.ServerAddress) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.mu.callers[member] > 0
 }
 
-// countInbound notes that a member's connection has come or gone.
+// countInbound adjusts the count of inbound connections from member.
 func (t *Transport) countInbound(member raft.ServerAddress, delta int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -37,8 +36,8 @@ func (t *Transport) countInbound(member raft.ServerAddress, delta int) {
 	}
 }
 
-// suspect looks whether a member is gone, to which or from which a connection has
-// just ended. If it is, every group is told.
+// suspect is called when a connection to or from member has ended. It starts a probe, unless the
+// member still has an inbound connection or is already being probed.
 func (t *Transport) suspect(member raft.ServerAddress) {
 	t.mu.Lock()
 	probe := !t.mu.closed && t.mu.callers[member] == 0 && !t.mu.probing[member]
@@ -49,8 +48,8 @@ func (t *Transport) suspect(member raft.ServerAddress) {
 	t.mu.Unlock()
 }
 
-// probe dials a member that has lost its connections, and tells the groups if it
-// is gone.
+// probe dials a member that has lost its connections, and notifies all groups if its process is
+// gone.
 func (t *Transport) probe(member raft.ServerAddress) {
 	gone := t.refusesDials(member)
 	t.mu.Lock()
@@ -69,7 +68,7 @@ func (t *Transport) probe(member raft.ServerAddress) {
 	}
 }
 
-// refusesDials tells whether nobody listens where a member should.
+// refusesDials reports whether the member's address refuses connections.
 func (t *Transport) refusesDials(member raft.ServerAddress) bool {
 	refused := 0
 	for range probeDials {
@@ -99,21 +98,20 @@ func (t *Transport) refusesOnce(member raft.ServerAddress) bool {
 	defer cancel()
 	nc, err := t.cfg.Dial(ctx, addr)
 	if err == nil {
-		// Nothing was said on it; its end needs no answer.
+		// Nothing was sent on the connection, so a close error does not matter.
 		_ = nc.Close()
 	}
 	return wire.IsRefused(err)
 }
 
-// afterQueued calls f when raft has answered everything that the group has been sent
-// so far. f must not block. It is not called if the group's queue is full, or
-// closed before.
+// afterQueued calls f once raft has answered all requests that the group has received so far. f
+// must not block. It is not called if the group's queue is full or the group closes first.
 func (g *GroupTransport) afterQueued(f func()) {
 	g.enqueue(&inboundRPC{reached: f, respond: func(raft.RPCResponse) {}})
 }
 
-// campaignNow makes this replica's raft stand for election, behind everything that
-// the group has been sent so far, and only if still says so at that moment.
+// campaignNow queues a TimeoutNow request for this replica's own raft, behind all requests received
+// so far. The request is dropped unless stillValid returns true just before its delivery.
 func (g *GroupTransport) campaignNow(stillValid func() bool) {
 	self := []byte(g.cfg.Self)
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: self, Addr: self}
@@ -124,15 +122,14 @@ func (g *GroupTransport) campaignNow(stillValid func() bool) {
 	})
 }
 
-// sendLossReport tells another replica about a lost leader. It returns when that one's
-// raft has answered everything that it had been sent before.
+// sendLossReport sends a report to another replica. It returns once that replica's raft has
+// answered all requests that it received earlier.
 func (g *GroupTransport) sendLossReport(ctx context.Context, id raft.ServerID, target raft.ServerAddress, t *leaderLossReport) error {
 	var none struct{}
 	return callIn(ctx, g, id, target, kindLossReport, t, appendLossReport, func(*wire.Parser) struct{} { return none }, &none)
 }
 
-// handleLossReport takes another replica's testimony, in its place among what the group
-// is sent.
+// handleLossReport queues another replica's report, in order with the group's other requests.
 func (a *peerConn) handleLossReport(g *GroupTransport, id uint64, t leaderLossReport) {
 	d := &inboundRPC{respond: func(r raft.RPCResponse) {
 		if r.Error != nil {
@@ -143,7 +140,7 @@ func (a *peerConn) handleLossReport(g *GroupTransport, id uint64, t leaderLossRe
 		if g.cfg.onLossReport != nil {
 			g.cfg.onLossReport(t)
 		}
-		// Who testifies does not depend on an answer.
+		// The sender does not depend on the reply.
 		_ = a.w.Reply(id, nil)
 	}
 	g.enqueue(d)

@@ -12,44 +12,43 @@ import (
 )
 
 const (
-	// maxQueued bounds the requests that wait for a group's raft. A leader has
-	// a handful in flight; what is beyond comes from others and is refused.
+	// maxQueued limits the requests queued for a group's raft. A leader has only a few in flight,
+	// so any excess comes from other senders and is rejected.
 	maxQueued = 128
-	// maxTaken bounds the requests that raft has taken and not answered. Raft
-	// works on one at a time.
+	// maxTaken limits the requests that raft has accepted but not answered. Raft processes one at a
+	// time.
 	maxTaken = 16
 
-	// minIdle is how long a link may at least be silent before the answering
-	// side gives it up. The asking side pings far more often, so silence means
-	// that its host has vanished.
+	// minIdle is the minimum idle timeout of an inbound connection. The dialing side pings far more
+	// often, so silence means that its host has disappeared.
 	minIdle = 30 * time.Second
 )
 
-// inboundRPC is one request on its way to raft and back.
+// inboundRPC is one request on its way to raft, with the means to reply.
 type inboundRPC struct {
 	cmd    any
-	reader io.Reader // of a snapshot, else nil
-	// finished is closed when a snapshot's consequences are drawn; nothing else
-	// is delivered until then. nil for other requests.
+	reader io.Reader // snapshot data; nil for other requests
+	// finished is closed once a snapshot's result has been handled, and no other request is
+	// delivered until then. It is nil for other requests.
 	finished <-chan struct{}
-	// answers has one slot, so raft never waits for us.
+	// answers has one slot, so raft never blocks on it.
 	answers chan raft.RPCResponse
-	// respond sends the answer back. It does not block and is called once.
+	// respond sends the reply. It does not block and is called once.
 	respond func(raft.RPCResponse)
-	// reached, if set, is called instead of handing a request to raft: when raft
-	// has answered all requests before this one.
+	// reached, if set, makes this a marker instead of a request for raft. It is called once raft
+	// has answered all earlier requests.
 	reached func()
-	// still, if set, is asked just before raft gets the request.
+	// stillValid, if set, is called just before delivery. If it returns false, the request is
+	// dropped.
 	stillValid func() bool
-	// deadline is when the sender has given up: raft should not be bothered then.
+	// deadline is when the sender times out. The request does not wait for raft beyond it.
 	deadline time.Time
 }
 
-// refuse answers a request that raft has not seen, or will not answer.
+// refuse fails a request that raft has not seen or will not answer.
 func (d *inboundRPC) refuse(err error) { d.respond(raft.RPCResponse{Error: err}) }
 
-// tracked wraps a handler for the Mux so that Close ends its connections and
-// waits for it.
+// tracked wraps a Mux handler so that Close closes its connections and waits for it.
 func (t *Transport) tracked(serve func(net.Conn)) func(net.Conn) {
 	return func(nc net.Conn) {
 		t.mu.Lock()
@@ -71,16 +70,16 @@ func (t *Transport) tracked(serve func(net.Conn)) func(net.Conn) {
 	}
 }
 
-// peerConn is another member's link, seen from the side that answers.
+// peerConn is the server side of another member's link.
 type peerConn struct {
 	t      *Transport
 	w      *wire.Writer
 	nc     net.Conn
-	member raft.ServerAddress // empty until it has introduced itself
+	member raft.ServerAddress // empty until the handshake
 }
 
-// serveLink reads a control or bulk connection. It only decodes and queues, in
-// the order of arrival; raft answers in its own time.
+// serveLink reads requests from a control or bulk connection. It only decodes and queues them, in
+// order of arrival; raft replies asynchronously.
 func (t *Transport) serveLink(nc net.Conn) {
 	a := &peerConn{t: t, nc: nc, w: wire.NewWriter(nc, t.cfg.MaxFrame)}
 	defer a.w.Close()
@@ -100,15 +99,15 @@ func (t *Transport) serveLink(nc net.Conn) {
 	}
 }
 
-// handle answers or queues one request. An error ends the connection: the asker
-// has broken the protocol, or does not read its replies.
+// handle answers or queues one request. An error closes the connection, and means that the peer has
+// violated the protocol or is not reading its replies.
 func (a *peerConn) handle(f wire.Frame) error {
 	p := wire.NewParser(f.Body)
 	switch f.Kind {
 	case wire.KindPing:
 		return a.w.Reply(f.ID, nil)
 	case wire.KindCancel:
-		return nil // what is queued expires by itself
+		return nil // queued requests expire on their own
 	case kindHello:
 		member := raft.ServerAddress(p.String(maxName))
 		switch err := p.End(); {
@@ -143,7 +142,7 @@ func (a *peerConn) handle(f wire.Frame) error {
 		return nil
 	}
 	if f.Kind == kindTimeoutNow && g.cfg.declinesTransfer != nil && g.cfg.declinesTransfer() {
-		return a.w.Fail(f.ID, encodeError(ErrGroupBusy)) // the leader that asked goes on
+		return a.w.Fail(f.ID, encodeError(ErrGroupBusy)) // the sender remains the leader
 	}
 	w, id := a.w, f.ID
 	d := &inboundRPC{
@@ -156,18 +155,18 @@ func (a *peerConn) handle(f wire.Frame) error {
 		d.respond(alive)
 		d.respond = func(raft.RPCResponse) {}
 		if len(g.queue) > maxQueued/2 {
-			return nil // raft hears of its leader often enough
+			return nil // enough requests from the leader are queued for raft already
 		}
 	}
 	g.enqueue(d)
 	return nil
 }
 
-// answerHeartbeat answers a heartbeat in place of raft while that is busy with an earlier request:
-// for as long as the disk takes, it would answer nothing. A leader that hears nothing of a
-// majority gives up, and the election after it needs the same disks. The answer says no
-// more than that the replica follows that leader in that term; see [Transport] for why a
-// heartbeat may not tell of another one.
+// answerHeartbeat answers a heartbeat on raft's behalf while raft is busy with an earlier request.
+// Raft would not reply until its disk write is done. A leader that does not hear from a quorum
+// steps down, and the following election would wait for the same slow disks. The reply only
+// confirms that the replica already follows that leader in that term. See [Transport] for why a
+// heartbeat with a new term must go through raft.
 func (g *GroupTransport) answerHeartbeat(cmd any) (raft.RPCResponse, bool) {
 	r, ok := cmd.(*raft.AppendEntriesRequest)
 	if !ok || !isHeartbeat(r) || g.working.Load() == 0 || g.halted.Load() || g.cfg.follows == nil {
@@ -198,12 +197,11 @@ func parseCommand(kind uint8, p *wire.Parser) any {
 	return nil
 }
 
-// clampCommitIndex returns how much of the receiver's log a request may call agreed on: what
-// the leader has agreed on, up to the last entry that this request compares with the
-// leader's own. Raft's follower takes LeaderCommitIndex up to the end of its whole log,
-// where entries of an earlier leader may stand that nobody agreed on, and applies them.
-// The rest is agreed on with a later request. See "Receiver implementation", step 5, in
-// figure 2 of Ongaro and Ousterhout, In Search of an Understandable Consensus Algorithm.
+// clampCommitIndex caps a request's commit index at the last entry that the request matches against
+// the leader's log. Raft's follower only caps LeaderCommitIndex at the end of its own log, which
+// may contain uncommitted entries from an earlier leader, and would apply those. A later request
+// commits the remainder. See "Receiver implementation", step 5, in figure 2 of Ongaro and
+// Ousterhout, In Search of an Understandable Consensus Algorithm.
 func clampCommitIndex(r *raft.AppendEntriesRequest) uint64 {
 	last := r.PrevLogEntry
 	if n := len(r.Entries); n > 0 {
@@ -212,8 +210,8 @@ func clampCommitIndex(r *raft.AppendEntriesRequest) uint64 {
 	return min(r.LeaderCommitIndex, last)
 }
 
-// respond sends raft's answer. When the member does not read its replies they
-// are lost with its connection, and it asks again.
+// respond sends raft's reply. If the peer does not read its replies, they are lost with the
+// connection and the peer retries.
 func respond(w *wire.Writer, id uint64, r raft.RPCResponse) {
 	err := r.Error
 	if err == nil {
@@ -238,7 +236,7 @@ func respond(w *wire.Writer, id uint64, r raft.RPCResponse) {
 	_ = w.Fail(id, encodeError(err))
 }
 
-// lookupTarget finds the group that a request is meant for.
+// lookupTarget returns the group that a request is addressed to.
 func (t *Transport) lookupTarget(group uint32, target raft.ServerID) (*GroupTransport, error) {
 	g := t.group(group)
 	switch {
@@ -250,7 +248,7 @@ func (t *Transport) lookupTarget(group uint32, target raft.ServerID) (*GroupTran
 	return g, nil
 }
 
-// enqueue hands a request to the group, or refuses it.
+// enqueue queues a request for the group, or rejects it if the queue is full or closed.
 func (g *GroupTransport) enqueue(d *inboundRPC) {
 	if g.ctx.Err() != nil {
 		d.refuse(ErrNoGroup)
@@ -263,11 +261,11 @@ func (g *GroupTransport) enqueue(d *inboundRPC) {
 		return
 	}
 	if g.ctx.Err() != nil {
-		g.refuseQueued() // deliver may have gone before d was there
+		g.refuseQueued() // deliver may have exited before d was queued
 	}
 }
 
-// deliver offers the queued requests to raft, one after the other.
+// deliver passes the queued requests to raft, one at a time.
 func (g *GroupTransport) deliver() {
 	defer g.refuseQueued()
 	defer close(g.taken)
@@ -281,7 +279,7 @@ func (g *GroupTransport) deliver() {
 	}
 }
 
-// refuseQueued empties the queue of a closed group.
+// refuseQueued rejects the queued requests of a closed group.
 func (g *GroupTransport) refuseQueued() {
 	for {
 		select {
@@ -293,7 +291,7 @@ func (g *GroupTransport) refuseQueued() {
 	}
 }
 
-// offer gives raft a request, unless it is too late to.
+// offer passes a request to raft, unless it has expired or become obsolete.
 func (g *GroupTransport) offer(d *inboundRPC) {
 	if g.halted.Load() {
 		d.refuse(ErrGroupRestarting)
@@ -317,7 +315,7 @@ func (g *GroupTransport) offer(d *inboundRPC) {
 	}
 }
 
-// handToRaft waits until raft takes a request.
+// handToRaft blocks until raft accepts a request, its deadline passes or the group closes.
 func (g *GroupTransport) handToRaft(d *inboundRPC) error {
 	rpc := raft.RPC{Command: d.cmd, Reader: d.reader, RespChan: d.answers}
 	select {
@@ -337,9 +335,8 @@ func (g *GroupTransport) handToRaft(d *inboundRPC) error {
 	}
 }
 
-// answer sends raft's answers back, until deliver has ended. Raft answers in
-// the order in which it takes requests, so waiting for the oldest delays none
-// of the others.
+// answer sends raft's replies until deliver has exited. Raft answers requests in the order in which
+// it accepts them, so waiting for the oldest delays no other reply.
 func (g *GroupTransport) answer() {
 	for d := range g.taken {
 		if d.reached != nil {
@@ -357,7 +354,7 @@ func (g *GroupTransport) answer() {
 	}
 }
 
-// reportRefusedVote tells of a candidate that raft has not voted for.
+// reportRefusedVote calls onVoteRefused if r denies a vote request.
 func (g *GroupTransport) reportRefusedVote(cmd any, r raft.RPCResponse) {
 	asked, ok := cmd.(*raft.RequestVoteRequest)
 	vote, voted := r.Response.(*raft.RequestVoteResponse)
@@ -366,10 +363,10 @@ func (g *GroupTransport) reportRefusedVote(cmd any, r raft.RPCResponse) {
 	}
 }
 
-// whenDurable returns an answer when what it says of this replica is durable.
+// whenDurable returns r once the term and the log that it reports are durable.
 func (g *GroupTransport) whenDurable(r raft.RPCResponse) raft.RPCResponse {
 	if _, empty := r.Response.(*raft.TimeoutNowResponse); empty || g.cfg.awaitDurable == nil {
-		return r // it says nothing; and raft is about to stand, which takes the disk
+		return r // the reply carries no state, and raft is about to need the disk for its campaign
 	}
 	if err := g.cfg.awaitDurable(g.ctx); err != nil {
 		return raft.RPCResponse{Error: err}

@@ -14,28 +14,26 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// A snapshot has a connection of its own:
+// Each snapshot transfer has its own connection:
 //
 //	leader                               follower
-//	request ────────────────────────────►  is it me? is there room?
+//	request ────────────────────────────►  checks the group and server id
 //	        ◄──────────────────────────── accepted, or an error
-//	Size plain bytes ───────────────────►  raft reads them as they come
-//	        ◄──────────────────────────── alive, every so often
-//	        ◄──────────────────────────── raft's answer, or an error
+//	Size raw bytes ─────────────────────►  streamed to raft
+//	        ◄──────────────────────────── periodic keepalives
+//	        ◄──────────────────────────── raft's reply, or an error
 //
-// Neither side sets a limit to the whole; each limits how long nothing happens.
-// The follower says that it is alive because restoring the last byte's worth
-// may take as long as all the rest.
+// Neither side limits the total duration; both use an idle timeout. The follower sends keepalives
+// because restoring the state after the last byte may take as long as the whole transfer.
 
-// kindSnapshotAlive is sent by the follower: first to accept, then as a sign of
-// life.
+// kindSnapshotAlive is sent by the follower, first to accept the snapshot and then as a keepalive.
 const kindSnapshotAlive uint8 = 0x10
 
 // snapshotChunk is how much is sent at a time, in bytes.
 const snapshotChunk = 64 << 10
 
-// InstallSnapshot streams args.Size bytes from data to a follower and waits
-// for its answer. It blocks for as long as there is progress.
+// InstallSnapshot streams args.Size bytes from data to a follower and waits for its reply. It
+// blocks as long as the transfer makes progress.
 func (g *GroupTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	nc, err := g.t.openSnapshot(g.ctx, target)
 	if err != nil {
@@ -81,8 +79,8 @@ func (t *Transport) openSnapshot(ctx context.Context, member raft.ServerAddress)
 	return wire.Open(ctx, t.cfg.Dial, addr, wire.PurposeSnapshot)
 }
 
-// awaitAnswer reads frames until the follower's answer, or only until the first
-// sign of life.
+// awaitAnswer reads frames until the follower's reply. If accepted is set, it returns at the first
+// keepalive instead.
 func awaitAnswer(frames *wire.FrameReader, accepted bool) ([]byte, error) {
 	for {
 		f, err := frames.Next()
@@ -109,7 +107,7 @@ func (t *Transport) serveSnapshot(nc net.Conn) {
 		return
 	}
 	body, err := t.receiveSnapshot(f, frames, stalled)
-	// The leader learns of a failed write from the connection's end.
+	// If a write fails, the leader finds out when the connection closes.
 	if err != nil {
 		_, _ = stalled.Write(wire.ErrorFrame(f.ID, encodeError(err)))
 		return
@@ -117,7 +115,7 @@ func (t *Transport) serveSnapshot(nc net.Conn) {
 	_, _ = stalled.Write(wire.ReplyFrame(f.ID, body))
 }
 
-// receiveSnapshot returns raft's encoded answer.
+// receiveSnapshot streams a snapshot to raft and returns raft's encoded reply.
 func (t *Transport) receiveSnapshot(f wire.Frame, frames *wire.FrameReader, w io.Writer) ([]byte, error) {
 	p := wire.NewParser(f.Body)
 	group, target := parseAddress(p)
@@ -137,7 +135,7 @@ func (t *Transport) receiveSnapshot(f wire.Frame, frames *wire.FrameReader, w io
 	if t.cfg.Receive != nil {
 		data = t.cfg.Receive(group, req.Size, data)
 	}
-	// A failed sign of life needs no answer: the transfer fails by itself.
+	// Ignore a failed keepalive: the transfer then fails anyway.
 	r := g.install(req, data, func() { _, _ = w.Write(alive) })
 	if r.Error != nil {
 		return nil, r.Error
@@ -145,8 +143,7 @@ func (t *Transport) receiveSnapshot(f wire.Frame, frames *wire.FrameReader, w io
 	return appendInstallSnapshotResponse(nil, r.Response.(*raft.InstallSnapshotResponse)), nil
 }
 
-// install queues a snapshot for raft and waits for the answer, calling alive
-// every so often.
+// install queues a snapshot for raft and waits for the reply, calling alive periodically.
 func (g *GroupTransport) install(req *raft.InstallSnapshotRequest, data io.Reader, alive func()) raft.RPCResponse {
 	reader := &snapshotReader{data: io.LimitReader(data, req.Size), lastIndex: g.cfg.LastIndex}
 	answer := make(chan raft.RPCResponse, 1)
@@ -173,7 +170,7 @@ func (g *GroupTransport) install(req *raft.InstallSnapshotRequest, data io.Reade
 	}
 }
 
-// installed tells the owner, and halts the group if it has to be restarted.
+// installed notifies the owner, and halts the group if raft has to be restarted.
 func (g *GroupTransport) installed(lastBefore, snapIndex uint64) {
 	if g.cfg.OnSnapshotInstalled == nil {
 		return
@@ -184,9 +181,9 @@ func (g *GroupTransport) installed(lastBefore, snapIndex uint64) {
 	g.cfg.OnSnapshotInstalled(lastBefore, snapIndex)
 }
 
-// snapshotReader notes where raft's log ends at the first Read. That happens in
-// raft's own goroutine, after every earlier request and before the snapshot
-// changes anything, so the answer is exact.
+// snapshotReader records raft's last log index on the first Read. That Read runs on raft's main
+// goroutine, after all earlier requests and before the snapshot changes anything, so the index is
+// exact.
 type snapshotReader struct {
 	data       io.Reader
 	lastIndex  func() uint64 // nil once called
@@ -201,7 +198,7 @@ func (r *snapshotReader) Read(p []byte) (int, error) {
 	return r.data.Read(p)
 }
 
-// stallConn gives every read and write a deadline of its own.
+// stallConn implements an idle timeout by setting a new deadline for every read and write.
 type stallConn struct {
 	net.Conn
 	timeout time.Duration
