@@ -29,22 +29,22 @@ type cluster struct {
 	net    *wire.Network
 	rng    *rand.Rand
 	disk   bool // else the log is in memory and only votes are on disk
-	ahead  bool // states may be ahead of the entries that they were told of
+	ahead  bool // a state may be ahead of its log entries
 	adjust func(*replica.GroupConfig)
-	// dial, if set, is asked instead of the network; it may ask next in turn.
+	// dial, if set, replaces the network's dialer. It may delegate to next.
 	dial func(ctx context.Context, from, to string, next wire.Dialer) (net.Conn, error)
 	// logBytes bounds logs in memory.
 	logBytes int64
 	members  map[string]*groupMember
-	wg       sync.WaitGroup // members that crashed and are being cleared away
+	wg       sync.WaitGroup // crashed members that are being cleaned up
 
-	confirms atomic.Int64 // questions that members were asked
+	confirms atomic.Int64 // term probes that members have received
 
 	mu      sync.Mutex
-	digests map[uint64]uint64 // of the state after an entry, as the first replica there had it
+	digests map[uint64]uint64 // state digest after each entry, from the first replica to apply it
 }
 
-// saw checks that replicas that are equally far have the same state.
+// saw checks that replicas at the same index have the same state.
 func (c *cluster) saw(index, digest uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -57,14 +57,14 @@ func (c *cluster) saw(index, digest uint64) {
 	c.digests[index] = digest
 }
 
-// groupMember is one life of a process: after a crash another one follows.
+// groupMember is one run of a process. A crash is followed by a new one.
 type groupMember struct {
 	c         *cluster
 	name      string
 	id        replica.ServerID
 	fs        *vfs.MemFS
 	tap       *writeTap   // on fs
-	dialer    wire.Dialer // of this life
+	dialer    wire.Dialer // for this run
 	mux       *wire.Mux
 	transport *replica.Transport
 	logs      *replica.LogStorage
@@ -85,8 +85,7 @@ type writeTap struct {
 	each func(n int)
 }
 
-// arm has each called before every writing operation from here on, with how many
-// came before it.
+// arm installs each as a hook before every later write, called with the number of earlier writes.
 func (w *writeTap) arm(each func(n int)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -114,7 +113,7 @@ func (w *writeTap) String() string { return "write tap" }
 
 func (m *groupMember) tapped() vfs.FS { return errorfs.Wrap(m.fs, m.tap) }
 
-// observations is an Observer that checks what it is promised.
+// observations is an Observer that checks the Observer contract.
 type observations struct {
 	t *testing.T
 
@@ -157,7 +156,7 @@ func newCluster(t *testing.T, seed uint64, disk bool) *cluster {
 	}
 }
 
-// start runs a member. fs is what an earlier life left, or nil.
+// start runs a member. fs is the disk from an earlier run, or nil.
 func (c *cluster) start(name string, incarnation uint64, fs *vfs.MemFS) *groupMember {
 	c.t.Helper()
 	m, err := c.tryStart(name, incarnation, fs, newRegisters())
@@ -250,7 +249,7 @@ func (m *groupMember) isDead() bool {
 	return m.dead
 }
 
-// close ends a member in the order in which an owner would.
+// close shuts a member down in the same order as a real owner.
 func (m *groupMember) close() {
 	m.mu.Lock()
 	g := m.group
@@ -276,8 +275,7 @@ func (m *groupMember) close() {
 	}
 }
 
-// crash ends a member as a loss of power would, and returns its disk. What
-// it says from here on nobody hears.
+// crash simulates a power failure of a member and returns its disk. Its later messages are dropped.
 func (c *cluster) crash(m *groupMember) *vfs.MemFS {
 	m.mu.Lock()
 	m.dead = true
@@ -296,7 +294,7 @@ func (c *cluster) close() {
 	c.wg.Wait()
 }
 
-// found starts a member that founds the group, and waits until it leads.
+// found starts a member that bootstraps the group, and waits until it leads.
 func (c *cluster) found(name string) *groupMember {
 	c.t.Helper()
 	m := c.start(name, 1, nil)
@@ -331,7 +329,7 @@ func (c *cluster) join(leader, m *groupMember) {
 	if err := leader.group.AddVoter(ctx, m.id); err != nil {
 		c.t.Fatal(err)
 	}
-	// A voter that has not heard of it yet would refuse it its vote.
+	// A voter that does not know the new replica yet would refuse to vote for it.
 	voters := len(leader.group.Status().Members)
 	c.until("all voters know the new one", func() bool {
 		for _, member := range leader.group.Status().Members {
@@ -378,8 +376,7 @@ func (c *cluster) leader() (leader *groupMember) {
 	return leader
 }
 
-// write sets a register through whoever leads, and tries again when told that
-// nothing was taken up.
+// write sets a register through the current leader, and retries if the command was not accepted.
 func (c *cluster) write(name, value string) {
 	c.t.Helper()
 	for {

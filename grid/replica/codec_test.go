@@ -13,8 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// codec is how one message crosses: its encoder and decoder over a pointer to
-// the message.
+// codec is the encoder and decoder of one message type, over a pointer to the message.
 type codec struct {
 	name   string
 	fresh  func() any
@@ -22,7 +21,7 @@ type codec struct {
 	parse  func(*wire.Parser) any
 }
 
-// messages lists every message that crosses.
+// messages lists every message type on the wire.
 var messages = []codec{
 	message("AppendEntriesRequest", appendAppendEntries, parseAppendEntries),
 	message("AppendEntriesResponse", appendAppendEntriesResponse, pointer(parseAppendEntriesResponse)),
@@ -148,8 +147,8 @@ func TestAnnouncedEntriesTakeNoMemory(t *testing.T) {
 	}
 }
 
-// The data of received entries aliases the body, which nobody else owns, and
-// cannot grow into its neighbour.
+// The data of received entries aliases the frame body, which has no other owner, and an append to
+// it cannot overwrite its neighbour.
 func TestEntriesAliasTheirBody(t *testing.T) {
 	body := appendAppendEntries(nil, &raft.AppendEntriesRequest{Entries: []*raft.Log{{Index: 1, Data: []byte("first")}, {Index: 2, Data: []byte("second")}}})
 	r := parseAppendEntries(wire.NewParser(body))

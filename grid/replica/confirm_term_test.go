@@ -2,10 +2,9 @@ package replica_test
 
 import "testing"
 
-// A replica confirms the term that it is at and no other: a voter that has helped
-// to elect a later leader confirms nothing to the earlier one, whatever that one
-// believes, and a replica that has missed an election confirms nothing to the
-// new one.
+// A replica confirms only its current term. A voter that has helped to elect a later leader does
+// not confirm the earlier one, and a replica that has missed an election does not confirm the new
+// one.
 func TestVotersConfirmTheirOwnTermAlone(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := believer(t, 3)

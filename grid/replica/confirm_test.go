@@ -11,16 +11,15 @@ import (
 	"github.com/spacegrid/spacegrid/grid/replica"
 )
 
-// believer is a cluster whose leader goes on believing in itself for as long as
-// raft allows.
+// believer is a cluster whose leader has the longest lease that raft allows.
 func believer(t *testing.T, seed uint64) *cluster {
 	c := newCluster(t, seed, true)
 	c.adjust = func(cfg *replica.GroupConfig) { cfg.Timing.Lease = 500 * time.Millisecond }
 	return c
 }
 
-// A leader that is cut off confirms nothing, from the moment at which it is cut
-// off: neither while it believes in itself, nor once another leads.
+// A partitioned leader confirms no read from the moment of the partition, neither while it still
+// considers itself leader nor after another is elected.
 func TestCutLeaderNeverConfirms(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := believer(t, 1)
@@ -50,8 +49,8 @@ func TestCutLeaderNeverConfirms(t *testing.T) {
 	})
 }
 
-// Answers that were on their way when the leader was deposed do not count: what
-// they say was true before the question.
+// Replies that were in flight when the leader was deposed do not count, because they predate the
+// read.
 func TestLateAnswersConfirmNothing(t *testing.T) {
 	for late := 20 * time.Millisecond; late <= 220*time.Millisecond; late += 20 * time.Millisecond {
 		simulate(t, func(t *testing.T) {
@@ -66,8 +65,8 @@ func TestLateAnswersConfirmNothing(t *testing.T) {
 					to = m
 				}
 			}
-			// From here on the leader learns everything late, heartbeats' answers
-			// and the new term among it.
+			// From here on, all messages to the leader are delayed, including heartbeat replies and
+			// the new term.
 			stop := make(chan struct{})
 			var wrote atomic.Bool
 			var asking sync.WaitGroup
@@ -216,7 +215,7 @@ func TestConfirmIsBoundToTheTermOfTheRead(t *testing.T) {
 	})
 }
 
-// Readers that come while a round is on its way share the next one.
+// Readers that arrive while a round is in flight share the next one.
 func TestReadersShareRounds(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := believer(t, 5)

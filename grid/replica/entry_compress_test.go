@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// alike returns commands that differ in a number, of about so many bytes in all.
+// alike returns commands that differ only in a number, with about the given total size.
 func alike(size int) (commands [][]byte) {
 	for i := range size / 200 {
 		commands = append(commands, fmt.Appendf(nil, "%0200d", i))
@@ -20,8 +20,8 @@ func alike(size int) (commands [][]byte) {
 	return commands
 }
 
-// Commands that are alike are packed within the bounds of length, and come out as they went in,
-// although the memory in which they are put together is used again.
+// Similar commands are compressed within the size limits and round-trip unchanged, although the
+// encoding buffer is reused.
 func TestPackedEntriesHaveTheirCommands(t *testing.T) {
 	var p entryCompressor
 	var u entryDecompressor
@@ -54,7 +54,7 @@ func TestPackedEntryEncodingIsFixed(t *testing.T) {
 	}
 }
 
-// Noise stays as it is, and packing is tried again after a while.
+// Random data stays uncompressed, and compression is retried after a backoff.
 func TestNoiseIsNotPacked(t *testing.T) {
 	noise := make([]byte, 2*minCompressBytes)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise) // it never fails
@@ -70,7 +70,7 @@ func TestNoiseIsNotPacked(t *testing.T) {
 	}
 }
 
-// Nothing is allocated from the length that a packed entry declares beyond its bound.
+// A compressed entry that declares a length above the limit causes no allocation.
 func TestPackedEntriesAreBounded(t *testing.T) {
 	entry := sealEntry(binary.AppendUvarint([]byte{compressedFormat, 0, 0, 0, 0}, maxCompressBytes+1))
 	if _, err := new(entryDecompressor).decodeEntry(nil, entry); !errors.Is(err, errDecompressedLength) {
@@ -83,7 +83,7 @@ type mute struct{ StateMachine }
 
 func (mute) Apply(_ uint64, commands [][]byte) [][]byte { return make([][]byte, len(commands)) }
 
-// A snapshot is due by what a start would have to apply, however little room that takes in the log.
+// Snapshots are triggered by replay cost, however small the entries are in the log.
 func TestPackedEntriesCountByTheirWork(t *testing.T) {
 	const plain = 256 << 10
 	for _, c := range []struct{ command, least, most int }{
@@ -102,7 +102,7 @@ func TestPackedEntriesCountByTheirWork(t *testing.T) {
 	}
 }
 
-// Entries are longer while they are packed, and no longer than that: the log keeps so many of them.
+// Batches are larger only while they compress, because the log retains a fixed number of entries.
 func TestEntriesAreLongerWhilePackingPays(t *testing.T) {
 	var p entryCompressor
 	q := newProposalQueue()

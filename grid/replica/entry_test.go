@@ -72,8 +72,8 @@ func TestDamagedEntriesStopTheMember(t *testing.T) {
 	m.ApplyBatch([]*raft.Log{{Index: 1, Type: raft.LogCommand, Data: entry}})
 }
 
-// An entry of a later program is told apart from a damaged one. Whoever carries the state is
-// told, and nothing is applied.
+// An entry from a later release is distinguished from a corrupt one. The owner is notified, and
+// nothing is applied.
 func TestALaterProgramsEntryIsNotApplied(t *testing.T) {
 	entry := entryOf([]byte("a"))
 	entry[0] = compressedFormat + 1
@@ -86,8 +86,8 @@ func TestALaterProgramsEntryIsNotApplied(t *testing.T) {
 	}
 }
 
-// Decoding reads no further than the entry, allocates no more than it holds or a packed one
-// may, and accepts only what encodes to as many commands.
+// Decoding reads no further than the entry, allocates no more than its size or the decompression
+// limit, and accepts only what re-encodes to as many commands.
 func FuzzDecodeEntry(f *testing.F) {
 	f.Add(entryOf([]byte("a"), []byte("bc")))
 	f.Add(entryOf())

@@ -2,10 +2,10 @@ package replica
 
 import "github.com/hashicorp/raft"
 
-// HearGone tells the group that a member is gone, as its transport does.
+// HearGone reports a member's process as gone, as the transport does.
 func (g *Group) HearGone(member string) { g.postHint(leaderHint{gone: raft.ServerAddress(member)}) }
 
-// RestartRaft has the group put a new raft instance over its storage, as after a snapshot.
+// RestartRaft makes the group restart its raft instance, as after a snapshot.
 func (g *Group) RestartRaft() { signal(g.restart) }
 
 // WhileJoining calls f while a replica is being added, which raft then refuses.
@@ -18,8 +18,8 @@ func (g *Group) WhileJoining(f func()) {
 	})(in.raft).Error()
 }
 
-// TwoSenders has two of raft's goroutines begin to send to a learner for which one has sent before, and
-// reports whether each has a job, and one of its own.
+// TwoSenders simulates two of raft's goroutines sending to a learner that has a throttle already,
+// and reports whether each gets a throttle of its own.
 func (g *Group) TwoSenders(to ServerID) bool {
 	in := g.current.Load()
 	take := func() *learnerCatchUp { return in.trans.takeCatchUp(to.raftID(), in.raft.CurrentTerm()) }
@@ -28,8 +28,8 @@ func (g *Group) TwoSenders(to ServerID) bool {
 	return first != nil && second != nil && first != second
 }
 
-// SendAll has the leader send all of its log from an index on to a replica in one call, as raft
-// would, and returns how many of the entries have arrived.
+// SendAll makes the leader send its log from an index on to a replica in one call, as raft would,
+// and returns how many entries arrived.
 func (g *Group) SendAll(to ServerID, from uint64) (int, error) {
 	in := g.current.Load()
 	args := &raft.AppendEntriesRequest{
@@ -46,7 +46,7 @@ func (g *Group) SendAll(to ServerID, from uint64) (int, error) {
 	return len(args.Entries), err
 }
 
-// Depose has raft hear of a later term, as from a member that has been forgotten.
+// Depose sends raft a later term, as a forgotten member might.
 func (g *Group) Depose() {
 	in, self := g.current.Load(), g.cfg.Self.raftID()
 	request := &raft.AppendEntriesRequest{

@@ -138,7 +138,7 @@ func BenchmarkPropose(b *testing.B) {
 	}
 }
 
-// BenchmarkEnter measures what it takes to change a group that is alone, without the change.
+// BenchmarkEnter measures the overhead of the single-member fast path, without a state change.
 func BenchmarkEnter(b *testing.B) {
 	g := benchGroups(b, 1, false)
 	for !g.Alone() {

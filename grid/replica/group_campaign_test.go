@@ -80,7 +80,8 @@ func TestADeadLeaderIsReplacedAtOnce(t *testing.T) {
 	})
 }
 
-// Nobody hands over to a follower that has just died: that would end in an election.
+// The leadership is not transferred to a follower that has just died, which would end in an
+// election.
 func TestADeadFollowerIsNoHeir(t *testing.T) {
 	forEachDurability(t, func(t *testing.T, c *cluster) {
 		threeMembers(t, c)
@@ -95,8 +96,8 @@ func TestADeadFollowerIsNoHeir(t *testing.T) {
 	})
 }
 
-// Who stands is still a candidate of the old term while its disk keeps the vote. That
-// calls nobody else to stand, however often it hears that the leader is gone.
+// A replica that campaigns is a candidate at the old term until its vote is on disk. That makes no
+// other replica campaign, however often it hears that the leader is gone.
 func TestOnlyOneStandsOverASlowDisk(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := newCluster(t, 1, true)
@@ -180,8 +181,8 @@ func TestResetsDisturbNoLeader(t *testing.T) {
 	})
 }
 
-// What one follower alone sees of its leader unseats nobody: neither refusals of
-// a firewall between the two nor silence.
+// One follower's view does not depose a leader, whether a firewall between the two refuses
+// connections or the link is silent.
 func TestOneFollowerUnseatsNobody(t *testing.T) {
 	for _, fault := range []string{"refused", "cut", "deaf"} {
 		t.Run(fault, func(t *testing.T) {
@@ -217,8 +218,8 @@ func TestOneFollowerUnseatsNobody(t *testing.T) {
 	}
 }
 
-// Disks that take longer than the heartbeat timeout, all at once, make writes slow. They
-// unseat nobody: the next leader would have the same disks.
+// Disks that are all slower than the heartbeat timeout make writes slow, but do not depose the
+// leader: the next one would have the same disks.
 func TestSlowDisksUnseatNobody(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := newCluster(t, 1, true)
@@ -242,8 +243,8 @@ func TestSlowDisksUnseatNobody(t *testing.T) {
 	})
 }
 
-// A leader whose own disk hangs is replaced, though its process lives. Who waits for it is
-// told that the outcome is unknown. When the disk returns it follows.
+// A leader whose disk hangs is replaced although its process is alive. Its waiting callers get an
+// unknown outcome. When the disk recovers, it becomes a follower.
 func TestAHungDiskUnseatsItsLeader(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := newCluster(t, 1, true)
@@ -274,7 +275,7 @@ func TestAHungDiskUnseatsItsLeader(t *testing.T) {
 	})
 }
 
-// Of two survivors the one whose log is longer stands, whatever its name.
+// Of two survivors, the one with the longer log campaigns, regardless of its name.
 func TestTheLongerLogStands(t *testing.T) {
 	forEachDurability(t, func(t *testing.T, c *cluster) {
 		threeMembers(t, c)
@@ -324,8 +325,8 @@ func TestASilentLeaderIsReplacedInTime(t *testing.T) {
 	}
 }
 
-// The same if the survivor whose timer fires last lacks an entry: the other one does not vote
-// for it, and stands again at once. The timers are raft's, so that it takes some attempts.
+// The same holds if the survivor whose timer fires last lacks an entry: the other one refuses its
+// vote and campaigns again immediately. The timers are raft's, so the test needs several attempts.
 func TestASilentLeaderIsReplacedByTheLongerLog(t *testing.T) {
 	for seed := range uint64(100) {
 		simulate(t, func(t *testing.T) {
@@ -339,7 +340,7 @@ func TestASilentLeaderIsReplacedByTheLongerLog(t *testing.T) {
 			c.write("k", "v")
 			c.net.Cut(old.name, ahead.name)
 			next, took := c.successor(old)
-			early, _, _ := c.counts() // none: the timers of both have fired, and rule
+			early, _, _ := c.counts() // none if both election timers have fired
 			if next != ahead || early > 0 && took > time.Second {
 				t.Errorf("seed %d: %s leads after %v and %d early stands, want %s", seed, next.name, took, early, ahead.name)
 			}
@@ -350,7 +351,7 @@ func TestASilentLeaderIsReplacedByTheLongerLog(t *testing.T) {
 	}
 }
 
-// Learners neither testify nor stand.
+// Learners neither send loss reports nor campaign.
 func TestLearnersDoNotStand(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, true)
@@ -382,9 +383,9 @@ func TestLearnersDoNotStand(t *testing.T) {
 	})
 }
 
-// Nobody can write between the death of a leader and the first entry of the next one. That
-// takes five waits for a disk, one after the other: for the candidate's vote, a voter's, raft's
-// own first entry, and the one with which the leader begins, on its disk and on another.
+// Writes are unavailable from the death of a leader to the first entry of the next. That takes five
+// disk waits in sequence: the candidate's vote, a voter's vote, raft's own first entry, and the
+// leader's opening entry on its own disk and on another.
 func TestASuccessorWaitsForFewSyncs(t *testing.T) {
 	const sync = 100 * time.Millisecond
 	simulate(t, func(t *testing.T) {
@@ -416,7 +417,7 @@ func TestASuccessorWaitsForFewSyncs(t *testing.T) {
 	})
 }
 
-// afterOpening is an Observer that finds what the leader has begun with.
+// afterOpening is an Observer that checks the leader's opening commands.
 type afterOpening struct {
 	replica.Observer
 	t  *testing.T

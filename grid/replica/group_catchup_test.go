@@ -21,7 +21,8 @@ func TestWhatWasReadIsSent(t *testing.T) {
 	})
 }
 
-// A replica that is removed and added again has two senders for a moment. A job is for one goroutine.
+// A replica that is removed and added again briefly has two senders. They must not share a
+// pace.Job.
 func TestSendersToALearnerShareNoJob(t *testing.T) {
 	forEachDurability(t, func(t *testing.T, c *cluster) {
 		leader, other := c.found("a"), c.start("b", 1, nil)

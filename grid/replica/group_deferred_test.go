@@ -11,7 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/replica"
 )
 
-// startLate starts a member whose state is made when something is sent to sm.later.
+// startLate starts a member whose restore finishes when something is sent to sm.later.
 func (c *cluster) startLate(name string) *groupMember {
 	c.t.Helper()
 	sm := newRegisters()
@@ -23,8 +23,8 @@ func (c *cluster) startLate(name string) *groupMember {
 	return m
 }
 
-// A replica whose state still has to be made votes and acknowledges: for that it needs its
-// log alone. What was agreed on meanwhile is applied afterwards.
+// A replica whose state is still being restored votes and acknowledges entries, which only needs
+// its log. Entries committed meanwhile are applied afterwards.
 func TestAReplicaTakesPartWhileItsStateIsMade(t *testing.T) {
 	forEachDurability(t, func(t *testing.T, c *cluster) {
 		a := c.found("a")
@@ -77,7 +77,7 @@ func TestAReplicaTakesPartWhileItAppliesItsLog(t *testing.T) {
 	})
 }
 
-// A replica that comes to lead before its state is made does not serve until then.
+// A replica that is elected before its state is restored does not serve until then.
 func TestALeaderWithoutStateDoesNotServe(t *testing.T) {
 	forEachDurability(t, func(t *testing.T, c *cluster) {
 		a := c.found("a")
@@ -102,8 +102,8 @@ func TestALeaderWithoutStateDoesNotServe(t *testing.T) {
 	})
 }
 
-// A state that cannot be made is told to the owner, and nothing is ever applied to it. The
-// group goes on with the others.
+// A failed restore is reported to the owner, and nothing is applied afterwards. The group continues
+// with the other replicas.
 func TestAStateThatCannotBeMade(t *testing.T) {
 	forEachDurability(t, func(t *testing.T, c *cluster) {
 		gone := errors.New("what it is made of is gone")

@@ -21,7 +21,7 @@ func (r *registers) set(name, value string) {
 	r.change(name, value)
 }
 
-// direct sets a register without the log, and tells whether the group let it.
+// direct sets a register on the fast path, and reports whether the fast path was open.
 func (m *groupMember) direct(name, value string) bool {
 	if !m.group.Enter() {
 		return false
@@ -31,7 +31,7 @@ func (m *groupMember) direct(name, value string) bool {
 	return true
 }
 
-// alone starts a group with its log in memory and one member, who may change it directly.
+// alone starts a single-member group with an in-memory log, so the fast path is open.
 func (c *cluster) alone(name string) *groupMember {
 	c.t.Helper()
 	m := c.found(name)
@@ -39,8 +39,8 @@ func (c *cluster) alone(name string) *groupMember {
 	return m
 }
 
-// writers change the state as fast as they are let: directly while the member is alone, and
-// through the log else.
+// writers change the state as fast as they can: on the fast path while it is open, and through the
+// log otherwise.
 type writers struct {
 	c    *cluster
 	stop chan struct{}
@@ -96,8 +96,8 @@ func (w *writers) end() map[string]string {
 	return w.wrote
 }
 
-// A member that is alone and keeps its log in memory is changed without it. Whoever joins has
-// all of that, and from then on everything goes through the log.
+// A single member with an in-memory log is changed without the log. A replica that joins gets all
+// those changes, and from then on everything goes through the log.
 func TestWhoJoinsHasWhatWasChangedDirectly(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := newCluster(t, 1, false)
@@ -140,7 +140,7 @@ func TestWhoJoinsWhileOthersWrite(t *testing.T) {
 	})
 }
 
-// A replica that is added waits for those who are changing the state.
+// Adding a replica waits for the callers that are on the fast path.
 func TestWhoJoinsWaitsForTheLastCaller(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := newCluster(t, 6, false)
@@ -167,7 +167,7 @@ func TestWhoJoinsWaitsForTheLastCaller(t *testing.T) {
 	})
 }
 
-// While a replica is being added nobody is let in, though the group has one member yet.
+// The fast path is closed while a replica is being added, although the group still has one member.
 func TestNobodyIsAloneWhileAReplicaIsAdded(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := newCluster(t, 7, false)
@@ -183,8 +183,8 @@ func TestNobodyIsAloneWhileAReplicaIsAdded(t *testing.T) {
 	})
 }
 
-// Nobody changes a group directly that has had another replica: raft may still be sending
-// that one entries, and it may return with its log.
+// The fast path stays closed once a group has had another replica: raft may still be sending
+// entries to it, and it may return with its log.
 func TestWhoHasHadOthersIsNotAloneAgain(t *testing.T) {
 	for _, stays := range []string{"a", "b"} {
 		simulate(t, func(t *testing.T) {
@@ -211,8 +211,8 @@ func TestWhoHasHadOthersIsNotAloneAgain(t *testing.T) {
 	}
 }
 
-// Raft can be started anew within the process, and the state still has what was changed
-// directly, though raft restores it from its snapshot and its log.
+// Changes made on the fast path survive a restart of raft within the process, although raft
+// restores the state from its snapshot and log.
 func TestARestartOfRaftKeepsWhatWasChangedDirectly(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := newCluster(t, 4, false)
@@ -231,8 +231,8 @@ func TestARestartOfRaftKeepsWhatWasChangedDirectly(t *testing.T) {
 	})
 }
 
-// What a closed group leaves in memory is not what it had, if it was changed directly: no
-// replica begins with it.
+// The in-memory storage of a closed group lacks the changes made on the fast path, so no replica
+// may start from it.
 func TestNoReplicaBeginsWithoutWhatWasChangedDirectly(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := newCluster(t, 8, false)
@@ -250,7 +250,7 @@ func TestNoReplicaBeginsWithoutWhatWasChangedDirectly(t *testing.T) {
 	})
 }
 
-// An addition that comes to nothing leaves the member alone, and it can be asked for again.
+// A failed attempt to add a replica reopens the fast path, and can be retried.
 func TestAloneAfterAFailedAddition(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := newCluster(t, 5, false)
@@ -271,7 +271,7 @@ func TestAloneAfterAFailedAddition(t *testing.T) {
 	})
 }
 
-// Nobody changes a state directly that could not be made.
+// The fast path stays closed if the state could not be restored.
 func TestALostStateIsNotChangedDirectly(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := newCluster(t, 9, false)
@@ -287,7 +287,7 @@ func TestALostStateIsNotChangedDirectly(t *testing.T) {
 	})
 }
 
-// Nobody changes a group directly that has others, keeps its log on disk, or is closed.
+// The fast path is closed if the group has other replicas, keeps its log on disk, or is closed.
 func TestWhoIsNotAloneIsNotChangedDirectly(t *testing.T) {
 	forEachDurability(t, func(t *testing.T, c *cluster) {
 		if m := c.start("d", 1, nil); m.group.Enter() {

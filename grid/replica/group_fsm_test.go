@@ -30,7 +30,7 @@ type registers struct {
 	unreadable error
 	// uncut is what Image returns, if set.
 	uncut error
-	// later ends the making of a state that Restore has begun; nil makes it at once.
+	// later completes a background restore; if it is nil, Restore is synchronous.
 	later                 chan error
 	cut, exported, closed atomic.Int64 // images
 	// slow is what it takes to apply an entry.
@@ -150,7 +150,7 @@ func (r *registers) Restore(src io.Reader) (rest func() error, err error) {
 	}, nil
 }
 
-// take makes the state that an image was written of.
+// take loads the state from an exported Image.
 func (r *registers) take(image []byte) error {
 	head, rest, _ := strings.Cut(string(image), "\n")
 	r.mu.Lock()

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A log in memory stays while it grows, and goes when the group rests. A replica that has
+// An in-memory log is kept while it grows, and truncated when the group is idle. A replica that has
 // missed all of it still catches up.
 func TestRestingGroupDropsItsLog(t *testing.T) {
 	simulate(t, func(t *testing.T) {

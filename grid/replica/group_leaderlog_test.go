@@ -67,7 +67,8 @@ func TestTheLeadersDiskIsWaitedFor(t *testing.T) {
 	}
 }
 
-// A leader answers its successor only when its disk has the log: any answer may vouch for it.
+// A deposed leader replies to its successor only once its log is on disk, since any reply may vouch
+// for the log.
 func TestALeaderAnswersWhenItsDiskHasTheLog(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := newCluster(t, 1, true)
@@ -84,7 +85,8 @@ func TestALeaderAnswersWhenItsDiskHasTheLog(t *testing.T) {
 		began := time.Now()
 		time.Sleep(slowSync)
 		old.tap.slow.Store(0)
-		// A question that stores no term, whose sync would hide a missing wait for the log.
+		// Use a request that stores no term, because that sync would hide a missing wait for the
+		// log.
 		question := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, Addr: []byte("x#1")}, Term: term + 1}
 		if err := next.RequestPreVote(raft.ServerID(old.id.String()), raft.ServerAddress(old.name), question, &raft.RequestPreVoteResponse{}); err != nil {
 			t.Fatal(err)

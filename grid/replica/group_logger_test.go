@@ -14,8 +14,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// While a member is away, raft has the same to say of it many times a second. The log
-// of the others has it once a minute.
+// While a member is down, raft repeats the same message many times a second. It is logged once a
+// minute.
 func TestRaftsWarningsAreNotRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
@@ -33,7 +33,7 @@ func TestRaftsWarningsAreNotRepeated(t *testing.T) {
 	})
 }
 
-// What raft says while members start and stop is not in the log. A member that stays away is.
+// Raft's errors while members start and stop are not logged. A member that stays down is.
 func TestRaftIsQuietAtAStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer

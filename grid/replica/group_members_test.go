@@ -8,7 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/replica"
 )
 
-// One change is made at a time; who asks for another meanwhile is told so.
+// Only one membership change runs at a time; a concurrent one is rejected.
 func TestOneChangeAtATime(t *testing.T) {
 	forEachDurability(t, func(t *testing.T, c *cluster) {
 		threeMembers(t, c)

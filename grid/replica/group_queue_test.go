@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// Who is ready to submit a command when an entry is made shares it.
+// A caller that is runnable when a batch is taken gets its command into that batch.
 func TestThoseWhoAreReadyShareAnEntry(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // so that nobody runs unless he is let
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // so that other goroutines only run when this one yields
 	q := newProposalQueue()
 	put := func() {
 		if err := q.put(queuedCommand{command: []byte("x")}); err != nil {

@@ -17,7 +17,7 @@ func (slowly) Read([]byte) (int, error) {
 	return 1, nil
 }
 
-// Who wants to look at the state does not wait for the rests of a restore.
+// Inspecting the state does not wait for the pauses of a throttled restore.
 func TestARestoreThatRestsLetsOthersLook(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newRaftFSM(&GroupConfig{SnapshotLogBytes: 1 << 20}, nil, nil)

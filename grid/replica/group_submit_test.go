@@ -13,8 +13,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/replica"
 )
 
-// Commands that wait while an entry is on its way share the next one; a lone
-// command waits for nobody.
+// Commands that queue up while an entry is in flight share the next one. A lone command is not
+// delayed.
 func TestCommandsThatWaitShareAnEntry(t *testing.T) {
 	forEachDurability(t, func(t *testing.T, c *cluster) {
 		m := threeMembers(t, c)
@@ -92,7 +92,7 @@ func TestSubmitKeepsOrder(t *testing.T) {
 	})
 }
 
-// A replica that does not lead takes nothing up and says who does.
+// A follower accepts no command and names the leader.
 func TestFollowersRefuse(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := newCluster(t, 6, true)
@@ -222,7 +222,7 @@ func TestCloseAnswersEverything(t *testing.T) {
 				c.net.Delay(leader.name, name, time.Millisecond)
 				c.net.Delay(name, leader.name, time.Millisecond)
 			}
-			if after%4 == 3 { // nobody answers it any more
+			if after%4 == 3 { // it gets no replies from here on
 				for name := range c.members {
 					c.net.CutOneWay(name, leader.name)
 				}
@@ -274,8 +274,8 @@ func TestCloseAnswersEverything(t *testing.T) {
 	}
 }
 
-// A group that cannot keep up refuses what exceeds its bounds, at once, and a
-// command that could not be sent at all.
+// A group that cannot keep up immediately rejects commands beyond its queue limits, and a command
+// that is too large to send.
 func TestSubmitIsBounded(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := newCluster(t, 8, true)

@@ -13,7 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/replica"
 )
 
-// tailed is a group on disk with one member, who may apply commands before they are logged.
+// tailed is a single-member group on disk whose callers may apply commands before they are logged.
 type tailed struct {
 	*cluster
 	a     *groupMember
@@ -145,7 +145,7 @@ func TestAReceiptWaitsForTheDisk(t *testing.T) {
 	})
 }
 
-// What waits for the disk is bounded; beyond that callers submit.
+// The unsynced tail is bounded; beyond the limit, callers use Submit.
 func TestATailIsBounded(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := newTailed(t, 3)
@@ -164,7 +164,8 @@ func TestATailIsBounded(t *testing.T) {
 	})
 }
 
-// Replicas that join while callers apply ahead have everything, and nobody does so afterwards.
+// Replicas that join while callers use the fast path get everything, and the fast path is closed
+// afterwards.
 func TestWhoJoinsHasTheTail(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := newTailed(t, 4)
@@ -182,7 +183,7 @@ func TestWhoJoinsHasTheTail(t *testing.T) {
 	})
 }
 
-// Raft starts anew, and a group closes, with all that was applied in the log.
+// Everything that was applied is in the log when raft restarts and when the group closes.
 func TestATailOutlastsRaft(t *testing.T) {
 	for name, end := range map[string]func(*tailed){
 		"restart": func(c *tailed) { c.a.group.RestartRaft() },
@@ -194,7 +195,7 @@ func TestATailOutlastsRaft(t *testing.T) {
 			c.a.tap.slow.Store(int64(10 * time.Millisecond))
 			c.apply("k", "1")
 			time.Sleep(time.Millisecond)
-			r := c.apply("k", "2") // behind one that is on its way
+			r := c.apply("k", "2") // behind an entry in flight
 			end(c)
 			if <-r.Done(); r.Err() != nil {
 				t.Errorf("%s: %v", name, r.Err())
@@ -206,8 +207,8 @@ func TestATailOutlastsRaft(t *testing.T) {
 	}
 }
 
-// If raft refuses what has been applied, that is unknown to its caller, the owner is told, and the state
-// is of no use to anybody.
+// If raft rejects commands that were already applied, their caller gets an unknown outcome, the
+// owner is notified, and the state is unusable.
 func TestALostTailEndsTheReplica(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		c := newTailed(t, 6)

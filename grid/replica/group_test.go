@@ -134,8 +134,8 @@ func TestGroupSurvivesCrashes(t *testing.T) {
 	})
 }
 
-// A group is founded with the state that the state machine holds: it is there
-// for members that join later and after a restart.
+// A group is bootstrapped with the state machine's current state, which later members and a restart
+// both see.
 func TestFoundKeepsTheState(t *testing.T) {
 	forEachDurability(t, func(t *testing.T, c *cluster) {
 		sm := newRegisters()
@@ -176,8 +176,8 @@ func TestFoundKeepsTheState(t *testing.T) {
 	})
 }
 
-// A group can be founded with a state that is made while it is written. If it cannot be
-// made, nothing is founded, and the next attempt may do better.
+// A group can be bootstrapped with a state that is built while it is exported. If that fails, the
+// storage stays empty and a retry can succeed.
 func TestFoundWithAStateInTheMaking(t *testing.T) {
 	forEachDurability(t, func(t *testing.T, c *cluster) {
 		sm := newRegisters()
@@ -238,14 +238,13 @@ func TestSnapshotsInMemoryAreExportedForOthers(t *testing.T) {
 	})
 }
 
-// inTheMaking is an image that is made by writing it.
+// inTheMaking is an Image whose state is built by exporting it.
 type inTheMaking func(io.Writer) error
 
 func (f inTheMaking) Export(w io.Writer) error { return f(w) }
 func (f inTheMaking) Close()                   {}
 
-// A crash while a group is founded leaves storage that is empty or a group that
-// is founded, at every moment.
+// A crash at any point of the bootstrap leaves either empty storage or a bootstrapped group.
 func TestFoundSurvivesCrashes(t *testing.T) {
 	var founded, empty int
 	for at := range 40 {
@@ -282,8 +281,8 @@ func TestFoundSurvivesCrashes(t *testing.T) {
 	}
 }
 
-// crashDuring takes the disk that a crash right before the at-th write of the
-// file system would leave, lets f finish, and buries the member.
+// crashDuring captures the disk as a crash just before the at-th write would leave it, lets f
+// finish, and shuts the member down.
 func crashDuring(c *cluster, m *groupMember, at int, f func()) *vfs.MemFS {
 	var disk *vfs.MemFS
 	m.tap.arm(func(n int) {
@@ -404,9 +403,8 @@ func TestGroupRestartsRaftAfterASnapshot(t *testing.T) {
 		for name := range c.members {
 			c.net.Cut(old.name, name)
 		}
-		// The old leader appends two entries that nobody else gets, as many as
-		// the next will when it takes over. Its log then ends where the snapshot
-		// of the next does.
+		// The old leader appends two entries that no other replica gets, as many as the next leader
+		// will when it takes over. Its log then ends where the next leader's snapshot does.
 		old.group.Submit([]byte("lost=x"), func([]byte, error) {})
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
@@ -414,11 +412,11 @@ func TestGroupRestartsRaftAfterASnapshot(t *testing.T) {
 			t.Fatalf("change of a leader that is cut off: %v", err)
 		}
 		c.until("another member leads", func() bool { return old.journal.leads() == 0 && c.leader() != old })
-		// Who leads when the old one is back must have no request under way that still
-		// carries what the snapshots cut off, so the other one does.
+		// When the old leader returns, the current one must have no request in flight with entries
+		// that the snapshots truncated. So the other replica takes over.
 		next := c.leader()
 		heir := next
-		time.Sleep(time.Second) // for both to know what is agreed on
+		time.Sleep(time.Second) // until both know what is committed
 		for _, m := range c.others(old) {
 			if err := m.group.Snapshot(t.Context()); err != nil {
 				t.Fatal(err)

@@ -13,7 +13,7 @@ import (
 // moments notes when something is written to connections.
 type moments struct {
 	mu sync.Mutex
-	at map[string][]time.Time // by who is written to
+	at map[string][]time.Time // by destination
 }
 
 type notedConn struct {
@@ -29,7 +29,7 @@ func (c notedConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// An idle leader speaks to all followers at once, no more often than it has to, and no less.
+// An idle leader sends to all followers at the same time, and exactly as often as necessary.
 func TestAnIdleGroupWakesSeldom(t *testing.T) {
 	forEachDurability(t, func(t *testing.T, c *cluster) {
 		writes := &moments{at: map[string][]time.Time{}}
@@ -70,7 +70,7 @@ func TestAnIdleGroupWakesSeldom(t *testing.T) {
 	})
 }
 
-// A repetition that waits for its beat holds up no entry.
+// A resend that waits for its beat does not delay an entry.
 func TestAnIdleLeaderSendsAnEntryAtOnce(t *testing.T) {
 	forEachDurability(t, func(t *testing.T, c *cluster) {
 		threeMembers(t, c)
@@ -85,8 +85,8 @@ func TestAnIdleLeaderSendsAnEntryAtOnce(t *testing.T) {
 	})
 }
 
-// A follower that starts anew has stored the last entry, but not that it is agreed on. An idle leader
-// tells it again, also if it has not noticed the start.
+// A restarted follower has stored the last entry, but not that it is committed. An idle leader
+// resends the commit index, even if it has not noticed the restart.
 func TestAnIdleLeaderRepeatsWhatIsAgreedOn(t *testing.T) {
 	for _, down := range []time.Duration{0, time.Second} {
 		simulate(t, func(t *testing.T) {

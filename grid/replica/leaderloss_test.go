@@ -10,9 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A voter stands early only when a majority of the voters, itself among them, have
-// lost the same leader in the same term; the longer log goes first, then the lower
-// id.
+// A voter campaigns early only when a quorum of voters, including itself, has lost the same leader
+// in the same term. The longer log goes first, then the lower id.
 func TestWhoStands(t *testing.T) {
 	const never = -1
 	says := func(from raft.ServerID, leader raft.ServerID, term, lastTerm, lastIndex uint64) leaderLossReport {
@@ -69,7 +68,7 @@ func TestWhoStands(t *testing.T) {
 	}
 }
 
-// Saying it again does not put the moment off, and falling silent does.
+// Repeating a report does not postpone the campaign, but an expired report does.
 func TestAgreementIsDatedFromItsBeginning(t *testing.T) {
 	q, start := newLeaderLossQuorum("b", time.Second), time.Now()
 	voters := []raft.ServerID{"a", "b", "c"}
@@ -92,8 +91,7 @@ func TestAgreementIsDatedFromItsBeginning(t *testing.T) {
 	}
 }
 
-// When all survivors speak, exactly one of them stands at once, and no log among
-// theirs is longer than its.
+// When all survivors report, exactly one campaigns immediately, and no survivor has a longer log.
 func TestOneStandsFirst(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(3, 7).Draw(t, "voters")

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// benchmarkGroup opens a group on a real disk, the one of the temporary folder.
+// benchmarkGroup opens a group on a real disk, the one of the temporary directory.
 func benchmarkGroup(b *testing.B) *GroupLog {
 	s, err := OpenLogStorage(LogStorageConfig{Dir: b.TempDir() + "/log"})
 	if err != nil {

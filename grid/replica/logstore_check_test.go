@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// checked is a member's folder with a group whose log follows on snapshots at 10 and 20, and goes on to 25.
+// checked is a member's directory with a group whose log follows on snapshots at 10 and 20, and goes on to 25.
 func checked(t *testing.T) (*vfs.MemFS, *LogStorage) {
 	fsys := vfs.NewMem()
 	s := openTestStorage(t, fsys)
@@ -99,7 +99,7 @@ func TestCheckFindsWhatIsGone(t *testing.T) {
 }
 
 func TestCheckOfALogFolderThatIsGone(t *testing.T) {
-	// Snapshots without a log folder are the remains of a replica that has lost its vote; those of a group that was dropped are
+	// Snapshots without a log directory are the remains of a replica that has lost its vote; those of a group that was dropped are
 	// removed.
 	fsys, s := checked(t)
 	defer mustClose(t, s)

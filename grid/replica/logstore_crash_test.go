@@ -360,8 +360,8 @@ func appendUntilFatal(t *testing.T, g *GroupLog, s *LogStorage) (acknowledged ui
 }
 
 func TestLogStorageSurvivesCrashOfItsCreation(t *testing.T) {
-	// After a loss of power at any moment of the first open, whatever part of the unsynced bytes the disk kept, the folder opens,
-	// and it works.
+	// After a power failure at any point of the first open, whichever unsynced bytes survive, the
+	// directory opens and works.
 	for _, percent := range []int{0, 50, 100} {
 		c := &creationRecorder{disk: vfs.NewCrashableMem(), percent: percent, rng: rand.New(rand.NewPCG(3, uint64(percent)))}
 		mustClose(t, openTestStorage(t, errorfs.Wrap(c.disk, c)))
@@ -410,8 +410,8 @@ func (c *creationRecorder) MaybeError(op errorfs.Op) error {
 func (c *creationRecorder) String() string { return "crash points" }
 
 func TestLogStorageFailsAtOpen(t *testing.T) {
-	// A disk that fails while a folder is created or opened makes the opening fail, or is met later; it never hangs, and the
-	// folder opens again on a good disk with all that was acknowledged.
+	// A disk that fails while a directory is created or opened makes the opening fail, or is met later; it never hangs, and the
+	// directory opens again on a good disk with all that was acknowledged.
 	for _, filled := range []bool{false, true} {
 		refused := 0
 		for failing := range int32(60) {

@@ -30,9 +30,8 @@ func (c *everyCrash) MaybeError(op errorfs.Op) error {
 	return nil
 }
 
-// A power loss after any single write or sync of a short life of a log, whatever
-// part of what was not synced remains, leaves one of the two states that the call
-// under way was between; no operation is left out.
+// A power failure after any single write or sync of a short-lived log, whichever unsynced bytes
+// survive, leaves the state from before or after the call in progress. Every operation is tested.
 func TestLogStorageSurvivesACrashAfterEveryWrite(t *testing.T) {
 	for _, percent := range []int{0, 50, 100} {
 		t.Run(fmt.Sprintf("%d percent of unsynced bytes", percent), func(t *testing.T) {

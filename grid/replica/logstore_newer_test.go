@@ -14,7 +14,7 @@ import (
 )
 
 func TestNewerIsNotDamaged(t *testing.T) {
-	// What a later version wrote keeps the member from starting: nothing is marked as damaged, removed or set aside, and the error says
+	// What a later release wrote keeps the member from starting: nothing is marked as damaged, removed or set aside, and the error says
 	// what to do. With a changed bit in the same place it is damage, as before.
 	record := func(key []byte) func(*testing.T, vfs.FS, *LogStorage) {
 		return func(t *testing.T, _ vfs.FS, s *LogStorage) {

@@ -8,8 +8,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Logs that grow and are cut side by side are seldom written again once they are in tables: without
-// spans it is a quarter of them, and all of them if level 0 is compacted early.
+// Logs that grow and are truncated concurrently are rarely rewritten once they are in sstables.
+// Without tableSplitter a quarter of the entries are, and all of them if level 0 is compacted
+// early.
 func TestEntriesAreSeldomWrittenAgain(t *testing.T) {
 	const groups, entries, kept, cutEvery = 3, 3000, 600, 200
 	s := openTestStorage(t, vfs.NewMem(), func(c *LogStorageConfig) { c.MemTableBytes = 1 << 20 })

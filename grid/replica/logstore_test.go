@@ -67,7 +67,7 @@ func testEntries(lo, hi, term uint64) []*raft.Log {
 }
 
 func TestLogStorageKeepsMemberRecords(t *testing.T) {
-	// A member record that was set is there after the folder is opened again, and one that was not says so.
+	// A member record that was set is there after the directory is opened again, and one that was not says so.
 	fsys := vfs.NewMem()
 	s := openTestStorage(t, fsys)
 	if _, err := s.Meta("incarnation"); !errors.Is(err, ErrNoMeta) {
@@ -92,7 +92,7 @@ func TestLogStorageKeepsMemberRecords(t *testing.T) {
 }
 
 func TestLogStorageGroupsAreApart(t *testing.T) {
-	// Groups share one folder but not one entry; a dropped group is gone for good, and its neighbours are not touched.
+	// Groups share one directory but not one entry; a dropped group is gone for good, and its neighbours are not touched.
 	fsys := vfs.NewMem()
 	s := openTestStorage(t, fsys)
 	ids := []uint32{0, 1, 7, 255, 256, memberGroup - 1}
@@ -148,7 +148,7 @@ func TestLogStorageGroupsAreApart(t *testing.T) {
 }
 
 func TestLogStorageIsLocked(t *testing.T) {
-	// A folder is open once: a second open fails with ErrLocked, from this process and from another one.
+	// A directory is open once: a second open fails with ErrLocked, from this process and from another one.
 	if dir := os.Getenv("REPLICA_TEST_LOCKED_DIR"); dir != "" {
 		_, err := OpenLogStorage(LogStorageConfig{Dir: dir, MemTableBytes: testMemTableBytes})
 		if !errors.Is(err, ErrLocked) {
@@ -211,12 +211,12 @@ func overwriteFile(fsys vfs.FS, path, text string) error {
 }
 
 func TestLogStorageRefusesForeignFolders(t *testing.T) {
-	// A folder of a newer format, a damaged one and a foreign one are refused by name, and not one byte in them changes; a
+	// A directory of a newer format, a damaged one and a foreign one are refused by name, and not one byte in them changes; a
 	// damaged one is marked.
 	const dir = "/member/log"
 	cases := []struct {
 		name, file, text string
-		lived            bool // as a log folder, before the file was put into it
+		lived            bool // as a log directory, before the file was put into it
 		want             error
 	}{
 		{"newer", logFormat.File, logFormat.Text + "3\n", false, ErrNewerFormat},
@@ -259,7 +259,7 @@ func TestLogStorageRefusesForeignFolders(t *testing.T) {
 }
 
 func TestLogStorageOfOldFormatOpens(t *testing.T) {
-	// The format number of this version is the one that a folder of this version carries.
+	// The format number of this version is the one that a directory of this version carries.
 	fsys := vfs.NewMem()
 	mustClose(t, openTestStorage(t, fsys))
 	if got := folderContent(t, fsys, "/member/log")[logFormat.File]; got != "spacegrid raft log, format 2\n" {
@@ -358,7 +358,7 @@ func TestLogStorageDetectsEveryFlippedByte(t *testing.T) {
 }
 
 func TestDamageThatIsReadEndsTheStorage(t *testing.T) {
-	// An entry that does not verify when raft reads it ends the storage, once, and the next start finds the folder marked. Then it
+	// An entry that does not verify when raft reads it ends the storage, once, and the next start finds the directory marked. Then it
 	// can be set aside with all that is in it, and another one begins in its place.
 	fsys := vfs.NewMem()
 	fatal := 0

@@ -10,15 +10,14 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// A follower applies nothing that an earlier leader left in its log and nobody agreed
-// on, however far the leader of today says that the group has agreed.
+// A follower applies no uncommitted entry that an earlier leader left in its log, however high the
+// current leader's commit index is.
 //
-// A leader reads how far the group has agreed after it has chosen the entries to send.
-// So a request may carry none and yet name an index beyond what it compares. Raft's
-// follower then takes everything in its log up to there for agreed on. It happens when a
-// leader that was cut off with a command of its own comes back while others write. The
-// first case shows that raft still does so; should it fail one day, the transport need
-// not look at the index.
+// A leader reads its commit index after it has chosen the entries to send, so a request may carry
+// no entries and still name an index beyond the one it matches. Raft's follower then treats its
+// whole log up to that index as committed. This happens when a partitioned leader with a command of
+// its own returns while others write. The first case shows that raft still does so. If it ever
+// fails, the transport can stop clamping the index.
 func TestLeftoversAreNotAppliedUnseen(t *testing.T) {
 	for _, c := range []struct {
 		name     string
@@ -66,7 +65,7 @@ type appender interface {
 	AppendEntries(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error
 }
 
-// patientFollower starts a that follows whoever asks it to, and does not stand itself.
+// patientFollower starts a as a follower that accepts any leader and never campaigns.
 func patientFollower(t *testing.T, net *wire.Network, b *host, wrap func(*replica.GroupTransport) raft.Transport) *instance {
 	a := newHost(t, net, "a", nil)
 	patient := settings(a.id())

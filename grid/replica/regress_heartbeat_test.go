@@ -114,8 +114,8 @@ func forked(a, b *instance) bool {
 	return false
 }
 
-// earlyTransport answers heartbeats as soon as they arrive, as transports with
-// raft's short cut do.
+// earlyTransport answers heartbeats as soon as they arrive, like transports that use raft's
+// heartbeat fast path.
 type earlyTransport struct {
 	*replica.GroupTransport
 	rpcs    chan raft.RPC

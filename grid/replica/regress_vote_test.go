@@ -17,16 +17,15 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// A new voter that takes the place of a dead one gets its vote, even if it has
-// answered before the leader counts it.
+// A new voter that replaces a dead one is promoted even if it acknowledges before the leader counts
+// it.
 //
-// Raft sends the entry that makes a voter, and only then begins to count that
-// voter's answers. One that is there already is lost, and nobody is asked twice
-// about an entry. So a change that needs the new voter to be agreed on stays open
-// until some other entry follows, and with it the command before it, for which all
-// later ones wait; raft takes no other change meanwhile either. The first case
-// shows that raft still does so; should it fail one day, AddVoter needs no entry
-// behind the change.
+// Raft sends the entry that promotes a voter before it starts counting that voter's
+// acknowledgements. An earlier acknowledgement is lost, and the entry is not resent. So a change
+// that needs the new voter for its quorum stays uncommitted until another entry follows. So does
+// the command before it, which blocks all later ones, and raft accepts no other change meanwhile.
+// The first case shows that raft still does so. If it ever fails, AddVoter needs no barrier after
+// the change.
 func TestAVoteNeedsNoOtherCommand(t *testing.T) {
 	t.Run("raft alone", func(t *testing.T) { simulate(t, voteByRaftAlone) })
 	for _, c := range []struct {

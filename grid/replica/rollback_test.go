@@ -7,12 +7,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A follower is rolled back if and only if its log ends before what it had
-// acknowledged in the same term; only then, in that term, until it is forgotten, nothing that it says counts.
+// A follower counts as rolled back if and only if its log ends before what it had acknowledged in
+// the same term. Only then are its replies ignored, in that term, until it is forgotten.
 func TestAnAnswerAccusesOnlyWhoHasLostEntries(t *testing.T) {
 	type step struct {
-		term, prev, entries, commit uint64 // of the question; all but the term 0: a heartbeat
-		before                      int    // asked before the answers to so many steps ahead of it were there
+		term, prev, entries, commit uint64 // of the request; a heartbeat if all but term are 0
+		before                      int    // sent before the replies to this many earlier steps had arrived
 		answer                      raft.AppendEntriesResponse
 		lost, forget                bool
 	}

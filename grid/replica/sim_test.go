@@ -23,19 +23,17 @@ var simSeed = flag.Uint64("sim.seed", 0, "run the simulation with this seed alon
 const (
 	simLength   = 45 * time.Second // of the cluster's time
 	simClients  = 6
-	simPatience = 2 * time.Second // after which a client gives a command up
+	simPatience = 2 * time.Second // client timeout for a command
 	// simEra is how long a set of registers is used. Every operation of unknown
 	// outcome stays open for ever, and the checker's work grows with how many
 	// are open at once.
 	simEra = 4 * time.Second
 )
 
-// Whatever links are cut, delayed and reset, whoever crashes and returns, with
-// its disk or without: what clients see of some registers can be put in one
-// order in which every read returns the last value written, and an operation
-// lies between its call and its return. An operation that was said not to be
-// taken up has no effect; one of unknown outcome takes effect once or never.
-// Replicas that are equally far have the same state.
+// Operations on registers are linearizable under partitions, delays, resets, and crashes with or
+// without loss of the disk. An operation that was reported as not accepted has no effect, and one
+// with an unknown outcome takes effect at most once. Replicas at the same index have the same
+// state.
 func TestSimulationIsLinearizable(t *testing.T) {
 	seeds := []uint64{1, 2}
 	if *simSeed != 0 {
@@ -53,7 +51,7 @@ func TestSimulationIsLinearizable(t *testing.T) {
 func runSimulation(t *testing.T, seed uint64, disk bool) {
 	c := newCluster(t, seed, disk)
 	c.adjust = func(cfg *replica.GroupConfig) {
-		// A leader that is cut off believes in itself for as long as possible.
+		// A partitioned leader stays in office as long as possible.
 		cfg.Timing = replica.Timing{Lease: 500 * time.Millisecond}
 		cfg.SnapshotLogBytes = 32 << 10
 	}
@@ -140,7 +138,7 @@ func (s *simulation) check(t *testing.T, seed uint64) {
 	}
 }
 
-// setLive tells the clients who is there.
+// setLive tells the clients which members are up.
 func (s *simulation) setLive() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -156,7 +154,7 @@ func (s *simulation) setLive() {
 	})
 }
 
-// client reads and writes until the end, through whoever thinks that it leads.
+// client reads and writes until the end, through any member that considers itself leader.
 func (s *simulation) client(rng *rand.Rand) {
 	for time.Since(s.start) < simLength {
 		time.Sleep(time.Duration(rng.IntN(int(20 * time.Millisecond))))
@@ -232,24 +230,24 @@ func (s *simulation) fault() {
 	others := s.others(m)
 	pause := func(least, most time.Duration) { time.Sleep(least + time.Duration(rng.Int64N(int64(most-least)))) }
 	switch rng.IntN(8) {
-	case 0: // nobody hears it and it hears nobody
+	case 0: // cut both directions
 		for _, o := range others {
 			c.net.Cut(m.name, o.name)
 		}
 		pause(300*time.Millisecond, 3*time.Second)
-	case 1: // it hears nobody
+	case 1: // cut inbound traffic
 		for _, o := range others {
 			c.net.CutOneWay(o.name, m.name)
 		}
 		pause(300*time.Millisecond, 2*time.Second)
-	case 2: // nobody hears it
+	case 2: // cut outbound traffic
 		for _, o := range others {
 			c.net.CutOneWay(m.name, o.name)
 		}
 		pause(300*time.Millisecond, 2*time.Second)
 	case 3:
 		c.net.Reset(m.name, others[0].name)
-	case 4, 5: // what it is told comes late, while another takes over
+	case 4, 5: // delay inbound traffic while another member takes over
 		late := time.Duration(rng.Int64N(int64(400 * time.Millisecond)))
 		for _, o := range others {
 			c.net.Delay(o.name, m.name, late)

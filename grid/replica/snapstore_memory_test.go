@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// testImage is an image that counts what is done to it.
+// testImage is an Image that counts what is done to it.
 type testImage struct {
 	content          []byte
 	fails            error
@@ -36,7 +36,7 @@ func (i *testImage) want(t *testing.T, exported, closed int) {
 	}
 }
 
-// keepTestImage makes a snapshot at index of an image.
+// keepTestImage makes a snapshot at index of an Image.
 func keepTestImage(t *testing.T, s SnapshotStore, index uint64, image Image) (id string) {
 	t.Helper()
 	sink := createTestSnapshot(t, s, index, 1)
@@ -46,7 +46,7 @@ func keepTestImage(t *testing.T, s SnapshotStore, index uint64, image Image) (id
 	return sink.ID()
 }
 
-// A snapshot in memory exports its image when it is first read, once for all readers, who may
+// A snapshot in memory exports its Image when it is first read, once for all readers, which may
 // go on when it is replaced.
 func TestAnImageIsExportedWhenItIsRead(t *testing.T) {
 	s := NewMemorySnapshotStore(0)
@@ -73,8 +73,8 @@ func TestAnImageIsExportedWhenItIsRead(t *testing.T) {
 	image.want(t, 1, 1)
 }
 
-// An image that nobody reads is closed when another snapshot takes its place, or when there
-// is a newer one already; one that is being exported then, afterwards.
+// An unread Image is closed when a newer snapshot replaces it or already exists. One that is being
+// exported is closed after the export.
 func TestAnImageIsClosedOnce(t *testing.T) {
 	s := NewMemorySnapshotStore(0)
 	replaced, late, last := &testImage{}, &testImage{}, &testImage{content: []byte("last")}
@@ -97,7 +97,7 @@ func TestAnImageIsClosedOnce(t *testing.T) {
 	last.want(t, 1, 1)
 }
 
-// An image that cannot be exported can be the next time. One that is larger than the store's
+// An Image that cannot be exported can be the next time. One that is larger than the store's
 // bound cannot.
 func TestAnImageIsExportedAgainAfterAFailure(t *testing.T) {
 	s := NewMemorySnapshotStore(100)

@@ -384,7 +384,7 @@ func TestSnapshotFaults(t *testing.T) {
 		if failed == nil {
 			break
 		}
-		// The folder is opened only to be synced.
+		// The directory is opened only to be synced.
 		isSync := failed.Kind == errorfs.OpFileSync || failed.Kind == errorfs.OpFileSyncData || failed.Kind == errorfs.OpOpenDir ||
 			failed.Kind == errorfs.OpFileClose && failed.Path == snapshotTestDir
 		if isSync != (fatal == 1) || isSync && err == nil {

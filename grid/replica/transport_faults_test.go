@@ -12,8 +12,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// Whatever happens to the links for a minute, everybody ends with the same
-// commands, and none that was acknowledged is missing.
+// Whatever happens to the links for a minute, all replicas end with the same commands, and no
+// acknowledged command is missing.
 func TestFaultsLoseNothingAcknowledged(t *testing.T) {
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

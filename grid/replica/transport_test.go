@@ -16,8 +16,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// Three members elect a leader and replicate. When the leader is cut off the
-// others elect another, and after healing everybody holds the same commands.
+// Three members elect a leader and replicate. When the leader is partitioned the others elect
+// another, and after healing all hold the same commands.
 func TestElectionAndReplicationSurviveACut(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		net, hosts, instances := three(t)
@@ -42,9 +42,8 @@ func TestElectionAndReplicationSurviveACut(t *testing.T) {
 	})
 }
 
-// A leader that can be heard but hears nobody steps down, and a follower that
-// nobody hears does not disturb the others: pre-vote keeps its term where it
-// was.
+// A leader that can send but not receive steps down. A follower that cannot send does not disturb
+// the others, because pre-vote keeps its term unchanged.
 func TestOneWayLinks(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		net, hosts, instances := three(t)
