@@ -46,6 +46,9 @@ func (p *Partition) available(sp *entries, order uint64) {
 // could be handed out fits a waiter. That is why no command overtakes an older
 // one that waits.
 func (p *Partition) serve() {
+	if len(p.waits.orphanHolds) > 0 {
+		p.releaseOrphanHolds()
+	}
 	for p.waits.offers.waiting.Len() > 0 {
 		o, _ := p.waits.offers.take()
 		for p.serveOne(o) {
@@ -71,6 +74,9 @@ func (p *Partition) serveOne(o offer) (again bool) {
 	p.waits.ops = append(p.waits.ops[:0], x.handOut(&e))
 	p.gather(sp, x, len(e.Key)+len(e.Value))
 	defer clear(p.waits.ops)
+	if x.op.confirms() && !x.op.reservesInTxn() && p.Level() >= LevelAtomic {
+		return !p.offerHeld(x, sp, p.waits.ops)
+	}
 	reply := p.handOut(x, p.waits.ops)
 	if reply.Code != OK && mayCome(reply.Results[reply.Failed].Code) {
 		return false // not now after all: it will be offered again
@@ -93,7 +99,7 @@ func (p *Partition) handOut(x *waiter, ops []Op) Reply {
 // handOutAll carries out hand-outs by key as what the waiter asked for: one
 // operation, or a reservation.
 func (p *Partition) handOutAll(x *waiter, ops []Op) Reply {
-	if x.op.reserves() {
+	if x.op.reservesInTxn() {
 		return p.reserve(x.session, &x.op, ops...)
 	}
 	reply := p.applyOps(&Command{Ops: ops})

@@ -103,7 +103,7 @@ const (
 	OpLevel OpCode = 137 // raise the partition's level to Target
 	OpClock OpCode = 138 // skip Lease on the clock; Value: the time of day at its zero; from LevelExact on
 
-	OpDismiss OpCode = 139 // end waiting commands; Value: their places; from LevelManaged on
+	OpDismiss OpCode = 139 // end waiting commands; Value: their places; from LevelManaged on; see also [ParkCommand]
 )
 
 // Mode narrows a write.
@@ -128,6 +128,7 @@ const (
 	FlagUncounted                     // OpNack: the claim does not count as an attempt
 	FlagCommit                        // OpDecide, OpFinish: the outcome is commit, otherwise abort
 	FlagSettled                       // OpDecide: every participant has finished the commit; kept for Lease after its time
+	FlagConfirm                       // with Wait, from LevelAtomic on: an entry that comes later is only held, until the command is repeated
 )
 
 // Forever as a lease asks for a lease without end, also in a space whose

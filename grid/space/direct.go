@@ -55,12 +55,12 @@ func (p *Partition) DirectWith(s *Scratch, now Time, ops []Op, results []Result)
 // before the operations take effect, log is told the command that does the same to a partition that
 // applies it at now; those bytes are not its to keep. If log returns false, or is not called, nothing at
 // all has changed, and DirectLogged returns false. It takes no operation while a transaction
-// over several partitions holds anything here.
+// over several partitions holds anything here, or an entry may be about to be reserved for a waiter.
 //
 // From LevelAtomic on the command is Isolated. If that aborts it, it is in the log all the same:
 // DirectLogged returns true, and every result is CodeAborted.
 func (p *Partition) DirectLogged(s *Scratch, now Time, ops []Op, results []Result, log func(command []byte) bool) bool {
-	if len(ops) == 0 || len(ops) > MaxOps || len(p.txns.locks) > 0 || p.txns.guards > 0 {
+	if len(ops) == 0 || len(ops) > MaxOps || len(p.txns.locks) > 0 || p.txns.guards > 0 || p.mayLockBy(now) {
 		return false
 	}
 	defer s.forget()

@@ -94,7 +94,7 @@ func (t *sessions) lookup(c *Command, now Time) ([]byte, Code) {
 		if c.Sequence < s.base {
 			return nil, CodeForgotten
 		}
-		if i := c.Sequence - s.base; i < uint64(len(s.window)) && s.window[i].reply != nil {
+		if i := c.Sequence - s.base; i < uint64(len(s.window)) && s.window[i].reply != nil && !t.waits.resumes(s.window[i].waiter, c, now) {
 			a := &s.window[i]
 			if !a.aborted || c.Attempt <= a.attempt {
 				t.repeats++
@@ -211,6 +211,14 @@ func (t *sessions) waiting(id SessionID) int {
 		return s.waiting
 	}
 	return 0
+}
+
+// waiterOf returns the waiter of a command, or nil if it does not wait.
+func (t *sessions) waiterOf(id SessionID, sequence uint64) *waiter {
+	if s := t.of(id); s != nil && sequence >= s.base && sequence-s.base < uint64(len(s.window)) {
+		return s.window[sequence-s.base].waiter
+	}
+	return nil
 }
 
 // answerOf returns the place of a waiter's answer, to be changed, or nil if there

@@ -28,8 +28,14 @@ type waits struct {
 	place   uint64 // of the last waiter that came
 	bytes   int
 	byPlace cutMap[uint64, *waiter]
-	ends    pairtree.Tree // (end, place)
+	ends    pairtree.Tree // (due, place)
 	spaces  map[ID]*lines // of the spaces that somebody waits in
+	// parked has the places of the waiters that are offered nothing until their
+	// commands are repeated: see waiting_confirm.go.
+	parked cutMap[uint64, struct{}]
+
+	resumed     *waiter // from resume to wait, within one Apply
+	orphanHolds []TxnID // of parked waiters that have ended; empty between commands
 
 	offers  offers
 	ops     []Op // scratch of serve
@@ -44,11 +50,13 @@ type waiter struct {
 	end      Time   // it waits until then, and not at it
 	op       Op     // its slices are those of line
 
+	due        Time // when it lapses: end, or its command's deadline while it is parked
 	line       *line
 	prev, next *waiter // in line, by place
 }
 
-// Grant is the answer that a waiting command has got at last.
+// Grant is the answer that a waiting command has got at last. For a command with
+// [FlagConfirm] it may also be CodeWaiting, which asks the caller to repeat it now.
 type Grant struct {
 	Session  SessionID
 	Sequence uint64
@@ -57,7 +65,9 @@ type Grant struct {
 
 // beginWaits makes the table of a new partition.
 func (p *Partition) beginWaits() {
-	p.waits = waits{seed: p.seed, byPlace: newCutMap[uint64, *waiter](spreadNumber), spaces: map[ID]*lines{}}
+	p.waits = waits{
+		seed: p.seed, byPlace: newCutMap[uint64, *waiter](spreadNumber), parked: newCutMap[uint64, struct{}](spreadNumber), spaces: map[ID]*lines{},
+	}
 	p.sessions.waits = &p.waits
 }
 
@@ -99,7 +109,7 @@ func (c *Command) validateWait() error {
 				Code: CodeInvalid, Detail: fmt.Sprintf("operation %d must not wait", i),
 				Hint: "only a take or claim waits, alone in a command of a session, without a required version and not independent",
 			}
-		case o.reserves() && (!c.mayWait() || o.Lease < 0 || o.Lease > maxHorizon):
+		case o.reservesInTxn() && (!c.mayWait() || o.Lease < 0 || o.Lease > maxHorizon):
 			return &Error{
 				Code: CodeInvalid, Detail: fmt.Sprintf("operation %d must not reserve", i),
 				Hint: fmt.Sprintf("only a take that waits reserves, for at most %v", maxHorizon),
@@ -183,6 +193,10 @@ func (p *Partition) wait(c *Command) {
 	if p.Level() >= LevelManaged {
 		x.op.Target = o.Target
 	}
+	if old := p.waits.resumed; old != nil {
+		x.place, x.end, x.op = old.place, min(old.end, c.Deadline), old.op
+		p.waits.resumed = nil
+	}
 	p.waits.add(x)
 	p.sessions.attach(x)
 }
@@ -195,7 +209,7 @@ func (w *waits) of(id ID) *lines {
 	return w.spaces[id]
 }
 
-// add puts a waiter at the end of its line. What it keeps of the operation is
+// add puts a waiter at its place in its line. What it keeps of the operation is
 // copied.
 func (w *waits) add(x *waiter) {
 	in := w.spaces[x.op.Space]
@@ -204,20 +218,26 @@ func (w *waits) add(x *waiter) {
 		w.spaces[x.op.Space] = in
 	}
 	in.join(w.seed, x)
-	w.place = x.place
+	w.place, x.due = max(w.place, x.place), x.end
 	w.byPlace.set(x.place, x)
-	w.ends.Insert(uint64(x.end), x.place)
+	w.ends.Insert(uint64(x.due), x.place)
 	w.bytes += x.op.waitBytes()
 }
 
 // remove takes a waiter out of its line.
 func (w *waits) remove(x *waiter) {
+	if w.isParked(x) {
+		w.parked.remove(x.place)
+		w.orphanHolds = append(w.orphanHolds, x.holdID())
+	} else {
+		x.line.unlink(x)
+	}
 	in := w.spaces[x.op.Space]
 	if in.leave(x); in.waiters == 0 {
 		delete(w.spaces, x.op.Space)
 	}
 	w.byPlace.remove(x.place)
-	w.ends.Delete(uint64(x.end), x.place)
+	w.ends.Delete(uint64(x.due), x.place)
 	w.bytes -= x.op.waitBytes()
 }
 
@@ -323,9 +343,12 @@ func (p *Partition) refused(code Code) Reply {
 type frozenWaits struct {
 	place   uint64
 	byPlace frozenMap[uint64, *waiter]
+	parked  frozenMap[uint64, struct{}]
 }
 
-func (w *waits) freeze() frozenWaits { return frozenWaits{w.place, w.byPlace.freeze()} }
+func (w *waits) freeze() frozenWaits {
+	return frozenWaits{w.place, w.byPlace.freeze(), w.parked.freeze()}
+}
 
 // encode returns all waiters in a form that depends on nothing but them.
 func (w *frozenWaits) encode() (dst []byte) {
@@ -339,7 +362,7 @@ func (w *frozenWaits) encode() (dst []byte) {
 		dst = binary.AppendUvarint(dst, uint64(x.end))
 		dst = x.op.append(dst)
 	}
-	return dst
+	return w.appendParked(dst)
 }
 
 // restoreWaits reads what waits.encode wrote into a partition whose kept answers
@@ -348,6 +371,7 @@ func (p *Partition) restoreWaits(b []byte) error {
 	p.beginWaits()
 	d := decoder{b: b}
 	d.waiting(p)
+	d.parked(p)
 	if !d.done() || p.sessions.unattached != p.waits.byPlace.len() {
 		return &CorruptError{What: "export: waiting commands"}
 	}

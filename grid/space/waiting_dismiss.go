@@ -12,6 +12,10 @@ type Waiter struct {
 	Code  OpCode
 	Space ID
 	Key   []byte // not to be changed
+
+	// Session and Sequence identify its command.
+	Session  SessionID
+	Sequence uint64
 }
 
 // Waiters returns the commands that wait now, in no order. Only the goroutine that applies
@@ -21,7 +25,7 @@ func (p *Partition) Waiters() iter.Seq[Waiter] {
 	return func(yield func(Waiter) bool) {
 		for _, part := range all.parts {
 			for place, x := range part {
-				if !yield(Waiter{place, x.op.Target, x.op.Code, x.op.Space, x.op.Key}) {
+				if !yield(Waiter{place, x.op.Target, x.op.Code, x.op.Space, x.op.Key, x.session, x.sequence}) {
 					return
 				}
 			}
@@ -41,6 +45,9 @@ func DismissCommand(places []uint64) Command {
 }
 
 func (p *Partition) applyDismiss(o *Op) Code {
+	if o.Flags&FlagConfirm != 0 && p.Level() >= LevelAtomic {
+		return p.applyPark(o)
+	}
 	d := decoder{b: o.Value}
 	places := make([]uint64, d.count(maxWaiters, 1))
 	for i := range places {

@@ -43,7 +43,8 @@ type line struct {
 	filter    filter // of both; of a line outside of any table without the predicate
 	hash      uint64 // of the template's values; without a key
 
-	head, tail *waiter
+	head, tail *waiter // nil if all are parked
+	waiters    int     // parked ones included
 }
 
 func newLines() *lines { return &lines{keys: map[string][]*line{}} }
@@ -138,7 +139,7 @@ func (in *lines) room(seed maphash.Seed, o *Op) bool {
 	return in.shapeOf(l) != nil
 }
 
-// join puts a waiter at the end of its line, which is made if it is the first.
+// join puts a waiter at its place in its line, which is made if it is the first.
 func (in *lines) join(seed maphash.Seed, x *waiter) {
 	l := newLine(seed, &x.op)
 	if old := in.find(l); old != nil {
@@ -148,13 +149,32 @@ func (in *lines) join(seed maphash.Seed, x *waiter) {
 	}
 	x.line = l
 	x.op.Key, x.op.Template, x.op.Predicate = l.key, l.template, l.predicate
-	if x.prev = l.tail; x.prev == nil {
-		l.head = x
-	} else {
-		x.prev.next = x
-	}
-	l.tail = x
+	l.link(x)
+	l.waiters++
 	in.waiters++
+}
+
+// link inserts a waiter by its place. A new one goes to the tail; a resumed one
+// usually belongs near the head.
+func (l *line) link(x *waiter) {
+	x.prev, x.next = l.tail, nil
+	if l.tail != nil && x.place < l.tail.place {
+		x.next = l.head
+		for x.next.place < x.place {
+			x.next = x.next.next
+		}
+		x.prev = x.next.prev
+	}
+	if x.prev != nil {
+		x.prev.next = x
+	} else {
+		l.head = x
+	}
+	if x.next != nil {
+		x.next.prev = x
+	} else {
+		l.tail = x
+	}
 }
 
 func (in *lines) insert(l *line) {
@@ -178,10 +198,8 @@ func (in *lines) insert(l *line) {
 	s.lines++
 }
 
-// leave takes a waiter out of its line, and the line out of the table if it was
-// the last one.
-func (in *lines) leave(x *waiter) {
-	l := x.line
+// unlink takes a waiter out of the queue. It still counts as one of the line.
+func (l *line) unlink(x *waiter) {
 	if x.prev != nil {
 		x.prev.next = x.next
 	} else {
@@ -192,9 +210,14 @@ func (in *lines) leave(x *waiter) {
 	} else {
 		l.tail = x.prev
 	}
+	x.prev, x.next = nil, nil
+}
+
+// leave forgets an unlinked waiter, and its line if it was the last one.
+func (in *lines) leave(x *waiter) {
 	in.waiters--
-	if l.head == nil {
-		in.drop(l)
+	if x.line.waiters--; x.line.waiters == 0 {
+		in.drop(x.line)
 	}
 }
 
@@ -241,7 +264,7 @@ func (in *lines) oldest(seed maphash.Seed, e *Entry, eligible bool) *waiter {
 // fits.
 func older(best *waiter, among []*line, e *Entry) *waiter {
 	for _, l := range among {
-		if (best == nil || l.head.place < best.place) && l.fits(e) {
+		if l.head != nil && (best == nil || l.head.place < best.place) && l.fits(e) {
 			best = l.head
 		}
 	}

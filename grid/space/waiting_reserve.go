@@ -15,8 +15,21 @@ package space
 // CodeUnprepared, and has nothing. No other partition has a say, because nothing
 // but this one entry hangs on it.
 
-// reserves reports whether a take prepares the removal instead of doing it.
-func (o *Op) reserves() bool { return o.Code == OpTakeMatch && o.Txn != (TxnID{}) }
+// reserves reports whether what an operation is granted while it waits is only
+// reserved, until its client finishes a transaction or repeats the command.
+func (o *Op) reserves() bool { return o.reservesInTxn() || o.confirms() }
+
+// reservesInTxn reports whether a take prepares the removal instead of doing it.
+func (o *Op) reservesInTxn() bool { return o.Code == OpTakeMatch && o.Txn != (TxnID{}) }
+
+// immediate returns a waiting operation as one that neither waits nor reserves.
+func (o *Op) immediate() Op {
+	now := *o
+	if now.Wait = 0; o.reservesInTxn() {
+		now.Lease, now.Txn, now.Home = 0, TxnID{}, 0
+	}
+	return now
+}
 
 // reservation returns the operation that stands before the takes of a reservation.
 func (p *Partition) reservation(o *Op) (Op, Code) {
@@ -46,11 +59,12 @@ func (p *Partition) reserve(id SessionID, o *Op, takes ...Op) Reply {
 	return r
 }
 
-// applyReserve runs a take that reserves and may wait.
+// applyReserve runs a take or claim that reserves and may wait.
 func (p *Partition) applyReserve(c *Command) Reply {
-	take := c.Ops[0]
-	take.Wait, take.Lease, take.Txn, take.Home = 0, 0, TxnID{}, 0
-	r := p.reserve(c.Session, &c.Ops[0], take)
+	if x := p.sessions.waiterOf(c.Session, c.Sequence); x != nil {
+		return p.resume(x)
+	}
+	r := p.handOutAll(&waiter{session: c.Session, op: c.Ops[0]}, []Op{c.Ops[0].immediate()})
 	if r.Code == OK || !mayCome(r.Results[0].Code) {
 		return r
 	}
