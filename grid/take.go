@@ -18,7 +18,8 @@ type TakeOptions struct {
 
 // Take removes the entry under a key and returns it, or ErrNotFound. With
 // TakeOptions.Wait it waits for one to be written, or for the end of the claim or
-// transaction that it is in.
+// transaction that it is in. A wait whose process has died takes nothing that is
+// written later, from [space.LevelAtomic] on.
 func (g *Grid) Take(ctx context.Context, spaceName string, key any, o TakeOptions) (Entry, error) {
 	def, err := g.Describe(ctx, spaceName)
 	if err != nil {

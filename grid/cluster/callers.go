@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
 	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
@@ -25,6 +26,9 @@ type callers struct {
 		sync.Mutex
 		by    map[waitingCommand]*caller
 		count int
+		// absent has the commands that may be waiting and have no request open. The
+		// leader removes them as it parks them: see callers_absent.go.
+		absent map[waitingCommand]absentCaller
 	}
 }
 
@@ -66,12 +70,27 @@ func (cs *callers) join(id waitingCommand, bell chan struct{}) *caller {
 	c := &caller{command: id, answer: make(chan []byte, 1), bell: bell, next: cs.mu.by[id]}
 	cs.mu.by[id] = c
 	cs.mu.count++
+	delete(cs.mu.absent, id)
 	return c
 }
 
-func (cs *callers) leave(c *caller) {
+// leave removes a request and returns the reply that it was handed, or nil. Unless the
+// command has ended, its caller has grace to open the next request.
+func (cs *callers) leave(c *caller, ended bool, grace time.Duration) (reply []byte) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
+	cs.unlinkLocked(c)
+	select {
+	case reply = <-c.answer:
+	default:
+	}
+	if asked := space.Waits(reply); !ended && (reply == nil || asked) {
+		cs.expectLocked(c.command, absentCaller{parkAt: time.Now().Add(grace), asked: asked})
+	}
+	return reply
+}
+
+func (cs *callers) unlinkLocked(c *caller) {
 	cs.mu.count--
 	first := cs.mu.by[c.command]
 	if first == c {
@@ -93,11 +112,15 @@ func (cs *callers) leave(c *caller) {
 func (cs *callers) granted(p space.PartitionID, grants []space.Grant) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	if cs.mu.count == 0 {
+	if cs.mu.count == 0 && len(cs.mu.absent) == 0 {
 		return
 	}
 	for _, g := range grants {
-		for c := cs.mu.by[waitingCommand{p, g.Session, g.Sequence}]; c != nil; c = c.next {
+		id := waitingCommand{p, g.Session, g.Sequence}
+		if !space.Waits(g.Reply) {
+			delete(cs.mu.absent, id)
+		}
+		for c := cs.mu.by[id]; c != nil; c = c.next {
 			c.hear(g.Reply)
 		}
 	}
@@ -127,17 +150,48 @@ func (cs *callers) releaseOf(p space.PartitionID) {
 }
 
 // submitWaiting proposes commands that all may wait, and returns when one of them
-// has its answer, when WaitSlice is over, when ctx has ended, or when this replica
-// does not lead any more. The outcome of the others says that they wait. They then
-// do, as far as is known here: whoever sends them again learns more.
+// has its answer or is to be repeated, when WaitSlice is over, when ctx has ended, or
+// when this replica does not lead any more. The outcome of the others says that they
+// wait. They then do, as far as is known here: whoever sends them again learns more.
+//
+// Clients from before space.LevelAtomic get the two-phase hand-out too, because they
+// repeat a command that waits. But they pause first if the answer took less than
+// backoff.Max. To keep their latency, a request that is so young and still open counts
+// as proof of life, and the leader repeats its commands itself.
 func (h *held) submitWaiting(ctx context.Context, l *leadership, subs []Submission, ids []waitingCommand) []Outcome {
+	arrived := time.Now()
+	subs, oldClient := h.withConfirmation(subs)
+	for {
+		outs, repeat := h.awaitAnswers(ctx, l, subs, ids)
+		if !repeat || !oldClient || ctx.Err() != nil || time.Since(arrived) >= backoff.Max {
+			return outs
+		}
+	}
+}
+
+// withConfirmation returns waiting commands with space.FlagConfirm where their
+// partitions have the level for it, and whether it had to add the flag to any.
+func (h *held) withConfirmation(subs []Submission) (_ []Submission, added bool) {
+	var c space.Command
+	for i, sub := range subs {
+		p := h.host.partition(sub.Partition)
+		if p == nil || p.Level() < space.LevelAtomic || space.DecodeCommand(&c, sub.Command) != nil || c.Ops[0].Flags&space.FlagConfirm != 0 {
+			continue
+		}
+		if !added {
+			subs, added = slices.Clone(subs), true
+		}
+		c.Ops[0].Flags |= space.FlagConfirm
+		subs[i].Command = c.Append(nil)
+	}
+	return subs, added
+}
+
+// awaitAnswers proposes the commands once and keeps the request open. repeat says
+// that a partition has asked for one of them to be repeated.
+func (h *held) awaitAnswers(ctx context.Context, l *leadership, subs []Submission, ids []waitingCommand) (outs []Outcome, repeat bool) {
 	bell := make(chan struct{}, 1)
 	cs := make([]*caller, 0, len(ids))
-	defer func() {
-		for _, c := range cs {
-			h.callers.leave(c)
-		}
-	}()
 	for _, id := range ids {
 		c := h.callers.join(id, bell)
 		if c == nil {
@@ -145,7 +199,7 @@ func (h *held) submitWaiting(ctx context.Context, l *leadership, subs []Submissi
 		}
 		cs = append(cs, c)
 	}
-	outs := h.submit(ctx, l, subs)
+	outs = h.submit(ctx, l, subs)
 	waits := func(out Outcome) bool { return out.Err == nil && space.Waits(out.Reply) }
 	if len(cs) == len(ids) && !slices.ContainsFunc(outs, func(out Outcome) bool { return !waits(out) }) && h.serving() != nil {
 		timer := time.NewTimer(rpc.WaitSlice)
@@ -157,14 +211,15 @@ func (h *held) submitWaiting(ctx context.Context, l *leadership, subs []Submissi
 		case <-h.ctx.Done():
 		}
 	}
+	grace := absentGrace
+	if ctx.Err() != nil {
+		grace = closedGrace
+	}
 	for i, c := range cs {
-		select {
-		case reply := <-c.answer:
-			if reply != nil && waits(outs[i]) {
-				outs[i].Reply = reply
-			}
-		default:
+		ended := outs[i].Err == nil && !waits(outs[i])
+		if reply := h.callers.leave(c, ended, grace); reply != nil && waits(outs[i]) {
+			outs[i].Reply, repeat = reply, repeat || space.Waits(reply)
 		}
 	}
-	return outs
+	return outs, repeat
 }

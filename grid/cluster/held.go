@@ -267,6 +267,7 @@ type leadership struct {
 	exchange exchange
 	told     told
 	reviewed reviewed
+	expected *map[space.PartitionID]*carried // the partitions whose waiters parkAbsent has looked at
 	trim     trimmer
 	defined  uint64    // version of the control state that the sinks have heard of
 	offered  time.Time // when the preferred replica was last offered to lead

@@ -175,7 +175,7 @@ func (h *held) round(ctx context.Context, l *leadership) {
 		do   func(context.Context, *leadership) error
 	}{
 		{"partitions", h.regroup}, {"definitions", h.define}, {"expiry", h.expire}, {"time of day", h.tellTime}, {"rights", h.reviewWaiters},
-		{"trim", h.trimLogs}, {"memory", h.archive}, {"members", h.align}, {"refill", h.refill},
+		{"waiters", h.parkAbsent}, {"trim", h.trimLogs}, {"memory", h.archive}, {"members", h.align}, {"refill", h.refill},
 	} {
 		if err := duty.do(ctx, l); err != nil && h.lead.Load() == l && h.ctx.Err() == nil {
 			h.log.Debug("a duty of the leader is put off", "duty", duty.what, "err", err)

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// AnyRound bounds the commands by which one call waits in many partitions. It
-	// is how long a client that has died is still in line: in each partition one
-	// entry may be held for it then, until the hold ends by itself.
+	// AnyRound bounds the commands by which one call waits in many partitions. Below
+	// space.LevelAtomic it is how long a client that has died is still in line: in each
+	// partition one entry may be held for it then, until the hold ends by itself.
 	AnyRound = time.Minute
 	// anyLot bounds the partitions whose commands share one request.
 	anyLot = 1024
@@ -34,8 +34,7 @@ const (
 // same moment goes back to its old place, claims uncounted; a take is only
 // reserved until it is known to be the one, so that nothing is lost if this
 // process dies on the way: readers see a reserved entry, and its place is held
-// for a few seconds at most. A claim of a process that has died ends with its
-// lease.
+// for a few seconds at most. A claim is confirmed as in [Router.Wait].
 //
 // It ends like [Router.Wait]: with space.CodeNotFound when the time is up, with
 // space.CodeCancelled when ctx ends, and with ErrIndeterminate if a take was
@@ -67,7 +66,7 @@ func (r *Router) waitRound(ctx context.Context, o space.Op) (space.Reply, error)
 	if o.Code == space.OpTakeMatch {
 		o.Txn, o.Lease = space.TxnID{Session: r.mu.session, Number: r.txns.next()}, HoldTime
 	}
-	w, err := r.lineUp(o)
+	w, err := r.lineUp(r.confirming(o))
 	if err != nil {
 		return space.Reply{}, err
 	}
@@ -226,7 +225,8 @@ func (l *waitLot) run(round context.Context) error {
 		case err == nil:
 			turn.end()
 			turn = l.turn(ctx)
-			if len(l.open()) == len(open) && time.Since(sent) < backoff.Max {
+			asked := slices.ContainsFunc(open, func(p *waitPlace) bool { return repeatNow(&p.reply) })
+			if !asked && len(l.open()) == len(open) && time.Since(sent) < backoff.Max {
 				backoff.Pause(ctx, backoff.Max)
 			}
 		case !rpc.Repeatable(err):
@@ -321,7 +321,7 @@ func (p *waitPlace) hear(out rpc.Outcome) error {
 		return err
 	}
 	if reply.Code == space.CodeWaiting {
-		p.maybe = true
+		p.reply, p.maybe = reply, true
 		return nil
 	}
 	p.reply, p.answered = reply, true

@@ -127,6 +127,9 @@ func (p *waitPool) give(id space.PartitionID, s *session) {
 // as long as the operation says; ctx may end it sooner, and need not have a
 // deadline. The call keeps its place in line over any change of leaders.
 //
+// From space.LevelAtomic on, an entry that becomes available later is only held until
+// this call repeats its command, so nothing is taken for a process that has died.
+//
 // When ctx ends the wait is cancelled. What has been granted meanwhile is in the
 // Reply all the same: it is never lost. If nothing has, the Reply says
 // space.CodeCancelled. If that cannot be found out either, Err is
@@ -158,7 +161,7 @@ func (r *Router) Wait(ctx context.Context, c *Call) {
 	defer r.waits.alight(over)
 	s := r.waits.take(c.Partition)
 	defer r.waits.give(c.Partition, s)
-	w := wait{r: r, group: table[c.Partition], partition: c.Partition, op: c.Ops[0], s: s, links: &r.waits.links[over]}
+	w := wait{r: r, group: table[c.Partition], partition: c.Partition, op: r.confirming(c.Ops[0]), s: s, links: &r.waits.links[over]}
 	for end := time.Now().Add(c.Ops[0].Wait); ; {
 		left := time.Until(end)
 		w.op.Wait = max(min(left, MaxRound), 1)
@@ -167,6 +170,20 @@ func (r *Router) Wait(ctx context.Context, c *Call) {
 			return
 		}
 	}
+}
+
+// confirming returns a waiting operation with the two-phase hand-out, if the grid has it.
+func (r *Router) confirming(o space.Op) space.Op {
+	if r.State().Level >= space.LevelAtomic {
+		o.Flags |= space.FlagConfirm
+	}
+	return o
+}
+
+// repeatNow reports whether a partition asks for a waiting command to be repeated
+// without a pause, usually because it holds an entry for it.
+func repeatNow(reply *space.Reply) bool {
+	return reply.Code == space.CodeWaiting && len(reply.Results) > 0
 }
 
 // wait is one waiting call.
@@ -204,9 +221,9 @@ func (w *wait) round(caller context.Context) (space.Reply, error) {
 		case w.r.closed.Load():
 			return space.Reply{}, w.fail(rpc.ErrRouterClosed)
 		case err == nil:
-			// It waits. Usually a slice is over and the next one begins at once.
+			// It waits. Usually a slice is over, or an entry is held for the repeat.
 			turn.end()
-			if turn = w.turn(ctx); ctx.Err() == nil && (time.Since(sent) >= backoff.Max || backoff.Pause(ctx, backoff.Max)) {
+			if turn = w.turn(ctx); ctx.Err() == nil && (repeatNow(&reply) || time.Since(sent) >= backoff.Max || backoff.Pause(ctx, backoff.Max)) {
 				continue
 			}
 			return w.cancel(ctx)

@@ -1,0 +1,118 @@
+package cluster
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// Failure detection for the callers of waiting commands. Nothing is taken for a dead
+// caller whatever happens here (see space.FlagConfirm), but an entry would be held for
+// each one in turn. So the leader parks every waiter that has had no open request for a
+// grace period. A wrong suspicion costs a live caller at most the entries that are handed
+// out before it returns; it keeps its place.
+
+const (
+	// absentGrace is how long a caller has to open its next request after one was
+	// answered, and to find a new leader.
+	absentGrace = time.Second
+	// closedGrace replaces absentGrace if the caller ended the request or its connection
+	// broke. It leaves time for a cancellation or a reconnect, which make parking needless.
+	closedGrace = 200 * time.Millisecond
+)
+
+// absentCaller describes a waiting command without an open request.
+type absentCaller struct {
+	parkAt time.Time
+	asked  bool // its last request was told to repeat at once
+}
+
+// expectLocked notes a command as absent unless it has an open request.
+func (cs *callers) expectLocked(id waitingCommand, a absentCaller) {
+	if cs.mu.by[id] != nil {
+		return
+	}
+	if cs.mu.absent == nil {
+		cs.mu.absent = map[waitingCommand]absentCaller{}
+	}
+	cs.mu.absent[id] = a
+}
+
+// expect gives the callers of a partition's waiters absentGrace to open a request.
+func (cs *callers) expect(p space.PartitionID, waiters iter.Seq[space.Waiter]) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	a := absentCaller{parkAt: time.Now().Add(absentGrace)}
+	for w := range waiters {
+		cs.expectLocked(waitingCommand{p, w.Session, w.Sequence}, a)
+	}
+}
+
+// takeOverdue removes and returns the absent commands whose grace period is over.
+// silent has the partitions in which a caller has ignored a request to repeat.
+func (cs *callers) takeOverdue(now time.Time) (overdue map[space.PartitionID][]space.Waiter, silent []space.PartitionID) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	for id, a := range cs.mu.absent {
+		if now.Before(a.parkAt) {
+			continue
+		}
+		if overdue == nil {
+			overdue = map[space.PartitionID][]space.Waiter{}
+		}
+		overdue[id.partition] = append(overdue[id.partition], space.Waiter{Session: id.session, Sequence: id.sequence})
+		if a.asked && !slices.Contains(silent, id.partition) {
+			silent = append(silent, id.partition)
+		}
+		delete(cs.mu.absent, id)
+	}
+	return overdue, silent
+}
+
+// parkAbsent parks the waiters whose callers have stayed away. It is a duty of the leader.
+func (h *held) parkAbsent(ctx context.Context, l *leadership) error {
+	if l.expected != l.carries {
+		if err := h.expectCallers(ctx); err != nil {
+			return err
+		}
+		l.expected = l.carries
+	}
+	overdue, silent := h.callers.takeOverdue(time.Now())
+	// A host that vanishes leaves all its requests open. Ending every request of the
+	// partition finds its other waiters in one more grace period instead of one each.
+	for _, id := range silent {
+		h.callers.releaseOf(id)
+	}
+	var commands []systemCommand
+	for id, waiters := range overdue {
+		if p := h.host.partition(id); p != nil && p.Level() >= space.LevelAtomic {
+			commands = append(commands, systemCommand{id, space.ParkCommand(waiters)})
+		}
+	}
+	err := h.order(ctx, l, commands)
+	if err != nil {
+		l.expected = nil // look at all waiters again
+	}
+	return err
+}
+
+// expectCallers starts the grace period of the waiters that this leader has inherited,
+// from the leader before it or with a partition that has moved here.
+func (h *held) expectCallers(ctx context.Context) error {
+	waiters := map[space.PartitionID]iter.Seq[space.Waiter]{}
+	err := h.inspect(ctx, func() {
+		for id, p := range h.host.all() {
+			waiters[id] = p.Waiters()
+		}
+	})
+	if err != nil {
+		return err
+	}
+	for id, all := range waiters {
+		h.callers.expect(id, all)
+	}
+	return nil
+}
