@@ -86,7 +86,7 @@ func (n *Node) Control(ctx context.Context, c Command) (Reply, error) {
 		return n.dismissal.dismiss(ctx, c)
 	case *RaiseLevel:
 		return upgrader{n}.raiseLevel(ctx, c)
-	case *Form, *AdmitMember, *SetVoters, *SetReplicas, *BeginBootstrap, *EndBootstrap, *MendReplica, *control.SetAccess:
+	case *Form, *AdmitMember, *SetVoters, *SetReplicas, *BeginBootstrap, *EndBootstrap, *MendReplica, *control.SetAccess, *control.SetDiverged:
 		own = true
 	}
 	if own {

@@ -50,8 +50,6 @@ type checkView struct {
 	Reason    string            `json:"reason,omitempty"`
 	Seq       space.Seq         `json:"seq"` // on the leader
 	Replicas  []checkedReplica  `json:"replicas,omitempty"`
-
-	voters []replica.ServerID // that were compared
 }
 
 type checkedReplica struct {
@@ -63,54 +61,76 @@ type checkedReplica struct {
 
 // comparisons are what is known of how the replicas of a group compare.
 type comparisons struct {
+	h    *held
 	slot chan struct{} // holds a value while a partition is compared
 	told wake.Bell     // this replica is quarantined, or replicas differ
 
-	mu   sync.Mutex
-	last map[space.PartitionID]checkView // by this replica as leader
+	mu sync.Mutex
+	// Both are of this replica's current leadership. differs has the last conclusive
+	// verdict, answered the voters that took part in the last comparison.
+	differs  map[space.PartitionID]bool
+	answered map[space.PartitionID][]replica.ServerID
 }
 
-func (c *comparisons) init() {
-	c.slot, c.last = make(chan struct{}, 1), map[space.PartitionID]checkView{}
+func (c *comparisons) init(h *held) {
+	c.h, c.slot = h, make(chan struct{}, 1)
+	c.differs, c.answered = map[space.PartitionID]bool{}, map[space.PartitionID][]replica.ServerID{}
 }
 
-// note keeps the newest result and returns the one before.
-func (c *comparisons) note(v checkView) (before string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	before = c.last[v.Partition].Result
-	if v.Result != notCompared {
-		c.last[v.Partition] = v
+// note keeps who has answered the comparison of a partition.
+func (c *comparisons) note(p space.PartitionID, opinions []opinion) {
+	var answered []replica.ServerID
+	for _, o := range opinions {
+		if o.known {
+			answered = append(answered, o.voter)
+		}
 	}
-	return before
-}
-
-// differing returns the partitions whose replicas differed, without a majority,
-// when they were compared last.
-func (c *comparisons) differing() (ps []space.PartitionID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for p, v := range c.last {
-		if v.Result == replicasDiffer {
+	c.answered[p] = answered
+}
+
+func (c *comparisons) setVerdict(p space.PartitionID, differs bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.differs[p] = differs
+}
+
+func (c *comparisons) verdict(p space.PartitionID) (differs, known bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	differs, known = c.differs[p]
+	return differs, known
+}
+
+// foundDiffering returns, in no order, the partitions whose replicas this leader has found
+// to differ without a majority.
+func (c *comparisons) foundDiffering() (ps []space.PartitionID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for p, differs := range c.differs {
+		if differs {
 			ps = append(ps, p)
 		}
 	}
-	slices.Sort(ps)
 	return ps
 }
 
-// comparedAmong reports whether the last comparison of a partition was one of these voters.
+// comparedAmong reports whether exactly these voters answered the last comparison of a partition.
 func (c *comparisons) comparedAmong(p space.PartitionID, voters []replica.ServerID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.Equal(c.last[p].voters, voters)
+	return slices.Equal(c.answered[p], voters)
 }
 
-// forget begins anew, with a leadership.
+// forget begins anew, with a leadership. It wakes verifyAll for what earlier leaders
+// have recorded in the control state.
 func (c *comparisons) forget() {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	clear(c.last)
+	clear(c.differs)
+	clear(c.answered)
+	c.mu.Unlock()
+	c.told.Ring()
 }
 
 // verifyAll compares the replicas of one partition after the other while this one
@@ -142,7 +162,7 @@ func (h *held) verifyAll() {
 		case l != nil && due:
 			last = h.verifyNext(ctx, l, last)
 		case l != nil:
-			h.verifyReplaced(ctx, l)
+			h.reviewDiverged(ctx, l)
 		}
 		cancel()
 		if due {
@@ -160,17 +180,6 @@ func (h *held) verifyNext(ctx context.Context, l *leadership, last int) int {
 	next := ps[max(0, slices.IndexFunc(ps, func(p *carried) bool { return int(p.ID()) > last }))].ID()
 	h.verify(ctx, l, next)
 	return int(next)
-}
-
-// verifyReplaced compares again what has differed among other replicas than the group has
-// now. Whoever has replaced one should not wait for a round to hear that it has helped.
-func (h *held) verifyReplaced(ctx context.Context, l *leadership) {
-	voters, reason := h.comparable()
-	for _, p := range h.compared.differing() {
-		if reason == "" && h.host.partition(p) != nil && !h.compared.comparedAmong(p, voters) {
-			h.verify(ctx, l, p)
-		}
-	}
 }
 
 // verify compares the replicas of one partition and acts upon it: replicas against
@@ -195,8 +204,9 @@ func (h *held) verify(ctx context.Context, l *leadership, p space.PartitionID) c
 		return v
 	}
 	opinions, seq := h.opinions(ctx, voters, p, mark)
-	v.Seq, v.voters = seq, voters
+	v.Seq = seq
 	found := judge(opinions)
+	before, complete := slices.Contains(h.compared.differing(), p), found.compared == len(voters)
 	for _, o := range opinions {
 		r := checkedReplica{Member: MemberID(o.voter.Member), Odd: slices.Contains(found.odd, o.voter)}
 		if o.known {
@@ -211,19 +221,25 @@ func (h *held) verify(ctx context.Context, l *leadership, p space.PartitionID) c
 		v.Result = replicasDiffer
 	case found.compared < 2:
 		v.Reason = "no other replica has answered"
+	case before && !complete:
+		v.Reason = "the replicas have differed, and not all of them have answered"
 	default:
 		v.Result = replicasEqual
 	}
-	before := h.compared.note(v)
+	h.compared.note(p, opinions)
+	if found.torn || complete {
+		h.compared.setVerdict(p, found.torn)
+	}
 	switch {
 	case v.Result == replicaMended:
 		h.log.Error("replicas differ: those against which a majority agrees are replaced", "partition", p, "seq", seq, "odd", found.odd, "replicas", v.Replicas)
 		h.expel(ctx, found.odd)
-	case v.Result == replicasDiffer && before != v.Result:
+	case v.Result == replicasDiffer && !before:
 		h.log.Error("replicas differ, and no majority says which is right: the leader serves on; start a member that is wrong with an empty data directory, and it takes the leader's state",
 			"partition", p, "seq", seq, "replicas", v.Replicas)
 		h.compared.told.Ring()
 	}
+	h.recordDivergence(ctx, p)
 	return v
 }
 

@@ -77,7 +77,7 @@ func (n *Node) openHeld(g *Group) (*held, error) {
 	}
 	h.ctx, h.cancel = context.WithCancel(n.ctx)
 	h.digests.init()
-	h.compared.init()
+	h.compared.init(h)
 	h.host = newHost(id, h.applied, h.restored, h.callers.granted)
 	h.host.marked, h.host.settled, h.host.spill = h.marked, h.attach, n.spillRestored
 	h.mover.h, h.mover.wake, h.host.moves.changed = h, make(chan struct{}, 1), h.regrouped

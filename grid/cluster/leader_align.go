@@ -211,7 +211,7 @@ func (h *held) needed(s *State, step *Step) bool {
 
 // prefer hands the leadership to the preferred replica, so that leaders are spread
 // as placement wants them. Not while replicas differ: operators replace those that are
-// wrong by the leader's state, and another leader would not know of the difference.
+// wrong by the leader's state, and another leader would serve other values.
 func (h *held) prefer(ctx context.Context, l *leadership, g *Group, members map[replica.ServerID]bool) error {
 	r, ok := g.Preferred()
 	to := serverID(g, r)

@@ -288,6 +288,8 @@ func decodeFields(d *codec.Decoder, kind commandKind) Command {
 		return &RaiseLevel{Level: codec.Level(d), Version: d.Uint(codec.NoLimit)}
 	case kindSetAccess:
 		return decodeSetAccess(d)
+	case kindSetDiverged:
+		return &SetDiverged{Partition: readPartition(d), Diverged: d.Bool()}
 	case kindAddSink:
 		return decodeAddSink(d)
 	case kindAlterSink:

@@ -93,6 +93,9 @@ func (s *State) allows(command Command) Reply {
 		reply.Version = s.Version
 		return reply
 	}
+	if command.kind() == kindSetDiverged && s.Level < space.LevelAtomic {
+		return Reply{Code: CodeLevel, Version: s.Version, Detail: fmt.Sprintf("this needs level %d, and the grid is at %d", space.LevelAtomic, s.Level)}
+	}
 	if c, ok := command.(*CreateSpace); ok && len(c.Definition.Extra) > 0 && s.Level < space.LevelFields {
 		reply := refuse(CodeLevel, "definitions have numbered fields from level %d on, and the grid is at %d", space.LevelFields, s.Level)
 		reply.Version = s.Version

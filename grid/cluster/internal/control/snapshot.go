@@ -116,6 +116,9 @@ func AtLevel(s *State, level space.Level) *State {
 	}
 	seen := *s
 	seen.Level = level
+	if level < space.LevelAtomic {
+		seen.diverged = nil
+	}
 	if level < space.LevelManaged {
 		seen.foldGroups()
 	}
@@ -152,6 +155,9 @@ func PutState(e *codec.Encoder, s *State) {
 	if s.Level >= space.LevelManaged {
 		e.Field(fieldScale, s.scale.encode)
 	}
+	if len(s.diverged) > 0 {
+		e.Field(fieldDiverged, s.encodeDiverged)
+	}
 }
 
 // Numbers of the fields behind all others: never reused.
@@ -167,6 +173,9 @@ func (s *State) decodeNumbered(d *codec.Decoder) {
 			d.Err = value.Err
 		case fieldLevel:
 			s.Level = codec.Level(value)
+			d.Err = value.Err
+		case fieldDiverged:
+			s.diverged = codec.List(value, MaxPartitions, readPartition)
 			d.Err = value.Err
 		case fieldAccess:
 			s.access = string(value.B)
@@ -304,5 +313,5 @@ func (s *State) check() error {
 			return fmt.Errorf("partition %d belongs to group %d, which does not exist", p, g)
 		}
 	}
-	return s.checkScale()
+	return errors.Join(s.checkScale(), s.checkDiverged())
 }

@@ -325,8 +325,9 @@ type State struct {
 	// count, which never changes.
 	Table []GroupID
 
-	access string // see Access
-	scale  Scale
+	access   string // see Access
+	scale    Scale
+	diverged []space.PartitionID // see Diverged
 }
 
 // Formed reports whether the cluster has been formed.

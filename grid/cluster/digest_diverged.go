@@ -1,0 +1,54 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// A divergence without a majority needs an operator, so it must stay visible when the
+// leader that found it is gone. From space.LevelAtomic on the leader records it in the
+// control state. It is cleared only by a comparison that every voter has answered: a
+// silent one may be the one that differs.
+
+// differing returns the group's partitions whose replicas are known to differ, by the
+// control state or by a comparison of this leader.
+func (c *comparisons) differing() []space.PartitionID {
+	ps := append(c.foundDiffering(), control.Diverged(c.h.n.control.State())...)
+	ps = slices.DeleteFunc(ps, func(p space.PartitionID) bool { return c.h.host.partition(p) == nil })
+	slices.Sort(ps)
+	return slices.Compact(ps)
+}
+
+// recordDivergence brings the control state in line with this leader's verdict on a
+// partition, if it has one. After a failure reviewDiverged tries again.
+func (h *held) recordDivergence(ctx context.Context, p space.PartitionID) {
+	s := h.n.control.State()
+	differs, known := h.compared.verdict(p)
+	if !known || s.Level < space.LevelAtomic || differs == slices.Contains(control.Diverged(s), p) {
+		return
+	}
+	if err := h.n.decideOrFail(ctx, &control.SetDiverged{Partition: p, Diverged: differs}); err != nil && h.ctx.Err() == nil {
+		h.log.Warn("the result of a comparison of replicas is not recorded yet", "partition", p, "differ", differs, "err", err)
+	}
+}
+
+// reviewDiverged compares diverged partitions again when other replicas can answer than
+// last time. An operator who has replaced one need not wait a round to see the effect.
+func (h *held) reviewDiverged(ctx context.Context, l *leadership) {
+	voters, reason := h.comparable()
+	voters = slices.DeleteFunc(voters, func(id replica.ServerID) bool { return id != h.self && !h.n.seemsAlive(MemberID(id.Member)) })
+	for _, p := range h.compared.differing() {
+		switch {
+		case h.single():
+			h.compared.setVerdict(p, false) // no replica is left to differ from
+		case reason == "" && !h.compared.comparedAmong(p, voters):
+			h.verify(ctx, l, p)
+			continue
+		}
+		h.recordDivergence(ctx, p)
+	}
+}
