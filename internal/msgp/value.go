@@ -194,7 +194,9 @@ func (w *valueWriter) reflectedList(v reflect.Value, depth int) error {
 	}
 	if v.Type().Elem().Kind() == reflect.Uint8 {
 		p := make([]byte, v.Len())
-		reflect.Copy(reflect.ValueOf(p), v)
+		for i := range p { // reflect.Copy panics if the elements have a named type
+			p[i] = byte(v.Index(i).Uint())
+		}
 		return w.bytes(p)
 	}
 	if err := w.begin(v.Len(), depth); err != nil {
