@@ -127,3 +127,10 @@ func excerpt(v []byte) string {
 	}
 	return string(text)
 }
+
+// Exactly converts a value of another kind as a write to a field of the type does. It returns nil if
+// anything would be lost or guessed.
+func Exactly(t predicate.Type, v []byte) []byte { return exactly(t, v) }
+
+// Excerpt returns the beginning of a value as JSON, for an error message.
+func Excerpt(v []byte) string { return excerpt(v) }

@@ -157,7 +157,7 @@ var owners = []owner{
 		"passwords are hashed in one place, which bounds what that costs"},
 	{"golang.org/x/text", []string{"internal/table"}, true,
 		"files in other encodings become UTF-8 where they are read"},
-	{"github.com/vmihailenco/msgpack", []string{"grid", "processingunit/...", "gateway/web/...", "bench/...", "examples/...", "cmd/..."}, true,
+	{"github.com/vmihailenco/msgpack", []string{"grid", "internal/gocodec", "processingunit/...", "gateway/web/...", "bench/...", "examples/...", "cmd/..."}, true,
 		"it may decode only what internal/msgp has scanned, at the typed edges"},
 	{"github.com/tidwall/redcon", nil, false,
 		"small hostile inputs stop it; gateway/resp has its own bounded scanner"},
