@@ -3,6 +3,7 @@ package grid
 import (
 	"bytes"
 	"context"
+	"encoding"
 	"errors"
 	"fmt"
 	"reflect"
@@ -10,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/gocodec"
 )
 
 // ChangePart is a part of a change: a mutation ([Set], [Add], [Push], …) or a
@@ -55,6 +57,11 @@ type Changed[T any] struct {
 //
 //	seats.Change(ctx, "A1", grid.Add("stock", -2).Min(0), grid.Set("owner.name", "ada"))
 //
+// Mutations are checked against T. A value is converted to the type of its field where
+// nothing is lost, and is otherwise [ErrInvalid]; a sum that leaves the range of its
+// field is [ErrRange]. A field that T does not have is changed unchecked, with one warning
+// in a member's log, unless T has the tag option strict: then it is [ErrInvalid].
+//
 // It fails with [ErrNotFound] if there is no entry (see [OrCreate]), with
 // [ErrUnmet] or [ErrConflict] if a condition does not hold, with [ErrRange] if a
 // number would leave its bounds or a position its array, with [ErrWrongKind] if
@@ -63,7 +70,7 @@ type Changed[T any] struct {
 // the error is an [*UnfitError], and Changed has the version that was made all the
 // same.
 func (s *Space[T]) Change(ctx context.Context, key any, parts ...ChangePart) (Changed[T], error) {
-	e, err := s.g.change(ctx, &s.def, key, s.codec.keyField, parts)
+	e, err := s.g.change(ctx, &s.def, key, s.codec.keyField, s.checked(parts))
 	if err != nil {
 		return Changed[T]{}, err
 	}
@@ -80,7 +87,7 @@ func (s *Space[T]) Change(ctx context.Context, key any, parts ...ChangePart) (Ch
 // after others have changed theirs, those are returned with [ErrPartial], or with
 // [ErrIndeterminate]. [Grid.Transact] changes all or nothing.
 func (s *Space[T]) ChangeMatch(ctx context.Context, f Filter, limit int, parts ...ChangePart) ([]Changed[T], error) {
-	es, err := s.g.changeMatch(ctx, &s.typed, f, limit, parts)
+	es, err := s.g.changeMatch(ctx, &s.typed, s.bound(f), limit, s.checked(parts))
 	if len(es) == 0 {
 		return nil, err
 	}
@@ -95,7 +102,7 @@ func (s *Space[T]) ChangeMatch(ctx context.Context, f Filter, limit int, parts .
 
 func (s *Space[T]) changed(e Changed[Entry]) (Changed[T], error) {
 	c := Changed[T]{Version: e.Version, Fields: e.Fields}
-	if err := s.codec.decode(space.Entry{Value: e.Value.Value, Kind: e.Value.Kind}, &c.Value); err != nil {
+	if err := s.codec.decode(space.Entry{Key: e.Value.Key, Value: e.Value.Value, Kind: e.Value.Kind}, &c.Value); err != nil {
 		return c, &UnfitError{Entry: e.Value, Reason: err, fate: fateChanged}
 	}
 	return c, nil
@@ -165,6 +172,10 @@ func keyField(key any) (any, error) {
 	if b, ok := key.([]byte); ok && utf8.Valid(b) {
 		return string(b), nil
 	}
+	if key != nil && gocodec.TextKey(reflect.TypeOf(key)) {
+		text, err := Key(key)
+		return string(text), err
+	}
 	return key, nil
 }
 
@@ -200,11 +211,16 @@ func (c *codec[T]) keyField(given any) (any, error) {
 	case f.CanUint():
 		n, _ := strconv.ParseUint(string(key), 10, 64)
 		f.SetUint(n)
-	default:
+	case f.Kind() == reflect.Slice:
 		f.SetBytes(key)
+	default:
+		_ = f.Addr().Interface().(encoding.TextUnmarshaler).UnmarshalText(key) // the text then differs
 	}
 	if !bytes.Equal(keyOf(f), key) {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%q is no key of type %s", key, f.Type()), Hint: "give the key as the key field's type"}
+	}
+	if gocodec.TextKey(f.Type()) {
+		return string(key), nil
 	}
 	return f.Interface(), nil
 }
@@ -238,6 +254,9 @@ func (g *Grid) changeMatch(ctx context.Context, def *space.Definition, f Filter,
 func changeOp(code space.OpCode, def *space.Definition, parts []ChangePart) (space.Op, error) {
 	op := space.Op{Code: code, Space: def.ID, Flags: space.FlagReturn, Kind: space.KindFields}
 	for _, p := range parts {
+		if c, ok := p.(Condition); ok {
+			p = c.untyped(def)
+		}
 		if err := p.amend(&op); err != nil {
 			return space.Op{}, err
 		}
@@ -254,7 +273,9 @@ func changeOp(code space.OpCode, def *space.Definition, parts []ChangePart) (spa
 		}
 	}
 	if op.Mode != space.ModeUpsert || op.Flags&space.FlagKeepLease != 0 {
-		return space.Op{}, &space.Error{Code: space.CodeInvalid, Detail: "IfAbsent and IfPresent are for writes", Hint: "a change needs the entry, unless OrCreate is given"}
+		return space.Op{}, &space.Error{
+			Code: space.CodeInvalid, Detail: "IfAbsent, IfPresent and KeepLease are for writes", Hint: "a change keeps the lease, and needs the entry unless OrCreate is given",
+		}
 	}
 	return op, nil
 }

@@ -102,8 +102,11 @@ func TestChangeTells(t *testing.T) {
 	if _, now, err := shows.ReadVersion(ctx, "s"); err != nil || now != second.Version {
 		t.Fatalf("the refusals left version %d, %v; want %d", now, err, second.Version)
 	}
-	// A change may leave what the Go type cannot hold: it has happened.
-	odd, err := shows.Change(ctx, "s", grid.Set("stock", "many"))
+	// Another writer may leave what the Go type cannot hold: a change has happened all the same.
+	if _, err := g.Change(ctx, "shows", "s", grid.Set("stock", "many")); err != nil {
+		t.Fatal(err)
+	}
+	odd, err := shows.Change(ctx, "s", grid.Set("hall", "east"))
 	if err == nil || errors.Is(err, grid.ErrWrongKind) || odd.Version <= second.Version {
 		t.Fatalf("%+v, %v", odd, err)
 	}

@@ -9,9 +9,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/vmihailenco/msgpack/v5"
-
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/gocodec"
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
@@ -25,6 +24,9 @@ func newCodec[T any]() (codec[T], error) {
 	return codec[T]{l}, err
 }
 
+// keyHint lists the types that keyable accepts.
+const keyHint = "a key is a string, []byte or an integer, or has MarshalText and UnmarshalText, like a UUID"
+
 func keyable(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.String, reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64,
@@ -33,7 +35,7 @@ func keyable(t reflect.Type) bool {
 	case reflect.Slice:
 		return t.Elem().Kind() == reflect.Uint8
 	}
-	return false
+	return gocodec.TextKey(t)
 }
 
 // keyOf returns the entry key of a value: the text of its key field, behind the
@@ -48,8 +50,8 @@ func (c *codec[T]) keyOf(v *T) []byte {
 }
 
 // RoutedKey is the key of an entry in a space with a routing field: entries whose
-// routing fields have the same text lie in one partition. Both are strings,
-// []byte or integers. The entry's key is "{Routing}Key", or Key as it is if that
+// routing fields have the same text lie in one partition. Both are of types
+// that [Key] takes. The entry's key is "{Routing}Key", or Key as it is if that
 // has a {tag} already.
 type RoutedKey struct {
 	Routing, Key any
@@ -90,8 +92,8 @@ func (c *codec[T]) leaseOf(v *T) (time.Duration, error) {
 	panic("grid: a lease of another type")
 }
 
-// keyOf returns the key form of a string, []byte or integer: integers as decimal
-// text.
+// keyOf returns the key form of a value of a keyable type: integers as decimal text. It is nil if
+// MarshalText fails, which encoding the value reports.
 func keyOf(f reflect.Value) []byte {
 	switch {
 	case f.Kind() == reflect.String:
@@ -100,6 +102,11 @@ func keyOf(f reflect.Value) []byte {
 		return strconv.AppendInt(nil, f.Int(), 10)
 	case f.CanUint():
 		return strconv.AppendUint(nil, f.Uint(), 10)
+	case f.Kind() != reflect.Slice:
+		if text, err := gocodec.TextOf(f); err == nil {
+			return text
+		}
+		return nil
 	}
 	return slices.Clone(f.Bytes())
 }
@@ -107,18 +114,34 @@ func keyOf(f reflect.Value) []byte {
 // encode returns the canonical value of v.
 func (c *codec[T]) encode(v *T) ([]byte, error) { return Marshal(v) }
 
-// decode fills v from a stored value.
+// decode fills v from a stored value. The error names the entry.
 func (c *codec[T]) decode(e space.Entry, v *T) error {
 	if e.Kind != space.KindFields {
-		return &space.Error{Code: space.CodeWrongKind, Detail: "the entry holds bytes, not fields"}
+		return c.inEntry(e, &space.Error{Code: space.CodeWrongKind, Detail: "the entry holds bytes, not fields"})
 	}
 	err := Unmarshal(e.Value, v)
 	if err != nil {
 		if value, ok := c.withTypedKey(e.Value); ok {
-			return Unmarshal(value, v)
+			err = Unmarshal(value, v)
 		}
 	}
-	return err
+	return c.inEntry(e, err)
+}
+
+// inEntry adds the key of an entry to an error of decoding it, or returns nil. Without e.Key it uses
+// the key field.
+func (c *codec[T]) inEntry(e space.Entry, err error) error {
+	if err == nil {
+		return nil
+	}
+	if field, ok := msgp.Field(e.Value, c.keyName); ok && e.Key == nil {
+		e.Key, _ = KeyOf(field)
+	}
+	cause, ok := errors.AsType[*space.Error](err)
+	if !ok || e.Key == nil {
+		return err
+	}
+	return &space.Error{Code: cause.Code, Detail: fmt.Sprintf("entry %q: %s", e.Key, cause.Detail), Hint: cause.Hint}
 }
 
 // withTypedKey returns fields whose key field has T's type, if it holds such a key as text:
@@ -139,32 +162,12 @@ func (c *codec[T]) withTypedKey(fields []byte) ([]byte, bool) {
 	return fields, err == nil
 }
 
-// Marshal returns the canonical msgpack form of a Go value. Structs become maps
-// under the names in their grid tags.
-func Marshal(v any) ([]byte, error) {
-	if b := marshalPlain(v); b != nil {
-		return b, nil
-	}
-	return marshalAny(v)
-}
-
-// marshalAny is Marshal by the general encoder.
-func marshalAny(v any) ([]byte, error) {
-	var b bytes.Buffer
-	e := msgpack.GetEncoder()
-	defer msgpack.PutEncoder(e)
-	e.Reset(&b)
-	e.SetCustomStructTag(tagName)
-	e.UseCompactInts(true)
-	if err := e.Encode(v); err != nil {
-		return nil, &space.Error{Code: space.CodeInvalid, Detail: err.Error()}
-	}
-	value, err := msgp.Canonical(nil, b.Bytes())
-	if err != nil {
-		return nil, unstorable(err, "a field holds a value that cannot be stored")
-	}
-	return value, nil
-}
+// Marshal returns the canonical msgpack form of a Go value. Structs become maps under the names in
+// their grid tags; the package comment describes the stored form of other types.
+//
+// The error names the field. It is ErrTooLarge above 1 MiB, and otherwise ErrInvalid: for a value that
+// is nested more than 16 deep or contains itself, and for one that would not be read back as it is.
+func Marshal(v any) ([]byte, error) { return gocodec.Marshal(v) }
 
 // unstorable is the refusal of a value that msgp does not take. The hint is for all
 // but its size.
@@ -175,35 +178,9 @@ func unstorable(err error, hint string) error {
 	return &space.Error{Code: space.CodeInvalid, Detail: err.Error(), Hint: hint}
 }
 
-// Unmarshal fills the value that v points to from msgpack. The bytes may come
-// from anywhere: they are checked first, because the decoder trusts lengths. What
-// does not fit v is ErrWrongKind, also a number that its Go type cannot hold; a
-// float32 gets the nearest value that it has.
-func Unmarshal(b []byte, v any) error {
-	if unmarshalPlain(b, v) {
-		return nil
-	}
-	return unmarshalAny(b, v)
-}
-
-// unmarshalAny is Unmarshal by the general decoder.
-func unmarshalAny(b []byte, v any) (err error) {
-	if err := msgp.Check(b); err != nil {
-		return &space.Error{Code: space.CodeInvalid, Detail: err.Error()}
-	}
-	// The decoder panics over a nil where some types cannot be nil, such as time.Time.
-	defer func() {
-		if r := recover(); r != nil {
-			err = &space.Error{Code: space.CodeWrongKind, Detail: fmt.Sprint(r), Hint: "the stored fields do not fit the Go type"}
-		}
-	}()
-	if b, err = fitted(b, reflect.TypeOf(v)); err != nil {
-		return err
-	}
-	d := msgpack.NewDecoder(bytes.NewReader(b))
-	d.SetCustomStructTag(tagName)
-	if err := d.Decode(v); err != nil {
-		return &space.Error{Code: space.CodeWrongKind, Detail: err.Error(), Hint: "the stored fields do not fit the Go type"}
-	}
-	return nil
-}
+// Unmarshal fills the value that v points to from msgpack, which may come from anywhere. It converts
+// where nothing is lost, as a write to a declared field does: 5.0 and "5" fit an int, RFC 3339 text
+// fits a time.Time, and nil gives the zero value. A float32 gets the nearest value that it has.
+//
+// What does not fit is ErrWrongKind; the error names the field, the stored type and the Go type.
+func Unmarshal(b []byte, v any) error { return gocodec.Unmarshal(b, v) }

@@ -41,7 +41,8 @@
 // The first word is the name of the stored field, without one the Go name; a
 // field called "-" is not stored. Options follow:
 //
-//	key            the entry's key: a string, []byte or an integer
+//	key            the entry's key: a string, []byte, an integer, or the text of
+//	               a type like a UUID
 //	routing        entries with the same value lie in one partition: see RoutedKey
 //	group          orders takes and claims within a partition: tag the field
 //	               "group,routing" for an order over the whole space
@@ -52,10 +53,24 @@
 //	ordered        the index named before it in the tag also serves ranges of its
 //	               last field, which is this one; alone, an ordered index on this field
 //	omitempty      a zero value is not stored: the field is absent
+//	text           stored as a string, by MarshalText: for UUIDs and addresses
+//	number         stored as a number, by MarshalText: for decimals and big.Int;
+//	               a value that a float64 or an integer would round is refused
+//	json           a struct is stored as the value that its MarshalJSON describes
+//	nullable       a type like sql.NullString is stored as its value, or as nil
 //
 // A struct within is stored as a map, and its fields may be indexed too, by paths
 // with dots; one that is embedded without a tag is stored as if its fields were
-// the outer one's.
+// the outer one's. Without an option, a type with MarshalBinary or MarshalText is
+// stored as bytes. A struct whose data is all unexported is stored by its
+// MarshalJSON, or as a time if it is defined from time.Time; otherwise it is refused.
+//
+// A blank field holds the options of the struct as a whole:
+//
+//	_ struct{} `grid:",declare,strict"`
+//
+//	declare        OpenSpace declares the fields' types, which all ports then keep to
+//	strict         a mutation of a field that the struct lacks is ErrInvalid
 //
 // # Promises
 //

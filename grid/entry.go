@@ -2,6 +2,8 @@ package grid
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -61,6 +63,12 @@ func (e Entry) Field(name string) (any, bool) {
 func FieldsOf(fields map[string]any) ([]byte, error) {
 	b, err := msgp.AppendValue(nil, fields)
 	if err != nil {
+		for _, name := range slices.Sorted(maps.Keys(fields)) {
+			if _, cause := msgp.AppendValue(nil, fields[name]); cause != nil {
+				err = fmt.Errorf("field %q: %w", name, cause)
+				break
+			}
+		}
 		return nil, unstorable(err, "use plain values, or a Space of a struct type")
 	}
 	return b, nil

@@ -1,6 +1,7 @@
 package grid
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -19,6 +20,8 @@ type Filter interface {
 type Condition struct {
 	p   *predicate.Predicate
 	err error // of the text, told when the condition is used
+	// args are those that still need the stored form of their field; nil if there are none.
+	args *conditionArguments
 }
 
 // Where returns the condition that a text states, such as
@@ -30,9 +33,18 @@ type Condition struct {
 // arithmetic. Arguments take the place of ?, $1 or :name. What is wrong with the
 // text is said by the call that uses the condition: its error is ErrInvalid, and
 // a *predicate.Error that names the place.
+//
+// A [Space] converts arguments and constants to the stored form of their fields, so a
+// UUID is found by its value or its text. A comparison that the stored form cannot
+// answer is ErrInvalid and names the field.
 func Where(text string, args ...any) Condition {
-	p, err := predicate.Parse(text, args...)
-	return Condition{p: p, err: err}
+	parsed, kept, unstored := splitArguments(args)
+	if unstored != nil {
+		_, err := predicate.Parse(text, args...) // names the place, and unstored the field
+		return Condition{err: errors.Join(err, unstored)}
+	}
+	p, err := predicate.Parse(text, parsed...)
+	return Condition{p: p, err: err, args: kept}
 }
 
 // And returns the filter for entries of which the condition is true and which
@@ -41,7 +53,12 @@ func (c Condition) And(t Template) Filter { return narrowed{c, t} }
 
 //nolint:unparam // a Filter has two parts
 func (c Condition) parts() (template, condition []byte, err error) {
+	if c.args != nil && c.err == nil {
+		c = c.untyped(&space.Definition{}) // for its error
+	}
 	switch {
+	case errors.Is(c.err, space.ErrInvalid):
+		return nil, nil, c.err
 	case c.err != nil:
 		return nil, nil, fmt.Errorf("%w: %w", space.ErrInvalid, c.err)
 	case c.p == nil:
@@ -76,6 +93,9 @@ func (n narrowed) parts() (template, condition []byte, err error) {
 func filterFor(def *space.Definition, f Filter) (template, condition []byte, err error) {
 	if f == nil {
 		return nil, nil, nil
+	}
+	if hasArguments(f) {
+		f = bindFilter(f, untypedBinder(def))
 	}
 	if template, condition, err = f.parts(); err != nil {
 		return nil, nil, err

@@ -2,7 +2,6 @@ package grid
 
 import (
 	"cmp"
-	"encoding"
 	"fmt"
 	"reflect"
 	"slices"
@@ -11,15 +10,14 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vmihailenco/msgpack/v5"
-
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/gocodec"
 )
 
 // tagName is the key of the struct tags that say how a field is stored. The
 // package comment describes them.
-const tagName = "grid"
+const tagName = gocodec.TagName
 
 // maxLayoutDepth is how deep structs in structs are looked into.
 const maxLayoutDepth = 8
@@ -35,7 +33,14 @@ type layout struct {
 	routingName, groupName string
 
 	indexes []*layoutIndex
-	fields  []space.Field // all that is stored, with its type
+	fields  []space.Field // all that is stored, with the type that a filter may compare it with
+	// declared is fields with the types that the option declare gives the space.
+	declared []space.Field
+
+	plan     *gocodec.Plan
+	converts bool // constants in filters may need the stored form of their field
+	// declare and strict are the options of the struct as a whole.
+	declare, strict bool
 }
 
 // layoutIndex is an index as its fields name it.
@@ -75,6 +80,8 @@ func readLayout(t reflect.Type) (*layout, error) {
 	if err := l.walk(t, "", 0); err != nil {
 		return nil, err
 	}
+	l.plan = gocodec.For(t)
+	l.converts = l.plan.Converts()
 	if l.key < 0 {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s has no key", t), Hint: "tag one field with `grid:\"name,key\"`"}
 	}
@@ -97,9 +104,21 @@ func (l *layout) walk(t reflect.Type, prefix string, depth int) error {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		name, options := parseTag(f)
-		if f.Anonymous && f.Tag.Get(tagName) == "" && typeOf(f.Type) == predicate.Map && structOf(f.Type) != nil {
+		if f.Name == "_" && prefix == "" {
+			l.declare = l.declare || slices.Contains(options, "declare")
+			l.strict = l.strict || slices.Contains(options, "strict")
+		}
+		if !f.IsExported() && !f.Anonymous {
+			continue
+		}
+		stored, form := predicate.Any, gocodec.Default
+		if name != "-" {
+			stored, form = gocodec.ForField(f).Stored()
+		}
+		inner := structOf(f.Type, stored)
+		if f.Anonymous && f.Tag.Get(tagName) == "" && inner != nil {
 			if depth < maxLayoutDepth {
-				if err := l.walk(structOf(f.Type), prefix, depth+1); err != nil {
+				if err := l.walk(inner, prefix, depth+1); err != nil {
 					return err
 				}
 			}
@@ -108,7 +127,7 @@ func (l *layout) walk(t reflect.Type, prefix string, depth int) error {
 		if !f.IsExported() {
 			continue
 		}
-		at := &layoutField{l: l, f: f, name: name, path: prefix + name, top: depth == 0, i: i}
+		at := &layoutField{l: l, f: f, name: name, path: prefix + name, top: depth == 0, i: i, form: form}
 		for _, o := range options {
 			if err := at.option(o); err != nil {
 				return err
@@ -117,9 +136,8 @@ func (l *layout) walk(t reflect.Type, prefix string, depth int) error {
 		if name == "-" {
 			continue
 		}
-		inner := structOf(f.Type)
 		if inner == nil || depth == maxLayoutDepth || strings.ContainsAny(name, `."`) {
-			l.fields = append(l.fields, space.Field{Path: prefix + quoted(name), Type: typeOf(f.Type)})
+			l.addField(prefix+quoted(name), stored, form)
 			continue
 		}
 		before := len(l.fields)
@@ -127,10 +145,18 @@ func (l *layout) walk(t reflect.Type, prefix string, depth int) error {
 			return err
 		}
 		if len(l.fields) == before { // nothing is known of what lies in it
-			l.fields = append(l.fields, space.Field{Path: prefix + name, Type: predicate.Map})
+			l.addField(prefix+name, predicate.Map, gocodec.Default)
 		}
 	}
 	return nil
+}
+
+func (l *layout) addField(path string, stored predicate.Type, form gocodec.Form) {
+	l.declared = append(l.declared, space.Field{Path: path, Type: stored})
+	if stored == predicate.String && form == gocodec.Text {
+		stored = predicate.Any // filters also look for the bytes from before the field had the option
+	}
+	l.fields = append(l.fields, space.Field{Path: path, Type: stored})
 }
 
 // quoted writes a name as one step of a path.
@@ -148,6 +174,7 @@ type layoutField struct {
 	name, path string
 	top        bool // not inside of another struct
 	i          int
+	form       gocodec.Form
 	index      *layoutIndex // named last
 }
 
@@ -162,9 +189,9 @@ func (x *layoutField) option(o string) error {
 	}
 	switch word {
 	case "key":
-		return x.claim(&x.l.key, &x.l.keyName, "key", keyable(x.f.Type), "a key is a string, []byte or an integer")
+		return x.claim(&x.l.key, &x.l.keyName, "key", keyable(x.f.Type), keyHint)
 	case "routing":
-		return x.claim(&x.l.routing, &x.l.routingName, "routing", keyable(x.f.Type) && x.f.Type.Kind() != reflect.Slice, "a routing field is a string or an integer")
+		return x.claim(&x.l.routing, &x.l.routingName, "routing", keyable(x.f.Type) && x.f.Type.Kind() != reflect.Slice, "a routing field is a string or an integer, or has MarshalText and UnmarshalText")
 	case "group":
 		none := -1
 		if x.l.groupName != "" {
@@ -187,7 +214,22 @@ func (x *layoutField) option(o string) error {
 	case "omitempty":
 		return nil
 	}
-	return x.refuse("key, routing, group, lease, index, index=name:n, ordered or omitempty", "unknown tag option %q", o)
+	needs, isForm := formNeeds[gocodec.Form(word)]
+	switch {
+	case !isForm:
+		return x.refuse("key, routing, group, lease, index, index=name:n, ordered, omitempty, text, number, json or nullable", "unknown tag option %q", o)
+	case x.form != gocodec.Form(word):
+		return x.refuse("it is for "+needs+", and excludes the other forms", "the option %s does not apply to %s", word, x.f.Type)
+	}
+	return nil
+}
+
+// formNeeds says which types can have each stored form.
+var formNeeds = map[gocodec.Form]string{
+	gocodec.Text:     "a type with MarshalText and UnmarshalText other than time.Time",
+	gocodec.Number:   "a type whose MarshalText and UnmarshalText write and read numbers",
+	gocodec.JSON:     "a struct with MarshalJSON and UnmarshalJSON",
+	gocodec.Nullable: "a type like sql.NullString",
 }
 
 // claim gives a field an office that only one field of the struct has.
@@ -236,6 +278,9 @@ func (x *layoutField) indexed(argument string) error {
 // definition returns the definition of a space of such entries.
 func (l *layout) definition(name string) (space.Definition, error) {
 	def := space.Definition{Name: name, Shape: space.ShapeFields, Key: l.keyName, Routing: l.routingName, Group: l.groupName}
+	if l.declare {
+		def.Fields = slices.Clone(l.declared)
+	}
 	for _, ix := range l.indexes {
 		x := space.Index{Name: ix.name, Ordered: ix.sorted != ""}
 		for _, p := range ix.parts {
@@ -253,59 +298,14 @@ func (l *layout) definition(name string) (space.Definition, error) {
 	return def, err
 }
 
-// structOf returns the struct type that a type is or points to and whose fields
-// are stored one by one, or nil.
-func structOf(t reflect.Type) reflect.Type {
+// structOf returns the struct type that a type is or points to, if its fields are stored one by one;
+// otherwise nil. stored is what the type is written as.
+func structOf(t reflect.Type, stored predicate.Type) reflect.Type {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
-	if t.Kind() != reflect.Struct || typeOf(t) != predicate.Map {
+	if t.Kind() != reflect.Struct || stored != predicate.Map {
 		return nil
 	}
 	return t
-}
-
-// encoders are the interfaces by which a type decides itself how it is stored.
-var encoders = [...]reflect.Type{
-	reflect.TypeFor[msgpack.CustomEncoder](), reflect.TypeFor[msgpack.Marshaler](),
-	reflect.TypeFor[encoding.BinaryMarshaler](), reflect.TypeFor[encoding.TextMarshaler](),
-}
-
-func encodesItself(t reflect.Type) bool { return implementsAny(t, encoders[:]) }
-
-// implementsAny reports whether a type, or a pointer to it, has one of the interfaces.
-func implementsAny(t reflect.Type, interfaces []reflect.Type) bool {
-	return slices.ContainsFunc(interfaces, func(i reflect.Type) bool { return t.Implements(i) || reflect.PointerTo(t).Implements(i) })
-}
-
-// typeOf returns what the stored form of a Go type is.
-func typeOf(t reflect.Type) predicate.Type {
-	if t.Kind() == reflect.Pointer {
-		t = t.Elem()
-	}
-	if t == reflect.TypeFor[time.Time]() {
-		return predicate.Time
-	}
-	if encodesItself(t) {
-		return predicate.Any
-	}
-	switch t.Kind() {
-	case reflect.Bool:
-		return predicate.Bool
-	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64,
-		reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
-		return predicate.Int
-	case reflect.Float32, reflect.Float64:
-		return predicate.Float
-	case reflect.String:
-		return predicate.String
-	case reflect.Slice, reflect.Array:
-		if t.Elem().Kind() == reflect.Uint8 {
-			return predicate.Bytes
-		}
-		return predicate.List
-	case reflect.Map, reflect.Struct:
-		return predicate.Map
-	}
-	return predicate.Any
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/gocodec"
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
@@ -22,11 +23,12 @@ import (
 // is there or the mutation fails with [ErrRange]; [Push] adds one. A path through
 // anything else fails with [ErrWrongKind].
 //
-// Values are those that [FieldsOf] takes, and structs, which are stored as by
-// [Marshal].
+// A [Space] stores a value as it stores the field of its struct. Without one, values
+// are those that [FieldsOf] takes, and structs, which are stored as by [Marshal].
 type Mutation struct {
 	what, path string
 	m          space.Mutation
+	arg        gocodec.Argument // of a mutation that takes a value
 	err        error
 }
 
@@ -53,7 +55,8 @@ func mutation(what string, code space.MutationCode, path string) Mutation {
 func mutationWith(what string, code space.MutationCode, path string, v any) Mutation {
 	m := mutation(what, code, path)
 	if m.err == nil {
-		m.m.Arg, m.err = valueOf(v)
+		m.arg, m.err = gocodec.NewArgument(v)
+		m.m.Arg = m.arg.Value
 	}
 	return m
 }
@@ -73,14 +76,8 @@ func SplitPath(path string) ([]string, error) {
 
 // valueOf returns the canonical form of a value.
 func valueOf(v any) ([]byte, error) {
-	b, err := msgp.AppendValue(nil, v)
-	if errors.Is(err, msgp.ErrType) {
-		return Marshal(v) // it holds structs
-	}
-	if err != nil {
-		return nil, unstorable(err, "")
-	}
-	return b, nil
+	a, err := gocodec.NewArgument(v)
+	return a.Value, err
 }
 
 // Set sets a value, whatever was there.
@@ -185,12 +182,12 @@ func numberOf[N Number](n N) ([]byte, error) {
 // The language is that of package predicate. An entry that is not there meets no
 // condition, also not with [OrCreate]. In a change by template a condition
 // narrows what is looked for. Of several conditions all must hold.
-func If(text string, args ...any) Condition {
-	p, err := predicate.Parse(text, args...)
-	return Condition{p: p, err: err}
-}
+func If(text string, args ...any) Condition { return Where(text, args...) }
 
 func (c Condition) amend(op *space.Op) error {
+	if errors.Is(c.err, space.ErrInvalid) {
+		return c.err
+	}
 	if c.err != nil {
 		return &space.Error{Code: space.CodeInvalid, Detail: c.err.Error()}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -15,7 +16,13 @@ import (
 // if it does not exist, and adds the indexes that an existing one lacks: these
 // serve once every entry is in them. A space whose key, routing or group is
 // another field than T's, or that has an index of the same name over other
-// fields, is refused with ErrSpaceConflict.
+// fields, is refused with ErrSpaceConflict. With the tag option declare it also
+// declares the fields that the space has not declared yet.
+//
+// A field of a type whose data is all unexported, and that has no marshalers, cannot
+// be stored. OpenSpace creates no space for such a T: the error is ErrInvalid and names
+// the field. It opens an existing one, whose entries stay readable; a write is then
+// ErrInvalid unless the field is zero.
 func OpenSpace[T any](ctx context.Context, g *Grid, name string) (*Space[T], error) {
 	c, err := newCodec[T]()
 	if err != nil {
@@ -27,6 +34,9 @@ func OpenSpace[T any](ctx context.Context, g *Grid, name string) (*Space[T], err
 	}
 	def, err := g.Describe(ctx, name)
 	if errors.Is(err, ErrNoSpace) {
+		if err := c.plan.Storable(); err != nil {
+			return nil, err
+		}
 		def, err = g.CreateSpace(ctx, wanted)
 		if errors.Is(err, ErrSpaceConflict) { // somebody else was faster
 			def, err = g.Describe(ctx, name)
@@ -39,14 +49,17 @@ func OpenSpace[T any](ctx context.Context, g *Grid, name string) (*Space[T], err
 	if err != nil {
 		return nil, err
 	}
-	if len(missing) > 0 {
-		if def, err = g.AlterSpace(ctx, name, Alteration{AddIndexes: missing}); err != nil {
+	undeclared := slices.DeleteFunc(slices.Clone(wanted.Fields), func(f space.Field) bool {
+		return slices.ContainsFunc(def.Fields, func(has space.Field) bool { return has.Path == f.Path })
+	})
+	if len(missing) > 0 || len(undeclared) > 0 {
+		if def, err = g.AlterSpace(ctx, name, Alteration{AddIndexes: missing, AddFields: undeclared}); err != nil {
 			return nil, err
 		}
 	}
 	typed := def
 	typed.Fields = c.fields
-	return &Space[T]{g: g, def: def, codec: c, typed: typed}, nil
+	return &Space[T]{g: g, def: def, codec: c, typed: typed, warned: new(atomic.Bool)}, nil
 }
 
 // missing returns the indexes that an existing space lacks, or why entries of

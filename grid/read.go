@@ -38,9 +38,9 @@ func (g *Grid) ReadMatch(ctx context.Context, spaceName string, f Filter, o Read
 func (s *Space[T]) ReadMatch(ctx context.Context, f Filter, o ReadOptions) (T, error) {
 	var v T
 	o.Limit = 1
-	es, err := s.g.readMatch(ctx, &s.typed, f, o)
+	es, err := s.g.readMatch(ctx, &s.typed, s.bound(f), o)
 	if err == nil {
-		err = s.codec.decode(space.Entry{Value: es[0].Value, Kind: es[0].Kind}, &v)
+		err = s.codec.decode(space.Entry{Key: es[0].Key, Value: es[0].Value, Kind: es[0].Kind}, &v)
 	}
 	return v, err
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"reflect"
+	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
@@ -18,14 +19,16 @@ const queryPage = 256
 
 // Space is a typed view of a space: its entries are values of the struct type T.
 // All methods may be called concurrently and block until the outcome is known or
-// the context ends. Keys are given as the key field's type: a string, []byte or
-// an integer; in a space with a routing field as a [RoutedKey].
+// the context ends. Keys are given as the key field's type: a string, []byte, an
+// integer or a type like a UUID; in a space with a routing field as a [RoutedKey].
 type Space[T any] struct {
 	g     *Grid
 	def   space.Definition
 	codec codec[T]
 	// typed is def with T's fields declared: a filter may name no other.
 	typed space.Definition
+	// warned is set once the log has a mutation of a field that T lacks.
+	warned *atomic.Bool
 }
 
 // Definition returns the definition that the view works under.
@@ -37,6 +40,10 @@ type WriteOption func(*space.Op)
 // WithLease grants the entry a lease; Forever overrides the space's default.
 func WithLease(d time.Duration) WriteOption { return func(o *space.Op) { o.Lease = d } }
 
+// KeepLease makes a write leave the end of an existing entry's lease as it is. A new
+// entry gets the lease that it would get without this option.
+func KeepLease() WriteOption { return func(o *space.Op) { o.Flags |= space.FlagKeepLease } }
+
 // IfAbsent makes a write fail with ErrExists if the key is present.
 func IfAbsent() WriteOption { return func(o *space.Op) { o.Mode = space.ModeInsert } }
 
@@ -47,12 +54,17 @@ func IfPresent() WriteOption { return func(o *space.Op) { o.Mode = space.ModeUpd
 // has this version.
 func IfVersion(v Version) WriteOption { return func(o *space.Op) { o.Match = v } }
 
-// Write writes a value under its key and returns the version made.
+// Write writes a value under its key and returns the version made. It replaces the
+// whole entry; [Space.Update] keeps the fields that T does not have.
 func (s *Space[T]) Write(ctx context.Context, v T, options ...WriteOption) (Version, error) {
 	e, err := s.entry(&v)
 	if err != nil {
 		return 0, err
 	}
+	return s.write(ctx, e, options)
+}
+
+func (s *Space[T]) write(ctx context.Context, e Entry, options []WriteOption) (Version, error) {
 	op := space.Op{Code: space.OpWrite, Space: s.def.ID, Key: e.Key, Value: e.Value, Kind: e.Kind, Lease: e.Lease}
 	r, err := s.do(ctx, op, options)
 	return r.Version, err
@@ -80,22 +92,28 @@ func (s *Space[T]) ReadLocal(ctx context.Context, key any) (T, error) {
 
 func (s *Space[T]) read(ctx context.Context, key any, run func(context.Context, *Batch) error) (T, Version, error) {
 	var v T
+	e, err := s.readInto(ctx, key, run, &v)
+	return v, e.Version, err
+}
+
+// readInto fills v from the entry under a key, and returns that entry.
+func (s *Space[T]) readInto(ctx context.Context, key any, run func(context.Context, *Batch) error, v *T) (space.Entry, error) {
 	k, err := Key(key)
 	if err != nil {
-		return v, 0, err
+		return space.Entry{}, err
 	}
 	b := s.g.borrow()
 	defer s.g.release(b)
 	at := b.Get(s.def.ID, k)
 	if err := run(ctx, b); err != nil {
-		return v, 0, err
+		return space.Entry{}, err
 	}
 	e, err := b.Entry(at)
 	if err != nil {
-		return v, 0, err
+		return space.Entry{}, err
 	}
-	err = s.codec.decode(e, &v)
-	return v, e.Version, err
+	e.Key = k
+	return e, s.codec.decode(e, v)
 }
 
 // Delete removes the entry under a key and reports whether there was one.
@@ -114,24 +132,55 @@ func (s *Space[T]) Delete(ctx context.Context, key any) (bool, error) {
 // Update reads a value, lets change modify it and writes it back if nobody else
 // wrote meanwhile; otherwise it begins again. An error of change ends it.
 //
-// The entry is written anew: fields that T does not have are lost, and its lease
-// is the space's default, or that of T's lease field. Change keeps both.
+// Stored fields that T does not have stay, also inside of nested structs, maps and
+// slices. The lease begins anew: it is the space's default, or that of T's lease
+// field. [Space.UpdateWith] can keep it.
 func (s *Space[T]) Update(ctx context.Context, key any, change func(*T) error) error {
+	return s.UpdateWith(ctx, key, change)
+}
+
+// UpdateWith is Update with the option [KeepLease] or [WithLease]. Other options are ErrInvalid.
+func (s *Space[T]) UpdateWith(ctx context.Context, key any, change func(*T) error, options ...WriteOption) error {
+	if _, err := leaseOptions("UpdateWith", 0, options); err != nil {
+		return err
+	}
 	for {
-		v, version, err := s.ReadVersion(ctx, key)
-		if err == nil {
-			err = change(&v)
-		}
-		if err == nil {
-			_, err = s.Write(ctx, v, IfVersion(version))
-		}
-		if !errors.Is(err, ErrConflict) {
-			return err
-		}
-		if ctx.Err() != nil {
+		if err := s.updateOnce(ctx, key, change, options); !errors.Is(err, ErrConflict) || ctx.Err() != nil {
 			return err
 		}
 	}
+}
+
+func (s *Space[T]) updateOnce(ctx context.Context, key any, change func(*T) error, options []WriteOption) error {
+	var v T
+	stored, err := s.readInto(ctx, key, s.g.Run, &v)
+	if err != nil {
+		return err
+	}
+	if err := change(&v); err != nil {
+		return err
+	}
+	e, err := s.entry(&v)
+	if err != nil {
+		return err
+	}
+	if e.Value, err = s.codec.plan.Merge(stored.Value, e.Value); err != nil {
+		return err
+	}
+	_, err = s.write(ctx, e, append([]WriteOption{IfVersion(stored.Version)}, options...))
+	return err
+}
+
+// leaseOptions applies options to a write that asks for a lease, and refuses all but KeepLease and WithLease.
+func leaseOptions(method string, lease time.Duration, options []WriteOption) (space.Op, error) {
+	op := space.Op{Lease: lease}
+	for _, o := range options {
+		o(&op)
+	}
+	if op.Match != 0 || op.Mode != space.ModeUpsert || op.Wait != 0 || op.Flags&^space.FlagKeepLease != 0 {
+		return op, &space.Error{Code: space.CodeInvalid, Detail: method + " takes only the options KeepLease and WithLease", Hint: "check the value that was read instead"}
+	}
+	return op, nil
 }
 
 // Query yields the values that pass a filter. Each partition is seen at one
@@ -145,10 +194,10 @@ func (s *Space[T]) Query(ctx context.Context, f Filter) iter.Seq2[T, error] {
 // QueryWith is Query with options.
 func (s *Space[T]) QueryWith(ctx context.Context, f Filter, o QueryOptions) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
-		for e, err := range s.g.query(ctx, &s.typed, f, o) {
+		for e, err := range s.g.query(ctx, &s.typed, s.bound(f), o) {
 			var v T
 			if err == nil {
-				err = s.codec.decode(space.Entry{Value: e.Value, Kind: e.Kind}, &v)
+				err = s.codec.decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &v)
 			}
 			if !yield(v, err) || err != nil {
 				return
@@ -285,7 +334,9 @@ func (g *Grid) queryGroup(ctx context.Context, q cluster.Match, o QueryOptions, 
 	return n, true
 }
 
-// Key returns the key form of a string, []byte, integer or RoutedKey.
+// Key returns the key form of a string, []byte, integer or RoutedKey, or the text of an
+// array or struct that has MarshalText and UnmarshalText, such as a UUID. Other types,
+// times among them, are ErrInvalid.
 func Key(key any) ([]byte, error) {
 	switch k := key.(type) {
 	case string:
@@ -305,7 +356,7 @@ func Key(key any) ([]byte, error) {
 	}
 	v := reflect.ValueOf(key)
 	if !v.IsValid() || !keyable(v.Type()) {
-		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%T cannot be a key", key), Hint: "a key is a string, []byte or an integer"}
+		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%T cannot be a key", key), Hint: keyHint}
 	}
 	return keyOf(v), nil
 }

@@ -314,7 +314,7 @@ func TestWatchWhere(t *testing.T) {
 	}
 }
 
-// TestNilInATime does not end the reader: any client may store one.
+// TestNilInATime is the zero time: any client may store one.
 func TestNilInATime(t *testing.T) {
 	value, err := grid.FieldsOf(map[string]any{"at": nil})
 	if err != nil {
@@ -323,7 +323,7 @@ func TestNilInATime(t *testing.T) {
 	var v struct {
 		At time.Time `grid:"at"`
 	}
-	if err := grid.Unmarshal(value, &v); !errors.Is(err, grid.ErrWrongKind) {
-		t.Errorf("a nil in a time is answered with %v", err)
+	if err := grid.Unmarshal(value, &v); err != nil || !v.At.IsZero() {
+		t.Errorf("a nil in a time is read as %v, %v", v.At, err)
 	}
 }

@@ -2,6 +2,7 @@ package grid
 
 import (
 	"errors"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/declared"
@@ -45,18 +46,25 @@ func (tx *Tx) change(spaceName string, key any, field func(key any) (any, error)
 		return Entry{}, err
 	}
 	x := tx.lookup(txnKey{def.ID, string(op.Key)})
-	switch {
-	case creates:
+	if creates {
 		x.lease, x.keepsLease = op.Lease, false
-	case !x.written:
-		x.lease, x.keepsLease = Forever, true
-		if tx.local() && e.Deadline != space.Never {
-			// Apply does not look at it; the calls behind this one in a row do.
-			x.lease = max(e.Deadline.Sub(tx.view.Now()), 1)
-		}
+	} else {
+		x.lease, x.keepsLease = tx.leaseKept(x)
 	}
 	tx.put(x, Entry{Key: e.Key, Value: e.Value, Kind: e.Kind, Deadline: e.Deadline})
 	return x.entry, tx.within()
+}
+
+// leaseKept returns the values of x.lease and x.keepsLease that leave the lease of a present entry as it is.
+func (tx *Tx) leaseKept(x *txEntry) (lease time.Duration, keeps bool) {
+	switch {
+	case x.written:
+		return x.lease, x.keepsLease
+	case tx.local() && x.entry.Deadline != space.Never:
+		// Apply does not look at it; the calls behind this one in a row do.
+		return max(x.entry.Deadline.Sub(tx.view.Now()), 1), true
+	}
+	return Forever, true
 }
 
 // Ack acknowledges a claim as part of the transaction: its entry is removed if, and only if,

@@ -1,6 +1,11 @@
 package grid
 
-import "github.com/spacegrid/spacegrid/grid/space"
+import (
+	"errors"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/gocodec"
+)
 
 // TxSpace is a typed view of a space inside of a transaction: see [Space.In].
 type TxSpace[T any] struct {
@@ -36,24 +41,76 @@ func (v TxSpace[T]) Take(key any) (T, error) {
 	return value, err
 }
 
-// Write writes a value under its key.
+// Write writes a value under its key. If the transaction has read that entry, by its key or
+// by a filter, the stored fields that T does not have stay; to drop them, delete the entry
+// first. The lease begins anew, as for [Space.Write].
 func (v TxSpace[T]) Write(value T) error {
 	e, err := v.s.entry(&value)
 	if err != nil {
 		return err
 	}
-	return v.tx.Write(v.s.def.Name, e)
+	return v.tx.writeTyped(&v.s.def, v.s.codec.plan, e, false)
+}
+
+// WriteWith is Write with the option [KeepLease] or [WithLease]. Other options are ErrInvalid.
+// KeepLease reads the entry if the transaction has not done so.
+func (v TxSpace[T]) WriteWith(value T, options ...WriteOption) error {
+	e, err := v.s.entry(&value)
+	if err != nil {
+		return err
+	}
+	op, err := leaseOptions("WriteWith", e.Lease, options)
+	if err != nil {
+		return err
+	}
+	e.Lease = op.Lease
+	return v.tx.writeTyped(&v.s.def, v.s.codec.plan, e, op.Flags&space.FlagKeepLease != 0)
+}
+
+// writeTyped writes the encoding of a Go value, with the fields that its type lacks if the
+// transaction has read the entry.
+func (tx *Tx) writeTyped(def *space.Definition, plan *gocodec.Plan, e Entry, keepLease bool) (err error) {
+	if keepLease {
+		if _, err := tx.read(def.Name, e.Key, false); err != nil && !errors.Is(err, ErrNotFound) {
+			return err
+		}
+	}
+	x := tx.lookup(txnKey{def.ID, string(e.Key)})
+	if x == nil && len(tx.order) > 0 {
+		// The space has another ID if it was created anew since def was read.
+		if x, err = tx.touch(def.Name, e.Key); err != nil {
+			return err
+		}
+	}
+	if x == nil || !x.present {
+		return tx.Write(def.Name, e)
+	}
+	if x.looked && x.entry.Kind == Fields {
+		if e.Value, err = plan.Merge(x.entry.Value, e.Value); err != nil {
+			return err
+		}
+	}
+	if !keepLease {
+		return tx.Write(def.Name, e)
+	}
+	lease, keeps := tx.leaseKept(x)
+	deadline := x.entry.Deadline
+	if err := tx.Write(def.Name, e); err != nil {
+		return err
+	}
+	x.lease, x.keepsLease, x.entry.Deadline = lease, keeps, deadline
+	return nil
 }
 
 // Query returns the values that pass a filter: see [Tx.Query].
 func (v TxSpace[T]) Query(f Filter) ([]T, error) {
-	es, err := v.tx.query(&v.s.typed, f, false)
+	es, err := v.tx.query(&v.s.typed, v.s.bound(f), false)
 	if err != nil {
 		return nil, err
 	}
 	values := make([]T, len(es))
 	for i, e := range es {
-		if err := v.s.codec.decode(space.Entry{Value: e.Value, Kind: e.Kind}, &values[i]); err != nil {
+		if err := v.s.codec.decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &values[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -61,12 +118,15 @@ func (v TxSpace[T]) Query(f Filter) ([]T, error) {
 }
 
 // First returns one value that passes a filter, or ErrNotFound: see [Tx.First].
-func (v TxSpace[T]) First(f Filter) (T, error) { return v.decoded(v.tx.first(&v.s.typed, f)) }
+func (v TxSpace[T]) First(f Filter) (T, error) {
+	return v.decoded(v.tx.first(&v.s.typed, v.s.bound(f)))
+}
 
-// Change changes the entry under a key and returns what it has become: see [Tx.Change]. If
-// that does not fit T, the error is ErrWrongKind and the change is part of the transaction.
+// Change changes the entry under a key and returns what it has become: see [Tx.Change]. The
+// mutations are checked against T as by [Space.Change]. If the result does not fit T all the
+// same, the error is ErrWrongKind and the change is part of the transaction.
 func (v TxSpace[T]) Change(key any, parts ...ChangePart) (T, error) {
-	return v.decoded(v.tx.change(v.s.def.Name, key, v.s.codec.keyField, parts))
+	return v.decoded(v.tx.change(v.s.def.Name, key, v.s.codec.keyField, v.s.checked(parts)))
 }
 
 // Delete removes the entry under a key and reports whether there was one.
@@ -81,7 +141,7 @@ func (v TxSpace[T]) Delete(key any) (bool, error) {
 func (v TxSpace[T]) decoded(e Entry, err error) (T, error) {
 	var value T
 	if err == nil {
-		err = v.s.codec.decode(space.Entry{Value: e.Value, Kind: e.Kind}, &value)
+		err = v.s.codec.decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &value)
 	}
 	return value, err
 }

@@ -38,11 +38,11 @@ func ReadIn[T any](tx *Txn, spaceName string, key any) (T, error) {
 	if err != nil {
 		return v, err
 	}
-	err = c.decode(space.Entry{Value: e.Value, Kind: e.Kind}, &v)
+	err = c.decode(space.Entry{Key: k, Value: e.Value, Kind: e.Kind}, &v)
 	return v, err
 }
 
-// WriteIn writes a value under its key, inside of a transaction.
+// WriteIn writes a value under its key, inside of a transaction, as [TxSpace.Write] does.
 func WriteIn[T any](tx *Txn, spaceName string, v T) error {
 	c, err := newCodec[T]()
 	if err != nil {
@@ -60,5 +60,5 @@ func WriteIn[T any](tx *Txn, spaceName string, v T) error {
 	if err != nil {
 		return err
 	}
-	return tx.Write(spaceName, Entry{Key: declared.Route(def, c.keyOf(&v), value), Value: value, Kind: Fields, Lease: lease})
+	return tx.writeTyped(def, c.plan, Entry{Key: declared.Route(def, c.keyOf(&v), value), Value: value, Kind: Fields, Lease: lease}, false)
 }
