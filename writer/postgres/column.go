@@ -257,8 +257,33 @@ func appendNumeric(dst, value []byte) ([]byte, string) {
 			return append(dst, text...), ""
 		}
 		return dst, noNumber
+	case msgp.Bytes:
+		b, _, _ := msgp.ReadBytes(value)
+		return appendMarshaledNumber(dst, b)
 	}
 	return dst, unlike(value, "number")
+}
+
+// maxDecimalExponent bounds the exponent of a decimal in binary form, as the pattern decimal does for text.
+const maxDecimalExponent = 999
+
+// appendMarshaledNumber appends a number that a Go program has stored as bytes: the text of a big.Int, or
+// the binary form of a shopspring decimal, which is a big-endian exponent and a gob-encoded big.Int. The
+// two cannot be confused, since such an exponent begins with 0x00 or 0xff.
+func appendMarshaledNumber(dst, b []byte) ([]byte, string) {
+	const why, exponentBytes = "the bytes are no number (in Go, give the field the tag option number)", 4
+	if decimal.Match(b) {
+		return append(dst, b...), ""
+	}
+	var digits big.Int
+	if len(b) < exponentBytes || digits.GobDecode(b[exponentBytes:]) != nil {
+		return dst, why
+	}
+	exponent := int64(int32(binary.BigEndian.Uint32(b)))
+	if max(exponent, -exponent) > maxDecimalExponent || len(b) == exponentBytes && exponent != 0 {
+		return dst, why
+	}
+	return strconv.AppendInt(append(digits.Append(dst, 10), 'e'), exponent, 10), ""
 }
 
 // postgresEpoch is the time that timestamps are counted from, in microseconds.
