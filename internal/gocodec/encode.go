@@ -12,8 +12,11 @@ import (
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
-// maxYear is the last year of a timestamp.
-const maxYear = 9999
+// The range of a timestamp in Unix seconds: the years 0 to 9999.
+const (
+	minInstant = -62167219200
+	maxInstant = 253402300799
+)
 
 // scratchBuffer is where a value is assembled, unless it is larger.
 type scratchBuffer [4 << 10]byte
@@ -103,8 +106,8 @@ func appendBytes(dst, b []byte) ([]byte, *fieldFailure) {
 }
 
 func appendTime(dst []byte, t time.Time) ([]byte, *fieldFailure) {
-	if year := t.UTC().Year(); year < 0 || year > maxYear {
-		return nil, unstorable(fmt.Errorf("%w: year %d", msgp.ErrRange, year))
+	if seconds := t.Unix(); seconds < minInstant || seconds > maxInstant {
+		return nil, unstorable(fmt.Errorf("%w: year %d", msgp.ErrRange, t.UTC().Year()))
 	}
 	return msgp.AppendTime(dst, t), nil
 }
@@ -200,7 +203,7 @@ func (p *Plan) appendStruct(dst []byte, v reflect.Value, depth int) ([]byte, *fi
 	}
 	for _, f := range fields {
 		if !p.asArray {
-			if p.omitted(f, v, depth) {
+			if p.omits && p.omitted(f, v, depth) {
 				continue
 			}
 			dst = append(dst, f.key...)

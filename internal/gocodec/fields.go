@@ -175,6 +175,9 @@ func (p *Plan) omitted(f *structField, v reflect.Value, depth int) bool {
 	return !ok || f.omitEmpty && f.plan.empty(x, depth)
 }
 
+// zeroReporter is a type that says itself when it is empty.
+type zeroReporter interface{ IsZero() bool }
+
 // empty reports whether omitempty leaves a value out.
 func (p *Plan) empty(v reflect.Value, depth int) bool {
 	switch {
@@ -186,8 +189,10 @@ func (p *Plan) empty(v reflect.Value, depth int) bool {
 		return timeIn(v).IsZero()
 	case nilable(v) && v.IsNil():
 		return true
+	case p.kind == kindPointer && p.elem.goType.Implements(reflect.TypeFor[zeroReporter]()):
+		return false // a pointer to a decimal of 0 must not come back as nil
 	case p.goType.NumMethod() > 0 && v.CanInterface():
-		if z, ok := reflect.TypeAssert[interface{ IsZero() bool }](v); ok {
+		if z, ok := reflect.TypeAssert[zeroReporter](v); ok {
 			return z.IsZero()
 		}
 	}

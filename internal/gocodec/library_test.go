@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shopspring/decimal"
 	"github.com/vmihailenco/msgpack/v5"
 	"pgregory.net/rapid"
 
@@ -47,20 +48,38 @@ func TestBytesAreThoseOfEarlierReleases(t *testing.T) {
 			if err != nil {
 				continue
 			}
-			compared++
-			for _, x := range []reflect.Value{v, v.Elem()} {
-				if got, err := gocodec.Marshal(x.Interface()); !bytes.Equal(got, want) {
-					t.Fatalf("%#v is % x, %v; want % x", v.Elem(), got, err, want)
+			readsBack := func(b []byte) bool {
+				back := reflect.New(v.Type().Elem())
+				if err := gocodec.Unmarshal(b, back.Interface()); err != nil {
+					t.Fatalf("%#v: %v", v.Elem(), err)
 				}
+				return same(v.Elem(), back.Elem())
 			}
-			back := reflect.New(v.Type().Elem())
-			if err := gocodec.Unmarshal(want, back.Interface()); err != nil || !same(v.Elem(), back.Elem()) {
-				t.Fatalf("%#v is read as %#v, %v", v.Elem(), back.Elem(), err)
+			whole := readsBack(want) // the library omits a pointer to a zero time or decimal
+			if whole {
+				compared++
+			}
+			for _, x := range []reflect.Value{v, v.Elem()} {
+				if got, err := gocodec.Marshal(x.Interface()); err != nil || whole != bytes.Equal(got, want) || !readsBack(got) {
+					t.Fatalf("%#v is % x, %v; by the library % x", v.Elem(), got, err, want)
+				}
 			}
 		}
 	})
 	if compared < drawn/2 {
 		t.Errorf("only %d of %d values were compared", compared, drawn)
+	}
+}
+
+// Under omitempty a pointer to a value that calls itself zero is stored, as one to the integer 0 is.
+func TestAPointerToZeroIsNotEmpty(t *testing.T) {
+	type offer struct {
+		Price *decimal.Decimal `grid:"price,omitempty"`
+	}
+	var back offer
+	b, err := gocodec.Marshal(offer{new(decimal.Zero)})
+	if err = errors.Join(err, gocodec.Unmarshal(b, &back)); err != nil || back.Price == nil {
+		t.Errorf("%v, %v", back, err)
 	}
 }
 
