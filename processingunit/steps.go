@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/gocodec"
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
@@ -113,7 +115,12 @@ func moved[T any](j *Job[T], to progress) ([]byte, error) {
 		return fields
 	}
 	fields := fieldsOf(j.claim.Entry.Value, nil)
-	before, after, step := fieldsOf(grid.Marshal(&old)), fieldsOf(grid.Marshal(&j.Value)), fieldsOf(grid.Marshal(&to))
+	value, failed := grid.Marshal(&j.Value)
+	if failed == nil {
+		// Merge keeps nested fields. The comparison with before also serves a T with its own marshaler.
+		value, failed = gocodec.For(reflect.TypeFor[T]()).Merge(j.claim.Entry.Value, value)
+	}
+	before, after, step := fieldsOf(grid.Marshal(&old)), fieldsOf(value, failed), fieldsOf(grid.Marshal(&to))
 	if err != nil {
 		return nil, err
 	}
