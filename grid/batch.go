@@ -143,12 +143,20 @@ func (b *Batch) Do(op space.Op) int {
 	if !b.formed() {
 		return b.refuseUnfit(errUnformed)
 	}
-	return b.DoIn(space.PartitionOf(op.Key, b.partitions), op)
+	*b.add(space.PartitionOf(op.Key, b.partitions)) = op
+	return len(b.steps) - 1
 }
 
 // DoIn adds an operation for a given partition, for those without a key. It is sent as
-// it is, whatever its space declares.
+// it is, whatever its space declares. An operation on a key of another partition has the result
+// ErrInvalid, unless it reads or takes an entry that an older release has misplaced there.
 func (b *Batch) DoIn(p space.PartitionID, op space.Op) int {
+	// The leader would refuse the partition's whole command; this refuses the one operation.
+	if op.Code != space.OpRead && op.Code != space.OpTake && b.formed() {
+		if err := op.CheckPartition(p, b.partitions); err != nil {
+			return b.refuseUnfit(err)
+		}
+	}
 	*b.add(p) = op
 	return len(b.steps) - 1
 }

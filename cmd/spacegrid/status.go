@@ -101,7 +101,7 @@ until --timeout; spacegrid doctor does not wait.`,
 			})
 		},
 	}
-	c.Flags().BoolVar(&verify, "verify", false, "have the replicas of every partition compared, and replaced where a majority disagrees with one")
+	c.Flags().BoolVar(&verify, "verify", false, "have the replicas of every partition compared, and replaced where a majority disagrees with one; count misplaced entries")
 	return c
 }
 

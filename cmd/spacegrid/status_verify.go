@@ -18,6 +18,7 @@ type comparedPartition struct {
 	Result    string `json:"result"`
 	Reason    string `json:"reason,omitempty"`
 	Seq       uint64 `json:"seq"`
+	Misplaced uint64 `json:"misplaced,omitempty"`
 	Replicas  []struct {
 		Member string `json:"member"`
 		State  string `json:"state,omitempty"`
@@ -27,11 +28,11 @@ type comparedPartition struct {
 
 // verify has every leader compare the replicas of its partitions, and shows those
 // that are not equal. It ends with a status of its own if any differ; what cannot be
-// compared at the moment does not.
+// compared at the moment does not, and neither do misplaced entries.
 func (a *app) verify(ctx context.Context, g *grid.Grid) error {
 	all := askAll[[]comparedPartition](ctx, g, "verify")
 	t := &cli.Table{Header: []string{"PARTITION", "GROUP", "LEADER", "SEQ", "RESULT", "DIFFERS"}}
-	equal, partitions, differ := 0, 0, false
+	equal, partitions, misplaced, differ := 0, 0, uint64(0), false
 	for i := range all {
 		for _, p := range all[i].Answer {
 			var odd []string
@@ -42,6 +43,7 @@ func (a *app) verify(ctx context.Context, g *grid.Grid) error {
 			}
 			slices.Sort(odd)
 			partitions++
+			misplaced += p.Misplaced
 			if p.Result == "equal" {
 				equal++
 				continue
@@ -55,9 +57,16 @@ func (a *app) verify(ctx context.Context, g *grid.Grid) error {
 		}
 	}
 	a.Notef("the replicas of %d of %d partitions are equal", equal, partitions)
+	if misplaced > 0 {
+		a.noteMisplaced(misplaced)
+	}
 	err := errors.Join(a.Show(all, t), silent(a, all))
 	if err == nil && differ {
 		return cli.Exit(cli.ExitError)
 	}
 	return err
+}
+
+func (a *app) noteMisplaced(entries uint64) {
+	a.Notef(`misplaced entries: %d (they are in the wrong partition, where only scans find them: see "Misplaced entries" in docs/upgrade.md)`, entries)
 }

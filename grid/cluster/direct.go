@@ -204,7 +204,7 @@ func (d *Direct) Get(get *Get, found *Found) bool {
 	case space.OK:
 		return !past(&found.Entry, p.base.Add(d.since))
 	case space.CodeNotFound:
-		return true
+		return space.PartitionOf(get.Key, len(d.table)) == get.Partition
 	default:
 		return false
 	}
@@ -217,6 +217,11 @@ func (d *Direct) Do(id space.PartitionID, ops []space.Op, results []space.Result
 	p := d.part(id)
 	if p == nil || !d.writes {
 		return false
+	}
+	for i := range ops {
+		if space.PartitionOf(ops[i].Key, len(d.table)) != id {
+			return false // admission decides, and says why
+		}
 	}
 	p.lock.Lock()
 	defer func() {

@@ -36,12 +36,20 @@ func (h *held) state() (string, []space.PartitionID) {
 	return "", nil
 }
 
-// verifyViews compares the replicas of all partitions that this member leads, now.
-func (in inspector) verifyViews(ctx context.Context) ([]checkView, error) {
+// verifyView is a partition as Inspect("verify") shows it.
+type verifyView struct {
+	checkView
+	// Misplaced counts the entries in the leader's memory whose keys belong to another partition.
+	Misplaced int `json:"misplaced,omitempty"`
+}
+
+// verifyViews compares the replicas of all partitions that this member leads, now, and counts
+// their misplaced entries.
+func (in inspector) verifyViews(ctx context.Context) ([]verifyView, error) {
 	if _, leads := in.n.cgroup.Leading(); leads {
 		in.n.compareControl(ctx)
 	}
-	views := []checkView{}
+	views := []verifyView{}
 	for i := range in.n.groups {
 		h := in.n.groups[i].Load()
 		if h == nil {
@@ -53,10 +61,15 @@ func (in inspector) verifyViews(ctx context.Context) ([]checkView, error) {
 				break
 			}
 			one, cancel := context.WithTimeout(ctx, verifyTime)
-			views = append(views, h.verify(one, l, p.ID()))
+			view := verifyView{checkView: h.verify(one, l, p.ID())}
 			cancel()
+			var err error
+			if view.Misplaced, err = h.countMisplaced(ctx, p.ID()); err != nil {
+				return nil, err
+			}
+			views = append(views, view)
 		}
 	}
-	slices.SortFunc(views, func(a, b checkView) int { return int(a.Partition) - int(b.Partition) })
+	slices.SortFunc(views, func(a, b verifyView) int { return int(a.Partition) - int(b.Partition) })
 	return views, ctx.Err()
 }

@@ -126,8 +126,8 @@ func (n *Node) Submit(ctx context.Context, g GroupID, subs []Submission) []Outco
 }
 
 // admit checks a client's command before it is proposed: that it is well formed,
-// that only clients' operations are in it, that its partition is here, and that
-// its changelog has room, for which it waits no longer than until. c is scratch.
+// that only clients' operations are in it, that its partition is here and owns its keys,
+// and that its changelog has room, for which it waits no longer than until. c is scratch.
 func (h *held) admit(ctx context.Context, l *leadership, sub *Submission, c *space.Command, until time.Time) error {
 	if err := checkCommand(sub.Command, c); err != nil {
 		return err
@@ -144,6 +144,9 @@ func (h *held) admit(ctx context.Context, l *leadership, sub *Submission, c *spa
 	if p == nil {
 		return &NotLeaderError{Group: h.id}
 	}
+	if err := checkPlacement(p, len(h.n.control.State().Table), c.Ops); err != nil {
+		return err
+	}
 	if err := h.room(ctx, sub.Partition, c, len(sub.Command), until); err != nil {
 		return err
 	}
@@ -158,6 +161,12 @@ func (h *held) admit(ctx context.Context, l *leadership, sub *Submission, c *spa
 
 // Read implements Service.
 func (n *Node) Read(ctx context.Context, g GroupID, level Level, gets []Get) ([]Found, error) {
+	found, err := n.readAt(ctx, g, level, gets)
+	rejectMisdirected(gets, found, len(n.control.State().Table))
+	return found, err
+}
+
+func (n *Node) readAt(ctx context.Context, g GroupID, level Level, gets []Get) ([]Found, error) {
 	if level == Local {
 		return n.readLocal(ctx, g, gets)
 	}
@@ -219,7 +228,8 @@ func (n *Node) peek(g GroupID, get *Get, found *Found) bool {
 		return false
 	}
 	found.Entry, found.Code = p.Get(get.Space, get.Key)
-	return (found.Code == space.OK || found.Code == space.CodeNotFound) && p.logged(found)
+	absent := found.Code == space.CodeNotFound && space.PartitionOf(get.Key, len(n.control.State().Table)) == get.Partition
+	return (found.Code == space.OK || absent) && p.logged(found)
 }
 
 // readSome looks up as many of the gets as one answer takes, at least one.
