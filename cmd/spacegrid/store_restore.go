@@ -53,6 +53,9 @@ have. spacegrid store --help says what holds after such a start.`,
 			if err != nil {
 				return err
 			}
+			if v.Misplaced > 0 {
+				a.noteMisplaced(v.Misplaced)
+			}
 			return a.showStore(r, false)
 		},
 	}

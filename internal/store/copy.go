@@ -33,7 +33,8 @@ func (s *Store) Copy(ctx context.Context, dir string) error {
 // Restore copies a store that nobody has open to dir, which must not exist, and
 // returns what Verify says of the new one. It fails with ErrOfWriter or ErrNoAccount if
 // no member could start from it. After an error there is nothing at dir. The store that
-// it comes from is not changed.
+// it comes from is not changed. Misplaced entries, which older releases could write, are
+// restored where they are and counted.
 func Restore(ctx context.Context, from, dir string, partitions func(account []byte) (int, error)) (survey *Survey, err error) {
 	begun := dir + ".restoring"
 	for _, path := range []string{dir, begun} {
@@ -54,7 +55,7 @@ func Restore(ctx context.Context, from, dir string, partitions func(account []by
 	if err := copyFiles(ctx, from, begun); err != nil {
 		return nil, fmt.Errorf("store: restore: %w", err)
 	}
-	if survey, err = Verify(ctx, begun, partitions); err == nil {
+	if survey, err = verify(ctx, begun, partitions, true); err == nil {
 		err = survey.Owner.Startable()
 	}
 	if err != nil {

@@ -20,6 +20,8 @@ type Survey struct {
 	// Account is the record called MetaCluster, nil if there is none.
 	Account []byte
 	Owner   Owner
+	// Misplaced counts the entries whose keys belong to another partition. Only Restore accepts any.
+	Misplaced uint64
 }
 
 // SurveyedPart is one partition of a store.
@@ -36,6 +38,12 @@ type SurveyedPart struct {
 // ErrDamaged, or one that matches ErrNewerFormat. partitions reads out of the record
 // MetaCluster how many the grid has.
 func Verify(ctx context.Context, dir string, partitions func(account []byte) (int, error)) (*Survey, error) {
+	return verify(ctx, dir, partitions, false)
+}
+
+// verify is Verify, which with countMisplaced counts entries in the wrong partition instead of
+// failing at the first.
+func verify(ctx context.Context, dir string, partitions func([]byte) (int, error), countMisplaced bool) (*Survey, error) {
 	s, err := Open(Config{Dir: dir, ReadOnly: true, OnFatal: func(error) {}}) // what fails is returned
 	if err != nil && !errors.Is(err, ErrDamaged) {
 		return nil, err
@@ -44,7 +52,7 @@ func Verify(ctx context.Context, dir string, partitions func(account []byte) (in
 	if err != nil {
 		return nil, errors.Join(err, damage)
 	}
-	v := verifier{survey: Survey{Tables: tables}, partitions: s.partitions}
+	v := verifier{survey: Survey{Tables: tables}, partitions: s.partitions, countMisplaced: countMisplaced}
 	if err = damage; err == nil {
 		err = v.read(ctx, s, partitions)
 	}
@@ -59,8 +67,9 @@ func Verify(ctx context.Context, dir string, partitions func(account []byte) (in
 
 // verifier reads a store from one end to the other.
 type verifier struct {
-	survey     Survey
-	partitions int // of the grid; 0: nothing says so
+	survey         Survey
+	partitions     int // of the grid; 0: nothing says so
+	countMisplaced bool
 }
 
 func (v *verifier) read(ctx context.Context, s *Store, partitions func([]byte) (int, error)) error {
@@ -161,10 +170,13 @@ func (v *verifier) row(k, value []byte) error {
 	if part == nil || part.Mark.History.IsZero() || part.Mark.Generation != generation {
 		return nil // of a replacement that never ended
 	}
-	switch {
-	case v.partitions > 0 && space.PartitionOf(key, v.partitions) != p:
-		return bad(fmt.Sprintf("its key belongs to partition %d", space.PartitionOf(key, v.partitions)))
-	case r.Version == 0 || r.Version > part.Mark.Seq:
+	if v.partitions > 0 && space.PartitionOf(key, v.partitions) != p {
+		if !v.countMisplaced {
+			return bad(fmt.Sprintf("its key belongs to partition %d (a misplaced entry, which does not prevent a restore)", space.PartitionOf(key, v.partitions)))
+		}
+		v.survey.Misplaced++
+	}
+	if r.Version == 0 || r.Version > part.Mark.Seq {
 		return bad(fmt.Sprintf("version %d, and the partition has come to %d", r.Version, part.Mark.Seq))
 	}
 	for i := range part.Spaces {
