@@ -51,6 +51,12 @@ const DefaultSpace = "default"
 // (host:port) of some of its members. It blocks until one of them has answered
 // and the cluster is formed, or ctx ends. It fails with ErrUnavailable, and does so
 // at once if every address speaks another protocol, such as HTTP or that of Redis.
+//
+// The handle outlasts restarts of the cluster. If the cluster is restored, or another one takes
+// its addresses, the handle goes on as long as the partition count and the numbers of the spaces
+// that it has seen stay the same. It does not go on with another cluster once it has used claims,
+// transactions or versions. When it cannot go on, every request fails with an error that matches
+// [ErrClosed] and says why: close the handle and dial again.
 func Dial(ctx context.Context, addrs ...string) (*Grid, error) {
 	dial, err := wire.TCPDialer("")
 	if err != nil {
@@ -79,7 +85,7 @@ func DialWith(ctx context.Context, dial func(ctx context.Context, addr string) (
 	if err := awaitMembers(ctx, router.Ready, dial, addrs); err != nil {
 		return nil, errors.Join(err, router.Close(), topology.Close())
 	}
-	g := &Grid{router: router, unguarded: router, topology: topology}
+	g := &Grid{router: remoteRoutes{router, topology}, unguarded: router, topology: topology}
 	if loggedIn.Load() {
 		g.gate = access.NewGate(access.Config{}) // a door before this handle must not lend its rights to anybody
 	}

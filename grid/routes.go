@@ -8,8 +8,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
 )
 
-// routes is the way to the partitions: a *cluster.Router, or in a member of a closed grid the
-// guard before it, which checks the rights of whoever the context names.
+// routes is the way to the partitions: a *cluster.Router, the remoteRoutes of a remote handle, or in a
+// member of a closed grid the guard before it, which checks the rights of whoever the context names.
 //
 //nolint:interfacebloat // all that this package asks of a router
 type routes interface {

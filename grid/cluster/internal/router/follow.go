@@ -83,7 +83,7 @@ func (r *Router) followGroup(ctx context.Context, g control.GroupID, f *follower
 				wait = backoff.Min
 			}
 		}
-		if _, refused := errors.AsType[*space.Error](err); refused || access.Refused(err) {
+		if _, refused := errors.AsType[*space.Error](err); refused || access.Refused(err) || errors.Is(err, rpc.ErrRouterClosed) {
 			return err
 		}
 		if !backoff.Pause(ctx, wait) {

@@ -52,7 +52,7 @@ func (l *lookout) used(t *RemoteTopology, member *rpc.Remote) {
 		}
 		select {
 		case t.turn <- struct{}{}:
-			t.learn(s, 0)
+			_ = t.learn(s, 0) // the next request reports it
 			<-t.turn
 		case <-ctx.Done():
 		}

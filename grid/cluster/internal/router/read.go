@@ -183,9 +183,14 @@ func (r *Router) Control(ctx context.Context, cmd control.Command) (control.Repl
 	if r.closed.Load() {
 		return control.Reply{}, rpc.ErrAfterClose
 	}
+	sent := false
 	for wait := backoff.Min; ; wait = backoff.Next(wait) {
 		svc, err := r.anyone(ctx)
+		if errors.Is(err, rpc.ErrRouterClosed) && !sent {
+			return control.Reply{}, err
+		}
 		if err == nil {
+			sent = true
 			var reply control.Reply
 			// Commands to the control group find their effect in place when
 			// they are repeated, so an unknown outcome may be tried again.
@@ -196,7 +201,7 @@ func (r *Router) Control(ctx context.Context, cmd control.Command) (control.Repl
 				return control.Reply{}, err
 			}
 		}
-		if !backoff.Pause(ctx, wait) || r.closed.Load() {
+		if errors.Is(err, rpc.ErrRouterClosed) || !backoff.Pause(ctx, wait) || r.closed.Load() {
 			return control.Reply{}, rpc.Indeterminate(err)
 		}
 	}
@@ -209,7 +214,7 @@ func (r *Router) caughtUp(ctx context.Context, version uint64) error {
 		if r.State().Version >= version {
 			return nil
 		}
-		if !backoff.Pause(ctx, wait) {
+		if errors.Is(err, rpc.ErrRouterClosed) || !backoff.Pause(ctx, wait) {
 			return fmt.Errorf("cluster: the change is made but not seen here yet: %w", errors.Join(err, ctx.Err()))
 		}
 	}

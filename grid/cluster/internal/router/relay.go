@@ -3,9 +3,11 @@ package router
 import "github.com/spacegrid/spacegrid/grid/space"
 
 // markRelays has the connections of a member's router say that they are a member's, so that a
-// request is counted at the door where it came in and nowhere else.
+// request is counted at the door where it came in and nowhere else. Those of a remote router are
+// bound to its cluster instead.
 func (r *Router) markRelays() {
 	if r.cfg.Local == nil {
+		r.bindLinks()
 		return
 	}
 	relays := func() bool { return r.State().Level >= space.LevelManaged }

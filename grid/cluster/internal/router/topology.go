@@ -15,9 +15,14 @@ import (
 
 // RemoteTopology learns the state of a cluster from any of its members. It
 // begins with the addresses it is given and goes on with those it learns.
+//
+// If the cluster is restored or replaced, the topology follows as long as the partition count
+// and the numbers of spaces stay the same. Otherwise it and its routers fail from then on, with
+// an error that matches ErrRouterClosed.
 type RemoteTopology struct {
-	links rpc.Links
-	state atomic.Pointer[control.State]
+	links  rpc.Links
+	state  atomic.Pointer[control.State]
+	layout layoutHistory
 
 	// turn is held by whoever refreshes, one at a time. Others wait for it no
 	// longer than they want: asking a member that has vanished takes a while.
@@ -57,19 +62,54 @@ func (t *RemoteTopology) learnFrom(ctx context.Context, question func(rpc.Servic
 	case <-ctx.Done():
 		return fmt.Errorf("cluster: members are being asked for others: %w", context.Cause(ctx))
 	}
-	var failed error
+	if err := t.layout.err(); err != nil {
+		return err
+	}
+	found := t.poll(ctx, question)
+	if !found.foreign {
+		return t.learnPolled(found)
+	}
+	// The known cluster may have been silent only because it cannot agree at the moment.
+	if again := t.poll(ctx, rpc.Service.State); !again.foreign || ctx.Err() != nil {
+		return fmt.Errorf("%w: %s belongs to another cluster", rpc.ErrUnavailable, t.addrs[found.answered])
+	}
+	return t.learnPolled(found)
+}
+
+// pollResult is the best answer that the addresses gave.
+type pollResult struct {
+	state    *control.State // nil if there was none
+	answered int            // index of the address
+	foreign  bool           // the state is of another cluster than the known one
+	failed   error          // of the addresses that did not answer
+}
+
+// poll asks one address after the other until a member of the known cluster answers. Failing
+// that it returns the answer of another cluster, or else that of a member that has none yet.
+func (t *RemoteTopology) poll(ctx context.Context, question func(rpc.Service, context.Context) (*control.State, error)) (best pollResult) {
+	known := t.State()
 	for i, addr := range t.addrs {
 		s, err := t.ask(ctx, addr, question)
-		if err == nil {
-			t.learn(s, i)
-			return nil
+		switch {
+		case err != nil:
+			best.failed = errors.Join(best.failed, err)
+		case !known.Formed() || s.Cluster == known.Cluster:
+			return pollResult{state: s, answered: i}
+		case !best.foreign:
+			best.state, best.answered, best.foreign = s, i, s.Formed()
 		}
-		failed = errors.Join(failed, err)
 		if ctx.Err() != nil {
 			break
 		}
 	}
-	return failed
+	return best
+}
+
+func (t *RemoteTopology) learnPolled(p pollResult) error {
+	if p.state == nil {
+		return p.failed
+	}
+	return t.learn(p.state, p.answered)
 }
 
 // AskTime bounds the question to one member, so that one that does not answer
@@ -86,16 +126,33 @@ func (t *RemoteTopology) ask(ctx context.Context, addr string, question func(rpc
 	return question(svc, ctx)
 }
 
-// learn takes over a state, if it is newer, and remembers who answered.
-func (t *RemoteTopology) learn(s *control.State, answered int) {
+// learn takes over a state, if it is newer or of a cluster that has formed anew, and remembers
+// who answered. It fails if the client cannot follow that cluster.
+func (t *RemoteTopology) learn(s *control.State, answered int) error {
 	t.addrs[0], t.addrs[answered] = t.addrs[answered], t.addrs[0]
-	if old := t.state.Load(); s.Version > old.Version || s.Cluster != old.Cluster && s.Formed() {
-		t.state.Store(s)
+	old := t.state.Load()
+	if reformed := !sameFormation(old, s); s.Formed() && (reformed || s.Version > old.Version) {
+		if err := t.layout.check(old, s); err != nil {
+			return err
+		}
+		t.layout.record(s)
+		if t.state.Store(s); reformed {
+			t.layout.generation.Add(1)
+		}
 	}
 	for i := range s.Members {
 		if peer := s.Members[i].Peer; peer != "" && !slices.Contains(t.addrs, peer) {
 			t.addrs = append(t.addrs, peer)
 		}
+	}
+	return nil
+}
+
+// Pin ties the topology to its present cluster: it will not follow another one at the same
+// addresses, however alike. It does not block.
+func (t *RemoteTopology) Pin() {
+	if !t.layout.pinned.Load() {
+		t.layout.pinned.Store(true)
 	}
 }
 

@@ -43,6 +43,9 @@ func CountsAll(q *Aggregate) bool {
 
 // Aggregate implements Service.
 func (r *Remote) Aggregate(ctx context.Context, g control.GroupID, level Level, q Aggregate) (Aggregated, error) {
+	if err := r.checkSpace(ctx, q.Space); err != nil {
+		return Aggregated{}, err
+	}
 	b, err := r.call(ctx, CallAggregate, AppendAggregate(nil, g, level, &q))
 	if err != nil {
 		return Aggregated{}, err

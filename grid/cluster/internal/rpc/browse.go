@@ -38,6 +38,9 @@ type Browsed struct {
 
 // Browse implements Service.
 func (r *Remote) Browse(ctx context.Context, g control.GroupID, level Level, q Browse) (Browsed, error) {
+	if err := r.checkSpace(ctx, q.Space); err != nil {
+		return Browsed{}, err
+	}
 	b, err := r.call(ctx, CallBrowse, EncodeBrowse(g, level, &q))
 	if err != nil {
 		return Browsed{}, err

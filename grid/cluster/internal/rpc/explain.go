@@ -38,6 +38,9 @@ func MergeExplained(e *Explained, other Explained) {
 
 // Explain implements Service.
 func (r *Remote) Explain(ctx context.Context, g control.GroupID, q Match) (Explained, error) {
+	if err := r.checkSpace(ctx, q.Space); err != nil {
+		return Explained{}, err
+	}
 	b, err := r.call(ctx, CallExplain, appendMatch(nil, g, Linearizable, &q))
 	if err != nil {
 		return Explained{}, err

@@ -25,6 +25,8 @@ type Links struct {
 	// Relays reports whether the connections are to be marked as a member's, see wire.Relayed.
 	// It is set before their first use; nil is never.
 	Relays func() bool
+	// Binding verifies every connection before its first use. It is set before that; nil trusts all.
+	Binding ClusterBinding
 
 	dial wire.Dialer
 
@@ -47,6 +49,9 @@ type memberLink struct {
 	turn   chan struct{}
 	conn   *wire.Conn
 	marked *wire.Conn // the last one that was marked as a member's
+
+	verified   *wire.Conn // the last one that passed Links.Binding
+	generation uint64     // in which it passed
 }
 
 // NewLinks returns links that are dialed at their first use. Close them afterwards.
@@ -63,12 +68,17 @@ func (l *Links) Service(ctx context.Context, addr string) (Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	return NewRemote(conn), nil
+	return &Remote{conn: conn, binding: l.Binding}, nil
 }
 
 // Connect returns the connection to an address, which was alive a moment ago.
 // Errors wrap ErrUnavailable: nothing was sent.
 func (l *Links) Connect(ctx context.Context, addr string) (*wire.Conn, error) {
+	if l.Binding != nil {
+		if _, err := l.Binding.Generation(); err != nil {
+			return nil, err
+		}
+	}
 	l.mu.Lock()
 	if l.mu.closed || l.dial == nil {
 		l.mu.Unlock()
@@ -88,8 +98,7 @@ func (l *Links) Connect(ctx context.Context, addr string) (*wire.Conn, error) {
 	}
 	defer func() { <-k.turn }()
 	if k.conn != nil && k.conn.Err() == nil {
-		l.mark(k)
-		return k.conn, nil
+		return l.prepare(ctx, k)
 	}
 	dialCtx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -110,8 +119,16 @@ func (l *Links) Connect(ctx context.Context, addr string) (*wire.Conn, error) {
 		return nil, errors.Join(ErrAfterClose, conn.Close())
 	}
 	k.conn = conn
+	return l.prepare(ctx, k)
+}
+
+// prepare makes a link's open connection fit for requests. The caller has the turn.
+func (l *Links) prepare(ctx context.Context, k *memberLink) (*wire.Conn, error) {
 	l.mark(k)
-	return conn, nil
+	if err := l.verify(ctx, k); err != nil {
+		return nil, err
+	}
+	return k.conn, nil
 }
 
 // mark marks a link's connection if that is due. The caller has the turn.

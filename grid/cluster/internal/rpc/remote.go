@@ -12,7 +12,8 @@ import (
 
 // Remote is the Service of a member at the other end of a connection.
 type Remote struct {
-	conn *wire.Conn
+	conn    *wire.Conn
+	binding ClusterBinding // nil: space numbers are not checked
 }
 
 var _ Service = (*Remote)(nil)
@@ -65,6 +66,13 @@ func (r *Remote) Await(ctx context.Context, g control.GroupID) error {
 
 // Submit implements Service.
 func (r *Remote) Submit(ctx context.Context, g control.GroupID, subs []Submission) []Outcome {
+	if r.checksSpaces() {
+		return r.submitChecked(ctx, g, subs)
+	}
+	return r.submit(ctx, g, subs)
+}
+
+func (r *Remote) submit(ctx context.Context, g control.GroupID, subs []Submission) []Outcome {
 	outs := make([]Outcome, len(subs))
 	b, err := r.call(ctx, CallSubmit, appendSubmit(nil, g, subs))
 	if err == nil {
@@ -80,6 +88,9 @@ func (r *Remote) Submit(ctx context.Context, g control.GroupID, subs []Submissio
 
 // Read implements Service.
 func (r *Remote) Read(ctx context.Context, g control.GroupID, level Level, gets []Get) ([]Found, error) {
+	if err := checkSpaces(ctx, r, gets, func(get *Get) space.ID { return get.Space }); err != nil {
+		return nil, err
+	}
 	b, err := r.call(ctx, CallRead, AppendRead(nil, g, level, gets))
 	if err != nil {
 		return nil, err
@@ -90,6 +101,9 @@ func (r *Remote) Read(ctx context.Context, g control.GroupID, level Level, gets 
 
 // Match implements Service.
 func (r *Remote) Match(ctx context.Context, g control.GroupID, level Level, q Match) (Matched, error) {
+	if err := r.checkSpace(ctx, q.Space); err != nil {
+		return Matched{}, err
+	}
 	b, err := r.call(ctx, CallMatch, appendMatch(nil, g, level, &q))
 	if err != nil {
 		return Matched{}, err
@@ -120,6 +134,9 @@ func (r *Remote) Follow(ctx context.Context, req FollowRequest, send func(Follow
 		if err != nil {
 			return Damaged(err)
 		}
+		if err := r.checkItem(ctx, &item); err != nil {
+			return err
+		}
 		if err := send(item); err != nil {
 			return err
 		}
@@ -128,6 +145,9 @@ func (r *Remote) Follow(ctx context.Context, req FollowRequest, send func(Follow
 
 // Control implements Service.
 func (r *Remote) Control(ctx context.Context, c control.Command) (control.Reply, error) {
+	if err := r.checkControl(ctx, c); err != nil {
+		return control.Reply{}, err
+	}
 	b, err := r.call(ctx, CallControl, control.EncodeCommand(c))
 	if err != nil {
 		return control.Reply{}, err
