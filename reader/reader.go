@@ -173,7 +173,7 @@ func begin(b space.Beginning, from space.Loaded) (*space.Loader, error) {
 	if b.History.IsZero() || b.History == from.Origin.History {
 		return nil, fmt.Errorf("reader: partition %d is loaded into a new history, not %s", from.ID, b.History)
 	}
-	from.History, from.Partitions = b.History, b.Partitions
+	from.History, from.Partitions, from.Base = b.History, b.Partitions, b.Base
 	from.Epoch = max(from.Epoch, b.Above) + space.EpochGap
 	if b.Epoch != 0 {
 		from.Epoch, from.Clock = b.Epoch, b.Clock

@@ -33,9 +33,11 @@ What holds then: every partition is as it was at one moment, in the copy that ha
 furthest with it. That is after the first copy was begun, so everything acknowledged
 before is there, if the copies of all members are. Partitions need not be of the same
 moment: of a transaction over several of them that was under way, a part may be
-missing. To have all of one moment, let nobody write meanwhile. Claims are over. A
-member that is started with an empty data folder takes its partitions from the others,
-as long as these have copies of all partitions.
+missing. To have all of one moment, let nobody write meanwhile. Claims are over.
+New versions and claim tokens are higher than all before the restore, unless the copies
+were made below level 7 (see spacegrid upgrade). A member that is started with an empty
+data folder takes its partitions from the others, as long as these have copies of all
+partitions.
 
 The store of a spacegrid writer is no such copy: it has the entries that it was fed
 with, and not what a grid needs to know of itself, so that it is refused. Its entries

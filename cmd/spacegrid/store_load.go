@@ -45,7 +45,10 @@ Spaces that the grid does not have are created as they were defined. Keys that t
 has already stay as they are there, unless --replace says otherwise; so a load that was
 interrupted can be run again. Entries keep their keys, what is left of their leases, and
 the order in which they are taken, as far as they were in one partition. They get new
-versions; claims are over, and their attempts are not counted on.`
+versions; claims are over, and their attempts are not counted on.
+
+A new grid counts versions from 1. If you load into one, clients must discard the
+versions, ETags and claim tokens of the old grid: they may match other values.`
 
 func registerReplace(c *cobra.Command, replace *bool) {
 	c.Flags().BoolVar(replace, "replace", false, "write over entries that the grid has under the same keys")

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -31,7 +32,12 @@ type storeRef struct {
 	History space.History
 	Epoch   space.Epoch
 	Clock   space.Time
+	// Base is the seq that it begins at. It comes last, and is written only if it is not 0.
+	Base space.Seq
 }
+
+// storeRefBaseBytes is the encoded size of storeRef.Base.
+const storeRefBaseBytes = 8
 
 // storeRefs returns the references that a group begins with, and the sources of the partitions
 // that have none.
@@ -46,14 +52,14 @@ func (n *Node) storeRefs(sources []Source) (places []storeRef, others []Source, 
 			stands[p.ID] = p
 		}
 	}
-	count := uint16(len(n.control.State().Table))
+	count, base := uint16(len(n.control.State().Table)), n.historyBase()
 	for _, src := range sources {
 		at := stands[src.Partition]
 		if !fromEveryStore(src) || at.Position != (space.Position{History: src.History, Seq: src.Seq}) {
 			others = append(others, src)
 			continue
 		}
-		one := storeRef{Partition: src.Partition, Count: count, Origin: at.Position, Epoch: src.Epoch + space.EpochGap, Clock: at.Clock}
+		one := storeRef{Partition: src.Partition, Count: count, Origin: at.Position, Epoch: src.Epoch + space.EpochGap, Clock: at.Clock, Base: base}
 		rand.Read(one.History[:])
 		places = append(places, one)
 	}
@@ -61,14 +67,23 @@ func (n *Node) storeRefs(sources []Source) (places []storeRef, others []Source, 
 }
 
 func exportPlace(w io.Writer, at storeRef) error {
-	b, err := binary.Append([]byte{hostPlace}, binary.BigEndian, &at)
-	if err == nil {
-		_, err = w.Write(b)
+	b, err := binary.Append([]byte{hostBasedPlace}, binary.BigEndian, &at)
+	if err != nil {
+		return err
 	}
+	if at.Base == 0 {
+		b[0], b = hostPlace, b[:len(b)-storeRefBaseBytes]
+	}
+	_, err = w.Write(b)
 	return err
 }
 
-func readPlace(r io.Reader) (at storeRef, err error) {
+// readPlace reads the storeRef behind a mark, which is hostPlace or hostBasedPlace.
+func readPlace(r io.Reader, mark byte) (at storeRef, err error) {
+	if mark == hostPlace {
+		var noBase [storeRefBaseBytes]byte
+		r = io.MultiReader(io.LimitReader(r, int64(binary.Size(&at)-len(noBase))), bytes.NewReader(noBase[:]))
+	}
 	if err = binary.Read(r, binary.BigEndian, &at); err != nil {
 		err = fmt.Errorf("cluster: snapshot of a group: %w", err)
 	}
@@ -130,7 +145,7 @@ func (s ownStore) read(places []storeRef) iter.Seq2[*space.Partition, error] {
 // read: that one stands at the same place.
 func (s ownStore) load(ctx context.Context, at *storeRef) (*space.Partition, error) {
 	n := s.h.n
-	begins := space.Beginning{History: at.History, Epoch: at.Epoch, Clock: at.Clock, Partitions: int(at.Count)}
+	begins := space.Beginning{History: at.History, Epoch: at.Epoch, Clock: at.Clock, Partitions: int(at.Count), Base: at.Base}
 	p, err := n.cfg.Store.Load(ctx, at.Partition, begins)
 	if p, err = at.check(n.name, p, err); err == nil || ctx.Err() != nil {
 		return p, err

@@ -194,6 +194,7 @@ const (
 	hostPartition  = 1
 	hostPlace      = 2 // not in format 1
 	hostMoving     = 3 // from space.LevelManaged on; see movesHead
+	hostBasedPlace = 4 // a place with a base; from space.LevelAtomic on
 	maxHostSection = MaxPartitions
 )
 
@@ -327,8 +328,8 @@ func (h *host) readImage(r io.Reader, moves *hostMoves) (m map[space.PartitionID
 				return nil, nil, err
 			}
 			m[p.ID()] = carry(p)
-		case hostPlace:
-			at, err := readPlace(r)
+		case hostPlace, hostBasedPlace:
+			at, err := readPlace(r, mark)
 			if err != nil {
 				return nil, nil, err
 			}

@@ -290,7 +290,8 @@ func (k *keeper) bootstrap(h *held, g *Group) error {
 		if err != nil {
 			return err
 		}
-		first := &firstImage{host: h.host, places: places, coming: k.firstPartitions(others), made: map[space.PartitionID]*carried{}}
+		coming := k.firstPartitions(others, k.n.emptyBase(k.n.ctx, g))
+		first := &firstImage{host: h.host, places: places, coming: coming, made: map[space.PartitionID]*carried{}}
 		var rest func() error
 		if len(places) > 0 {
 			rest = h.host.fill(first.made, places)
@@ -330,11 +331,12 @@ func (h *held) kept(g *Group) bool {
 	})
 }
 
-// firstPartitions makes partitions from their sources. Each begins a history.
-func (k *keeper) firstPartitions(sources []Source) iter.Seq2[*space.Partition, error] {
+// firstPartitions makes partitions from their sources. Each begins a history; the empty
+// ones at emptyBase.
+func (k *keeper) firstPartitions(sources []Source, emptyBase space.Seq) iter.Seq2[*space.Partition, error] {
 	return abreast(k.n.ctx, runtime.GOMAXPROCS(0), len(sources), func(ctx context.Context, i int) (*space.Partition, error) {
 		src := &sources[i]
-		p, err := k.firstPartition(ctx, src)
+		p, err := k.firstPartition(ctx, src, emptyBase)
 		if err != nil {
 			err = fmt.Errorf("partition %d from the %s of %q: %w", src.Partition, src.Kind, src.Member, err)
 		}
@@ -381,12 +383,12 @@ func abreast(ctx context.Context, workers, count int, one func(ctx context.Conte
 	}
 }
 
-func (k *keeper) firstPartition(ctx context.Context, src *Source) (*space.Partition, error) {
+func (k *keeper) firstPartition(ctx context.Context, src *Source, emptyBase space.Seq) (*space.Partition, error) {
 	var h space.History
 	rand.Read(h[:])
 	switch {
 	case src.Kind == FromNothing:
-		return space.New(src.Partition, h), nil
+		return space.NewLoader(space.Loaded{ID: src.Partition, History: h, Base: emptyBase}).Partition()
 	case k.n.cfg.Store == nil:
 		return nil, errors.New("this member has no store to read with (open it with one)")
 	case src.Member == k.n.name || src.Member == "":
@@ -396,7 +398,7 @@ func (k *keeper) firstPartition(ctx context.Context, src *Source) (*space.Partit
 }
 
 func (k *keeper) beginning(src *Source, h space.History) space.Beginning {
-	b := space.Beginning{History: h, Above: src.Epoch}
+	b := space.Beginning{History: h, Above: src.Epoch, Base: k.n.historyBase()}
 	s := k.n.control.State()
 	g, _ := s.Group(s.Table[src.Partition])
 	// Only the stores of replicas are asked for archived entries later. Of any other one

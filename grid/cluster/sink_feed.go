@@ -78,7 +78,7 @@ func (n *Node) Watermark(ctx context.Context, p space.PartitionID, sink space.Si
 			}
 		}
 		if seq == 0 {
-			seq = st.Floor
+			seq = c.storeSeq(st.Floor)
 		}
 	})
 	return seq, h.translate(err)

@@ -16,8 +16,9 @@ type PartitionID uint16
 // name is another space. 0 is no space.
 type ID uint32
 
-// Seq numbers the changes of one partition, without gaps, from 1. The version
-// of an entry is the Seq of the change that made it; 0 is "no version".
+// Seq numbers the changes of one partition, from 1 and without gaps within a history;
+// a new history may begin higher, see [Base]. The version of an entry is the Seq of the
+// change that made it; 0 is "no version".
 type Seq uint64
 
 // Epoch counts the leaderships of a partition. It is part of the partition's

@@ -16,6 +16,7 @@ import (
 const (
 	exportFirst  = 1 // of LevelFirst
 	exportFormat = 2 // the header ends with the level
+	exportBased  = 3 // the level is followed by a Base; from LevelAtomic on, of histories that have one
 )
 
 // Sections of an export, in the order in which they are written.
@@ -79,11 +80,14 @@ func (p *Partition) Image() *Image {
 
 func (p *Partition) appendHeader(dst []byte) []byte {
 	level := p.Level()
-	if level == LevelFirst {
-		dst = append(dst, exportFirst)
-	} else {
-		dst = append(dst, exportFormat)
+	format := byte(exportFormat)
+	switch {
+	case p.base.Seq != 0:
+		format = exportBased
+	case level == LevelFirst:
+		format = exportFirst
 	}
+	dst = append(dst, format)
 	dst = binary.AppendUvarint(dst, uint64(p.id))
 	dst = append(dst, p.history[:]...)
 	dst = append(dst, p.origin.History[:]...)
@@ -96,8 +100,11 @@ func (p *Partition) appendHeader(dst []byte) []byte {
 		dst = appendBytes(dst, SinkCommand(s.Sink).Ops[0].Value)
 		dst = binary.AppendUvarint(dst, uint64(s.watermark))
 	}
-	if level > LevelFirst {
+	if format > exportFirst {
 		dst = append(dst, byte(level))
+	}
+	if format == exportBased {
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(p.base.Seq)), uint64(p.base.Clock))
 	}
 	return dst
 }

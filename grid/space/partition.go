@@ -29,6 +29,7 @@ type Partition struct {
 	// origin is where this history began: the history and Seq that a cold start
 	// loaded. A store that stands exactly there may follow on.
 	origin Position
+	base   Base
 	epoch  Epoch
 	level  atomic.Uint32 // a Level; changed by Apply alone
 	// wall is the wall clock, in nanoseconds since 1970, when the clock stood at

@@ -153,8 +153,8 @@ func (b *restorer) section(kind byte, content []byte) error {
 
 func (b *restorer) header(d *decoder) error {
 	v := d.u8()
-	if v < exportFirst || v > exportFormat {
-		return fmt.Errorf("space: export has format %d, this program reads %d (use a newer program)", v, exportFormat)
+	if v < exportFirst || v > exportBased {
+		return fmt.Errorf("space: export has format %d, this program reads %d (use a newer program)", v, exportBased)
 	}
 	seed := maphash.MakeSeed()
 	p := &Partition{
@@ -184,7 +184,10 @@ func (b *restorer) header(d *decoder) error {
 			return fmt.Errorf("space: export of level %d, this program knows levels up to %d (use a newer program)", level, NewestLevel)
 		}
 	}
-	if !d.done() || p.floor > p.seq || p.clock < 0 {
+	if v == exportBased {
+		p.base = Base{Seq: Seq(d.uvarint()), Clock: Time(d.uvarint())}
+	}
+	if !d.done() || p.floor > p.seq || p.base.Seq > p.floor || p.clock < 0 {
 		return &CorruptError{What: "export: header"}
 	}
 	p.spaces.Store(&spaces{})
@@ -297,6 +300,8 @@ type Beginning struct {
 	Clock Time
 	// Partitions is how many the grid has: see Loaded.
 	Partitions int
+	// Base is the seq to begin at: see Loaded.
+	Base Seq
 }
 
 // Loaded says what a loader starts from.
@@ -309,12 +314,16 @@ type Loaded struct {
 	// Partitions is how many the grid has, for a space with a memory limit to take
 	// ArchivedTo percent of its share: the rest stays archived. 0 loads everything.
 	Partitions int
+	// Base is the seq that the history skips to before its first change: see [Base]. If it is
+	// not above Origin.Seq, the history begins 2^32 above that. 0 skips nothing.
+	Base Seq
 }
 
 // NewLoader returns a loader without spaces.
 func NewLoader(from Loaded) *Loader {
 	p := New(from.ID, from.History)
 	p.origin, p.epoch, p.seq, p.floor, p.clock = from.Origin, from.Epoch, from.Origin.Seq, from.Origin.Seq, from.Clock
+	p.skipTo(from.Base)
 	p.log = newChangelog(p.seq)
 	return &Loader{p: p, partitions: from.Partitions, spaces: map[ID]*loading{}}
 }
@@ -355,7 +364,7 @@ func (l *Loader) Define(def Definition) error {
 	}
 	sp := newEntries(def.Clone(), l.p.seed)
 	if def.MemoryLimit > 0 {
-		sp.archived.since = l.p.seq
+		sp.archived.since = l.p.origin.Seq
 	}
 	l.p.setSpace(def.ID, sp)
 	l.spaces[def.ID] = &loading{entries: sp, records: sp.table.Fill()}
@@ -377,7 +386,7 @@ func (l *Loader) Add(id ID, e Entry) error {
 	if sp == nil {
 		return &CorruptError{What: fmt.Sprintf("loaded state: an entry of space %d, which is not defined", id)}
 	}
-	if len(e.Key) == 0 || len(e.Key) > MaxKeyBytes || e.Order == 0 || e.Version == 0 || e.Version > l.p.seq {
+	if len(e.Key) == 0 || len(e.Key) > MaxKeyBytes || e.Order == 0 || e.Version == 0 || e.Version > l.p.origin.Seq {
 		return &CorruptError{What: "loaded state: entry"}
 	}
 	sp.nextOrder = max(sp.nextOrder, e.Order+1)

@@ -49,6 +49,8 @@ func (p *Partition) applyEpoch(o *Op) Code {
 		return CodeInvalid
 	}
 	p.epoch++
+	// Tokens compare by epoch first, so epochs skip ahead with the seqs.
+	p.epoch = max(p.epoch, Epoch(p.base.Seq))
 	if p.Level() < LevelExact || !p.Leased() { // otherwise an OpClock follows
 		p.wall, p.wallAt = wall, p.clock
 	}

@@ -412,6 +412,14 @@ func (s pumpSource) Describe() datapump.Description {
 	return datapump.Description(s.StoreSource.Describe())
 }
 
+// Base tells the pump where the history began, if it skipped seqs.
+func (s pumpSource) Base() space.Base {
+	if based, ok := s.StoreSource.(interface{ Base() space.Base }); ok {
+		return based.Base()
+	}
+	return space.Base{}
+}
+
 func (s pumpSource) Cut(ctx context.Context) (datapump.Cut, error) {
 	img, clock, err := s.StoreSource.Cut(ctx)
 	return datapump.Cut{Image: img, Clock: clock, Stored: s.Stored}, err

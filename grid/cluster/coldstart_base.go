@@ -1,0 +1,65 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// historyBase returns the seq at which a history begins that may follow a loss of changes: the time
+// of day in microseconds. No stored counter would do, since one copy can be restored twice. It lies
+// above every earlier seq unless a partition has averaged a million changes a second, and is exact
+// as a JSON number until the year 2255.
+//
+// Below space.LevelAtomic it is 0: older members could not read such a history.
+func (n *Node) historyBase() space.Seq {
+	if n.control.State().Level < space.LevelAtomic {
+		return 0
+	}
+	return space.Seq(max(1, n.cfg.Wall().UnixMicro()))
+}
+
+// emptyBase returns the base for the partitions of g that begin empty: 0 in a new grid, whose
+// versions count from 1, and historyBase if the grid may have had them before.
+func (n *Node) emptyBase(ctx context.Context, g *Group) space.Seq {
+	base := n.historyBase()
+	if base == 0 || !slices.ContainsFunc(g.Bootstrap.Sources, func(s Source) bool { return s.Kind == FromNothing }) {
+		return 0
+	}
+	if g.Bootstrap.Attempt > 1 || n.cfg.Store != nil && n.storesHaveBegun(ctx) {
+		return base
+	}
+	return 0
+}
+
+// storesHaveBegun reports whether a store says that all partitions have served. A member that
+// does not answer counts as one whose store was given up.
+func (n *Node) storesHaveBegun(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
+	defer cancel()
+	return slices.ContainsFunc(n.control.State().Members, func(m Member) bool {
+		if m.ID != n.name && !n.seemsAlive(m.ID) {
+			return false
+		}
+		stored, err := n.storedOf(ctx, m.ID)
+		return err == nil && stored.Begun
+	})
+}
+
+// storeSeq returns the seq that a store or sink must have reached to hold the partition as of seq. The
+// base of a history and its origin are the same state.
+func (c *carried) storeSeq(seq space.Seq) space.Seq {
+	if seq == c.Base().Seq && seq != 0 {
+		return c.facts.Load().origin.Seq
+	}
+	return seq
+}
+
+// Base tells a pump where the history began, if it skipped seqs.
+func (s *storeSource) Base() space.Base {
+	if p := s.h.host.holds(s.id); p != nil {
+		return p.Base()
+	}
+	return space.Base{}
+}
