@@ -274,6 +274,9 @@ func (p *Pump) fence(ctx context.Context, f *feed) bool {
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.CallTimeout)
 	defer cancel()
 	standing, err := p.cfg.Sink.Fence(ctx, Fence{Partition: f.id, History: d.History, Origin: d.Origin, Epoch: d.Epoch})
+	if err == nil {
+		err = p.skipToBase(ctx, f, &d, &standing)
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	f.epoch = d.Epoch

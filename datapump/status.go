@@ -105,7 +105,7 @@ func (p *Pump) Status() Status {
 		c := f.cursor
 		is := f.src.Describe()
 		c.saw(is.Last)
-		backlog := p.backlogLocked(&c, &is)
+		backlog := countedBacklog(p.backlogLocked(&c, &is), c.watermark, f.src, &is)
 		trouble := c.err
 		if trouble == nil {
 			trouble = f.owed.err

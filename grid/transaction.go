@@ -216,7 +216,7 @@ func (tx *Tx) met(err error) error {
 			return &metError{err}
 		}
 	}
-	if errors.Is(err, ErrUnavailable) && tx.ctx.Err() == nil {
+	if errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrClosed) && tx.ctx.Err() == nil {
 		return &metError{err}
 	}
 	return err

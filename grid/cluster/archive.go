@@ -325,7 +325,7 @@ func (s *storeSource) readAny(ctx context.Context, archive Archive, p *carried, 
 		}
 		err := n.readStore(ctx, m, s.id, func(r io.Reader) error {
 			return archive.ReadEntries(r, func(pos space.Position) error {
-				if seq, ok := p.covers(pos); !ok || seq < at {
+				if seq, ok := p.covers(pos); !ok || seq < p.storeSeq(at) {
 					return errBehind
 				}
 				begun = true

@@ -52,7 +52,7 @@ func (n *Node) Browse(ctx context.Context, g GroupID, level Level, q Browse) (Br
 	}
 	first := q.Since == 0
 	if last := p.lastLogged(); first || q.Since > last {
-		q.Since = last // the latter after a start from stores that lacked the end
+		q.Since = p.storeSeq(last) // the latter after a start from stores that lacked the end
 	}
 	b := Browsed{}
 	if first {
