@@ -218,7 +218,7 @@ func (g *Grid) count(ctx context.Context, def *space.Definition, f Filter) (int6
 // Count returns how many entries pass a filter; nil counts all, without looking
 // at them.
 func (s *Space[T]) Count(ctx context.Context, f Filter) (int64, error) {
-	return s.g.count(ctx, &s.typed, f)
+	return s.g.count(ctx, &s.typed, s.bound(f))
 }
 
 // Aggregate computes over the entries that pass a filter, beside the data:
@@ -228,5 +228,5 @@ func (s *Space[T]) Count(ctx context.Context, f Filter) (int64, error) {
 //
 // Paths are those of the stored fields. See [Grid.Aggregate].
 func (s *Space[T]) Aggregate(ctx context.Context, f Filter, parts ...Aggregation) (*AggregateResult, error) {
-	return s.g.aggregate(ctx, &s.typed, f, AggregateSpec{}, parts)
+	return s.g.aggregate(ctx, &s.typed, s.bound(f), AggregateSpec{}, s.checkedColumns(parts))
 }

@@ -33,7 +33,7 @@ func (s *Space[T]) Claim(ctx context.Context, key any, o ClaimOptions) (*Held[T]
 // see [Grid.ClaimMatch]. It claims one; Limit does not count.
 func (s *Space[T]) ClaimMatch(ctx context.Context, f Filter, o ClaimOptions) (*Held[T], error) {
 	o.Limit = 1
-	cs, err := s.g.claimMatch(ctx, &s.typed, f, o)
+	cs, err := s.g.claimMatch(ctx, &s.typed, s.bound(f), o)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ func (s *Space[T]) Claims(ctx context.Context, f Filter, o ClaimOptions) iter.Se
 	o.Wait = cmp.Or(o.Wait, Forever)
 	return func(yield func(*Held[T], error) bool) {
 		for {
-			cs, err := s.g.claimMatch(ctx, &s.typed, f, o)
+			cs, err := s.g.claimMatch(ctx, &s.typed, s.bound(f), o)
 			if errors.Is(err, ErrNotFound) {
 				return
 			}

@@ -115,7 +115,7 @@ func (s *Space[T]) TakeMatch(ctx context.Context, f Filter, options ...WriteOpti
 	for _, o := range options {
 		o(&op)
 	}
-	es, err := s.g.takeMatch(ctx, &s.typed, f, op)
+	es, err := s.g.takeMatch(ctx, &s.typed, s.bound(f), op)
 	if err != nil {
 		var none T
 		return none, err
