@@ -3,7 +3,6 @@ package grid
 import (
 	"cmp"
 	"context"
-	"errors"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -35,6 +34,9 @@ type Batch struct {
 	results []space.Result // of ops that were carried out directly
 	firsts  []int          // the first op of each partition, from 1, in the order of their coming
 	lasts   []int          // by partition: its last op, from 1; 0: none
+
+	// borrowed says that the batch is this package's own, and copies that its results have to be copied.
+	borrowed, copies bool
 
 	staged bool // what was not carried out directly is in the outbox
 	direct cluster.Direct
@@ -94,7 +96,9 @@ func (g *Grid) borrow() *Batch {
 	if b, ok := g.batches.Get().(*Batch); ok {
 		return b
 	}
-	return g.NewBatch()
+	b := g.NewBatch()
+	b.borrowed = true
+	return b
 }
 
 func (g *Grid) release(b *Batch) {
@@ -230,7 +234,7 @@ func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 	}
 	// A batch that runs again repeats its requests, which is harmless.
 	if !b.staged {
-		b.staged = true
+		b.staged, b.copies = true, !b.borrowed && g.copiesFor(ctx)
 		if g.gate != nil && !b.permitted(access.From(ctx)) {
 			return nil
 		}
@@ -258,41 +262,4 @@ func (b *Batch) stage(joint bool) {
 	for _, first := range b.firsts {
 		b.outbox.pack(b, first, joint)
 	}
-}
-
-// Result returns what became of the operation at a place. A failed operation of
-// an atomic batch makes all of them fail: the one that failed with its own
-// error, the others with [space.ErrAborted].
-func (b *Batch) Result(at int) (space.Result, error) {
-	s := &b.steps[at]
-	var r space.Result
-	switch {
-	case s.refuse != nil:
-		if refused, ok := errors.AsType[*space.Error](s.refuse); ok && b.unfit {
-			r.Code = refused.Code
-		}
-		return r, s.refuse
-	case s.op == 0:
-		l := &b.lookups[s.lookup]
-		if err := cmp.Or(l.Err, b.unlogged.read); err != nil {
-			return r, err
-		}
-		if r.Code = l.Found.Code; r.Code == space.OK {
-			r.Version, r.Entries = l.Found.Entry.Version, []space.Entry{l.Found.Entry}
-		}
-		return r, r.Code.Err()
-	}
-	switch x := &b.links[s.op-1]; {
-	case x.call == nil && b.unlogged.write != nil:
-		return r, b.unlogged.write
-	case x.call == nil:
-		r = b.results[s.op-1]
-	case x.call.Err != nil:
-		return r, x.call.Err
-	case x.at < len(x.call.Reply.Results):
-		r = x.call.Reply.Results[x.at]
-	default:
-		r.Code = x.call.Reply.Code
-	}
-	return r, r.Code.Err()
 }

@@ -103,7 +103,7 @@ func (s *Space[T]) ChangeMatch(ctx context.Context, f Filter, limit int, parts .
 func (s *Space[T]) changed(e Changed[Entry]) (Changed[T], error) {
 	c := Changed[T]{Version: e.Version, Fields: e.Fields}
 	if err := s.codec.decode(space.Entry{Key: e.Value.Key, Value: e.Value.Value, Kind: e.Value.Kind}, &c.Value); err != nil {
-		return c, &UnfitError{Entry: e.Value, Reason: err, fate: fateChanged}
+		return c, &UnfitError{Entry: e.Value.detached(), Reason: err, fate: fateChanged}
 	}
 	return c, nil
 }
@@ -114,7 +114,9 @@ func (g *Grid) Change(ctx context.Context, spaceName string, key any, parts ...C
 	if err != nil {
 		return Changed[Entry]{}, err
 	}
-	return g.change(ctx, &def, key, keyField, parts)
+	c, err := g.change(ctx, &def, key, keyField, parts)
+	c.Value = g.ownEntry(ctx, c.Value)
+	return c, err
 }
 
 // ChangeMatch changes the first entries of a space that pass a filter, as
@@ -124,7 +126,8 @@ func (g *Grid) ChangeMatch(ctx context.Context, spaceName string, f Filter, limi
 	if err != nil {
 		return nil, err
 	}
-	return g.changeMatch(ctx, &def, f, limit, parts)
+	es, err := g.changeMatch(ctx, &def, f, limit, parts)
+	return g.ownEntries(ctx, es), err
 }
 
 // change is Change once the space is known. field makes the value of the field

@@ -101,7 +101,7 @@ func (g *Grid) claimMatch(ctx context.Context, def *space.Definition, f Filter, 
 
 func (g *Grid) claimOf(def *space.Definition, e space.Entry, lease time.Duration) *Claim {
 	return &Claim{
-		Space: def.Name, Entry: entryOf(e), Token: e.Token, Attempts: e.Attempts,
+		Space: def.Name, Entry: entryOf(e).detached(), Token: e.Token, Attempts: e.Attempts,
 		Lease: cmp.Or(lease, def.ClaimLease, space.DefaultClaimLease), g: g, space: def.ID,
 	}
 }

@@ -27,7 +27,8 @@ const (
 // shorter ones by default.
 const Forever = space.Forever
 
-// Entry is one entry without a Go type. Its slices must not be changed.
+// Entry is one entry without a Go type. Changing the slices of one that was read changes nothing
+// in the grid. Those of one that is written must not change until the write has ended.
 type Entry struct {
 	Key     []byte
 	Value   []byte

@@ -1,5 +1,14 @@
 package grid
 
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/datapump"
+	"github.com/spacegrid/spacegrid/internal/hosting"
+)
+
 // Inside this package an Entry aliases the memory that it came from. On an embedded member that
 // is the replica itself: a record, the changelog or a kept answer. So an Entry is copied where it
 // is handed to the application. Typed reads decode in place and need no copy.
@@ -28,4 +37,62 @@ func copyPair(key, value []byte) (keyCopy, valueCopy []byte) {
 		valueCopy = both[len(key):]
 	}
 	return keyCopy, valueCopy
+}
+
+// copiesFor reports whether what a caller reads has to be copied. A remote handle has read it
+// from a connection, and the grid's own ports change nothing.
+func (g *Grid) copiesFor(ctx context.Context) bool { return g.node != nil && !hosting.ZeroCopy(ctx) }
+
+// ownEntries returns entries as the caller of ctx may have them.
+func (g *Grid) ownEntries(ctx context.Context, entries []Entry) []Entry {
+	if g.copiesFor(ctx) {
+		return detachAll(entries)
+	}
+	return entries
+}
+
+// ownEntry is ownEntries for one entry.
+func (g *Grid) ownEntry(ctx context.Context, e Entry) Entry {
+	if g.copiesFor(ctx) {
+		return e.detached()
+	}
+	return e
+}
+
+// yieldOwnEntries wraps the body of a loop over entries.
+func (g *Grid) yieldOwnEntries(ctx context.Context, yield func(Entry, error) bool) func(Entry, error) bool {
+	if !g.copiesFor(ctx) {
+		return yield
+	}
+	return func(e Entry, err error) bool { return yield(e.detached(), err) }
+}
+
+// yieldOwnEvents wraps the body of a loop over events.
+func (g *Grid) yieldOwnEvents(ctx context.Context, yield func(Event, error) bool) func(Event, error) bool {
+	if !g.copiesFor(ctx) {
+		return yield
+	}
+	return func(e Event, err error) bool {
+		e.Entry, e.Before = e.Entry.detached(), e.Before.detached()
+		return yield(e, err)
+	}
+}
+
+// copySinkBatch returns a deep copy of a batch, whose changes alias the changelog.
+func copySinkBatch(b *datapump.Batch) *datapump.Batch {
+	own := &datapump.Batch{Sections: slices.Clone(b.Sections)}
+	for i := range own.Sections {
+		s := &own.Sections[i]
+		s.Changes, s.Dead = slices.Clone(s.Changes), slices.Clone(s.Dead)
+		for j := range s.Changes {
+			c := &s.Changes[j]
+			c.Key, c.Value = copyPair(c.Key, c.Value)
+			c.Before, c.Extra = bytes.Clone(c.Before), bytes.Clone(c.Extra)
+		}
+		for j := range s.Dead {
+			d := &s.Dead[j]
+			d.Key, d.Change = copyPair(d.Key, d.Change)
+		}
+	}
+	return own
 }

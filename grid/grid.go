@@ -85,7 +85,7 @@ func DialWith(ctx context.Context, dial func(ctx context.Context, addr string) (
 	if err := awaitMembers(ctx, router.Ready, dial, addrs); err != nil {
 		return nil, errors.Join(err, router.Close(), topology.Close())
 	}
-	g := &Grid{router: remoteRoutes{router, topology}, unguarded: router, topology: topology}
+	g := &Grid{router: handlerGuard{remoteRoutes{router, topology}}, unguarded: router, topology: topology}
 	if loggedIn.Load() {
 		g.gate = access.NewGate(access.Config{}) // a door before this handle must not lend its rights to anybody
 	}

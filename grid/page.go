@@ -59,7 +59,7 @@ func (g *Grid) Page(ctx context.Context, id space.ID, from Bookmark, limit int) 
 			return nil, from, false, err
 		}
 		for _, e := range m.Entries {
-			entries = append(entries, entryOf(e))
+			entries = append(entries, g.ownEntry(ctx, entryOf(e)))
 		}
 		from = Bookmark{Partition: from.Partition + space.PartitionID(m.Done), Order: m.Next}
 		if m.Done == len(run) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
 // ReadOptions say how entries are read by filter.
@@ -30,7 +31,8 @@ func (g *Grid) ReadMatch(ctx context.Context, spaceName string, f Filter, o Read
 	if err != nil {
 		return nil, err
 	}
-	return g.readMatch(ctx, &def, f, o)
+	es, err := g.readMatch(ctx, &def, f, o)
+	return g.ownEntries(ctx, es), err
 }
 
 // ReadMatch returns the value of one entry that passes a filter, or ErrNotFound:
@@ -92,7 +94,7 @@ func (g *Grid) eachArrival(ctx context.Context, def *space.Definition, f Filter,
 	}
 	waiting, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	for e, err := range w.Events(waiting) {
+	for e, err := range w.Events(hosting.WithZeroCopy(waiting)) {
 		switch {
 		case err == nil:
 		case ctx.Err() != nil:

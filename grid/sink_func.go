@@ -88,7 +88,7 @@ func (f *funcSink) Apply(ctx context.Context, b *datapump.Batch) error {
 			return &datapump.PartitionError{Partition: s.Partition, Err: wrong}
 		}
 	}
-	if err := f.take(ctx, b); err != nil {
+	if err := f.take(ctx, copySinkBatch(b)); err != nil {
 		return err
 	}
 	for i := range b.Sections {

@@ -258,7 +258,7 @@ func (g *Grid) Query(ctx context.Context, spaceName string, f Filter, o QueryOpt
 			yield(Entry{}, err)
 			return
 		}
-		g.query(ctx, &def, f, o)(yield)
+		g.query(ctx, &def, f, o)(g.yieldOwnEntries(ctx, yield))
 	}
 }
 

@@ -29,7 +29,7 @@ func (g *Grid) Take(ctx context.Context, spaceName string, key any, o TakeOption
 	if err != nil {
 		return Entry{}, err
 	}
-	return entryOf(e), nil
+	return g.ownEntry(ctx, entryOf(e)), nil
 }
 
 // takeKey carries out a take or claim of the entry under a key.
@@ -73,7 +73,7 @@ func (g *Grid) TakeMatch(ctx context.Context, spaceName string, f Filter, o Take
 		return nil, err
 	}
 	es, err := g.takeMatch(ctx, &def, f, space.Op{Limit: o.Limit, Wait: o.Wait, Flags: scanFlag(o.AllowScan)})
-	return entriesOf(es), err
+	return g.ownEntries(ctx, entriesOf(es)), err
 }
 
 // takeMatch is TakeMatch once the space is known. The operation has what the
@@ -128,7 +128,7 @@ func (s *Space[T]) TakeMatch(ctx context.Context, f Filter, options ...WriteOpti
 func (s *Space[T]) taken(e space.Entry) (v T, err error) {
 	if err := s.codec.decode(e, &v); err != nil {
 		var none T
-		return none, &UnfitError{Entry: entryOf(e), Reason: err, fate: fateTaken}
+		return none, &UnfitError{Entry: entryOf(e).detached(), Reason: err, fate: fateTaken}
 	}
 	return v, nil
 }

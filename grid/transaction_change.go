@@ -13,7 +13,8 @@ import (
 // error the entry is as it was, and the transaction may go on. [IfVersion] is ErrInvalid:
 // a transaction checks versions by itself.
 func (tx *Tx) Change(spaceName string, key []byte, parts ...ChangePart) (Entry, error) {
-	return tx.change(spaceName, key, keyField, parts)
+	e, err := tx.change(spaceName, key, keyField, parts)
+	return e.detached(), err
 }
 
 // change is Change. field makes the value of the field that holds the key.

@@ -34,7 +34,7 @@ func ReadIn[T any](tx *Txn, spaceName string, key any) (T, error) {
 	if err != nil {
 		return v, err
 	}
-	e, err := tx.Read(spaceName, k)
+	e, err := tx.read(spaceName, k, true)
 	if err != nil {
 		return v, err
 	}

@@ -145,6 +145,7 @@ func (w *Watcher) Cursor() Cursor { return w.cursor(w.places) }
 // last event of a failed watch comes with the error.
 func (w *Watcher) Events(ctx context.Context) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
+		yield = w.g.yieldOwnEvents(ctx, yield)
 		left := false // the loop
 		err := w.g.router.Follow(ctx, w.req, func(it cluster.FollowItem) error {
 			left = left || !w.item(ctx, it, func(e Event) bool { return yield(e, nil) })

@@ -97,7 +97,7 @@ func outsideWrites(ctx context.Context, g *grid.Grid, s *grid.Space[counter], he
 func TestWritesBesideTheTransactionAreRefused(t *testing.T) {
 	for _, members := range []int{1, 3} {
 		gridtest.Run(t, members, func(t *testing.T, c *gridtest.Cluster) {
-			ctx, handles := t.Context(), []*grid.Grid{c.Member(0)}
+			ctx, handles := t.Context(), []*grid.Grid{c.Member(0), c.Dial()}
 			counters := openAudited(t, handles[0])
 			must(counters.Write(ctx, counter{Name: "held"}))
 			must(counters.Write(ctx, counter{Name: keyElsewhere(handles[0], leftKey)}))

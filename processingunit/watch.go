@@ -145,7 +145,7 @@ func (w *watch) follow(ctx context.Context) error {
 			w.save(tasks, watcher)
 		}
 	}()
-	for e, err := range watcher.Events(reading) {
+	for e, err := range watcher.Events(hosting.WithZeroCopy(reading)) {
 		if err == nil {
 			err = reading.Err()
 		}

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
 const (
@@ -108,7 +110,7 @@ type serving struct {
 // New returns a server that serves nothing yet. It panics without a Handler.
 func New(config Config) *Server {
 	s := &Server{config: config.withDefaults()}
-	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.ctx, s.cancel = context.WithCancel(hosting.WithZeroCopy(context.Background()))
 	s.mu.listeners = map[net.Listener]struct{}{}
 	s.mu.conns = map[uint64]*serving{}
 	s.mu.perAddr = map[netip.Addr]int{}

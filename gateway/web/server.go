@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 	"github.com/spacegrid/spacegrid/internal/overview"
 )
 
@@ -106,7 +107,7 @@ func New(config Config) (*Server, error) {
 	if gate := s.grid.Gate(); gate != nil && gate.Certs() != nil {
 		s.guard.certified = gate.Certs().Names
 	}
-	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.ctx, s.cancel = context.WithCancel(hosting.WithZeroCopy(context.Background()))
 	s.leaving, s.leave = context.WithCancel(s.ctx)
 	s.mu.servers = map[*http.Server]struct{}{}
 	s.topics.by = map[topic]*audience{}
