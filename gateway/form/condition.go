@@ -53,7 +53,8 @@ func (e *ConditionError) Mark() string {
 const excerptRunes = 24
 
 func excerpt(text string) string {
-	if r := []rune(text); len(r) > excerptRunes {
+	head := text[:min(len(text), (excerptRunes+1)*utf8.UTFMax)]
+	if r := []rune(head); len(r) > excerptRunes {
 		return string(r[:excerptRunes]) + "…"
 	}
 	return text

@@ -7,6 +7,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/strictjson"
 )
 
 // MaxMutations bounds the mutations of one change: a record has tens of fields,
@@ -38,11 +39,14 @@ const mutationNames = "set, unset, default, add, add_float, append, set_range, p
 // ParseMutations reads a JSON array of mutations, which take effect in order and
 // together.
 func ParseMutations(body []byte) ([]space.Mutation, error) {
+	if bound := (strictjson.Bound{Elements: MaxMutations}); bound.Exceeded("the list", body) != "" {
+		return nil, refuse("split it into several changes", "a change has 1 to %d mutations, and this one has more", MaxMutations)
+	}
 	var list []mutation
 	if err := decodeStrict(body, &list); err != nil {
 		return nil, err
 	}
-	if len(list) == 0 || len(list) > MaxMutations {
+	if len(list) == 0 {
 		return nil, refuse("", "a change has 1 to %d mutations, not %d", MaxMutations, len(list))
 	}
 	ms := make([]space.Mutation, len(list))

@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/declared"
 	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/strictjson"
 )
 
 // writeModes are the words of ?mode=.
@@ -47,7 +48,7 @@ func (s *Server) writeEntries(w http.ResponseWriter, r *http.Request) error {
 		op.Kind, op.Key, op.Value = space.KindBytes, []byte(rand.Text()), body
 		return s.writeOne(w, r, op)
 	}
-	texts, single, err := splitEntries(contentType, body)
+	texts, single, err := splitEntries(contentType, body, s.limits.BatchEntries)
 	switch {
 	case err != nil:
 		return err
@@ -56,26 +57,33 @@ func (s *Server) writeEntries(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		return s.writeOne(w, r, op)
-	case len(texts) > s.limits.BatchEntries:
-		return problem(codeTooLarge, fmt.Sprintf("a batch has at most %d entries, not %d", s.limits.BatchEntries, len(texts)))
 	}
 	return s.writeMany(w, r, &def, op, texts)
 }
 
 // splitEntries takes a body apart into the texts of entries. single is set if
-// it is one object rather than a list.
-func splitEntries(contentType string, body []byte) (texts []json.RawMessage, single bool, err error) {
+// it is one object rather than a list. It stops at the first entry past limit.
+func splitEntries(contentType string, body []byte, limit int) (texts []json.RawMessage, single bool, err error) {
+	tooMany := func() error {
+		return problem(codeTooLarge, fmt.Sprintf("a batch has at most %d entries; none was written", limit))
+	}
 	body = bytes.TrimSpace(body)
 	if contentType == typeLines {
 		for line := range bytes.Lines(body) {
 			if line = bytes.TrimSpace(line); len(line) > 0 {
 				texts = append(texts, line)
 			}
+			if len(texts) > limit {
+				return nil, false, tooMany()
+			}
 		}
 		return texts, false, nil
 	}
 	if len(body) == 0 || body[0] != '[' {
 		return []json.RawMessage{body}, true, nil
+	}
+	if bound := (strictjson.Bound{Elements: limit}); bound.Exceeded("the batch", body) != "" {
+		return nil, false, tooMany()
 	}
 	err = decodeStrict(body, &texts)
 	return texts, false, err
@@ -92,6 +100,9 @@ func keyedFields(def *space.Definition, text []byte) (key, value []byte, err err
 	field, ok := msgp.Field(value, def.Key)
 	if !ok {
 		return nil, nil, invalid(fmt.Sprintf("the entry has no field %q, which holds its key", def.Key), "")
+	}
+	if kind := msgp.KindOf(field); kind == msgp.Array || kind == msgp.Map { // not worth decoding
+		return nil, nil, invalid(fmt.Sprintf("the field %q holds a list or an object, which cannot be a key", def.Key), "a key is a string, bytes or an integer")
 	}
 	if key, err = grid.KeyOf(field); err != nil {
 		return nil, nil, err

@@ -98,8 +98,11 @@ func readJSON(r *http.Request, v any) error {
 }
 
 // decodeStrict decodes exactly one JSON value and refuses members that v does
-// not have: a misspelt one would silently mean something else.
+// not have: a misspelt one would silently mean something else. Lists are counted first.
 func decodeStrict(b []byte, v any) error {
+	if fault := bodyBound.Exceeded("the body", b); fault != "" {
+		return invalid(fault, "")
+	}
 	if fault, hint := strictjson.Decode(b, v); fault != "" {
 		return invalid(fault, hint)
 	}

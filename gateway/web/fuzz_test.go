@@ -75,7 +75,7 @@ func FuzzBodies(f *testing.F) {
 			t.Fatalf("%d mutations", len(ms))
 		}
 		for _, contentType := range []string{typeJSON, typeLines} {
-			texts, _, err := splitEntries(contentType, b)
+			texts, _, err := splitEntries(contentType, b, 100)
 			if err != nil {
 				blame(err)
 			}

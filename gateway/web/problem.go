@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -52,7 +53,7 @@ func problem(c Code, message string) *Problem {
 	}
 	return &Problem{
 		Type: "/v1/errors/" + c.ID, Title: c.Means, Status: c.Status, Code: c.ID, Name: c.Name,
-		Message: message, Hint: c.Hint, Retryable: c.Retryable, Indeterminate: c.ID == codeIndeterminate.ID,
+		Message: clipText(message), Hint: c.Hint, Retryable: c.Retryable, Indeterminate: c.ID == codeIndeterminate.ID,
 	}
 }
 
@@ -60,7 +61,7 @@ func problem(c Code, message string) *Problem {
 func invalid(message, hint string) *Problem {
 	p := problem(codeInvalid, message)
 	if hint != "" {
-		p.Hint = hint
+		p.Hint = clipText(hint)
 	}
 	return p
 }
@@ -101,8 +102,8 @@ func problemOf(err error) *Problem {
 	case errors.Is(err, grid.ErrUnknownHandler):
 		return problem(codeNoHandler, detail(err))
 	case errors.As(err, &handler):
-		p = problem(codeRefused, handler.Message)
-		p.Refusal = handler.Code
+		p = problem(codeRefused, "")
+		p.Message, p.Refusal = cmp.Or(handler.Message, p.Message), handler.Code // the application's text is not clipped
 		return p
 	case errors.As(err, &condition):
 		return problemOfCondition(condition)
@@ -127,7 +128,7 @@ func problemOfSpace(e *space.Error) *Problem {
 	}
 	p := problem(c, e.Detail)
 	if e.Hint != "" {
-		p.Hint = e.Hint
+		p.Hint = clipText(e.Hint)
 	}
 	return p
 }
