@@ -10,23 +10,20 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"syscall"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/fdlimit"
 	"github.com/spacegrid/spacegrid/internal/folder"
 	"github.com/spacegrid/spacegrid/internal/overview"
+	"github.com/spacegrid/spacegrid/internal/serve"
 )
 
-const (
-	// enoughFiles has room for the connections that one door takes, and for the files of a store.
-	enoughFiles = 16384
-	// syncTries is how many syncs are timed.
-	syncTries = 8
-)
+// syncTries is how many syncs are timed.
+const syncTries = 8
 
 // checkMachine looks at what a member needs of this machine. dir and portBase may be zero.
 func checkMachine(ctx context.Context, dir string, portBase int) []finding {
-	found := []finding{checkOpenFiles()}
+	found := []finding{checkOpenFiles(fdlimit.Limit())}
 	if dir != "" {
 		dir = nearestExisting(dir)
 		found = append(found, checkRoom(dir), checkSync(dir))
@@ -37,15 +34,14 @@ func checkMachine(ctx context.Context, dir string, portBase int) []finding {
 	return found
 }
 
-func checkOpenFiles() finding {
-	var limit syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
-		return finding{"open files", foundWarning, "the limit is unknown: " + err.Error()}
+// checkOpenFiles compares a limit of open files with what all ports together may take.
+func checkOpenFiles(limit int) finding {
+	if limit < serve.EnoughFiles {
+		return finding{"open files", foundWarning, fmt.Sprintf(
+			"%d at most, so all ports together refuse clients beyond about %d: for Redis, HTTP, WebSocket and members at their limits raise it to %d (ulimit -n, LimitNOFILE)",
+			limit, limit-fdlimit.Reserve(limit), serve.EnoughFiles)}
 	}
-	if limit.Cur < enoughFiles {
-		return finding{"open files", foundWarning, fmt.Sprintf("%d at most, and each client takes one: raise it to %d (ulimit -n, LimitNOFILE)", limit.Cur, enoughFiles)}
-	}
-	return finding{"open files", foundOK, fmt.Sprintf("%d at most", limit.Cur)}
+	return finding{"open files", foundOK, fmt.Sprintf("%d at most", limit)}
 }
 
 // nearestExisting returns a folder, or the one in which it would be made.

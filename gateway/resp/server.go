@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/fdlimit"
 	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
@@ -23,6 +24,8 @@ const (
 	// refuseTimeout bounds the one write to a connection that is refused. Its
 	// send buffer is empty, so it does not wait in practice.
 	refuseTimeout = 50 * time.Millisecond
+
+	textMaxClients = "-ERR max number of clients reached\r\n"
 )
 
 // Config of a Server. A zero optional field means its default.
@@ -37,7 +40,8 @@ type Config struct {
 	RequireAuth bool
 	// Limits bounds each connection.
 	Limits Limits
-	// MaxConns is the most connections. Default 10,000, as Redis.
+	// MaxConns is the most connections. Default 10,000, as Redis. Connections are also
+	// refused if they would take a file descriptor reserved for the disk and for other members.
 	MaxConns int
 	// MaxConnsPerAddr is the most connections of one remote address, so that
 	// one host cannot use up MaxConns. Loopback is not counted. Default 256.
@@ -82,6 +86,8 @@ func orDefault[T int | time.Duration](field *T, value T) {
 type Server struct {
 	config Config
 	stats  counters
+	// refuser answers refused connections that may speak TLS.
+	refuser *fdlimit.Refuser
 
 	// ctx ends when Close cuts the connections; it is the parent of what the
 	// handler is given.
@@ -110,6 +116,7 @@ type serving struct {
 // New returns a server that serves nothing yet. It panics without a Handler.
 func New(config Config) *Server {
 	s := &Server{config: config.withDefaults()}
+	s.refuser = fdlimit.NewRefuser(func([]byte) string { return textMaxClients })
 	s.ctx, s.cancel = context.WithCancel(hosting.WithZeroCopy(context.Background()))
 	s.mu.listeners = map[net.Listener]struct{}{}
 	s.mu.conns = map[uint64]*serving{}
@@ -179,6 +186,7 @@ func (s *Server) admit(nc net.Conn) {
 	entry := &serving{addr: countedAddr(nc.RemoteAddr())}
 	ctx, cancel := context.WithCancel(s.ctx)
 	entry.cancel = cancel
+	reserved := fdlimit.Reserved(nc)
 	s.mu.Lock()
 	switch {
 	case s.mu.closed:
@@ -186,7 +194,7 @@ func (s *Server) admit(nc net.Conn) {
 		cancel()
 		_ = nc.Close()
 		return
-	case len(s.mu.conns) >= s.config.MaxConns, entry.addr.IsValid() && s.mu.perAddr[entry.addr] >= s.config.MaxConnsPerAddr:
+	case reserved, len(s.mu.conns) >= s.config.MaxConns, entry.addr.IsValid() && s.mu.perAddr[entry.addr] >= s.config.MaxConnsPerAddr:
 		s.mu.Unlock()
 		cancel()
 		s.refuse(nc)
@@ -225,12 +233,16 @@ func (s *Server) run(ctx context.Context, id uint64, entry *serving) {
 	s.stats.open.Add(-1)
 }
 
-// refuse closes a connection beyond the limits. A plain one is told so; with
-// TLS that would take a handshake, which the accept loop cannot wait for.
+// refuse closes a connection beyond the limits. A plain one is told so at once; with
+// TLS that takes a handshake, which the accept loop cannot wait for.
 func (s *Server) refuse(nc net.Conn) {
 	s.stats.refused.Add(1)
-	if _, plain := nc.(syscall.Conn); plain && nc.SetWriteDeadline(time.Now().Add(refuseTimeout)) == nil {
-		_, _ = nc.Write([]byte("-ERR max number of clients reached\r\n"))
+	if _, plain := nc.(syscall.Conn); !plain {
+		s.refuser.Refuse(nc)
+		return
+	}
+	if nc.SetWriteDeadline(time.Now().Add(refuseTimeout)) == nil {
+		_, _ = nc.Write([]byte(textMaxClients))
 	}
 	_ = nc.Close()
 }
@@ -311,6 +323,7 @@ func (s *Server) Close() error {
 		entry.cut()
 	}
 	s.running.Wait()
+	s.refuser.Wait()
 	return nil
 }
 

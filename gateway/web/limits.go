@@ -26,7 +26,8 @@ type Limits struct {
 	// below what proxies in between allow.
 	Wait time.Duration
 	// Connections bounds the open connections of listeners that Serve was
-	// given. Default 10,000.
+	// given. Default 10,000. Further ones get TOO_MANY_CONNECTIONS, as do those that would
+	// take a file descriptor reserved for the disk and for other members.
 	Connections int
 	// BatchEntries bounds the entries of one batch write. Default 10,000.
 	BatchEntries int

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/fdlimit"
 	"github.com/spacegrid/spacegrid/internal/hosting"
 	"github.com/spacegrid/spacegrid/internal/overview"
 )
@@ -157,7 +158,7 @@ func (s *Server) Serve(l net.Listener) error {
 	s.serving.Add(1)
 	s.mu.Unlock()
 	defer s.serving.Done()
-	err := hs.Serve(l)
+	err := hs.Serve(fdlimit.Listener(l, s.admits, refusalResponse))
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil
 	}
@@ -167,14 +168,12 @@ func (s *Server) Serve(l net.Listener) error {
 	return errors.Join(err, hs.Close())
 }
 
-// count keeps the number of open connections and closes those beyond the limit.
+// count keeps the number of open connections, which admits compares with the limit.
 // A connection that became a WebSocket is counted by sockets instead.
-func (s *Server) count(nc net.Conn, state http.ConnState) {
+func (s *Server) count(_ net.Conn, state http.ConnState) {
 	switch state {
 	case http.StateNew:
-		if s.open.Add(1) > int64(s.limits.Connections) {
-			_ = nc.Close()
-		}
+		s.open.Add(1)
 	case http.StateClosed, http.StateHijacked:
 		s.open.Add(-1)
 	}

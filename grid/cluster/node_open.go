@@ -59,6 +59,8 @@ func (n *Node) listen(ctx context.Context) error {
 		return errors.Join(err, l.Close())
 	}
 	n.links = rpc.NewLinks(n.dial)
+	// Without certificates the mark is what gets a member past a port that is full of clients.
+	n.links.Relays = func() bool { return n.cfg.Security == nil }
 	n.mux = wire.NewMux(port, wire.MuxConfig{Log: n.log})
 	if at, ok := l.Addr().(*net.TCPAddr); ok && at.IP.IsUnspecified() && n.cfg.Advertise == "" {
 		return fmt.Errorf("cluster: this member listens on all addresses of its host at %s (say which one to advertise)", n.addr)

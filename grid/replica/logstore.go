@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/spacegrid/spacegrid/internal/fdlimit"
 	"github.com/spacegrid/spacegrid/internal/folder"
 )
 
@@ -161,7 +162,7 @@ func (c *LogStorageConfig) pebbleOptions() *pebble.Options {
 		L0CompactionFileThreshold:   l0FilesAt,
 		L0StopWritesThreshold:       l0StopAt,
 		CompactionConcurrencyRange:  func() (int, int) { return 1, compactionsMax },
-		MaxOpenFiles:                openFilesMax,
+		MaxOpenFiles:                min(openFilesMax, fdlimit.LogFiles.Size()),
 		BytesPerSync:                backgroundSyncs,
 		WALBytesPerSync:             backgroundSyncs,
 	}

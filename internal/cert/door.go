@@ -156,6 +156,9 @@ func (c *doorConn) Write(b []byte) (int, error) {
 	return 0, net.ErrClosed // in both protocols the client speaks first
 }
 
+// NetConn returns the socket, as tls.Conn does.
+func (c *doorConn) NetConn() net.Conn { return c.Conn }
+
 // CloseWrite lets a last answer arrive though not all of its request was read.
 func (c *doorConn) CloseWrite() error {
 	if nc := c.spoken.Load(); nc != nil {

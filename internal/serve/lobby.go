@@ -36,7 +36,7 @@ func openLobby(l net.Listener, log *slog.Logger) *lobby {
 	y := &lobby{turn: newTurn(l, conns), first: newTurn(l, conns), opened: make(chan struct{})}
 	y.server = &http.Server{Handler: y, ReadHeaderTimeout: lobbyHeaderTime, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug)}
 	y.server.SetKeepAlivesEnabled(false)
-	y.running.Go(func() { _ = y.server.Serve(y.first) }) // if the listener fails, it does for the door too
+	y.running.Go(func() { _ = y.server.Serve(limitStartup(y.first)) }) // if the listener fails, it does for the door too
 	y.running.Go(func() {
 		for {
 			conn, err := l.Accept()

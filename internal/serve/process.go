@@ -109,6 +109,7 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 		return err
 	}
 	log = overview.Record(log)
+	logFileLimit(log)
 	doors.secure(p.security.doors)
 	doors.answerProbes(log)
 	g, err := open(log)

@@ -61,16 +61,19 @@ var ErrOnlyTLS = errors.New("the grid is closed, and takes a login over TLS")
 var errTLS = fmt.Errorf("%w: TLS at an open port", ErrProtocol)
 
 // serveClosed serves a connection if it is admitted. Until then it takes no place of MaxConns.
-func (m *Mux) serveClosed(l ClosedListener, nc net.Conn) {
+func (m *Mux) serveClosed(l ClosedListener, nc net.Conn, slot *reserveSlot) {
+	defer slot.leave()
 	defer m.untrack(nc)
 	peer, err := m.admit(l, nc)
 	if err != nil {
 		m.log.Debug("wire: connection not admitted", "remote", nc.RemoteAddr(), "err", err)
 		return
 	}
-	if m.track(nc) {
-		m.serve(peer)
+	if !m.track(nc) {
+		m.refuse(peer)
+		return
 	}
+	m.serve(peer, slot)
 }
 
 func (m *Mux) admit(l ClosedListener, nc net.Conn) (*Peer, error) {

@@ -288,6 +288,9 @@ func (c *Conn) fail(err error) {
 		<-c.slots
 	}
 	broken := fmt.Errorf("%w: %w", ErrBroken, err)
+	if errors.Is(err, ErrPortFull) {
+		broken = fmt.Errorf("%w: %w", ErrUnreachable, err)
+	}
 	for _, in := range calls {
 		in.outcomes <- outcome{err: broken}
 	}

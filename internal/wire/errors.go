@@ -9,7 +9,7 @@ import (
 var (
 	// ErrUnreachable is returned when the request provably never left this
 	// process: the peer could not be dialled, or the connection was already
-	// broken. It is safe to send the request elsewhere.
+	// broken, or the peer refused it with ErrPortFull. It is safe to send the request elsewhere.
 	ErrUnreachable = errors.New("wire: peer unreachable, nothing was sent; try again or another member")
 
 	// ErrBroken is returned when a connection ended with the request in

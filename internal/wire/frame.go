@@ -80,7 +80,10 @@ func NewFrameReader(r io.Reader, max int) *FrameReader {
 // that cannot be.
 func (fr *FrameReader) Next() (Frame, error) {
 	header := &fr.header
-	if _, err := io.ReadFull(fr.r, header[:]); err != nil {
+	if read, err := io.ReadFull(fr.r, header[:]); err != nil {
+		if string(header[:read]) == portFull {
+			err = ErrPortFull
+		}
 		return Frame{}, err
 	}
 	n := binary.BigEndian.Uint32(header[:])

@@ -35,7 +35,7 @@ func Identify(ctx context.Context, dial Dialer, addr string) error {
 		return rejected
 	case answer == OnlyTLS:
 		return &RejectedError{addr, ErrOnlyTLS}
-	case answer == "":
+	case answer == "", answer == portFull:
 		return nil
 	case answer == "HTTP":
 		return &WrongPortError{addr, "HTTP"}

@@ -42,6 +42,7 @@ type Mux struct {
 	l        net.Listener
 	maxConns int
 	log      *slog.Logger
+	reserve  reserveQuotas
 	ctx      context.Context
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
@@ -66,7 +67,7 @@ func NewMux(l net.Listener, cfg MuxConfig) *Mux {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	m := &Mux{l: l, maxConns: cfg.MaxConns, log: cfg.Log}
+	m := &Mux{l: l, maxConns: cfg.MaxConns, log: cfg.Log, reserve: newReserveQuotas()}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.mu.handlers = make(map[Purpose]func(net.Conn))
 	m.mu.conns = make(map[net.Conn]struct{})
@@ -127,23 +128,27 @@ func (m *Mux) accept() {
 			}
 			continue
 		}
+		slot := m.reserve.enter(nc)
 		if closed, ok := m.l.(ClosedListener); ok {
-			m.wg.Go(func() { m.serveClosed(closed, nc) })
+			m.wg.Go(func() { m.serveClosed(closed, nc, slot) })
 			continue
 		}
 		if !m.track(nc) {
+			m.refuse(nc)
 			nc.Close()
+			slot.leave()
 			continue
 		}
 		m.wg.Go(func() {
+			defer slot.leave()
 			defer m.untrack(nc)
-			m.serve(nc)
+			m.serve(nc, slot)
 		})
 	}
 }
 
 // serve reads the preface and runs the handler.
-func (m *Mux) serve(nc net.Conn) {
+func (m *Mux) serve(nc net.Conn, slot *reserveSlot) {
 	err := nc.SetReadDeadline(time.Now().Add(prefaceTimeout))
 	var p Purpose
 	if err == nil {
@@ -162,7 +167,16 @@ func (m *Mux) serve(nc net.Conn) {
 		m.log.Debug("wire: connection refused", "remote", nc.RemoteAddr(), "err", err)
 		return
 	}
-	h := m.enter(p)
+	nc, room := slot.identify(nc, p)
+	if !room {
+		m.refuse(nc)
+		return
+	}
+	h, full := m.enter(p)
+	if full {
+		m.refuse(nc)
+		return
+	}
 	if h == nil {
 		m.log.Debug("wire: connection not served", "remote", nc.RemoteAddr(), "purpose", p)
 		return
@@ -171,20 +185,20 @@ func (m *Mux) serve(nc net.Conn) {
 	h(nc)
 }
 
-// enter returns the handler for a purpose, or nil when there is none or the
-// purpose has its share of connections already.
-func (m *Mux) enter(p Purpose) func(net.Conn) {
+// enter returns the handler for a purpose, or nil when there is none or, with full,
+// when the purpose has its share of connections already.
+func (m *Mux) enter(p Purpose) (h func(net.Conn), full bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	h := m.mu.handlers[p]
+	h = m.mu.handlers[p]
 	if h == nil || p != PurposeRequests {
-		return h
+		return h, false
 	}
 	if m.mu.requests >= m.maxConns-m.maxConns/8 {
-		return nil
+		return nil, true
 	}
 	m.mu.requests++
-	return h
+	return h, false
 }
 
 // leave undoes enter.

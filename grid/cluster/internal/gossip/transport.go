@@ -7,6 +7,7 @@ import (
 	"log"
 	"net"
 	"strconv"
+	"sync"
 	"syscall"
 	"time"
 
@@ -29,6 +30,9 @@ type boundTransport struct {
 	ipv4   bool     // listening on addresses of version 4
 	stop   context.Context
 	cancel context.CancelFunc // breaks the connections that were dialled
+
+	streams      chan net.Conn // see StreamCh
+	stopLimiting func()        // ends limitStreams and waits for it
 }
 
 var _ memberlist.NodeAwareTransport = (*boundTransport)(nil)
@@ -69,6 +73,14 @@ func listenBound(bind, source string, logger *log.Logger) (*boundTransport, erro
 		}
 	}
 	t.stop, t.cancel = context.WithCancel(context.Background())
+	t.streams = make(chan net.Conn)
+	ended := make(chan struct{})
+	var limiting sync.WaitGroup
+	limiting.Go(func() { t.limitStreams(ended) })
+	t.stopLimiting = sync.OnceFunc(func() {
+		close(ended)
+		limiting.Wait()
+	})
 	return t, nil
 }
 
@@ -90,6 +102,7 @@ func (t *boundTransport) DialAddressTimeout(a memberlist.Address, timeout time.D
 // Shutdown breaks what was dialled and stops listening.
 func (t *boundTransport) Shutdown() error {
 	t.cancel()
+	defer t.stopLimiting() // the library's accept loop may still be handing over a connection
 	return t.NetTransport.Shutdown()
 }
 
