@@ -21,11 +21,11 @@ const (
 var cursorTable = crc32.MakeTable(crc32.Castagnoli)
 
 // cursor returns the cursor of the places in all partitions; none if one is not known.
-func (w *Watcher) cursor(places []place) Cursor {
+func (w *Watcher) cursor(ids []space.ID, places []place) Cursor {
 	if slices.ContainsFunc(places, func(x place) bool { return !x.known }) {
 		return ""
 	}
-	b := appendCursorScope(make([]byte, 0, 2<<10), w.scope.ids(), w.scope.all)
+	b := appendCursorScope(make([]byte, 0, 2<<10), ids, w.scope.all)
 	b = binary.AppendUvarint(b, uint64(len(places)))
 	for p := range places {
 		x := &places[p].at

@@ -8,7 +8,9 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
 // scope is which spaces a watch is about.
@@ -22,6 +24,8 @@ type scope struct {
 		// depend on: a space that is among them and gone when the watch is continued
 		// has left entries behind that nobody would take back.
 		spaces map[space.ID]watched
+		// newest has the latest space under each watched name; empty in a watch of all.
+		newest map[string]space.ID
 	}
 }
 
@@ -37,6 +41,10 @@ type watched struct {
 // over all of the spaces, partition by partition, and say which space they are of.
 // Templates and conditions are for watches of one space. A cursor is one of the same
 // spaces; of all spaces it is void once one of them has been dropped meanwhile.
+//
+// A space that is dropped yields a Dropped event for each partition. A watch of several or
+// all spaces then goes on, and follows a new space of the same name from its creation. A
+// watch of one space ends with ErrNoSpace.
 func (g *Grid) WatchSpaces(ctx context.Context, names []string, o WatchOptions) (*Watcher, error) {
 	if o.Template != nil || o.Where.p != nil || o.Where.err != nil {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: "a watch of several spaces has no filter", Hint: "watch them one by one"}
@@ -75,6 +83,7 @@ func (g *Grid) WatchSpaces(ctx context.Context, names []string, o WatchOptions) 
 func newScope(defs ...space.Definition) *scope {
 	s := &scope{}
 	s.mu.spaces = map[space.ID]watched{}
+	s.mu.newest = map[string]space.ID{}
 	s.addAll(defs)
 	return s
 }
@@ -94,7 +103,45 @@ func (s *scope) add(def *space.Definition) watched {
 		x.name = def.Name
 	}
 	s.mu.spaces[def.ID] = x
+	if !s.all {
+		s.mu.newest[def.Name] = max(s.mu.newest[def.Name], def.ID)
+	}
 	return x
+}
+
+// recreated reports whether a space is a later one with a name that the watch follows.
+func (s *scope) recreated(def *space.Definition) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	id, watched := s.mu.newest[def.Name]
+	return watched && def.ID > id
+}
+
+// onlyName returns the name in a watch of one space.
+func (s *scope) onlyName() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for name := range s.mu.newest {
+		return name
+	}
+	return ""
+}
+
+// unwatchedArchives returns the spaces with a memory limit that a watch of several leaves
+// out. Members send such a watch all spaces, and need not read these from disk for it.
+func (s *scope) unwatchedArchives(state *cluster.State) (ids []space.ID) {
+	if s.all || s.single() != 0 || state.Level < space.LevelAtomic {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range state.Spaces {
+		def := &state.Spaces[i]
+		if _, watched := s.mu.newest[def.Name]; !watched && def.MemoryLimit > 0 {
+			ids = append(ids, def.ID)
+		}
+	}
+	return ids
 }
 
 // ids returns the spaces, in order.
@@ -114,28 +161,31 @@ func (s *scope) single() space.ID {
 
 // learn takes note of a space that is created or altered.
 func (s *scope) learn(c *space.Change) {
-	if c.Op != space.Defined || !s.all {
+	if c.Op != space.Defined {
 		return
 	}
 	if def, err := space.DecodeDefinition(c.Value); err == nil {
-		def.ID = c.Space
-		s.add(&def)
+		if def.ID = c.Space; s.all || s.recreated(&def) {
+			s.add(&def)
+		}
 	}
 }
 
-// dropped takes note of a space that is gone from one more of the partitions.
-func (s *scope) dropped(id space.ID, partitions int) {
+// dropped takes note of a space that is gone from one more of the partitions, and
+// reports whether that was the last, so that the space has left the scope.
+func (s *scope) dropped(id space.ID, partitions int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	x, known := s.mu.spaces[id]
-	if !s.all || !known {
-		return
+	if !known {
+		return false
 	}
 	if x.gone++; x.gone == partitions {
 		delete(s.mu.spaces, id)
-		return
+		return true
 	}
 	s.mu.spaces[id] = x
+	return false
 }
 
 // about returns what is known of a space, false if the watch is not about it.
@@ -155,4 +205,19 @@ func (w *Watcher) about(ctx context.Context, id space.ID) (watched, bool) {
 		def = &space.Definition{ID: id, Name: "#" + strconv.FormatUint(uint64(id), 10)}
 	}
 	return w.scope.add(def), true
+}
+
+// aboutRecreated is about for a space in a snapshot that the watch does not know. After a
+// reset that may be a new space with a watched name, whose creation the watch has skipped.
+// It blocks until the handle has heard of the space, or ctx ends.
+func (w *Watcher) aboutRecreated(ctx context.Context, id space.ID) (watched, bool) {
+	for id > w.g.router.State().LastSpace && w.g.router.Agree(ctx) != nil {
+		if w.g.closed.Load() || !backoff.Pause(ctx, backoff.Min) {
+			return watched{}, false
+		}
+	}
+	if def, ok := w.g.router.State().SpaceByID(id); ok && w.scope.recreated(def) {
+		return w.scope.add(def), true
+	}
+	return watched{}, false
 }

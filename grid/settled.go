@@ -12,6 +12,9 @@ import (
 type settled struct {
 	mu     sync.Mutex
 	places []place
+	// retired is a space that has left the scope with an event that is not settled yet; 0 if
+	// none. The settled cursor still names it, or a resumed watch would miss that event.
+	retired space.ID
 }
 
 // Settled returns the position after the last events that the loop over Events
@@ -22,7 +25,13 @@ type settled struct {
 func (w *Watcher) Settled() Cursor {
 	w.settled.mu.Lock()
 	defer w.settled.mu.Unlock()
-	return w.cursor(w.settled.places)
+	ids := w.scope.ids()
+	if id := w.settled.retired; id != 0 {
+		if at, listed := slices.BinarySearch(ids, id); !listed {
+			ids = slices.Insert(ids, at, id)
+		}
+	}
+	return w.cursor(ids, w.settled.places)
 }
 
 // Abreast reports whether two watchers with the same options have settled the same changes, so
@@ -53,5 +62,5 @@ func (w *Watcher) Settle(e *Event) { w.settle(e.Partition) }
 func (w *Watcher) settle(p space.PartitionID) {
 	w.settled.mu.Lock()
 	defer w.settled.mu.Unlock()
-	w.settled.places[p] = w.places[p]
+	w.settled.places[p], w.settled.retired = w.places[p], 0
 }

@@ -42,7 +42,7 @@ const (
 	// Mark: nothing happened; Cursor of the watch has moved on.
 	Mark
 	// Dropped: the space is gone, and all entries that it had in one partition. It
-	// comes from WatchSpaces only.
+	// comes from WatchSpaces only; a watch from Watch ends with ErrNoSpace instead.
 	Dropped
 )
 
@@ -88,6 +88,8 @@ type Watcher struct {
 	ready   int     // how many of them are
 	settled settled
 	scratch []Event
+
+	droppedIn map[space.PartitionID]bool // where the only space of the watch is gone
 }
 
 // place is where a watch stands in one partition.
@@ -100,6 +102,10 @@ type place struct {
 
 // Watch prepares to follow a space. It fails with ErrInvalid if the cursor is
 // not one of this space and grid.
+//
+// The snapshot includes the archived entries of a space with a memory limit. If the space
+// is dropped, [Watcher.Events] yields the changes up to the drop and then ErrNoSpace; a new
+// space of the same name needs a new watch.
 func (g *Grid) Watch(ctx context.Context, spaceName string, o WatchOptions) (*Watcher, error) {
 	def, err := g.Describe(ctx, spaceName)
 	if err != nil {
@@ -129,6 +135,7 @@ func (g *Grid) watchScope(of *scope, filter space.Filter, o WatchOptions) (w *Wa
 		}
 	}
 	w.req = cluster.FollowRequest{Space: of.single(), From: make([]cluster.FollowFrom, len(w.places))}
+	w.req.SkipArchive = of.unwatchedArchives(g.router.State())
 	for p := range w.places {
 		w.req.From[p] = cluster.FollowFrom{Partition: space.PartitionID(p), After: w.places[p].at, Now: o.Now}
 	}
@@ -139,7 +146,7 @@ func (g *Grid) watchScope(of *scope, filter space.Filter, o WatchOptions) (w *Wa
 // Cursor returns the position after the last event that Events has yielded. It
 // may be kept and continued on any member. It is empty until every partition is
 // past its snapshot.
-func (w *Watcher) Cursor() Cursor { return w.cursor(w.places) }
+func (w *Watcher) Cursor() Cursor { return w.cursor(w.scope.ids(), w.places) }
 
 // Events yields events until ctx ends, the loop is left, or the watch fails; the
 // last event of a failed watch comes with the error.
@@ -152,9 +159,14 @@ func (w *Watcher) Events(ctx context.Context) iter.Seq2[Event, error] {
 			if left {
 				return errLeft
 			}
-			w.settle(it.Partition)
+			if w.settle(it.Partition); w.onlySpaceGone() {
+				return errSpaceDropped
+			}
 			return nil
 		})
+		if errors.Is(err, errSpaceDropped) {
+			err = w.droppedError(ctx)
+		}
 		// A loop that was left may not be given anything more, whatever else
 		// ended the stream at the same time.
 		if !left {
@@ -178,6 +190,9 @@ func (w *Watcher) item(ctx context.Context, it cluster.FollowItem, yield func(Ev
 		return yield(Event{Kind: Reset, Partition: p, Cause: it.Reason})
 	case cluster.FollowEntries:
 		about, ok := w.about(ctx, it.Space)
+		if !ok {
+			about, ok = w.aboutRecreated(ctx, it.Space)
+		}
 		if !ok {
 			return true
 		}
@@ -213,7 +228,7 @@ func (w *Watcher) changes(ctx context.Context, it cluster.FollowItem, yield func
 		if !e.More {
 			x.at = space.Position{History: it.Position.History, Seq: c.Seq + space.Seq(c.More)}
 		}
-		if e.Kind == Mark {
+		if e.Kind == Mark || e.Kind == Dropped && (!w.noteDrop(it.Partition, c.Space) || !w.scope.named) {
 			continue
 		}
 		e.Partition, e.Seq, e.Previous = it.Partition, c.Seq, c.Previous
@@ -275,8 +290,7 @@ func (w *Watcher) classify(c *space.Change, shape space.Shape) (EventKind, bool)
 		}
 	case space.Updated:
 	case space.Dropped:
-		w.scope.dropped(c.Space, len(w.req.From))
-		return Dropped, w.scope.named
+		return Dropped, true
 	default:
 		return 0, false
 	}

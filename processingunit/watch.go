@@ -57,6 +57,9 @@ type deadChange struct {
 // further behind than changes are kept, ten minutes at most; what was removed or overwritten
 // meanwhile does not come then. Where every single change counts, write a job with it.
 //
+// If the space is dropped, the watch logs a warning and waits for a new space of that name, whose
+// entries it then begins with. The function is not called for the entries that were dropped.
+//
 // A change that fails, or does not fit T, holds up the others until it has used up its attempts.
 // Then it is written to the space spacegrid.changes-dead.
 func Watch[T any](u *Unit, name string, s *grid.Space[T], hear func(ctx context.Context, change Change[T]) error, o WorkOptions) {
@@ -106,6 +109,11 @@ func (w *watch) turn(c *grid.Claim) {
 	err := w.follow(ctx)
 	release()
 	w.giveBack(c, grid.NackOptions{Uncounted: true})
+	if errors.Is(err, grid.ErrNoSpace) {
+		w.task.Log(hosting.Failed, "the space of a watch was dropped; the watch waits for a new one of that name", "space", w.space)
+		sleep(w.taking, retryPause)
+		return
+	}
 	w.idle(err)
 }
 
@@ -124,6 +132,7 @@ func (w *watch) follow(ctx context.Context) error {
 	}
 	watcher, err := w.g.Watch(reading, w.space, grid.WatchOptions{From: saved.Cursor})
 	if errors.Is(err, grid.ErrInvalid) { // the cursor is of another space
+		w.task.Log(hosting.Overloaded, "the space of a watch was dropped and created again; the watch begins with the entries of the new one", "space", w.space)
 		watcher, err = w.g.Watch(reading, w.space, grid.WatchOptions{})
 	}
 	if err != nil {

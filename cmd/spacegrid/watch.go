@@ -51,7 +51,10 @@ func (a *app) watchCommand() *cobra.Command {
 		Short: "Print what happens in spaces, as it happens",
 		Long: `Watch prints every committed change of one space, of several or, with --all, of
 every one, in the order of each partition. With -o json each line has a cursor, at
-which --from goes on, through any member, without missing anything.`,
+which --from goes on, through any member, without missing anything.
+
+A watch of one space ends with status 3 when that space is dropped. A watch of several
+prints "dropped" for each partition, and follows a new space of the same name.`,
 		Example: `  spacegrid watch default
   spacegrid watch seats --snapshot --match '{"row":1}' -o json
   spacegrid watch orders seats --from "$cursor" --once -o json`,

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"iter"
 	"maps"
 	"slices"
 	"sync"
@@ -84,11 +85,14 @@ func (b *hub) leave(s *followStream) {
 // followStream is one follower: where it stands in each partition, and which
 // partitions may have something new for it.
 type followStream struct {
-	space space.ID
-	send  func(FollowItem) error
-	at    map[space.PartitionID]*followPlace
-	wake  chan struct{} // one slot
-	buf   []space.Change
+	space       space.ID
+	skipArchive []space.ID // see FollowRequest
+	control     func() *State
+
+	send func(FollowItem) error
+	at   map[space.PartitionID]*followPlace
+	wake chan struct{} // one slot
+	buf  []space.Change
 
 	mu struct {
 		sync.Mutex
@@ -103,9 +107,11 @@ type followPlace struct {
 	// begun is false until a snapshot or a start without one has been sent.
 	begun bool
 	now   bool // start without a snapshot
-	at    space.Position
-	told  space.Seq // what the follower knows of at
-	since time.Time // when told was sent
+	// dropped says that the drop of the stream's only space has been sent.
+	dropped bool
+	at      space.Position
+	told    space.Seq // what the follower knows of at
+	since   time.Time // when told was sent
 }
 
 func (s *followStream) touch(touched []space.PartitionID) {
@@ -150,7 +156,8 @@ var errFollowMoved = errors.New("cluster: a partition moved away")
 // Follow implements Service.
 func (n *Node) Follow(ctx context.Context, req FollowRequest, send func(FollowItem) error) error {
 	s := &followStream{
-		space: req.Space, send: send, at: make(map[space.PartitionID]*followPlace, len(req.From)), wake: make(chan struct{}, 1),
+		space: req.Space, skipArchive: req.SkipArchive, control: n.control.State,
+		send: send, at: make(map[space.PartitionID]*followPlace, len(req.From)), wake: make(chan struct{}, 1),
 	}
 	s.mu.dirty = map[space.PartitionID]struct{}{}
 	groups := map[*held]struct{}{}
@@ -218,6 +225,9 @@ func (s *followStream) run(ctx context.Context) error {
 			if err := s.mark(); err != nil {
 				return err
 			}
+			if s.spaceDropped() {
+				s.touchAll() // a partition that never had the space logs no change
+			}
 		}
 	}
 }
@@ -267,13 +277,14 @@ func (s *followStream) advance(ctx context.Context, pl *followPlace) (ahead bool
 		case err != nil:
 			return false, err
 		case len(s.buf) == 0:
-			return false, nil
+			return false, s.reportMissedDrop(pl, p)
 		}
 		pl.at.Seq = s.buf[len(s.buf)-1].Seq
 		var wanted []space.Change
 		for i := range s.buf {
 			if s.space == 0 || s.buf[i].Space == s.space {
 				wanted = append(wanted, s.buf[i])
+				pl.dropped = pl.dropped || s.buf[i].Op == space.Dropped
 			}
 		}
 		clear(s.buf)
@@ -328,11 +339,19 @@ func (s *followStream) begin(ctx context.Context, pl *followPlace, p *carried) e
 // snapshot sends the entries of a partition as they are at one moment, which
 // becomes the follower's place. The partition goes on meanwhile.
 func (s *followStream) snapshot(ctx context.Context, pl *followPlace) error {
+	var p *carried
 	var img *space.Image
+	var wanted, archived []space.ID
 	err := pl.h.cut(ctx, func() {
-		if p := pl.h.current(pl.id); p != nil {
-			img = p.Image()
-			pl.at = space.Position{History: p.History(), Seq: img.Seq()}
+		if p = pl.h.current(pl.id); p == nil {
+			return
+		}
+		img = p.Image()
+		pl.at = space.Position{History: p.History(), Seq: img.Seq()}
+		for _, id := range s.spacesOf(img) {
+			if wanted = append(wanted, id); p.ArchivedCount(id) > 0 && !slices.Contains(s.skipArchive, id) {
+				archived = append(archived, id)
+			}
 		}
 	})
 	switch {
@@ -341,18 +360,33 @@ func (s *followStream) snapshot(ctx context.Context, pl *followPlace) error {
 	case err != nil || img == nil:
 		return errors.Join(errFollowMoved, s.send(FollowItem{Kind: FollowMoved, Partition: pl.id}))
 	}
-	for _, def := range img.Definitions() {
-		if s.space == 0 || def.ID == s.space {
-			if err := s.entries(ctx, pl, img, def.ID); err != nil {
-				return err
-			}
+	for _, id := range wanted {
+		err := s.entries(ctx, pl, id, func(yield func(space.Entry) bool) { img.Scan(id, yield) })
+		if err == nil && slices.Contains(archived, id) {
+			err = s.archivedEntries(ctx, pl, p, img, id)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
+// spacesOf returns the spaces that the stream takes from an image.
+func (s *followStream) spacesOf(img *space.Image) []space.ID {
+	if s.space != 0 {
+		return []space.ID{s.space}
+	}
+	defs := img.Definitions()
+	ids := make([]space.ID, len(defs))
+	for i := range defs {
+		ids[i] = defs[i].ID
+	}
+	return ids
+}
+
 // entries sends the entries of one space of a snapshot in pages.
-func (s *followStream) entries(ctx context.Context, pl *followPlace, img *space.Image, id space.ID) error {
+func (s *followStream) entries(ctx context.Context, pl *followPlace, id space.ID, all iter.Seq[space.Entry]) error {
 	var page []space.Entry
 	var failed error
 	size := 0
@@ -363,7 +397,7 @@ func (s *followStream) entries(ctx context.Context, pl *followPlace, img *space.
 		}
 		return failed == nil && ctx.Err() == nil
 	}
-	img.Scan(id, func(e space.Entry) bool {
+	all(func(e space.Entry) bool {
 		page = append(page, e)
 		size += len(e.Key) + len(e.Value)
 		return size < followBytes || flush()

@@ -52,7 +52,7 @@ async function follow(space, signal, onChange, onState) {
     if (state === 'sampling' || last?.op === 'reset') {
       cursor = 'now';
       seen.clear();
-      onChange({ op: 'gap', key: '', value: 'Changes are left out here.' });
+      onChange({ op: 'gap', key: '', value: last?.reason === 'changed' ? 'The space was dropped and created again.' : 'Changes are left out here.' });
     } else if (last?.op !== 'end' && !signal.aborted) {
       onState({ state: 'reconnecting' });
     }

@@ -53,6 +53,7 @@ func (r *Router) followEach(ctx context.Context, req rpc.FollowRequest, send fun
 			return
 		}
 		f := newFollower(req.Space, of, send)
+		f.skipArchive = req.SkipArchive
 		for together := true; together; together = f.allIn(r.State(), g) {
 			if err := r.followGroup(ctx, g, f); !errors.Is(err, errMoved) {
 				end(err)
@@ -123,6 +124,8 @@ type follower struct {
 	send   func(rpc.FollowItem) error
 	items  int
 	failed error // of send
+
+	skipArchive []space.ID // see rpc.FollowRequest
 }
 
 type followed struct {
@@ -145,7 +148,7 @@ func (f *follower) allIn(s *control.State, g control.GroupID) bool {
 
 // request asks for everything from where it stands now.
 func (f *follower) request() rpc.FollowRequest {
-	req := rpc.FollowRequest{Space: f.space}
+	req := rpc.FollowRequest{Space: f.space, SkipArchive: f.skipArchive}
 	for _, p := range f.order {
 		req.From = append(req.From, f.at[p].from)
 	}

@@ -371,6 +371,12 @@ func appendFollow(dst []byte, r *FollowRequest) []byte {
 		dst = AppendPosition(dst, f.After)
 		dst = wire.AppendBool(dst, f.Now)
 	}
+	if len(r.SkipArchive) > 0 {
+		dst = binary.AppendUvarint(dst, uint64(len(r.SkipArchive)))
+		for _, id := range r.SkipArchive {
+			dst = binary.AppendUvarint(dst, uint64(id))
+		}
+	}
 	return dst
 }
 
@@ -379,6 +385,11 @@ func parseFollow(b []byte) (FollowRequest, error) {
 	r := FollowRequest{Space: space.ID(p.Uvarint())}
 	for range parseCount(p, control.MaxPartitions, 20) {
 		r.From = append(r.From, FollowFrom{Partition: parsePartition(p), After: ParsePosition(p), Now: p.Bool()})
+	}
+	if p.Len() > 0 {
+		for range parseCount(p, space.MaxSpaces, 1) {
+			r.SkipArchive = append(r.SkipArchive, space.ID(p.Uvarint()))
+		}
 	}
 	return r, p.End()
 }

@@ -176,6 +176,9 @@ const Refused = 1
 type FollowRequest struct {
 	Space space.ID // 0: all spaces
 	From  []FollowFrom
+	// SkipArchive lists spaces whose archived entries the caller would discard, so that a
+	// snapshot need not read them from disk. It must be empty below space.LevelAtomic.
+	SkipArchive []space.ID
 }
 
 // FollowFrom is where to begin in one partition.

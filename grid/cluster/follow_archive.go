@@ -1,0 +1,41 @@
+package cluster
+
+import (
+	"context"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// archivedEntries completes the snapshot of one space with the entries that were in the
+// archive when img was cut. It pages through a store that has reached the image's seq.
+//
+// The store keeps moving, so two kinds of its entries are skipped: those that the image has,
+// and those with a version above the image's seq. The latter changed after the cut, and the
+// follower gets that change, with the whole value, after the snapshot.
+func (s *followStream) archivedEntries(ctx context.Context, pl *followPlace, p *carried, img *space.Image, id space.ID) error {
+	inImage := map[string]struct{}{}
+	img.Scan(id, func(e space.Entry) bool {
+		inImage[string(e.Key)] = struct{}{}
+		return true
+	})
+	q := Browse{Space: id, Partition: pl.id, Since: img.Seq(), Limit: rpc.MaxMatched}
+	for more := true; more; more = len(q.Behind) > 0 {
+		page, err := pl.h.browse(ctx, p, &q)
+		if err != nil {
+			return err
+		}
+		q.Behind = page.Next
+		err = s.entries(ctx, pl, id, func(yield func(space.Entry) bool) {
+			for _, e := range page.Entries {
+				if _, sent := inImage[string(e.Key)]; !sent && e.Version <= img.Seq() && !yield(e) {
+					return
+				}
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
