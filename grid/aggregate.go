@@ -116,7 +116,8 @@ func Nearest() Aggregation {
 
 // WithArchive takes in the entries of a space with a memory limit that are in the
 // archive too, as [QueryOptions].Archive does for a query. Without it an aggregate sees
-// those in memory; only the number of all entries always counts both.
+// those in memory, and sets MemoryOnly in its result; only the number of all entries
+// always counts both.
 func WithArchive() Aggregation {
 	return aggregationFunc(func(q *aggregateQuery) { q.archive = true })
 }
@@ -154,14 +155,21 @@ func (g *Grid) aggregate(ctx context.Context, def *space.Definition, f Filter, s
 	if err := checkPaths(def, &q.spec); err != nil {
 		return nil, err
 	}
+	countsAll := q.spec.CountsOnly() && len(template) == 0 && len(condition) == 0
+	memoryOnly := !q.archive && !countsAll && !g.complete(def.ID)
 	total, err := g.router.Aggregate(ctx, q.level, cluster.Aggregate{
 		Space: def.ID, Template: template, Predicate: condition, Spec: &q.spec,
-		Archive: q.archive, Whole: !q.archive && g.complete(def.ID),
+		Archive: q.archive, Whole: !q.archive && !memoryOnly,
 	})
 	if err != nil {
 		return nil, err
 	}
-	return total.Result()
+	result, err := total.Result()
+	if err != nil {
+		return nil, err
+	}
+	result.MemoryOnly = memoryOnly
+	return result, nil
 }
 
 // checkPaths refuses paths to fields that are not declared in a space that
@@ -189,7 +197,8 @@ func checkPaths(def *space.Definition, spec *AggregateSpec) error {
 }
 
 // Count returns how many entries of a space pass a filter. Without a filter no
-// entry is looked at.
+// entry is looked at. Archived entries count too: with a filter, a count of a space with
+// a memory limit reads all its entries from the stores.
 func (g *Grid) Count(ctx context.Context, spaceName string, f Filter) (int64, error) {
 	def, err := g.Describe(ctx, spaceName)
 	if err != nil {
@@ -208,7 +217,11 @@ func (g *Grid) CountAll(ctx context.Context, id space.ID) (int64, error) {
 }
 
 func (g *Grid) count(ctx context.Context, def *space.Definition, f Filter) (int64, error) {
-	r, err := g.aggregate(ctx, def, f, AggregateSpec{}, []Aggregation{Count()})
+	parts := []Aggregation{Count()}
+	if g.memoryLimited(def.ID) {
+		parts = append(parts, WithArchive())
+	}
+	r, err := g.aggregate(ctx, def, f, AggregateSpec{}, parts)
 	if err != nil {
 		return 0, err
 	}
@@ -216,7 +229,7 @@ func (g *Grid) count(ctx context.Context, def *space.Definition, f Filter) (int6
 }
 
 // Count returns how many entries pass a filter; nil counts all, without looking
-// at them.
+// at them. See [Grid.Count].
 func (s *Space[T]) Count(ctx context.Context, f Filter) (int64, error) {
 	return s.g.count(ctx, &s.typed, s.bound(f))
 }

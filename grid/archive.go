@@ -13,9 +13,20 @@ const browsePage = 1024
 // complete reports whether a search of a space has to see every entry without being
 // told to look into the archive: the space has no memory limit, though an earlier one may
 // have left entries there. What a caller knows of the definition may be older.
+// If not, the search leaves entries out, which is logged.
 func (g *Grid) complete(id space.ID) bool {
 	def, ok := g.router.State().SpaceByID(id)
-	return !ok || def.MemoryLimit == 0
+	if !ok || def.MemoryLimit == 0 {
+		return true
+	}
+	g.warnMemoryOnly(def)
+	return false
+}
+
+// memoryLimited reports whether a space has a memory limit, as far as this handle knows.
+func (g *Grid) memoryLimited(id space.ID) bool {
+	def, ok := g.router.State().SpaceByID(id)
+	return ok && def.MemoryLimit > 0
 }
 
 // browse yields what passes a filter in memory and in the archive, partition by

@@ -29,6 +29,8 @@ const (
 type hints struct {
 	mu       sync.Mutex
 	byFilter map[string][]space.PartitionID
+
+	memoryOnlyWarned sync.Map // of space.ID: see warnMemoryOnly
 }
 
 // hintKey returns what entries are remembered by.

@@ -35,10 +35,13 @@ sum(path), min, max, avg, distinct, top(n, path) and bottom(n, path), each with
 			if err != nil {
 				return err
 			}
-			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
+			return a.withSearch(c.Context(), func(ctx context.Context, g *grid.Grid) error {
 				r, err := g.Aggregate(ctx, args[0], f, spec, parts...)
 				if err != nil {
 					return err
+				}
+				if r.MemoryOnly {
+					defer a.noteMemoryOnly(args[0]) // below the rows
 				}
 				return a.showRows(r)
 			})

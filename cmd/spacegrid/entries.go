@@ -262,7 +262,7 @@ func (a *app) queryCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
+			return a.withSearch(c.Context(), func(ctx context.Context, g *grid.Grid) error {
 				var es []grid.Entry
 				ahead := o
 				if o.Limit > 0 && o.Limit < math.MaxInt {
@@ -283,6 +283,9 @@ func (a *app) queryCommand() *cobra.Command {
 				}
 				if more {
 					a.Notef("more entries match: --limit is %d, and 0 prints all", o.Limit)
+				}
+				if def, err := g.Describe(ctx, args[0]); err == nil && def.MemoryLimit > 0 && !o.Archive {
+					a.noteMemoryOnly(args[0])
 				}
 				if len(es) == 0 && !o.Local {
 					if hint := (matches{g, args[0], &filter, o.Limit, o.AllowScan}).misspelt(ctx); hint != "" {

@@ -157,6 +157,7 @@ func (a *app) spaceCreateCommand() *cobra.Command {
 				if v.Warning = declared.Scattered(&made, g.Partitions()); v.Warning != "" {
 					a.Notef("warning: %s (--routing %s)", v.Warning, made.Group)
 				}
+				v.Warning = declared.Warning(&made, g.Partitions())
 				t := &cli.Table{Header: []string{"NAME", "SHAPE", "KEY", "LEASE", "INDEXES"}}
 				t.Add(v.Name, v.Shape, v.Key, v.Lease, v.indexes())
 				return a.Show(v, t)

@@ -78,7 +78,7 @@ func DefinitionOf(g *grid.Grid, d *space.Definition) Definition {
 // Describe returns the form of a definition with the progress of its indexes.
 func Describe(ctx context.Context, g *grid.Grid, d *space.Definition) (Definition, error) {
 	out := DefinitionOf(g, d)
-	out.Warning = declared.Scattered(d, g.Partitions())
+	out.Warning = declared.Warning(d, g.Partitions())
 	building, err := g.Building(ctx, d)
 	if err != nil {
 		return out, err

@@ -348,7 +348,7 @@ func spaceRead(d *dialog, c Command) {
 		d.error("ERR WAIT is for reads by MATCH or WHERE")
 	case a.key != nil:
 		d.byKey(space.Op{Code: space.OpRead, Space: def.ID, Key: a.key})
-	case a.wait > 0:
+	case a.wait > 0, def.MemoryLimit > 0: // ReadMatch searches the archive too
 		d.waiting(a.wait, true, func(ctx context.Context) ([]grid.Entry, error) {
 			return d.commands.grid.ReadMatch(ctx, def.Name, a.filter, grid.ReadOptions{Limit: a.limit, Wait: a.wait, AllowScan: a.allowScan})
 		})

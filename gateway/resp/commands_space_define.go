@@ -43,7 +43,7 @@ func (d *dialog) describe(def *space.Definition) {
 		return
 	}
 	pairs := 15
-	if warning := declared.Scattered(def, d.commands.grid.Partitions()); warning != "" {
+	if warning := declared.Warning(def, d.commands.grid.Partitions()); warning != "" {
 		pairs++
 		defer d.pair("warning", warning) // last: the others keep their places
 	}

@@ -42,7 +42,10 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 	}
-	return writeBody(w, http.StatusOK, typeJSON, append(body, "]}\n"...))
+	if body = append(body, ']'); result.MemoryOnly {
+		body = append(body, memoryOnlyField...)
+	}
+	return writeBody(w, http.StatusOK, typeJSON, append(body, "}\n"...))
 }
 
 // explain tells how a query would find its entries, and what that costs.

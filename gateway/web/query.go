@@ -97,7 +97,10 @@ func (s *Server) readMatch(w http.ResponseWriter, r *http.Request) error {
 	if err = end(err); err != nil {
 		return err
 	}
-	if a.count == 0 {
+	switch {
+	case a.count == 0 && a.memoryOnly:
+		return nothingInMemory()
+	case a.count == 0:
 		return problem(codeNotFound, "nothing matches")
 	}
 	return a.send(w)
@@ -139,7 +142,13 @@ func (s *Server) sendMatches(w http.ResponseWriter, r *http.Request, m *matchReq
 	if len(es) == 0 {
 		return nothingMatches(err)
 	}
-	a := answer{cut: err, more: err != nil || form.More(r.Context(), s.grid, r.PathValue("space"), f, m.AllowScan, staying)}
+	a := answer{cut: err}
+	if s.memoryLimited(r) {
+		// Only a read gets here. Ruling out further matches would take a pass over the archive.
+		a.more = len(es) >= min(m.Limit, s.limits.QueryEntries)
+	} else {
+		a.more = err != nil || form.More(r.Context(), s.grid, r.PathValue("space"), f, m.AllowScan, staying)
+	}
 	for i := range es {
 		if err := a.add(&es[i]); err != nil {
 			return err
@@ -176,6 +185,8 @@ type answer struct {
 	count int
 	more  bool  // there are more than the limits allow
 	cut   error // why the request has ended after it had got these
+
+	memoryOnly bool // the archive was not searched
 }
 
 func (a *answer) add(e *grid.Entry) (err error) {
@@ -194,6 +205,9 @@ func (a *answer) send(w http.ResponseWriter) error {
 		a.body = append(a.body, `{"entries":[`...)
 	}
 	a.body = fmt.Appendf(a.body, `],"more":%t`, a.more)
+	if a.memoryOnly {
+		a.body = append(a.body, memoryOnlyField...)
+	}
 	if a.cut == nil {
 		return writeBody(w, http.StatusOK, typeJSON, append(a.body, "}\n"...))
 	}
@@ -206,7 +220,7 @@ func (a *answer) send(w http.ResponseWriter) error {
 
 // gather collects the entries that match, up to the limits of one object.
 func (s *Server) gather(r *http.Request, m matchRequest, f grid.Filter) (*answer, error) {
-	a := &answer{}
+	a := &answer{memoryOnly: !m.Archive && s.memoryLimited(r)}
 	most := s.limits.QueryEntries
 	if m.Limit > 0 {
 		most = min(most, m.Limit)
@@ -247,6 +261,10 @@ func (s *Server) streamQuery(w http.ResponseWriter, r *http.Request, m matchRequ
 		_ = rc.Flush()
 		return nil
 	}
+	scope := ""
+	if !m.Archive && s.memoryLimited(r) {
+		scope = memoryOnlyField
+	}
 	w.Header().Set("Content-Type", typeLines)
 	w.Header().Set("Cache-Control", "no-store")
 	o := grid.QueryOptions{Limit: m.Limit, AllowScan: m.AllowScan, Local: m.Local, Archive: m.Archive}
@@ -255,7 +273,7 @@ func (s *Server) streamQuery(w http.ResponseWriter, r *http.Request, m matchRequ
 	}
 	for e, err := range s.grid.Query(r.Context(), r.PathValue("space"), f, o) {
 		if m.Limit > 0 && count == m.Limit {
-			buf = fmt.Appendf(buf, `{"end":%d,"more":true}`+"\n", count)
+			buf = fmt.Appendf(buf, `{"end":%d,"more":true%s}`+"\n", count, scope)
 			return flush()
 		}
 		if err == nil {
@@ -280,6 +298,6 @@ func (s *Server) streamQuery(w http.ResponseWriter, r *http.Request, m matchRequ
 			}
 		}
 	}
-	buf = fmt.Appendf(buf, `{"end":%d}`+"\n", count)
+	buf = fmt.Appendf(buf, `{"end":%d%s}`+"\n", count, scope)
 	return flush()
 }

@@ -35,7 +35,7 @@ func (s *Server) createSpace(w http.ResponseWriter, r *http.Request) error {
 	}
 	w.Header().Set("Location", "/v1/spaces/"+made.Name)
 	d = form.DefinitionOf(s.grid, &made)
-	d.Warning = declared.Scattered(&made, s.grid.Partitions())
+	d.Warning = declared.Warning(&made, s.grid.Partitions())
 	return writeJSON(w, http.StatusCreated, d)
 }
 

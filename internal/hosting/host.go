@@ -26,6 +26,13 @@ func (h *Host) SetLogger(log *slog.Logger) {
 	h.log = log
 }
 
+// Logger returns what SetLogger was given, or nil.
+func (h *Host) Logger() *slog.Logger {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.log
+}
+
 // Expect notes that a unit is about to be deployed, or no longer is.
 func (h *Host) Expect(unit string, coming bool) {
 	h.mu.Lock()

@@ -17,6 +17,9 @@ type Result struct {
 	Groups  []string
 	Columns []string
 	Rows    []Row
+	// MemoryOnly says that the rows cover only the entries in memory: the space has a
+	// memory limit, and the aggregate did not ask for the archive.
+	MemoryOnly bool
 }
 
 // Row is the answer for one group.

@@ -67,12 +67,12 @@ export function Entries({ view, space, query }) {
       ['Version', (e) => valueText(e.version), 'number dim'],
     ]} />`}
     ${data && !entries.length && !data.next && html`
-      <${Empty} title=${where ? 'Nothing matches' : `No ${after && 'more '}entries`}>
+      <${Empty} title=${where ? `Nothing ${data.memory_only ? 'in memory ' : ''}matches` : `No ${after && 'more '}entries`}>
         ${!where && !after && html`<${Command} line=${command(view, `write ${word(name)} ${space.key ? '' : 'first '}${word(JSON.stringify({ [space.key ?? 'name']: 'first' }))}`)} />`}
       <//>`}
     ${data && html`
       <div key="pager" class="row dim">
-        <span class="grow">${count(entries.length)} shown${data.more && '; more match, so narrow the condition'}${where && space.memory_limit && '; only entries in memory are searched'}</span>
+        <span class="grow">${count(entries.length)} shown${data.more && '; more match, so narrow the condition'}${data.memory_only && '; only entries in memory are searched'}</span>
         ${after && html`<a class="button" href=${here({ after: '' })}>First page</a>`}
         ${data.next && html`<a class="button" data-key="n" href=${here({ after: data.next })}>Next page</a>`}
       </div>`}

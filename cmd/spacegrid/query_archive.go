@@ -1,0 +1,22 @@
+package main
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/spacegrid/spacegrid/grid"
+)
+
+// noteMemoryOnly warns that a search has left out the entries on disk.
+func (a *app) noteMemoryOnly(space string) {
+	a.Notef("warning: only the entries in memory were searched, because space %q has a memory limit: --archive searches all", space)
+}
+
+// withSearch is WithGrid for commands that call noteMemoryOnly. It silences the handle's own
+// warning, which would say the same again.
+func (a *app) withSearch(ctx context.Context, search func(context.Context, *grid.Grid) error) error {
+	return a.WithGrid(ctx, func(ctx context.Context, g *grid.Grid) error {
+		g.Host().SetLogger(slog.New(slog.DiscardHandler))
+		return search(ctx, g)
+	})
+}

@@ -1,0 +1,52 @@
+package grid
+
+import (
+	"context"
+	"iter"
+
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// firstMatches is query for callers that cannot ask for the archive; o.Limit is at least 1.
+// In a space with a memory limit it tries memory first, where indexes serve, and goes
+// through the stores only if memory has fewer matches than the limit.
+func (g *Grid) firstMatches(ctx context.Context, def *space.Definition, f Filter, o QueryOptions) iter.Seq2[Entry, error] {
+	if !g.memoryLimited(def.ID) {
+		return g.query(ctx, def, f, o)
+	}
+	return func(yield func(Entry, error) bool) {
+		found, err := g.matchesInMemory(ctx, def, f, o)
+		switch {
+		case err != nil:
+			yield(Entry{}, err)
+		case len(found) < o.Limit:
+			o.Archive = true
+			g.query(ctx, def, f, o)(yield)
+		default:
+			for _, e := range found {
+				if !yield(e, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// matchesInMemory returns up to o.Limit entries in memory that pass a filter.
+func (g *Grid) matchesInMemory(ctx context.Context, def *space.Definition, f Filter, o QueryOptions) (found []Entry, err error) {
+	q := cluster.Match{Space: def.ID, AllowScan: o.AllowScan}
+	if q.Template, q.Predicate, err = filterFor(def, f); err != nil {
+		return nil, err
+	}
+	for _, q.Partitions = range g.router.Groups() {
+		g.queryGroup(ctx, q, o, o.Limit-len(found), func(e Entry, failed error) bool {
+			found, err = append(found, e), failed
+			return failed == nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return found, nil
+}

@@ -1,0 +1,20 @@
+package declared
+
+import (
+	"strings"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// MemoryOnly is the warning about searches of a space with a memory limit.
+const MemoryOnly = "the space has a memory limit: queries, filtered counts and aggregates see only the entries in memory " +
+	"unless they ask for the archive (--archive, ARCHIVE, \"archive\":true, Archive or WithArchive in Go)"
+
+// Warning returns all that a description of a space has to warn of, or "".
+func Warning(def *space.Definition, partitions int) string {
+	warning := Scattered(def, partitions)
+	if def.MemoryLimit > 0 {
+		warning = strings.TrimPrefix(warning+"; "+MemoryOnly, "; ")
+	}
+	return warning
+}
