@@ -366,6 +366,7 @@ func TestServerCountsConnectionsByAddress(t *testing.T) {
 	for range 3 {
 		conns = append(conns, listener.dial())
 	}
+	expect(t, conns[2], textMaxClients)
 	expectEnd(t, conns[2])
 	send(t, conns[1], "PING\r\n")
 	expect(t, conns[1], "+PONG\r\n")
