@@ -26,6 +26,9 @@ type ReadOptions struct {
 // first one. Any number of readers see the same entry; those who wait do not stand
 // in the way of takes, so an entry that is taken at once may be seen by none of
 // them.
+//
+// In a space with a memory limit it searches the archive too if memory has fewer
+// matches than the limit. That reads all entries from the stores, whatever indexes there are.
 func (g *Grid) ReadMatch(ctx context.Context, spaceName string, f Filter, o ReadOptions) ([]Entry, error) {
 	def, err := g.Describe(ctx, spaceName)
 	if err != nil {
@@ -54,7 +57,7 @@ func (g *Grid) readMatch(ctx context.Context, def *space.Definition, f Filter, o
 		return nil, err
 	}
 	look := func() (es []Entry, err error) {
-		for e, err := range g.query(ctx, def, f, QueryOptions{Limit: max(o.Limit, 1), AllowScan: o.AllowScan}) {
+		for e, err := range g.firstMatches(ctx, def, f, QueryOptions{Limit: max(o.Limit, 1), AllowScan: o.AllowScan}) {
 			if err != nil {
 				return nil, err
 			}

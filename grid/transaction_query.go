@@ -191,6 +191,7 @@ func (tx *Tx) search(def *space.Definition, q txQuery, limit int) (entries []spa
 func (tx *Tx) searchGroup(what txQuery, partitions []space.PartitionID, limit int) (entries []space.Entry, queries []txQuery, err error) {
 	q := cluster.Match{
 		Space: what.space, Template: what.template, Predicate: what.condition, Partitions: partitions, Limit: min(limit, queryPage),
+		Whole: true, // refused at once where entries may be archived, as the commit would be
 	}
 	for len(q.Partitions) > 0 {
 		m, err := tx.g.router.Match(tx.ctx, cluster.Linearizable, q)

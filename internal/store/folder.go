@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 
+	"github.com/spacegrid/spacegrid/internal/fdlimit"
 	"github.com/spacegrid/spacegrid/internal/folder"
 )
 
@@ -82,7 +83,7 @@ func (c *Config) pebbleOptions() *pebble.Options {
 		L0CompactionThreshold:       l0CompactAt,
 		L0StopWritesThreshold:       l0StopAt,
 		CompactionConcurrencyRange:  func() (int, int) { return 1, compactionsMax },
-		MaxOpenFiles:                openFilesMax,
+		MaxOpenFiles:                min(openFilesMax, fdlimit.StoreFiles.Size()),
 		BytesPerSync:                backgroundSyncs,
 		WALBytesPerSync:             backgroundSyncs,
 	}
