@@ -19,7 +19,7 @@ func (s *followStream) archivedEntries(ctx context.Context, pl *followPlace, p *
 		inImage[string(e.Key)] = struct{}{}
 		return true
 	})
-	q := Browse{Space: id, Partition: pl.id, Since: img.Seq(), Limit: rpc.MaxMatched}
+	q := Browse{Space: id, Partition: pl.id, Since: p.storeSeq(img.Seq()), Limit: rpc.MaxMatched}
 	for more := true; more; more = len(q.Behind) > 0 {
 		page, err := pl.h.browse(ctx, p, &q)
 		if err != nil {

@@ -66,16 +66,15 @@ func (d *doors) closeListeners() error {
 	return err
 }
 
-// serve opens the doors to g. Pages of the origins may use the one for HTTP, which
-// answers under the names of hosts.
-func (d *doors) serve(g *grid.Grid, origins, hosts []string, log *slog.Logger) error {
+// serve starts to serve g on the ports, with their settings from f.
+func (d *doors) serve(g *grid.Grid, f *Flags, log *slog.Logger) error {
 	var self grid.MemberID // a worker is no member
 	if g.Node() != nil {
 		self = g.Node().Name()
 	}
 	if d.webListener != nil {
 		var err error
-		if d.web, err = web.New(web.Config{Grid: g, Self: self, AllowedOrigins: origins, AllowedHosts: hosts, Logger: log}); err != nil {
+		if d.web, err = web.New(web.Config{Grid: g, Self: self, AllowedOrigins: f.origins, AllowedHosts: f.hosts, Logger: log}); err != nil {
 			return err
 		}
 		d.lobby.handOver(d.web)
@@ -84,6 +83,7 @@ func (d *doors) serve(g *grid.Grid, origins, hosts []string, log *slog.Logger) e
 	if d.respListener != nil {
 		commands := resp.NewCommands(resp.CommandsConfig{
 			Grid: g, Self: string(self), Version: version.Program, Logger: log, Port: d.respListener.Addr().(*net.TCPAddr).Port,
+			AtomicMSET: f.atomicMSET,
 		})
 		d.resp = resp.New(resp.Config{Handler: commands, AuthTimeout: authTime, Logger: log})
 		d.run(func() error { return d.resp.Serve(d.respListener) })

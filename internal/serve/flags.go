@@ -43,6 +43,7 @@ type Flags struct {
 	security    security
 	hosts       []string
 	backupEvery time.Duration
+	atomicMSET  bool
 }
 
 // Register gives the flags to a command.
@@ -61,6 +62,7 @@ func (f *Flags) Register(c *cobra.Command) {
 	p.BoolVar(&f.Config.AcceptLoss, "accept-loss", false, "start cold without members that do not report; what only they had is lost")
 	p.IntVar(&f.portBase, "port-base", portBase, "first of four ports on loopback: RESP, HTTP, members, gossip")
 	p.StringVar(&f.Config.RESP, "resp", "", "address for Redis clients (default from --port-base; - for none)")
+	p.BoolVar(&f.atomicMSET, "atomic-mset", false, "run an MSET over several partitions as a transaction: atomic, but slower and limited to 1,024 keys and 1 MiB")
 	p.StringVar(&f.Config.HTTP, "http", "", "address for HTTP and WebSocket (default from --port-base; - for none)")
 	p.StringVar(&f.Config.Listen, "listen", "", "address for members and remote clients (default from --port-base)")
 	p.StringVar(&f.Config.Gossip, "gossip", "", "address for membership (default from --port-base)")

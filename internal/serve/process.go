@@ -132,7 +132,7 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 			return errors.Join(err, doors.closeListeners())
 		}
 	}
-	if err := doors.serve(g, p.origins, p.hosts, log); err != nil {
+	if err := doors.serve(g, &p.Flags, log); err != nil {
 		return errors.Join(err, doors.closeListeners())
 	}
 	defer func() {
