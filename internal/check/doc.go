@@ -9,6 +9,8 @@
 //     order of its groups and hears no holder whose claim is over.
 //   - [Bank]: a transaction is seen as a whole and made once.
 //   - [Lists]: transactions are strictly serializable. [Cycle] is what tells.
+//   - [Atomicity]: transactions, pipelines and plain commands on the same lists keep
+//     their own guarantees beside each other.
 //   - [Leases]: an entry lives as long as it was lent, and does not come back.
 //   - [Streams]: watchers are told every change once, in order, and the same.
 //

@@ -22,6 +22,10 @@ type ListTxn struct {
 	Ops          []ListOp
 	Call, Return int64
 	Outcome      Outcome
+
+	// sequence, if not zero, orders the transaction after the earlier ones of the
+	// same sequence that are done.
+	sequence pipelineSequence
 }
 
 // ListVerdict counts what a history of lists shows. Everything from Lost on should
@@ -52,7 +56,7 @@ func (v *ListVerdict) OK() bool {
 // "Elle: Inferring Isolation Anomalies from Experimental Observations", for lists
 // and one level of isolation.
 func Lists(txns []ListTxn) ListVerdict {
-	l := lists{txns: txns, writer: map[int64]int{}, order: map[string][]int64{}, place: map[int64]int{}, edges: map[int][]int{}}
+	l := newLists(txns)
 	l.longest()
 	l.check()
 	if l.v.OK() {
@@ -68,9 +72,24 @@ type lists struct {
 	writer map[int64]int      // the transaction of an element
 	order  map[string][]int64 // the longest read of each list
 	place  map[int64]int      // of an element in its list
-	edges  map[int][]int      // from a transaction to those before it
 	v      ListVerdict
 	said   complaints
+}
+
+func newLists(txns []ListTxn) *lists {
+	l := &lists{txns: txns, writer: map[int64]int{}, order: map[string][]int64{}, place: map[int64]int{}}
+	for n := range txns {
+		t := &txns[n]
+		if t.Outcome == Done {
+			l.v.Txns++
+		}
+		for _, op := range t.Ops {
+			if op.Append && t.Outcome != Refused {
+				l.writer[op.Element] = n
+			}
+		}
+	}
+	return l
 }
 
 // reads calls fn for every read of a transaction that is done.
@@ -87,17 +106,6 @@ func (l *lists) reads(fn func(n int, op *ListOp)) {
 
 // longest finds the order of each list.
 func (l *lists) longest() {
-	for n := range l.txns {
-		t := &l.txns[n]
-		if t.Outcome == Done {
-			l.v.Txns++
-		}
-		for _, op := range t.Ops {
-			if op.Append && t.Outcome != Refused {
-				l.writer[op.Element] = n
-			}
-		}
-	}
 	l.reads(func(_ int, op *ListOp) {
 		if len(op.Read) > len(l.order[op.Key]) {
 			l.order[op.Key] = op.Read
@@ -149,27 +157,7 @@ func (l *lists) check() {
 
 // circle looks for a circle of transactions.
 func (l *lists) circle() {
-	before := func(after, first int) {
-		if after != first {
-			l.edges[after] = append(l.edges[after], first)
-		}
-	}
-	for _, of := range l.order {
-		for i := 1; i < len(of); i++ {
-			before(l.writer[of[i]], l.writer[of[i-1]])
-		}
-	}
-	l.reads(func(n int, op *ListOp) {
-		order := l.order[op.Key]
-		if k := len(op.Read); k > 0 {
-			before(n, l.writer[op.Read[k-1]])
-		}
-		if k := len(op.Read); k < len(order) {
-			before(l.writer[order[k]], n)
-		}
-	})
-	l.realTime(before)
-	way := Cycle(l.edges)
+	way := Cycle(l.dependencies())
 	if way == nil {
 		return
 	}
@@ -179,6 +167,77 @@ func (l *lists) circle() {
 		lines = append(lines, fmt.Sprint(l.txns[n].Line))
 	}
 	l.said.addf("each of these came after the next, by what it saw or by the clock: lines %s", strings.Join(lines, ", "))
+}
+
+// dependencies returns the graph that leads from each transaction to those that must
+// precede it: write-write, write-read and read-write dependencies, the order of a
+// pipeline, and real time.
+func (l *lists) dependencies() map[int][]int {
+	edges := map[int][]int{}
+	before := func(after, first int) {
+		if after != first {
+			edges[after] = append(edges[after], first)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(l.order)) {
+		for i, of := 1, l.order[key]; i < len(of); i++ {
+			before(l.writer[of[i]], l.writer[of[i-1]])
+		}
+	}
+	unread := l.unreadWriters(before)
+	l.reads(func(n int, op *ListOp) {
+		order, k := l.order[op.Key], len(op.Read)
+		if k > 0 {
+			before(n, l.writer[op.Read[k-1]])
+		}
+		if k < len(order) {
+			before(l.writer[order[k]], n)
+			return
+		}
+		for _, writer := range unread[op.Key] {
+			before(writer, n)
+		}
+	})
+	l.pipelineOrder(before)
+	l.realTime(before)
+	return edges
+}
+
+// unreadWriters returns, by list, the transactions with an element that no read shows, and
+// orders them after the last element that was read. That is sound for an unknown outcome too:
+// nothing depends on a transaction that never took effect, so it is on no cycle.
+func (l *lists) unreadWriters(before func(after, first int)) map[string][]int {
+	unread := map[string][]int{}
+	for n := range l.txns {
+		for _, op := range l.txns[n].Ops {
+			if _, read := l.place[op.Element]; read || !op.Append || l.txns[n].Outcome == Refused {
+				continue
+			}
+			unread[op.Key] = append(unread[op.Key], n)
+			if order := l.order[op.Key]; len(order) > 0 {
+				before(n, l.writer[order[len(order)-1]])
+			}
+		}
+	}
+	return unread
+}
+
+// pipelineOrder orders each command of a sequence after the last one before it that is done.
+// A command with an unknown outcome may take effect at any later time, so none follows it.
+func (l *lists) pipelineOrder(before func(after, first int)) {
+	last := map[pipelineSequence]int{}
+	for n := range l.txns {
+		t := &l.txns[n]
+		if t.sequence == (pipelineSequence{}) {
+			continue
+		}
+		if previous, ok := last[t.sequence]; ok {
+			before(n, previous)
+		}
+		if t.Outcome == Done {
+			last[t.sequence] = n
+		}
+	}
 }
 
 // realTime adds that a transaction that began after another was over came after it.
