@@ -89,6 +89,10 @@ func setDefault[T comparable](field *T, value T) {
 	}
 }
 
+// MemberCommand is the subcommand of "chaos" that runs a member with the handlers of
+// [workload.Host].
+const MemberCommand = "member"
+
 // historyName is the file of a run's folder that the clients record into.
 const historyName = "history.jsonl"
 
@@ -167,8 +171,12 @@ func openLab(ctx context.Context, c *Config, diskBytes int64) (*lab.Lab, error) 
 	if err := os.MkdirAll(folder, 0o755); err != nil {
 		return nil, fmt.Errorf("chaos: %w", err)
 	}
+	var command []string // the lab's default, serve
+	if _, calls := c.Workload.(*workload.Atomicity); calls {
+		command = []string{"chaos", MemberCommand}
+	}
 	l, err := lab.Open(ctx, lab.Config{
-		Folder: folder, Binary: c.Binary, Members: c.Members, DiskBytes: diskBytes, Doors: true, Logger: c.Logger,
+		Folder: folder, Binary: c.Binary, Command: command, Members: c.Members, DiskBytes: diskBytes, Doors: true, Logger: c.Logger,
 		Flags: append([]string{"--durability", "disk", "--log-level", "warn"}, c.Flags...),
 	})
 	if err != nil {

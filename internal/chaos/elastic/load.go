@@ -188,7 +188,7 @@ func (entrance) Members() int { return 2 }
 func (r *run) loaded(acts ...act) act {
 	return func(ctx context.Context) error {
 		defer debug.SetGCPercent(debug.SetGCPercent(loadGCPercent))
-		all := workload.All()
+		all := workload.Portable()
 		for _, w := range all {
 			if err := w.Prepare(ctx, entrance{r.lab}); err != nil {
 				return err
@@ -224,7 +224,7 @@ func (r *run) history(w workload.Workload) string { return filepath.Join(r.Folde
 
 // judge judges the histories from their files.
 func (r *run) judge(context.Context) error {
-	for _, w := range workload.All() {
+	for _, w := range workload.Portable() {
 		b, err := os.ReadFile(r.history(w))
 		if err != nil {
 			return err

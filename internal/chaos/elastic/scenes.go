@@ -193,9 +193,9 @@ func (r *run) restarts(ctx context.Context) error {
 // and then fewer than they know.
 func (r *run) released(ctx context.Context) error {
 	var clients []*lab.Process
-	for _, w := range workload.All() {
+	for _, w := range workload.Portable() {
 		p, err := r.lab.Start("client-"+w.Name(), r.From, "chaos", "probe", "--addr", strings.Join(r.lab.Addrs()[:2], ","),
-			"--workload", w.Name(), "--clients", "4", "--rate", fmt.Sprint(r.Rate/float64(len(workload.All()))), "--time", releasedTime.String(), "--out", r.history(w))
+			"--workload", w.Name(), "--clients", "4", "--rate", fmt.Sprint(r.Rate/float64(len(workload.Portable()))), "--time", releasedTime.String(), "--out", r.history(w))
 		if err != nil {
 			return err
 		}

@@ -73,24 +73,53 @@ type reply struct {
 	text  string
 	null  bool
 	items []reply
+	err   error // of an error reply, as refusalOf classifies it
+}
+
+// firstError returns the first error reply in r, at any depth.
+func (r *reply) firstError() error {
+	for i := range r.items {
+		if err := r.items[i].firstError(); err != nil {
+			return err
+		}
+	}
+	return r.err
 }
 
 // command sends one command and returns the answer. Errors are those of outcomeOf.
 func (d *doorConn) command(ctx context.Context, args ...string) (reply, error) {
+	replies, err := d.pipeline(ctx, args)
+	if err == nil {
+		err = replies[0].firstError()
+	}
+	if err != nil {
+		return reply{}, err
+	}
+	return replies[0], nil
+}
+
+// pipeline sends commands in one write and returns their replies, error replies included. If the
+// connection fails it returns the replies that arrived, and an error of sent.
+func (d *doorConn) pipeline(ctx context.Context, commands ...[]string) ([]reply, error) {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "*%d\r\n", len(args))
-	for _, a := range args {
-		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(a), a)
+	for _, args := range commands {
+		fmt.Fprintf(&b, "*%d\r\n", len(args))
+		for _, a := range args {
+			fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(a), a)
+		}
 	}
 	if _, err := d.conn.Write(b.Bytes()); err != nil {
-		return reply{}, sent(ctx, err)
+		return nil, sent(ctx, err)
 	}
-	r, err := d.reply(0)
-	var known *knownError
-	if err != nil && !errors.As(err, &known) {
-		err = sent(ctx, err)
+	replies := make([]reply, 0, len(commands))
+	for range commands {
+		r, err := d.reply(0)
+		if err != nil {
+			return replies, sent(ctx, err)
+		}
+		replies = append(replies, r)
 	}
-	return r, err
+	return replies, nil
 }
 
 // maxReplyDepth and maxReplyItems bound answers: those of a transaction have one
@@ -114,7 +143,7 @@ func (d *doorConn) reply(depth int) (reply, error) {
 	case '+', ':':
 		return reply{text: rest}, nil
 	case '-':
-		return reply{}, refusalOf(rest)
+		return reply{err: refusalOf(rest)}, nil
 	case '_':
 		return reply{null: true}, nil
 	}

@@ -49,6 +49,8 @@ type Op struct {
 	Rows []Row  `json:"rows,omitempty"`
 	// Lists are what a transaction is about, with what it read.
 	Lists []ListPart `json:"lists,omitempty"`
+	// Steps are the reads and appends of a request of [Atomicity], with their answers.
+	Steps []ListStep `json:"steps,omitempty"`
 	// Version is that of the entry that was written, read, or changed; of an event
 	// the number of the change, and Previous the version before.
 	Version   uint64       `json:"version,omitempty"`
@@ -90,6 +92,15 @@ type ListPart struct {
 	Key    string  `json:"key"`
 	Append int64   `json:"append,omitempty"`
 	Read   []int64 `json:"read,omitempty"`
+}
+
+// ListStep is one command on a list: it appends an element, or reads the list if Append is 0.
+type ListStep struct {
+	Key     string        `json:"key"`
+	Append  int64         `json:"append,omitempty"`
+	Outcome check.Outcome `json:"outcome"`
+	Read    []int64       `json:"read,omitempty"`
+	Length  int           `json:"length,omitempty"` // of the list after the append, in elements
 }
 
 // Note reports whether the line is no operation: it has no outcome of its own.

@@ -146,6 +146,8 @@ func TestLies(t *testing.T) {
 			func(v *workload.Verdict) int { return v.AckedLost }},
 		"a list loses its end": {"list", "chaos-lists", func(v *vandal) func() { return v.set("elements", []any{}) },
 			func(v *workload.Verdict) int { return v.AckedLost + v.Wrong }},
+		"a list of mixed requests is deleted": {"atomicity", grid.DefaultSpace, func(v *vandal) func() { return v.remove },
+			func(v *workload.Verdict) int { return v.AckedLost + v.Wrong }},
 		"an entry goes before its lease": {"lease", "chaos-leases", func(v *vandal) func() { return v.remove },
 			func(v *workload.Verdict) int { return v.AckedLost }},
 		"an entry comes back": {"lease", "chaos-leases", func(v *vandal) func() { return v.restore },

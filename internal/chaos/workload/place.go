@@ -85,7 +85,11 @@ func (o Options) withDefaults() Options {
 }
 
 // All returns one of each workload, ready for a run.
-func All() []Workload {
+func All() []Workload { return append(Portable(), &Atomicity{}) }
+
+// Portable returns the workloads that every release has and that any member can serve: they
+// call no handlers.
+func Portable() []Workload {
 	return []Workload{&Register{}, &Set{}, &Queue{}, &Claims{}, &Bank{},
 		&List{}, &Lease{}, &Watch{}}
 }

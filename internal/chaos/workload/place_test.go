@@ -47,6 +47,9 @@ func newPlace(t *testing.T, c *gridtest.Cluster, members int) *place {
 func (p *place) open(member int) {
 	log := slog.New(slog.DiscardHandler)
 	g := p.cluster.Member(member)
+	if err := workload.Host(g); err != nil {
+		p.t.Fatal(err)
+	}
 	commands := resp.NewCommands(resp.CommandsConfig{Grid: g, Logger: log})
 	redis := resp.New(resp.Config{Handler: commands, Logger: log})
 	http, err := web.New(web.Config{Grid: g, Logger: log})

@@ -43,7 +43,7 @@ broken or if runs prove nothing.`,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	c.AddCommand(listCommand(a), runCommand(a), matrixCommand(a), replayCommand(a), probeCommand(a), soakCommand(a), damageCommand(a), upgradeCommand(a))
-	c.AddCommand(elasticCommand(a), trappedCommand(a))
+	c.AddCommand(elasticCommand(a), trappedCommand(a), memberCommand(a))
 	return c
 }
 
@@ -103,10 +103,10 @@ func (f *flags) folder() (string, error) {
 	return filepath.Abs(f.out)
 }
 
-// workloads finds workloads by name; none is all.
-func workloads(names []string) ([]workload.Workload, error) {
+// workloads finds workloads by name; without names it returns the defaults.
+func workloads(names []string, defaults []workload.Workload) ([]workload.Workload, error) {
 	if len(names) == 0 {
-		return workload.All(), nil
+		return defaults, nil
 	}
 	var list []workload.Workload
 	for _, name := range names {
@@ -121,7 +121,7 @@ func workloads(names []string) ([]workload.Workload, error) {
 
 // pairs puts every workload under every column; no names are all there are.
 func pairs(what, faults []string) ([]chaos.Pair, error) {
-	list, err := workloads(what)
+	list, err := workloads(what, workload.All())
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness"
 	"github.com/spacegrid/spacegrid/internal/chaos"
 	"github.com/spacegrid/spacegrid/internal/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/chaos/workload"
 )
 
 func soakCommand(a *cli.App) *cobra.Command {
@@ -40,7 +41,7 @@ func soak(ctx context.Context, a *cli.App, f *flags, what []string, limit, every
 	if s.Run, err = f.model(a); err != nil {
 		return err
 	}
-	if s.Workloads, err = workloads(what); err != nil {
+	if s.Workloads, err = workloads(what, workload.Portable()); err != nil {
 		return err
 	}
 	if s.Run.Folder, err = f.folder(); err != nil {

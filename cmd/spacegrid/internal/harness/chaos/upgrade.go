@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness"
 	"github.com/spacegrid/spacegrid/internal/chaos"
 	"github.com/spacegrid/spacegrid/internal/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/chaos/workload"
 )
 
 func upgradeCommand(a *cli.App) *cobra.Command {
@@ -42,7 +43,7 @@ to be equal, and no folder set aside.`,
 			if u.From, err = harness.Program("from", u.From); err != nil {
 				return err
 			}
-			if u.Workloads, err = workloads(what); err != nil {
+			if u.Workloads, err = workloads(what, workload.Portable()); err != nil {
 				return err
 			}
 			return upgrade(c.Context(), a, &f, u)
