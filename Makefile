@@ -68,8 +68,12 @@ race: ## the same with the long ones, and those of the command, the examples and
 model: ## compare a partition with its model for TIME or ten million operations, from SEED
 	$(GO) test -C grid/space -count=1 -timeout 0 -run '^TestModelForLong$$' -model.time=$(TIME) -model.seed=$(SEED)
 
-sim: ## run whole clusters in memory, with faults, for TIME from SEED on
+sim: sim-atomicity ## run whole clusters in memory, with faults, for TIME from SEED on; sim-atomicity first
 	$(GO) test ./internal/sim -count=1 -timeout 0 -v -run '^TestClustersForLong$$' -sim.time=$(TIME) -sim.seed=$(SEED)
+
+.PHONY: sim-atomicity
+sim-atomicity: ## in memory: pipelines, MULTI, transactions and handlers on the same keys, for TIME from SEED on
+	$(GO) test ./internal/sim -count=1 -timeout 0 -v -run '^TestAtomicity$$' -sim.time=$(TIME) -sim.seed=$(SEED)
 
 .PHONY: sim-alone
 sim-alone: ## in memory: a single member whose disk stalls and whose power fails, for TIME from SEED on

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/internal/chaos/workload"
 	"github.com/spacegrid/spacegrid/internal/scale"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
@@ -70,7 +72,11 @@ type life struct {
 	gossip *cluster.MemTransport
 	syncs  syncs // of its log, if it has begun alone
 	dead   atomic.Bool
+	redis  *redisPort // nil without Options.Atomicity
 }
+
+// close ends the process.
+func (l *life) close() error { return errors.Join(l.redis.close(), l.g.Close()) }
 
 func newWorld(t *testing.T, o Options) *world {
 	w := &world{
@@ -107,6 +113,9 @@ func (w *world) start(m *member) {
 	if w.o.Disk {
 		cfg.Dir = dataFolder
 	}
+	if w.o.Atomicity {
+		cfg.Units = []string{workload.Unit}
+	}
 	var disk vfs.FS = m.disk
 	if w.o.Alone && !w.grown {
 		l.syncs.disk = m.disk
@@ -124,6 +133,9 @@ func (w *world) start(m *member) {
 		w.t.Fatalf("%s does not start: %v", m.name, err)
 	}
 	l.g = g
+	if w.o.Atomicity {
+		l.redis = w.serveWorkload(m, g)
+	}
 	w.mu.Lock()
 	m.life = l
 	w.mu.Unlock()
@@ -153,7 +165,7 @@ func (w *world) crash(m *member) {
 		w.t.Error(err)
 	}
 	m.disk = m.disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: w.o.Unsynced, RNG: w.rng})
-	w.gone.Go(func() { _ = l.g.Close() }) // nobody hears its farewell
+	w.gone.Go(func() { _ = l.close() }) // nobody hears its farewell
 }
 
 // heard listens to what members log.
@@ -203,21 +215,22 @@ func (w *world) running() (ms []*member, gs []*grid.Grid) {
 
 // client returns a handle as a client on a host of its own has it.
 func (w *world) client(i int) *grid.Grid {
-	var addrs []string
-	for _, m := range w.members {
-		addrs = append(addrs, m.name+":1")
-	}
-	// Everybody asks another member first.
-	for range i % len(addrs) {
-		addrs = append(addrs[1:], addrs[0])
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	g, err := grid.DialWith(ctx, w.net.Dialer(clientHost(i)), addrs...)
+	g, err := grid.DialWith(ctx, w.net.Dialer(clientHost(i)), w.addrs(i)...) // each asks another member first
 	if err != nil {
 		w.t.Fatalf("client %d: %v", i, err)
 	}
 	return g
+}
+
+// addrs returns the addresses of all members, rotated by first.
+func (w *world) addrs(first int) []string {
+	addrs := make([]string, len(w.members))
+	for i := range addrs {
+		addrs[i] = w.members[(first+i)%len(addrs)].name + ":1"
+	}
+	return addrs
 }
 
 func clientHost(i int) string { return fmt.Sprintf("c%d", i) }
@@ -260,12 +273,13 @@ func (w *world) eventually(what string, cond func() bool) {
 
 // end stops all that runs.
 func (w *world) end() {
-	ms, gs := w.running()
-	for i, g := range gs {
-		w.gone.Go(func() { _ = g.Close() }) // they cannot agree on anything any more
+	ms, _ := w.running()
+	for _, m := range ms {
 		w.mu.Lock()
-		ms[i].life = nil
+		l := m.life
+		m.life = nil
 		w.mu.Unlock()
+		w.gone.Go(func() { _ = l.close() }) // they cannot agree on anything any more
 	}
 	w.gone.Wait()
 	time.Sleep(10 * time.Second) // probes of gossip that are under way

@@ -14,6 +14,9 @@
 // With [Options.Alone] one member is the whole grid and applies writes before its disk has them. The
 // power fails while that disk is behind, and the same judge looks at what clients were told.
 //
+// [RunAtomicity] puts other clients under the same faults: those of the fault harness that mix
+// plain commands, pipelines, MULTI, transactions and handlers on a few keys.
+//
 // In some runs a minority stays broken when the other faults have ended, and the
 // majority must serve all the same. [Reached] counts rare states, so that a test
 // can demand that they were seen.

@@ -39,6 +39,9 @@ type Options struct {
 	// Alone: the first member is the whole grid, with clients in its process, until the others join it
 	// at the end. Its only faults are those of its disk and its power. It needs Disk.
 	Alone bool
+	// Atomicity: members serve the Redis protocol and the handlers of the atomicity workload. See
+	// [RunAtomicity].
+	Atomicity bool
 	// Strikes take the place of the faults, if there are any.
 	Strikes []Strike
 }
@@ -66,11 +69,14 @@ func Derive(seed uint64) Options {
 // String tells the options and how to run them again.
 func (o Options) String() string {
 	test := "'TestClusters$'"
-	if o.Moving {
+	switch {
+	case o.Atomicity:
+		test = "TestAtomicity"
+	case o.Moving:
 		test = "TestMovesUnderFaults -sim.time=1s"
-	} else if o.Alone {
+	case o.Alone:
 		test = "TestAMemberAlone"
-	} else if o.Strikes != nil {
+	case o.Strikes != nil:
 		test = "TestCrashes -sim.strikes=1"
 	}
 	return fmt.Sprintf("%+v\nrepeat with: go test ./internal/sim -count=1 -run %s -sim.seed=%d", struct {

@@ -84,14 +84,8 @@ func (w *world) run(c *crowd) *remains {
 		stay = w.moveOn()
 	}
 	defer stay()
-	// The rest is drawn; these are part of every run.
-	always := []int{isolation, powerLoss, diskLoss}
-	for start := time.Now(); w.o.Strikes == nil && !w.o.Alone && (time.Since(start) < w.o.Length || len(always) > 0); {
-		w.fault(w.rng.IntN(faults))
-		if len(always) > 0 {
-			w.fault(always[0])
-			always = always[1:]
-		}
+	if w.o.Strikes == nil && !w.o.Alone {
+		w.injectFaults()
 	}
 	if stay(); w.o.Moving {
 		w.movesEnded(c.all[0])
@@ -113,6 +107,19 @@ func (w *world) run(c *crowd) *remains {
 		w.coldStart()
 	}
 	return w.collect()
+}
+
+// injectFaults injects one fault after the other for the length of the run.
+func (w *world) injectFaults() {
+	// The rest is drawn; these are part of every run.
+	always := []int{isolation, powerLoss, diskLoss}
+	for start := time.Now(); time.Since(start) < w.o.Length || len(always) > 0; {
+		w.fault(w.rng.IntN(faults))
+		if len(always) > 0 {
+			w.fault(always[0])
+			always = always[1:]
+		}
+	}
 }
 
 // liveness breaks a minority for good, in one of several ways, and demands that
@@ -155,11 +162,11 @@ func (w *world) liveness() {
 // coldStart stops the cluster, takes all logs away and starts it from its stores.
 func (w *world) coldStart() {
 	for _, m := range w.members {
-		g := m.life.g
+		l := m.life
 		w.mu.Lock()
 		m.life = nil
 		w.mu.Unlock()
-		if err := g.Close(); err != nil {
+		if err := l.close(); err != nil {
 			w.t.Errorf("%s does not stop well: %v", m.name, err)
 		}
 	}
