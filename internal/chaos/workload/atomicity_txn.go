@@ -85,9 +85,6 @@ func transactSteps(guarded bool) func(context.Context, *grid.Grid, *Op) error {
 			return err
 		})
 		switch {
-		case errors.Is(err, errGuard) && ctx.Err() != nil:
-			// Transact returns the function's error also if the time was up before the reads were validated.
-			return refusedf("%w: %w", err, ctx.Err())
 		case errors.Is(err, errGuard):
 			op.Got = refusedAnswer
 		case err != nil:
