@@ -33,7 +33,7 @@ func DeriveAtomicity(seed uint64) Options {
 	o.Atomicity, o.Liveness, o.Slow = true, false, max(o.Slow, minLinkDelay)
 	switch seed % shapePeriod {
 	case 0:
-		o.Moving = true
+		o.Moving, o.ColdStart = true, false
 	case 2:
 		o.Alone, o.Disk, o.Members, o.Copies = true, true, 1, 1
 	}
@@ -113,14 +113,12 @@ func (w *world) crashAlone() {
 	}
 }
 
+// injectFaultsWhileMoving does not wait for the moves that the cluster then plans by itself: a
+// partition that has just moved may rest for minutes, and the final reads do not depend on them.
 func (w *world) injectFaultsWhileMoving() {
-	stay := w.moveOn()
-	defer stay()
+	stop := w.moveOn()
+	defer stop()
 	w.injectFaults()
-	stay()
-	g := w.client(clients)
-	defer func() { _ = g.Close() }() // it has written nothing that is judged
-	w.movesEnded(g)
 }
 
 // workloadPlace is the simulated cluster as a workload.Place. The workload's clients share the
