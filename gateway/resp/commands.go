@@ -78,9 +78,8 @@ type Commands struct {
 }
 
 var (
-	_ Handler    = (*Commands)(nil)
-	_ Binder     = (*Commands)(nil)
-	_ foreseeing = (*Commands)(nil)
+	_ Handler = (*Commands)(nil)
+	_ Binder  = (*Commands)(nil)
 )
 
 // action says how a command is carried out.

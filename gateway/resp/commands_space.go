@@ -384,17 +384,6 @@ func spaceTake(d *dialog, c Command) {
 	}
 }
 
-// mayWait implements foreseeing. Only SPACE.* commands do, and no other name has a dot.
-func (*Commands) mayWait(commands []Command) bool {
-	const dot = len("SPACE")
-	for _, c := range commands {
-		if name := c.Name(); len(name) > dot && name[dot] == '.' {
-			return true
-		}
-	}
-	return false
-}
-
 // patience returns the context of a request that waits so long, if at all.
 func (d *dialog) patience(wait time.Duration) (context.Context, func()) {
 	if wait == 0 {

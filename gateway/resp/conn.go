@@ -7,10 +7,7 @@ import (
 	"io"
 	"net"
 	"runtime/debug"
-	"sync/atomic"
 	"time"
-
-	"github.com/spacegrid/spacegrid/internal/tcp"
 )
 
 const (
@@ -50,12 +47,6 @@ type conn struct {
 	held int64
 
 	manners manners
-
-	// What follows is for spells: see connbusy.go.
-	foreseeing foreseeing // the handler; nil: there are none
-	traffic    traffic
-	socket     *tcp.Socket // during one
-	attended   atomic.Bool // during one, for other goroutines
 }
 
 // deadline is the reason of a read deadline.
@@ -67,7 +58,6 @@ const (
 	stallDeadline          // a begun command must go on by then
 	trimDeadline           // an idle connection gives its buffers back then
 	idleDeadline           // an idle connection is closed then
-	spellDeadline          // the spell of a busy connection is over then
 )
 
 func newConn(s *Server, id uint64, nc net.Conn) *conn {
@@ -78,9 +68,6 @@ func newConn(s *Server, id uint64, nc net.Conn) *conn {
 	c.session.watch = c.watch
 	c.session.authenticated = !s.config.RequireAuth
 	c.reader.SetAuthenticated(c.session.authenticated)
-	if h, ok := s.config.Handler.(foreseeing); ok && tcp.CanAttend(nc) {
-		c.foreseeing, c.traffic.since = h, now
-	}
 	return c
 }
 
@@ -95,11 +82,7 @@ func (c *conn) serve(ctx context.Context) {
 	}()
 	err := c.handshake(ctx)
 	for err == nil {
-		if c.busy() {
-			err = c.spell(ctx)
-		} else {
-			err = c.batch(ctx)
-		}
+		err = c.batch(ctx)
 	}
 	c.farewell(err)
 }
@@ -123,12 +106,6 @@ func (c *conn) batch(ctx context.Context) error {
 	if err != nil {
 		return c.readFailed(err)
 	}
-	return c.answer(ctx, commands)
-}
-
-// answer has the handler serve a batch, and writes the replies.
-func (c *conn) answer(ctx context.Context, commands []Command) error {
-	c.traffic.batches++
 	s := c.session
 	wasAuthenticated := s.authenticated
 	s.Out.Begin()
@@ -180,10 +157,7 @@ func (c *conn) Read(b []byte) (int, error) {
 		c.early = c.early[n:]
 		return n, nil
 	}
-	var from io.Reader = c.net
-	if c.socket != nil {
-		from = c.socket
-	} else if err := c.allowRead(); err != nil {
+	if err := c.allowRead(); err != nil {
 		return 0, err
 	}
 	c.account(int64(c.reader.Held() + c.session.Out.Held()))
@@ -192,7 +166,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	if c.server.draining.Load() {
 		return 0, io.EOF
 	}
-	n, err := from.Read(b)
+	n, err := c.net.Read(b)
 	if n > 0 {
 		c.server.stats.bytesIn.Add(int64(n))
 	}
@@ -285,10 +259,6 @@ type connWriter struct{ *conn }
 
 func (c connWriter) Write(b []byte) (int, error) {
 	done := 0
-	if c.socket != nil {
-		done = c.socket.Offer(b)
-		c.server.stats.bytesOut.Add(int64(done))
-	}
 	for done < len(b) {
 		piece := b[done:min(len(b), done+connWritePiece)]
 		if err := c.allowWrite(); err != nil {

@@ -14,9 +14,6 @@ const connEarly = 4 << 10
 // watch reads from the client while a handler waits, so that the wait ends when the
 // client has gone or the server drains. What arrives is kept for the Reader.
 func (c *conn) watch(ctx context.Context) (context.Context, func()) {
-	if c.socket != nil {
-		panic("resp: a command waits, and mayWait has not said so")
-	}
 	ctx, cancel := context.WithCancel(ctx)
 	// The next Read sets a deadline of its own, or takes this one away.
 	c.deadline = trimDeadline

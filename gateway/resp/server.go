@@ -288,7 +288,7 @@ func (s *Server) Kill(id uint64) bool {
 // cut ends what the connection's goroutine may wait for.
 func (e *serving) cut() {
 	e.cancel()
-	e.conn.close()
+	_ = e.conn.net.Close()
 }
 
 // Drain departs politely: no more connections are accepted, every connection

@@ -14,6 +14,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// callBytes bounds one unannounced call. Until it returns, its goroutine cannot be stopped for
+// the collector or for others.
+const callBytes = 128 << 10
+
 // Conn returns a connection with the methods and errors of nc, if that is a *net.TCPConn, and
 // otherwise nc itself.
 func Conn(nc net.Conn) net.Conn {
@@ -78,54 +82,33 @@ func (c *conn) carryOut(op string, t *transfer, until func(func(uintptr) bool) e
 	return t.done, err
 }
 
-func (t *transfer) read(fd uintptr) bool {
-	return t.advance(receive(fd, t.buf))
-}
+func (t *transfer) read(fd uintptr) bool { return t.call(unix.SYS_RECVFROM, fd, 0) }
 
 func (t *transfer) write(fd uintptr) bool {
 	for t.done < len(t.buf) && t.errno == 0 {
-		if !t.advance(transmit(fd, t.buf[t.done:])) {
+		if !t.call(unix.SYS_SENDTO, fd, unix.MSG_NOSIGNAL) {
 			return false
 		}
 	}
 	return true
 }
 
-// advance notes what came of a call, and reports whether the socket was ready.
-func (t *transfer) advance(n int, errno syscall.Errno) bool {
-	if errno == syscall.EAGAIN {
-		return false
-	}
-	t.done, t.errno = t.done+n, errno
-	return true
-}
-
-// plainOf returns the TCP connection that nc is, or nil if something stands in between.
-func plainOf(nc net.Conn) *net.TCPConn {
-	if c, ok := nc.(*conn); ok {
-		return c.TCPConn
-	}
-	plain, _ := nc.(*net.TCPConn)
-	return plain
-}
-
-// The calls for sockets spare what read and write do for any file.
-
-func receive(fd uintptr, b []byte) (int, syscall.Errno) { return call(unix.SYS_RECVFROM, fd, b, 0) }
-
-func transmit(fd uintptr, b []byte) (int, syscall.Errno) {
-	return call(unix.SYS_SENDTO, fd, b, unix.MSG_NOSIGNAL)
-}
-
-func call(trap, fd uintptr, b []byte, flags uintptr) (int, syscall.Errno) {
+// call goes on with the buffer, and reports whether the socket was ready. The calls for sockets
+// spare what read and write do for any file.
+func (t *transfer) call(trap, fd, flags uintptr) bool {
+	rest := t.buf[t.done:]
 	for {
 		//nolint:gosec // the kernel is told how long the buffer is
-		n, _, errno := syscall.RawSyscall6(trap, fd, uintptr(unsafe.Pointer(&b[0])), uintptr(min(len(b), callBytes)), flags, 0, 0)
-		if errno == 0 {
-			return int(n), 0
+		n, _, errno := syscall.RawSyscall6(trap, fd, uintptr(unsafe.Pointer(&rest[0])), uintptr(min(len(rest), callBytes)), flags, 0, 0)
+		if errno == syscall.EINTR {
+			continue
 		}
-		if errno != syscall.EINTR {
-			return 0, errno
+		if errno == syscall.EAGAIN {
+			return false
 		}
+		if t.errno = errno; errno == 0 {
+			t.done += int(n)
+		}
+		return true
 	}
 }

@@ -1,16 +1,9 @@
-//go:build !linux
+//go:build !linux || race
 
 package tcp
 
-import (
-	"net"
-	"syscall"
-)
+import "net"
 
-// Conn returns nc. Only Linux lets programs make system calls of their own.
+// Conn returns nc. Only Linux lets programs make system calls of their own, and the race detector
+// has to be told that a read follows a write.
 func Conn(nc net.Conn) net.Conn { return nc }
-
-func plainOf(net.Conn) *net.TCPConn { return nil }
-
-func receive(uintptr, []byte) (int, syscall.Errno)  { return 0, syscall.EINVAL }
-func transmit(uintptr, []byte) (int, syscall.Errno) { return 0, syscall.EINVAL }

@@ -4,14 +4,10 @@
 // Package net announces each read and write as a system call that may block, although its sockets
 // never do. That wakes the runtime's monitor thread, which then looks every 20 µs, and hands the
 // processor to another thread if a call outlasts two looks. For small messages this costs about as
-// much as the call. Waiting, deadlines and closing stay with package net. [Attend] spares a busy connection more.
+// much as the call. Waiting, deadlines and closing stay with package net.
 package tcp
 
 import "net"
-
-// callBytes bounds one unannounced call. Until it returns, its goroutine cannot be stopped for
-// the collector or for others.
-const callBytes = 128 << 10
 
 // Listener returns one whose connections have passed through [Conn].
 func Listener(l net.Listener) net.Listener { return listener{l} }

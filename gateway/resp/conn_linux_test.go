@@ -5,38 +5,30 @@ import (
 	"errors"
 	"io"
 	"net"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 )
 
-// busyPeer is a client with its connection as the server has it.
-type busyPeer struct {
+// identifiedPeer is a client that knows its CLIENT ID.
+type identifiedPeer struct {
 	*peer
-	conn *conn
+	id string
 }
 
-// dialBusy returns a client whose spell has just begun.
-func dialBusy(t *testing.T, server *Server, address string, first ...string) busyPeer {
+// dialIdentified connects, sends the command first if there is one, and asks for the client's ID.
+func dialIdentified(t *testing.T, address string, first ...string) identifiedPeer {
 	t.Helper()
 	p := dialPeer(t, address)
 	if len(first) > 0 {
 		p.want(t, "+OK", first...)
 	}
-	text, err := p.call("CLIENT", "ID")
-	id, malformed := strconv.ParseUint(text, 10, 64)
-	if err = errors.Join(err, malformed); err != nil {
+	id, err := p.call("CLIENT", "ID")
+	if err != nil {
 		t.Fatal(err)
 	}
-	server.mu.Lock()
-	c := server.mu.conns[id].conn
-	server.mu.Unlock()
-	for !c.attended.Load() { // until the deadline of dial
-		p.want(t, "+PONG", "PING")
-	}
-	return busyPeer{p, c}
+	return identifiedPeer{p, id}
 }
 
 func (p *peer) want(t *testing.T, want string, args ...string) {
@@ -55,12 +47,12 @@ func awaitClients(t *testing.T, server *Server, n int) {
 	}
 }
 
-// In a spell a client is served as at any other time.
-func TestBusyConnection(t *testing.T) {
+// A connection handles large replies, fragmented commands, a half-close, blocking commands and shutdown.
+func TestConnectionEdgeCases(t *testing.T) {
 	t.Parallel()
 	g := openGrid(t)
-	for name, try := range map[string]func(t *testing.T, server *Server, p busyPeer, other *peer){
-		"large values": func(t *testing.T, _ *Server, p busyPeer, _ *peer) {
+	for name, try := range map[string]func(t *testing.T, server *Server, p identifiedPeer, other *peer){
+		"large values": func(t *testing.T, _ *Server, p identifiedPeer, _ *peer) {
 			value := strings.Repeat("0123456789", 100_000)
 			p.want(t, "+OK", "SET", "large", value)
 			send(t, p, strings.Repeat("GET large\r\n", 20)) // more than sockets hold
@@ -68,24 +60,24 @@ func TestBusyConnection(t *testing.T) {
 				expect(t, p.r, "$1000000\r\n"+value+"\r\n")
 			}
 		},
-		"a command in pieces": func(t *testing.T, _ *Server, p busyPeer, _ *peer) {
+		"a command in pieces": func(t *testing.T, _ *Server, p identifiedPeer, _ *peer) {
 			for _, piece := range []string{"*2\r\n$4\r\nEC", "HO\r\n$2\r\nh", "i\r\n"} {
 				send(t, p, piece)
-				time.Sleep(spellTime * 2 / 3)
+				time.Sleep(20 * time.Millisecond)
 			}
 			expect(t, p.r, "$2\r\nhi\r\n")
 		},
-		"its end behind a command": func(t *testing.T, _ *Server, p busyPeer, _ *peer) {
+		"its end behind a command": func(t *testing.T, _ *Server, p identifiedPeer, _ *peer) {
 			corked(t, p.Conn.(*net.TCPConn), "PING\r\n")
 			expect(t, p.r, "+PONG\r\n")
 			expectEnd(t, p.r)
 		},
-		"a protocol error": func(t *testing.T, _ *Server, p busyPeer, _ *peer) {
+		"a protocol error": func(t *testing.T, _ *Server, p identifiedPeer, _ *peer) {
 			send(t, p, "PING\r\n*x\r\n")
 			expect(t, p.r, "+PONG\r\n-ERR Protocol error: invalid multibulk length\r\n")
 			expectEnd(t, p.r)
 		},
-		"a wait": func(t *testing.T, _ *Server, p busyPeer, other *peer) {
+		"a wait": func(t *testing.T, _ *Server, p identifiedPeer, other *peer) {
 			send(t, p, "PING\r\nspace.take default KEY awaited WAIT 600000\r\n")
 			time.Sleep(20 * time.Millisecond)
 			other.want(t, "+OK", "SET", "awaited", "it")
@@ -95,20 +87,20 @@ func TestBusyConnection(t *testing.T) {
 			}
 			p.want(t, "+PONG", "PING")
 		},
-		"a wait that it leaves": func(t *testing.T, server *Server, p busyPeer, other *peer) {
+		"a wait that it leaves": func(t *testing.T, server *Server, p identifiedPeer, other *peer) {
 			corked(t, p.Conn.(*net.TCPConn), "SPACE.TAKE default KEY left WAIT 600000\r\n")
 			other.want(t, "+PONG", "PING")
 			awaitClients(t, server, 1)
 			other.want(t, "+OK", "SET", "left", "it")
 			other.want(t, `"it"`, "GET", "left")
 		},
-		"a kill": func(t *testing.T, _ *Server, p busyPeer, other *peer) {
-			other.want(t, "1", "CLIENT", "KILL", "ID", strconv.FormatUint(p.conn.session.ID(), 10))
+		"a kill": func(t *testing.T, _ *Server, p identifiedPeer, other *peer) {
+			other.want(t, "1", "CLIENT", "KILL", "ID", p.id)
 			if got, err := p.call("PING"); err == nil {
 				t.Errorf("%s from a connection that was killed", got)
 			}
 		},
-		"a drain": func(t *testing.T, server *Server, p busyPeer, _ *peer) {
+		"a drain": func(t *testing.T, server *Server, p identifiedPeer, _ *peer) {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
 			if err := server.Drain(ctx); err != nil {
@@ -121,7 +113,7 @@ func TestBusyConnection(t *testing.T) {
 			t.Parallel()
 			h, address := startCommands(t, CommandsConfig{Grid: g})
 			server := h.server.Load()
-			try(t, server, dialBusy(t, server, address), dialPeer(t, address))
+			try(t, server, dialIdentified(t, address), dialPeer(t, address))
 		})
 	}
 }
@@ -140,7 +132,8 @@ func corked(t *testing.T, c *net.TCPConn, text string) {
 	}
 }
 
-func TestDeadlinesHoldAfterASpell(t *testing.T) {
+// The idle, stall and authentication timeouts apply to a connection that has already served commands.
+func TestDeadlinesHoldAfterCommands(t *testing.T) {
 	t.Parallel()
 	const soon, never = 500 * time.Millisecond, time.Hour
 	g := openGrid(t)
@@ -153,8 +146,8 @@ func TestDeadlinesHoldAfterASpell(t *testing.T) {
 			t.Parallel()
 			config.RequireAuth = true
 			config.Handler = NewCommands(CommandsConfig{Grid: g, Logger: quiet(), Authenticate: func(_, _ string) bool { return true }})
-			server, address := start(t, config)
-			p := dialBusy(t, server, address, "AUTH", "any")
+			_, address := start(t, config)
+			p := dialIdentified(t, address, "AUTH", "any")
 			send(t, p, last)
 			if _, err := io.Copy(io.Discard, p.r); err != nil {
 				t.Errorf("the connection is not closed: %v", err)
@@ -177,14 +170,14 @@ func (h holding) Serve(ctx context.Context, s *Session, commands []Command) {
 	h.Commands.Serve(ctx, s, commands)
 }
 
-// Two clients may kill each other.
-func TestKillDoesNotWaitForASpell(t *testing.T) {
+// Kill does not wait for the handler of its target, so two clients can kill each other without a deadlock.
+func TestKillDoesNotWaitForTheHandler(t *testing.T) {
 	t.Parallel()
 	h := holding{NewCommands(CommandsConfig{Grid: openGrid(t), Logger: quiet()}), make(chan struct{}), make(chan struct{})}
-	server, address := start(t, Config{Handler: h})
-	p := dialBusy(t, server, address)
+	_, address := start(t, Config{Handler: h})
+	p := dialIdentified(t, address)
 	send(t, p, "HOLD\r\n")
 	<-h.held
 	defer close(h.release)
-	dialPeer(t, address).want(t, "1", "CLIENT", "KILL", "ID", strconv.FormatUint(p.conn.session.ID(), 10))
+	dialPeer(t, address).want(t, "1", "CLIENT", "KILL", "ID", p.id)
 }
