@@ -137,7 +137,7 @@ func TestReaderBufferFollowsUse(t *testing.T) {
 	if r.Held() < 1<<20 || r.Held() > 1<<20+2*readerMaxBuffer {
 		t.Errorf("a value of 1 MiB holds %d bytes", r.Held())
 	}
-	for range readerCalm + 1 {
+	for range readerShrinkAfter + 1 {
 		send("PING\r\n")
 		next()
 	}

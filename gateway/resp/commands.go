@@ -65,16 +65,16 @@ type Commands struct {
 	grid     *grid.Grid
 	gate     *access.Gate // nil: the grid is open
 	table    *Table
-	actions  map[*Spec]action
+	actions  map[*Spec]commandAction
 	server   atomic.Pointer[Server]
 	started  time.Time
 	runID    string
 	errors   errorCounts
-	setting  settings
-	keyspace keyspace
-	standing standings
-	meters   meters
-	desks    sync.Pool // of *desk
+	setting  configSettings
+	keyspace keyspaceCache
+	status   clusterStatusCache
+	meters   opMeters
+	buffers  sync.Pool // of *desk
 }
 
 var (
@@ -82,36 +82,36 @@ var (
 	_ Binder  = (*Commands)(nil)
 )
 
-// action says how a command is carried out.
-type action struct {
+// commandAction says how a command is carried out.
+type commandAction struct {
 	// stage adds the operations of the command to the batch under way. It knows
 	// from the arguments what to do, and so may be queued by MULTI.
-	stage func(d *dialog, c Command)
+	stage func(cs *connState, c Command)
 	// unbatched takes over from stage, outside MULTI, for the forms of a command that cannot be
 	// part of the batch. It reports whether this is one; then it has replied.
-	unbatched func(d *dialog, c Command) bool
+	unbatched func(cs *connState, c Command) bool
 	// local replies from what session and member know, and may be queued.
-	local func(d *dialog, c Command)
-	// alone carries the command out in several steps and replies. It runs when
+	local func(cs *connState, c Command)
+	// standalone carries the command out in several steps and replies. It runs when
 	// everything before it is answered.
-	alone func(d *dialog, c Command)
-	// within is alone on a draft, where nobody comes in between the steps. Without
+	standalone func(cs *connState, c Command)
+	// onOverlay is alone on a draft, where nobody comes in between the steps. Without
 	// it a command that takes steps cannot be queued by MULTI.
-	within func(d *dialog, c Command)
+	onOverlay func(cs *connState, c Command)
 	// stepwise tells the form of a command that takes alone from the one that
 	// takes stage, if there are both.
 	stepwise func(c Command) bool
-	// direct is a local command that takes effect within MULTI at once.
-	direct bool
+	// immediate is a local command that takes effect within MULTI at once.
+	immediate bool
 	// op is what it is counted as.
-	op op
+	op opKind
 	// need is what it takes in a closed grid.
-	need need
+	need requiredRight
 }
 
 // takesSteps reports whether a command is carried out by alone.
-func (a *action) takesSteps(c Command) bool {
-	return a.alone != nil && (a.stage == nil || a.stepwise(c))
+func (a *commandAction) takesSteps(c Command) bool {
+	return a.standalone != nil && (a.stage == nil || a.stepwise(c))
 }
 
 // NewCommands returns the handler. It panics without a Grid.
@@ -130,8 +130,8 @@ func NewCommands(config CommandsConfig) *Commands {
 	h.meters = metersOf(config.Grid)
 	h.gate = config.Grid.Gate()
 	needs := needsByName()
-	h.actions = map[*Spec]action{}
-	for _, actions := range []map[string]action{
+	h.actions = map[*Spec]commandAction{}
+	for _, actions := range []map[string]commandAction{
 		stringActions(), keyActions(), expiryActions(), hashActions(), scanActions(),
 		transactionActions(), connectionActions(), serverActions(), clusterActions(), spaceActions(), aclActions(),
 	} {
@@ -171,32 +171,32 @@ func (h *Commands) Table() *Table { return h.table }
 
 // Serve implements Handler.
 func (h *Commands) Serve(ctx context.Context, s *Session, commands []Command) {
-	d, ok := s.State.(*dialog)
+	cs, ok := s.State.(*connState)
 	if !ok {
-		d = newDialog(h, s)
-		s.State = d
+		cs = newConnState(h, s)
+		s.State = cs
 	}
-	if d.ctx = ctx; h.gate != nil {
-		d.enter(ctx)
+	if cs.ctx = ctx; h.gate != nil {
+		cs.bindUser(ctx)
 	}
-	d.borrow()
+	cs.acquireBuffer()
 	began := time.Since(h.started) // reads one clock, where time.Now reads two
-	defer func() { d.counts.end(&h.meters, time.Since(h.started)-began) }()
+	defer func() { cs.counts.end(&h.meters, time.Since(h.started)-began) }()
 	for _, c := range commands {
-		d.counts.begin()
-		d.take(c)
-		if d.counts.taken(); s.Closing() {
+		cs.counts.begin()
+		cs.dispatch(c)
+		if cs.counts.dispatched(); s.Closing() {
 			return
 		}
 	}
-	d.flush()
-	d.giveBack()
+	cs.flush()
+	cs.releaseBuffer()
 }
 
 // Closed implements Handler.
 func (h *Commands) Closed(s *Session) {
-	if d, ok := s.State.(*dialog); ok {
-		d.login.end()
+	if cs, ok := s.State.(*connState); ok {
+		cs.login.end()
 	}
 	s.State = nil
 }

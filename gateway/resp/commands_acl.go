@@ -14,19 +14,19 @@ import (
 )
 
 // aclActions are the commands about the users of a closed grid. An open one has a single user.
-func aclActions() map[string]action {
-	either := func(closed, open func(*dialog, Command)) action {
-		return action{local: func(d *dialog, c Command) {
-			if d.login.who == nil {
-				open(d, c)
+func aclActions() map[string]commandAction {
+	either := func(closed, open func(*connState, Command)) commandAction {
+		return commandAction{local: func(cs *connState, c Command) {
+			if cs.login.who == nil {
+				open(cs, c)
 				return
 			}
-			closed(d, c)
+			closed(cs, c)
 		}}
 	}
-	noUsers := func(d *dialog, _ Command) { d.fail(access.ErrOpen) }
-	kept := func(d *dialog, _ Command) { d.out.OK() } // users are on disk as soon as they are changed
-	return map[string]action{
+	noUsers := func(cs *connState, _ Command) { cs.fail(access.ErrOpen) }
+	kept := func(cs *connState, _ Command) { cs.out.OK() } // users are on disk as soon as they are changed
+	return map[string]commandAction{
 		"acl|deluser": either(aclDelUser, noUsers),
 		"acl|dryrun":  either(aclDryRun, noUsers),
 		"acl|genpass": {local: aclGenPass},
@@ -40,17 +40,17 @@ func aclActions() map[string]action {
 	}
 }
 
-func aclSetUser(d *dialog, c Command) {
-	q, err := parseSetUser(c.Args[3:], databaseName(d.session.DB()))
+func aclSetUser(cs *connState, c Command) {
+	q, err := parseSetUser(c.Args[3:], databaseName(cs.session.DB()))
 	if err == nil {
 		q.Name = string(c.Args[2])
-		_, err = d.login.who.Administer(d.ctx, q)
+		_, err = cs.login.who.Administer(cs.ctx, q)
 	}
 	if err != nil {
-		d.fail(err)
+		cs.fail(err)
 		return
 	}
-	d.out.OK()
+	cs.out.OK()
 }
 
 // parseSetUser turns the rules of Redis into rules on one space. What they cannot say exactly is
@@ -108,32 +108,32 @@ func parseSetUser(args [][]byte, database string) (access.Request, error) {
 	return q, nil
 }
 
-func aclDelUser(d *dialog, c Command) {
+func aclDelUser(cs *connState, c Command) {
 	var removed int64
 	for _, name := range c.Args[2:] {
-		switch _, err := d.login.who.Administer(d.ctx, access.Request{Verb: access.RemoveUser, Name: string(name)}); {
+		switch _, err := cs.login.who.Administer(cs.ctx, access.Request{Verb: access.RemoveUser, Name: string(name)}); {
 		case err == nil:
 			removed++
 		case !isNotFound(err):
-			d.fail(inPart(removed > 0, err))
+			cs.fail(partialError(removed > 0, err))
 			return
 		}
 	}
-	d.out.Int(removed)
+	cs.out.Int(removed)
 }
 
 // users returns the users of the grid, or replies with why not.
-func (d *dialog) users() ([]access.User, bool) {
-	a, err := d.login.who.Administer(d.ctx, access.Request{Verb: access.List})
+func (cs *connState) users() ([]access.User, bool) {
+	a, err := cs.login.who.Administer(cs.ctx, access.Request{Verb: access.List})
 	if err != nil {
-		d.fail(err)
+		cs.fail(err)
 	}
 	return a.Users, err == nil
 }
 
 // withUser replies by found if there is a user of that name, and by absent if not.
-func (d *dialog) withUser(name []byte, absent func(), found func(*access.User)) {
-	users, ok := d.users()
+func (cs *connState) withUser(name []byte, absent func(), found func(*access.User)) {
+	users, ok := cs.users()
 	if at := slices.IndexFunc(users, func(u access.User) bool { return u.Name == string(name) }); at >= 0 {
 		found(&users[at])
 	} else if ok {
@@ -141,12 +141,12 @@ func (d *dialog) withUser(name []byte, absent func(), found func(*access.User)) 
 	}
 }
 
-func listUsers(line func(*access.User) string) func(*dialog, Command) {
-	return func(d *dialog, _ Command) {
-		if users, ok := d.users(); ok {
-			d.out.Array(len(users))
+func listUsers(line func(*access.User) string) func(*connState, Command) {
+	return func(cs *connState, _ Command) {
+		if users, ok := cs.users(); ok {
+			cs.out.Array(len(users))
 			for i := range users {
-				d.out.BulkString(line(&users[i]))
+				cs.out.BulkString(line(&users[i]))
 			}
 		}
 	}
@@ -169,12 +169,12 @@ func aclLine(u *access.User) string {
 }
 
 // aclDescribe tells what a user may do in the selected database.
-func aclDescribe(d *dialog, c Command) {
-	d.withUser(c.Args[2], d.out.Null, func(u *access.User) {
+func aclDescribe(cs *connState, c Command) {
+	cs.withUser(c.Args[2], cs.out.Null, func(u *access.User) {
 		commands, keys := "-@all", []string{}
 		for _, r := range u.Rules {
 			switch {
-			case !r.Right.IsLevel() || !r.Names(databaseName(d.session.DB())):
+			case !r.Right.IsLevel() || !r.Names(databaseName(cs.session.DB())):
 			case r.Right >= access.Write:
 				commands, keys = "+@all", append(keys, "~"+r.Prefix+"*")
 			default:
@@ -184,88 +184,88 @@ func aclDescribe(d *dialog, c Command) {
 		if len(keys) > 0 && commands == "-@all" {
 			commands += " +@read"
 		}
-		d.out.Map(6)
-		d.out.BulkString("flags")
-		d.out.Set(1)
-		d.out.BulkString(onOrOff(u))
-		d.out.BulkString("passwords")
-		d.out.Array(0)
-		d.pair("commands", commands)
-		d.pair("keys", strings.Join(keys, " "))
-		d.pair("channels", "")
-		d.out.BulkString("selectors")
-		d.out.Array(0)
+		cs.out.Map(6)
+		cs.out.BulkString("flags")
+		cs.out.Set(1)
+		cs.out.BulkString(onOrOff(u))
+		cs.out.BulkString("passwords")
+		cs.out.Array(0)
+		cs.pair("commands", commands)
+		cs.pair("keys", strings.Join(keys, " "))
+		cs.pair("channels", "")
+		cs.out.BulkString("selectors")
+		cs.out.Array(0)
 	})
 }
 
-func aclDryRun(d *dialog, c Command) {
+func aclDryRun(cs *connState, c Command) {
 	tried := Command{Args: c.Args[3:]}
-	spec, refusal := d.commands.table.Resolve(tried)
+	spec, refusal := cs.commands.table.Resolve(tried)
 	if spec == nil {
-		d.error(refusal)
+		cs.error(refusal)
 		return
 	}
-	d.withUser(c.Args[2], func() { d.error("ERR User '" + quotable(c.Args[2], refusalQuote) + "' not found") }, func(u *access.User) {
-		err := d.commands.actions[spec].need.each(spec, tried, d.session.DB(), func(n access.Need) error {
+	cs.withUser(c.Args[2], func() { cs.error("ERR User '" + quotable(c.Args[2], refusalQuote) + "' not found") }, func(u *access.User) {
+		err := cs.commands.actions[spec].need.each(spec, tried, cs.session.DB(), func(n access.Need) error {
 			if u.Rules.Allow(n) {
 				return nil
 			}
 			return fmt.Errorf("user %s has no rule that allows %s", u.Name, n)
 		})
 		if err != nil {
-			d.out.BulkString(err.Error())
+			cs.out.BulkString(err.Error())
 			return
 		}
-		d.out.OK()
+		cs.out.OK()
 	})
 }
 
-func aclGenPass(d *dialog, c Command) {
+func aclGenPass(cs *connState, c Command) {
 	const most = 4096
 	bits, ok := int64(256), len(c.Args) == 2
 	if len(c.Args) == 3 {
 		bits, ok = integer(c.Args[2])
 	}
 	if !ok || bits < 1 || bits > most {
-		d.error("ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096")
+		cs.error("ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096")
 		return
 	}
 	random := make([]byte, (bits+7)/8)
 	rand.Read(random)
-	d.out.BulkString(hex.EncodeToString(random)[:(bits+3)/4])
+	cs.out.BulkString(hex.EncodeToString(random)[:(bits+3)/4])
 }
 
 // aclLog tells the last refusals of this member, at whichever door.
-func aclLog(d *dialog, c Command) {
+func aclLog(cs *connState, c Command) {
 	count, ok := int64(10), len(c.Args) == 2
 	if len(c.Args) == 3 {
 		if isWord(c.Args[2], "RESET") {
-			d.commands.gate.Refusals(true)
-			d.out.OK()
+			cs.commands.gate.Refusals(true)
+			cs.out.OK()
 			return
 		}
 		count, ok = integer(c.Args[2])
 	}
 	if !ok || count < 0 {
-		d.error(textSyntax)
+		cs.error(textSyntax)
 		return
 	}
-	refusals := d.commands.gate.Refusals(false)
+	refusals := cs.commands.gate.Refusals(false)
 	refusals = refusals[:min(int64(len(refusals)), count)]
-	d.out.Array(len(refusals))
+	cs.out.Array(len(refusals))
 	for _, r := range refusals {
 		reason := "command"
 		if r.What == "login" {
 			reason = "auth"
 		}
-		d.out.Map(7)
-		d.out.BulkString("count")
-		d.out.Int(1)
-		d.pair("reason", reason)
-		d.pair("context", "toplevel")
-		d.pair("object", r.What)
-		d.pair("username", r.User)
-		d.pair("age-seconds", strconv.FormatFloat(time.Since(r.At).Seconds(), 'f', 3, 64))
-		d.pair("client-info", "addr="+r.Addr+" name="+r.Door+" user="+r.User)
+		cs.out.Map(7)
+		cs.out.BulkString("count")
+		cs.out.Int(1)
+		cs.pair("reason", reason)
+		cs.pair("context", "toplevel")
+		cs.pair("object", r.What)
+		cs.pair("username", r.User)
+		cs.pair("age-seconds", strconv.FormatFloat(time.Since(r.At).Seconds(), 'f', 3, 64))
+		cs.pair("client-info", "addr="+r.Addr+" name="+r.Door+" user="+r.User)
 	}
 }

@@ -18,13 +18,13 @@ import (
 // belong to the replica that leads it, the others are its replicas. Any member
 // takes any key, so a client whose table is old loses a hop and no reply.
 
-func clusterActions() map[string]action {
-	return map[string]action{
-		"cluster|countkeysinslot": {alone: countKeysInSlot},
+func clusterActions() map[string]commandAction {
+	return map[string]commandAction{
+		"cluster|countkeysinslot": {standalone: countKeysInSlot},
 		"cluster|help":            {local: help},
 		"cluster|info":            {local: clusterInfo},
-		"cluster|keyslot":         {local: func(d *dialog, c Command) { d.out.Int(int64(space.Slot(c.Args[2]))) }},
-		"cluster|myid":            {local: func(d *dialog, _ Command) { d.out.BulkString(nodeID(d.commands.config.Self)) }},
+		"cluster|keyslot":         {local: func(cs *connState, c Command) { cs.out.Int(int64(space.Slot(c.Args[2]))) }},
+		"cluster|myid":            {local: func(cs *connState, _ Command) { cs.out.BulkString(nodeID(cs.commands.config.Self)) }},
 		"cluster|nodes":           {local: nodesOfCluster},
 		"cluster|shards":          {local: clusterShards},
 		"cluster|slots":           {local: clusterSlots},
@@ -34,12 +34,12 @@ func clusterActions() map[string]action {
 // nodesOfCluster refuses unless there is a cluster. Clients that do without one ask for the
 // nodes to find out, and take any other answer for a cluster: then they refuse databases
 // and keys of several slots. Clients that need a cluster ask for the slots.
-func nodesOfCluster(d *dialog, c Command) {
-	if !d.commands.clustered() {
-		d.error("ERR This instance has cluster support disabled")
+func nodesOfCluster(cs *connState, c Command) {
+	if !cs.commands.clustered() {
+		cs.error("ERR This instance has cluster support disabled")
 		return
 	}
-	clusterNodes(d, c)
+	clusterNodes(cs, c)
 }
 
 // clustered reports whether clients are told of a cluster. A grid that is still being
@@ -62,18 +62,18 @@ func nodeID(member string) string {
 	return hex.EncodeToString(sum[:20])
 }
 
-// holder is a member as clients of a cluster see it.
-type holder struct {
+// clusterNode is a member as clients of a cluster see it.
+type clusterNode struct {
 	name string
 	host string
 	port int
 	dead bool
 }
 
-// holderOf returns a member as clients reach it; ok is false if it has no address for
+// clusterNodeOf returns a member as clients reach it; ok is false if it has no address for
 // them. One that listens on all of its addresses is reached where the other members
 // reach it.
-func holderOf(m *grid.Member) (x holder, ok bool) {
+func clusterNodeOf(m *grid.Member) (x clusterNode, ok bool) {
 	host, port, err := net.SplitHostPort(m.RESP)
 	n, errPort := strconv.Atoi(port)
 	if err != nil || errPort != nil {
@@ -84,28 +84,28 @@ func holderOf(m *grid.Member) (x holder, ok bool) {
 			host = peer
 		}
 	}
-	return holder{name: string(m.ID), host: host, port: n}, true
+	return clusterNode{name: string(m.ID), host: host, port: n}, true
 }
 
-// owned is a run of slots and who holds them, the leader first.
-type owned struct {
+// slotRange is a run of slots and who holds them, the leader first.
+type slotRange struct {
 	first, last uint16
-	holders     []holder
+	holders     []clusterNode
 }
 
 // ownership returns the slots in order, as runs of one group each. Holders
 // without an address for Redis clients are left out.
-func (h *Commands) ownership(ctx context.Context) []owned {
+func (h *Commands) ownership(ctx context.Context) []slotRange {
 	state := h.grid.Router().State()
-	now := h.standing.now(ctx, h)
-	members := map[string]holder{}
+	now := h.status.get(ctx, h)
+	members := map[string]clusterNode{}
 	for i := range state.Members {
-		if m, ok := holderOf(&state.Members[i]); ok {
+		if m, ok := clusterNodeOf(&state.Members[i]); ok {
 			m.dead = now.dead[m.name]
 			members[m.name] = m
 		}
 	}
-	var runs []owned
+	var runs []slotRange
 	last := 0
 	for p, g := range state.Table {
 		lo, hi := space.SlotRange(space.PartitionID(p), len(state.Table))
@@ -114,7 +114,7 @@ func (h *Commands) ownership(ctx context.Context) []owned {
 			continue
 		}
 		last = int(g)
-		run := owned{first: lo, last: hi}
+		run := slotRange{first: lo, last: hi}
 		if group, ok := state.Group(g); ok {
 			for _, r := range group.Replicas {
 				if m, ok := members[string(r.Member)]; ok {
@@ -125,14 +125,14 @@ func (h *Commands) ownership(ctx context.Context) []owned {
 		// Replicas are listed in the order in which they should lead. While nobody does,
 		// the first that lives is as good as any.
 		leader := now.leaders[int(g)]
-		slices.SortStableFunc(run.holders, func(a, b holder) int { return a.rank(leader) - b.rank(leader) })
+		slices.SortStableFunc(run.holders, func(a, b clusterNode) int { return a.rank(leader) - b.rank(leader) })
 		runs = append(runs, run)
 	}
 	return runs
 }
 
 // rank orders the holders of a slot: its leader, others that live, the dead.
-func (m holder) rank(leader string) int {
+func (m clusterNode) rank(leader string) int {
 	switch {
 	case m.dead: // even if nobody has taken its place yet
 		return 2
@@ -144,15 +144,15 @@ func (m holder) rank(leader string) int {
 
 // byLeader returns the runs of slots by the member that leads them, in
 // order of the first slot.
-func byLeader(runs []owned) [][]owned {
-	var led [][]owned
+func byLeader(runs []slotRange) [][]slotRange {
+	var led [][]slotRange
 	for _, run := range runs {
 		if len(run.holders) == 0 {
 			continue
 		}
-		i := slices.IndexFunc(led, func(l []owned) bool { return l[0].holders[0] == run.holders[0] })
+		i := slices.IndexFunc(led, func(l []slotRange) bool { return l[0].holders[0] == run.holders[0] })
 		if i < 0 {
-			led = append(led, []owned{run})
+			led = append(led, []slotRange{run})
 		} else {
 			led[i] = append(led[i], run)
 		}
@@ -160,8 +160,8 @@ func byLeader(runs []owned) [][]owned {
 	return led
 }
 
-func clusterSlots(d *dialog, _ Command) {
-	runs := slices.DeleteFunc(d.commands.ownership(d.ctx), func(o owned) bool { return len(o.holders) == 0 })
+func clusterSlots(cs *connState, _ Command) {
+	runs := slices.DeleteFunc(cs.commands.ownership(cs.ctx), func(o slotRange) bool { return len(o.holders) == 0 })
 	for i := range runs { // as Redis does, without replicas that are of no use
 		n := len(runs[i].holders)
 		for n > 1 && runs[i].holders[n-1].dead {
@@ -169,68 +169,68 @@ func clusterSlots(d *dialog, _ Command) {
 		}
 		runs[i].holders = runs[i].holders[:n]
 	}
-	d.out.Array(len(runs))
+	cs.out.Array(len(runs))
 	for _, run := range runs {
-		d.out.Array(2 + len(run.holders))
-		d.out.Int(int64(run.first))
-		d.out.Int(int64(run.last))
+		cs.out.Array(2 + len(run.holders))
+		cs.out.Int(int64(run.first))
+		cs.out.Int(int64(run.last))
 		for _, m := range run.holders {
-			d.out.Array(4)
-			d.out.BulkString(m.host)
-			d.out.Int(int64(m.port))
-			d.out.BulkString(nodeID(m.name))
-			d.out.Array(0)
+			cs.out.Array(4)
+			cs.out.BulkString(m.host)
+			cs.out.Int(int64(m.port))
+			cs.out.BulkString(nodeID(m.name))
+			cs.out.Array(0)
 		}
 	}
 }
 
-func clusterShards(d *dialog, _ Command) {
-	led := byLeader(d.commands.ownership(d.ctx))
-	d.out.Array(len(led))
+func clusterShards(cs *connState, _ Command) {
+	led := byLeader(cs.commands.ownership(cs.ctx))
+	cs.out.Array(len(led))
 	for _, runs := range led {
-		d.out.Map(2)
-		d.out.BulkString("slots")
-		d.out.Array(2 * len(runs))
+		cs.out.Map(2)
+		cs.out.BulkString("slots")
+		cs.out.Array(2 * len(runs))
 		for _, run := range runs {
-			d.out.Int(int64(run.first))
-			d.out.Int(int64(run.last))
+			cs.out.Int(int64(run.first))
+			cs.out.Int(int64(run.last))
 		}
-		d.out.BulkString("nodes")
+		cs.out.BulkString("nodes")
 		holders := runs[0].holders
-		d.out.Array(len(holders))
+		cs.out.Array(len(holders))
 		for i, m := range holders {
 			role := "replica"
 			if i == 0 {
 				role = "master"
 			}
-			d.out.Map(7)
-			d.pair("id", nodeID(m.name))
-			d.out.BulkString("port")
-			d.out.Int(int64(m.port))
-			d.pair("ip", m.host)
-			d.pair("endpoint", m.host)
-			d.pair("role", role)
-			d.out.BulkString("replication-offset")
-			d.out.Int(0)
+			cs.out.Map(7)
+			cs.pair("id", nodeID(m.name))
+			cs.out.BulkString("port")
+			cs.out.Int(int64(m.port))
+			cs.pair("ip", m.host)
+			cs.pair("endpoint", m.host)
+			cs.pair("role", role)
+			cs.out.BulkString("replication-offset")
+			cs.out.Int(0)
 			health := "online"
 			if m.dead {
 				health = "fail"
 			}
-			d.pair("health", health)
+			cs.pair("health", health)
 		}
 	}
 }
 
-func clusterNodes(d *dialog, _ Command) {
-	led := byLeader(d.commands.ownership(d.ctx))
+func clusterNodes(cs *connState, _ Command) {
+	led := byLeader(cs.commands.ownership(cs.ctx))
 	var b strings.Builder
 	told := map[string]bool{}
-	describe := func(m holder, role, master string, runs []owned) {
+	describe := func(m clusterNode, role, master string, runs []slotRange) {
 		if told[m.name] {
 			return
 		}
 		told[m.name] = true
-		if m.name == d.commands.config.Self {
+		if m.name == cs.commands.config.Self {
 			role = "myself," + role
 		}
 		link := "connected"
@@ -252,16 +252,16 @@ func clusterNodes(d *dialog, _ Command) {
 		}
 	}
 	// Clients look for the member that they ask, also if it holds nothing.
-	for _, m := range d.commands.grid.Members() {
-		if x, ok := holderOf(&m); ok && x.name == d.commands.config.Self {
+	for _, m := range cs.commands.grid.Members() {
+		if x, ok := clusterNodeOf(&m); ok && x.name == cs.commands.config.Self {
 			describe(x, "master", "-", nil)
 		}
 	}
-	d.out.Verbatim("txt", b.String())
+	cs.out.Verbatim("txt", b.String())
 }
 
-func clusterInfo(d *dialog, _ Command) {
-	state := d.commands.grid.Router().State()
+func clusterInfo(cs *connState, _ Command) {
+	state := cs.commands.grid.Router().State()
 	assigned := 0
 	for p, g := range state.Table {
 		if g != 0 {
@@ -274,7 +274,7 @@ func clusterInfo(d *dialog, _ Command) {
 		word = "fail"
 	}
 	var b strings.Builder
-	infoLine(&b, "cluster_enabled", d.commands.clusterWord("1", "0"))
+	infoLine(&b, "cluster_enabled", cs.commands.clusterWord("1", "0"))
 	infoLine(&b, "cluster_state", word)
 	infoLine(&b, "cluster_slots_assigned", assigned)
 	infoLine(&b, "cluster_slots_ok", assigned)
@@ -284,30 +284,30 @@ func clusterInfo(d *dialog, _ Command) {
 	infoLine(&b, "cluster_size", len(state.Groups))
 	infoLine(&b, "cluster_current_epoch", state.TableVersion)
 	infoLine(&b, "cluster_my_epoch", state.TableVersion)
-	d.out.Verbatim("txt", b.String())
+	cs.out.Verbatim("txt", b.String())
 }
 
 // countKeysInSlot counts the keys of database 0, as clusters have no other.
-func countKeysInSlot(d *dialog, c Command) {
+func countKeysInSlot(cs *connState, c Command) {
 	slot, ok := integer(c.Args[2])
 	if !ok || slot < 0 || slot >= space.Slots {
-		d.error("ERR Invalid slot")
+		cs.error("ERR Invalid slot")
 		return
 	}
-	id, err := d.spaceOf(0)
+	id, err := cs.spaceOf(0)
 	if err != nil {
-		d.absent(err, func() { d.out.Int(0) })
+		cs.replyNoSpace(err, func() { cs.out.Int(0) })
 		return
 	}
-	home := space.PartitionOfSlot(uint16(slot), d.commands.grid.Partitions())
+	home := space.PartitionOfSlot(uint16(slot), cs.commands.grid.Partitions())
 	n := int64(0)
 	from := grid.Bookmark{Partition: home}
 	for done := false; !done && from.Partition == home; {
 		var entries []grid.Entry
 		var err error
-		entries, from, done, err = d.commands.grid.Page(d.ctx, id, from, wholePage)
+		entries, from, done, err = cs.commands.grid.Page(cs.ctx, id, from, wholePage)
 		if err != nil {
-			d.fail(err)
+			cs.fail(err)
 			return
 		}
 		for _, e := range entries {
@@ -316,5 +316,5 @@ func countKeysInSlot(d *dialog, c Command) {
 			}
 		}
 	}
-	d.out.Int(n)
+	cs.out.Int(n)
 }

@@ -10,13 +10,13 @@ import (
 
 // Commands on the connection itself.
 
-func connectionActions() map[string]action {
-	return map[string]action{
+func connectionActions() map[string]commandAction {
+	return map[string]commandAction{
 		"auth":                {local: auth},
 		"client|caching":      {local: noTracking},
 		"client|getname":      {local: clientGetName},
 		"client|help":         {local: help},
-		"client|id":           {local: func(d *dialog, _ Command) { d.out.Int(int64(d.session.ID())) }},
+		"client|id":           {local: func(cs *connState, _ Command) { cs.out.Int(int64(cs.session.ID())) }},
 		"client|info":         {local: clientInfo},
 		"client|kill":         {local: clientKill},
 		"client|list":         {local: clientList},
@@ -28,33 +28,33 @@ func connectionActions() map[string]action {
 		"client|setname":      {local: clientSetName},
 		"client|tracking":     {local: clientTracking},
 		"client|trackinginfo": {local: clientTrackingInfo},
-		"client|unpause":      {local: func(d *dialog, _ Command) { d.out.OK() }},
-		"echo":                {local: func(d *dialog, c Command) { d.out.Bulk(c.Args[1]) }},
+		"client|unpause":      {local: func(cs *connState, _ Command) { cs.out.OK() }},
+		"echo":                {local: func(cs *connState, c Command) { cs.out.Bulk(c.Args[1]) }},
 		"hello":               {local: hello},
 		"ping":                {local: ping},
-		"quit":                {local: func(d *dialog, _ Command) { d.out.OK(); d.session.Close() }, direct: true},
-		"readonly":            {local: func(d *dialog, _ Command) { d.out.OK() }},
-		"readwrite":           {local: func(d *dialog, _ Command) { d.out.OK() }},
-		"reset":               {local: reset, direct: true},
+		"quit":                {local: func(cs *connState, _ Command) { cs.out.OK(); cs.session.Close() }, immediate: true},
+		"readonly":            {local: func(cs *connState, _ Command) { cs.out.OK() }},
+		"readwrite":           {local: func(cs *connState, _ Command) { cs.out.OK() }},
+		"reset":               {local: reset, immediate: true},
 		"select":              {local: selectDB},
-		"command":             {local: func(d *dialog, _ Command) { d.commands.table.WriteAll(d.out) }},
-		"command|count":       {local: func(d *dialog, _ Command) { d.commands.table.WriteCount(d.out) }},
-		"command|docs":        {local: func(d *dialog, c Command) { d.commands.table.WriteDocs(d.out, c.Args[2:]) }},
-		"command|getkeys":     {local: func(d *dialog, c Command) { d.commands.table.WriteGetKeys(d.out, Command{Args: c.Args[2:]}) }},
+		"command":             {local: func(cs *connState, _ Command) { cs.commands.table.WriteAll(cs.out) }},
+		"command|count":       {local: func(cs *connState, _ Command) { cs.commands.table.WriteCount(cs.out) }},
+		"command|docs":        {local: func(cs *connState, c Command) { cs.commands.table.WriteDocs(cs.out, c.Args[2:]) }},
+		"command|getkeys":     {local: func(cs *connState, c Command) { cs.commands.table.WriteGetKeys(cs.out, Command{Args: c.Args[2:]}) }},
 		"command|help":        {local: help},
-		"command|info":        {local: func(d *dialog, c Command) { d.commands.table.WriteInfo(d.out, c.Args[2:]) }},
+		"command|info":        {local: func(cs *connState, c Command) { cs.commands.table.WriteInfo(cs.out, c.Args[2:]) }},
 		"command|list":        {local: commandList},
 	}
 }
 
-func ping(d *dialog, c Command) {
+func ping(cs *connState, c Command) {
 	switch len(c.Args) {
 	case 1:
-		d.out.Status("PONG")
+		cs.out.Status("PONG")
 	case 2:
-		d.out.Bulk(c.Args[1])
+		cs.out.Bulk(c.Args[1])
 	default:
-		d.error("ERR wrong number of arguments for 'ping' command")
+		cs.error("ERR wrong number of arguments for 'ping' command")
 	}
 }
 
@@ -63,49 +63,49 @@ const (
 	textWrongPass = "WRONGPASS invalid username-password pair or user is disabled."
 )
 
-func auth(d *dialog, c Command) {
+func auth(cs *connState, c Command) {
 	switch len(c.Args) {
 	case 2:
-		if d.commands.config.Authenticate == nil && d.login.who == nil {
-			d.error(textAuthUnset)
+		if cs.commands.config.Authenticate == nil && cs.login.who == nil {
+			cs.error(textAuthUnset)
 			return
 		}
-		d.authenticate(DefaultUser, string(c.Args[1]), d.out.OK)
+		cs.authenticate(DefaultUser, string(c.Args[1]), cs.out.OK)
 	case 3:
-		d.authenticate(string(c.Args[1]), string(c.Args[2]), d.out.OK)
+		cs.authenticate(string(c.Args[1]), string(c.Args[2]), cs.out.OK)
 	default:
-		d.error(textSyntax)
+		cs.error(textSyntax)
 	}
 }
 
 // authenticate shows who the session is, and calls welcome if it is. Without
 // users everybody is the default user, as in Redis.
-func (d *dialog) authenticate(user, password string, welcome func()) {
-	if d.login.who != nil {
-		d.logIn(user, password, welcome)
+func (cs *connState) authenticate(user, password string, welcome func()) {
+	if cs.login.who != nil {
+		cs.logIn(user, password, welcome)
 		return
 	}
-	check := d.commands.config.Authenticate
+	check := cs.commands.config.Authenticate
 	if check == nil && user != DefaultUser || check != nil && !check(user, password) {
-		d.error(textWrongPass)
+		cs.error(textWrongPass)
 		return
 	}
-	d.session.Authenticate(user)
+	cs.session.Authenticate(user)
 	welcome()
 }
 
 // hello answers HELLO, whose options take effect only if all of them can.
-func hello(d *dialog, c Command) {
-	proto := d.out.Proto()
+func hello(cs *connState, c Command) {
+	proto := cs.out.Proto()
 	args := c.Args[1:]
 	if len(args) > 0 {
 		n, ok := integer(args[0])
 		if !ok {
-			d.error("ERR Protocol version is not an integer or out of range")
+			cs.error("ERR Protocol version is not an integer or out of range")
 			return
 		}
 		if n != 2 && n != 3 {
-			d.error("NOPROTO unsupported protocol version")
+			cs.error("NOPROTO unsupported protocol version")
 			return
 		}
 		proto, args = int(n), args[1:]
@@ -118,64 +118,64 @@ func hello(d *dialog, c Command) {
 			credentials, args = args[1:3], args[3:]
 		case isWord(args[0], "SETNAME") && len(args) > 1:
 			if !validName(args[1]) {
-				d.error(textBadName)
+				cs.error(textBadName)
 				return
 			}
 			name, args = args[1], args[2:]
 		default:
-			d.error("ERR Syntax error in HELLO option '" + quotable(args[0], refusalQuote) + "'")
+			cs.error("ERR Syntax error in HELLO option '" + quotable(args[0], refusalQuote) + "'")
 			return
 		}
 	}
 	greet := func() {
 		if name != nil {
-			d.session.Describe(func(x *Client) { x.Name = string(name) })
+			cs.session.Describe(func(x *Client) { x.Name = string(name) })
 		}
-		d.session.SetProto(proto)
-		d.greet()
+		cs.session.SetProto(proto)
+		cs.greet()
 	}
 	switch {
 	case credentials != nil:
-		d.authenticate(string(credentials[0]), string(credentials[1]), greet)
-	case !d.session.Authenticated():
-		d.error("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
+		cs.authenticate(string(credentials[0]), string(credentials[1]), greet)
+	case !cs.session.Authenticated():
+		cs.error("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
 	default:
 		greet()
 	}
 }
 
-func (d *dialog) greet() {
-	d.out.Map(7)
-	d.pair("server", "spacegrid")
-	d.pair("version", redisVersion)
-	d.out.BulkString("proto")
-	d.out.Int(int64(d.out.Proto()))
-	d.out.BulkString("id")
-	d.out.Int(int64(d.session.ID()))
-	d.pair("mode", d.commands.clusterWord("cluster", "standalone"))
-	d.pair("role", "master")
-	d.out.BulkString("modules")
-	d.out.Array(0)
+func (cs *connState) greet() {
+	cs.out.Map(7)
+	cs.pair("server", "spacegrid")
+	cs.pair("version", redisVersion)
+	cs.out.BulkString("proto")
+	cs.out.Int(int64(cs.out.Proto()))
+	cs.out.BulkString("id")
+	cs.out.Int(int64(cs.session.ID()))
+	cs.pair("mode", cs.commands.clusterWord("cluster", "standalone"))
+	cs.pair("role", "master")
+	cs.out.BulkString("modules")
+	cs.out.Array(0)
 }
 
 // pair writes two texts, a key and its value.
-func (d *dialog) pair(key, value string) {
-	d.out.BulkString(key)
-	d.out.BulkString(value)
+func (cs *connState) pair(key, value string) {
+	cs.out.BulkString(key)
+	cs.out.BulkString(value)
 }
 
-func reset(d *dialog, _ Command) {
-	d.session.Queue, d.watched = nil, nil
-	d.session.Select(0)
-	d.session.SetProto(2)
-	d.session.Describe(func(x *Client) { x.Name = "" })
-	if d.login.who != nil {
-		d.become(d.commands.gate.Nobody(d.origin()))
+func reset(cs *connState, _ Command) {
+	cs.session.Queue, cs.watched = nil, nil
+	cs.session.Select(0)
+	cs.session.SetProto(2)
+	cs.session.Describe(func(x *Client) { x.Name = "" })
+	if cs.login.who != nil {
+		cs.switchUser(cs.commands.gate.Nobody(cs.origin()))
 	}
-	if d.commands.config.Authenticate != nil || d.login.who != nil {
-		d.session.Deauthenticate()
+	if cs.commands.config.Authenticate != nil || cs.login.who != nil {
+		cs.session.Deauthenticate()
 	}
-	d.out.Status("RESET")
+	cs.out.Status("RESET")
 }
 
 // parseDB reads the number of a database.
@@ -184,18 +184,18 @@ func parseDB(b []byte) (int, bool) {
 	return int(n), ok && n >= 0 && n < Databases
 }
 
-func selectDB(d *dialog, c Command) {
+func selectDB(cs *connState, c Command) {
 	db, ok := parseDB(c.Args[1])
 	if !ok {
 		if _, isNumber := integer(c.Args[1]); !isNumber {
-			d.error(textNotInteger)
+			cs.error(textNotInteger)
 			return
 		}
-		d.error("ERR DB index is out of range")
+		cs.error("ERR DB index is out of range")
 		return
 	}
-	d.session.Select(db)
-	d.out.OK()
+	cs.session.Select(db)
+	cs.out.OK()
 }
 
 const textBadName = "ERR Client names cannot contain spaces, newlines or special characters."
@@ -210,41 +210,41 @@ func validName(name []byte) bool {
 	return true
 }
 
-func clientSetName(d *dialog, c Command) {
+func clientSetName(cs *connState, c Command) {
 	if !validName(c.Args[2]) {
-		d.error(textBadName)
+		cs.error(textBadName)
 		return
 	}
-	d.session.Describe(func(x *Client) { x.Name = string(c.Args[2]) })
-	d.out.OK()
+	cs.session.Describe(func(x *Client) { x.Name = string(c.Args[2]) })
+	cs.out.OK()
 }
 
-func clientGetName(d *dialog, _ Command) {
-	if name := d.session.Client().Name; name != "" {
-		d.out.BulkString(name)
+func clientGetName(cs *connState, _ Command) {
+	if name := cs.session.Client().Name; name != "" {
+		cs.out.BulkString(name)
 		return
 	}
-	d.out.Null()
+	cs.out.Null()
 }
 
-func clientSetInfo(d *dialog, c Command) {
+func clientSetInfo(cs *connState, c Command) {
 	attribute := strings.ToLower(quotable(c.Args[2], refusalQuote))
 	if attribute != "lib-name" && attribute != "lib-ver" {
-		d.error("ERR Unrecognized option '" + quotable(c.Args[2], refusalQuote) + "'")
+		cs.error("ERR Unrecognized option '" + quotable(c.Args[2], refusalQuote) + "'")
 		return
 	}
 	if !validName(c.Args[3]) {
-		d.error("ERR " + attribute + " cannot contain spaces, newlines or special characters.")
+		cs.error("ERR " + attribute + " cannot contain spaces, newlines or special characters.")
 		return
 	}
-	d.session.Describe(func(x *Client) {
+	cs.session.Describe(func(x *Client) {
 		if attribute == "lib-name" {
 			x.LibName = string(c.Args[3])
 		} else {
 			x.LibVer = string(c.Args[3])
 		}
 	})
-	d.out.OK()
+	cs.out.OK()
 }
 
 // line describes a client in the form of CLIENT LIST. Columns about what the
@@ -265,27 +265,27 @@ func address(a net.Addr) string {
 	return a.String()
 }
 
-func clientInfo(d *dialog, _ Command) {
-	c := d.session.Client()
-	d.out.Verbatim("txt", c.line(time.Now())+"\n")
+func clientInfo(cs *connState, _ Command) {
+	c := cs.session.Client()
+	cs.out.Verbatim("txt", c.line(time.Now())+"\n")
 }
 
-func (d *dialog) clients() []Client {
-	server := d.commands.server.Load()
+func (cs *connState) clients() []Client {
+	server := cs.commands.server.Load()
 	if server == nil {
-		return []Client{d.session.Client()}
+		return []Client{cs.session.Client()}
 	}
 	return server.Clients()
 }
 
-func clientList(d *dialog, c Command) {
+func clientList(cs *connState, c Command) {
 	wanted := func(*Client) bool { return true }
 	switch args := c.Args[2:]; {
 	case len(args) == 0:
 	case len(args) == 2 && isWord(args[0], "TYPE"):
 		normal := isWord(args[1], "NORMAL")
 		if !normal && !isWord(args[1], "MASTER") && !isWord(args[1], "REPLICA") && !isWord(args[1], "PUBSUB") {
-			d.error("ERR Unknown client type '" + quotable(args[1], refusalQuote) + "'")
+			cs.error("ERR Unknown client type '" + quotable(args[1], refusalQuote) + "'")
 			return
 		}
 		wanted = func(*Client) bool { return normal }
@@ -294,41 +294,41 @@ func clientList(d *dialog, c Command) {
 		for _, arg := range args[1:] {
 			id, ok := integer(arg)
 			if !ok || id < 1 {
-				d.error("ERR Invalid client ID")
+				cs.error("ERR Invalid client ID")
 				return
 			}
 			ids[uint64(id)] = true
 		}
 		wanted = func(x *Client) bool { return ids[x.ID] }
 	default:
-		d.error(textSyntax)
+		cs.error(textSyntax)
 		return
 	}
 	var list strings.Builder
 	now := time.Now()
-	for _, x := range d.clients() {
+	for _, x := range cs.clients() {
 		if wanted(&x) {
 			list.WriteString(x.line(now))
 			list.WriteByte('\n')
 		}
 	}
-	d.out.Verbatim("txt", list.String())
+	cs.out.Verbatim("txt", list.String())
 }
 
 // clientKill ends connections. The old form names an address and answers OK, the
 // new one has filters, all of which must hold, and answers how many.
-func clientKill(d *dialog, c Command) {
+func clientKill(cs *connState, c Command) {
 	args := c.Args[2:]
 	if len(args) == 1 {
-		if d.kill(func(x *Client) bool { return address(x.Remote) == string(args[0]) }, false) == 0 {
-			d.error("ERR No such client")
+		if cs.kill(func(x *Client) bool { return address(x.Remote) == string(args[0]) }, false) == 0 {
+			cs.error("ERR No such client")
 			return
 		}
-		d.out.OK()
+		cs.out.OK()
 		return
 	}
 	if len(args)%2 != 0 {
-		d.error(textSyntax)
+		cs.error(textSyntax)
 		return
 	}
 	filters := []func(*Client) bool{}
@@ -339,7 +339,7 @@ func clientKill(d *dialog, c Command) {
 		case isWord(args[i], "ID"):
 			id, ok := integer(args[i+1])
 			if !ok || id < 1 {
-				d.error("ERR client-id should be greater than 0")
+				cs.error("ERR client-id should be greater than 0")
 				return
 			}
 			filters = append(filters, func(x *Client) bool { return x.ID == uint64(id) })
@@ -355,11 +355,11 @@ func clientKill(d *dialog, c Command) {
 		case isWord(args[i], "SKIPME") && (isWord(args[i+1], "YES") || isWord(args[i+1], "NO")):
 			skipMe = isWord(args[i+1], "YES")
 		default:
-			d.error(textSyntax)
+			cs.error(textSyntax)
 			return
 		}
 	}
-	d.out.Int(int64(d.kill(func(x *Client) bool {
+	cs.out.Int(int64(cs.kill(func(x *Client) bool {
 		for _, holds := range filters {
 			if !holds(x) {
 				return false
@@ -370,15 +370,15 @@ func clientKill(d *dialog, c Command) {
 }
 
 // kill ends the connections that are chosen; its own once the reply is written.
-func (d *dialog) kill(chosen func(*Client) bool, skipMe bool) int {
-	server := d.commands.server.Load()
+func (cs *connState) kill(chosen func(*Client) bool, skipMe bool) int {
+	server := cs.commands.server.Load()
 	n := 0
-	for _, x := range d.clients() {
+	for _, x := range cs.clients() {
 		switch {
 		case !chosen(&x):
-		case x.ID == d.session.ID():
+		case x.ID == cs.session.ID():
 			if !skipMe {
-				d.session.Close()
+				cs.session.Close()
 				n++
 			}
 		case server != nil && server.Kill(x.ID):
@@ -388,77 +388,77 @@ func (d *dialog) kill(chosen func(*Client) bool, skipMe bool) int {
 	return n
 }
 
-func onOff(d *dialog, c Command) {
+func onOff(cs *connState, c Command) {
 	if !isWord(c.Args[2], "ON") && !isWord(c.Args[2], "OFF") {
-		d.error(textSyntax)
+		cs.error(textSyntax)
 		return
 	}
-	d.out.OK()
+	cs.out.OK()
 }
 
-func clientReply(d *dialog, c Command) {
+func clientReply(cs *connState, c Command) {
 	if isWord(c.Args[2], "ON") {
-		d.out.OK()
+		cs.out.OK()
 		return
 	}
-	d.error("ERR replies cannot be turned off: read and drop them")
+	cs.error("ERR replies cannot be turned off: read and drop them")
 }
 
-func noPause(d *dialog, _ Command) {
-	d.error("ERR CLIENT PAUSE is not supported: other members would go on serving")
+func noPause(cs *connState, _ Command) {
+	cs.error("ERR CLIENT PAUSE is not supported: other members would go on serving")
 }
 
-func clientTracking(d *dialog, c Command) {
+func clientTracking(cs *connState, c Command) {
 	if isWord(c.Args[2], "OFF") {
-		d.out.OK()
+		cs.out.OK()
 		return
 	}
-	noTracking(d, c)
+	noTracking(cs, c)
 }
 
-func noTracking(d *dialog, _ Command) {
-	d.error("ERR client tracking is not supported: turn client-side caching off")
+func noTracking(cs *connState, _ Command) {
+	cs.error("ERR client tracking is not supported: turn client-side caching off")
 }
 
-func clientTrackingInfo(d *dialog, _ Command) {
-	d.out.Map(3)
-	d.out.BulkString("flags")
-	d.out.Set(1)
-	d.out.BulkString("off")
-	d.out.BulkString("redirect")
-	d.out.Int(-1)
-	d.out.BulkString("prefixes")
-	d.out.Array(0)
+func clientTrackingInfo(cs *connState, _ Command) {
+	cs.out.Map(3)
+	cs.out.BulkString("flags")
+	cs.out.Set(1)
+	cs.out.BulkString("off")
+	cs.out.BulkString("redirect")
+	cs.out.Int(-1)
+	cs.out.BulkString("prefixes")
+	cs.out.Array(0)
 }
 
-func commandList(d *dialog, c Command) {
+func commandList(cs *connState, c Command) {
 	args := c.Args[2:]
 	switch {
 	case len(args) == 0:
-		d.commands.table.WriteList(d.out, nil)
+		cs.commands.table.WriteList(cs.out, nil)
 	case len(args) == 3 && isWord(args[0], "FILTERBY") && isWord(args[1], "PATTERN"):
 		glob := CompileGlob(args[2])
-		d.commands.table.WriteList(d.out, func(s *Spec) bool { return glob.Match([]byte(s.Name)) })
+		cs.commands.table.WriteList(cs.out, func(s *Spec) bool { return glob.Match([]byte(s.Name)) })
 	case len(args) == 3 && isWord(args[0], "FILTERBY") && isWord(args[1], "ACLCAT"):
 		category := "@" + strings.ToLower(string(args[2]))
-		d.commands.table.WriteList(d.out, func(s *Spec) bool { return s.in(category) })
+		cs.commands.table.WriteList(cs.out, func(s *Spec) bool { return s.in(category) })
 	case len(args) == 3 && isWord(args[0], "FILTERBY") && isWord(args[1], "MODULE"):
-		d.out.Array(0)
+		cs.out.Array(0)
 	default:
-		d.error(textSyntax)
+		cs.error(textSyntax)
 	}
 }
 
 // help lists the subcommands of a container, from the table.
-func help(d *dialog, c Command) {
-	top, _ := d.commands.table.lookup(Command{Args: c.Args[:1]})
-	d.out.Array(1 + 2*len(top.Subcommands))
-	d.out.Status(strings.ToUpper(top.Name) + " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:")
+func help(cs *connState, c Command) {
+	top, _ := cs.commands.table.lookup(Command{Args: c.Args[:1]})
+	cs.out.Array(1 + 2*len(top.Subcommands))
+	cs.out.Status(strings.ToUpper(top.Name) + " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:")
 	for i := range top.Subcommands {
 		sub := &top.Subcommands[i]
 		_, name, _ := strings.Cut(sub.Name, "|")
-		d.out.Status(strings.ToUpper(name) + arityHint(sub.Arity))
-		d.out.Status("    " + sub.Summary)
+		cs.out.Status(strings.ToUpper(name) + arityHint(sub.Arity))
+		cs.out.Status("    " + sub.Summary)
 	}
 }
 

@@ -14,12 +14,12 @@ import (
 // MULTI queues has succeeded, and so has an EXEC that answers with a list. The commands of a
 // pipeline are answered together, so all of them take the time of the whole.
 
-// op is a place in opWords.
-type op uint8
+// opKind is a place in opWords.
+type opKind uint8
 
 const (
-	opOther       op = iota // also what is refused before it is known what it does
-	opTransaction           // whose reply has those of other commands in it
+	opOther       opKind = iota // also what is refused before it is known what it does
+	opTransaction               // whose reply has those of other commands in it
 )
 
 // opWords are the operations that commands are counted as, in the words of the other doors.
@@ -30,7 +30,7 @@ var opWords = [...]string{
 }
 
 // opOf returns what a command is counted as.
-func opOf(spec *Spec) op { return op(max(0, slices.Index(opWords[:], opWord(spec)))) }
+func opOf(spec *Spec) opKind { return opKind(max(0, slices.Index(opWords[:], opWord(spec)))) }
 
 func opWord(spec *Spec) string {
 	verb := strings.TrimPrefix(spec.Name, "space.")
@@ -87,12 +87,12 @@ func resultWord(reply string) string {
 	return "invalid"
 }
 
-// meters are the counters of the operations.
-type meters [len(opWords)]*meter.Op
+// opMeters are the counters of the operations.
+type opMeters [len(opWords)]*meter.Op
 
 // metersOf returns those of the member in this process. Without one nobody reads them: the
 // members count what this process asks of them.
-func metersOf(g *grid.Grid) (m meters) {
+func metersOf(g *grid.Grid) (m opMeters) {
 	requests := new(meter.Requests)
 	if g.Node() != nil {
 		requests = &g.Node().Monitor().Requests
@@ -103,39 +103,39 @@ func metersOf(g *grid.Grid) (m meters) {
 	return m
 }
 
-// ticket stands for a command of a pipeline. The zero ticket stands for none.
-type ticket struct {
+// commandRef stands for a command of a pipeline. The zero ticket stands for none.
+type commandRef struct {
 	number uint32 // from 1
-	op     op
+	op     opKind
 }
 
-// counts are those of one pipeline, in plain integers until it is answered.
-type counts struct {
-	current    ticket // the command that an error reply would be for
+// pipelineCounts are those of one pipeline, in plain integers until it is answered.
+type pipelineCounts struct {
+	current    commandRef // the command that an error reply would be for
 	lastFailed uint32
 	used       uint32 // a bit for each op with commands
 	of         [len(opWords)]struct{ all, failed int32 }
 }
 
 // begin makes the next command the current one.
-func (c *counts) begin() { c.current = ticket{number: c.current.number + 1} }
+func (c *pipelineCounts) begin() { c.current = commandRef{number: c.current.number + 1} }
 
-// taken counts the current command.
-func (c *counts) taken() {
+// dispatched counts the current command.
+func (c *pipelineCounts) dispatched() {
 	c.used |= 1 << c.current.op
 	c.of[c.current.op].all++
 }
 
 // deferred returns whose failure it is if a reply that is written later is an error.
-func (c *counts) deferred() ticket {
+func (c *pipelineCounts) deferred() commandRef {
 	if c.current.op == opTransaction {
-		return ticket{}
+		return commandRef{}
 	}
 	return c.current
 }
 
 // fail counts an error reply, once for a command.
-func (c *counts) fail(m *meters, t ticket, reply string) {
+func (c *pipelineCounts) fail(m *opMeters, t commandRef, reply string) {
 	if t.number == 0 || t.number == c.lastFailed {
 		return
 	}
@@ -145,11 +145,11 @@ func (c *counts) fail(m *meters, t ticket, reply string) {
 }
 
 // end adds the pipeline to the meters.
-func (c *counts) end(m *meters, took time.Duration) {
+func (c *pipelineCounts) end(m *opMeters, took time.Duration) {
 	for used := c.used; used != 0; used &= used - 1 {
 		i := bits.TrailingZeros32(used)
 		m[i].Times.Add(int(c.of[i].all), took)
 		m[i].Count(int(c.of[i].all-c.of[i].failed), meter.OK)
 	}
-	*c = counts{}
+	*c = pipelineCounts{}
 }

@@ -105,26 +105,26 @@ func refusalText(e *space.Error) string {
 }
 
 // fail writes the error reply for an error of the grid.
-func (d *dialog) fail(err error) {
-	if d.draft != nil {
-		d.declined.note(err)
+func (cs *connState) fail(err error) {
+	if cs.overlay != nil {
+		cs.declined.note(err)
 	}
-	d.error(errorText(err))
+	cs.error(errorText(err))
 }
 
 // error writes an error reply and counts it. One of a draft counts once that is
 // committed.
-func (d *dialog) error(text string) {
+func (cs *connState) error(text string) {
 	if text == textSyntax {
-		text += usage(d.alone)
+		text += usage(cs.standalone)
 	}
-	if d.draft != nil {
-		d.draft.refusals = append(d.draft.refusals, text)
+	if cs.overlay != nil {
+		cs.overlay.errorReplies = append(cs.overlay.errorReplies, text)
 	} else {
-		d.commands.errors.count(text)
-		d.counts.fail(&d.commands.meters, d.counts.current, text)
+		cs.commands.errors.count(text)
+		cs.counts.fail(&cs.commands.meters, cs.counts.current, text)
 	}
-	d.out.Error(text)
+	cs.out.Error(text)
 }
 
 // errorKinds bounds the words that errors are counted by: there are a few dozen.

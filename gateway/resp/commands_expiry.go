@@ -10,13 +10,13 @@ import (
 // Commands on the expiry of keys, which are leases on the partitions' clocks.
 // Moments of Unix time are converted when the command arrives.
 
-func expiryActions() map[string]action {
-	expire := action{stage: stageExpire, alone: expireIf, within: expireIf, stepwise: func(c Command) bool { return len(c.Args) > 3 }}
-	left := action{stage: stageTTL}
-	return map[string]action{
+func expiryActions() map[string]commandAction {
+	expire := commandAction{stage: stageExpire, standalone: expireIf, onOverlay: expireIf, stepwise: func(c Command) bool { return len(c.Args) > 3 }}
+	left := commandAction{stage: stageTTL}
+	return map[string]commandAction{
 		"expire": expire, "pexpire": expire, "expireat": expire, "pexpireat": expire,
 		"ttl": left, "pttl": left, "expiretime": left, "pexpiretime": left,
-		"persist": {alone: persist, within: persist},
+		"persist": {standalone: persist, onOverlay: persist},
 	}
 }
 
@@ -34,9 +34,9 @@ func expiryCommand(name []byte) (expiryForm, string) {
 	return expiryForm{unit: time.Millisecond, absolute: true}, "pexpireat"
 }
 
-// renewal returns the operation of a command of the EXPIRE family: a moment that
+// expireOp returns the operation of a command of the EXPIRE family: a moment that
 // has passed removes the key.
-func renewal(c Command, now time.Time) (op space.Op, refusal string) {
+func expireOp(c Command, now time.Time) (op space.Op, refusal string) {
 	x, name := expiryCommand(c.Args[0])
 	n, ok := integer(c.Args[2])
 	if !ok {
@@ -52,20 +52,20 @@ func renewal(c Command, now time.Time) (op space.Op, refusal string) {
 	return space.Op{Code: space.OpRenew, Key: c.Args[1], Lease: lease}, ""
 }
 
-func stageExpire(d *dialog, c Command) {
-	op, refusal := renewal(c, d.commands.grid.Wall())
+func stageExpire(cs *connState, c Command) {
+	op, refusal := expireOp(c, cs.commands.grid.Wall())
 	if refusal != "" {
-		d.refuse(refusal)
+		cs.refuse(refusal)
 		return
 	}
-	d.then(c, d.do(op), 1, func(d *dialog, p *pending) {
-		switch _, err := d.result(p.at); {
+	cs.addReply(c, cs.do(op), 1, func(cs *connState, p *pendingReply) {
+		switch _, err := cs.result(p.at); {
 		case err == nil:
-			d.out.Int(1)
+			cs.out.Int(1)
 		case errors.Is(err, space.ErrNotFound):
-			d.out.Int(0)
+			cs.out.Int(0)
 		default:
-			d.fail(err)
+			cs.fail(err)
 		}
 	})
 }
@@ -111,21 +111,21 @@ func (x expireConditions) hold(left time.Duration, lasting bool, lease time.Dura
 	return true
 }
 
-func expireIf(d *dialog, c Command) {
+func expireIf(cs *connState, c Command) {
 	conditions, refusal := parseExpireConditions(c.Args[3:])
 	var op space.Op
 	if refusal == "" {
-		op, refusal = renewal(c, d.commands.grid.Wall())
+		op, refusal = expireOp(c, cs.commands.grid.Wall())
 	}
 	if refusal != "" {
-		d.error(refusal)
+		cs.error(refusal)
 		return
 	}
-	d.update(c.Args[1], func(e *space.Entry) (space.Op, bool, error) {
+	cs.update(c.Args[1], func(e *space.Entry) (space.Op, bool, error) {
 		left := time.Duration(0)
 		if e.Deadline != space.Never {
 			var err error
-			if left, err = d.left(e); err != nil {
+			if left, err = cs.leaseLeft(e); err != nil {
 				return op, false, err
 			}
 		}
@@ -133,78 +133,78 @@ func expireIf(d *dialog, c Command) {
 	})
 }
 
-func persist(d *dialog, c Command) {
-	d.update(c.Args[1], func(e *space.Entry) (space.Op, bool, error) {
+func persist(cs *connState, c Command) {
+	cs.update(c.Args[1], func(e *space.Entry) (space.Op, bool, error) {
 		return space.Op{Code: space.OpRenew, Key: c.Args[1], Lease: space.Forever}, e.Deadline != space.Never, nil
 	})
 }
 
 // update carries out what change makes of an entry and replies 1, or 0 if there
 // is none or change wants nothing done.
-func (d *dialog) update(key []byte, change func(*space.Entry) (op space.Op, wanted bool, err error)) {
+func (cs *connState) update(key []byte, change func(*space.Entry) (op space.Op, wanted bool, err error)) {
 	for range stepTries {
-		e, ok, err := d.lookup(key)
+		e, ok, err := cs.lookup(key)
 		var op space.Op
 		if ok && err == nil {
 			op, ok, err = change(&e)
 		}
 		if ok && err == nil {
 			var again bool
-			if again, err = d.conditionally(op, &e); again {
+			if again, err = cs.runIfUnchanged(op, &e); again {
 				continue
 			}
 		}
-		d.whether(ok, err)
+		cs.replyBool(ok, err)
 		return
 	}
-	d.error(textTryAgain)
+	cs.error(textTryAgain)
 }
 
-// left returns what is left of an entry's lease, which ends.
-func (d *dialog) left(e *space.Entry) (time.Duration, error) {
-	if d.draft != nil {
-		return max(e.Deadline.Sub(draftClock), 0), nil
+// leaseLeft returns what is left of an entry's lease, which ends.
+func (cs *connState) leaseLeft(e *space.Entry) (time.Duration, error) {
+	if cs.overlay != nil {
+		return max(e.Deadline.Sub(overlayClock), 0), nil
 	}
-	return d.leftOf(e.Key, e.Deadline)
+	return cs.timeUntil(e.Key, e.Deadline)
 }
 
-// leftOf returns how far a deadline is from now on the clock of a key's partition, 0 if it
+// timeUntil returns how far a deadline is from now on the clock of a key's partition, 0 if it
 // has passed.
-func (d *dialog) leftOf(key []byte, deadline space.Time) (time.Duration, error) {
-	clock, err := d.commands.grid.Clock(d.ctx, space.PartitionOf(key, d.commands.grid.Partitions()))
+func (cs *connState) timeUntil(key []byte, deadline space.Time) (time.Duration, error) {
+	clock, err := cs.commands.grid.Clock(cs.ctx, space.PartitionOf(key, cs.commands.grid.Partitions()))
 	return max(deadline.Sub(clock), 0), err
 }
 
 // stageTTL serves TTL, PTTL, EXPIRETIME and PEXPIRETIME. What they say is right
 // to a few milliseconds.
-func stageTTL(d *dialog, c Command) {
-	d.then(c, d.get(c.Args[1]), 1, func(d *dialog, p *pending) {
-		e, ok, err := d.entry(p.at)
+func stageTTL(cs *connState, c Command) {
+	cs.addReply(c, cs.get(c.Args[1]), 1, func(cs *connState, p *pendingReply) {
+		e, ok, err := cs.entry(p.at)
 		switch {
 		case err != nil:
-			d.fail(err)
+			cs.fail(err)
 			return
 		case !ok:
-			d.out.Int(-2)
+			cs.out.Int(-2)
 			return
 		case e.Deadline == space.Never:
-			d.out.Int(-1)
+			cs.out.Int(-1)
 			return
 		}
-		left, err := d.left(&e)
+		left, err := cs.leaseLeft(&e)
 		if err != nil {
-			d.fail(err)
+			cs.fail(err)
 			return
 		}
 		name := p.c.Args[0]
 		// Up to the next millisecond, so that a lease reads as it was granted.
 		ms := int64((left + time.Millisecond - 1) / time.Millisecond)
 		if isWord(name, "EXPIRETIME") || isWord(name, "PEXPIRETIME") {
-			ms += d.commands.grid.Wall().UnixMilli()
+			ms += cs.commands.grid.Wall().UnixMilli()
 		}
 		if isWord(name, "TTL") || isWord(name, "EXPIRETIME") {
 			ms = (ms + 500) / 1000
 		}
-		d.out.Int(ms)
+		cs.out.Int(ms)
 	})
 }

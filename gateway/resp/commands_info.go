@@ -19,16 +19,16 @@ import (
 // clients that look. What the program is itself is said beside it.
 const redisVersion = "7.2.4"
 
-// section is a part of INFO.
-type section struct {
+// infoSection is a part of INFO.
+type infoSection struct {
 	name string
 	// extra sections are told only if they are named, or all are asked for.
 	extra bool
-	write func(d *dialog, b *strings.Builder)
+	write func(cs *connState, b *strings.Builder)
 }
 
-func infoSections() []section {
-	return []section{
+func infoSections() []infoSection {
+	return []infoSection{
 		{name: "Server", write: infoServer},
 		{name: "Clients", write: infoClients},
 		{name: "Memory", write: infoMemory},
@@ -36,44 +36,44 @@ func infoSections() []section {
 		{name: "Stats", write: infoStats},
 		{name: "Replication", write: infoReplication},
 		{name: "CPU", write: infoCPU},
-		{name: "Modules", write: func(*dialog, *strings.Builder) {}},
-		{name: "Commandstats", extra: true, write: func(*dialog, *strings.Builder) {}},
+		{name: "Modules", write: func(*connState, *strings.Builder) {}},
+		{name: "Commandstats", extra: true, write: func(*connState, *strings.Builder) {}},
 		{name: "Errorstats", write: infoErrors},
 		{name: "Cluster", write: infoCluster},
 		{name: "Keyspace", write: infoKeyspace},
 	}
 }
 
-func info(d *dialog, c Command) {
-	wanted := func(s *section) bool { return !s.extra }
+func info(cs *connState, c Command) {
+	wanted := func(s *infoSection) bool { return !s.extra }
 	if len(c.Args) > 1 {
 		names := map[string]bool{}
 		for _, arg := range c.Args[1:] {
 			names[strings.ToLower(quotable(arg, refusalQuote))] = true
 		}
-		wanted = func(s *section) bool {
+		wanted = func(s *infoSection) bool {
 			return names["all"] || names["everything"] || names["default"] && !s.extra || names[strings.ToLower(s.name)]
 		}
 	}
 	var b strings.Builder
 	for _, s := range infoSections() {
-		if !wanted(&s) || !d.seesSection(s.name) {
+		if !wanted(&s) || !cs.seesSection(s.name) {
 			continue
 		}
 		if b.Len() > 0 {
 			b.WriteString("\r\n")
 		}
 		b.WriteString("# " + s.name + "\r\n")
-		s.write(d, &b)
+		s.write(cs, &b)
 	}
-	d.out.Verbatim("txt", b.String())
+	cs.out.Verbatim("txt", b.String())
 }
 
 // infoLine writes a line of INFO.
 func infoLine(b *strings.Builder, name string, value any) { fmt.Fprintf(b, "%s:%v\r\n", name, value) }
 
-func infoServer(d *dialog, b *strings.Builder) {
-	h := d.commands
+func infoServer(cs *connState, b *strings.Builder) {
+	h := cs.commands
 	up := time.Since(h.started)
 	infoLine(b, "redis_version", redisVersion)
 	infoLine(b, "redis_git_sha1", "00000000")
@@ -103,11 +103,11 @@ func (h *Commands) stats() Stats {
 	return Stats{}
 }
 
-func infoClients(d *dialog, b *strings.Builder) {
-	s := d.commands.stats()
+func infoClients(cs *connState, b *strings.Builder) {
+	s := cs.commands.stats()
 	infoLine(b, "connected_clients", s.Open)
 	infoLine(b, "cluster_connections", 0)
-	infoLine(b, "maxclients", d.commands.maxClients())
+	infoLine(b, "maxclients", cs.commands.maxClients())
 	infoLine(b, "blocked_clients", 0)
 	infoLine(b, "tracking_clients", 0)
 }
@@ -115,7 +115,7 @@ func infoClients(d *dialog, b *strings.Builder) {
 // heapMetrics are what the runtime tells of its memory without stopping for it.
 var heapMetrics = [...]string{"/memory/classes/heap/objects:bytes", "/memory/classes/total:bytes"}
 
-func infoMemory(_ *dialog, b *strings.Builder) {
+func infoMemory(_ *connState, b *strings.Builder) {
 	var samples [len(heapMetrics)]metrics.Sample
 	for i, name := range heapMetrics {
 		samples[i].Name = name
@@ -135,7 +135,7 @@ func infoMemory(_ *dialog, b *strings.Builder) {
 
 func megabytes(n uint64) string { return fmt.Sprintf("%.2fM", float64(n)/(1<<20)) }
 
-func infoPersistence(_ *dialog, b *strings.Builder) {
+func infoPersistence(_ *connState, b *strings.Builder) {
 	infoLine(b, "loading", 0)
 	infoLine(b, "async_loading", 0)
 	infoLine(b, "rdb_changes_since_last_save", 0)
@@ -147,10 +147,10 @@ func infoPersistence(_ *dialog, b *strings.Builder) {
 	infoLine(b, "aof_last_write_status", "ok")
 }
 
-func infoStats(d *dialog, b *strings.Builder) {
-	s := d.commands.stats()
+func infoStats(cs *connState, b *strings.Builder) {
+	s := cs.commands.stats()
 	failed := int64(0)
-	for _, e := range d.commands.errors.list() {
+	for _, e := range cs.commands.errors.list() {
 		failed += e.times
 	}
 	infoLine(b, "total_connections_received", s.Accepted)
@@ -170,12 +170,12 @@ func infoStats(d *dialog, b *strings.Builder) {
 
 // infoReplication speaks as a master without slaves: replicas are the grid's own
 // affair, and every member takes writes.
-func infoReplication(d *dialog, b *strings.Builder) {
+func infoReplication(cs *connState, b *strings.Builder) {
 	infoLine(b, "role", "master")
 	infoLine(b, "connected_slaves", 0)
 	infoLine(b, "master_failover_state", "no-failover")
-	infoLine(b, "master_replid", d.commands.runID)
-	infoLine(b, "master_replid2", strings.Repeat("0", len(d.commands.runID)))
+	infoLine(b, "master_replid", cs.commands.runID)
+	infoLine(b, "master_replid2", strings.Repeat("0", len(cs.commands.runID)))
 	infoLine(b, "master_repl_offset", 0)
 	infoLine(b, "second_repl_offset", -1)
 	infoLine(b, "repl_backlog_active", 0)
@@ -183,7 +183,7 @@ func infoReplication(d *dialog, b *strings.Builder) {
 
 var cpuMetrics = [...]string{"/cpu/classes/user:cpu-seconds", "/cpu/classes/gc/total:cpu-seconds"}
 
-func infoCPU(_ *dialog, b *strings.Builder) {
+func infoCPU(_ *connState, b *strings.Builder) {
 	var samples [len(cpuMetrics)]metrics.Sample
 	for i, name := range cpuMetrics {
 		samples[i].Name = name
@@ -193,24 +193,24 @@ func infoCPU(_ *dialog, b *strings.Builder) {
 	infoLine(b, "spacegrid_cpu_collector", fmt.Sprintf("%.6f", samples[1].Value.Float64()))
 }
 
-func infoErrors(d *dialog, b *strings.Builder) {
-	for _, e := range d.commands.errors.list() {
+func infoErrors(cs *connState, b *strings.Builder) {
+	for _, e := range cs.commands.errors.list() {
 		infoLine(b, "errorstat_"+e.word, fmt.Sprintf("count=%d", e.times))
 	}
 }
 
-func infoCluster(d *dialog, b *strings.Builder) {
-	infoLine(b, "cluster_enabled", d.commands.clusterWord("1", "0"))
+func infoCluster(cs *connState, b *strings.Builder) {
+	infoLine(b, "cluster_enabled", cs.commands.clusterWord("1", "0"))
 }
 
 // keyspaceShare bounds the part of the time that counting keys for INFO takes:
 // counts are told again until this many times the duration of counting has passed.
 const keyspaceShare = 20
 
-// keyspace remembers how many keys the databases have. Counting asks every group
+// keyspaceCache remembers how many keys the databases have. Counting asks every group
 // once for each database, and INFO is asked for every few seconds by tools that
 // watch a server.
-type keyspace struct {
+type keyspaceCache struct {
 	mu     sync.Mutex // held while counting, so that one connection counts
 	until  time.Time
 	counts [Databases]keyCount
@@ -221,21 +221,21 @@ type keyCount struct{ keys, expires int64 }
 
 // count returns the keys of each database, as of the last time they were counted.
 // Databases that cannot be counted now have none.
-func (k *keyspace) count(d *dialog) [Databases]keyCount {
+func (k *keyspaceCache) count(cs *connState) [Databases]keyCount {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	begun := time.Now()
 	if begun.Before(k.until) {
 		return k.counts
 	}
-	defer d.asMember()()
+	defer cs.asMember()()
 	for db := range k.counts {
-		n, err := d.size(db)
+		n, err := cs.size(db)
 		if err != nil || n == 0 {
 			k.counts[db] = keyCount{}
 			continue
 		}
-		k.counts[db] = keyCount{keys: n, expires: d.expiring(db, n)}
+		k.counts[db] = keyCount{keys: n, expires: cs.expiring(db, n)}
 	}
 	took := time.Since(begun)
 	k.until = begun.Add(keyspaceShare * took)
@@ -243,27 +243,27 @@ func (k *keyspace) count(d *dialog) [Databases]keyCount {
 }
 
 const (
-	// expiresSeen is how many keys of a database are looked at to tell how many expire,
+	// expiresSampleKeys is how many keys of a database are looked at to tell how many expire,
 	// until so many bytes or so much time have gone into it.
-	expiresSeen  = 10_000
-	expiresBytes = 16 << 20
-	expiresTime  = 200 * time.Millisecond
+	expiresSampleKeys = 10_000
+	expiresBytes      = 16 << 20
+	expiresTime       = 200 * time.Millisecond
 )
 
 // expiring returns how many of the keys of a database expire. If there are more than are
 // looked at, it is an estimate, which is neither none nor all if there are both.
-func (d *dialog) expiring(db int, keys int64) int64 {
-	id, err := d.spaceOf(db)
+func (cs *connState) expiring(db int, keys int64) int64 {
+	id, err := cs.spaceOf(db)
 	if err != nil {
 		return 0
 	}
-	ctx, cancel := context.WithTimeout(d.ctx, expiresTime)
+	ctx, cancel := context.WithTimeout(cs.ctx, expiresTime)
 	defer cancel()
 	seen, ending, size := int64(0), int64(0), 0
 	from := grid.Bookmark{}
-	for done := false; !done && seen < expiresSeen && size < expiresBytes; {
+	for done := false; !done && seen < expiresSampleKeys && size < expiresBytes; {
 		var page []grid.Entry
-		if page, from, done, err = d.commands.grid.Page(ctx, id, from, wholePage); err != nil {
+		if page, from, done, err = cs.commands.grid.Page(ctx, id, from, wholePage); err != nil {
 			break
 		}
 		for i := range page {
@@ -277,8 +277,8 @@ func (d *dialog) expiring(db int, keys int64) int64 {
 	return min(keys, ending+max(0, keys-seen)*ending/max(seen, 1))
 }
 
-func infoKeyspace(d *dialog, b *strings.Builder) {
-	for db, n := range d.commands.keyspace.count(d) {
+func infoKeyspace(cs *connState, b *strings.Builder) {
+	for db, n := range cs.commands.keyspace.count(cs) {
 		if n.keys > 0 {
 			infoLine(b, "db"+strconv.Itoa(db), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=0", n.keys, n.expires))
 		}

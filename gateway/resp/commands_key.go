@@ -11,26 +11,26 @@ import (
 
 // Commands on keys, whatever is under them.
 
-func keyActions() map[string]action {
-	return map[string]action{
-		"copy":            {alone: (*dialog).composeOne, within: copyWithin},
+func keyActions() map[string]commandAction {
+	return map[string]commandAction{
+		"copy":            {standalone: (*connState).execOneOnOverlay, onOverlay: copyWithin},
 		"del":             {stage: stageDel, unbatched: bulkDel},
 		"exists":          {stage: stageExists, unbatched: bulkExists},
-		"flushall":        {alone: flushAll},
-		"flushdb":         {alone: flushDB},
+		"flushall":        {standalone: flushAll},
+		"flushdb":         {standalone: flushDB},
 		"memory|usage":    {stage: stageMemoryUsage},
 		"object|encoding": {stage: stageObject},
 		"object|freq":     {stage: stageObject},
 		"object|idletime": {stage: stageObject},
 		"object|refcount": {stage: stageObject},
-		"randomkey":       {alone: randomKey},
+		"randomkey":       {standalone: randomKey},
 		"rename": {
-			alone:  func(d *dialog, c Command) { d.rename(c, false) },
-			within: func(d *dialog, c Command) { d.renameWithin(c, false) },
+			standalone: func(cs *connState, c Command) { cs.rename(c, false) },
+			onOverlay:  func(cs *connState, c Command) { cs.renameWithin(c, false) },
 		},
 		"renamenx": {
-			alone:  func(d *dialog, c Command) { d.rename(c, true) },
-			within: func(d *dialog, c Command) { d.renameWithin(c, true) },
+			standalone: func(cs *connState, c Command) { cs.rename(c, true) },
+			onOverlay:  func(cs *connState, c Command) { cs.renameWithin(c, true) },
 		},
 		"touch":  {stage: stageExists, unbatched: bulkExists},
 		"type":   {stage: stageType},
@@ -38,14 +38,14 @@ func keyActions() map[string]action {
 	}
 }
 
-func stageDel(d *dialog, c Command) {
+func stageDel(cs *connState, c Command) {
 	if err := checkKeys(c.Args[1:]); err != nil {
-		d.refuse(errorText(err))
+		cs.refuse(errorText(err))
 		return
 	}
-	at := d.takeAll(c.Args[1:])
-	d.join(c, at)
-	d.then(c, at, len(c.Args)-1, func(d *dialog, p *pending) { d.answerCounted(d.tally(p)) })
+	at := cs.takeAll(c.Args[1:])
+	cs.join(c, at)
+	cs.addReply(c, at, len(c.Args)-1, func(cs *connState, p *pendingReply) { cs.answerCounted(cs.tally(p)) })
 }
 
 // checkKeys reports the first invalid key of a command, before any of the others is touched.
@@ -59,40 +59,40 @@ func checkKeys(keys [][]byte) error {
 }
 
 // takeAll adds the removal of each key, and returns the place of the first.
-func (d *dialog) takeAll(keys [][]byte) int {
-	at := d.current().Len()
+func (cs *connState) takeAll(keys [][]byte) int {
+	at := cs.current().Len()
 	for _, key := range keys {
-		d.do(space.Op{Code: space.OpTake, Key: key})
+		cs.do(space.Op{Code: space.OpTake, Key: key})
 	}
 	return at
 }
 
 // getAll adds a read of each key, and returns the place of the first.
-func (d *dialog) getAll(keys [][]byte) int {
-	at := d.current().Len()
+func (cs *connState) getAll(keys [][]byte) int {
+	at := cs.current().Len()
 	for _, key := range keys {
-		d.get(key)
+		cs.get(key)
 	}
 	return at
 }
 
 // answerCounted replies with a count, or with the error if there is one.
-func (d *dialog) answerCounted(count int64, err error) {
+func (cs *connState) answerCounted(count int64, err error) {
 	if err != nil {
-		d.fail(err)
+		cs.fail(err)
 		return
 	}
-	d.out.Int(count)
+	cs.out.Int(count)
 }
 
-func stageExists(d *dialog, c Command) {
-	d.then(c, d.getAll(c.Args[1:]), len(c.Args)-1, func(d *dialog, p *pending) { d.answerCounted(d.countFound(p)) })
+func stageExists(cs *connState, c Command) {
+	cs.addReply(c, cs.getAll(c.Args[1:]), len(c.Args)-1, func(cs *connState, p *pendingReply) { cs.answerCounted(cs.countFound(p)) })
 }
 
 // countFound returns how many reads of a command found an entry.
-func (d *dialog) countFound(p *pending) (count int64, err error) {
+func (cs *connState) countFound(p *pendingReply) (count int64, err error) {
 	for i := range p.n {
-		_, ok, err := d.entry(p.at + i)
+		_, ok, err := cs.entry(p.at + i)
 		if err != nil {
 			return 0, err
 		}
@@ -111,41 +111,41 @@ func typeOf(e *space.Entry) string {
 	return "string"
 }
 
-func stageType(d *dialog, c Command) {
-	d.then(c, d.get(c.Args[1]), 1, func(d *dialog, p *pending) {
-		switch e, ok, err := d.entry(p.at); {
+func stageType(cs *connState, c Command) {
+	cs.addReply(c, cs.get(c.Args[1]), 1, func(cs *connState, p *pendingReply) {
+		switch e, ok, err := cs.entry(p.at); {
 		case err != nil:
-			d.fail(err)
+			cs.fail(err)
 		case ok:
-			d.out.Status(typeOf(&e))
+			cs.out.Status(typeOf(&e))
 		default:
-			d.out.Status("none")
+			cs.out.Status("none")
 		}
 	})
 }
 
 // stageObject answers with fixed words: a string is always raw bytes, a hash
 // always one packed map, and nobody counts how often they are used.
-func stageObject(d *dialog, c Command) {
+func stageObject(cs *connState, c Command) {
 	if isWord(c.Args[1], "FREQ") {
-		d.refuse("ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.")
+		cs.refuse("ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.")
 		return
 	}
-	d.then(c, d.get(c.Args[2]), 1, func(d *dialog, p *pending) {
-		e, ok, err := d.entry(p.at)
+	cs.addReply(c, cs.get(c.Args[2]), 1, func(cs *connState, p *pendingReply) {
+		e, ok, err := cs.entry(p.at)
 		switch {
 		case err != nil:
-			d.fail(err)
+			cs.fail(err)
 		case !ok:
-			d.out.Null()
+			cs.out.Null()
 		case isWord(p.c.Args[1], "IDLETIME"):
-			d.out.Int(0)
+			cs.out.Int(0)
 		case isWord(p.c.Args[1], "REFCOUNT"):
-			d.out.Int(1)
+			cs.out.Int(1)
 		case e.Kind == space.KindFields:
-			d.out.BulkString("listpack")
+			cs.out.BulkString("listpack")
 		default:
-			d.out.BulkString("raw")
+			cs.out.BulkString("raw")
 		}
 	})
 }
@@ -154,136 +154,136 @@ func stageObject(d *dialog, c Command) {
 // header, index and the share of the table's free room.
 const entryOverhead = 48
 
-func stageMemoryUsage(d *dialog, c Command) {
+func stageMemoryUsage(cs *connState, c Command) {
 	if n := len(c.Args); n != 3 && !(n == 5 && isWord(c.Args[3], "SAMPLES")) {
-		d.refuse(textSyntax)
+		cs.refuse(textSyntax)
 		return
 	}
-	d.then(c, d.get(c.Args[2]), 1, func(d *dialog, p *pending) {
-		switch e, ok, err := d.entry(p.at); {
+	cs.addReply(c, cs.get(c.Args[2]), 1, func(cs *connState, p *pendingReply) {
+		switch e, ok, err := cs.entry(p.at); {
 		case err != nil:
-			d.fail(err)
+			cs.fail(err)
 		case ok:
-			d.out.Int(int64(len(e.Key) + len(e.Value) + entryOverhead))
+			cs.out.Int(int64(len(e.Key) + len(e.Value) + entryOverhead))
 		default:
-			d.out.Null()
+			cs.out.Null()
 		}
 	})
 }
 
 // rename writes the value under its new key and removes the old one, by one command if
 // both are in one partition.
-func (d *dialog) rename(c Command, onlyNew bool) {
+func (cs *connState) rename(c Command, onlyNew bool) {
 	from, to := c.Args[1], c.Args[2]
-	if !d.together(c.Args[1:]) {
-		d.composeOne(c)
+	if !cs.samePartition(c.Args[1:]) {
+		cs.execOneOnOverlay(c)
 		return
 	}
 	for range stepTries {
-		e, write, ok := d.renaming(from, to, onlyNew)
+		e, write, ok := cs.prepareRename(from, to, onlyNew)
 		if !ok {
 			return
 		}
 		if onlyNew {
 			write.Mode = space.ModeInsert
 		}
-		b := d.commands.grid.NewAtomicBatch()
+		b := cs.commands.grid.NewAtomicBatch()
 		take := b.Do(space.Op{Code: space.OpTake, Space: write.Space, Key: from, Match: e.Version})
 		at := b.Do(write)
-		if err := d.commands.grid.Run(d.ctx, b); err != nil {
-			d.fail(err)
+		if err := cs.commands.grid.Run(cs.ctx, b); err != nil {
+			cs.fail(err)
 			return
 		}
 		taken, _ := b.Result(take)
 		switch r, err := b.Result(at); {
 		case err == nil:
-			d.renamed(onlyNew, true)
+			cs.renamed(onlyNew, true)
 			return
 		case r.Code == space.CodeExists:
-			d.renamed(onlyNew, false)
+			cs.renamed(onlyNew, false)
 			return
 		case taken.Code != space.CodeConflict && taken.Code != space.CodeNotFound:
-			d.fail(err)
+			cs.fail(err)
 			return
 		}
 	}
-	d.error(textTryAgain)
+	cs.error(textTryAgain)
 }
 
-func (d *dialog) renameWithin(c Command, onlyNew bool) {
+func (cs *connState) renameWithin(c Command, onlyNew bool) {
 	from, to := c.Args[1], c.Args[2]
-	_, write, ok := d.renaming(from, to, onlyNew)
+	_, write, ok := cs.prepareRename(from, to, onlyNew)
 	if !ok {
 		return
 	}
 	if onlyNew {
-		if _, taken, err := d.lookup(to); taken || err != nil {
-			d.whether(false, err)
+		if _, taken, err := cs.lookup(to); taken || err != nil {
+			cs.replyBool(false, err)
 			return
 		}
 	}
-	_, err := d.one(space.Op{Code: space.OpTake, Key: from})
+	_, err := cs.runOne(space.Op{Code: space.OpTake, Key: from})
 	if err == nil {
-		_, err = d.one(write)
+		_, err = cs.runOne(write)
 	}
 	if err != nil {
-		d.fail(err)
+		cs.fail(err)
 		return
 	}
-	d.renamed(onlyNew, true)
+	cs.renamed(onlyNew, true)
 }
 
-// renaming returns what is to be renamed and the operation that writes it under its new
+// prepareRename returns what is to be renamed and the operation that writes it under its new
 // key. If nothing is to be done the reply is made and ok is false.
-func (d *dialog) renaming(from, to []byte, onlyNew bool) (e space.Entry, write space.Op, ok bool) {
-	e, ok, err := d.lookup(from)
+func (cs *connState) prepareRename(from, to []byte, onlyNew bool) (e space.Entry, write space.Op, ok bool) {
+	e, ok, err := cs.lookup(from)
 	if err == nil {
 		err = checkKey(to)
 	}
 	switch {
 	case err != nil:
 	case !ok:
-		d.error("ERR no such key")
+		cs.error("ERR no such key")
 		return e, write, false
 	case bytes.Equal(from, to):
-		d.renamed(onlyNew, false)
+		cs.renamed(onlyNew, false)
 		return e, write, false
 	default:
-		write, err = d.rewritten(&e, to)
+		write, err = cs.copyOp(&e, to)
 	}
 	if err != nil {
-		d.fail(err)
+		cs.fail(err)
 		return e, write, false
 	}
 	return e, write, true
 }
 
-func (d *dialog) renamed(onlyNew, done bool) {
+func (cs *connState) renamed(onlyNew, done bool) {
 	if onlyNew {
-		d.whether(done, nil)
+		cs.replyBool(done, nil)
 		return
 	}
-	d.out.OK()
+	cs.out.OK()
 }
 
-// rewritten returns the operation that writes what an entry holds, with what is
+// copyOp returns the operation that writes what an entry holds, with what is
 // left of its lease, under another key of the selected database.
-func (d *dialog) rewritten(e *space.Entry, key []byte) (space.Op, error) {
+func (cs *connState) copyOp(e *space.Entry, key []byte) (space.Op, error) {
 	op := space.Op{Code: space.OpWrite, Key: key, Value: e.Value, Kind: e.Kind, Lease: space.Forever}
 	if e.Deadline != space.Never {
-		left, err := d.left(e)
+		left, err := cs.leaseLeft(e)
 		if err != nil {
 			return op, err
 		}
 		op.Lease = max(left, 1)
 	}
-	id, err := d.makeSpace(op)
+	id, err := cs.makeSpace(op)
 	op.Space = id
 	return op, err
 }
 
-func copyWithin(d *dialog, c Command) {
-	db, replace := d.session.DB(), false
+func copyWithin(cs *connState, c Command) {
+	db, replace := cs.session.DB(), false
 	for i := 3; i < len(c.Args); i++ {
 		switch {
 		case isWord(c.Args[i], "REPLACE"):
@@ -291,43 +291,43 @@ func copyWithin(d *dialog, c Command) {
 		case isWord(c.Args[i], "DB") && i+1 < len(c.Args):
 			n, ok := integer(c.Args[i+1])
 			if !ok {
-				d.error(textNotInteger)
+				cs.error(textNotInteger)
 				return
 			}
 			if n < 0 || n >= Databases {
-				d.error("ERR DB index is out of range")
+				cs.error("ERR DB index is out of range")
 				return
 			}
 			db = int(n)
 			i++
 		default:
-			d.error(textSyntax)
+			cs.error(textSyntax)
 			return
 		}
 	}
-	if db == d.session.DB() && bytes.Equal(c.Args[1], c.Args[2]) {
-		d.error("ERR source and destination objects are the same")
+	if db == cs.session.DB() && bytes.Equal(c.Args[1], c.Args[2]) {
+		cs.error("ERR source and destination objects are the same")
 		return
 	}
-	e, ok, err := d.lookup(c.Args[1])
+	e, ok, err := cs.lookup(c.Args[1])
 	if !ok || err != nil {
-		d.whether(false, err)
+		cs.replyBool(false, err)
 		return
 	}
-	home := d.session.DB()
-	d.session.Select(db)
-	defer d.session.Select(home)
+	home := cs.session.DB()
+	cs.session.Select(db)
+	defer cs.session.Select(home)
 	if !replace {
-		if _, taken, err := d.lookup(c.Args[2]); taken || err != nil {
-			d.whether(false, err)
+		if _, taken, err := cs.lookup(c.Args[2]); taken || err != nil {
+			cs.replyBool(false, err)
 			return
 		}
 	}
-	op, err := d.rewritten(&e, c.Args[2])
+	op, err := cs.copyOp(&e, c.Args[2])
 	if err == nil {
-		_, err = d.one(op)
+		_, err = cs.runOne(op)
 	}
-	d.whether(err == nil, err)
+	cs.replyBool(err == nil, err)
 }
 
 // randomPage is how many of a partition's oldest entries RANDOMKEY chooses from.
@@ -336,62 +336,62 @@ const randomPage = 64
 // randomKey begins at a partition chosen by chance and chooses among the oldest
 // entries of the first that has any: every key of a small database has a chance,
 // though not the same one.
-func randomKey(d *dialog, _ Command) {
-	id, err := d.spaceOf(d.session.DB())
+func randomKey(cs *connState, _ Command) {
+	id, err := cs.spaceOf(cs.session.DB())
 	if err != nil {
-		d.absent(err, d.out.Null)
+		cs.replyNoSpace(err, cs.out.Null)
 		return
 	}
-	start := grid.Bookmark{Partition: space.PartitionID(rand.IntN(d.commands.grid.Partitions()))}
+	start := grid.Bookmark{Partition: space.PartitionID(rand.IntN(cs.commands.grid.Partitions()))}
 	for _, from := range []grid.Bookmark{start, {}} {
 		for done := false; !done; {
 			var entries []grid.Entry
 			var err error
-			entries, from, done, err = d.commands.grid.Page(d.ctx, id, from, randomPage)
+			entries, from, done, err = cs.commands.grid.Page(cs.ctx, id, from, randomPage)
 			if err != nil {
-				d.fail(err)
+				cs.fail(err)
 				return
 			}
 			if len(entries) > 0 {
-				d.out.Bulk(entries[rand.IntN(len(entries))].Key)
+				cs.out.Bulk(entries[rand.IntN(len(entries))].Key)
 				return
 			}
 		}
 	}
-	d.out.Null()
+	cs.out.Null()
 }
 
-func flushDB(d *dialog, c Command) {
-	if !flushMode(d, c) {
+func flushDB(cs *connState, c Command) {
+	if !flushMode(cs, c) {
 		return
 	}
-	if err := d.clearDatabase(d.session.DB()); err != nil {
-		d.fail(err)
+	if err := cs.clearDatabase(cs.session.DB()); err != nil {
+		cs.fail(err)
 		return
 	}
-	d.out.OK()
+	cs.out.OK()
 }
 
-func flushAll(d *dialog, c Command) {
-	if !flushMode(d, c) {
+func flushAll(cs *connState, c Command) {
+	if !flushMode(cs, c) {
 		return
 	}
 	for db := range Databases {
-		if err := d.clearDatabase(db); err != nil {
-			d.fail(err)
+		if err := cs.clearDatabase(db); err != nil {
+			cs.fail(err)
 			return
 		}
 	}
-	d.out.OK()
+	cs.out.OK()
 }
 
 // flushMode accepts ASYNC and SYNC, which are the same here: the reply comes
 // when the entries are gone.
-func flushMode(d *dialog, c Command) bool {
+func flushMode(cs *connState, c Command) bool {
 	if len(c.Args) == 1 || len(c.Args) == 2 && (isWord(c.Args[1], "ASYNC") || isWord(c.Args[1], "SYNC")) {
 		return true
 	}
-	d.error(textSyntax)
+	cs.error(textSyntax)
 	return false
 }
 
@@ -400,26 +400,26 @@ const clearPage = 512
 
 // clearDatabase removes the entries of a database, partition by partition. It is
 // not one moment: what is written meanwhile may stay.
-func (d *dialog) clearDatabase(db int) error {
-	id, err := d.spaceOf(db)
+func (cs *connState) clearDatabase(db int) error {
+	id, err := cs.spaceOf(db)
 	switch {
 	case errors.Is(err, space.ErrNotFound):
 		return nil
 	case err != nil:
 		return err
 	}
-	left := make([]space.PartitionID, d.commands.grid.Partitions())
+	left := make([]space.PartitionID, cs.commands.grid.Partitions())
 	for p := range left {
 		left[p] = space.PartitionID(p)
 	}
-	b := d.commands.grid.NewBatch()
+	b := cs.commands.grid.NewBatch()
 	cleared := false
 	for len(left) > 0 {
 		b.Reset()
 		for _, p := range left {
 			b.DoIn(p, space.Op{Code: space.OpClear, Space: id, Limit: clearPage})
 		}
-		if err := d.commands.grid.Run(d.ctx, b); err != nil {
+		if err := cs.commands.grid.Run(cs.ctx, b); err != nil {
 			return err
 		}
 		var again []space.PartitionID
@@ -427,13 +427,13 @@ func (d *dialog) clearDatabase(db int) error {
 		for at, p := range left {
 			switch r, err := b.Result(at); {
 			case err != nil:
-				failed = graver(failed, err)
+				failed = worseError(failed, err)
 			case r.Count > 0:
 				again, cleared = append(again, p), true
 			}
 		}
 		if failed != nil {
-			return inPart(cleared, failed)
+			return partialError(cleared, failed)
 		}
 		left = again
 	}

@@ -29,7 +29,7 @@ func prepareWrite(t *testing.T, g *grid.Grid, key, value string) (commit func())
 			t.Errorf("a step of the transaction: %v, %v", c.Err, c.Reply.Err())
 		}
 	}
-	write := written([]byte(key), []byte(value))
+	write := setOp([]byte(key), []byte(value))
 	write.Space = def.ID
 	do(space.Op{Code: space.OpPrepare, Txn: id, Home: p, Target: 1 << 60, Lease: time.Minute}, write)
 	return func() { do(space.Op{Code: space.OpFinish, Txn: id, Flags: space.FlagCommit}) }

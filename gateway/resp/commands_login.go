@@ -10,8 +10,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access"
 )
 
-// login is who a dialog with a closed grid is with.
-type login struct {
+// loginState is who a dialog with a closed grid is with.
+type loginState struct {
 	who    *access.Who        // nil: the grid is open
 	base   context.Context    // of the connection
 	ctx    context.Context    // base with who in it
@@ -26,33 +26,33 @@ type login struct {
 	queuedDB int // the database that the commands since MULTI have selected
 }
 
-func (d *dialog) origin() access.Origin {
-	return access.Origin{Door: "resp", Addr: address(d.session.Client().Remote)}
+func (cs *connState) origin() access.Origin {
+	return access.Origin{Door: "resp", Addr: address(cs.session.Client().Remote)}
 }
 
-// enter begins a batch of commands to a closed grid.
-func (d *dialog) enter(ctx context.Context) {
-	l := &d.login
+// bindUser begins a batch of commands to a closed grid.
+func (cs *connState) bindUser(ctx context.Context) {
+	l := &cs.login
 	if l.who == nil {
-		d.session.Deauthenticate()
-		l.who = d.commands.gate.Nobody(d.origin())
+		cs.session.Deauthenticate()
+		l.who = cs.commands.gate.Nobody(cs.origin())
 	}
 	if l.base != ctx {
 		l.base = ctx
 		l.ctx, l.cancel = context.WithCancel(access.With(ctx, l.who))
 	}
-	d.ctx = l.ctx
+	cs.ctx = l.ctx
 }
 
-// become makes the commands from here on those of who.
-func (d *dialog) become(who *access.Who) {
-	d.login.end()
-	base := d.login.base
-	d.login = login{who: who}
-	d.enter(base)
+// switchUser makes the commands from here on those of who.
+func (cs *connState) switchUser(who *access.Who) {
+	cs.login.end()
+	base := cs.login.base
+	cs.login = loginState{who: who}
+	cs.bindUser(base)
 }
 
-func (l *login) end() {
+func (l *loginState) end() {
 	if l.cancel != nil {
 		l.cancel()
 	}
@@ -61,36 +61,36 @@ func (l *login) end() {
 	}
 }
 
-// lingerTime is how long a connection outlives its login, for the answers that are under way.
-const lingerTime = 10 * time.Second
+// loginGracePeriod is how long a connection outlives its login, for the answers that are under way.
+const loginGracePeriod = 10 * time.Second
 
 // logIn is authenticate with the users of the grid.
-func (d *dialog) logIn(user, secret string, welcome func()) {
-	who, err := d.commands.gate.Login(d.ctx, user, secret, d.origin())
+func (cs *connState) logIn(user, secret string, welcome func()) {
+	who, err := cs.commands.gate.Login(cs.ctx, user, secret, cs.origin())
 	switch {
 	case access.Refused(err):
-		d.error(textWrongPass)
+		cs.error(textWrongPass)
 		return
 	case err != nil:
-		d.fail(err)
+		cs.fail(err)
 		return
 	}
-	d.become(who)
-	d.session.Authenticate(who.User())
-	if server := d.commands.server.Load(); server != nil {
-		d.login.stop = killAfterLogin(who, server, d.session.ID())
+	cs.switchUser(who)
+	cs.session.Authenticate(who.User())
+	if server := cs.commands.server.Load(); server != nil {
+		cs.login.stop = killAfterLogin(who, server, cs.session.ID())
 	}
 	welcome()
 }
 
 // killAfterLogin closes a connection a while after its login has ended, unless stop is called.
 func killAfterLogin(who *access.Who, server *Server, id uint64) (stop func()) {
-	kill := time.AfterFunc(lingerTime, func() { server.Kill(id) })
+	kill := time.AfterFunc(loginGracePeriod, func() { server.Kill(id) })
 	kill.Stop()
 	var once sync.Once
 	_, unwatch := who.While(context.Background(), func() error {
 		if who.Ended() != nil {
-			once.Do(func() { kill.Reset(lingerTime) })
+			once.Do(func() { kill.Reset(loginGracePeriod) })
 		}
 		return nil
 	})
@@ -101,8 +101,8 @@ func killAfterLogin(who *access.Who, server *Server, id uint64) (stop func()) {
 }
 
 // permits reports whether the user may send a command, and refuses it if not.
-func (d *dialog) permits(spec *Spec, a *action, c Command) bool {
-	l, db, queue := &d.login, d.session.DB(), d.session.Queue
+func (cs *connState) permits(spec *Spec, a *commandAction, c Command) bool {
+	l, db, queue := &cs.login, cs.session.DB(), cs.session.Queue
 	pass := l.who.Pass()
 	if a.need.on == onKeys && pass == l.pass && db == l.db && a.need.right <= l.whole && queue == nil {
 		return true
@@ -114,7 +114,7 @@ func (d *dialog) permits(spec *Spec, a *action, c Command) bool {
 		db = l.queuedDB
 	}
 	err := a.need.each(spec, c, db, l.who.Check)
-	if err == nil && queue != nil && !a.direct && (a.need.right == access.Anyone || a.need.right == access.Grant) {
+	if err == nil && queue != nil && !a.immediate && (a.need.right == access.Anyone || a.need.right == access.Grant) {
 		err = errors.New("'" + spec.Name + "' cannot be part of MULTI")
 	}
 	if err == nil {
@@ -127,10 +127,10 @@ func (d *dialog) permits(spec *Spec, a *action, c Command) bool {
 	if queue != nil {
 		queue.Failed = true
 	}
-	d.refuse(errorText(err))
+	cs.refuse(errorText(err))
 	if errors.Is(err, access.ErrLogin) {
-		d.session.Queue, d.watched = nil, nil
-		d.session.Deauthenticate()
+		cs.session.Queue, cs.watched = nil, nil
+		cs.session.Deauthenticate()
 	}
 	return false
 }
@@ -146,14 +146,14 @@ func selected(spec *Spec, c Command, db int) int {
 }
 
 // stillPermitted checks the commands of a transaction again: rights may have gone since they were queued.
-func (d *dialog) stillPermitted(commands []Command) error {
-	if d.login.who == nil {
+func (cs *connState) stillPermitted(commands []Command) error {
+	if cs.login.who == nil {
 		return nil
 	}
-	db := d.session.DB()
+	db := cs.session.DB()
 	for _, c := range commands {
-		spec, _ := d.commands.table.Resolve(c)
-		if err := d.commands.actions[spec].need.each(spec, c, db, d.login.who.Check); err != nil {
+		spec, _ := cs.commands.table.Resolve(c)
+		if err := cs.commands.actions[spec].need.each(spec, c, db, cs.login.who.Check); err != nil {
 			return err
 		}
 		db = selected(spec, c, db)
@@ -163,15 +163,15 @@ func (d *dialog) stillPermitted(commands []Command) error {
 
 // asMember lets what follows be the member's own doing, until back is called: for what all
 // connections share.
-func (d *dialog) asMember() (back func()) {
-	ctx := d.ctx
-	d.ctx = access.With(ctx, nil)
-	return func() { d.ctx = ctx }
+func (cs *connState) asMember() (back func()) {
+	ctx := cs.ctx
+	cs.ctx = access.With(ctx, nil)
+	return func() { cs.ctx = ctx }
 }
 
 // seesSection reports whether INFO tells the user a section. Clients need some to connect at
 // all; the others count what other users do.
-func (d *dialog) seesSection(name string) bool {
+func (cs *connState) seesSection(name string) bool {
 	return slices.Contains([]string{"Server", "Persistence", "Replication", "Modules", "Cluster"}, name) ||
-		d.login.who.May(access.Need{Right: access.Monitor}) == nil
+		cs.login.who.May(access.Need{Right: access.Monitor}) == nil
 }

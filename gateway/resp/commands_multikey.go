@@ -11,7 +11,7 @@ import (
 //
 // Up to bulkKeys they are part of the pipeline's batch, and the writes of one command are joined,
 // so that it is atomic in each partition. With more keys the command runs by itself in batches of
-// dialogBatch: an operation takes about fifty times the memory of a short key, and one command may
+// pipelineMaxOps: an operation takes about fifty times the memory of a short key, and one command may
 // have a million.
 
 const (
@@ -25,22 +25,22 @@ const (
 )
 
 // join keeps the writes of a command, from a place on, together in each partition.
-func (d *dialog) join(c Command, at int) {
-	if b, ok := d.batch.(*grid.Batch); ok && b.Len() > at+1 && c.Size() <= joinedBytes {
+func (cs *connState) join(c Command, at int) {
+	if b, ok := cs.batch.(*grid.Batch); ok && b.Len() > at+1 && c.Size() <= joinedBytes {
 		b.Join(at)
 	}
 }
 
 // inBatches runs a command in batches, until one fails. args holds stride arguments for each key;
 // add stages some of them, and count reads their results. It returns the sum of the counts.
-func (d *dialog) inBatches(args [][]byte, stride int, add func([][]byte) int, count func(*pending) (int64, error)) (sum int64, err error) {
-	d.flush()
-	for part := range slices.Chunk(args, stride*dialogBatch) {
-		p := pending{at: add(part), n: len(part) / stride}
-		d.run(d.batch)
+func (cs *connState) inBatches(args [][]byte, stride int, add func([][]byte) int, count func(*pendingReply) (int64, error)) (sum int64, err error) {
+	cs.flush()
+	for part := range slices.Chunk(args, stride*pipelineMaxOps) {
+		p := pendingReply{at: add(part), n: len(part) / stride}
+		cs.run(cs.batch)
 		n, err := count(&p)
-		d.batch.Reset()
-		d.desk.endBatch()
+		cs.batch.Reset()
+		cs.buf.endBatch()
 		if sum += n; err != nil {
 			return sum, err
 		}
@@ -48,52 +48,52 @@ func (d *dialog) inBatches(args [][]byte, stride int, add func([][]byte) int, co
 	return sum, nil
 }
 
-func bulkDel(d *dialog, c Command) bool {
+func bulkDel(cs *connState, c Command) bool {
 	keys := c.Args[1:]
 	if len(keys) <= bulkKeys || checkKeys(keys) != nil {
 		return false
 	}
-	removed, err := d.inBatches(keys, 1, d.takeAll, d.tally)
-	d.answerCounted(removed, inPart(removed > 0, err))
+	removed, err := cs.inBatches(keys, 1, cs.takeAll, cs.tally)
+	cs.answerCounted(removed, partialError(removed > 0, err))
 	return true
 }
 
-func bulkExists(d *dialog, c Command) bool {
+func bulkExists(cs *connState, c Command) bool {
 	if len(c.Args)-1 <= bulkKeys {
 		return false
 	}
-	d.answerCounted(d.inBatches(c.Args[1:], 1, d.getAll, d.countFound))
+	cs.answerCounted(cs.inBatches(c.Args[1:], 1, cs.getAll, cs.countFound))
 	return true
 }
 
 // unbatchedMSet serves an MSET that is a transaction, or has more than bulkKeys keys.
-func unbatchedMSet(d *dialog, c Command) bool {
+func unbatchedMSet(cs *connState, c Command) bool {
 	keys := len(c.Args) / 2
-	atomic := d.commands.config.AtomicMSET && keys > 1
+	atomic := cs.commands.config.AtomicMSET && keys > 1
 	if !atomic && keys <= bulkKeys || checkPairs("mset", c) != "" {
 		return false
 	}
 	if atomic {
-		level := d.commands.grid.Router().State().Level
-		if level >= space.LevelAtomic && c.Size() <= joinedBytes && d.isOneCommand([]Command{c}, nil) {
+		level := cs.commands.grid.Router().State().Level
+		if level >= space.LevelAtomic && c.Size() <= joinedBytes && cs.isOneCommand([]Command{c}, nil) {
 			return false
 		}
-		d.flush()
-		d.composeOne(c)
+		cs.flush()
+		cs.execOneOnOverlay(c)
 		return true
 	}
-	set, err := d.inBatches(c.Args[1:], 2, d.setAll, d.tally)
+	set, err := cs.inBatches(c.Args[1:], 2, cs.setAll, cs.tally)
 	if err != nil {
-		d.fail(inPart(set > 0, err))
+		cs.fail(partialError(set > 0, err))
 	} else {
-		d.out.OK()
+		cs.out.OK()
 	}
 	return true
 }
 
 // bulkMGet holds the values back, so that a failed read fails the command. Past bulkReplyBytes it
 // streams them instead; the error then stands in the place of each value that is left.
-func bulkMGet(d *dialog, c Command) bool {
+func bulkMGet(cs *connState, c Command) bool {
 	keys := c.Args[1:]
 	if len(keys) <= bulkKeys {
 		return false
@@ -102,20 +102,20 @@ func bulkMGet(d *dialog, c Command) bool {
 	size, written := 0, 0
 	write := func() {
 		if written == 0 {
-			d.out.Array(len(keys))
+			cs.out.Array(len(keys))
 		}
 		for _, value := range held {
 			if value == nil {
-				d.out.Null()
+				cs.out.Null()
 			} else {
-				d.out.Bulk(value)
+				cs.out.Bulk(value)
 			}
 		}
 		written, held = written+len(held), nil
 	}
-	_, err := d.inBatches(keys, 1, d.getAll, func(p *pending) (int64, error) {
+	_, err := cs.inBatches(keys, 1, cs.getAll, func(p *pendingReply) (int64, error) {
 		for i := range p.n {
-			e, ok, err := d.entry(p.at + i)
+			e, ok, err := cs.entry(p.at + i)
 			switch {
 			case err != nil:
 				return 0, err
@@ -132,12 +132,12 @@ func bulkMGet(d *dialog, c Command) bool {
 		return 0, nil
 	})
 	if err != nil && written == 0 {
-		d.fail(err)
+		cs.fail(err)
 		return true
 	}
 	write()
 	for range len(keys) - written {
-		d.fail(err)
+		cs.fail(err)
 	}
 	return true
 }

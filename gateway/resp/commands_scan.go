@@ -34,19 +34,19 @@ import (
 const (
 	cursorOrderBits = 52      // of a cursor with the partition in front
 	cursorMark      = 1 << 51 // what is below it stands behind the mark
-	// scanCount is COUNT if none is given, and scanMost the most of it that is
+	// scanCount is COUNT if none is given, and scanMaxCount the most of it that is
 	// heeded: a page carries whole entries from the partitions.
-	scanCount = 10
-	scanMost  = 10_000
+	scanCount    = 10
+	scanMaxCount = 10_000
 	// wholePage is the page of commands that go through all of a database.
 	wholePage = 1000
 )
 
-func scanActions() map[string]action {
-	return map[string]action{
-		"dbsize": {alone: dbSize},
-		"keys":   {alone: keys},
-		"scan":   {alone: scan},
+func scanActions() map[string]commandAction {
+	return map[string]commandAction{
+		"dbsize": {standalone: dbSize},
+		"keys":   {standalone: keys},
+		"scan":   {standalone: scan},
 	}
 }
 
@@ -104,7 +104,7 @@ func parseScan(args [][]byte, ofKeys bool) (o scanOptions, refusal string) {
 			if n < 1 {
 				return o, textSyntax
 			}
-			o.count = int(min(n, scanMost))
+			o.count = int(min(n, scanMaxCount))
 		case isWord(args[i], "MATCH"):
 			o.glob = CompileGlob(args[i+1])
 		case ofKeys && isWord(args[i], "TYPE"):
@@ -125,21 +125,21 @@ func (o *scanOptions) takes(e *grid.Entry) bool {
 	return o.kind == "" || isWord([]byte(o.kind), map[bool]string{false: "STRING", true: "HASH"}[e.Kind == space.KindFields])
 }
 
-func scan(d *dialog, c Command) {
+func scan(cs *connState, c Command) {
 	o, refusal := parseScan(c.Args[1:], true)
 	if refusal != "" {
-		d.error(refusal)
+		cs.error(refusal)
 		return
 	}
 	var page []grid.Entry
 	next := uint64(0)
-	id, err := d.spaceOf(d.session.DB())
+	id, err := cs.spaceOf(cs.session.DB())
 	switch {
 	case err == nil:
-		partitions := d.commands.grid.Partitions()
-		entries, mark, done, err := d.commands.grid.Page(d.ctx, id, bookmarkOf(o.cursor, partitions), o.count)
+		partitions := cs.commands.grid.Partitions()
+		entries, mark, done, err := cs.commands.grid.Page(cs.ctx, id, bookmarkOf(o.cursor, partitions), o.count)
 		if err != nil {
-			d.fail(err)
+			cs.fail(err)
 			return
 		}
 		page = entries
@@ -147,7 +147,7 @@ func scan(d *dialog, c Command) {
 			next = cursorOf(mark, partitions)
 		}
 	case !errors.Is(err, space.ErrNotFound):
-		d.fail(err)
+		cs.fail(err)
 		return
 	}
 	kept := page[:0]
@@ -156,57 +156,57 @@ func scan(d *dialog, c Command) {
 			kept = append(kept, page[i])
 		}
 	}
-	d.out.Array(2)
-	d.out.BulkString(strconv.FormatUint(next, 10))
-	d.out.Array(len(kept))
+	cs.out.Array(2)
+	cs.out.BulkString(strconv.FormatUint(next, 10))
+	cs.out.Array(len(kept))
 	for _, e := range kept {
-		d.out.Bulk(e.Key)
+		cs.out.Bulk(e.Key)
 	}
 }
 
-func keys(d *dialog, c Command) {
+func keys(cs *connState, c Command) {
 	o := scanOptions{glob: CompileGlob(c.Args[1])}
 	var found [][]byte
-	err := d.each(d.session.DB(), func(e *grid.Entry) {
+	err := cs.each(cs.session.DB(), func(e *grid.Entry) {
 		if o.takes(e) {
 			found = append(found, e.Key)
 		}
 	})
 	if err != nil {
-		d.fail(err)
+		cs.fail(err)
 		return
 	}
-	d.out.Array(len(found))
+	cs.out.Array(len(found))
 	for _, key := range found {
-		d.out.Bulk(key)
+		cs.out.Bulk(key)
 	}
 }
 
-func dbSize(d *dialog, _ Command) {
-	n, err := d.size(d.session.DB())
+func dbSize(cs *connState, _ Command) {
+	n, err := cs.size(cs.session.DB())
 	if err != nil {
-		d.fail(err)
+		cs.fail(err)
 		return
 	}
-	d.out.Int(n)
+	cs.out.Int(n)
 }
 
 // size returns the number of keys of a database, without going through them. A
 // hash that has lost its last field counts until it is removed, a moment later.
-func (d *dialog) size(db int) (int64, error) {
-	id, err := d.spaceOf(db)
+func (cs *connState) size(db int) (int64, error) {
+	id, err := cs.spaceOf(db)
 	switch {
 	case errors.Is(err, space.ErrNotFound):
 		return 0, nil
 	case err != nil:
 		return 0, err
 	}
-	return d.commands.grid.CountAll(d.ctx, id)
+	return cs.commands.grid.CountAll(cs.ctx, id)
 }
 
 // each calls visit for the entries of a database.
-func (d *dialog) each(db int, visit func(*grid.Entry)) error {
-	id, err := d.spaceOf(db)
+func (cs *connState) each(db int, visit func(*grid.Entry)) error {
+	id, err := cs.spaceOf(db)
 	switch {
 	case errors.Is(err, space.ErrNotFound):
 		return nil
@@ -217,7 +217,7 @@ func (d *dialog) each(db int, visit func(*grid.Entry)) error {
 	for done := false; !done; {
 		var entries []grid.Entry
 		var err error
-		if entries, from, done, err = d.commands.grid.Page(d.ctx, id, from, wholePage); err != nil {
+		if entries, from, done, err = cs.commands.grid.Page(cs.ctx, id, from, wholePage); err != nil {
 			return err
 		}
 		for i := range entries {

@@ -10,25 +10,25 @@ import (
 
 // Commands about the member, its settings and its users.
 
-func serverActions() map[string]action {
-	none := action{local: func(d *dialog, _ Command) { d.out.Array(0) }}
-	zero := action{local: func(d *dialog, _ Command) { d.out.Int(0) }}
-	ok := action{local: func(d *dialog, _ Command) { d.out.OK() }}
-	return map[string]action{
+func serverActions() map[string]commandAction {
+	none := commandAction{local: func(cs *connState, _ Command) { cs.out.Array(0) }}
+	zero := commandAction{local: func(cs *connState, _ Command) { cs.out.Int(0) }}
+	ok := commandAction{local: func(cs *connState, _ Command) { cs.out.OK() }}
+	return map[string]commandAction{
 		"acl|cat":           {local: aclCat},
 		"acl|help":          {local: help},
-		"acl|whoami":        {local: func(d *dialog, _ Command) { d.out.BulkString(d.user()) }},
+		"acl|whoami":        {local: func(cs *connState, _ Command) { cs.out.BulkString(cs.user()) }},
 		"config|get":        {local: configGet},
 		"config|help":       {local: help},
-		"config|resetstat":  {local: func(d *dialog, _ Command) { d.commands.errors.reset(); d.out.OK() }},
+		"config|resetstat":  {local: func(cs *connState, _ Command) { cs.commands.errors.reset(); cs.out.OK() }},
 		"config|set":        {local: configSet},
 		"info":              {local: info},
 		"latency|help":      {local: help},
-		"latency|histogram": {local: func(d *dialog, _ Command) { d.out.Map(0) }},
+		"latency|histogram": {local: func(cs *connState, _ Command) { cs.out.Map(0) }},
 		"latency|history":   none,
 		"latency|latest":    none,
 		"latency|reset":     zero,
-		"lolwut":            {local: func(d *dialog, _ Command) { d.out.Verbatim("txt", "Spacegrid "+d.commands.config.Version+"\n") }},
+		"lolwut":            {local: func(cs *connState, _ Command) { cs.out.Verbatim("txt", "Spacegrid "+cs.commands.config.Version+"\n") }},
 		"memory|help":       {local: help},
 		"module|help":       {local: help},
 		"module|list":       none,
@@ -43,51 +43,51 @@ func serverActions() map[string]action {
 	}
 }
 
-func tellTime(d *dialog, _ Command) {
-	now := d.commands.grid.Wall()
-	d.out.Array(2)
-	d.out.BulkString(strconv.FormatInt(now.Unix(), 10))
-	d.out.BulkString(strconv.Itoa(now.Nanosecond() / 1000))
+func tellTime(cs *connState, _ Command) {
+	now := cs.commands.grid.Wall()
+	cs.out.Array(2)
+	cs.out.BulkString(strconv.FormatInt(now.Unix(), 10))
+	cs.out.BulkString(strconv.Itoa(now.Nanosecond() / 1000))
 }
 
 // role always is master: every member takes writes for every key.
-func role(d *dialog, _ Command) {
-	d.out.Array(3)
-	d.out.BulkString("master")
-	d.out.Int(0)
-	d.out.Array(0)
+func role(cs *connState, _ Command) {
+	cs.out.Array(3)
+	cs.out.BulkString("master")
+	cs.out.Int(0)
+	cs.out.Array(0)
 }
 
 // wait answers how many members beside the leader certainly hold what was
 // written: a majority of the replicas, from the moment of the reply on. Nothing
 // is known of the others, so it does not wait for them.
-func wait(d *dialog, c Command) {
+func wait(cs *connState, c Command) {
 	_, ok1 := integer(c.Args[1])
 	timeout, ok2 := integer(c.Args[2])
 	switch {
 	case !ok1:
-		d.error(textNotInteger)
+		cs.error(textNotInteger)
 		return
 	case !ok2:
-		d.error("ERR timeout is not an integer or out of range")
+		cs.error("ERR timeout is not an integer or out of range")
 		return
 	case timeout < 0:
-		d.error("ERR timeout is negative")
+		cs.error("ERR timeout is negative")
 		return
 	}
 	least := -1
-	groups := d.commands.grid.Router().State().Groups
+	groups := cs.commands.grid.Router().State().Groups
 	for i := range groups {
 		if n := len(groups[i].Replicas) / 2; least < 0 || n < least {
 			least = n
 		}
 	}
-	d.out.Int(int64(max(least, 0)))
+	cs.out.Int(int64(max(least, 0)))
 }
 
 // user returns who the session is.
-func (d *dialog) user() string {
-	if user := d.session.User(); user != "" {
+func (cs *connState) user() string {
+	if user := cs.session.User(); user != "" {
 		return user
 	}
 	return DefaultUser
@@ -96,13 +96,13 @@ func (d *dialog) user() string {
 // in reports whether a command is in an ACL category, given with its @.
 func (s *Spec) in(category string) bool { return slices.Contains(s.categories(), category) }
 
-func aclCat(d *dialog, c Command) {
+func aclCat(cs *connState, c Command) {
 	if len(c.Args) > 3 {
-		d.error(textSyntax)
+		cs.error(textSyntax)
 		return
 	}
 	var names []string
-	table := d.commands.table
+	table := cs.commands.table
 	for i := range table.specs {
 		spec := &table.specs[i]
 		if len(c.Args) == 3 {
@@ -118,12 +118,12 @@ func aclCat(d *dialog, c Command) {
 	slices.Sort(names)
 	names = slices.Compact(names)
 	if len(c.Args) == 3 && len(names) == 0 {
-		d.error("ERR Unknown category '" + quotable(c.Args[2], refusalQuote) + "'")
+		cs.error("ERR Unknown category '" + quotable(c.Args[2], refusalQuote) + "'")
 		return
 	}
-	d.out.Array(len(names))
+	cs.out.Array(len(names))
 	for _, name := range names {
-		d.out.BulkString(name)
+		cs.out.BulkString(name)
 	}
 }
 
@@ -131,50 +131,50 @@ func aclCat(d *dialog, c Command) {
 // commands and keys.
 const userRules = "on ~* &* +@all"
 
-func aclGetUser(d *dialog, c Command) {
-	if string(c.Args[2]) != d.user() {
-		d.out.Null()
+func aclGetUser(cs *connState, c Command) {
+	if string(c.Args[2]) != cs.user() {
+		cs.out.Null()
 		return
 	}
-	d.out.Map(6)
-	d.out.BulkString("flags")
+	cs.out.Map(6)
+	cs.out.BulkString("flags")
 	flags := []string{"on"}
-	if d.commands.config.Authenticate == nil {
+	if cs.commands.config.Authenticate == nil {
 		flags = append(flags, "nopass")
 	}
-	d.out.Set(len(flags))
+	cs.out.Set(len(flags))
 	for _, flag := range flags {
-		d.out.BulkString(flag)
+		cs.out.BulkString(flag)
 	}
-	d.out.BulkString("passwords")
-	d.out.Array(0)
-	d.pair("commands", "+@all")
-	d.pair("keys", "~*")
-	d.pair("channels", "&*")
-	d.out.BulkString("selectors")
-	d.out.Array(0)
+	cs.out.BulkString("passwords")
+	cs.out.Array(0)
+	cs.pair("commands", "+@all")
+	cs.pair("keys", "~*")
+	cs.pair("channels", "&*")
+	cs.out.BulkString("selectors")
+	cs.out.Array(0)
 }
 
-func aclUsers(d *dialog, _ Command) {
-	d.out.Array(1)
-	d.out.BulkString(d.user())
+func aclUsers(cs *connState, _ Command) {
+	cs.out.Array(1)
+	cs.out.BulkString(cs.user())
 }
 
-func aclList(d *dialog, _ Command) {
-	d.out.Array(1)
-	d.out.BulkString("user " + d.user() + " " + userRules)
+func aclList(cs *connState, _ Command) {
+	cs.out.Array(1)
+	cs.out.BulkString("user " + cs.user() + " " + userRules)
 }
 
-// settings are what CONFIG GET answers. Some are facts; the others may be set,
+// configSettings are what CONFIG GET answers. Some are facts; the others may be set,
 // which changes what is answered and nothing else.
-type settings struct {
+type configSettings struct {
 	mu  sync.Mutex
 	set map[string]string
 }
 
-// facts are the settings that tools ask for and that follow from what the grid
+// fixedSettings are the settings that tools ask for and that follow from what the grid
 // is. They cannot be set to another value.
-func (h *Commands) facts() map[string]string {
+func (h *Commands) fixedSettings() map[string]string {
 	return map[string]string{
 		"appendonly": "no", "save": "", "databases": strconv.Itoa(Databases),
 		"maxmemory": "0", "maxmemory-policy": "noeviction", "maxclients": strconv.Itoa(h.maxClients()),
@@ -184,9 +184,9 @@ func (h *Commands) facts() map[string]string {
 	}
 }
 
-// harmless are the settings that test harnesses and tools set, with their first
+// ignoredSettings are the settings that test harnesses and tools set, with their first
 // values. They change nothing here.
-func harmless() map[string]string {
+func ignoredSettings() map[string]string {
 	return map[string]string{
 		"appendfsync": "everysec", "notify-keyspace-events": "", "slowlog-log-slower-than": "-1", "slowlog-max-len": "0",
 		"latency-monitor-threshold": "0", "timeout": "0", "tcp-keepalive": "300", "lazyfree-lazy-user-del": "no",
@@ -207,16 +207,16 @@ func (h *Commands) maxClients() int {
 
 // allSettings returns every setting by name.
 func (h *Commands) allSettings() map[string]string {
-	all := harmless()
+	all := ignoredSettings()
 	h.setting.mu.Lock()
 	defer h.setting.mu.Unlock()
 	maps.Copy(all, h.setting.set)
-	maps.Copy(all, h.facts())
+	maps.Copy(all, h.fixedSettings())
 	return all
 }
 
-func configGet(d *dialog, c Command) {
-	all := d.commands.allSettings()
+func configGet(cs *connState, c Command) {
+	all := cs.commands.allSettings()
 	var names []string
 	for _, pattern := range c.Args[2:] {
 		glob := CompileGlob([]byte(strings.ToLower(string(pattern))))
@@ -228,30 +228,30 @@ func configGet(d *dialog, c Command) {
 	}
 	slices.Sort(names)
 	names = slices.Compact(names)
-	d.out.Map(len(names))
+	cs.out.Map(len(names))
 	for _, name := range names {
-		d.pair(name, all[name])
+		cs.pair(name, all[name])
 	}
 }
 
-func configSet(d *dialog, c Command) {
+func configSet(cs *connState, c Command) {
 	args := c.Args[2:]
 	if len(args)%2 != 0 {
-		d.error("ERR wrong number of arguments for 'config|set' command")
+		cs.error("ERR wrong number of arguments for 'config|set' command")
 		return
 	}
-	facts, known := d.commands.facts(), harmless()
+	facts, known := cs.commands.fixedSettings(), ignoredSettings()
 	for i := 0; i < len(args); i += 2 {
 		name := strings.ToLower(string(args[i]))
 		if value, fixed := facts[name]; fixed && value != string(args[i+1]) {
-			d.error("ERR CONFIG SET failed (possibly related to argument '" + quotable(args[i], refusalQuote) + "') - can't set immutable config")
+			cs.error("ERR CONFIG SET failed (possibly related to argument '" + quotable(args[i], refusalQuote) + "') - can't set immutable config")
 			return
 		} else if _, ok := known[name]; !ok && !fixed {
-			d.error("ERR Unknown option or number of arguments for CONFIG SET - '" + quotable(args[i], refusalQuote) + "'")
+			cs.error("ERR Unknown option or number of arguments for CONFIG SET - '" + quotable(args[i], refusalQuote) + "'")
 			return
 		}
 	}
-	s := &d.commands.setting
+	s := &cs.commands.setting
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.set == nil {
@@ -260,5 +260,5 @@ func configSet(d *dialog, c Command) {
 	for i := 0; i < len(args); i += 2 {
 		s.set[strings.ToLower(string(args[i]))] = string(args[i+1])
 	}
-	d.out.OK()
+	cs.out.OK()
 }

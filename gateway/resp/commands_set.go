@@ -110,45 +110,45 @@ func setHasGet(c Command) bool {
 	return false
 }
 
-func stageSet(d *dialog, c Command) {
+func stageSet(cs *connState, c Command) {
 	if len(c.Args) == 3 {
-		d.then(c, d.set(c.Args[1], c.Args[2]), 1, (*dialog).answerOK)
+		cs.addReply(c, cs.set(c.Args[1], c.Args[2]), 1, (*connState).answerOK)
 		return
 	}
-	o, refusal := parseSetOptions("set", c.Args[3:], true, d.commands.grid.Wall())
+	o, refusal := parseSetOptions("set", c.Args[3:], true, cs.commands.grid.Wall())
 	if refusal != "" {
-		d.refuse(refusal)
+		cs.refuse(refusal)
 		return
 	}
 	if o.past {
-		stageSetExpired(d, c, o.mode)
+		stageSetExpired(cs, c, o.mode)
 		return
 	}
-	d.then(c, d.do(o.write(c.Args[1], c.Args[2])), 1, answerSet)
+	cs.addReply(c, cs.do(o.write(c.Args[1], c.Args[2])), 1, answerSet)
 }
 
 // stageSetExpired serves a SET whose value has expired already: it removes what the value
 // would have replaced. The shortest lease would still show it to the next command of a pipeline.
-func stageSetExpired(d *dialog, c Command, mode space.Mode) {
+func stageSetExpired(cs *connState, c Command, mode space.Mode) {
 	op := space.Op{Code: space.OpTake, Key: c.Args[1]}
 	if mode == space.ModeInsert {
 		op.Code = space.OpRead
 	}
-	d.then(c, d.do(op), 1, func(d *dialog, p *pending) {
-		switch _, err := d.result(p.at); {
+	cs.addReply(c, cs.do(op), 1, func(cs *connState, p *pendingReply) {
+		switch _, err := cs.result(p.at); {
 		case err != nil && !isNotFound(err):
-			d.fail(err)
+			cs.fail(err)
 		case err == nil && mode == space.ModeInsert, err != nil && mode == space.ModeUpdate:
-			d.out.Null()
+			cs.out.Null()
 		default:
-			d.out.OK()
+			cs.out.OK()
 		}
 	})
 }
 
 // write returns the operation for a string under these options.
 func (o *setOptions) write(key, value []byte) space.Op {
-	op := written(key, value)
+	op := setOp(key, value)
 	op.Mode, op.Lease = o.mode, o.lease
 	if o.keep {
 		op.Flags |= space.FlagKeepLease
@@ -157,61 +157,61 @@ func (o *setOptions) write(key, value []byte) space.Op {
 }
 
 // answerSet is OK, or null if the condition did not hold.
-func answerSet(d *dialog, p *pending) {
-	switch _, err := d.result(p.at); {
+func answerSet(cs *connState, p *pendingReply) {
+	switch _, err := cs.result(p.at); {
 	case err == nil:
-		d.out.OK()
+		cs.out.OK()
 	case errors.Is(err, space.ErrExists), errors.Is(err, space.ErrNotFound):
-		d.out.Null()
+		cs.out.Null()
 	default:
-		d.fail(err)
+		cs.fail(err)
 	}
 }
 
-func stageSetNX(d *dialog, c Command) {
-	op := written(c.Args[1], c.Args[2])
+func stageSetNX(cs *connState, c Command) {
+	op := setOp(c.Args[1], c.Args[2])
 	op.Mode = space.ModeInsert
-	d.then(c, d.do(op), 1, func(d *dialog, p *pending) {
-		switch _, err := d.result(p.at); {
+	cs.addReply(c, cs.do(op), 1, func(cs *connState, p *pendingReply) {
+		switch _, err := cs.result(p.at); {
 		case err == nil:
-			d.out.Int(1)
+			cs.out.Int(1)
 		case errors.Is(err, space.ErrExists):
-			d.out.Int(0)
+			cs.out.Int(0)
 		default:
-			d.fail(err)
+			cs.fail(err)
 		}
 	})
 }
 
 // stageSetEx serves SETEX and PSETEX.
-func stageSetEx(d *dialog, c Command) {
+func stageSetEx(cs *connState, c Command) {
 	x, name := expiryForm{unit: time.Second}, "setex"
 	if isWord(c.Args[0], "PSETEX") {
 		x, name = expiryForm{unit: time.Millisecond}, "psetex"
 	}
 	n, ok := integer(c.Args[2])
 	if !ok {
-		d.refuse(textNotInteger)
+		cs.refuse(textNotInteger)
 		return
 	}
-	lease, past, ok := x.lease(n, d.commands.grid.Wall())
+	lease, past, ok := x.lease(n, cs.commands.grid.Wall())
 	if !ok || past {
-		d.refuse("ERR invalid expire time in '" + name + "' command")
+		cs.refuse("ERR invalid expire time in '" + name + "' command")
 		return
 	}
-	op := written(c.Args[1], c.Args[3])
+	op := setOp(c.Args[1], c.Args[3])
 	op.Lease = lease
-	d.then(c, d.do(op), 1, (*dialog).answerOK)
+	cs.addReply(c, cs.do(op), 1, (*connState).answerOK)
 }
 
 // setGet serves SET with GET, whose old value must be a string.
-func setGet(d *dialog, c Command) {
-	o, refusal := parseSetOptions("set", c.Args[3:], true, d.commands.grid.Wall())
+func setGet(cs *connState, c Command) {
+	o, refusal := parseSetOptions("set", c.Args[3:], true, cs.commands.grid.Wall())
 	if refusal != "" {
-		d.error(refusal)
+		cs.error(refusal)
 		return
 	}
-	d.exchange(c.Args[1], func(old *space.Entry) (space.Op, bool) {
+	cs.exchange(c.Args[1], func(old *space.Entry) (space.Op, bool) {
 		if old == nil && o.mode == space.ModeUpdate || old != nil && o.mode == space.ModeInsert {
 			return space.Op{}, false
 		}
@@ -222,31 +222,31 @@ func setGet(d *dialog, c Command) {
 	})
 }
 
-func getSet(d *dialog, c Command) {
-	d.exchange(c.Args[1], func(*space.Entry) (space.Op, bool) { return written(c.Args[1], c.Args[2]), true })
+func getSet(cs *connState, c Command) {
+	cs.exchange(c.Args[1], func(*space.Entry) (space.Op, bool) { return setOp(c.Args[1], c.Args[2]), true })
 }
 
-func getDel(d *dialog, c Command) {
-	d.exchange(c.Args[1], func(old *space.Entry) (space.Op, bool) {
+func getDel(cs *connState, c Command) {
+	cs.exchange(c.Args[1], func(old *space.Entry) (space.Op, bool) {
 		return space.Op{Code: space.OpTake, Key: c.Args[1]}, old != nil
 	})
 }
 
-func getEx(d *dialog, c Command) {
-	o, refusal := parseSetOptions("getex", c.Args[2:], false, d.commands.grid.Wall())
+func getEx(cs *connState, c Command) {
+	o, refusal := parseSetOptions("getex", c.Args[2:], false, cs.commands.grid.Wall())
 	switch {
 	case refusal == textSyntax:
-		d.error(refusal)
+		cs.error(refusal)
 		return
 	case refusal != "":
 		// As in Redis, the moment matters only if there is a string.
-		stageGet(d, c)
-		d.pending[0].text = refusal
-		d.pending[0].reply = answerRefusal
-		d.flush()
+		stageGet(cs, c)
+		cs.pending[0].text = refusal
+		cs.pending[0].reply = answerRefusal
+		cs.flush()
 		return
 	}
-	d.exchange(c.Args[1], func(old *space.Entry) (space.Op, bool) {
+	cs.exchange(c.Args[1], func(old *space.Entry) (space.Op, bool) {
 		switch {
 		case old == nil, o.persist && old.Deadline == space.Never:
 			return space.Op{}, false
@@ -260,28 +260,28 @@ func getEx(d *dialog, c Command) {
 }
 
 // answerRefusal refuses to do more to a string than reading it.
-func answerRefusal(d *dialog, p *pending) {
-	switch _, ok, done := d.str(p.at); {
+func answerRefusal(cs *connState, p *pendingReply) {
+	switch _, ok, done := cs.str(p.at); {
 	case done:
 	case ok:
-		d.error(p.text)
+		cs.error(p.text)
 	default:
-		d.out.Null()
+		cs.out.Null()
 	}
 }
 
 // exchange replies with the string at a key and carries out what change makes of
 // it, as one step: an operation, or false for none. old is nil if there is no
 // entry. It is repeated while somebody else changes the key in between.
-func (d *dialog) exchange(key []byte, change func(old *space.Entry) (space.Op, bool)) {
+func (cs *connState) exchange(key []byte, change func(old *space.Entry) (space.Op, bool)) {
 	for range stepTries {
-		e, ok, err := d.lookup(key)
+		e, ok, err := cs.lookup(key)
 		switch {
 		case err != nil:
-			d.fail(err)
+			cs.fail(err)
 			return
 		case ok && e.Kind != space.KindBytes:
-			d.error(textWrongType)
+			cs.error(textWrongType)
 			return
 		}
 		var old *space.Entry
@@ -289,34 +289,34 @@ func (d *dialog) exchange(key []byte, change func(old *space.Entry) (space.Op, b
 			old = &e
 		}
 		if op, wanted := change(old); wanted {
-			again, err := d.conditionally(op, old)
+			again, err := cs.runIfUnchanged(op, old)
 			if again {
 				continue
 			}
 			if err != nil {
-				d.fail(err)
+				cs.fail(err)
 				return
 			}
 		}
 		if ok {
-			d.out.Bulk(e.Value)
+			cs.out.Bulk(e.Value)
 		} else {
-			d.out.Null()
+			cs.out.Null()
 		}
 		return
 	}
-	d.error(textTryAgain)
+	cs.error(textTryAgain)
 }
 
-// conditionally carries out an operation if the key is still as old says, nil
+// runIfUnchanged carries out an operation if the key is still as old says, nil
 // being absent; again says that it is not.
-func (d *dialog) conditionally(op space.Op, old *space.Entry) (again bool, err error) {
+func (cs *connState) runIfUnchanged(op space.Op, old *space.Entry) (again bool, err error) {
 	if old != nil {
 		op.Match = old.Version
 	} else {
 		op.Mode = space.ModeInsert
 	}
-	_, err = d.one(op)
+	_, err = cs.runOne(op)
 	again = errors.Is(err, space.ErrConflict) || errors.Is(err, space.ErrExists) || errors.Is(err, space.ErrNotFound)
 	return again, err
 }

@@ -17,102 +17,102 @@ import (
 // draft, which others get in the way of as well, but which waits for them.
 const snapshotTries = 4
 
-// snapshot is the reads of a transaction and what they found. It takes the place of a
+// readSnapshot is the reads of a transaction and what they found. It takes the place of a
 // batch in a dialog.
-type snapshot struct {
-	d     *dialog
+type readSnapshot struct {
+	cs    *connState
 	parts []*grid.Batch // all but the last have run
-	reads []lookedUp
+	reads []snapshotRead
 	bytes int
 	err   error // why there can be no snapshot
 }
 
-// lookedUp is an entry that was looked for. Its key is nil if the read was refused.
-type lookedUp struct {
+// snapshotRead is an entry that was looked for. Its key is nil if the read was refused.
+type snapshotRead struct {
 	space space.ID
 	key   []byte
 	part  *grid.Batch
 	at    int
 }
 
-var _ operations = (*snapshot)(nil)
+var _ opBatch = (*readSnapshot)(nil)
 
 // Do implements operations. There is nothing to be done but reading.
-func (x *snapshot) Do(space.Op) int { panic("resp: a snapshot is to change something") }
+func (snap *readSnapshot) Do(space.Op) int { panic("resp: a snapshot is to change something") }
 
 // Get implements operations.
-func (x *snapshot) Get(id space.ID, key []byte) int {
-	part := x.part()
-	return x.add(lookedUp{space: id, key: key, part: part, at: part.Get(id, key)})
+func (snap *readSnapshot) Get(id space.ID, key []byte) int {
+	part := snap.part()
+	return snap.add(snapshotRead{space: id, key: key, part: part, at: part.Get(id, key)})
 }
 
 // Refuse implements operations.
-func (x *snapshot) Refuse(err error) int {
-	part := x.part()
-	return x.add(lookedUp{part: part, at: part.Refuse(err)})
+func (snap *readSnapshot) Refuse(err error) int {
+	part := snap.part()
+	return snap.add(snapshotRead{part: part, at: part.Refuse(err)})
 }
 
-func (x *snapshot) add(r lookedUp) int {
-	x.reads = append(x.reads, r)
-	return len(x.reads) - 1
+func (snap *readSnapshot) add(r snapshotRead) int {
+	snap.reads = append(snap.reads, r)
+	return len(snap.reads) - 1
 }
 
 // Result implements operations.
-func (x *snapshot) Result(at int) (space.Result, error) {
-	return x.reads[at].part.Result(x.reads[at].at)
+func (snap *readSnapshot) Result(at int) (space.Result, error) {
+	return snap.reads[at].part.Result(snap.reads[at].at)
 }
 
 // Entry implements operations.
-func (x *snapshot) Entry(at int) (space.Entry, error) {
-	return x.reads[at].part.Entry(x.reads[at].at)
+func (snap *readSnapshot) Entry(at int) (space.Entry, error) {
+	return snap.reads[at].part.Entry(snap.reads[at].at)
 }
 
 // Len implements operations.
-func (x *snapshot) Len() int { return len(x.reads) }
+func (snap *readSnapshot) Len() int { return len(snap.reads) }
 
 // Reset implements operations.
-func (x *snapshot) Reset() { x.parts, x.reads, x.bytes = nil, nil, 0 }
+func (snap *readSnapshot) Reset() { snap.parts, snap.reads, snap.bytes = nil, nil, 0 }
 
 // part returns the batch for the next read. One that is full runs before there is another,
 // so that what the snapshot holds is known in time.
-func (x *snapshot) part() *grid.Batch {
-	if n := len(x.parts); n > 0 && x.parts[n-1].Len() < dialogBatch {
-		return x.parts[n-1]
+func (snap *readSnapshot) part() *grid.Batch {
+	if n := len(snap.parts); n > 0 && snap.parts[n-1].Len() < pipelineMaxOps {
+		return snap.parts[n-1]
 	}
-	x.run()
-	x.parts = append(x.parts, x.d.commands.grid.NewBatch())
-	return x.parts[len(x.parts)-1]
+	snap.run()
+	snap.parts = append(snap.parts, snap.cs.commands.grid.NewBatch())
+	return snap.parts[len(snap.parts)-1]
 }
 
 // run carries out the last batch.
-func (x *snapshot) run() {
-	if len(x.parts) == 0 || x.err != nil {
+func (snap *readSnapshot) run() {
+	if len(snap.parts) == 0 || snap.err != nil {
 		return
 	}
-	b := x.parts[len(x.parts)-1]
-	x.d.run(b)
+	b := snap.parts[len(snap.parts)-1]
+	snap.cs.run(b)
 	for at := range b.Len() {
 		e, err := b.Entry(at)
-		if x.bytes += len(e.Value); x.bytes > draftReplyBytes {
-			x.err = errDraftReplies
+		if snap.bytes += len(e.Value); snap.bytes > txnReplyBytes {
+			snap.err = errTxnReplyLimit
 		}
 		if errors.Is(err, grid.ErrUnavailable) {
-			x.err = err
+			snap.err = err
 		}
 	}
 }
 
 // check reports whether everything, and the watched keys, is as it was read. It fails with
-// errWatched if a watched key is not, and with errDraftOvertook if another one is not.
-func (x *snapshot) check(watches []watched) error {
-	b := x.d.commands.grid.NewBatch()
+// errWatched if a watched key is not, and with errTxnConflict if another one is not.
+func (snap *readSnapshot) check(watches []watchedKey) error {
+	b := snap.cs.commands.grid.NewBatch()
 	for _, w := range watches {
 		// Without the space, which is the number 0, the check fails.
-		id, _ := x.d.spaceOf(w.db)
+		id, _ := snap.cs.spaceOf(w.db)
 		b.Do(space.Op{Code: space.OpCheck, Space: id, Key: w.key, Match: w.version})
 	}
-	for at, r := range x.reads {
-		e, err := x.Entry(at)
+	for at, r := range snap.reads {
+		e, err := snap.Entry(at)
 		switch {
 		case r.key == nil:
 		case err == nil || isNotFound(err):
@@ -121,7 +121,7 @@ func (x *snapshot) check(watches []watched) error {
 			return err
 		}
 	}
-	x.d.run(b)
+	snap.cs.run(b)
 	for at := range b.Len() {
 		switch r, err := b.Result(at); {
 		case err == nil:
@@ -132,17 +132,17 @@ func (x *snapshot) check(watches []watched) error {
 		case at < len(watches) && r.Code != space.CodeLocked:
 			return errWatched
 		default:
-			return errDraftOvertook
+			return errTxnConflict
 		}
 	}
 	return nil
 }
 
 // onlyReads reports whether a snapshot can carry a transaction.
-func (d *dialog) onlyReads(commands []Command) bool {
+func (cs *connState) onlyReads(commands []Command) bool {
 	for _, c := range commands {
-		spec, _ := d.commands.table.Resolve(c)
-		if a := d.commands.actions[spec]; a.takesSteps(c) || a.stage != nil && spec.Flags&Write != 0 {
+		spec, _ := cs.commands.table.Resolve(c)
+		if a := cs.commands.actions[spec]; a.takesSteps(c) || a.stage != nil && spec.Flags&Write != 0 {
 			return false
 		}
 	}
@@ -151,36 +151,36 @@ func (d *dialog) onlyReads(commands []Command) bool {
 
 // takeSnapshot carries out a transaction that only reads and replies. It reports false,
 // having done nothing, if others kept changing what was read.
-func (d *dialog) takeSnapshot(commands []Command, watches []watched) bool {
-	db, batch := d.session.DB(), d.batch
-	d.held = true
+func (cs *connState) takeSnapshot(commands []Command, watches []watchedKey) bool {
+	db, batch := cs.session.DB(), cs.batch
+	cs.holdReplies = true
 	defer func() {
-		d.batch, d.held = batch, false
-		clear(d.pending)
-		d.pending = d.pending[:0]
-		d.desk.reads.clear()
+		cs.batch, cs.holdReplies = batch, false
+		clear(cs.pending)
+		cs.pending = cs.pending[:0]
+		cs.buf.reads.clear()
 	}()
 	for range snapshotTries {
-		clear(d.pending)
-		d.pending = d.pending[:0]
-		x := &snapshot{d: d}
-		d.batch = x
+		clear(cs.pending)
+		cs.pending = cs.pending[:0]
+		snap := &readSnapshot{cs: cs}
+		cs.batch = snap
 		for _, c := range commands {
-			d.stageQueued(c)
+			cs.stageQueued(c)
 		}
-		x.run()
-		err := x.err
+		snap.run()
+		err := snap.err
 		if err == nil {
-			err = x.check(watches)
+			err = snap.check(watches)
 		}
 		if err == nil {
-			d.out.Array(len(commands))
-			d.answer()
+			cs.out.Array(len(commands))
+			cs.writeReplies()
 			return true
 		}
-		d.session.Select(db)
-		if !errors.Is(err, errDraftOvertook) {
-			d.uncommitted(err)
+		cs.session.Select(db)
+		if !errors.Is(err, errTxnConflict) {
+			cs.replyTxnError(err)
 			return true
 		}
 	}

@@ -35,33 +35,33 @@ import (
 // key from there if KEY is not given. WAIT holds up this connection only and ends
 // with it.
 
-func spaceActions() map[string]action {
-	return map[string]action{
-		"space.ack":       {alone: spaceAck},
-		"space.aggregate": {alone: spaceAggregate},
-		"space.alter":     {alone: spaceAlter},
-		"space.call":      {alone: spaceCall},
-		"space.change":    {alone: spaceChange},
-		"space.claim":     {alone: spaceClaim},
-		"space.count":     {alone: spaceCount},
-		"space.create":    {alone: spaceCreate},
-		"space.explain":   {alone: spaceExplain},
-		"space.extend":    {alone: spaceExtend},
-		"space.nack":      {alone: spaceNack},
-		"space.describe":  {alone: spaceDescribe},
-		"space.drop":      {alone: spaceDrop},
-		"space.list":      {alone: spaceList},
-		"space.query":     {alone: spaceQuery},
-		"space.read":      {alone: spaceRead},
-		"space.take":      {alone: spaceTake},
-		"space.write":     {alone: spaceWrite},
+func spaceActions() map[string]commandAction {
+	return map[string]commandAction{
+		"space.ack":       {standalone: spaceAck},
+		"space.aggregate": {standalone: spaceAggregate},
+		"space.alter":     {standalone: spaceAlter},
+		"space.call":      {standalone: spaceCall},
+		"space.change":    {standalone: spaceChange},
+		"space.claim":     {standalone: spaceClaim},
+		"space.count":     {standalone: spaceCount},
+		"space.create":    {standalone: spaceCreate},
+		"space.explain":   {standalone: spaceExplain},
+		"space.extend":    {standalone: spaceExtend},
+		"space.nack":      {standalone: spaceNack},
+		"space.describe":  {standalone: spaceDescribe},
+		"space.drop":      {standalone: spaceDrop},
+		"space.list":      {standalone: spaceList},
+		"space.query":     {standalone: spaceQuery},
+		"space.read":      {standalone: spaceRead},
+		"space.take":      {standalone: spaceTake},
+		"space.write":     {standalone: spaceWrite},
 	}
 }
 
-// spaceLimit is LIMIT of a query that gives none, and spaceMost the most of it.
+// spaceLimit is LIMIT of a query that gives none, and spaceMaxLimit the most of it.
 const (
-	spaceLimit = 100
-	spaceMost  = 10_000
+	spaceLimit    = 100
+	spaceMaxLimit = 10_000
 )
 
 // spaceArgs are the arguments of a SPACE command behind the name of the space.
@@ -212,7 +212,7 @@ func (a *spaceArgs) number(word string, arg []byte) (refusal string) {
 	}
 	switch word {
 	case "LIMIT":
-		a.limit = int(min(n, spaceMost))
+		a.limit = int(min(n, spaceMaxLimit))
 	case "VERSION":
 		a.version = space.Seq(n)
 	case "LEASE":
@@ -249,28 +249,28 @@ func (a *spaceArgs) fields(args [][]byte) (refusal string) {
 	return ""
 }
 
-// open reads the arguments of a command on a space that exists.
-func (d *dialog) open(c Command, allowed ...string) (def space.Definition, a spaceArgs, ok bool) {
+// parseSpaceCommand reads the arguments of a command on a space that exists.
+func (cs *connState) parseSpaceCommand(c Command, allowed ...string) (def space.Definition, a spaceArgs, ok bool) {
 	refusal := a.parse(c.Args[2:], allowed...)
 	if refusal != "" {
-		d.error(refusal)
+		cs.error(refusal)
 		return def, a, false
 	}
-	def, err := d.commands.grid.Describe(d.ctx, string(c.Args[1]))
+	def, err := cs.commands.grid.Describe(cs.ctx, string(c.Args[1]))
 	if err != nil {
-		d.fail(err)
+		cs.fail(err)
 		return def, a, false
 	}
 	return def, a, true
 }
 
-func spaceWrite(d *dialog, c Command) {
-	def, a, ok := d.open(c, "KEY", "LEASE", "NX", "XX", "VERSION", "IF", "ARGS", "FIELDS", "JSON", "VALUE")
+func spaceWrite(cs *connState, c Command) {
+	def, a, ok := cs.parseSpaceCommand(c, "KEY", "LEASE", "NX", "XX", "VERSION", "IF", "ARGS", "FIELDS", "JSON", "VALUE")
 	if !ok {
 		return
 	}
 	if !a.valued {
-		d.error(textSyntax)
+		cs.error(textSyntax)
 		return
 	}
 	if a.key == nil && def.Key != "" && a.kind == space.KindFields {
@@ -281,14 +281,14 @@ func spaceWrite(d *dialog, c Command) {
 				err = checkKey(key)
 			}
 			if err != nil {
-				d.fail(err)
+				cs.fail(err)
 				return
 			}
 			a.key = key
 		}
 	}
 	if a.key == nil {
-		d.error("ERR no KEY is given, and the value has no key field")
+		cs.error("ERR no KEY is given, and the value has no key field")
 		return
 	}
 	op := space.Op{
@@ -296,150 +296,150 @@ func spaceWrite(d *dialog, c Command) {
 		Mode: a.mode, Match: a.version, Lease: a.lease,
 	}
 	if err := form.Require(&op, &def, a.condition, a.args); err != nil {
-		d.fail(err)
+		cs.fail(err)
 		return
 	}
-	r, err := d.carryOut(op)
+	r, err := cs.runSpaceOp(op)
 	switch {
 	case err == nil:
-		d.out.Int(int64(r.Version))
+		cs.out.Int(int64(r.Version))
 	case r.Code == space.CodeExists, r.Code == space.CodeNotFound:
-		d.out.Null()
+		cs.out.Null()
 	default:
-		d.fail(err)
+		cs.fail(err)
 	}
 }
 
-// carryOut carries out one operation of any space by itself.
-func (d *dialog) carryOut(op space.Op) (space.Result, error) {
-	b := d.commands.grid.NewBatch()
+// runSpaceOp carries out one operation of any space by itself.
+func (cs *connState) runSpaceOp(op space.Op) (space.Result, error) {
+	b := cs.commands.grid.NewBatch()
 	at := b.Do(op)
 	if op.Code == space.OpRead {
 		b.Reset()
 		at = b.Get(op.Space, op.Key)
 	}
-	if err := d.commands.grid.Run(d.ctx, b); err != nil {
+	if err := cs.commands.grid.Run(cs.ctx, b); err != nil {
 		return space.Result{}, err
 	}
 	return b.Result(at)
 }
 
 // byKey replies with the entry that an operation returned, or null.
-func (d *dialog) byKey(op space.Op) {
-	r, err := d.carryOut(op)
+func (cs *connState) byKey(op space.Op) {
+	r, err := cs.runSpaceOp(op)
 	switch {
 	case err == nil:
 		e := r.Entries[0]
-		d.entries([]grid.Entry{{Key: e.Key, Value: e.Value, Kind: e.Kind, Version: e.Version, Deadline: e.Deadline}}, false)
+		cs.entries([]grid.Entry{{Key: e.Key, Value: e.Value, Kind: e.Kind, Version: e.Version, Deadline: e.Deadline}}, false)
 	case r.Code == space.CodeNotFound:
-		d.out.Null()
+		cs.out.Null()
 	default:
-		d.fail(err)
+		cs.fail(err)
 	}
 }
 
-func spaceRead(d *dialog, c Command) {
-	def, a, ok := d.open(c, "KEY", "MATCH", "WHERE", "ARGS", "LIMIT", "WAIT", "ALLOWSCAN")
+func spaceRead(cs *connState, c Command) {
+	def, a, ok := cs.parseSpaceCommand(c, "KEY", "MATCH", "WHERE", "ARGS", "LIMIT", "WAIT", "ALLOWSCAN")
 	switch {
 	case !ok:
 	case (a.key != nil) == a.matching:
-		d.error(textSyntax)
+		cs.error(textSyntax)
 	case a.key != nil && a.wait > 0:
-		d.error("ERR WAIT is for reads by MATCH or WHERE")
+		cs.error("ERR WAIT is for reads by MATCH or WHERE")
 	case a.key != nil:
-		d.byKey(space.Op{Code: space.OpRead, Space: def.ID, Key: a.key})
+		cs.byKey(space.Op{Code: space.OpRead, Space: def.ID, Key: a.key})
 	case a.wait > 0, def.MemoryLimit > 0: // ReadMatch searches the archive too
-		d.waiting(a.wait, true, func(ctx context.Context) ([]grid.Entry, error) {
-			return d.commands.grid.ReadMatch(ctx, def.Name, a.filter, grid.ReadOptions{Limit: a.limit, Wait: a.wait, AllowScan: a.allowScan})
+		cs.replyBlocking(a.wait, true, func(ctx context.Context) ([]grid.Entry, error) {
+			return cs.commands.grid.ReadMatch(ctx, def.Name, a.filter, grid.ReadOptions{Limit: a.limit, Wait: a.wait, AllowScan: a.allowScan})
 		})
 	default:
-		d.query(def.Name, a, max(a.limit, 1))
+		cs.query(def.Name, a, max(a.limit, 1))
 	}
 }
 
-func spaceTake(d *dialog, c Command) {
-	def, a, ok := d.open(c, "KEY", "MATCH", "WHERE", "IF", "ARGS", "LIMIT", "VERSION", "WAIT", "ALLOWSCAN")
+func spaceTake(cs *connState, c Command) {
+	def, a, ok := cs.parseSpaceCommand(c, "KEY", "MATCH", "WHERE", "IF", "ARGS", "LIMIT", "VERSION", "WAIT", "ALLOWSCAN")
 	switch {
 	case !ok:
 	case (a.key != nil) == a.matching, a.key == nil && (a.condition != "" || a.version != 0):
-		d.error(textSyntax)
+		cs.error(textSyntax)
 	case a.key != nil && a.wait > 0 && (a.condition != "" || a.version != 0):
-		d.error("ERR a take that waits has no condition")
+		cs.error("ERR a take that waits has no condition")
 	case a.key != nil && a.wait > 0:
-		d.waiting(a.wait, false, func(ctx context.Context) ([]grid.Entry, error) {
-			e, err := d.commands.grid.Take(ctx, def.Name, a.key, grid.TakeOptions{Wait: a.wait})
+		cs.replyBlocking(a.wait, false, func(ctx context.Context) ([]grid.Entry, error) {
+			e, err := cs.commands.grid.Take(ctx, def.Name, a.key, grid.TakeOptions{Wait: a.wait})
 			return []grid.Entry{e}, err
 		})
 	case a.key != nil:
 		op := space.Op{Code: space.OpTake, Space: def.ID, Key: a.key, Match: a.version, Flags: space.FlagReturn}
 		if err := form.Require(&op, &def, a.condition, a.args); err != nil {
-			d.fail(err)
+			cs.fail(err)
 			return
 		}
-		d.byKey(op)
+		cs.byKey(op)
 	default:
-		d.waiting(a.wait, true, func(ctx context.Context) ([]grid.Entry, error) {
-			return d.commands.grid.TakeMatch(ctx, def.Name, a.filter, grid.TakeOptions{Limit: a.limit, Wait: a.wait, AllowScan: a.allowScan})
+		cs.replyBlocking(a.wait, true, func(ctx context.Context) ([]grid.Entry, error) {
+			return cs.commands.grid.TakeMatch(ctx, def.Name, a.filter, grid.TakeOptions{Limit: a.limit, Wait: a.wait, AllowScan: a.allowScan})
 		})
 	}
 }
 
-// patience returns the context of a request that waits so long, if at all.
-func (d *dialog) patience(wait time.Duration) (context.Context, func()) {
+// waitContext returns the context of a request that waits so long, if at all.
+func (cs *connState) waitContext(wait time.Duration) (context.Context, func()) {
 	if wait == 0 {
-		return d.ctx, func() {}
+		return cs.ctx, func() {}
 	}
-	return d.session.Waiting(d.ctx)
+	return cs.session.Waiting(cs.ctx)
 }
 
-// waiting replies with what a request brings that may wait, which ends with the
+// replyBlocking replies with what a request brings that may wait, which ends with the
 // connection: an array, or one entry or null.
-func (d *dialog) waiting(wait time.Duration, array bool, request func(context.Context) ([]grid.Entry, error)) {
-	ctx, done := d.patience(wait)
+func (cs *connState) replyBlocking(wait time.Duration, array bool, request func(context.Context) ([]grid.Entry, error)) {
+	ctx, done := cs.waitContext(wait)
 	found, err := request(ctx)
 	gone := ctx.Err() != nil
 	done()
 	switch {
 	case err == nil:
-		d.entries(found, array)
+		cs.entries(found, array)
 	case array && len(found) > 0:
-		d.show(shownOf(found), true, err)
+		cs.writeEntries(entryRepliesOf(found), true, err)
 	case isNotFound(err) && array:
-		d.out.Array(0)
+		cs.out.Array(0)
 	case isNotFound(err):
-		d.out.Null()
+		cs.out.Null()
 	case gone && !errors.Is(err, grid.ErrIndeterminate):
-		d.error(textUnblocked)
+		cs.error(textUnblocked)
 	default:
-		d.fail(err)
+		cs.fail(err)
 	}
 }
 
-func spaceQuery(d *dialog, c Command) {
-	def, a, ok := d.open(c, "MATCH", "WHERE", "ARGS", "LIMIT", "ALLOWSCAN", "ARCHIVE")
+func spaceQuery(cs *connState, c Command) {
+	def, a, ok := cs.parseSpaceCommand(c, "MATCH", "WHERE", "ARGS", "LIMIT", "ALLOWSCAN", "ARCHIVE")
 	if !ok {
 		return
 	}
 	if a.limit == 0 {
 		a.limit = spaceLimit
 	}
-	d.query(def.Name, a, a.limit)
+	cs.query(def.Name, a, a.limit)
 }
 
-func (d *dialog) query(name string, a spaceArgs, limit int) {
+func (cs *connState) query(name string, a spaceArgs, limit int) {
 	var found []grid.Entry
-	for e, err := range d.commands.grid.Query(d.ctx, name, a.filter, grid.QueryOptions{Limit: limit, AllowScan: a.allowScan, Archive: a.archive}) {
+	for e, err := range cs.commands.grid.Query(cs.ctx, name, a.filter, grid.QueryOptions{Limit: limit, AllowScan: a.allowScan, Archive: a.archive}) {
 		if err != nil {
-			d.fail(err)
+			cs.fail(err)
 			return
 		}
 		found = append(found, e)
 	}
-	d.entries(found, true)
+	cs.entries(found, true)
 }
 
-func spaceCount(d *dialog, c Command) {
-	def, a, ok := d.open(c, "MATCH", "WHERE", "ARGS", "ALLOWSCAN", "ARCHIVE")
+func spaceCount(cs *connState, c Command) {
+	def, a, ok := cs.parseSpaceCommand(c, "MATCH", "WHERE", "ARGS", "ALLOWSCAN", "ARCHIVE")
 	if !ok {
 		return
 	}
@@ -448,10 +448,10 @@ func spaceCount(d *dialog, c Command) {
 	if a.archive {
 		parts = append(parts, grid.WithArchive())
 	}
-	r, err := d.commands.grid.Aggregate(d.ctx, def.Name, a.filter, grid.AggregateSpec{}, parts...)
+	r, err := cs.commands.grid.Aggregate(cs.ctx, def.Name, a.filter, grid.AggregateSpec{}, parts...)
 	if err != nil {
-		d.fail(err)
+		cs.fail(err)
 		return
 	}
-	d.out.Int(r.Rows[0].Values[0].(int64))
+	cs.out.Int(r.Rows[0].Values[0].(int64))
 }

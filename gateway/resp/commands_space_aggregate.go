@@ -11,14 +11,14 @@ import (
 // Columns are count, count(path), sum(path), min, max, avg, distinct, top(n, path)
 // and bottom(n, path), each with "as name" if wanted; none counts. A minus before
 // the name of an ORDER turns it round.
-func spaceAggregate(d *dialog, c Command) {
+func spaceAggregate(cs *connState, c Command) {
 	q, rest, refusal := parseAggregate(c.Args[2:])
 	if refusal != "" {
-		d.error(refusal)
+		cs.error(refusal)
 		return
 	}
 	c.Args = append(c.Args[:2:2], rest...)
-	def, a, ok := d.open(c, "MATCH", "WHERE", "ARGS", "LIMIT", "LOCAL", "ALLOWSCAN", "ARCHIVE")
+	def, a, ok := cs.parseSpaceCommand(c, "MATCH", "WHERE", "ARGS", "LIMIT", "LOCAL", "ALLOWSCAN", "ARCHIVE")
 	if !ok {
 		return
 	}
@@ -26,22 +26,22 @@ func spaceAggregate(d *dialog, c Command) {
 	spec, parts, err := q.Parse()
 	var result *grid.AggregateResult
 	if err == nil {
-		result, err = d.commands.grid.Aggregate(d.ctx, def.Name, a.filter, spec, parts...)
+		result, err = cs.commands.grid.Aggregate(cs.ctx, def.Name, a.filter, spec, parts...)
 	}
 	if err != nil {
-		d.fail(err)
+		cs.fail(err)
 		return
 	}
-	d.out.Array(len(result.Rows))
+	cs.out.Array(len(result.Rows))
 	for i := range result.Rows {
-		d.out.Map(len(result.Groups) + len(result.Columns))
+		cs.out.Map(len(result.Groups) + len(result.Columns))
 		for j, name := range result.Groups {
-			d.out.BulkString(name)
-			d.value(result.Rows[i].Groups[j])
+			cs.out.BulkString(name)
+			cs.value(result.Rows[i].Groups[j])
 		}
 		for j, name := range result.Columns {
-			d.out.BulkString(name)
-			d.value(result.Rows[i].Values[j])
+			cs.out.BulkString(name)
+			cs.value(result.Rows[i].Values[j])
 		}
 	}
 }
@@ -83,40 +83,40 @@ func parseAggregate(args [][]byte) (q form.Aggregate, rest [][]byte, refusal str
 // value writes a value of a row: null, booleans, integers, doubles and text as
 // such, the rest as JSON text. The group of true is thus told from that of the text
 // "true"; in RESP2, which has no booleans, it is 1.
-func (d *dialog) value(v any) {
+func (cs *connState) value(v any) {
 	switch v := v.(type) {
 	case nil:
-		d.out.Null()
+		cs.out.Null()
 	case bool:
-		d.out.Bool(v)
+		cs.out.Bool(v)
 	case int64:
-		d.out.Int(v)
+		cs.out.Int(v)
 	case float64:
-		d.out.Double(v)
+		cs.out.Double(v)
 	case string:
-		d.out.BulkString(v)
+		cs.out.BulkString(v)
 	case []byte:
-		d.out.Bulk(v)
+		cs.out.Bulk(v)
 	default:
 		text, err := form.AppendValue(nil, v)
 		if err != nil {
 			panic("resp: a value of an aggregate has no JSON: " + err.Error())
 		}
-		d.out.Bulk(text)
+		cs.out.Bulk(text)
 	}
 }
 
 // spaceExplain replies with lines for people: how a query would find its entries,
 // and what that costs.
-func spaceExplain(d *dialog, c Command) {
-	def, a, ok := d.open(c, "MATCH", "WHERE", "ARGS", "LIMIT", "ALLOWSCAN")
+func spaceExplain(cs *connState, c Command) {
+	def, a, ok := cs.parseSpaceCommand(c, "MATCH", "WHERE", "ARGS", "LIMIT", "ALLOWSCAN")
 	if !ok {
 		return
 	}
-	e, err := d.commands.grid.Explain(d.ctx, def.Name, a.filter, a.limit, a.allowScan)
+	e, err := cs.commands.grid.Explain(cs.ctx, def.Name, a.filter, a.limit, a.allowScan)
 	if err != nil {
-		d.fail(err)
+		cs.fail(err)
 		return
 	}
-	d.texts(strings.Split(e.String(), "\n"))
+	cs.texts(strings.Split(e.String(), "\n"))
 }

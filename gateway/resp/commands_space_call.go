@@ -11,41 +11,41 @@ import (
 
 // spaceCall calls a handler of a unit: request and response are JSON text. The second word of
 // a refusal is its code, or a hyphen.
-func spaceCall(d *dialog, c Command) {
+func spaceCall(cs *connState, c Command) {
 	once := len(c.Args) == 7 && bytes.EqualFold(c.Args[5], []byte("ID"))
 	if len(c.Args) != 5 && !once {
-		d.error(textSyntax)
+		cs.error(textSyntax)
 		return
 	}
 	request, err := msgp.FromJSON(nil, c.Args[4])
 	if err != nil {
-		d.error("ERR the request is no JSON that the grid can hold: " + err.Error())
+		cs.error("ERR the request is no JSON that the grid can hold: " + err.Error())
 		return
 	}
 	// A handler that is abandoned keeps the key for longer than the command lasts.
 	unit, handler, key := string(c.Args[1]), string(c.Args[2]), bytes.Clone(c.Args[3])
 	var response []byte
 	if once {
-		response, err = d.commands.grid.CallOnce(d.ctx, string(c.Args[6]), unit, handler, key, request)
+		response, err = cs.commands.grid.CallOnce(cs.ctx, string(c.Args[6]), unit, handler, key, request)
 	} else {
-		response, err = d.commands.grid.Call(d.ctx, unit, handler, key, request)
+		response, err = cs.commands.grid.Call(cs.ctx, unit, handler, key, request)
 	}
 	text := []byte("null")
 	if len(response) > 0 {
 		if text, err = msgp.AppendJSON(nil, response); err != nil {
-			d.error("ERR the call has taken effect, but its response has no JSON: " + err.Error())
+			cs.error("ERR the call has taken effect, but its response has no JSON: " + err.Error())
 			return
 		}
 	}
 	refusal, refused := errors.AsType[*grid.HandlerError](err)
 	switch {
 	case err == nil:
-		d.out.Bulk(text)
+		cs.out.Bulk(text)
 	case refused:
-		d.error("REFUSED " + cmp.Or(refusal.Code, "-") + " " + refusal.Message)
+		cs.error("REFUSED " + cmp.Or(refusal.Code, "-") + " " + refusal.Message)
 	case errors.Is(err, grid.ErrUnknownHandler):
-		d.error("NOHANDLER The leading member has no such unit or handler.")
+		cs.error("NOHANDLER The leading member has no such unit or handler.")
 	default:
-		d.fail(err)
+		cs.fail(err)
 	}
 }

@@ -20,19 +20,19 @@ import (
 // mutations that PATCH of an entry takes, whose values have types. The reply is
 // what the entry has become, or null if there is none; by filter an array.
 
-func spaceChange(d *dialog, c Command) {
+func spaceChange(cs *connState, c Command) {
 	ms, rest, refusal := parseMutations(c.Args[2:])
 	if refusal != "" {
-		d.error(refusal)
+		cs.error(refusal)
 		return
 	}
 	c.Args = append(c.Args[:2:2], rest...)
-	def, a, ok := d.open(c, "KEY", "MATCH", "WHERE", "IF", "ARGS", "VERSION", "LIMIT", "CREATE", "ALLOWSCAN")
+	def, a, ok := cs.parseSpaceCommand(c, "KEY", "MATCH", "WHERE", "IF", "ARGS", "VERSION", "LIMIT", "CREATE", "ALLOWSCAN")
 	if !ok {
 		return
 	}
 	if (a.key != nil) == a.matching || len(ms) == 0 {
-		d.error(textSyntax)
+		cs.error(textSyntax)
 		return
 	}
 	parts := form.Changes(ms)
@@ -56,22 +56,22 @@ func spaceChange(d *dialog, c Command) {
 	var err error
 	if a.key != nil {
 		var changed grid.Changed[grid.Entry]
-		changed, err = d.commands.grid.Change(d.ctx, def.Name, a.key, parts...)
+		changed, err = cs.commands.grid.Change(cs.ctx, def.Name, a.key, parts...)
 		made = []grid.Entry{changed.Value}
 	} else {
-		made, err = d.commands.grid.ChangeMatch(d.ctx, def.Name, a.filter, max(a.limit, 1), parts...)
+		made, err = cs.commands.grid.ChangeMatch(cs.ctx, def.Name, a.filter, max(a.limit, 1), parts...)
 	}
 	switch {
 	case err == nil:
-		d.entries(made, a.matching)
+		cs.entries(made, a.matching)
 	case a.matching && len(made) > 0:
-		d.show(shownOf(made), true, err)
+		cs.writeEntries(entryRepliesOf(made), true, err)
 	case isNotFound(err) && a.matching:
-		d.out.Array(0)
+		cs.out.Array(0)
 	case isNotFound(err):
-		d.out.Null()
+		cs.out.Null()
 	default:
-		d.fail(err)
+		cs.fail(err)
 	}
 }
 

@@ -10,51 +10,51 @@ import (
 const textUnblocked = "UNBLOCKED The wait has ended with the connection."
 
 // spaceClaim hides entries for a while and replies with them and their tokens.
-func spaceClaim(d *dialog, c Command) {
-	def, a, ok := d.open(c, "KEY", "MATCH", "WHERE", "ARGS", "LIMIT", "LEASE", "WAIT", "ALLOWSCAN")
+func spaceClaim(cs *connState, c Command) {
+	def, a, ok := cs.parseSpaceCommand(c, "KEY", "MATCH", "WHERE", "ARGS", "LIMIT", "LEASE", "WAIT", "ALLOWSCAN")
 	if !ok {
 		return
 	}
 	if (a.key != nil) == a.matching {
-		d.error(textSyntax)
+		cs.error(textSyntax)
 		return
 	}
 	o := grid.ClaimOptions{Lease: a.lease, Wait: a.wait, Limit: a.limit, AllowScan: a.allowScan}
-	ctx, done := d.patience(a.wait)
+	ctx, done := cs.waitContext(a.wait)
 	var claims []*grid.Claim
 	var err error
 	if a.key != nil {
 		var one *grid.Claim
-		one, err = d.commands.grid.Claim(ctx, def.Name, a.key, o)
+		one, err = cs.commands.grid.Claim(ctx, def.Name, a.key, o)
 		claims = []*grid.Claim{one}
 	} else {
-		claims, err = d.commands.grid.ClaimMatch(ctx, def.Name, a.filter, o)
+		claims, err = cs.commands.grid.ClaimMatch(ctx, def.Name, a.filter, o)
 	}
 	gone := ctx.Err() != nil
 	done()
 	switch {
 	case err == nil, a.matching && len(claims) > 0:
-		all := make([]shown, len(claims))
+		all := make([]entryReply, len(claims))
 		for i, x := range claims {
-			all[i] = shown{entry: x.Entry, claim: x}
+			all[i] = entryReply{entry: x.Entry, claim: x}
 		}
-		d.show(all, a.matching, err)
+		cs.writeEntries(all, a.matching, err)
 	case isNotFound(err) && a.matching:
-		d.out.Array(0)
+		cs.out.Array(0)
 	case isNotFound(err):
-		d.out.Null()
+		cs.out.Null()
 	case gone && !errors.Is(err, grid.ErrIndeterminate):
-		d.error(textUnblocked)
+		cs.error(textUnblocked)
 	default:
-		d.fail(err)
+		cs.fail(err)
 	}
 }
 
-// claimed reads the arguments of a command that a claim's holder sends: space, key
+// parseClaimCommand reads the arguments of a command that a claim's holder sends: space, key
 // and token, and options behind them.
-func (d *dialog) claimed(c Command, allowed ...string) (name string, key []byte, t grid.Token, a spaceArgs, ok bool) {
+func (cs *connState) parseClaimCommand(c Command, allowed ...string) (name string, key []byte, t grid.Token, a spaceArgs, ok bool) {
 	if refusal := a.parse(c.Args[4:], allowed...); refusal != "" {
-		d.error(refusal)
+		cs.error(refusal)
 		return name, nil, t, a, false
 	}
 	t, err := grid.ParseToken(string(c.Args[3]))
@@ -62,35 +62,35 @@ func (d *dialog) claimed(c Command, allowed ...string) (name string, key []byte,
 		err = checkKey(c.Args[2])
 	}
 	if err != nil {
-		d.fail(err)
+		cs.fail(err)
 		return name, nil, t, a, false
 	}
 	return string(c.Args[1]), c.Args[2], t, a, true
 }
 
-// settled replies to the holder of a claim.
-func (d *dialog) settled(err error) {
+// replySettled replies to the holder of a claim.
+func (cs *connState) replySettled(err error) {
 	if err != nil {
-		d.fail(err)
+		cs.fail(err)
 		return
 	}
-	d.out.OK()
+	cs.out.OK()
 }
 
-func spaceAck(d *dialog, c Command) {
-	if name, key, t, _, ok := d.claimed(c); ok {
-		d.settled(d.commands.grid.Ack(d.ctx, name, key, t))
+func spaceAck(cs *connState, c Command) {
+	if name, key, t, _, ok := cs.parseClaimCommand(c); ok {
+		cs.replySettled(cs.commands.grid.Ack(cs.ctx, name, key, t))
 	}
 }
 
-func spaceNack(d *dialog, c Command) {
-	if name, key, t, a, ok := d.claimed(c, "DELAY", "UNCOUNTED"); ok {
-		d.settled(d.commands.grid.Nack(d.ctx, name, key, t, grid.NackOptions{Delay: a.delay, Uncounted: a.uncounted}))
+func spaceNack(cs *connState, c Command) {
+	if name, key, t, a, ok := cs.parseClaimCommand(c, "DELAY", "UNCOUNTED"); ok {
+		cs.replySettled(cs.commands.grid.Nack(cs.ctx, name, key, t, grid.NackOptions{Delay: a.delay, Uncounted: a.uncounted}))
 	}
 }
 
-func spaceExtend(d *dialog, c Command) {
-	if name, key, t, a, ok := d.claimed(c, "LEASE"); ok {
-		d.settled(d.commands.grid.Extend(d.ctx, name, key, t, a.lease))
+func spaceExtend(cs *connState, c Command) {
+	if name, key, t, a, ok := cs.parseClaimCommand(c, "LEASE"); ok {
+		cs.replySettled(cs.commands.grid.Extend(cs.ctx, name, key, t, a.lease))
 	}
 }

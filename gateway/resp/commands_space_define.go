@@ -12,106 +12,106 @@ import (
 	"github.com/spacegrid/spacegrid/internal/declared"
 )
 
-func spaceList(d *dialog, _ Command) {
-	defs, err := d.commands.grid.Spaces(d.ctx)
+func spaceList(cs *connState, _ Command) {
+	defs, err := cs.commands.grid.Spaces(cs.ctx)
 	if err != nil {
-		d.fail(err)
+		cs.fail(err)
 		return
 	}
-	d.out.Array(len(defs))
+	cs.out.Array(len(defs))
 	for _, def := range defs {
-		d.out.BulkString(def.Name)
+		cs.out.BulkString(def.Name)
 	}
 }
 
-func spaceDescribe(d *dialog, c Command) {
-	def, err := d.commands.grid.Describe(d.ctx, string(c.Args[1]))
+func spaceDescribe(cs *connState, c Command) {
+	def, err := cs.commands.grid.Describe(cs.ctx, string(c.Args[1]))
 	if err != nil {
-		d.fail(err)
+		cs.fail(err)
 		return
 	}
-	d.describe(&def)
+	cs.describe(&def)
 }
 
 // describe replies with a definition: times in milliseconds, the fields of each
 // index, which of them are ordered, and of those that do not serve yet how much of
 // the entries is in them.
-func (d *dialog) describe(def *space.Definition) {
-	building, err := d.commands.grid.Building(d.ctx, def)
+func (cs *connState) describe(def *space.Definition) {
+	building, err := cs.commands.grid.Building(cs.ctx, def)
 	if err != nil {
-		d.fail(err)
+		cs.fail(err)
 		return
 	}
 	pairs := 15
-	if warning := declared.Warning(def, d.commands.grid.Partitions()); warning != "" {
+	if warning := declared.Warning(def, cs.commands.grid.Partitions()); warning != "" {
 		pairs++
-		defer d.pair("warning", warning) // last: the others keep their places
+		defer cs.pair("warning", warning) // last: the others keep their places
 	}
-	d.out.Map(pairs)
-	d.pair("name", def.Name)
-	d.pair("shape", def.Shape.String())
-	d.pair("key", def.Key)
-	d.pair("group", def.Group)
-	d.pair("routing", def.Routing)
-	d.number("lease", int64(def.Lease/time.Millisecond))
-	d.number("scanlimit", int64(def.ScanLimit))
-	d.number("claimlease", int64(def.ClaimLease/time.Millisecond))
-	d.number("attempts", int64(def.MaxAttempts))
-	d.number("memorylimit", def.MemoryLimit)
-	d.pair("deadletter", d.commands.grid.SpaceName(def.DeadLetter))
-	d.out.BulkString("fields")
-	d.out.Map(len(def.Fields))
+	cs.out.Map(pairs)
+	cs.pair("name", def.Name)
+	cs.pair("shape", def.Shape.String())
+	cs.pair("key", def.Key)
+	cs.pair("group", def.Group)
+	cs.pair("routing", def.Routing)
+	cs.number("lease", int64(def.Lease/time.Millisecond))
+	cs.number("scanlimit", int64(def.ScanLimit))
+	cs.number("claimlease", int64(def.ClaimLease/time.Millisecond))
+	cs.number("attempts", int64(def.MaxAttempts))
+	cs.number("memorylimit", def.MemoryLimit)
+	cs.pair("deadletter", cs.commands.grid.SpaceName(def.DeadLetter))
+	cs.out.BulkString("fields")
+	cs.out.Map(len(def.Fields))
 	for _, f := range def.Fields {
-		d.pair(f.Path, f.Type.String())
+		cs.pair(f.Path, f.Type.String())
 	}
-	d.out.BulkString("indexes")
-	d.out.Map(len(def.Indexes))
+	cs.out.BulkString("indexes")
+	cs.out.Map(len(def.Indexes))
 	var ordered []string
 	for _, x := range def.Indexes {
-		d.out.BulkString(x.Name)
-		d.texts(x.Fields)
+		cs.out.BulkString(x.Name)
+		cs.texts(x.Fields)
 		if x.Ordered {
 			ordered = append(ordered, x.Name)
 		}
 	}
-	d.out.BulkString("ordered")
-	d.texts(ordered)
-	d.out.BulkString("building")
-	d.out.Map(len(building))
+	cs.out.BulkString("ordered")
+	cs.texts(ordered)
+	cs.out.BulkString("building")
+	cs.out.Map(len(building))
 	for _, b := range building {
-		d.out.BulkString(b.Index)
-		d.out.Double(b.Done)
+		cs.out.BulkString(b.Index)
+		cs.out.Double(b.Done)
 	}
 }
 
-func (d *dialog) number(key string, n int64) {
-	d.out.BulkString(key)
-	d.out.Int(n)
+func (cs *connState) number(key string, n int64) {
+	cs.out.BulkString(key)
+	cs.out.Int(n)
 }
 
-func (d *dialog) texts(list []string) {
-	d.out.Array(len(list))
+func (cs *connState) texts(list []string) {
+	cs.out.Array(len(list))
 	for _, text := range list {
-		d.out.BulkString(text)
+		cs.out.BulkString(text)
 	}
 }
 
-func spaceDrop(d *dialog, c Command) {
+func spaceDrop(cs *connState, c Command) {
 	if len(c.Args) != 3 || !isWord(c.Args[2], "YES") {
-		d.error("ERR say YES to drop the space with all its entries")
+		cs.error("ERR say YES to drop the space with all its entries")
 		return
 	}
-	if err := d.commands.grid.DropSpace(d.ctx, string(c.Args[1])); err != nil {
-		d.fail(err)
+	if err := cs.commands.grid.DropSpace(cs.ctx, string(c.Args[1])); err != nil {
+		cs.fail(err)
 		return
 	}
-	d.out.OK()
+	cs.out.OK()
 }
 
-func spaceCreate(d *dialog, c Command) {
+func spaceCreate(cs *connState, c Command) {
 	p := definitionParser{}
 	if refusal := p.parse(c.Args[2:], createWords); refusal != "" {
-		d.error(refusal)
+		cs.error(refusal)
 		return
 	}
 	p.def.Name, p.def.Indexes, p.def.Fields = string(c.Args[1]), p.alter.AddIndexes, p.alter.AddFields
@@ -126,32 +126,32 @@ func spaceCreate(d *dialog, c Command) {
 	}
 	var err error
 	if dead := p.alter.DeadLetter; dead != nil && *dead != "" {
-		p.def.DeadLetter, err = d.commands.grid.DeadLetterSpace(d.ctx, *dead, p.def.Shape)
+		p.def.DeadLetter, err = cs.commands.grid.DeadLetterSpace(cs.ctx, *dead, p.def.Shape)
 	}
 	var made space.Definition
 	if err == nil {
-		made, err = d.commands.grid.CreateSpace(d.ctx, p.def)
+		made, err = cs.commands.grid.CreateSpace(cs.ctx, p.def)
 	}
 	if err != nil {
-		d.fail(err)
+		cs.fail(err)
 		return
 	}
-	d.describe(&made)
+	cs.describe(&made)
 }
 
-func spaceAlter(d *dialog, c Command) {
+func spaceAlter(cs *connState, c Command) {
 	p := definitionParser{}
 	refusal := p.parse(c.Args[2:], alterWords)
 	if refusal != "" {
-		d.error(refusal)
+		cs.error(refusal)
 		return
 	}
-	def, err := d.commands.grid.AlterSpace(d.ctx, string(c.Args[1]), p.alter)
+	def, err := cs.commands.grid.AlterSpace(cs.ctx, string(c.Args[1]), p.alter)
 	if err != nil {
-		d.fail(err)
+		cs.fail(err)
 		return
 	}
-	d.describe(&def)
+	cs.describe(&def)
 }
 
 // The options of SPACE.CREATE and SPACE.ALTER. INDEX and ORDERED take a name and

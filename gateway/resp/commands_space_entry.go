@@ -8,8 +8,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
-// shown is an entry ready to be written.
-type shown struct {
+// entryReply is an entry ready to be written.
+type entryReply struct {
 	entry grid.Entry
 	lease int64  // milliseconds, -1
 	json  []byte // nil for bytes
@@ -17,26 +17,28 @@ type shown struct {
 }
 
 // entries writes one entry, or an array of them.
-func (d *dialog) entries(found []grid.Entry, array bool) { d.show(shownOf(found), array, nil) }
+func (cs *connState) entries(found []grid.Entry, array bool) {
+	cs.writeEntries(entryRepliesOf(found), array, nil)
+}
 
-func shownOf(found []grid.Entry) []shown {
-	all := make([]shown, len(found))
+func entryRepliesOf(found []grid.Entry) []entryReply {
+	all := make([]entryReply, len(found))
 	for i, e := range found {
 		all[i].entry = e
 	}
 	return all
 }
 
-// show writes entries. cut is why a request has ended after it had got these, or nil; it is
+// writeEntries writes entries. cut is why a request has ended after it had got these, or nil; it is
 // the last element of the array.
-func (d *dialog) show(all []shown, array bool, cut error) {
+func (cs *connState) writeEntries(all []entryReply, array bool, cut error) {
 	for i := range all {
 		e := &all[i].entry
 		all[i].lease = -1
 		if e.Deadline != space.Never {
-			left, err := d.left(&space.Entry{Key: e.Key, Deadline: e.Deadline})
+			left, err := cs.leaseLeft(&space.Entry{Key: e.Key, Deadline: e.Deadline})
 			if err != nil {
-				d.fail(err)
+				cs.fail(err)
 				return
 			}
 			all[i].lease = int64(left / time.Millisecond)
@@ -44,7 +46,7 @@ func (d *dialog) show(all []shown, array bool, cut error) {
 		if e.Kind == grid.Fields {
 			text, err := msgp.AppendJSON([]byte{}, e.Value)
 			if err != nil {
-				d.fail(err)
+				cs.fail(err)
 				return
 			}
 			all[i].json = text
@@ -52,36 +54,36 @@ func (d *dialog) show(all []shown, array bool, cut error) {
 	}
 	switch {
 	case cut != nil:
-		d.out.Array(len(all) + 1)
-		defer d.fail(cut)
+		cs.out.Array(len(all) + 1)
+		defer cs.fail(cut)
 	case array:
-		d.out.Array(len(all))
+		cs.out.Array(len(all))
 	}
 	for _, x := range all {
 		pairs := 4
 		if x.claim != nil {
 			pairs = 7
 		}
-		d.out.Map(pairs)
-		d.out.BulkString("key")
-		d.out.Bulk(x.entry.Key)
-		d.out.BulkString("version")
-		d.out.Int(int64(x.entry.Version))
-		d.out.BulkString("lease")
-		d.out.Int(x.lease)
+		cs.out.Map(pairs)
+		cs.out.BulkString("key")
+		cs.out.Bulk(x.entry.Key)
+		cs.out.BulkString("version")
+		cs.out.Int(int64(x.entry.Version))
+		cs.out.BulkString("lease")
+		cs.out.Int(x.lease)
 		if x.json != nil {
-			d.out.BulkString("json")
-			d.out.Bulk(x.json)
+			cs.out.BulkString("json")
+			cs.out.Bulk(x.json)
 		} else {
-			d.out.BulkString("value")
-			d.out.Bulk(x.entry.Value)
+			cs.out.BulkString("value")
+			cs.out.Bulk(x.entry.Value)
 		}
 		if x.claim != nil {
-			d.pair("token", x.claim.Token.String())
-			d.out.BulkString("attempts")
-			d.out.Int(int64(x.claim.Attempts))
-			d.out.BulkString("claim")
-			d.out.Int(int64(x.claim.Lease / time.Millisecond))
+			cs.pair("token", x.claim.Token.String())
+			cs.out.BulkString("attempts")
+			cs.out.Int(int64(x.claim.Attempts))
+			cs.out.BulkString("claim")
+			cs.out.Int(int64(x.claim.Lease / time.Millisecond))
 		}
 	}
 }

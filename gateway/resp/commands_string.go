@@ -11,24 +11,24 @@ import (
 
 // Commands on strings, which are entries of opaque bytes.
 
-func stringActions() map[string]action {
-	return map[string]action{
+func stringActions() map[string]commandAction {
+	return map[string]commandAction{
 		"append":      {stage: stageAppend},
-		"decr":        {stage: func(d *dialog, c Command) { d.stageAdd(c, -1) }},
-		"decrby":      {stage: func(d *dialog, c Command) { d.stageAddArg(c, true) }},
+		"decr":        {stage: func(cs *connState, c Command) { cs.stageAdd(c, -1) }},
+		"decrby":      {stage: func(cs *connState, c Command) { cs.stageAddArg(c, true) }},
 		"get":         {stage: stageGet},
-		"getdel":      {alone: getDel, within: getDel},
-		"getex":       {stage: stageGet, alone: getEx, within: getEx, stepwise: func(c Command) bool { return len(c.Args) > 2 }},
+		"getdel":      {standalone: getDel, onOverlay: getDel},
+		"getex":       {stage: stageGet, standalone: getEx, onOverlay: getEx, stepwise: func(c Command) bool { return len(c.Args) > 2 }},
 		"getrange":    {stage: stageGetRange},
-		"getset":      {alone: getSet, within: getSet},
-		"incr":        {stage: func(d *dialog, c Command) { d.stageAdd(c, 1) }},
-		"incrby":      {stage: func(d *dialog, c Command) { d.stageAddArg(c, false) }},
+		"getset":      {standalone: getSet, onOverlay: getSet},
+		"incr":        {stage: func(cs *connState, c Command) { cs.stageAdd(c, 1) }},
+		"incrby":      {stage: func(cs *connState, c Command) { cs.stageAddArg(c, false) }},
 		"incrbyfloat": {stage: stageIncrByFloat},
 		"mget":        {stage: stageMGet, unbatched: bulkMGet},
 		"mset":        {stage: stageMSet, unbatched: unbatchedMSet},
-		"msetnx":      {alone: msetnx, within: msetnxWithin},
+		"msetnx":      {standalone: msetnx, onOverlay: msetnxWithin},
 		"psetex":      {stage: stageSetEx},
-		"set":         {stage: stageSet, alone: setGet, within: setGet, stepwise: setHasGet},
+		"set":         {stage: stageSet, standalone: setGet, onOverlay: setGet, stepwise: setHasGet},
 		"setex":       {stage: stageSetEx},
 		"setnx":       {stage: stageSetNX},
 		"setrange":    {stage: stageSetRange},
@@ -38,55 +38,55 @@ func stringActions() map[string]action {
 
 // str returns the string that a read found. If the read failed or found another
 // kind of value, the error reply is made and done is true.
-func (d *dialog) str(at int) (value []byte, ok, done bool) {
-	e, ok, err := d.entry(at)
+func (cs *connState) str(at int) (value []byte, ok, done bool) {
+	e, ok, err := cs.entry(at)
 	switch {
 	case err != nil:
-		d.fail(err)
+		cs.fail(err)
 		return nil, false, true
 	case ok && e.Kind != space.KindBytes:
-		d.error(textWrongType)
+		cs.error(textWrongType)
 		return nil, false, true
 	}
 	return e.Value, ok, false
 }
 
-func stageGet(d *dialog, c Command) { d.then(c, d.get(c.Args[1]), 1, answerGet) }
+func stageGet(cs *connState, c Command) { cs.addReply(c, cs.get(c.Args[1]), 1, answerGet) }
 
-func answerGet(d *dialog, p *pending) {
-	value, ok, done := d.str(p.at)
+func answerGet(cs *connState, p *pendingReply) {
+	value, ok, done := cs.str(p.at)
 	switch {
 	case done:
 	case ok:
-		d.out.Bulk(value)
+		cs.out.Bulk(value)
 	default:
-		d.out.Null()
+		cs.out.Null()
 	}
 }
 
-func stageStrLen(d *dialog, c Command) {
-	d.then(c, d.get(c.Args[1]), 1, func(d *dialog, p *pending) {
-		if value, _, done := d.str(p.at); !done {
-			d.out.Int(int64(len(value)))
+func stageStrLen(cs *connState, c Command) {
+	cs.addReply(c, cs.get(c.Args[1]), 1, func(cs *connState, p *pendingReply) {
+		if value, _, done := cs.str(p.at); !done {
+			cs.out.Int(int64(len(value)))
 		}
 	})
 }
 
-func stageGetRange(d *dialog, c Command) {
+func stageGetRange(cs *connState, c Command) {
 	_, ok1 := integer(c.Args[2])
 	_, ok2 := integer(c.Args[3])
 	if !ok1 || !ok2 {
-		d.refuse(textNotInteger)
+		cs.refuse(textNotInteger)
 		return
 	}
-	d.then(c, d.get(c.Args[1]), 1, func(d *dialog, p *pending) {
-		value, _, done := d.str(p.at)
+	cs.addReply(c, cs.get(c.Args[1]), 1, func(cs *connState, p *pendingReply) {
+		value, _, done := cs.str(p.at)
 		if done {
 			return
 		}
 		start, _ := integer(p.c.Args[2])
 		end, _ := integer(p.c.Args[3])
-		d.out.Bulk(subrange(value, start, end))
+		cs.out.Bulk(subrange(value, start, end))
 	})
 }
 
@@ -110,41 +110,41 @@ func subrange(b []byte, start, end int64) []byte {
 	return b[start : end+1]
 }
 
-func stageMGet(d *dialog, c Command) {
-	d.then(c, d.getAll(c.Args[1:]), len(c.Args)-1, func(d *dialog, p *pending) {
+func stageMGet(cs *connState, c Command) {
+	cs.addReply(c, cs.getAll(c.Args[1:]), len(c.Args)-1, func(cs *connState, p *pendingReply) {
 		for i := range p.n {
-			if _, _, err := d.entry(p.at + i); err != nil {
-				d.fail(err)
+			if _, _, err := cs.entry(p.at + i); err != nil {
+				cs.fail(err)
 				return
 			}
 		}
-		d.out.Array(p.n)
+		cs.out.Array(p.n)
 		for i := range p.n {
-			if e, ok, _ := d.entry(p.at + i); ok && e.Kind == space.KindBytes {
-				d.out.Bulk(e.Value)
+			if e, ok, _ := cs.entry(p.at + i); ok && e.Kind == space.KindBytes {
+				cs.out.Bulk(e.Value)
 			} else {
-				d.out.Null()
+				cs.out.Null()
 			}
 		}
 	})
 }
 
-// written returns the operation that sets a key.
-func written(key, value []byte) space.Op {
+// setOp returns the operation that sets a key.
+func setOp(key, value []byte) space.Op {
 	if value == nil {
 		value = []byte{}
 	}
 	return space.Op{Code: space.OpWrite, Key: key, Value: value, Kind: space.KindBytes}
 }
 
-func stageMSet(d *dialog, c Command) {
+func stageMSet(cs *connState, c Command) {
 	if refusal := checkPairs("mset", c); refusal != "" {
-		d.refuse(refusal)
+		cs.refuse(refusal)
 		return
 	}
-	at := d.setAll(c.Args[1:])
-	d.join(c, at)
-	d.then(c, at, len(c.Args)/2, (*dialog).answerOK)
+	at := cs.setAll(c.Args[1:])
+	cs.join(c, at)
+	cs.addReply(c, at, len(c.Args)/2, (*connState).answerOK)
 }
 
 // checkPairs returns the error reply for the keys and values of MSET or MSETNX, before any of them
@@ -165,19 +165,19 @@ func checkPairs(name string, c Command) (refusal string) {
 }
 
 // setAll adds a write for each pair of a key and a value, and returns the place of the first.
-func (d *dialog) setAll(pairs [][]byte) int {
-	at := d.current().Len()
+func (cs *connState) setAll(pairs [][]byte) int {
+	at := cs.current().Len()
 	for i := 0; i < len(pairs); i += 2 {
-		d.set(pairs[i], pairs[i+1])
+		cs.set(pairs[i], pairs[i+1])
 	}
 	return at
 }
 
 // msetnxKeys returns the keys of MSETNX. If there is something wrong with the command the
 // error reply is made and ok is false.
-func (d *dialog) msetnxKeys(c Command) (keys [][]byte, ok bool) {
+func (cs *connState) msetnxKeys(c Command) (keys [][]byte, ok bool) {
 	if refusal := checkPairs("msetnx", c); refusal != "" {
-		d.error(refusal)
+		cs.error(refusal)
 		return nil, false
 	}
 	for i := 1; i < len(c.Args); i += 2 {
@@ -186,151 +186,151 @@ func (d *dialog) msetnxKeys(c Command) (keys [][]byte, ok bool) {
 	return keys, true
 }
 
-func msetnxWithin(d *dialog, c Command) {
-	keys, ok := d.msetnxKeys(c)
+func msetnxWithin(cs *connState, c Command) {
+	keys, ok := cs.msetnxKeys(c)
 	if !ok {
 		return
 	}
 	for _, key := range keys {
-		if _, taken, err := d.lookup(key); taken || err != nil {
-			d.whether(false, err)
+		if _, taken, err := cs.lookup(key); taken || err != nil {
+			cs.replyBool(false, err)
 			return
 		}
 	}
 	for i, key := range keys {
-		if _, err := d.one(written(key, c.Args[2*i+2])); err != nil {
-			d.whether(false, err)
+		if _, err := cs.runOne(setOp(key, c.Args[2*i+2])); err != nil {
+			cs.replyBool(false, err)
 			return
 		}
 	}
-	d.out.Int(1)
+	cs.out.Int(1)
 }
 
 // msetnx sets keys of one partition by a single command, which fails as a whole.
-func msetnx(d *dialog, c Command) {
-	keys, ok := d.msetnxKeys(c)
+func msetnx(cs *connState, c Command) {
+	keys, ok := cs.msetnxKeys(c)
 	if !ok {
 		return
 	}
-	if !d.together(keys) {
-		d.composeOne(c)
+	if !cs.samePartition(keys) {
+		cs.execOneOnOverlay(c)
 		return
 	}
-	id, err := d.spaceOf(d.session.DB())
+	id, err := cs.spaceOf(cs.session.DB())
 	if errors.Is(err, space.ErrNotFound) {
-		id, err = d.createSpace(d.session.DB())
+		id, err = cs.createSpace(cs.session.DB())
 	}
 	if err != nil {
-		d.fail(err)
+		cs.fail(err)
 		return
 	}
-	b := d.commands.grid.NewAtomicBatch()
+	b := cs.commands.grid.NewAtomicBatch()
 	last := map[string]int{} // of a key given twice the last value counts
 	for i := 1; i < len(c.Args); i += 2 {
 		last[string(c.Args[i])] = i
 	}
 	for i := 1; i < len(c.Args); i += 2 {
 		if last[string(c.Args[i])] == i {
-			op := written(c.Args[i], c.Args[i+1])
+			op := setOp(c.Args[i], c.Args[i+1])
 			op.Space, op.Mode = id, space.ModeInsert
 			b.Do(op)
 		}
 	}
-	if err := d.commands.grid.Run(d.ctx, b); err != nil {
-		d.fail(err)
+	if err := cs.commands.grid.Run(cs.ctx, b); err != nil {
+		cs.fail(err)
 		return
 	}
 	for at := range b.Len() {
 		switch r, err := b.Result(at); {
 		case err == nil || r.Code == space.CodeAborted:
 		case r.Code == space.CodeExists:
-			d.out.Int(0)
+			cs.out.Int(0)
 			return
 		default:
-			d.fail(err)
+			cs.fail(err)
 			return
 		}
 	}
-	d.out.Int(1)
+	cs.out.Int(1)
 }
 
-func stageAppend(d *dialog, c Command) {
-	d.desk.returning++
-	d.stageWhole(c, space.Mutation{Code: space.MutAppend, Arg: c.Args[2]}, answerLength)
+func stageAppend(cs *connState, c Command) {
+	cs.buf.returning++
+	cs.stageWhole(c, space.Mutation{Code: space.MutAppend, Arg: c.Args[2]}, answerLength)
 }
 
-func stageSetRange(d *dialog, c Command) {
+func stageSetRange(cs *connState, c Command) {
 	offset, ok := integer(c.Args[2])
 	switch {
 	case !ok:
-		d.refuse(textNotInteger)
+		cs.refuse(textNotInteger)
 	case offset < 0:
-		d.refuse("ERR offset is out of range")
+		cs.refuse("ERR offset is out of range")
 	case len(c.Args[3]) == 0:
-		stageStrLen(d, c)
+		stageStrLen(cs, c)
 	case offset+int64(len(c.Args[3])) > space.MaxValueBytes:
-		d.refuse(textTooLarge)
+		cs.refuse(textTooLarge)
 	default:
-		d.desk.returning++
-		d.stageWhole(c, space.Mutation{Code: space.MutSetRange, Offset: uint32(offset), Arg: c.Args[3]}, answerLength)
+		cs.buf.returning++
+		cs.stageWhole(c, space.Mutation{Code: space.MutSetRange, Offset: uint32(offset), Arg: c.Args[3]}, answerLength)
 	}
 }
 
 // stageWhole changes the string at a key, or makes it.
-func (d *dialog) stageWhole(c Command, m space.Mutation, reply func(*dialog, *pending)) {
-	d.then(c, d.do(space.Op{
+func (cs *connState) stageWhole(c Command, m space.Mutation, reply func(*connState, *pendingReply)) {
+	cs.addReply(c, cs.do(space.Op{
 		Code: space.OpChange, Key: c.Args[1], Kind: space.KindBytes,
 		Flags: space.FlagCreate | space.FlagReturn, Mutations: []space.Mutation{m},
 	}), 1, reply)
 }
 
-// changed returns the entry that a change of a whole string made. If it failed
+// changedEntry returns the entry that a change of a whole string made. If it failed
 // the error reply is made and ok is false. The state machine says "invalid" of a
 // change of the whole of a hash, "wrong kind" of text that is no number.
-func (d *dialog) changed(at int, noNumber, outOfRange string) (e space.Entry, ok bool) {
-	r, err := d.result(at)
+func (cs *connState) changedEntry(at int, noNumber, outOfRange string) (e space.Entry, ok bool) {
+	r, err := cs.result(at)
 	var refused *space.Error
 	switch {
 	case err == nil:
 		return r.Entries[0], true
 	case errors.As(err, &refused) && refused.Code == space.CodeInvalid && refused.Detail == "":
-		d.error(textWrongType)
+		cs.error(textWrongType)
 	case errors.Is(err, space.ErrWrongKind):
-		d.error(noNumber)
+		cs.error(noNumber)
 	case errors.Is(err, space.ErrRange):
-		d.error(outOfRange)
+		cs.error(outOfRange)
 	default:
-		d.fail(err)
+		cs.fail(err)
 	}
 	return e, false
 }
 
-func answerLength(d *dialog, p *pending) {
-	if e, ok := d.changed(p.at, textWrongType, textTooLarge); ok {
-		d.out.Int(int64(len(e.Value)))
+func answerLength(cs *connState, p *pendingReply) {
+	if e, ok := cs.changedEntry(p.at, textWrongType, textTooLarge); ok {
+		cs.out.Int(int64(len(e.Value)))
 	}
 }
 
-func (d *dialog) stageAddArg(c Command, negative bool) {
+func (cs *connState) stageAddArg(c Command, negative bool) {
 	n, ok := integer(c.Args[2])
 	switch {
 	case !ok:
-		d.refuse(textNotInteger)
+		cs.refuse(textNotInteger)
 	case negative && n == math.MinInt64:
-		d.refuse("ERR decrement would overflow")
+		cs.refuse("ERR decrement would overflow")
 	case negative:
-		d.stageAdd(c, -n)
+		cs.stageAdd(c, -n)
 	default:
-		d.stageAdd(c, n)
+		cs.stageAdd(c, n)
 	}
 }
 
-func (d *dialog) stageAdd(c Command, n int64) {
-	d.stageWhole(c, space.Mutation{Code: space.MutAdd, Arg: msgp.AppendInt(nil, n)}, answerAdd)
+func (cs *connState) stageAdd(c Command, n int64) {
+	cs.stageWhole(c, space.Mutation{Code: space.MutAdd, Arg: msgp.AppendInt(nil, n)}, answerAdd)
 }
 
-func answerAdd(d *dialog, p *pending) {
-	e, ok := d.changed(p.at, textNotInteger, textOverflow)
+func answerAdd(cs *connState, p *pendingReply) {
+	e, ok := cs.changedEntry(p.at, textNotInteger, textOverflow)
 	if !ok {
 		return
 	}
@@ -338,22 +338,22 @@ func answerAdd(d *dialog, p *pending) {
 	if err != nil {
 		panic("resp: a sum is no number: " + err.Error())
 	}
-	d.out.Int(n)
+	cs.out.Int(n)
 }
 
-func stageIncrByFloat(d *dialog, c Command) {
+func stageIncrByFloat(cs *connState, c Command) {
 	f, ok := parseFloat(c.Args[2])
 	if !ok {
-		d.then(c, d.get(c.Args[1]), 1, func(d *dialog, p *pending) {
-			if _, _, done := d.str(p.at); !done {
-				d.error(textNotFloat)
+		cs.addReply(c, cs.get(c.Args[1]), 1, func(cs *connState, p *pendingReply) {
+			if _, _, done := cs.str(p.at); !done {
+				cs.error(textNotFloat)
 			}
 		})
 		return
 	}
-	d.stageWhole(c, space.Mutation{Code: space.MutAddFloat, Arg: msgp.AppendFloat(nil, f)}, func(d *dialog, p *pending) {
-		if e, ok := d.changed(p.at, textNotFloat, textNotFinite); ok {
-			d.out.Bulk(e.Value)
+	cs.stageWhole(c, space.Mutation{Code: space.MutAddFloat, Arg: msgp.AppendFloat(nil, f)}, func(cs *connState, p *pendingReply) {
+		if e, ok := cs.changedEntry(p.at, textNotFloat, textNotFinite); ok {
+			cs.out.Bulk(e.Value)
 		}
 	})
 }

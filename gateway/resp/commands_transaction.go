@@ -24,147 +24,147 @@ import (
 // atomic batch behind checks of the watched versions, which any failure aborts. If a check fails
 // the reply is null. After any other abort nothing has taken effect, and the fallback is a draft.
 
-// watchMost bounds the keys that a session watches.
-const watchMost = 1024
+// maxWatchedKeys bounds the keys that a session watches.
+const maxWatchedKeys = 1024
 
-func transactionActions() map[string]action {
-	return map[string]action{
-		"discard": {local: discard, direct: true},
-		"exec":    {local: execute, direct: true},
-		"multi":   {local: multi, direct: true},
-		"unwatch": {local: func(d *dialog, _ Command) { d.watched = nil; d.out.OK() }},
-		"watch":   {local: watch, direct: true},
+func transactionActions() map[string]commandAction {
+	return map[string]commandAction{
+		"discard": {local: discard, immediate: true},
+		"exec":    {local: execute, immediate: true},
+		"multi":   {local: multi, immediate: true},
+		"unwatch": {local: func(cs *connState, _ Command) { cs.watched = nil; cs.out.OK() }},
+		"watch":   {local: watch, immediate: true},
 	}
 }
 
-// watched is a key and the version it had when it was watched, 0 if absent. It
+// watchedKey is a key and the version it had when it was watched, 0 if absent. It
 // owns its bytes.
-type watched struct {
+type watchedKey struct {
 	db      int
 	key     []byte
 	version space.Seq
 }
 
 // queue keeps a command until EXEC, unless it is barred from transactions.
-func (d *dialog) queue(c Command, spec *Spec, barred bool) {
+func (cs *connState) queue(c Command, spec *Spec, barred bool) {
 	switch {
 	case barred:
-		d.session.Queue.Failed = true
-		d.error("ERR '" + spec.Name + "' in this form takes several steps and cannot be part of MULTI")
-	case !d.session.Queue.Add(c):
-		d.error("ERR the transaction is too large")
+		cs.session.Queue.Failed = true
+		cs.error("ERR '" + spec.Name + "' in this form takes several steps and cannot be part of MULTI")
+	case !cs.session.Queue.Add(c):
+		cs.error("ERR the transaction is too large")
 	default:
-		d.out.Status("QUEUED")
+		cs.out.Status("QUEUED")
 	}
 }
 
-func multi(d *dialog, _ Command) {
-	if d.session.Queue != nil {
-		d.error("ERR MULTI calls can not be nested")
+func multi(cs *connState, _ Command) {
+	if cs.session.Queue != nil {
+		cs.error("ERR MULTI calls can not be nested")
 		return
 	}
-	d.session.Multi()
-	d.out.OK()
+	cs.session.Multi()
+	cs.out.OK()
 }
 
-func discard(d *dialog, _ Command) {
-	if d.session.Queue == nil {
-		d.error("ERR DISCARD without MULTI")
+func discard(cs *connState, _ Command) {
+	if cs.session.Queue == nil {
+		cs.error("ERR DISCARD without MULTI")
 		return
 	}
-	d.session.Queue, d.watched = nil, nil
-	d.out.OK()
+	cs.session.Queue, cs.watched = nil, nil
+	cs.out.OK()
 }
 
-func watch(d *dialog, c Command) {
-	if d.session.Queue != nil {
-		d.error("ERR WATCH inside MULTI is not allowed")
+func watch(cs *connState, c Command) {
+	if cs.session.Queue != nil {
+		cs.error("ERR WATCH inside MULTI is not allowed")
 		return
 	}
-	if len(d.watched)+len(c.Args)-1 > watchMost {
-		d.error("ERR too many watched keys")
+	if len(cs.watched)+len(c.Args)-1 > maxWatchedKeys {
+		cs.error("ERR too many watched keys")
 		return
 	}
-	db := d.session.DB()
-	_, err := d.spaceOf(db)
+	db := cs.session.DB()
+	_, err := cs.spaceOf(db)
 	if errors.Is(err, space.ErrNotFound) {
-		_, err = d.createSpace(db)
+		_, err = cs.createSpace(db)
 	}
 	if err != nil {
-		d.fail(err)
+		cs.fail(err)
 		return
 	}
 	for _, key := range c.Args[1:] {
-		if slices.ContainsFunc(d.watched, func(w watched) bool { return w.db == db && bytes.Equal(w.key, key) }) {
+		if slices.ContainsFunc(cs.watched, func(w watchedKey) bool { return w.db == db && bytes.Equal(w.key, key) }) {
 			continue
 		}
-		e, ok, err := d.lookup(key)
+		e, ok, err := cs.lookup(key)
 		if err != nil {
-			d.fail(err)
+			cs.fail(err)
 			return
 		}
-		w := watched{db: db, key: slices.Clone(key)}
+		w := watchedKey{db: db, key: slices.Clone(key)}
 		if ok {
 			w.version = e.Version
 		}
-		d.watched = append(d.watched, w)
+		cs.watched = append(cs.watched, w)
 	}
-	d.out.OK()
+	cs.out.OK()
 }
 
-func execute(d *dialog, _ Command) {
-	queue := d.session.Queue
+func execute(cs *connState, _ Command) {
+	queue := cs.session.Queue
 	if queue == nil {
-		d.error("ERR EXEC without MULTI")
+		cs.error("ERR EXEC without MULTI")
 		return
 	}
-	watches := d.watched
-	d.session.Queue, d.watched = nil, nil
+	watches := cs.watched
+	cs.session.Queue, cs.watched = nil, nil
 	if queue.Failed {
-		d.error("EXECABORT Transaction discarded because of previous errors.")
+		cs.error("EXECABORT Transaction discarded because of previous errors.")
 		return
 	}
-	if err := d.stillPermitted(queue.Commands()); err != nil {
-		d.fail(err)
+	if err := cs.stillPermitted(queue.Commands()); err != nil {
+		cs.fail(err)
 		return
 	}
 	commands := queue.Commands()
 	switch {
-	case d.isOneCommand(commands, watches) && d.transact(commands, watches):
-	case d.onlyReads(commands) && d.takeSnapshot(commands, watches):
+	case cs.isOneCommand(commands, watches) && cs.transact(commands, watches):
+	case cs.onlyReads(commands) && cs.takeSnapshot(commands, watches):
 	default:
-		d.compose(commands, watches)
+		cs.execOnOverlay(commands, watches)
 	}
 }
 
 // isOneCommand reports whether one command of one partition can carry a transaction.
-func (d *dialog) isOneCommand(commands []Command, watches []watched) bool {
+func (cs *connState) isOneCommand(commands []Command, watches []watchedKey) bool {
 	for _, c := range commands {
-		spec, _ := d.commands.table.Resolve(c)
-		if a := d.commands.actions[spec]; a.takesSteps(c) {
+		spec, _ := cs.commands.table.Resolve(c)
+		if a := cs.commands.actions[spec]; a.takesSteps(c) {
 			return false
 		}
 	}
-	keys := d.keysOf(commands, watches)
-	return len(keys) <= space.MaxOps && d.together(keys)
+	keys := cs.keysOf(commands, watches)
+	return len(keys) <= space.MaxOps && cs.samePartition(keys)
 }
 
 // keysOf returns the keys of a transaction, in scratch memory.
-func (d *dialog) keysOf(commands []Command, watches []watched) [][]byte {
-	d.keys = d.keys[:0]
+func (cs *connState) keysOf(commands []Command, watches []watchedKey) [][]byte {
+	cs.keys = cs.keys[:0]
 	for _, c := range commands {
-		spec, _ := d.commands.table.Resolve(c)
-		d.keys = spec.AppendKeys(d.keys, c)
+		spec, _ := cs.commands.table.Resolve(c)
+		cs.keys = spec.AppendKeys(cs.keys, c)
 	}
 	for _, w := range watches {
-		d.keys = append(d.keys, w.key)
+		cs.keys = append(cs.keys, w.key)
 	}
-	return d.keys
+	return cs.keys
 }
 
-// together reports whether keys are in one partition. Before the grid is formed that is known only of those in one slot.
-func (d *dialog) together(keys [][]byte) bool {
-	n := cmp.Or(d.commands.grid.Partitions(), space.Slots)
+// samePartition reports whether keys are in one partition. Before the grid is formed that is known only of those in one slot.
+func (cs *connState) samePartition(keys [][]byte) bool {
+	n := cmp.Or(cs.commands.grid.Partitions(), space.Slots)
 	for _, key := range keys {
 		if space.PartitionOf(key, n) != space.PartitionOf(keys[0], n) {
 			return false
@@ -175,34 +175,34 @@ func (d *dialog) together(keys [][]byte) bool {
 
 // transact sends a transaction as one command and replies. It reports false, having neither
 // replied nor changed anything, if that command was aborted and a draft has to take its place.
-func (d *dialog) transact(commands []Command, watches []watched) bool {
-	db := d.session.DB()
-	b := d.commands.grid.NewAtomicBatch()
-	d.batch, d.held, d.declined = b, true, &declinedOps{}
+func (cs *connState) transact(commands []Command, watches []watchedKey) bool {
+	db := cs.session.DB()
+	b := cs.commands.grid.NewAtomicBatch()
+	cs.batch, cs.holdReplies, cs.declined = b, true, &declinedOps{}
 	defer func() {
-		d.batch, d.held, d.declined = nil, false, nil
-		clear(d.pending)
-		d.pending = d.pending[:0]
-		d.desk.endBatch()
-		d.tidy()
+		cs.batch, cs.holdReplies, cs.declined = nil, false, nil
+		clear(cs.pending)
+		cs.pending = cs.pending[:0]
+		cs.buf.endBatch()
+		cs.removeEmptyHashes()
 	}()
 	for _, w := range watches {
 		// Without the space, which is the number 0, the check fails.
-		id, _ := d.spaceOf(w.db)
+		id, _ := cs.spaceOf(w.db)
 		b.Do(space.Op{Code: space.OpCheck, Space: id, Key: w.key, Match: w.version})
 	}
 	for _, c := range commands {
-		d.stageQueued(c)
+		cs.stageQueued(c)
 	}
-	d.session.Select(db) // the replies go through the SELECTs once more
-	switch failed, err := d.runAtomically(b, len(watches) == 0); {
+	cs.session.Select(db) // the replies go through the SELECTs once more
+	switch failed, err := cs.runAtomically(b, len(watches) == 0); {
 	case err != nil:
-		d.fail(err)
+		cs.fail(err)
 	case failed < 0:
-		d.out.Array(len(commands))
-		d.answer()
+		cs.out.Array(len(commands))
+		cs.writeReplies()
 	case failed < len(watches):
-		d.out.NullArray()
+		cs.out.NullArray()
 	default:
 		return false
 	}
@@ -212,23 +212,23 @@ func (d *dialog) transact(commands []Command, watches []watched) bool {
 // runAtomically runs the batch of a transaction, as a joint one if that is wanted and the grid's
 // level allows it. It returns the place of the operation that aborted the batch, or -1 if the
 // batch took effect. An error is about the batch as a whole.
-func (d *dialog) runAtomically(b *grid.Batch, joint bool) (failed int, err error) {
-	g := d.commands.grid
+func (cs *connState) runAtomically(b *grid.Batch, joint bool) (failed int, err error) {
+	g := cs.commands.grid
 	joint = joint && g.Router().State().Level >= space.LevelAtomic
 	switch {
-	case d.declined.outage != nil:
-		err = d.declined.outage
+	case cs.declined.outage != nil:
+		err = cs.declined.outage
 	case joint:
-		err = g.RunJoint(d.ctx, b)
+		err = g.RunJoint(cs.ctx, b)
 	default:
-		err = g.Run(d.ctx, b)
+		err = g.Run(cs.ctx, b)
 	}
 	if err != nil {
 		return -1, err
 	}
 	failed, aborted := -1, !joint
 	for at := range b.Len() {
-		if d.declined.has(at) {
+		if cs.declined.has(at) {
 			continue
 		}
 		switch r, err := b.Result(at); {
@@ -268,27 +268,27 @@ func (x *declinedOps) has(at int) bool {
 }
 
 // stageQueued gathers a queued command.
-func (d *dialog) stageQueued(c Command) {
-	spec, _ := d.commands.table.Resolve(c)
-	if a := d.commands.actions[spec]; a.stage != nil {
-		a.stage(d, c)
+func (cs *connState) stageQueued(c Command) {
+	spec, _ := cs.commands.table.Resolve(c)
+	if a := cs.commands.actions[spec]; a.stage != nil {
+		a.stage(cs, c)
 	} else {
-		d.queueLocal(a, c)
+		cs.queueLocal(a, c)
 	}
 }
 
 // queueLocal has a local command reply in its place. SELECT takes effect on the
 // commands behind it at once.
-func (d *dialog) queueLocal(a action, c Command) {
-	d.selects(c)
-	d.then(c, 0, 0, func(d *dialog, p *pending) { a.local(d, p.c) })
+func (cs *connState) queueLocal(a commandAction, c Command) {
+	cs.applySelect(c)
+	cs.addReply(c, 0, 0, func(cs *connState, p *pendingReply) { a.local(cs, p.c) })
 }
 
-// selects chooses the database for the commands behind a SELECT.
-func (d *dialog) selects(c Command) {
+// applySelect chooses the database for the commands behind a SELECT.
+func (cs *connState) applySelect(c Command) {
 	if isWord(c.Args[0], "SELECT") {
 		if db, ok := parseDB(c.Args[1]); ok {
-			d.session.Select(db)
+			cs.session.Select(db)
 		}
 	}
 }

@@ -40,24 +40,24 @@ type conn struct {
 	// writeBy is the write deadline in force.
 	writeBy time.Time
 	// deadline tells why the read deadline now in force was set.
-	deadline deadline
-	// early is what the client has sent during a wait.
-	early []byte
+	deadline deadlineReason
+	// readAhead is what the client has sent during a wait.
+	readAhead []byte
 	// held is what this connection has added to the level of buffer bytes.
 	held int64
 
-	manners manners
+	replyYield replyYield
 }
 
-// deadline is the reason of a read deadline.
-type deadline uint8
+// deadlineReason is the reason of a read deadline.
+type deadlineReason uint8
 
 const (
-	noDeadline    deadline = iota
-	authDeadline           // the session must authenticate by then
-	stallDeadline          // a begun command must go on by then
-	trimDeadline           // an idle connection gives its buffers back then
-	idleDeadline           // an idle connection is closed then
+	noDeadline    deadlineReason = iota
+	authDeadline                 // the session must authenticate by then
+	stallDeadline                // a begun command must go on by then
+	trimDeadline                 // an idle connection gives its buffers back then
+	idleDeadline                 // an idle connection is closed then
 )
 
 func newConn(s *Server, id uint64, nc net.Conn) *conn {
@@ -84,7 +84,7 @@ func (c *conn) serve(ctx context.Context) {
 	for err == nil {
 		err = c.batch(ctx)
 	}
-	c.farewell(err)
+	c.reportClose(err)
 }
 
 // handshake completes TLS, if the listener speaks it, within AuthTimeout.
@@ -112,7 +112,7 @@ func (c *conn) batch(ctx context.Context) error {
 	c.server.config.Handler.Serve(ctx, s, commands)
 	made, complete := s.Out.Replies()
 	c.server.stats.commands.Add(int64(made))
-	c.manners.giveWay(&c.server.stats.batches)
+	c.replyYield.yield(&c.server.stats.batches)
 	if err := s.Out.Flush(); err != nil {
 		return err
 	}
@@ -152,12 +152,12 @@ func (c *conn) readFailed(err error) error {
 
 // Read reads from the client for the Reader.
 func (c *conn) Read(b []byte) (int, error) {
-	if len(c.early) > 0 {
-		n := copy(b, c.early)
-		c.early = c.early[n:]
+	if len(c.readAhead) > 0 {
+		n := copy(b, c.readAhead)
+		c.readAhead = c.readAhead[n:]
 		return n, nil
 	}
-	if err := c.allowRead(); err != nil {
+	if err := c.setReadDeadline(); err != nil {
 		return 0, err
 	}
 	c.account(int64(c.reader.Held() + c.session.Out.Held()))
@@ -173,9 +173,9 @@ func (c *conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// allowRead sets the deadline that the state of the connection calls for, and none in
+// setReadDeadline sets the deadline that the state of the connection calls for, and none in
 // the common case of a small idle connection.
-func (c *conn) allowRead() error {
+func (c *conn) setReadDeadline() error {
 	reason, at := c.nextDeadline()
 	if reason == noDeadline && c.deadline == noDeadline {
 		return nil
@@ -192,7 +192,7 @@ func (c *conn) account(held int64) {
 	}
 }
 
-func (c *conn) nextDeadline() (deadline, time.Time) {
+func (c *conn) nextDeadline() (deadlineReason, time.Time) {
 	config := &c.server.config
 	switch {
 	case !c.session.authenticated:
@@ -207,8 +207,8 @@ func (c *conn) nextDeadline() (deadline, time.Time) {
 	return noDeadline, time.Time{}
 }
 
-// farewell tells the client why it is cut, where it can be told.
-func (c *conn) farewell(err error) {
+// reportClose tells the client why it is cut, where it can be told.
+func (c *conn) reportClose(err error) {
 	log := c.server.config.Logger
 	protocol, ok := errors.AsType[*ProtocolError](err)
 	switch {
@@ -243,9 +243,9 @@ func (c *conn) wake() {
 	_ = c.net.SetReadDeadline(time.Unix(1, 0))
 }
 
-// allowWrite gives the next write its time. A deadline that leaves nearly all of it stays: moving
+// setWriteDeadline gives the next write its time. A deadline that leaves nearly all of it stays: moving
 // one costs as much as a command.
-func (c *conn) allowWrite() error {
+func (c *conn) setWriteDeadline() error {
 	timeout := c.server.config.WriteTimeout
 	if time.Until(c.writeBy) >= timeout-timeout/connWriteSlack {
 		return nil
@@ -261,7 +261,7 @@ func (c connWriter) Write(b []byte) (int, error) {
 	done := 0
 	for done < len(b) {
 		piece := b[done:min(len(b), done+connWritePiece)]
-		if err := c.allowWrite(); err != nil {
+		if err := c.setWriteDeadline(); err != nil {
 			return done, err
 		}
 		n, err := c.net.Write(piece)

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// connEarly is how much of what a client sends during a wait is read before the
+// connReadAhead is how much of what a client sends during a wait is read before the
 // wait is over, in bytes. A client that sends more is not noticed when it leaves.
-const connEarly = 4 << 10
+const connReadAhead = 4 << 10
 
 // watch reads from the client while a handler waits, so that the wait ends when the
 // client has gone or the server drains. What arrives is kept for the Reader.
@@ -24,10 +24,10 @@ func (c *conn) watch(ctx context.Context) (context.Context, func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for buf := make([]byte, connEarly-len(c.early)); len(buf) > 0; {
+		for buf := make([]byte, connReadAhead-len(c.readAhead)); len(buf) > 0; {
 			n, err := c.net.Read(buf)
 			c.server.stats.bytesIn.Add(int64(n))
-			c.early, buf = append(c.early, buf[:n]...), buf[n:]
+			c.readAhead, buf = append(c.readAhead, buf[:n]...), buf[n:]
 			if err != nil {
 				if timeout, ok := errors.AsType[net.Error](err); !ok || !timeout.Timeout() || c.server.draining.Load() {
 					cancel()

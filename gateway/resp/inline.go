@@ -21,7 +21,7 @@ func isHTTP(word []byte) bool {
 // \a, \xHH and \ before any other byte; 'single quotes' know only \'; a closing
 // quote must end its word. A zero byte ends the line. Words are unescaped in
 // place, which never makes them longer. It reports false for unbalanced quotes.
-func splitInline(spans []span, line []byte) ([]span, bool) {
+func splitInline(spans []argSpan, line []byte) ([]argSpan, bool) {
 	if end := bytes.IndexByte(line, 0); end >= 0 {
 		line = line[:end]
 	}
@@ -32,7 +32,7 @@ func splitInline(spans []span, line []byte) ([]span, bool) {
 		if i == len(line) {
 			return spans, true
 		}
-		word := span{from: i}
+		word := argSpan{from: i}
 		var ok bool
 		if word.to, i, ok = unquoteWord(line, i); !ok {
 			return spans, false

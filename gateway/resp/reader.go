@@ -17,10 +17,10 @@ const (
 	readerMaxBatch = 1024
 	// readerKeepArgs is the most argument slots kept between batches (24 bytes each).
 	readerKeepArgs = 8 << 10
-	// readerCalm is how many reads must have got by with readerMaxBuffer
+	// readerShrinkAfter is how many reads must have got by with readerMaxBuffer
 	// before a larger buffer is let go: a client that keeps sending large
 	// values keeps its buffer.
-	readerCalm = 16
+	readerShrinkAfter = 16
 	// readerEmptyReads is how often in a row a source may return nothing at all.
 	readerEmptyReads = 100
 )
@@ -53,22 +53,22 @@ type Reader struct {
 
 	// The command under way. Its offsets count from head, so they stay true
 	// when its bytes move.
-	pos     int    // the next byte to understand
-	scanned int    // no line end between pos and here
-	missing int    // arguments still to come; 0 between commands
-	bulk    int    // length of the argument whose header was read, -1 if none
-	spans   []span // arguments complete so far
+	pos     int       // the next byte to understand
+	scanned int       // no line end between pos and here
+	missing int       // arguments still to come; 0 between commands
+	bulk    int       // length of the argument whose header was read, -1 if none
+	spans   []argSpan // arguments complete so far
 
 	cmds []Command
 	argv [][]byte // backing of the Args of cmds
 
-	full  bool // the last read filled all the room there was
-	calm  int  // reads since the buffer was last needed beyond readerMaxBuffer
-	fault error
+	full       bool // the last read filled all the room there was
+	smallReads int  // reads since the buffer was last needed beyond readerMaxBuffer
+	fault      error
 }
 
-// span is one argument: its bytes lie from..to behind Reader.head.
-type span struct{ from, to int }
+// argSpan is one argument: its bytes lie from..to behind Reader.head.
+type argSpan struct{ from, to int }
 
 // NewReader returns a Reader over src that has no buffer yet. It starts
 // unauthenticated.
@@ -185,11 +185,11 @@ func (r *Reader) makeRoom() {
 		size *= 2
 	}
 	if size > readerMaxBuffer {
-		r.calm++
+		r.smallReads++
 		if max(len(unread), r.need()) > readerMaxBuffer/2 {
-			r.calm = 0
+			r.smallReads = 0
 		}
-		if r.calm >= readerCalm {
+		if r.smallReads >= readerShrinkAfter {
 			size = readerMaxBuffer
 		}
 	}
@@ -210,7 +210,7 @@ func (r *Reader) parse() {
 		most = 1
 	}
 	for r.fault == nil && len(r.cmds) < most {
-		if r.whole() {
+		if r.parseWhole() {
 			continue
 		}
 		complete, err := r.step()
@@ -224,9 +224,9 @@ func (r *Reader) parse() {
 	}
 }
 
-// whole takes what nearly every command is: an array within the limits that has come in one piece.
+// parseWhole takes what nearly every command is: an array within the limits that has come in one piece.
 // It reports whether the next one was such. If not, nothing has changed, and step finds out why.
-func (r *Reader) whole() bool {
+func (r *Reader) parseWhole() bool {
 	b := r.buf[r.head:r.tail]
 	if r.scanned > 0 || !r.authenticated || len(b) == 0 || b[0] != '*' {
 		return false
@@ -313,7 +313,7 @@ func (r *Reader) arguments() (bool, error) {
 		if r.buf[r.head+end] != '\r' || r.buf[r.head+end+1] != '\n' {
 			return false, protocolError(BadFraming, "expected CRLF behind a bulk of %d bytes", r.bulk)
 		}
-		r.spans = append(r.spans, span{r.pos, end})
+		r.spans = append(r.spans, argSpan{r.pos, end})
 		r.pos, r.bulk = end+len("\r\n"), -1
 		r.scanned = r.pos
 		r.missing--

@@ -6,31 +6,31 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access"
 )
 
-// reach says what a command's right is on.
-type reach uint8
+// rightScope says what a command's right is on.
+type rightScope uint8
 
 const (
-	onGrid      reach = iota
-	onKeys            // its keys, in the selected database
-	onCopy            // the destination of COPY; its source is read
-	onSomeKeys        // whichever keys of that database the user has
-	onDatabase        // all of them
-	onDatabases       // all keys of all databases
-	onSpace           // some keys of the space that its first argument names
-	onNamed           // all of that space, or that unit
+	onGrid      rightScope = iota
+	onKeys                 // its keys, in the selected database
+	onCopy                 // the destination of COPY; its source is read
+	onSomeKeys             // whichever keys of that database the user has
+	onDatabase             // all of them
+	onDatabases            // all keys of all databases
+	onSpace                // some keys of the space that its first argument names
+	onNamed                // all of that space, or that unit
 )
 
-// need is what a command takes in a closed grid. The zero need is refused.
+// requiredRight is what a command takes in a closed grid. The zero need is refused.
 //
 // The guard behind the grid checks every operation. The door asks first so that a command is
 // refused as a whole, by itself in its pipeline, and when MULTI queues it.
-type need struct {
+type requiredRight struct {
 	right access.Right
-	on    reach
+	on    rightScope
 }
 
 // commandNeeds has every command once.
-var commandNeeds = map[need]string{
+var commandNeeds = map[requiredRight]string{
 	{access.Anyone, onGrid}: `auth hello quit reset`,
 	{access.LoggedIn, onGrid}: `echo ping readonly readwrite select time wait role lolwut info multi exec discard unwatch
 		client|caching client|getname client|help client|id client|info client|no-evict client|no-touch client|reply
@@ -64,8 +64,8 @@ var commandNeeds = map[need]string{
 	{access.Call, onNamed}:  `space.call`,
 }
 
-func needsByName() map[string]need {
-	needs := map[string]need{}
+func needsByName() map[string]requiredRight {
+	needs := map[string]requiredRight{}
 	for n, names := range commandNeeds {
 		for name := range strings.FieldsSeq(names) {
 			needs[name] = n
@@ -75,7 +75,7 @@ func needsByName() map[string]need {
 }
 
 // each asks check for all that a command needs in a database, and returns its first error.
-func (n need) each(spec *Spec, c Command, db int, check func(access.Need) error) (err error) {
+func (n requiredRight) each(spec *Spec, c Command, db int, check func(access.Need) error) (err error) {
 	one := access.Need{Right: n.right, For: spec.Name, Name: databaseName(db), Some: n.on == onSomeKeys || n.on == onSpace}
 	switch n.on {
 	case onGrid:

@@ -85,7 +85,7 @@ func orDefault[T int | time.Duration](field *T, value T) {
 // Server accepts connections and runs one goroutine for each.
 type Server struct {
 	config Config
-	stats  counters
+	stats  serverCounters
 	// refuser answers refused connections that may speak TLS.
 	refuser *fdlimit.Refuser
 
@@ -101,13 +101,13 @@ type Server struct {
 		lastID    uint64
 		closed    bool // no more connections
 		listeners map[net.Listener]struct{}
-		conns     map[uint64]*serving
+		conns     map[uint64]*trackedConn
 		perAddr   map[netip.Addr]int
 	}
 }
 
-// serving is a connection in the server's books.
-type serving struct {
+// trackedConn is a connection in the server's books.
+type trackedConn struct {
 	conn   *conn
 	addr   netip.Addr // zero if not counted
 	cancel context.CancelFunc
@@ -119,7 +119,7 @@ func New(config Config) *Server {
 	s.refuser = fdlimit.NewRefuser(func([]byte) string { return textMaxClients })
 	s.ctx, s.cancel = context.WithCancel(hosting.WithZeroCopy(context.Background()))
 	s.mu.listeners = map[net.Listener]struct{}{}
-	s.mu.conns = map[uint64]*serving{}
+	s.mu.conns = map[uint64]*trackedConn{}
 	s.mu.perAddr = map[netip.Addr]int{}
 	if b, ok := s.config.Handler.(Binder); ok {
 		b.Bind(s)
@@ -183,7 +183,7 @@ func (s *Server) stopped() bool {
 
 // admit starts the connection's goroutine or refuses it.
 func (s *Server) admit(nc net.Conn) {
-	entry := &serving{addr: countedAddr(nc.RemoteAddr())}
+	entry := &trackedConn{addr: countedAddr(nc.RemoteAddr())}
 	ctx, cancel := context.WithCancel(s.ctx)
 	entry.cancel = cancel
 	reserved := fdlimit.Reserved(nc)
@@ -215,7 +215,7 @@ func (s *Server) admit(nc net.Conn) {
 }
 
 // run serves one connection and takes it out of the books.
-func (s *Server) run(ctx context.Context, id uint64, entry *serving) {
+func (s *Server) run(ctx context.Context, id uint64, entry *trackedConn) {
 	defer s.running.Done()
 	entry.conn.serve(ctx)
 	entry.conn.account(0)
@@ -280,13 +280,13 @@ func (s *Server) Kill(id uint64) bool {
 	entry, ok := s.mu.conns[id]
 	s.mu.Unlock()
 	if ok {
-		entry.cut()
+		entry.kill()
 	}
 	return ok
 }
 
-// cut ends what the connection's goroutine may wait for.
-func (e *serving) cut() {
+// kill ends what the connection's goroutine may wait for.
+func (e *trackedConn) kill() {
 	e.cancel()
 	_ = e.conn.net.Close()
 }
@@ -320,7 +320,7 @@ func (s *Server) Drain(ctx context.Context) error {
 func (s *Server) Close() error {
 	s.cancel()
 	for _, entry := range s.stopAccepting() {
-		entry.cut()
+		entry.kill()
 	}
 	s.running.Wait()
 	s.refuser.Wait()
@@ -328,7 +328,7 @@ func (s *Server) Close() error {
 }
 
 // stopAccepting closes the listeners and returns the open connections.
-func (s *Server) stopAccepting() []*serving {
+func (s *Server) stopAccepting() []*trackedConn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.closed = true
@@ -337,7 +337,7 @@ func (s *Server) stopAccepting() []*serving {
 		_ = listener.Close()
 	}
 	clear(s.mu.listeners)
-	open := make([]*serving, 0, len(s.mu.conns))
+	open := make([]*trackedConn, 0, len(s.mu.conns))
 	for _, entry := range s.mu.conns {
 		open = append(open, entry)
 	}

@@ -35,15 +35,15 @@ type demo struct {
 	block  chan struct{} // BLOCK waits for it
 }
 
-func (d *demo) Serve(ctx context.Context, s *Session, commands []Command) {
+func (cs *demo) Serve(ctx context.Context, s *Session, commands []Command) {
 	for _, c := range commands {
-		if d.serve(ctx, s, c); s.Closing() {
+		if cs.serve(ctx, s, c); s.Closing() {
 			return
 		}
 	}
 }
 
-func (d *demo) serve(ctx context.Context, s *Session, c Command) {
+func (cs *demo) serve(ctx context.Context, s *Session, c Command) {
 	name := strings.ToUpper(string(c.Name()))
 	if s.Queue != nil && name != "EXEC" {
 		if s.Queue.Add(c) {
@@ -91,7 +91,7 @@ func (d *demo) serve(ctx context.Context, s *Session, c Command) {
 		}
 		s.Out.Array(len(queue.Commands()))
 		for _, queued := range queue.Commands() {
-			d.serve(ctx, s, queued)
+			cs.serve(ctx, s, queued)
 		}
 	case "TYPES":
 		writeEveryType(s.Out)
@@ -100,7 +100,7 @@ func (d *demo) serve(ctx context.Context, s *Session, c Command) {
 		s.Out.Bulk(bytes.Repeat([]byte("v"), n))
 	case "BLOCK":
 		select {
-		case <-d.block:
+		case <-cs.block:
 			s.Out.OK()
 		case <-ctx.Done():
 			s.Out.Error("ERR closing")
@@ -137,10 +137,10 @@ func writeEveryType(w *Writer) {
 	w.Map(0)
 }
 
-func (d *demo) Closed(s *Session) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.closed = append(d.closed, s.ID())
+func (cs *demo) Closed(s *Session) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	cs.closed = append(cs.closed, s.ID())
 }
 
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }

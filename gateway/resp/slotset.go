@@ -36,7 +36,7 @@ func (s *slotSet) clear() {
 	for _, slot := range s.slots {
 		s.bits[slot/64] = 0
 	}
-	if clear(s.keys); cap(s.keys) > dialogKeep {
+	if clear(s.keys); cap(s.keys) > pipelineKeepReplies {
 		s.keys = nil
 	}
 	s.keys, s.slots = s.keys[:0], s.slots[:0]

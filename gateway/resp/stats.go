@@ -21,7 +21,7 @@ type Stats struct {
 	AcceptErrors   int64 // failed accepts that were tried again
 }
 
-type counters struct {
+type serverCounters struct {
 	bufferBytes, open, accepted, refused atomic.Int64
 	commands, batches, bytesIn, bytesOut atomic.Int64
 	protocolErrors, authTimeouts         atomic.Int64

@@ -16,10 +16,10 @@ func TestRepliesWaitForOthersWhoAreReady(t *testing.T) {
 	var wg sync.WaitGroup
 	for range conns {
 		wg.Go(func() {
-			var m manners
+			var m replyYield
 			for range batches {
 				before := served.Load()
-				if m.giveWay(&served); served.Load() > before+1 {
+				if m.yield(&served); served.Load() > before+1 {
 					inCompany.Add(1)
 				}
 			}
@@ -30,13 +30,13 @@ func TestRepliesWaitForOthersWhoAreReady(t *testing.T) {
 		t.Errorf("of %d batches, %d were served beside others", served.Load(), n)
 	}
 
-	var m manners
+	var m replyYield
 	looks := 0
-	for range 10 * mannersMaxSkip {
+	for range 10 * yieldMaxSkip {
 		if m.left == 0 {
 			looks++
 		}
-		m.giveWay(&served)
+		m.yield(&served)
 	}
 	if looks < 10 || looks > 20 {
 		t.Errorf("alone it has looked for others %d times", looks)

@@ -166,7 +166,7 @@ func TestExecBeyondTheBounds(t *testing.T) {
 	p.check(t, "+OK", "SET", "large", strings.Repeat("x", space.MaxValueBytes))
 	for _, first := range [][]string{{"SET", "small", "v"}, {"GET", "small"}} {
 		commands := [][]string{first}
-		for range draftReplyBytes/space.MaxValueBytes + 1 {
+		for range txnReplyBytes/space.MaxValueBytes + 1 {
 			commands = append(commands, []string{"GET", "large"})
 		}
 		if reply, err := p.transaction(commands...); err != nil || !strings.HasPrefix(reply, "-ERR the replies of") {

@@ -18,114 +18,116 @@ import (
 // it has to know before it writes, and the replies are those of one moment.
 
 const (
-	// draftClock is the time in the partition of a draft, where it stands still.
-	draftClock space.Time = 1
-	// draftReplyBytes bounds the replies of a draft, which are held until it is
+	// overlayClock is the time in the partition of a draft, where it stands still.
+	overlayClock space.Time = 1
+	// txnReplyBytes bounds the replies of a draft, which are held until it is
 	// committed.
-	draftReplyBytes = 64 << 20
-	// draftLogBytes bounds the changelog of a draft's partition, which has no reader.
-	draftLogBytes = 4 << 20
+	txnReplyBytes = 64 << 20
+	// overlayLogBytes bounds the changelog of a draft's partition, which has no reader.
+	overlayLogBytes = 4 << 20
 )
 
 var (
 	errWatched       = errors.New("resp: a watched key has changed")
-	errDraftReplies  = errors.New("the replies of a transaction have at most 64 MiB together (split it)")
-	errDraftOvertook = errors.New("resp: others have changed what the draft was written from")
-	errDraftKeys     = &space.Error{
+	errTxnReplyLimit = errors.New("the replies of a transaction have at most 64 MiB together (split it)")
+	errTxnConflict   = errors.New("resp: others have changed what the draft was written from")
+	errTxnKeyLimit   = &space.Error{
 		Code: space.CodeTooLarge, Detail: "a transaction in one partition reads and writes at most " + strconv.Itoa(space.MaxOps) + " keys",
 		Hint: "nothing was changed; split it",
 	}
 )
 
-// draft is what a transaction is about to make of the entries that it touches. It
+// txnOverlay is what a transaction is about to make of the entries that it touches. It
 // takes the place of a batch in a dialog; operations take effect in it at once.
-type draft struct {
-	d      *dialog
-	origin origin
-	pages  *space.Partition
+type txnOverlay struct {
+	cs      *connState
+	backend txnBackend
+	scratch *space.Partition
 
 	defs    map[space.ID]*space.Definition
-	copies  map[place]*copied
-	order   []*copied // of the first touch
-	results []outcome
+	copies  map[entryKey]*entryCopy
+	order   []*entryCopy // of the first touch
+	results []opOutcome
 	// failed is why the draft cannot be finished: an entry could not be read.
 	failed error
-	// refusals are the error replies, which count once the draft is committed.
-	refusals []string
+	// errorReplies are the error replies, which count once the draft is committed.
+	errorReplies []string
 }
 
-// place is where an entry is.
-type place struct {
+// entryKey is where an entry is.
+type entryKey struct {
 	space space.ID
 	key   string
 }
 
-// copied is an entry that the draft has a copy of, or knows to be absent.
-type copied struct {
+// entryCopy is an entry that the draft has a copy of, or knows to be absent.
+type entryCopy struct {
 	name    string // of the space
 	space   space.ID
 	key     []byte
-	looked  bool       // it was read, and has to be unchanged at the commit
+	wasRead bool       // it was read, and has to be unchanged at the commit
 	exists  bool       // as read
 	found   grid.Entry // as read
 	version space.Seq  // of the copy as it came into the draft, 0 if there was none
 	end     space.Time // of its lease there
 }
 
-// outcome is what became of an operation.
-type outcome struct {
+// opOutcome is what became of an operation.
+type opOutcome struct {
 	result space.Result
 	err    error
 }
 
-// origin is where a draft gets entries from, and what it leaves its changes to.
-type origin interface {
+// txnBackend is where a draft gets entries from, and what it leaves its changes to.
+type txnBackend interface {
 	// read returns an entry, whose version the commit checks; ok is false if there
 	// is none.
-	read(c *copied) (e grid.Entry, ok bool, err error)
+	read(c *entryCopy) (e grid.Entry, ok bool, err error)
 	// write has an entry written by the commit. Its Lease says how long it lasts
 	// from then on; kept says that the lease it has goes on.
-	write(c *copied, e grid.Entry, kept bool) error
+	write(c *entryCopy, e grid.Entry, kept bool) error
 	// take has an entry removed by the commit, if there is one.
-	take(c *copied) error
+	take(c *entryCopy) error
 }
 
-var _ operations = (*draft)(nil)
+var _ opBatch = (*txnOverlay)(nil)
 
-func newDraft(d *dialog, from origin) *draft {
+func newTxnOverlay(cs *connState, from txnBackend) *txnOverlay {
 	// Only its results are sent, so the level of the grid does not matter.
 	pages, level := space.New(0, space.History{1}), space.LevelCommand(space.NewestLevel)
-	pages.Apply(draftClock, &level)
-	return &draft{
-		d: d, origin: from, pages: pages,
-		defs: map[space.ID]*space.Definition{}, copies: map[place]*copied{},
+	pages.Apply(overlayClock, &level)
+	return &txnOverlay{
+		cs: cs, backend: from, scratch: pages,
+		defs: map[space.ID]*space.Definition{}, copies: map[entryKey]*entryCopy{},
 	}
 }
 
 // Do implements operations.
-func (x *draft) Do(op space.Op) int {
-	r, err := x.carryOut(op)
-	x.results = append(x.results, outcome{r, err})
-	return len(x.results) - 1
+func (ov *txnOverlay) Do(op space.Op) int {
+	r, err := ov.execute(op)
+	ov.results = append(ov.results, opOutcome{r, err})
+	return len(ov.results) - 1
 }
 
 // Get implements operations.
-func (x *draft) Get(id space.ID, key []byte) int {
-	return x.Do(space.Op{Code: space.OpRead, Space: id, Key: key})
+func (ov *txnOverlay) Get(id space.ID, key []byte) int {
+	return ov.Do(space.Op{Code: space.OpRead, Space: id, Key: key})
 }
 
 // Refuse implements operations.
-func (x *draft) Refuse(err error) int {
-	x.results = append(x.results, outcome{err: err})
-	return len(x.results) - 1
+func (ov *txnOverlay) Refuse(err error) int {
+	ov.results = append(ov.results, opOutcome{err: err})
+	return len(ov.results) - 1
 }
 
 // Result implements operations.
-func (x *draft) Result(at int) (space.Result, error) { return x.results[at].result, x.results[at].err }
+func (ov *txnOverlay) Result(at int) (space.Result, error) {
+	return ov.results[at].result, ov.results[at].err
+}
 
 // Entry implements operations.
-func (x *draft) Entry(at int) (space.Entry, error) {
-	r, err := x.Result(at)
+func (ov *txnOverlay) Entry(at int) (space.Entry, error) {
+	r, err := ov.Result(at)
 	if err != nil {
 		return space.Entry{}, err
 	}
@@ -133,50 +135,50 @@ func (x *draft) Entry(at int) (space.Entry, error) {
 }
 
 // Len implements operations.
-func (x *draft) Len() int { return len(x.results) }
+func (ov *txnOverlay) Len() int { return len(ov.results) }
 
 // Reset implements operations. What the operations have done stays.
-func (x *draft) Reset() {
-	clear(x.results)
-	x.results = x.results[:0]
+func (ov *txnOverlay) Reset() {
+	clear(ov.results)
+	ov.results = ov.results[:0]
 }
 
-func (x *draft) carryOut(op space.Op) (space.Result, error) {
-	if x.failed == nil {
-		x.failed = x.define(op.Space)
+func (ov *txnOverlay) execute(op space.Op) (space.Result, error) {
+	if ov.failed == nil {
+		ov.failed = ov.define(op.Space)
 	}
-	at := place{op.Space, string(op.Key)}
+	at := entryKey{op.Space, string(op.Key)}
 	// What a write replaces whatever is there need not be read.
 	blind := op.Code == space.OpWrite && op.Mode == space.ModeUpsert && op.Match == 0 && op.Flags == 0
-	if x.failed == nil && x.copies[at] == nil && !blind {
-		_, x.failed = x.copy(at)
+	if ov.failed == nil && ov.copies[at] == nil && !blind {
+		_, ov.failed = ov.copy(at)
 	}
-	if x.failed != nil {
-		return space.Result{}, x.failed
+	if ov.failed != nil {
+		return space.Result{}, ov.failed
 	}
-	if err := declared.Conform(x.defs[op.Space], &op); err != nil {
+	if err := declared.Conform(ov.defs[op.Space], &op); err != nil {
 		return space.Result{Code: space.CodeInvalid}, err
 	}
-	r := x.apply(op)
-	if r.Code == space.OK && x.copies[at] == nil {
-		x.add(at, &copied{})
+	r := ov.apply(op)
+	if r.Code == space.OK && ov.copies[at] == nil {
+		ov.add(at, &entryCopy{})
 	}
 	return r, r.Code.Err()
 }
 
 // apply runs one operation on the copies.
-func (x *draft) apply(op space.Op) space.Result {
-	if log := x.pages.Changelog(); log.Bytes() > draftLogBytes {
+func (ov *txnOverlay) apply(op space.Op) space.Result {
+	if log := ov.scratch.Changelog(); log.Bytes() > overlayLogBytes {
 		trim := space.TrimCommand(space.Trim{Floor: log.Last()})
-		x.pages.Apply(draftClock, &trim)
+		ov.scratch.Apply(overlayClock, &trim)
 	}
 	ops, results := []space.Op{op}, make([]space.Result, 1)
-	if x.pages.Direct(draftClock, ops, results) {
+	if ov.scratch.Direct(overlayClock, ops, results) {
 		return results[0]
 	}
 	// It is not valid, and is refused with its reason where commands are read.
 	c := space.Command{Independent: true, Ops: ops}
-	reply, err := space.DecodeReply(x.pages.ApplyBytes(draftClock, c.Append(nil)))
+	reply, err := space.DecodeReply(ov.scratch.ApplyBytes(overlayClock, c.Append(nil)))
 	if err != nil {
 		panic("resp: the reply to an operation of a draft does not decode: " + err.Error())
 	}
@@ -187,40 +189,40 @@ func (x *draft) apply(op space.Op) space.Result {
 }
 
 // define makes the space of a database known to the draft.
-func (x *draft) define(id space.ID) error {
-	if x.defs[id] != nil {
+func (ov *txnOverlay) define(id space.ID) error {
+	if ov.defs[id] != nil {
 		return nil
 	}
-	db := slices.Index(x.d.spaces.ids[:], id)
+	db := slices.Index(ov.cs.spaces.ids[:], id)
 	if db < 0 {
 		panic("resp: a draft is to change a space of no database")
 	}
 	name := databaseName(db)
-	def, err := x.d.commands.grid.Describe(x.d.ctx, name)
+	def, err := ov.cs.commands.grid.Describe(ov.cs.ctx, name)
 	if err != nil {
 		return err
 	}
 	// What decides whether an entry may be written, and nothing that costs.
 	c := space.DefineCommand(&space.Definition{ID: id, Name: name, Shape: def.Shape, Key: def.Key, Lease: def.Lease, Routing: def.Routing})
-	if reply, err := space.DecodeReply(x.pages.Apply(draftClock, &c)); err != nil || reply.Err() != nil {
+	if reply, err := space.DecodeReply(ov.scratch.Apply(overlayClock, &c)); err != nil || reply.Err() != nil {
 		return errors.Join(err, reply.Err())
 	}
-	x.defs[id] = &def
+	ov.defs[id] = &def
 	return nil
 }
 
-func (x *draft) add(at place, c *copied) {
-	c.name, c.space, c.key = x.defs[at.space].Name, at.space, []byte(at.key)
-	x.copies[at] = c
-	x.order = append(x.order, c)
+func (ov *txnOverlay) add(at entryKey, c *entryCopy) {
+	c.name, c.space, c.key = ov.defs[at.space].Name, at.space, []byte(at.key)
+	ov.copies[at] = c
+	ov.order = append(ov.order, c)
 }
 
 // copy reads an entry into the draft.
-func (x *draft) copy(at place) (*copied, error) {
-	c := &copied{looked: true}
-	x.add(at, c)
+func (ov *txnOverlay) copy(at entryKey) (*entryCopy, error) {
+	c := &entryCopy{wasRead: true}
+	ov.add(at, c)
 	var err error
-	if c.found, c.exists, err = x.origin.read(c); err != nil || !c.exists {
+	if c.found, c.exists, err = ov.backend.read(c); err != nil || !c.exists {
 		return c, err
 	}
 	op := space.Op{Code: space.OpWrite, Space: c.space, Key: c.key, Value: c.found.Value, Kind: c.found.Kind, Lease: space.Forever}
@@ -228,25 +230,25 @@ func (x *draft) copy(at place) (*copied, error) {
 		op.Value = []byte{}
 	}
 	if c.found.Deadline != space.Never {
-		left, err := x.d.leftOf(c.key, c.found.Deadline)
+		left, err := ov.cs.timeUntil(c.key, c.found.Deadline)
 		if err != nil {
 			return c, err
 		}
 		op.Lease = max(left, 1)
 	}
-	if r := x.apply(op); r.Code != space.OK {
+	if r := ov.apply(op); r.Code != space.OK {
 		return c, r.Code.Err()
 	}
-	e, _ := x.pages.Get(c.space, c.key)
+	e, _ := ov.scratch.Get(c.space, c.key)
 	c.version, c.end = e.Version, e.Deadline
 	return c, nil
 }
 
-// holds reports whether a watched key is as it was.
-func (x *draft) holds(w watched) error {
-	id, err := x.d.spaceOf(w.db)
+// checkWatch reports whether a watched key is as it was.
+func (ov *txnOverlay) checkWatch(w watchedKey) error {
+	id, err := ov.cs.spaceOf(w.db)
 	if err == nil {
-		err = x.define(id)
+		err = ov.define(id)
 	}
 	switch {
 	case isNotFound(err): // it was there when the key was watched
@@ -254,10 +256,10 @@ func (x *draft) holds(w watched) error {
 	case err != nil:
 		return err
 	}
-	at := place{id, string(w.key)}
-	c := x.copies[at]
+	at := entryKey{id, string(w.key)}
+	c := ov.copies[at]
 	if c == nil {
-		if c, err = x.copy(at); err != nil {
+		if c, err = ov.copy(at); err != nil {
 			return err
 		}
 	}
@@ -268,17 +270,17 @@ func (x *draft) holds(w watched) error {
 }
 
 // finish leaves to the origin what the draft has changed.
-func (x *draft) finish() error {
-	for _, c := range x.order {
-		e, code := x.pages.Get(c.space, c.key)
+func (ov *txnOverlay) finish() error {
+	for _, c := range ov.order {
+		e, code := ov.scratch.Get(c.space, c.key)
 		var err error
 		switch {
-		case code == space.OK && e.Version == c.version, code != space.OK && c.looked && !c.exists:
+		case code == space.OK && e.Version == c.version, code != space.OK && c.wasRead && !c.exists:
 			continue
 		case code != space.OK:
-			err = x.origin.take(c)
+			err = ov.backend.take(c)
 		default:
-			err = x.write(c, &e)
+			err = ov.write(c, &e)
 		}
 		if err != nil {
 			return err
@@ -287,14 +289,14 @@ func (x *draft) finish() error {
 	return nil
 }
 
-func (x *draft) write(c *copied, e *space.Entry) (err error) {
+func (ov *txnOverlay) write(c *entryCopy, e *space.Entry) (err error) {
 	lease, kept := space.Forever, c.exists && e.Deadline == c.end
 	switch {
 	case e.Deadline == space.Never:
 	case kept: // counted again, for time has passed since it was read
-		lease, err = x.d.leftOf(c.key, c.found.Deadline)
+		lease, err = ov.cs.timeUntil(c.key, c.found.Deadline)
 	default:
-		lease = e.Deadline.Sub(draftClock)
+		lease = e.Deadline.Sub(overlayClock)
 	}
 	if err != nil {
 		return err
@@ -302,13 +304,13 @@ func (x *draft) write(c *copied, e *space.Entry) (err error) {
 	if e.Deadline != space.Never {
 		lease = max(lease, 1)
 	}
-	return x.origin.write(c, grid.Entry{Key: c.key, Value: e.Value, Kind: e.Kind, Lease: lease}, kept)
+	return ov.backend.write(c, grid.Entry{Key: c.key, Value: e.Value, Kind: e.Kind, Lease: lease}, kept)
 }
 
-// manyParts is an origin of any partitions: a transaction of the grid.
-type manyParts struct{ tx *grid.Tx }
+// crossPartitionTxn is an origin of any partitions: a transaction of the grid.
+type crossPartitionTxn struct{ tx *grid.Tx }
 
-func (o manyParts) read(c *copied) (e grid.Entry, ok bool, err error) {
+func (o crossPartitionTxn) read(c *entryCopy) (e grid.Entry, ok bool, err error) {
 	e, err = o.tx.Read(c.name, c.key)
 	if isNotFound(err) {
 		return e, false, nil
@@ -318,9 +320,11 @@ func (o manyParts) read(c *copied) (e grid.Entry, ok bool, err error) {
 
 // write implements origin. A transaction of the grid grants every lease anew, so
 // one that is kept ends later by as long as the commit takes.
-func (o manyParts) write(c *copied, e grid.Entry, _ bool) error { return o.tx.Write(c.name, e) }
+func (o crossPartitionTxn) write(c *entryCopy, e grid.Entry, _ bool) error {
+	return o.tx.Write(c.name, e)
+}
 
-func (o manyParts) take(c *copied) error {
+func (o crossPartitionTxn) take(c *entryCopy) error {
 	_, err := o.tx.Take(c.name, c.key)
 	if isNotFound(err) {
 		return nil
@@ -328,21 +332,21 @@ func (o manyParts) take(c *copied) error {
 	return err
 }
 
-// onePart is an origin of one partition: what was read is checked, and what has
+// singlePartitionTxn is an origin of one partition: what was read is checked, and what has
 // changed written, by one command.
-type onePart struct {
-	d      *dialog
+type singlePartitionTxn struct {
+	cs     *connState
 	commit *grid.Batch
 	writes int
 }
 
-func (o *onePart) read(c *copied) (e grid.Entry, ok bool, err error) {
+func (o *singlePartitionTxn) read(c *entryCopy) (e grid.Entry, ok bool, err error) {
 	if o.commit.Len() >= space.MaxOps {
-		return e, false, errDraftKeys
+		return e, false, errTxnKeyLimit
 	}
-	b := o.d.commands.grid.NewBatch()
+	b := o.cs.commands.grid.NewBatch()
 	at := b.Get(c.space, c.key)
-	o.d.run(b)
+	o.cs.run(b)
 	found, err := b.Entry(at)
 	if err != nil && !isNotFound(err) {
 		return e, false, err
@@ -351,7 +355,7 @@ func (o *onePart) read(c *copied) (e grid.Entry, ok bool, err error) {
 	return grid.Entry{Value: found.Value, Kind: found.Kind, Version: found.Version, Deadline: found.Deadline}, err == nil, nil
 }
 
-func (o *onePart) write(c *copied, e grid.Entry, kept bool) error {
+func (o *singlePartitionTxn) write(c *entryCopy, e grid.Entry, kept bool) error {
 	op := space.Op{Code: space.OpWrite, Space: c.space, Key: c.key, Value: e.Value, Kind: e.Kind, Lease: e.Lease}
 	if kept {
 		op.Flags = space.FlagKeepLease
@@ -361,8 +365,8 @@ func (o *onePart) write(c *copied, e grid.Entry, kept bool) error {
 	return nil
 }
 
-func (o *onePart) take(c *copied) error {
-	if !c.looked {
+func (o *singlePartitionTxn) take(c *entryCopy) error {
+	if !c.wasRead {
 		var err error
 		if _, c.exists, err = o.read(c); err != nil || !c.exists {
 			return err
@@ -373,13 +377,13 @@ func (o *onePart) take(c *copied) error {
 	return nil
 }
 
-// conclude commits. It fails with errDraftOvertook if what was read does not hold
+// runCommit commits. It fails with errTxnConflict if what was read does not hold
 // any more.
-func (o *onePart) conclude() error {
+func (o *singlePartitionTxn) runCommit() error {
 	if o.writes == 0 && o.commit.Len() < 2 {
 		return nil // one read is of one moment by itself
 	}
-	if err := o.d.commands.grid.Run(o.d.ctx, o.commit); err != nil {
+	if err := o.cs.commands.grid.Run(o.cs.ctx, o.commit); err != nil {
 		return err
 	}
 	for at := range o.commit.Len() {
@@ -390,7 +394,7 @@ func (o *onePart) conclude() error {
 				return err
 			}
 		case space.CodeConflict, space.CodeNotFound, space.CodeLocked, space.CodeTrimmed:
-			return errDraftOvertook
+			return errTxnConflict
 		default:
 			return err
 		}

@@ -11,38 +11,38 @@ import (
 )
 
 const (
-	// standingAge is for how long the CLUSTER commands tell again what the members
+	// statusCacheTTL is for how long the CLUSTER commands tell again what the members
 	// have said of each other: clients of clusters ask every few seconds, and all of
 	// them at once when a member dies.
-	standingAge = time.Second
-	// standingWait bounds how long they wait for one member's word.
-	standingWait = 500 * time.Millisecond
-	// standingAsked bounds how many members are asked at a time.
-	standingAsked = 3
+	statusCacheTTL = time.Second
+	// statusTimeout bounds how long they wait for one member's word.
+	statusTimeout = 500 * time.Millisecond
+	// statusMaxMembers bounds how many members are asked at a time.
+	statusMaxMembers = 3
 )
 
-// standing is how the members stand: who leads each group, and who is dead or has left.
-type standing struct {
+// clusterStatus is how the members stand: who leads each group, and who is dead or has left.
+type clusterStatus struct {
 	leaders map[int]string // by group; without those that nobody knows the leader of
 	dead    map[string]bool
 }
 
-// standings remembers the standing of the members.
-type standings struct {
+// clusterStatusCache remembers the standing of the members.
+type clusterStatusCache struct {
 	mu    sync.Mutex // held while members are asked, so that one connection asks
 	until time.Time
-	last  standing
+	last  clusterStatus
 }
 
-// now returns how the members stand, as of a moment ago. It asks this member, and
+// get returns how the members stand, as of a moment ago. It asks this member, and
 // others for groups that it has no replica of; what nobody answers is missing.
-func (s *standings) now(ctx context.Context, h *Commands) standing {
+func (s *clusterStatusCache) get(ctx context.Context, h *Commands) clusterStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if time.Now().Before(s.until) {
 		return s.last
 	}
-	s.last = standing{leaders: map[int]string{}, dead: map[string]bool{}}
+	s.last = clusterStatus{leaders: map[int]string{}, dead: map[string]bool{}}
 	members := []string{}
 	if h.config.Self != "" {
 		members = append(members, h.config.Self)
@@ -53,16 +53,16 @@ func (s *standings) now(ctx context.Context, h *Commands) standing {
 		}
 	}
 	groups := len(h.grid.Router().State().Groups)
-	for asked := 0; asked < min(len(members), standingAsked) && len(s.last.leaders) < groups; asked++ {
+	for asked := 0; asked < min(len(members), statusMaxMembers) && len(s.last.leaders) < groups; asked++ {
 		s.last.ask(ctx, h.grid, members[asked])
 	}
-	s.until = time.Now().Add(standingAge)
+	s.until = time.Now().Add(statusCacheTTL)
 	return s.last
 }
 
 // ask adds what one member knows.
-func (s *standing) ask(ctx context.Context, g *grid.Grid, member string) {
-	ctx, cancel := context.WithTimeout(access.With(ctx, nil), standingWait) // for all connections
+func (s *clusterStatus) ask(ctx context.Context, g *grid.Grid, member string) {
+	ctx, cancel := context.WithTimeout(access.With(ctx, nil), statusTimeout) // for all connections
 	defer cancel()
 	var status struct {
 		Groups []struct {

@@ -1,0 +1,150 @@
+package resp
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// execTries bounds how often a transaction in one partition is drafted.
+const execTries = 256
+
+// txnReplies is what the commands of a draft reply, and the Writer's destination
+// for it.
+type txnReplies struct {
+	encoded []byte
+	// ends says where the reply of each command ends. A command that looks at no
+	// keys has an empty one: it replies when the draft is committed.
+	ends         []int
+	errorReplies []string
+}
+
+// Write implements io.Writer.
+func (x *txnReplies) Write(b []byte) (int, error) {
+	if len(x.encoded)+len(b) > txnReplyBytes {
+		return 0, errTxnReplyLimit
+	}
+	x.encoded = append(x.encoded, b...)
+	return len(b), nil
+}
+
+// execOnOverlay carries a transaction out as a draft and replies.
+func (cs *connState) execOnOverlay(commands []Command, watches []watchedKey) {
+	x, err := cs.commit(commands, watches)
+	if err != nil {
+		cs.replyTxnError(err)
+		return
+	}
+	cs.out.Array(len(commands))
+	start := 0
+	for i, end := range x.ends {
+		if end > start {
+			cs.out.encoded(x.encoded[start:end])
+		} else {
+			spec, _ := cs.commands.table.Resolve(commands[i])
+			cs.commands.actions[spec].local(cs, commands[i])
+		}
+		start = end
+	}
+}
+
+// execOneOnOverlay carries out one command that has to be atomic as a transaction of its own.
+func (cs *connState) execOneOnOverlay(c Command) {
+	x, err := cs.commit([]Command{c}, nil)
+	if err != nil {
+		cs.replyTxnError(err)
+		return
+	}
+	cs.out.encoded(x.encoded)
+}
+
+// replyTxnError replies for a transaction that came to nothing, or to nobody knows what.
+func (cs *connState) replyTxnError(err error) {
+	switch {
+	case errors.Is(err, errWatched):
+		cs.out.NullArray()
+	case errors.Is(err, grid.ErrIndeterminate):
+		cs.fail(err)
+	case errors.Is(err, errTxnConflict), errors.Is(err, grid.ErrConflict), errors.Is(err, grid.ErrLocked):
+		cs.error(textTryAgain)
+	default:
+		cs.fail(err)
+	}
+}
+
+// commit writes drafts of a transaction until one takes effect, and returns the replies
+// of that. Otherwise nothing has taken effect, unless the error is an ErrIndeterminate.
+func (cs *connState) commit(commands []Command, watches []watchedKey) (x *txnReplies, err error) {
+	if cs.samePartition(cs.keysOf(commands, watches)) {
+		for range execTries {
+			part := &singlePartitionTxn{cs: cs, commit: cs.commands.grid.NewAtomicBatch()}
+			if x, err = cs.buildOverlay(part, commands, watches); err == nil {
+				err = part.runCommit()
+			}
+			if !errors.Is(err, errTxnConflict) {
+				break
+			}
+		}
+	} else {
+		err = cs.commands.grid.Transact(cs.ctx, func(tx *grid.Tx) (err error) {
+			x, err = cs.buildOverlay(crossPartitionTxn{tx}, commands, watches)
+			return err
+		})
+		if e, ok := errors.AsType[*space.Error](err); ok && e.Code == space.CodeTooLarge && e.Detail != "" {
+			err = &space.Error{Code: e.Code, Detail: e.Detail, Hint: "split it, give its keys a common {tag}, or send it without MULTI"}
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, text := range x.errorReplies {
+		cs.commands.errors.count(text)
+		cs.counts.fail(&cs.commands.meters, cs.counts.deferred(), text)
+	}
+	return x, nil
+}
+
+// buildOverlay carries commands out on a new draft and leaves to its origin what is to be
+// committed.
+func (cs *connState) buildOverlay(from txnBackend, commands []Command, watches []watchedKey) (*txnReplies, error) {
+	x := newTxnOverlay(cs, from)
+	for _, w := range watches {
+		if err := x.checkWatch(w); err != nil {
+			return nil, err
+		}
+	}
+	replies := &txnReplies{}
+	w := NewWriter(replies)
+	w.SetProto(cs.out.Proto())
+	defer func(out *Writer, batch opBatch, db int) {
+		cs.out, cs.batch, cs.overlay, cs.declined = out, batch, nil, nil
+		cs.session.Select(db)
+	}(cs.out, cs.batch, cs.session.DB())
+	cs.out, cs.batch, cs.overlay, cs.declined = w, x, x, &declinedOps{}
+	for _, c := range commands {
+		cs.runOnOverlay(c)
+		if err := cmp.Or(x.failed, cs.declined.outage, w.Flush()); err != nil {
+			return nil, err
+		}
+		replies.ends = append(replies.ends, len(replies.encoded))
+	}
+	replies.errorReplies = x.errorReplies
+	return replies, x.finish()
+}
+
+// runOnOverlay carries a command out on the draft. One that looks at no keys is left
+// for later, but for what it means to those behind it.
+func (cs *connState) runOnOverlay(c Command) {
+	spec, _ := cs.commands.table.Resolve(c)
+	switch a := cs.commands.actions[spec]; {
+	case a.takesSteps(c):
+		a.onOverlay(cs, c)
+	case a.stage != nil:
+		a.stage(cs, c)
+		cs.flush()
+	default:
+		cs.applySelect(c)
+	}
+}
