@@ -2,17 +2,16 @@ package resp
 
 import "slices"
 
-// Command is one request: its arguments, the name first; there is always at
-// least one. The bytes belong to the Reader and are overwritten by its next
-// call; who keeps them longer clones them.
+// Command is one request. Args holds the name followed by the arguments, and is never empty. The
+// bytes belong to the Reader, whose next call overwrites them. Use [Command.Clone] to keep them.
 type Command struct {
 	Args [][]byte
 }
 
-// Name returns the first argument as the client spelled it.
+// Name returns the command name exactly as the client sent it.
 func (c Command) Name() []byte { return c.Args[0] }
 
-// Size returns the bytes of all arguments together.
+// Size returns the total length of the arguments in bytes.
 func (c Command) Size() int {
 	n := 0
 	for _, arg := range c.Args {

@@ -13,57 +13,55 @@ import (
 )
 
 const (
-	// Databases is the number of databases that SELECT takes. Database 0 is the
-	// space "default", database n the space "dbN", made by its first write.
+	// Databases is the number of databases that SELECT accepts. Database 0 is the space "default".
+	// Database N is the space "dbN", which its first write creates.
 	Databases = 16
-	// DefaultUser is the user of AUTH with a password alone.
+	// DefaultUser is the user for an AUTH that gives only a password.
 	DefaultUser = "default"
 )
 
-// CommandsConfig of a Commands. A zero optional field means its default.
+// CommandsConfig configures [Commands]. An optional field that is zero takes its default.
 type CommandsConfig struct {
-	// Grid is where the entries are. Required.
+	// Grid holds the entries. Required.
 	Grid *grid.Grid
-	// Self is the name of the member in this process. Default: none, a door that
-	// stands beside a remote grid.
+	// Self is the name of the member in this process. Default: empty, for a port that serves a
+	// remote grid.
 	Self string
-	// Version is the version of the program, for HELLO and INFO. Default "dev".
+	// Version is the program's version, as reported by HELLO and INFO. Default "dev".
 	Version string
-	// Port is what INFO says of the listener. Default 7379.
+	// Port is the listener's port number, as reported by INFO. Default 7379.
 	Port int
-	// ClusterMode calls the grid a cluster, in INFO and CLUSTER NODES, also while it has
-	// one member. Default false: it is one while there are several, and a single member
-	// is a Redis without cluster support. Every member answers for every key either
-	// way, so that clients need not know of the cluster.
+	// ClusterMode makes INFO and CLUSTER NODES report a cluster even if the grid has only one
+	// member. Default false: several members are reported as a cluster, and a single member as a
+	// Redis without cluster support. Either way, every member serves every key, so clients do not
+	// need cluster support.
 	ClusterMode bool
-	// AtomicMSET runs an MSET over several partitions as a transaction, as if it stood in
-	// MULTI: it is atomic, takes three round trips in place of one, and has the limits of
-	// a transaction. Default false: it is atomic in each partition.
+	// AtomicMSET runs an MSET that spans partitions as a transaction, as if it were inside MULTI.
+	// It is then atomic, takes three round trips instead of one, and has the limits of a
+	// transaction. Default false: MSET is atomic within each partition.
 	AtomicMSET bool
-	// Authenticate reports whether a password is that of a user. Default: there
-	// are no users and no passwords. A closed grid has its own, and does not ask.
+	// Authenticate reports whether password is valid for user. Default: there are no users or
+	// passwords. A secured grid uses its own users and never calls this function.
 	Authenticate func(user, password string) bool
-	// Logger takes one line per state change and none per command. Default:
-	// slog.Default().
+	// Logger receives one line per state change and none per command. Default: slog.Default().
 	Logger *slog.Logger
 }
 
-// Commands answers Redis commands from a grid. It is the Handler of one Server.
+// Commands is the [Handler] that runs Redis commands on a grid. Use it with one Server only.
 //
-// Commands of a pipeline that each consist of operations known from their
-// arguments are gathered and sent as one batch; replies come in order. A command
-// that needs several steps, such as RENAME, waits for those before it and runs
-// by itself. Operations on one key take effect in the order in which they were
-// sent; operations on different keys of one pipeline may take effect in any
-// order.
+// Pipelined commands are batched. If the operations of a command follow from its arguments alone,
+// they are staged in a shared batch, and the replies are written in order after the batch has run.
+// A multi-step command, such as RENAME, flushes the batch and then runs standalone. Within a
+// pipeline, operations on the same key take effect in the order sent, and operations on different
+// keys may take effect in any order.
 //
-// A transaction takes effect as a whole, whatever keys it has. Outside of one, MSET and
-// DEL are atomic in each partition, but see [CommandsConfig.AtomicMSET]. What may have taken
-// effect without an answer is reported as INDETERMINATE, never as a failure.
+// A transaction is atomic, whichever keys it uses. Outside a transaction, MSET and DEL are atomic
+// within each partition, but see [CommandsConfig.AtomicMSET]. A command whose outcome is unknown
+// gets an INDETERMINATE error and is never reported as failed.
 type Commands struct {
 	config   CommandsConfig
 	grid     *grid.Grid
-	gate     *access.Gate // nil: the grid is open
+	gate     *access.Gate // nil unless the grid is secured
 	table    *Table
 	actions  map[*Spec]commandAction
 	server   atomic.Pointer[Server]
@@ -82,39 +80,39 @@ var (
 	_ Binder  = (*Commands)(nil)
 )
 
-// commandAction says how a command is carried out.
+// commandAction describes how a command is executed.
 type commandAction struct {
-	// stage adds the operations of the command to the batch under way. It knows
-	// from the arguments what to do, and so may be queued by MULTI.
+	// stage adds the command's operations to the current batch. They follow from the arguments
+	// alone, so the command can be queued in MULTI.
 	stage func(cs *connState, c Command)
-	// unbatched takes over from stage, outside MULTI, for the forms of a command that cannot be
-	// part of the batch. It reports whether this is one; then it has replied.
+	// unbatched is tried before stage, outside MULTI only. If this form of the command cannot be
+	// batched, it runs the command, replies and returns true.
 	unbatched func(cs *connState, c Command) bool
-	// local replies from what session and member know, and may be queued.
+	// local replies from the state of the session and the member. The command can be queued in
+	// MULTI.
 	local func(cs *connState, c Command)
-	// standalone carries the command out in several steps and replies. It runs when
-	// everything before it is answered.
+	// standalone runs a multi-step command and replies. It is called after all earlier commands
+	// have been answered.
 	standalone func(cs *connState, c Command)
-	// onOverlay is alone on a draft, where nobody comes in between the steps. Without
-	// it a command that takes steps cannot be queued by MULTI.
+	// onOverlay replaces standalone on a txnOverlay, where no other client can write between the
+	// steps. A multi-step command without it cannot be queued in MULTI.
 	onOverlay func(cs *connState, c Command)
-	// stepwise tells the form of a command that takes alone from the one that
-	// takes stage, if there are both.
+	// stepwise chooses between standalone (true) and stage (false) for a command that has both.
 	stepwise func(c Command) bool
-	// immediate is a local command that takes effect within MULTI at once.
+	// immediate marks a local command that runs at once inside MULTI instead of being queued.
 	immediate bool
-	// op is what it is counted as.
+	// op is the operation under which the command appears in metrics.
 	op opKind
-	// need is what it takes in a closed grid.
+	// need is the right that the command requires in a secured grid.
 	need requiredRight
 }
 
-// takesSteps reports whether a command is carried out by alone.
+// takesSteps reports whether c must run through standalone.
 func (a *commandAction) takesSteps(c Command) bool {
 	return a.standalone != nil && (a.stage == nil || a.stepwise(c))
 }
 
-// NewCommands returns the handler. It panics without a Grid.
+// NewCommands returns a handler for config.Grid. It panics if Grid is nil.
 func NewCommands(config CommandsConfig) *Commands {
 	if config.Grid == nil {
 		panic("resp: CommandsConfig.Grid is required")
@@ -147,8 +145,7 @@ func NewCommands(config CommandsConfig) *Commands {
 	return h
 }
 
-// newRunID returns the 40 hexadecimal digits by which tools tell one run of a
-// server from the next.
+// newRunID returns 40 random hexadecimal digits, which tools use to detect a server restart.
 func newRunID() string {
 	const digits = "0123456789abcdef"
 	id := make([]byte, 40)
@@ -166,7 +163,7 @@ func (h *Commands) Bind(server *Server) {
 	h.server.Store(server)
 }
 
-// Table returns the table of the commands.
+// Table returns the command table.
 func (h *Commands) Table() *Table { return h.table }
 
 // Serve implements Handler.
@@ -180,7 +177,7 @@ func (h *Commands) Serve(ctx context.Context, s *Session, commands []Command) {
 		cs.bindUser(ctx)
 	}
 	cs.acquireBuffer()
-	began := time.Since(h.started) // reads one clock, where time.Now reads two
+	began := time.Since(h.started) // reads one clock; time.Now reads two
 	defer func() { cs.counts.end(&h.meters, time.Since(h.started)-began) }()
 	for _, c := range commands {
 		cs.counts.begin()

@@ -11,31 +11,31 @@ import (
 )
 
 const (
-	// statusCacheTTL is for how long the CLUSTER commands tell again what the members
-	// have said of each other: clients of clusters ask every few seconds, and all of
-	// them at once when a member dies.
+	// statusCacheTTL is how long the CLUSTER commands reuse a clusterStatus. Cluster clients poll
+	// every few seconds, and all of them refresh at once when a member dies.
 	statusCacheTTL = time.Second
-	// statusTimeout bounds how long they wait for one member's word.
+	// statusTimeout limits the wait for one member's response.
 	statusTimeout = 500 * time.Millisecond
-	// statusMaxMembers bounds how many members are asked at a time.
+	// statusMaxMembers limits how many members one refresh queries.
 	statusMaxMembers = 3
 )
 
-// clusterStatus is how the members stand: who leads each group, and who is dead or has left.
+// clusterStatus records the leader of each group, and which members are dead or have left.
 type clusterStatus struct {
-	leaders map[int]string // by group; without those that nobody knows the leader of
+	leaders map[int]string // by group; omits groups whose leader is unknown
 	dead    map[string]bool
 }
 
-// clusterStatusCache remembers the standing of the members.
+// clusterStatusCache caches the clusterStatus for all connections.
 type clusterStatusCache struct {
-	mu    sync.Mutex // held while members are asked, so that one connection asks
+	mu    sync.Mutex // held during a refresh, so that only one connection refreshes
 	until time.Time
 	last  clusterStatus
 }
 
-// get returns how the members stand, as of a moment ago. It asks this member, and
-// others for groups that it has no replica of; what nobody answers is missing.
+// get returns the cached status, and refreshes it first if it has expired. A refresh queries this
+// member, and then other members for the groups whose leader is still unknown. Groups that no
+// response covers are omitted.
 func (s *clusterStatusCache) get(ctx context.Context, h *Commands) clusterStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -60,7 +60,7 @@ func (s *clusterStatusCache) get(ctx context.Context, h *Commands) clusterStatus
 	return s.last
 }
 
-// ask adds what one member knows.
+// ask merges one member's view into s.
 func (s *clusterStatus) ask(ctx context.Context, g *grid.Grid, member string) {
 	ctx, cancel := context.WithTimeout(access.With(ctx, nil), statusTimeout) // for all connections
 	defer cancel()
@@ -77,7 +77,7 @@ func (s *clusterStatus) ask(ctx context.Context, g *grid.Grid, member string) {
 	for what, view := range map[string]any{"status": &status, "members": &members} {
 		answer, err := g.Inspect(ctx, grid.MemberID(member), what)
 		if err != nil || json.Unmarshal(answer, view) != nil {
-			return // another one may know
+			return // the caller tries another member
 		}
 	}
 	for _, x := range status.Groups {

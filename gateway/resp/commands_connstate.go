@@ -12,21 +12,23 @@ import (
 )
 
 const (
-	// pipelineMaxOps is the most operations that a pipeline gathers before they are
-	// sent: enough to share their cost, few enough to bound the replies held.
+	// pipelineMaxOps is the number of operations at which a pipeline's batch is flushed. It is
+	// large enough to amortize the cost of a batch and small enough to bound the buffered replies.
 	pipelineMaxOps = 1024
-	// pipelineMaxReturning is the most changes in a batch that return a whole value, of up to
-	// 1 MiB, of which the reply needs only a length or a field.
+	// pipelineMaxReturning limits the changes in a batch that return a whole value (up to 1 MiB)
+	// although the reply needs only a length or one field.
 	pipelineMaxReturning = 256
-	// pipelineKeepReplies is the most pending replies whose memory is kept between pipelines.
+	// pipelineKeepReplies is the largest capacity of the pending-reply slice that is kept for
+	// reuse.
 	pipelineKeepReplies = 4096
 )
 
-// connState is a session with what its commands gather: a batch of operations and,
-// for each command, how to reply once the batch has run.
+// connState is the per-connection state of [Commands]. It batches a pipeline: each staged command
+// adds its operations to batch and a callback to pending, and flush runs the batch and then calls
+// the callbacks in order to write the replies.
 //
-// Arguments of commands alias the connection's buffer, so nothing of a dialog
-// but watches, which are copied, outlives one Serve.
+// Command arguments alias the connection's read buffer, so no reference to them may outlive a Serve
+// call. Watched keys do outlive it and are therefore copied.
 type connState struct {
 	commands *Commands
 	session  *Session
@@ -34,23 +36,24 @@ type connState struct {
 	ctx      context.Context
 
 	buf *pipelineBuffer // during Serve
-	// batch takes the operations of commands. Within a draft it is the draft.
+	// batch collects the operations of staged commands. While a transaction runs on an overlay, it
+	// is that overlay.
 	batch   opBatch
 	overlay *txnOverlay
 	pending []pendingReply
-	// emptied are hashes that lost their last field, to be removed.
+	// emptied lists hashes that lost their last field and must be removed.
 	emptied []emptiedHash
-	// spaces caches the space of each database, as of a version of the cluster.
+	// spaces caches the space ID of each database, for one version of the cluster state.
 	spaces struct {
 		version uint64
 		ids     [Databases]space.ID
 	}
 	watched []watchedKey
-	// declined is set while a transaction is staged or drafted.
+	// declined is non-nil while a transaction is being staged or is running on an overlay.
 	declined *declinedOps
-	// holdReplies says that no reply may be written yet, not even an error's.
+	// holdReplies defers every reply, including errors.
 	holdReplies bool
-	// standalone is the name of the command that runs by itself, if one does.
+	// standalone is the name of the standalone command that is running, if any.
 	standalone string
 	keys       [][]byte // scratch
 
@@ -58,36 +61,39 @@ type connState struct {
 	login  loginState
 }
 
-// pipelineBuffer is the memory in which a pipeline is gathered. A dialog borrows one for each: the few that
-// are in use stay in the processor's cache, and an idle connection has none.
+// pipelineBuffer is the scratch memory for batching one pipeline. A connState takes one from a pool
+// for each Serve call, so the few buffers in use stay in the CPU cache and an idle connection holds
+// none.
 type pipelineBuffer struct {
 	batch   *grid.Batch // empty between pipelines
 	pending []pendingReply
-	// reads holds the slots of keys that the batch looks up beside its commands,
-	// and of hashes that it may leave empty: a later command that writes one of
-	// them has to wait for the batch.
+	// reads holds the slots of the keys that the batch reads, and of hashes that it may leave
+	// empty. Reads are not ordered with the batch's writes, so a later command that writes to one
+	// of these slots must flush the batch first.
 	reads slotSet
 	// returning counts towards pipelineMaxReturning.
 	returning int
 	last      resolvedCommand
 }
 
-// endBatch forgets what was noted about the operations of a batch.
+// endBatch resets the bookkeeping for the current batch.
 func (buf *pipelineBuffer) endBatch() {
 	buf.reads.clear()
 	buf.returning = 0
 }
 
-// resolvedCommand is what a name and a number of arguments stand for. The next command mostly has the same.
+// resolvedCommand caches the table lookup for a command name and argument count. Consecutive
+// commands usually have the same ones.
 type resolvedCommand struct {
 	name   []byte
-	args   int // 0: it stands for nothing
+	args   int // 0 if nothing is cached
 	spec   *Spec
 	action commandAction
-	known  bool // there is an action
+	known  bool // the command has an action
 }
 
-// resolve returns what a command stands for, until the next call; or nil and the refusal.
+// resolve looks up the spec and action of c. The result is valid until the next call. If c is
+// rejected, resolve returns nil and the error reply.
 func (cs *connState) resolve(c Command) (r *resolvedCommand, refusal string) {
 	r = &cs.buf.last
 	if r.args == len(c.Args) && bytes.Equal(r.name, c.Name()) {
@@ -98,14 +104,14 @@ func (cs *connState) resolve(c Command) (r *resolvedCommand, refusal string) {
 		return nil, refusal
 	}
 	r.action, r.known = cs.commands.actions[r.spec]
-	if len(r.spec.Name) == len(c.Name()) { // it is no subcommand
+	if len(r.spec.Name) == len(c.Name()) { // subcommands are not cached
 		r.name, r.args = append(r.name[:0], c.Name()...), len(c.Args)
 	}
 	return r, ""
 }
 
-// opBatch is what operations are gathered in: a [grid.Batch], whose methods these
-// are, or a draft.
+// opBatch collects operations and returns their results. Its methods are those of [grid.Batch].
+// txnOverlay and readSnapshot also implement it.
 type opBatch interface {
 	Do(op space.Op) int
 	Get(id space.ID, key []byte) int
@@ -116,17 +122,17 @@ type opBatch interface {
 	Reset()
 }
 
-// pendingReply is a command whose operations are in the batch.
+// pendingReply is the deferred reply of a command whose operations are in the batch.
 type pendingReply struct {
 	reply func(cs *connState, p *pendingReply)
-	at    int // place of its first operation
+	at    int // index of its first operation
 	n     int // number of its operations
 	c     Command
 	text  string
 	ref   commandRef
 }
 
-// emptiedHash is a hash that a command left without fields. It owns its key.
+// emptiedHash identifies a hash that a command left without fields. It owns its key.
 type emptiedHash struct {
 	space space.ID
 	key   []byte
@@ -136,7 +142,7 @@ func newConnState(h *Commands, s *Session) *connState {
 	return &connState{commands: h, session: s, out: s.Out}
 }
 
-// acquireBuffer begins a pipeline.
+// acquireBuffer takes a pipelineBuffer from the pool at the start of a pipeline.
 func (cs *connState) acquireBuffer() {
 	buf, ok := cs.commands.buffers.Get().(*pipelineBuffer)
 	if !ok {
@@ -145,7 +151,7 @@ func (cs *connState) acquireBuffer() {
 	cs.buf, cs.pending = buf, buf.pending
 }
 
-// releaseBuffer ends a pipeline that has been answered.
+// releaseBuffer returns the pipelineBuffer to the pool after the pipeline has been answered.
 func (cs *connState) releaseBuffer() {
 	buf := cs.buf
 	if buf.batch != nil && buf.batch.Len() > 0 {
@@ -160,7 +166,8 @@ func (cs *connState) releaseBuffer() {
 	cs.commands.buffers.Put(buf)
 }
 
-// dispatch carries one command out, or gathers it.
+// dispatch validates and authorizes a command, and then queues it in MULTI, runs it, or stages it
+// in the batch.
 func (cs *connState) dispatch(c Command) {
 	r, refusal := cs.resolve(c)
 	if r == nil {
@@ -208,7 +215,7 @@ func (cs *connState) batchFull() bool {
 	return cs.batch != nil && cs.batch.Len() >= pipelineMaxOps || cs.buf.returning >= pipelineMaxReturning
 }
 
-// readsOneOf reports whether the batch looks up one of the keys of a command.
+// readsOneOf reports whether the batch reads from the slot of any key of c.
 func (cs *connState) readsOneOf(spec *Spec, c Command) bool {
 	cs.keys = spec.AppendKeys(cs.keys[:0], c)
 	for _, key := range cs.keys {
@@ -219,7 +226,7 @@ func (cs *connState) readsOneOf(spec *Spec, c Command) bool {
 	return false
 }
 
-// flush runs the batch and writes the replies that are pending.
+// flush runs the batch and writes the pending replies.
 func (cs *connState) flush() {
 	if len(cs.pending) == 0 {
 		return
@@ -231,7 +238,7 @@ func (cs *connState) flush() {
 	cs.removeEmptyHashes()
 }
 
-// writeReplies writes the pending replies and empties the batch.
+// writeReplies writes the pending replies and resets the batch.
 func (cs *connState) writeReplies() {
 	current := cs.counts.current
 	for i := range cs.pending {
@@ -250,9 +257,9 @@ func (cs *connState) writeReplies() {
 	cs.buf.endBatch()
 }
 
-// removeEmptyHashes removes hashes that have lost their last field, unless somebody has set
-// one since. Until then, and if that fails, they are invisible to every command
-// that reads.
+// removeEmptyHashes deletes hashes that lost their last field, unless another client has set a
+// field since. Reads treat an empty hash as absent, so it stays invisible until then, or if the
+// deletion fails.
 func (cs *connState) removeEmptyHashes() {
 	if len(cs.emptied) == 0 {
 		return
@@ -271,7 +278,8 @@ func (cs *connState) removeEmptyHashes() {
 	cs.run(take)
 }
 
-// run carries out a batch that is not atomic. In a draft that is done already.
+// run executes a non-atomic grid batch. It does nothing for an overlay, which has already applied
+// its operations.
 func (cs *connState) run(o opBatch) {
 	b, ok := o.(*grid.Batch)
 	if !ok || b.Len() == 0 {
@@ -282,7 +290,7 @@ func (cs *connState) run(o opBatch) {
 	}
 }
 
-// addReply adds a reply for the command whose operations begin at a place.
+// addReply registers the reply callback of a command whose n operations start at index at.
 func (cs *connState) addReply(c Command, at, n int, reply func(*connState, *pendingReply)) *pendingReply {
 	cs.pending = append(cs.pending, pendingReply{})
 	p := &cs.pending[len(cs.pending)-1]
@@ -290,7 +298,7 @@ func (cs *connState) addReply(c Command, at, n int, reply func(*connState, *pend
 	return p
 }
 
-// refuse adds an error reply, in its place among the pending ones.
+// refuse writes an error reply, or queues it after the pending replies to keep the order.
 func (cs *connState) refuse(text string) {
 	if len(cs.pending) == 0 && !cs.holdReplies {
 		cs.error(text)
@@ -299,8 +307,8 @@ func (cs *connState) refuse(text string) {
 	cs.pending = append(cs.pending, pendingReply{text: text, ref: cs.counts.deferred(), reply: func(cs *connState, p *pendingReply) { cs.error(p.text) }})
 }
 
-// tally returns how many operations of a command were done, and why the command failed if
-// one was not, other than for a missing entry.
+// tally returns how many of a command's operations succeeded, and the command's error if any of
+// them failed. A missing entry is not an error.
 func (cs *connState) tally(p *pendingReply) (done int64, err error) {
 	for i := range p.n {
 		switch _, failed := cs.result(p.at + i); {
@@ -313,8 +321,8 @@ func (cs *connState) tally(p *pendingReply) (done int64, err error) {
 	return done, partialError(done > 0, err)
 }
 
-// worseError returns that of two failures which is to be told: an unknown outcome, if there is
-// one. The first may be nil.
+// worseError chooses which of two errors to report. An unknown outcome takes priority. err may be
+// nil.
 func worseError(err, other error) error {
 	if err == nil || errors.Is(other, grid.ErrIndeterminate) {
 		return other
@@ -322,8 +330,8 @@ func worseError(err, other error) error {
 	return err
 }
 
-// partialError returns what a failure means to a command of which a part may have been done: a
-// refusal promises that there was no effect.
+// partialError turns err into ErrIndeterminate if part of the command succeeded, because any other
+// error would promise that the command had no effect.
 func partialError(done bool, err error) error {
 	if done && err != nil {
 		return grid.ErrIndeterminate
@@ -331,7 +339,7 @@ func partialError(done bool, err error) error {
 	return err
 }
 
-// answerOK is the reply of commands that say no more than that all was done.
+// answerOK replies OK if all operations of the command succeeded.
 func (cs *connState) answerOK(p *pendingReply) {
 	done, err := cs.tally(p)
 	if err == nil && done < int64(p.n) {
@@ -344,7 +352,7 @@ func (cs *connState) answerOK(p *pendingReply) {
 	cs.out.OK()
 }
 
-// replyBool replies 1 or 0, or with the error if there is one.
+// replyBool replies with err if it is not nil, and otherwise with 1 or 0.
 func (cs *connState) replyBool(done bool, err error) {
 	switch {
 	case err != nil:
@@ -356,7 +364,7 @@ func (cs *connState) replyBool(done bool, err error) {
 	}
 }
 
-// get adds a read of a key of the selected database and returns its place.
+// get stages a read of a key in the selected database and returns its index in the batch.
 func (cs *connState) get(key []byte) int {
 	if err := checkKey(key); err != nil {
 		return cs.decline(err)
@@ -369,8 +377,8 @@ func (cs *connState) get(key []byte) int {
 	return cs.current().Get(id, key)
 }
 
-// do adds an operation on a key of the selected database, which is made if it
-// does not exist, and returns its place.
+// do stages an operation on a key in the selected database and returns its index in the batch. It
+// creates the database if the operation needs it.
 func (cs *connState) do(op space.Op) int {
 	if err := checkKey(op.Key); err != nil {
 		return cs.decline(err)
@@ -383,20 +391,20 @@ func (cs *connState) do(op space.Op) int {
 	return cs.current().Do(op)
 }
 
-// set is do for a write of a string without options.
+// set is a faster form of do for writing a string without options.
 func (cs *connState) set(key, value []byte) int {
 	if b, ok := cs.current().(*grid.Batch); ok && checkKey(key) == nil {
 		switch id, err := cs.spaceOf(cs.session.DB()); {
 		case err == nil:
 			return b.Set(id, key, value)
-		case !errors.Is(err, space.ErrNotFound): // do would wait for the same again
+		case !errors.Is(err, space.ErrNotFound): // do would repeat the lookup and wait again
 			return cs.decline(err)
 		}
 	}
 	return cs.do(setOp(key, value))
 }
 
-// decline adds an operation that is known to fail, and returns its place.
+// decline stages an operation that is already known to fail with err, and returns its index.
 func (cs *connState) decline(err error) int {
 	at := cs.current().Refuse(err)
 	if buf := cs.declined; buf != nil {
@@ -416,8 +424,8 @@ func (cs *connState) current() opBatch {
 	return cs.batch
 }
 
-// auxBatch returns an empty batch for operations beside those of the commands, or the
-// draft if there is one, behind what is in it.
+// auxBatch returns a new batch for auxiliary operations that must stay out of the pipeline's batch.
+// During an overlay transaction it returns the overlay, which may already hold results.
 func (cs *connState) auxBatch() opBatch {
 	if cs.overlay != nil {
 		return cs.overlay
@@ -425,7 +433,7 @@ func (cs *connState) auxBatch() opBatch {
 	return cs.commands.grid.NewBatch()
 }
 
-// checkKey reports keys that the grid does not have.
+// checkKey returns an error if key is empty or too long.
 func checkKey(key []byte) error {
 	switch {
 	case len(key) == 0:
@@ -436,7 +444,7 @@ func checkKey(key []byte) error {
 	return nil
 }
 
-// databaseName returns the name of the space that a database is.
+// databaseName returns the name of the space that backs a database.
 func databaseName(db int) string {
 	if db == 0 {
 		return grid.DefaultSpace
@@ -444,9 +452,9 @@ func databaseName(db int) string {
 	return "db" + strconv.Itoa(db)
 }
 
-// spaceOf returns the space of a database, or ErrNotFound if nothing was ever written
-// to it; that is asked of the whole cluster, because this member may not have heard of
-// it yet, and fails with ErrUnavailable if nobody answers.
+// spaceOf returns the space of a database, or ErrNotFound if the database has never been written
+// to. This member may not know of a new space yet, so absence is confirmed with the cluster. That
+// fails with ErrUnavailable if the cluster does not respond.
 func (cs *connState) spaceOf(db int) (space.ID, error) {
 	state := cs.commands.grid.Router().State()
 	if cs.spaces.version != state.Version {
@@ -466,8 +474,8 @@ func (cs *connState) spaceOf(db int) (space.ID, error) {
 	return def.ID, nil
 }
 
-// makeSpace returns the space of the selected database for an operation that may
-// need it to exist.
+// makeSpace returns the space of the selected database. It creates the space if op can create an
+// entry.
 func (cs *connState) makeSpace(op space.Op) (space.ID, error) {
 	id, err := cs.spaceOf(cs.session.DB())
 	if !errors.Is(err, space.ErrNotFound) {
@@ -479,8 +487,8 @@ func (cs *connState) makeSpace(op space.Op) (space.ID, error) {
 	return cs.createSpace(cs.session.DB())
 }
 
-// replyNoSpace answers for a database that spaceOf has no space of: as for an empty one if
-// that is so, and with the error if nobody knows.
+// replyNoSpace replies after spaceOf has failed. It calls empty if the database does not exist, and
+// replies with err if the lookup itself failed.
 func (cs *connState) replyNoSpace(err error, empty func()) {
 	if errors.Is(err, space.ErrNotFound) {
 		empty()
@@ -491,7 +499,7 @@ func (cs *connState) replyNoSpace(err error, empty func()) {
 
 func (cs *connState) createSpace(db int) (space.ID, error) {
 	if cs.login.who.May(access.Need{Right: access.Read, Name: databaseName(db), Some: true}) == nil {
-		defer cs.asMember()() // to its users a database is always there
+		defer cs.asMember()() // users expect every database to exist
 	}
 	def, err := cs.commands.grid.CreateSpace(cs.ctx, space.Definition{Name: databaseName(db), Shape: space.ShapeAny})
 	if err == nil {
@@ -500,11 +508,11 @@ func (cs *connState) createSpace(db int) (space.ID, error) {
 	return def.ID, err
 }
 
-// result returns what became of an operation of the batch.
+// result returns the result of the operation at an index of the batch.
 func (cs *connState) result(at int) (space.Result, error) { return cs.batch.Result(at) }
 
-// entry returns what a read found; ok is false if there is nothing. A hash
-// without fields is nothing.
+// entry returns the entry that a read found. ok is false if the key is absent or holds an empty
+// hash.
 func (cs *connState) entry(at int) (e space.Entry, ok bool, err error) {
 	e, err = cs.batch.Entry(at)
 	switch {
@@ -525,7 +533,7 @@ func isEmptyHash(e *space.Entry) bool {
 	return e.Kind == space.KindFields && len(e.Value) == 1 && e.Value[0] == emptyMap
 }
 
-// lookup reads one key by itself.
+// lookup reads one key immediately, in a batch of its own.
 func (cs *connState) lookup(key []byte) (e space.Entry, ok bool, err error) {
 	b := cs.current()
 	at := cs.get(key)
@@ -536,7 +544,7 @@ func (cs *connState) lookup(key []byte) (e space.Entry, ok bool, err error) {
 	return e, ok, err
 }
 
-// runOne carries out one operation on a key by itself.
+// runOne runs one operation immediately, in a batch of its own.
 func (cs *connState) runOne(op space.Op) (space.Result, error) {
 	b := cs.current()
 	at := cs.do(op)

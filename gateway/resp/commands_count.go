@@ -10,26 +10,26 @@ import (
 	"github.com/spacegrid/spacegrid/internal/meter"
 )
 
-// Every command that a client sends is counted once, with the result of its own reply: one that
-// MULTI queues has succeeded, and so has an EXEC that answers with a list. The commands of a
-// pipeline are answered together, so all of them take the time of the whole.
+// Request metrics. Each command is counted once, with the result of its own reply. A command that
+// MULTI queues counts as a success, and so does an EXEC that replies with an array. The commands of
+// a pipeline are answered together, so each is recorded with the latency of the whole pipeline.
 
-// opKind is a place in opWords.
+// opKind is an index into opWords.
 type opKind uint8
 
 const (
-	opOther       opKind = iota // also what is refused before it is known what it does
-	opTransaction               // whose reply has those of other commands in it
+	opOther       opKind = iota // includes commands that are rejected before they are identified
+	opTransaction               // its reply contains the replies of other commands
 )
 
-// opWords are the operations that commands are counted as, in the words of the other doors.
+// opWords are the operation labels in metrics. The other ports use the same labels.
 var opWords = [...]string{
 	opOther: "other", opTransaction: "transaction", "connection", "inspect",
 	"read", "write", "change", "take", "query", "read_match", "take_match", "claim", "ack", "nack", "extend",
 	"aggregate", "explain", "invoke", "spaces", "space_create", "space_describe", "space_alter", "space_drop",
 }
 
-// opOf returns what a command is counted as.
+// opOf returns the operation under which a command is counted.
 func opOf(spec *Spec) opKind { return opKind(max(0, slices.Index(opWords[:], opWord(spec)))) }
 
 func opWord(spec *Spec) string {
@@ -67,7 +67,8 @@ func opWord(spec *Spec) string {
 	return "read"
 }
 
-// resultWords name results by the first word of an error reply. Any other is "invalid".
+// resultWords maps the first word of an error reply to a result label. Any other error is
+// "invalid".
 var resultWords = map[string]string{
 	"INDETERMINATE": meter.Indeterminate, "CLUSTERDOWN": meter.Unavailable, "OOM": meter.Full, "TRYAGAIN": "locked",
 	"WRONGTYPE": "wrong_kind", "UNMET": "unmet", "OUTOFRANGE": "out_of_range", "FENCED": "fenced", "CLAIMED": "claimed",
@@ -87,11 +88,11 @@ func resultWord(reply string) string {
 	return "invalid"
 }
 
-// opMeters are the counters of the operations.
+// opMeters holds the counters of each operation.
 type opMeters [len(opWords)]*meter.Op
 
-// metersOf returns those of the member in this process. Without one nobody reads them: the
-// members count what this process asks of them.
+// metersOf returns the counters of the member in this process. Without a local member it returns
+// counters that are never read, because the remote members count this process's requests.
 func metersOf(g *grid.Grid) (m opMeters) {
 	requests := new(meter.Requests)
 	if g.Node() != nil {
@@ -103,15 +104,16 @@ func metersOf(g *grid.Grid) (m opMeters) {
 	return m
 }
 
-// commandRef stands for a command of a pipeline. The zero ticket stands for none.
+// commandRef identifies a command within a pipeline. The zero value means no command.
 type commandRef struct {
 	number uint32 // from 1
 	op     opKind
 }
 
-// pipelineCounts are those of one pipeline, in plain integers until it is answered.
+// pipelineCounts accumulates the metrics of one pipeline in plain integers until the pipeline has
+// been answered.
 type pipelineCounts struct {
-	current    commandRef // the command that an error reply would be for
+	current    commandRef // the command to which an error reply is attributed
 	lastFailed uint32
 	used       uint32 // a bit for each op with commands
 	of         [len(opWords)]struct{ all, failed int32 }
@@ -126,7 +128,8 @@ func (c *pipelineCounts) dispatched() {
 	c.of[c.current.op].all++
 }
 
-// deferred returns whose failure it is if a reply that is written later is an error.
+// deferred returns the command to which a deferred error reply is attributed. Errors inside the
+// reply to EXEC are attributed to none.
 func (c *pipelineCounts) deferred() commandRef {
 	if c.current.op == opTransaction {
 		return commandRef{}
@@ -134,7 +137,7 @@ func (c *pipelineCounts) deferred() commandRef {
 	return c.current
 }
 
-// fail counts an error reply, once for a command.
+// fail counts an error reply, at most once per command.
 func (c *pipelineCounts) fail(m *opMeters, t commandRef, reply string) {
 	if t.number == 0 || t.number == c.lastFailed {
 		return
@@ -144,7 +147,7 @@ func (c *pipelineCounts) fail(m *opMeters, t commandRef, reply string) {
 	m[t.op].Count(1, resultWord(reply))
 }
 
-// end adds the pipeline to the meters.
+// end adds the pipeline's counts to the shared counters and resets c.
 func (c *pipelineCounts) end(m *opMeters, took time.Duration) {
 	for used := c.used; used != 0; used &= used - 1 {
 		i := bits.TrailingZeros32(used)

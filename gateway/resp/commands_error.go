@@ -11,7 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Texts of Redis that clients look at.
+// Error replies that clients match on.
 const (
 	textWrongType     = "WRONGTYPE Operation against a key holding the wrong kind of value"
 	textNotInteger    = "ERR value is not an integer or out of range"
@@ -26,8 +26,8 @@ const (
 	textTryAgain      = "TRYAGAIN Others kept changing the same keys. The command had no effect."
 )
 
-// errorText returns the reply for an error of the grid. What may have taken
-// effect is never reported as a failure.
+// errorText returns the reply for a grid error. A command that may have taken effect is never
+// reported as failed.
 func errorText(err error) string {
 	var refused *space.Error
 	var condition *form.ConditionError
@@ -53,7 +53,7 @@ func errorText(err error) string {
 	return "ERR " + err.Error()
 }
 
-// refusalTexts are the replies for refusals that clients branch on.
+// refusalTexts are the replies for the result codes that clients branch on.
 var refusalTexts = map[space.Code]string{
 	space.CodeUnmet:      "UNMET The condition on the entry does not hold. Nothing was changed.",
 	space.CodeRange:      "OUTOFRANGE A number would leave its bounds, or an array has no such position. Nothing was changed.",
@@ -76,7 +76,7 @@ func refusalText(e *space.Error) string {
 			return textTooLarge
 		}
 	case space.CodeFull:
-		if e.Detail != "" { // memory, and not a table
+		if e.Detail != "" { // the memory limit, not a full table
 			return "OOM " + e.Detail + " (" + e.Hint + ")"
 		}
 	case space.CodeBusy:
@@ -104,7 +104,7 @@ func refusalText(e *space.Error) string {
 	return "ERR " + text
 }
 
-// fail writes the error reply for an error of the grid.
+// fail writes the error reply for a grid error.
 func (cs *connState) fail(err error) {
 	if cs.overlay != nil {
 		cs.declined.note(err)
@@ -112,8 +112,7 @@ func (cs *connState) fail(err error) {
 	cs.error(errorText(err))
 }
 
-// error writes an error reply and counts it. One of a draft counts once that is
-// committed.
+// error writes an error reply and counts it. On an overlay, counting is deferred until the commit.
 func (cs *connState) error(text string) {
 	if text == textSyntax {
 		text += usage(cs.standalone)
@@ -127,7 +126,7 @@ func (cs *connState) error(text string) {
 	cs.out.Error(text)
 }
 
-// errorKinds bounds the words that errors are counted by: there are a few dozen.
+// errorKinds limits the distinct error prefixes that are counted. There are a few dozen.
 const errorKinds = 64
 
 // errorCounts counts error replies by their first word, for INFO.
@@ -148,13 +147,13 @@ func (e *errorCounts) count(text string) {
 	}
 }
 
-// errorCount is how often a word began an error reply.
+// errorCount is the number of error replies with one prefix.
 type errorCount struct {
 	word  string
 	times int64
 }
 
-// list returns the counts by word.
+// list returns the counts, sorted by prefix.
 func (e *errorCounts) list() []errorCount {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -10,27 +10,28 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access"
 )
 
-// loginState is who a dialog with a closed grid is with.
+// loginState is the authentication state of a connection to a secured grid.
 type loginState struct {
-	who    *access.Who        // nil: the grid is open
+	who    *access.Who        // nil unless the grid is secured
 	base   context.Context    // of the connection
-	ctx    context.Context    // base with who in it
+	ctx    context.Context    // base, carrying the user
 	cancel context.CancelFunc // of ctx
-	stop   func()             // ends the watch for the end of the login; may be nil
+	stop   func()             // stops watching for the end of the login; may be nil
 
-	// whole is the level that pass has on all of the database db.
+	// Authorization cache: whole is the right that pass grants on every key of database db.
 	pass  *access.Pass
 	db    int
 	whole access.Right
 
-	queuedDB int // the database that the commands since MULTI have selected
+	queuedDB int // the database selected by the commands queued since MULTI
 }
 
 func (cs *connState) origin() access.Origin {
 	return access.Origin{Door: "resp", Addr: address(cs.session.Client().Remote)}
 }
 
-// bindUser begins a batch of commands to a closed grid.
+// bindUser attaches the connection's user to the context. It is called at the start of each batch
+// in a secured grid.
 func (cs *connState) bindUser(ctx context.Context) {
 	l := &cs.login
 	if l.who == nil {
@@ -44,7 +45,7 @@ func (cs *connState) bindUser(ctx context.Context) {
 	cs.ctx = l.ctx
 }
 
-// switchUser makes the commands from here on those of who.
+// switchUser makes the following commands run as the given user.
 func (cs *connState) switchUser(who *access.Who) {
 	cs.login.end()
 	base := cs.login.base
@@ -61,10 +62,11 @@ func (l *loginState) end() {
 	}
 }
 
-// loginGracePeriod is how long a connection outlives its login, for the answers that are under way.
+// loginGracePeriod is how long a connection stays open after its login has ended, so that replies
+// in flight are delivered.
 const loginGracePeriod = 10 * time.Second
 
-// logIn is authenticate with the users of the grid.
+// logIn implements authenticate for a secured grid, using the grid's users.
 func (cs *connState) logIn(user, secret string, welcome func()) {
 	who, err := cs.commands.gate.Login(cs.ctx, user, secret, cs.origin())
 	switch {
@@ -83,7 +85,8 @@ func (cs *connState) logIn(user, secret string, welcome func()) {
 	welcome()
 }
 
-// killAfterLogin closes a connection a while after its login has ended, unless stop is called.
+// killAfterLogin closes a connection loginGracePeriod after its login has ended, unless stop is
+// called first.
 func killAfterLogin(who *access.Who, server *Server, id uint64) (stop func()) {
 	kill := time.AfterFunc(loginGracePeriod, func() { server.Kill(id) })
 	kill.Stop()
@@ -100,7 +103,7 @@ func killAfterLogin(who *access.Who, server *Server, id uint64) (stop func()) {
 	}
 }
 
-// permits reports whether the user may send a command, and refuses it if not.
+// permits reports whether the user may run a command. If not, it replies with an error.
 func (cs *connState) permits(spec *Spec, a *commandAction, c Command) bool {
 	l, db, queue := &cs.login, cs.session.DB(), cs.session.Queue
 	pass := l.who.Pass()
@@ -135,7 +138,7 @@ func (cs *connState) permits(spec *Spec, a *commandAction, c Command) bool {
 	return false
 }
 
-// selected returns the database after a command.
+// selected returns the database that is selected after c has run.
 func selected(spec *Spec, c Command, db int) int {
 	if spec.Name == "select" {
 		if next, ok := parseDB(c.Args[1]); ok {
@@ -145,7 +148,8 @@ func selected(spec *Spec, c Command, db int) int {
 	return db
 }
 
-// stillPermitted checks the commands of a transaction again: rights may have gone since they were queued.
+// stillPermitted authorizes the commands of a transaction again, because rights may have been
+// revoked since they were queued.
 func (cs *connState) stillPermitted(commands []Command) error {
 	if cs.login.who == nil {
 		return nil
@@ -161,16 +165,16 @@ func (cs *connState) stillPermitted(commands []Command) error {
 	return nil
 }
 
-// asMember lets what follows be the member's own doing, until back is called: for what all
-// connections share.
+// asMember runs the following requests with the member's own rights until back is called. It is for
+// work that all connections share.
 func (cs *connState) asMember() (back func()) {
 	ctx := cs.ctx
 	cs.ctx = access.With(ctx, nil)
 	return func() { cs.ctx = ctx }
 }
 
-// seesSection reports whether INFO tells the user a section. Clients need some to connect at
-// all; the others count what other users do.
+// seesSection reports whether the user may see a section of INFO. Clients need some sections in
+// order to connect. The others reveal the activity of other users and require the monitor right.
 func (cs *connState) seesSection(name string) bool {
 	return slices.Contains([]string{"Server", "Persistence", "Replication", "Modules", "Cluster"}, name) ||
 		cs.login.who.May(access.Need{Right: access.Monitor}) == nil

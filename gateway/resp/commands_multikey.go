@@ -7,32 +7,33 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Commands on many keys outside MULTI: MSET, DEL, EXISTS and MGET.
+// Multi-key commands outside MULTI: MSET, DEL, EXISTS and MGET.
 //
-// Up to bulkKeys they are part of the pipeline's batch, and the writes of one command are joined,
-// so that it is atomic in each partition. With more keys the command runs by itself in batches of
-// pipelineMaxOps: an operation takes about fifty times the memory of a short key, and one command may
-// have a million.
+// A command with up to bulkKeys keys is staged in the pipeline's batch, and its writes are joined,
+// which makes it atomic within each partition. A larger command runs standalone, in chunks of
+// pipelineMaxOps keys. That bounds its memory: an operation takes about fifty times the memory of a
+// short key, and one command may have a million keys.
 
 const (
-	// bulkKeys is the most keys of a command that is part of the pipeline's batch.
+	// bulkKeys is the maximum number of keys for a command in the pipeline's batch.
 	bulkKeys = space.MaxOps
-	// joinedBytes is the most bytes of a command whose writes are joined. It leaves room for
-	// the encoding of bulkKeys operations within space.MaxCommandBytes.
+	// joinedBytes is the maximum size of a command whose writes are joined. It leaves room to
+	// encode bulkKeys operations within space.MaxCommandBytes.
 	joinedBytes = space.MaxCommandBytes - 32*bulkKeys
-	// bulkReplyBytes is how many bytes of values MGET holds before it begins its reply.
+	// bulkReplyBytes is how many bytes of values MGET buffers before it starts its reply.
 	bulkReplyBytes = 64 << 20
 )
 
-// join keeps the writes of a command, from a place on, together in each partition.
+// join makes the writes of c, which start at index at, atomic within each partition.
 func (cs *connState) join(c Command, at int) {
 	if b, ok := cs.batch.(*grid.Batch); ok && b.Len() > at+1 && c.Size() <= joinedBytes {
 		b.Join(at)
 	}
 }
 
-// inBatches runs a command in batches, until one fails. args holds stride arguments for each key;
-// add stages some of them, and count reads their results. It returns the sum of the counts.
+// inBatches runs a command in chunks and stops at the first error. args holds stride arguments for
+// each key. add stages one chunk, and count reads its results. inBatches returns the sum of the
+// counts.
 func (cs *connState) inBatches(args [][]byte, stride int, add func([][]byte) int, count func(*pendingReply) (int64, error)) (sum int64, err error) {
 	cs.flush()
 	for part := range slices.Chunk(args, stride*pipelineMaxOps) {
@@ -66,7 +67,7 @@ func bulkExists(cs *connState, c Command) bool {
 	return true
 }
 
-// unbatchedMSet serves an MSET that is a transaction, or has more than bulkKeys keys.
+// unbatchedMSet handles an MSET that must run as a transaction or has more than bulkKeys keys.
 func unbatchedMSet(cs *connState, c Command) bool {
 	keys := len(c.Args) / 2
 	atomic := cs.commands.config.AtomicMSET && keys > 1
@@ -91,8 +92,8 @@ func unbatchedMSet(cs *connState, c Command) bool {
 	return true
 }
 
-// bulkMGet holds the values back, so that a failed read fails the command. Past bulkReplyBytes it
-// streams them instead; the error then stands in the place of each value that is left.
+// bulkMGet buffers the values, so that a failed read can fail the whole command. Beyond
+// bulkReplyBytes it streams them instead, and an error then replaces each remaining value.
 func bulkMGet(cs *connState, c Command) bool {
 	keys := c.Args[1:]
 	if len(keys) <= bulkKeys {

@@ -10,20 +10,19 @@ import (
 	"github.com/spacegrid/spacegrid/internal/declared"
 )
 
-// A transaction that one command of one partition cannot carry is written as a
-// draft first: its commands run one after the other on copies of the entries that
-// they touch, in a partition that nobody else sees. What has changed there is then
-// committed together, if all that was read still holds; otherwise the draft is
-// written again. So every command that works on keys can be part of it, whatever
-// it has to know before it writes, and the replies are those of one moment.
+// A transaction that does not fit into one command of one partition uses optimistic concurrency
+// control. Its commands run in order on an overlay: a private partition with copies of the entries
+// that they touch. The overlay's changes are then committed atomically, provided that everything it
+// read is unchanged. Otherwise the transaction is retried on a new overlay. Any command on keys can
+// therefore be part of a transaction, even one that reads before it writes, and all replies reflect
+// a single point in time.
 
 const (
-	// overlayClock is the time in the partition of a draft, where it stands still.
+	// overlayClock is the constant time of an overlay's private partition.
 	overlayClock space.Time = 1
-	// txnReplyBytes bounds the replies of a draft, which are held until it is
-	// committed.
+	// txnReplyBytes limits the replies of a transaction, which are buffered until it commits.
 	txnReplyBytes = 64 << 20
-	// overlayLogBytes bounds the changelog of a draft's partition, which has no reader.
+	// overlayLogBytes limits the changelog of an overlay's private partition, which has no reader.
 	overlayLogBytes = 4 << 20
 )
 
@@ -37,8 +36,8 @@ var (
 	}
 )
 
-// txnOverlay is what a transaction is about to make of the entries that it touches. It
-// takes the place of a batch in a dialog; operations take effect in it at once.
+// txnOverlay holds the uncommitted state of the entries that a transaction touches. It replaces the
+// batch of a connState, and applies each operation immediately.
 type txnOverlay struct {
 	cs      *connState
 	backend txnBackend
@@ -46,54 +45,54 @@ type txnOverlay struct {
 
 	defs    map[space.ID]*space.Definition
 	copies  map[entryKey]*entryCopy
-	order   []*entryCopy // of the first touch
+	order   []*entryCopy // in order of first access
 	results []opOutcome
-	// failed is why the draft cannot be finished: an entry could not be read.
+	// failed is the error that prevents the overlay from committing, such as a failed read.
 	failed error
-	// errorReplies are the error replies, which count once the draft is committed.
+	// errorReplies are the error replies so far. They are counted only if the transaction commits.
 	errorReplies []string
 }
 
-// entryKey is where an entry is.
+// entryKey identifies an entry across spaces.
 type entryKey struct {
 	space space.ID
 	key   string
 }
 
-// entryCopy is an entry that the draft has a copy of, or knows to be absent.
+// entryCopy tracks an entry that the overlay has copied, has written or knows to be absent.
 type entryCopy struct {
 	name    string // of the space
 	space   space.ID
 	key     []byte
-	wasRead bool       // it was read, and has to be unchanged at the commit
+	wasRead bool       // if so, the commit validates it
 	exists  bool       // as read
 	found   grid.Entry // as read
-	version space.Seq  // of the copy as it came into the draft, 0 if there was none
-	end     space.Time // of its lease there
+	version space.Seq  // of the copy when it was loaded; 0 if there was none
+	end     space.Time // of the copy's lease, on overlayClock
 }
 
-// opOutcome is what became of an operation.
+// opOutcome is the result or the error of one operation.
 type opOutcome struct {
 	result space.Result
 	err    error
 }
 
-// txnBackend is where a draft gets entries from, and what it leaves its changes to.
+// txnBackend supplies an overlay with entries, and collects its changes for the commit.
 type txnBackend interface {
-	// read returns an entry, whose version the commit checks; ok is false if there
-	// is none.
+	// read returns an entry, and makes the commit validate its version. ok is false if the entry is
+	// absent.
 	read(c *entryCopy) (e grid.Entry, ok bool, err error)
-	// write has an entry written by the commit. Its Lease says how long it lasts
-	// from then on; kept says that the lease it has goes on.
+	// write adds a write to the commit. e.Lease counts from the commit. kept means that the entry
+	// keeps its existing lease.
 	write(c *entryCopy, e grid.Entry, kept bool) error
-	// take has an entry removed by the commit, if there is one.
+	// take adds the removal of the entry to the commit, if the entry exists.
 	take(c *entryCopy) error
 }
 
 var _ opBatch = (*txnOverlay)(nil)
 
 func newTxnOverlay(cs *connState, from txnBackend) *txnOverlay {
-	// Only its results are sent, so the level of the grid does not matter.
+	// Only the resulting entries are sent to the grid, so the grid's level does not matter.
 	pages, level := space.New(0, space.History{1}), space.LevelCommand(space.NewestLevel)
 	pages.Apply(overlayClock, &level)
 	return &txnOverlay{
@@ -137,7 +136,7 @@ func (ov *txnOverlay) Entry(at int) (space.Entry, error) {
 // Len implements operations.
 func (ov *txnOverlay) Len() int { return len(ov.results) }
 
-// Reset implements operations. What the operations have done stays.
+// Reset implements opBatch. It drops the results but keeps the effects of the operations.
 func (ov *txnOverlay) Reset() {
 	clear(ov.results)
 	ov.results = ov.results[:0]
@@ -148,7 +147,7 @@ func (ov *txnOverlay) execute(op space.Op) (space.Result, error) {
 		ov.failed = ov.define(op.Space)
 	}
 	at := entryKey{op.Space, string(op.Key)}
-	// What a write replaces whatever is there need not be read.
+	// A blind write does not depend on the old entry, so it needs no read.
 	blind := op.Code == space.OpWrite && op.Mode == space.ModeUpsert && op.Match == 0 && op.Flags == 0
 	if ov.failed == nil && ov.copies[at] == nil && !blind {
 		_, ov.failed = ov.copy(at)
@@ -166,7 +165,7 @@ func (ov *txnOverlay) execute(op space.Op) (space.Result, error) {
 	return r, r.Code.Err()
 }
 
-// apply runs one operation on the copies.
+// apply runs one operation on the private partition.
 func (ov *txnOverlay) apply(op space.Op) space.Result {
 	if log := ov.scratch.Changelog(); log.Bytes() > overlayLogBytes {
 		trim := space.TrimCommand(space.Trim{Floor: log.Last()})
@@ -176,7 +175,7 @@ func (ov *txnOverlay) apply(op space.Op) space.Result {
 	if ov.scratch.Direct(overlayClock, ops, results) {
 		return results[0]
 	}
-	// It is not valid, and is refused with its reason where commands are read.
+	// The operation is invalid. Send it through the command decoder to get the reason.
 	c := space.Command{Independent: true, Ops: ops}
 	reply, err := space.DecodeReply(ov.scratch.ApplyBytes(overlayClock, c.Append(nil)))
 	if err != nil {
@@ -188,7 +187,7 @@ func (ov *txnOverlay) apply(op space.Op) space.Result {
 	return space.Result{Code: reply.Code}
 }
 
-// define makes the space of a database known to the draft.
+// define defines the space of a database in the private partition.
 func (ov *txnOverlay) define(id space.ID) error {
 	if ov.defs[id] != nil {
 		return nil
@@ -202,7 +201,7 @@ func (ov *txnOverlay) define(id space.ID) error {
 	if err != nil {
 		return err
 	}
-	// What decides whether an entry may be written, and nothing that costs.
+	// Copy the settings that validate writes, and omit costly ones such as indexes.
 	c := space.DefineCommand(&space.Definition{ID: id, Name: name, Shape: def.Shape, Key: def.Key, Lease: def.Lease, Routing: def.Routing})
 	if reply, err := space.DecodeReply(ov.scratch.Apply(overlayClock, &c)); err != nil || reply.Err() != nil {
 		return errors.Join(err, reply.Err())
@@ -217,7 +216,7 @@ func (ov *txnOverlay) add(at entryKey, c *entryCopy) {
 	ov.order = append(ov.order, c)
 }
 
-// copy reads an entry into the draft.
+// copy loads an entry from the backend into the overlay.
 func (ov *txnOverlay) copy(at entryKey) (*entryCopy, error) {
 	c := &entryCopy{wasRead: true}
 	ov.add(at, c)
@@ -244,14 +243,14 @@ func (ov *txnOverlay) copy(at entryKey) (*entryCopy, error) {
 	return c, nil
 }
 
-// checkWatch reports whether a watched key is as it was.
+// checkWatch returns errWatched if a watched key has changed.
 func (ov *txnOverlay) checkWatch(w watchedKey) error {
 	id, err := ov.cs.spaceOf(w.db)
 	if err == nil {
 		err = ov.define(id)
 	}
 	switch {
-	case isNotFound(err): // it was there when the key was watched
+	case isNotFound(err): // the space existed when the key was watched
 		return errWatched
 	case err != nil:
 		return err
@@ -269,7 +268,7 @@ func (ov *txnOverlay) checkWatch(w watchedKey) error {
 	return nil
 }
 
-// finish leaves to the origin what the draft has changed.
+// finish passes the overlay's changes to the backend.
 func (ov *txnOverlay) finish() error {
 	for _, c := range ov.order {
 		e, code := ov.scratch.Get(c.space, c.key)
@@ -293,7 +292,7 @@ func (ov *txnOverlay) write(c *entryCopy, e *space.Entry) (err error) {
 	lease, kept := space.Forever, c.exists && e.Deadline == c.end
 	switch {
 	case e.Deadline == space.Never:
-	case kept: // counted again, for time has passed since it was read
+	case kept: // recomputed, because time has passed since the read
 		lease, err = ov.cs.timeUntil(c.key, c.found.Deadline)
 	default:
 		lease = e.Deadline.Sub(overlayClock)
@@ -307,7 +306,7 @@ func (ov *txnOverlay) write(c *entryCopy, e *space.Entry) (err error) {
 	return ov.backend.write(c, grid.Entry{Key: c.key, Value: e.Value, Kind: e.Kind, Lease: lease}, kept)
 }
 
-// crossPartitionTxn is an origin of any partitions: a transaction of the grid.
+// crossPartitionTxn is the txnBackend for keys in several partitions. It wraps a grid transaction.
 type crossPartitionTxn struct{ tx *grid.Tx }
 
 func (o crossPartitionTxn) read(c *entryCopy) (e grid.Entry, ok bool, err error) {
@@ -318,8 +317,8 @@ func (o crossPartitionTxn) read(c *entryCopy) (e grid.Entry, ok bool, err error)
 	return e, err == nil, err
 }
 
-// write implements origin. A transaction of the grid grants every lease anew, so
-// one that is kept ends later by as long as the commit takes.
+// write implements txnBackend. A grid transaction always starts a new lease, so a kept lease is
+// extended by the duration of the commit.
 func (o crossPartitionTxn) write(c *entryCopy, e grid.Entry, _ bool) error {
 	return o.tx.Write(c.name, e)
 }
@@ -332,8 +331,8 @@ func (o crossPartitionTxn) take(c *entryCopy) error {
 	return err
 }
 
-// singlePartitionTxn is an origin of one partition: what was read is checked, and what has
-// changed written, by one command.
+// singlePartitionTxn is the txnBackend for keys in one partition. It validates the reads and
+// applies the writes in one atomic command.
 type singlePartitionTxn struct {
 	cs     *connState
 	commit *grid.Batch
@@ -377,11 +376,11 @@ func (o *singlePartitionTxn) take(c *entryCopy) error {
 	return nil
 }
 
-// runCommit commits. It fails with errTxnConflict if what was read does not hold
-// any more.
+// runCommit commits the transaction. It returns errTxnConflict if an entry has changed since it was
+// read, or is locked.
 func (o *singlePartitionTxn) runCommit() error {
 	if o.writes == 0 && o.commit.Len() < 2 {
-		return nil // one read is of one moment by itself
+		return nil // a single read is already atomic
 	}
 	if err := o.cs.commands.grid.Run(o.cs.ctx, o.commit); err != nil {
 		return err

@@ -8,15 +8,14 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// execTries bounds how often a transaction in one partition is drafted.
+// execTries limits the attempts to commit a single-partition overlay transaction.
 const execTries = 256
 
-// txnReplies is what the commands of a draft reply, and the Writer's destination
-// for it.
+// txnReplies buffers the encoded replies of an overlay transaction until it commits.
 type txnReplies struct {
 	encoded []byte
-	// ends says where the reply of each command ends. A command that looks at no
-	// keys has an empty one: it replies when the draft is committed.
+	// ends holds the end offset of each command's reply in encoded. A local command has an empty
+	// reply here, because it runs after the commit.
 	ends         []int
 	errorReplies []string
 }
@@ -30,7 +29,7 @@ func (x *txnReplies) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// execOnOverlay carries a transaction out as a draft and replies.
+// execOnOverlay runs a transaction on an overlay and writes the reply to EXEC.
 func (cs *connState) execOnOverlay(commands []Command, watches []watchedKey) {
 	x, err := cs.commit(commands, watches)
 	if err != nil {
@@ -50,7 +49,7 @@ func (cs *connState) execOnOverlay(commands []Command, watches []watchedKey) {
 	}
 }
 
-// execOneOnOverlay carries out one command that has to be atomic as a transaction of its own.
+// execOneOnOverlay runs one command that must be atomic as its own transaction.
 func (cs *connState) execOneOnOverlay(c Command) {
 	x, err := cs.commit([]Command{c}, nil)
 	if err != nil {
@@ -60,7 +59,7 @@ func (cs *connState) execOneOnOverlay(c Command) {
 	cs.out.encoded(x.encoded)
 }
 
-// replyTxnError replies for a transaction that came to nothing, or to nobody knows what.
+// replyTxnError replies for a transaction that was aborted or whose outcome is unknown.
 func (cs *connState) replyTxnError(err error) {
 	switch {
 	case errors.Is(err, errWatched):
@@ -74,8 +73,8 @@ func (cs *connState) replyTxnError(err error) {
 	}
 }
 
-// commit writes drafts of a transaction until one takes effect, and returns the replies
-// of that. Otherwise nothing has taken effect, unless the error is an ErrIndeterminate.
+// commit runs a transaction on an overlay, retries it after conflicts, and returns the replies of
+// the attempt that committed. After an error other than ErrIndeterminate, nothing has taken effect.
 func (cs *connState) commit(commands []Command, watches []watchedKey) (x *txnReplies, err error) {
 	if cs.samePartition(cs.keysOf(commands, watches)) {
 		for range execTries {
@@ -106,8 +105,8 @@ func (cs *connState) commit(commands []Command, watches []watchedKey) (x *txnRep
 	return x, nil
 }
 
-// buildOverlay carries commands out on a new draft and leaves to its origin what is to be
-// committed.
+// buildOverlay makes one attempt: it runs the commands on a new overlay and passes the resulting
+// changes to the backend, without committing them.
 func (cs *connState) buildOverlay(from txnBackend, commands []Command, watches []watchedKey) (*txnReplies, error) {
 	x := newTxnOverlay(cs, from)
 	for _, w := range watches {
@@ -134,8 +133,8 @@ func (cs *connState) buildOverlay(from txnBackend, commands []Command, watches [
 	return replies, x.finish()
 }
 
-// runOnOverlay carries a command out on the draft. One that looks at no keys is left
-// for later, but for what it means to those behind it.
+// runOnOverlay runs one command on the overlay. A local command is deferred until after the commit,
+// but SELECT still changes the database for the commands that follow it.
 func (cs *connState) runOnOverlay(c Command) {
 	spec, _ := cs.commands.table.Resolve(c)
 	switch a := cs.commands.actions[spec]; {

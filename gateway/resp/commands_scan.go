@@ -8,37 +8,37 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// SCAN, KEYS and DBSIZE: commands that go through a database.
+// SCAN, KEYS and DBSIZE: commands that cover a whole database.
 //
-// A cursor of SCAN is a place in the order in which entries are kept: the
-// partition and, within it, the order number of the next entry, which each entry
-// has from its first write to its removal. So a cursor needs nothing kept for it,
-// may be continued on any member and after a change of leaders, and:
+// A SCAN cursor is a position in storage order: a partition, and the order number of the next entry
+// in it. An entry keeps its order number from its first write until its removal. Cursors are
+// therefore stateless, and remain valid on any member and after a leader change. They guarantee
+// that:
 //
-//   - a key that is there from the beginning of a scan to its end is returned
-//     exactly once;
-//   - a key that is removed and written again meanwhile may be returned twice;
-//   - a key that appears or goes meanwhile may or may not be returned.
+//   - a key that exists throughout the scan is returned exactly once;
+//   - a key that is removed and written again during the scan may be returned twice;
+//   - a key that is added or removed during the scan may or may not be returned.
 //
-// Pages are read from the leaders, so a scan sees every write answered before it
+// Pages are read from the leaders, so a scan sees every write that was acknowledged before it
 // began.
 //
-// A cursor is below 2^52, because some clients read it as a float, which is exact up to
-// 2^53. In partition 0 it is the order number. In others it is the order number times
-// the number of partitions, plus the partition, behind a mark. Version 0.1.0-dev has
-// the partition in front of the order number instead, in up to 64 bits. Such a cursor is
-// continued, and given for an order number that does not fit behind the mark. A member
-// of that version continues a marked one in partition 1: it repeats keys and leaves out
+// Cursors stay below 2^52, because some clients parse them as floats, which are exact up to 2^53.
+// In partition 0 the cursor is the order number. In other partitions it is order*partitions +
+// partition, with the cursorMark bit set.
+//
+// Version 0.1.0-dev puts the partition in the high bits instead, and uses up to 64 bits. Such
+// cursors are still accepted, and are issued for an order number that does not fit below the mark.
+// A member of that version resumes a marked cursor in partition 1, so it repeats keys but skips
 // none.
 
 const (
-	cursorOrderBits = 52      // of a cursor with the partition in front
-	cursorMark      = 1 << 51 // what is below it stands behind the mark
-	// scanCount is COUNT if none is given, and scanMaxCount the most of it that is
-	// heeded: a page carries whole entries from the partitions.
+	cursorOrderBits = 52      // in a cursor with the partition in the high bits
+	cursorMark      = 1 << 51 // flags a cursor with order and partition in the lower bits
+	// scanCount is the default COUNT. scanMaxCount caps COUNT, because a page transfers whole
+	// entries from the partitions.
 	scanCount    = 10
 	scanMaxCount = 10_000
-	// wholePage is the page of commands that go through all of a database.
+	// wholePage is the page size for commands that iterate over a whole database.
 	wholePage = 1000
 )
 
@@ -50,8 +50,7 @@ func scanActions() map[string]commandAction {
 	}
 }
 
-// cursorOf returns the number of a place in a grid of so many partitions; 0 is both the
-// beginning and the end.
+// cursorOf encodes a bookmark as a cursor. Cursor 0 means both the start and the end of a scan.
 func cursorOf(b grid.Bookmark, partitions int) uint64 {
 	n, p := uint64(partitions), uint64(b.Partition)
 	switch {
@@ -84,7 +83,7 @@ type scanOptions struct {
 
 func (o *scanOptions) matches(name []byte) bool { return o.glob == nil || o.glob.Match(name) }
 
-// parseScan reads a cursor and options; TYPE is for keys only.
+// parseScan parses a cursor and options. TYPE is allowed only if ofKeys is set.
 func parseScan(args [][]byte, ofKeys bool) (o scanOptions, refusal string) {
 	cursor, err := strconv.ParseUint(string(args[0]), 10, 64)
 	if err != nil {
@@ -116,7 +115,7 @@ func parseScan(args [][]byte, ofKeys bool) (o scanOptions, refusal string) {
 	return o, ""
 }
 
-// takes reports whether a scan wants an entry.
+// takes reports whether an entry passes the scan's filters.
 func (o *scanOptions) takes(e *grid.Entry) bool {
 	x := space.Entry{Value: e.Value, Kind: e.Kind}
 	if isEmptyHash(&x) || !o.matches(e.Key) {
@@ -191,8 +190,8 @@ func dbSize(cs *connState, _ Command) {
 	cs.out.Int(n)
 }
 
-// size returns the number of keys of a database, without going through them. A
-// hash that has lost its last field counts until it is removed, a moment later.
+// size returns the number of keys in a database without scanning it. A hash that has just lost its
+// last field is counted until it is removed.
 func (cs *connState) size(db int) (int64, error) {
 	id, err := cs.spaceOf(db)
 	switch {

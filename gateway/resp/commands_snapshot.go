@@ -7,27 +7,27 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// A transaction that only reads, from several partitions, is read all at once and then
-// checked all at once. A check fails if the entry has changed since it was read, or if a
-// transaction that is being decided changes it. So if all hold, there was a moment
-// between the reads and the checks at which all entries were as they were read, and no
-// other transaction was in force in a part of them.
+// A read-only transaction across partitions reads all its keys and then validates all their
+// versions. Validation fails if an entry has changed since it was read, or if a prepared
+// transaction is about to change it. If all checks pass, there was an instant between the reads and
+// the checks at which every entry had the value that was read, and no other transaction was partly
+// applied to them.
 
-// snapshotTries is how often a snapshot is taken until the transaction is composed as a
-// draft, which others get in the way of as well, but which waits for them.
+// snapshotTries is the number of attempts before the transaction falls back to an overlay. An
+// overlay also suffers from contention, but it waits for the conflicting transactions.
 const snapshotTries = 4
 
-// readSnapshot is the reads of a transaction and what they found. It takes the place of a
-// batch in a dialog.
+// readSnapshot holds the reads of a read-only transaction and their results. It replaces the batch
+// of a connState.
 type readSnapshot struct {
 	cs    *connState
 	parts []*grid.Batch // all but the last have run
 	reads []snapshotRead
 	bytes int
-	err   error // why there can be no snapshot
+	err   error // why the snapshot failed
 }
 
-// snapshotRead is an entry that was looked for. Its key is nil if the read was refused.
+// snapshotRead is one read of a readSnapshot. Its key is nil if the read was rejected.
 type snapshotRead struct {
 	space space.ID
 	key   []byte
@@ -37,7 +37,7 @@ type snapshotRead struct {
 
 var _ opBatch = (*readSnapshot)(nil)
 
-// Do implements operations. There is nothing to be done but reading.
+// Do implements opBatch. It panics, because a snapshot is read-only.
 func (snap *readSnapshot) Do(space.Op) int { panic("resp: a snapshot is to change something") }
 
 // Get implements operations.
@@ -73,8 +73,8 @@ func (snap *readSnapshot) Len() int { return len(snap.reads) }
 // Reset implements operations.
 func (snap *readSnapshot) Reset() { snap.parts, snap.reads, snap.bytes = nil, nil, 0 }
 
-// part returns the batch for the next read. One that is full runs before there is another,
-// so that what the snapshot holds is known in time.
+// part returns the batch for the next read. A full batch runs before the next one is started, so
+// that the size limit is detected early.
 func (snap *readSnapshot) part() *grid.Batch {
 	if n := len(snap.parts); n > 0 && snap.parts[n-1].Len() < pipelineMaxOps {
 		return snap.parts[n-1]
@@ -84,7 +84,7 @@ func (snap *readSnapshot) part() *grid.Batch {
 	return snap.parts[len(snap.parts)-1]
 }
 
-// run carries out the last batch.
+// run executes the last batch.
 func (snap *readSnapshot) run() {
 	if len(snap.parts) == 0 || snap.err != nil {
 		return
@@ -102,12 +102,12 @@ func (snap *readSnapshot) run() {
 	}
 }
 
-// check reports whether everything, and the watched keys, is as it was read. It fails with
-// errWatched if a watched key is not, and with errTxnConflict if another one is not.
+// check validates the reads and the watched keys. It returns errWatched if a watched key has
+// changed, and errTxnConflict if another key has changed or any key is locked.
 func (snap *readSnapshot) check(watches []watchedKey) error {
 	b := snap.cs.commands.grid.NewBatch()
 	for _, w := range watches {
-		// Without the space, which is the number 0, the check fails.
+		// If the space does not exist, id is 0 and the check fails.
 		id, _ := snap.cs.spaceOf(w.db)
 		b.Do(space.Op{Code: space.OpCheck, Space: id, Key: w.key, Match: w.version})
 	}
@@ -138,7 +138,7 @@ func (snap *readSnapshot) check(watches []watchedKey) error {
 	return nil
 }
 
-// onlyReads reports whether a snapshot can carry a transaction.
+// onlyReads reports whether a transaction can run as a readSnapshot.
 func (cs *connState) onlyReads(commands []Command) bool {
 	for _, c := range commands {
 		spec, _ := cs.commands.table.Resolve(c)
@@ -149,8 +149,8 @@ func (cs *connState) onlyReads(commands []Command) bool {
 	return true
 }
 
-// takeSnapshot carries out a transaction that only reads and replies. It reports false,
-// having done nothing, if others kept changing what was read.
+// takeSnapshot runs a read-only transaction and replies. If every attempt conflicts, it returns
+// false and has done nothing.
 func (cs *connState) takeSnapshot(commands []Command, watches []watchedKey) bool {
 	db, batch := cs.session.DB(), cs.batch
 	cs.holdReplies = true

@@ -10,21 +10,26 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// MULTI, EXEC, WATCH.
+// MULTI, EXEC and WATCH.
 //
-// Others see all of a transaction or nothing of it. As in Redis, a command that fails
-// within it does not undo the others.
+// Other clients see all of a transaction or none of it. As in Redis, a command that fails inside a
+// transaction does not roll back the others.
 //
-// If all keys, and the watched ones, are in one partition, and every command knows
-// from its arguments what to do, the transaction is sent as one command of that partition.
-// Otherwise one that only reads is a snapshot, and any other is composed as a draft (see there).
+// EXEC takes one of three paths:
 //
-// Without watched keys that command is a joint batch: its operations may fail one by one, but a
-// lock or a size limit aborts all of it. With watched keys, and below space.LevelAtomic, it is an
-// atomic batch behind checks of the watched versions, which any failure aborts. If a check fails
-// the reply is null. After any other abort nothing has taken effect, and the fallback is a draft.
+//   - If all keys, including the watched ones, are in one partition and no command is multi-step,
+//     the transaction is sent to that partition as one command.
+//   - Otherwise, a read-only transaction uses a readSnapshot.
+//   - Any other transaction runs on a txnOverlay, which is also the fallback of the first two
+//     paths.
+//
+// Without watched keys, the single command is a joint batch: its operations may fail individually,
+// but a lock or a size limit aborts all of it. With watched keys, or below space.LevelAtomic, it is
+// an atomic batch that starts by checking the watched versions, and any failure aborts it. If a
+// check fails, the reply is null. After any other abort nothing has taken effect, and the
+// transaction runs on an overlay.
 
-// maxWatchedKeys bounds the keys that a session watches.
+// maxWatchedKeys limits the keys that one session watches.
 const maxWatchedKeys = 1024
 
 func transactionActions() map[string]commandAction {
@@ -37,15 +42,15 @@ func transactionActions() map[string]commandAction {
 	}
 }
 
-// watchedKey is a key and the version it had when it was watched, 0 if absent. It
-// owns its bytes.
+// watchedKey is a key and its version at the time of WATCH, or 0 if it was absent. It owns its
+// bytes.
 type watchedKey struct {
 	db      int
 	key     []byte
 	version space.Seq
 }
 
-// queue keeps a command until EXEC, unless it is barred from transactions.
+// queue stores a command until EXEC. A barred command fails the transaction instead.
 func (cs *connState) queue(c Command, spec *Spec, barred bool) {
 	switch {
 	case barred:
@@ -137,7 +142,7 @@ func execute(cs *connState, _ Command) {
 	}
 }
 
-// isOneCommand reports whether one command of one partition can carry a transaction.
+// isOneCommand reports whether a transaction fits into one command of one partition.
 func (cs *connState) isOneCommand(commands []Command, watches []watchedKey) bool {
 	for _, c := range commands {
 		spec, _ := cs.commands.table.Resolve(c)
@@ -162,7 +167,8 @@ func (cs *connState) keysOf(commands []Command, watches []watchedKey) [][]byte {
 	return cs.keys
 }
 
-// samePartition reports whether keys are in one partition. Before the grid is formed that is known only of those in one slot.
+// samePartition reports whether all keys are in one partition. Until the grid has formed, the
+// partition count is unknown, so it requires them to be in one slot.
 func (cs *connState) samePartition(keys [][]byte) bool {
 	n := cmp.Or(cs.commands.grid.Partitions(), space.Slots)
 	for _, key := range keys {
@@ -173,8 +179,9 @@ func (cs *connState) samePartition(keys [][]byte) bool {
 	return true
 }
 
-// transact sends a transaction as one command and replies. It reports false, having neither
-// replied nor changed anything, if that command was aborted and a draft has to take its place.
+// transact sends a transaction as one command and replies. If that command is aborted and the
+// caller must fall back to an overlay, transact returns false and has neither replied nor changed
+// anything.
 func (cs *connState) transact(commands []Command, watches []watchedKey) bool {
 	db := cs.session.DB()
 	b := cs.commands.grid.NewAtomicBatch()
@@ -187,14 +194,14 @@ func (cs *connState) transact(commands []Command, watches []watchedKey) bool {
 		cs.removeEmptyHashes()
 	}()
 	for _, w := range watches {
-		// Without the space, which is the number 0, the check fails.
+		// If the space does not exist, id is 0 and the check fails.
 		id, _ := cs.spaceOf(w.db)
 		b.Do(space.Op{Code: space.OpCheck, Space: id, Key: w.key, Match: w.version})
 	}
 	for _, c := range commands {
 		cs.stageQueued(c)
 	}
-	cs.session.Select(db) // the replies go through the SELECTs once more
+	cs.session.Select(db) // writing the replies replays the SELECTs
 	switch failed, err := cs.runAtomically(b, len(watches) == 0); {
 	case err != nil:
 		cs.fail(err)
@@ -209,9 +216,9 @@ func (cs *connState) transact(commands []Command, watches []watchedKey) bool {
 	return true
 }
 
-// runAtomically runs the batch of a transaction, as a joint one if that is wanted and the grid's
-// level allows it. It returns the place of the operation that aborted the batch, or -1 if the
-// batch took effect. An error is about the batch as a whole.
+// runAtomically runs a transaction's batch, as a joint batch if joint is set and the grid's level
+// allows it. It returns the index of the operation that aborted the batch, or -1 if the batch took
+// effect. An error applies to the whole batch.
 func (cs *connState) runAtomically(b *grid.Batch, joint bool) (failed int, err error) {
 	g := cs.commands.grid
 	joint = joint && g.Router().State().Level >= space.LevelAtomic
@@ -249,9 +256,9 @@ func (cs *connState) runAtomically(b *grid.Batch, joint bool) (failed int, err e
 
 // declinedOps records the operations of a transaction that failed before they were sent.
 type declinedOps struct {
-	places []int // in the batch, ascending
-	// outage is the first failure that says nothing about its command, as when no member
-	// could name the database. It fails the transaction as a whole.
+	places []int // indexes in the batch, ascending
+	// outage is the first error that the command itself did not cause, such as a failed lookup of
+	// the database. It fails the whole transaction.
 	outage error
 }
 
@@ -267,7 +274,7 @@ func (x *declinedOps) has(at int) bool {
 	return found
 }
 
-// stageQueued gathers a queued command.
+// stageQueued stages a command that MULTI has queued.
 func (cs *connState) stageQueued(c Command) {
 	spec, _ := cs.commands.table.Resolve(c)
 	if a := cs.commands.actions[spec]; a.stage != nil {
@@ -277,14 +284,14 @@ func (cs *connState) stageQueued(c Command) {
 	}
 }
 
-// queueLocal has a local command reply in its place. SELECT takes effect on the
-// commands behind it at once.
+// queueLocal defers a local command until its turn to reply. A SELECT also applies immediately, for
+// the commands that follow it.
 func (cs *connState) queueLocal(a commandAction, c Command) {
 	cs.applySelect(c)
 	cs.addReply(c, 0, 0, func(cs *connState, p *pendingReply) { a.local(cs, p.c) })
 }
 
-// applySelect chooses the database for the commands behind a SELECT.
+// applySelect switches the database if c is a valid SELECT.
 func (cs *connState) applySelect(c Command) {
 	if isWord(c.Args[0], "SELECT") {
 		if db, ok := parseDB(c.Args[1]); ok {

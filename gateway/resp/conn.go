@@ -13,50 +13,51 @@ import (
 const (
 	// connTrimAfter is how long a connection keeps large buffers while idle.
 	connTrimAfter = 5 * time.Second
-	// connWritePiece is what must be accepted within one WriteTimeout: a
-	// client slower than this many bytes in that time is cut.
+	// connWritePiece is how many bytes a client must accept within one WriteTimeout. A slower
+	// client is disconnected.
 	connWritePiece = 64 << 10
-	// connWriteSlack is the part of WriteTimeout that may be over when a write begins.
+	// connWriteSlack lets a write reuse the current deadline if at most 1/connWriteSlack of
+	// WriteTimeout has elapsed.
 	connWriteSlack = 128
-	// connLingerTime and connLingerBytes bound the wait for a client to stop
-	// sending after a protocol error. Closing at once would reset the
-	// connection and could lose the reply that says what was wrong.
+	// connLingerTime and connLingerBytes limit the wait for a client to stop sending after a
+	// protocol error. Closing immediately would reset the connection, and the client could lose the
+	// error reply.
 	connLingerTime  = 200 * time.Millisecond
 	connLingerBytes = 256 << 10
 )
 
 var errReplies = errors.New("resp: the handler broke the order of replies")
 
-// conn is the shell around one Session: it reads batches, hands them to the
-// handler, and writes the replies, on one goroutine.
+// conn runs the I/O loop of one Session on one goroutine: it reads a batch of commands, passes it
+// to the handler and writes the replies.
 type conn struct {
 	server  *Server
 	net     net.Conn
 	reader  *Reader
 	session *Session
 
-	// authBy is when an unauthenticated session ends.
+	// authBy is the deadline for an unauthenticated session to authenticate.
 	authBy time.Time
-	// writeBy is the write deadline in force.
+	// writeBy is the current write deadline.
 	writeBy time.Time
-	// deadline tells why the read deadline now in force was set.
+	// deadline is the reason for the current read deadline.
 	deadline deadlineReason
-	// readAhead is what the client has sent during a wait.
+	// readAhead holds the bytes that the client sent while a command was blocking.
 	readAhead []byte
-	// held is what this connection has added to the level of buffer bytes.
+	// held is this connection's share of Stats.BufferBytes.
 	held int64
 
 	replyYield replyYield
 }
 
-// deadlineReason is the reason of a read deadline.
+// deadlineReason says why a read deadline was set.
 type deadlineReason uint8
 
 const (
 	noDeadline    deadlineReason = iota
 	authDeadline                 // the session must authenticate by then
-	stallDeadline                // a begun command must go on by then
-	trimDeadline                 // an idle connection gives its buffers back then
+	stallDeadline                // a partial command must make progress by then
+	trimDeadline                 // an idle connection releases its buffers then
 	idleDeadline                 // an idle connection is closed then
 )
 
@@ -71,10 +72,10 @@ func newConn(s *Server, id uint64, nc net.Conn) *conn {
 	return c
 }
 
-// serve runs the connection to its end.
+// serve runs the connection until it ends.
 func (c *conn) serve(ctx context.Context) {
 	defer func() {
-		// A bug met by one client's input must not end the member for all.
+		// A panic caused by one client's input must not crash the member.
 		if p := recover(); p != nil {
 			c.server.stats.panics.Add(1)
 			c.server.config.Logger.Error("connection ended by a panic", "client", c.session.ID(), "panic", p, "stack", string(debug.Stack()))
@@ -87,7 +88,7 @@ func (c *conn) serve(ctx context.Context) {
 	c.reportClose(err)
 }
 
-// handshake completes TLS, if the listener speaks it, within AuthTimeout.
+// handshake completes the TLS handshake within AuthTimeout, if the connection uses TLS.
 func (c *conn) handshake(ctx context.Context) error {
 	secure, ok := c.net.(interface {
 		HandshakeContext(context.Context) error
@@ -100,7 +101,7 @@ func (c *conn) handshake(ctx context.Context) error {
 	return secure.HandshakeContext(ctx)
 }
 
-// batch serves what the client has sent, once.
+// batch reads one batch of commands, calls the handler and writes the replies.
 func (c *conn) batch(ctx context.Context) error {
 	commands, err := c.reader.Next()
 	if err != nil {
@@ -129,7 +130,7 @@ func (c *conn) batch(ctx context.Context) error {
 	return nil
 }
 
-// readFailed decides what a failed read means. It returns nil to go on.
+// readFailed handles a read error. It returns nil if the connection should continue.
 func (c *conn) readFailed(err error) error {
 	if timeout, ok := errors.AsType[net.Error](err); !ok || !timeout.Timeout() {
 		return err
@@ -161,8 +162,8 @@ func (c *conn) Read(b []byte) (int, error) {
 		return 0, err
 	}
 	c.account(int64(c.reader.Held() + c.session.Out.Held()))
-	// Drain raises its flag before it sets a deadline in the past: if that
-	// one was just overwritten, the flag is up by now.
+	// Drain sets draining before it sets a deadline in the past. If setReadDeadline has just
+	// overwritten that deadline, the flag is already visible here.
 	if c.server.draining.Load() {
 		return 0, io.EOF
 	}
@@ -173,8 +174,8 @@ func (c *conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// setReadDeadline sets the deadline that the state of the connection calls for, and none in
-// the common case of a small idle connection.
+// setReadDeadline sets the read deadline for the connection's current state. The common case, an
+// idle connection with small buffers, needs none.
 func (c *conn) setReadDeadline() error {
 	reason, at := c.nextDeadline()
 	if reason == noDeadline && c.deadline == noDeadline {
@@ -184,7 +185,7 @@ func (c *conn) setReadDeadline() error {
 	return c.net.SetReadDeadline(at)
 }
 
-// account keeps the server's level of buffer bytes true.
+// account updates this connection's share of Stats.BufferBytes.
 func (c *conn) account(held int64) {
 	if held != c.held {
 		c.server.stats.bufferBytes.Add(held - c.held)
@@ -207,7 +208,8 @@ func (c *conn) nextDeadline() (deadlineReason, time.Time) {
 	return noDeadline, time.Time{}
 }
 
-// reportClose tells the client why it is cut, where it can be told.
+// reportClose reports why the connection is closing. It replies to a protocol error if the client
+// speaks RESP, and logs foreign protocols and handler bugs.
 func (c *conn) reportClose(err error) {
 	log := c.server.config.Logger
 	protocol, ok := errors.AsType[*ProtocolError](err)
@@ -226,25 +228,25 @@ func (c *conn) reportClose(err error) {
 	}
 }
 
-// linger ends our side and lets the client finish for a moment.
+// linger half-closes the connection and briefly discards further input.
 func (c *conn) linger() {
 	half, ok := c.net.(interface{ CloseWrite() error })
 	if !ok || half.CloseWrite() != nil || c.net.SetReadDeadline(time.Now().Add(connLingerTime)) != nil {
 		return
 	}
-	// Only the time and the bytes matter; how it ends does not.
+	// The copy is bounded by time and size, and its result does not matter.
 	_, _ = io.CopyN(io.Discard, c.net, connLingerBytes)
 }
 
-// wake makes a blocked read return, so that the connection sees that the
-// server drains. Called by other goroutines.
+// wake interrupts a blocked read, so that the connection notices that the server is draining. It is
+// called from other goroutines.
 func (c *conn) wake() {
-	// A connection that is closed already needs no waking.
+	// This fails only on a closed connection, which needs no wakeup.
 	_ = c.net.SetReadDeadline(time.Unix(1, 0))
 }
 
-// setWriteDeadline gives the next write its time. A deadline that leaves nearly all of it stays: moving
-// one costs as much as a command.
+// setWriteDeadline gives the next write a WriteTimeout. It keeps the current deadline if nearly all
+// of that time remains, because moving a deadline costs as much as a command.
 func (c *conn) setWriteDeadline() error {
 	timeout := c.server.config.WriteTimeout
 	if time.Until(c.writeBy) >= timeout-timeout/connWriteSlack {
@@ -254,7 +256,7 @@ func (c *conn) setWriteDeadline() error {
 	return c.net.SetWriteDeadline(c.writeBy)
 }
 
-// connWriter writes to the client in pieces, each within its own time.
+// connWriter writes to the client in chunks, each with its own timeout.
 type connWriter struct{ *conn }
 
 func (c connWriter) Write(b []byte) (int, error) {

@@ -7,15 +7,16 @@ import (
 	"time"
 )
 
-// connReadAhead is how much of what a client sends during a wait is read before the
-// wait is over, in bytes. A client that sends more is not noticed when it leaves.
+// connReadAhead limits the bytes that are read from a client while one of its commands blocks. If
+// the client sends more, its disconnect is not detected during the wait.
 const connReadAhead = 4 << 10
 
-// watch reads from the client while a handler waits, so that the wait ends when the
-// client has gone or the server drains. What arrives is kept for the Reader.
+// watch detects a disconnect while a handler blocks. It reads from the client in the background,
+// and cancels the returned context if the client disconnects or the server drains. The bytes that
+// it reads are kept for the Reader.
 func (c *conn) watch(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	// The next Read sets a deadline of its own, or takes this one away.
+	// Any reason but noDeadline makes the next Read replace or clear the deadline.
 	c.deadline = trimDeadline
 	if err := c.net.SetReadDeadline(time.Time{}); err != nil || c.server.draining.Load() {
 		cancel()
@@ -37,7 +38,7 @@ func (c *conn) watch(ctx context.Context) (context.Context, func()) {
 		}
 	}()
 	return ctx, func() {
-		// A connection that is closed already does not read any more.
+		// Interrupt the read. This fails only on a closed connection, whose read has ended anyway.
 		_ = c.net.SetReadDeadline(time.Unix(1, 0))
 		<-done
 		cancel()

@@ -1,61 +1,62 @@
-// Package resp is the door for Redis clients: it speaks RESP2, RESP3 and inline
-// commands, and hands what it reads to a Handler.
+// Package resp implements the Redis port. It speaks RESP2, RESP3 and inline commands, and passes
+// the commands to a [Handler].
 //
-// A Server accepts connections and runs each on one goroutine. A Reader cuts
-// the client's bytes into Commands, all that are complete at once, so that a
-// pipeline of a hundred commands costs one read, one call of the Handler and
-// one write. The Handler appends replies to the Session's Writer, which encodes
-// them for the protocol version the client chose. A Table knows the commands:
-// their arity, flags, keys and texts.
+// # Main types
 //
-// Promises:
+//   - [Server] accepts connections and serves each one on its own goroutine.
+//   - [Reader] parses a client's bytes into [Command] values. It returns all complete commands as
+//     one batch, so a pipeline of a hundred commands costs one read, one Handler call and one
+//     write.
+//   - [Writer] buffers the replies that the Handler appends to its [Session], and encodes them for
+//     the protocol version that the client chose.
+//   - [Table] describes the commands: arity, flags, key positions and documentation.
+//   - [Commands] is the Handler that runs Redis commands on the entries of a grid.
 //
-//   - Nothing is allocated from a declared length. Memory held for a connection
-//     follows the bytes it has sent, within Limits, and goes back when it idles.
-//   - Time spent on input is linear in its length, however it is cut.
-//   - The same bytes give the same commands, errors and limits, however they
-//     are cut into packets.
-//   - A client that does not read its replies is cut; until then it holds less
-//     than 128 KiB of them.
-//   - Texts of protocol errors are those of Redis, so that clients that look at
-//     them go on working.
+// Reader, Writer, Session and Server do not depend on the grid and do not interpret commands. The
+// one exception is that they reject HTTP requests, because a web page can make a browser send those
+// to any port.
 //
-// Reader, Writer, Session and Server know nothing of the grid and do not
-// interpret commands, but for refusing HTTP, which a browser can be made to send
-// to any port. Commands is the Handler that does: Redis commands on the entries
-// of a grid.
+// # Guarantees
+//
+//   - Nothing is allocated from a length that the client declares. A connection's memory grows with
+//     the bytes actually received, up to [Limits], and is released when the connection is idle.
+//   - Parsing time is linear in the length of the input, however the input is fragmented.
+//   - The same bytes produce the same commands and errors and hit the same limits, however they are
+//     split into packets.
+//   - A client that does not read its replies is disconnected. Until then, less than 128 KiB of
+//     replies are buffered for it.
+//   - Protocol errors use the same texts as Redis, because some clients match on them.
 //
 // # Commands
 //
-// Database 0 is the space "default", databases 1 to 15 the spaces "db1" to
-// "db15". A string is an entry of bytes, a hash an entry of fields, so what one
-// door writes the others read: a field that is no text is shown as text, numbers
-// in digits and lists as JSON. SPACE.* commands work on spaces of any shape.
-// Every member takes every command.
+// Database 0 is the space "default", and databases 1 to 15 are the spaces "db1" to "db15". A string
+// is an entry that holds bytes, and a hash is an entry that holds fields, so data written through
+// one port can be read through the others. Fields that are not strings are returned as text:
+// numbers in decimal and lists as JSON. SPACE.* commands work on spaces of any shape. Every member
+// accepts every command.
 //
-// What differs from Redis:
+// # Differences from Redis
 //
-//   - MULTI, MSETNX, RENAME and COPY take any keys and are one moment. MSET, DEL and
-//     other commands on several keys take any too, and are one moment within MULTI
-//     only. Over several partitions a transaction has the bounds of Grid.Transact, and
-//     a key that keeps its expiry ends later by as long as the commit takes.
-//   - SCAN, KEYS, DBSIZE, RANDOMKEY, FLUSHDB, FLUSHALL and SPACE.* cannot be queued by
-//     MULTI.
-//   - A watched key that was absent and is absent again counts as unchanged; one
-//     that was written counts as changed even if its value is the same.
-//   - A key has 1 to 1024 bytes, the name of a field too, a value at most 1 MiB.
-//   - INCR takes an empty string for 0. Sums of floats are those of 64 bits.
-//   - TTL counts on the partition's clock: setting the clock of a running member
-//     moves no expiry. PEXPIRETIME is right to milliseconds.
-//   - In a space with a memory limit (SPACE.CREATE … MEMORYLIMIT) keys that were not used
-//     lately go to disk, and none is lost. Keys that expire always stay in memory: once
-//     they fill it, writes are refused with OOM until some have expired.
-//   - OBJECT ENCODING and the like are fixed words. INFO tells how many keys a
-//     database has as of a moment ago, and how many of them expire: an estimate if
-//     there are more than 10,000.
-//   - Several members are a cluster to INFO and CLUSTER NODES, and a single one is a Redis
-//     without cluster support. The other CLUSTER commands answer in both, and SELECT and
-//     commands over several slots work in both.
-//   - There are no lists, sets, sorted sets, streams, scripts, subscriptions, nor
-//     client tracking, yet: these commands are unknown.
+//   - MULTI, MSETNX, RENAME and COPY accept keys from any slots and are atomic. MSET, DEL and other
+//     multi-key commands also accept any keys, but are atomic across partitions only inside MULTI.
+//     A transaction that spans partitions has the limits of Grid.Transact, and extends an expiry
+//     that it preserves by the duration of the commit.
+//   - SCAN, KEYS, DBSIZE, RANDOMKEY, FLUSHDB, FLUSHALL and SPACE.* cannot be queued in MULTI.
+//   - A watched key that was absent and is absent again counts as unchanged. A key that was written
+//     counts as changed, even if its value is the same.
+//   - Keys and field names are 1 to 1024 bytes long, and a value is at most 1 MiB.
+//   - INCR treats an empty string as 0. Floating-point increments use 64 bits.
+//   - TTLs run on the partition's clock, so setting the system clock of a running member does not
+//     move any expiry. PEXPIRETIME is accurate to a few milliseconds.
+//   - In a space with a memory limit (SPACE.CREATE … MEMORYLIMIT), keys that were not used recently
+//     are evicted to disk and are never lost. Keys with an expiry always stay in memory. If they
+//     fill the limit, writes fail with OOM until some of them expire.
+//   - OBJECT ENCODING and similar commands return constants. INFO reports cached key counts for
+//     each database. Its count of expiring keys is an estimate if the database has more than 10,000
+//     keys.
+//   - INFO and CLUSTER NODES describe a grid of several members as a cluster, and a single member
+//     as a Redis without cluster support. The other CLUSTER commands, SELECT and cross-slot
+//     commands work in both cases.
+//   - Lists, sets, sorted sets, streams, scripts, subscriptions and client tracking are not
+//     implemented. Their commands are unknown.
 package resp

@@ -2,22 +2,21 @@ package resp
 
 import "context"
 
-// Handler answers commands. Its methods are called for many connections at
-// once, but for one connection by one goroutine.
+// Handler answers commands. Its methods are called concurrently for different connections, but from
+// a single goroutine for each connection.
 type Handler interface {
-	// Serve appends to s.Out exactly one reply for every command, in order,
-	// or calls s.Close and returns. It may block: nothing is read from the
-	// client meanwhile. The context ends when the server closes and when the
-	// connection is killed. The commands are valid until Serve returns; what
-	// is kept must be cloned.
+	// Serve must append exactly one reply to s.Out for each command, in order, or call s.Close and
+	// return. It may block, and no further commands are read meanwhile. ctx is canceled when the
+	// server closes or the connection is killed. The commands are valid until Serve returns, so
+	// clone any that you keep.
 	Serve(ctx context.Context, s *Session, commands []Command)
-	// Closed is called once for every session, after its last Serve, to let
-	// go of what the session holds elsewhere (watches, subscriptions).
+	// Closed is called once for each session, after its last Serve, to release what the session
+	// holds elsewhere, such as watches or subscriptions.
 	Closed(s *Session)
 }
 
-// Binder is a Handler that speaks of connections other than the one it serves.
-// New tells it which server they belong to, before the first is accepted.
+// Binder is implemented by a Handler that needs access to other connections. [New] calls Bind with
+// the server before any connection is accepted.
 type Binder interface {
 	Bind(server *Server)
 }

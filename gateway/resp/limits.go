@@ -1,35 +1,32 @@
 package resp
 
-// shortestLine is the least that Limits.Inline and Limits.PreAuthBulk may be, in
-// bytes: the reader takes header lines up to this length without measuring them.
+// shortestLine is the minimum for Limits.Inline and Limits.PreAuthBulk, in bytes. The reader
+// accepts header lines up to this length without checking the limit.
 const shortestLine = 10
 
-// Limits bounds what one connection may make the gateway hold. A zero field
-// means its default. Every limit is judged by the position of a byte in its
-// command, never by how the bytes were cut into packets, so a client meets the
-// same limit whatever the network did.
+// Limits bounds the memory that one connection can make the server hold. A zero field takes its
+// default. Limits are checked against byte positions within a command, so they do not depend on how
+// the network splits the bytes into packets.
 type Limits struct {
-	// Args is the largest number of arguments of one command, its name
-	// included. Default 1 Mi, as Redis.
+	// Args is the maximum number of arguments of one command, including its name. Default 1 Mi, as
+	// in Redis.
 	Args int
-	// Bulk is the largest argument, in bytes. Default 8 MiB: far above the
-	// 1 MiB an entry may have, so that an oversized value meets the grid's
-	// own error, which names the space and the limit, before this one, which
-	// costs the client its connection.
+	// Bulk is the maximum size of an argument, in bytes. Default 8 MiB. That is well above the 1
+	// MiB limit of an entry, so that an oversized value usually gets the grid's error, which names
+	// the space and the limit. Exceeding Bulk closes the connection.
 	Bulk int
-	// Inline is the longest inline command, and the longest header line, in
-	// bytes. Default 64 KiB, as Redis.
+	// Inline is the maximum length of an inline command or a header line, in bytes. Default 64 KiB,
+	// as in Redis.
 	Inline int
-	// Request is the largest command, framing included, in bytes: what the
-	// query buffer may grow to. Default 16 MiB.
+	// Request is the maximum size of a command including framing, in bytes, and so bounds the query
+	// buffer. Default 16 MiB.
 	Request int
-	// PreAuthArgs and PreAuthBulk take the place of Args, and of Bulk, Inline
-	// and Request, until the session is authenticated. Defaults 10 and 16 KiB,
-	// as Redis.
+	// PreAuthArgs and PreAuthBulk apply until the session is authenticated. PreAuthArgs replaces
+	// Args, and PreAuthBulk replaces Bulk, Inline and Request. Defaults 10 and 16 KiB, as in Redis.
 	PreAuthArgs int
 	PreAuthBulk int
-	// Queue is the most commands between MULTI and EXEC, and QueueBytes the
-	// most bytes they may hold. Defaults 16 Ki and 16 MiB.
+	// Queue is the maximum number of commands between MULTI and EXEC, and QueueBytes is their
+	// maximum total size. Defaults 16 Ki and 16 MiB.
 	Queue      int
 	QueueBytes int
 }

@@ -7,42 +7,38 @@ import (
 )
 
 const (
-	// readerMinBuffer is what a new or idle connection holds for reading.
+	// readerMinBuffer is the read buffer size of a new or idle connection.
 	readerMinBuffer = 4 << 10
-	// readerMaxBuffer is what a busy pipeline grows to; a larger buffer exists
-	// only while a command larger than this needs it.
+	// readerMaxBuffer is the size to which the buffer grows for a busy pipeline. It grows further
+	// only for a single command that is larger.
 	readerMaxBuffer = 64 << 10
-	// readerMaxBatch bounds the commands of one batch, and with them the
-	// replies that leave in one write.
+	// readerMaxBatch limits the commands in one batch, and so the replies in one write.
 	readerMaxBatch = 1024
 	// readerKeepArgs is the most argument slots kept between batches (24 bytes each).
 	readerKeepArgs = 8 << 10
-	// readerShrinkAfter is how many reads must have got by with readerMaxBuffer
-	// before a larger buffer is let go: a client that keeps sending large
-	// values keeps its buffer.
+	// readerShrinkAfter is the number of consecutive small reads after which a buffer shrinks back
+	// to readerMaxBuffer. A client that keeps sending large values keeps its buffer.
 	readerShrinkAfter = 16
-	// readerEmptyReads is how often in a row a source may return nothing at all.
+	// readerEmptyReads limits consecutive reads that return neither data nor an error.
 	readerEmptyReads = 100
 )
 
-// Reader cuts a byte stream into commands, RESP arrays and inline lines alike.
+// Reader is an incremental, zero-copy parser for commands, both RESP arrays and inline lines.
 //
-// Next returns every command that is complete in the buffer, so a pipeline
-// costs one read and one write. The arguments are slices of the buffer: nothing
-// is copied or allocated for a command that fits.
+// Next returns all complete commands in the buffer, so a pipeline costs one read and one write.
+// Arguments are slices of the buffer, and a command that fits is neither copied nor allocated.
 //
-// The simple reader would parse from the start of a command each time more
-// bytes come; a large value sent in small pieces would then cost the square of
-// its size. This one remembers where it stopped: the arguments it has seen, the
-// length it waits for, how far it has looked for a line end. Every byte is
-// looked at twice at most, moved at most once to the front of the buffer, and copied an
-// amortised constant number of times as the buffer doubles. The buffer doubles
-// only when it is full of received bytes; a declared length allocates nothing.
+// Reparsing a command from its start after every read would take quadratic time for a large value
+// that arrives in small pieces. The Reader therefore saves its position: the arguments parsed so
+// far, the length it is waiting for, and how far it has searched for a line end. Each byte is
+// examined at most twice, moved to the front of the buffer at most once, and copied an amortized
+// constant number of times as the buffer doubles. The buffer doubles only when received bytes fill
+// it, so a declared length allocates nothing.
 //
-// Before authentication the smaller limits hold and a batch is one command, as
-// that command may be the one that authenticates.
+// Before authentication, the smaller limits apply and a batch holds one command, because that
+// command may be the one that authenticates.
 //
-// A Reader is used by one goroutine.
+// A Reader is not safe for concurrent use.
 type Reader struct {
 	src           io.Reader
 	limits        Limits
@@ -51,9 +47,9 @@ type Reader struct {
 	buf        []byte
 	head, tail int // buf[head:tail] is received and not yet returned
 
-	// The command under way. Its offsets count from head, so they stay true
-	// when its bytes move.
-	pos     int       // the next byte to understand
+	// State of the partly parsed command. Offsets are relative to head, so they stay valid when the
+	// bytes move.
+	pos     int       // the next byte to parse
 	scanned int       // no line end between pos and here
 	missing int       // arguments still to come; 0 between commands
 	bulk    int       // length of the argument whose header was read, -1 if none
@@ -62,31 +58,31 @@ type Reader struct {
 	cmds []Command
 	argv [][]byte // backing of the Args of cmds
 
-	full       bool // the last read filled all the room there was
+	full       bool // the last read filled the space offered to it
 	smallReads int  // reads since the buffer was last needed beyond readerMaxBuffer
 	fault      error
 }
 
-// argSpan is one argument: its bytes lie from..to behind Reader.head.
+// argSpan locates one argument. Its offsets are relative to Reader.head.
 type argSpan struct{ from, to int }
 
-// NewReader returns a Reader over src that has no buffer yet. It starts
-// unauthenticated.
+// NewReader returns a Reader for src. It starts unauthenticated and allocates its buffer on the
+// first read.
 func NewReader(src io.Reader, limits Limits) *Reader {
 	return &Reader{src: src, limits: limits.withDefaults(), bulk: -1}
 }
 
-// SetAuthenticated chooses the limits of the commands parsed from here on.
+// SetAuthenticated selects the limits for subsequent commands.
 func (r *Reader) SetAuthenticated(yes bool) { r.authenticated = yes }
 
 // Partial reports whether a command has begun but is not complete.
 func (r *Reader) Partial() bool { return r.head < r.tail }
 
-// Held returns the bytes of the buffer.
+// Held returns the size of the buffer in bytes.
 func (r *Reader) Held() int { return len(r.buf) }
 
-// Trim gives the buffer back if no command has begun; the next read starts
-// small. For a connection that has been idle.
+// Trim releases the buffer unless a command is partly read. The next read starts with a small
+// buffer. It is meant for idle connections.
 func (r *Reader) Trim() {
 	if r.Partial() {
 		return
@@ -95,15 +91,13 @@ func (r *Reader) Trim() {
 	r.cmds, r.argv, r.spans = nil, nil, nil
 }
 
-// Next returns the next complete commands, at least one, reading from the
-// source only if none is in the buffer already. It blocks as the source does.
-// The commands and their bytes are valid until the next call of Next or Trim.
+// Next returns one or more complete commands. It reads from the source, and may block there, only
+// if the buffer holds no complete command. The commands and their bytes are valid until the next
+// call of Next or Trim.
 //
-// A *ProtocolError is final and comes only after all commands before it have
-// been returned. Errors of the source are returned as they are and are not
-// remembered: after a timeout Next may be called again and goes on where it
-// was. The end of the stream is io.EOF between commands and
-// io.ErrUnexpectedEOF within one.
+// A *ProtocolError is permanent, and is returned only after all commands that precede it. Errors
+// from the source are returned unchanged and are not sticky, so Next can resume after a timeout.
+// The end of the stream is io.EOF between commands and io.ErrUnexpectedEOF within one.
 func (r *Reader) Next() ([]Command, error) {
 	r.release()
 	for empty := 0; ; {
@@ -117,7 +111,7 @@ func (r *Reader) Next() ([]Command, error) {
 		n, err := r.fill()
 		switch {
 		case n > 0:
-			// Whatever came with the bytes comes again with the next read.
+			// An error that came with the bytes is returned again by the next read.
 			empty = 0
 		case errors.Is(err, io.EOF) && r.Partial():
 			return nil, io.ErrUnexpectedEOF
@@ -131,7 +125,7 @@ func (r *Reader) Next() ([]Command, error) {
 	}
 }
 
-// release forgets the commands of the last batch.
+// release drops the commands of the previous batch.
 func (r *Reader) release() {
 	r.cmds = r.cmds[:0]
 	if cap(r.argv) > readerKeepArgs {
@@ -146,9 +140,8 @@ func (r *Reader) release() {
 // fill reads once from the source.
 func (r *Reader) fill() (int, error) {
 	r.makeRoom()
-	// A large buffer is filled only as far as its command needs and one
-	// ordinary read beyond, so that what follows a large command cannot make
-	// a batch as large as the command.
+	// Fill a large buffer only to the end of its command plus one ordinary read. Otherwise the
+	// commands after a large one could form an equally large batch.
 	room := r.buf[r.tail:]
 	if most := max(r.need()-r.tail, 0) + readerMaxBuffer; len(room) > most {
 		room = room[:most]
@@ -159,8 +152,8 @@ func (r *Reader) fill() (int, error) {
 	return n, err
 }
 
-// need returns how many bytes the command under way is known to take; 0 if
-// that is not known.
+// need returns the number of bytes that the current command is known to need, or 0 if that is
+// unknown.
 func (r *Reader) need() int {
 	if r.bulk < 0 {
 		return 0
@@ -168,8 +161,7 @@ func (r *Reader) need() int {
 	return r.pos + r.bulk + len("\r\n")
 }
 
-// makeRoom moves the unread bytes to the front of the buffer and sees that
-// there is room behind them.
+// makeRoom moves the unread bytes to the front of the buffer, and resizes the buffer if necessary.
 func (r *Reader) makeRoom() {
 	unread := r.buf[r.head:r.tail]
 	size := len(r.buf)
@@ -203,7 +195,7 @@ func (r *Reader) makeRoom() {
 	r.buf, r.head, r.tail = to, 0, len(unread)
 }
 
-// parse appends to cmds what is complete in the buffer, up to one batch.
+// parse appends the complete commands in the buffer to cmds, up to one batch.
 func (r *Reader) parse() {
 	most := readerMaxBatch
 	if !r.authenticated {
@@ -224,8 +216,8 @@ func (r *Reader) parse() {
 	}
 }
 
-// parseWhole takes what nearly every command is: an array within the limits that has come in one piece.
-// It reports whether the next one was such. If not, nothing has changed, and step finds out why.
+// parseWhole is the fast path for the common case: a complete array that is within the limits. It
+// reports whether it parsed one. If not, it has changed nothing, and step handles the input.
 func (r *Reader) parseWhole() bool {
 	b := r.buf[r.head:r.tail]
 	if r.scanned > 0 || !r.authenticated || len(b) == 0 || b[0] != '*' {
@@ -252,8 +244,7 @@ func (r *Reader) parseWhole() bool {
 	return true
 }
 
-// step goes on with the command under way and reports whether it is now
-// complete.
+// step continues parsing the current command and reports whether it is complete.
 func (r *Reader) step() (bool, error) {
 	for r.missing == 0 {
 		if r.head == r.tail {
@@ -277,7 +268,7 @@ func (r *Reader) step() (bool, error) {
 		if err := r.checkArgs(count); err != nil {
 			return false, err
 		}
-		if count <= 0 { // an empty array asks for nothing and is not answered
+		if count <= 0 { // an empty array is ignored and gets no reply
 			r.consume()
 			continue
 		}
@@ -322,8 +313,8 @@ func (r *Reader) arguments() (bool, error) {
 	return true, nil
 }
 
-// header reads the line at pos, a type byte and a number, and moves behind it.
-// It reports false if the line is not complete.
+// header parses the line at pos, which is a type byte and a number, and advances past it. It
+// returns false if the line is incomplete.
 func (r *Reader) header(line, number string) (int64, bool, error) {
 	start := r.head + r.pos
 	if n, next := shortNumber(r.buf[:r.tail], start+1); next > 0 {
@@ -356,8 +347,8 @@ func (r *Reader) header(line, number string) (int64, bool, error) {
 	return n, true, nil
 }
 
-// shortNumber reads what nearly every header is, a few digits and a line end that have all come.
-// It returns where the next line begins, or zeros if there is anything else at from.
+// shortNumber is the fast path for a header: a few digits and a line end, all received. It returns
+// the number and the start of the next line, or zeros if b[from:] holds anything else.
 func shortNumber(b []byte, from int) (n, next int) {
 	i := from
 	for ; i < len(b) && b[i]-'0' <= 9 && i-from < shortestLine-len("$\r\n"); i++ {
@@ -393,7 +384,7 @@ func (r *Reader) checkBulk(size int64) error {
 	return nil
 }
 
-// lineLimit returns the longest line, in bytes.
+// lineLimit returns the maximum line length in bytes.
 func (r *Reader) lineLimit() int {
 	if r.authenticated {
 		return r.limits.Inline
@@ -401,8 +392,7 @@ func (r *Reader) lineLimit() int {
 	return min(r.limits.Inline, r.limits.PreAuthBulk)
 }
 
-// inline reads a command written as a line of words. For an empty line it
-// moves pos and reports false.
+// inline parses an inline command. For an empty line it advances pos and returns false.
 func (r *Reader) inline() (bool, error) {
 	if r.buf[r.head] == tlsHandshake {
 		return false, errForeignProtocol
@@ -437,7 +427,7 @@ func (r *Reader) inline() (bool, error) {
 	return true, nil
 }
 
-// emit returns the command under way to the batch.
+// emit appends the current command to the batch.
 func (r *Reader) emit() {
 	first := len(r.argv)
 	for _, s := range r.spans {
@@ -447,7 +437,7 @@ func (r *Reader) emit() {
 	r.consume()
 }
 
-// consume forgets the bytes up to pos and starts a new command there.
+// consume discards the bytes up to pos and starts a new command there.
 func (r *Reader) consume() {
 	r.head += r.pos
 	r.pos, r.scanned, r.missing, r.bulk = 0, 0, 0, -1

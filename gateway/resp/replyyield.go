@@ -5,20 +5,20 @@ import (
 	"sync/atomic"
 )
 
-// yieldMaxSkip is the most batches that a connection answers at once before it looks again
-// whether others are ready.
+// yieldMaxSkip is the maximum number of batches that a connection answers between two yields.
 const yieldMaxSkip = 255
 
-// replyYield lets the connections that are ready be served before one writes its replies. So they go
-// through the same code one after the other, which finds it in the processor's cache, and then
-// through the kernel's; and a client with many connections is woken once for many replies.
+// replyYield yields to other runnable connections before a connection writes its replies. The
+// connections then run the handler back to back, and afterwards the kernel's write path, so the
+// code stays in the CPU cache. A client with many connections is also woken once for many replies.
 //
-// Where nobody else is ready that only costs time, so it is tried more and more seldom.
+// A yield only wastes time if no other connection is runnable, so it backs off exponentially in
+// that case.
 type replyYield struct {
 	skip, left uint8
 }
 
-// yield counts a batch as served, and returns when its replies are to be written.
+// yield counts a batch as served and returns when its replies should be written.
 func (y *replyYield) yield(served *atomic.Int64) {
 	mine := served.Add(1)
 	if y.left > 0 {

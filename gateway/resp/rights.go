@@ -6,30 +6,32 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access"
 )
 
-// rightScope says what a command's right is on.
+// rightScope says which resources a command needs its right on.
 type rightScope uint8
 
 const (
 	onGrid      rightScope = iota
 	onKeys                 // its keys, in the selected database
 	onCopy                 // the destination of COPY; its source is read
-	onSomeKeys             // whichever keys of that database the user has
-	onDatabase             // all of them
+	onSomeKeys             // any keys of that database that the user may access
+	onDatabase             // all keys of that database
 	onDatabases            // all keys of all databases
 	onSpace                // some keys of the space that its first argument names
 	onNamed                // all of that space, or that unit
 )
 
-// requiredRight is what a command takes in a closed grid. The zero need is refused.
+// requiredRight is the right that a command requires in a secured grid. The zero value is always
+// denied.
 //
-// The guard behind the grid checks every operation. The door asks first so that a command is
-// refused as a whole, by itself in its pipeline, and when MULTI queues it.
+// The grid's guard authorizes every operation anyway. The port checks first so that a command is
+// rejected as a whole, without affecting the rest of its pipeline, and already when MULTI queues
+// it.
 type requiredRight struct {
 	right access.Right
 	on    rightScope
 }
 
-// commandNeeds has every command once.
+// commandNeeds lists every command exactly once.
 var commandNeeds = map[requiredRight]string{
 	{access.Anyone, onGrid}: `auth hello quit reset`,
 	{access.LoggedIn, onGrid}: `echo ping readonly readwrite select time wait role lolwut info multi exec discard unwatch
@@ -74,7 +76,8 @@ func needsByName() map[string]requiredRight {
 	return needs
 }
 
-// each asks check for all that a command needs in a database, and returns its first error.
+// each calls check for every right that the command requires in database db, and returns the first
+// error.
 func (n requiredRight) each(spec *Spec, c Command, db int, check func(access.Need) error) (err error) {
 	one := access.Need{Right: n.right, For: spec.Name, Name: databaseName(db), Some: n.on == onSomeKeys || n.on == onSpace}
 	switch n.on {

@@ -17,46 +17,46 @@ import (
 )
 
 const (
-	// acceptBackoffMin and acceptBackoffMax bound the wait after a failed
-	// accept, which is usually a process out of file descriptors.
+	// acceptBackoffMin and acceptBackoffMax bound the backoff after a failed accept. The usual
+	// cause is that the process has run out of file descriptors.
 	acceptBackoffMin = 5 * time.Millisecond
 	acceptBackoffMax = time.Second
-	// refuseTimeout bounds the one write to a connection that is refused. Its
-	// send buffer is empty, so it does not wait in practice.
+	// refuseTimeout limits the single write to a rejected connection. Its send buffer is empty, so
+	// the write does not block in practice.
 	refuseTimeout = 50 * time.Millisecond
 
 	textMaxClients = "-ERR max number of clients reached\r\n"
 )
 
-// Config of a Server. A zero optional field means its default.
+// Config configures a [Server]. An optional field that is zero takes its default.
 type Config struct {
 	// Handler answers the commands. Required.
 	Handler Handler
-	// Logger takes one line per state change and none per command. Default:
-	// slog.Default().
+	// Logger receives one line per state change and none per command. Default: slog.Default().
 	Logger *slog.Logger
-	// RequireAuth starts sessions unauthenticated, under the limits that hold
-	// until then and AuthTimeout. Default false.
+	// RequireAuth starts sessions unauthenticated. The pre-authentication limits and AuthTimeout
+	// apply until they authenticate. Default false.
 	RequireAuth bool
 	// Limits bounds each connection.
 	Limits Limits
-	// MaxConns is the most connections. Default 10,000, as Redis. Connections are also
-	// refused if they would take a file descriptor reserved for the disk and for other members.
+	// MaxConns is the maximum number of connections. Default 10,000, as in Redis. A connection is
+	// also rejected if it would use a file descriptor that is reserved for the disk and for other
+	// members.
 	MaxConns int
-	// MaxConnsPerAddr is the most connections of one remote address, so that
-	// one host cannot use up MaxConns. Loopback is not counted. Default 256.
+	// MaxConnsPerAddr is the maximum number of connections from one remote address, so that one
+	// host cannot exhaust MaxConns. Loopback is exempt. Default 256.
 	MaxConnsPerAddr int
 	// AuthTimeout is how long a connection may take to authenticate, and to
 	// complete TLS. Default 2 s.
 	AuthTimeout time.Duration
-	// StallTimeout is how long a command that has begun may go without a
-	// further byte. Default 30 s.
+	// StallTimeout is how long a partly received command may go without a further byte. Default 30
+	// s.
 	StallTimeout time.Duration
-	// WriteTimeout is how long a client may take to accept 64 KiB of replies,
-	// to within a hundredth. Default 10 s.
+	// WriteTimeout is how long a client may take to accept 64 KiB of replies, accurate to 1%.
+	// Default 10 s.
 	WriteTimeout time.Duration
-	// IdleTimeout is how long a connection may send nothing, give or take the
-	// 5 s after which it gives its buffers back. Default: for ever, as Redis.
+	// IdleTimeout is how long a connection may stay silent. The 5 s after which an idle connection
+	// releases large buffers may be added to it. Default: no limit, as in Redis.
 	IdleTimeout time.Duration
 }
 
@@ -86,11 +86,10 @@ func orDefault[T int | time.Duration](field *T, value T) {
 type Server struct {
 	config Config
 	stats  serverCounters
-	// refuser answers refused connections that may speak TLS.
+	// refuser replies to rejected connections that may use TLS.
 	refuser *fdlimit.Refuser
 
-	// ctx ends when Close cuts the connections; it is the parent of what the
-	// handler is given.
+	// ctx is the parent of the contexts passed to the handler. Close cancels it.
 	ctx      context.Context
 	cancel   context.CancelFunc
 	draining atomic.Bool
@@ -106,14 +105,14 @@ type Server struct {
 	}
 }
 
-// trackedConn is a connection in the server's books.
+// trackedConn is the server's record of an open connection.
 type trackedConn struct {
 	conn   *conn
 	addr   netip.Addr // zero if not counted
 	cancel context.CancelFunc
 }
 
-// New returns a server that serves nothing yet. It panics without a Handler.
+// New returns a server. Call Serve to start it. New panics if config.Handler is nil.
 func New(config Config) *Server {
 	s := &Server{config: config.withDefaults()}
 	s.refuser = fdlimit.NewRefuser(func([]byte) string { return textMaxClients })
@@ -166,12 +165,12 @@ func (s *Server) Serve(listener net.Listener) error {
 	}
 }
 
-// forget closes a listener that is no longer accepted from.
+// forget unregisters and closes a listener.
 func (s *Server) forget(listener net.Listener) {
 	s.mu.Lock()
 	delete(s.mu.listeners, listener)
 	s.mu.Unlock()
-	// Often closed already, which is no news.
+	// The listener is often closed already.
 	_ = listener.Close()
 }
 
@@ -181,7 +180,7 @@ func (s *Server) stopped() bool {
 	return s.mu.closed
 }
 
-// admit starts the connection's goroutine or refuses it.
+// admit starts the connection's goroutine, or rejects the connection if a limit is reached.
 func (s *Server) admit(nc net.Conn) {
 	entry := &trackedConn{addr: countedAddr(nc.RemoteAddr())}
 	ctx, cancel := context.WithCancel(s.ctx)
@@ -214,7 +213,7 @@ func (s *Server) admit(nc net.Conn) {
 	go s.run(ctx, id, entry)
 }
 
-// run serves one connection and takes it out of the books.
+// run serves one connection and then unregisters it.
 func (s *Server) run(ctx context.Context, id uint64, entry *trackedConn) {
 	defer s.running.Done()
 	entry.conn.serve(ctx)
@@ -233,8 +232,9 @@ func (s *Server) run(ctx context.Context, id uint64, entry *trackedConn) {
 	s.stats.open.Add(-1)
 }
 
-// refuse closes a connection beyond the limits. A plain one is told so at once; with
-// TLS that takes a handshake, which the accept loop cannot wait for.
+// refuse closes a connection that exceeds the limits. A plaintext connection gets the error reply
+// immediately. A TLS connection needs a handshake first, so it goes to the refuser to avoid
+// blocking the accept loop.
 func (s *Server) refuse(nc net.Conn) {
 	s.stats.refused.Add(1)
 	if _, plain := nc.(syscall.Conn); !plain {
@@ -247,7 +247,8 @@ func (s *Server) refuse(nc net.Conn) {
 	_ = nc.Close()
 }
 
-// countedAddr returns the address that MaxConnsPerAddr counts, zero for none.
+// countedAddr returns the address that counts towards MaxConnsPerAddr, or zero if the connection is
+// exempt.
 func countedAddr(remote net.Addr) netip.Addr {
 	tcp, ok := remote.(*net.TCPAddr)
 	if !ok {
@@ -272,9 +273,9 @@ func (s *Server) Clients() []Client {
 	return clients
 }
 
-// Kill cuts a connection: its context ends and its socket is closed, replies
-// not yet written are lost. It does not wait. It reports false if there is no
-// such connection. A handler that ends its own connection uses Session.Close.
+// Kill cancels a connection's context and closes its socket, without waiting for its handler.
+// Unwritten replies are lost. Kill returns false if there is no such connection. To end its own
+// connection, a handler uses [Session.Close].
 func (s *Server) Kill(id uint64) bool {
 	s.mu.Lock()
 	entry, ok := s.mu.conns[id]
@@ -285,16 +286,15 @@ func (s *Server) Kill(id uint64) bool {
 	return ok
 }
 
-// kill ends what the connection's goroutine may wait for.
+// kill interrupts anything that the connection's goroutine may be blocked on.
 func (e *trackedConn) kill() {
 	e.cancel()
 	_ = e.conn.net.Close()
 }
 
-// Drain departs politely: no more connections are accepted, every connection
-// is answered the commands read from it so far, and closed. It
-// waits for them until ctx ends, then closes the rest as Close does, and
-// returns ctx's error in that case.
+// Drain shuts the server down gracefully. It stops accepting connections, and closes each
+// connection after answering the commands already read from it. It blocks until all are closed. If
+// ctx ends first, Drain closes the rest as Close does and returns ctx's error.
 func (s *Server) Drain(ctx context.Context) error {
 	s.draining.Store(true)
 	for _, entry := range s.stopAccepting() {
@@ -314,9 +314,8 @@ func (s *Server) Drain(ctx context.Context) error {
 	return errors.Join(err, s.Close())
 }
 
-// Close cuts every connection and waits until their goroutines, and every
-// Serve, are done. A handler that blocks in Serve must heed its context. Safe
-// to call again.
+// Close kills every connection and blocks until their goroutines and all Serve calls have returned.
+// A handler that blocks must therefore honor its context. Close may be called more than once.
 func (s *Server) Close() error {
 	s.cancel()
 	for _, entry := range s.stopAccepting() {

@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// Session is one connection as its handler sees it. Its methods belong to the
-// goroutine that serves the connection, but for ID and Client.
+// Session is the handler's view of one connection. Except for ID and Client, its methods must be
+// called from the goroutine that serves the connection.
 type Session struct {
-	// Out takes the replies.
+	// Out receives the replies.
 	Out *Writer
 	// Queue holds the commands since MULTI. It is nil outside a transaction.
 	Queue *Queue
-	// State is the handler's own. The server does not look at it.
+	// State is for the handler's use. The server ignores it.
 	State any
 
-	// watch is the connection's way of learning that the client has gone.
+	// watch implements Waiting: it detects that the client has disconnected.
 	watch         func(context.Context) (context.Context, func())
 	limits        Limits
 	authenticated bool
@@ -27,8 +27,8 @@ type Session struct {
 	client Client
 }
 
-// Client is what other connections may learn about a session: the columns of
-// CLIENT LIST. It is a value.
+// Client is a copy of the session details that other connections may see: the columns of CLIENT
+// LIST.
 type Client struct {
 	ID      uint64 // unique in a server's life, from 1
 	Remote  net.Addr
@@ -60,8 +60,8 @@ func (s *Session) Client() Client {
 	return s.client
 }
 
-// Describe changes the client's description. ID, addresses, user, database and
-// protocol have methods of their own and keep their values.
+// Describe lets change update the client's Name, LibName and LibVer. Changes to other fields are
+// ignored.
 func (s *Session) Describe(change func(*Client)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -80,7 +80,7 @@ func (s *Session) Select(db int) {
 	s.client.DB = db
 }
 
-// SetProto changes the protocol version, 2 or 3, of the replies from here on.
+// SetProto sets the protocol version, 2 or 3, for subsequent replies.
 func (s *Session) SetProto(version int) {
 	s.Out.SetProto(version)
 	s.mu.Lock()
@@ -88,21 +88,21 @@ func (s *Session) SetProto(version int) {
 	s.client.Proto = version
 }
 
-// Authenticated reports whether the client has shown who it is, or need not.
+// Authenticated reports whether the client has authenticated or does not need to.
 func (s *Session) Authenticated() bool { return s.authenticated }
 
 // User returns the authenticated user; empty if none.
 func (s *Session) User() string { return s.client.User }
 
-// Authenticate makes the session that user's: the larger limits hold from the
-// next command on, and the authentication deadline is off.
+// Authenticate marks the session as authenticated for user. The normal limits apply from the next
+// command on, and the authentication deadline is lifted.
 func (s *Session) Authenticate(user string) {
 	s.authenticated = true
 	s.setUser(user)
 }
 
-// Deauthenticate takes Authenticate back. The limits before authentication
-// hold again from the next batch on, and its deadline starts anew.
+// Deauthenticate undoes Authenticate. The pre-authentication limits apply again from the next batch
+// on, and the authentication deadline restarts.
 func (s *Session) Deauthenticate() {
 	s.authenticated = false
 	s.setUser("")
@@ -114,13 +114,13 @@ func (s *Session) setUser(user string) {
 	s.client.User = user
 }
 
-// Close ends the connection once the replies made so far are written. A
-// handler that calls it leaves the rest of its batch alone.
+// Close ends the connection after the replies so far have been written. A handler that calls it
+// must skip the rest of its batch.
 func (s *Session) Close() { s.closing = true }
 
-// Waiting returns a context for a command that waits, which ends when the client
-// has gone or the server drains. Nothing else of the session may be used until the
-// function returned is called; it must be.
+// Waiting returns a context for a blocking command, which is canceled when the client disconnects
+// or the server drains. You must call the returned function when the wait ends, and must not use
+// the session until then.
 func (s *Session) Waiting(ctx context.Context) (context.Context, func()) { return s.watch(ctx) }
 
 // Closing reports whether Close was called.
@@ -133,7 +133,7 @@ func (s *Session) Multi() {
 
 // Queue holds the commands between MULTI and EXEC. It owns copies of them.
 type Queue struct {
-	// Failed is set when a command could not be queued: EXEC must then refuse.
+	// Failed is set when a command could not be queued. EXEC must then abort.
 	Failed bool
 
 	commands              []Command
@@ -141,8 +141,8 @@ type Queue struct {
 	maxCommands, maxBytes int
 }
 
-// Add keeps a copy of the command. It reports false, and marks the queue
-// failed, if Limits.Queue or Limits.QueueBytes would be passed.
+// Add queues a copy of c. If that would exceed Limits.Queue or Limits.QueueBytes, it sets Failed
+// and returns false.
 func (q *Queue) Add(c Command) bool {
 	bytes := c.Size() + len(c.Args)*argOverhead
 	if len(q.commands) == q.maxCommands || q.bytes+bytes > q.maxBytes {
@@ -154,8 +154,8 @@ func (q *Queue) Add(c Command) bool {
 	return true
 }
 
-// argOverhead is the memory of a slice header, which a queued argument costs
-// beside its bytes.
+// argOverhead is the size of the slice header that each queued argument costs in addition to its
+// bytes.
 const argOverhead = 24
 
 // Commands returns what was queued, in order. The slice belongs to the queue.

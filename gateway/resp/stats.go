@@ -2,23 +2,23 @@ package resp
 
 import "sync/atomic"
 
-// Stats counts what a server has done since it was made, but for Open and
-// BufferBytes, which are levels.
+// Stats holds a server's statistics. Open and BufferBytes are gauges. The other fields count from
+// the server's creation.
 type Stats struct {
-	Open           int64 // connections now
+	Open           int64 // open connections
 	BufferBytes    int64 // held by open connections for reading and writing
-	Accepted       int64 // connections taken
+	Accepted       int64 // connections accepted
 	Refused        int64 // connections beyond MaxConns or MaxConnsPerAddr
-	Commands       int64 // replies made
+	Commands       int64 // commands answered
 	Batches        int64 // calls of Handler.Serve
 	BytesIn        int64
 	BytesOut       int64
-	ProtocolErrors int64 // connections cut for what they sent
-	AuthTimeouts   int64 // connections cut for not authenticating in time
-	StallTimeouts  int64 // connections cut within a command
-	SlowReaders    int64 // connections cut for not reading their replies
-	Panics         int64 // connections ended by a bug
-	AcceptErrors   int64 // failed accepts that were tried again
+	ProtocolErrors int64 // connections closed for a protocol error
+	AuthTimeouts   int64 // connections closed for not authenticating in time
+	StallTimeouts  int64 // connections closed for stalling within a command
+	SlowReaders    int64 // connections closed for not reading their replies
+	Panics         int64 // connections closed by a panic
+	AcceptErrors   int64 // failed accepts that were retried
 }
 
 type serverCounters struct {
@@ -29,7 +29,8 @@ type serverCounters struct {
 	acceptErrors                         atomic.Int64
 }
 
-// Stats returns the counters. Each is exact, but they are not read at one moment.
+// Stats returns the current statistics. Each field is exact, but they are not read atomically
+// together.
 func (s *Server) Stats() Stats {
 	c := &s.stats
 	return Stats{

@@ -8,37 +8,34 @@ import (
 )
 
 const (
-	// writerFlush is the size at which replies leave although their batch is
-	// not done; an element this large or larger is not copied at all. So a
-	// connection holds less than twice this for writing, however large its
-	// replies are.
+	// writerFlush is the buffer size at which replies are flushed before their batch is done. An
+	// element of at least this size is written without copying. A connection therefore buffers less
+	// than twice this size, however large its replies are.
 	writerFlush = 64 << 10
-	// writerKeep is the most buffer an idle connection holds for writing.
+	// writerKeep is the largest write buffer that an idle connection keeps.
 	writerKeep = 4 << 10
 	// writerErrorText is the longest text of an error or status reply, in bytes.
 	writerErrorText = 1 << 10
 )
 
-// Writer appends replies, encoded for the protocol version the client chose.
-// Types that only RESP3 has are written in the form Redis gives them in RESP2:
-// a map as a flat array, a set or a push as an array, a double, a big number or
-// a verbatim text as a bulk string, a boolean as 1 or 0.
+// Writer buffers replies and encodes them for the protocol version that the client chose. In RESP2,
+// the RESP3 types are downgraded as in Redis: a map becomes a flat array, a set or push becomes an
+// array, a double, big number or verbatim text becomes a bulk string, and a boolean becomes 1 or 0.
 //
-// Replies gather in a buffer that leaves at the end of the batch, or as soon as
-// it holds 64 KiB. When the client cannot be written to, the Writer remembers
-// the error and drops what follows: handlers need not look, though one that
-// makes a long reply may ask Err to stop early.
+// The buffer is flushed at the end of the batch, or as soon as it holds 64 KiB. Write errors are
+// sticky: the Writer records the first one and discards further output. Handlers do not need to
+// check for errors, but one that produces a long reply can call Err to stop early.
 //
-// The Writer counts elements, so it knows where a reply ends and how many have
-// been made. Announcing n elements and writing another number of them is a bug
-// of the caller and is found at the end of the batch.
+// The Writer counts elements, so it knows where each reply ends and how many there are. Writing a
+// different number of elements than a header announced is a bug in the caller, which is detected at
+// the end of the batch.
 //
-// A Writer is used by one goroutine. Byte slices given to it are not kept.
+// A Writer is not safe for concurrent use. It does not retain the byte slices passed to it.
 type Writer struct {
 	dst   io.Writer
 	proto int
 	buf   []byte
-	open  int // elements that the reply under way still lacks; 0 between replies
+	open  int // elements missing from the current reply; 0 between replies
 	made  int // replies completed or begun since the last Begin
 	err   error
 }
@@ -49,7 +46,7 @@ func NewWriter(dst io.Writer) *Writer { return &Writer{dst: dst, proto: 2} }
 // Proto returns the protocol version, 2 or 3.
 func (w *Writer) Proto() int { return w.proto }
 
-// SetProto chooses the protocol version of the replies from here on.
+// SetProto sets the protocol version for subsequent replies. It panics unless version is 2 or 3.
 func (w *Writer) SetProto(version int) {
 	if version != 2 && version != 3 {
 		panic("resp: protocol version " + strconv.Itoa(version))
@@ -57,17 +54,17 @@ func (w *Writer) SetProto(version int) {
 	w.proto = version
 }
 
-// Err returns the error that ended the connection for writing, if any.
+// Err returns the first write error, if any.
 func (w *Writer) Err() error { return w.err }
 
-// Begin starts the count of replies anew.
+// Begin resets the reply count.
 func (w *Writer) Begin() { w.made = 0 }
 
 // Replies returns how many replies were made since Begin, and whether the last
 // of them is complete.
 func (w *Writer) Replies() (made int, complete bool) { return w.made, w.open == 0 }
 
-// Flush writes out what has gathered. It blocks as dst does.
+// Flush writes the buffered replies to dst, and blocks if dst does.
 func (w *Writer) Flush() error {
 	w.flush()
 	return w.err
@@ -80,14 +77,14 @@ func (w *Writer) flush() {
 	}
 }
 
-// Trim gives back all but a small buffer. For a connection that has been idle.
+// Trim releases the buffer if it is empty and large. It is meant for idle connections.
 func (w *Writer) Trim() {
 	if len(w.buf) == 0 && cap(w.buf) > writerKeep {
 		w.buf = nil
 	}
 }
 
-// Held returns the bytes of the buffer.
+// Held returns the capacity of the buffer in bytes.
 func (w *Writer) Held() int { return cap(w.buf) }
 
 // Status appends a simple string such as OK. Line ends in it become spaces.
@@ -99,9 +96,8 @@ func (w *Writer) OK() {
 	w.item(0)
 }
 
-// Error appends an error reply. The text starts with its code, as in "ERR no
-// such key"; line ends in it become spaces, and it is cut at 1 KiB, so it may
-// quote what the client sent.
+// Error appends an error reply. text starts with its code, as in "ERR no such key". Line ends
+// become spaces and the text is truncated to 1 KiB, so it is safe to quote client input.
 func (w *Writer) Error(text string) { w.line('-', text) }
 
 func (w *Writer) line(kind byte, text string) {
@@ -158,10 +154,10 @@ func (w *Writer) BulkString(s string) {
 	w.item(0)
 }
 
-// Null appends the absent value.
+// Null appends a null value.
 func (w *Writer) Null() { w.null("$-1\r\n") }
 
-// NullArray appends the absent array, as EXEC answers when a watched key changed.
+// NullArray appends a null array, which is EXEC's reply when a watched key has changed.
 func (w *Writer) NullArray() { w.null("*-1\r\n") }
 
 func (w *Writer) null(resp2 string) {
@@ -172,17 +168,17 @@ func (w *Writer) null(resp2 string) {
 	w.item(0)
 }
 
-// Array announces an array; its n elements follow.
+// Array starts an array. Its n elements must follow.
 func (w *Writer) Array(n int) { w.aggregate('*', n, n) }
 
-// Map announces a map; n keys follow, each with its value behind it.
+// Map starts a map. Its n keys must follow, each followed by its value.
 func (w *Writer) Map(n int) { w.aggregate('%', n, 2*n) }
 
-// Set announces a set; its n elements follow.
+// Set starts a set. Its n elements must follow.
 func (w *Writer) Set(n int) { w.aggregate('~', n, n) }
 
-// Push announces a message that answers no command; its n elements follow. It
-// must not be made within a reply.
+// Push starts an out-of-band message, which does not count as a reply. Its n elements must follow.
+// Push panics if a reply is incomplete.
 func (w *Writer) Push(n int) {
 	if w.open != 0 {
 		panic("resp: push within a reply")
@@ -191,8 +187,8 @@ func (w *Writer) Push(n int) {
 	w.made--
 }
 
-// aggregate announces n of a kind that RESP2, which knows arrays only, lists as
-// so many elements.
+// aggregate writes the header of a RESP3 aggregate of size n. RESP2 has only arrays, so there it
+// starts an array of the given number of elements.
 func (w *Writer) aggregate(resp3 byte, n, elements int) {
 	if n < 0 {
 		panic("resp: aggregate of " + strconv.Itoa(n) + " elements")
@@ -260,7 +256,8 @@ func (w *Writer) Verbatim(format, text string) {
 	w.item(0)
 }
 
-// item counts the element just appended, which announced some more.
+// item counts the element just appended. announced is the number of child elements that must follow
+// it.
 func (w *Writer) item(announced int) {
 	if w.open == 0 {
 		w.made++
@@ -284,7 +281,8 @@ func appendNumber(b []byte, kind byte, n int64) []byte {
 	return append(b, '\r', '\n')
 }
 
-// appendLine appends text as it may stand on a line, cut between characters.
+// appendLine appends text with line ends replaced by spaces, truncated at a character boundary if
+// it is too long.
 func appendLine(b []byte, text string) []byte {
 	if len(text) > writerErrorText {
 		end := writerErrorText
