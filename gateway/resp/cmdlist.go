@@ -1,9 +1,9 @@
 package resp
 
-// The commands, as data. Arity, flags and key positions are those of Redis 7.0
-// wherever it has the command, as clients route and split pipelines by them.
+// The command table. Arity, flags and key positions match Redis 7.0 for every command that it has,
+// because clients use them to route commands and split pipelines.
 
-// Where keys are.
+// Key positions.
 var (
 	noKeys   = KeyRange{}
 	firstKey = KeyRange{First: 1, Last: 1, Step: 1}
@@ -12,11 +12,11 @@ var (
 	pairKeys = KeyRange{First: 1, Last: -1, Step: 2}
 	subKey   = KeyRange{First: 2, Last: 2, Step: 1} // of a subcommand
 	claimKey = KeyRange{First: 2, Last: 2, Step: 1} // of a claim
-	callKey  = KeyRange{First: 3, Last: 3, Step: 1} // that a call is routed by
+	callKey  = KeyRange{First: 3, Last: 3, Step: 1} // the routing key of a call
 	spaceKey = KeyRange{First: 3, Last: 3, Step: 1, Behind: "KEY"}
 )
 
-// Flags that often come together.
+// Common combinations of flags.
 const (
 	anytime      = Loading | Stale
 	anytimePlain = NoScript | Loading | Stale

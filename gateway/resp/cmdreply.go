@@ -30,8 +30,7 @@ func (t *Table) WriteInfo(w *Writer, names [][]byte) {
 	}
 }
 
-// WriteList answers COMMAND LIST: the names that the filter takes, all of them
-// if it is nil.
+// WriteList answers COMMAND LIST with the names that pass filter, or all names if filter is nil.
 func (t *Table) WriteList(w *Writer, filter func(*Spec) bool) {
 	var names []string
 	for i := range t.specs {
@@ -90,7 +89,7 @@ func (t *Table) WriteGetKeys(w *Writer, line Command) {
 	}
 }
 
-// writeInfo writes the ten elements of Redis 7.
+// writeInfo writes the ten-element command description of Redis 7.
 func writeInfo(w *Writer, s *Spec) {
 	w.Array(10)
 	w.BulkString(s.Name)
@@ -115,8 +114,8 @@ func writeStatusSet(w *Writer, words []string) {
 	}
 }
 
-// writeKeySpecs describes the keys once more in the newer form: where to begin,
-// and how to go on from there.
+// writeKeySpecs describes the key positions again in the newer key-spec format: where the search
+// begins, and how to find the keys from there.
 func writeKeySpecs(w *Writer, s *Spec) {
 	k := s.Keys
 	if k.First == 0 {

@@ -6,19 +6,17 @@ import (
 	"strings"
 )
 
-// Spec is what is known of a command beside what it does.
+// Spec is the metadata of a command.
 type Spec struct {
-	// Name is in lower case. That of a subcommand names its container too:
-	// "client|id".
+	// Name is in lower case. A subcommand's name includes its container, as in "client|id".
 	Name string
-	// Arity is the number of arguments, the name included; negative if that
-	// is the least.
+	// Arity is the number of arguments, including the name. A negative value -n means at least n.
 	Arity int
 	Flags Flags
 	Keys  KeyRange
 	Group Group
-	// Since is the version of Redis that first had the command; clients look
-	// at it. Empty for commands of our own.
+	// Since is the Redis version that introduced the command, which clients check. It is empty for
+	// Spacegrid's own commands.
 	Since string
 	// Summary is one sentence.
 	Summary string
@@ -52,19 +50,19 @@ const (
 	AllowBusy
 	// MovableKeys: where the keys are depends on the arguments.
 	MovableKeys
-	// SkipSlowLog: not worth a line of the slow log, its parts have theirs.
+	// SkipSlowLog: omitted from the slow log, because its parts are logged individually.
 	SkipSlowLog
 	// Dangerous: only in the ACL categories, not among the flags of Redis.
 	Dangerous
 )
 
-// flagNames are the words of Redis, by the bits above.
+// flagNames holds the Redis name of each flag, in bit order.
 var flagNames = [...]string{
 	"write", "readonly", "denyoom", "admin", "noscript", "loading", "stale", "fast",
 	"no_auth", "allow_busy", "movablekeys", "skip_slowlog",
 }
 
-// names returns the words of the flags.
+// names returns the Redis names of the flags that are set.
 func (f Flags) names() []string {
 	var names []string
 	for bit, name := range flagNames {
@@ -75,16 +73,16 @@ func (f Flags) names() []string {
 	return names
 }
 
-// Group is the chapter of the documentation that a command belongs to.
+// Group is the section of the documentation that a command belongs to.
 type Group string
 
-// The chapters. All but Spaces are Redis's own.
+// The command groups. All except Spaces come from Redis.
 const (
-	// Connection is about the connection itself: who speaks, and in which form.
+	// Connection commands manage the connection: authentication and protocol.
 	Connection Group = "connection"
-	// ServerGroup asks the member about itself.
+	// ServerGroup commands inspect the member.
 	ServerGroup Group = "server"
-	// ClusterGroup asks who holds which slots.
+	// ClusterGroup commands report which members own which slots.
 	ClusterGroup Group = "cluster"
 	// Generic works on entries of every kind.
 	Generic Group = "generic"
@@ -94,7 +92,7 @@ const (
 	Hashes Group = "hash"
 	// Transactions runs several commands at once, or not at all.
 	Transactions Group = "transactions"
-	// Spaces is what a grid has beyond Redis.
+	// Spaces holds the SPACE.* commands, which Redis does not have.
 	Spaces Group = "space"
 )
 
@@ -103,8 +101,8 @@ const (
 // KeyRange means none.
 type KeyRange struct {
 	First, Last, Step int
-	// Behind is the word that must stand before First for there to be a key
-	// at all; empty if none need.
+	// Behind is the keyword that must precede First for the command to have a key. It is empty if
+	// no keyword is required.
 	Behind string
 }
 
@@ -159,15 +157,14 @@ func (s *Spec) categories() []string {
 	return names
 }
 
-// Table finds commands by name. It does not change once made and may be used by
-// several goroutines.
+// Table looks up commands by name. It is immutable and safe for concurrent use.
 type Table struct {
 	specs  []Spec           // top-level commands, in order of name
 	byName map[string]*Spec // subcommands too, by full name
 }
 
-// NewTable returns the table of the commands of this package. Names beyond the
-// ones of Redis start with "space.".
+// NewTable returns the table of this package's commands. The names of commands that Redis does not
+// have start with "space.".
 func NewTable() *Table {
 	t := &Table{specs: slices.Concat(connectionCommands(), serverCommands(), stringCommands(), keyCommands(), hashCommands(), transactionCommands(), spaceCommands())}
 	slices.SortFunc(t.specs, func(a, b Spec) int { return strings.Compare(a.Name, b.Name) })
@@ -203,10 +200,9 @@ func (t *Table) Find(name []byte) *Spec {
 	return t.byName[string(full)]
 }
 
-// Resolve finds what the client asks for, down to the subcommand, and checks
-// its arity. If the command cannot be served, spec is nil and refusal is the
-// text of the error reply, as Redis words it. A command that is found costs no
-// allocation.
+// Resolve looks up the command or subcommand that c names and checks its arity. If c is invalid,
+// spec is nil and refusal is the error reply that Redis would give. A successful lookup does not
+// allocate.
 func (t *Table) Resolve(c Command) (spec *Spec, refusal string) {
 	container, spec := t.lookup(c)
 	switch {
@@ -220,8 +216,8 @@ func (t *Table) Resolve(c Command) (spec *Spec, refusal string) {
 	return spec, ""
 }
 
-// lookup finds the top-level command, nil if there is none, and what is really
-// asked for, nil if that is a subcommand that does not exist.
+// lookup returns the top-level command and the requested command or subcommand. top is nil for an
+// unknown command, and spec is nil for an unknown subcommand.
 func (t *Table) lookup(c Command) (top, spec *Spec) {
 	var lower [maxCommandName]byte
 	full, ok := appendLower(lower[:0], c.Name())
@@ -239,8 +235,8 @@ func (t *Table) lookup(c Command) (top, spec *Spec) {
 	return top, t.byName[string(full)]
 }
 
-// refusalQuote is how much of what the client sent an error quotes: of the
-// command's name, and of its arguments together, in bytes.
+// refusalQuote limits the client input that an error quotes, in bytes. It applies once to the
+// command name and once to all arguments together.
 const refusalQuote = 128
 
 func unknownCommand(c Command) string {
@@ -254,8 +250,7 @@ func unknownCommand(c Command) string {
 	return "ERR unknown command '" + quotable(c.Name(), refusalQuote) + "', with args beginning with: " + args.String()
 }
 
-// quotable returns the start of b, up to a zero byte, at which the texts of
-// Redis end too.
+// quotable truncates b for quoting in an error. Like Redis, it also stops at a zero byte.
 func quotable(b []byte, most int) string {
 	b = b[:min(len(b), most)]
 	if end := bytes.IndexByte(b, 0); end >= 0 {
@@ -264,8 +259,8 @@ func quotable(b []byte, most int) string {
 	return string(b)
 }
 
-// appendLower appends name in lower case. It reports false, and appends
-// nothing, if no full name can be so long.
+// appendLower appends name in lower case. If name is too long to be a command, it appends nothing
+// and returns false.
 func appendLower(dst, name []byte) ([]byte, bool) {
 	if len(dst)+len(name) > maxCommandName {
 		return dst, false

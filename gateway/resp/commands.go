@@ -72,7 +72,7 @@ type Commands struct {
 	keyspace keyspaceCache
 	status   clusterStatusCache
 	meters   opMeters
-	buffers  sync.Pool // of *desk
+	buffers  sync.Pool // of *pipelineBuffer
 }
 
 var (

@@ -13,7 +13,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access"
 )
 
-// aclActions are the commands about the users of a closed grid. An open one has a single user.
+// aclActions returns the commands that manage the users of a secured grid. An unsecured grid has a
+// single user.
 func aclActions() map[string]commandAction {
 	either := func(closed, open func(*connState, Command)) commandAction {
 		return commandAction{local: func(cs *connState, c Command) {
@@ -25,7 +26,7 @@ func aclActions() map[string]commandAction {
 		}}
 	}
 	noUsers := func(cs *connState, _ Command) { cs.fail(access.ErrOpen) }
-	kept := func(cs *connState, _ Command) { cs.out.OK() } // users are on disk as soon as they are changed
+	kept := func(cs *connState, _ Command) { cs.out.OK() } // every change to users is already persisted
 	return map[string]commandAction{
 		"acl|deluser": either(aclDelUser, noUsers),
 		"acl|dryrun":  either(aclDryRun, noUsers),
@@ -53,8 +54,8 @@ func aclSetUser(cs *connState, c Command) {
 	cs.out.OK()
 }
 
-// parseSetUser turns the rules of Redis into rules on one space. What they cannot say exactly is
-// refused, never widened.
+// parseSetUser translates Redis ACL rules into rules on one space. It rejects rules that cannot be
+// translated exactly, and never widens them.
 func parseSetUser(args [][]byte, database string) (access.Request, error) {
 	q := access.Request{Verb: access.PutUser}
 	var patterns []string
@@ -84,7 +85,7 @@ func parseSetUser(args [][]byte, database string) (access.Request, error) {
 			// There are no channels, and every user has these commands.
 		default:
 			rules, err := access.ParseRules(text)
-			if err != nil { // It is not quoted: it may be a password.
+			if err != nil { // Do not quote the modifier: it may be a password.
 				return q, fmt.Errorf("modifier %d of ACL SETUSER is not supported: use on, off, one >password, ~prefix*, +@read, +@all, reset, or a rule such as take:jobs", i+1)
 			}
 			q.Grant = append(q.Grant, rules...)
@@ -122,7 +123,7 @@ func aclDelUser(cs *connState, c Command) {
 	cs.out.Int(removed)
 }
 
-// users returns the users of the grid, or replies with why not.
+// users returns the users of the grid. On failure it replies with the error and returns false.
 func (cs *connState) users() ([]access.User, bool) {
 	a, err := cs.login.who.Administer(cs.ctx, access.Request{Verb: access.List})
 	if err != nil {
@@ -131,7 +132,7 @@ func (cs *connState) users() ([]access.User, bool) {
 	return a.Users, err == nil
 }
 
-// withUser replies by found if there is a user of that name, and by absent if not.
+// withUser calls found if the named user exists, and absent if not.
 func (cs *connState) withUser(name []byte, absent func(), found func(*access.User)) {
 	users, ok := cs.users()
 	if at := slices.IndexFunc(users, func(u access.User) bool { return u.Name == string(name) }); at >= 0 {
@@ -159,7 +160,7 @@ func onOrOff(u *access.User) string {
 	return "on"
 }
 
-// aclLine describes a user in words that ACL SETUSER takes.
+// aclLine describes a user in the syntax of ACL SETUSER.
 func aclLine(u *access.User) string {
 	words := []string{"user", u.Name, onOrOff(u)}
 	for _, r := range u.Rules {
@@ -168,7 +169,7 @@ func aclLine(u *access.User) string {
 	return strings.Join(words, " ")
 }
 
-// aclDescribe tells what a user may do in the selected database.
+// aclDescribe replies with a user's rights in the selected database.
 func aclDescribe(cs *connState, c Command) {
 	cs.withUser(c.Args[2], cs.out.Null, func(u *access.User) {
 		commands, keys := "-@all", []string{}
@@ -235,7 +236,7 @@ func aclGenPass(cs *connState, c Command) {
 	cs.out.BulkString(hex.EncodeToString(random)[:(bits+3)/4])
 }
 
-// aclLog tells the last refusals of this member, at whichever door.
+// aclLog replies with this member's most recent access denials, from all its ports.
 func aclLog(cs *connState, c Command) {
 	count, ok := int64(10), len(c.Args) == 2
 	if len(c.Args) == 3 {

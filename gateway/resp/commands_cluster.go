@@ -14,9 +14,9 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// CLUSTER: the partition table in the words of Redis Cluster. A group's slots
-// belong to the replica that leads it, the others are its replicas. Any member
-// takes any key, so a client whose table is old loses a hop and no reply.
+// The CLUSTER commands present the partition table in the terms of Redis Cluster. A group's leader
+// is the master of its slots, and the group's other members are the replicas. Every member accepts
+// every key, so a stale table costs a client an extra hop but never an error.
 
 func clusterActions() map[string]commandAction {
 	return map[string]commandAction{
@@ -31,9 +31,9 @@ func clusterActions() map[string]commandAction {
 	}
 }
 
-// nodesOfCluster refuses unless there is a cluster. Clients that do without one ask for the
-// nodes to find out, and take any other answer for a cluster: then they refuse databases
-// and keys of several slots. Clients that need a cluster ask for the slots.
+// nodesOfCluster answers CLUSTER NODES, with an error unless the grid is reported as a cluster.
+// Clients that support both modes probe with this command, treat any successful reply as a cluster,
+// and then reject databases and cross-slot keys. Cluster-only clients ask for the slots instead.
 func nodesOfCluster(cs *connState, c Command) {
 	if !cs.commands.clustered() {
 		cs.error("ERR This instance has cluster support disabled")
@@ -42,13 +42,13 @@ func nodesOfCluster(cs *connState, c Command) {
 	clusterNodes(cs, c)
 }
 
-// clustered reports whether clients are told of a cluster. A grid that is still being
-// formed is one.
+// clustered reports whether the grid is presented to clients as a cluster. A grid that is still
+// forming counts as one.
 func (h *Commands) clustered() bool {
 	return h.config.ClusterMode || len(h.grid.Router().State().Members) != 1
 }
 
-// clusterWord returns the word for a member of a cluster, or that for a single one.
+// clusterWord returns yes if the grid is presented as a cluster, and otherwise no.
 func (h *Commands) clusterWord(yes, no string) string {
 	if h.clustered() {
 		return yes
@@ -56,13 +56,13 @@ func (h *Commands) clusterWord(yes, no string) string {
 	return no
 }
 
-// nodeID returns the 40 hexadecimal digits that stand for a member's name.
+// nodeID derives a node ID of 40 hexadecimal digits from a member's name.
 func nodeID(member string) string {
 	sum := sha256.Sum256([]byte(member))
 	return hex.EncodeToString(sum[:20])
 }
 
-// clusterNode is a member as clients of a cluster see it.
+// clusterNode is a member as cluster clients see it.
 type clusterNode struct {
 	name string
 	host string
@@ -70,8 +70,8 @@ type clusterNode struct {
 	dead bool
 }
 
-// clusterNodeOf returns a member as clients reach it; ok is false if it has no address for
-// them. One that listens on all of its addresses is reached where the other members
+// clusterNodeOf returns the clusterNode for a member. ok is false if the member has no Redis
+// address. For a member that listens on all interfaces, it uses the host by which other members
 // reach it.
 func clusterNodeOf(m *grid.Member) (x clusterNode, ok bool) {
 	host, port, err := net.SplitHostPort(m.RESP)
@@ -87,14 +87,14 @@ func clusterNodeOf(m *grid.Member) (x clusterNode, ok bool) {
 	return clusterNode{name: string(m.ID), host: host, port: n}, true
 }
 
-// slotRange is a run of slots and who holds them, the leader first.
+// slotRange is a contiguous range of slots and its nodes, with the leader first.
 type slotRange struct {
 	first, last uint16
 	holders     []clusterNode
 }
 
-// ownership returns the slots in order, as runs of one group each. Holders
-// without an address for Redis clients are left out.
+// ownership returns the slot ranges in order. Each range belongs to one group. Members without a
+// Redis address are omitted.
 func (h *Commands) ownership(ctx context.Context) []slotRange {
 	state := h.grid.Router().State()
 	now := h.status.get(ctx, h)
@@ -122,8 +122,8 @@ func (h *Commands) ownership(ctx context.Context) []slotRange {
 				}
 			}
 		}
-		// Replicas are listed in the order in which they should lead. While nobody does,
-		// the first that lives is as good as any.
+		// Replicas are listed in order of leader preference. If no leader is known, the first live
+		// replica is reported as the leader.
 		leader := now.leaders[int(g)]
 		slices.SortStableFunc(run.holders, func(a, b clusterNode) int { return a.rank(leader) - b.rank(leader) })
 		runs = append(runs, run)
@@ -131,10 +131,10 @@ func (h *Commands) ownership(ctx context.Context) []slotRange {
 	return runs
 }
 
-// rank orders the holders of a slot: its leader, others that live, the dead.
+// rank orders the nodes of a range: the leader, then other live members, then dead ones.
 func (m clusterNode) rank(leader string) int {
 	switch {
-	case m.dead: // even if nobody has taken its place yet
+	case m.dead: // even if no new leader has been elected yet
 		return 2
 	case m.name == leader:
 		return 0
@@ -142,8 +142,7 @@ func (m clusterNode) rank(leader string) int {
 	return 1
 }
 
-// byLeader returns the runs of slots by the member that leads them, in
-// order of the first slot.
+// byLeader groups the slot ranges by leader, in order of their first slot.
 func byLeader(runs []slotRange) [][]slotRange {
 	var led [][]slotRange
 	for _, run := range runs {
@@ -162,7 +161,7 @@ func byLeader(runs []slotRange) [][]slotRange {
 
 func clusterSlots(cs *connState, _ Command) {
 	runs := slices.DeleteFunc(cs.commands.ownership(cs.ctx), func(o slotRange) bool { return len(o.holders) == 0 })
-	for i := range runs { // as Redis does, without replicas that are of no use
+	for i := range runs { // like Redis, omit unusable replicas
 		n := len(runs[i].holders)
 		for n > 1 && runs[i].holders[n-1].dead {
 			n--
@@ -251,7 +250,7 @@ func clusterNodes(cs *connState, _ Command) {
 			describe(m, "slave", nodeID(runs[0].holders[0].name), nil)
 		}
 	}
-	// Clients look for the member that they ask, also if it holds nothing.
+	// Clients expect the member that they ask to be listed, even if it has no slots.
 	for _, m := range cs.commands.grid.Members() {
 		if x, ok := clusterNodeOf(&m); ok && x.name == cs.commands.config.Self {
 			describe(x, "master", "-", nil)
@@ -287,7 +286,7 @@ func clusterInfo(cs *connState, _ Command) {
 	cs.out.Verbatim("txt", b.String())
 }
 
-// countKeysInSlot counts the keys of database 0, as clusters have no other.
+// countKeysInSlot counts keys in database 0, the only database in Redis Cluster.
 func countKeysInSlot(cs *connState, c Command) {
 	slot, ok := integer(c.Args[2])
 	if !ok || slot < 0 || slot >= space.Slots {

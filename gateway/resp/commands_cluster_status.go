@@ -62,7 +62,7 @@ func (s *clusterStatusCache) get(ctx context.Context, h *Commands) clusterStatus
 
 // ask merges one member's view into s.
 func (s *clusterStatus) ask(ctx context.Context, g *grid.Grid, member string) {
-	ctx, cancel := context.WithTimeout(access.With(ctx, nil), statusTimeout) // for all connections
+	ctx, cancel := context.WithTimeout(access.With(ctx, nil), statusTimeout) // as the member: all connections share the result
 	defer cancel()
 	var status struct {
 		Groups []struct {

@@ -78,8 +78,8 @@ func auth(cs *connState, c Command) {
 	}
 }
 
-// authenticate shows who the session is, and calls welcome if it is. Without
-// users everybody is the default user, as in Redis.
+// authenticate checks the credentials and calls welcome if they are valid. If no users are
+// configured, every client is the default user, as in Redis.
 func (cs *connState) authenticate(user, password string, welcome func()) {
 	if cs.login.who != nil {
 		cs.logIn(user, password, welcome)
@@ -94,7 +94,7 @@ func (cs *connState) authenticate(user, password string, welcome func()) {
 	welcome()
 }
 
-// hello answers HELLO, whose options take effect only if all of them can.
+// hello answers HELLO. Its options take effect only if all of them are valid.
 func hello(cs *connState, c Command) {
 	proto := cs.out.Proto()
 	args := c.Args[1:]
@@ -158,7 +158,7 @@ func (cs *connState) greet() {
 	cs.out.Array(0)
 }
 
-// pair writes two texts, a key and its value.
+// pair writes a key and a value as bulk strings.
 func (cs *connState) pair(key, value string) {
 	cs.out.BulkString(key)
 	cs.out.BulkString(value)
@@ -200,7 +200,7 @@ func selectDB(cs *connState, c Command) {
 
 const textBadName = "ERR Client names cannot contain spaces, newlines or special characters."
 
-// validName reports whether a text may stand in a line of CLIENT LIST.
+// validName reports whether name is safe to print in a line of CLIENT LIST.
 func validName(name []byte) bool {
 	for _, c := range name {
 		if c < '!' || c > '~' {
@@ -247,8 +247,7 @@ func clientSetInfo(cs *connState, c Command) {
 	cs.out.OK()
 }
 
-// line describes a client in the form of CLIENT LIST. Columns about what the
-// door does not count are left out.
+// line formats a client for CLIENT LIST. It omits the columns that this server does not track.
 func (c *Client) line(now time.Time) string {
 	user := c.User
 	if user == "" {
@@ -315,8 +314,8 @@ func clientList(cs *connState, c Command) {
 	cs.out.Verbatim("txt", list.String())
 }
 
-// clientKill ends connections. The old form names an address and answers OK, the
-// new one has filters, all of which must hold, and answers how many.
+// clientKill closes connections. The old form takes an address and replies OK. The new form takes
+// filters, all of which must match, and replies with the number of connections closed.
 func clientKill(cs *connState, c Command) {
 	args := c.Args[2:]
 	if len(args) == 1 {
@@ -369,7 +368,8 @@ func clientKill(cs *connState, c Command) {
 	}, skipMe)))
 }
 
-// kill ends the connections that are chosen; its own once the reply is written.
+// kill closes the chosen connections. The caller's own connection is closed after the reply has
+// been written.
 func (cs *connState) kill(chosen func(*Client) bool, skipMe bool) int {
 	server := cs.commands.server.Load()
 	n := 0
@@ -462,7 +462,7 @@ func help(cs *connState, c Command) {
 	}
 }
 
-// arityHint says that a subcommand takes arguments.
+// arityHint returns the hint in HELP that a subcommand takes arguments.
 func arityHint(arity int) string {
 	switch {
 	case arity < 0:

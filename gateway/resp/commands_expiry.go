@@ -7,8 +7,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Commands on the expiry of keys, which are leases on the partitions' clocks.
-// Moments of Unix time are converted when the command arrives.
+// Expiry commands. An expiry is a lease on the partition's clock. Unix timestamps are converted to
+// leases when the command arrives.
 
 func expiryActions() map[string]commandAction {
 	expire := commandAction{stage: stageExpire, standalone: expireIf, onOverlay: expireIf, stepwise: func(c Command) bool { return len(c.Args) > 3 }}
@@ -20,8 +20,8 @@ func expiryActions() map[string]commandAction {
 	}
 }
 
-// expiryCommand returns the form of time that a command of the family takes, and
-// its name for texts.
+// expiryCommand returns the time format of a command in the EXPIRE family, and its name for error
+// texts.
 func expiryCommand(name []byte) (expiryForm, string) {
 	switch {
 	case isWord(name, "EXPIRE"):
@@ -34,8 +34,8 @@ func expiryCommand(name []byte) (expiryForm, string) {
 	return expiryForm{unit: time.Millisecond, absolute: true}, "pexpireat"
 }
 
-// expireOp returns the operation of a command of the EXPIRE family: a moment that
-// has passed removes the key.
+// expireOp returns the operation for a command in the EXPIRE family. A time in the past removes the
+// key.
 func expireOp(c Command, now time.Time) (op space.Op, refusal string) {
 	x, name := expiryCommand(c.Args[0])
 	n, ok := integer(c.Args[2])
@@ -97,8 +97,8 @@ func parseExpireConditions(args [][]byte) (x expireConditions, refusal string) {
 	return x, ""
 }
 
-// hold reports whether a key with the given rest of its lease, negative for none
-// that ends, may have a new one.
+// hold reports whether the conditions allow a new lease. left is the key's remaining lease, and
+// lasting means that the key does not expire.
 func (x expireConditions) hold(left time.Duration, lasting bool, lease time.Duration) bool {
 	switch {
 	case x.nx && !lasting, x.xx && lasting:
@@ -139,8 +139,9 @@ func persist(cs *connState, c Command) {
 	})
 }
 
-// update carries out what change makes of an entry and replies 1, or 0 if there
-// is none or change wants nothing done.
+// update is an optimistic read-modify-write: it applies the operation that change returns, and
+// retries if the entry has changed meanwhile. It replies 1, or 0 if the entry is absent or change
+// returns false.
 func (cs *connState) update(key []byte, change func(*space.Entry) (op space.Op, wanted bool, err error)) {
 	for range stepTries {
 		e, ok, err := cs.lookup(key)
@@ -160,7 +161,7 @@ func (cs *connState) update(key []byte, change func(*space.Entry) (op space.Op, 
 	cs.error(textTryAgain)
 }
 
-// leaseLeft returns what is left of an entry's lease, which ends.
+// leaseLeft returns the remaining lease of an entry, which must have a deadline.
 func (cs *connState) leaseLeft(e *space.Entry) (time.Duration, error) {
 	if cs.overlay != nil {
 		return max(e.Deadline.Sub(overlayClock), 0), nil
@@ -168,15 +169,15 @@ func (cs *connState) leaseLeft(e *space.Entry) (time.Duration, error) {
 	return cs.timeUntil(e.Key, e.Deadline)
 }
 
-// timeUntil returns how far a deadline is from now on the clock of a key's partition, 0 if it
+// timeUntil returns the time until deadline on the clock of key's partition, or 0 if the deadline
 // has passed.
 func (cs *connState) timeUntil(key []byte, deadline space.Time) (time.Duration, error) {
 	clock, err := cs.commands.grid.Clock(cs.ctx, space.PartitionOf(key, cs.commands.grid.Partitions()))
 	return max(deadline.Sub(clock), 0), err
 }
 
-// stageTTL serves TTL, PTTL, EXPIRETIME and PEXPIRETIME. What they say is right
-// to a few milliseconds.
+// stageTTL serves TTL, PTTL, EXPIRETIME and PEXPIRETIME. The replies are accurate to a few
+// milliseconds.
 func stageTTL(cs *connState, c Command) {
 	cs.addReply(c, cs.get(c.Args[1]), 1, func(cs *connState, p *pendingReply) {
 		e, ok, err := cs.entry(p.at)
@@ -197,7 +198,7 @@ func stageTTL(cs *connState, c Command) {
 			return
 		}
 		name := p.c.Args[0]
-		// Up to the next millisecond, so that a lease reads as it was granted.
+		// Round up to a millisecond, so that a fresh lease reads back as it was set.
 		ms := int64((left + time.Millisecond - 1) / time.Millisecond)
 		if isWord(name, "EXPIRETIME") || isWord(name, "PEXPIRETIME") {
 			ms += cs.commands.grid.Wall().UnixMilli()

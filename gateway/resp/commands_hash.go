@@ -11,8 +11,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
-// Commands on hashes, which are entries of fields. What they write is text, or
-// binary where it is not UTF-8; what others have written is shown as text.
+// Hash commands. A hash is an entry with fields. Values are stored as strings, or as binary if they
+// are not valid UTF-8. Values of other types, written through other APIs, are returned as text.
 
 func hashActions() map[string]commandAction {
 	return map[string]commandAction{
@@ -40,7 +40,7 @@ const (
 	textHashFloat   = "ERR hash value is not a float"
 )
 
-// fieldValue returns a value as hashes keep it.
+// fieldValue encodes b as the value of a field.
 func fieldValue(b []byte) []byte {
 	dst := make([]byte, 0, len(b)+5)
 	if utf8.Valid(b) {
@@ -49,7 +49,7 @@ func fieldValue(b []byte) []byte {
 	return msgp.AppendBytes(dst, b)
 }
 
-// checkField reports names that fields do not have.
+// checkField returns the error reply for an invalid field name, or "" for a valid one.
 func checkField(name []byte) (refusal string) {
 	if len(name) == 0 || len(name) > space.MaxKeyBytes {
 		return "ERR the name of a field has 1 to " + strconv.Itoa(space.MaxKeyBytes) + " bytes"
@@ -57,8 +57,8 @@ func checkField(name []byte) (refusal string) {
 	return ""
 }
 
-// stageReadHash replies with what reply makes of the canonical map at a key; the
-// map is nil if there is none.
+// stageReadHash stages a read of a hash. reply is later called with the hash's canonical map, or
+// with nil if the key is absent.
 func (cs *connState) stageReadHash(c Command, key []byte, reply func(cs *connState, c Command, fields []byte)) {
 	p := cs.addReply(c, cs.get(key), 1, nil)
 	p.reply = func(cs *connState, p *pendingReply) {
@@ -98,7 +98,7 @@ func (cs *connState) field(fields, name []byte) {
 	cs.text(value)
 }
 
-// text writes a field's value. Strings, which most are, are not copied.
+// text writes a field's value as text. Strings, the common case, are not copied.
 func (cs *connState) text(value []byte) {
 	if s, _, err := msgp.ReadString(value); err == nil {
 		cs.out.Bulk(s)
@@ -177,7 +177,7 @@ func stageHMGet(cs *connState, c Command) {
 	})
 }
 
-// stageHScan goes through a hash in one step: it is no larger than an entry.
+// stageHScan returns the whole hash in one step, because a hash is never larger than one entry.
 func stageHScan(cs *connState, c Command) {
 	o, refusal := parseScan(c.Args[2:], false)
 	if refusal != "" {
@@ -239,7 +239,8 @@ func stageHRandField(cs *connState, c Command) {
 	})
 }
 
-// choose returns count different elements, or -count with repetition.
+// choose picks count distinct elements at random. If count is negative, it picks -count elements
+// with repetition.
 func choose(pairs [][2][]byte, count int64) [][2][]byte {
 	if len(pairs) == 0 {
 		return nil
@@ -255,7 +256,7 @@ func choose(pairs [][2][]byte, count int64) [][2][]byte {
 	return chosen
 }
 
-// fields writes names, with values as pairs in RESP3 and flat in RESP2.
+// fields writes field names. With values, it writes pairs in RESP3 and a flat array in RESP2.
 func (cs *connState) fields(pairs [][2][]byte, withValues bool) {
 	pair := withValues && cs.out.Proto() == 3
 	n := len(pairs)
@@ -325,7 +326,7 @@ func stageHSetNX(cs *connState, c Command) {
 func stageHDel(cs *connState, c Command) {
 	mutations := make([]space.Mutation, 0, len(c.Args)-2)
 	for _, name := range c.Args[2:] {
-		if checkField(name) == "" { // no hash has the others
+		if checkField(name) == "" { // an invalid name cannot be in the hash
 			mutations = append(mutations, space.Mutation{Code: space.MutUnset, Field: string(name)})
 		}
 	}
@@ -338,7 +339,7 @@ func stageHDel(cs *connState, c Command) {
 	cs.buf.returning++
 }
 
-// answerHDel has the hash removed if no field is left.
+// answerHDel replies to HDEL, and schedules the hash for removal if it has no fields left.
 func answerHDel(cs *connState, p *pendingReply) {
 	r, err := cs.result(p.at)
 	switch {
@@ -403,9 +404,9 @@ func (cs *connState) stageAddField(c Command, m space.Mutation, reply func(*conn
 	cs.addReply(c, cs.do(changeHash(c.Args[1], space.FlagCreate|space.FlagReturn, []space.Mutation{m})), 1, reply)
 }
 
-// incrementedField returns the field that an addition made. The state machine has one code
-// for a key that is no hash and a field that is no number; the key is read to
-// tell which, and may have changed by then: only the text depends on it.
+// incrementedField returns the value of a field after an increment. The state machine uses one
+// error code both for a key that is not a hash and for a field that is not a number, so the key is
+// read again to tell them apart. It may have changed by then, which affects only the error text.
 func (cs *connState) incrementedField(p *pendingReply, noNumber, outOfRange string) (value []byte, ok bool) {
 	r, err := cs.result(p.at)
 	switch {

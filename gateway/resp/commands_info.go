@@ -15,14 +15,14 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// redisVersion is the level of Redis whose commands and replies these are, for
-// clients that look. What the program is itself is said beside it.
+// redisVersion is the Redis version whose commands and replies this server follows. Some clients
+// check it. Spacegrid's own version is reported separately.
 const redisVersion = "7.2.4"
 
 // infoSection is a part of INFO.
 type infoSection struct {
 	name string
-	// extra sections are told only if they are named, or all are asked for.
+	// extra sections are included only if they are requested by name, or if all sections are.
 	extra bool
 	write func(cs *connState, b *strings.Builder)
 }
@@ -112,7 +112,7 @@ func infoClients(cs *connState, b *strings.Builder) {
 	infoLine(b, "tracking_clients", 0)
 }
 
-// heapMetrics are what the runtime tells of its memory without stopping for it.
+// heapMetrics are the memory statistics that the runtime provides without stopping the world.
 var heapMetrics = [...]string{"/memory/classes/heap/objects:bytes", "/memory/classes/total:bytes"}
 
 func infoMemory(_ *connState, b *strings.Builder) {
@@ -168,8 +168,8 @@ func infoStats(cs *connState, b *strings.Builder) {
 	infoLine(b, "spacegrid_buffer_bytes", s.BufferBytes)
 }
 
-// infoReplication speaks as a master without slaves: replicas are the grid's own
-// affair, and every member takes writes.
+// infoReplication reports a master without replicas, because replication is internal to the grid
+// and every member accepts writes.
 func infoReplication(cs *connState, b *strings.Builder) {
 	infoLine(b, "role", "master")
 	infoLine(b, "connected_slaves", 0)
@@ -203,13 +203,12 @@ func infoCluster(cs *connState, b *strings.Builder) {
 	infoLine(b, "cluster_enabled", cs.commands.clusterWord("1", "0"))
 }
 
-// keyspaceShare bounds the part of the time that counting keys for INFO takes:
-// counts are told again until this many times the duration of counting has passed.
+// keyspaceShare limits the share of time spent counting keys for INFO. The counts are cached for
+// this multiple of the time that counting took.
 const keyspaceShare = 20
 
-// keyspaceCache remembers how many keys the databases have. Counting asks every group
-// once for each database, and INFO is asked for every few seconds by tools that
-// watch a server.
+// keyspaceCache caches the key counts of the databases. Counting queries every group once per
+// database, and monitoring tools call INFO every few seconds.
 type keyspaceCache struct {
 	mu     sync.Mutex // held while counting, so that one connection counts
 	until  time.Time
@@ -219,8 +218,8 @@ type keyspaceCache struct {
 // keyCount is how many keys a database has, and how many of them expire.
 type keyCount struct{ keys, expires int64 }
 
-// count returns the keys of each database, as of the last time they were counted.
-// Databases that cannot be counted now have none.
+// count returns the key counts of all databases, from the cache if it is fresh. A database that
+// cannot be counted is reported as empty.
 func (k *keyspaceCache) count(cs *connState) [Databases]keyCount {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -243,15 +242,16 @@ func (k *keyspaceCache) count(cs *connState) [Databases]keyCount {
 }
 
 const (
-	// expiresSampleKeys is how many keys of a database are looked at to tell how many expire,
-	// until so many bytes or so much time have gone into it.
+	// expiresSampleKeys is the number of keys sampled to count the expiring keys of a database.
+	// Sampling also stops after expiresBytes or expiresTime.
 	expiresSampleKeys = 10_000
 	expiresBytes      = 16 << 20
 	expiresTime       = 200 * time.Millisecond
 )
 
-// expiring returns how many of the keys of a database expire. If there are more than are
-// looked at, it is an estimate, which is neither none nor all if there are both.
+// expiring returns the number of keys with an expiry in a database. If the sample does not cover
+// the database, the result is an estimate, which is neither zero nor all keys if the sample
+// contains both kinds.
 func (cs *connState) expiring(db int, keys int64) int64 {
 	id, err := cs.spaceOf(db)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Commands on keys, whatever is under them.
+// Generic commands, which work on keys of any type.
 
 func keyActions() map[string]commandAction {
 	return map[string]commandAction{
@@ -48,7 +48,8 @@ func stageDel(cs *connState, c Command) {
 	cs.addReply(c, at, len(c.Args)-1, func(cs *connState, p *pendingReply) { cs.answerCounted(cs.tally(p)) })
 }
 
-// checkKeys reports the first invalid key of a command, before any of the others is touched.
+// checkKeys returns the error for the first invalid key, so that a command can be rejected before
+// it touches any key.
 func checkKeys(keys [][]byte) error {
 	for _, key := range keys {
 		if err := checkKey(key); err != nil {
@@ -58,7 +59,7 @@ func checkKeys(keys [][]byte) error {
 	return nil
 }
 
-// takeAll adds the removal of each key, and returns the place of the first.
+// takeAll stages the removal of each key, and returns the index of the first operation.
 func (cs *connState) takeAll(keys [][]byte) int {
 	at := cs.current().Len()
 	for _, key := range keys {
@@ -67,7 +68,7 @@ func (cs *connState) takeAll(keys [][]byte) int {
 	return at
 }
 
-// getAll adds a read of each key, and returns the place of the first.
+// getAll stages a read of each key, and returns the index of the first operation.
 func (cs *connState) getAll(keys [][]byte) int {
 	at := cs.current().Len()
 	for _, key := range keys {
@@ -103,7 +104,7 @@ func (cs *connState) countFound(p *pendingReply) (count int64, err error) {
 	return count, nil
 }
 
-// typeOf returns the word of TYPE.
+// typeOf returns the type name that TYPE reports.
 func typeOf(e *space.Entry) string {
 	if e.Kind == space.KindFields {
 		return "hash"
@@ -124,8 +125,8 @@ func stageType(cs *connState, c Command) {
 	})
 }
 
-// stageObject answers with fixed words: a string is always raw bytes, a hash
-// always one packed map, and nobody counts how often they are used.
+// stageObject answers OBJECT with constants: a string is always raw bytes, a hash is always one
+// packed map, and access frequency is not tracked.
 func stageObject(cs *connState, c Command) {
 	if isWord(c.Args[1], "FREQ") {
 		cs.refuse("ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.")
@@ -150,8 +151,8 @@ func stageObject(cs *connState, c Command) {
 	})
 }
 
-// entryOverhead is what an entry takes beside its key and value, in bytes: record
-// header, index and the share of the table's free room.
+// entryOverhead is the memory that an entry needs in addition to its key and value, in bytes: its
+// record header, its index slot and its share of the table's free space.
 const entryOverhead = 48
 
 func stageMemoryUsage(cs *connState, c Command) {
@@ -171,8 +172,8 @@ func stageMemoryUsage(cs *connState, c Command) {
 	})
 }
 
-// rename writes the value under its new key and removes the old one, by one command if
-// both are in one partition.
+// rename writes the value under the new key and removes the old key. If both are in one partition,
+// it uses one atomic command and retries on conflict. Otherwise it runs as an overlay transaction.
 func (cs *connState) rename(c Command, onlyNew bool) {
 	from, to := c.Args[1], c.Args[2]
 	if !cs.samePartition(c.Args[1:]) {
@@ -233,8 +234,8 @@ func (cs *connState) renameWithin(c Command, onlyNew bool) {
 	cs.renamed(onlyNew, true)
 }
 
-// prepareRename returns what is to be renamed and the operation that writes it under its new
-// key. If nothing is to be done the reply is made and ok is false.
+// prepareRename reads the source entry and returns it with the operation that writes it under the
+// new key. If there is nothing to do, it replies and returns false.
 func (cs *connState) prepareRename(from, to []byte, onlyNew bool) (e space.Entry, write space.Op, ok bool) {
 	e, ok, err := cs.lookup(from)
 	if err == nil {
@@ -266,8 +267,8 @@ func (cs *connState) renamed(onlyNew, done bool) {
 	cs.out.OK()
 }
 
-// copyOp returns the operation that writes what an entry holds, with what is
-// left of its lease, under another key of the selected database.
+// copyOp returns the operation that writes an entry's value and remaining lease under another key
+// of the selected database.
 func (cs *connState) copyOp(e *space.Entry, key []byte) (space.Op, error) {
 	op := space.Op{Code: space.OpWrite, Key: key, Value: e.Value, Kind: e.Kind, Lease: space.Forever}
 	if e.Deadline != space.Never {
@@ -333,9 +334,9 @@ func copyWithin(cs *connState, c Command) {
 // randomPage is how many of a partition's oldest entries RANDOMKEY chooses from.
 const randomPage = 64
 
-// randomKey begins at a partition chosen by chance and chooses among the oldest
-// entries of the first that has any: every key of a small database has a chance,
-// though not the same one.
+// randomKey starts at a random partition and picks one of the oldest entries of the first partition
+// that is not empty. Any key of a small database can be picked, but the distribution is not
+// uniform.
 func randomKey(cs *connState, _ Command) {
 	id, err := cs.spaceOf(cs.session.DB())
 	if err != nil {
@@ -385,8 +386,8 @@ func flushAll(cs *connState, c Command) {
 	cs.out.OK()
 }
 
-// flushMode accepts ASYNC and SYNC, which are the same here: the reply comes
-// when the entries are gone.
+// flushMode accepts ASYNC and SYNC. Both behave the same: the reply is sent after the entries have
+// been removed.
 func flushMode(cs *connState, c Command) bool {
 	if len(c.Args) == 1 || len(c.Args) == 2 && (isWord(c.Args[1], "ASYNC") || isWord(c.Args[1], "SYNC")) {
 		return true
@@ -398,8 +399,8 @@ func flushMode(cs *connState, c Command) bool {
 // clearPage is how many entries of a partition one command removes.
 const clearPage = 512
 
-// clearDatabase removes the entries of a database, partition by partition. It is
-// not one moment: what is written meanwhile may stay.
+// clearDatabase removes the entries of a database, one partition at a time. It is not atomic, so
+// concurrent writes may survive.
 func (cs *connState) clearDatabase(db int) error {
 	id, err := cs.spaceOf(db)
 	switch {

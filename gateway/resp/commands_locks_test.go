@@ -124,7 +124,7 @@ func TestExecWhileADatabaseCannotBeLookedUp(t *testing.T) {
 		k := strconv.Itoa(key)
 		p.check(t, "+OK", "SET", k, "0")
 		c.Isolate(1)
-		for _, second := range []string{"INCR ", "GETDEL "} { // one command; a draft
+		for _, second := range []string{"INCR ", "GETDEL "} { // one command; an overlay
 			replies := p.pipeline(t, "MULTI", "INCR "+k, "SELECT 5", second+k, "SELECT 0", "EXEC")()
 			if got := replies[5]; got != "-"+textUnavailable {
 				t.Errorf("EXEC with %s: %s", second, got)

@@ -8,8 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
-// integer reads an integer as strictly as Redis: no sign but a minus, no
-// leading zero, no space.
+// integer parses an integer as strictly as Redis does: no plus sign, no leading zero and no spaces.
 func integer(b []byte) (int64, bool) {
 	const digits = 20
 	if len(b) == 0 || len(b) > digits {
@@ -22,7 +21,7 @@ func integer(b []byte) (int64, bool) {
 	return n, true
 }
 
-// parseFloat reads a floating-point number; not a number is none.
+// parseFloat parses a floating-point number. It rejects NaN.
 func parseFloat(b []byte) (float64, bool) {
 	const digits = 256
 	if len(b) == 0 || len(b) > digits {
@@ -35,8 +34,7 @@ func parseFloat(b []byte) (float64, bool) {
 	return f, true
 }
 
-// isWord reports whether an argument is a word, in any case. The word is given
-// in upper case.
+// isWord reports whether arg equals word, ignoring case. word must be in upper case.
 func isWord(arg []byte, word string) bool {
 	if len(arg) != len(word) {
 		return false

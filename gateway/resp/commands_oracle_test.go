@@ -390,7 +390,7 @@ func TestAgainstRedis(t *testing.T) {
 					case 1, 2, 3:
 						c.compare(s.transaction(table)...)
 					case 4:
-						// Redis counts a key that has expired until somebody looks at it.
+						// Redis counts a key that has expired until a client accesses it.
 						other.compare(append([]string{"EXISTS"}, s.keys()...), []string{"KEYS", s.of("*", "*[0-2]")}, []string{"DBSIZE"})
 					case 5:
 						key := s.key()

@@ -38,7 +38,7 @@ func TestTransfersOverPartitions(t *testing.T) {
 	for n := range accounts {
 		all = append(all, account(n))
 	}
-	// What only reads takes another way than what may write.
+	// Read-only transactions take a different path from those that may write.
 	besides := [][]string{{"EXISTS", account(0)}, {"SETNX", account(0), "1"}}
 	sum := func(p *peer, beside int) (total int, err error) {
 		reply, err := p.transaction(all, besides[beside%len(besides)])
@@ -80,7 +80,7 @@ func TestTransfersOverPartitions(t *testing.T) {
 func TestExecWhileAMemberIsCutOff(t *testing.T) {
 	const step, steps = 5 * time.Millisecond, 16
 	gridtest.Run(t, 2, func(t *testing.T, c *gridtest.Cluster) {
-		p := dialInMemory(t, c.Dial()) // a door that is far from both
+		p := dialInMemory(t, c.Dial()) // a port that is remote from both
 		keys := map[int]string{}       // by the member that has them
 		for i := 0; len(keys) < 2; i++ {
 			keys[c.Leader(strconv.Itoa(i))] = strconv.Itoa(i)
@@ -122,8 +122,8 @@ func TestExecWhileAMemberIsCutOff(t *testing.T) {
 	}, gridtest.WithConfig(func(c *grid.Config) { c.Copies, c.Groups = 1, 2 }))
 }
 
-// A counter that is raised all the time ends when its first expiry says so, as those do that
-// limit how often somebody may call.
+// A counter that is incremented constantly, such as a rate limit, still expires at its original
+// time.
 func TestACounterWithExpireNXEnds(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
 		p := dialInMemory(t, c.Member(0))

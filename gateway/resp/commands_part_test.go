@@ -37,7 +37,8 @@ func TestACommandThatReachesAPartOfItsKeys(t *testing.T) {
 	}, gridtest.WithConfig(func(c *grid.Config) { c.Copies, c.Groups = 1, 2 }))
 }
 
-// dialInMemory returns a client of a door that no port is needed for, as in a bubble.
+// dialInMemory returns a client of an in-memory server, which needs no TCP port and so works in a
+// synctest bubble.
 func dialInMemory(t *testing.T, g *grid.Grid) *peer {
 	t.Helper()
 	return dialConfigured(t, CommandsConfig{Grid: g})

@@ -50,7 +50,7 @@ func tellTime(cs *connState, _ Command) {
 	cs.out.BulkString(strconv.Itoa(now.Nanosecond() / 1000))
 }
 
-// role always is master: every member takes writes for every key.
+// role always reports master, because every member accepts writes for every key.
 func role(cs *connState, _ Command) {
 	cs.out.Array(3)
 	cs.out.BulkString("master")
@@ -58,9 +58,9 @@ func role(cs *connState, _ Command) {
 	cs.out.Array(0)
 }
 
-// wait answers how many members beside the leader certainly hold what was
-// written: a majority of the replicas, from the moment of the reply on. Nothing
-// is known of the others, so it does not wait for them.
+// wait replies with the number of followers that are guaranteed to have earlier writes. A write is
+// on a quorum of the replicas when it is acknowledged. The state of the other replicas is unknown,
+// so WAIT does not block for them.
 func wait(cs *connState, c Command) {
 	_, ok1 := integer(c.Args[1])
 	timeout, ok2 := integer(c.Args[2])
@@ -85,7 +85,7 @@ func wait(cs *connState, c Command) {
 	cs.out.Int(int64(max(least, 0)))
 }
 
-// user returns who the session is.
+// user returns the name of the session's user.
 func (cs *connState) user() string {
 	if user := cs.session.User(); user != "" {
 		return user
@@ -127,7 +127,7 @@ func aclCat(cs *connState, c Command) {
 	}
 }
 
-// Everybody may do everything: what a user may do is not told apart yet by
+// userRules is the ACL description of the single user of an unsecured grid, which may use all
 // commands and keys.
 const userRules = "on ~* &* +@all"
 
@@ -165,15 +165,15 @@ func aclList(cs *connState, _ Command) {
 	cs.out.BulkString("user " + cs.user() + " " + userRules)
 }
 
-// configSettings are what CONFIG GET answers. Some are facts; the others may be set,
-// which changes what is answered and nothing else.
+// configSettings holds the values that CONFIG SET has stored. They change what CONFIG GET returns
+// and have no other effect.
 type configSettings struct {
 	mu  sync.Mutex
 	set map[string]string
 }
 
-// fixedSettings are the settings that tools ask for and that follow from what the grid
-// is. They cannot be set to another value.
+// fixedSettings returns the settings that tools query and whose values follow from how the grid
+// works. They cannot be changed.
 func (h *Commands) fixedSettings() map[string]string {
 	return map[string]string{
 		"appendonly": "no", "save": "", "databases": strconv.Itoa(Databases),
@@ -184,8 +184,8 @@ func (h *Commands) fixedSettings() map[string]string {
 	}
 }
 
-// ignoredSettings are the settings that test harnesses and tools set, with their first
-// values. They change nothing here.
+// ignoredSettings returns the settings that test harnesses and tools set, with their initial
+// values. They have no effect.
 func ignoredSettings() map[string]string {
 	return map[string]string{
 		"appendfsync": "everysec", "notify-keyspace-events": "", "slowlog-log-slower-than": "-1", "slowlog-max-len": "0",

@@ -8,10 +8,10 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// SET and its kin: writing strings under conditions and with an expiry.
+// SET and related commands, which write strings with conditions and expiries.
 
-// stepTries bounds how often a command of several steps begins again because
-// somebody else changed its key between them.
+// stepTries limits the attempts of a multi-step command whose key other clients keep changing
+// between its steps.
 const stepTries = 64
 
 // setOptions are the options of SET and GETEX.
@@ -20,12 +20,12 @@ type setOptions struct {
 	get     bool
 	keep    bool // KEEPTTL
 	persist bool
-	lease   time.Duration // 0: none asked for
-	past    bool          // the expiry is a moment that has passed
+	lease   time.Duration // 0 if no expiry was given
+	past    bool          // the expiry is in the past
 }
 
-// parseSetOptions reads options; refusal is the error reply, empty if there is
-// none. name is the command's, for texts.
+// parseSetOptions parses the options. refusal is the error reply, or empty on success. name is the
+// command name for error texts.
 func parseSetOptions(name string, args [][]byte, writes bool, now time.Time) (o setOptions, refusal string) {
 	expiry := false
 	for i := 0; i < len(args); i++ {
@@ -59,7 +59,7 @@ func parseSetOptions(name string, args [][]byte, writes bool, now time.Time) (o 
 	return o, ""
 }
 
-// expiryForm is a way to say when a key expires.
+// expiryForm is a format for expiry times.
 type expiryForm struct {
 	unit     time.Duration
 	absolute bool // Unix time
@@ -79,8 +79,8 @@ func expiryOption(arg []byte) *expiryForm {
 	return nil
 }
 
-// lease returns how long a key has from now on; past if not at all. It reports
-// false for what Redis cannot represent. A lease is at most 292 years.
+// lease converts n to a lease that starts now. past is true if the time has already passed. ok is
+// false for values that Redis cannot represent. Leases are capped at 292 years.
 func (x expiryForm) lease(n int64, now time.Time) (lease time.Duration, past, ok bool) {
 	ms := n
 	if x.unit == time.Second {
@@ -127,8 +127,9 @@ func stageSet(cs *connState, c Command) {
 	cs.addReply(c, cs.do(o.write(c.Args[1], c.Args[2])), 1, answerSet)
 }
 
-// stageSetExpired serves a SET whose value has expired already: it removes what the value
-// would have replaced. The shortest lease would still show it to the next command of a pipeline.
+// stageSetExpired serves a SET whose expiry is in the past, by removing the entry that it would
+// have replaced. Even the shortest lease would leave the value visible to the next command in the
+// pipeline.
 func stageSetExpired(cs *connState, c Command, mode space.Mode) {
 	op := space.Op{Code: space.OpTake, Key: c.Args[1]}
 	if mode == space.ModeInsert {
@@ -156,7 +157,7 @@ func (o *setOptions) write(key, value []byte) space.Op {
 	return op
 }
 
-// answerSet is OK, or null if the condition did not hold.
+// answerSet replies OK, or null if the condition was not met.
 func answerSet(cs *connState, p *pendingReply) {
 	switch _, err := cs.result(p.at); {
 	case err == nil:
@@ -239,7 +240,7 @@ func getEx(cs *connState, c Command) {
 		cs.error(refusal)
 		return
 	case refusal != "":
-		// As in Redis, the moment matters only if there is a string.
+		// As in Redis, an invalid expiry is reported only if the key holds a string.
 		stageGet(cs, c)
 		cs.pending[0].text = refusal
 		cs.pending[0].reply = answerRefusal
@@ -259,7 +260,7 @@ func getEx(cs *connState, c Command) {
 	})
 }
 
-// answerRefusal refuses to do more to a string than reading it.
+// answerRefusal replies with the error p.text if the key holds a string, and otherwise as GET does.
 func answerRefusal(cs *connState, p *pendingReply) {
 	switch _, ok, done := cs.str(p.at); {
 	case done:
@@ -270,9 +271,9 @@ func answerRefusal(cs *connState, p *pendingReply) {
 	}
 }
 
-// exchange replies with the string at a key and carries out what change makes of
-// it, as one step: an operation, or false for none. old is nil if there is no
-// entry. It is repeated while somebody else changes the key in between.
+// exchange atomically replies with the string at key and applies the operation that change returns.
+// change returns false for no operation, and old is nil if the key is absent. exchange retries if
+// another client changes the key in between.
 func (cs *connState) exchange(key []byte, change func(old *space.Entry) (space.Op, bool)) {
 	for range stepTries {
 		e, ok, err := cs.lookup(key)
@@ -308,8 +309,8 @@ func (cs *connState) exchange(key []byte, change func(old *space.Entry) (space.O
 	cs.error(textTryAgain)
 }
 
-// runIfUnchanged carries out an operation if the key is still as old says, nil
-// being absent; again says that it is not.
+// runIfUnchanged is a compare-and-swap: it runs op only if the key still matches old, where nil
+// means absent. again is true if it does not match.
 func (cs *connState) runIfUnchanged(op space.Op, old *space.Entry) (again bool, err error) {
 	if old != nil {
 		op.Match = old.Version

@@ -14,26 +14,26 @@ import (
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
-// SPACE.*: spaces of any shape, for clients in every language. Their forms are in spaceSyntax.
+// SPACE.* commands give Redis clients in any language access to spaces of any shape. spaceSyntax
+// lists their syntax.
 //
-// A filter is MATCH object, WHERE condition, or both. The object of MATCH names
-// fields that an entry must have with equal values; conditions are texts such as
-// "price < 20 and section = 'A'". ARGS array behind either WHERE or IF fills in
-// what stands for ? in it.
+// A filter is MATCH object, WHERE condition, or both. The MATCH object lists field values that an
+// entry must equal. A condition is an expression such as "price < 20 and section = 'A'". An ARGS
+// array after WHERE or IF supplies the values for its ? placeholders.
 //
-// An entry is a map of key, version, lease (milliseconds left, -1 if it does not
-// end) and either json, the fields as JSON text, or value, the bytes; one that is
-// claimed has its token, attempts and claim (milliseconds) too. By KEY the reply is
-// one entry or null, otherwise an array of entries. In RESP2 maps are flat arrays.
-// SPACE.WRITE replies with the version made, or null if NX or XX did not hold or no
-// entry is there to meet IF; another version than asked for is a CONFLICT error, a
-// condition that does not hold UNMET, a number beyond its bounds OUTOFRANGE.
+// An entry is returned as a map of key, version, lease (remaining milliseconds, or -1 for none) and
+// either json (the fields as JSON text) or value (the bytes). A claimed entry also has token,
+// attempts and claim (milliseconds). With KEY the reply is one entry or null, and otherwise it is
+// an array of entries. In RESP2, maps are flat arrays.
 //
-// ARCHIVE looks at what a space with a memory limit has on disk, too.
+// SPACE.WRITE replies with the new version, or with null if NX or XX was not met or there is no
+// entry to evaluate IF on. A version mismatch is a CONFLICT error, a false condition is UNMET, and
+// a number outside its bounds is OUTOFRANGE.
 //
-// FIELDS are text; JSON has types. An entry of a space with a key field has its
-// key from there if KEY is not given. WAIT holds up this connection only and ends
-// with it.
+// ARCHIVE includes the entries that a space with a memory limit has evicted to disk.
+//
+// FIELDS values are text, and JSON values are typed. Without KEY, a space with a key field takes
+// the key from that field. WAIT blocks only this connection, and ends when the connection closes.
 
 func spaceActions() map[string]commandAction {
 	return map[string]commandAction{
@@ -58,13 +58,13 @@ func spaceActions() map[string]commandAction {
 	}
 }
 
-// spaceLimit is LIMIT of a query that gives none, and spaceMaxLimit the most of it.
+// spaceLimit is the default LIMIT of a query, and spaceMaxLimit caps it.
 const (
 	spaceLimit    = 100
 	spaceMaxLimit = 10_000
 )
 
-// spaceArgs are the arguments of a SPACE command behind the name of the space.
+// spaceArgs holds the arguments of a SPACE command that follow the space name.
 type spaceArgs struct {
 	key       []byte
 	match     grid.Template
@@ -89,7 +89,7 @@ type spaceArgs struct {
 	valued    bool
 }
 
-// parse reads the words that a command allows.
+// parse parses args, accepting only the allowed options.
 func (a *spaceArgs) parse(args [][]byte, allowed ...string) (refusal string) {
 	for len(args) > 0 {
 		word := strings.ToUpper(quotable(args[0], refusalQuote))
@@ -136,7 +136,7 @@ func (a *spaceArgs) parse(args [][]byte, allowed ...string) (refusal string) {
 	return a.conditions()
 }
 
-// conditions reads the texts of WHERE and IF, once their arguments are known.
+// conditions parses the WHERE and IF expressions, after their ARGS have been read.
 func (a *spaceArgs) conditions() (refusal string) {
 	f := form.Filter{Template: a.match, Where: a.where}
 	switch {
@@ -225,12 +225,12 @@ func (a *spaceArgs) number(word string, arg []byte) (refusal string) {
 	return ""
 }
 
-// milliseconds returns a duration; what is too long is the longest.
+// milliseconds converts n milliseconds to a duration, saturating on overflow.
 func milliseconds(n int64) time.Duration {
 	return time.Duration(min(n, int64(1<<63-1)/int64(time.Millisecond))) * time.Millisecond
 }
 
-// fields reads the rest of the arguments as pairs of text.
+// fields parses the remaining arguments as pairs of field name and text value.
 func (a *spaceArgs) fields(args [][]byte) (refusal string) {
 	if len(args) == 0 || len(args)%2 != 0 {
 		return textSyntax
@@ -249,7 +249,8 @@ func (a *spaceArgs) fields(args [][]byte) (refusal string) {
 	return ""
 }
 
-// parseSpaceCommand reads the arguments of a command on a space that exists.
+// parseSpaceCommand parses a command's options and looks up its space. On failure it replies with
+// the error and returns false.
 func (cs *connState) parseSpaceCommand(c Command, allowed ...string) (def space.Definition, a spaceArgs, ok bool) {
 	refusal := a.parse(c.Args[2:], allowed...)
 	if refusal != "" {
@@ -310,7 +311,7 @@ func spaceWrite(cs *connState, c Command) {
 	}
 }
 
-// runSpaceOp carries out one operation of any space by itself.
+// runSpaceOp runs one operation on any space, in a batch of its own.
 func (cs *connState) runSpaceOp(op space.Op) (space.Result, error) {
 	b := cs.commands.grid.NewBatch()
 	at := b.Do(op)
@@ -384,7 +385,8 @@ func spaceTake(cs *connState, c Command) {
 	}
 }
 
-// waitContext returns the context of a request that waits so long, if at all.
+// waitContext returns the context for a request that may block for wait. If wait is not zero, a
+// client disconnect cancels it.
 func (cs *connState) waitContext(wait time.Duration) (context.Context, func()) {
 	if wait == 0 {
 		return cs.ctx, func() {}
@@ -392,8 +394,8 @@ func (cs *connState) waitContext(wait time.Duration) (context.Context, func()) {
 	return cs.session.Waiting(cs.ctx)
 }
 
-// replyBlocking replies with what a request brings that may wait, which ends with the
-// connection: an array, or one entry or null.
+// replyBlocking runs a request that may block until wait has passed or the connection ends. It
+// replies with an array if array is set, and otherwise with one entry or null.
 func (cs *connState) replyBlocking(wait time.Duration, array bool, request func(context.Context) ([]grid.Entry, error)) {
 	ctx, done := cs.waitContext(wait)
 	found, err := request(ctx)
@@ -443,7 +445,7 @@ func spaceCount(cs *connState, c Command) {
 	if !ok {
 		return
 	}
-	// ALLOWSCAN is understood and not needed: no write waits for a count.
+	// ALLOWSCAN is accepted but unnecessary, because a count does not block writes.
 	parts := []grid.Aggregation{grid.Count()}
 	if a.archive {
 		parts = append(parts, grid.WithArchive())

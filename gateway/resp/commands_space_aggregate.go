@@ -7,10 +7,10 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// spaceAggregate replies with rows: maps of the groups' values and the columns'.
-// Columns are count, count(path), sum(path), min, max, avg, distinct, top(n, path)
-// and bottom(n, path), each with "as name" if wanted; none counts. A minus before
-// the name of an ORDER turns it round.
+// spaceAggregate replies with rows, each a map of the group's values and the column values. The
+// columns are count, count(path), sum(path), min, max, avg, distinct, top(n, path) and bottom(n,
+// path), each with an optional "as name". The default is count. A minus before the name in ORDER
+// reverses the order.
 func spaceAggregate(cs *connState, c Command) {
 	q, rest, refusal := parseAggregate(c.Args[2:])
 	if refusal != "" {
@@ -46,8 +46,7 @@ func spaceAggregate(cs *connState, c Command) {
 	}
 }
 
-// parseAggregate takes what an aggregate computes out of the arguments and returns
-// the others.
+// parseAggregate extracts the aggregation options from args and returns the remaining arguments.
 func parseAggregate(args [][]byte) (q form.Aggregate, rest [][]byte, refusal string) {
 	for len(args) > 0 {
 		var to *[]string
@@ -80,9 +79,9 @@ func parseAggregate(args [][]byte) (q form.Aggregate, rest [][]byte, refusal str
 	return q, rest, ""
 }
 
-// value writes a value of a row: null, booleans, integers, doubles and text as
-// such, the rest as JSON text. The group of true is thus told from that of the text
-// "true"; in RESP2, which has no booleans, it is 1.
+// value writes one value of a row. Null, booleans, integers, doubles and strings use their RESP
+// types, and other values are JSON text. This distinguishes the group true from the group "true".
+// RESP2 has no booleans, so true is 1 there.
 func (cs *connState) value(v any) {
 	switch v := v.(type) {
 	case nil:
@@ -106,8 +105,8 @@ func (cs *connState) value(v any) {
 	}
 }
 
-// spaceExplain replies with lines for people: how a query would find its entries,
-// and what that costs.
+// spaceExplain replies with a human-readable query plan: how the query would find its entries, and
+// at what cost.
 func spaceExplain(cs *connState, c Command) {
 	def, a, ok := cs.parseSpaceCommand(c, "MATCH", "WHERE", "ARGS", "LIMIT", "ALLOWSCAN")
 	if !ok {

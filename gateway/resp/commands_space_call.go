@@ -9,8 +9,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
-// spaceCall calls a handler of a unit: request and response are JSON text. The second word of
-// a refusal is its code, or a hyphen.
+// spaceCall calls a handler of a processing unit. The request and the response are JSON text. In a
+// REFUSED error, the second word is the handler's error code, or a hyphen if it has none.
 func spaceCall(cs *connState, c Command) {
 	once := len(c.Args) == 7 && bytes.EqualFold(c.Args[5], []byte("ID"))
 	if len(c.Args) != 5 && !once {
@@ -22,7 +22,7 @@ func spaceCall(cs *connState, c Command) {
 		cs.error("ERR the request is no JSON that the grid can hold: " + err.Error())
 		return
 	}
-	// A handler that is abandoned keeps the key for longer than the command lasts.
+	// Clone the key, because an abandoned handler may still use it after the command has returned.
 	unit, handler, key := string(c.Args[1]), string(c.Args[2]), bytes.Clone(c.Args[3])
 	var response []byte
 	if once {

@@ -11,14 +11,14 @@ import (
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
-// Mutations of SPACE.CHANGE, in order and repeatedly:
+// SPACE.CHANGE takes any number of these mutations and applies them in order:
 //
 //	SET f v | UNSET f | DEFAULT f v | ADD f n [MIN m] [MAX m] | APPEND f text | PUSH f v | INSERT f v | REMOVE f v
 //	JSON array
 //
-// f is a path such as owner.name or log.0.text, v is text; the array has the
-// mutations that PATCH of an entry takes, whose values have types. The reply is
-// what the entry has become, or null if there is none; by filter an array.
+// f is a path such as owner.name or log.0.text, and v is text. The JSON array holds mutations with
+// typed values, in the format of an HTTP PATCH of an entry. The reply is the changed entry, or null
+// if there is none. With a filter it is an array.
 
 func spaceChange(cs *connState, c Command) {
 	ms, rest, refusal := parseMutations(c.Args[2:])
@@ -83,7 +83,7 @@ var mutationWords = map[string]space.MutationCode{
 // flagWords are the options of SPACE.CHANGE that have no argument.
 var flagWords = map[string]bool{"CREATE": true, "ALLOWSCAN": true}
 
-// parseMutations takes the mutations out of the arguments and returns the others.
+// parseMutations extracts the mutations from args and returns the remaining arguments.
 func parseMutations(args [][]byte) (ms []space.Mutation, rest [][]byte, refusal string) {
 	for len(args) > 0 {
 		word := strings.ToUpper(quotable(args[0], refusalQuote))
@@ -113,8 +113,8 @@ func parseMutations(args [][]byte) (ms []space.Mutation, rest [][]byte, refusal 
 	return ms, rest, ""
 }
 
-// parseMutation reads a mutation from its word on and returns how many arguments
-// it has.
+// parseMutation parses one mutation, starting at its keyword, and also returns its number of
+// arguments.
 func parseMutation(code space.MutationCode, args [][]byte) (m space.Mutation, n int, refusal string) {
 	n = 3
 	if code == space.MutUnset {
@@ -163,7 +163,7 @@ func parseMutation(code space.MutationCode, args [][]byte) (m space.Mutation, n 
 	return m, n, ""
 }
 
-// numberValue returns an integer, or else a float.
+// numberValue encodes b as an integer if possible, and otherwise as a float.
 func numberValue(b []byte) ([]byte, bool) {
 	if n, ok := integer(b); ok {
 		return msgp.AppendInt(nil, n), true

@@ -6,10 +6,11 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// textUnblocked ends a wait whose connection, or member, is about to end.
+// textUnblocked is the reply to a blocking command whose connection or member is shutting down.
 const textUnblocked = "UNBLOCKED The wait has ended with the connection."
 
-// spaceClaim hides entries for a while and replies with them and their tokens.
+// spaceClaim claims entries, which hides them for the lease, and replies with the entries and their
+// tokens.
 func spaceClaim(cs *connState, c Command) {
 	def, a, ok := cs.parseSpaceCommand(c, "KEY", "MATCH", "WHERE", "ARGS", "LIMIT", "LEASE", "WAIT", "ALLOWSCAN")
 	if !ok {
@@ -50,8 +51,8 @@ func spaceClaim(cs *connState, c Command) {
 	}
 }
 
-// parseClaimCommand reads the arguments of a command that a claim's holder sends: space, key
-// and token, and options behind them.
+// parseClaimCommand parses the arguments of a command on an existing claim: space, key, token and
+// then options.
 func (cs *connState) parseClaimCommand(c Command, allowed ...string) (name string, key []byte, t grid.Token, a spaceArgs, ok bool) {
 	if refusal := a.parse(c.Args[4:], allowed...); refusal != "" {
 		cs.error(refusal)
@@ -68,7 +69,7 @@ func (cs *connState) parseClaimCommand(c Command, allowed ...string) (name strin
 	return string(c.Args[1]), c.Args[2], t, a, true
 }
 
-// replySettled replies to the holder of a claim.
+// replySettled replies to an ack, nack or extend with OK or the error.
 func (cs *connState) replySettled(err error) {
 	if err != nil {
 		cs.fail(err)

@@ -33,9 +33,8 @@ func spaceDescribe(cs *connState, c Command) {
 	cs.describe(&def)
 }
 
-// describe replies with a definition: times in milliseconds, the fields of each
-// index, which of them are ordered, and of those that do not serve yet how much of
-// the entries is in them.
+// describe replies with a space definition: durations in milliseconds, the fields of each index,
+// which indexes are ordered, and the progress of those that are still being built.
 func (cs *connState) describe(def *space.Definition) {
 	building, err := cs.commands.grid.Building(cs.ctx, def)
 	if err != nil {
@@ -45,7 +44,7 @@ func (cs *connState) describe(def *space.Definition) {
 	pairs := 15
 	if warning := declared.Warning(def, cs.commands.grid.Partitions()); warning != "" {
 		pairs++
-		defer cs.pair("warning", warning) // last: the others keep their places
+		defer cs.pair("warning", warning) // last, so that the other fields keep their positions
 	}
 	cs.out.Map(pairs)
 	cs.pair("name", def.Name)
@@ -154,15 +153,15 @@ func spaceAlter(cs *connState, c Command) {
 	cs.describe(&def)
 }
 
-// The options of SPACE.CREATE and SPACE.ALTER. INDEX and ORDERED take a name and
-// one field or more; fields behind the first cannot have the name of an option.
+// The options of SPACE.CREATE and SPACE.ALTER. INDEX and ORDERED take a name and one or more
+// fields. Only the first field may have the same name as an option.
 var (
 	bothWords   = []string{"INDEX", "ORDERED", "FIELD", "CLAIMLEASE", "ATTEMPTS", "DEADLETTER", "MEMORYLIMIT"}
 	createWords = append([]string{"SHAPE", "KEY", "LEASE", "SCANLIMIT", "GROUP", "ROUTING"}, bothWords...)
 	alterWords  = append([]string{"DROPINDEX", "DROPFIELD"}, bothWords...)
 )
 
-// definitionParser reads the options. What both commands have goes into alter.
+// definitionParser parses these options. Those that both commands share are stored in alter.
 type definitionParser struct {
 	def   space.Definition
 	alter grid.Alteration

@@ -8,10 +8,10 @@ import (
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
-// entryReply is an entry ready to be written.
+// entryReply is an entry prepared for encoding in a reply.
 type entryReply struct {
 	entry grid.Entry
-	lease int64  // milliseconds, -1
+	lease int64  // remaining milliseconds, or -1 for no lease
 	json  []byte // nil for bytes
 	claim *grid.Claim
 }
@@ -29,8 +29,8 @@ func entryRepliesOf(found []grid.Entry) []entryReply {
 	return all
 }
 
-// writeEntries writes entries. cut is why a request has ended after it had got these, or nil; it is
-// the last element of the array.
+// writeEntries writes entries. cut is the error that ended the request after it had obtained these
+// entries, or nil. It is written as the last element of the array.
 func (cs *connState) writeEntries(all []entryReply, array bool, cut error) {
 	for i := range all {
 		e := &all[i].entry

@@ -5,12 +5,12 @@ import "strings"
 const (
 	filterSyntax = "[MATCH object] [WHERE condition [ARGS array]]"
 	ifSyntax     = "[VERSION v] [IF condition [ARGS array]]"
-	// termsSyntax are the options of a space that can be set later too.
+	// termsSyntax lists the space options that can also be changed after creation.
 	termsSyntax = "[INDEX name field ...] [ORDERED name field ...] [FIELD path type]\n[CLAIMLEASE ms] [ATTEMPTS n] [DEADLETTER space] [MEMORYLIMIT bytes]"
 )
 
-// spaceSyntax has the forms of each SPACE command, as errors, COMMAND DOCS and docs/redis.md
-// show them. A newline is where the page wraps.
+// spaceSyntax holds the syntax of each SPACE command, as shown in errors, COMMAND DOCS and
+// docs/redis.md. A newline marks where the page wraps the line.
 var spaceSyntax = map[string][]string{
 	"space.ack":       {"space key token"},
 	"space.aggregate": {"space " + filterSyntax + " [BY path] ... [COLUMN text] ...\n[HAVING condition] [ORDER name] ... [LIMIT n] [LOCAL] [ARCHIVE]"},
@@ -32,8 +32,8 @@ var spaceSyntax = map[string][]string{
 	"space.write":     {"space [KEY key] [LEASE ms] [NX|XX] " + ifSyntax + "\nFIELDS f v [f v ...] | JSON object | VALUE bytes"},
 }
 
-// usage returns what is added to a text about a command to show its syntax. It is empty for
-// the commands of Redis, whose texts clients compare.
+// usage returns a suffix that shows a command's syntax. It is empty for standard Redis commands,
+// because clients compare their texts.
 func usage(name string) string {
 	var forms []string
 	for _, form := range spaceSyntax[name] {

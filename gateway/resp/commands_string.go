@@ -36,8 +36,8 @@ func stringActions() map[string]commandAction {
 	}
 }
 
-// str returns the string that a read found. If the read failed or found another
-// kind of value, the error reply is made and done is true.
+// str returns the string that a read found. If the read failed or found another type, str writes
+// the error reply and done is true.
 func (cs *connState) str(at int) (value []byte, ok, done bool) {
 	e, ok, err := cs.entry(at)
 	switch {
@@ -147,8 +147,8 @@ func stageMSet(cs *connState, c Command) {
 	cs.addReply(c, at, len(c.Args)/2, (*connState).answerOK)
 }
 
-// checkPairs returns the error reply for the keys and values of MSET or MSETNX, before any of them
-// is set; it is empty if all are valid.
+// checkPairs validates the keys and values of MSET or MSETNX before any of them is written. It
+// returns the error reply, or "" if all are valid.
 func checkPairs(name string, c Command) (refusal string) {
 	if len(c.Args)%2 == 0 {
 		return "ERR wrong number of arguments for '" + name + "' command"
@@ -164,7 +164,7 @@ func checkPairs(name string, c Command) (refusal string) {
 	return ""
 }
 
-// setAll adds a write for each pair of a key and a value, and returns the place of the first.
+// setAll stages a write for each key-value pair, and returns the index of the first operation.
 func (cs *connState) setAll(pairs [][]byte) int {
 	at := cs.current().Len()
 	for i := 0; i < len(pairs); i += 2 {
@@ -173,8 +173,8 @@ func (cs *connState) setAll(pairs [][]byte) int {
 	return at
 }
 
-// msetnxKeys returns the keys of MSETNX. If there is something wrong with the command the
-// error reply is made and ok is false.
+// msetnxKeys returns the keys of MSETNX. If the command is invalid, it writes the error reply and
+// ok is false.
 func (cs *connState) msetnxKeys(c Command) (keys [][]byte, ok bool) {
 	if refusal := checkPairs("msetnx", c); refusal != "" {
 		cs.error(refusal)
@@ -225,7 +225,7 @@ func msetnx(cs *connState, c Command) {
 		return
 	}
 	b := cs.commands.grid.NewAtomicBatch()
-	last := map[string]int{} // of a key given twice the last value counts
+	last := map[string]int{} // the last value of a repeated key wins
 	for i := 1; i < len(c.Args); i += 2 {
 		last[string(c.Args[i])] = i
 	}
@@ -276,7 +276,7 @@ func stageSetRange(cs *connState, c Command) {
 	}
 }
 
-// stageWhole changes the string at a key, or makes it.
+// stageWhole stages a mutation of the string at a key, and creates the key if it is absent.
 func (cs *connState) stageWhole(c Command, m space.Mutation, reply func(*connState, *pendingReply)) {
 	cs.addReply(c, cs.do(space.Op{
 		Code: space.OpChange, Key: c.Args[1], Kind: space.KindBytes,
@@ -284,9 +284,9 @@ func (cs *connState) stageWhole(c Command, m space.Mutation, reply func(*connSta
 	}), 1, reply)
 }
 
-// changedEntry returns the entry that a change of a whole string made. If it failed
-// the error reply is made and ok is false. The state machine says "invalid" of a
-// change of the whole of a hash, "wrong kind" of text that is no number.
+// changedEntry returns the entry that a mutation of a whole string produced. If the mutation
+// failed, it writes the error reply and ok is false. The state machine reports "invalid" if the key
+// holds a hash, and "wrong kind" if the string is not a number.
 func (cs *connState) changedEntry(at int, noNumber, outOfRange string) (e space.Entry, ok bool) {
 	r, err := cs.result(at)
 	var refused *space.Error

@@ -33,7 +33,7 @@ func openGrid(t testing.TB) *grid.Grid {
 	return g
 }
 
-// startCommands runs a door to a new grid and returns its address.
+// startCommands starts a server for a new grid and returns its address.
 func startCommands(t testing.TB, config CommandsConfig) (*Commands, string) {
 	t.Helper()
 	if config.Grid == nil {
@@ -212,8 +212,8 @@ func TestPipelineOrder(t *testing.T) {
 	}
 }
 
-// Connections that send pipelines beside each other, with transactions in them and each
-// in a database of its own, get their own replies and nobody else's.
+// Connections that send pipelines beside each other, with transactions in them and each in a
+// database of its own, get their own replies and no others.
 func TestPipelinesKeepApart(t *testing.T) {
 	_, address := startCommands(t, CommandsConfig{})
 	var wg sync.WaitGroup
@@ -282,7 +282,7 @@ func TestExpiry(t *testing.T) {
 	must("-1", "TTL", "k")
 }
 
-// A door with users lets nobody do anything before they have shown who they are.
+// A server with users rejects commands until the client has authenticated.
 func TestAuthentication(t *testing.T) {
 	_, address := startCommands(t, CommandsConfig{
 		Authenticate: func(user, password string) bool { return user == "ada" && password == "x" || password == "y" },

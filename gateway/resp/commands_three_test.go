@@ -14,9 +14,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/ports"
 )
 
-// The usual Go client works against any of three members as with Redis: every
-// member answers for every key, whoever leads its partition, and all of them see
-// what one has acknowledged.
+// The usual Go client works against any of three members as with Redis: every member answers for
+// every key, whichever member leads its partition, and all of them see what one has acknowledged.
 func TestGoRedisOfThreeMembers(t *testing.T) {
 	addresses := startThree(t)
 	for i, address := range addresses {
@@ -82,8 +81,8 @@ func TestCommandsThatComeBeforeTheGridIsFormed(t *testing.T) {
 	}
 }
 
-// startThree starts a cluster of three members in this process, each with a door,
-// and returns the doors' addresses.
+// startThree starts a cluster of three members in this process, each with a Redis port, and returns
+// the ports' addresses.
 func startThree(t *testing.T) []string {
 	t.Helper()
 	return startThreeAround(t, func(string) {})
@@ -121,8 +120,7 @@ func startThreeAround(t *testing.T, early func(address string)) (addresses []str
 	return addresses
 }
 
-// freeAddresses returns addresses on loopback that nobody listens on at the
-// moment.
+// freeAddresses returns loopback addresses that are currently unused.
 func freeAddresses(t testing.TB, n int) []string {
 	t.Helper()
 	addrs, err := ports.Free(t.Context(), n)

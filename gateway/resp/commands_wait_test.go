@@ -40,8 +40,8 @@ func TestClaimsAreSettled(t *testing.T) {
 	must(holder, `0`, "SPACE.COUNT", "jobs")
 }
 
-// A take that waits gets the entry that is written meanwhile, holds up nobody
-// else, and what its client sent after it is answered in order.
+// A blocking take gets an entry that is written while it waits, and does not block other clients.
+// Commands sent after it are answered in order.
 func TestTakesWait(t *testing.T) {
 	_, address := startCommands(t, CommandsConfig{})
 	waiter, writer := dialPeer(t, address), dialPeer(t, address)
@@ -91,7 +91,7 @@ func TestWaitsEndWithTheirConnection(t *testing.T) {
 	if got, err := writer.call("GET", "k"); err != nil || got != `"v"` {
 		t.Fatal(got, err)
 	}
-	// A server that departs does not sit a wait out either.
+	// Draining the server also ends a wait.
 	if err := writer.send("SPACE.TAKE", "default", "KEY", "other", "WAIT", "600000"); err != nil {
 		t.Fatal(err)
 	}

@@ -50,8 +50,8 @@ func TestConforms(t *testing.T) {
 	}
 }
 
-// front is the door as the suite uses it: SPACE commands over real connections.
-// In RESP3 the numbers of conditions are sent as their ARGS.
+// front is the Redis port as the suite uses it: SPACE commands over real connections. In RESP3 the
+// numbers of conditions are sent as their ARGS.
 type front struct {
 	c     *redis.Client
 	proto int
@@ -315,8 +315,8 @@ func (r *request) mutation(m spacetest.Mutation) {
 	}
 }
 
-// encoded returns a value as JSON of the grid's dialect; what the grid would not
-// take is written all the same, for the door to refuse.
+// encoded returns a value as JSON of the grid's dialect; what the grid would not take is written
+// all the same, for the server to reject.
 func encoded(v any) string {
 	if value, err := msgp.AppendValue(nil, v); err == nil {
 		if text, err := msgp.AppendJSON(nil, value); err == nil {

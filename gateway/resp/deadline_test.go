@@ -80,7 +80,8 @@ func endsAfter(t *testing.T, c net.Conn, want time.Duration) {
 	}
 }
 
-// Who does not authenticate in time is cut, however busy; who does is not.
+// A client that does not authenticate in time is disconnected, however active it is. An
+// authenticated client is not.
 func TestAuthDeadline(t *testing.T) {
 	simulate(t, Config{RequireAuth: true}, func(t *testing.T, server *Server, listener *pipeListener) {
 		silent := listener.dial()
@@ -130,14 +131,14 @@ func TestStallDeadline(t *testing.T) {
 	})
 }
 
-// Idle connections are cut only if that is asked for.
+// Idle connections are closed only if that is asked for.
 func TestIdleDeadline(t *testing.T) {
 	simulate(t, Config{IdleTimeout: time.Minute}, func(t *testing.T, _ *Server, listener *pipeListener) {
 		endsAfter(t, listener.dial(), time.Minute)
 	})
 }
 
-// A client that does not read its replies is cut, and holds little until then.
+// A client that does not read its replies is disconnected, and holds little until then.
 func TestSlowReaderIsCut(t *testing.T) {
 	simulate(t, Config{}, func(t *testing.T, server *Server, listener *pipeListener) {
 		c := listener.dial()
@@ -216,7 +217,7 @@ func TestIdleConnectionGivesBuffersBack(t *testing.T) {
 	})
 }
 
-// Failed accepts are tried again after a growing pause.
+// Failed accepts are retried with exponential backoff.
 func TestAcceptErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := New(Config{Handler: &demo{}, Logger: quiet()})

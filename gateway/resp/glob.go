@@ -2,37 +2,34 @@ package resp
 
 import "bytes"
 
-// globMaxTokens is the most characters a pattern can ask for and still match
-// something: no key is longer.
+// globMaxTokens is the maximum number of bytes that a pattern can require and still match, because
+// no key is longer.
 const globMaxTokens = 1024
 
-// Glob is a compiled pattern of KEYS and SCAN: * for any run of bytes, ? for
-// any byte, [abc], [a-z] and [^a] for one of a set, \ before a byte that stands
-// for itself.
+// Glob is a compiled pattern for KEYS and SCAN. * matches any run of bytes, ? matches any byte,
+// [abc], [a-z] and [^a] match one byte of a set, and \ escapes the next byte.
 //
-// The usual matcher goes back to the last star, or to every star, when a byte
-// does not fit; a client can then choose a pattern that costs the product, or
-// worse, of the lengths for every key. This one follows all possibilities at
-// once, one bit each (Baeza-Yates and Gonnet, "A new approach to text
-// searching", 1992): every byte of a key costs one step per 64 characters of
-// the pattern, whatever both contain.
+// Matching is a bit-parallel NFA simulation (Baeza-Yates and Gonnet, "A new approach to text
+// searching", 1992). A backtracking matcher would let a client choose a pattern that costs the
+// product of the pattern and key lengths, or worse, for every key. Here each byte of a key costs
+// one step per 64 characters of the pattern, whatever they contain.
 //
-// A Glob does not change: it may be used by several goroutines.
+// A Glob is immutable and safe for concurrent use.
 type Glob struct {
-	prefix []byte // the pattern starts with these bytes, taken as they are
-	any    bool   // and accepts whatever follows them
+	prefix []byte // the literal bytes at the start of the pattern
+	any    bool   // the pattern accepts anything after prefix
 	never  bool   // no key is long enough
 
-	// The rest of the pattern, if not any, is a row of tokens that each take
-	// one byte. Bit i stands for "the first i tokens are matched".
+	// Unless any is set, the rest of the pattern is a sequence of tokens that each match one byte.
+	// Bit i means that the first i tokens have matched.
 	tokens int
 	words  int      // ⌈(tokens+1)/64⌉
-	takes  []uint64 // takes[c*words:] has bit i if token i takes byte c
-	stars  []uint64 // bit i if a star stands before token i, or at the end
+	takes  []uint64 // takes[c*words:] has bit i if token i matches byte c
+	stars  []uint64 // bit i is set if a star precedes token i, or ends the pattern
 }
 
-// CompileGlob reads a pattern. Every pattern is valid: a set that is not closed
-// ends with the pattern, a last \ stands for itself.
+// CompileGlob compiles a pattern. Every pattern is valid: an unclosed set extends to the end of the
+// pattern, and a trailing \ is a literal.
 func CompileGlob(pattern []byte) *Glob {
 	g := &Glob{}
 	pattern = g.takePrefix(pattern)
@@ -67,8 +64,7 @@ func CompileGlob(pattern []byte) *Glob {
 	return g
 }
 
-// takePrefix moves the bytes that stand for themselves to the prefix, and
-// returns the rest of the pattern.
+// takePrefix moves the leading literal bytes to prefix, and returns the rest of the pattern.
 func (g *Glob) takePrefix(pattern []byte) []byte {
 	for len(pattern) > 0 {
 		switch c := pattern[0]; {
@@ -85,7 +81,7 @@ func (g *Glob) takePrefix(pattern []byte) []byte {
 	return nil
 }
 
-// Match reports whether the whole key fits the pattern.
+// Match reports whether the whole key matches the pattern.
 func (g *Glob) Match(key []byte) bool {
 	matched, _ := g.match(key)
 	return matched
@@ -153,8 +149,8 @@ func countTokens(pattern []byte) int {
 	return n
 }
 
-// nextToken reads one token other than a star: the bytes it takes, and the
-// pattern behind it.
+// nextToken parses one token other than a star. It returns the bytes that the token matches, and
+// the rest of the pattern.
 func nextToken(pattern []byte) (byteSet, []byte) {
 	var set byteSet
 	switch c := pattern[0]; {
@@ -171,7 +167,7 @@ func nextToken(pattern []byte) (byteSet, []byte) {
 	}
 }
 
-// nextSet reads a set behind its '['.
+// nextSet parses a set, starting after its '['.
 func nextSet(pattern []byte) (byteSet, []byte) {
 	var set byteSet
 	not := len(pattern) > 0 && pattern[0] == '^'

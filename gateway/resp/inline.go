@@ -8,19 +8,18 @@ import (
 // tlsHandshake is the first byte of a TLS client hello; no command starts with it.
 const tlsHandshake = 0x16
 
-// isHTTP reports whether the first word of a line is one that an HTTP request
-// carries and no command does. A browser can be made to send a request with a
-// chosen body to any port: ending the connection at these words keeps the body
-// from being run.
+// isHTTP reports whether the first word of a line belongs to an HTTP request and cannot be a
+// command. A web page can make a browser send a request with a chosen body to any port. Closing the
+// connection at these words prevents the body from running as commands.
 func isHTTP(word []byte) bool {
 	return bytes.EqualFold(word, []byte("POST")) || bytes.EqualFold(word, []byte("Host:"))
 }
 
-// splitInline appends to spans the words of an inline command, by the rules of
-// Redis: words are set apart by white space; "double quotes" know \n \r \t \b
-// \a, \xHH and \ before any other byte; 'single quotes' know only \'; a closing
-// quote must end its word. A zero byte ends the line. Words are unescaped in
-// place, which never makes them longer. It reports false for unbalanced quotes.
+// splitInline appends the words of an inline command to spans, following the rules of Redis. White
+// space separates words. Double quotes support \n \r \t \b \a, \xHH and \ before any other byte,
+// and single quotes support only \'. A closing quote must end its word, and a zero byte ends the
+// line. Words are unescaped in place, which never makes them longer. splitInline returns false for
+// unbalanced quotes.
 func splitInline(spans []argSpan, line []byte) ([]argSpan, bool) {
 	if end := bytes.IndexByte(line, 0); end >= 0 {
 		line = line[:end]
@@ -41,8 +40,8 @@ func splitInline(spans []argSpan, line []byte) ([]argSpan, bool) {
 	}
 }
 
-// unquoteWord unescapes the word at line[i:] in place. It returns the end of
-// the word and of the text it was written as.
+// unquoteWord unescapes the word at line[i:] in place. It returns the end of the unescaped word and
+// the end of its source text.
 func unquoteWord(line []byte, i int) (end, next int, ok bool) {
 	end = i
 	for i < len(line) {
@@ -63,8 +62,8 @@ func unquoteWord(line []byte, i int) (end, next int, ok bool) {
 	return end, i, true
 }
 
-// unquote unescapes the quoted text at line[i:] to line[end:]. It returns the
-// ends of both, the second behind the closing quote.
+// unquote unescapes the quoted text at line[i:] into line[end:]. It returns the end of the output
+// and the position after the closing quote.
 func unquote(line []byte, end, i int) (int, int, bool) {
 	quote := line[i]
 	for i++; i < len(line); {
@@ -87,8 +86,8 @@ func unquote(line []byte, end, i int) (int, int, bool) {
 	return 0, 0, false
 }
 
-// unescape returns the byte that the text behind a backslash stands for, and
-// the length of that text, which is not empty.
+// unescape decodes the escape sequence that follows a backslash, and returns the byte and the
+// length of the sequence. text must not be empty.
 func unescape(text []byte) (byte, int) {
 	switch text[0] {
 	case 'n':
@@ -125,7 +124,7 @@ func hexDigit(c byte) (byte, bool) {
 
 func isSpace(c byte) bool { return c == ' ' || '\t' <= c && c <= '\r' }
 
-// printable returns a byte as it may stand in an error text.
+// printable formats a byte for an error text.
 func printable(c byte) string {
 	if ' ' <= c && c <= '~' {
 		return string(rune(c))

@@ -2,15 +2,14 @@ package resp
 
 import "fmt"
 
-// ProtocolError is returned by Reader.Next when the bytes received are not a
-// command. The stream cannot be followed any further: the connection is
-// answered with Reply, unless that is empty, and closed.
+// ProtocolError is returned by [Reader.Next] when the input is not a valid command. The stream
+// cannot be resynchronized, so the server sends Reply, unless it is empty, and closes the
+// connection.
 type ProtocolError struct {
-	// Kind is the closed list below, for metrics and for callers that branch.
+	// Kind classifies the error, for metrics and for callers that branch on it.
 	Kind ProtocolErrorKind
-	// Reply is the text of the error reply, code first and without the
-	// leading '-'. Empty when the other side does not speak RESP and an
-	// answer would only serve an attacker.
+	// Reply is the text of the error reply, starting with its code and without the leading '-'. It
+	// is empty if the peer does not speak RESP, where a reply would only help an attacker.
 	Reply string
 }
 
@@ -18,16 +17,16 @@ type ProtocolError struct {
 type ProtocolErrorKind uint8
 
 const (
-	// BadFraming: a length, a type byte or a line end is not where RESP wants it.
+	// BadFraming: a length, type byte or line end violates RESP.
 	BadFraming ProtocolErrorKind = iota + 1
 	// BadQuotes: an inline command has unbalanced quotes.
 	BadQuotes
-	// TooLarge: a limit of Limits was met.
+	// TooLarge: one of the Limits was exceeded.
 	TooLarge
-	// Unauthenticated: a limit that holds before authentication was met.
+	// Unauthenticated: a pre-authentication limit was exceeded.
 	Unauthenticated
-	// ForeignProtocol: HTTP or TLS was spoken to the RESP port. A browser
-	// made to post to it could otherwise carry commands in its body.
+	// ForeignProtocol: the client sent HTTP or TLS to the RESP port. Without this check, a web page
+	// could make a browser post commands in a request body.
 	ForeignProtocol
 )
 

@@ -134,7 +134,7 @@ func TestReaderRefusesWithTheTextsOfRedis(t *testing.T) {
 	}
 }
 
-// A command that has come in one piece is held against each limit too.
+// A command that has come in one piece is validated against each limit too.
 func TestReaderLimitsAWholeCommand(t *testing.T) {
 	const in = "*2\r\n$1\r\na\r\n$3\r\nabc\r\n"
 	for limits, want := range map[Limits]string{

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// Connections that are ready together are all served before the first one writes, mostly; one
-// that is alone soon stops looking for others.
+// Connections that are runnable together are usually all served before the first one writes. A lone
+// connection soon stops yielding.
 func TestRepliesWaitForOthersWhoAreReady(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	const conns, batches = 20, 100

@@ -19,8 +19,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access/accesstest"
 )
 
-// closedDoor serves a closed grid on loopback, and returns what opens a connection to it. That
-// sends a line of commands, with ; between them, and returns their replies as they came.
+// closedDoor serves a secured grid on loopback and returns a function that opens a connection. A
+// connection sends a line of commands separated by ; and returns their raw replies.
 func closedDoor(t *testing.T) (*grid.Grid, func() func(string) string) {
 	g, _ := accesstest.Open(t, grid.Config{})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -90,7 +90,7 @@ func TestSweepOfCommands(t *testing.T) {
 		role.Enter(t, g, func(token string) { send("AUTH " + token) })
 		for spec, a := range h.actions {
 			if a.need.right == access.Anyone {
-				continue // they change who it is: see TestLoginAndACL
+				continue // they change the user: see TestLoginAndACL
 			}
 			want := role.May(a.need.right, role.OnAll)
 			switch on := a.need.on; {

@@ -126,10 +126,10 @@ func New(config Config) *Server {
 	return s
 }
 
-// Serve accepts connections from the listener until Drain or Close, then
-// returns nil; the listener is closed by then. Any other end is an error.
-// Failed accepts are tried again after a growing pause. Serve may be called for
-// several listeners at once. A listener may speak TLS.
+// Serve accepts connections from listener and blocks until Drain or Close is called. It then
+// returns nil, with the listener closed. It returns an error if the listener is closed by other
+// means. Failed accepts are retried with exponential backoff. Serve may be called concurrently for
+// several listeners, and a listener may use TLS.
 func (s *Server) Serve(listener net.Listener) error {
 	s.mu.Lock()
 	if s.mu.closed {

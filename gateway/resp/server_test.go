@@ -425,14 +425,14 @@ func TestServerDrainsInTime(t *testing.T) {
 	}
 }
 
-// A connection can be listed and cut from elsewhere, also while it waits.
+// A connection can be listed and killed from elsewhere, also while it waits.
 func TestServerKillsConnections(t *testing.T) {
 	server, address := start(t, Config{})
 	c := dial(t, address)
 	send(t, c, "NAME worker\r\nSELECT 3\r\nHELLO 3\r\nBLOCK\r\n")
 	until(t, server, func(s Stats) bool { return s.BytesIn > 0 })
 	var client Client
-	for client.Proto != 3 { // the commands are under way
+	for client.Proto != 3 { // the commands are in flight
 		clients := server.Clients()
 		if len(clients) != 1 {
 			t.Fatalf("clients: %+v", clients)
@@ -503,8 +503,8 @@ func selfSigned(t *testing.T) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-// A listener may speak TLS; who does not complete the handshake is cut, though
-// no authentication is asked for.
+// A listener may use TLS. A client that does not complete the handshake is disconnected, even if
+// authentication is not required.
 func TestServerOverTLS(t *testing.T) {
 	certificate := selfSigned(t)
 	plain, err := net.Listen("tcp", "127.0.0.1:0")

@@ -5,9 +5,9 @@ import "bytes"
 // slots is the number of hash slots of a Redis Cluster.
 const slots = 16384
 
-// KeySlot returns the hash slot of a key, 0 to 16383, as Redis Cluster places
-// it: CRC-16/XMODEM of the key, or of its hash tag, the part between the first
-// '{' and the first '}' behind it, if that is not empty.
+// KeySlot returns the hash slot of a key, 0 to 16383, as Redis Cluster places it: CRC-16/XMODEM of
+// the key, or of its hash tag, the part between the first '{' and the first '}' after it, if that
+// is not empty.
 func KeySlot(key []byte) int {
 	if open := bytes.IndexByte(key, '{'); open >= 0 {
 		if size := bytes.IndexByte(key[open+1:], '}'); size > 0 {

@@ -2,11 +2,11 @@ package resp
 
 import "github.com/spacegrid/spacegrid/grid/space"
 
-// slotSet is the hash slots of some keys, and cheap to empty. They are worked out when somebody
-// asks: in most pipelines nobody does.
+// slotSet is a set of the hash slots of some keys, and is cheap to clear. Slots are computed lazily
+// on the first query, because most pipelines never make one.
 type slotSet struct {
 	keys  [][]byte // whose slots are not in bits yet
-	bits  []uint64 // nil until somebody asks
+	bits  []uint64 // nil until the first query
 	slots []uint16
 }
 

@@ -14,12 +14,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// callBytes bounds one unannounced call. Until it returns, its goroutine cannot be stopped for
-// the collector or for others.
+// callBytes limits the size of one raw system call. Until the call returns, its goroutine cannot be
+// preempted for the garbage collector or for other goroutines.
 const callBytes = 128 << 10
 
-// Conn returns a connection with the methods and errors of nc, if that is a *net.TCPConn, and
-// otherwise nc itself.
+// Conn wraps a *net.TCPConn so that Read and Write use raw system calls. The wrapper has the same
+// methods and returns the same errors. Any other connection is returned unchanged.
 func Conn(nc net.Conn) net.Conn {
 	plain, ok := nc.(*net.TCPConn)
 	if !ok {
@@ -40,9 +40,9 @@ type conn struct {
 	in, out transfer
 }
 
-// transfer is the read or the write that is under way. It is kept, so that neither allocates.
+// transfer is the state of the read or write in progress. It is reused to avoid allocations.
 type transfer struct {
-	try func(fd uintptr) (over bool) // is called again when the socket is ready
+	try func(fd uintptr) (over bool) // called again whenever the socket becomes ready
 
 	mu    sync.Mutex
 	buf   []byte
@@ -93,8 +93,8 @@ func (t *transfer) write(fd uintptr) bool {
 	return true
 }
 
-// call goes on with the buffer, and reports whether the socket was ready. The calls for sockets
-// spare what read and write do for any file.
+// call makes one system call on the rest of the buffer, and reports whether the socket was ready.
+// recvfrom and sendto skip the generic file handling of read and write.
 func (t *transfer) call(trap, fd, flags uintptr) bool {
 	rest := t.buf[t.done:]
 	for {

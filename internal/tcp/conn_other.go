@@ -4,6 +4,6 @@ package tcp
 
 import "net"
 
-// Conn returns nc. Only Linux lets programs make system calls of their own, and the race detector
-// has to be told that a read follows a write.
+// Conn returns nc unchanged. Only Linux supports raw system calls from programs, and the race
+// detector needs package syscall to tell it that a read happens after a write.
 func Conn(nc net.Conn) net.Conn { return nc }

@@ -10,19 +10,19 @@ import (
 	"time"
 )
 
-// Poller waits for connections on which nothing comes, so that they need no goroutine and no
-// buffer meanwhile. The zero value is ready; it takes a goroutine and a file from the first Rest
-// until Close. All methods may be called concurrently.
+// Poller parks idle connections, so that they need no goroutine or buffer while they wait for
+// input. The zero value is ready to use. It holds one goroutine and one file descriptor from the
+// first call of Rest until Close. It is safe for concurrent use.
 type Poller struct {
 	mu      sync.Mutex
-	system  *epoll // nil until the first rest
+	system  *epoll // nil until the first call of Rest
 	closed  bool
 	last    Rest
 	rests   map[Rest]resting
 	running sync.WaitGroup
 }
 
-// Rest names one wait of a Poller. Zero is none.
+// Rest identifies one parked wait of a Poller. Zero means none.
 type Rest uint32
 
 type resting struct {
@@ -30,14 +30,15 @@ type resting struct {
 	timer  *time.Timer
 }
 
-// Rest calls resume once, in a new goroutine: when there is something to read from nc, the other
-// side has closed it, the time has come, or Wake or Close is called. Closing nc is not noticed.
+// Rest parks nc. It calls resume once, in a new goroutine, when nc becomes readable, the peer
+// closes it, the time until is reached, or Wake or Close is called. Closing nc locally is not
+// detected.
 //
-// The poller looks at the socket, not at buffers above it. So call it after a read has run into
-// its deadline, which also shows that a connection with TLS holds nothing back.
+// The poller watches the socket and not the buffers above it. Call Rest only after a read has timed
+// out, which shows that a TLS connection has no buffered data either.
 //
-// It returns zero and never calls resume if the system cannot do this, nc is no open socket, or
-// the poller is closed. The caller then waits in Read.
+// Rest returns zero and never calls resume if the platform does not support parking, nc is not an
+// open socket, or the poller is closed. The caller must then block in Read instead.
 func (p *Poller) Rest(nc net.Conn, until time.Time, resume func()) Rest {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -54,7 +55,8 @@ func (p *Poller) Rest(nc net.Conn, until time.Time, resume func()) Rest {
 	return r
 }
 
-// start reports whether the system is waiting for sockets. The caller holds mu.
+// start opens the epoll instance if necessary, and reports whether it is available. The caller
+// holds mu.
 func (p *Poller) start() bool {
 	if p.system != nil {
 		return true
@@ -68,7 +70,7 @@ func (p *Poller) start() bool {
 	return true
 }
 
-// Wake ends a rest, unless it is over.
+// Wake resumes a parked connection. It does nothing if the wait has already ended.
 func (p *Poller) Wake(r Rest) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -79,7 +81,8 @@ func (p *Poller) Wake(r Rest) {
 	}
 }
 
-// Close ends all rests. It does not wait for what they resume, and may be called twice.
+// Close resumes all parked connections and stops the poller. It does not wait for the resume
+// functions, and may be called more than once.
 func (p *Poller) Close() {
 	p.mu.Lock()
 	system, rests := p.system, slices.Collect(maps.Keys(p.rests))
@@ -94,7 +97,7 @@ func (p *Poller) Close() {
 	p.running.Wait()
 }
 
-// socketOf returns the socket of a connection, also below TLS.
+// socketOf returns the socket of a connection, unwrapping TLS if necessary.
 func socketOf(nc net.Conn) (syscall.RawConn, bool) {
 	if secured, ok := nc.(*tls.Conn); ok {
 		nc = secured.NetConn()

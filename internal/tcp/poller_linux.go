@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// eventsAtOnce is how many ready sockets one call of the kernel names.
+// eventsAtOnce is the maximum number of events returned by one epoll_wait.
 const eventsAtOnce = 128
 
-// epoll is a set of sockets in the kernel. It is readable when one of them is, so Go waits for it
-// as for any socket, without a thread.
+// epoll wraps an epoll instance. Its descriptor is readable when any of its sockets is, so Go's
+// network poller can wait for it like a socket, without blocking a thread.
 type epoll struct {
 	file *os.File
 	raw  syscall.RawConn
@@ -36,8 +36,8 @@ func openEpoll() (*epoll, error) {
 	return e, nil
 }
 
-// arm has run say r once, as soon as the socket is readable or has ended. A socket stays in the
-// set until it is closed.
+// arm registers a one-shot event: run reports r once, when the socket becomes readable or the peer
+// closes it. The socket stays in the set until it is closed.
 func (e *epoll) arm(socket syscall.RawConn, r Rest) error {
 	event := syscall.EpollEvent{Events: syscall.EPOLLIN | syscall.EPOLLRDHUP | syscall.EPOLLONESHOT, Fd: int32(r)}
 	var refused, closed error
@@ -51,7 +51,7 @@ func (e *epoll) arm(socket syscall.RawConn, r Rest) error {
 	return errors.Join(gone, closed, refused)
 }
 
-// run calls ready for each socket that was armed and has become so, until close.
+// run calls ready for each armed socket that becomes ready, until close is called.
 func (e *epoll) run(ready func(Rest)) {
 	events := make([]syscall.EpollEvent, eventsAtOnce)
 	_ = e.raw.Read(func(set uintptr) bool {

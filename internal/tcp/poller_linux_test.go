@@ -8,7 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/tcp"
 )
 
-// Each cause ends a rest once, and a connection may rest again.
+// Each cause resumes a parked connection exactly once, and the connection can be parked again.
 func TestWhatEndsARest(t *testing.T) {
 	var p tcp.Poller
 	defer p.Close()

@@ -7,7 +7,8 @@ import (
 	"syscall"
 )
 
-// epoll is Linux's. Elsewhere each connection keeps a goroutine that waits in Read.
+// epoll is a stub, because epoll exists only on Linux. On other systems each connection keeps a
+// goroutine blocked in Read.
 type epoll struct{}
 
 func openEpoll() (*epoll, error) { return nil, errors.ErrUnsupported }

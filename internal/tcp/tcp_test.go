@@ -45,7 +45,7 @@ func open(t *testing.T) (dialed, accepted net.Conn) {
 
 func TestItIsAConn(t *testing.T) { nettest.TestConn(t, pipe) }
 
-// Writes that the socket takes in parts arrive whole and in order, and then the end.
+// Partial writes arrive complete and in order, followed by EOF.
 func TestMoreThanASocketHolds(t *testing.T) {
 	from, to := open(t)
 	sent := make([]byte, 16<<20)
@@ -64,7 +64,7 @@ func TestMoreThanASocketHolds(t *testing.T) {
 	}
 }
 
-// A write that runs out of time says how much of it the other side gets.
+// A write that times out reports how many bytes the peer receives.
 func TestAWriteThatIsCutShort(t *testing.T) {
 	from, to := open(t)
 	err, written := from.SetWriteDeadline(time.Now().Add(100*time.Millisecond)), 0
@@ -80,7 +80,8 @@ func TestAWriteThatIsCutShort(t *testing.T) {
 	}
 }
 
-// Package http, for one, tells by the name of the operation whether a client has just gone.
+// Errors match those of package net. Package http, for example, uses the operation's name to detect
+// a disconnect.
 func TestErrorsAreThoseOfPackageNet(t *testing.T) {
 	here, there := open(t)
 	if err := errors.Join(there.(interface{ SetLinger(int) error }).SetLinger(0), there.Close()); err != nil {
