@@ -67,9 +67,9 @@ type connState struct {
 type pipelineBuffer struct {
 	batch   *grid.Batch // empty between pipelines
 	pending []pendingReply
-	// reads holds the slots of the keys that the batch reads, and of hashes that it may leave
-	// empty. Reads are not ordered with the batch's writes, so a later command that writes to one
-	// of these slots must flush the batch first.
+	// reads holds the slots of the keys that the batch looks up separately from its partition
+	// commands, and of hashes that it may leave empty. A later command that writes to one of these
+	// slots must flush the batch first.
 	reads slotSet
 	// returning counts towards pipelineMaxReturning.
 	returning int

@@ -101,30 +101,30 @@ func newTxnOverlay(cs *connState, from txnBackend) *txnOverlay {
 	}
 }
 
-// Do implements operations.
+// Do implements opBatch.
 func (ov *txnOverlay) Do(op space.Op) int {
 	r, err := ov.execute(op)
 	ov.results = append(ov.results, opOutcome{r, err})
 	return len(ov.results) - 1
 }
 
-// Get implements operations.
+// Get implements opBatch.
 func (ov *txnOverlay) Get(id space.ID, key []byte) int {
 	return ov.Do(space.Op{Code: space.OpRead, Space: id, Key: key})
 }
 
-// Refuse implements operations.
+// Refuse implements opBatch.
 func (ov *txnOverlay) Refuse(err error) int {
 	ov.results = append(ov.results, opOutcome{err: err})
 	return len(ov.results) - 1
 }
 
-// Result implements operations.
+// Result implements opBatch.
 func (ov *txnOverlay) Result(at int) (space.Result, error) {
 	return ov.results[at].result, ov.results[at].err
 }
 
-// Entry implements operations.
+// Entry implements opBatch.
 func (ov *txnOverlay) Entry(at int) (space.Entry, error) {
 	r, err := ov.Result(at)
 	if err != nil {
@@ -133,7 +133,7 @@ func (ov *txnOverlay) Entry(at int) (space.Entry, error) {
 	return r.Entries[0], nil
 }
 
-// Len implements operations.
+// Len implements opBatch.
 func (ov *txnOverlay) Len() int { return len(ov.results) }
 
 // Reset implements opBatch. It drops the results but keeps the effects of the operations.

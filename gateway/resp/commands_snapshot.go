@@ -40,13 +40,13 @@ var _ opBatch = (*readSnapshot)(nil)
 // Do implements opBatch. It panics, because a snapshot is read-only.
 func (snap *readSnapshot) Do(space.Op) int { panic("resp: a snapshot is to change something") }
 
-// Get implements operations.
+// Get implements opBatch.
 func (snap *readSnapshot) Get(id space.ID, key []byte) int {
 	part := snap.part()
 	return snap.add(snapshotRead{space: id, key: key, part: part, at: part.Get(id, key)})
 }
 
-// Refuse implements operations.
+// Refuse implements opBatch.
 func (snap *readSnapshot) Refuse(err error) int {
 	part := snap.part()
 	return snap.add(snapshotRead{part: part, at: part.Refuse(err)})
@@ -57,20 +57,20 @@ func (snap *readSnapshot) add(r snapshotRead) int {
 	return len(snap.reads) - 1
 }
 
-// Result implements operations.
+// Result implements opBatch.
 func (snap *readSnapshot) Result(at int) (space.Result, error) {
 	return snap.reads[at].part.Result(snap.reads[at].at)
 }
 
-// Entry implements operations.
+// Entry implements opBatch.
 func (snap *readSnapshot) Entry(at int) (space.Entry, error) {
 	return snap.reads[at].part.Entry(snap.reads[at].at)
 }
 
-// Len implements operations.
+// Len implements opBatch.
 func (snap *readSnapshot) Len() int { return len(snap.reads) }
 
-// Reset implements operations.
+// Reset implements opBatch.
 func (snap *readSnapshot) Reset() { snap.parts, snap.reads, snap.bytes = nil, nil, 0 }
 
 // part returns the batch for the next read. A full batch runs before the next one is started, so
