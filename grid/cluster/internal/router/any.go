@@ -19,8 +19,8 @@ const (
 	// space.LevelAtomic it is how long a client that has died is still in line: in each
 	// partition one entry may be held for it then, until the hold ends by itself.
 	AnyRound = time.Minute
-	// anyLot bounds the partitions whose commands share one request.
-	anyLot = 1024
+	// maxWaitBatch bounds the partitions whose commands share one request.
+	maxWaitBatch = 1024
 	// HoldTime is how long a partition reserves what a take may remove.
 	HoldTime = 5 * time.Second
 )
@@ -66,15 +66,15 @@ func (r *Router) waitRound(ctx context.Context, o space.Op) (space.Reply, error)
 	if o.Code == space.OpTakeMatch {
 		o.Txn, o.Lease = space.TxnID{Session: r.mu.session, Number: r.txns.next()}, HoldTime
 	}
-	w, err := r.lineUp(r.confirming(o))
+	w, err := r.newAnyWait(r.withConfirm(o))
 	if err != nil {
 		return space.Reply{}, err
 	}
 	round, stop := context.WithCancel(ctx)
-	var lots sync.WaitGroup
-	for _, l := range w.lots {
-		lots.Go(func() {
-			defer w.left()
+	var batches sync.WaitGroup
+	for _, l := range w.batches {
+		batches.Go(func() {
+			defer w.batchDone()
 			if err := l.run(round); err != nil {
 				w.fail(err)
 			}
@@ -86,85 +86,85 @@ func (r *Router) waitRound(ctx context.Context, o space.Op) (space.Reply, error)
 		reply, failed = won.accept(ctx)
 	}
 	stop()
-	w.end(&lots)
+	w.end(&batches)
 	return reply, failed
 }
 
 // anyWait is one round of a call that waits in many partitions.
 type anyWait struct {
-	r    *Router
-	op   space.Op
-	lots []*waitLot
+	r       *Router
+	op      space.Op
+	batches []*waitBatch
 
-	granted chan *waitPlace // the first of all
-	failed  chan error      // the first failure
-	done    chan struct{}   // no lot waits any more
+	granted chan *partitionWait // the first of all
+	failed  chan error          // the first failure
+	done    chan struct{}       // no lot waits any more
 
 	mu      sync.Mutex
 	waiting int // lots that wait yet
 }
 
-// waitLot is the places of a call in partitions of one group, which share requests.
-type waitLot struct {
-	w      *anyWait
-	group  control.GroupID
-	over   int
-	places []*waitPlace
-}
-
-// waitPlace is the place of a call in the line of one partition.
-type waitPlace struct {
+// waitBatch is the places of a call in partitions of one group, which share requests.
+type waitBatch struct {
 	w         *anyWait
-	partition space.PartitionID
-	s         *session
-	id        identity
-	body      []byte // the encoded command; nil: it has no identity
-	maybe     bool   // the command may have been applied
-	reply     space.Reply
-	answered  bool // finally
-	kept      bool // what was granted is the caller's, or is not known
+	group     control.GroupID
+	linkIndex int
+	waits     []*partitionWait
 }
 
-// lineUp makes the places of a round in all partitions.
-func (r *Router) lineUp(o space.Op) (*anyWait, error) {
-	w := &anyWait{r: r, op: o, granted: make(chan *waitPlace, 1), failed: make(chan error, 1), done: make(chan struct{})}
+// partitionWait is the place of a call in the line of one partition.
+type partitionWait struct {
+	w            *anyWait
+	partition    space.PartitionID
+	s            *session
+	id           commandIdentity
+	body         []byte // the encoded command; nil: it has no identity
+	maybeApplied bool   // the command may have been applied
+	reply        space.Reply
+	answered     bool // finally
+	kept         bool // what was granted is the caller's, or is not known
+}
+
+// newAnyWait makes the places of a round in all partitions.
+func (r *Router) newAnyWait(o space.Op) (*anyWait, error) {
+	w := &anyWait{r: r, op: o, granted: make(chan *partitionWait, 1), failed: make(chan error, 1), done: make(chan struct{})}
 	for g, partitions := range r.Groups() {
-		for lot := range slices.Chunk(partitions, anyLot) {
+		for batch := range slices.Chunk(partitions, maxWaitBatch) {
 			over, ok := 0, g != 0
 			if ok {
-				over, ok = r.waits.board()
+				over, ok = r.waits.acquireLink()
 			}
 			if !ok {
 				w.release()
 				if g == 0 {
-					return nil, errNoPartition(lot[0])
+					return nil, errNoPartition(batch[0])
 				}
 				return nil, rpc.ErrOverloaded
 			}
-			l := &waitLot{w: w, group: control.GroupID(g), over: over}
-			for _, p := range lot {
-				l.places = append(l.places, &waitPlace{w: w, partition: p, s: r.waits.take(p)})
+			l := &waitBatch{w: w, group: control.GroupID(g), linkIndex: over}
+			for _, p := range batch {
+				l.waits = append(l.waits, &partitionWait{w: w, partition: p, s: r.waits.take(p)})
 			}
-			w.lots = append(w.lots, l)
+			w.batches = append(w.batches, l)
 		}
 	}
-	w.waiting = len(w.lots)
+	w.waiting = len(w.batches)
 	return w, nil
 }
 
 // release gives back what the places have of the pool.
 func (w *anyWait) release() {
-	for _, l := range w.lots {
-		w.r.waits.alight(l.over)
-		for _, p := range l.places {
+	for _, l := range w.batches {
+		w.r.waits.releaseLink(l.linkIndex)
+		for _, p := range l.waits {
 			p.s.release(p.id)
 			w.r.waits.give(p.partition, p.s)
 		}
 	}
 }
 
-// left notes that a lot does not wait any more.
-func (w *anyWait) left() {
+// batchDone notes that a lot does not wait any more.
+func (w *anyWait) batchDone() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.waiting--; w.waiting == 0 {
@@ -180,7 +180,7 @@ func (w *anyWait) fail(err error) {
 }
 
 // first returns the place that was granted something first, or nil.
-func (w *anyWait) first(ctx context.Context) (*waitPlace, error) {
+func (w *anyWait) first(ctx context.Context) (*partitionWait, error) {
 	select {
 	case p := <-w.granted:
 		return p, nil
@@ -209,33 +209,33 @@ func (w *anyWait) first(ctx context.Context) (*waitPlace, error) {
 // run keeps asking until all places are answered or the round is over. Whoever does
 // not answer although the time is up is not there: nothing is known of what that
 // partition has.
-func (l *waitLot) run(round context.Context) error {
+func (l *waitBatch) run(round context.Context) error {
 	ctx, cancel := context.WithTimeout(round, l.w.op.Wait+WaitMargin)
 	defer cancel()
-	turn := l.turn(ctx)
-	defer func() { turn.end() }()
+	loop := l.newRetryLoop(ctx)
+	defer func() { loop.end() }()
 	for open := l.open(); len(open) > 0; open = l.open() {
 		sent := time.Now()
-		err := l.send(turn, open)
+		err := l.send(loop, open)
 		switch {
 		case round.Err() != nil:
 			return nil
 		case l.w.r.closed.Load():
 			return rpc.ErrAfterClose
 		case err == nil:
-			turn.end()
-			turn = l.turn(ctx)
-			asked := slices.ContainsFunc(open, func(p *waitPlace) bool { return repeatNow(&p.reply) })
+			loop.end()
+			loop = l.newRetryLoop(ctx)
+			asked := slices.ContainsFunc(open, func(p *partitionWait) bool { return retryNow(&p.reply) })
 			if !asked && len(l.open()) == len(open) && time.Since(sent) < backoff.Max {
 				backoff.Pause(ctx, backoff.Max)
 			}
 		case !rpc.Repeatable(err):
 			return err
 		default:
-			turn.again(err)
+			loop.retry(err)
 		}
 		if ctx.Err() != nil && round.Err() == nil && len(l.open()) > 0 {
-			return fmt.Errorf("%w: group %d: %w", rpc.ErrUnavailable, l.group, rpc.WithoutDoubt(errors.Join(errSilent, turn.reason)))
+			return fmt.Errorf("%w: group %d: %w", rpc.ErrUnavailable, l.group, rpc.WithoutDoubt(errors.Join(errSilent, loop.reason)))
 		}
 	}
 	return nil
@@ -244,16 +244,16 @@ func (l *waitLot) run(round context.Context) error {
 // errSilent is why a wait ends in which a group did not answer at the end.
 var errSilent = errors.New("cluster: no answer in time")
 
-func (l *waitLot) turn(ctx context.Context) *turn {
-	t := l.w.r.turn(ctx, l.group)
-	t.links = &l.w.r.waits.links[l.over]
+func (l *waitBatch) newRetryLoop(ctx context.Context) *retryLoop {
+	t := l.w.r.newRetryLoop(ctx, l.group)
+	t.links = &l.w.r.waits.links[l.linkIndex]
 	return t
 }
 
 // open returns the places that are not answered yet.
-func (l *waitLot) open() []*waitPlace {
-	var open []*waitPlace
-	for _, p := range l.places {
+func (l *waitBatch) open() []*partitionWait {
+	var open []*partitionWait
+	for _, p := range l.waits {
 		if !p.answered {
 			open = append(open, p)
 		}
@@ -263,17 +263,17 @@ func (l *waitLot) open() []*waitPlace {
 
 // send sends the commands of places once, and returns the first reason to send some
 // again.
-func (l *waitLot) send(t *turn, places []*waitPlace) (reason error) {
+func (l *waitBatch) send(t *retryLoop, waits []*partitionWait) (reason error) {
 	r := l.w.r
 	svc, err := t.service()
 	if err != nil {
 		return err
 	}
-	ctx := t.now
-	subs := make([]rpc.Submission, len(places))
-	for i, p := range places {
+	ctx := t.attemptCtx
+	subs := make([]rpc.Submission, len(waits))
+	for i, p := range waits {
 		if p.body == nil {
-			budget := l.w.op.Wait + WaitMargin + answerMargin
+			budget := l.w.op.Wait + WaitMargin + dedupMargin
 			if p.id, err = r.identifyIn(ctx, l.group, svc, p.partition, p.s, budget); err != nil {
 				return err
 			}
@@ -284,7 +284,7 @@ func (l *waitLot) send(t *turn, places []*waitPlace) (reason error) {
 	ctx, cancel := context.WithTimeout(ctx, rpc.WaitSlice+WaitMargin)
 	defer cancel()
 	for i, out := range svc.Submit(ctx, l.group, subs) {
-		err := places[i].hear(out)
+		err := waits[i].handleOutcome(out)
 		if err != nil && (reason == nil || rpc.Repeatable(reason) && !rpc.Repeatable(err)) {
 			reason = err
 		}
@@ -292,24 +292,24 @@ func (l *waitLot) send(t *turn, places []*waitPlace) (reason error) {
 	return reason
 }
 
-func (p *waitPlace) command(id identity, o space.Op) []byte {
+func (p *partitionWait) command(id commandIdentity, o space.Op) []byte {
 	c := space.Command{
 		History: id.history, Session: p.s.id, Sequence: id.sequence, Acked: id.acked, Deadline: id.deadline, Ops: []space.Op{o},
 	}
 	return c.Append(nil)
 }
 
-// hear takes in what a sending has brought.
-func (p *waitPlace) hear(out rpc.Outcome) error {
+// handleOutcome takes in what a sending has brought.
+func (p *partitionWait) handleOutcome(out rpc.Outcome) error {
 	reply, err := decoded(out)
 	if errors.Is(err, rpc.ErrIndeterminate) {
-		p.maybe = true
+		p.maybeApplied = true
 	}
 	if err != nil {
 		return err
 	}
-	switch v, err := p.w.r.judge(p.partition, reply.Code, p.maybe); v {
-	case notNow:
+	switch v, err := p.w.r.classifyReply(p.partition, reply.Code, p.maybeApplied); v {
+	case retryLater:
 		return err
 	case outcomeLost:
 		// What it may have been granted goes back by itself.
@@ -321,7 +321,7 @@ func (p *waitPlace) hear(out rpc.Outcome) error {
 		return err
 	}
 	if reply.Code == space.CodeWaiting {
-		p.reply, p.maybe = reply, true
+		p.reply, p.maybeApplied = reply, true
 		return nil
 	}
 	p.reply, p.answered = reply, true
@@ -347,7 +347,7 @@ func decoded(out rpc.Outcome) (space.Reply, error) {
 
 // accept makes what a place was granted the caller's. A take is done now; if its
 // reservation is over by now, nothing was found.
-func (p *waitPlace) accept(ctx context.Context) (space.Reply, error) {
+func (p *partitionWait) accept(ctx context.Context) (space.Reply, error) {
 	p.kept = true
 	if p.w.op.Code == space.OpClaimMatch {
 		return p.reply, nil
@@ -368,15 +368,15 @@ func (p *waitPlace) accept(ctx context.Context) (space.Reply, error) {
 
 // end cancels the places that wait, and gives back what others than the accepted
 // one were granted. The caller does not wait for it; the router's Close does.
-func (w *anyWait) end(lots *sync.WaitGroup) {
+func (w *anyWait) end(batches *sync.WaitGroup) {
 	pool := w.r.waits.mu
 	finish := func() {
 		defer w.release()
-		lots.Wait()
+		batches.Wait()
 		ctx, cancel := context.WithTimeout(pool.ctx, cancelTime)
 		defer cancel()
 		var cancels sync.WaitGroup
-		for _, l := range w.lots {
+		for _, l := range w.batches {
 			cancels.Go(func() { l.cancel(ctx) })
 		}
 		cancels.Wait()
@@ -394,10 +394,10 @@ func (w *anyWait) end(lots *sync.WaitGroup) {
 }
 
 // cancel ends the waits of a lot, and takes in what they were granted before that.
-func (l *waitLot) cancel(ctx context.Context) {
-	var places []*waitPlace
+func (l *waitBatch) cancel(ctx context.Context) {
+	var waits []*partitionWait
 	var subs []rpc.Submission
-	for _, p := range l.places {
+	for _, p := range l.waits {
 		if p.body == nil || p.answered {
 			continue
 		}
@@ -407,29 +407,29 @@ func (l *waitLot) cancel(ctx context.Context) {
 		}
 		defer p.s.release(id) //nolint:revive,gocritic // when the lot is done
 		command := p.command(id, space.Op{Code: space.OpCancel, Target: p.id.sequence})
-		places, subs = append(places, p), append(subs, rpc.Submission{Partition: p.partition, Command: command})
+		waits, subs = append(waits, p), append(subs, rpc.Submission{Partition: p.partition, Command: command})
 	}
-	turn := l.turn(ctx)
-	defer turn.end()
+	loop := l.newRetryLoop(ctx)
+	defer loop.end()
 	for len(subs) > 0 {
-		svc, err := turn.service()
+		svc, err := loop.service()
 		var again []rpc.Submission
-		var waiting []*waitPlace
+		var waiting []*partitionWait
 		if err == nil {
-			for i, out := range svc.Submit(turn.now, l.group, subs) {
+			for i, out := range svc.Submit(loop.attemptCtx, l.group, subs) {
 				reply, failed := decoded(out)
 				if failed == nil && reply.Code == space.CodeBusy {
 					failed = rpc.ErrOverloaded
 				}
 				if failed != nil && rpc.Repeatable(failed) {
-					again, waiting, err = append(again, subs[i]), append(waiting, places[i]), failed
+					again, waiting, err = append(again, subs[i]), append(waiting, waits[i]), failed
 					continue
 				}
-				places[i].reply, places[i].answered = reply, true
+				waits[i].reply, waits[i].answered = reply, true
 			}
-			subs, places = again, waiting
+			subs, waits = again, waiting
 		}
-		if len(subs) > 0 && (l.w.r.closed.Load() || !turn.again(err)) {
+		if len(subs) > 0 && (l.w.r.closed.Load() || !loop.retry(err)) {
 			return
 		}
 	}
@@ -439,8 +439,8 @@ func (l *waitLot) cancel(ctx context.Context) {
 // does not reach goes back by itself when its time is over.
 func (w *anyWait) giveBack(ctx context.Context) {
 	var calls []*Call
-	for _, l := range w.lots {
-		for _, p := range l.places {
+	for _, l := range w.batches {
+		for _, p := range l.waits {
 			if p.kept || !p.answered || p.reply.Code != space.OK {
 				continue
 			}

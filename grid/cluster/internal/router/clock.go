@@ -36,7 +36,7 @@ func (r *Router) Clock(ctx context.Context, p space.PartitionID) (space.Time, er
 		return 0, err
 	}
 	for _, x := range greetings {
-		r.session(x.Partition).greet(x.History, x.Clock, asked)
+		r.session(x.Partition).applyHandshake(x.History, x.Clock, asked)
 	}
 	if clock, ok := s.estimate(time.Now()); ok {
 		return clock, nil

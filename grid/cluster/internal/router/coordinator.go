@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// maxTxnDuties bounds the transactions for which something is left to do when
+	// maxTxnCleanups bounds the transactions for which something is left to do when
 	// their callers have gone on. What does not fit is left to the leaders.
-	maxTxnDuties = 4096
+	maxTxnCleanups = 4096
 	// TxnDutyTime bounds one attempt to do it. A partition that does not answer holds up
 	// the others for as long.
 	TxnDutyTime = 500 * time.Millisecond
-	// txnDutyStays is how long it is attempted. The leaders see to it as well, but only
+	// txnCleanupLifetime is how long it is attempted. The leaders see to it as well, but only
 	// when TxnTime is over, and the keys of the transaction are locked until then.
-	txnDutyStays = time.Minute
+	txnCleanupLifetime = time.Minute
 )
 
 // Coordinator takes the transactions of one router through two-phase commit: begin, prepare,
@@ -33,16 +33,16 @@ type Coordinator struct {
 
 	mu struct {
 		sync.Mutex
-		number  uint64
-		duties  []txnDuty
-		running bool
-		closed  bool
+		number   uint64
+		cleanups []txnCleanup
+		running  bool
+		closed   bool
 	}
 	wg sync.WaitGroup
 }
 
-// txnDuty is what is left to do for one transaction.
-type txnDuty struct {
+// txnCleanup is what is left to do for one transaction.
+type txnCleanup struct {
 	ref   TxnRef
 	left  LeftOver
 	until time.Time
@@ -78,35 +78,35 @@ func (t *Coordinator) next() uint64 {
 // Later leaves something to do to the router's own goroutine, which runs while
 // there is any.
 func (t *Coordinator) Later(ref TxnRef, left LeftOver) {
-	d := txnDuty{ref, left, time.Now().Add(txnDutyStays)}
+	d := txnCleanup{ref, left, time.Now().Add(txnCleanupLifetime)}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.keepLocked(d)
-	if !t.mu.running && len(t.mu.duties) > 0 {
+	if !t.mu.running && len(t.mu.cleanups) > 0 {
 		t.mu.running = true
 		t.wg.Go(t.run)
 	}
 }
 
-func (t *Coordinator) keepLocked(duties ...txnDuty) {
+func (t *Coordinator) keepLocked(cleanups ...txnCleanup) {
 	if !t.mu.closed {
-		t.mu.duties = append(t.mu.duties, duties[:min(len(duties), maxTxnDuties-len(t.mu.duties))]...)
+		t.mu.cleanups = append(t.mu.cleanups, cleanups[:min(len(cleanups), maxTxnCleanups-len(t.mu.cleanups))]...)
 	}
 }
 
 // take returns all that is left to do. When that is nothing, the goroutine ends.
-func (t *Coordinator) take() []txnDuty {
+func (t *Coordinator) take() []txnCleanup {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	duties := t.mu.duties
-	t.mu.duties, t.mu.running = nil, len(duties) > 0
-	return duties
+	cleanups := t.mu.cleanups
+	t.mu.cleanups, t.mu.running = nil, len(cleanups) > 0
+	return cleanups
 }
 
 func (t *Coordinator) run() {
 	wait := backoff.Min
-	for duties := t.take(); len(duties) > 0; duties = t.take() {
-		again := t.attend(t.ctx, duties)
+	for cleanups := t.take(); len(cleanups) > 0; cleanups = t.take() {
+		again := t.runCleanups(t.ctx, cleanups)
 		if len(again) == 0 {
 			wait = backoff.Min
 			continue
@@ -122,26 +122,26 @@ func (t *Coordinator) run() {
 func (t *Coordinator) close() {
 	t.mu.Lock()
 	t.mu.closed = true
-	t.mu.duties = nil
+	t.mu.cleanups = nil
 	t.mu.Unlock()
 	t.cancel()
 	t.wg.Wait()
 }
 
-// attend does what is left for transactions and returns those for which it has to be tried
+// runCleanups does what is left for transactions and returns those for which it has to be tried
 // again. Each step is taken for all of them at once, so that one whose partition does not
 // answer holds up the others for no longer than TxnDutyTime.
-func (t *Coordinator) attend(ctx context.Context, duties []txnDuty) (again []txnDuty) {
-	t.askHomes(ctx, duties)
-	finishes := make([][]*Call, len(duties))
-	for i, d := range duties {
+func (t *Coordinator) runCleanups(ctx context.Context, cleanups []txnCleanup) (again []txnCleanup) {
+	t.askHomes(ctx, cleanups)
+	finishes := make([][]*Call, len(cleanups))
+	for i, d := range cleanups {
 		if d.left == CommitLeft || d.left == AbortLeft {
 			finishes[i] = finishing(d.ref, d.left == CommitLeft)
 		}
 	}
 	t.doBriefly(ctx, slices.Concat(finishes...))
 	var settles []*Call
-	for i, d := range duties {
+	for i, d := range cleanups {
 		err := unfinished(finishes[i])
 		switch {
 		case errors.Is(err, ErrBegunAnew): // it is lost there, or the leaders finish it
@@ -158,11 +158,11 @@ func (t *Coordinator) attend(ctx context.Context, duties []txnDuty) (again []txn
 }
 
 // askHomes finds out what became of transactions, as TxnStatus does.
-func (t *Coordinator) askHomes(ctx context.Context, duties []txnDuty) {
+func (t *Coordinator) askHomes(ctx context.Context, cleanups []txnCleanup) {
 	var asks []*Call
-	var of []*txnDuty
-	for i := range duties {
-		if d := &duties[i]; d.left == AskLeft {
+	var of []*txnCleanup
+	for i := range cleanups {
+		if d := &cleanups[i]; d.left == AskLeft {
 			asks, of = append(asks, d.ref.ask()), append(of, d)
 		}
 	}
@@ -179,7 +179,7 @@ func (t *Coordinator) askHomes(ctx context.Context, duties []txnDuty) {
 }
 
 // settle returns the call by which the home hears that all have finished.
-func (d *txnDuty) settle() *Call {
+func (d *txnCleanup) settle() *Call {
 	o := space.Op{Code: space.OpDecide, Flags: space.FlagSettled, Txn: d.ref.ID}
 	if d.left == CommitLeft {
 		o.Lease = OutcomeStays // its caller was told to ask for it

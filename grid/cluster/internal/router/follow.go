@@ -27,14 +27,14 @@ func (r *Router) Follow(ctx context.Context, req rpc.FollowRequest, send func(rp
 	defer cancel(nil)
 	// The turn to send passes through a channel, not a mutex: send may take as long
 	// as it likes, and who waits for it leaves at once when ctx ends.
-	turn := make(chan struct{}, 1)
+	sendLock := make(chan struct{}, 1)
 	serial := func(it rpc.FollowItem) error {
 		select {
-		case turn <- struct{}{}:
+		case sendLock <- struct{}{}:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		defer func() { <-turn }()
+		defer func() { <-sendLock }()
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -59,7 +59,7 @@ func (r *Router) followEach(ctx context.Context, req rpc.FollowRequest, send fun
 				end(err)
 				return
 			}
-			g = home(r.State(), g, of[0].Partition)
+			g = ownerGroup(r.State(), g, of[0].Partition)
 		}
 		r.followEach(ctx, f.request(), send, end)
 	})
@@ -67,7 +67,7 @@ func (r *Router) followEach(ctx context.Context, req rpc.FollowRequest, send fun
 
 // followGroup keeps one stream open for the partitions of a group. It ends with
 // the caller's context, with an error of send, or with errMoved when one has left the group.
-func (r *Router) followGroup(ctx context.Context, g control.GroupID, f *follower) error {
+func (r *Router) followGroup(ctx context.Context, g control.GroupID, f *followState) error {
 	wait := backoff.Min
 	for tried := 0; ; tried++ {
 		svc, err := r.replica(ctx, g, tried)
@@ -116,10 +116,10 @@ func (r *Router) replica(ctx context.Context, g control.GroupID, tried int) (rpc
 	return r.member(ctx, group.Replicas[tried%len(group.Replicas)].Member)
 }
 
-// follower keeps the positions of one group's partitions over several streams.
-type follower struct {
+// followState keeps the positions of one group's partitions over several streams.
+type followState struct {
 	space  space.ID
-	at     map[space.PartitionID]*followed
+	at     map[space.PartitionID]*followPosition
 	order  []space.PartitionID
 	send   func(rpc.FollowItem) error
 	items  int
@@ -128,26 +128,26 @@ type follower struct {
 	skipArchive []space.ID // see rpc.FollowRequest
 }
 
-type followed struct {
+type followPosition struct {
 	from    rpc.FollowFrom
 	partial bool // entries of a snapshot were sent that is not complete
 }
 
-func newFollower(id space.ID, from []rpc.FollowFrom, send func(rpc.FollowItem) error) *follower {
-	f := &follower{space: id, at: make(map[space.PartitionID]*followed, len(from)), send: send}
+func newFollower(id space.ID, from []rpc.FollowFrom, send func(rpc.FollowItem) error) *followState {
+	f := &followState{space: id, at: make(map[space.PartitionID]*followPosition, len(from)), send: send}
 	for _, x := range from {
-		f.at[x.Partition] = &followed{from: x}
+		f.at[x.Partition] = &followPosition{from: x}
 		f.order = append(f.order, x.Partition)
 	}
 	return f
 }
 
-func (f *follower) allIn(s *control.State, g control.GroupID) bool {
-	return !slices.ContainsFunc(f.order, func(p space.PartitionID) bool { return home(s, g, p) != g })
+func (f *followState) allIn(s *control.State, g control.GroupID) bool {
+	return !slices.ContainsFunc(f.order, func(p space.PartitionID) bool { return ownerGroup(s, g, p) != g })
 }
 
 // request asks for everything from where it stands now.
-func (f *follower) request() rpc.FollowRequest {
+func (f *followState) request() rpc.FollowRequest {
 	req := rpc.FollowRequest{Space: f.space, SkipArchive: f.skipArchive}
 	for _, p := range f.order {
 		req.From = append(req.From, f.at[p].from)
@@ -156,7 +156,7 @@ func (f *follower) request() rpc.FollowRequest {
 }
 
 // item takes note of an item and passes it on.
-func (f *follower) item(it rpc.FollowItem) error {
+func (f *followState) item(it rpc.FollowItem) error {
 	at := f.at[it.Partition]
 	if at == nil {
 		return nil
@@ -180,7 +180,7 @@ func (f *follower) item(it rpc.FollowItem) error {
 
 // interrupted sends a reset for every snapshot that was cut short, because the
 // next stream begins it again.
-func (f *follower) interrupted() error {
+func (f *followState) interrupted() error {
 	for _, p := range f.order {
 		if at := f.at[p]; at.partial {
 			at.partial = false

@@ -21,8 +21,8 @@ const (
 	// forwardTries is how many members a request is passed on to that say that they do not lead.
 	// Then it is the client's turn again.
 	forwardTries = 3
-	// greetTime bounds how long a greeting waits for other groups.
-	greetTime = 250 * time.Millisecond
+	// handshakeTimeout bounds how long a greeting waits for other groups.
+	handshakeTimeout = 250 * time.Millisecond
 	// waitGrace is how long commands that wait in one group hold up an answer from another that has
 	// found nothing: theirs is mostly about to come.
 	waitGrace = 100 * time.Millisecond
@@ -41,8 +41,8 @@ type Forwarder struct {
 	Router *Router
 }
 
-// home returns the group that is to answer for a partition which was asked of g.
-func home(s *control.State, g control.GroupID, p space.PartitionID) control.GroupID {
+// ownerGroup returns the group that is to answer for a partition which was asked of g.
+func ownerGroup(s *control.State, g control.GroupID, p space.PartitionID) control.GroupID {
 	if g&forwarded != 0 || int(p) >= len(s.Table) || s.Table[p] == g || s.Level < space.LevelManaged {
 		return g
 	}
@@ -52,10 +52,10 @@ func home(s *control.State, g control.GroupID, p space.PartitionID) control.Grou
 	return s.Table[p]
 }
 
-// strays returns the places of items by the group that is to answer, or nil if that is g for all.
-func strays[T any](s *control.State, g control.GroupID, items []T, partition func(*T) space.PartitionID) map[control.GroupID][]int {
+// splitByOwner returns the places of items by the group that is to answer, or nil if that is g for all.
+func splitByOwner[T any](s *control.State, g control.GroupID, items []T, partition func(*T) space.PartitionID) map[control.GroupID][]int {
 	first := 0
-	for first < len(items) && home(s, g, partition(&items[first])) == g {
+	for first < len(items) && ownerGroup(s, g, partition(&items[first])) == g {
 		first++
 	}
 	if first == len(items) {
@@ -63,15 +63,15 @@ func strays[T any](s *control.State, g control.GroupID, items []T, partition fun
 	}
 	by := map[control.GroupID][]int{}
 	for i := range items {
-		to := home(s, g, partition(&items[i]))
+		to := ownerGroup(s, g, partition(&items[i]))
 		by[to] = append(by[to], i)
 	}
 	return by
 }
 
-func pick[T any](items []T, places []int) []T {
-	picked := make([]T, len(places))
-	for i, at := range places {
+func pick[T any](items []T, indexes []int) []T {
+	picked := make([]T, len(indexes))
+	for i, at := range indexes {
 		picked[i] = items[at]
 	}
 	return picked
@@ -83,29 +83,29 @@ func (x *Forwarder) firstRun(g control.GroupID, ps []space.PartitionID) (control
 		return g, ps
 	}
 	s := x.Router.State()
-	to, n := home(s, g, ps[0]), 1
-	for n < len(ps) && home(s, g, ps[n]) == to {
+	to, n := ownerGroup(s, g, ps[0]), 1
+	for n < len(ps) && ownerGroup(s, g, ps[n]) == to {
 		n++
 	}
 	return to, ps[:n]
 }
 
-// pass has the group to answer a request that was sent to g.
-func pass[T any](ctx context.Context, x *Forwarder, g, to control.GroupID, over *rpc.Links, ask func(context.Context, rpc.Service, control.GroupID) (T, error)) (answer T, err error) {
+// forwardTo has the group to answer a request that was sent to g.
+func forwardTo[T any](ctx context.Context, x *Forwarder, g, to control.GroupID, over *rpc.Links, ask func(context.Context, rpc.Service, control.GroupID) (T, error)) (answer T, err error) {
 	if to == g {
 		return ask(ctx, x.Service, g&^forwarded)
 	}
-	turn := x.Router.turn(ctx, to)
-	defer turn.end()
-	turn.links = over
+	loop := x.Router.newRetryLoop(ctx, to)
+	defer loop.end()
+	loop.links = over
 	for {
 		var svc rpc.Service
-		if svc, err = turn.service(); err == nil {
-			if answer, err = ask(turn.now, svc, to|forwarded); !isNotLeader(err) {
+		if svc, err = loop.service(); err == nil {
+			if answer, err = ask(loop.attemptCtx, svc, to|forwarded); !isNotLeader(err) {
 				return answer, err
 			}
 		}
-		if !turn.again(err) || turn.tried == forwardTries {
+		if !loop.retry(err) || loop.tried == forwardTries {
 			return answer, &rpc.NotLeaderError{Group: g}
 		}
 	}
@@ -118,11 +118,11 @@ func isNotLeader(err error) bool {
 
 // Submit implements rpc.Service.
 func (x *Forwarder) Submit(ctx context.Context, g control.GroupID, subs []rpc.Submission) []rpc.Outcome {
-	by := strays(x.Router.State(), g, subs, func(s *rpc.Submission) space.PartitionID { return s.Partition })
+	by := splitByOwner(x.Router.State(), g, subs, func(s *rpc.Submission) space.PartitionID { return s.Partition })
 	if by == nil {
 		return x.Service.Submit(ctx, g&^forwarded, subs)
 	}
-	return x.submitApart(ctx, g, subs, by)
+	return x.submitSplit(ctx, g, subs, by)
 }
 
 var errOtherAnswered = errors.New("cluster: another group has answered a request that waits")
@@ -132,18 +132,18 @@ func granted(out rpc.Outcome) bool {
 	return err == nil && reply.Code == space.OK
 }
 
-// submitApart submits to several groups at once.
-func (x *Forwarder) submitApart(ctx context.Context, g control.GroupID, subs []rpc.Submission, by map[control.GroupID][]int) []rpc.Outcome {
+// submitSplit submits to several groups at once.
+func (x *Forwarder) submitSplit(ctx context.Context, g control.GroupID, subs []rpc.Submission, by map[control.GroupID][]int) []rpc.Outcome {
 	var c space.Command
 	waits := space.DecodeCommand(&c, subs[0].Command) == nil && len(c.Ops) > 0 && c.Ops[0].Wait > 0
 	over := &x.Router.links
 	if waits {
-		seat, ok := x.Router.waits.board()
+		linkIndex, ok := x.Router.waits.acquireLink()
 		if !ok {
 			return slices.Repeat([]rpc.Outcome{{Err: rpc.ErrOverloaded}}, len(subs))
 		}
-		defer x.Router.waits.alight(seat)
-		over = &x.Router.waits.links[seat]
+		defer x.Router.waits.releaseLink(linkIndex)
+		over = &x.Router.waits.links[linkIndex]
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -151,16 +151,16 @@ func (x *Forwarder) submitApart(ctx context.Context, g control.GroupID, subs []r
 	open.Store(int32(len(by)))
 	outs := make([]rpc.Outcome, len(subs))
 	var wg sync.WaitGroup
-	for to, places := range by {
+	for to, indexes := range by {
 		wg.Go(func() {
-			some, err := pass(ctx, x, g, to, over, func(ctx context.Context, svc rpc.Service, to control.GroupID) ([]rpc.Outcome, error) {
-				some := svc.Submit(ctx, to, pick(subs, places))
+			some, err := forwardTo(ctx, x, g, to, over, func(ctx context.Context, svc rpc.Service, to control.GroupID) ([]rpc.Outcome, error) {
+				some := svc.Submit(ctx, to, pick(subs, indexes))
 				if slices.ContainsFunc(some, func(o rpc.Outcome) bool { return !isNotLeader(o.Err) }) {
 					return some, nil
 				}
 				return nil, some[0].Err
 			})
-			for i, at := range places {
+			for i, at := range indexes {
 				if outs[at].Err = err; err == nil {
 					outs[at] = some[i]
 				}
@@ -183,23 +183,23 @@ func (x *Forwarder) submitApart(ctx context.Context, g control.GroupID, subs []r
 
 // Read implements rpc.Service.
 func (x *Forwarder) Read(ctx context.Context, g control.GroupID, level rpc.Level, gets []rpc.Get) ([]rpc.Found, error) {
-	by := strays(x.Router.State(), g, gets, func(get *rpc.Get) space.PartitionID { return get.Partition })
+	by := splitByOwner(x.Router.State(), g, gets, func(get *rpc.Get) space.PartitionID { return get.Partition })
 	if by == nil {
 		return x.Service.Read(ctx, g&^forwarded, level, gets)
 	}
 	found, answered := make([]rpc.Found, len(gets)), len(gets)
-	for to, places := range by {
-		some, err := pass(ctx, x, g, to, &x.Router.links, func(ctx context.Context, svc rpc.Service, to control.GroupID) ([]rpc.Found, error) {
-			return svc.Read(ctx, to, level, pick(gets, places))
+	for to, indexes := range by {
+		some, err := forwardTo(ctx, x, g, to, &x.Router.links, func(ctx context.Context, svc rpc.Service, to control.GroupID) ([]rpc.Found, error) {
+			return svc.Read(ctx, to, level, pick(gets, indexes))
 		})
 		if err != nil {
 			return nil, err
 		}
 		for i := range some {
-			found[places[i]] = some[i]
+			found[indexes[i]] = some[i]
 		}
-		if len(some) < len(places) {
-			answered = min(answered, places[len(some)])
+		if len(some) < len(indexes) {
+			answered = min(answered, indexes[len(some)])
 		}
 	}
 	n := 0
@@ -213,7 +213,7 @@ func (x *Forwarder) Read(ctx context.Context, g control.GroupID, level rpc.Level
 func (x *Forwarder) Match(ctx context.Context, g control.GroupID, level rpc.Level, q rpc.Match) (rpc.Matched, error) {
 	var to control.GroupID
 	to, q.Partitions = x.firstRun(g, q.Partitions)
-	return pass(ctx, x, g, to, &x.Router.links, func(ctx context.Context, svc rpc.Service, to control.GroupID) (rpc.Matched, error) {
+	return forwardTo(ctx, x, g, to, &x.Router.links, func(ctx context.Context, svc rpc.Service, to control.GroupID) (rpc.Matched, error) {
 		return svc.Match(ctx, to, level, q)
 	})
 }
@@ -222,29 +222,29 @@ func (x *Forwarder) Match(ctx context.Context, g control.GroupID, level rpc.Leve
 func (x *Forwarder) Aggregate(ctx context.Context, g control.GroupID, level rpc.Level, q rpc.Aggregate) (rpc.Aggregated, error) {
 	var to control.GroupID
 	to, q.Partitions = x.firstRun(g, q.Partitions)
-	return pass(ctx, x, g, to, &x.Router.links, func(ctx context.Context, svc rpc.Service, to control.GroupID) (rpc.Aggregated, error) {
+	return forwardTo(ctx, x, g, to, &x.Router.links, func(ctx context.Context, svc rpc.Service, to control.GroupID) (rpc.Aggregated, error) {
 		return svc.Aggregate(ctx, to, level, q)
 	})
 }
 
 // Browse implements rpc.Service.
 func (x *Forwarder) Browse(ctx context.Context, g control.GroupID, level rpc.Level, q rpc.Browse) (rpc.Browsed, error) {
-	to := home(x.Router.State(), g, q.Partition)
-	return pass(ctx, x, g, to, &x.Router.links, func(ctx context.Context, svc rpc.Service, to control.GroupID) (rpc.Browsed, error) {
+	to := ownerGroup(x.Router.State(), g, q.Partition)
+	return forwardTo(ctx, x, g, to, &x.Router.links, func(ctx context.Context, svc rpc.Service, to control.GroupID) (rpc.Browsed, error) {
 		return svc.Browse(ctx, to, level, q)
 	})
 }
 
 // Explain implements rpc.Service.
 func (x *Forwarder) Explain(ctx context.Context, g control.GroupID, q rpc.Match) (all rpc.Explained, err error) {
-	by := strays(x.Router.State(), g, q.Partitions, func(p *space.PartitionID) space.PartitionID { return *p })
+	by := splitByOwner(x.Router.State(), g, q.Partitions, func(p *space.PartitionID) space.PartitionID { return *p })
 	if by == nil {
 		return x.Service.Explain(ctx, g&^forwarded, q)
 	}
-	for to, places := range by {
+	for to, indexes := range by {
 		part := q
-		part.Partitions = pick(q.Partitions, places)
-		one, err := pass(ctx, x, g, to, &x.Router.links, func(ctx context.Context, svc rpc.Service, to control.GroupID) (rpc.Explained, error) {
+		part.Partitions = pick(q.Partitions, indexes)
+		one, err := forwardTo(ctx, x, g, to, &x.Router.links, func(ctx context.Context, svc rpc.Service, to control.GroupID) (rpc.Explained, error) {
 			return svc.Explain(ctx, to, part)
 		})
 		if err != nil {
@@ -257,8 +257,8 @@ func (x *Forwarder) Explain(ctx context.Context, g control.GroupID, q rpc.Match)
 
 // Invoke implements rpc.Service.
 func (x *Forwarder) Invoke(ctx context.Context, g control.GroupID, call rpc.Invocation) ([]byte, error) {
-	to, over := home(x.Router.State(), g, call.Partition), x.Router.linksFor(call.Partition)
-	return pass(ctx, x, g, to, over, func(ctx context.Context, svc rpc.Service, to control.GroupID) ([]byte, error) {
+	to, over := ownerGroup(x.Router.State(), g, call.Partition), x.Router.linksFor(call.Partition)
+	return forwardTo(ctx, x, g, to, over, func(ctx context.Context, svc rpc.Service, to control.GroupID) ([]byte, error) {
 		return svc.Invoke(ctx, to, call)
 	})
 }
@@ -279,17 +279,17 @@ func (x *Forwarder) Hello(ctx context.Context, g control.GroupID) (all []rpc.Gre
 			elsewhere[to] = true
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, greetTime)
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	var mu sync.Mutex // guards all
 	var wg sync.WaitGroup
 	for to := range elsewhere {
 		wg.Go(func() {
 			// A caller that misses its partition asks again.
-			more, _ := x.Router.greetings(ctx, to)
+			more, _ := x.Router.handshake(ctx, to)
 			mu.Lock()
 			defer mu.Unlock()
-			all = append(all, slices.DeleteFunc(more, func(one rpc.Greeting) bool { return home(s, g, one.Partition) != to })...)
+			all = append(all, slices.DeleteFunc(more, func(one rpc.Greeting) bool { return ownerGroup(s, g, one.Partition) != to })...)
 		})
 	}
 	wg.Wait()
@@ -304,8 +304,8 @@ func Own(s *control.State, g control.GroupID) control.GroupID {
 	return g
 }
 
-// greetings asks the leader of a group for those of its partitions.
-func (r *Router) greetings(ctx context.Context, g control.GroupID) ([]rpc.Greeting, error) {
+// handshake asks the leader of a group for those of its partitions.
+func (r *Router) handshake(ctx context.Context, g control.GroupID) ([]rpc.Greeting, error) {
 	return Ask(ctx, r, g, rpc.Linearizable, func(ctx context.Context, svc rpc.Service) ([]rpc.Greeting, error) {
 		return svc.Hello(ctx, Own(r.State(), g))
 	})

@@ -9,15 +9,15 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// invoking is a call of a handler on its way.
-type invoking struct {
+// pendingInvocation is a call of a handler on its way.
+type pendingInvocation struct {
 	rpc.Invocation
 	group control.GroupID
 	call  Call // what is known of its command
 }
 
 // begin gives the call an identity if there is one, and reports that.
-func (x *invoking) begin(id identity, ok bool) bool {
+func (x *pendingInvocation) begin(id commandIdentity, ok bool) bool {
 	if x.call.id, x.call.begun = id, ok; ok {
 		x.History, x.Sequence, x.Acked, x.Deadline = id.history, id.sequence, id.acked, id.deadline
 	}
@@ -42,17 +42,17 @@ func (r *Router) InvokeOnce(ctx context.Context, id, unit, handler string, p spa
 	if len(key) > space.MaxKeyBytes || len(body) > space.MaxValueBytes {
 		return space.Reply{}, &space.Error{Code: space.CodeTooLarge, Detail: "key or request of an invocation", Hint: "send less at once"}
 	}
-	x := invoking{
+	x := pendingInvocation{
 		Invocation: rpc.Invocation{Partition: p, Unit: unit, Handler: handler, Key: key, Body: body, ID: id, Session: r.mu.session},
 		group:      table[p], call: Call{Partition: p},
 	}
 	defer r.release(&x.call)
-	demand := r.demands.of(key)
-	demand.calls.Add(1)
-	defer demand.calls.Add(-1)
-	if out, asked := r.inParty(ctx, &x, demand); errors.Is(out.Err, rpc.ErrNoLine) {
+	load := r.keyLoads.of(key)
+	load.calls.Add(1)
+	defer load.calls.Add(-1)
+	if out, asked := r.invokeBatched(ctx, &x, load); errors.Is(out.Err, rpc.ErrNoLine) {
 		r.invokeAlone(ctx, &x, "", nil)
-	} else if reason := r.hearInvoked(&x, out); reason != nil {
+	} else if reason := r.handleInvokeOutcome(&x, out); reason != nil {
 		r.invokeAlone(ctx, &x, asked, reason)
 	}
 	return x.call.Reply, x.call.Err
@@ -60,49 +60,49 @@ func (r *Router) InvokeOnce(ctx context.Context, id, unit, handler string, p spa
 
 // invokeAlone sends a call until it has an outcome: after an attempt at a member that has failed for a
 // reason, if there is one.
-func (r *Router) invokeAlone(ctx context.Context, x *invoking, asked control.MemberID, reason error) {
-	turn := r.turn(ctx, x.group)
-	turn.links, turn.member = r.linksFor(x.Partition), asked
-	defer turn.end()
-	for reason == nil || turn.again(reason) {
+func (r *Router) invokeAlone(ctx context.Context, x *pendingInvocation, asked control.MemberID, reason error) {
+	loop := r.newRetryLoop(ctx, x.group)
+	loop.links, loop.member = r.linksFor(x.Partition), asked
+	defer loop.end()
+	for reason == nil || loop.retry(reason) {
 		var out rpc.Outcome
-		svc, err := turn.service()
+		svc, err := loop.service()
 		if err == nil && !x.call.begun {
-			var id identity
-			id, err = r.identify(turn.now, x.group, svc, x.Partition)
+			var id commandIdentity
+			id, err = r.identify(loop.attemptCtx, x.group, svc, x.Partition)
 			x.begin(id, err == nil)
 		}
 		if out.Err = err; err == nil {
-			out.Reply, out.Err = svc.Invoke(turn.now, x.group, x.Invocation)
+			out.Reply, out.Err = svc.Invoke(loop.attemptCtx, x.group, x.Invocation)
 		}
-		if reason = r.hearInvoked(x, out); reason == nil {
+		if reason = r.handleInvokeOutcome(x, out); reason == nil {
 			return
 		}
 	}
-	x.call.fail(turn.reason)
+	x.call.fail(loop.reason)
 }
 
-// hearInvoked takes in what came of an attempt, and returns why there has to be another, if there has.
-func (r *Router) hearInvoked(x *invoking, out rpc.Outcome) (reason error) {
+// handleInvokeOutcome takes in what came of an attempt, and returns why there has to be another, if there has.
+func (r *Router) handleInvokeOutcome(x *pendingInvocation, out rpc.Outcome) (reason error) {
 	c, err := &x.call, out.Err
 	if err == nil {
 		c.Reply, err = space.DecodeReply(out.Reply)
 	}
 	if err == nil {
-		if err = r.conclude(c); err == nil {
+		if err = r.handleReply(c); err == nil {
 			return nil
 		}
 	}
 	c.Reply = space.Reply{}
 	switch {
-	case errors.Is(err, rpc.ErrLineFull) && !c.maybe:
+	case errors.Is(err, rpc.ErrLineFull) && !c.maybeApplied:
 		c.Err = err
 	case errors.Is(err, rpc.ErrIndeterminate):
-		c.maybe, x.Repeat = true, true
+		c.maybeApplied, x.Repeat = true, true
 		return err
 	case rpc.Repeatable(err):
 		return err
-	case c.maybe:
+	case c.maybeApplied:
 		c.fail(err) // this refusal says nothing about the sending that may have arrived
 	default:
 		c.Err = err

@@ -13,10 +13,10 @@ import (
 // errMetLock is why a call is tried again that ran into a lock.
 var errMetLock = fmt.Errorf("%w: %w", rpc.ErrOverloaded, space.CodeLocked.Err())
 
-// locked asks for another attempt of what ran into the lock of a transaction, which
+// retryIfLocked asks for another attempt of what ran into the lock of a transaction, which
 // does not last. Each attempt of a command is another proposal for the same
 // request, of which one at most takes effect.
-func (r *Router) locked(c *Call) error {
+func (r *Router) retryIfLocked(c *Call) error {
 	switch {
 	case c.Once:
 		return nil
@@ -31,7 +31,7 @@ func (r *Router) locked(c *Call) error {
 	c.attempt++
 	c.encode(r.mu.session)
 	// What was sent before has its answer: it had no effect.
-	c.maybe = false
+	c.maybeApplied = false
 	return errMetLock
 }
 
@@ -83,7 +83,7 @@ func (r *Router) lockedPart(c *Call) bool {
 		c.Ops = append(c.Ops, c.part.ops[at])
 	}
 	r.release(c)
-	c.begun, c.maybe = false, false
+	c.begun, c.maybeApplied = false, false
 	return true
 }
 

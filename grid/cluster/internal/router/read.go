@@ -28,7 +28,7 @@ func (r *Router) Read(ctx context.Context, level rpc.Level, lookups []*Lookup) {
 		return
 	}
 	end := deadline(ctx)
-	if lookups = r.readQuickly(ctx, level, lookups, end); len(lookups) == 0 {
+	if lookups = r.readBatched(ctx, level, lookups, end); len(lookups) == 0 {
 		return
 	}
 	ctx, cancel := until(ctx, end)
@@ -70,9 +70,9 @@ func (r *Router) read(ctx context.Context, level rpc.Level, lookups []*Lookup) {
 			gets[i] = l.Get
 		}
 		for done := 0; done < len(gets); {
-			lot := gets[done:min(len(gets), done+rpc.MaxSubmissions)]
+			batch := gets[done:min(len(gets), done+rpc.MaxSubmissions)]
 			found, err := Ask(ctx, r, g, level, func(ctx context.Context, svc rpc.Service) ([]rpc.Found, error) {
-				return svc.Read(ctx, g, level, lot)
+				return svc.Read(ctx, g, level, batch)
 			})
 			if err != nil {
 				for _, l := range of[done:] {
@@ -141,23 +141,23 @@ func Ask[T any](ctx context.Context, r *Router, g control.GroupID, level rpc.Lev
 	if g == 0 {
 		return none, errNoPartition(0)
 	}
-	turn := r.turn(ctx, g)
-	defer turn.end()
+	loop := r.newRetryLoop(ctx, g)
+	defer loop.end()
 	if level == rpc.Local && r.holds(g) {
 		if answer, err := question(ctx, r.cfg.Local); err == nil || !rpc.Repeatable(err) {
 			return answer, err
 		}
 	}
 	for {
-		svc, err := turn.service()
+		svc, err := loop.service()
 		if err == nil {
 			var answer T
-			if answer, err = question(turn.now, svc); err == nil || !rpc.Repeatable(err) {
+			if answer, err = question(loop.attemptCtx, svc); err == nil || !rpc.Repeatable(err) {
 				return answer, err
 			}
 		}
-		if !turn.again(err) {
-			return none, fmt.Errorf("%w: %w", rpc.ErrUnavailable, rpc.WithoutDoubt(turn.reason))
+		if !loop.retry(err) {
+			return none, fmt.Errorf("%w: %w", rpc.ErrUnavailable, rpc.WithoutDoubt(loop.reason))
 		}
 	}
 }
@@ -185,7 +185,7 @@ func (r *Router) Control(ctx context.Context, cmd control.Command) (control.Repl
 	}
 	sent := false
 	for wait := backoff.Min; ; wait = backoff.Next(wait) {
-		svc, err := r.anyone(ctx)
+		svc, err := r.anyMember(ctx)
 		if errors.Is(err, rpc.ErrRouterClosed) && !sent {
 			return control.Reply{}, err
 		}
@@ -221,8 +221,8 @@ func (r *Router) caughtUp(ctx context.Context, version uint64) error {
 	return nil
 }
 
-// anyone returns the service of some member, this one if there is one.
-func (r *Router) anyone(ctx context.Context) (rpc.Service, error) {
+// anyMember returns the service of some member, this one if there is one.
+func (r *Router) anyMember(ctx context.Context) (rpc.Service, error) {
 	if r.cfg.Local != nil {
 		return r.cfg.Local, nil
 	}

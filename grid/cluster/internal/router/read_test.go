@@ -10,21 +10,21 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
 )
 
-// young is a member that has just started: what it has applied is from before the space was
+// staleMember is a member that has just started: what it has applied is from before the space was
 // defined. Asked as the leader it knows everything.
-type young struct {
+type staleMember struct {
 	rpc.Service
 	t *testing.T
 }
 
-func (young) code(level rpc.Level) space.Code {
+func (staleMember) code(level rpc.Level) space.Code {
 	if level == rpc.Local {
 		return space.CodeNoSpace
 	}
 	return space.OK
 }
 
-func (m young) Read(_ context.Context, _ control.GroupID, level rpc.Level, gets []rpc.Get) ([]rpc.Found, error) {
+func (m staleMember) Read(_ context.Context, _ control.GroupID, level rpc.Level, gets []rpc.Get) ([]rpc.Found, error) {
 	found := make([]rpc.Found, len(gets))
 	for i := range found {
 		found[i].Code = m.code(level)
@@ -32,11 +32,11 @@ func (m young) Read(_ context.Context, _ control.GroupID, level rpc.Level, gets 
 	return found, nil
 }
 
-func (m young) Match(_ context.Context, _ control.GroupID, level rpc.Level, q rpc.Match) (rpc.Matched, error) {
+func (m staleMember) Match(_ context.Context, _ control.GroupID, level rpc.Level, q rpc.Match) (rpc.Matched, error) {
 	return rpc.Matched{Code: m.code(level), Done: len(q.Partitions)}, nil
 }
 
-func (m young) Aggregate(_ context.Context, _ control.GroupID, level rpc.Level, q rpc.Aggregate) (rpc.Aggregated, error) {
+func (m staleMember) Aggregate(_ context.Context, _ control.GroupID, level rpc.Level, q rpc.Aggregate) (rpc.Aggregated, error) {
 	part, err := aggregate.New(q.Spec)
 	if err != nil {
 		m.t.Fatal(err)
@@ -47,7 +47,7 @@ func (m young) Aggregate(_ context.Context, _ control.GroupID, level rpc.Level, 
 // A local read of a space that there is never fails because the member that was asked has
 // just started.
 func TestLocalReadsOfAMemberThatHasJustStarted(t *testing.T) {
-	r := NewRouter(RouterConfig{Topology: onlyA{}, Self: "a", Local: young{t: t}})
+	r := NewRouter(RouterConfig{Topology: onlyA{}, Self: "a", Local: staleMember{t: t}})
 	l := &Lookup{Get: rpc.Get{Space: 1, Key: []byte("k")}}
 	if r.Read(t.Context(), rpc.Local, []*Lookup{l}); l.Err != nil || l.Found.Code != space.OK {
 		t.Errorf("by key: %v, %v", l.Found.Code, l.Err)

@@ -21,9 +21,9 @@ import (
 const (
 	// DefaultTimeout bounds a request whose context has no deadline.
 	DefaultTimeout = 10 * time.Second
-	// answerMargin is how much longer than the request an answer is kept, so
+	// dedupMargin is how much longer than the request an answer is kept, so
 	// that the last repeat of a request still finds it.
-	answerMargin = 5 * time.Second
+	dedupMargin = 5 * time.Second
 	// maxBudget bounds the time that a command's deadline leaves for repeats,
 	// however much longer the request may take: partitions refuse to keep answers
 	// for more than an hour.
@@ -70,18 +70,18 @@ type Router struct {
 	// invocations go over links of their own, by partition: those that stand in line take up the
 	// room that a connection has for requests, and others are not to wait for them.
 	invocations [invocationLinks]rpc.Links
-	demands     demands
+	keyLoads    keyLoadTable
 	waits       waitPool
 	txns        *Coordinator
 
-	searches searches
-	lookout  lookout
-	closed   atomic.Bool
+	searches  leaderSearches
+	refresher tableRefresher
+	closed    atomic.Bool
 
-	gatherings [control.GroupLimit + 1]gathering
-	readings   [control.GroupLimit + 1]gathering // of reads by key
-	wave       wave                              // of gatherings
-	riders     sync.Pool                         // of *rider
+	writeBatchers [control.GroupLimit + 1]requestBatcher
+	readBatchers  [control.GroupLimit + 1]requestBatcher // of reads by key
+	barrier       flushBarrier                           // of gatherings
+	waiters       sync.Pool                              // of *rider
 
 	// sessions are by partition. The list is replaced, under mu, when it grows.
 	sessions atomic.Pointer[[]*session]
@@ -98,9 +98,9 @@ func NewRouter(cfg RouterConfig) *Router {
 	r := &Router{cfg: cfg, links: rpc.NewLinks(cfg.Dial), waits: newWaitPool(cfg.Dial)}
 	r.sessions.Store(new([]*session))
 	r.txns = newCoordinator(r)
-	r.demands.seed, r.demands.began = maphash.MakeSeed(), time.Now()
-	for g := range r.gatherings {
-		r.gatherings[g].wave = &r.wave
+	r.keyLoads.seed, r.keyLoads.began = maphash.MakeSeed(), time.Now()
+	for g := range r.writeBatchers {
+		r.writeBatchers[g].barrier = &r.barrier
 	}
 	for i := range r.invocations {
 		r.invocations[i] = rpc.NewLinks(cfg.Dial)
@@ -116,7 +116,7 @@ func NewRouter(cfg RouterConfig) *Router {
 func (r *Router) Close() error {
 	r.closed.Store(true)
 	r.searches.close()
-	r.lookout.close()
+	r.refresher.close()
 	r.txns.close()
 	err := errors.Join(r.links.Close(), r.waits.close())
 	for i := range r.invocations {
@@ -161,14 +161,14 @@ type Call struct {
 	Err   error
 
 	// in is the only history that the call means anything in; zero: whichever is there.
-	in       space.History
-	id       identity
-	begun    bool
-	borrowed bool // id and body are those of a merged command, which others may repeat too
-	maybe    bool // an attempt may have taken effect
-	body     []byte
-	attempt  uint8 // proposals that ran into a lock
-	part     *callPart
+	in           space.History
+	id           commandIdentity
+	begun        bool
+	borrowed     bool // id and body are those of a merged command, which others may repeat too
+	maybeApplied bool // an attempt may have taken effect
+	body         []byte
+	attempt      uint8 // proposals that ran into a lock
+	part         *callPart
 }
 
 // encode makes the command that the call stands for.
@@ -199,7 +199,7 @@ func (c *Call) size() int {
 func (r *Router) Do(ctx context.Context, calls []*Call) {
 	if table := r.State().Table; len(calls) == 1 && int(calls[0].Partition) < len(table) && table[calls[0].Partition] != 0 {
 		if !refuseUnsendable(calls[0]) {
-			r.gathered(ctx, table[calls[0].Partition], calls)
+			r.submitBatched(ctx, table[calls[0].Partition], calls)
 		}
 		return
 	}
@@ -211,7 +211,7 @@ func (r *Router) Do(ctx context.Context, calls []*Call) {
 			return
 		}
 		if of = slices.DeleteFunc(of, refuseUnsendable); len(of) > 0 {
-			r.gathered(ctx, g, of)
+			r.submitBatched(ctx, g, of)
 		}
 	})
 }
@@ -299,37 +299,37 @@ func until(ctx context.Context, end time.Time) (context.Context, context.CancelF
 
 // submit sends the calls of one group, lot by lot, until each has an outcome.
 func (r *Router) submit(ctx context.Context, g control.GroupID, calls []*Call) {
-	turn := r.turn(ctx, g)
-	defer turn.end()
-	r.repeat(turn, calls, nil)
+	loop := r.newRetryLoop(ctx, g)
+	defer loop.end()
+	r.sendWithRetries(loop, calls, nil)
 }
 
-// repeat does so after an attempt that has failed for a reason, if there is one.
-func (r *Router) repeat(turn *turn, calls []*Call, reason error) {
+// sendWithRetries does so after an attempt that has failed for a reason, if there is one.
+func (r *Router) sendWithRetries(loop *retryLoop, calls []*Call, reason error) {
 	most := rpc.MaxSubmissions // calls of one lot
 	sent := len(calls)
 	for len(calls) > 0 {
 		switch {
 		case reason == nil:
-		case errors.Is(reason, rpc.ErrCut) && turn.ctx.Err() == nil:
+		case errors.Is(reason, rpc.ErrCut) && loop.ctx.Err() == nil:
 			// The member is there and keeps the answers: no need to wait.
 			most = max(1, sent/2)
-		case !turn.again(reason):
+		case !loop.retry(reason):
 			for _, c := range calls {
-				c.fail(turn.reason)
+				c.fail(loop.reason)
 				r.release(c)
 			}
 			return
 		}
 		var svc rpc.Service
-		if svc, reason = turn.service(); reason != nil {
+		if svc, reason = loop.service(); reason != nil {
 			continue
 		}
-		if sent, reason = r.begin(turn.now, turn.group, svc, calls[:min(len(calls), most)]); reason != nil {
+		if sent, reason = r.begin(loop.attemptCtx, loop.group, svc, calls[:min(len(calls), most)]); reason != nil {
 			continue
 		}
 		var again []*Call
-		again, reason = r.attempt(turn.now, turn.group, svc, calls[:sent])
+		again, reason = r.attempt(loop.attemptCtx, loop.group, svc, calls[:sent])
 		calls = append(again, calls[sent:]...)
 	}
 }
@@ -347,27 +347,27 @@ func (r *Router) attempt(ctx context.Context, g control.GroupID, svc rpc.Service
 	for i, c := range calls {
 		subs[i] = rpc.Submission{Partition: c.Partition, Command: c.body}
 	}
-	return r.hear(calls, svc.Submit(ctx, g, subs), len(calls) == 1)
+	return r.handleOutcomes(calls, svc.Submit(ctx, g, subs), len(calls) == 1)
 }
 
-// hear takes in the outcomes of calls, and returns like attempt. alone says that there was
+// handleOutcomes takes in the outcomes of calls, and returns like attempt. alone says that there was
 // one command in the request.
-func (r *Router) hear(calls []*Call, outs []rpc.Outcome, alone bool) (again []*Call, reason error) {
+func (r *Router) handleOutcomes(calls []*Call, outs []rpc.Outcome, alone bool) (again []*Call, reason error) {
 	for i, c := range calls {
 		err := outs[i].Err
 		if err == nil {
 			c.Reply, err = space.DecodeReply(outs[i].Reply)
 		}
 		if err == nil {
-			err = r.conclude(c)
+			err = r.handleReply(c)
 		}
 		if errors.Is(err, rpc.ErrIndeterminate) {
-			c.maybe = true
+			c.maybeApplied = true
 		}
 		switch {
 		case err == nil:
 			r.release(c)
-		case errors.Is(err, rpc.ErrCut) && alone, !rpc.Repeatable(err) && c.maybe:
+		case errors.Is(err, rpc.ErrCut) && alone, !rpc.Repeatable(err) && c.maybeApplied:
 			// Even alone the answer fits no frame; or the refusal says nothing
 			// about an earlier sending that may have arrived.
 			c.fail(err)
@@ -390,13 +390,13 @@ func (r *Router) hear(calls []*Call, outs []rpc.Outcome, alone bool) (again []*C
 	return again, reason
 }
 
-// conclude acts on the reply to a call, and returns why it has to be sent again, if it has.
-func (r *Router) conclude(c *Call) error {
-	v, err := r.judge(c.Partition, c.Reply.Code, c.maybe)
+// handleReply acts on the reply to a call, and returns why it has to be sent again, if it has.
+func (r *Router) handleReply(c *Call) error {
+	v, err := r.classifyReply(c.Partition, c.Reply.Code, c.maybeApplied)
 	over := c.Reply.Code == space.CodeHistory && !c.in.IsZero()
 	switch v {
 	case answered:
-		return r.locked(c)
+		return r.retryIfLocked(c)
 	case outcomeLost:
 		if c.Err = err; over {
 			c.Err = fmt.Errorf("%w: %w", rpc.ErrIndeterminate, ErrBegunAnew)
@@ -418,11 +418,11 @@ var ErrBegunAnew = errors.New("cluster: the partition has begun another history 
 
 // fail ends a call whose time is up.
 func (c *Call) fail(reason error) {
-	if c.part != nil && !c.maybe {
+	if c.part != nil && !c.maybeApplied {
 		c.part.end(c) // what ran into a lock says so, the rest is done
 		return
 	}
-	if c.maybe {
+	if c.maybeApplied {
 		c.Err = rpc.Indeterminate(reason)
 		return
 	}
@@ -451,16 +451,16 @@ func (r *Router) begin(ctx context.Context, g control.GroupID, svc rpc.Service, 
 
 // identify returns the identity for a new command, after saying hello to the
 // group if the partition is not known yet.
-func (r *Router) identify(ctx context.Context, g control.GroupID, svc rpc.Service, p space.PartitionID) (identity, error) {
+func (r *Router) identify(ctx context.Context, g control.GroupID, svc rpc.Service, p space.PartitionID) (commandIdentity, error) {
 	deadline, _ := ctx.Deadline()
 	return r.identifyIn(ctx, g, svc, p, r.session(p), budget(time.Until(deadline)))
 }
 
 // budget returns how long a command may be repeated whose caller has some time left.
-func budget(left time.Duration) time.Duration { return min(left, maxBudget) + answerMargin }
+func budget(left time.Duration) time.Duration { return min(left, maxBudget) + dedupMargin }
 
 // identifyIn is identify with a session and a time for repeats that are given.
-func (r *Router) identifyIn(ctx context.Context, g control.GroupID, svc rpc.Service, p space.PartitionID, s *session, budget time.Duration) (identity, error) {
+func (r *Router) identifyIn(ctx context.Context, g control.GroupID, svc rpc.Service, p space.PartitionID, s *session, budget time.Duration) (commandIdentity, error) {
 	known := r.session(p)
 	for range 2 {
 		if s != known {
@@ -476,27 +476,27 @@ func (r *Router) identifyIn(ctx context.Context, g control.GroupID, svc rpc.Serv
 				// A lost hello changed nothing.
 				err = fmt.Errorf("%w: %w", rpc.ErrUnavailable, context.Cause(ctx))
 			}
-			return identity{}, err
+			return commandIdentity{}, err
 		}
 		for _, x := range greetings {
-			r.session(x.Partition).greet(x.History, x.Clock, now)
+			r.session(x.Partition).applyHandshake(x.History, x.Clock, now)
 		}
 	}
-	return identity{}, fmt.Errorf("%w: group %d does not know partition %d yet", rpc.ErrUnavailable, g, p)
+	return commandIdentity{}, fmt.Errorf("%w: group %d does not know partition %d yet", rpc.ErrUnavailable, g, p)
 }
 
 // hello asks a member of g for greetings, or else the group that a partition has gone to.
 func (r *Router) hello(ctx context.Context, g control.GroupID, svc rpc.Service, p space.PartitionID) ([]rpc.Greeting, error) {
-	if home(r.State(), g, p) == g {
+	if ownerGroup(r.State(), g, p) == g {
 		all, err := svc.Hello(ctx, Own(r.State(), g))
 		if err != nil || slices.ContainsFunc(all, func(x rpc.Greeting) bool { return x.Partition == p }) {
 			return all, err
 		}
-		if err := r.Refresh(ctx); err != nil || home(r.State(), g, p) == g {
+		if err := r.Refresh(ctx); err != nil || ownerGroup(r.State(), g, p) == g {
 			return nil, fmt.Errorf("%w: group %d does not know partition %d yet", rpc.ErrUnavailable, g, p)
 		}
 	}
-	return r.greetings(ctx, home(r.State(), g, p))
+	return r.handshake(ctx, ownerGroup(r.State(), g, p))
 }
 
 func (r *Router) session(p space.PartitionID) *session {
@@ -534,7 +534,7 @@ func (r *Router) memberOver(ctx context.Context, over *rpc.Links, id control.Mem
 	}
 	svc, err := over.Service(ctx, m.Peer)
 	if t, ok := r.cfg.Topology.(*RemoteTopology); ok && err == nil {
-		r.lookout.used(t, svc.(*rpc.Remote))
+		r.refresher.onRequest(t, svc.(*rpc.Remote))
 	}
 	return svc, err
 }

@@ -57,20 +57,20 @@ func (onlyA) Refresh(context.Context) error { return nil }
 
 func (onlyA) Agree(context.Context) error { return nil }
 
-// narrow is a leading member whose answer has room for a few outcomes and is cut
+// smallFrameMember is a leading member whose answer has room for a few outcomes and is cut
 // as a whole when more were asked for.
-type narrow struct {
+type smallFrameMember struct {
 	rpc.Service
-	room int
-	lots []int // how many commands each Submit had
+	room    int
+	batches []int // how many commands each Submit had
 }
 
-func (s *narrow) Hello(context.Context, control.GroupID) ([]rpc.Greeting, error) {
+func (s *smallFrameMember) Hello(context.Context, control.GroupID) ([]rpc.Greeting, error) {
 	return []rpc.Greeting{{History: space.History{1}}}, nil
 }
 
-func (s *narrow) Submit(_ context.Context, _ control.GroupID, subs []rpc.Submission) []rpc.Outcome {
-	s.lots = append(s.lots, len(subs))
+func (s *smallFrameMember) Submit(_ context.Context, _ control.GroupID, subs []rpc.Submission) []rpc.Outcome {
+	s.batches = append(s.batches, len(subs))
 	outs := make([]rpc.Outcome, len(subs))
 	for i := range outs {
 		if outs[i].Err = rpc.ErrCut; len(subs) <= s.room {
@@ -86,7 +86,7 @@ func (s *narrow) Submit(_ context.Context, _ control.GroupID, subs []rpc.Submiss
 func TestLotsShrinkUntilTheAnswerFits(t *testing.T) {
 	for room, want := range map[int]error{3: nil, 1: nil, 0: rpc.ErrIndeterminate} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &narrow{room: room}
+			s := &smallFrameMember{room: room}
 			r := NewRouter(RouterConfig{Topology: onlyA{}, Self: "a", Local: s})
 			calls := make([]*Call, 16)
 			for i := range calls {
@@ -99,8 +99,8 @@ func TestLotsShrinkUntilTheAnswerFits(t *testing.T) {
 					t.Errorf("room for %d: call %d: %v", room, i, c.Err)
 				}
 			}
-			if took := time.Since(start); took != 0 || len(s.lots) > 2*len(calls) {
-				t.Errorf("room for %d: it took %v and lots of %v", room, took, s.lots)
+			if took := time.Since(start); took != 0 || len(s.batches) > 2*len(calls) {
+				t.Errorf("room for %d: it took %v and lots of %v", room, took, s.batches)
 			}
 			if err := r.Close(); err != nil {
 				t.Error(err)

@@ -14,8 +14,8 @@ import (
 type session struct {
 	id space.SessionID
 	// slow says that calls for the partition go alone; see gathering.
-	slow    atomic.Bool
-	parties parties
+	slow        atomic.Bool
+	callBatcher callBatcher
 
 	mu struct {
 		sync.Mutex
@@ -29,8 +29,8 @@ type session struct {
 	}
 }
 
-// identity is what makes a command the same command when it is repeated.
-type identity struct {
+// commandIdentity is what makes a command the same command when it is repeated.
+type commandIdentity struct {
 	history  space.History
 	sequence uint64
 	acked    uint64
@@ -38,14 +38,14 @@ type identity struct {
 }
 
 func newSession(id space.SessionID) *session {
-	s := &session{id: id, parties: parties{room: make(chan struct{}, rpc.MaxParty)}}
+	s := &session{id: id, callBatcher: callBatcher{slots: make(chan struct{}, rpc.MaxParty)}}
 	s.mu.next, s.mu.base = 1, 1
 	return s
 }
 
-// greet takes over what a leader said of the partition. What was sent under
+// applyHandshake takes over what a leader said of the partition. What was sent under
 // another history is refused by the new one.
-func (s *session) greet(h space.History, clock space.Time, now time.Time) {
+func (s *session) applyHandshake(h space.History, clock space.Time, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.history != h {
@@ -66,7 +66,7 @@ func (s *session) learn(from *session) {
 		s.forget()
 		return
 	}
-	s.greet(history, clock, at)
+	s.applyHandshake(history, clock, at)
 }
 
 // known returns the partition's history as somebody has greeted with.
@@ -86,13 +86,13 @@ func (s *session) forget() {
 // begin gives a command its identity; false if the partition is not known yet.
 // The deadline is on the partition's clock, counted from an estimate that is at
 // most as late as the true clock would be had it never stood still.
-func (s *session) begin(now time.Time, budget time.Duration) (identity, bool) {
+func (s *session) begin(now time.Time, budget time.Duration) (commandIdentity, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.at.IsZero() {
-		return identity{}, false
+		return commandIdentity{}, false
 	}
-	id := identity{
+	id := commandIdentity{
 		history: s.mu.history, sequence: s.mu.next, acked: s.mu.base,
 		deadline: s.mu.clock.Add(now.Sub(s.mu.at)).Add(budget),
 	}
@@ -104,20 +104,20 @@ func (s *session) begin(now time.Time, budget time.Duration) (identity, bool) {
 // after gives a command that is about another one an identity: under the same
 // history and with the same deadline. It is false if the history is not the
 // current one any more.
-func (s *session) after(id identity) (identity, bool) {
+func (s *session) after(id commandIdentity) (commandIdentity, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.history != id.history {
-		return identity{}, false
+		return commandIdentity{}, false
 	}
-	next := identity{history: id.history, sequence: s.mu.next, acked: s.mu.base, deadline: id.deadline}
+	next := commandIdentity{history: id.history, sequence: s.mu.next, acked: s.mu.base, deadline: id.deadline}
 	s.mu.next++
 	s.mu.settled = append(s.mu.settled, false)
 	return next, true
 }
 
 // release says that nobody will ask for the command's answer again.
-func (s *session) release(id identity) {
+func (s *session) release(id commandIdentity) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.history != id.history || id.sequence < s.mu.base {

@@ -24,15 +24,15 @@ type RemoteTopology struct {
 	state  atomic.Pointer[control.State]
 	layout layoutHistory
 
-	// turn is held by whoever refreshes, one at a time. Others wait for it no
+	// refreshLock is held by whoever refreshes, one at a time. Others wait for it no
 	// longer than they want: asking a member that has vanished takes a while.
-	turn  chan struct{}
-	addrs []string // where to ask; the one that answered last is first
+	refreshLock chan struct{}
+	addrs       []string // where to ask; the one that answered last is first
 }
 
 // NewRemoteTopology returns a topology that knows nothing but addresses.
 func NewRemoteTopology(dial wire.Dialer, addrs []string) *RemoteTopology {
-	t := &RemoteTopology{links: rpc.NewLinks(dial), turn: make(chan struct{}, 1), addrs: append([]string(nil), addrs...)}
+	t := &RemoteTopology{links: rpc.NewLinks(dial), refreshLock: make(chan struct{}, 1), addrs: append([]string(nil), addrs...)}
 	t.state.Store(&control.State{})
 	return t
 }
@@ -57,8 +57,8 @@ func (t *RemoteTopology) Agree(ctx context.Context) error {
 
 func (t *RemoteTopology) learnFrom(ctx context.Context, question func(rpc.Service, context.Context) (*control.State, error)) error {
 	select {
-	case t.turn <- struct{}{}:
-		defer func() { <-t.turn }()
+	case t.refreshLock <- struct{}{}:
+		defer func() { <-t.refreshLock }()
 	case <-ctx.Done():
 		return fmt.Errorf("cluster: members are being asked for others: %w", context.Cause(ctx))
 	}

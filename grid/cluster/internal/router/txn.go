@@ -245,7 +245,7 @@ func (t *Coordinator) Decide(ctx context.Context, ref TxnRef) (commit bool, err 
 		Code: space.OpDecide, Flags: space.FlagCommit, Txn: ref.ID, Target: uint64(ref.Until),
 		Value: space.AppendPartitions(nil, ref.Partitions),
 	}}}
-	t.insist(ctx, []*Call{c})
+	t.doUntilKnown(ctx, []*Call{c})
 	err = Failure(c)
 	switch {
 	case errors.Is(err, ErrBegunAnew) && !errors.Is(err, rpc.ErrIndeterminate):
@@ -260,7 +260,7 @@ func (t *Coordinator) Decide(ctx context.Context, ref TxnRef) (commit bool, err 
 // committed but was prepared in a history that is over may be lost: that is an error.
 func (t *Coordinator) Finish(ctx context.Context, ref TxnRef, commit bool) error {
 	calls := finishing(ref, commit)
-	t.insist(ctx, calls)
+	t.doUntilKnown(ctx, calls)
 	return unfinished(calls)
 }
 
@@ -293,9 +293,9 @@ func unfinished(calls []*Call) error {
 
 var errUnprepared error = &space.Error{Code: space.CodeUnprepared}
 
-// insist carries out calls that may take effect any number of times, as those that
+// doUntilKnown carries out calls that may take effect any number of times, as those that
 // decide and finish do: what is unknown is asked again until ctx ends.
-func (t *Coordinator) insist(ctx context.Context, calls []*Call) {
+func (t *Coordinator) doUntilKnown(ctx context.Context, calls []*Call) {
 	for wait := backoff.Min; len(calls) > 0; wait = backoff.Next(wait) {
 		t.r.Do(ctx, calls)
 		var unknown []*Call
@@ -308,7 +308,7 @@ func (t *Coordinator) insist(ctx context.Context, calls []*Call) {
 			return
 		}
 		for _, c := range unknown {
-			*c = Call{Partition: c.Partition, Ops: c.Ops, in: c.in, maybe: true}
+			*c = Call{Partition: c.Partition, Ops: c.Ops, in: c.in, maybeApplied: true}
 		}
 		calls = unknown
 	}
@@ -329,7 +329,7 @@ func (r *Router) TxnStatus(ctx context.Context, ref TxnRef) (committed bool, err
 	defer cancel()
 	c := ref.ask()
 	c.in = ref.historyOf(ref.Home) // another one may have forgotten that it is committed
-	r.txns.insist(ctx, []*Call{c})
+	r.txns.doUntilKnown(ctx, []*Call{c})
 	err = Failure(c)
 	switch {
 	case errors.Is(err, ErrBegunAnew):

@@ -14,11 +14,11 @@ import (
 func TestAnUnknownOutcomeProvesNothing(t *testing.T) {
 	ways := map[string]func(reason error) error{
 		"a call": func(reason error) error {
-			c := Call{maybe: true}
+			c := Call{maybeApplied: true}
 			c.fail(reason)
 			return c.Err
 		},
-		"a wait":            (&wait{maybe: true}).fail,
+		"a wait":            (&blockingCall{maybeApplied: true}).fail,
 		"a transaction":     func(reason error) error { return &TxnUnknownError{Reason: reason} },
 		"over a connection": func(reason error) error { return rpc.FromWire(rpc.ToWire(rpc.Indeterminate(reason))) },
 	}

@@ -13,22 +13,22 @@ import (
 func TestWhatAReplyProves(t *testing.T) {
 	r := NewRouter(RouterConfig{Topology: onlyA{}})
 	defer r.Close()
-	says := map[verdict]error{notNow: rpc.ErrOverloaded, noEffect: rpc.ErrUnavailable, outcomeLost: rpc.ErrIndeterminate}
+	says := map[replyVerdict]error{retryLater: rpc.ErrOverloaded, noEffect: rpc.ErrUnavailable, outcomeLost: rpc.ErrIndeterminate}
 	for _, x := range []struct {
 		code         space.Code
-		first, again verdict
+		first, again replyVerdict
 	}{
 		{space.OK, answered, answered},
 		{space.CodeAborted, answered, answered},
 		{space.CodeWaiting, answered, answered},
-		{space.CodeBusy, notNow, notNow},
+		{space.CodeBusy, retryLater, retryLater},
 		{space.CodeHistory, noEffect, outcomeLost},
 		{space.CodeLate, noEffect, outcomeLost},
 		{space.CodeForgotten, noEffect, outcomeLost},
 	} {
-		for maybe, want := range map[bool]verdict{false: x.first, true: x.again} {
-			r.session(0).greet(space.History{1}, 0, time.Now())
-			got, err := r.judge(0, x.code, maybe)
+		for maybe, want := range map[bool]replyVerdict{false: x.first, true: x.again} {
+			r.session(0).applyHandshake(space.History{1}, 0, time.Now())
+			got, err := r.classifyReply(0, x.code, maybe)
 			if got != want || !errors.Is(err, says[want]) {
 				t.Errorf("%v, sent before %v: verdict %d, %v; want %d", x.code, maybe, got, err, want)
 			}

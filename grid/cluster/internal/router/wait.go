@@ -48,18 +48,18 @@ type waitPoolState struct {
 	sync.Mutex
 	// ends is the waits that are ended after their callers have gone, under ctx,
 	// which ends when the pool is closed.
-	ends   sync.WaitGroup
-	ctx    context.Context
-	cancel context.CancelFunc
-	over   [maxWaits / linkWaits]int // calls over each of the links
-	idle   map[space.PartitionID][]*session
-	closed bool
+	ends         sync.WaitGroup
+	ctx          context.Context
+	cancel       context.CancelFunc
+	callsPerLink [maxWaits / linkWaits]int // calls over each of the links
+	idle         map[space.PartitionID][]*session
+	closed       bool
 }
 
 func newWaitPool(dial wire.Dialer) waitPool {
 	p := waitPool{mu: &waitPoolState{idle: map[space.PartitionID][]*session{}}}
 	p.mu.ctx, p.mu.cancel = context.WithCancel(context.Background())
-	for range p.mu.over {
+	for range p.mu.callsPerLink {
 		p.links = append(p.links, rpc.NewLinks(dial))
 	}
 	return p
@@ -78,25 +78,25 @@ func (p *waitPool) close() error {
 	return failed
 }
 
-// board returns the number of the links that one more call that waits goes over;
+// acquireLink returns the number of the links that one more call that waits goes over;
 // false if there are too many.
-func (p *waitPool) board() (over int, ok bool) {
+func (p *waitPool) acquireLink() (over int, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for over < len(p.mu.over) && p.mu.over[over] >= linkWaits {
+	for over < len(p.mu.callsPerLink) && p.mu.callsPerLink[over] >= linkWaits {
 		over++
 	}
-	if over == len(p.mu.over) || p.mu.closed {
+	if over == len(p.mu.callsPerLink) || p.mu.closed {
 		return 0, false
 	}
-	p.mu.over[over]++
+	p.mu.callsPerLink[over]++
 	return over, true
 }
 
-func (p *waitPool) alight(over int) {
+func (p *waitPool) releaseLink(over int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.mu.over[over]--
+	p.mu.callsPerLink[over]--
 }
 
 // take returns a session for one command that waits in a partition.
@@ -153,15 +153,15 @@ func (r *Router) Wait(ctx context.Context, c *Call) {
 		c.Err = errNoPartition(c.Partition)
 		return
 	}
-	over, ok := r.waits.board()
+	over, ok := r.waits.acquireLink()
 	if !ok {
 		c.Err = rpc.ErrOverloaded
 		return
 	}
-	defer r.waits.alight(over)
+	defer r.waits.releaseLink(over)
 	s := r.waits.take(c.Partition)
 	defer r.waits.give(c.Partition, s)
-	w := wait{r: r, group: table[c.Partition], partition: c.Partition, op: r.confirming(c.Ops[0]), s: s, links: &r.waits.links[over]}
+	w := blockingCall{r: r, group: table[c.Partition], partition: c.Partition, op: r.withConfirm(c.Ops[0]), s: s, links: &r.waits.links[over]}
 	for end := time.Now().Add(c.Ops[0].Wait); ; {
 		left := time.Until(end)
 		w.op.Wait = max(min(left, MaxRound), 1)
@@ -172,22 +172,22 @@ func (r *Router) Wait(ctx context.Context, c *Call) {
 	}
 }
 
-// confirming returns a waiting operation with the two-phase hand-out, if the grid has it.
-func (r *Router) confirming(o space.Op) space.Op {
+// withConfirm returns a waiting operation with the two-phase hand-out, if the grid has it.
+func (r *Router) withConfirm(o space.Op) space.Op {
 	if r.State().Level >= space.LevelAtomic {
 		o.Flags |= space.FlagConfirm
 	}
 	return o
 }
 
-// repeatNow reports whether a partition asks for a waiting command to be repeated
+// retryNow reports whether a partition asks for a waiting command to be repeated
 // without a pause, usually because it holds an entry for it.
-func repeatNow(reply *space.Reply) bool {
+func retryNow(reply *space.Reply) bool {
 	return reply.Code == space.CodeWaiting && len(reply.Results) > 0
 }
 
-// wait is one waiting call.
-type wait struct {
+// blockingCall is one waiting call.
+type blockingCall struct {
 	r         *Router
 	group     control.GroupID
 	partition space.PartitionID
@@ -195,26 +195,26 @@ type wait struct {
 	s         *session
 	links     *rpc.Links
 
-	id    identity
-	body  []byte // the encoded command; empty: it has no identity yet
-	maybe bool   // the command may have been applied
+	id           commandIdentity
+	body         []byte // the encoded command; empty: it has no identity yet
+	maybeApplied bool   // the command may have been applied
 }
 
 // round sends the command until its answer is final, ctx ends, or the wait has
 // been over for so long that no answer can be expected any more.
-func (w *wait) round(caller context.Context) (space.Reply, error) {
-	w.body, w.maybe = nil, false
+func (w *blockingCall) round(caller context.Context) (space.Reply, error) {
+	w.body, w.maybeApplied = nil, false
 	defer func() { w.s.release(w.id) }()
 	ctx, cancel := context.WithTimeout(caller, w.op.Wait+WaitMargin)
 	defer cancel()
-	turn := w.turn(ctx)
-	defer func() { turn.end() }()
+	loop := w.newRetryLoop(ctx)
+	defer func() { loop.end() }()
 	if caller.Err() != nil {
 		return cancelled(), nil
 	}
 	for {
 		sent := time.Now()
-		reply, err := w.send(turn)
+		reply, err := w.send(loop)
 		switch {
 		case err == nil && reply.Code != space.CodeWaiting:
 			return reply, nil
@@ -222,19 +222,19 @@ func (w *wait) round(caller context.Context) (space.Reply, error) {
 			return space.Reply{}, w.fail(rpc.ErrRouterClosed)
 		case err == nil:
 			// It waits. Usually a slice is over, or an entry is held for the repeat.
-			turn.end()
-			if turn = w.turn(ctx); ctx.Err() == nil && (repeatNow(&reply) || time.Since(sent) >= backoff.Max || backoff.Pause(ctx, backoff.Max)) {
+			loop.end()
+			if loop = w.newRetryLoop(ctx); ctx.Err() == nil && (retryNow(&reply) || time.Since(sent) >= backoff.Max || backoff.Pause(ctx, backoff.Max)) {
 				continue
 			}
 			return w.cancel(ctx)
-		case !rpc.Repeatable(err) && !w.maybe:
+		case !rpc.Repeatable(err) && !w.maybeApplied:
 			return space.Reply{}, err
 		case !rpc.Repeatable(err):
 			return space.Reply{}, w.fail(err)
 		}
 		switch {
-		case ctx.Err() == nil && turn.again(err):
-		case w.maybe:
+		case ctx.Err() == nil && loop.retry(err):
+		case w.maybeApplied:
 			return w.cancel(ctx)
 		case caller.Err() == nil:
 			return space.Reply{}, w.fail(err)
@@ -245,8 +245,8 @@ func (w *wait) round(caller context.Context) (space.Reply, error) {
 }
 
 // fail makes a reason why nobody answers an error that says what it proves.
-func (w *wait) fail(reason error) error {
-	if w.maybe {
+func (w *blockingCall) fail(reason error) error {
+	if w.maybeApplied {
 		return rpc.Indeterminate(reason)
 	}
 	return fmt.Errorf("%w: %w", rpc.ErrUnavailable, rpc.WithoutDoubt(reason))
@@ -257,21 +257,21 @@ func cancelled() space.Reply {
 	return space.Reply{Code: space.CodeAborted, Results: []space.Result{{Code: space.CodeCancelled}}}
 }
 
-func (w *wait) turn(ctx context.Context) *turn {
-	t := w.r.turn(ctx, w.group)
+func (w *blockingCall) newRetryLoop(ctx context.Context) *retryLoop {
+	t := w.r.newRetryLoop(ctx, w.group)
 	t.links = w.links
 	return t
 }
 
 // send sends the command once, or gives it its identity first.
-func (w *wait) send(t *turn) (space.Reply, error) {
+func (w *blockingCall) send(t *retryLoop) (space.Reply, error) {
 	svc, err := t.service()
 	if err != nil {
 		return space.Reply{}, err
 	}
-	ctx := t.now
+	ctx := t.attemptCtx
 	if w.body == nil {
-		budget := w.op.Wait + WaitMargin + answerMargin
+		budget := w.op.Wait + WaitMargin + dedupMargin
 		if w.id, err = w.r.identifyIn(ctx, w.group, svc, w.partition, w.s, budget); err != nil {
 			return space.Reply{}, err
 		}
@@ -281,12 +281,12 @@ func (w *wait) send(t *turn) (space.Reply, error) {
 	defer cancel()
 	reply, err := w.submit(ctx, svc, w.body)
 	if err == nil && reply.Code == space.CodeWaiting || errors.Is(err, rpc.ErrIndeterminate) {
-		w.maybe = true
+		w.maybeApplied = true
 	}
 	return reply, err
 }
 
-func (w *wait) command(id identity, o space.Op) []byte {
+func (w *blockingCall) command(id commandIdentity, o space.Op) []byte {
 	c := space.Command{
 		History: id.history, Session: w.s.id, Sequence: id.sequence, Acked: id.acked, Deadline: id.deadline, Ops: []space.Op{o},
 	}
@@ -294,12 +294,12 @@ func (w *wait) command(id identity, o space.Op) []byte {
 }
 
 // submit sends an encoded command once. Replies about its identity become errors.
-func (w *wait) submit(ctx context.Context, svc rpc.Service, command []byte) (space.Reply, error) {
+func (w *blockingCall) submit(ctx context.Context, svc rpc.Service, command []byte) (space.Reply, error) {
 	reply, err := decoded(svc.Submit(ctx, w.group, []rpc.Submission{{Partition: w.partition, Command: command}})[0])
 	if err != nil {
 		return space.Reply{}, err
 	}
-	v, err := w.r.judge(w.partition, reply.Code, w.maybe)
+	v, err := w.r.classifyReply(w.partition, reply.Code, w.maybeApplied)
 	switch v {
 	case answered:
 		return reply, nil
@@ -321,7 +321,7 @@ func (e *lostError) Error() string { return e.reason.Error() }
 
 // cancel ends the wait of a command whose caller has gone, and returns what became
 // of the command.
-func (w *wait) cancel(ctx context.Context) (space.Reply, error) {
+func (w *blockingCall) cancel(ctx context.Context) (space.Reply, error) {
 	cause := context.Cause(ctx)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTime)
 	defer cancel()
@@ -331,20 +331,20 @@ func (w *wait) cancel(ctx context.Context) (space.Reply, error) {
 	}
 	defer w.s.release(id)
 	command := w.command(id, space.Op{Code: space.OpCancel, Target: w.id.sequence})
-	turn := w.turn(ctx)
-	defer turn.end()
+	loop := w.newRetryLoop(ctx)
+	defer loop.end()
 	for {
-		svc, err := turn.service()
+		svc, err := loop.service()
 		var reply space.Reply
 		if err == nil {
-			reply, err = w.submit(turn.now, svc, command)
+			reply, err = w.submit(loop.attemptCtx, svc, command)
 		}
 		switch {
 		case err == nil && errors.Is(reply.Err(), space.ErrForgotten):
 			return space.Reply{}, w.fail(cause)
 		case err == nil:
 			return reply, nil
-		case !rpc.Repeatable(err), w.r.closed.Load(), !turn.again(err):
+		case !rpc.Repeatable(err), w.r.closed.Load(), !loop.retry(err):
 			return space.Reply{}, w.fail(errors.Join(cause, err))
 		}
 	}

@@ -69,17 +69,17 @@ func (e *HandlerError) Error() string { return e.Message }
 // ErrLineFull is returned when too many calls of handlers wait for one entry. The call had
 // no effect. A [Router] does not repeat it: that is up to the caller, after a while. To
 // errors.Is it is an [ErrOverloaded] and an [ErrUnavailable].
-var ErrLineFull error = lineFullError{}
+var ErrLineFull error = queueFullError{}
 
-type lineFullError struct{}
+type queueFullError struct{}
 
 // Error says that nothing was done, and what to do.
-func (lineFullError) Error() string {
+func (queueFullError) Error() string {
 	return fmt.Sprintf("cluster: %d calls wait for the same entry, and there is no room for more (nothing was done: come back later)", MaxLine)
 }
 
 // Is makes errors.Is find what the error is a case of.
-func (lineFullError) Is(target error) bool {
+func (queueFullError) Is(target error) bool {
 	return target == ErrOverloaded || target == ErrUnavailable
 }
 
@@ -139,13 +139,13 @@ const (
 	errHeldBack       uint16 = 12
 	errLogin          uint16 = 13
 	errDenied         uint16 = 14
-	errNoLine         uint16 = 15
+	errNoQueue        uint16 = 15
 	errSpace          uint16 = 16 // plus the space.Code
 )
 
-// lineFull is the message of an errOverloaded that is an ErrLineFull. Programs of version
+// queueFullMessage is the message of an errOverloaded that is an ErrLineFull. Programs of version
 // 0.1.0-dev do not look at it.
-const lineFull = "line"
+const queueFullMessage = "line"
 
 // ToWire turns an error of a Service into the form that crosses a connection.
 func ToWire(err error) *wire.Error {
@@ -158,9 +158,9 @@ func ToWire(err error) *wire.Error {
 	case errors.As(err, &crossing):
 		return crossing
 	case errors.Is(err, ErrLineFull):
-		return &wire.Error{Code: errOverloaded, Message: lineFull}
+		return &wire.Error{Code: errOverloaded, Message: queueFullMessage}
 	case errors.Is(err, ErrNoLine):
-		return &wire.Error{Code: errNoLine}
+		return &wire.Error{Code: errNoQueue}
 	case errors.As(err, &notLeader):
 		detail := binary.AppendUvarint(nil, uint64(notLeader.Group))
 		return &wire.Error{Code: errNotLeader, Detail: wire.AppendString(detail, string(notLeader.Leader))}
@@ -215,12 +215,12 @@ func FromWire(err error) error {
 		return ErrUnavailable
 	case errIndeterminate:
 		return ErrIndeterminate
-	case errNoLine:
+	case errNoQueue:
 		return ErrNoLine
 	case errAnswerCut:
 		return ErrCut
 	case errOverloaded:
-		if e.Message == lineFull {
+		if e.Message == queueFullMessage {
 			return ErrLineFull
 		}
 		return ErrOverloaded

@@ -13,11 +13,11 @@ import (
 // dialTimeout bounds the opening of one connection to a member.
 const dialTimeout = 2 * time.Second
 
-// silentTime is how long a member may take to answer a ping before its connection
+// pingTimeout is how long a member may take to answer a ping before its connection
 // is given up and what waits for an answer on it is repeated elsewhere: a host
 // that has vanished sends no reset. What another leader can answer does not wait
 // for it.
-const silentTime = time.Second
+const pingTimeout = time.Second
 
 // Links keeps one connection to each member that a router talks to, and an eye on
 // each of them.
@@ -46,7 +46,7 @@ type linksState struct {
 // memberLink is the connection to one address. Who has the turn may look at it,
 // and dials if there is none: the others wait, no longer than they want.
 type memberLink struct {
-	turn   chan struct{}
+	lock   chan struct{}
 	conn   *wire.Conn
 	marked *wire.Conn // the last one that was marked as a member's
 
@@ -86,17 +86,17 @@ func (l *Links) Connect(ctx context.Context, addr string) (*wire.Conn, error) {
 	}
 	k := l.mu.byAddr[addr]
 	if k == nil {
-		k = &memberLink{turn: make(chan struct{}, 1)}
+		k = &memberLink{lock: make(chan struct{}, 1)}
 		l.mu.byAddr[addr] = k
 	}
 	l.mu.Unlock()
 
 	select {
-	case k.turn <- struct{}{}:
+	case k.lock <- struct{}{}:
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: %w", ErrUnavailable, context.Cause(ctx))
 	}
-	defer func() { <-k.turn }()
+	defer func() { <-k.lock }()
 	if k.conn != nil && k.conn.Err() == nil {
 		return l.prepare(ctx, k)
 	}
@@ -112,7 +112,7 @@ func (l *Links) Connect(ctx context.Context, addr string) (*wire.Conn, error) {
 	closed := l.mu.closed
 	if !closed {
 		// It closes a connection that has fallen silent; whoever uses it sees that.
-		l.mu.watchers.Go(func() { _ = conn.Watch(l.mu.watching, silentTime) })
+		l.mu.watchers.Go(func() { _ = conn.Watch(l.mu.watching, pingTimeout) })
 	}
 	l.mu.Unlock()
 	if closed {
@@ -150,12 +150,12 @@ func (l *Links) Close() error {
 	l.mu.Unlock()
 	l.mu.stop()
 	for _, k := range all {
-		k.turn <- struct{}{}
+		k.lock <- struct{}{}
 		if k.conn != nil {
 			// The other end sees the end of the stream whatever Close returns.
 			_ = k.conn.Close()
 		}
-		<-k.turn
+		<-k.lock
 	}
 	l.mu.watchers.Wait()
 	return nil

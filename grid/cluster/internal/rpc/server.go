@@ -162,7 +162,7 @@ func (s *Server) Stream(ctx context.Context, kind uint8, body []byte, send func(
 		return s.Export(ctx, body, send)
 	}
 	if kind == CallParty {
-		return s.serveParty(ctx, body, send)
+		return s.serveCallBatch(ctx, body, send)
 	}
 	if kind != CallFollow {
 		return &wire.Error{Code: CodeInvalid, Message: fmt.Sprintf("unknown stream %d (is the other member newer?)", kind)}

@@ -81,23 +81,23 @@ func (p *Party) Send(ctx context.Context, r *Remote, answer func(int, Outcome)) 
 	return nil
 }
 
-// answered is the outcome of the call at a place in a party.
-type answered struct {
+// indexedOutcome is the outcome of the call at a place in a party.
+type indexedOutcome struct {
 	place int
 	Outcome
 }
 
-// serveParty answers a party.
-func (s *Server) serveParty(ctx context.Context, body []byte, send func([]byte) error) error {
-	groups, calls, err := parseParty(body)
+// serveCallBatch answers a party.
+func (s *Server) serveCallBatch(ctx context.Context, body []byte, send func([]byte) error) error {
+	groups, calls, err := parseCallBatch(body)
 	if err != nil {
 		return Malformed(err)
 	}
 	usher, takes := s.Service.(Usher)
-	ready := make(chan answered, len(calls))
+	ready := make(chan indexedOutcome, len(calls))
 	for i := range calls {
-		if !takes || !usher.Usher(ctx, groups[i], &calls[i], func(out Outcome) { ready <- answered{i, out} }) {
-			ready <- answered{i, Outcome{Err: ErrNoLine}}
+		if !takes || !usher.Usher(ctx, groups[i], &calls[i], func(out Outcome) { ready <- indexedOutcome{i, out} }) {
+			ready <- indexedOutcome{i, Outcome{Err: ErrNoLine}}
 		}
 	}
 	var item []byte
@@ -120,7 +120,7 @@ func (s *Server) serveParty(ctx context.Context, body []byte, send func([]byte) 
 	return nil
 }
 
-func parseParty(b []byte) (groups []control.GroupID, calls []Invocation, err error) {
+func parseCallBatch(b []byte) (groups []control.GroupID, calls []Invocation, err error) {
 	n := 0
 	for p := wire.NewParser(b); p.Len() > 0; n++ {
 		if p.Bytes(MaxRequestBytes); p.Err() != nil || n == MaxParty {

@@ -12,7 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// errNotRead marks a lookup that readQuickly has no answer for.
+// errNotRead marks a lookup that readBatched has no answer for.
 var errNotRead = errors.New("cluster: not read yet")
 
 // deadline returns when the time of a request that begins now is up.
@@ -23,13 +23,13 @@ func deadline(ctx context.Context) time.Time {
 	return time.Now().Add(DefaultTimeout)
 }
 
-// readQuickly makes the one attempt that nearly all reads need, and returns the lookups that
+// readBatched makes the one attempt that nearly all reads need, and returns the lookups that
 // it has left without an answer. Linearizable ones share a request with those of other
 // callers, see gathering. The request leaves after all of them have come, so each sees what
 // was acknowledged before it began.
-func (r *Router) readQuickly(ctx context.Context, level rpc.Level, lookups []*Lookup, end time.Time) []*Lookup {
+func (r *Router) readBatched(ctx context.Context, level rpc.Level, lookups []*Lookup, end time.Time) []*Lookup {
 	state := r.State()
-	if ctx.Err() != nil || r.closed.Load() || !promptReads(state, lookups) {
+	if ctx.Err() != nil || r.closed.Load() || !batchableReads(state, lookups) {
 		return lookups
 	}
 	for _, l := range lookups {
@@ -51,8 +51,8 @@ func (r *Router) readQuickly(ctx context.Context, level rpc.Level, lookups []*Lo
 	return rest
 }
 
-// promptReads reports whether lookups are few, and answered from memory without a wait.
-func promptReads(state *control.State, lookups []*Lookup) bool {
+// batchableReads reports whether lookups are few, and answered from memory without a wait.
+func batchableReads(state *control.State, lookups []*Lookup) bool {
 	size, last := 0, space.ID(0)
 	for _, l := range lookups {
 		if l.Settled || len(l.Key) > space.MaxKeyBytes || int(l.Partition) >= len(state.Table) {
@@ -66,12 +66,12 @@ func promptReads(state *control.State, lookups []*Lookup) bool {
 		}
 		size += len(l.Key)
 	}
-	return len(lookups) <= rpc.MaxSubmissions && size <= maxSharedBytes
+	return len(lookups) <= rpc.MaxSubmissions && size <= maxBatchedCallBytes
 }
 
-// readOnce is readQuickly for one group.
+// readOnce is readBatched for one group.
 func (r *Router) readOnce(ctx context.Context, g control.GroupID, level rpc.Level, lookups []*Lookup, end time.Time) {
-	x := r.rider()
+	x := r.newWaiter()
 	for _, l := range lookups {
 		// The keys are copied: a caller who leaves may change its own.
 		get, at := l.Get, len(x.keys)
@@ -84,14 +84,14 @@ func (r *Router) readOnce(ctx context.Context, g control.GroupID, level rpc.Leve
 		if r.holds(g) {
 			x.found, _ = r.cfg.Local.Read(ctx, g, level, x.gets) // the next attempt says what is wrong
 		}
-	} else if r.readings[g].ride(ctx, x, func() { r.carryReads(ctx, g, end) }) != back {
+	} else if r.readBatchers[g].submit(ctx, x, func() { r.flushReads(ctx, g, end) }) != waiterDone {
 		return
 	}
 	for i, found := range x.found {
 		if e := &found.Entry; found.Code == space.OK {
 			// Nothing may point into the rider, nor keep the frame with the answers of all.
 			e.Key = bytes.Clone(e.Key)
-			if x.company && x.member != r.cfg.Self {
+			if x.shared && x.member != r.cfg.Self {
 				e.Value = bytes.Clone(e.Value)
 			}
 		}
@@ -100,38 +100,38 @@ func (r *Router) readOnce(ctx context.Context, g control.GroupID, level rpc.Leve
 	r.recycle(x)
 }
 
-// carryReads asks once for the gets of a lot, and tells their riders. Those without an answer
+// flushReads asks once for the gets of a lot, and tells their riders. Those without an answer
 // go on alone, and so learn the reason.
-func (r *Router) carryReads(ctx context.Context, g control.GroupID, end time.Time) {
-	w, start := &r.readings[g], time.Now()
-	lot := w.take()
-	gets := lot[0].gets
-	if len(lot) > 1 {
+func (r *Router) flushReads(ctx context.Context, g control.GroupID, end time.Time) {
+	w, start := &r.readBatchers[g], time.Now()
+	batch := w.takeBatch()
+	gets := batch[0].gets
+	if len(batch) > 1 {
 		if most := start.Add(DefaultTimeout); end.After(most) {
 			end = most // others may have less time
 		}
-		gets = make([]rpc.Get, 0, len(lot))
-		for _, x := range lot {
+		gets = make([]rpc.Get, 0, len(batch))
+		for _, x := range batch {
 			gets = append(gets, x.gets...)
 		}
 	}
 	ctx, cancel := until(ctx, end)
 	defer cancel()
-	turn := r.turn(ctx, g)
-	turn.doubted = sync.OnceFunc(w.arrived)
+	loop := r.newRetryLoop(ctx, g)
+	loop.onSlow = sync.OnceFunc(w.releaseSlot)
 	var found []rpc.Found
-	if svc, err := turn.service(); err == nil {
-		if answers, err := svc.Read(turn.now, g, rpc.Linearizable, gets); err == nil {
+	if svc, err := loop.service(); err == nil {
+		if answers, err := svc.Read(loop.attemptCtx, g, rpc.Linearizable, gets); err == nil {
 			found = answers
-			w.answered(turn.member, time.Since(start))
+			w.recordLatency(loop.member, time.Since(start))
 		}
 	}
-	turn.end()
-	turn.doubted()
-	for _, x := range lot {
+	loop.end()
+	loop.onSlow()
+	for _, x := range batch {
 		n := min(len(x.gets), len(found))
-		x.trip = trip{found: found[:n], member: turn.member, company: len(lot) > 1}
+		x.batchResult = batchResult{found: found[:n], member: loop.member, shared: len(batch) > 1}
 		found = found[n:]
 	}
-	w.home(lot[1:])
+	w.complete(batch[1:])
 }

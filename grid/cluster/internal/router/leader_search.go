@@ -9,12 +9,12 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
-// searchAgain is how long a member that could not be asked whether it leads is
+// searchRetryDelay is how long a member that could not be asked whether it leads is
 // left alone, and searchRound how long a search goes on before it looks anew
 // who the replicas are.
 const (
-	searchAgain = 50 * time.Millisecond
-	searchRound = 5 * time.Second
+	searchRetryDelay = 50 * time.Millisecond
+	searchRound      = 5 * time.Second
 )
 
 // searchKey names a search: for the leader of a group, another one than except.
@@ -23,30 +23,30 @@ type searchKey struct {
 	except control.MemberID // who has failed, or is slow; empty: nobody
 }
 
-// searches are a router's searches for leaders. Each replica is asked to answer as
+// leaderSearches are a router's searches for leaders. Each replica is asked to answer as
 // soon as it serves as the leader, so that nobody has to keep trying. Requests that
 // look for the same leader share one search, which lasts while there are any.
-type searches struct {
+type leaderSearches struct {
 	wg sync.WaitGroup
 
 	mu struct {
 		sync.Mutex
 		closed bool
-		by     map[searchKey]*search
+		by     map[searchKey]*leaderSearch
 	}
 }
 
-// search is one search. Its fields belong to the lock of the searches.
-type search struct {
-	listeners map[*listener]struct{}
+// leaderSearch is one search. Its fields belong to the lock of the searches.
+type leaderSearch struct {
+	listeners map[*searchListener]struct{}
 	cancel    context.CancelFunc
 }
 
-type listener struct{ heard func(control.MemberID) }
+type searchListener struct{ onFound func(control.MemberID) }
 
 // listen has heard called when a leader is found, once and on another goroutine,
 // unless stop was called before. heard must not block.
-func (s *searches) listen(r *Router, key searchKey, heard func(control.MemberID)) (stop func()) {
+func (s *leaderSearches) listen(r *Router, key searchKey, heard func(control.MemberID)) (stop func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.closed {
@@ -55,25 +55,25 @@ func (s *searches) listen(r *Router, key searchKey, heard func(control.MemberID)
 	found := s.mu.by[key]
 	if found == nil {
 		ctx, cancel := context.WithCancel(context.Background())
-		found = &search{listeners: map[*listener]struct{}{}, cancel: cancel}
+		found = &leaderSearch{listeners: map[*searchListener]struct{}{}, cancel: cancel}
 		if s.mu.by == nil {
-			s.mu.by = map[searchKey]*search{}
+			s.mu.by = map[searchKey]*leaderSearch{}
 		}
 		s.mu.by[key] = found
 		s.wg.Go(func() {
 			defer cancel()
 			if leader, ok := r.search(ctx, key); ok {
-				r.found(key, found, leader)
+				r.announceLeader(key, found, leader)
 			}
 		})
 	}
-	l := &listener{heard}
+	l := &searchListener{heard}
 	found.listeners[l] = struct{}{}
 	return func() { s.leave(key, found, l) }
 }
 
 // leave ends a listening, and the search with the last one.
-func (s *searches) leave(key searchKey, of *search, l *listener) {
+func (s *leaderSearches) leave(key searchKey, of *leaderSearch, l *searchListener) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(of.listeners, l)
@@ -82,7 +82,7 @@ func (s *searches) leave(key searchKey, of *search, l *listener) {
 	}
 }
 
-func (s *searches) dropLocked(key searchKey, of *search) {
+func (s *leaderSearches) dropLocked(key searchKey, of *leaderSearch) {
 	of.cancel()
 	if s.mu.by[key] == of {
 		delete(s.mu.by, key)
@@ -90,7 +90,7 @@ func (s *searches) dropLocked(key searchKey, of *search) {
 }
 
 // close ends all searches and waits for them.
-func (s *searches) close() {
+func (s *leaderSearches) close() {
 	s.mu.Lock()
 	s.mu.closed = true
 	for key, of := range s.mu.by {
@@ -100,19 +100,19 @@ func (s *searches) close() {
 	s.wg.Wait()
 }
 
-// found tells everybody who listens.
-func (r *Router) found(key searchKey, of *search, leader control.MemberID) {
+// announceLeader tells everybody who listens.
+func (r *Router) announceLeader(key searchKey, of *leaderSearch, leader control.MemberID) {
 	r.mu.Lock()
 	r.mu.leaders[key.group] = leader
 	r.mu.Unlock()
 	s := &r.searches
 	s.mu.Lock()
 	listeners := of.listeners
-	of.listeners = map[*listener]struct{}{}
+	of.listeners = map[*searchListener]struct{}{}
 	s.dropLocked(key, of)
 	s.mu.Unlock()
 	for l := range listeners {
-		l.heard(leader)
+		l.onFound(leader)
 	}
 }
 
@@ -159,7 +159,7 @@ func (r *Router) leads(ctx context.Context, g control.GroupID, m control.MemberI
 				return true
 			}
 		}
-		if !backoff.Pause(ctx, searchAgain) {
+		if !backoff.Pause(ctx, searchRetryDelay) {
 			return false
 		}
 	}

@@ -17,8 +17,8 @@ import (
 // sent twice, however often it is asked whether somebody else leads.
 func TestASlowLeaderIsNotGivenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := &claimant{slow: 5 * time.Second, leads: true}
-		b := &claimant{}
+		a := &claimingMember{slow: 5 * time.Second, leads: true}
+		b := &claimingMember{}
 		r := claimants(t, a, b)
 		c := &Call{Ops: []space.Op{{Code: space.OpRead, Space: 1, Key: []byte("k")}}}
 		r.Do(t.Context(), []*Call{c})
@@ -35,7 +35,7 @@ func TestASlowLeaderIsNotGivenUp(t *testing.T) {
 // loop, and a search ends with the last request that needs it.
 func TestABoastIsNotBelievedForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, b := &claimant{boasts: true}, &claimant{boasts: true}
+		a, b := &claimingMember{boasts: true}, &claimingMember{boasts: true}
 		r := claimants(t, a, b)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
@@ -52,15 +52,15 @@ func TestABoastIsNotBelievedForEver(t *testing.T) {
 	})
 }
 
-// claimant is a member that leads, or only says so.
-type claimant struct {
+// claimingMember is a member that leads, or only says so.
+type claimingMember struct {
 	rpc.Service
 	slow                     time.Duration
 	leads, boasts            bool
 	hellos, submits, awaited atomic.Int64
 }
 
-func (c *claimant) Hello(context.Context, control.GroupID) ([]rpc.Greeting, error) {
+func (c *claimingMember) Hello(context.Context, control.GroupID) ([]rpc.Greeting, error) {
 	c.hellos.Add(1)
 	if !c.leads {
 		return nil, &rpc.NotLeaderError{Group: 1}
@@ -68,7 +68,7 @@ func (c *claimant) Hello(context.Context, control.GroupID) ([]rpc.Greeting, erro
 	return []rpc.Greeting{{History: space.History{1}}}, nil
 }
 
-func (c *claimant) Await(ctx context.Context, _ control.GroupID) error {
+func (c *claimingMember) Await(ctx context.Context, _ control.GroupID) error {
 	c.awaited.Add(1)
 	if c.leads || c.boasts {
 		return nil
@@ -77,7 +77,7 @@ func (c *claimant) Await(ctx context.Context, _ control.GroupID) error {
 	return ctx.Err()
 }
 
-func (c *claimant) Submit(ctx context.Context, _ control.GroupID, subs []rpc.Submission) []rpc.Outcome {
+func (c *claimingMember) Submit(ctx context.Context, _ control.GroupID, subs []rpc.Submission) []rpc.Outcome {
 	c.submits.Add(1)
 	outs := make([]rpc.Outcome, len(subs))
 	select {

@@ -18,9 +18,9 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// tally is a leading member that answers each operation with a number: how many it
+// countingMember is a leading member that answers each operation with a number: how many it
 // has carried out. A command that is repeated has its first answer again.
-type tally struct {
+type countingMember struct {
 	rpc.Service
 	// before runs before a request is carried out, on the goroutine of who carries it.
 	before func(ctx context.Context, request int, subs []rpc.Submission)
@@ -32,7 +32,7 @@ type tally struct {
 	replies  [][]byte // as they were sent
 }
 
-func (s *tally) Hello(context.Context, control.GroupID) ([]rpc.Greeting, error) {
+func (s *countingMember) Hello(context.Context, control.GroupID) ([]rpc.Greeting, error) {
 	gs := make([]rpc.Greeting, len(onlyC{}.State().Table))
 	for p := range gs {
 		gs[p] = rpc.Greeting{Partition: space.PartitionID(p), History: space.History{1}}
@@ -40,7 +40,7 @@ func (s *tally) Hello(context.Context, control.GroupID) ([]rpc.Greeting, error) 
 	return gs, nil
 }
 
-func (s *tally) Submit(ctx context.Context, _ control.GroupID, subs []rpc.Submission) []rpc.Outcome {
+func (s *countingMember) Submit(ctx context.Context, _ control.GroupID, subs []rpc.Submission) []rpc.Outcome {
 	var keys []string
 	for i := range subs {
 		keys = append(keys, string(commandIn(&subs[i]).Ops[0].Key))
@@ -101,7 +101,7 @@ func (onlyC) State() *control.State {
 }
 
 // counted returns a router to a tally that has said hello.
-func counted(t *testing.T, s *tally) *Router {
+func counted(t *testing.T, s *countingMember) *Router {
 	s.answers = map[uint64]space.Reply{}
 	r := NewRouter(RouterConfig{Topology: onlyC{}, Self: "c", Local: s})
 	for p := range r.State().Table {
@@ -119,23 +119,23 @@ func countIn(p space.PartitionID, id space.ID, key string) *Call {
 	return &Call{Partition: p, Ops: []space.Op{{Code: space.OpWrite, Space: id, Key: []byte(key), Value: []byte("v")}}}
 }
 
-// crowd is callers that come one after the other.
-type crowd struct {
+// callerGroup is callers that come one after the other.
+type callerGroup struct {
 	t     *testing.T
 	r     *Router
 	calls []*Call
 	wg    sync.WaitGroup
 }
 
-// come has one more caller do a call, and returns when everybody waits.
-func (w *crowd) come(ctx context.Context, calls ...*Call) {
+// start has one more caller do a call, and returns when everybody waits.
+func (w *callerGroup) start(ctx context.Context, calls ...*Call) {
 	w.calls = append(w.calls, calls...)
 	w.wg.Go(func() { w.r.Do(ctx, calls) })
 	synctest.Wait()
 }
 
-// home waits for all and expects each to have its own answer.
-func (w *crowd) home() {
+// wait waits for all and expects each to have its own answer.
+func (w *callerGroup) wait() {
 	w.t.Helper()
 	w.wg.Wait()
 	for _, c := range w.calls {
@@ -160,7 +160,7 @@ func gate() (open func(), before func(context.Context, int, []rpc.Submission)) {
 	}
 }
 
-func expectRequests(t *testing.T, s *tally, want ...[]string) {
+func expectRequests(t *testing.T, s *countingMember, want ...[]string) {
 	t.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -173,15 +173,15 @@ func expectRequests(t *testing.T, s *tally, want ...[]string) {
 // the order of their coming, and each has its own answer.
 func TestCallersShareARequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &tally{}
-		w := &crowd{t: t, r: counted(t, s)}
+		s := &countingMember{}
+		w := &callerGroup{t: t, r: counted(t, s)}
 		open, before := gate()
 		s.before = before
 		for i, key := range []string{"a", "b", "c", "d", "e"} {
-			w.come(t.Context(), countIn(space.PartitionID(i%2), 1, key))
+			w.start(t.Context(), countIn(space.PartitionID(i%2), 1, key))
 		}
 		open()
-		w.home()
+		w.wait()
 		expectRequests(t, s, []string{"a"}, []string{"b", "c", "d", "e"})
 	})
 }
@@ -191,19 +191,19 @@ func TestCallersShareARequest(t *testing.T) {
 // or with much to send, never does.
 func TestSomeCallsGoAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &tally{}
-		w := &crowd{t: t, r: counted(t, s)}
+		s := &countingMember{}
+		w := &callerGroup{t: t, r: counted(t, s)}
 		open, before := gate()
 		s.before = before
 		large := countIn(0, 1, "large")
-		large.Ops[0].Value = make([]byte, maxSharedBytes)
-		w.come(t.Context(), countIn(0, 1, "a"))
-		w.come(t.Context(), countIn(0, 1, "b"))
-		w.come(t.Context(), countIn(0, 2, "limited"))
-		w.come(t.Context(), large)
+		large.Ops[0].Value = make([]byte, maxBatchedCallBytes)
+		w.start(t.Context(), countIn(0, 1, "a"))
+		w.start(t.Context(), countIn(0, 1, "b"))
+		w.start(t.Context(), countIn(0, 2, "limited"))
+		w.start(t.Context(), large)
 		expectRequests(t, s, []string{"a"}, []string{"limited"}, []string{"large"})
 		open()
-		w.home()
+		w.wait()
 
 		// One partition makes its requests wait for a second.
 		s.requests = nil
@@ -212,22 +212,22 @@ func TestSomeCallsGoAlone(t *testing.T) {
 				time.Sleep(time.Second)
 			}
 		}
-		w.come(t.Context(), countIn(0, 1, "first"))
-		w.come(t.Context(), countIn(1, 1, "beside"))
-		w.come(t.Context(), countIn(3, 1, "slow"))
-		w.home()
+		w.start(t.Context(), countIn(0, 1, "first"))
+		w.start(t.Context(), countIn(1, 1, "beside"))
+		w.start(t.Context(), countIn(3, 1, "slow"))
+		w.wait()
 		for range 5 {
 			began := time.Now()
-			w.come(t.Context(), countIn(3, 1, "slow"))
-			others := &crowd{t: t, r: w.r}
+			w.start(t.Context(), countIn(3, 1, "slow"))
+			others := &callerGroup{t: t, r: w.r}
 			for p := range space.PartitionID(3) {
-				others.come(t.Context(), countIn(p, 1, "quick"))
+				others.start(t.Context(), countIn(p, 1, "quick"))
 			}
-			others.home()
+			others.wait()
 			if took := time.Since(began); took > 0 {
 				t.Errorf("the others waited for %v", took)
 			}
-			w.home()
+			w.wait()
 		}
 	})
 }
@@ -236,21 +236,21 @@ func TestSomeCallsGoAlone(t *testing.T) {
 // doubt it.
 func TestAHungRequestIsNotWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &tally{}
-		w := &crowd{t: t, r: counted(t, s)}
+		s := &countingMember{}
+		w := &callerGroup{t: t, r: counted(t, s)}
 		open, before := gate()
 		s.before = before
-		w.come(t.Context(), countIn(0, 1, "hung"))
-		later := &crowd{t: t, r: w.r}
+		w.start(t.Context(), countIn(0, 1, "hung"))
+		later := &callerGroup{t: t, r: w.r}
 		began := time.Now()
-		later.come(t.Context(), countIn(0, 1, "b"))
-		later.come(t.Context(), countIn(1, 1, "c"))
-		later.home()
-		if took := time.Since(began); took > doubtAfter {
+		later.start(t.Context(), countIn(0, 1, "b"))
+		later.start(t.Context(), countIn(1, 1, "c"))
+		later.wait()
+		if took := time.Since(began); took > slowRequestTimeout {
 			t.Errorf("they waited for %v", took)
 		}
 		open()
-		w.home()
+		w.wait()
 		expectRequests(t, s, []string{"hung"}, []string{"b", "c"})
 	})
 }
@@ -267,8 +267,8 @@ func TestTheOthersOutliveWhoCarries(t *testing.T) {
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := &tally{}
-				w := &crowd{t: t, r: counted(t, s)}
+				s := &countingMember{}
+				w := &callerGroup{t: t, r: counted(t, s)}
 				open, before := gate()
 				s.before = func(ctx context.Context, request int, subs []rpc.Submission) {
 					before(ctx, request, subs)
@@ -276,19 +276,19 @@ func TestTheOthersOutliveWhoCarries(t *testing.T) {
 						<-ctx.Done()
 					}
 				}
-				w.come(t.Context(), countIn(0, 1, "a"))
+				w.start(t.Context(), countIn(0, 1, "a"))
 				ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 				defer cancel()
-				carrier := &crowd{t: t, r: w.r}
-				carrier.come(ctx, countIn(0, 1, "carrier"))
-				w.come(t.Context(), countIn(1, 1, "b"))
-				w.come(t.Context(), countIn(2, 1, "c"))
+				carrier := &callerGroup{t: t, r: w.r}
+				carrier.start(ctx, countIn(0, 1, "carrier"))
+				w.start(t.Context(), countIn(1, 1, "b"))
+				w.start(t.Context(), countIn(2, 1, "c"))
 				open()
 				synctest.Wait()
 				expectRequests(t, s, []string{"a"}, []string{"carrier", "b", "c"})
 				began := time.Now()
 				x.leave(cancel)
-				w.home()
+				w.wait()
 				carrier.wg.Wait()
 				if took := time.Since(began); took > 50*time.Millisecond {
 					t.Errorf("the others waited for %v", took)
@@ -309,8 +309,8 @@ func TestTheOthersOutliveWhoCarries(t *testing.T) {
 // request reads nothing that is the caller's.
 func TestACallerMayLeave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &tally{}
-		w := &crowd{t: t, r: counted(t, s)}
+		s := &countingMember{}
+		w := &callerGroup{t: t, r: counted(t, s)}
 		open, first := gate()
 		second := make(chan struct{})
 		var sent []space.Command
@@ -323,13 +323,13 @@ func TestACallerMayLeave(t *testing.T) {
 				}
 			}
 		}
-		w.come(t.Context(), countIn(0, 1, "a"))
-		inLine, aboard := &crowd{t: t, r: w.r}, &crowd{t: t, r: w.r}
+		w.start(t.Context(), countIn(0, 1, "a"))
+		inLine, aboard := &callerGroup{t: t, r: w.r}, &callerGroup{t: t, r: w.r}
 		ctx, leaveLine := context.WithCancel(t.Context())
-		inLine.come(ctx, countIn(0, 1, "in line"))
-		w.come(t.Context(), countIn(0, 1, "b"))
+		inLine.start(ctx, countIn(0, 1, "in line"))
+		w.start(t.Context(), countIn(0, 1, "b"))
 		ctx, leaveRequest := context.WithCancel(t.Context())
-		aboard.come(ctx, countIn(1, 1, "aboard"))
+		aboard.start(ctx, countIn(1, 1, "aboard"))
 		leaveLine()
 		inLine.wg.Wait()
 		if err := inLine.calls[0].Err; !errors.Is(err, rpc.ErrUnavailable) || errors.Is(err, rpc.ErrIndeterminate) || !errors.Is(err, context.Canceled) {
@@ -348,7 +348,7 @@ func TestACallerMayLeave(t *testing.T) {
 		c.id.history = space.History{2}
 		c.encode(0) // as who uses the call again
 		close(second)
-		w.home()
+		w.wait()
 		expectRequests(t, s, []string{"a"}, []string{"b", "aboard"})
 		if o := sent[1].Ops[0]; string(o.Key) != "aboard" || string(o.Value) != "v" {
 			t.Errorf("%s = %s was sent", o.Key, o.Value)
@@ -359,23 +359,23 @@ func TestACallerMayLeave(t *testing.T) {
 // What does not fit into one request goes with the next, and nobody overtakes.
 func TestSharedRequestsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &tally{}
-		w := &crowd{t: t, r: counted(t, s)}
+		s := &countingMember{}
+		w := &callerGroup{t: t, r: counted(t, s)}
 		open, before := gate()
 		s.before = before
-		w.come(t.Context(), countIn(0, 1, "a"))
+		w.start(t.Context(), countIn(0, 1, "a"))
 		const each = rpc.MaxSubmissions/4 + 1
 		for i := range 7 {
-			lot := make([]*Call, each)
-			for j := range lot {
-				lot[j] = countIn(0, 1, fmt.Sprint(i))
-				lot[j].Ops[0].Value = nil
+			batch := make([]*Call, each)
+			for j := range batch {
+				batch[j] = countIn(0, 1, fmt.Sprint(i))
+				batch[j].Ops[0].Value = nil
 			}
-			w.come(t.Context(), lot...)
+			w.start(t.Context(), batch...)
 		}
-		w.come(t.Context(), countIn(0, 1, "last"))
+		w.start(t.Context(), countIn(0, 1, "last"))
 		open()
-		w.home()
+		w.wait()
 		var keys []string
 		for _, request := range s.requests {
 			if len(request) > rpc.MaxSubmissions {
@@ -395,14 +395,14 @@ func TestSharedRequestsAreBounded(t *testing.T) {
 // Who waits when the router is closed is told so, and that nothing has happened.
 func TestCloseEndsTheLine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &tally{}
-		w := &crowd{t: t, r: counted(t, s)}
+		s := &countingMember{}
+		w := &callerGroup{t: t, r: counted(t, s)}
 		open, before := gate()
 		s.before = before
-		w.come(t.Context(), countIn(0, 1, "a"))
-		left := &crowd{t: t, r: w.r}
+		w.start(t.Context(), countIn(0, 1, "a"))
+		left := &callerGroup{t: t, r: w.r}
 		for range 3 {
-			left.come(t.Context(), countIn(0, 1, "b"))
+			left.start(t.Context(), countIn(0, 1, "b"))
 		}
 		if err := w.r.Close(); err != nil {
 			t.Error(err)
@@ -414,7 +414,7 @@ func TestCloseEndsTheLine(t *testing.T) {
 				t.Errorf("who waited: %v", c.Err)
 			}
 		}
-		w.home()
+		w.wait()
 	})
 }
 
@@ -422,15 +422,15 @@ func TestCloseEndsTheLine(t *testing.T) {
 // of them came.
 func TestAnEntryIsItsCallersOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &tally{}
-		w := &crowd{t: t, r: counted(t, s)}
+		s := &countingMember{}
+		w := &callerGroup{t: t, r: counted(t, s)}
 		open, before := gate()
 		s.before = before
 		for _, key := range []string{"alone", "b", "c"} {
-			w.come(t.Context(), countIn(0, 1, key))
+			w.start(t.Context(), countIn(0, 1, key))
 		}
 		open()
-		w.home()
+		w.wait()
 		expectRequests(t, s, []string{"alone"}, []string{"b", "c"})
 		for _, frame := range s.replies {
 			clear(frame)
@@ -453,7 +453,7 @@ func TestOverASlowLink(t *testing.T) {
 		in   float64 // calls in a request, at least
 	}{{time.Millisecond, 1.5, 2}, {20 * time.Millisecond, 1.1, 1}} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &tally{before: func(context.Context, int, []rpc.Submission) { time.Sleep(x.link) }}
+			s := &countingMember{before: func(context.Context, int, []rpc.Submission) { time.Sleep(x.link) }}
 			r := counted(t, s)
 			var sum atomic.Int64
 			var all sync.WaitGroup

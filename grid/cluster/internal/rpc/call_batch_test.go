@@ -51,7 +51,7 @@ func TestMalformedParties(t *testing.T) {
 		p.Add(1, &Invocation{})
 	}
 	for name, body := range map[string][]byte{"too many calls": p.body, "cut short": p.body[:50], "an empty call": {0}} {
-		if _, _, err := parseParty(body); err == nil {
+		if _, _, err := parseCallBatch(body); err == nil {
 			t.Errorf("%s: no error", name)
 		}
 	}

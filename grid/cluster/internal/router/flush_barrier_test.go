@@ -26,8 +26,8 @@ func (t threeGroups) State() *control.State {
 }
 
 // taking returns a router to three groups, whose requests take as long as way says.
-func taking(t *testing.T, way func(space.PartitionID) time.Duration) (*Router, *tally) {
-	s := &tally{answers: map[uint64]space.Reply{}}
+func taking(t *testing.T, way func(space.PartitionID) time.Duration) (*Router, *countingMember) {
+	s := &countingMember{answers: map[uint64]space.Reply{}}
 	s.before = func(_ context.Context, _ int, subs []rpc.Submission) { time.Sleep(way(subs[0].Partition)) }
 	r := NewRouter(RouterConfig{Topology: threeGroups{}, Self: "c", Local: s})
 	t.Cleanup(func() { r.Close() })
@@ -100,25 +100,25 @@ func TestFewCallersMakeNoWave(t *testing.T) {
 // Who waits for a wave may leave. Its write has had no effect, and the next in line carries the request.
 func TestACallerLeavesBeforeTheWave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &tally{}
+		s := &countingMember{}
 		r := counted(t, s)
 		defer r.Close()
-		w := &r.gatherings[1]
-		w.mu.riders, w.mu.took = waveFrom, 4*time.Millisecond
-		r.wave.depart()
+		w := &r.writeBatchers[1]
+		w.mu.waiters, w.mu.took = minWaitersForBarrier, 4*time.Millisecond
+		r.barrier.enter()
 		time.Sleep(2 * time.Millisecond)
 
 		ctx, leave := context.WithCancel(t.Context())
-		first, others := crowd{t: t, r: r}, crowd{t: t, r: r}
-		first.come(ctx, countIn(0, 1, "leaves"))
-		others.come(t.Context(), countIn(0, 1, "stays"))
+		first, others := callerGroup{t: t, r: r}, callerGroup{t: t, r: r}
+		first.start(ctx, countIn(0, 1, "leaves"))
+		others.start(t.Context(), countIn(0, 1, "stays"))
 		expectRequests(t, s)
 		leave()
 		first.wg.Wait()
 		if err := first.calls[0].Err; !errors.Is(err, rpc.ErrUnavailable) {
 			t.Errorf("who has left was told %v", err)
 		}
-		others.home()
+		others.wait()
 		expectRequests(t, s, []string{"stays"})
 	})
 }

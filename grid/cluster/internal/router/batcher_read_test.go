@@ -15,7 +15,7 @@ import (
 
 // echo is a leading member in which each key has itself as its value.
 type echo struct {
-	tally
+	countingMember
 	most int // answers to one request
 }
 
@@ -55,7 +55,7 @@ func TestReadersShareARequest(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				open, before := gate()
-				s := &echo{tally: tally{before: before}, most: c.most}
+				s := &echo{countingMember: countingMember{before: before}, most: c.most}
 				r := NewRouter(RouterConfig{Topology: onlyC{}, Self: "c", Local: s})
 				defer r.Close()
 				leaving, leave := context.WithCancel(t.Context())
@@ -77,7 +77,7 @@ func TestReadersShareARequest(t *testing.T) {
 				synctest.Wait()
 				open()
 				wg.Wait()
-				expectRequests(t, &s.tally, c.want...)
+				expectRequests(t, &s.countingMember, c.want...)
 			})
 		})
 	}

@@ -14,8 +14,8 @@ import (
 // requests for a partition that has moved take a detour: see Forwarder.
 const tableAge = time.Second
 
-// lookout asks for a newer table now and then, beside the requests. An idle router asks nothing.
-type lookout struct {
+// tableRefresher asks for a newer table now and then, beside the requests. An idle router asks nothing.
+type tableRefresher struct {
 	next atomic.Int64 // when to ask again, in nanoseconds since 1970
 	wg   sync.WaitGroup
 
@@ -24,8 +24,8 @@ type lookout struct {
 	closed bool
 }
 
-// used is told that a member is sent a request. It does not block.
-func (l *lookout) used(t *RemoteTopology, member *rpc.Remote) {
+// onRequest is told that a member is sent a request. It does not block.
+func (l *tableRefresher) onRequest(t *RemoteTopology, member *rpc.Remote) {
 	known, now, next := t.State(), time.Now(), l.next.Load()
 	if now.UnixNano() < next {
 		return
@@ -51,15 +51,15 @@ func (l *lookout) used(t *RemoteTopology, member *rpc.Remote) {
 			return
 		}
 		select {
-		case t.turn <- struct{}{}:
+		case t.refreshLock <- struct{}{}:
 			_ = t.learn(s, 0) // the next request reports it
-			<-t.turn
+			<-t.refreshLock
 		case <-ctx.Done():
 		}
 	})
 }
 
-func (l *lookout) close() {
+func (l *tableRefresher) close() {
 	l.mu.Lock()
 	if l.closed = true; l.cancel != nil {
 		l.cancel()

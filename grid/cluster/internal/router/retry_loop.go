@@ -16,23 +16,23 @@ import (
 )
 
 const (
-	// doubtAfter is how long an answer may take before the other replicas are asked
+	// slowRequestTimeout is how long an answer may take before the other replicas are asked
 	// whether one of them leads by now. Who does says so when it serves, and only
 	// then is the first one given up; a leader that is merely slow is left in peace.
 	// It is far longer than an answer usually takes, and short beside an election.
-	doubtAfter = 100 * time.Millisecond
-	// maxHurries bounds how often one request goes on without a pause because a
+	slowRequestTimeout = 100 * time.Millisecond
+	// maxEarlyRetries bounds how often one request goes on without a pause because a
 	// member says that it leads. One that says so and refuses all the same is not
 	// asked in a tight loop.
-	maxHurries = 4
+	maxEarlyRetries = 4
 )
 
-// errElsewhere ends an attempt at a member when another one leads.
-var errElsewhere = errors.New("cluster: another member leads by now")
+// errLeaderChanged ends an attempt at a member when another one leads.
+var errLeaderChanged = errors.New("cluster: another member leads by now")
 
-// turn is the search for a group's leader on behalf of one request. Whoever has
+// retryLoop is the search for a group's leader on behalf of one request. Whoever has
 // one ends it.
-type turn struct {
+type retryLoop struct {
 	r      *Router
 	ctx    context.Context
 	group  control.GroupID
@@ -42,31 +42,31 @@ type turn struct {
 	wait   time.Duration
 	reason error // why the last attempt came to nothing
 
-	// now is the context of the attempt that service has begun: it ends with ctx,
+	// attemptCtx is the context of the attempt that service has begun: it ends with ctx,
 	// or when another member is known to lead.
-	now context.Context
+	attemptCtx context.Context
 
-	// doubted is called when an attempt takes long, if it is set. It must not block.
-	doubted func()
+	// onSlow is called when an attempt takes long, if it is set. It must not block.
+	onSlow func()
 
-	mu      sync.Mutex
-	told    chan struct{} // rung when a leader is known; one slot; nil until it is listened for
-	ended   bool
-	attempt uint64
-	hurries int                     // pauses that were cut short
-	drop    context.CancelCauseFunc // of now; nil between attempts
-	timer   *time.Timer             // of doubt; nil between attempts
-	search  searchKey
-	stop    func() // listening to search; nil: not listening
+	mu            sync.Mutex
+	leaderFound   chan struct{} // rung when a leader is known; one slot; nil until it is listened for
+	ended         bool
+	attempt       uint64
+	earlyRetries  int                     // pauses that were cut short
+	cancelAttempt context.CancelCauseFunc // of now; nil between attempts
+	timer         *time.Timer             // of doubt; nil between attempts
+	search        searchKey
+	stop          func() // listening to search; nil: not listening
 }
 
-func (r *Router) turn(ctx context.Context, g control.GroupID) *turn {
-	return &turn{r: r, ctx: ctx, now: ctx, group: g, links: &r.links, wait: backoff.Min}
+func (r *Router) newRetryLoop(ctx context.Context, g control.GroupID) *retryLoop {
+	return &retryLoop{r: r, ctx: ctx, attemptCtx: ctx, group: g, links: &r.links, wait: backoff.Min}
 }
 
 // service returns the service of the member to try, to be used under now. Once the
 // request's time is up there is none: what is sent then is carried out for nobody.
-func (t *turn) service() (rpc.Service, error) {
+func (t *retryLoop) service() (rpc.Service, error) {
 	switch {
 	case t.ctx.Err() != nil:
 		return nil, fmt.Errorf("%w: %w", rpc.ErrUnavailable, context.Cause(t.ctx))
@@ -80,33 +80,33 @@ func (t *turn) service() (rpc.Service, error) {
 	if !ok || len(g.Replicas) == 0 {
 		return nil, fmt.Errorf("%w: group %d has no replicas", rpc.ErrUnavailable, t.group)
 	}
-	t.member = t.r.presumed(t.group, g, t.tried)
+	t.member = t.r.presumedLeader(t.group, g, t.tried)
 	t.begin()
-	return t.r.memberOver(t.now, t.links, t.member)
+	return t.r.memberOver(t.attemptCtx, t.links, t.member)
 }
 
-// presumed returns who leads a group as last heard, or else whose turn it is after so many tries.
-func (r *Router) presumed(id control.GroupID, g *control.Group, tried int) control.MemberID {
+// presumedLeader returns who leads a group as last heard, or else whose turn it is after so many tries.
+func (r *Router) presumedLeader(id control.GroupID, g *control.Group, tried int) control.MemberID {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return cmp.Or(r.mu.leaders[id], g.Replicas[tried%len(g.Replicas)].Member)
 }
 
 // begin begins an attempt at t.member.
-func (t *turn) begin() {
+func (t *retryLoop) begin() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.finishLocked()
 	// A member that is cut off reaches nobody else either.
 	here := t.r.cfg.Local != nil && t.member == t.r.cfg.Self
-	if t.now = t.ctx; !here {
-		t.now, t.drop = context.WithCancelCause(t.ctx)
+	if t.attemptCtx = t.ctx; !here {
+		t.attemptCtx, t.cancelAttempt = context.WithCancelCause(t.ctx)
 	}
-	if here && t.doubted == nil {
+	if here && t.onSlow == nil {
 		return
 	}
 	attempt, member := t.attempt, t.member
-	t.timer = time.AfterFunc(doubtAfter, func() {
+	t.timer = time.AfterFunc(slowRequestTimeout, func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		if t.attempt != attempt {
@@ -115,27 +115,27 @@ func (t *turn) begin() {
 		if !here {
 			t.listenLocked(member)
 		}
-		if t.doubted != nil {
-			t.doubted()
+		if t.onSlow != nil {
+			t.onSlow()
 		}
 	})
 }
 
 // finishLocked ends an attempt.
-func (t *turn) finishLocked() {
+func (t *retryLoop) finishLocked() {
 	t.attempt++
 	if t.timer != nil {
 		t.timer.Stop()
 		t.timer = nil
 	}
-	if t.drop != nil {
-		t.drop(nil)
-		t.drop = nil
+	if t.cancelAttempt != nil {
+		t.cancelAttempt(nil)
+		t.cancelAttempt = nil
 	}
 }
 
 // end ends the turn. Ending it twice is harmless.
-func (t *turn) end() {
+func (t *retryLoop) end() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.ended = true
@@ -147,7 +147,7 @@ func (t *turn) end() {
 }
 
 // listenLocked waits for a leader to make itself known, another one than except.
-func (t *turn) listenLocked(except control.MemberID) {
+func (t *retryLoop) listenLocked(except control.MemberID) {
 	key := searchKey{t.group, except}
 	if t.ended || t.stop != nil && t.search == key {
 		return
@@ -155,30 +155,30 @@ func (t *turn) listenLocked(except control.MemberID) {
 	if t.stop != nil {
 		t.stop()
 	}
-	if t.told == nil {
-		t.told = make(chan struct{}, 1)
+	if t.leaderFound == nil {
+		t.leaderFound = make(chan struct{}, 1)
 	}
-	t.search, t.stop = key, t.r.searches.listen(t.r, key, t.heard)
+	t.search, t.stop = key, t.r.searches.listen(t.r, key, t.onLeaderFound)
 }
 
-// heard is told that a member leads, once for each listening.
-func (t *turn) heard(leader control.MemberID) {
+// onLeaderFound is told that a member leads, once for each listening.
+func (t *retryLoop) onLeaderFound(leader control.MemberID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.stop = nil
-	if t.hurries < maxHurries {
-		t.hurries++
-		wake.Signal(t.told)
+	if t.earlyRetries < maxEarlyRetries {
+		t.earlyRetries++
+		wake.Signal(t.leaderFound)
 	}
-	if t.drop != nil && leader != t.member {
-		t.drop(errElsewhere)
+	if t.cancelAttempt != nil && leader != t.member {
+		t.cancelAttempt(errLeaderChanged)
 	}
 }
 
-// again learns from a failed attempt and waits for the next one, until somebody
+// retry learns from a failed attempt and waits for the next one, until somebody
 // says that it leads or a while has passed; false when the request's time is up, or the
 // router is closed.
-func (t *turn) again(err error) bool {
+func (t *retryLoop) retry(err error) bool {
 	t.reason = err
 	if errors.Is(err, rpc.ErrRouterClosed) || access.Refused(err) {
 		return false
@@ -202,15 +202,15 @@ func (t *turn) again(err error) bool {
 	t.r.mu.Unlock()
 	t.mu.Lock()
 	t.finishLocked()
-	if !errors.Is(err, rpc.ErrOverloaded) && t.hurries < maxHurries {
+	if !errors.Is(err, rpc.ErrOverloaded) && t.earlyRetries < maxEarlyRetries {
 		t.listenLocked(except)
 	}
-	told := t.told
+	leaderFound := t.leaderFound
 	t.mu.Unlock()
 	if hint != "" && hint != t.member && t.tried == 1 {
 		return t.ctx.Err() == nil // somebody knows better: no need to wait
 	}
-	if !t.pause(told) {
+	if !t.pause(leaderFound) {
 		return false
 	}
 	t.wait = min(2*t.wait, backoff.Max)
@@ -226,13 +226,13 @@ func (t *turn) again(err error) bool {
 
 // pause waits for about t.wait, or until told that a leader is known; false if ctx
 // ended first.
-func (t *turn) pause(told <-chan struct{}) bool {
+func (t *retryLoop) pause(leaderFound <-chan struct{}) bool {
 	timer := time.NewTimer(backoff.Jittered(t.wait))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
 		return true
-	case <-told:
+	case <-leaderFound:
 		return true
 	case <-t.ctx.Done():
 		return false

@@ -16,9 +16,9 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// fickle is a tally whose outcomes a test may change.
-type fickle struct {
-	*tally
+// faultyMember is a tally whose outcomes a test may change.
+type faultyMember struct {
+	*countingMember
 	// refuse, if it returns an error, keeps a command from being carried out.
 	refuse func(c *space.Command) error
 	// after changes the outcome of one that was.
@@ -28,7 +28,7 @@ type fickle struct {
 	commands []space.Command
 }
 
-func (s *fickle) Submit(ctx context.Context, g control.GroupID, subs []rpc.Submission) []rpc.Outcome {
+func (s *faultyMember) Submit(ctx context.Context, g control.GroupID, subs []rpc.Submission) []rpc.Outcome {
 	outs := make([]rpc.Outcome, len(subs))
 	for i := range subs {
 		c := commandIn(&subs[i])
@@ -36,24 +36,24 @@ func (s *fickle) Submit(ctx context.Context, g control.GroupID, subs []rpc.Submi
 		s.commands = append(s.commands, c)
 		s.mu.Unlock()
 		if outs[i].Err = s.refuse(&c); outs[i].Err == nil {
-			outs[i] = s.tally.Submit(ctx, g, subs[i:i+1])[0]
+			outs[i] = s.countingMember.Submit(ctx, g, subs[i:i+1])[0]
 			s.after(&c, &outs[i])
 		}
 	}
 	return outs
 }
 
-func (*fickle) Await(context.Context, control.GroupID) error { return nil }
+func (*faultyMember) Await(context.Context, control.GroupID) error { return nil }
 
 // last returns the command that was sent last.
-func (s *fickle) last() space.Command {
+func (s *faultyMember) last() space.Command {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.commands[len(s.commands)-1]
 }
 
 // expect compares the keys of each command that was sent, from the second on.
-func (s *fickle) expect(t *testing.T, want ...string) {
+func (s *faultyMember) expect(t *testing.T, want ...string) {
 	t.Helper()
 	var got []string
 	for _, c := range s.commands[1:] {
@@ -69,17 +69,17 @@ func (s *fickle) expect(t *testing.T, want ...string) {
 	}
 }
 
-// throng runs a test in which a request is under way until open is called, and writes are merged.
-func throng(t *testing.T, test func(t *testing.T, s *fickle, w *crowd, open func())) {
+// withCoalescing runs a test in which a request is under way until open is called, and writes are merged.
+func withCoalescing(t *testing.T, test func(t *testing.T, s *faultyMember, w *callerGroup, open func())) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &fickle{tally: &tally{}, refuse: func(*space.Command) error { return nil }, after: func(*space.Command, *rpc.Outcome) {}}
-		w := &crowd{t: t, r: counted(t, s.tally)}
+		s := &faultyMember{countingMember: &countingMember{}, refuse: func(*space.Command) error { return nil }, after: func(*space.Command, *rpc.Outcome) {}}
+		w := &callerGroup{t: t, r: counted(t, s.countingMember)}
 		w.r.cfg.Local = s
 		open, before := gate()
 		s.before = before
-		w.come(t.Context(), countIn(3, 1, "first"))
+		w.start(t.Context(), countIn(3, 1, "first"))
 		s.count = -1
-		w.r.gatherings[1].thronged.Store(true)
+		w.r.writeBatchers[1].coalescing.Store(true)
 		test(t, s, w, open)
 		for p := range w.r.State().Table {
 			if open := w.r.session(space.PartitionID(p)).mu.settled; len(open) > 0 {
@@ -98,43 +98,43 @@ func writeIn(p space.PartitionID, keys ...string) *Call {
 }
 
 func TestPlainWritesOfAPartitionShareACommand(t *testing.T) {
-	throng(t, func(t *testing.T, s *fickle, w *crowd, open func()) {
+	withCoalescing(t, func(t *testing.T, s *faultyMember, w *callerGroup, open func()) {
 		returns, atomic := writeIn(0, "returns"), countIn(0, 1, "atomic")
 		returns.Ops[0].Flags = space.FlagReturn
 		hurried, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		w.come(t.Context(), writeIn(0, "a"), writeIn(1, "b"))
-		w.come(t.Context(), writeIn(0, "c", "d"))
-		w.come(t.Context(), returns)
-		w.come(t.Context(), atomic)
-		w.come(t.Context(), writeIn(1, "e"))
-		w.come(t.Context(), writeIn(0, "c")) // two writes of a key are two changes
-		w.come(t.Context(), writeIn(0, "f"))
-		w.come(hurried, writeIn(0, "hurried"))
+		w.start(t.Context(), writeIn(0, "a"), writeIn(1, "b"))
+		w.start(t.Context(), writeIn(0, "c", "d"))
+		w.start(t.Context(), returns)
+		w.start(t.Context(), atomic)
+		w.start(t.Context(), writeIn(1, "e"))
+		w.start(t.Context(), writeIn(0, "c")) // two writes of a key are two changes
+		w.start(t.Context(), writeIn(0, "f"))
+		w.start(hurried, writeIn(0, "hurried"))
 		open()
-		w.home()
+		w.wait()
 		s.expect(t, "a+c+d", "atomic", "b+e", "c+f", "hurried", "returns")
 		for _, c := range w.calls {
 			if len(c.Reply.Results) != len(c.Ops) {
 				t.Errorf("%s has %d results", c.Ops[0].Key, len(c.Reply.Results))
 			}
 		}
-		if last := s.last(); last.Deadline > space.Time(0).Add(time.Second+answerMargin) {
+		if last := s.last(); last.Deadline > space.Time(0).Add(time.Second+dedupMargin) {
 			t.Errorf("a write may take effect %v after its caller has begun", time.Duration(last.Deadline))
 		}
 	})
 }
 
 func TestMergedCommandsAreBounded(t *testing.T) {
-	for size, most := range map[int]int{1: maxMergedOps, maxMergedBytes/4 + 1: 3} {
-		throng(t, func(t *testing.T, s *fickle, w *crowd, open func()) {
+	for size, most := range map[int]int{1: maxCoalescedOps, maxCoalescedBytes/4 + 1: 3} {
+		withCoalescing(t, func(t *testing.T, s *faultyMember, w *callerGroup, open func()) {
 			for i := range most + 1 {
 				c := writeIn(0, fmt.Sprint(i))
 				c.Ops[0].Value = make([]byte, size)
-				w.come(t.Context(), c)
+				w.start(t.Context(), c)
 			}
 			open()
-			w.home()
+			w.wait()
 			if got := len(s.commands[1].Ops); got != most || len(s.commands) != 3 {
 				t.Errorf("values of %d bytes: %d in the first of %d commands", size, got, len(s.commands)-1)
 			}
@@ -143,19 +143,19 @@ func TestMergedCommandsAreBounded(t *testing.T) {
 }
 
 func TestARefusedWriteFailsAlone(t *testing.T) {
-	throng(t, func(t *testing.T, s *fickle, w *crowd, open func()) {
+	withCoalescing(t, func(t *testing.T, s *faultyMember, w *callerGroup, open func()) {
 		s.refuse = func(c *space.Command) error {
 			if slices.ContainsFunc(c.Ops, func(o space.Op) bool { return string(o.Key) == "bad" }) {
 				return space.ErrInvalid
 			}
 			return nil
 		}
-		bad := &crowd{t: t, r: w.r}
-		w.come(t.Context(), writeIn(0, "a"))
-		bad.come(t.Context(), writeIn(0, "bad"))
-		w.come(t.Context(), writeIn(0, "c"))
+		bad := &callerGroup{t: t, r: w.r}
+		w.start(t.Context(), writeIn(0, "a"))
+		bad.start(t.Context(), writeIn(0, "bad"))
+		w.start(t.Context(), writeIn(0, "c"))
 		open()
-		w.home()
+		w.wait()
 		bad.wg.Wait()
 		s.expect(t, "a", "a+bad+c", "bad", "c")
 		if err := bad.calls[0].Err; !errors.Is(err, space.ErrInvalid) {
@@ -165,7 +165,7 @@ func TestARefusedWriteFailsAlone(t *testing.T) {
 }
 
 func TestOnlyTheLockedWriteIsSentAgain(t *testing.T) {
-	throng(t, func(t *testing.T, s *fickle, w *crowd, open func()) {
+	withCoalescing(t, func(t *testing.T, s *faultyMember, w *callerGroup, open func()) {
 		s.after = func(c *space.Command, out *rpc.Outcome) {
 			if reply, _ := decoded(*out); len(c.Ops) == 4 {
 				reply.Results[2] = space.Result{Code: space.CodeLocked}
@@ -173,11 +173,11 @@ func TestOnlyTheLockedWriteIsSentAgain(t *testing.T) {
 			}
 		}
 		both := writeIn(0, "b", "locked")
-		w.come(t.Context(), writeIn(0, "a"))
-		w.come(t.Context(), both)
-		w.come(t.Context(), writeIn(0, "d"))
+		w.start(t.Context(), writeIn(0, "a"))
+		w.start(t.Context(), both)
+		w.start(t.Context(), writeIn(0, "d"))
 		open()
-		w.home()
+		w.wait()
 		s.expect(t, "a+b+locked+d", "locked")
 		if r := both.Reply.Results; len(r) != 2 || r[1].Code != space.OK || string(r[1].Entries[0].Key) != "locked" {
 			t.Errorf("the results are %+v", r)
@@ -188,7 +188,7 @@ func TestOnlyTheLockedWriteIsSentAgain(t *testing.T) {
 // The answer to a merged command is lost. Each caller finds out by the same command, whose answer is
 // kept until the last of them has it or has gone.
 func TestAMergedCommandTakesEffectOnce(t *testing.T) {
-	throng(t, func(t *testing.T, s *fickle, w *crowd, open func()) {
+	withCoalescing(t, func(t *testing.T, s *faultyMember, w *callerGroup, open func()) {
 		answers := make(chan error)
 		var lost uint64
 		s.after = func(c *space.Command, out *rpc.Outcome) {
@@ -202,11 +202,11 @@ func TestAMergedCommandTakesEffectOnce(t *testing.T) {
 				}
 			}
 		}
-		leaver := &crowd{t: t, r: w.r}
+		leaver := &callerGroup{t: t, r: w.r}
 		ctx, leave := context.WithCancel(t.Context())
-		w.come(t.Context(), writeIn(0, "a"))
-		leaver.come(ctx, writeIn(0, "gone"))
-		w.come(t.Context(), writeIn(0, "c"))
+		w.start(t.Context(), writeIn(0, "a"))
+		leaver.start(ctx, writeIn(0, "gone"))
+		w.start(t.Context(), writeIn(0, "c"))
 		open()
 		synctest.Wait()
 		leave()
@@ -220,13 +220,13 @@ func TestAMergedCommandTakesEffectOnce(t *testing.T) {
 			t.Fatal("the command is not repeated")
 		}
 		synctest.Wait()
-		w.come(t.Context(), writeIn(0, "later"))
+		w.start(t.Context(), writeIn(0, "later"))
 		if later := s.last(); later.Acked > lost {
 			t.Errorf("the answer to %d is given up while a caller asks for it: %+v", lost, later)
 		}
 		answers <- &rpc.NotLeaderError{Group: 1}
 		answers <- nil
-		w.home()
+		w.wait()
 		if s.count != 4 {
 			t.Errorf("%d writes were carried out, of 4", s.count)
 		}
@@ -235,14 +235,14 @@ func TestAMergedCommandTakesEffectOnce(t *testing.T) {
 
 // A caller may leave while its write is in a merged command, and reuse its bytes.
 func TestACallerMayLeaveAMergedCommand(t *testing.T) {
-	throng(t, func(t *testing.T, s *fickle, w *crowd, open func()) {
+	withCoalescing(t, func(t *testing.T, s *faultyMember, w *callerGroup, open func()) {
 		held := make(chan struct{})
 		s.refuse = func(*space.Command) error { <-held; return nil }
-		leaver := &crowd{t: t, r: w.r}
+		leaver := &callerGroup{t: t, r: w.r}
 		ctx, leave := context.WithCancel(t.Context())
-		w.come(t.Context(), writeIn(1, "a"))
-		w.come(t.Context(), writeIn(0, "b"))
-		leaver.come(ctx, writeIn(0, "gone"))
+		w.start(t.Context(), writeIn(1, "a"))
+		w.start(t.Context(), writeIn(0, "b"))
+		leaver.start(ctx, writeIn(0, "gone"))
 		open()
 		synctest.Wait()
 		leave()
@@ -252,19 +252,19 @@ func TestACallerMayLeaveAMergedCommand(t *testing.T) {
 		}
 		copy(leaver.calls[0].Ops[0].Key, "anew") // as who uses its bytes again
 		close(held)
-		w.home()
+		w.wait()
 		s.expect(t, "a", "b+gone")
 	})
 }
 
 // Nothing is merged for a partition that has to be greeted first.
 func TestWritesOfAnUnknownPartitionGoAlone(t *testing.T) {
-	throng(t, func(t *testing.T, s *fickle, w *crowd, open func()) {
-		w.come(t.Context(), writeIn(0, "a"))
-		w.come(t.Context(), writeIn(0, "b"))
+	withCoalescing(t, func(t *testing.T, s *faultyMember, w *callerGroup, open func()) {
+		w.start(t.Context(), writeIn(0, "a"))
+		w.start(t.Context(), writeIn(0, "b"))
 		w.r.session(0).forget()
 		open()
-		w.home()
+		w.wait()
 		s.expect(t, "a", "b")
 	})
 }
