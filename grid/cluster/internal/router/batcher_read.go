@@ -27,7 +27,7 @@ func deadline(ctx context.Context) time.Time {
 // it has left without an answer. Linearizable ones share a request with those of other
 // callers, see gathering. The request leaves after all of them have come, so each sees what
 // was acknowledged before it began.
-func (r *Router) readBatched(ctx context.Context, level rpc.Level, lookups []*Lookup, end time.Time) []*Lookup {
+func (r *Router) readBatched(ctx context.Context, lookups []*Lookup, end time.Time) []*Lookup {
 	state := r.State()
 	if ctx.Err() != nil || r.closed.Load() || !batchableReads(state, lookups) {
 		return lookups
@@ -36,15 +36,15 @@ func (r *Router) readBatched(ctx context.Context, level rpc.Level, lookups []*Lo
 		l.Err = errNotRead
 	}
 	if len(lookups) == 1 {
-		r.readOnce(ctx, state.Table[lookups[0].Partition], level, lookups, end)
+		r.readOnce(ctx, state.Table[lookups[0].Partition], lookups, end)
 	} else {
 		eachGroup(r, lookups, func(l *Lookup) space.PartitionID { return l.Partition }, func(g control.GroupID, of []*Lookup) {
-			r.readOnce(ctx, g, level, of, end)
+			r.readOnce(ctx, g, of, end)
 		})
 	}
 	var rest []*Lookup
 	for _, l := range lookups {
-		if l.Err != nil || level == rpc.Local && l.Found.Code == space.CodeNoSpace {
+		if l.Err != nil {
 			rest = append(rest, l)
 		}
 	}
@@ -70,7 +70,7 @@ func batchableReads(state *control.State, lookups []*Lookup) bool {
 }
 
 // readOnce is readBatched for one group.
-func (r *Router) readOnce(ctx context.Context, g control.GroupID, level rpc.Level, lookups []*Lookup, end time.Time) {
+func (r *Router) readOnce(ctx context.Context, g control.GroupID, lookups []*Lookup, end time.Time) {
 	x := r.newWaiter()
 	for _, l := range lookups {
 		// The keys are copied: a caller who leaves may change its own.
@@ -80,11 +80,7 @@ func (r *Router) readOnce(ctx context.Context, g control.GroupID, level rpc.Leve
 		x.gets = append(x.gets, get)
 	}
 	x.size = len(x.keys)
-	if level == rpc.Local {
-		if r.holds(g) {
-			x.found, _ = r.cfg.Local.Read(ctx, g, level, x.gets) // the next attempt says what is wrong
-		}
-	} else if r.readBatchers[g].submit(ctx, x, func() { r.flushReads(ctx, g, end) }) != waiterDone {
+	if r.readBatchers[g].submit(ctx, x, func() { r.flushReads(ctx, g, end) }) != waiterDone {
 		return
 	}
 	for i, found := range x.found {

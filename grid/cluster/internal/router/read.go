@@ -28,8 +28,10 @@ func (r *Router) Read(ctx context.Context, level rpc.Level, lookups []*Lookup) {
 		return
 	}
 	end := deadline(ctx)
-	if lookups = r.readBatched(ctx, level, lookups, end); len(lookups) == 0 {
-		return
+	if level != rpc.Local {
+		if lookups = r.readBatched(ctx, lookups, end); len(lookups) == 0 {
+			return
+		}
 	}
 	ctx, cancel := until(ctx, end)
 	defer cancel()
