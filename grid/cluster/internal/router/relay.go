@@ -6,10 +6,6 @@ import "github.com/spacegrid/spacegrid/grid/space"
 // request is counted at the door where it came in and nowhere else. Those of a remote router are
 // bound to its cluster instead.
 func (r *Router) markRelays() {
-	if r.cfg.Local == nil {
-		r.bindLinks()
-		return
-	}
 	relays := func() bool { return r.State().Level >= space.LevelManaged }
 	r.links.Relays = relays
 	for i := range r.invocations {

@@ -105,7 +105,11 @@ func NewRouter(cfg RouterConfig) *Router {
 	for i := range r.invocations {
 		r.invocations[i] = rpc.NewLinks(cfg.Dial)
 	}
-	r.markRelays()
+	if cfg.Local == nil {
+		r.bindLinks()
+	} else {
+		r.markRelays()
+	}
 	for r.mu.session == 0 {
 		r.mu.session = space.SessionID(rand.Uint64())
 	}
