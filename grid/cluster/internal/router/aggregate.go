@@ -12,9 +12,9 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
 )
 
-// Aggregate asks every group for its part, all at once, and merges the answers.
-// Each partition is seen at one moment, another one for each. The error may be a
-// *space.Error that says which limit of the aggregate package was exceeded.
+// Aggregate queries all groups concurrently and merges their partial results. Each partition is
+// read at a single point in time, but that point differs between partitions. The error may be a
+// *space.Error that names the limit of package aggregate that was exceeded.
 func (r *Router) Aggregate(ctx context.Context, level rpc.Level, q rpc.Aggregate) (*aggregate.Partial, error) {
 	total, err := r.aggregate(ctx, level, q)
 	if q.Whole && errors.Is(err, space.ErrArchived) {
@@ -27,7 +27,7 @@ func (r *Router) Aggregate(ctx context.Context, level rpc.Level, q rpc.Aggregate
 func (r *Router) aggregate(ctx context.Context, level rpc.Level, q rpc.Aggregate) (*aggregate.Partial, error) {
 	each := r.aggregateGroup
 	if q.Archive && !rpc.CountsAll(&q) {
-		each = r.aggregateArchive // every page of which has a time limit of its own
+		each = r.aggregateArchive // each page has its own timeout
 	} else {
 		var cancel context.CancelFunc
 		ctx, cancel = Bounded(ctx)
@@ -59,7 +59,7 @@ func (r *Router) aggregate(ctx context.Context, level rpc.Level, q rpc.Aggregate
 		defer mu.Unlock()
 		if err == nil {
 			err = failed
-			fail() // the others need not go on
+			fail() // cancel the other groups
 		}
 	})
 	if err != nil {
@@ -68,7 +68,7 @@ func (r *Router) aggregate(ctx context.Context, level rpc.Level, q rpc.Aggregate
 	return total, nil
 }
 
-// aggregateGroup asks one group until all of its partitions are in.
+// aggregateGroup queries one group until all the given partitions have been aggregated.
 func (r *Router) aggregateGroup(ctx context.Context, g control.GroupID, level rpc.Level, q rpc.Aggregate, of []space.PartitionID, merge func(*aggregate.Partial) error) error {
 	for len(of) > 0 {
 		q.Partitions = of
@@ -100,8 +100,8 @@ func (r *Router) aggregateGroup(ctx context.Context, g control.GroupID, level rp
 	return nil
 }
 
-// aggregateArchive goes through partitions of a group, archived entries included. The
-// members add up the entries that they find, a page at a time.
+// aggregateArchive aggregates partitions of one group, including archived entries. The members
+// aggregate the entries one page at a time.
 func (r *Router) aggregateArchive(ctx context.Context, g control.GroupID, level rpc.Level, q rpc.Aggregate, of []space.PartitionID, merge func(*aggregate.Partial) error) error {
 	for _, id := range of {
 		page := rpc.Browse{Space: q.Space, Partition: id, Template: q.Template, Predicate: q.Predicate, Limit: rpc.MaxMatched, Spec: q.Spec}

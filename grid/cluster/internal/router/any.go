@@ -15,32 +15,30 @@ import (
 )
 
 const (
-	// AnyRound bounds the commands by which one call waits in many partitions. Below
-	// space.LevelAtomic it is how long a client that has died is still in line: in each
-	// partition one entry may be held for it then, until the hold ends by itself.
+	// AnyRound is the longest that one round of WaitAny's commands waits. Below space.LevelAtomic it
+	// is also how long a dead client stays in the wait queues. During that time each partition may
+	// reserve one entry for it, until the reservation expires.
 	AnyRound = time.Minute
-	// maxWaitBatch bounds the partitions whose commands share one request.
+	// maxWaitBatch limits the partitions whose commands share one request.
 	maxWaitBatch = 1024
-	// HoldTime is how long a partition reserves what a take may remove.
+	// HoldTime is how long a partition reserves an entry for a take.
 	HoldTime = 5 * time.Second
 )
 
-// WaitAny carries out an operation that waits, OpTakeMatch or OpClaimMatch, in
-// whichever partition first has something for it, and returns that partition's
-// reply. It waits in all partitions at once, in line in each: first come, first
-// served, partition by partition.
+// WaitAny runs a blocking OpTakeMatch or OpClaimMatch in all partitions at once, and returns the
+// reply of the first partition that has a match. Each partition serves its wait queue in FIFO
+// order.
 //
-// Only one partition's entries are taken or claimed. What others hand out in the
-// same moment goes back to its old place, claims uncounted; a take is only
-// reserved until it is known to be the one, so that nothing is lost if this
-// process dies on the way: readers see a reserved entry, and its place is held
-// for a few seconds at most. A claim is confirmed as in [Router.Wait].
+// Entries are taken or claimed from one partition only. Entries that other partitions grant at the
+// same time return to their old position, and such claims are not counted. A take only reserves its
+// entries until its partition is chosen, so nothing is lost if this process dies in between. A
+// reserved entry stays visible to readers, and the reservation lasts a few seconds at most. A claim
+// is confirmed as in [Router.Wait].
 //
-// It ends like [Router.Wait]: with space.CodeNotFound when the time is up, with
-// space.CodeCancelled when ctx ends, and with ErrIndeterminate if a take was
-// decided on and its outcome is not known. After each minute it goes to the end of
-// every line. Each wait costs two commands in every partition: a filter that names
-// one partition is for Wait.
+// WaitAny ends like [Router.Wait]: with space.CodeNotFound on timeout, with space.CodeCancelled
+// when ctx ends, and with ErrIndeterminate if the commit of a take has an unknown outcome. After
+// each minute the call moves to the back of every queue. Each wait costs two commands in every
+// partition, so use Wait for a filter that selects one partition.
 func (r *Router) WaitAny(ctx context.Context, o space.Op) (space.Reply, error) {
 	if o.Wait <= 0 || o.Code != space.OpTakeMatch && o.Code != space.OpClaimMatch {
 		return space.Reply{}, &space.Error{Code: space.CodeInvalid, Detail: "a call that waits anywhere has an operation by filter, which says how long"}
@@ -60,7 +58,7 @@ func (r *Router) WaitAny(ctx context.Context, o space.Op) (space.Reply, error) {
 	}
 }
 
-// waitRound waits once in all partitions. The reply is of code OK, or else says
+// waitRound runs one round of waiting in all partitions. The reply either has code OK or reports
 // that nothing was found.
 func (r *Router) waitRound(ctx context.Context, o space.Op) (space.Reply, error) {
 	if o.Code == space.OpTakeMatch {
@@ -90,21 +88,21 @@ func (r *Router) waitRound(ctx context.Context, o space.Op) (space.Reply, error)
 	return reply, failed
 }
 
-// anyWait is one round of a call that waits in many partitions.
+// anyWait is one round of a WaitAny call.
 type anyWait struct {
 	r       *Router
 	op      space.Op
 	batches []*waitBatch
 
-	granted chan *partitionWait // the first of all
+	granted chan *partitionWait // the first wait to be granted entries
 	failed  chan error          // the first failure
-	done    chan struct{}       // no lot waits any more
+	done    chan struct{}       // closed when all batches have stopped waiting
 
 	mu      sync.Mutex
-	waiting int // lots that wait yet
+	waiting int // batches that are still waiting
 }
 
-// waitBatch is the places of a call in partitions of one group, which share requests.
+// waitBatch is a set of a call's waits in partitions of one group. They share requests.
 type waitBatch struct {
 	w         *anyWait
 	group     control.GroupID
@@ -112,20 +110,20 @@ type waitBatch struct {
 	waits     []*partitionWait
 }
 
-// partitionWait is the place of a call in the line of one partition.
+// partitionWait is a call's entry in the wait queue of one partition.
 type partitionWait struct {
 	w            *anyWait
 	partition    space.PartitionID
 	s            *session
 	id           commandIdentity
-	body         []byte // the encoded command; nil: it has no identity
+	body         []byte // the encoded command; nil until it has an identity
 	maybeApplied bool   // the command may have been applied
 	reply        space.Reply
-	answered     bool // finally
-	kept         bool // what was granted is the caller's, or is not known
+	answered     bool // the reply is final
+	kept         bool // do not give the grant back: it was accepted, or is unknown
 }
 
-// newAnyWait makes the places of a round in all partitions.
+// newAnyWait sets up one round, with a wait for every partition.
 func (r *Router) newAnyWait(o space.Op) (*anyWait, error) {
 	w := &anyWait{r: r, op: o, granted: make(chan *partitionWait, 1), failed: make(chan error, 1), done: make(chan struct{})}
 	for g, partitions := range r.Groups() {
@@ -152,7 +150,7 @@ func (r *Router) newAnyWait(o space.Op) (*anyWait, error) {
 	return w, nil
 }
 
-// release gives back what the places have of the pool.
+// release returns the round's links and sessions to the pool.
 func (w *anyWait) release() {
 	for _, l := range w.batches {
 		w.r.waits.releaseLink(l.linkIndex)
@@ -163,7 +161,7 @@ func (w *anyWait) release() {
 	}
 }
 
-// batchDone notes that a lot does not wait any more.
+// batchDone records that a batch has stopped waiting.
 func (w *anyWait) batchDone() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -179,7 +177,7 @@ func (w *anyWait) fail(err error) {
 	}
 }
 
-// first returns the place that was granted something first, or nil.
+// first returns the first wait that was granted entries, or nil.
 func (w *anyWait) first(ctx context.Context) (*partitionWait, error) {
 	select {
 	case p := <-w.granted:
@@ -195,7 +193,7 @@ func (w *anyWait) first(ctx context.Context) (*partitionWait, error) {
 		return nil, nil
 	case <-w.done:
 	}
-	// Whatever came last came before that.
+	// A batch reports its grant or failure before done is closed, so check once more.
 	select {
 	case p := <-w.granted:
 		return p, nil
@@ -206,9 +204,9 @@ func (w *anyWait) first(ctx context.Context) (*partitionWait, error) {
 	}
 }
 
-// run keeps asking until all places are answered or the round is over. Whoever does
-// not answer although the time is up is not there: nothing is known of what that
-// partition has.
+// run resends the commands until all waits are answered or the round ends. A group that has not
+// answered by the timeout is reported as unavailable, because the contents of its partitions are
+// unknown.
 func (l *waitBatch) run(round context.Context) error {
 	ctx, cancel := context.WithTimeout(round, l.w.op.Wait+WaitMargin)
 	defer cancel()
@@ -241,7 +239,7 @@ func (l *waitBatch) run(round context.Context) error {
 	return nil
 }
 
-// errSilent is why a wait ends in which a group did not answer at the end.
+// errSilent is the reason for a wait that timed out without a final answer from a group.
 var errSilent = errors.New("cluster: no answer in time")
 
 func (l *waitBatch) newRetryLoop(ctx context.Context) *retryLoop {
@@ -250,7 +248,7 @@ func (l *waitBatch) newRetryLoop(ctx context.Context) *retryLoop {
 	return t
 }
 
-// open returns the places that are not answered yet.
+// open returns the waits that have no final reply yet.
 func (l *waitBatch) open() []*partitionWait {
 	var open []*partitionWait
 	for _, p := range l.waits {
@@ -261,8 +259,8 @@ func (l *waitBatch) open() []*partitionWait {
 	return open
 }
 
-// send sends the commands of places once, and returns the first reason to send some
-// again.
+// send sends the commands of the waits once. It returns the first non-retryable error, or else the
+// first retryable one.
 func (l *waitBatch) send(t *retryLoop, waits []*partitionWait) (reason error) {
 	r := l.w.r
 	svc, err := t.service()
@@ -299,7 +297,7 @@ func (p *partitionWait) command(id commandIdentity, o space.Op) []byte {
 	return c.Append(nil)
 }
 
-// handleOutcome takes in what a sending has brought.
+// handleOutcome processes the outcome of one attempt.
 func (p *partitionWait) handleOutcome(out rpc.Outcome) error {
 	reply, err := decoded(out)
 	if errors.Is(err, rpc.ErrIndeterminate) {
@@ -312,7 +310,7 @@ func (p *partitionWait) handleOutcome(out rpc.Outcome) error {
 	case retryLater:
 		return err
 	case outcomeLost:
-		// What it may have been granted goes back by itself.
+		// Anything that was granted is released when its reservation or claim expires.
 		p.answered, p.kept = true, true
 		return nil
 	case noEffect:
@@ -345,8 +343,8 @@ func decoded(out rpc.Outcome) (space.Reply, error) {
 	return reply, rpc.Damaged(err)
 }
 
-// accept makes what a place was granted the caller's. A take is done now; if its
-// reservation is over by now, nothing was found.
+// accept hands this wait's grant to the caller. A take is committed here; if its reservation has
+// expired, the reply says that nothing was found.
 func (p *partitionWait) accept(ctx context.Context) (space.Reply, error) {
 	p.kept = true
 	if p.w.op.Code == space.OpClaimMatch {
@@ -366,8 +364,8 @@ func (p *partitionWait) accept(ctx context.Context) (space.Reply, error) {
 	}
 }
 
-// end cancels the places that wait, and gives back what others than the accepted
-// one were granted. The caller does not wait for it; the router's Close does.
+// end cancels the remaining waits and gives back every grant except the accepted one. It runs in
+// the background: the caller does not wait for it, but Router.Close does.
 func (w *anyWait) end(batches *sync.WaitGroup) {
 	pool := w.r.waits.mu
 	finish := func() {
@@ -393,7 +391,7 @@ func (w *anyWait) end(batches *sync.WaitGroup) {
 	}
 }
 
-// cancel ends the waits of a lot, and takes in what they were granted before that.
+// cancel cancels the waits of a batch, and records what they were granted before the cancellation.
 func (l *waitBatch) cancel(ctx context.Context) {
 	var waits []*partitionWait
 	var subs []rpc.Submission
@@ -435,8 +433,8 @@ func (l *waitBatch) cancel(ctx context.Context) {
 	}
 }
 
-// giveBack gives back what places were granted that nobody has accepted. What it
-// does not reach goes back by itself when its time is over.
+// giveBack releases the grants that were not accepted. A grant in an unreachable partition is
+// released when it expires.
 func (w *anyWait) giveBack(ctx context.Context) {
 	var calls []*Call
 	for _, l := range w.batches {

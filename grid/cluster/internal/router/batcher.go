@@ -15,79 +15,77 @@ import (
 )
 
 const (
-	// maxInFlight is how many shared requests of one client and group are under way at
-	// once. With one the next has the most calls: a second one made a write of 64 callers
-	// a quarter dearer.
+	// maxInFlight limits the batched requests that one client has in flight to one group. A limit of
+	// one gives the largest batches: with two, a write cost a quarter more at 64 callers.
 	maxInFlight = 1
-	// maxInFlightSlowLink is how many there are to a member that takes at least slowLinkLatency for
-	// every request. There the way costs more than the work, and with one request a caller
-	// would wait for half of another's way on average.
+	// maxInFlightSlowLink is the limit for a member whose fastest request took at least
+	// slowLinkLatency. There the round trip dominates, and with a single request in flight a caller
+	// would first wait for half a round trip on average.
 	maxInFlightSlowLink = 4
 	slowLinkLatency     = 5 * time.Millisecond
-	// maxBatchedCallBytes bounds the commands with which a caller joins others. More go
-	// alone: the others would wait until they are sent, carried out and answered.
+	// maxBatchedCallBytes limits the bytes that one caller may add to a batch. Larger calls are sent
+	// alone, because the other callers would have to wait for their transfer and execution.
 	maxBatchedCallBytes = 64 << 10
-	// maxLatencyStep is by how much the next request may take longer than the ones before
-	// it and still count as usual.
+	// maxLatencyStep limits how much one request can raise the typical latency.
 	maxLatencyStep = 10 * time.Millisecond
 )
 
-// requestBatcher makes the concurrent calls of one client to one group share requests:
-// one frame, one answer and one goroutine on the member in place of one for each.
+// requestBatcher batches one client's concurrent calls to one raft group, like group commit on the
+// client side. A batch costs one frame, one response and one goroutine on the member, instead of
+// one of each per call.
 //
-// Who comes while a request is under way waits in line. When it is back, the first
-// in line carries the next one: it sends what all of them have, as far as it fits,
-// and hands out the answers. So there is no goroutine, requests grow with the load,
-// and who is alone goes at once. Those of many callers keep step with the requests to
-// other groups: see wave.
+// One request is in flight at a time (four on a slow link), and callers that arrive meanwhile queue
+// up. When the response arrives, the first queued caller flushes: it sends as much of the queue as
+// fits, from its own goroutine, and distributes the results. There is no background goroutine and
+// no batching timer, so batches grow with the load and a lone call is sent at once. Large batches
+// are aligned with those for other groups: see flushBarrier.
 //
-// Callers share the way there and back, and in a throng the commands of their plain
-// writes: see merged. Otherwise each gives its commands their identity, makes their
-// bytes and reads their answers itself. What has to be sent again it sends by itself.
-// A caller may leave at any time. If it was the one who carries, the others send
-// theirs again, which is harmless.
+// Callers share only the round trip. Each assigns identities to its commands, encodes them and
+// decodes the replies itself, except that plain writes share commands under high concurrency: see
+// coalescedCommand. A call that needs a retry is retried alone. A caller may give up at any time.
+// If it was the one flushing, the others resend their commands, which deduplication makes safe.
 //
-// A request that is in doubt, see slowRequestTimeout, does not count as under way any more,
-// so that it holds up nobody who comes later. If it was much slower than others are,
-// that is for one of its partitions, whose changelog is full for example. So all of
-// them are noted as slow, and calls for a slow partition go alone until one of them
-// was not. Calls for spaces with a memory limit always do: members look into their
-// stores for them, or let them wait for room.
+// To avoid head-of-line blocking, a request stops counting as in flight after slowRequestTimeout.
+// If a batch is much slower than usual, one of its partitions is taken to be the cause, for example
+// through a full changelog. All of its partitions are then marked slow, and calls for a slow
+// partition bypass the batcher until one completes in normal time. Calls for spaces with a memory
+// limit always bypass it, because the member may have to read its store or wait for free memory.
 type requestBatcher struct {
-	// lastShared says that the last request was shared.
+	// lastShared is set if the last request had more than one caller.
 	lastShared atomic.Bool
-	// coalescing says that one of the last two was shared by minCallsToCoalesce calls.
+	// coalescing is set if one of the last two requests was shared and had at least
+	// minCallsToCoalesce calls.
 	coalescing atomic.Bool
 	coalescer  writeCoalescer
-	barrier    *flushBarrier // nil for reads, whose rounds cost too little to wait for
-	// typicalLatency is how long shared requests take at present, in nanoseconds.
+	barrier    *flushBarrier // nil for reads, whose quorum checks are too cheap to wait for
+	// typicalLatency is the current duration of shared requests, in nanoseconds.
 	typicalLatency atomic.Int64
 
 	mu struct {
 		sync.Mutex
-		queue    []*batchWaiter // in the order in which they came
-		inFlight int            // with those that are about to be sent
-		calls    int            // of the last request, if it was shared
-		// fastest is how long the fastest request took to the member that was asked last.
+		queue    []*batchWaiter // in arrival order
+		inFlight int            // includes requests that are about to be sent
+		calls    int            // in the last request, if it was shared
+		// fastest is the lowest latency seen from asked, the member that answered last.
 		fastest time.Duration
 		asked   control.MemberID
-		took    time.Duration // the last one
-		waiters int           // in it
+		took    time.Duration // latency of the last request
+		waiters int           // callers in the last request
 	}
 }
 
-// batchWaiter is a caller whose calls are to share a request.
+// batchWaiter is one caller's entry in a requestBatcher.
 type batchWaiter struct {
 	subs   []rpc.Submission
-	writes []*Call       // in place of subs, to be merged
-	ranges []opRange     // of writes; they belong to the lock of the merger
-	end    time.Time     // of the caller's time
-	gets   []rpc.Get     // in place of subs, in a gathering of reads
-	keys   []byte        // of gets
-	size   int           // bytes of their commands or keys
-	wakeup chan struct{} // rung when stage is carries or back; one slot
+	writes []*Call       // instead of subs, if they are to be coalesced
+	ranges []opRange     // one for each write; guarded by the coalescer's lock
+	end    time.Time     // the caller's deadline
+	gets   []rpc.Get     // instead of subs, in a read batcher
+	keys   []byte        // backing storage for the keys of gets
+	size   int           // bytes of the commands or keys
+	wakeup chan struct{} // signalled on waiterFlushing and waiterDone; capacity 1
 
-	state waiterState // belongs to the lock of the gathering
+	state waiterState // guarded by the batcher's lock
 	batchResult
 }
 
@@ -95,26 +93,25 @@ type waiterState uint8
 
 const (
 	waiterQueued   waiterState = iota
-	waiterFlushing             // the next request is this rider's to send
-	waiterInFlight             // its commands are in a request that somebody else carries
-	waiterDone                 // the trip is complete
+	waiterFlushing             // this waiter must send the next request
+	waiterInFlight             // its commands are in a request that has been taken from the queue
+	waiterDone                 // its batchResult is set
 )
 
-// batchResult is what came of the request that a rider was in.
+// batchResult is a waiter's share of the result of a request.
 type batchResult struct {
 	outs   []rpc.Outcome
-	found  []rpc.Found      // the answers to the first gets
-	member control.MemberID // who was asked
-	alone  bool             // there was no other command in it
-	// shared says that there were commands of others in it.
+	found  []rpc.Found      // answers to a prefix of gets
+	member control.MemberID // the member that the request went to
+	alone  bool             // the request had a single command
+	// shared is set if the request included other callers.
 	shared bool
-	// abandoned says that whoever carried it has given up, which says nothing about
-	// the member.
+	// abandoned is set if the flushing caller gave up. A failure then says nothing about the member.
 	abandoned bool
 }
 
-// submitBatched carries out calls of one group in a request with those of other callers,
-// and goes on with what has to be sent again.
+// submitBatched runs calls for one group in a request shared with other callers, and then retries
+// alone those that need it.
 func (r *Router) submitBatched(ctx context.Context, g control.GroupID, calls []*Call) {
 	start := time.Now()
 	end, ok := ctx.Deadline()
@@ -151,7 +148,7 @@ func (r *Router) submitBatched(ctx context.Context, g control.GroupID, calls []*
 	r.recycle(x)
 }
 
-// prepareWaiter gives calls to a rider, and reports whether they may be in one request with those of others.
+// prepareWaiter puts calls into a waiter, and reports whether they can be batched.
 func (r *Router) prepareWaiter(w *requestBatcher, x *batchWaiter, calls []*Call, now time.Time) bool {
 	if w.coalescing.Load() {
 		if size, ok := r.canCoalesce(calls); ok {
@@ -169,7 +166,7 @@ func (r *Router) prepareWaiter(w *requestBatcher, x *batchWaiter, calls []*Call,
 	return true
 }
 
-// retryAlone sends calls in requests of their own, after the trip of a rider has failed them for a reason.
+// retryAlone retries calls in requests of their own, after their batch failed them with reason.
 func (r *Router) retryAlone(ctx context.Context, g control.GroupID, x *batchWaiter, calls []*Call, reason error) {
 	if len(calls) == 0 {
 		return
@@ -185,7 +182,7 @@ func (r *Router) retryAlone(ctx context.Context, g control.GroupID, x *batchWait
 	r.sendWithRetries(loop, calls, reason)
 }
 
-// newWaiter returns an empty rider.
+// newWaiter returns an empty waiter from the pool.
 func (r *Router) newWaiter() *batchWaiter {
 	if x, ok := r.waiters.Get().(*batchWaiter); ok {
 		return x
@@ -193,7 +190,7 @@ func (r *Router) newWaiter() *batchWaiter {
 	return &batchWaiter{wakeup: make(chan struct{}, 1)}
 }
 
-// recycle keeps a rider that is back for the next caller.
+// recycle returns a waiter to the pool. No request may still refer to it.
 func (r *Router) recycle(x *batchWaiter) {
 	clear(x.subs)
 	clear(x.ranges)
@@ -201,8 +198,8 @@ func (r *Router) recycle(x *batchWaiter) {
 	r.waiters.Put(x)
 }
 
-// cloneEntries copies the entries in the replies of calls: who keeps one would keep the answers
-// of all who shared the request.
+// cloneEntries copies the entries in the replies. Otherwise a caller that keeps an entry would pin
+// the response buffer of the whole batch.
 func cloneEntries(calls []*Call) {
 	for _, c := range calls {
 		for i := range c.Reply.Results {
@@ -214,8 +211,8 @@ func cloneEntries(calls []*Call) {
 	}
 }
 
-// encodeForBatch makes the commands of calls, and reports whether they may be in one request
-// with those of others. Those that it does not get to are made later.
+// encodeForBatch assigns identities to calls, encodes them, and reports whether they can be
+// batched. If it stops early, the remaining calls are encoded when they are sent alone.
 func (r *Router) encodeForBatch(calls []*Call, now, end time.Time) bool {
 	if len(calls) > rpc.MaxSubmissions {
 		return false
@@ -227,7 +224,7 @@ func (r *Router) encodeForBatch(calls []*Call, now, end time.Time) bool {
 			return false
 		}
 		if c.id, c.begun = s.begin(now, budget(end.Sub(now))); !c.begun {
-			return false // somebody has to say hello first
+			return false // the partition needs a handshake first
 		}
 		c.encode(r.mu.session)
 		if size += len(c.body); size > maxBatchedCallBytes {
@@ -237,8 +234,8 @@ func (r *Router) encodeForBatch(calls []*Call, now, end time.Time) bool {
 	return true
 }
 
-// memoryOnly reports whether a member can carry the call out without looking into a store,
-// as far as is known here.
+// memoryOnly reports whether, according to state, a member can run the call without reading its
+// store.
 func (c *Call) memoryOnly(state *control.State) bool {
 	last := space.ID(0)
 	for i := range c.Ops {
@@ -252,8 +249,8 @@ func (c *Call) memoryOnly(state *control.State) bool {
 	return true
 }
 
-// submitAlone carries out calls in requests of their own. If that takes no longer than
-// usual, their partitions are not slow any more.
+// submitAlone runs calls in requests of their own. If they complete in normal time, it clears the
+// slow mark of their partitions.
 func (r *Router) submitAlone(ctx context.Context, g control.GroupID, calls []*Call, end time.Time) {
 	ctx, cancel := until(ctx, end)
 	defer cancel()
@@ -267,13 +264,14 @@ func (r *Router) submitAlone(ctx context.Context, g control.GroupID, calls []*Ca
 	}
 }
 
-// unusuallySlow reports whether a request has taken so long that the load does not explain it.
+// unusuallySlow reports whether a request took longer than the current load explains.
 func (w *requestBatcher) unusuallySlow(took time.Duration) bool {
 	return took >= slowRequestTimeout+2*time.Duration(w.typicalLatency.Load())
 }
 
-// submit takes a rider through the line and a request, and returns back; or the stage in
-// which it left because its context had ended. carry takes a lot, sends it and sees it home.
+// submit queues a waiter and blocks until its request completes, then returns waiterDone. If ctx
+// ends first, it returns the state in which the waiter gave up. If the waiter has to send the
+// request, submit calls flush, which must take a batch, send it and complete it.
 func (w *requestBatcher) submit(ctx context.Context, x *batchWaiter, carry func()) waiterState {
 	if !w.enqueue(x) {
 		select {
@@ -294,24 +292,24 @@ func (w *requestBatcher) submit(ctx context.Context, x *batchWaiter, carry func(
 		defer w.barrier.exit(w.barrier.enter())
 	}
 	if w.lastShared.Load() {
-		// Those who were in the last request are about to come again: they have just
-		// been told, and would miss this one by a moment.
+		// The callers of the last request have just been woken and are about to submit again. Yield, so
+		// that they do not narrowly miss this batch.
 		runtime.Gosched()
 	}
 	carry()
 	return waiterDone
 }
 
-// needsBarrier reports whether the next request belongs into a wave, and how long the last one took.
-// Where the way is long, several are under way at once instead.
+// needsBarrier reports whether the next request should wait at the flush barrier, and returns the
+// latency of the last one. A slow link skips the barrier and has several requests in flight
+// instead.
 func (w *requestBatcher) needsBarrier() (took time.Duration, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.mu.took, w.barrier != nil && w.mu.waiters >= minWaitersForBarrier && w.mu.fastest < slowLinkLatency
 }
 
-// enqueue puts a rider in line and reports whether it is the one who carries the next
-// request.
+// enqueue adds a waiter to the queue and reports whether it must flush the next request.
 func (w *requestBatcher) enqueue(x *batchWaiter) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -324,8 +322,8 @@ func (w *requestBatcher) enqueue(x *batchWaiter) bool {
 	return true
 }
 
-// abandon takes a rider out of the line whose context has ended, and returns inLine. If it is
-// not in line any more, it returns the stage in which it is.
+// abandon removes a waiter whose context has ended from the queue, and returns waiterQueued. If the
+// waiter has already been taken into a batch, it returns the waiter's state.
 func (w *requestBatcher) abandon(x *batchWaiter) waiterState {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -333,7 +331,7 @@ func (w *requestBatcher) abandon(x *batchWaiter) waiterState {
 	case waiterInFlight:
 		return waiterInFlight
 	case waiterDone:
-		<-x.wakeup // it is about to be told
+		<-x.wakeup // the signal is about to be sent
 		return waiterDone
 	case waiterFlushing:
 		w.mu.inFlight--
@@ -343,7 +341,7 @@ func (w *requestBatcher) abandon(x *batchWaiter) waiterState {
 	return waiterQueued
 }
 
-// fullLocked reports whether there are as many requests under way as may be.
+// fullLocked reports whether the limit on requests in flight has been reached.
 func (w *requestBatcher) fullLocked() bool {
 	most := maxInFlight
 	if w.mu.fastest >= slowLinkLatency {
@@ -352,7 +350,7 @@ func (w *requestBatcher) fullLocked() bool {
 	return w.mu.inFlight >= most
 }
 
-// promoteNextLocked lets the first in line carry a request, if there may be another one.
+// promoteNextLocked tells the head of the queue to flush, if another request may be sent.
 func (w *requestBatcher) promoteNextLocked() {
 	if len(w.mu.queue) == 0 || w.fullLocked() || w.mu.queue[0].state == waiterFlushing {
 		return
@@ -362,7 +360,7 @@ func (w *requestBatcher) promoteNextLocked() {
 	w.mu.queue[0].wakeup <- struct{}{}
 }
 
-// takeBatch takes from the line what fits into one request. The first is who carries it.
+// takeBatch dequeues as many waiters as fit into one request. The first is the flushing caller.
 func (w *requestBatcher) takeBatch() []*batchWaiter {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -387,7 +385,7 @@ func (w *requestBatcher) takeBatch() []*batchWaiter {
 	return batch
 }
 
-// releaseSlot lets the next request begin.
+// releaseSlot stops counting a request as in flight, so that the next one can start.
 func (w *requestBatcher) releaseSlot() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -395,7 +393,7 @@ func (w *requestBatcher) releaseSlot() {
 	w.promoteNextLocked()
 }
 
-// recordLatency notes how long a member took for a request.
+// recordLatency records how long a member took to answer a request.
 func (w *requestBatcher) recordLatency(m control.MemberID, took time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -405,7 +403,8 @@ func (w *requestBatcher) recordLatency(m control.MemberID, took time.Duration) {
 	w.mu.took = took
 }
 
-// flushWrites sends the commands of a lot once, in one request, and tells their riders.
+// flushWrites takes a batch, sends its commands in one request without retrying, and completes its
+// waiters.
 func (r *Router) flushWrites(ctx context.Context, g control.GroupID, end time.Time) {
 	w := &r.writeBatchers[g]
 	w.coalescer.Lock()
@@ -416,7 +415,7 @@ func (r *Router) flushWrites(ctx context.Context, g control.GroupID, end time.Ti
 	start := time.Now()
 	if len(batch) > 1 {
 		if most := start.Add(DefaultTimeout); end.After(most) {
-			end = most // others may have less time
+			end = most // the other callers may have earlier deadlines
 		}
 		subs = nil
 		for _, x := range batch {
@@ -467,7 +466,7 @@ func (r *Router) flushWrites(ctx context.Context, g control.GroupID, end time.Ti
 	w.complete(batch[1:])
 }
 
-// complete tells riders that their trip is complete.
+// complete wakes waiters whose results have been set.
 func (w *requestBatcher) complete(batch []*batchWaiter) {
 	w.mu.Lock()
 	for _, x := range batch {

@@ -15,7 +15,7 @@ import (
 // errNotRead marks a lookup that readBatched has no answer for.
 var errNotRead = errors.New("cluster: not read yet")
 
-// deadline returns when the time of a request that begins now is up.
+// deadline returns the deadline of a request that starts now.
 func deadline(ctx context.Context) time.Time {
 	if end, ok := ctx.Deadline(); ok {
 		return end
@@ -23,10 +23,10 @@ func deadline(ctx context.Context) time.Time {
 	return time.Now().Add(DefaultTimeout)
 }
 
-// readBatched makes the one attempt that nearly all reads need, and returns the lookups that
-// it has left without an answer. Linearizable ones share a request with those of other
-// callers, see gathering. The request leaves after all of them have come, so each sees what
-// was acknowledged before it began.
+// readBatched is the fast path of linearizable reads. It makes a single attempt, in a request
+// shared with other callers (see requestBatcher), and returns the lookups that are still
+// unanswered. The request is sent after all of its callers have arrived, so each read sees every
+// write that was acknowledged before the read began.
 func (r *Router) readBatched(ctx context.Context, lookups []*Lookup, end time.Time) []*Lookup {
 	state := r.State()
 	if ctx.Err() != nil || r.closed.Load() || !batchableReads(state, lookups) {
@@ -51,7 +51,8 @@ func (r *Router) readBatched(ctx context.Context, lookups []*Lookup, end time.Ti
 	return rest
 }
 
-// batchableReads reports whether lookups are few, and answered from memory without a wait.
+// batchableReads reports whether the lookups are small enough to batch, and can be answered from
+// memory without waiting.
 func batchableReads(state *control.State, lookups []*Lookup) bool {
 	size, last := 0, space.ID(0)
 	for _, l := range lookups {
@@ -73,7 +74,7 @@ func batchableReads(state *control.State, lookups []*Lookup) bool {
 func (r *Router) readOnce(ctx context.Context, g control.GroupID, lookups []*Lookup, end time.Time) {
 	x := r.newWaiter()
 	for _, l := range lookups {
-		// The keys are copied: a caller who leaves may change its own.
+		// Copy the keys: a caller that gives up may reuse them while the request is in flight.
 		get, at := l.Get, len(x.keys)
 		x.keys = append(x.keys, l.Key...)
 		get.Key = x.keys[at:]
@@ -85,7 +86,7 @@ func (r *Router) readOnce(ctx context.Context, g control.GroupID, lookups []*Loo
 	}
 	for i, found := range x.found {
 		if e := &found.Entry; found.Code == space.OK {
-			// Nothing may point into the rider, nor keep the frame with the answers of all.
+			// The entry must not point into the pooled waiter, or pin the response of the whole batch.
 			e.Key = bytes.Clone(e.Key)
 			if x.shared && x.member != r.cfg.Self {
 				e.Value = bytes.Clone(e.Value)
@@ -96,15 +97,15 @@ func (r *Router) readOnce(ctx context.Context, g control.GroupID, lookups []*Loo
 	r.recycle(x)
 }
 
-// flushReads asks once for the gets of a lot, and tells their riders. Those without an answer
-// go on alone, and so learn the reason.
+// flushReads takes a batch, sends its gets in one request without retrying, and completes its
+// waiters. Errors are dropped: unanswered lookups are retried alone, and get their error there.
 func (r *Router) flushReads(ctx context.Context, g control.GroupID, end time.Time) {
 	w, start := &r.readBatchers[g], time.Now()
 	batch := w.takeBatch()
 	gets := batch[0].gets
 	if len(batch) > 1 {
 		if most := start.Add(DefaultTimeout); end.After(most) {
-			end = most // others may have less time
+			end = most // the other callers may have earlier deadlines
 		}
 		gets = make([]rpc.Get, 0, len(batch))
 		for _, x := range batch {

@@ -13,10 +13,10 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// echo is a leading member in which each key has itself as its value.
+// echo is a leader in which the value of each key is the key itself.
 type echo struct {
 	countingMember
-	most int // answers to one request
+	most int // answers per request
 }
 
 func (s *echo) Read(ctx context.Context, _ control.GroupID, _ rpc.Level, gets []rpc.Get) ([]rpc.Found, error) {
@@ -39,8 +39,8 @@ func (s *echo) Read(ctx context.Context, _ control.GroupID, _ rpc.Level, gets []
 	return found, nil
 }
 
-// Who comes while a read is under way goes with the next one, never with that one, whose
-// answer may be older than the caller. Who gets no answer there asks again alone.
+// A read that arrives while a request is in flight joins the next request, never the current one,
+// whose answer could be stale for it. A read that gets no answer there is retried alone.
 func TestReadersShareARequest(t *testing.T) {
 	for name, c := range map[string]struct {
 		most   int

@@ -18,11 +18,11 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// countingMember is a leading member that answers each operation with a number: how many it
-// has carried out. A command that is repeated has its first answer again.
+// countingMember is a leader that answers each operation with the number of operations it has run.
+// A retried command gets its first reply again.
 type countingMember struct {
 	rpc.Service
-	// before runs before a request is carried out, on the goroutine of who carries it.
+	// before runs before a request is executed, on the flushing caller's goroutine.
 	before func(ctx context.Context, request int, subs []rpc.Submission)
 
 	mu       sync.Mutex
@@ -100,7 +100,7 @@ func (onlyC) State() *control.State {
 	}
 }
 
-// counted returns a router to a tally that has said hello.
+// counted returns a router to a countingMember, with the handshake done.
 func counted(t *testing.T, s *countingMember) *Router {
 	s.answers = map[uint64]space.Reply{}
 	r := NewRouter(RouterConfig{Topology: onlyC{}, Self: "c", Local: s})
@@ -119,7 +119,7 @@ func countIn(p space.PartitionID, id space.ID, key string) *Call {
 	return &Call{Partition: p, Ops: []space.Op{{Code: space.OpWrite, Space: id, Key: []byte(key), Value: []byte("v")}}}
 }
 
-// callerGroup is callers that come one after the other.
+// callerGroup starts concurrent callers one after the other.
 type callerGroup struct {
 	t     *testing.T
 	r     *Router
@@ -127,14 +127,14 @@ type callerGroup struct {
 	wg    sync.WaitGroup
 }
 
-// start has one more caller do a call, and returns when everybody waits.
+// start runs calls on a new goroutine, and returns when all goroutines are blocked.
 func (w *callerGroup) start(ctx context.Context, calls ...*Call) {
 	w.calls = append(w.calls, calls...)
 	w.wg.Go(func() { w.r.Do(ctx, calls) })
 	synctest.Wait()
 }
 
-// wait waits for all and expects each to have its own answer.
+// wait waits for all callers and checks that each got its own reply.
 func (w *callerGroup) wait() {
 	w.t.Helper()
 	w.wg.Wait()
@@ -147,7 +147,7 @@ func (w *callerGroup) wait() {
 	}
 }
 
-// gate lets the first request through when it is opened.
+// gate blocks the first request until open is called.
 func gate() (open func(), before func(context.Context, int, []rpc.Submission)) {
 	c := make(chan struct{})
 	return func() { close(c) }, func(ctx context.Context, request int, _ []rpc.Submission) {
@@ -169,8 +169,8 @@ func expectRequests(t *testing.T, s *countingMember, want ...[]string) {
 	}
 }
 
-// Who comes while a request is under way goes with the next one, all together and in
-// the order of their coming, and each has its own answer.
+// Calls that arrive while a request is in flight share the next request, in arrival order, and each
+// gets its own reply.
 func TestCallersShareARequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &countingMember{}
@@ -186,9 +186,8 @@ func TestCallersShareARequest(t *testing.T) {
 	})
 }
 
-// A caller is not held up by what it did not send: a call for a partition that is
-// slow shares requests no more until it is not, and one for a space with a memory limit,
-// or with much to send, never does.
+// Callers are not delayed by the calls of others. Calls for a slow partition bypass batching until
+// it recovers. Large calls, and calls for a space with a memory limit, always bypass it.
 func TestSomeCallsGoAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &countingMember{}
@@ -232,8 +231,7 @@ func TestSomeCallsGoAlone(t *testing.T) {
 	})
 }
 
-// A request that hangs holds nobody up who comes later, for longer than it takes to
-// doubt it.
+// A hung request delays later callers by no more than slowRequestTimeout.
 func TestAHungRequestIsNotWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &countingMember{}
@@ -255,8 +253,8 @@ func TestAHungRequestIsNotWaitedFor(t *testing.T) {
 	})
 }
 
-// Whoever carries a request may have little time, or give up: the others have their
-// answers all the same, and nothing is carried out twice.
+// If the flushing caller times out or gives up, the others still get their replies, and nothing is
+// executed twice.
 func TestTheOthersOutliveWhoCarries(t *testing.T) {
 	for _, x := range []struct {
 		name  string
@@ -304,9 +302,9 @@ func TestTheOthersOutliveWhoCarries(t *testing.T) {
 	}
 }
 
-// A caller may go at any time. In line it has done nothing, and holds up nobody though
-// the next request was to be its own; in a request its outcome is unknown, and the
-// request reads nothing that is the caller's.
+// A caller may give up at any time. While queued, it has had no effect and blocks no other caller,
+// even if it was next to flush. While in flight, its outcome is unknown, and the request reads no
+// memory that the caller owns.
 func TestACallerMayLeave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &countingMember{}
@@ -346,7 +344,7 @@ func TestACallerMayLeave(t *testing.T) {
 		copy(c.Ops[0].Key, "changed")
 		copy(c.Ops[0].Value, "!")
 		c.id.history = space.History{2}
-		c.encode(0) // as who uses the call again
+		c.encode(0) // like a caller that reuses the call
 		close(second)
 		w.wait()
 		expectRequests(t, s, []string{"a"}, []string{"b", "aboard"})
@@ -356,7 +354,7 @@ func TestACallerMayLeave(t *testing.T) {
 	})
 }
 
-// What does not fit into one request goes with the next, and nobody overtakes.
+// Calls that do not fit into one request go into the next, in order.
 func TestSharedRequestsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &countingMember{}
@@ -392,7 +390,8 @@ func TestSharedRequestsAreBounded(t *testing.T) {
 	})
 }
 
-// Who waits when the router is closed is told so, and that nothing has happened.
+// Callers that are queued when the router closes get an error that says so, and that nothing
+// happened.
 func TestCloseEndsTheLine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &countingMember{}
@@ -418,8 +417,8 @@ func TestCloseEndsTheLine(t *testing.T) {
 	})
 }
 
-// Who keeps an entry keeps no answers of others: it does not lie in the frame in which all
-// of them came.
+// A returned entry does not point into the response frame, so keeping it does not pin other
+// replies.
 func TestAnEntryIsItsCallersOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &countingMember{}
@@ -443,14 +442,14 @@ func TestAnEntryIsItsCallersOwn(t *testing.T) {
 	})
 }
 
-// To a member nearby there is one request under way, to one far away there are some: a
-// caller who comes at a bad moment does not wait for another one's way there and back.
+// A nearby member has one request in flight and a distant one has several, so that a caller does
+// not have to wait for another caller's round trip.
 func TestOverASlowLink(t *testing.T) {
 	const callers, each = 16, 200
 	for _, x := range []struct {
 		link time.Duration
-		most float64 // links that a call takes on average
-		in   float64 // calls in a request, at least
+		most float64 // average duration of a call, in link delays
+		in   float64 // minimum calls per request
 	}{{time.Millisecond, 1.5, 2}, {20 * time.Millisecond, 1.1, 1}} {
 		synctest.Test(t, func(t *testing.T) {
 			s := &countingMember{before: func(context.Context, int, []rpc.Submission) { time.Sleep(x.link) }}

@@ -12,10 +12,10 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// layoutHistory remembers what a remote client has been told about partitions and spaces. Callers
+// layoutHistory remembers the partition and space numbers that a remote client has seen. Callers
 // keep those numbers in typed spaces, batches, claims and watches, where they cannot be updated. So
-// when a cluster is restored or replaced, the client follows only if every number still means the
-// same. Otherwise it fails for good.
+// when a cluster is restored or replaced, the client follows only if every number still has the
+// same meaning. Otherwise it fails permanently.
 type layoutHistory struct {
 	generation atomic.Uint64 // counts the formations followed
 	highest    atomic.Uint32 // the greatest space.ID seen
@@ -110,7 +110,7 @@ type topologyBinding struct{ t *RemoteTopology }
 
 var _ rpc.ClusterBinding = topologyBinding{}
 
-// bindLinks has the connections of a remote router verified before they carry requests.
+// bindLinks makes a remote router verify each connection before it sends requests over it.
 func (r *Router) bindLinks() {
 	t, remote := r.cfg.Topology.(*RemoteTopology)
 	if !remote {
@@ -138,7 +138,7 @@ func (b topologyBinding) Verify(ctx context.Context, member *rpc.Remote) error {
 		return fmt.Errorf("%w: the member is in no formed cluster yet", rpc.ErrUnavailable)
 	}
 	if !sameFormation(b.t.State(), s) {
-		// One member does not decide: its address may have passed to another cluster.
+		// One member's answer is not enough: another cluster may have taken over its address.
 		if err := b.t.Refresh(ctx); err != nil {
 			return fmt.Errorf("%w: %w", rpc.ErrUnavailable, rpc.WithoutDoubt(err))
 		}

@@ -14,21 +14,23 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Calls of handlers for a key that many want at once go to a leader elsewhere in parties: see rpc.Party.
-// Whoever comes while one is put together is in it. Nobody waits for a party that is under way, and only
-// a call's first sending is in one: what has to be sent again goes by itself.
+// Call batching: calls of handlers for a hot key go to a remote leader in one request (see
+// rpc.Party). A batch takes every call that arrives while it is being assembled, and does not wait
+// for earlier batches. Only a call's first attempt is batched; retries are sent alone.
 
 const (
-	// minCallsToBatch is how many calls for one key have to be under way for the next to join a party.
+	// minCallsToBatch is the number of calls in progress for one key above which further calls are
+	// batched.
 	minCallsToBatch = 16
-	// callBatchPause is how long calls for a key go by themselves after one has found no line.
+	// callBatchPause is how long batching is suspended for a key after the leader has answered
+	// rpc.ErrNoLine.
 	callBatchPause = 250 * time.Millisecond
-	// keyLoadBuckets is how many demands are counted apart.
+	// keyLoadBuckets is the number of counters in a keyLoadTable.
 	keyLoadBuckets = 256
 )
 
-// keyLoadTable count the calls that are under way, by the hash of their key. Keys that share a count
-// lose no more than a way to the member now and then.
+// keyLoadTable detects hot keys by counting the calls in progress for each key hash. A collision
+// costs at most an occasional extra round trip.
 type keyLoadTable struct {
 	seed  maphash.Seed
 	began time.Time
@@ -37,24 +39,25 @@ type keyLoadTable struct {
 
 type keyLoad struct {
 	calls  atomic.Int32
-	paused atomic.Int64 // until when, in nanoseconds since began
+	paused atomic.Int64 // end of the batching pause, in nanoseconds since began
 }
 
 func (ds *keyLoadTable) of(key []byte) *keyLoad {
 	return &ds.all[maphash.Bytes(ds.seed, key)%keyLoadBuckets]
 }
 
-// callBatcher are those of one partition.
+// callBatcher batches the calls of handlers for one partition.
 type callBatcher struct {
-	// slots has a place for each call that is in one: as many as a connection has for requests, so that
-	// a client has no more in a line than it had without them. The others wait here, in order.
+	// slots is a semaphore with one slot for each batched call. Its capacity equals a connection's
+	// limit on concurrent requests, so batching does not let a client put more calls into the
+	// leader's per-key queue. Further calls wait here in FIFO order.
 	slots chan struct{}
 
 	mu   sync.Mutex
-	open *callBatch // that is being put together
+	open *callBatch // the batch being assembled
 }
 
-// enter takes a place in the room; false if ctx ends first.
+// enter acquires a slot. It returns false if ctx ends first.
 func (ps *callBatcher) enter(ctx context.Context) bool {
 	select {
 	case ps.slots <- struct{}{}:
@@ -69,13 +72,13 @@ func (ps *callBatcher) enter(ctx context.Context) bool {
 	}
 }
 
-// callBatch is the calls of one request.
+// callBatch is the calls that share one request.
 type callBatch struct {
 	request rpc.Party
-	answers []chan rpc.Outcome // by place; one slot each
-	member  control.MemberID   // who was asked; valid with an error
+	answers []chan rpc.Outcome // by index in the request; capacity 1 each
+	member  control.MemberID   // the member that the request went to; valid after an error
 
-	// The request is given up when nobody is interested in it any more.
+	// The request is cancelled when the last reference is dropped.
 	refs   atomic.Int32
 	cancel context.CancelFunc
 }
@@ -86,11 +89,11 @@ func (x *callBatch) leave() {
 	}
 }
 
-// answerSlots are empty channels of one slot, to which nobody will send.
+// answerSlots pools empty channels of capacity 1 that have no pending sender.
 var answerSlots = sync.Pool{New: func() any { return make(chan rpc.Outcome, 1) }}
 
-// invokeBatched sends a call in a party if it is one of many. It returns ErrNoLine if it is not, or
-// has to go by itself all the same; and with another error the member that was asked.
+// invokeBatched sends a call in a batch if its key is hot. The outcome is rpc.ErrNoLine if the call
+// must be sent alone instead. With any other error, it also returns the member that was asked.
 func (r *Router) invokeBatched(ctx context.Context, x *pendingInvocation, d *keyLoad) (rpc.Outcome, control.MemberID) {
 	alone := rpc.Outcome{Err: rpc.ErrNoLine}
 	if d.calls.Load() <= minCallsToBatch || len(x.Body)+len(x.ID) > maxBatchedCallBytes || r.State().Level < space.LevelParties ||
@@ -122,20 +125,20 @@ func (r *Router) invokeBatched(ctx context.Context, x *pendingInvocation, d *key
 	}
 }
 
-// leadsHere reports whether the member in this process is thought to lead a group.
+// leadsHere reports whether the member in this process is the presumed leader of a group.
 func (r *Router) leadsHere(id control.GroupID) bool {
 	g, ok := r.State().Group(id)
 	return r.cfg.Local != nil && ok && len(g.Replicas) > 0 && r.presumedLeader(id, g, 0) == r.cfg.Self
 }
 
-// joinCallBatch adds a call to the party that is being put together, or begins one.
+// joinCallBatch adds a call to the open batch, or starts a new one.
 func (r *Router) joinCallBatch(ps *callBatcher, x *pendingInvocation, answer chan rpc.Outcome) *callBatch {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if ps.open == nil || len(ps.open.answers) == rpc.MaxParty || ps.open.request.Size() > maxBatchedCallBytes {
 		ctx, cancel := context.WithCancel(context.Background())
 		ps.open = &callBatch{cancel: cancel}
-		ps.open.refs.Store(1) // until nobody can join
+		ps.open.refs.Store(1) // held until the batch is closed to new calls
 		loop := r.newRetryLoop(ctx, x.group)
 		loop.links = r.linksFor(x.Partition)
 		go ps.send(loop, ps.open)
@@ -146,10 +149,10 @@ func (r *Router) joinCallBatch(ps *callBatcher, x *pendingInvocation, answer cha
 	return ps.open
 }
 
-// send sends a party once, and tells each of its callers what came of that.
+// send sends a batch once and delivers an outcome to each of its callers.
 func (ps *callBatcher) send(loop *retryLoop, x *callBatch) {
 	defer loop.end()
-	runtime.Gosched() // those who have just been answered are about to come again
+	runtime.Gosched() // callers that have just been answered are about to call again
 	ps.mu.Lock()
 	if ps.open == x {
 		ps.open = nil
@@ -164,7 +167,7 @@ func (ps *callBatcher) send(loop *retryLoop, x *callBatch) {
 			x.answers[at] = nil
 		})
 	} else if err == nil {
-		err = rpc.ErrNoLine // this member has come to lead
+		err = rpc.ErrNoLine // the member in this process has become the leader
 	}
 	for _, answer := range x.answers {
 		if answer != nil {

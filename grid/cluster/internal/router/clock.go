@@ -9,15 +9,15 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// clockAge is how long a router goes on counting from what a leader said of a
-// partition's clock. The clock stands still while the partition has no leader and
-// the count does not, so it is taken up again this often.
+// clockAge is how long a router extrapolates a partition's clock from the leader's last report. The
+// clock stops while the partition has no leader but the estimate does not, so the estimate is
+// refreshed at this interval.
 const clockAge = time.Second
 
-// Clock returns an estimate of a partition's clock now, to tell how much is left
-// of a lease. It is ahead of the clock by at most one exchange with the leader
-// and by the time that the partition was without one in the last second. It
-// blocks for that exchange, at most once a second for each group.
+// Clock returns an estimate of a partition's current clock, for computing the time left on a lease.
+// The estimate is ahead of the clock by at most one round trip to the leader, plus the time that
+// the partition had no leader during the last second. Clock blocks for that round trip, at most
+// once a second for each group.
 func (r *Router) Clock(ctx context.Context, p space.PartitionID) (space.Time, error) {
 	ctx, cancel := Bounded(ctx)
 	defer cancel()
@@ -44,8 +44,8 @@ func (r *Router) Clock(ctx context.Context, p space.PartitionID) (space.Time, er
 	return 0, fmt.Errorf("%w: group %d does not know partition %d yet", rpc.ErrUnavailable, g, p)
 }
 
-// estimate returns the clock as counted from the last greeting; false if that is
-// too long ago.
+// estimate extrapolates the clock from the last handshake. It returns false if there was none
+// within clockAge.
 func (s *session) estimate(now time.Time) (space.Time, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

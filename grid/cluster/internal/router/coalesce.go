@@ -16,65 +16,67 @@ import (
 )
 
 const (
-	// minCallsToCoalesce is how many calls a shared request has to have for those of the next ones to be
-	// merged. Of fewer, hardly two are for one partition.
+	// minCallsToCoalesce is the number of calls in a shared request that turns on coalescing for the
+	// following requests. Smaller batches rarely have two calls for the same partition.
 	minCallsToCoalesce = 32
-	// maxCoalescedOps and maxCoalescedBytes bound a merged command.
+	// maxCoalescedOps and maxCoalescedBytes limit the size of a coalesced command.
 	maxCoalescedOps   = 64
 	maxCoalescedBytes = 128 << 10
-	// coalesceDeadlineSlack is by how much the deadline of a call may differ from that of the first one in
-	// its command. The command's own lies as much before that, so it outlasts no caller's.
+	// coalesceDeadlineSlack is how far a call's deadline may differ from that of the first call in
+	// its command. The command's deadline is moved earlier by the same amount, so it is never later
+	// than that of a caller's own command.
 	coalesceDeadlineSlack = 500 * time.Millisecond
 )
 
-// coalescedCommand is one command that is made of the plain writes of several callers. They share what a
-// command costs however few its operations are: identity, admission and kept answer.
+// coalescedCommand combines the plain writes of several callers into one command. That amortizes
+// the fixed costs of a command: its identity, admission and deduplication record.
 //
-// Each caller's results are a slice of its reply. If it has had no effect, as when one of its
-// writes is not allowed, each goes on with a command of its own. If that is not known, each
-// repeats the whole command for as long as it has time.
+// Each caller's results are a slice of the reply. If the command had no effect, for example because
+// one write was not permitted, each caller falls back to a command of its own. If the outcome is
+// unknown, each caller retries the whole coalesced command until its own deadline.
 type coalescedCommand struct {
 	partition space.PartitionID
 	id        commandIdentity
-	body      []byte // nil: it has got no identity, and is not sent
-	// refs counts the calls that may yet ask for its answer.
+	body      []byte // nil if the command got no identity; it is not sent then
+	// refs counts the calls that may still need the reply.
 	refs atomic.Int32
 
-	// Who carries it sets these before the others are told.
+	// The flushing caller sets reply and err before it wakes the others.
 	reply space.Reply
 	err   error
 }
 
-// opRange is where the operations of a call are in a merged command.
+// opRange locates a call's operations in a coalesced command.
 type opRange struct {
 	command *coalescedCommand
 	offset  int
 }
 
-// commandBuilder is a merged command in the making.
+// commandBuilder accumulates the operations of a coalesced command.
 type commandBuilder struct {
 	*coalescedCommand
-	end  time.Time // of its first call
+	end  time.Time // deadline of the first call
 	ops  []space.Op
-	keys []uint64 // hashed
+	keys []uint64 // hashes of the keys
 	size int
-	// isolated says that one of its calls is. A lock then aborts the merged command, and
-	// each call goes on with a command of its own.
+	// isolated is set if any of the calls is Isolated. A lock then aborts the coalesced command, and
+	// each call falls back to a command of its own.
 	isolated bool
 }
 
-// writeCoalescer merges the writes of one request at a time. It is locked while it reads what is the
-// callers', so one that leaves has to wait for the lock.
+// writeCoalescer coalesces the writes of one request at a time. It holds its lock while it reads
+// the callers' operations, so a caller that gives up must acquire the lock before it returns.
 type writeCoalescer struct {
 	sync.Mutex
 	builders []commandBuilder
-	open     map[space.PartitionID]int // the last draft of each
+	open     map[space.PartitionID]int // index of each partition's last builder
 	keys     []uint64
 }
 
 var keySeed = maphash.MakeSeed()
 
-// canCoalesce reports whether calls are plain writes that may share a request, and their bytes.
+// canCoalesce reports whether all calls are plain writes that can be batched, and returns their
+// size in bytes.
 func (r *Router) canCoalesce(calls []*Call) (size int, ok bool) {
 	state := r.State()
 	for _, c := range calls {
@@ -86,7 +88,7 @@ func (r *Router) canCoalesce(calls []*Call) (size int, ok bool) {
 	return size, size <= maxBatchedCallBytes && len(calls) <= rpc.MaxSubmissions
 }
 
-// plain reports whether a call is a few writes that depend on no other and return no entry.
+// plain reports whether a call consists of a few independent writes that return no entries.
 func (c *Call) plain() bool {
 	for i := range c.Ops {
 		if o := &c.Ops[i]; o.Code != space.OpWrite || o.Flags&space.FlagReturn != 0 || o.Template != nil || o.Predicate != nil {
@@ -96,7 +98,7 @@ func (c *Call) plain() bool {
 	return c.Independent && (c.Isolated || !c.Once) && !c.begun && c.in.IsZero() && len(c.Ops) > 0 && len(c.Ops) < maxCoalescedOps
 }
 
-// coalesceLocked seats the writes of a lot, and returns the commands that are to be sent for them.
+// coalesceLocked combines the writes of a batch, and returns the commands to send.
 func (m *writeCoalescer) coalesceLocked(r *Router, batch []*batchWaiter) (commands []*coalescedCommand) {
 	for _, x := range batch {
 		for _, c := range x.writes {
@@ -119,8 +121,8 @@ func (m *writeCoalescer) coalesceLocked(r *Router, batch []*batchWaiter) (comman
 	return commands
 }
 
-// add adds a call to the last draft of its partition, or begins another. Two callers' writes of
-// one key are never in one command: it would make one change of them.
+// add appends a call to the last builder of its partition, or starts a new builder. Two callers'
+// writes of the same key never share a command, because it would collapse them into one change.
 func (m *writeCoalescer) add(c *Call, end time.Time) opRange {
 	at, fits := m.open[c.Partition]
 	m.keys = m.keys[:0]
@@ -144,7 +146,7 @@ func (d *commandBuilder) fits(ops, size int, end time.Time) bool {
 	return len(d.ops)+ops <= maxCoalescedOps && d.size+size <= maxCoalescedBytes && end.Sub(d.end).Abs() <= coalesceDeadlineSlack
 }
 
-// begin adds an empty draft and returns its place.
+// begin adds an empty builder and returns its index.
 func (m *writeCoalescer) begin(p space.PartitionID, end time.Time) int {
 	if m.open == nil {
 		m.open = map[space.PartitionID]int{}
@@ -155,7 +157,8 @@ func (m *writeCoalescer) begin(p space.PartitionID, end time.Time) int {
 	return at
 }
 
-// releaseCoalesced says that a rider will not ask for the answers to its merged commands any more.
+// releaseCoalesced drops a waiter's references to its coalesced commands. The last reference
+// releases the command's identity.
 func (r *Router) releaseCoalesced(x *batchWaiter) {
 	for _, s := range x.ranges {
 		if m := s.command; m.refs.Add(-1) == 0 && m.body != nil {
@@ -164,8 +167,9 @@ func (r *Router) releaseCoalesced(x *batchWaiter) {
 	}
 }
 
-// handleCoalesced gives the writes of a rider that is back their outcomes. It returns those that have
-// to be sent in commands of their own, and why, if the member has said so.
+// handleCoalesced distributes the outcomes of coalesced commands to the writes of a completed
+// waiter. It returns the writes that must be resent in commands of their own, and the reason, if
+// the member gave one.
 func (r *Router) handleCoalesced(ctx context.Context, g control.GroupID, x *batchWaiter) (again []*Call, reason error) {
 	repeats := r.retryIndeterminate(ctx, g, x)
 	r.releaseCoalesced(x)
@@ -197,7 +201,7 @@ func (r *Router) handleCoalesced(ctx context.Context, g control.GroupID, x *batc
 	return again, reason
 }
 
-// retryIndeterminate repeats the merged commands of a rider whose outcome is unknown.
+// retryIndeterminate retries those coalesced commands of a waiter whose outcome is unknown.
 func (r *Router) retryIndeterminate(ctx context.Context, g control.GroupID, x *batchWaiter) (repeats map[*coalescedCommand]*Call) {
 	var calls []*Call
 	var reason error

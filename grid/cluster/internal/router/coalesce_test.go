@@ -16,12 +16,12 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// faultyMember is a tally whose outcomes a test may change.
+// faultyMember is a countingMember whose outcomes a test can change.
 type faultyMember struct {
 	*countingMember
-	// refuse, if it returns an error, keeps a command from being carried out.
+	// refuse keeps a command from being executed by returning an error.
 	refuse func(c *space.Command) error
-	// after changes the outcome of one that was.
+	// after changes the outcome of an executed command.
 	after func(c *space.Command, out *rpc.Outcome)
 
 	mu       sync.Mutex
@@ -69,7 +69,7 @@ func (s *faultyMember) expect(t *testing.T, want ...string) {
 	}
 }
 
-// withCoalescing runs a test in which a request is under way until open is called, and writes are merged.
+// withCoalescing runs a test with coalescing on, and with a request in flight until open is called.
 func withCoalescing(t *testing.T, test func(t *testing.T, s *faultyMember, w *callerGroup, open func())) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &faultyMember{countingMember: &countingMember{}, refuse: func(*space.Command) error { return nil }, after: func(*space.Command, *rpc.Outcome) {}}
@@ -185,8 +185,8 @@ func TestOnlyTheLockedWriteIsSentAgain(t *testing.T) {
 	})
 }
 
-// The answer to a merged command is lost. Each caller finds out by the same command, whose answer is
-// kept until the last of them has it or has gone.
+// The reply to a coalesced command is lost. Each caller retries the same command, whose
+// deduplication record is kept until the last caller has the reply or has given up.
 func TestAMergedCommandTakesEffectOnce(t *testing.T) {
 	withCoalescing(t, func(t *testing.T, s *faultyMember, w *callerGroup, open func()) {
 		answers := make(chan error)
@@ -233,7 +233,7 @@ func TestAMergedCommandTakesEffectOnce(t *testing.T) {
 	})
 }
 
-// A caller may leave while its write is in a merged command, and reuse its bytes.
+// A caller may give up while its write is in a coalesced command, and reuse its buffers.
 func TestACallerMayLeaveAMergedCommand(t *testing.T) {
 	withCoalescing(t, func(t *testing.T, s *faultyMember, w *callerGroup, open func()) {
 		held := make(chan struct{})
@@ -250,14 +250,14 @@ func TestACallerMayLeaveAMergedCommand(t *testing.T) {
 		if err := leaver.calls[0].Err; !errors.Is(err, rpc.ErrIndeterminate) {
 			t.Errorf("who has gone: %v", err)
 		}
-		copy(leaver.calls[0].Ops[0].Key, "anew") // as who uses its bytes again
+		copy(leaver.calls[0].Ops[0].Key, "anew") // like a caller that reuses its buffers
 		close(held)
 		w.wait()
 		s.expect(t, "a", "b+gone")
 	})
 }
 
-// Nothing is merged for a partition that has to be greeted first.
+// Writes are not coalesced for a partition that still needs a handshake.
 func TestWritesOfAnUnknownPartitionGoAlone(t *testing.T) {
 	withCoalescing(t, func(t *testing.T, s *faultyMember, w *callerGroup, open func()) {
 		w.start(t.Context(), writeIn(0, "a"))

@@ -12,20 +12,20 @@ import (
 )
 
 const (
-	// maxTxnCleanups bounds the transactions for which something is left to do when
-	// their callers have gone on. What does not fit is left to the leaders.
+	// maxTxnCleanups limits the transactions that are queued for background cleanup. Any beyond the
+	// limit are left to the partition leaders.
 	maxTxnCleanups = 4096
-	// TxnDutyTime bounds one attempt to do it. A partition that does not answer holds up
-	// the others for as long.
+	// TxnDutyTime is the timeout of one cleanup step. An unresponsive partition delays the cleanup of
+	// other transactions by this long.
 	TxnDutyTime = 500 * time.Millisecond
-	// txnCleanupLifetime is how long it is attempted. The leaders see to it as well, but only
-	// when TxnTime is over, and the keys of the transaction are locked until then.
+	// txnCleanupLifetime is how long a cleanup is retried. The leaders also clean up, but only after
+	// TxnTime, and the transaction's keys stay locked until then.
 	txnCleanupLifetime = time.Minute
 )
 
-// Coordinator takes the transactions of one router through two-phase commit: begin, prepare,
-// decide, finish. It keeps their numbers, and what is left to do for those that the caller
-// does not wait for any more.
+// Coordinator runs two-phase commit for the transactions of one router: begin, prepare, decide,
+// finish. It numbers the transactions, and completes in the background those that their callers
+// have stopped waiting for.
 type Coordinator struct {
 	r      *Router
 	ctx    context.Context
@@ -41,22 +41,22 @@ type Coordinator struct {
 	wg sync.WaitGroup
 }
 
-// txnCleanup is what is left to do for one transaction.
+// txnCleanup is the background work that remains for one transaction.
 type txnCleanup struct {
 	ref   TxnRef
 	left  LeftOver
 	until time.Time
 }
 
-// LeftOver is the step that a transaction still needs when its caller has gone on.
+// LeftOver is the step that a transaction still needs after its caller has returned.
 type LeftOver uint8
 
-// What may be left.
+// The steps that may remain.
 const (
-	SettleLeft LeftOver = iota // to tell the home that all have finished
-	CommitLeft                 // to finish everywhere before that
-	AbortLeft                  // to unlock what was prepared
-	AskLeft                    // to ask the home which of the two it is
+	SettleLeft LeftOver = iota // tell the home partition that all participants have finished
+	CommitLeft                 // commit in all participants, then settle
+	AbortLeft                  // abort, which unlocks the prepared keys
+	AskLeft                    // ask the home partition whether to commit or abort
 )
 
 // CoordinatorOf returns the coordinator of a router's transactions.
@@ -75,8 +75,8 @@ func (t *Coordinator) next() uint64 {
 	return t.mu.number
 }
 
-// Later leaves something to do to the router's own goroutine, which runs while
-// there is any.
+// Later queues a step for the coordinator's background goroutine, which runs only while the queue
+// is not empty. It does not block.
 func (t *Coordinator) Later(ref TxnRef, left LeftOver) {
 	d := txnCleanup{ref, left, time.Now().Add(txnCleanupLifetime)}
 	t.mu.Lock()
@@ -94,7 +94,7 @@ func (t *Coordinator) keepLocked(cleanups ...txnCleanup) {
 	}
 }
 
-// take returns all that is left to do. When that is nothing, the goroutine ends.
+// take drains the queue. If the queue was empty, the background goroutine must exit.
 func (t *Coordinator) take() []txnCleanup {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -128,9 +128,9 @@ func (t *Coordinator) close() {
 	t.wg.Wait()
 }
 
-// runCleanups does what is left for transactions and returns those for which it has to be tried
-// again. Each step is taken for all of them at once, so that one whose partition does not
-// answer holds up the others for no longer than TxnDutyTime.
+// runCleanups runs the cleanups and returns those that need a retry. Each step is done for all
+// transactions at once, so an unresponsive partition delays the others by at most TxnDutyTime per
+// step.
 func (t *Coordinator) runCleanups(ctx context.Context, cleanups []txnCleanup) (again []txnCleanup) {
 	t.askHomes(ctx, cleanups)
 	finishes := make([][]*Call, len(cleanups))
@@ -144,7 +144,7 @@ func (t *Coordinator) runCleanups(ctx context.Context, cleanups []txnCleanup) (a
 	for i, d := range cleanups {
 		err := unfinished(finishes[i])
 		switch {
-		case errors.Is(err, ErrBegunAnew): // it is lost there, or the leaders finish it
+		case errors.Is(err, ErrBegunAnew): // it is lost in that partition, or the leaders finish it
 		case err != nil, d.left == AskLeft:
 			if time.Now().Before(d.until) {
 				again = append(again, d)
@@ -157,7 +157,7 @@ func (t *Coordinator) runCleanups(ctx context.Context, cleanups []txnCleanup) (a
 	return again
 }
 
-// askHomes finds out what became of transactions, as TxnStatus does.
+// askHomes asks the home partitions for the outcomes of transactions, as TxnStatus does.
 func (t *Coordinator) askHomes(ctx context.Context, cleanups []txnCleanup) {
 	var asks []*Call
 	var of []*txnCleanup
@@ -178,16 +178,16 @@ func (t *Coordinator) askHomes(ctx context.Context, cleanups []txnCleanup) {
 	}
 }
 
-// settle returns the call by which the home hears that all have finished.
+// settle returns the call that tells the home partition that all participants have finished.
 func (d *txnCleanup) settle() *Call {
 	o := space.Op{Code: space.OpDecide, Flags: space.FlagSettled, Txn: d.ref.ID}
 	if d.left == CommitLeft {
-		o.Lease = OutcomeStays // its caller was told to ask for it
+		o.Lease = OutcomeStays // the caller was told to ask for the outcome
 	}
 	return &Call{Partition: d.ref.Home, Ops: []space.Op{o}}
 }
 
-// doBriefly makes one attempt of calls that may take effect any number of times.
+// doBriefly runs idempotent calls with a timeout of TxnDutyTime.
 func (t *Coordinator) doBriefly(ctx context.Context, calls []*Call) {
 	if len(calls) == 0 {
 		return

@@ -9,24 +9,27 @@ import (
 )
 
 const (
-	// minWaitersForBarrier is how many callers have to share a request for the next one to keep step with those
-	// to other groups. Fewer gain nothing by waiting.
+	// minWaitersForBarrier is the number of callers in a request from which the next request waits at
+	// the barrier. Smaller batches gain nothing by waiting.
 	minWaitersForBarrier = 4
-	// maxBarrierWait bounds how long a request waits for those to other groups.
+	// maxBarrierWait limits how long a request waits for requests to other groups.
 	maxBarrierWait = 20 * time.Millisecond
-	// lateJoinDivisor is the part of a request's time by which it may be late for a wave.
+	// A request may still join a round that began less than its own latency divided by
+	// lateJoinDivisor ago.
 	lateJoinDivisor = 4
 )
 
-// flushBarrier has the crowded requests of one client to different groups leave together.
+// flushBarrier aligns one client's large batches for different groups, so that they are sent
+// together in rounds.
 //
-// A caller who has its answer from one group mostly turns to another. If each group's request leaves
-// as soon as it may, such a caller finds it gone: half of all callers stand in line while the
-// others are under way. If a request waits until the others are back, all callers are in the next
-// wave. That halves the rounds of agreement and the syncs, which cost as much for few commands as for many.
+// A caller that gets its reply from one group usually calls another group next. If each group's
+// batch were sent as early as possible, such a caller would just miss it, and half of all callers
+// would be queued while the other half is in flight. If a batch waits until the others have
+// returned, all callers join the next round. That halves the number of raft rounds and fsyncs,
+// which cost the same for few commands as for many.
 //
-// A request waits no longer than its own last one took. Then the wave is broken, and
-// whatever is still under way holds up nobody any more.
+// A batch waits no longer than its group's previous request took. Then it ends the round, and
+// requests that are still in flight stop blocking others.
 type flushBarrier struct {
 	roundEnded wake.Bell
 
@@ -38,7 +41,8 @@ type flushBarrier struct {
 	}
 }
 
-// await returns when a request may leave whose forerunner took so long, or when ctx has ended.
+// await blocks until a request may be sent, or ctx ends. took is the latency of the previous
+// request to the same group.
 func (v *flushBarrier) await(ctx context.Context, took time.Duration) {
 	v.mu.Lock()
 	if v.mu.inFlight == 0 || time.Since(v.mu.began) < min(took, maxBarrierWait)/lateJoinDivisor {
@@ -61,7 +65,7 @@ func (v *flushBarrier) await(ctx context.Context, took time.Duration) {
 	}
 }
 
-// enter notes that a request leaves, and returns the number of its wave.
+// enter records that a request is being sent, and returns the number of its round.
 func (v *flushBarrier) enter() uint64 {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -71,7 +75,7 @@ func (v *flushBarrier) enter() uint64 {
 	return v.mu.number
 }
 
-// exit notes that the callers of a request have been told its outcome.
+// exit records that the callers of a request have received their results.
 func (v *flushBarrier) exit(number uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

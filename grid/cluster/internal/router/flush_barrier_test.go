@@ -25,7 +25,7 @@ func (t threeGroups) State() *control.State {
 	return s
 }
 
-// taking returns a router to three groups, whose requests take as long as way says.
+// taking returns a router to three groups, whose request latencies are given by way.
 func taking(t *testing.T, way func(space.PartitionID) time.Duration) (*Router, *countingMember) {
 	s := &countingMember{answers: map[uint64]space.Reply{}}
 	s.before = func(_ context.Context, _ int, subs []rpc.Submission) { time.Sleep(way(subs[0].Partition)) }
@@ -34,8 +34,8 @@ func taking(t *testing.T, way func(space.PartitionID) time.Duration) (*Router, *
 	return r, s
 }
 
-// keepCalling has callers write for a second, each to the partition that to draws for it, and returns how
-// often each has.
+// keepCalling makes callers write for a second, each to the partitions that to picks, and returns
+// the number of writes of each.
 func keepCalling(t *testing.T, r *Router, callers int, to func(caller int, draw *rand.Rand) int) []int {
 	counts, end := make([]int, callers), time.Now().Add(time.Second)
 	var wg sync.WaitGroup
@@ -54,8 +54,8 @@ func keepCalling(t *testing.T, r *Router, callers int, to func(caller int, draw 
 	return counts
 }
 
-// Callers who turn from group to group are nearly all in every wave. Were each request to leave when
-// it may, it would have little more than half as many.
+// Callers that alternate between groups are nearly all in every round. Without the barrier, batches
+// would be little more than half as large.
 func TestRequestsToSeveralGroupsLeaveTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, s := taking(t, func(p space.PartitionID) time.Duration { return time.Duration(3000+370*int(p)) * time.Microsecond })
@@ -67,12 +67,12 @@ func TestRequestsToSeveralGroupsLeaveTogether(t *testing.T) {
 	})
 }
 
-// A group that is slow costs the callers of another one the time of one request for each of its own.
+// Each request to a slow group delays the callers of another group by the duration of one request.
 func TestASlowGroupBreaksTheWave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var answered atomic.Bool
 		r, _ := taking(t, func(p space.PartitionID) time.Duration {
-			if p == 0 && answered.Swap(true) { // it is near, as its first answer has shown
+			if p == 0 && answered.Swap(true) { // its first reply was fast, so the link does not count as slow
 				return 50 * time.Millisecond
 			}
 			return time.Millisecond
@@ -86,7 +86,7 @@ func TestASlowGroupBreaksTheWave(t *testing.T) {
 	})
 }
 
-// Few callers wait for nobody.
+// Small batches do not wait at the barrier.
 func TestFewCallersMakeNoWave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := taking(t, func(p space.PartitionID) time.Duration { return time.Duration(2+p) * time.Millisecond })
@@ -97,7 +97,8 @@ func TestFewCallersMakeNoWave(t *testing.T) {
 	})
 }
 
-// Who waits for a wave may leave. Its write has had no effect, and the next in line carries the request.
+// A caller may give up at the barrier. Its write has had no effect, and the next caller in the
+// queue flushes.
 func TestACallerLeavesBeforeTheWave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &countingMember{}

@@ -12,21 +12,20 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
-// errMoved ends a stream whose member gave a partition away.
+// errMoved ends a stream when one of its partitions has left the member.
 var errMoved = errors.New("cluster: the member no longer holds the partition")
 
-// Follow sends the content and the changes of the partitions asked for until ctx
-// ends or send fails, whose error it returns. It takes them from the member in
-// this process where that holds a replica, from others elsewhere, and goes on
-// with another replica when one is lost, without gap and without repetition.
-// send is called by one goroutine at a time.
+// Follow streams the contents and then the changes of the requested partitions, until ctx ends or
+// send fails, and returns that error. It reads from the member in this process if that has a
+// replica, and from other members otherwise. When a replica is lost, it resumes from another one
+// without gaps or duplicates. Calls of send are serialized.
 //
-// A snapshot that is interrupted begins again with a FollowReset.
+// An interrupted snapshot restarts with a FollowReset.
 func (r *Router) Follow(ctx context.Context, req rpc.FollowRequest, send func(rpc.FollowItem) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	// The turn to send passes through a channel, not a mutex: send may take as long
-	// as it likes, and who waits for it leaves at once when ctx ends.
+	// The lock is a channel, not a mutex: send may block indefinitely, and a goroutine that waits for
+	// the lock must return as soon as ctx ends.
 	sendLock := make(chan struct{}, 1)
 	serial := func(it rpc.FollowItem) error {
 		select {
@@ -44,8 +43,9 @@ func (r *Router) Follow(ctx context.Context, req rpc.FollowRequest, send func(rp
 	return context.Cause(ctx)
 }
 
-// followEach follows partitions group by group, the first on the caller's goroutine, until end is
-// called for one. Those of a stream that come to be in different groups go on apart.
+// followEach opens one stream for each group, the first on the caller's goroutine, and calls end
+// when a stream fails. If a move spreads a stream's partitions over several groups, the stream is
+// split.
 func (r *Router) followEach(ctx context.Context, req rpc.FollowRequest, send func(rpc.FollowItem) error, end func(error)) {
 	eachGroup(r, req.From, func(f rpc.FollowFrom) space.PartitionID { return f.Partition }, func(g control.GroupID, of []rpc.FollowFrom) {
 		if g == 0 {
@@ -65,8 +65,8 @@ func (r *Router) followEach(ctx context.Context, req rpc.FollowRequest, send fun
 	})
 }
 
-// followGroup keeps one stream open for the partitions of a group. It ends with
-// the caller's context, with an error of send, or with errMoved when one has left the group.
+// followGroup keeps one stream open for the partitions of a group, reconnecting as needed. It
+// returns when ctx ends or send fails, or with errMoved when a partition has left the group.
 func (r *Router) followGroup(ctx context.Context, g control.GroupID, f *followState) error {
 	wait := backoff.Min
 	for tried := 0; ; tried++ {
@@ -103,8 +103,8 @@ func (r *Router) followGroup(ctx context.Context, g control.GroupID, f *followSt
 	}
 }
 
-// replica returns the service of a member that holds a group: first the one in
-// this process, then the others in turn.
+// replica returns the service of a member that hosts a group: first the member in this process,
+// then the replicas in round-robin order.
 func (r *Router) replica(ctx context.Context, g control.GroupID, tried int) (rpc.Service, error) {
 	if tried == 0 && r.holds(g) {
 		return r.cfg.Local, nil
@@ -116,21 +116,21 @@ func (r *Router) replica(ctx context.Context, g control.GroupID, tried int) (rpc
 	return r.member(ctx, group.Replicas[tried%len(group.Replicas)].Member)
 }
 
-// followState keeps the positions of one group's partitions over several streams.
+// followState tracks the positions of one group's partitions across reconnects.
 type followState struct {
 	space  space.ID
 	at     map[space.PartitionID]*followPosition
 	order  []space.PartitionID
 	send   func(rpc.FollowItem) error
 	items  int
-	failed error // of send
+	failed error // the error from send
 
 	skipArchive []space.ID // see rpc.FollowRequest
 }
 
 type followPosition struct {
 	from    rpc.FollowFrom
-	partial bool // entries of a snapshot were sent that is not complete
+	partial bool // part of a snapshot has been sent
 }
 
 func newFollower(id space.ID, from []rpc.FollowFrom, send func(rpc.FollowItem) error) *followState {
@@ -146,7 +146,7 @@ func (f *followState) allIn(s *control.State, g control.GroupID) bool {
 	return !slices.ContainsFunc(f.order, func(p space.PartitionID) bool { return ownerGroup(s, g, p) != g })
 }
 
-// request asks for everything from where it stands now.
+// request returns a request that resumes every partition from its current position.
 func (f *followState) request() rpc.FollowRequest {
 	req := rpc.FollowRequest{Space: f.space, SkipArchive: f.skipArchive}
 	for _, p := range f.order {
@@ -155,7 +155,7 @@ func (f *followState) request() rpc.FollowRequest {
 	return req
 }
 
-// item takes note of an item and passes it on.
+// item updates the partition's position and passes the item to send.
 func (f *followState) item(it rpc.FollowItem) error {
 	at := f.at[it.Partition]
 	if at == nil {
@@ -178,8 +178,7 @@ func (f *followState) item(it rpc.FollowItem) error {
 	return f.failed
 }
 
-// interrupted sends a reset for every snapshot that was cut short, because the
-// next stream begins it again.
+// interrupted sends a reset for every incomplete snapshot, because the next stream restarts it.
 func (f *followState) interrupted() error {
 	for _, p := range f.order {
 		if at := f.at[p]; at.partial {

@@ -15,44 +15,45 @@ import (
 )
 
 const (
-	// forwarded marks the group of a request that a member has passed on. It is not passed on again,
-	// so that members whose tables differ cannot send it round in a circle.
+	// forwarded is a flag in the group ID of a request that a member has forwarded. Such a request is
+	// not forwarded again, so members with different partition tables cannot create a loop.
 	forwarded control.GroupID = 1 << 16
-	// forwardTries is how many members a request is passed on to that say that they do not lead.
-	// Then it is the client's turn again.
+	// forwardTries limits the members that a request is forwarded to while each answers that it is
+	// not the leader. After that, retrying is up to the client.
 	forwardTries = 3
-	// handshakeTimeout bounds how long a greeting waits for other groups.
+	// handshakeTimeout limits how long Hello waits for other groups.
 	handshakeTimeout = 250 * time.Millisecond
-	// waitGrace is how long commands that wait in one group hold up an answer from another that has
-	// found nothing: theirs is mostly about to come.
+	// waitGrace is how long an empty answer from one group is delayed for blocking commands in other
+	// groups, whose answers usually follow shortly.
 	waitGrace = 100 * time.Millisecond
-	// forwardBytes bounds the entries of an answer that is put together, but for the last one.
+	// forwardBytes limits the size of the entries in a combined answer, not counting the last entry.
 	forwardBytes = 4 << 20
 )
 
-// Forwarder is a member's Service for callers whose table is out of date: what they ask of a group
-// that a partition has left is passed on to the group that has it now. So a request keeps the
-// group that it began with, and clients of releases that know no moves go on working.
+// Forwarder wraps a member's Service for callers with a stale partition table. It forwards a
+// request for a partition that has moved to the group that owns the partition now. A request can
+// therefore keep its original group across retries, and clients of releases that predate moves keep
+// working.
 //
-// A command is passed on as it is, and once only unless it is proven to have had no effect. Its
-// identity and its repeats stay the caller's.
+// A command is forwarded unchanged, and is resent only if it provably had no effect. The caller
+// remains responsible for its identity and for retries.
 type Forwarder struct {
 	rpc.Service
 	Router *Router
 }
 
-// ownerGroup returns the group that is to answer for a partition which was asked of g.
+// ownerGroup returns the group that must serve a request for partition p that was sent to g.
 func ownerGroup(s *control.State, g control.GroupID, p space.PartitionID) control.GroupID {
 	if g&forwarded != 0 || int(p) >= len(s.Table) || s.Table[p] == g || s.Level < space.LevelManaged {
 		return g
 	}
 	if m, ok := control.ScaleOf(s).MoveOf(g); ok && m.Partition == p && m.To == g {
-		return g // the caller has heard of the decision first
+		return g // the caller learned of the move's decision before this member
 	}
 	return s.Table[p]
 }
 
-// splitByOwner returns the places of items by the group that is to answer, or nil if that is g for all.
+// splitByOwner returns the indexes of the items by owner group, or nil if g owns them all.
 func splitByOwner[T any](s *control.State, g control.GroupID, items []T, partition func(*T) space.PartitionID) map[control.GroupID][]int {
 	first := 0
 	for first < len(items) && ownerGroup(s, g, partition(&items[first])) == g {
@@ -77,7 +78,7 @@ func pick[T any](items []T, indexes []int) []T {
 	return picked
 }
 
-// firstRun returns the first partitions, as far as one group is to answer for them.
+// firstRun returns the longest prefix of ps that has a single owner group, and that group.
 func (x *Forwarder) firstRun(g control.GroupID, ps []space.PartitionID) (control.GroupID, []space.PartitionID) {
 	if len(ps) == 0 {
 		return g, ps
@@ -90,7 +91,8 @@ func (x *Forwarder) firstRun(g control.GroupID, ps []space.PartitionID) (control
 	return to, ps[:n]
 }
 
-// forwardTo has the group to answer a request that was sent to g.
+// forwardTo runs a request that was sent to g on the group to. If the two are the same, it calls
+// the local service.
 func forwardTo[T any](ctx context.Context, x *Forwarder, g, to control.GroupID, over *rpc.Links, ask func(context.Context, rpc.Service, control.GroupID) (T, error)) (answer T, err error) {
 	if to == g {
 		return ask(ctx, x.Service, g&^forwarded)
@@ -132,7 +134,7 @@ func granted(out rpc.Outcome) bool {
 	return err == nil && reply.Code == space.OK
 }
 
-// submitSplit submits to several groups at once.
+// submitSplit submits to several groups concurrently.
 func (x *Forwarder) submitSplit(ctx context.Context, g control.GroupID, subs []rpc.Submission, by map[control.GroupID][]int) []rpc.Outcome {
 	var c space.Command
 	waits := space.DecodeCommand(&c, subs[0].Command) == nil && len(c.Ops) > 0 && c.Ops[0].Wait > 0
@@ -165,7 +167,8 @@ func (x *Forwarder) submitSplit(ctx context.Context, g control.GroupID, subs []r
 					outs[at] = some[i]
 				}
 				if rpc.Repeatable(outs[at].Err) && errors.Is(context.Cause(ctx), errOtherAnswered) {
-					// The caller takes it to be in line, and sends it again without doubting this member.
+					// Report the command as still queued, so that the caller resends it without suspecting
+					// this member.
 					outs[at] = rpc.Outcome{Reply: (&space.Reply{Code: space.CodeWaiting, Failed: -1}).Append(nil)}
 				}
 			}
@@ -263,8 +266,8 @@ func (x *Forwarder) Invoke(ctx context.Context, g control.GroupID, call rpc.Invo
 	})
 }
 
-// Hello implements rpc.Service. It also greets for the partitions that the caller may look for
-// in the group, as far as theirs answer.
+// Hello implements rpc.Service. The handshake also covers partitions that have moved and that the
+// caller may still expect in g, provided that their groups answer in time.
 func (x *Forwarder) Hello(ctx context.Context, g control.GroupID) (all []rpc.Greeting, err error) {
 	s := x.Router.State()
 	if _, there := s.Group(g); there || g == 0 || g > control.ScaleOf(s).Retired() {
@@ -285,7 +288,7 @@ func (x *Forwarder) Hello(ctx context.Context, g control.GroupID) (all []rpc.Gre
 	var wg sync.WaitGroup
 	for to := range elsewhere {
 		wg.Go(func() {
-			// A caller that misses its partition asks again.
+			// A caller whose partition is missing from the answer retries.
 			more, _ := x.Router.handshake(ctx, to)
 			mu.Lock()
 			defer mu.Unlock()
@@ -296,7 +299,8 @@ func (x *Forwarder) Hello(ctx context.Context, g control.GroupID) (all []rpc.Gre
 	return all, nil
 }
 
-// Own returns what to say hello to for the greetings of a group's own partitions alone.
+// Own returns the group ID to pass to Hello for a handshake that covers only the partitions that g
+// itself owns.
 func Own(s *control.State, g control.GroupID) control.GroupID {
 	if control.ScaleOf(s).Moved > 0 {
 		return g | forwarded
@@ -304,15 +308,15 @@ func Own(s *control.State, g control.GroupID) control.GroupID {
 	return g
 }
 
-// handshake asks the leader of a group for those of its partitions.
+// handshake asks a group's leader for the history and clock of its partitions.
 func (r *Router) handshake(ctx context.Context, g control.GroupID) ([]rpc.Greeting, error) {
 	return Ask(ctx, r, g, rpc.Linearizable, func(ctx context.Context, svc rpc.Service) ([]rpc.Greeting, error) {
 		return svc.Hello(ctx, Own(r.State(), g))
 	})
 }
 
-// Follow implements rpc.Service. A stream names no group that could be marked, so it is passed
-// on only by the newest table.
+// Follow implements rpc.Service. A stream request has no group ID to carry the forwarded flag, so
+// it is forwarded only after the table has been brought up to date.
 func (x *Forwarder) Follow(ctx context.Context, req rpc.FollowRequest, send func(rpc.FollowItem) error) error {
 	elsewhere := func() bool {
 		s := x.Router.State()

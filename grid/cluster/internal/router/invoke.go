@@ -9,14 +9,14 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// pendingInvocation is a call of a handler on its way.
+// pendingInvocation is a call of a handler that is in progress.
 type pendingInvocation struct {
 	rpc.Invocation
 	group control.GroupID
-	call  Call // what is known of its command
+	call  Call // the state of its command
 }
 
-// begin gives the call an identity if there is one, and reports that.
+// begin assigns the identity to the call if ok is true, and returns ok.
 func (x *pendingInvocation) begin(id commandIdentity, ok bool) bool {
 	if x.call.id, x.call.begun = id, ok; ok {
 		x.History, x.Sequence, x.Acked, x.Deadline = id.history, id.sequence, id.acked, id.deadline
@@ -24,14 +24,13 @@ func (x *pendingInvocation) begin(id commandIdentity, ok bool) bool {
 	return ok
 }
 
-// Invoke runs a unit's handler beside the partition of a key and returns the
-// reply of the command that its transaction became. Repeats are handled like
-// those of Do.
+// Invoke runs a unit's handler on the leader of a key's partition, and returns the reply to the
+// command that commits the handler's transaction. It blocks and retries like Do.
 func (r *Router) Invoke(ctx context.Context, unit, handler string, p space.PartitionID, key, body []byte) (space.Reply, error) {
 	return r.InvokeOnce(ctx, "", unit, handler, p, key, body)
 }
 
-// InvokeOnce is Invoke for a request that has an id of its caller's.
+// InvokeOnce is Invoke with a request ID that the caller has chosen.
 func (r *Router) InvokeOnce(ctx context.Context, id, unit, handler string, p space.PartitionID, key, body []byte) (space.Reply, error) {
 	ctx, cancel := Bounded(ctx)
 	defer cancel()
@@ -58,8 +57,8 @@ func (r *Router) InvokeOnce(ctx context.Context, id, unit, handler string, p spa
 	return x.call.Reply, x.call.Err
 }
 
-// invokeAlone sends a call until it has an outcome: after an attempt at a member that has failed for a
-// reason, if there is one.
+// invokeAlone sends a call in its own request, and retries until it has an outcome. If reason is
+// not nil, an earlier attempt at the member asked has failed with it.
 func (r *Router) invokeAlone(ctx context.Context, x *pendingInvocation, asked control.MemberID, reason error) {
 	loop := r.newRetryLoop(ctx, x.group)
 	loop.links, loop.member = r.linksFor(x.Partition), asked
@@ -82,7 +81,8 @@ func (r *Router) invokeAlone(ctx context.Context, x *pendingInvocation, asked co
 	x.call.fail(loop.reason)
 }
 
-// handleInvokeOutcome takes in what came of an attempt, and returns why there has to be another, if there has.
+// handleInvokeOutcome processes the outcome of an attempt. It returns the reason for a retry, or
+// nil if the call has ended.
 func (r *Router) handleInvokeOutcome(x *pendingInvocation, out rpc.Outcome) (reason error) {
 	c, err := &x.call, out.Err
 	if err == nil {
@@ -103,12 +103,12 @@ func (r *Router) handleInvokeOutcome(x *pendingInvocation, out rpc.Outcome) (rea
 	case rpc.Repeatable(err):
 		return err
 	case c.maybeApplied:
-		c.fail(err) // this refusal says nothing about the sending that may have arrived
+		c.fail(err) // this rejection says nothing about an earlier attempt that may have arrived
 	default:
 		c.Err = err
 	}
 	return nil
 }
 
-// linksFor returns the links over which handlers beside a partition are called.
+// linksFor returns the links that carry calls of handlers for a partition.
 func (r *Router) linksFor(p space.PartitionID) *rpc.Links { return &r.invocations[p%invocationLinks] }

@@ -9,23 +9,22 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
-// searchRetryDelay is how long a member that could not be asked whether it leads is
-// left alone, and searchRound how long a search goes on before it looks anew
-// who the replicas are.
+// searchRetryDelay is the pause before a search asks an unreachable member again. searchRound is
+// how long a search runs before it reloads the list of replicas.
 const (
 	searchRetryDelay = 50 * time.Millisecond
 	searchRound      = 5 * time.Second
 )
 
-// searchKey names a search: for the leader of a group, another one than except.
+// searchKey identifies a search for a group's leader among the replicas other than except.
 type searchKey struct {
 	group  control.GroupID
-	except control.MemberID // who has failed, or is slow; empty: nobody
+	except control.MemberID // the member that failed or is slow; may be empty
 }
 
-// leaderSearches are a router's searches for leaders. Each replica is asked to answer as
-// soon as it serves as the leader, so that nobody has to keep trying. Requests that
-// look for the same leader share one search, which lasts while there are any.
+// leaderSearches finds new leaders by long polling. Each replica gets an Await request, which it
+// answers as soon as it serves as the leader, so requests need not keep probing. Requests that look
+// for the same leader share one search, which runs for as long as it has listeners.
 type leaderSearches struct {
 	wg sync.WaitGroup
 
@@ -36,7 +35,7 @@ type leaderSearches struct {
 	}
 }
 
-// leaderSearch is one search. Its fields belong to the lock of the searches.
+// leaderSearch is one running search. Its fields are guarded by the lock of leaderSearches.
 type leaderSearch struct {
 	listeners map[*searchListener]struct{}
 	cancel    context.CancelFunc
@@ -44,8 +43,8 @@ type leaderSearch struct {
 
 type searchListener struct{ onFound func(control.MemberID) }
 
-// listen has heard called when a leader is found, once and on another goroutine,
-// unless stop was called before. heard must not block.
+// listen registers a callback, which is called once, on another goroutine, when a leader is found,
+// unless stop was called first. The callback must not block.
 func (s *leaderSearches) listen(r *Router, key searchKey, heard func(control.MemberID)) (stop func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -72,7 +71,7 @@ func (s *leaderSearches) listen(r *Router, key searchKey, heard func(control.Mem
 	return func() { s.leave(key, found, l) }
 }
 
-// leave ends a listening, and the search with the last one.
+// leave removes a listener, and ends the search if it was the last.
 func (s *leaderSearches) leave(key searchKey, of *leaderSearch, l *searchListener) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -100,7 +99,7 @@ func (s *leaderSearches) close() {
 	s.wg.Wait()
 }
 
-// announceLeader tells everybody who listens.
+// announceLeader caches the leader and notifies all listeners.
 func (r *Router) announceLeader(key searchKey, of *leaderSearch, leader control.MemberID) {
 	r.mu.Lock()
 	r.mu.leaders[key.group] = leader
@@ -116,7 +115,7 @@ func (r *Router) announceLeader(key searchKey, of *leaderSearch, leader control.
 	}
 }
 
-// search asks the replicas until one of them leads; false when ctx ended first.
+// search polls the replicas until one of them is the leader. It returns false if ctx ends first.
 func (r *Router) search(ctx context.Context, key searchKey) (control.MemberID, bool) {
 	for ctx.Err() == nil {
 		round, cancel := context.WithTimeout(ctx, searchRound)
@@ -129,7 +128,7 @@ func (r *Router) search(ctx context.Context, key searchKey) (control.MemberID, b
 						if r.leads(round, key.group, replica.Member) {
 							select {
 							case leader <- replica.Member:
-							default: // another one was faster
+							default: // another replica answered first
 							}
 						}
 					})
@@ -150,7 +149,7 @@ func (r *Router) search(ctx context.Context, key searchKey) (control.MemberID, b
 	return "", false
 }
 
-// leads returns true when a member leads a group, false when ctx ended first.
+// leads blocks until a member leads a group. It returns false if ctx ends first.
 func (r *Router) leads(ctx context.Context, g control.GroupID, m control.MemberID) bool {
 	for {
 		svc, err := r.member(ctx, m)

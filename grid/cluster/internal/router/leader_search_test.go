@@ -13,8 +13,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// A leader that takes its time is left in peace: nothing is given up and nothing is
-// sent twice, however often it is asked whether somebody else leads.
+// A slow leader is not disturbed: nothing is cancelled or sent twice, however often the other
+// replicas are asked whether they lead.
 func TestASlowLeaderIsNotGivenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &claimingMember{slow: 5 * time.Second, leads: true}
@@ -31,8 +31,8 @@ func TestASlowLeaderIsNotGivenUp(t *testing.T) {
 	})
 }
 
-// A member that says it leads and refuses all the same is not asked in a tight
-// loop, and a search ends with the last request that needs it.
+// A member that claims to lead but rejects requests is not retried in a tight loop, and a search
+// ends with the last request that needs it.
 func TestABoastIsNotBelievedForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := &claimingMember{boasts: true}, &claimingMember{boasts: true}
@@ -52,7 +52,7 @@ func TestABoastIsNotBelievedForEver(t *testing.T) {
 	})
 }
 
-// claimingMember is a member that leads, or only says so.
+// claimingMember is a member that leads, or only claims to.
 type claimingMember struct {
 	rpc.Service
 	slow                     time.Duration

@@ -10,12 +10,12 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// errMetLock is why a call is tried again that ran into a lock.
+// errMetLock is the retry reason of a call that hit a transaction's lock.
 var errMetLock = fmt.Errorf("%w: %w", rpc.ErrOverloaded, space.CodeLocked.Err())
 
-// retryIfLocked asks for another attempt of what ran into the lock of a transaction, which
-// does not last. Each attempt of a command is another proposal for the same
-// request, of which one at most takes effect.
+// retryIfLocked prepares a retry of a call that hit a transaction's lock, since such locks are
+// short-lived. It returns errMetLock if the call must be resent, and nil otherwise. Each attempt of
+// a command is a new proposal for the same request, and at most one takes effect.
 func (r *Router) retryIfLocked(c *Call) error {
 	switch {
 	case c.Once:
@@ -30,22 +30,22 @@ func (r *Router) retryIfLocked(c *Call) error {
 	}
 	c.attempt++
 	c.encode(r.mu.session)
-	// What was sent before has its answer: it had no effect.
+	// The previous attempt has been answered, and had no effect.
 	c.maybeApplied = false
 	return errMetLock
 }
 
-// callPart is what an independent call is made of while the operations that ran
-// into locks are tried again: a command of their own, with another identity.
+// callPart holds the state of an independent call while its locked operations are retried. The
+// retry is a separate command with a new identity.
 type callPart struct {
 	ops     []space.Op     // all operations of the call
-	results []space.Result // so far
-	at      []int          // places of the operations in the command under way
+	results []space.Result // the results so far
+	at      []int          // indexes in ops of the operations being retried
 }
 
-// lockedPart takes over the results of an independent command, and reports whether
-// some of its operations have to be tried again. A read passes a lock, so one that follows
-// a locked write of its key has missed that write and is retried with it.
+// lockedPart records the results of an independent command, and reports whether some of its
+// operations must be retried. Locks do not block reads, so a read that follows a locked write of
+// the same key has missed that write, and is retried with it.
 func (r *Router) lockedPart(c *Call) bool {
 	if c.Reply.Code != space.OK {
 		if c.part != nil {
@@ -87,14 +87,14 @@ func (r *Router) lockedPart(c *Call) bool {
 	return true
 }
 
-// readsKeyOf reports whether o only reads, and has the key of one of the others.
+// readsKeyOf reports whether o is read-only and has the same key as one of the others.
 func readsKeyOf(o *space.Op, others []*space.Op) bool {
 	return (o.Code == space.OpRead || o.Code == space.OpCheck) && slices.ContainsFunc(others, func(x *space.Op) bool {
 		return x.Space == o.Space && bytes.Equal(x.Key, o.Key)
 	})
 }
 
-// end makes the call whole again, which as a whole has been carried out.
+// end restores the call's full list of operations and results, and marks the call as executed.
 func (t *callPart) end(c *Call) {
 	c.Ops, c.part = t.ops, nil
 	c.Reply.Code, c.Reply.Failed, c.Reply.Results = space.OK, -1, t.results

@@ -12,7 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
-// Lookup is one read by key, and what it found.
+// Lookup is one read by key, and its result.
 type Lookup struct {
 	rpc.Get
 	// Found is valid if Err is nil.
@@ -20,9 +20,9 @@ type Lookup struct {
 	Err   error
 }
 
-// Read carries out reads and returns when each has an answer or ctx has ended. A Local one
-// of a space that the asked member does not know yet, because it has just started, is the
-// leader's to answer.
+// Read runs the lookups, and blocks until each has an answer or ctx ends. If a Local read reaches a
+// member that does not know the space yet, because it has just started, the read is retried on the
+// leader.
 func (r *Router) Read(ctx context.Context, level rpc.Level, lookups []*Lookup) {
 	if level == rpc.Local && ctx.Err() == nil && r.peek(lookups) {
 		return
@@ -50,7 +50,8 @@ func (r *Router) Read(ctx context.Context, level rpc.Level, lookups []*Lookup) {
 	}
 }
 
-// peek answers lookups from the replicas in this process, and reports whether it has answered all.
+// peek is the fast path of Local reads. It answers lookups directly from the replicas in this
+// process, and reports whether it answered them all.
 func (r *Router) peek(lookups []*Lookup) bool {
 	if r.cfg.Peek == nil || r.closed.Load() {
 		return false
@@ -90,9 +91,9 @@ func (r *Router) read(ctx context.Context, level rpc.Level, lookups []*Lookup) {
 	})
 }
 
-// Match asks the group of the first partition in q for the entries that match;
-// partitions of other groups have to be asked for by themselves. It goes through
-// the partitions until Limit entries are found or all are searched.
+// Match returns matching entries from the group of the first partition in q. Partitions of other
+// groups need separate calls. It searches the partitions in order until it has found Limit entries
+// or searched them all.
 func (r *Router) Match(ctx context.Context, level rpc.Level, q rpc.Match) (rpc.Matched, error) {
 	ctx, cancel := Bounded(ctx)
 	defer cancel()
@@ -125,7 +126,7 @@ func (r *Router) Match(ctx context.Context, level rpc.Level, q rpc.Match) (rpc.M
 	return all, nil
 }
 
-// Groups returns the partitions of the cluster by the group that holds them.
+// Groups returns the cluster's partitions, indexed by the group that hosts them.
 func (r *Router) Groups() [][]space.PartitionID {
 	var groups [][]space.PartitionID
 	for p, g := range r.State().Table {
@@ -137,7 +138,8 @@ func (r *Router) Groups() [][]space.PartitionID {
 	return groups
 }
 
-// Ask repeats a question, which changes nothing, until it is answered.
+// Ask sends a read-only request to a group's leader, and retries until it is answered or ctx ends.
+// At level Local it first tries the member in this process, if that has a replica.
 func Ask[T any](ctx context.Context, r *Router, g control.GroupID, level rpc.Level, question func(context.Context, rpc.Service) (T, error)) (T, error) {
 	var none T
 	if g == 0 {
@@ -177,8 +179,8 @@ func (r *Router) holds(g control.GroupID) bool {
 	return ok
 }
 
-// Control proposes a command to the control group through any member, and
-// returns when the member that answered has the change in its own state.
+// Control proposes a command to the control group through any member. It returns once the change is
+// visible in the state of the member that answered.
 func (r *Router) Control(ctx context.Context, cmd control.Command) (control.Reply, error) {
 	ctx, cancel := Bounded(ctx)
 	defer cancel()
@@ -194,8 +196,7 @@ func (r *Router) Control(ctx context.Context, cmd control.Command) (control.Repl
 		if err == nil {
 			sent = true
 			var reply control.Reply
-			// Commands to the control group find their effect in place when
-			// they are repeated, so an unknown outcome may be tried again.
+			// Control commands are idempotent, so an unknown outcome can be retried.
 			if reply, err = svc.Control(ctx, cmd); err == nil {
 				return reply, errors.Join(reply.Err(), r.caughtUp(ctx, reply.Version))
 			}
@@ -209,7 +210,7 @@ func (r *Router) Control(ctx context.Context, cmd control.Command) (control.Repl
 	}
 }
 
-// caughtUp waits until this router knows the control group's state at a version.
+// caughtUp waits until the router's control state has reached a version.
 func (r *Router) caughtUp(ctx context.Context, version uint64) error {
 	for wait := backoff.Min; r.State().Version < version; wait = backoff.Next(wait) {
 		err := r.cfg.Topology.Refresh(ctx)
@@ -223,7 +224,7 @@ func (r *Router) caughtUp(ctx context.Context, version uint64) error {
 	return nil
 }
 
-// anyMember returns the service of some member, this one if there is one.
+// anyMember returns the service of any member, preferring the one in this process.
 func (r *Router) anyMember(ctx context.Context) (rpc.Service, error) {
 	if r.cfg.Local != nil {
 		return r.cfg.Local, nil
@@ -238,8 +239,7 @@ func (r *Router) anyMember(ctx context.Context) (rpc.Service, error) {
 	return nil, err
 }
 
-// Browse asks the group of a partition for a page of its entries, archived ones
-// included.
+// Browse returns one page of a partition's entries, including archived ones.
 func (r *Router) Browse(ctx context.Context, level rpc.Level, q rpc.Browse) (rpc.Browsed, error) {
 	ctx, cancel := Bounded(ctx)
 	defer cancel()
@@ -251,8 +251,8 @@ func (r *Router) Browse(ctx context.Context, level rpc.Level, q rpc.Browse) (rpc
 	return Ask(ctx, r, g, level, func(ctx context.Context, svc rpc.Service) (rpc.Browsed, error) { return svc.Browse(ctx, g, level, q) })
 }
 
-// Explain asks every group's leader how it finds what matches, all at once. Of a
-// Match, From does not count, and Partitions nil are all.
+// Explain asks the leaders of all groups concurrently for their query plans, and merges the
+// answers. It ignores q.From, and nil q.Partitions means all partitions.
 func (r *Router) Explain(ctx context.Context, q rpc.Match) (rpc.Explained, error) {
 	ctx, cancel := Bounded(ctx)
 	defer cancel()

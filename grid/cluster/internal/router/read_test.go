@@ -10,8 +10,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
 )
 
-// staleMember is a member that has just started: what it has applied is from before the space was
-// defined. Asked as the leader it knows everything.
+// staleMember has just started, and its applied state predates the space. It answers linearizable
+// reads correctly.
 type staleMember struct {
 	rpc.Service
 	t *testing.T
@@ -44,8 +44,7 @@ func (m staleMember) Aggregate(_ context.Context, _ control.GroupID, level rpc.L
 	return rpc.Aggregated{Code: m.code(level), Done: len(q.Partitions), Partial: part.Append(nil)}, nil
 }
 
-// A local read of a space that there is never fails because the member that was asked has
-// just started.
+// A local read of an existing space never fails because the member has just started.
 func TestLocalReadsOfAMemberThatHasJustStarted(t *testing.T) {
 	r := NewRouter(RouterConfig{Topology: onlyA{}, Self: "a", Local: staleMember{t: t}})
 	l := &Lookup{Get: rpc.Get{Space: 1, Key: []byte("k")}}

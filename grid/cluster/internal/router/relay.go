@@ -2,9 +2,8 @@ package router
 
 import "github.com/spacegrid/spacegrid/grid/space"
 
-// markRelays has the connections of a member's router say that they are a member's, so that a
-// request is counted at the door where it came in and nowhere else. Those of a remote router are
-// bound to its cluster instead.
+// markRelays marks the connections of a member's router as relays, so that a request is counted
+// only at the port where it entered the grid.
 func (r *Router) markRelays() {
 	relays := func() bool { return r.State().Level >= space.LevelManaged }
 	r.links.Relays = relays

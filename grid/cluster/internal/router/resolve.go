@@ -7,19 +7,19 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// LeftBehind are the transactions of a group that need their leader.
+// LeftBehind lists the abandoned transactions of a group, which its leader must resolve.
 type LeftBehind struct {
 	Lapsed    map[space.PartitionID][]space.LapsedTxn
 	Unsettled map[space.PartitionID][]space.UnsettledTxn
 }
 
-// Resolve finishes transactions in place of the coordinators that have left them behind.
+// Resolve completes transactions that their coordinators have abandoned.
 func (t *Coordinator) Resolve(ctx context.Context, left *LeftBehind) error {
 	return errors.Join(left.ask(ctx, t.r), left.finish(ctx, t.r))
 }
 
-// ask proposes to the homes of prepared transactions to abort them, and does what
-// then stands.
+// ask proposes an abort to the home partition of each lapsed transaction, and then applies
+// whichever decision the home has recorded.
 func (left *LeftBehind) ask(ctx context.Context, r *Router) error {
 	var asks, finishes []*Call
 	var at []space.PartitionID
@@ -49,8 +49,8 @@ func (left *LeftBehind) ask(ctx context.Context, r *Router) error {
 	return errors.Join(failed, unfinished(finishes))
 }
 
-// finish makes the participants of commits that were decided here finish, and
-// notes those that have.
+// finish completes, in all participants, the commits that were decided in this group, and marks the
+// completed ones as settled.
 func (left *LeftBehind) finish(ctx context.Context, r *Router) error {
 	var failed error
 	for home, open := range left.Unsettled {

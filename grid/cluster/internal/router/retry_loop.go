@@ -16,22 +16,25 @@ import (
 )
 
 const (
-	// slowRequestTimeout is how long an answer may take before the other replicas are asked
-	// whether one of them leads by now. Who does says so when it serves, and only
-	// then is the first one given up; a leader that is merely slow is left in peace.
-	// It is far longer than an answer usually takes, and short beside an election.
+	// slowRequestTimeout is how long an attempt may take before the other replicas are asked whether
+	// one of them has become the leader. The attempt is cancelled only when another replica confirms
+	// that it serves as the leader, so a leader that is merely slow is not disturbed. The value is
+	// far above the normal latency, and short compared with an election.
 	slowRequestTimeout = 100 * time.Millisecond
-	// maxEarlyRetries bounds how often one request goes on without a pause because a
-	// member says that it leads. One that says so and refuses all the same is not
-	// asked in a tight loop.
+	// maxEarlyRetries limits how often one request skips its backoff because a member claims to be
+	// the leader. It prevents a tight loop against a member that makes the claim and still rejects
+	// the request.
 	maxEarlyRetries = 4
 )
 
-// errLeaderChanged ends an attempt at a member when another one leads.
+// errLeaderChanged cancels an attempt when another member has become the leader.
 var errLeaderChanged = errors.New("cluster: another member leads by now")
 
-// retryLoop is the search for a group's leader on behalf of one request. Whoever has
-// one ends it.
+// retryLoop holds the retry state of one request to a group's leader. It picks the member for each
+// attempt, follows leader hints, and backs off exponentially between attempts. A leader search cuts
+// the backoff short, and cancels an attempt that is stuck at a former leader.
+//
+// Call service before each attempt, retry after a failed one, and end when done.
 type retryLoop struct {
 	r      *Router
 	ctx    context.Context
@@ -40,32 +43,33 @@ type retryLoop struct {
 	member control.MemberID
 	tried  int
 	wait   time.Duration
-	reason error // why the last attempt came to nothing
+	reason error // why the last attempt failed
 
-	// attemptCtx is the context of the attempt that service has begun: it ends with ctx,
-	// or when another member is known to lead.
+	// attemptCtx is the context of the attempt that service started. It ends with ctx, or when
+	// another member is known to be the leader.
 	attemptCtx context.Context
 
-	// onSlow is called when an attempt takes long, if it is set. It must not block.
+	// onSlow, if set, is called when an attempt exceeds slowRequestTimeout. It must not block.
 	onSlow func()
 
 	mu            sync.Mutex
-	leaderFound   chan struct{} // rung when a leader is known; one slot; nil until it is listened for
+	leaderFound   chan struct{} // signalled when a leader is found; capacity 1; nil before the first search
 	ended         bool
 	attempt       uint64
-	earlyRetries  int                     // pauses that were cut short
-	cancelAttempt context.CancelCauseFunc // of now; nil between attempts
-	timer         *time.Timer             // of doubt; nil between attempts
+	earlyRetries  int                     // backoffs that were cut short
+	cancelAttempt context.CancelCauseFunc // cancels attemptCtx; nil between attempts
+	timer         *time.Timer             // for slowRequestTimeout; nil between attempts
 	search        searchKey
-	stop          func() // listening to search; nil: not listening
+	stop          func() // stops listening to search; nil if not listening
 }
 
 func (r *Router) newRetryLoop(ctx context.Context, g control.GroupID) *retryLoop {
 	return &retryLoop{r: r, ctx: ctx, attemptCtx: ctx, group: g, links: &r.links, wait: backoff.Min}
 }
 
-// service returns the service of the member to try, to be used under now. Once the
-// request's time is up there is none: what is sent then is carried out for nobody.
+// service starts an attempt and returns the service of the member to try, which must be called with
+// attemptCtx. It fails once the request's context has ended, so that no work is sent for a caller
+// that has given up.
 func (t *retryLoop) service() (rpc.Service, error) {
 	switch {
 	case t.ctx.Err() != nil:
@@ -75,7 +79,7 @@ func (t *retryLoop) service() (rpc.Service, error) {
 	}
 	g, ok := t.r.State().Group(t.group)
 	if !ok {
-		g, ok = t.r.State().Group(1) // it was retired, and any member passes the request on
+		g, ok = t.r.State().Group(1) // the group was retired; any member forwards the request
 	}
 	if !ok || len(g.Replicas) == 0 {
 		return nil, fmt.Errorf("%w: group %d has no replicas", rpc.ErrUnavailable, t.group)
@@ -85,19 +89,20 @@ func (t *retryLoop) service() (rpc.Service, error) {
 	return t.r.memberOver(t.attemptCtx, t.links, t.member)
 }
 
-// presumedLeader returns who leads a group as last heard, or else whose turn it is after so many tries.
+// presumedLeader returns a group's last known leader. If there is none, it picks a replica
+// round-robin by the number of tries.
 func (r *Router) presumedLeader(id control.GroupID, g *control.Group, tried int) control.MemberID {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return cmp.Or(r.mu.leaders[id], g.Replicas[tried%len(g.Replicas)].Member)
 }
 
-// begin begins an attempt at t.member.
+// begin starts an attempt at t.member.
 func (t *retryLoop) begin() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.finishLocked()
-	// A member that is cut off reaches nobody else either.
+	// An attempt at the local member needs no search: if that member is cut off, so is this router.
 	here := t.r.cfg.Local != nil && t.member == t.r.cfg.Self
 	if t.attemptCtx = t.ctx; !here {
 		t.attemptCtx, t.cancelAttempt = context.WithCancelCause(t.ctx)
@@ -134,7 +139,7 @@ func (t *retryLoop) finishLocked() {
 	}
 }
 
-// end ends the turn. Ending it twice is harmless.
+// end releases the loop's timer and search. It is idempotent.
 func (t *retryLoop) end() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -146,7 +151,7 @@ func (t *retryLoop) end() {
 	}
 }
 
-// listenLocked waits for a leader to make itself known, another one than except.
+// listenLocked joins the search for a leader other than except.
 func (t *retryLoop) listenLocked(except control.MemberID) {
 	key := searchKey{t.group, except}
 	if t.ended || t.stop != nil && t.search == key {
@@ -161,7 +166,7 @@ func (t *retryLoop) listenLocked(except control.MemberID) {
 	t.search, t.stop = key, t.r.searches.listen(t.r, key, t.onLeaderFound)
 }
 
-// onLeaderFound is told that a member leads, once for each listening.
+// onLeaderFound is the search's callback. It is called once for each registration.
 func (t *retryLoop) onLeaderFound(leader control.MemberID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -175,9 +180,9 @@ func (t *retryLoop) onLeaderFound(leader control.MemberID) {
 	}
 }
 
-// retry learns from a failed attempt and waits for the next one, until somebody
-// says that it leads or a while has passed; false when the request's time is up, or the
-// router is closed.
+// retry updates the cached leader from a failed attempt, and then waits until a leader is found or
+// the backoff has passed. It returns false if the request's context has ended, the router is
+// closed, or access was refused.
 func (t *retryLoop) retry(err error) bool {
 	t.reason = err
 	if errors.Is(err, rpc.ErrRouterClosed) || access.Refused(err) {
@@ -188,7 +193,7 @@ func (t *retryLoop) retry(err error) bool {
 	notLeader, isNotLeader := errors.AsType[*rpc.NotLeaderError](err)
 	switch {
 	case isNotLeader:
-		// It says so itself, and so it will if it comes to lead.
+		// The member is responsive, so include it in the search: it may become the leader.
 		hint, except = notLeader.Leader, ""
 	case errors.Is(err, rpc.ErrOverloaded):
 		hint = t.member
@@ -197,7 +202,7 @@ func (t *retryLoop) retry(err error) bool {
 	if at := t.r.mu.leaders[t.group]; at == t.member || at == "" {
 		t.r.mu.leaders[t.group] = hint
 	} else {
-		hint = at // another request has found it meanwhile
+		hint = at // another request has found the leader meanwhile
 	}
 	t.r.mu.Unlock()
 	t.mu.Lock()
@@ -208,15 +213,14 @@ func (t *retryLoop) retry(err error) bool {
 	leaderFound := t.leaderFound
 	t.mu.Unlock()
 	if hint != "" && hint != t.member && t.tried == 1 {
-		return t.ctx.Err() == nil // somebody knows better: no need to wait
+		return t.ctx.Err() == nil // follow the first hint without backoff
 	}
 	if !t.pause(leaderFound) {
 		return false
 	}
 	t.wait = min(2*t.wait, backoff.Max)
 	if t.tried%8 == 0 {
-		// The state itself may be out of date; what cannot be learnt now will
-		// be asked for again.
+		// The topology itself may be stale. A failed refresh is tried again later.
 		if err := t.r.cfg.Topology.Refresh(t.ctx); err != nil {
 			t.reason = errors.Join(t.reason, err)
 		}
@@ -224,8 +228,8 @@ func (t *retryLoop) retry(err error) bool {
 	return true
 }
 
-// pause waits for about t.wait, or until told that a leader is known; false if ctx
-// ended first.
+// pause sleeps for t.wait with jitter, or until a leader is found. It returns false if ctx ends
+// first.
 func (t *retryLoop) pause(leaderFound <-chan struct{}) bool {
 	timer := time.NewTimer(backoff.Jittered(t.wait))
 	defer timer.Stop()

@@ -19,56 +19,54 @@ import (
 )
 
 const (
-	// DefaultTimeout bounds a request whose context has no deadline.
+	// DefaultTimeout applies to a request whose context has no deadline.
 	DefaultTimeout = 10 * time.Second
-	// dedupMargin is how much longer than the request an answer is kept, so
-	// that the last repeat of a request still finds it.
+	// dedupMargin is how long a deduplication record outlives its request, so that the last retry
+	// still finds it.
 	dedupMargin = 5 * time.Second
-	// maxBudget bounds the time that a command's deadline leaves for repeats,
-	// however much longer the request may take: partitions refuse to keep answers
-	// for more than an hour.
+	// maxBudget caps the retry window in a command's deadline, however long the request's timeout is.
+	// Partitions refuse to keep deduplication records for more than an hour.
 	maxBudget = 10 * time.Minute
 
-	// What a command and a plain write usually take beside key and value, in bytes.
+	// The typical overhead in bytes of a command and of a plain write, excluding key and value.
 	commandMargin, opMargin = 48, 12
 
-	// invocationLinks is over how many connections to a member calls of handlers are spread.
+	// invocationLinks is the number of connections to each member for calls of handlers.
 	invocationLinks = 4
 )
 
-// Topology tells a router who holds what.
+// Topology tells a router which members host which partitions.
 type Topology interface {
 	// State returns the newest state known; it never blocks.
 	State() *control.State
-	// Refresh tries to learn a newer one. It blocks for one exchange at most.
+	// Refresh tries to fetch a newer state. It blocks for one exchange at most.
 	Refresh(ctx context.Context) error
-	// Agree returns when State is what the control group had agreed on when it was
-	// called, or a newer one. It fails with ErrUnavailable if nobody can say.
+	// Agree blocks until State includes everything that the control group had committed when Agree
+	// was called. It fails with ErrUnavailable if no member can confirm that.
 	Agree(ctx context.Context) error
 }
 
-// RouterConfig is what a Router needs.
+// RouterConfig configures a Router.
 type RouterConfig struct {
 	Topology Topology
 	// Self and Local are the member in this process, if there is one.
 	Self  control.MemberID
 	Local rpc.Service
-	// Peek, if it is set, answers a read of level Local from the replica in this process without
-	// waiting, or reports false: then Local is asked.
+	// Peek is optional. It answers a read of level Local from the replica in this process without
+	// blocking. If it returns false, the read goes through the Local service.
 	Peek func(control.GroupID, *rpc.Get, *rpc.Found) bool
 	// Dial opens connections to members.
 	Dial wire.Dialer
 }
 
-// Router sends commands and reads to whoever leads their partition, repeats
-// them until their outcome is known, and gives commands the identity that makes
-// a repeat harmless. One router is one session in every partition. All methods
-// may be called concurrently.
+// Router sends commands and reads to the leaders of their partitions, and retries them until their
+// outcome is known. It has one session in every partition, which gives each command an identity for
+// deduplicating retries. All methods are safe for concurrent use.
 type Router struct {
 	cfg   RouterConfig
 	links rpc.Links
-	// invocations go over links of their own, by partition: those that stand in line take up the
-	// room that a connection has for requests, and others are not to wait for them.
+	// invocations are separate links for calls of handlers, chosen by partition. Calls that wait in a
+	// per-key queue use up a connection's request slots, and must not block other requests.
 	invocations [invocationLinks]rpc.Links
 	keyLoads    keyLoadTable
 	waits       waitPool
@@ -79,17 +77,17 @@ type Router struct {
 	closed    atomic.Bool
 
 	writeBatchers [control.GroupLimit + 1]requestBatcher
-	readBatchers  [control.GroupLimit + 1]requestBatcher // of reads by key
-	barrier       flushBarrier                           // of gatherings
-	waiters       sync.Pool                              // of *rider
+	readBatchers  [control.GroupLimit + 1]requestBatcher // for reads by key
+	barrier       flushBarrier                           // shared by writeBatchers
+	waiters       sync.Pool                              // of *batchWaiter
 
-	// sessions are by partition. The list is replaced, under mu, when it grows.
+	// sessions is indexed by partition. The slice is replaced under mu when it grows.
 	sessions atomic.Pointer[[]*session]
 
 	mu struct {
 		sync.Mutex
 		session space.SessionID
-		leaders [control.GroupLimit + 1]control.MemberID // as last heard; empty: ask the preferred one
+		leaders [control.GroupLimit + 1]control.MemberID // last known leaders; empty: try the preferred replica
 	}
 }
 
@@ -116,7 +114,7 @@ func NewRouter(cfg RouterConfig) *Router {
 	return r
 }
 
-// Close closes the router's connections. Requests in flight end as unknown.
+// Close closes the router's connections. Requests in flight end with an unknown outcome.
 func (r *Router) Close() error {
 	r.closed.Store(true)
 	r.searches.close()
@@ -148,34 +146,34 @@ func (r *Router) Ready(ctx context.Context) error {
 	}
 }
 
-// Call is one command for one partition, and what became of it.
+// Call is one command for one partition, and its outcome.
 type Call struct {
 	Partition   space.PartitionID
 	Ops         []space.Op
 	Independent bool // see space.Command
 	Isolated    bool // see space.Command; from space.LevelAtomic on
-	// Once makes an operation that meets the lock of a transaction fail. Otherwise
-	// it is tried again for as long as there is time; of an independent command
-	// that is not Isolated, by itself.
+	// Once makes an operation fail if it hits a transaction's lock. Otherwise the command is retried
+	// until the deadline. For an Independent command that is not Isolated, only the affected
+	// operations are retried.
 	Once bool
 
-	// Reply is valid if Err is nil. Err is about the way there: refusals of
-	// operations are in the Reply.
+	// Reply is valid if Err is nil. Err reports a failure to deliver the command or to get its reply;
+	// rejected operations are reported in Reply.
 	Reply space.Reply
 	Err   error
 
-	// in is the only history that the call means anything in; zero: whichever is there.
+	// in restricts the call to one history of the partition. Zero accepts the current one.
 	in           space.History
 	id           commandIdentity
 	begun        bool
-	borrowed     bool // id and body are those of a merged command, which others may repeat too
+	borrowed     bool // id and body belong to a coalesced command, which other callers may also retry
 	maybeApplied bool // an attempt may have taken effect
 	body         []byte
-	attempt      uint8 // proposals that ran into a lock
+	attempt      uint8 // number of proposals that hit a lock
 	part         *callPart
 }
 
-// encode makes the command that the call stands for.
+// encode encodes the call's command into c.body.
 func (c *Call) encode(session space.SessionID) {
 	history := c.id.history
 	if !c.in.IsZero() {
@@ -188,7 +186,7 @@ func (c *Call) encode(session space.SessionID) {
 	c.body = cmd.Append(slices.Grow(c.body[:0], c.size()))
 }
 
-// size returns about how many bytes the command of a call takes.
+// size estimates the size of the encoded command in bytes.
 func (c *Call) size() int {
 	size := commandMargin
 	for i := range c.Ops {
@@ -197,9 +195,9 @@ func (c *Call) size() int {
 	return size
 }
 
-// Do carries out calls and returns when the outcome of each is known or ctx has
-// ended. Calls are repeated one by one: operations whose order matters belong into
-// one call. Operations that wait are for Wait.
+// Do runs the calls, and blocks until the outcome of each is known or ctx ends. Calls are retried
+// individually, so operations whose order matters must be in the same call. Use Wait for blocking
+// operations.
 func (r *Router) Do(ctx context.Context, calls []*Call) {
 	if table := r.State().Table; len(calls) == 1 && int(calls[0].Partition) < len(table) && table[calls[0].Partition] != 0 {
 		if !refuseUnsendable(calls[0]) {
@@ -220,8 +218,8 @@ func (r *Router) Do(ctx context.Context, calls []*Call) {
 	})
 }
 
-// refuseUnsendable fails a call that no member could decode, and one that waits: that would
-// delay the answers of all others in its request.
+// refuseUnsendable fails a call that no member could decode, or that has a blocking operation,
+// which would delay every other reply in its request. It reports whether it failed the call.
 func refuseUnsendable(c *Call) bool {
 	if len(c.Ops) > space.MaxOps {
 		c.Err = errTooLarge(fmt.Sprintf("%d operations for one partition, more than the %d of one command", len(c.Ops), space.MaxOps))
@@ -268,7 +266,7 @@ func eachGroup[T any](r *Router, items []T, partition func(T) space.PartitionID,
 		groups[g] = append(groups[g], it)
 	}
 	var wg sync.WaitGroup
-	var first control.GroupID // this goroutine's own
+	var first control.GroupID // runs on this goroutine
 	var firstOf []T
 	for g, of := range groups {
 		switch {
@@ -285,7 +283,7 @@ func eachGroup[T any](r *Router, items []T, partition func(T) space.PartitionID,
 	wg.Wait()
 }
 
-// Bounded gives a context without deadline the default one.
+// Bounded applies DefaultTimeout to a context that has no deadline.
 func Bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
@@ -293,7 +291,7 @@ func Bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, DefaultTimeout)
 }
 
-// until returns a context that ends at a time, or sooner.
+// until returns a context whose deadline is no later than end.
 func until(ctx context.Context, end time.Time) (context.Context, context.CancelFunc) {
 	if sooner, ok := ctx.Deadline(); ok && !sooner.After(end) {
 		return ctx, func() {}
@@ -301,22 +299,23 @@ func until(ctx context.Context, end time.Time) (context.Context, context.CancelF
 	return context.WithDeadline(ctx, end)
 }
 
-// submit sends the calls of one group, lot by lot, until each has an outcome.
+// submit sends the calls of one group in batches until each has an outcome.
 func (r *Router) submit(ctx context.Context, g control.GroupID, calls []*Call) {
 	loop := r.newRetryLoop(ctx, g)
 	defer loop.end()
 	r.sendWithRetries(loop, calls, nil)
 }
 
-// sendWithRetries does so after an attempt that has failed for a reason, if there is one.
+// sendWithRetries is the loop behind submit. If reason is not nil, an earlier attempt has failed
+// with it.
 func (r *Router) sendWithRetries(loop *retryLoop, calls []*Call, reason error) {
-	most := rpc.MaxSubmissions // calls of one lot
+	most := rpc.MaxSubmissions // calls per request
 	sent := len(calls)
 	for len(calls) > 0 {
 		switch {
 		case reason == nil:
 		case errors.Is(reason, rpc.ErrCut) && loop.ctx.Err() == nil:
-			// The member is there and keeps the answers: no need to wait.
+			// The member is reachable and has the replies: retry a smaller batch without backoff.
 			most = max(1, sent/2)
 		case !loop.retry(reason):
 			for _, c := range calls {
@@ -338,11 +337,11 @@ func (r *Router) sendWithRetries(loop *retryLoop, calls []*Call, reason error) {
 	}
 }
 
-// attempt sends calls once and returns those that have to be sent again, with
-// one of the reasons: ErrCut only if there is no other.
+// attempt sends calls once. It returns those that need a retry and one of their reasons, which is
+// ErrCut only if there is no other.
 func (r *Router) attempt(ctx context.Context, g control.GroupID, svc rpc.Service, calls []*Call) (again []*Call, reason error) {
 	if c := calls[0]; len(c.body) > space.MaxCommandBytes {
-		// It is alone: more than one never exceed MaxSubmitBytes.
+		// It is the only call: a batch of several never exceeds MaxSubmitBytes.
 		c.Err = errTooLarge(fmt.Sprintf("%d bytes for one partition, more than the %d MiB of one command", len(c.body), space.MaxCommandBytes>>20))
 		r.release(c)
 		return nil, nil
@@ -354,8 +353,8 @@ func (r *Router) attempt(ctx context.Context, g control.GroupID, svc rpc.Service
 	return r.handleOutcomes(calls, svc.Submit(ctx, g, subs), len(calls) == 1)
 }
 
-// handleOutcomes takes in the outcomes of calls, and returns like attempt. alone says that there was
-// one command in the request.
+// handleOutcomes processes the outcomes of calls, and returns the same as attempt. alone is true if
+// the request had a single command.
 func (r *Router) handleOutcomes(calls []*Call, outs []rpc.Outcome, alone bool) (again []*Call, reason error) {
 	for i, c := range calls {
 		err := outs[i].Err
@@ -372,13 +371,13 @@ func (r *Router) handleOutcomes(calls []*Call, outs []rpc.Outcome, alone bool) (
 		case err == nil:
 			r.release(c)
 		case errors.Is(err, rpc.ErrCut) && alone, !rpc.Repeatable(err) && c.maybeApplied:
-			// Even alone the answer fits no frame; or the refusal says nothing
-			// about an earlier sending that may have arrived.
+			// Either the reply does not fit into a frame even alone, or the rejection says nothing about
+			// an earlier attempt that may have arrived.
 			c.fail(err)
 			r.release(c)
 		case !rpc.Repeatable(err) && c.part != nil:
-			// The first attempt took effect but for its locked operations, so the call
-			// as a whole must not be reported as refused.
+			// The first attempt took effect except for its locked operations, so the call as a whole must
+			// not be reported as rejected.
 			c.part.end(c)
 			r.release(c)
 		case !rpc.Repeatable(err):
@@ -394,7 +393,8 @@ func (r *Router) handleOutcomes(calls []*Call, outs []rpc.Outcome, alone bool) (
 	return again, reason
 }
 
-// handleReply acts on the reply to a call, and returns why it has to be sent again, if it has.
+// handleReply processes the reply to a call. It returns the reason for a retry, or nil if the call
+// has ended.
 func (r *Router) handleReply(c *Call) error {
 	v, err := r.classifyReply(c.Partition, c.Reply.Code, c.maybeApplied)
 	over := c.Reply.Code == space.CodeHistory && !c.in.IsZero()
@@ -417,13 +417,14 @@ func (r *Router) handleReply(c *Call) error {
 	return err
 }
 
-// ErrBegunAnew is the end of a call for a history that is over. The call had no effect.
+// ErrBegunAnew is returned for a call that is tied to a history that has ended. The call had no
+// effect, unless the error also matches rpc.ErrIndeterminate.
 var ErrBegunAnew = errors.New("cluster: the partition has begun another history since, from its store")
 
-// fail ends a call whose time is up.
+// fail ends a call that cannot be retried any further.
 func (c *Call) fail(reason error) {
 	if c.part != nil && !c.maybeApplied {
-		c.part.end(c) // what ran into a lock says so, the rest is done
+		c.part.end(c) // the locked operations report the lock, and the rest took effect
 		return
 	}
 	if c.maybeApplied {
@@ -433,8 +434,8 @@ func (c *Call) fail(reason error) {
 	c.Err = fmt.Errorf("%w: %w", rpc.ErrUnavailable, reason)
 }
 
-// begin gives identities to the calls that have none, as far as one lot goes, and
-// returns how many calls that is: at least one unless there is an error.
+// begin assigns identities to the calls that lack one, for as many calls as fit into one request.
+// It returns that number, which is at least one unless there is an error.
 func (r *Router) begin(ctx context.Context, g control.GroupID, svc rpc.Service, calls []*Call) (int, error) {
 	size := 0
 	for i, c := range calls {
@@ -453,17 +454,17 @@ func (r *Router) begin(ctx context.Context, g control.GroupID, svc rpc.Service, 
 	return len(calls), nil
 }
 
-// identify returns the identity for a new command, after saying hello to the
-// group if the partition is not known yet.
+// identify returns the identity for a new command. It does the handshake first if the partition is
+// not known yet.
 func (r *Router) identify(ctx context.Context, g control.GroupID, svc rpc.Service, p space.PartitionID) (commandIdentity, error) {
 	deadline, _ := ctx.Deadline()
 	return r.identifyIn(ctx, g, svc, p, r.session(p), budget(time.Until(deadline)))
 }
 
-// budget returns how long a command may be repeated whose caller has some time left.
+// budget returns the retry window of a command whose caller has the given time left.
 func budget(left time.Duration) time.Duration { return min(left, maxBudget) + dedupMargin }
 
-// identifyIn is identify with a session and a time for repeats that are given.
+// identifyIn is identify with an explicit session and retry window.
 func (r *Router) identifyIn(ctx context.Context, g control.GroupID, svc rpc.Service, p space.PartitionID, s *session, budget time.Duration) (commandIdentity, error) {
 	known := r.session(p)
 	for range 2 {
@@ -477,7 +478,7 @@ func (r *Router) identifyIn(ctx context.Context, g control.GroupID, svc rpc.Serv
 		greetings, err := r.hello(ctx, g, svc, p)
 		if err != nil {
 			if errors.Is(err, rpc.ErrIndeterminate) {
-				// A lost hello changed nothing.
+				// A lost handshake has no effect.
 				err = fmt.Errorf("%w: %w", rpc.ErrUnavailable, context.Cause(ctx))
 			}
 			return commandIdentity{}, err
@@ -489,7 +490,7 @@ func (r *Router) identifyIn(ctx context.Context, g control.GroupID, svc rpc.Serv
 	return commandIdentity{}, fmt.Errorf("%w: group %d does not know partition %d yet", rpc.ErrUnavailable, g, p)
 }
 
-// hello asks a member of g for greetings, or else the group that a partition has gone to.
+// hello does the handshake with a member of g, or with the partition's new group if it has moved.
 func (r *Router) hello(ctx context.Context, g control.GroupID, svc rpc.Service, p space.PartitionID) ([]rpc.Greeting, error) {
 	if ownerGroup(r.State(), g, p) == g {
 		all, err := svc.Hello(ctx, Own(r.State(), g))
@@ -543,16 +544,16 @@ func (r *Router) memberOver(ctx context.Context, over *rpc.Links, id control.Mem
 	return svc, err
 }
 
-// Member returns the service of one member, for questions about itself.
+// Member returns the service of one member, for requests about that member itself.
 func (r *Router) Member(ctx context.Context, id control.MemberID) (rpc.Service, error) {
 	return r.member(ctx, id)
 }
 
-// Agree brings State up to what the control group had agreed on when it was called.
-// Whoever says that something does not exist has to call it first: a member that has
-// just come back, or is cut off, knows an old state. It fails with ErrUnavailable if
-// the cluster is not formed, or the control group's leader cannot be reached, until ctx
-// ends or for DefaultTimeout.
+// Agree brings State up to date with everything that the control group had committed when Agree was
+// called. Call it before reporting that something does not exist, because a member that has just
+// restarted or is cut off has a stale state. It retries until ctx ends, or for DefaultTimeout if
+// ctx has no deadline, and fails with ErrUnavailable if the cluster is still not formed or the
+// control group's leader is still unreachable.
 func (r *Router) Agree(ctx context.Context) error {
 	ctx, cancel := Bounded(ctx)
 	defer cancel()
@@ -561,7 +562,7 @@ func (r *Router) Agree(ctx context.Context) error {
 			return rpc.ErrAfterClose
 		}
 		err := r.cfg.Topology.Agree(ctx)
-		if err == nil && !r.State().Formed() { // what the stores hold is yet to come
+		if err == nil && !r.State().Formed() { // the contents of the stores are not loaded yet
 			err = fmt.Errorf("%w: the cluster is not formed yet", rpc.ErrUnavailable)
 		}
 		if err == nil || !backoff.Pause(ctx, wait) {
@@ -570,5 +571,5 @@ func (r *Router) Agree(ctx context.Context) error {
 	}
 }
 
-// Refresh tries to learn a newer state of the control group.
+// Refresh tries to fetch a newer control state.
 func (r *Router) Refresh(ctx context.Context) error { return r.cfg.Topology.Refresh(ctx) }

@@ -24,8 +24,8 @@ func (s *outcomes) Submit(context.Context, control.GroupID, []rpc.Submission) []
 	return outs
 }
 
-// A refusal says nothing about an earlier sending that may have arrived: the
-// call ends as unknown. So does one whose answer fits no frame even alone.
+// A rejection says nothing about an earlier attempt that may have arrived, so the outcome is
+// unknown. The same holds for a reply that does not fit into a frame even alone.
 func TestARefusalAfterALostAnswerIsUnknown(t *testing.T) {
 	r := NewRouter(RouterConfig{})
 	refused := &space.Error{Code: space.CodeInvalid}
@@ -57,8 +57,8 @@ func (onlyA) Refresh(context.Context) error { return nil }
 
 func (onlyA) Agree(context.Context) error { return nil }
 
-// smallFrameMember is a leading member whose answer has room for a few outcomes and is cut
-// as a whole when more were asked for.
+// smallFrameMember is a leader whose response has room for a few outcomes. It cuts all outcomes of
+// a larger request.
 type smallFrameMember struct {
 	rpc.Service
 	room    int
@@ -81,8 +81,8 @@ func (s *smallFrameMember) Submit(_ context.Context, _ control.GroupID, subs []r
 	return outs
 }
 
-// When an answer came back cut, less is asked for at once, without a pause; an
-// answer that fits no frame even alone ends its call as unknown.
+// After a cut response, a smaller batch is sent without backoff. A reply that does not fit into a
+// frame even alone makes the outcome unknown.
 func TestLotsShrinkUntilTheAnswerFits(t *testing.T) {
 	for room, want := range map[int]error{3: nil, 1: nil, 0: rpc.ErrIndeterminate} {
 		synctest.Test(t, func(t *testing.T) {

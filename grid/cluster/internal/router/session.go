@@ -9,27 +9,27 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// session is a client's side of the exactly-once table of one partition: it
-// gives commands their identity and keeps track of which are settled.
+// session is the client's side of one partition's deduplication table. It assigns identities to
+// commands, and tracks which commands are settled, meaning that they will not be retried.
 type session struct {
 	id space.SessionID
-	// slow says that calls for the partition go alone; see gathering.
+	// slow makes calls for the partition bypass batching; see requestBatcher.
 	slow        atomic.Bool
 	callBatcher callBatcher
 
 	mu struct {
 		sync.Mutex
-		history space.History // zero: not known, say hello first
-		clock   space.Time    // partition clock at the moment at
+		history space.History // zero until the first handshake
+		clock   space.Time    // the partition's clock at the local time at
 		at      time.Time
-		next    uint64 // of the next command; from 1
-		// settled[i] says whether base+i is settled; base is the lowest that is not.
+		next    uint64 // sequence number of the next command; starts at 1
+		// settled[i] is true if command base+i is settled. base is the lowest unsettled number.
 		base    uint64
 		settled []bool
 	}
 }
 
-// commandIdentity is what makes a command the same command when it is repeated.
+// commandIdentity lets a partition recognize a retry as the same command.
 type commandIdentity struct {
 	history  space.History
 	sequence uint64
@@ -43,21 +43,21 @@ func newSession(id space.SessionID) *session {
 	return s
 }
 
-// applyHandshake takes over what a leader said of the partition. What was sent under
-// another history is refused by the new one.
+// applyHandshake records the history and clock that a leader has reported. A new history rejects
+// commands that were sent under an older one.
 func (s *session) applyHandshake(h space.History, clock space.Time, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.history != h {
-		// Numbers go on: none is given twice, whichever histories come and go.
+		// Sequence numbers continue across histories, so none is ever reused.
 		s.mu.history = h
 		s.mu.base, s.mu.settled = s.mu.next, nil
 	}
 	s.mu.clock, s.mu.at = clock, now
 }
 
-// learn takes over what another session of the same client knows of the
-// partition, also that it knows nothing.
+// learn copies the handshake state from another session of the same client. If that session needs a
+// handshake, so does this one.
 func (s *session) learn(from *session) {
 	from.mu.Lock()
 	history, clock, at := from.mu.history, from.mu.clock, from.mu.at
@@ -69,23 +69,24 @@ func (s *session) learn(from *session) {
 	s.applyHandshake(history, clock, at)
 }
 
-// known returns the partition's history as somebody has greeted with.
+// known returns the partition's history from the last handshake, and false if a handshake is
+// needed.
 func (s *session) known() (space.History, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mu.history, !s.mu.at.IsZero()
 }
 
-// forget makes the next begin fail until somebody greets.
+// forget makes begin fail until the next handshake.
 func (s *session) forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.at = time.Time{}
 }
 
-// begin gives a command its identity; false if the partition is not known yet.
-// The deadline is on the partition's clock, counted from an estimate that is at
-// most as late as the true clock would be had it never stood still.
+// begin assigns an identity to a command. It returns false if a handshake is needed. The deadline
+// is on the partition's clock. It is computed from an estimate that is no later than the true clock
+// would be if it had never stopped.
 func (s *session) begin(now time.Time, budget time.Duration) (commandIdentity, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,9 +102,8 @@ func (s *session) begin(now time.Time, budget time.Duration) (commandIdentity, b
 	return id, true
 }
 
-// after gives a command that is about another one an identity: under the same
-// history and with the same deadline. It is false if the history is not the
-// current one any more.
+// after returns an identity for a command that refers to the command id, with the same history and
+// deadline. It returns false if that history has ended.
 func (s *session) after(id commandIdentity) (commandIdentity, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -116,7 +116,7 @@ func (s *session) after(id commandIdentity) (commandIdentity, bool) {
 	return next, true
 }
 
-// release says that nobody will ask for the command's answer again.
+// release marks a command as settled: its reply will not be requested again.
 func (s *session) release(id commandIdentity) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,7 +129,7 @@ func (s *session) release(id commandIdentity) {
 		n++
 	}
 	if n == len(s.mu.settled) {
-		s.mu.settled = s.mu.settled[:0] // the next command needs no other memory
+		s.mu.settled = s.mu.settled[:0] // reuse the slice for the next command
 	} else {
 		s.mu.settled = s.mu.settled[n:]
 	}

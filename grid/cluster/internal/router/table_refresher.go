@@ -10,21 +10,23 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// tableAge is how old the table of a remote router in use may be. Until it has the new one, its
-// requests for a partition that has moved take a detour: see Forwarder.
+// tableAge is how often an active remote router checks for a newer partition table. Until it has
+// the new table, its requests for a moved partition take an extra hop: see Forwarder.
 const tableAge = time.Second
 
-// tableRefresher asks for a newer table now and then, beside the requests. An idle router asks nothing.
+// tableRefresher polls for a newer partition table in the background. Requests trigger the polls,
+// so an idle router sends none.
 type tableRefresher struct {
-	next atomic.Int64 // when to ask again, in nanoseconds since 1970
+	next atomic.Int64 // time of the next poll, in Unix nanoseconds
 	wg   sync.WaitGroup
 
 	mu     sync.Mutex
-	cancel context.CancelFunc // of the last question
+	cancel context.CancelFunc // cancels the last poll
 	closed bool
 }
 
-// onRequest is told that a member is sent a request. It does not block.
+// onRequest is called for each request to a member, and starts a poll if one is due. It does not
+// block.
 func (l *tableRefresher) onRequest(t *RemoteTopology, member *rpc.Remote) {
 	known, now, next := t.State(), time.Now(), l.next.Load()
 	if now.UnixNano() < next {
@@ -32,7 +34,7 @@ func (l *tableRefresher) onRequest(t *RemoteTopology, member *rpc.Remote) {
 	}
 	age := tableAge
 	if known.Level < space.LevelManaged {
-		age = time.Minute // nothing moves yet, and the members may answer with the whole state
+		age = time.Minute // partitions cannot move yet, and members may answer with the whole state
 	}
 	if !l.next.CompareAndSwap(next, now.Add(age).UnixNano()) || next == 0 {
 		return

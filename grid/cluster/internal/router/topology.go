@@ -13,24 +13,24 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// RemoteTopology learns the state of a cluster from any of its members. It
-// begins with the addresses it is given and goes on with those it learns.
+// RemoteTopology fetches the state of a cluster from any of its members. It starts with seed
+// addresses and adds those that it discovers.
 //
-// If the cluster is restored or replaced, the topology follows as long as the partition count
-// and the numbers of spaces stay the same. Otherwise it and its routers fail from then on, with
-// an error that matches ErrRouterClosed.
+// If the cluster is restored or replaced, the topology follows as long as the partition count and
+// the numbers of spaces stay the same. Otherwise it and its routers fail from then on, with an
+// error that matches ErrRouterClosed.
 type RemoteTopology struct {
 	links  rpc.Links
 	state  atomic.Pointer[control.State]
 	layout layoutHistory
 
-	// refreshLock is held by whoever refreshes, one at a time. Others wait for it no
-	// longer than they want: asking a member that has vanished takes a while.
+	// refreshLock serializes refreshes. It is a channel so that waiting can be cancelled: a request
+	// to a member that has vanished takes a while to time out.
 	refreshLock chan struct{}
-	addrs       []string // where to ask; the one that answered last is first
+	addrs       []string // addresses to try; the last one to answer comes first
 }
 
-// NewRemoteTopology returns a topology that knows nothing but addresses.
+// NewRemoteTopology returns a topology with the given seed addresses and an empty state.
 func NewRemoteTopology(dial wire.Dialer, addrs []string) *RemoteTopology {
 	t := &RemoteTopology{links: rpc.NewLinks(dial), refreshLock: make(chan struct{}, 1), addrs: append([]string(nil), addrs...)}
 	t.state.Store(&control.State{})
@@ -40,14 +40,13 @@ func NewRemoteTopology(dial wire.Dialer, addrs []string) *RemoteTopology {
 // State implements Topology.
 func (t *RemoteTopology) State() *control.State { return t.state.Load() }
 
-// Refresh implements Topology: it asks one member after the other until one
-// answers.
+// Refresh implements Topology. It tries the members in order until one answers.
 func (t *RemoteTopology) Refresh(ctx context.Context) error {
 	return t.learnFrom(ctx, rpc.Service.State)
 }
 
-// Agree implements Topology: it asks one member after the other until one knows what
-// the control group has agreed on.
+// Agree implements Topology. It tries the members in order until one returns the control group's
+// committed state.
 func (t *RemoteTopology) Agree(ctx context.Context) error {
 	if err := t.learnFrom(ctx, rpc.Service.AgreedState); err != nil {
 		return fmt.Errorf("%w: no member can say what the cluster has agreed on: %w", rpc.ErrUnavailable, err)
@@ -69,7 +68,7 @@ func (t *RemoteTopology) learnFrom(ctx context.Context, question func(rpc.Servic
 	if !found.foreign {
 		return t.learnPolled(found)
 	}
-	// The known cluster may have been silent only because it cannot agree at the moment.
+	// The known cluster may have failed to answer only because it has no quorum at the moment.
 	if again := t.poll(ctx, rpc.Service.State); !again.foreign || ctx.Err() != nil {
 		return fmt.Errorf("%w: %s belongs to another cluster", rpc.ErrUnavailable, t.addrs[found.answered])
 	}
@@ -112,8 +111,8 @@ func (t *RemoteTopology) learnPolled(p pollResult) error {
 	return t.learn(p.state, p.answered)
 }
 
-// AskTime bounds the question to one member, so that one that does not answer
-// does not keep the others from being asked.
+// AskTime is the timeout of a request to one member, so that an unresponsive member does not keep
+// the others from being tried.
 const AskTime = 500 * time.Millisecond
 
 func (t *RemoteTopology) ask(ctx context.Context, addr string, question func(rpc.Service, context.Context) (*control.State, error)) (*control.State, error) {
@@ -126,8 +125,8 @@ func (t *RemoteTopology) ask(ctx context.Context, addr string, question func(rpc
 	return question(svc, ctx)
 }
 
-// learn takes over a state, if it is newer or of a cluster that has formed anew, and remembers
-// who answered. It fails if the client cannot follow that cluster.
+// learn adopts a state that is newer or comes from a cluster that has formed again, and moves the
+// address that answered to the front. It fails if the client cannot follow that cluster.
 func (t *RemoteTopology) learn(s *control.State, answered int) error {
 	t.addrs[0], t.addrs[answered] = t.addrs[answered], t.addrs[0]
 	old := t.state.Load()

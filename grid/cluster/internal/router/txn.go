@@ -13,39 +13,38 @@ import (
 )
 
 const (
-	// TxnTime bounds a transaction over several partitions from its first prepare
-	// to its decision. After it participants ask the home partition, which then
-	// does not commit it any more; so it is also how long keys stay locked when
-	// their coordinator is gone. It is longer than a group takes to get a new
-	// leader.
+	// TxnTime limits a transaction across partitions from its first prepare to its decision. After
+	// that, the participants ask the home partition for the outcome, and the home refuses to commit.
+	// It is therefore also how long keys stay locked after a coordinator dies. It is longer than a
+	// leader election.
 	TxnTime = 5 * time.Second
-	// OutcomeStays is how long an outcome can be asked for at least after leaders
-	// had to finish the transaction.
+	// OutcomeStays is the minimum time for which an outcome can be queried after the leaders had to
+	// finish the transaction.
 	OutcomeStays = 10 * time.Minute
-	// settledPause is the longest pause before it is looked again whether an entry that a
-	// transaction is about to change has been changed.
+	// settledPause is the longest pause between reads of an entry that a prepared transaction is
+	// about to change.
 	settledPause = 10 * time.Millisecond
 )
 
-// TxnPart is what a transaction does in one partition.
+// TxnPart is a transaction's operations in one partition.
 type TxnPart struct {
 	Partition space.PartitionID
 	Ops       []space.Op
-	// Results is what came of Ops, once the transaction is committed. Versions of
-	// what was written are there only if it had one part; such a one also says here which
-	// operation has aborted it.
+	// Results holds the results of Ops once the transaction has committed. The versions of written
+	// entries are included only for a transaction with a single part. If such a transaction aborts,
+	// Results also shows which operation failed.
 	Results []space.Result
 }
 
-// TxnRef names a transaction over several partitions, for [Router.TxnStatus].
+// TxnRef identifies a transaction across partitions, for [Router.TxnStatus].
 type TxnRef struct {
 	ID         space.TxnID
 	Home       space.PartitionID
-	Until      space.Time // on the home's clock: not committed from then on
+	Until      space.Time // commit deadline, on the home partition's clock
 	Partitions []space.PartitionID
-	// Histories are those of Partitions in which the transaction means anything: a
-	// partition that begins another from its store knows nothing of what was prepared.
-	// Empty: any.
+	// Histories ties the transaction to one history of each of Partitions, because a partition that
+	// starts a new history from its store may have lost what was prepared. If it is empty, any
+	// history is accepted.
 	Histories []space.History
 }
 
@@ -57,9 +56,9 @@ func (ref *TxnRef) historyOf(p space.PartitionID) (h space.History) {
 	return h
 }
 
-// TxnUnknownError is returned when what became of a transaction could not be
-// found out in time, or when it is committed and not yet in force everywhere. It
-// is an ErrIndeterminate; [Router.TxnStatus] tells.
+// TxnUnknownError is returned when the outcome of a transaction could not be determined in time, or
+// when it has committed but is not yet applied in all partitions. It matches ErrIndeterminate. Use
+// [Router.TxnStatus] to get the outcome.
 type TxnUnknownError struct {
 	Ref    TxnRef
 	Reason error
@@ -70,28 +69,29 @@ func (e *TxnUnknownError) Error() string {
 	return fmt.Sprintf("cluster: the outcome of the transaction is unknown (ask for its status): %v", e.Reason)
 }
 
-// Is makes the error an ErrIndeterminate, and nothing else that its reason may be: see
-// indeterminate.
+// Is matches ErrIndeterminate only, and never the errors in Reason. See rpc.Indeterminate for why.
 func (e *TxnUnknownError) Is(target error) bool { return target == rpc.ErrIndeterminate }
 
 // ErrTxnTooSlow is returned when a transaction was not decided within TxnTime, for
 // example because a partition was getting a new leader. It had no effect.
 var ErrTxnTooSlow = errors.New("cluster: the transaction took too long and was given up (run it again)")
 
-// ErrTxnForgotten is returned when a transaction's outcome is asked for so late
-// that it is no longer kept.
+// ErrTxnForgotten is returned when a transaction's outcome is queried after its record has expired.
 var ErrTxnForgotten = errors.New("cluster: the outcome of the transaction is no longer kept (read to find out)")
 
-// Transact carries out the operations of all parts, or none of them. It returns
-// nil when they are in force, so that whoever reads afterwards sees them; a
-// *space.Error if an operation was refused, of which CodeConflict, CodeLocked
-// and CodeTrimmed ask for another try on new reads; an error that wraps
-// ErrUnavailable, or ErrTxnTooSlow: then nothing was changed; or a
-// *[TxnUnknownError]. It blocks until then or until ctx ends.
+// Transact runs the operations of all parts atomically. It blocks until it has one of these results
+// or ctx ends:
 //
-// One part is one command. Several are prepared at once, decided in the
-// partition of the first part, and finished at once. If the caller's process
-// dies on the way, the leaders of the partitions finish or give up.
+//   - nil: the operations are applied, and every later read sees them.
+//   - A *space.Error: an operation was rejected, and nothing was changed. After CodeConflict,
+//     CodeLocked and CodeTrimmed, read again and retry.
+//   - ErrTxnTooSlow, or an error that wraps ErrUnavailable: nothing was changed.
+//   - A *[TxnUnknownError].
+//
+// A single part is one command. Several parts use two-phase commit: they are prepared concurrently,
+// the decision is recorded in the first part's partition (the home), and they are finished
+// concurrently. If the caller's process dies in between, the partition leaders commit or abort the
+// transaction.
 func (r *Router) Transact(ctx context.Context, parts []*TxnPart) error {
 	ctx, cancel := Bounded(ctx)
 	defer cancel()
@@ -108,8 +108,8 @@ func (r *Router) Transact(ctx context.Context, parts []*TxnPart) error {
 		return err
 	}
 	if err := r.txns.Prepare(ctx, ref, parts); err != nil {
-		// Nobody has proposed to commit, so nobody can any more: it is safe to give
-		// up without the home. What is not reached asks there by itself.
+		// Only this coordinator could propose a commit, and it has not, so it is safe to abort without
+		// the home. Participants that the abort does not reach ask the home themselves.
 		r.txns.GiveUp(ctx, ref)
 		return err
 	}
@@ -137,8 +137,8 @@ func (r *Router) Transact(ctx context.Context, parts []*TxnPart) error {
 	return nil
 }
 
-// GiveUp unlocks what was prepared for a transaction that is not committed, after
-// the caller has gone if need be.
+// GiveUp aborts an uncommitted transaction and unlocks its keys. If that fails, it is retried in
+// the background.
 func (t *Coordinator) GiveUp(ctx context.Context, ref TxnRef) {
 	if t.Finish(ctx, ref, false) != nil {
 		t.Later(ref, AbortLeft)
@@ -152,7 +152,7 @@ func (r *Router) transactOne(ctx context.Context, p *TxnPart) error {
 	return Failure(c)
 }
 
-// Failure returns what went wrong with a call, on the way or there.
+// Failure returns a call's error: c.Err, or else the error in its reply.
 func Failure(c *Call) error {
 	if c.Err != nil {
 		return c.Err
@@ -160,9 +160,9 @@ func Failure(c *Call) error {
 	return c.Reply.Err()
 }
 
-// ReadSettled reads an entry for a transaction. It waits while another one is about to change
-// the entry, since what was read before that would not hold until the commit. If that lasts
-// until ctx ends, it fails with space.ErrLocked.
+// ReadSettled reads an entry for a transaction. It waits while a prepared transaction is about to
+// change the entry, because the old value would fail validation at commit. If ctx ends during that
+// wait, it returns space.ErrLocked.
 func (r *Router) ReadSettled(ctx context.Context, get rpc.Get) (rpc.Found, error) {
 	get.Settled = true
 	l := &Lookup{Get: get}
@@ -183,7 +183,7 @@ func (r *Router) ReadSettled(ctx context.Context, get rpc.Get) (rpc.Found, error
 	}
 }
 
-// Begin names a transaction and fixes the end of its time.
+// Begin assigns a transaction its ID and its commit deadline.
 func (t *Coordinator) Begin(ctx context.Context, parts []*TxnPart) (TxnRef, error) {
 	home := parts[0].Partition
 	clock, err := t.r.Clock(ctx, home)
@@ -203,7 +203,7 @@ func (t *Coordinator) Begin(ctx context.Context, parts []*TxnPart) (TxnRef, erro
 	return ref, nil
 }
 
-// history returns the history of a partition, as far as is known here.
+// history returns a partition's history as the router knows it, after a handshake if needed.
 func (r *Router) history(ctx context.Context, p space.PartitionID) (space.History, error) {
 	s := r.session(p)
 	if h, ok := s.known(); ok {
@@ -216,7 +216,7 @@ func (r *Router) history(ctx context.Context, p space.PartitionID) (space.Histor
 	return h, nil
 }
 
-// Prepare prepares all parts and returns nil if all are.
+// Prepare prepares all parts concurrently, and returns nil if all succeed.
 func (t *Coordinator) Prepare(ctx context.Context, ref TxnRef, parts []*TxnPart) error {
 	ctx, cancel := context.WithTimeout(ctx, TxnTime)
 	defer cancel()
@@ -229,7 +229,7 @@ func (t *Coordinator) Prepare(ctx context.Context, ref TxnRef, parts []*TxnPart)
 	for i, c := range calls {
 		if err := Failure(c); err != nil {
 			if errors.Is(err, rpc.ErrIndeterminate) || errors.Is(err, ErrBegunAnew) {
-				// Prepared or not, it is not going to be committed.
+				// Whether or not the part was prepared, the transaction will not commit.
 				err = fmt.Errorf("%w: %w", rpc.ErrUnavailable, rpc.WithoutDoubt(err))
 			}
 			return err
@@ -239,7 +239,7 @@ func (t *Coordinator) Prepare(ctx context.Context, ref TxnRef, parts []*TxnPart)
 	return nil
 }
 
-// Decide proposes to commit and returns what stands.
+// Decide proposes a commit to the home partition, and returns the decision recorded there.
 func (t *Coordinator) Decide(ctx context.Context, ref TxnRef) (commit bool, err error) {
 	c := &Call{Partition: ref.Home, in: ref.historyOf(ref.Home), Ops: []space.Op{{
 		Code: space.OpDecide, Flags: space.FlagCommit, Txn: ref.ID, Target: uint64(ref.Until),
@@ -249,23 +249,24 @@ func (t *Coordinator) Decide(ctx context.Context, ref TxnRef) (commit bool, err 
 	err = Failure(c)
 	switch {
 	case errors.Is(err, ErrBegunAnew) && !errors.Is(err, rpc.ErrIndeterminate):
-		return false, fmt.Errorf("%w: %w", rpc.ErrUnavailable, err) // nobody has proposed to commit
+		return false, fmt.Errorf("%w: %w", rpc.ErrUnavailable, err) // no commit was proposed
 	case err != nil:
 		return false, err
 	}
 	return c.Reply.Results[0].Count == 1, nil
 }
 
-// Finish carries out or gives up what was prepared, wherever it still is. What is
-// committed but was prepared in a history that is over may be lost: that is an error.
+// Finish commits or aborts the transaction in every partition where it is still prepared. It
+// returns an error for a commit if a partition's history has ended since the prepare, because the
+// writes may be lost there.
 func (t *Coordinator) Finish(ctx context.Context, ref TxnRef, commit bool) error {
 	calls := finishing(ref, commit)
 	t.doUntilKnown(ctx, calls)
 	return unfinished(calls)
 }
 
-// finishing returns the calls that finish a transaction, one for each partition. A commit
-// has to hear of a partition that has begun anew: there it may be lost.
+// finishing returns the calls that finish a transaction, one for each partition. The calls of a
+// commit are tied to the prepared history, to detect a partition that may have lost the writes.
 func finishing(ref TxnRef, commit bool) []*Call {
 	calls := make([]*Call, len(ref.Partitions))
 	for i, p := range ref.Partitions {
@@ -277,8 +278,8 @@ func finishing(ref TxnRef, commit bool) []*Call {
 	return calls
 }
 
-// unfinished returns what went wrong with calls that finish transactions. What is
-// not prepared any more has been finished by somebody else.
+// unfinished returns the errors of calls that finish transactions. CodeUnprepared is not an error:
+// it means that the transaction has already been finished in that partition.
 func unfinished(calls []*Call) error {
 	var failed error
 	for _, c := range calls {
@@ -293,8 +294,8 @@ func unfinished(calls []*Call) error {
 
 var errUnprepared error = &space.Error{Code: space.CodeUnprepared}
 
-// doUntilKnown carries out calls that may take effect any number of times, as those that
-// decide and finish do: what is unknown is asked again until ctx ends.
+// doUntilKnown runs idempotent calls, such as decide and finish, and retries those with an unknown
+// outcome until ctx ends.
 func (t *Coordinator) doUntilKnown(ctx context.Context, calls []*Call) {
 	for wait := backoff.Min; len(calls) > 0; wait = backoff.Next(wait) {
 		t.r.Do(ctx, calls)
@@ -314,21 +315,21 @@ func (t *Coordinator) doUntilKnown(ctx context.Context, calls []*Call) {
 	}
 }
 
-// ask returns the call that asks the home what became of the transaction, and gives it up
-// if that is not decided yet.
+// ask returns the call that queries the home partition for the outcome. The call aborts the
+// transaction if it is still undecided.
 func (ref *TxnRef) ask() *Call {
 	return &Call{Partition: ref.Home, Ops: []space.Op{{Code: space.OpDecide, Txn: ref.ID, Target: uint64(ref.Until)}}}
 }
 
-// TxnStatus reports whether a transaction is committed; if it is, it is in force
-// everywhere when TxnStatus returns. A transaction that was not decided yet is
-// given up. It can be asked for ten minutes at least; ErrTxnForgotten afterwards.
-// It blocks until it knows or ctx ends.
+// TxnStatus reports whether a transaction has committed. If it has, it is applied in all partitions
+// by the time TxnStatus returns. An undecided transaction is aborted. The outcome is available for
+// at least ten minutes; after that the error is ErrTxnForgotten. TxnStatus blocks until it has the
+// outcome or ctx ends.
 func (r *Router) TxnStatus(ctx context.Context, ref TxnRef) (committed bool, err error) {
 	ctx, cancel := Bounded(ctx)
 	defer cancel()
 	c := ref.ask()
-	c.in = ref.historyOf(ref.Home) // another one may have forgotten that it is committed
+	c.in = ref.historyOf(ref.Home) // a later history may have lost the commit record
 	r.txns.doUntilKnown(ctx, []*Call{c})
 	err = Failure(c)
 	switch {

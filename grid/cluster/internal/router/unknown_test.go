@@ -8,9 +8,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// TestAnUnknownOutcomeProvesNothing: what is refused had no effect and may be repeated, as
-// the errors that say so promise. An outcome that is unknown since the last of several
-// attempts was refused must not be taken for one of them.
+// A rejection promises that the request had no effect and can be retried. An unknown outcome must
+// not match such an error, even if the last of its attempts was rejected.
 func TestAnUnknownOutcomeProvesNothing(t *testing.T) {
 	ways := map[string]func(reason error) error{
 		"a call": func(reason error) error {

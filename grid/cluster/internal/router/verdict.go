@@ -13,20 +13,20 @@ type replyVerdict uint8
 const (
 	// answered: the reply is about the command's operations.
 	answered replyVerdict = iota
-	// retryLater: the partition had no room for it. The same bytes may be sent again.
+	// retryLater: the partition was too busy. The same bytes may be resent.
 	retryLater
-	// noEffect: its identity is refused, and no sending has taken effect. It may be sent
-	// again under a new identity.
+	// noEffect: the identity was rejected, and no attempt took effect. The command may be resent with
+	// a new identity.
 	noEffect
-	// outcomeLost: its identity is refused, and an earlier sending may have taken effect.
-	// No repeat can find out, and a new identity could apply it twice.
+	// outcomeLost: the identity was rejected, and an earlier attempt may have taken effect. A retry
+	// cannot find out, and a new identity could apply the command twice.
 	outcomeLost
 )
 
-// classifyReply decides between "no effect" and "unknown" for all commands of a router. maybe says
-// that an earlier sending may have arrived. The error is nil for answered, and otherwise
-// tells a caller the same as the verdict. After a refused identity the partition is greeted
-// anew.
+// classifyReply is the one place where a router decides whether a reply means "no effect" or
+// "unknown". maybeApplied is true if an earlier attempt may have arrived. The error is nil for
+// answered, and otherwise expresses the verdict for the caller. A rejected identity forces a new
+// handshake with the partition.
 func (r *Router) classifyReply(p space.PartitionID, code space.Code, maybeApplied bool) (replyVerdict, error) {
 	switch code {
 	case space.CodeBusy:

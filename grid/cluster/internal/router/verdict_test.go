@@ -9,7 +9,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// A refused identity proves that a command had no effect only if it has never arrived before.
+// A rejected identity proves that a command had no effect only if no earlier attempt can have
+// arrived.
 func TestWhatAReplyProves(t *testing.T) {
 	r := NewRouter(RouterConfig{Topology: onlyA{}})
 	defer r.Close()

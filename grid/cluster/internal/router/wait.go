@@ -16,28 +16,26 @@ import (
 )
 
 const (
-	// linkWaits is how many waiting calls share one connection to a member. It
-	// carries 1024 requests at once, and ordinary ones have a connection of their
-	// own.
+	// linkWaits is the number of blocking calls that share one connection to a member. A connection
+	// carries 1024 concurrent requests, and ordinary requests use a separate one.
 	linkWaits = 512
-	// maxWaits bounds the waiting calls of one router.
+	// maxWaits limits the blocking calls of one router.
 	maxWaits = 16 * linkWaits
-	// maxIdleSessions bounds the sessions kept for the next waiting calls in one
-	// partition. Any other is forgotten; the partition forgets it after its last
-	// deadline.
+	// maxIdleSessions limits the pooled sessions for blocking calls in one partition. Extra sessions
+	// are dropped, and the partition forgets them after their last deadline.
 	maxIdleSessions = 64
-	// WaitMargin is how long after the end of a wait its answer may be fetched.
+	// WaitMargin is how long the reply to a wait can be fetched after the wait has ended.
 	WaitMargin = DefaultTimeout
-	// MaxRound bounds one command that waits, so that its deadline is within what
-	// partitions accept however far the estimate of their clock is off.
+	// MaxRound limits the wait of one blocking command, so that partitions accept its deadline even
+	// if the estimate of their clock is far off.
 	MaxRound = maxBudget
-	// cancelTime bounds the cancellation of a wait whose caller has gone.
+	// cancelTime is the timeout for cancelling a wait after its caller has given up.
 	cancelTime = 5 * time.Second
 )
 
-// waitPool is what waiting calls have apart from others. Each has a session to
-// itself while it lasts, so that it holds back nobody's settled answers; and
-// the connections over which it waits are shared by few enough.
+// waitPool holds the sessions and connections of blocking calls. Each call gets its own session, so
+// that a long wait does not keep the deduplication records of other commands from being freed. The
+// calls are spread over enough connections to stay within the request limit of each.
 type waitPool struct {
 	links []rpc.Links // linkWaits calls each
 
@@ -46,12 +44,12 @@ type waitPool struct {
 
 type waitPoolState struct {
 	sync.Mutex
-	// ends is the waits that are ended after their callers have gone, under ctx,
-	// which ends when the pool is closed.
+	// ends tracks the background cancellations of waits whose callers have returned. They run under
+	// ctx, which ends when the pool is closed.
 	ends         sync.WaitGroup
 	ctx          context.Context
 	cancel       context.CancelFunc
-	callsPerLink [maxWaits / linkWaits]int // calls over each of the links
+	callsPerLink [maxWaits / linkWaits]int // indexed like links
 	idle         map[space.PartitionID][]*session
 	closed       bool
 }
@@ -78,8 +76,8 @@ func (p *waitPool) close() error {
 	return failed
 }
 
-// acquireLink returns the number of the links that one more call that waits goes over;
-// false if there are too many.
+// acquireLink reserves capacity for one blocking call, and returns the index of the links to use.
+// It returns false if the pool is full or closed.
 func (p *waitPool) acquireLink() (over int, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -99,7 +97,7 @@ func (p *waitPool) releaseLink(over int) {
 	p.mu.callsPerLink[over]--
 }
 
-// take returns a session for one command that waits in a partition.
+// take returns a session for one blocking command in a partition.
 func (p *waitPool) take(id space.PartitionID) *session {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -111,7 +109,8 @@ func (p *waitPool) take(id space.PartitionID) *session {
 }
 
 func (p *waitPool) give(id space.PartitionID, s *session) {
-	// The number behind that of a wait stays free: a member cancels with it if the right to wait goes.
+	// Skip the sequence number after the wait's: a member uses it to cancel the wait if the user's
+	// permission is revoked.
 	if spare, ok := s.begin(time.Time{}, 0); ok {
 		s.release(spare)
 	}
@@ -122,26 +121,25 @@ func (p *waitPool) give(id space.PartitionID, s *session) {
 	}
 }
 
-// Wait carries out a call whose only operation waits, and returns when it has
-// its answer. The wait begins when the partition first sees the command and lasts
-// as long as the operation says; ctx may end it sooner, and need not have a
-// deadline. The call keeps its place in line over any change of leaders.
+// Wait runs a call with a single blocking operation, and returns when it has the reply. The wait
+// starts when the partition first sees the command, and lasts as long as the operation specifies.
+// ctx can end it sooner, and needs no deadline. The call keeps its position in the wait queue
+// across leader changes.
 //
-// From space.LevelAtomic on, an entry that becomes available later is only held until
-// this call repeats its command, so nothing is taken for a process that has died.
+// From space.LevelAtomic on, an entry that becomes available later is only reserved until this call
+// confirms it by resending its command, so nothing is taken for a dead process.
 //
-// When ctx ends the wait is cancelled. What has been granted meanwhile is in the
-// Reply all the same: it is never lost. If nothing has, the Reply says
-// space.CodeCancelled. If that cannot be found out either, Err is
-// ErrIndeterminate. A wait that ends by itself is answered space.CodeNotFound. If
-// nobody could be reached to wait at, Err is ErrUnavailable.
+// When ctx ends, the wait is cancelled. Anything granted before the cancellation is still returned
+// in Reply, and is never lost. If nothing was granted, Reply has space.CodeCancelled. If the
+// outcome cannot be determined, Err is ErrIndeterminate. A wait that times out gets
+// space.CodeNotFound. If no leader could be reached, Err is ErrUnavailable.
 //
-// One command waits at most ten minutes. A longer wait is asked for again as often
-// as needed, and goes to the end of the line each time.
+// One command waits for at most ten minutes. A longer wait is reissued as often as needed, and
+// moves to the back of the queue each time.
 //
-// Wait blocks, with a request open at the leader, but for a goroutine on a member
-// that is reached over a connection it costs nobody more than a place in tables. A
-// router has room for 8192 such calls; ErrOverloaded is what the next one gets.
+// Wait is a long poll: it keeps a request open at the leader. That costs one goroutine on a remote
+// member, and otherwise only table entries. A router allows 8192 such calls, and further ones fail
+// with ErrOverloaded.
 func (r *Router) Wait(ctx context.Context, c *Call) {
 	c.Reply, c.Err = space.Reply{}, nil
 	table := r.State().Table
@@ -172,7 +170,8 @@ func (r *Router) Wait(ctx context.Context, c *Call) {
 	}
 }
 
-// withConfirm returns a waiting operation with the two-phase hand-out, if the grid has it.
+// withConfirm enables the two-phase hand-out on a blocking operation, if the grid's level supports
+// it.
 func (r *Router) withConfirm(o space.Op) space.Op {
 	if r.State().Level >= space.LevelAtomic {
 		o.Flags |= space.FlagConfirm
@@ -180,13 +179,13 @@ func (r *Router) withConfirm(o space.Op) space.Op {
 	return o
 }
 
-// retryNow reports whether a partition asks for a waiting command to be repeated
-// without a pause, usually because it holds an entry for it.
+// retryNow reports whether a partition asks for a blocking command to be resent without a pause,
+// usually because it has reserved an entry for it.
 func retryNow(reply *space.Reply) bool {
 	return reply.Code == space.CodeWaiting && len(reply.Results) > 0
 }
 
-// blockingCall is one waiting call.
+// blockingCall is the state of one call of Router.Wait.
 type blockingCall struct {
 	r         *Router
 	group     control.GroupID
@@ -196,12 +195,12 @@ type blockingCall struct {
 	links     *rpc.Links
 
 	id           commandIdentity
-	body         []byte // the encoded command; empty: it has no identity yet
+	body         []byte // the encoded command; nil until it has an identity
 	maybeApplied bool   // the command may have been applied
 }
 
-// round sends the command until its answer is final, ctx ends, or the wait has
-// been over for so long that no answer can be expected any more.
+// round resends the command until its reply is final, ctx ends, or the wait has been over for
+// WaitMargin.
 func (w *blockingCall) round(caller context.Context) (space.Reply, error) {
 	w.body, w.maybeApplied = nil, false
 	defer func() { w.s.release(w.id) }()
@@ -221,7 +220,7 @@ func (w *blockingCall) round(caller context.Context) (space.Reply, error) {
 		case w.r.closed.Load():
 			return space.Reply{}, w.fail(rpc.ErrRouterClosed)
 		case err == nil:
-			// It waits. Usually a slice is over, or an entry is held for the repeat.
+			// Still waiting. Usually rpc.WaitSlice has passed, or an entry is reserved for the resend.
 			loop.end()
 			if loop = w.newRetryLoop(ctx); ctx.Err() == nil && (retryNow(&reply) || time.Since(sent) >= backoff.Max || backoff.Pause(ctx, backoff.Max)) {
 				continue
@@ -244,7 +243,8 @@ func (w *blockingCall) round(caller context.Context) (space.Reply, error) {
 	}
 }
 
-// fail makes a reason why nobody answers an error that says what it proves.
+// fail wraps the reason for a missing reply in ErrIndeterminate if the command may have been
+// applied, and in ErrUnavailable otherwise.
 func (w *blockingCall) fail(reason error) error {
 	if w.maybeApplied {
 		return rpc.Indeterminate(reason)
@@ -252,7 +252,7 @@ func (w *blockingCall) fail(reason error) error {
 	return fmt.Errorf("%w: %w", rpc.ErrUnavailable, rpc.WithoutDoubt(reason))
 }
 
-// cancelled is the reply to a call that was given up before it was sent.
+// cancelled is the reply to a call that was cancelled before it could take effect.
 func cancelled() space.Reply {
 	return space.Reply{Code: space.CodeAborted, Results: []space.Result{{Code: space.CodeCancelled}}}
 }
@@ -263,7 +263,7 @@ func (w *blockingCall) newRetryLoop(ctx context.Context) *retryLoop {
 	return t
 }
 
-// send sends the command once, or gives it its identity first.
+// send sends the command once, after assigning it an identity if it has none.
 func (w *blockingCall) send(t *retryLoop) (space.Reply, error) {
 	svc, err := t.service()
 	if err != nil {
@@ -293,7 +293,7 @@ func (w *blockingCall) command(id commandIdentity, o space.Op) []byte {
 	return c.Append(nil)
 }
 
-// submit sends an encoded command once. Replies about its identity become errors.
+// submit sends an encoded command once. A reply that rejects its identity becomes an error.
 func (w *blockingCall) submit(ctx context.Context, svc rpc.Service, command []byte) (space.Reply, error) {
 	reply, err := decoded(svc.Submit(ctx, w.group, []rpc.Submission{{Partition: w.partition, Command: command}})[0])
 	if err != nil {
@@ -312,15 +312,13 @@ func (w *blockingCall) submit(ctx context.Context, svc rpc.Service, command []by
 	return space.Reply{}, err
 }
 
-// lostError says that the answer of a command is gone for good, so that no repeat
-// can have it.
+// lostError reports that a command's reply is permanently lost, so a retry cannot recover it.
 type lostError struct{ reason error }
 
 // Error says what the partition answered instead.
 func (e *lostError) Error() string { return e.reason.Error() }
 
-// cancel ends the wait of a command whose caller has gone, and returns what became
-// of the command.
+// cancel cancels the wait after its caller has given up, and returns the command's outcome.
 func (w *blockingCall) cancel(ctx context.Context) (space.Reply, error) {
 	cause := context.Cause(ctx)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTime)

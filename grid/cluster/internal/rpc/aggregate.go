@@ -10,33 +10,31 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// Aggregate asks what the entries of some partitions that pass a filter amount
-// to. It may have to look at every entry, but writes never wait for that; so
-// there is no limit on entries examined.
+// Aggregate requests an aggregation over the entries of some partitions that match a filter. It may
+// scan every entry, but it never blocks writes, so there is no limit on entries examined.
 type Aggregate struct {
 	Space      space.ID
 	Template   []byte // canonical msgpack map; nil passes every entry
 	Predicate  []byte // binary form of a predicate.Predicate; nil passes every entry
 	Spec       *aggregate.Spec
-	Partitions []space.PartitionID // nil, for a Router only: all
-	// Archive, for a Router only, takes in the archived entries of a space with a
-	// memory limit. Each partition is gone through as by Browse, at no single moment.
+	Partitions []space.PartitionID // nil means all, for a Router only
+	// Archive, for a Router only, includes the archived entries of a space with a memory limit. Each
+	// partition is then paged through as by Browse, not read at a single point in time.
 	Archive bool
-	// Whole is as in Match. A Router goes on as with Archive then.
+	// Whole is as in Match. On CodeArchived, a Router retries with Archive set.
 	Whole bool
 }
 
 // Aggregated is the answer to an Aggregate.
 type Aggregated struct {
 	Code space.Code
-	// Done is how many of the partitions, from the first on, are in the answer:
-	// at least one.
+	// Done is the number of leading partitions that the answer covers. It is at least one.
 	Done    int
 	Partial []byte // encoded aggregate.Partial
 }
 
-// CountsAll reports whether the number of entries is all that is asked for: it is known
-// without looking at them, wherever they are.
+// CountsAll reports whether q asks only for the total number of entries. That is known without
+// reading them, even if some are archived.
 func CountsAll(q *Aggregate) bool {
 	return q.Spec.CountsOnly() && len(q.Template) == 0 && len(q.Predicate) == 0
 }

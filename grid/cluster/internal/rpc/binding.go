@@ -22,7 +22,8 @@ type ClusterBinding interface {
 	CheckSpace(ctx context.Context, id space.ID) error
 }
 
-// verify checks a link's connection unless that was done in this generation. The caller has the turn.
+// verify checks a link's connection unless that was done in this generation. The caller holds
+// k.lock.
 func (l *Links) verify(ctx context.Context, k *memberLink) error {
 	if l.Binding == nil {
 		return nil

@@ -10,29 +10,29 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// Browse asks for entries of a partition, archived ones included, in the order of keys.
+// Browse requests a page of a partition's entries in key order, including archived ones.
 type Browse struct {
 	Space     space.ID
 	Partition space.PartitionID
 	Template  []byte // as in Match
 	Predicate []byte // as in Match
-	Behind    []byte // the last key that was looked at; nil for none
-	// Since is the change from which on a store may be asked: that of the answer
-	// before, 0 for the first.
+	Behind    []byte // cursor: the last key examined; nil for the first page
+	// Since is the change that a store must have reached before it may be read. Pass the Since of the
+	// previous answer, or 0 for the first page.
 	Since space.Seq
-	Limit int // entries wanted; an answer may have fewer though there are more
-	// Spec, if there is one, asks for what the entries amount to, in place of them.
+	Limit int // maximum entries; an answer may have fewer even if more exist
+	// Spec, if set, requests an aggregate of the entries instead of the entries.
 	Spec *aggregate.Spec
 }
 
 // Browsed is the answer to a Browse.
 type Browsed struct {
 	Code space.Code
-	// InMemory says that the members keep no stores: a Match finds everything.
+	// InMemory is true if the members have no stores, in which case a Match finds every entry.
 	InMemory bool
 	Entries  []space.Entry
-	Partial  []byte // encoded aggregate.Partial of the entries, if that was asked for
-	Next     []byte // Behind of the next question; nil if there is nothing more
+	Partial  []byte // encoded aggregate.Partial of the entries, if Spec was set
+	Next     []byte // Behind for the next page; nil after the last page
 	Since    space.Seq
 }
 

@@ -10,53 +10,55 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// A party is calls of handlers that one client sends together, because they will stand in line anyway.
-// It is one request for a stream and one goroutine on the member, in place of one for each call. The
-// answers come as they are ready, so nobody waits for another's.
+// A call batch ("party" in exported names) is a set of calls of handlers that one client sends
+// together, because they will wait in a per-key queue anyway. It costs one stream request and one
+// goroutine on the member, instead of one of each per call. Outcomes are streamed as they become
+// ready, so no call waits for another's.
 //
-// The request is the calls one after the other, each behind its length. An item is the number of
-// some calls, their places in the request, and their outcomes as those of a Submit.
+// The request is a sequence of length-prefixed calls. Each stream item has a count, the indexes of
+// that many calls in the request, and their outcomes, encoded as for Submit.
 
 const (
-	// MaxParty bounds the calls of a party.
+	// MaxParty limits the calls in a batch.
 	MaxParty = 1024
-	// maxItemBytes bounds the replies of one item, but for the last.
+	// maxItemBytes limits the replies in one stream item, not counting the last reply.
 	maxItemBytes = 64 << 10
 )
 
-// ErrNoLine is the outcome of a call in a party that was not put into a line. It had no effect, and is
-// to be sent by itself.
+// ErrNoLine is the outcome of a batched call that was not added to a per-key queue. The call had no
+// effect, and must be resent alone.
 var ErrNoLine = errors.New("cluster: there is no line for this call (send it by itself)")
 
-// Usher is a Service that takes the calls of parties.
+// Usher is a Service that can enqueue batched calls.
 type Usher interface {
-	// Usher puts a call into the line behind its key, if there is one and nothing stands in the way, and
-	// reports whether it did. It does not block, and keeps call. answer is then called once, by any
-	// goroutine, with what Invoke would have returned; it must not block.
+	// Usher appends a call to the queue of its key, if that queue exists and can accept the call, and
+	// reports whether it did. It does not block, and it retains call. If it returns true, answer is
+	// called once, on any goroutine, with what Invoke would have returned. answer must not block.
 	Usher(ctx context.Context, g control.GroupID, call *Invocation, answer func(Outcome)) bool
 }
 
-// Party is such a request while it is put together. The zero value is empty.
+// Party builds the request for a call batch. The zero value is an empty batch.
 type Party struct {
 	body, call []byte
 	calls      int
 }
 
-// Add adds a call, of which it keeps nothing.
+// Add encodes a call into the batch. It does not retain call.
 func (p *Party) Add(g control.GroupID, call *Invocation) {
 	p.call = appendInvocation(p.call[:0], g, call)
 	if need := len(p.call) + binary.MaxVarintLen32; cap(p.body)-len(p.body) < need {
-		p.body = slices.Grow(p.body, need+len(p.body)) // append would grow it by a quarter
+		p.body = slices.Grow(p.body, need+len(p.body)) // append would grow it by only a quarter
 	}
 	p.body = wire.AppendBytes(p.body, p.call)
 	p.calls++
 }
 
-// Size returns the bytes of the request.
+// Size returns the size of the request in bytes.
 func (p *Party) Size() int { return len(p.body) }
 
-// Send sends the party to a member, and calls answer with the place and the outcome of each call, at most
-// once. It returns when all are answered, or with what holds for the others.
+// Send sends the batch to a member, and calls answer at most once for each call, with its index and
+// outcome. It blocks until all calls are answered, or returns the error that applies to the
+// unanswered ones.
 func (p *Party) Send(ctx context.Context, r *Remote, answer func(int, Outcome)) error {
 	s, err := r.conn.Stream(ctx, CallParty, p.body)
 	if err != nil {
@@ -81,13 +83,13 @@ func (p *Party) Send(ctx context.Context, r *Remote, answer func(int, Outcome)) 
 	return nil
 }
 
-// indexedOutcome is the outcome of the call at a place in a party.
+// indexedOutcome is the outcome of a call, with the call's index in its batch.
 type indexedOutcome struct {
 	place int
 	Outcome
 }
 
-// serveCallBatch answers a party.
+// serveCallBatch enqueues the calls of a batch and streams their outcomes.
 func (s *Server) serveCallBatch(ctx context.Context, body []byte, send func([]byte) error) error {
 	groups, calls, err := parseCallBatch(body)
 	if err != nil {
@@ -142,7 +144,8 @@ func appendAnswers(dst []byte, places []int, outs []Outcome) []byte {
 	return appendOutcomes(dst, outs)
 }
 
-// parseAnswers reads an item, which must be for calls that are not answered yet, and notes that they are.
+// parseAnswers parses a stream item and marks its calls in answered. It fails if one is already
+// marked.
 func parseAnswers(b []byte, answered []bool) (places []int, outs []Outcome, err error) {
 	p := wire.NewParser(b)
 	places = make([]int, parseCount(p, len(answered), 1))

@@ -9,7 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 )
 
-// echo answers the calls of parties with their bodies, and has no line for empty ones.
+// echo answers batched calls with their bodies, and does not enqueue empty ones.
 type echo struct{ Service }
 
 func (echo) Usher(_ context.Context, _ control.GroupID, call *Invocation, answer func(Outcome)) bool {
@@ -19,7 +19,7 @@ func (echo) Usher(_ context.Context, _ control.GroupID, call *Invocation, answer
 	return len(call.Body) > 0
 }
 
-// Each call of a party has its own answer, in items of a bounded length.
+// Each call of a batch gets its own outcome, in stream items of limited size.
 func TestAPartyIsAnsweredInPieces(t *testing.T) {
 	var p Party
 	body := func(i int) []byte { return bytes.Repeat([]byte{byte(i)}, i%4*1000) }
@@ -44,7 +44,7 @@ func TestAPartyIsAnsweredInPieces(t *testing.T) {
 	}
 }
 
-// What is no party, or no answer to one, is refused as a whole.
+// A malformed batch or stream item is rejected as a whole.
 func TestMalformedParties(t *testing.T) {
 	var p Party
 	for range MaxParty + 1 {

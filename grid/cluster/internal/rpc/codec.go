@@ -21,7 +21,7 @@ const (
 	CallControl uint8 = 7
 	CallInspect uint8 = 8
 	CallFollow  uint8 = 9 // a stream
-	// CallAggregate computes where the entries lie.
+	// CallAggregate aggregates entries on the member that holds them.
 	CallAggregate uint8 = 10
 	CallExplain   uint8 = 11
 	CallHandOver  uint8 = 12
@@ -29,38 +29,37 @@ const (
 	CallBrowse    uint8 = 14
 	CallOperate   uint8 = 24
 	CallAgreed    uint8 = 25
-	CallParty     uint8 = 26 // a stream; from LevelParties on
-	// CallMember is the first kind of those that only members use among
-	// themselves.
+	CallParty     uint8 = 26 // a stream: a call batch; from LevelParties on
+	// CallMember is the first of the kinds that are used only between members.
 	CallMember     uint8 = 32
 	CallPropose    uint8 = 32 // a control command, for the control group's leader only
 	CallVersion    uint8 = 33 // version of the control state, from the leader only
-	CallProbe      uint8 = 34 // who are you, and may I found the cluster
-	CallReport     uint8 = 35 // what is durable in your store of a group's partitions
-	CallStored     uint8 = 36 // what does your store hold
-	CallExport     uint8 = 37 // a stream: a partition out of your store
-	CallDigest     uint8 = 38 // the digest of your replica of a partition at a mark
-	CallQuarantine uint8 = 39 // your replica of a group differs from the others
-	CallLookup     uint8 = 40 // what has your store under these keys of a partition
-	// CallBrowseStore asks what a store has of a space, key by key.
+	CallProbe      uint8 = 34 // a member's identity, and whether the sender may bootstrap the cluster
+	CallReport     uint8 = 35 // the durable positions of a group's partitions in the member's store
+	CallStored     uint8 = 36 // what the member's store holds
+	CallExport     uint8 = 37 // a stream: a partition from the member's store
+	CallDigest     uint8 = 38 // the digest of the member's replica of a partition at a mark
+	CallQuarantine uint8 = 39 // tells the member that its replica of a group has diverged
+	CallLookup     uint8 = 40 // looks up keys of a partition in the member's store
+	// CallBrowseStore pages through a space in the member's store, in key order.
 	CallBrowseStore uint8 = 41
-	CallLevel       uint8 = 42 // which levels do you know, once you have written one down
-	// CallControlDigest asks for the digest of the control state, and since when it is so.
+	CallLevel       uint8 = 42 // the levels that the member supports, after it has persisted one
+	// CallControlDigest requests the digest of the control state, and since when it has been valid.
 	CallControlDigest uint8 = 43
-	CallClocks        uint8 = 44 // where would the clocks of your partitions stand now; from LevelExact on
-	CallEnforce       uint8 = 50 // put the users of this control state into force; in a closed grid
+	CallClocks        uint8 = 44 // the current clocks of the member's partitions; from LevelExact on
+	CallEnforce       uint8 = 50 // puts the users of this control state into effect; in a secured grid
 )
 
-// Bounds of a request and of its answer. A client splits what is larger.
+// Limits of a request and of its answer. A client splits larger requests.
 const (
-	MaxSubmissions  = 4096     // commands, gets of one request
-	MaxNameBytes    = 128      // unit and handler names, what to inspect
+	MaxSubmissions  = 4096     // commands or gets in one request
+	MaxNameBytes    = 128      // unit and handler names, and the topic of Inspect
 	MaxRequestBytes = 24 << 20 // a frame, in either direction
-	// MaxSubmitBytes bounds the commands of one Submit, unless it is a single
-	// one: what they read back is often about as large as they are.
+	// MaxSubmitBytes limits the commands of one Submit, unless there is only one. Replies are often
+	// about as large as their commands.
 	MaxSubmitBytes = space.MaxCommandBytes
-	// maxOutcomeBytes bounds the outcomes of one answer. The rest of the frame
-	// has room for MaxSubmissions outcomes that are cut.
+	// maxOutcomeBytes limits the outcomes in one answer. The rest of the frame has room for
+	// MaxSubmissions ErrCut markers.
 	maxOutcomeBytes = MaxRequestBytes - 16*MaxSubmissions
 )
 
@@ -94,10 +93,10 @@ func parseCount(p *wire.Parser, limit, min int) int {
 	return int(n)
 }
 
-// entryMargin is what an entry usually takes beside key and value, in bytes.
+// entryMargin is the typical overhead of an entry in bytes, excluding key and value.
 const entryMargin = 24
 
-// appendEntryBytes appends an entry behind its length, as wire.AppendBytes would.
+// appendEntryBytes appends an entry with a length prefix, as wire.AppendBytes would.
 func appendEntryBytes(dst []byte, e *space.Entry) []byte {
 	at := len(dst)
 	dst = space.AppendEntry(dst, e)
@@ -152,13 +151,13 @@ func parseSubmit(b []byte) (control.GroupID, []Submission, error) {
 	return g, subs, p.End()
 }
 
-// appendOutcomes appends as many outcomes as fit into a frame. In place of each
-// that does not there is ErrCut.
+// appendOutcomes appends the outcomes, and replaces each that does not fit into the frame with
+// ErrCut.
 func appendOutcomes(dst []byte, outs []Outcome) []byte {
 	start := len(dst)
 	dst = binary.AppendUvarint(dst, uint64(len(outs)))
 	for i := range outs {
-		// The lengths before reply, message and detail take less than this.
+		// An upper bound on the length prefixes of reply, message and detail.
 		const lengths = 16
 		room := maxOutcomeBytes - (len(dst) - start) - lengths
 		if outs[i].Err == nil && len(outs[i].Reply) <= room {
@@ -404,7 +403,7 @@ func appendFollowItem(dst []byte, it *FollowItem) []byte {
 	dst = appendEntries(dst, it.Entries)
 	dst = binary.AppendUvarint(dst, uint64(len(it.Changes)))
 	for i := range it.Changes {
-		c := it.Changes[i].Bare() // nobody who follows says what he knows
+		c := it.Changes[i].Bare() // a Follow request does not say which level its client supports
 		dst = wire.AppendBytes(dst, c.Append(nil))
 	}
 	return dst

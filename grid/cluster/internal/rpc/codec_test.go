@@ -9,7 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// Outcomes that fit no frame are marked, one by one, and what is sent fits.
+// Each outcome that does not fit into the frame is marked as cut, and the response fits.
 func TestOutcomesAreBounded(t *testing.T) {
 	long := bytes.Repeat([]byte("x"), MaxRequestBytes)
 	outs := []Outcome{{Reply: long}, {Reply: []byte("a")}, {Err: errors.New(string(long))}, {Err: ErrOverloaded}}
@@ -34,8 +34,8 @@ func TestOutcomesAreBounded(t *testing.T) {
 	}
 }
 
-// What a member carried out and could not answer is unknown to the asker, never
-// failed.
+// If a member executed a request but could not answer, the caller sees an unknown outcome, never a
+// failure.
 func TestAnUnknownErrorLeavesTheOutcomeOpen(t *testing.T) {
 	for _, code := range []uint16{0, 10, 999} {
 		err := FromWire(&wire.Error{Code: code, Message: "frame above the limit"})

@@ -1,9 +1,10 @@
-// Package rpc is the contract between a member and those who use its partitions.
+// Package rpc defines the protocol between a member and the clients of its partitions.
 //
-// [Service] lists the requests. A member implements it; [Remote] is a member at the other end
-// of a connection, and [Links] keeps such connections. Requests and answers have functions
-// that append and parse their form on the wire.
+// [Service] lists the requests. A member implements it, [Server] serves it over connections,
+// [Remote] is the client stub, and [Links] is a pool of connections. Each request and answer has
+// functions that append and parse its wire format.
 //
-// Errors say what is known: [ErrUnavailable] and [ErrOverloaded] that a request had no effect,
-// [ErrIndeterminate] that it may have had one. Nothing is repeated here; the router does that.
+// Errors say what is known about the outcome. After [ErrUnavailable] or [ErrOverloaded] the request
+// had no effect, and after [ErrIndeterminate] it may have had one. This package never retries;
+// package router does.
 package rpc

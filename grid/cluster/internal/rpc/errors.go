@@ -11,33 +11,32 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// ErrUnavailable is returned when nobody could take a request up in time. It had
-// no effect and may be repeated.
+// ErrUnavailable is returned when no member could accept a request in time. The request had no
+// effect and can be retried.
 var ErrUnavailable = errors.New("cluster: no member could take the request up (wait for a leader, or check that a majority of the members is running)")
 
-// ErrIndeterminate is returned when a request may or may not have taken effect:
-// the answer was lost and could not be had again in time. Reading tells; a
-// repeat with the same identity within its deadline is safe.
+// ErrIndeterminate is returned when a request may or may not have taken effect: its reply was lost
+// and could not be recovered in time. Read to find out. A retry with the same identity before its
+// deadline is safe.
 var ErrIndeterminate = errors.New("cluster: outcome unknown, the request may have taken effect (read to find out)")
 
-// Indeterminate returns an ErrIndeterminate that tells the reason in words only. The reason
-// is that of one attempt, and may well be a refusal: whoever looks for one with errors.Is
-// and repeats the request must not find it here, since an earlier attempt may have arrived.
+// Indeterminate returns an ErrIndeterminate that includes the text of reason but does not wrap it.
+// The reason describes one attempt, and may be a rejection. A caller that retries on a rejection
+// must not find one here with errors.Is, because an earlier attempt may have arrived.
 func Indeterminate(reason error) error { return fmt.Errorf("%w: %v", ErrIndeterminate, reason) } //nolint:errorlint // see above
 
-// ErrOverloaded is returned when a member has too many requests waiting. The
-// request had no effect; repeat it after a pause.
+// ErrOverloaded is returned when a member has too many queued requests. The request had no effect;
+// back off and retry.
 var ErrOverloaded = errors.New("cluster: too many requests are waiting on the member (slow down and repeat)")
 
-// ErrUnknownHandler is returned when no unit of that name has such a handler on
-// the leading member.
+// ErrUnknownHandler is returned when the leader has no such unit or handler.
 var ErrUnknownHandler = errors.New("cluster: no such unit or handler on the leading member (deploy the unit on every member)")
 
-// NotLeaderError is returned by a member that does not lead the group asked
-// for. The request had no effect.
+// NotLeaderError is returned by a member that is not the leader of the requested group. The request
+// had no effect.
 type NotLeaderError struct {
 	Group  control.GroupID
-	Leader control.MemberID // who leads as far as this member knows; empty if unknown
+	Leader control.MemberID // the leader as this member knows it; empty if unknown
 }
 
 // Error names the group and the leader.
@@ -48,8 +47,7 @@ func (e *NotLeaderError) Error() string {
 	return fmt.Sprintf("cluster: this member does not lead group %d, %s does (ask it)", e.Group, e.Leader)
 }
 
-// HandlerError is a refusal by a unit's handler: the transaction it ran in had no
-// effect.
+// HandlerError is a rejection by a unit's handler. The handler's transaction had no effect.
 type HandlerError struct {
 	Message string
 	// Code is what programs branch on, such as "sold-out"; it may be empty. The grid's own
@@ -57,7 +55,7 @@ type HandlerError struct {
 	Code string
 }
 
-// Is makes refusals with the same code equal to errors.Is.
+// Is makes errors.Is match handler errors that have the same non-empty code.
 func (e *HandlerError) Is(target error) bool {
 	t, ok := target.(*HandlerError)
 	return ok && e.Code != "" && t.Code == e.Code
@@ -66,9 +64,9 @@ func (e *HandlerError) Is(target error) bool {
 // Error returns the handler's message.
 func (e *HandlerError) Error() string { return e.Message }
 
-// ErrLineFull is returned when too many calls of handlers wait for one entry. The call had
-// no effect. A [Router] does not repeat it: that is up to the caller, after a while. To
-// errors.Is it is an [ErrOverloaded] and an [ErrUnavailable].
+// ErrLineFull is returned when the per-key queue for calls of handlers is full. The call had no
+// effect. A Router does not retry it; the caller should, after a backoff. It matches
+// [ErrOverloaded] and [ErrUnavailable].
 var ErrLineFull error = queueFullError{}
 
 type queueFullError struct{}
@@ -78,20 +76,20 @@ func (queueFullError) Error() string {
 	return fmt.Sprintf("cluster: %d calls wait for the same entry, and there is no room for more (nothing was done: come back later)", MaxLine)
 }
 
-// Is makes errors.Is find what the error is a case of.
+// Is matches ErrOverloaded and ErrUnavailable.
 func (queueFullError) Is(target error) bool {
 	return target == ErrOverloaded || target == ErrUnavailable
 }
 
-// ErrHeldBack is what errors.Is finds in a [*HeldBackError].
+// ErrHeldBack matches every [*HeldBackError].
 var ErrHeldBack = errors.New("cluster: held back")
 
-// HeldBackError is returned for a command that would add to the changes that a
-// required sink has not got yet, when the member keeps as many as it may. The
-// command had no effect and may be repeated later. Nothing is ever dropped.
+// HeldBackError is backpressure from a required sink. It is returned for a command that would add
+// to the sink's backlog when the backlog is at its limit. The command had no effect and can be
+// retried later. Changes are never dropped.
 type HeldBackError struct {
 	Partition space.PartitionID
-	Sinks     string // names of those that are behind, with commas between
+	Sinks     string // comma-separated names of the lagging sinks
 }
 
 // Error names the sinks and says what to do.
@@ -102,22 +100,23 @@ func (e *HeldBackError) Error() string {
 // Is makes errors.Is find ErrHeldBack.
 func (e *HeldBackError) Is(target error) bool { return target == ErrHeldBack }
 
-// ErrRouterClosed is what requests fail with that come after Close, besides
+// ErrRouterClosed is matched by the errors of requests made after Close. They also match
 // ErrUnavailable.
 var ErrRouterClosed = errors.New("grid: closed")
 
 // ErrAfterClose is the error of a request over closed links. It had no effect.
 var ErrAfterClose = fmt.Errorf("%w: %w", ErrUnavailable, ErrRouterClosed)
 
-// Repeatable reports whether an error lets the same request be sent again
-// without a decision by the caller.
+// Repeatable reports whether an error is retryable: the same request can be resent without a
+// decision by the caller.
 func Repeatable(err error) bool {
 	_, notLeader := errors.AsType[*NotLeaderError](err)
 	return notLeader || errors.Is(err, ErrUnavailable) ||
 		errors.Is(err, ErrOverloaded) || errors.Is(err, ErrIndeterminate)
 }
 
-// WithoutDoubt makes an unknown outcome of a mere question a plain failure.
+// WithoutDoubt turns an unknown outcome into a plain error. Use it for requests that change
+// nothing.
 func WithoutDoubt(err error) error {
 	if errors.Is(err, ErrIndeterminate) {
 		return errors.New(err.Error())
@@ -125,7 +124,7 @@ func WithoutDoubt(err error) error {
 	return err
 }
 
-// Codes of errors as they cross a connection.
+// Error codes on the wire.
 const (
 	errNotLeader      uint16 = 1
 	errUnavailable    uint16 = 2
@@ -143,11 +142,11 @@ const (
 	errSpace          uint16 = 16 // plus the space.Code
 )
 
-// queueFullMessage is the message of an errOverloaded that is an ErrLineFull. Programs of version
-// 0.1.0-dev do not look at it.
+// queueFullMessage is the message that marks an errOverloaded as an ErrLineFull. Version 0.1.0-dev
+// ignores it.
 const queueFullMessage = "line"
 
-// ToWire turns an error of a Service into the form that crosses a connection.
+// ToWire converts an error of a Service to its wire form.
 func ToWire(err error) *wire.Error {
 	var notLeader *NotLeaderError
 	var handler *HandlerError
@@ -188,8 +187,8 @@ func ToWire(err error) *wire.Error {
 	return &wire.Error{Code: errOther, Message: err.Error()}
 }
 
-// FromWire turns an error of a connection back into that of a Service. What
-// broke on the way is classed by what it proves.
+// FromWire converts an error from a connection back to an error of a Service. Transport failures
+// are classified by whether the request may have arrived.
 func FromWire(err error) error {
 	var e *wire.Error
 	switch {
@@ -201,10 +200,10 @@ func FromWire(err error) error {
 	case errors.Is(err, wire.ErrBusy):
 		return ErrOverloaded
 	case errors.Is(err, wire.ErrFrameTooLarge) && !errors.Is(err, wire.ErrBroken):
-		// It was not sent, and would not be if it were repeated.
+		// The request was not sent, and a retry would fail the same way.
 		return &space.Error{Code: space.CodeTooLarge, Detail: "request", Hint: "send less at once"}
 	default:
-		// A context that ended, a connection that broke: it may have arrived.
+		// The context ended or the connection broke, so the request may have arrived.
 		return Indeterminate(err)
 	}
 	switch e.Code {
@@ -241,12 +240,12 @@ func FromWire(err error) error {
 	if e.Code > errSpace && e.Code <= errSpace+255 {
 		return &space.Error{Code: space.Code(e.Code - errSpace), Detail: e.Message, Hint: string(e.Detail)}
 	}
-	// Such as an answer that no frame takes: the request was carried out.
+	// For example, the answer was too large for a frame. The request may have been executed.
 	return fmt.Errorf("%w: the member answered with the unknown error %d: %s", ErrIndeterminate, e.Code, e.Message)
 }
 
-// ErrCut is the outcome of a command whose answer had no room beside those of
-// the others. It is kept: a repeat in smaller company has it.
+// ErrCut is the outcome of a command whose reply did not fit into the response with the others. The
+// reply is in the deduplication record, so a retry in a smaller batch gets it.
 var ErrCut = fmt.Errorf("%w: the answers are longer than a frame (ask for less at once)", ErrIndeterminate)
 
 // Malformed is the answer to a request that does not parse.
@@ -254,7 +253,8 @@ func Malformed(err error) error {
 	return &wire.Error{Code: CodeInvalid, Message: "malformed request: " + err.Error()}
 }
 
-// Damaged marks an answer that does not parse. What was asked has happened.
+// Damaged wraps the parse error of an answer in ErrIndeterminate, because the request has reached
+// the member. It returns nil for nil.
 func Damaged(err error) error {
 	if err == nil {
 		return nil

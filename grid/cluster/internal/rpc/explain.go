@@ -9,15 +9,15 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Explained says how some partitions find what matches, and how far the indexes
-// of the space have come that are still being built.
+// Explained is the query plan of some partitions, and the progress of the space's indexes that are
+// still being built.
 type Explained struct {
 	Code        space.Code
 	Explanation space.Explanation
 	Building    []space.IndexProgress
 }
 
-// MergeExplained merges what another partition says: of an index the sums of Next and End.
+// MergeExplained merges other into e. For an index that both list, it sums Next and End.
 func MergeExplained(e *Explained, other Explained) {
 	if e.Code == space.OK {
 		e.Code = other.Code
@@ -48,7 +48,7 @@ func (r *Remote) Explain(ctx context.Context, g control.GroupID, q Match) (Expla
 	return parseExplained(b)
 }
 
-// An explanation is text for people for the most part, so it travels as JSON.
+// An explanation is mostly text for people, so it is encoded as JSON.
 //
 //nolint:musttag // both ends are this package
 func appendExplained(e *Explained) ([]byte, error) { return json.Marshal(e) }

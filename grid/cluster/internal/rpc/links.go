@@ -13,17 +13,16 @@ import (
 // dialTimeout bounds the opening of one connection to a member.
 const dialTimeout = 2 * time.Second
 
-// pingTimeout is how long a member may take to answer a ping before its connection
-// is given up and what waits for an answer on it is repeated elsewhere: a host
-// that has vanished sends no reset. What another leader can answer does not wait
-// for it.
+// pingTimeout is how long a member may take to answer a ping. After that its connection is closed
+// and the pending requests are retried elsewhere. Pings are needed because a host that has vanished
+// sends no TCP reset. Requests that a new leader can answer do not wait for this timeout.
 const pingTimeout = time.Second
 
-// Links keeps one connection to each member that a router talks to, and an eye on
-// each of them.
+// Links is a connection pool. It keeps one connection to each member that a router talks to, and
+// checks its health with pings.
 type Links struct {
-	// Relays reports whether the connections are to be marked as a member's, see wire.Relayed.
-	// It is set before their first use; nil is never.
+	// Relays reports whether to mark the connections as coming from a member; see wire.Relayed. Set
+	// it before the first use. If it is nil, they are never marked.
 	Relays func() bool
 	// Binding verifies every connection before its first use. It is set before that; nil trusts all.
 	Binding ClusterBinding
@@ -38,20 +37,20 @@ type linksState struct {
 	byAddr map[string]*memberLink
 	closed bool
 
-	watching context.Context // ends with close
+	watching context.Context // ends on Close
 	stop     context.CancelFunc
 	watchers sync.WaitGroup
 }
 
-// memberLink is the connection to one address. Who has the turn may look at it,
-// and dials if there is none: the others wait, no longer than they want.
+// memberLink is the connection to one address. The holder of lock may access the fields, and dials
+// if there is no live connection. The lock is a channel so that waiting can be cancelled.
 type memberLink struct {
 	lock   chan struct{}
 	conn   *wire.Conn
-	marked *wire.Conn // the last one that was marked as a member's
+	marked *wire.Conn // the last connection that was marked as a relay
 
-	verified   *wire.Conn // the last one that passed Links.Binding
-	generation uint64     // in which it passed
+	verified   *wire.Conn // the last connection that passed Links.Binding
+	generation uint64     // the generation in which it passed
 }
 
 // NewLinks returns links that are dialed at their first use. Close them afterwards.
@@ -111,7 +110,7 @@ func (l *Links) Connect(ctx context.Context, addr string) (*wire.Conn, error) {
 	l.mu.Lock()
 	closed := l.mu.closed
 	if !closed {
-		// It closes a connection that has fallen silent; whoever uses it sees that.
+		// Watch closes the connection if pings time out. Its users see the error.
 		l.mu.watchers.Go(func() { _ = conn.Watch(l.mu.watching, pingTimeout) })
 	}
 	l.mu.Unlock()
@@ -122,7 +121,7 @@ func (l *Links) Connect(ctx context.Context, addr string) (*wire.Conn, error) {
 	return l.prepare(ctx, k)
 }
 
-// prepare makes a link's open connection fit for requests. The caller has the turn.
+// prepare marks and verifies a link's open connection. The caller holds k.lock.
 func (l *Links) prepare(ctx context.Context, k *memberLink) (*wire.Conn, error) {
 	l.mark(k)
 	if err := l.verify(ctx, k); err != nil {
@@ -131,14 +130,15 @@ func (l *Links) prepare(ctx context.Context, k *memberLink) (*wire.Conn, error) 
 	return k.conn, nil
 }
 
-// mark marks a link's connection if that is due. The caller has the turn.
+// mark marks a link's connection as a relay if needed. The caller holds k.lock.
 func (l *Links) mark(k *memberLink) {
 	if l.Relays != nil && k.marked != k.conn && l.Relays() && k.conn.MarkRelay() == nil {
 		k.marked = k.conn
 	}
 }
 
-// Close closes all connections; those asked for later are refused. The zero value has none.
+// Close closes all connections, and makes later calls of Connect fail. It does nothing on the zero
+// value.
 func (l *Links) Close() error {
 	if l.mu == nil {
 		return nil

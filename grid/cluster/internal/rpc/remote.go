@@ -18,7 +18,7 @@ type Remote struct {
 
 var _ Service = (*Remote)(nil)
 
-// NewRemote returns the Service behind conn, which stays the caller's to close.
+// NewRemote returns the Service behind conn. The caller remains responsible for closing conn.
 func NewRemote(conn *wire.Conn) *Remote { return &Remote{conn: conn} }
 
 func (r *Remote) call(ctx context.Context, kind uint8, body []byte) ([]byte, error) {
@@ -123,7 +123,7 @@ func (r *Remote) Follow(ctx context.Context, req FollowRequest, send func(Follow
 	if err != nil {
 		return FromWire(err)
 	}
-	// However it ends, there is nothing to be done about its other end.
+	// The error is ignored: nothing more can be done about the other end.
 	defer func() { _ = s.Close() }()
 	for {
 		b, err := s.Recv(ctx)

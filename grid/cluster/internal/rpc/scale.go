@@ -9,17 +9,17 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// What members ask each other from space.LevelManaged on.
+// Requests between members, from space.LevelManaged on.
 const (
-	CallArrival  uint8 = 60 // to the leader of a move's target: take this part, or tell how it stands
-	CallRoom     uint8 = 61 // can you take a copy of so many bytes
-	CallSurvey   uint8 = 62 // what do you lead, and what is being copied
-	CallReach    uint8 = 63 // does that member answer you
-	CallFarewell uint8 = 64 // you were removed, or declared lost
-	CallKept     uint8 = 65 // how far is your store with a partition
+	CallArrival  uint8 = 60 // to the leader of a move's target: delivers a chunk, or asks for progress
+	CallRoom     uint8 = 61 // whether the member has room for a copy of a given size
+	CallSurvey   uint8 = 62 // the groups that the member leads, and the copies in progress
+	CallReach    uint8 = 63 // whether the member can reach another member
+	CallFarewell uint8 = 64 // removal notice: the member was removed or declared lost
+	CallKept     uint8 = 65 // the position of a partition in the member's store
 )
 
-// StateAfter returns a member's control state, or nil if its table is not newer than a version.
+// StateAfter returns a member's control state, or nil if its table is not newer than tableVersion.
 func StateAfter(ctx context.Context, r *Remote, tableVersion uint64) (*control.State, error) {
 	e := &codec.Encoder{}
 	e.Uint(uint64(space.NewestLevel))

@@ -12,10 +12,10 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// Server answers requests that arrive on connections with what a Service says.
+// Server decodes requests from connections and dispatches them to a Service.
 type Server struct {
 	Service Service
-	// MemberCall and Export answer what only members ask each other; nil: nobody does.
+	// MemberCall and Export handle requests between members. If nil, such requests are rejected.
 	MemberCall wire.Handler
 	Export     func(ctx context.Context, body []byte, send func([]byte) error) error
 }
@@ -29,15 +29,15 @@ func parseGroup(body []byte) (control.GroupID, error) {
 	return control.GroupID(g), nil
 }
 
-// appendState returns the state in the form of the level that whoever asks knows. Programs of
-// version 0.1.0-dev ask without saying one, and do not look at what others say.
+// appendState encodes the state for the level that the requester supports. Version 0.1.0-dev sends
+// no level, and ignores the level that others send.
 func appendState(s *control.State, err error, asked []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
 	level := space.LevelFirst
 	if d := (&codec.Decoder{B: asked}); d.More() {
-		level = codec.Level(d) // later programs may say more
+		level = codec.Level(d) // later releases may append fields
 		if d.More() && d.Uint(codec.NoLimit) >= s.TableVersion {
 			return nil, nil // see StateAfter
 		}

@@ -8,79 +8,73 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Service is what a member does for those who use its partitions: the gateways
-// and applications in its own process, other members, and remote clients. The
-// member itself implements it; [Remote] implements it over a connection. All
-// methods may be called concurrently and block until they have an answer or ctx
-// ends.
+// Service is the interface that a member offers to the clients of its partitions: gateways and
+// applications in its own process, other members, and remote clients. The member implements it
+// directly, and [Remote] implements it over a connection. All methods are safe for concurrent use,
+// and block until they have an answer or ctx ends.
 //
-// Errors tell whether something may have happened: a [*NotLeaderError],
-// [ErrUnavailable] and [ErrOverloaded] prove that the request had no effect,
-// [ErrIndeterminate] says that it may have had one.
+// Errors say what is known about the outcome. After a [*NotLeaderError], [ErrUnavailable] or
+// [ErrOverloaded] the request had no effect, and after [ErrIndeterminate] it may have had one.
 //
 //nolint:interfacebloat // one method for each question that crosses the wire
 type Service interface {
 	// State returns the control group's state as this member knows it.
 	State(ctx context.Context) (*control.State, error)
-	// AgreedState returns a control state that is not older than what the control
-	// group had agreed on when it was called, or fails with ErrUnavailable.
+	// AgreedState returns a control state that includes everything the control group had committed at
+	// the time of the call, or fails with ErrUnavailable.
 	AgreedState(ctx context.Context) (*control.State, error)
-	// Hello returns the history and clock of every partition of a group. Only
+	// Hello is the handshake: it returns the history and clock of every partition of a group. Only
 	// the group's leader answers.
 	Hello(ctx context.Context, g control.GroupID) ([]Greeting, error)
 	// Await returns when this member serves a group as its leader, or ctx has ended.
 	Await(ctx context.Context, g control.GroupID) error
-	// Submit proposes commands to partitions of one group, in order, and returns
-	// one outcome for each. Only the group's leader accepts. A command that waits
-	// holds nobody up: beside others its outcome says that it waits. A request whose
-	// commands all wait is kept for a while, to be answered as soon as the first of
-	// them has what it waits for.
+	// Submit proposes commands to partitions of one group, in order, and returns one outcome for
+	// each. Only the group's leader accepts them. A blocking command never delays others: in a mixed
+	// request, its outcome reports that it is waiting. A request with only blocking commands is held
+	// open for a while as a long poll, and is answered as soon as one of them is satisfied.
 	Submit(ctx context.Context, g control.GroupID, subs []Submission) []Outcome
-	// Read looks up entries by key in partitions of one group. It answers the
-	// first of the gets, at least one, as many as one answer takes: the rest is
-	// asked for again.
+	// Read looks up entries by key in partitions of one group. It answers as many leading gets as fit
+	// into one answer, and at least one. The caller requests the rest again.
 	Read(ctx context.Context, g control.GroupID, level Level, gets []Get) ([]Found, error)
 	// Match finds entries of some partitions of one group by template and predicate.
 	Match(ctx context.Context, g control.GroupID, level Level, q Match) (Matched, error)
-	// Browse goes through the entries of a partition of a group, archived ones included.
+	// Browse returns a page of a partition's entries, including archived ones.
 	Browse(ctx context.Context, g control.GroupID, level Level, q Browse) (Browsed, error)
-	// Aggregate computes over the entries of some partitions of one group. It
-	// answers for the first of them, at least one, as many as one turn of work
-	// takes.
+	// Aggregate aggregates the entries of some partitions of one group. It answers for as many
+	// leading partitions as fit into one time slice, and at least one.
 	Aggregate(ctx context.Context, g control.GroupID, level Level, q Aggregate) (Aggregated, error)
-	// Explain tells how some partitions of one group find what matches, and what
-	// that costs. Only the group's leader answers.
+	// Explain returns the query plan of some partitions of one group, and its cost. Only the group's
+	// leader answers.
 	Explain(ctx context.Context, g control.GroupID, q Match) (Explained, error)
-	// Invoke runs a unit's handler beside a partition, on the group's leader.
+	// Invoke runs a unit's handler for a partition, on the group's leader.
 	Invoke(ctx context.Context, g control.GroupID, call Invocation) ([]byte, error)
-	// Follow sends what partitions held by this member contain and then how they
-	// change, until ctx ends or send fails, whose error it returns. Any replica
-	// answers.
+	// Follow streams the contents and then the changes of partitions that this member hosts, until
+	// ctx ends or send fails, and returns that error. Any replica answers.
 	Follow(ctx context.Context, req FollowRequest, send func(FollowItem) error) error
-	// Control proposes a command to the control group; any member passes it on.
+	// Control proposes a command to the control group. Any member forwards it.
 	Control(ctx context.Context, c control.Command) (control.Reply, error)
-	// HandOver makes another member lead a group, once. Only the group's leader
-	// does; it waits for one that is up to date, for a bounded time.
+	// HandOver makes one transfer of a group's leadership to another member. Only the group's leader
+	// accepts it, and waits a limited time for a replica that is up to date.
 	HandOver(ctx context.Context, g control.GroupID) error
-	// Operate passes a request about sinks on to whoever feeds them on this member.
+	// Operate passes a request about sinks to the component that feeds them on this member.
 	Operate(ctx context.Context, request []byte) ([]byte, error)
-	// Inspect returns what this member knows of itself, as JSON.
+	// Inspect returns diagnostic information about this member, as JSON.
 	Inspect(ctx context.Context, what string) ([]byte, error)
 }
 
-// Level says how fresh a read is.
+// Level is the consistency level of a read.
 type Level uint8
 
 // The levels of a read.
 const (
-	// Linearizable reads see everything that was answered before they began. The
-	// leader confirms with a majority that it still leads.
+	// Linearizable reads see every write that was acknowledged before they began. The leader confirms
+	// its leadership with a quorum.
 	Linearizable Level = 0
-	// Local reads see what the asked member has applied, which may be old.
+	// Local reads see what the member has applied, which may be stale.
 	Local Level = 1
 )
 
-// Greeting is what a client must know of a partition before it sends commands.
+// Greeting is the handshake data that a client needs before it sends commands to a partition.
 type Greeting struct {
 	Partition space.PartitionID
 	History   space.History
@@ -93,7 +87,7 @@ type Submission struct {
 	Command   []byte
 }
 
-// Outcome is what became of a submission: an encoded space.Reply, or an error.
+// Outcome is the result of a submission: an encoded space.Reply, or an error.
 type Outcome struct {
 	Reply []byte
 	Err   error
@@ -104,8 +98,8 @@ type Get struct {
 	Partition space.PartitionID
 	Space     space.ID
 	Key       []byte
-	// Settled is for who goes on to rely on the entry: while a prepared transaction is about
-	// to change it, the leader answers space.CodeLocked.
+	// Settled is for callers that will rely on the entry. While a prepared transaction is about to
+	// change the entry, the leader answers space.CodeLocked.
 	Settled bool
 }
 
@@ -116,39 +110,37 @@ type Found struct {
 	Entry space.Entry
 }
 
-// Match asks partitions of one group, one after the other, for the entries that
-// match a template and a predicate, by order within each partition.
+// Match searches partitions of one group in sequence for entries that match a template and a
+// predicate. Within a partition, entries are returned by order number.
 type Match struct {
 	Space      space.ID
 	Template   []byte // canonical msgpack map; nil matches every entry
 	Predicate  []byte // binary form of a predicate.Predicate; nil matches every entry
 	Partitions []space.PartitionID
-	From       uint64 // lowest order number wanted of the first partition
-	Limit      int    // entries wanted; an answer may have fewer though there are more
+	From       uint64 // lowest order number to return from the first partition
+	Limit      int    // maximum entries; an answer may have fewer even if more exist
 	AllowScan  bool
-	// Whole has a partition answer CodeArchived if entries of the space may be in the
-	// archive, where a Match does not look.
+	// Whole makes a partition answer CodeArchived if some entries of the space may be archived, since
+	// a Match does not search the archive.
 	Whole bool
 }
 
-// Matched is the answer to a Match. Which partition an entry is of follows from
-// its key.
+// Matched is the answer to a Match. An entry's partition can be derived from its key.
 type Matched struct {
-	// Code is what the partition after those that are Done has answered, if not OK.
+	// Code is OK, or the error of the first partition after those that are Done.
 	Code    space.Code
 	Entries []space.Entry
-	// Done is how many of the partitions were searched to their end, and Next
-	// the lowest order number not yet searched in the one after them.
+	// Done is the number of partitions that were searched completely. Next is the lowest order number
+	// not yet searched in the following partition.
 	Done int
 	Next uint64
-	// Seqs has, for each partition that was searched at all, the last change that
-	// the search saw; of several searches of one partition, the first one's.
+	// Seqs has the last change that the search saw in each partition that it visited. If a partition
+	// was searched several times, the value is from the first search.
 	Seqs []space.Seq
 }
 
-// Invocation is one call of a handler. Its identity is that of the command that
-// the handler's transaction becomes, so that a repeated call takes effect once
-// and has its first answer again.
+// Invocation is one call of a handler. It carries the identity of the command that commits the
+// handler's transaction, so a retried call takes effect once and gets its first reply again.
 type Invocation struct {
 	Partition space.PartitionID
 	Unit      string
@@ -160,15 +152,15 @@ type Invocation struct {
 	Sequence  uint64
 	Acked     uint64
 	Deadline  space.Time
-	// Repeat says that an earlier sending of this call may have arrived. Its
-	// outcome is then decided by the log alone, refusals included.
+	// Repeat is set if an earlier attempt of this call may have arrived. The outcome, even a
+	// rejection, is then decided only through the log.
 	Repeat bool
-	// ID is the caller's own name for the request, for the Invoker. It is empty below level 3.
+	// ID is the request ID that the caller chose, passed to the Invoker. It is empty below level 3.
 	ID string
 }
 
-// Refused is the Count of the result that carries a handler's refusal instead of
-// its response: the last one of the reply.
+// Refused is the Count that marks the last result of a reply as a handler's rejection instead of
+// its response.
 const Refused = 1
 
 // FollowRequest asks for the content and the changes of a space, or of all
@@ -181,7 +173,7 @@ type FollowRequest struct {
 	SkipArchive []space.ID
 }
 
-// FollowFrom is where to begin in one partition.
+// FollowFrom is the starting position in one partition.
 type FollowFrom struct {
 	Partition space.PartitionID
 	// After is the last change that the caller has. A zero History asks for a
@@ -196,16 +188,16 @@ type FollowKind uint8
 
 // The kinds of items.
 const (
-	// FollowChanges: Changes in order, those of other spaces left out. Position
-	// is behind the last one considered; a command is never split over items.
+	// FollowChanges: Changes in order, omitting those of other spaces. Position is after the last
+	// change examined. A command is never split across items.
 	FollowChanges FollowKind = 1
 	// FollowEntries: a part of a snapshot.
 	FollowEntries FollowKind = 2
 	// FollowReady: the snapshot is complete (or was not asked for); changes
 	// follow from Position.
 	FollowReady FollowKind = 3
-	// FollowReset: the caller's position cannot be continued, for Reason. A
-	// snapshot follows, which replaces all that the caller has of the partition.
+	// FollowReset: the stream cannot resume from the caller's position, for Reason. A snapshot
+	// follows, which replaces everything that the caller has of the partition.
 	FollowReset FollowKind = 4
 	// FollowMoved: this member no longer holds the partition; ask another one.
 	FollowMoved FollowKind = 5
@@ -215,7 +207,7 @@ const (
 type FollowItem struct {
 	Kind      FollowKind
 	Partition space.PartitionID
-	Space     space.ID // FollowEntries: whose entries they are
+	Space     space.ID // FollowEntries: the space of the entries
 	Position  space.Position
 	Wall      int64  // FollowChanges: estimated wall clock of the last change, ns since 1970; 0 unknown
 	Reason    string // FollowReset: "history" or "trimmed"
@@ -223,14 +215,14 @@ type FollowItem struct {
 	Changes   []space.Change
 }
 
-// WaitSlice is how long a member keeps a request open whose command waits.
-// Then it answers that the command still waits, and the client sends the same
-// request again: the place in line is the partition's, not the request's.
+// WaitSlice is how long a member holds the request of a blocking command open. It then answers that
+// the command is still waiting, and the client resends the request. The position in the wait queue
+// is partition state, so it is not lost.
 const WaitSlice = 30 * time.Second
 
-// MaxLine bounds the calls that stand in one line. Whoever comes then is refused at once.
+// MaxLine limits the calls in one per-key queue. Further calls are rejected at once.
 const MaxLine = 16384
 
-// MaxMatched bounds the entries of one answer to a Match: the goroutine that
-// applies commands works them out, so an answer is a step that it can afford.
+// MaxMatched limits the entries in one answer to a Match. The goroutine that applies commands
+// computes the answer, so the work must stay short.
 const MaxMatched = 1024
