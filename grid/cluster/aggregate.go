@@ -27,7 +27,7 @@ const (
 
 // Aggregate implements Service.
 func (n *Node) Aggregate(ctx context.Context, g GroupID, level Level, q Aggregate) (Aggregated, error) {
-	h := n.held(g)
+	h := n.replicaOf(g)
 	if h == nil {
 		return Aggregated{}, &NotLeaderError{Group: g}
 	}
@@ -39,12 +39,12 @@ func (n *Node) Aggregate(ctx context.Context, g GroupID, level Level, q Aggregat
 		return Aggregated{}, &space.Error{Code: space.CodeInvalid, Detail: "an aggregate of no partition"}
 	}
 	for _, id := range q.Partitions {
-		p := h.host.partition(id)
+		p := h.fsm.partition(id)
 		if p == nil {
 			return Aggregated{}, &NotLeaderError{Group: g}
 		}
 		if l != nil {
-			if err := h.acquaint(ctx, l, p, q.Space); err != nil {
+			if err := h.ensureDefined(ctx, l, p, q.Space); err != nil {
 				return Aggregated{}, err
 			}
 		}
@@ -69,7 +69,7 @@ func (n *Node) Aggregate(ctx context.Context, g GroupID, level Level, q Aggregat
 }
 
 // aggregate answers for the first partitions of q, as many as one turn takes.
-func (h *held) aggregate(ctx context.Context, l *leadership, q *Aggregate) (total *aggregate.Partial, done int, err error) {
+func (h *groupReplica) aggregate(ctx context.Context, l *leadership, q *Aggregate) (total *aggregate.Partial, done int, err error) {
 	pass, err := space.NewFilter(q.Template, q.Predicate)
 	if err != nil {
 		return nil, 0, err
@@ -84,7 +84,7 @@ func (h *held) aggregate(ctx context.Context, l *leadership, q *Aggregate) (tota
 		}
 		return total, len(q.Partitions), err
 	}
-	turn := aggregateTurns{begun: time.Now(), of: q.Partitions, pass: &pass}
+	turn := aggregateScheduler{begun: time.Now(), of: q.Partitions, pass: &pass}
 	turn.scan.Store(pass.All())
 	// One core is left for the commands.
 	workers := min(max(1, runtime.GOMAXPROCS(0)-1), len(q.Partitions))
@@ -119,8 +119,8 @@ func (h *held) aggregate(ctx context.Context, l *leadership, q *Aggregate) (tota
 	return total, turn.mu.given, nil
 }
 
-// aggregateTurns gives the partitions of one answer out to those who work on it.
-type aggregateTurns struct {
+// aggregateScheduler gives the partitions of one answer out to those who work on it.
+type aggregateScheduler struct {
 	begun time.Time
 	of    []space.PartitionID
 	pass  *space.Filter
@@ -134,7 +134,7 @@ type aggregateTurns struct {
 }
 
 // next returns a partition to work on, false if none is left or time is up.
-func (t *aggregateTurns) next() (space.PartitionID, bool) {
+func (t *aggregateScheduler) next() (space.PartitionID, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.mu.err != nil || t.mu.given == len(t.of) || t.mu.given > 0 && time.Since(t.begun) > aggregateTurn {
@@ -145,7 +145,7 @@ func (t *aggregateTurns) next() (space.PartitionID, bool) {
 }
 
 // end notes how one of the workers ended: after a failure the others stop.
-func (t *aggregateTurns) end(err error) {
+func (t *aggregateScheduler) end(err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.mu.err == nil {
@@ -158,8 +158,8 @@ func (t *aggregateTurns) end(err error) {
 // commands; where these do not let it finish, what the space holds is cut between
 // two of them and read from there. An entry whose lease has ended by the clock of
 // leadership l, if there is one, is removed first, as in read.
-func (h *held) aggregatePartition(ctx context.Context, l *leadership, q *Aggregate, turn *aggregateTurns, id space.PartitionID) (*aggregate.Partial, error) {
-	p := h.host.partition(id)
+func (h *groupReplica) aggregatePartition(ctx context.Context, l *leadership, q *Aggregate, turn *aggregateScheduler, id space.PartitionID) (*aggregate.Partial, error) {
+	p := h.fsm.partition(id)
 	if p == nil {
 		return nil, &NotLeaderError{Group: h.id}
 	}
@@ -168,7 +168,7 @@ func (h *held) aggregatePartition(ctx context.Context, l *leadership, q *Aggrega
 		now = l.now(id)
 	}
 	for tries := 0; ; tries++ {
-		w := walk{ctx: ctx, pass: turn.pass, now: now}
+		w := aggregateScan{ctx: ctx, pass: turn.pass, now: now}
 		var err error
 		if w.part, err = aggregate.New(q.Spec); err != nil {
 			return nil, err
@@ -209,9 +209,9 @@ func (h *held) aggregatePartition(ctx context.Context, l *leadership, q *Aggrega
 // ended returns space.Never if all leases of a partition that had to end by a
 // moment have ended, and the moment otherwise. An entry past its lease that is
 // still there then waits for the outcome of a transaction, and counts until it.
-func (h *held) ended(ctx context.Context, id space.PartitionID, by space.Time) (space.Time, error) {
+func (h *groupReplica) ended(ctx context.Context, id space.PartitionID, by space.Time) (space.Time, error) {
 	err := h.group.Inspect(ctx, func() {
-		if p := h.host.partition(id); p == nil || p.NextDeadline() > by || p.NextDeadline() == space.Never {
+		if p := h.fsm.partition(id); p == nil || p.NextDeadline() > by || p.NextDeadline() == space.Never {
 			by = space.Never
 		}
 	})
@@ -222,11 +222,11 @@ func (h *held) ended(ctx context.Context, id space.PartitionID, by space.Time) (
 }
 
 // walkGathered walks through what an index leads to, if it does so in one step.
-func (h *held) walkGathered(ctx context.Context, w *walk, turn *aggregateTurns, id space.PartitionID, of space.ID) (bool, error) {
+func (h *groupReplica) walkGathered(ctx context.Context, w *aggregateScan, turn *aggregateScheduler, id space.PartitionID, of space.ID) (bool, error) {
 	var found []space.Entry
 	reach := space.Unindexed
 	err := h.group.Inspect(ctx, func() {
-		if p := h.host.partition(id); p != nil {
+		if p := h.fsm.partition(id); p != nil {
 			found, reach = p.Gather(nil, of, turn.pass)
 		}
 	})
@@ -245,15 +245,15 @@ func (h *held) walkGathered(ctx context.Context, w *walk, turn *aggregateTurns, 
 }
 
 // closing is the error of a look between two commands that did not happen.
-func (h *held) closing(err error) error {
+func (h *groupReplica) closing(err error) error {
 	return fmt.Errorf("%w: the replica of group %d is closing, or the request's time is up: %w", ErrUnavailable, h.id, rpc.WithoutDoubt(err))
 }
 
 // walkCut walks through what a space holds between two commands.
-func (h *held) walkCut(ctx context.Context, w *walk, id space.PartitionID, of space.ID) error {
+func (h *groupReplica) walkCut(ctx context.Context, w *aggregateScan, id space.PartitionID, of space.ID) error {
 	var content *space.Content
 	err := h.group.Inspect(ctx, func() {
-		if p := h.host.partition(id); p != nil {
+		if p := h.fsm.partition(id); p != nil {
 			content, w.code = p.Content(of)
 		}
 	})
@@ -268,8 +268,8 @@ func (h *held) walkCut(ctx context.Context, w *walk, id space.PartitionID, of sp
 	return nil
 }
 
-// walk takes in the entries of one partition.
-type walk struct {
+// aggregateScan takes in the entries of one partition.
+type aggregateScan struct {
 	ctx    context.Context
 	pass   *space.Filter
 	part   *aggregate.Partial
@@ -283,7 +283,7 @@ type walk struct {
 }
 
 // entry takes in one entry; false when there is no sense in going on.
-func (w *walk) entry(e space.Entry) bool {
+func (w *aggregateScan) entry(e space.Entry) bool {
 	if w.seen++; w.seen%aggregateLook == 0 {
 		if w.err = w.ctx.Err(); w.err != nil {
 			w.err = fmt.Errorf("%w: %w", ErrUnavailable, w.err)
@@ -318,13 +318,13 @@ func fieldsOf(e *space.Entry) []byte {
 // count returns the number of entries of q's partitions without reading them.
 // Leases and claims that have ended by the clock of leadership l, if there is
 // one, are ended first.
-func (h *held) count(ctx context.Context, l *leadership, q *Aggregate) (int, error) {
+func (h *groupReplica) count(ctx context.Context, l *leadership, q *Aggregate) (int, error) {
 	for {
 		n, gone := 0, false
 		var due []systemCommand
 		look := func() {
 			for _, id := range q.Partitions {
-				p := h.host.partition(id)
+				p := h.fsm.partition(id)
 				if p == nil {
 					gone = true
 					return
@@ -348,7 +348,7 @@ func (h *held) count(ctx context.Context, l *leadership, q *Aggregate) (int, err
 		case len(due) == 0:
 			return n, nil
 		}
-		if err := h.order(ctx, l, due); err != nil {
+		if err := h.proposeSystem(ctx, l, due); err != nil {
 			return 0, fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(err))
 		}
 	}

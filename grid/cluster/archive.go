@@ -88,7 +88,7 @@ var errAlone = errors.New("there is no other store")
 
 // stores returns the members whose stores follow the group, this one first, and last those of
 // the group that a partition has just come from.
-func (h *held) stores(p space.PartitionID) []MemberID {
+func (h *groupReplica) stores(p space.PartitionID) []MemberID {
 	all := []MemberID{h.n.name}
 	for _, m := range h.group.Status().Members {
 		if id := MemberID(m.ID.Member); id != h.n.name {
@@ -108,14 +108,14 @@ func (h *held) stores(p space.PartitionID) []MemberID {
 
 // covers returns up to which change of a partition a store has come that stands at a
 // position; false if it stands in another history.
-func (c *carried) covers(at space.Position) (space.Seq, bool) {
-	return at.Seq, at.History == c.History() || at == c.facts.Load().origin
+func (c *hostedPartition) covers(at space.Position) (space.Seq, bool) {
+	return at.Seq, at.History == c.History() || at == c.epochInfo.Load().origin
 }
 
 // fetch asks the stores for entries of one space of a partition, until one answers that
 // has come as far as the partition asks, and returns how far that is. The answer may be
 // to the first gets only.
-func (h *held) fetch(ctx context.Context, p *carried, gets []Get) (found []Found, at space.Seq, err error) {
+func (h *groupReplica) fetch(ctx context.Context, p *hostedPartition, gets []Get) (found []Found, at space.Seq, err error) {
 	at, err = h.askStores(ctx, p, func() space.Seq { return p.ArchivedAt(gets[0].Space) }, func(ctx context.Context, m MemberID) (at space.Position, err error) {
 		found, at, err = h.n.lookup(ctx, m, gets)
 		return at, err
@@ -125,7 +125,7 @@ func (h *held) fetch(ctx context.Context, p *carried, gets []Get) (found []Found
 
 // askStores asks one store after the other, until one answers that has come as far as
 // need says, which runs while nothing is applied, and returns how far that one is.
-func (h *held) askStores(ctx context.Context, p *carried, need func() space.Seq, ask func(context.Context, MemberID) (space.Position, error)) (space.Seq, error) {
+func (h *groupReplica) askStores(ctx context.Context, p *hostedPartition, need func() space.Seq, ask func(context.Context, MemberID) (space.Position, error)) (space.Seq, error) {
 	ctx, cancel := context.WithTimeout(ctx, archiveTime)
 	defer cancel()
 	reason := errBehind
@@ -148,8 +148,8 @@ func (h *held) askStores(ctx context.Context, p *carried, need func() space.Seq,
 	}
 }
 
-// recall finds an entry that is not in memory.
-func (h *held) recall(ctx context.Context, p *carried, get *Get, found *Found) error {
+// readArchived finds an entry that is not in memory.
+func (h *groupReplica) readArchived(ctx context.Context, p *hostedPartition, get *Get, found *Found) error {
 	archived := false
 	err := h.group.Inspect(ctx, func() {
 		if archived = p.Archived(get.Space, get.Key); !archived {
@@ -175,7 +175,7 @@ func (h *held) recall(ctx context.Context, p *carried, get *Get, found *Found) e
 }
 
 // unknown returns the keys of operations that a partition does not know, by space.
-func (c *carried) unknown(ops []space.Op) map[space.ID][]Get {
+func (c *hostedPartition) unknown(ops []space.Op) map[space.ID][]Get {
 	var by map[space.ID][]Get
 	for i := range ops {
 		o := &ops[i]
@@ -196,11 +196,11 @@ func (c *carried) unknown(ops []space.Op) map[space.ID][]Get {
 // loads returns the commands that bring back what others need, as far as this member's
 // store has it now. Whether that is far enough Apply decides: where it is not, the commands
 // that need it are refused, and it is waited for.
-func (h *held) loads(ctx context.Context, subs []Submission) []Submission {
+func (h *groupReplica) loads(ctx context.Context, subs []Submission) []Submission {
 	var loads []Submission
 	var c space.Command
 	for i := range subs {
-		p := h.host.partition(subs[i].Partition)
+		p := h.fsm.partition(subs[i].Partition)
 		if p == nil || !p.Archives() || space.DecodeCommand(&c, subs[i].Command) != nil {
 			continue
 		}
@@ -219,7 +219,7 @@ func (h *held) loads(ctx context.Context, subs []Submission) []Submission {
 }
 
 // loadCommand returns the command that brings back what a store has found.
-func (h *held) loadCommand(id space.ID, at space.Seq, gets []Get, found []Found) space.Command {
+func (h *groupReplica) loadCommand(id space.ID, at space.Seq, gets []Get, found []Found) space.Command {
 	stored := make([]space.Stored, len(found))
 	for i := range found {
 		stored[i] = space.Stored{Key: gets[i].Key, Found: found[i].Code == space.OK, Entry: found[i].Entry}
@@ -229,7 +229,7 @@ func (h *held) loadCommand(id space.ID, at space.Seq, gets []Get, found []Found)
 }
 
 // loadFrom brings what the stores have under keys of one space back into memory.
-func (h *held) loadFrom(ctx context.Context, l *leadership, p *carried, gets []Get) error {
+func (h *groupReplica) loadFrom(ctx context.Context, l *leadership, p *hostedPartition, gets []Get) error {
 	for len(gets) > 0 {
 		load, left, err := h.fetchLoad(ctx, p, gets)
 		if err != nil {
@@ -256,7 +256,7 @@ func (h *held) loadFrom(ctx context.Context, l *leadership, p *carried, gets []G
 
 // fetchLoad returns the command that brings back what the stores have under the first
 // keys, and the keys that are left.
-func (h *held) fetchLoad(ctx context.Context, p *carried, gets []Get) (load Submission, left []Get, err error) {
+func (h *groupReplica) fetchLoad(ctx context.Context, p *hostedPartition, gets []Get) (load Submission, left []Get, err error) {
 	found, at, err := h.fetch(ctx, p, gets)
 	if err != nil {
 		return Submission{}, nil, err
@@ -267,12 +267,12 @@ func (h *held) fetchLoad(ctx context.Context, p *carried, gets []Get) (load Subm
 
 // submitLoaded proposes a command again that was refused because entries had gone to
 // the archive, together with what brings them back, until they stay long enough.
-func (h *held) submitLoaded(ctx context.Context, l *leadership, sub Submission) Outcome {
+func (h *groupReplica) submitLoaded(ctx context.Context, l *leadership, sub Submission) Outcome {
 	var c space.Command
 	if err := space.DecodeCommand(&c, sub.Command); err != nil {
 		return Outcome{Err: err}
 	}
-	p := h.host.partition(sub.Partition)
+	p := h.fsm.partition(sub.Partition)
 	for ctx.Err() == nil && p != nil {
 		var lot []Submission
 		for _, gets := range p.unknown(c.Ops) {
@@ -295,7 +295,7 @@ func (h *held) submitLoaded(ctx context.Context, l *leadership, sub Submission) 
 
 // Stored implements StoreSource. It waits for a store that has come as far as at.
 func (s *storeSource) Stored(ctx context.Context, at space.Seq, fn func(space.ID, *space.Entry) error) error {
-	n, p := s.h.n, s.h.host.holds(s.id)
+	n, p := s.h.n, s.h.fsm.partitionOrFrozen(s.id)
 	archive, ok := n.cfg.Store.(Archive)
 	if !ok || p == nil {
 		return fmt.Errorf("%w: member %s keeps no archive", ErrUnavailable, n.name)
@@ -315,9 +315,9 @@ func (s *storeSource) Stored(ctx context.Context, at space.Seq, fn func(space.ID
 
 // readAny reads the entries of the first store that is as far as at, and reports whether
 // fn has had some. A store that is being replaced, or is to be, is not asked.
-func (s *storeSource) readAny(ctx context.Context, archive Archive, p *carried, at space.Seq, fn func(space.ID, *space.Entry) error) (begun bool, err error) {
+func (s *storeSource) readAny(ctx context.Context, archive Archive, p *hostedPartition, at space.Seq, fn func(space.ID, *space.Entry) error) (begun bool, err error) {
 	n := s.h.n
-	_, doubted := s.h.doubted.Load(s.id)
+	_, doubted := s.h.suspectStores.Load(s.id)
 	reason := errAlone
 	for _, m := range s.h.stores(s.id) {
 		if m == n.name && (doubted || !s.external) {

@@ -26,7 +26,7 @@ const (
 
 // Browse implements Service.
 func (n *Node) Browse(ctx context.Context, g GroupID, level Level, q Browse) (Browsed, error) {
-	h := n.held(g)
+	h := n.replicaOf(g)
 	if h == nil {
 		return Browsed{}, &NotLeaderError{Group: g}
 	}
@@ -34,12 +34,12 @@ func (n *Node) Browse(ctx context.Context, g GroupID, level Level, q Browse) (Br
 	if level == Linearizable && l == nil {
 		return Browsed{}, h.notLeader()
 	}
-	p := h.host.partition(q.Partition)
+	p := h.fsm.partition(q.Partition)
 	if p == nil {
 		return Browsed{}, &NotLeaderError{Group: g}
 	}
 	if l != nil {
-		if err := h.acquaint(ctx, l, p, q.Space); err != nil {
+		if err := h.ensureDefined(ctx, l, p, q.Space); err != nil {
 			return Browsed{}, err
 		}
 	}
@@ -78,7 +78,7 @@ func (n *Node) Browse(ctx context.Context, g GroupID, level Level, q Browse) (Br
 
 // storeless reports whether nothing of a partition can be in the archive: this member has
 // no store, and nobody else's has ever had a change of it.
-func (h *held) storeless(ctx context.Context, p *carried) (none bool, err error) {
+func (h *groupReplica) storeless(ctx context.Context, p *hostedPartition) (none bool, err error) {
 	if h.n.cfg.Store != nil {
 		return false, nil
 	}
@@ -92,7 +92,7 @@ func (h *held) storeless(ctx context.Context, p *carried) (none bool, err error)
 }
 
 // browse has a page from the first store that has come far enough.
-func (h *held) browse(ctx context.Context, p *carried, q *Browse) (Browsed, error) {
+func (h *groupReplica) browse(ctx context.Context, p *hostedPartition, q *Browse) (Browsed, error) {
 	var b Browsed
 	_, err := h.askStores(ctx, p, func() space.Seq { return q.Since }, func(ctx context.Context, m MemberID) (at space.Position, err error) {
 		b, at, err = h.n.browse(ctx, m, q)
@@ -105,7 +105,7 @@ func (h *held) browse(ctx context.Context, p *carried, q *Browse) (Browsed, erro
 // refresh compares what a store had with what is in memory. An entry that is there
 // though its lease has ended by the clock of leadership l, if there is one, is removed
 // first, as in read.
-func (h *held) refresh(ctx context.Context, l *leadership, p *carried, q *Browse, f *space.Filter, b *Browsed) error {
+func (h *groupReplica) refresh(ctx context.Context, l *leadership, p *hostedPartition, q *Browse, f *space.Filter, b *Browsed) error {
 	for ticked := false; ; ticked = true {
 		err := h.group.Inspect(ctx, func() { b.Entries, b.Code = p.Refresh(b.Entries, q.Space, f) })
 		if err != nil {

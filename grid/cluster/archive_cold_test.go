@@ -34,7 +34,7 @@ func fillLimited(t *testing.T, r *Router) space.ID {
 func (n *Node) resident(id space.ID) (bytes int64) {
 	for i := range n.groups {
 		if h := n.groups[i].Load(); h != nil {
-			for _, p := range h.host.all() {
+			for _, p := range h.fsm.all() {
 				bytes += p.Resident(id)
 			}
 		}

@@ -13,9 +13,9 @@ import (
 // the log alone, which is there in seconds. Until its store has what is archived its member
 // is not ready, and no other replica leaves the group for it.
 
-// storesArchive returns up to which change a store must have come to have every archived
+// archiveSeq returns up to which change a store must have come to have every archived
 // entry of a partition, 0 if there is none. Only the goroutine that applies may call it.
-func (c *carried) storesArchive() (least space.Seq) {
+func (c *hostedPartition) archiveSeq() (least space.Seq) {
 	for _, def := range c.Definitions() {
 		if c.ArchivedCount(def.ID) > 0 {
 			least = max(least, c.ArchivedAt(def.ID))
@@ -24,36 +24,36 @@ func (c *carried) storesArchive() (least space.Seq) {
 	return least
 }
 
-// stocked reports whether this member's store, which stands at these marks, has had what is
+// storeHasArchive reports whether this member's store, which stands at these marks, has had what is
 // archived of a partition. Once it has, it may fall behind for a moment like any other. Only
 // the goroutine that applies may call it.
-func (c *carried) stocked(marks map[space.PartitionID]space.Seq, doubted bool) bool {
+func (c *hostedPartition) storeHasArchive(marks map[space.PartitionID]space.Seq, doubted bool) bool {
 	if c.storeBacked.Load() && !doubted { // what the group began with is in the store
-		c.kept.Store(true)
+		c.archiveStored.Store(true)
 	}
-	if c.kept.Load() {
+	if c.archiveStored.Load() {
 		return true
 	}
-	least := c.storesArchive()
+	least := c.archiveSeq()
 	if least > 0 && marks[c.ID()] >= least {
-		c.kept.Store(true)
+		c.archiveStored.Store(true)
 	}
 	return marks[c.ID()] >= least
 }
 
-// stockedStore is a replica's store that has had what is archived of a partition.
-type stockedStore struct {
+// replicaPartition is a replica's store that has had what is archived of a partition.
+type replicaPartition struct {
 	replica   Replica
 	partition space.PartitionID
 }
 
-// allStocked reports whether the stores of all these replicas have had what is archived, as
+// allStoresHaveArchive reports whether the stores of all these replicas have had what is archived, as
 // far as their members keep one and seem to be alive: for one that is gone nobody can wait.
-func (h *held) allStocked(ctx context.Context, l *leadership, replicas []Replica) bool {
+func (h *groupReplica) allStoresHaveArchive(ctx context.Context, l *leadership, replicas []Replica) bool {
 	need := map[space.PartitionID]space.Seq{}
 	err := h.group.Inspect(ctx, func() {
-		for id, p := range h.host.all() {
-			least := p.storesArchive()
+		for id, p := range h.fsm.all() {
+			least := p.archiveSeq()
 			if p.Level() >= space.LevelManaged { // the folder of who leaves may be deleted
 				for _, w := range p.Status().Watermarks {
 					if w.Sink == space.StoreSink {
@@ -79,18 +79,18 @@ func (h *held) allStocked(ctx context.Context, l *leadership, replicas []Replica
 
 // storeHas asks a member for its store. What that has had once it need not have again: it may
 // always be a little behind.
-func (h *held) storeHas(ctx context.Context, l *leadership, r Replica, need map[space.PartitionID]space.Seq) bool {
+func (h *groupReplica) storeHas(ctx context.Context, l *leadership, r Replica, need map[space.PartitionID]space.Seq) bool {
 	marks, keeps, err := h.reportOf(ctx, r.Member)
 	if err != nil {
 		return false
 	}
 	for _, w := range marks {
 		if p := space.PartitionID(w.Sink); w.Seq >= need[p] {
-			l.stocked[stockedStore{r, p}] = struct{}{}
+			l.stocked[replicaPartition{r, p}] = struct{}{}
 		}
 	}
 	for p := range need {
-		if _, has := l.stocked[stockedStore{r, p}]; keeps && !has {
+		if _, has := l.stocked[replicaPartition{r, p}]; keeps && !has {
 			return false
 		}
 	}
@@ -99,7 +99,7 @@ func (h *held) storeHas(ctx context.Context, l *leadership, r Replica, need map[
 
 // reportOf asks a member how far its store has come with the partitions of the group, and
 // whether it keeps one.
-func (h *held) reportOf(ctx context.Context, m MemberID) (marks []space.Watermark, keeps bool, err error) {
+func (h *groupReplica) reportOf(ctx context.Context, m MemberID) (marks []space.Watermark, keeps bool, err error) {
 	if m == h.n.name {
 		return h.n.report(h.id), h.n.cfg.Store != nil, nil
 	}

@@ -26,8 +26,8 @@ const (
 	archiveLook = 2048
 )
 
-// hand is a place in the order of a space's entries that goes round and round.
-type hand struct {
+// clockHand is a place in the order of a space's entries that goes round and round.
+type clockHand struct {
 	partition space.PartitionID
 	space     space.ID
 }
@@ -35,8 +35,8 @@ type hand struct {
 // archive lets entries of spaces with a memory limit rest in the stores alone, and
 // brings those back that were asked for again. It goes round: an entry that was used
 // since the last time is let off once.
-func (h *held) archive(ctx context.Context, l *leadership) error {
-	if err := h.bringBack(ctx, l); err != nil {
+func (h *groupReplica) archive(ctx context.Context, l *leadership) error {
+	if err := h.reloadHot(ctx, l); err != nil {
 		return err
 	}
 	s := h.n.control.State()
@@ -47,7 +47,7 @@ func (h *held) archive(ctx context.Context, l *leadership) error {
 			continue
 		}
 		share := def.Share(len(s.Table))
-		for id, p := range h.host.all() {
+		for id, p := range h.fsm.all() {
 			if p.Resident(def.ID) < share*archiveFrom/100 {
 				continue
 			}
@@ -58,24 +58,24 @@ func (h *held) archive(ctx context.Context, l *leadership) error {
 			commands = append(commands, systemCommand{id, c})
 		}
 	}
-	return h.order(ctx, l, commands)
+	return h.proposeSystem(ctx, l, commands)
 }
 
-func (h *held) victims(ctx context.Context, l *leadership, p *carried, id space.ID, bytes int64) (space.Command, error) {
-	if l.hands == nil {
-		l.hands = map[hand]uint64{}
+func (h *groupReplica) victims(ctx context.Context, l *leadership, p *hostedPartition, id space.ID, bytes int64) (space.Command, error) {
+	if l.clockHands == nil {
+		l.clockHands = map[clockHand]uint64{}
 	}
-	at := hand{p.ID(), id}
+	at := clockHand{p.ID(), id}
 	var orders []uint64
 	err := h.group.Inspect(ctx, func() {
-		spare := func(key []byte) bool { return h.recency.spare(id, key) }
-		orders, l.hands[at] = p.Victims(nil, id, l.hands[at], bytes, archiveLook, spare)
+		spare := func(key []byte) bool { return h.recency.testAndClear(id, key) }
+		orders, l.clockHands[at] = p.Victims(nil, id, l.clockHands[at], bytes, archiveLook, spare)
 	})
 	return space.ArchiveCommand(id, orders), err
 }
 
 // memory waits until the spaces that a command adds to have room, no longer than until.
-func (h *held) memory(ctx context.Context, p *carried, c *space.Command, until time.Time) error {
+func (h *groupReplica) memory(ctx context.Context, p *hostedPartition, c *space.Command, until time.Time) error {
 	if demandOf(c) != demandsRoom {
 		return nil
 	}
@@ -87,7 +87,7 @@ func (h *held) memory(ctx context.Context, p *carried, c *space.Command, until t
 			continue
 		}
 		for p.Resident(id) > limit/int64(partitions)*archiveHold/100 {
-			if !time.Now().Before(until) || !backoff.Pause(ctx, holdBackEvery) {
+			if !time.Now().Before(until) || !backoff.Pause(ctx, backpressureEvery) {
 				return h.noMemory(id)
 			}
 		}
@@ -96,7 +96,7 @@ func (h *held) memory(ctx context.Context, p *carried, c *space.Command, until t
 }
 
 // noMemory refuses a write to a space that has no room left.
-func (h *held) noMemory(id space.ID) error {
+func (h *groupReplica) noMemory(id space.ID) error {
 	name := fmt.Sprint(id)
 	if def, ok := h.n.control.State().SpaceByID(id); ok {
 		name = strconv.Quote(def.Name)
@@ -107,10 +107,10 @@ func (h *held) noMemory(id space.ID) error {
 	}
 }
 
-// recency remembers which entries of spaces with a memory limit were used lately: a
+// accessTracker remembers which entries of spaces with a memory limit were used lately: a
 // place for each hash, in which the last one stands. Two entries that share a place
 // cost each other nothing but their time in memory.
-type recency struct {
+type accessTracker struct {
 	once  sync.Once
 	seed  maphash.Seed
 	marks []atomic.Uint32
@@ -121,15 +121,15 @@ type recency struct {
 	wanted []Get // archived, and asked for more than once
 }
 
-// reads counts the reads by key of one space.
-type reads struct{ hits, misses atomic.Uint64 }
+// readCounters counts the reads by key of one space.
+type readCounters struct{ hits, misses atomic.Uint64 }
 
-func (r *recency) readsOf(id space.ID) *reads {
+func (r *accessTracker) readsOf(id space.ID) *readCounters {
 	if x, ok := r.reads.Load(id); ok {
-		return x.(*reads)
+		return x.(*readCounters)
 	}
-	x, _ := r.reads.LoadOrStore(id, new(reads))
-	return x.(*reads)
+	x, _ := r.reads.LoadOrStore(id, new(readCounters))
+	return x.(*readCounters)
 }
 
 const (
@@ -137,14 +137,14 @@ const (
 	maxWanted    = 4096    // more are left where they are
 )
 
-func (r *recency) at(id space.ID, key []byte) (*atomic.Uint32, uint32) {
+func (r *accessTracker) at(id space.ID, key []byte) (*atomic.Uint32, uint32) {
 	r.once.Do(func() { r.seed, r.marks = maphash.MakeSeed(), make([]atomic.Uint32, recencyMarks) })
 	v := maphash.Bytes(r.seed, key) ^ uint64(id)
 	return &r.marks[v%recencyMarks], uint32(v>>32) | 1
 }
 
 // used notes that entries were used.
-func (r *recency) used(gets []Get) {
+func (r *accessTracker) used(gets []Get) {
 	for i := range gets {
 		if mark, v := r.at(gets[i].Space, gets[i].Key); mark.Load() != v {
 			mark.Store(v)
@@ -153,14 +153,14 @@ func (r *recency) used(gets []Get) {
 }
 
 // hit notes that an entry was read in memory.
-func (r *recency) hit(get *Get) {
+func (r *accessTracker) hit(get *Get) {
 	r.readsOf(get.Space).hits.Add(1)
 	r.used([]Get{*get})
 }
 
 // missed notes that the archive was asked for an entry. One that is there comes back
 // the second time.
-func (r *recency) missed(get *Get, found bool) {
+func (r *accessTracker) missed(get *Get, found bool) {
 	r.readsOf(get.Space).misses.Add(1)
 	if !found {
 		return
@@ -176,13 +176,13 @@ func (r *recency) missed(get *Get, found bool) {
 	}
 }
 
-// spare reports whether an entry was used since it was last asked.
-func (r *recency) spare(id space.ID, key []byte) bool {
+// testAndClear reports whether an entry was used since it was last asked.
+func (r *accessTracker) testAndClear(id space.ID, key []byte) bool {
 	mark, v := r.at(id, key)
 	return mark.CompareAndSwap(v, 0)
 }
 
-func (r *recency) take() []Get {
+func (r *accessTracker) take() []Get {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	wanted := r.wanted
@@ -190,15 +190,15 @@ func (r *recency) take() []Get {
 	return wanted
 }
 
-// bringBack loads the entries that were read more than once lately.
-func (h *held) bringBack(ctx context.Context, l *leadership) error {
-	by := map[hand][]Get{}
+// reloadHot loads the entries that were read more than once lately.
+func (h *groupReplica) reloadHot(ctx context.Context, l *leadership) error {
+	by := map[clockHand][]Get{}
 	for _, g := range h.recency.take() {
-		at := hand{g.Partition, g.Space}
+		at := clockHand{g.Partition, g.Space}
 		by[at] = append(by[at], g)
 	}
 	for at, gets := range by {
-		p := h.host.partition(at.partition)
+		p := h.fsm.partition(at.partition)
 		if p == nil {
 			continue
 		}

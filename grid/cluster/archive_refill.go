@@ -25,8 +25,8 @@ const (
 	refillRest = 100
 )
 
-// refill is a walk through the entries that a store has of one space of a partition.
-type refill struct {
+// refillScan is a walk through the entries that a store has of one space of a partition.
+type refillScan struct {
 	behind []byte // the last key that was looked at
 	loaded bool   // this time round
 	rest   uint64 // the round of the duties before which it does not go on
@@ -34,24 +34,24 @@ type refill struct {
 
 // refill brings archived entries back of spaces that have room for them. It is the last of
 // the duties: a store that does not answer holds it up.
-func (h *held) refill(ctx context.Context, l *leadership) error {
+func (h *groupReplica) refill(ctx context.Context, l *leadership) error {
 	if l.refills == nil {
-		l.refills = map[hand]refill{}
+		l.refills = map[clockHand]refillScan{}
 	}
 	s := h.n.control.State()
 	begun := time.Now()
-	for _, p := range h.host.all() {
+	for _, p := range h.fsm.all() {
 		if !p.Archives() {
 			continue
 		}
 		for i := range s.Spaces {
 			id := s.Spaces[i].ID
-			for hasRoom(p.Partition, id, len(s.Table)) && l.refills[hand{p.ID(), id}].rest <= l.rounds {
+			for hasRoom(p.Partition, id, len(s.Table)) && l.refills[clockHand{p.ID(), id}].rest <= l.rounds {
 				if time.Since(begun) > refillTime {
 					return nil
 				}
 				if err := h.refillSome(ctx, l, p, id); err != nil {
-					l.refills[hand{p.ID(), id}] = refill{rest: l.rounds + refillRest}
+					l.refills[clockHand{p.ID(), id}] = refillScan{rest: l.rounds + refillRest}
 					return err
 				}
 			}
@@ -67,8 +67,8 @@ func hasRoom(p *space.Partition, id space.ID, partitions int) bool {
 }
 
 // refillSome takes one step of a walk.
-func (h *held) refillSome(ctx context.Context, l *leadership, p *carried, id space.ID) error {
-	at := hand{p.ID(), id}
+func (h *groupReplica) refillSome(ctx context.Context, l *leadership, p *hostedPartition, id space.ID) error {
+	at := clockHand{p.ID(), id}
 	walk := l.refills[at]
 	q := Browse{Space: id, Partition: p.ID(), Behind: walk.behind, Limit: refillPage}
 	var b Browsed
@@ -82,7 +82,7 @@ func (h *held) refillSome(ctx context.Context, l *leadership, p *carried, id spa
 	stored, behind := missingOf(p.Partition, id, &b)
 	if len(stored) > 0 {
 		walk.loaded = true
-		if err := h.order(ctx, l, []systemCommand{{p.ID(), space.LoadCommand(id, seq, stored)}}); err != nil {
+		if err := h.proposeSystem(ctx, l, []systemCommand{{p.ID(), space.LoadCommand(id, seq, stored)}}); err != nil {
 			return err
 		}
 	}

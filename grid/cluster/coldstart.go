@@ -95,11 +95,11 @@ func readPlace(r io.Reader, mark byte) (at storeRef, err error) {
 var ErrStoreMoved = errors.New("cluster: the store is not where the group's first snapshot says (the replica needs a whole snapshot from another member)")
 
 // ownStore is a member's store as one of its groups reads it.
-type ownStore struct{ h *held }
+type ownStore struct{ h *groupReplica }
 
-var _ placeReader = ownStore{}
+var _ storeRefReader = ownStore{}
 
-func (s ownStore) stands(places []storeRef) error {
+func (s ownStore) pin(places []storeRef) error {
 	for i := range places {
 		s.h.n.cfg.Store.Detach(places[i].Partition) // what is fed does not stand still
 	}
@@ -136,7 +136,7 @@ func (s ownStore) read(places []storeRef) iter.Seq2[*space.Partition, error] {
 	case len(s.h.n.control.State().Members) > 1:
 		workers--
 	}
-	return abreast(s.h.ctx, max(workers, 1), len(places), func(ctx context.Context, i int) (*space.Partition, error) {
+	return parallelInOrder(s.h.ctx, max(workers, 1), len(places), func(ctx context.Context, i int) (*space.Partition, error) {
 		return s.load(ctx, &places[i])
 	})
 }
@@ -157,7 +157,7 @@ func (s ownStore) load(ctx context.Context, at *storeRef) (*space.Partition, err
 		}
 		p, failed := n.importFrom(ctx, r.Member, at.Partition, begins)
 		if p, failed = at.check(r.Member, p, failed); failed == nil {
-			s.h.doubted.Store(at.Partition, struct{}{})
+			s.h.suspectStores.Store(at.Partition, struct{}{})
 			s.h.log.Error("a partition cannot be read from this member's store and was taken from another one's; the store is to have it anew", "from", r.Member, "err", err)
 			return p, nil
 		}
@@ -178,13 +178,13 @@ func (at *storeRef) check(m MemberID, p *space.Partition, err error) (*space.Par
 }
 
 // founding reports whether this replica makes the first state of the group.
-func (h *held) founding() bool {
+func (h *groupReplica) founding() bool {
 	g, ok := h.n.control.State().Group(h.id)
 	return ok && g.Stage == Bootstrapping && g.Bootstrap.Attempt == h.attempt && g.Bootstrap.Member == h.n.name
 }
 
 // awaitOthers waits until all groups serve, for so long at most.
-func (h *held) awaitOthers(latest time.Duration) {
+func (h *groupReplica) awaitOthers(latest time.Duration) {
 	ctx, cancel := context.WithTimeout(h.ctx, latest)
 	defer cancel()
 	for {
@@ -200,17 +200,17 @@ func (h *held) awaitOthers(latest time.Duration) {
 	}
 }
 
-// firstImage is the first state of a group, written while it is made.
-type firstImage struct {
-	host   *host
-	places []storeRef                         // of what every replica reads from its own store
-	coming iter.Seq2[*space.Partition, error] // all others
-	made   map[space.PartitionID]*carried     // by Export
+// initialSnapshot is the first state of a group, written while it is made.
+type initialSnapshot struct {
+	fsm    *groupFSM
+	places []storeRef                             // of what every replica reads from its own store
+	coming iter.Seq2[*space.Partition, error]     // all others
+	made   map[space.PartitionID]*hostedPartition // by Export
 }
 
 // Export writes the partitions as they come. If there are no places the host carries them
 // then.
-func (i *firstImage) Export(w io.Writer) error {
+func (i *initialSnapshot) Export(w io.Writer) error {
 	if _, err := w.Write([]byte{hostFormat}); err != nil {
 		return err
 	}
@@ -227,19 +227,19 @@ func (i *firstImage) Export(w io.Writer) error {
 		if err := exportPartition(w, p.Image()); err != nil {
 			return err
 		}
-		i.made[p.ID()] = carry(p)
+		i.made[p.ID()] = newHostedPartition(p)
 	}
 	if _, err := w.Write([]byte{hostEnd}); err != nil {
 		return err
 	}
 	if len(i.places) == 0 {
-		i.host.partitions.Store(&i.made)
+		i.fsm.partitions.Store(&i.made)
 	}
 	return nil
 }
 
 // Close implements replica.Image.
-func (i *firstImage) Close() {}
+func (i *initialSnapshot) Close() {}
 
 const (
 	// snapshotAfter is how long a group that began with what the stores hold serves at least
@@ -254,8 +254,8 @@ const (
 )
 
 // storeBacked reports whether the newest snapshot here leans on the store.
-func (h *held) storeBacked() bool {
-	for _, c := range h.host.all() {
+func (h *groupReplica) storeBacked() bool {
+	for _, c := range h.fsm.all() {
 		if c.storeBacked.Load() {
 			return true
 		}
@@ -264,7 +264,7 @@ func (h *held) storeBacked() bool {
 }
 
 // snapshotAfterColdStart takes a snapshot each time that it begins with what the store holds.
-func (h *held) snapshotAfterColdStart() {
+func (h *groupReplica) snapshotAfterColdStart() {
 	for {
 		select {
 		case <-h.fromStore:
@@ -275,7 +275,7 @@ func (h *held) snapshotAfterColdStart() {
 			if !backoff.Pause(h.ctx, snapshotAfter+h.n.cfg.snapshotLate) {
 				return
 			}
-			if (!allBegun(h.n.control.State()) || h.n.making()) && time.Since(began) < snapshotLatest {
+			if (!allBegun(h.n.control.State()) || h.n.loadingFromStore()) && time.Since(began) < snapshotLatest {
 				continue
 			}
 			if err := h.snapshotLoaded(h.ctx); err != nil && h.ctx.Err() == nil {
@@ -285,10 +285,10 @@ func (h *held) snapshotAfterColdStart() {
 	}
 }
 
-// making reports whether a replica here is still reading the store.
-func (n *Node) making() bool {
+// loadingFromStore reports whether a replica here is still reading the store.
+func (n *Node) loadingFromStore() bool {
 	for i := range n.groups {
-		if h := n.groups[i].Load(); h != nil && h.host.making.Load() {
+		if h := n.groups[i].Load(); h != nil && h.fsm.loading.Load() {
 			return true
 		}
 	}
@@ -297,7 +297,7 @@ func (n *Node) making() bool {
 
 // snapshotLoaded takes a snapshot if the newest one leans on the store, which is fed from then on.
 // It does nothing while the group's first state is not approved.
-func (h *held) snapshotLoaded(ctx context.Context) error {
+func (h *groupReplica) snapshotLoaded(ctx context.Context) error {
 	if !h.approved() || !h.storeBacked() {
 		return nil
 	}

@@ -64,8 +64,8 @@ func TestAColdStartReadsEachStore(t *testing.T) {
 		}
 		write(t, r, id, "k", "second")
 		for m, n := range g.nodes {
-			h := n.held(r.State().Table[p])
-			g.eventually("the store is read", func() bool { return !h.host.making.Load() })
+			h := n.replicaOf(r.State().Table[p])
+			g.eventually("the store is read", func() bool { return !h.fsm.loading.Load() })
 			if members := h.group.Status().Members; len(members) != 3 {
 				t.Errorf("%s: %d replicas of three serve", m, len(members))
 			}
@@ -153,7 +153,7 @@ func TestGroupsServeWhileOthersReadTheirStores(t *testing.T) {
 		if members := h.group.Status().Members; len(voters(members)) != 3 {
 			t.Errorf("it serves with %v", members)
 		}
-		if state, _ := g.nodes["c"].held(h.id).state(); state != stateLoading {
+		if state, _ := g.nodes["c"].replicaOf(h.id).state(); state != stateLoading {
 			t.Errorf("the replica on c is %q", state)
 		}
 		g.crash("b") // what is written now a and c agree on
@@ -170,7 +170,7 @@ func TestGroupsServeWhileOthersReadTheirStores(t *testing.T) {
 }
 
 // servedBy returns a group that a member serves as its leader, or nil.
-func servedBy(g *rig, member string) *held {
+func servedBy(g *rig, member string) *groupReplica {
 	n := g.nodes[member]
 	for i := range n.groups {
 		if h := n.groups[i].Load(); h != nil && h.serving() != nil {
@@ -228,7 +228,7 @@ func TestADoubtfulStoreIsNoMatterOfOtherSinks(t *testing.T) {
 		p := at(g.nodes["a"].Router(), keyOf(g.nodes["a"].Router(), h.id))
 		own, other := storeSource{h: h, id: p}, storeSource{h: h, id: p, external: true}
 		last := own.Describe().Last
-		h.doubted.Store(p, struct{}{})
+		h.suspectStores.Store(p, struct{}{})
 		_, _, cut := other.Cut(t.Context())
 		if _, err := other.Read(nil, last, 1); err != nil || cut != nil {
 			t.Errorf("another sink is told %v and %v", err, cut)
@@ -251,7 +251,7 @@ func TestWhoHoldsWritesBack(t *testing.T) {
 		id := servedBy(g, "a").id
 		for m, n := range g.nodes {
 			h := n.groups[id].Load()
-			h.holdBack.Store(&holdBack{behind: map[space.PartitionID]string{1: "pg, other"}})
+			h.backpressure.Store(&backpressureState{behind: map[space.PartitionID]string{1: "pg, other"}})
 			if holds, leads := n.HoldsBack("pg"), h.serving() != nil; holds != leads {
 				t.Errorf("%s holds back: %t, leads: %t", m, holds, leads)
 			}

@@ -76,12 +76,12 @@ func (n *Node) compareControl(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	opinions := []opinion{{voter: n.controlID, known: true, state: own.state}}
+	opinions := []voterDigest{{voter: n.controlID, known: true, state: own.state}}
 	for _, m := range n.cgroup.Status().Members {
 		if m.ID == n.controlID {
 			continue
 		}
-		o := opinion{voter: m.ID}
+		o := voterDigest{voter: m.ID}
 		if d, err := n.controlDigestOf(ctx, MemberID(m.ID.Member)); err == nil && own.comparable(&d) {
 			o.known, o.state = true, d.state
 		}
@@ -116,7 +116,7 @@ func (n *Node) controlDiffers() string {
 }
 
 // compare compares the control states now and then.
-func (g *governor) compare(ctx context.Context) {
+func (g *controlReconciler) compare(ctx context.Context) {
 	if every := g.n.cfg.VerifyEvery; every > 0 && time.Since(g.compared) >= every {
 		g.compared = time.Now()
 		g.n.compareControl(ctx)

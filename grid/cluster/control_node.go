@@ -20,7 +20,7 @@ type controlMachine struct {
 	changed  func()
 	since    uint64 // the entry that has made the state; see madeAt
 	restored bool   // the state came with a snapshot, and since is not known
-	halting
+	haltState
 }
 
 var _ replica.StateMachine = (*controlMachine)(nil)
@@ -85,7 +85,7 @@ func (n *Node) Control(ctx context.Context, c Command) (Reply, error) {
 	case *DismissMember:
 		return n.dismissal.dismiss(ctx, c)
 	case *RaiseLevel:
-		return upgrader{n}.raiseLevel(ctx, c)
+		return levelUpgrader{n}.raiseLevel(ctx, c)
 	case *Form, *AdmitMember, *SetVoters, *SetReplicas, *BeginBootstrap, *EndBootstrap, *MendReplica, *control.SetAccess, *control.SetDiverged:
 		own = true
 	}

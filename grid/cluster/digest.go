@@ -23,19 +23,19 @@ const (
 	digestLeisure  = 8 * time.Second
 )
 
-// digests computes what the replicas of a group compare. The command that marks a
+// digestWorker computes what the replicas of a group compare. The command that marks a
 // point of the log lets the applying goroutine cut an image, which copies page
 // tables and no entry; another goroutine hashes it beside everything else.
-type digests struct {
-	cuts chan cutDigest
+type digestWorker struct {
+	cuts chan digestJob
 	done wake.Bell
 
 	mu     sync.Mutex
 	latest map[space.PartitionID]digestAt
 }
 
-// cutDigest is an image at a mark.
-type cutDigest struct {
+// digestJob is an image at a mark.
+type digestJob struct {
 	partition space.PartitionID
 	mark      uint64
 	image     *space.Image
@@ -56,14 +56,14 @@ const (
 	digestDone
 )
 
-func (d *digests) init() {
-	d.cuts = make(chan cutDigest, maxCuts)
+func (d *digestWorker) init() {
+	d.cuts = make(chan digestJob, maxCuts)
 	d.latest = map[space.PartitionID]digestAt{}
 }
 
 // marked is told of a mark in the log. Nobody asks a learner for its digest, and for a move only
 // the leaders of the two groups compare.
-func (h *held) marked(p *space.Partition) {
+func (h *groupReplica) marked(p *space.Partition) {
 	mv, moving := control.ScaleOf(h.n.control.State()).MoveOf(h.id)
 	moving = moving && !mv.Decided && mv.Partition == p.ID()
 	if h.serving() == nil && (moving || h.opened.Load() && !h.members()[h.self]) {
@@ -75,18 +75,18 @@ func (h *held) marked(p *space.Partition) {
 
 // cut cuts a partition that has just been marked. It runs on the applying
 // goroutine, the only one that adds cuts.
-func (d *digests) cut(p *space.Partition) {
+func (d *digestWorker) cut(p *space.Partition) {
 	mark := p.Marked()
 	if len(d.cuts) == cap(d.cuts) {
 		d.note(p.ID(), digestAt{mark: mark, state: digestSkipped})
 		return
 	}
 	d.note(p.ID(), digestAt{mark: mark, state: digestBegun})
-	d.cuts <- cutDigest{p.ID(), mark, p.Image()}
+	d.cuts <- digestJob{p.ID(), mark, p.Image()}
 }
 
 // note keeps what is known of a mark, unless a newer one has come.
-func (d *digests) note(p space.PartitionID, at digestAt) {
+func (d *digestWorker) note(p space.PartitionID, at digestAt) {
 	d.mu.Lock()
 	if old := d.latest[p]; at.state != digestDone || old.mark == at.mark {
 		d.latest[p] = at
@@ -96,7 +96,7 @@ func (d *digests) note(p space.PartitionID, at digestAt) {
 }
 
 // run hashes what is cut until ctx ends. turn is held meanwhile.
-func (d *digests) run(ctx context.Context, turn *sync.Mutex) {
+func (d *digestWorker) run(ctx context.Context, turn *sync.Mutex) {
 	for last := time.Now(); ; last = time.Now() {
 		select {
 		case <-ctx.Done():
@@ -114,7 +114,7 @@ func (d *digests) run(ctx context.Context, turn *sync.Mutex) {
 
 // wait returns the digest of a partition at a mark, once it is computed. known is
 // false if this replica has none, or had none when ctx ended.
-func (d *digests) wait(ctx context.Context, p space.PartitionID, mark uint64) (digest space.Digest, known bool) {
+func (d *digestWorker) wait(ctx context.Context, p space.PartitionID, mark uint64) (digest space.Digest, known bool) {
 	for {
 		done := d.done.Heard()
 		d.mu.Lock()

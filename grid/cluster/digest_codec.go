@@ -9,16 +9,16 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// digestQuestion asks a replica for its digest of a partition at a mark, or,
+// digestRequest asks a replica for its digest of a partition at a mark, or,
 // without them, tells it that it is quarantined.
-type digestQuestion struct {
+type digestRequest struct {
 	group       GroupID
 	incarnation uint64 // of the replica that is meant
 	partition   space.PartitionID
 	mark        uint64
 }
 
-func (q *digestQuestion) encode() []byte {
+func (q *digestRequest) encode() []byte {
 	e := &codec.Encoder{}
 	e.Uint(uint64(q.group))
 	e.Uint(q.incarnation)
@@ -27,9 +27,9 @@ func (q *digestQuestion) encode() []byte {
 	return e.B
 }
 
-func decodeDigestQuestion(b []byte) (digestQuestion, error) {
+func decodeDigestRequest(b []byte) (digestRequest, error) {
 	d := &codec.Decoder{B: b}
-	q := digestQuestion{
+	q := digestRequest{
 		group: GroupID(d.Uint(control.GroupLimit)), incarnation: d.Uint(codec.NoLimit),
 		partition: space.PartitionID(d.Uint(MaxPartitions - 1)), mark: d.Uint(codec.NoLimit),
 	}
@@ -61,13 +61,13 @@ func decodeDigest(b []byte) (state [16]byte, known bool, err error) {
 	return state, known, nil
 }
 
-// asked returns the replica that a question means.
-func (n *Node) asked(body []byte) (*held, digestQuestion, error) {
-	q, err := decodeDigestQuestion(body)
+// replicaForRequest returns the replica that a question means.
+func (n *Node) replicaForRequest(body []byte) (*groupReplica, digestRequest, error) {
+	q, err := decodeDigestRequest(body)
 	if err != nil {
 		return nil, q, rpc.Malformed(err)
 	}
-	h := n.held(q.group)
+	h := n.replicaOf(q.group)
 	if h == nil || h.self.Incarnation != q.incarnation {
 		return nil, q, rpc.ToWire(&NotLeaderError{Group: q.group})
 	}
@@ -76,7 +76,7 @@ func (n *Node) asked(body []byte) (*held, digestQuestion, error) {
 
 // answerDigest waits until the digest that is asked for is computed.
 func (n *Node) answerDigest(ctx context.Context, body []byte) ([]byte, error) {
-	h, q, err := n.asked(body)
+	h, q, err := n.replicaForRequest(body)
 	if err != nil {
 		return nil, err
 	}
@@ -88,9 +88,9 @@ func (n *Node) answerDigest(ctx context.Context, body []byte) ([]byte, error) {
 
 // answerQuarantine takes this member's replica of a group out of use.
 func (n *Node) answerQuarantine(body []byte) error {
-	h, _, err := n.asked(body)
+	h, _, err := n.replicaForRequest(body)
 	if err == nil {
-		h.castOut(errDiffers)
+		h.quarantine(errDiffers)
 	}
 	return err
 }

@@ -16,18 +16,18 @@ import (
 
 // differing returns the group's partitions whose replicas are known to differ, by the
 // control state or by a comparison of this leader.
-func (c *comparisons) differing() []space.PartitionID {
+func (c *replicaVerifier) differing() []space.PartitionID {
 	ps := append(c.foundDiffering(), control.Diverged(c.h.n.control.State())...)
-	ps = slices.DeleteFunc(ps, func(p space.PartitionID) bool { return c.h.host.partition(p) == nil })
+	ps = slices.DeleteFunc(ps, func(p space.PartitionID) bool { return c.h.fsm.partition(p) == nil })
 	slices.Sort(ps)
 	return slices.Compact(ps)
 }
 
 // recordDivergence brings the control state in line with this leader's verdict on a
 // partition, if it has one. After a failure reviewDiverged tries again.
-func (h *held) recordDivergence(ctx context.Context, p space.PartitionID) {
+func (h *groupReplica) recordDivergence(ctx context.Context, p space.PartitionID) {
 	s := h.n.control.State()
-	differs, known := h.compared.verdict(p)
+	differs, known := h.verifier.verdict(p)
 	if !known || s.Level < space.LevelAtomic || differs == slices.Contains(control.Diverged(s), p) {
 		return
 	}
@@ -38,14 +38,14 @@ func (h *held) recordDivergence(ctx context.Context, p space.PartitionID) {
 
 // reviewDiverged compares diverged partitions again when other replicas can answer than
 // last time. An operator who has replaced one need not wait a round to see the effect.
-func (h *held) reviewDiverged(ctx context.Context, l *leadership) {
+func (h *groupReplica) reviewDiverged(ctx context.Context, l *leadership) {
 	voters, reason := h.comparable()
 	voters = slices.DeleteFunc(voters, func(id replica.ServerID) bool { return id != h.self && !h.n.seemsAlive(MemberID(id.Member)) })
-	for _, p := range h.compared.differing() {
+	for _, p := range h.verifier.differing() {
 		switch {
-		case h.single():
-			h.compared.setVerdict(p, false) // no replica is left to differ from
-		case reason == "" && !h.compared.comparedAmong(p, voters):
+		case h.singleVoter():
+			h.verifier.setVerdict(p, false) // no replica is left to differ from
+		case reason == "" && !h.verifier.comparedAmong(p, voters):
 			h.verify(ctx, l, p)
 			continue
 		}

@@ -6,15 +6,15 @@ import (
 	"github.com/spacegrid/spacegrid/grid/replica"
 )
 
-// opinion is what one voter says of the state of a partition at a mark.
-type opinion struct {
+// voterDigest is what one voter says of the state of a partition at a mark.
+type voterDigest struct {
 	voter replica.ServerID
 	known bool // it has said something that can be compared
 	state [16]byte
 }
 
-// verdict is what the opinions of all voters of a group come to.
-type verdict struct {
+// digestVerdict is what the opinions of all voters of a group come to.
+type digestVerdict struct {
 	// odd are the replicas against which a majority of the voters agrees.
 	odd []replica.ServerID
 	// torn says that there are two states at least and no majority for any.
@@ -26,8 +26,8 @@ type verdict struct {
 // judge compares the states of replicas at one place of the log. opinions has one
 // element for every voter: who says nothing counts as a vote for no state, so that
 // a minority that can be reached never decides.
-func judge(opinions []opinion) verdict {
-	var v verdict
+func judge(opinions []voterDigest) digestVerdict {
+	var v digestVerdict
 	votes := map[[16]byte]int{}
 	for _, o := range opinions {
 		if o.known {

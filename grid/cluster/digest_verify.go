@@ -59,9 +59,9 @@ type checkedReplica struct {
 	Odd   bool   `json:"odd,omitempty"`
 }
 
-// comparisons are what is known of how the replicas of a group compare.
-type comparisons struct {
-	h    *held
+// replicaVerifier are what is known of how the replicas of a group compare.
+type replicaVerifier struct {
+	h    *groupReplica
 	slot chan struct{} // holds a value while a partition is compared
 	told wake.Bell     // this replica is quarantined, or replicas differ
 
@@ -72,13 +72,13 @@ type comparisons struct {
 	answered map[space.PartitionID][]replica.ServerID
 }
 
-func (c *comparisons) init(h *held) {
+func (c *replicaVerifier) init(h *groupReplica) {
 	c.h, c.slot = h, make(chan struct{}, 1)
 	c.differs, c.answered = map[space.PartitionID]bool{}, map[space.PartitionID][]replica.ServerID{}
 }
 
 // note keeps who has answered the comparison of a partition.
-func (c *comparisons) note(p space.PartitionID, opinions []opinion) {
+func (c *replicaVerifier) note(p space.PartitionID, opinions []voterDigest) {
 	var answered []replica.ServerID
 	for _, o := range opinions {
 		if o.known {
@@ -90,13 +90,13 @@ func (c *comparisons) note(p space.PartitionID, opinions []opinion) {
 	c.answered[p] = answered
 }
 
-func (c *comparisons) setVerdict(p space.PartitionID, differs bool) {
+func (c *replicaVerifier) setVerdict(p space.PartitionID, differs bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.differs[p] = differs
 }
 
-func (c *comparisons) verdict(p space.PartitionID) (differs, known bool) {
+func (c *replicaVerifier) verdict(p space.PartitionID) (differs, known bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	differs, known = c.differs[p]
@@ -105,7 +105,7 @@ func (c *comparisons) verdict(p space.PartitionID) (differs, known bool) {
 
 // foundDiffering returns, in no order, the partitions whose replicas this leader has found
 // to differ without a majority.
-func (c *comparisons) foundDiffering() (ps []space.PartitionID) {
+func (c *replicaVerifier) foundDiffering() (ps []space.PartitionID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for p, differs := range c.differs {
@@ -117,7 +117,7 @@ func (c *comparisons) foundDiffering() (ps []space.PartitionID) {
 }
 
 // comparedAmong reports whether exactly these voters answered the last comparison of a partition.
-func (c *comparisons) comparedAmong(p space.PartitionID, voters []replica.ServerID) bool {
+func (c *replicaVerifier) comparedAmong(p space.PartitionID, voters []replica.ServerID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Equal(c.answered[p], voters)
@@ -125,7 +125,7 @@ func (c *comparisons) comparedAmong(p space.PartitionID, voters []replica.Server
 
 // forget begins anew, with a leadership. It wakes verifyAll for what earlier leaders
 // have recorded in the control state.
-func (c *comparisons) forget() {
+func (c *replicaVerifier) forget() {
 	c.mu.Lock()
 	clear(c.differs)
 	clear(c.answered)
@@ -136,19 +136,19 @@ func (c *comparisons) forget() {
 // verifyAll compares the replicas of one partition after the other while this one
 // leads, and asks for a replica in its own place once it is quarantined, until the
 // group is closed.
-func (h *held) verifyAll() {
+func (h *groupReplica) verifyAll() {
 	last, rested := -1, time.Now()
 	for {
-		told := h.compared.told.Heard()
-		pause := h.n.cfg.VerifyEvery / time.Duration(max(len(h.host.all()), 1))
+		told := h.verifier.told.Heard()
+		pause := h.n.cfg.VerifyEvery / time.Duration(max(len(h.fsm.all()), 1))
 		wait := pause - time.Since(rested)
 		switch {
-		case h.quarantined.Load(), len(h.compared.differing()) > 0:
+		case h.quarantined.Load(), len(h.verifier.differing()) > 0:
 			wait = mendAgain
 		case h.n.cfg.VerifyEvery < 0:
 			wait = time.Hour
 		}
-		h.n.rest(wait, told, h.ctx.Done())
+		h.n.sleep(wait, told, h.ctx.Done())
 		if h.ctx.Err() != nil {
 			return
 		}
@@ -156,7 +156,7 @@ func (h *held) verifyAll() {
 		l, due := h.serving(), h.n.cfg.VerifyEvery > 0 && time.Since(rested) >= pause
 		switch {
 		case h.quarantined.Load():
-			if err := h.mend(ctx, h.self); err != nil && h.ctx.Err() == nil {
+			if err := h.replaceReplica(ctx, h.self); err != nil && h.ctx.Err() == nil {
 				h.log.Warn("this replica must not be used and is not replaced yet", "err", err)
 			}
 		case l != nil && due:
@@ -172,23 +172,23 @@ func (h *held) verifyAll() {
 }
 
 // verifyNext compares the partition that follows last in the round, and returns it.
-func (h *held) verifyNext(ctx context.Context, l *leadership, last int) int {
-	ps := sortedPartitions(h.host.all())
+func (h *groupReplica) verifyNext(ctx context.Context, l *leadership, last int) int {
+	ps := sortedPartitions(h.fsm.all())
 	if len(ps) == 0 {
 		return last
 	}
-	next := ps[max(0, slices.IndexFunc(ps, func(p *carried) bool { return int(p.ID()) > last }))].ID()
+	next := ps[max(0, slices.IndexFunc(ps, func(p *hostedPartition) bool { return int(p.ID()) > last }))].ID()
 	h.verify(ctx, l, next)
 	return int(next)
 }
 
 // verify compares the replicas of one partition and acts upon it: replicas against
 // which a majority agrees are taken out. It returns what it has found.
-func (h *held) verify(ctx context.Context, l *leadership, p space.PartitionID) checkView {
+func (h *groupReplica) verify(ctx context.Context, l *leadership, p space.PartitionID) checkView {
 	v := checkView{Partition: p, Group: h.id, Result: notCompared}
 	select {
-	case h.compared.slot <- struct{}{}:
-		defer func() { <-h.compared.slot }()
+	case h.verifier.slot <- struct{}{}:
+		defer func() { <-h.verifier.slot }()
 	case <-ctx.Done():
 		v.Reason = "others are being compared"
 		return v
@@ -199,14 +199,14 @@ func (h *held) verify(ctx context.Context, l *leadership, p space.PartitionID) c
 		return v
 	}
 	mark := rand.Uint64() | 1
-	if err := h.order(ctx, l, []systemCommand{{p, space.DigestCommand(mark)}}); err != nil {
+	if err := h.proposeSystem(ctx, l, []systemCommand{{p, space.DigestCommand(mark)}}); err != nil {
 		v.Reason = err.Error()
 		return v
 	}
-	opinions, seq := h.opinions(ctx, voters, p, mark)
+	opinions, seq := h.collectDigests(ctx, voters, p, mark)
 	v.Seq = seq
 	found := judge(opinions)
-	before, complete := slices.Contains(h.compared.differing(), p), found.compared == len(voters)
+	before, complete := slices.Contains(h.verifier.differing(), p), found.compared == len(voters)
 	for _, o := range opinions {
 		r := checkedReplica{Member: MemberID(o.voter.Member), Odd: slices.Contains(found.odd, o.voter)}
 		if o.known {
@@ -226,9 +226,9 @@ func (h *held) verify(ctx context.Context, l *leadership, p space.PartitionID) c
 	default:
 		v.Result = replicasEqual
 	}
-	h.compared.note(p, opinions)
+	h.verifier.note(p, opinions)
 	if found.torn || complete {
-		h.compared.setVerdict(p, found.torn)
+		h.verifier.setVerdict(p, found.torn)
 	}
 	switch {
 	case v.Result == replicaMended:
@@ -237,7 +237,7 @@ func (h *held) verify(ctx context.Context, l *leadership, p space.PartitionID) c
 	case v.Result == replicasDiffer && !before:
 		h.log.Error("replicas differ, and no majority says which is right: the leader serves on; start a member that is wrong with an empty data directory, and it takes the leader's state",
 			"partition", p, "seq", seq, "replicas", v.Replicas)
-		h.compared.told.Ring()
+		h.verifier.told.Ring()
 	}
 	h.recordDivergence(ctx, p)
 	return v
@@ -245,7 +245,7 @@ func (h *held) verify(ctx context.Context, l *leadership, p space.PartitionID) c
 
 // comparable returns the voters whose states are to be compared, or why that has
 // to wait.
-func (h *held) comparable() ([]replica.ServerID, string) {
+func (h *groupReplica) comparable() ([]replica.ServerID, string) {
 	g, ok := h.n.control.State().Group(h.id)
 	if !ok || !h.approved() {
 		return nil, "the group does not serve yet"
@@ -271,10 +271,10 @@ func compareServers(a, b replica.ServerID) int {
 	return cmp.Or(cmp.Compare(a.Member, b.Member), cmp.Compare(a.Incarnation, b.Incarnation))
 }
 
-// opinions asks every voter for its digest at a mark, and returns the Seq at which
+// collectDigests asks every voter for its digest at a mark, and returns the Seq at which
 // this one stood there.
-func (h *held) opinions(ctx context.Context, voters []replica.ServerID, p space.PartitionID, mark uint64) ([]opinion, space.Seq) {
-	opinions := make([]opinion, len(voters))
+func (h *groupReplica) collectDigests(ctx context.Context, voters []replica.ServerID, p space.PartitionID, mark uint64) ([]voterDigest, space.Seq) {
+	opinions := make([]voterDigest, len(voters))
 	var seq space.Seq
 	var wg sync.WaitGroup
 	for i, id := range voters {
@@ -285,7 +285,7 @@ func (h *held) opinions(ctx context.Context, voters []replica.ServerID, p space.
 				opinions[i].known, opinions[i].state, seq = known, d.State, d.Seq
 				return
 			}
-			q := digestQuestion{group: h.id, incarnation: id.Incarnation, partition: p, mark: mark}
+			q := digestRequest{group: h.id, incarnation: id.Incarnation, partition: p, mark: mark}
 			b, err := h.n.call(ctx, MemberID(id.Member), rpc.CallDigest, q.encode())
 			if err == nil {
 				opinions[i].state, opinions[i].known, err = decodeDigest(b)
@@ -301,21 +301,21 @@ func (h *held) opinions(ctx context.Context, voters []replica.ServerID, p space.
 
 // expel makes replicas go: others are told that they are quarantined, and what the
 // table says of them changes; this one first lets somebody else lead.
-func (h *held) expel(ctx context.Context, odd []replica.ServerID) {
+func (h *groupReplica) expel(ctx context.Context, odd []replica.ServerID) {
 	for _, id := range odd {
 		if id == h.self {
 			continue
 		}
-		q := digestQuestion{group: h.id, incarnation: id.Incarnation}
+		q := digestRequest{group: h.id, incarnation: id.Incarnation}
 		if _, err := h.n.call(ctx, MemberID(id.Member), rpc.CallQuarantine, q.encode()); err != nil {
 			h.log.Warn("a replica that differs is not told so, and will see it in the table", "replica", id.String(), "err", err)
 		}
-		if err := h.mend(ctx, id); err != nil {
+		if err := h.replaceReplica(ctx, id); err != nil {
 			h.log.Warn("a replica that differs is not replaced yet", "replica", id.String(), "err", err)
 		}
 	}
 	if slices.Contains(odd, h.self) {
-		h.castOut(errDiffers)
+		h.quarantine(errDiffers)
 		h.handOver(ctx)
 	}
 }
@@ -323,8 +323,8 @@ func (h *held) expel(ctx context.Context, odd []replica.ServerID) {
 // errDiffers says why a replica goes.
 var errDiffers = errors.New("its state differs from that of a majority")
 
-// castOut ends all use of this replica's state at once.
-func (h *held) castOut(why error) {
+// quarantine ends all use of this replica's state at once.
+func (h *groupReplica) quarantine(why error) {
 	if h.quarantined.Swap(true) {
 		return
 	}
@@ -334,14 +334,14 @@ func (h *held) castOut(why error) {
 	if h.ctx.Err() == nil { // a replica that ends while it still loads has not been replaced
 		h.log.Error("this replica is not used any more, and another one takes its place", "err", why)
 	}
-	h.compared.told.Ring()
+	h.verifier.told.Ring()
 	h.n.roles.Ring()
 	wake.Signal(h.wake)
 }
 
-// mend begins another replica in the place of one that must not be used, unless
+// replaceReplica begins another replica in the place of one that must not be used, unless
 // that has been done.
-func (h *held) mend(ctx context.Context, id replica.ServerID) error {
+func (h *groupReplica) replaceReplica(ctx context.Context, id replica.ServerID) error {
 	g, ok := h.n.control.State().Group(h.id)
 	if !ok {
 		return nil
@@ -361,15 +361,15 @@ func (h *held) mend(ctx context.Context, id replica.ServerID) error {
 	return nil
 }
 
-// doubt notes, when a replica begins in the place of one that differed, that the
+// markStoresSuspect notes, when a replica begins in the place of one that differed, that the
 // store here may hold what that one has made of its changes.
-func (h *held) doubt(g *Group) error {
+func (h *groupReplica) markStoresSuspect(g *Group) error {
 	empty, err := h.group.Empty()
 	if err != nil || !empty || g.MendedTimes(h.n.name) == 0 {
 		return err
 	}
 	for _, p := range h.n.control.State().PartitionsOf(h.id) {
-		h.doubted.Store(p, struct{}{})
+		h.suspectStores.Store(p, struct{}{})
 	}
 	return nil
 }

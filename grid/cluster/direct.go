@@ -25,8 +25,8 @@ const directTurn = 512
 type Direct struct {
 	node    *Node
 	table   []GroupID
-	held    *held // entered; nil: none
-	solo    *solo
+	held    *groupReplica // entered; nil: none
+	solo    *directState
 	writes  bool          // held was entered for them too, and nothing else is applied meanwhile
 	alone   bool          // reads of held need no confirmation; false: not known yet
 	since   time.Duration // of the leadership, when held was entered
@@ -44,35 +44,35 @@ type Direct struct {
 	patience *time.Timer
 }
 
-// solo is what a leadership has at hand for those who work on its partitions directly.
-type solo struct {
+// directState is what a leadership has at hand for those who work on its partitions directly.
+type directState struct {
 	term    uint64
 	started time.Time
-	of      *map[space.PartitionID]*carried // what the host carried when it was made
-	parts   []soloPart                      // by number
+	of      *map[space.PartitionID]*hostedPartition // what the host carried when it was made
+	parts   []directPartition                       // by number
 }
 
-// soloPart is a partition as callers beside each other use it: whoever changes it has its
+// directPartition is a partition as callers beside each other use it: whoever changes it has its
 // lock, which shares its cache line with nothing.
-type soloPart struct {
-	*carried
+type directPartition struct {
+	*hostedPartition
 	base space.Time
-	lock *soloLock
+	lock *paddedMutex
 }
 
-type soloLock struct {
+type paddedMutex struct {
 	sync.Mutex
 	_ [prefetch.LineBytes - 8]byte
 }
 
-// solo returns what Direct needs of a leadership.
-func (h *held) solo(l *leadership) *solo {
-	a := &solo{term: l.term, started: l.started, of: l.carries}
+// directState returns what Direct needs of a leadership.
+func (h *groupReplica) directState(l *leadership) *directState {
+	a := &directState{term: l.term, started: l.started, of: l.partitions}
 	for id, p := range *a.of {
 		for len(a.parts) <= int(id) {
-			a.parts = append(a.parts, soloPart{})
+			a.parts = append(a.parts, directPartition{})
 		}
-		a.parts[id] = soloPart{carried: p, base: l.at(id, l.started), lock: new(soloLock)}
+		a.parts[id] = directPartition{hostedPartition: p, base: l.at(id, l.started), lock: new(paddedMutex)}
 	}
 	return a
 }
@@ -93,7 +93,7 @@ func (d *Direct) Close() {
 
 // enter begins to work on the partitions of a group.
 func (d *Direct) enter(g GroupID) bool {
-	h := d.node.held(g)
+	h := d.node.replicaOf(g)
 	if h == nil {
 		return false
 	}
@@ -102,16 +102,16 @@ func (d *Direct) enter(g GroupID) bool {
 		return false
 	}
 	// A store on this member follows the log.
-	writes := !h.keeps && h.n.cfg.Store == nil && h.group.Enter()
-	if !writes && !h.single() {
+	writes := !h.durableLog && h.n.cfg.Store == nil && h.group.Enter()
+	if !writes && !h.singleVoter() {
 		return false
 	}
-	d.logs = h.keeps && d.first != nil && d.node.likelyDirect(d.first) && h.holdBack.Load() == nil && h.group.EnterLogging(d.ctx)
+	d.logs = h.durableLog && d.first != nil && d.node.likelyDirect(d.first) && h.backpressure.Load() == nil && h.group.EnterLogging(d.ctx)
 	writes = writes || d.logs
 	// A partition that moves needs its commands in the log.
-	solo := l.solo.Load()
-	moves := solo.of != h.host.partitions.Load() || h.host.moves.tap.Load() != nil
-	if moves || h.serving() != l || writes && (h.holdBack.Load() != nil || h.lines.urgent.Load() > 0) {
+	solo := l.direct.Load()
+	moves := solo.of != h.fsm.partitions.Load() || h.fsm.moves.tap.Load() != nil
+	if moves || h.serving() != l || writes && (h.backpressure.Load() != nil || h.hotKeys.urgent.Load() > 0) {
 		if writes {
 			h.group.Leave()
 		}
@@ -121,8 +121,8 @@ func (d *Direct) enter(g GroupID) bool {
 	return true
 }
 
-// single reports whether the group is meant to have no other replica.
-func (h *held) single() bool {
+// singleVoter reports whether the group is meant to have no other replica.
+func (h *groupReplica) singleVoter() bool {
 	g, ok := h.n.control.State().Group(h.id)
 	return ok && len(g.Replicas) == 1
 }
@@ -153,7 +153,7 @@ func (d *Direct) leave() {
 }
 
 // part returns a partition, or nil if it cannot be worked on directly.
-func (d *Direct) part(p space.PartitionID) *soloPart {
+func (d *Direct) part(p space.PartitionID) *directPartition {
 	if int(p) >= len(d.table) {
 		return nil
 	}
@@ -163,7 +163,7 @@ func (d *Direct) part(p space.PartitionID) *soloPart {
 		}
 	}
 	d.left--
-	if int(p) >= len(d.solo.parts) || d.solo.parts[p].carried == nil {
+	if int(p) >= len(d.solo.parts) || d.solo.parts[p].hostedPartition == nil {
 		return nil
 	}
 	return &d.solo.parts[p]
@@ -175,7 +175,7 @@ func (d *Direct) Writes() bool { return d.writes }
 // Expect says that an entry is about to be read, or written. Fetch brings all such into the
 // processor's cache at once, which takes less time than one after the other. key is kept until then.
 func (d *Direct) Expect(p space.PartitionID, id space.ID, key []byte, writes bool) {
-	if (d.writes || !writes) && int(p) < len(d.solo.parts) && d.solo.parts[p].carried != nil {
+	if (d.writes || !writes) && int(p) < len(d.solo.parts) && d.solo.parts[p].hostedPartition != nil {
 		if writes {
 			prefetch.Write(d.solo.parts[p].lock, 1)
 		}
@@ -245,13 +245,13 @@ func endProcess(id space.PartitionID, broken any) {
 }
 
 // release ends the work on one partition.
-func (d *Direct) release(id space.PartitionID, p *soloPart) {
+func (d *Direct) release(id space.PartitionID, p *directPartition) {
 	if d.logs { // others hear of it when the log has it
 		p.lock.Unlock()
 		return
 	}
 	if grants := p.Granted(); len(grants) > 0 {
-		d.held.host.granted(id, grants)
+		d.held.fsm.granted(id, grants)
 	}
 	p.lock.Unlock()
 	d.touched = append(d.touched, id)

@@ -43,7 +43,7 @@ func (n *Node) likelyDirect(o *space.Op) bool {
 }
 
 // doLogged is Do for a partition that has a log, and whose lock the caller has.
-func (d *Direct) doLogged(p *soloPart, ops []space.Op, results []space.Result) bool {
+func (d *Direct) doLogged(p *directPartition, ops []space.Op, results []space.Result) bool {
 	now := p.base.Add(d.since)
 	done := p.DirectLogged(&d.scratch, now, ops, results, func(command []byte) bool {
 		d.command = appendCommand(d.command[:0], p.ID(), now, command)

@@ -25,9 +25,9 @@
 //
 //	formation.go  the founder forms a cluster, or waits to be admitted to one
 //	reconcile.go  the control group's leader admits members, begins groups, changes the table
-//	keeper.go     the keeper opens and closes the replicas that the table gives this member
+//	replica_reconciler.go     the keeper opens and closes the replicas that the table gives this member
 //	leader.go     a group's leader takes over, and brings its members to what the table says
-//	steward.go    the control group's leader finds out who is away, and lets groups follow members
+//	membership.go    the control group's leader finds out who is away, and lets groups follow members
 //	move.go       the leaders of two groups pass a partition from one to the other
 //
 // A leader stamps commands with its time on the partition's clock, which goes on

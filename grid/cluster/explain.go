@@ -9,7 +9,7 @@ import (
 
 // Explain implements Service.
 func (n *Node) Explain(ctx context.Context, g GroupID, q Match) (Explained, error) {
-	h := n.held(g)
+	h := n.replicaOf(g)
 	if h == nil {
 		return Explained{}, &NotLeaderError{Group: g}
 	}
@@ -19,17 +19,17 @@ func (n *Node) Explain(ctx context.Context, g GroupID, q Match) (Explained, erro
 	}
 	var all Explained
 	for _, id := range q.Partitions {
-		p := h.host.partition(id)
+		p := h.fsm.partition(id)
 		if p == nil {
 			return Explained{}, &NotLeaderError{Group: g}
 		}
-		if err := h.acquaint(ctx, l, p, q.Space); err != nil {
+		if err := h.ensureDefined(ctx, l, p, q.Space); err != nil {
 			return Explained{}, err
 		}
 		var one Explained
 		gone := false
 		err := h.group.Inspect(ctx, func() {
-			p := h.host.partition(id)
+			p := h.fsm.partition(id)
 			if p == nil {
 				gone = true
 				return

@@ -6,28 +6,28 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// feeders decides which replica on a member feeds a partition to the store, or to the sinks.
+// feederSelector decides which replica on a member feeds a partition to the store, or to the sinks.
 // Around a move two groups have it, and their replicas here apply their logs in any order. The
 // one with the higher epoch has had it later.
-type feeders struct {
+type feederSelector struct {
 	// begin and end must not block.
-	begin func(*held, space.PartitionID)
+	begin func(*groupReplica, space.PartitionID)
 	end   func(space.PartitionID)
 
 	mu     sync.Mutex
-	offers map[*held]map[space.PartitionID]*carried
-	by     map[space.PartitionID]*held
+	offers map[*groupReplica]map[space.PartitionID]*hostedPartition
+	by     map[space.PartitionID]*groupReplica
 	// barred is a partition that is being removed from the store, and cannot be fed meanwhile.
 	barred *space.PartitionID
 }
 
 // offer says which partitions a replica can feed from now on. has is called under the lock, so
 // that the last caller tells the newest; nil is none. With anew those that it feeds begin again.
-func (f *feeders) offer(h *held, anew bool, has func() map[space.PartitionID]*carried) {
+func (f *feederSelector) offer(h *groupReplica, anew bool, has func() map[space.PartitionID]*hostedPartition) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.offers == nil {
-		f.offers, f.by = map[*held]map[space.PartitionID]*carried{}, map[space.PartitionID]*held{}
+		f.offers, f.by = map[*groupReplica]map[space.PartitionID]*hostedPartition{}, map[space.PartitionID]*groupReplica{}
 	}
 	before := f.offers[h]
 	if delete(f.offers, h); has != nil {
@@ -41,13 +41,13 @@ func (f *feeders) offer(h *held, anew bool, has func() map[space.PartitionID]*ca
 	}
 }
 
-func (f *feeders) chooseLocked(id space.PartitionID, anew bool) {
+func (f *feederSelector) chooseLocked(id space.PartitionID, anew bool) {
 	if f.barred != nil && *f.barred == id {
 		return
 	}
-	var best *held
+	var best *groupReplica
 	for h, has := range f.offers {
-		if p := has[id]; p != nil && (best == nil || p.facts.Load().epoch > f.offers[best][id].facts.Load().epoch) {
+		if p := has[id]; p != nil && (best == nil || p.epochInfo.Load().epoch > f.offers[best][id].epochInfo.Load().epoch) {
 			best = h
 		}
 	}
@@ -62,14 +62,14 @@ func (f *feeders) chooseLocked(id space.PartitionID, anew bool) {
 }
 
 // feeder returns the replica that feeds a partition, or nil.
-func (f *feeders) feeder(id space.PartitionID) *held {
+func (f *feederSelector) feeder(id space.PartitionID) *groupReplica {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.by[id]
 }
 
 // unfed runs fn if nobody feeds a partition, and lets nobody begin to meanwhile. It has one caller.
-func (f *feeders) unfed(id space.PartitionID, fn func()) {
+func (f *feederSelector) unfed(id space.PartitionID, fn func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.by[id] != nil {
@@ -83,16 +83,16 @@ func (f *feeders) unfed(id space.PartitionID, fn func()) {
 	f.chooseLocked(id, false)
 }
 
-// feeds are the feeders of a member.
-type feeds struct{ store, sinks feeders }
+// memberFeeds are the feeders of a member.
+type memberFeeds struct{ store, sinks feederSelector }
 
-func (f *feeds) init(store Store, sinks Sinks) {
+func (f *memberFeeds) init(store Store, sinks Sinks) {
 	f.store.end = func(p space.PartitionID) { store.Detach(p) }
-	f.store.begin = func(h *held, p space.PartitionID) {
+	f.store.begin = func(h *groupReplica, p space.PartitionID) {
 		if err := store.Attach(p, &storeSource{h: h, id: p}); err != nil {
 			h.log.Error("the store does not take a partition", "partition", p, "err", err)
 		}
 	}
 	f.sinks.end = func(p space.PartitionID) { sinks.Unlead(p) }
-	f.sinks.begin = func(h *held, p space.PartitionID) { sinks.Lead(p, &storeSource{h: h, id: p, external: true}) }
+	f.sinks.begin = func(h *groupReplica, p space.PartitionID) { sinks.Lead(p, &storeSource{h: h, id: p, external: true}) }
 }

@@ -25,8 +25,8 @@ const (
 	followAgain = 50 * time.Millisecond
 )
 
-// hub knows who follows the partitions of a group.
-type hub struct {
+// followHub knows who follows the partitions of a group.
+type followHub struct {
 	leader leaderIndex
 
 	mu struct {
@@ -38,7 +38,7 @@ type hub struct {
 
 // changed tells the followers of some partitions. It runs on the applying
 // goroutine and never waits for a follower.
-func (b *hub) changed(touched []space.PartitionID) {
+func (b *followHub) changed(touched []space.PartitionID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for s := range b.mu.streams {
@@ -47,7 +47,7 @@ func (b *hub) changed(touched []space.PartitionID) {
 }
 
 // replaced tells all followers to look at everything again.
-func (b *hub) replaced() {
+func (b *followHub) replaced() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for s := range b.mu.streams {
@@ -56,14 +56,14 @@ func (b *hub) replaced() {
 }
 
 // close ends all followers.
-func (b *hub) close() {
+func (b *followHub) close() {
 	b.mu.Lock()
 	b.mu.closed = true
 	b.mu.Unlock()
 	b.replaced()
 }
 
-func (b *hub) join(s *followStream) bool {
+func (b *followHub) join(s *followStream) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.mu.closed {
@@ -76,7 +76,7 @@ func (b *hub) join(s *followStream) bool {
 	return true
 }
 
-func (b *hub) leave(s *followStream) {
+func (b *followHub) leave(s *followStream) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.mu.streams, s)
@@ -90,7 +90,7 @@ type followStream struct {
 	control     func() *State
 
 	send func(FollowItem) error
-	at   map[space.PartitionID]*followPlace
+	at   map[space.PartitionID]*followCursor
 	wake chan struct{} // one slot
 	buf  []space.Change
 
@@ -100,9 +100,9 @@ type followStream struct {
 	}
 }
 
-// followPlace is a follower's place in one partition.
-type followPlace struct {
-	h  *held
+// followCursor is a follower's place in one partition.
+type followCursor struct {
+	h  *groupReplica
 	id space.PartitionID
 	// begun is false until a snapshot or a start without one has been sent.
 	begun bool
@@ -157,20 +157,20 @@ var errFollowMoved = errors.New("cluster: a partition moved away")
 func (n *Node) Follow(ctx context.Context, req FollowRequest, send func(FollowItem) error) error {
 	s := &followStream{
 		space: req.Space, skipArchive: req.SkipArchive, control: n.control.State,
-		send: send, at: make(map[space.PartitionID]*followPlace, len(req.From)), wake: make(chan struct{}, 1),
+		send: send, at: make(map[space.PartitionID]*followCursor, len(req.From)), wake: make(chan struct{}, 1),
 	}
 	s.mu.dirty = map[space.PartitionID]struct{}{}
-	groups := map[*held]struct{}{}
+	groups := map[*groupReplica]struct{}{}
 	table := n.control.State().Table
 	for _, f := range req.From {
-		var h *held
+		var h *groupReplica
 		if int(f.Partition) < len(table) {
-			h = n.held(table[f.Partition])
+			h = n.replicaOf(table[f.Partition])
 		}
 		if h == nil || h.current(f.Partition) == nil {
 			return send(FollowItem{Kind: FollowMoved, Partition: f.Partition})
 		}
-		s.at[f.Partition] = &followPlace{h: h, id: f.Partition, at: f.After, now: f.Now}
+		s.at[f.Partition] = &followCursor{h: h, id: f.Partition, at: f.After, now: f.Now}
 		groups[h] = struct{}{}
 	}
 	defer func() {
@@ -247,7 +247,7 @@ func (s *followStream) mark() error {
 
 // advance sends what one partition has for the follower. ahead says that the
 // follower has seen more than this replica.
-func (s *followStream) advance(ctx context.Context, pl *followPlace) (ahead bool, err error) {
+func (s *followStream) advance(ctx context.Context, pl *followCursor) (ahead bool, err error) {
 	for {
 		p := pl.h.current(pl.id)
 		if p == nil || pl.h.ctx.Err() != nil {
@@ -297,11 +297,11 @@ func (s *followStream) advance(ctx context.Context, pl *followPlace) (ahead bool
 }
 
 // changes sends changes, or none, and the position behind them.
-func (s *followStream) changes(pl *followPlace, changes []space.Change, p *carried) error {
+func (s *followStream) changes(pl *followCursor, changes []space.Change, p *hostedPartition) error {
 	pl.told, pl.since = pl.at.Seq, time.Now()
 	it := FollowItem{Kind: FollowChanges, Partition: pl.id, Position: pl.at, Changes: changes}
 	if n := len(changes); n > 0 {
-		if wall := p.facts.Load().wall; wall != 0 {
+		if wall := p.epochInfo.Load().wall; wall != 0 {
 			it.Wall = wall + int64(changes[n-1].At)
 		}
 	}
@@ -309,14 +309,14 @@ func (s *followStream) changes(pl *followPlace, changes []space.Change, p *carri
 }
 
 // reset tells the follower that its position cannot be continued.
-func (s *followStream) reset(pl *followPlace, reason string) error {
+func (s *followStream) reset(pl *followCursor, reason string) error {
 	pl.begun, pl.now, pl.at = false, false, space.Position{}
 	return s.send(FollowItem{Kind: FollowReset, Partition: pl.id, Reason: reason})
 }
 
 // begin sends a snapshot, unless the follower has or wants none, and where the
 // changes will follow from.
-func (s *followStream) begin(ctx context.Context, pl *followPlace, p *carried) error {
+func (s *followStream) begin(ctx context.Context, pl *followCursor, p *hostedPartition) error {
 	switch {
 	case !pl.at.History.IsZero():
 		if pl.at.History != p.History() {
@@ -338,8 +338,8 @@ func (s *followStream) begin(ctx context.Context, pl *followPlace, p *carried) e
 
 // snapshot sends the entries of a partition as they are at one moment, which
 // becomes the follower's place. The partition goes on meanwhile.
-func (s *followStream) snapshot(ctx context.Context, pl *followPlace) error {
-	var p *carried
+func (s *followStream) snapshot(ctx context.Context, pl *followCursor) error {
+	var p *hostedPartition
 	var img *space.Image
 	var wanted, archived []space.ID
 	err := pl.h.cut(ctx, func() {
@@ -386,7 +386,7 @@ func (s *followStream) spacesOf(img *space.Image) []space.ID {
 }
 
 // entries sends the entries of one space of a snapshot in pages.
-func (s *followStream) entries(ctx context.Context, pl *followPlace, id space.ID, all iter.Seq[space.Entry]) error {
+func (s *followStream) entries(ctx context.Context, pl *followCursor, id space.ID, all iter.Seq[space.Entry]) error {
 	var page []space.Entry
 	var failed error
 	size := 0

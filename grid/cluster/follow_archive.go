@@ -13,7 +13,7 @@ import (
 // The store keeps moving, so two kinds of its entries are skipped: those that the image has,
 // and those with a version above the image's seq. The latter changed after the cut, and the
 // follower gets that change, with the whole value, after the snapshot.
-func (s *followStream) archivedEntries(ctx context.Context, pl *followPlace, p *carried, img *space.Image, id space.ID) error {
+func (s *followStream) archivedEntries(ctx context.Context, pl *followCursor, p *hostedPartition, img *space.Image, id space.ID) error {
 	inImage := map[string]struct{}{}
 	img.Scan(id, func(e space.Entry) bool {
 		inImage[string(e.Key)] = struct{}{}

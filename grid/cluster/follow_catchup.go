@@ -16,7 +16,7 @@ import (
 const catchUpTime = 750 * time.Millisecond
 
 // catchUpAll lets replicas catch up side by side, for catchUpTime at most.
-func (n *Node) catchUpAll(ctx context.Context, replicas iter.Seq[*held]) {
+func (n *Node) catchUpAll(ctx context.Context, replicas iter.Seq[*groupReplica]) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -29,7 +29,7 @@ func (n *Node) catchUpAll(ctx context.Context, replicas iter.Seq[*held]) {
 // catchUp waits until a replica has applied what its leader has by now. The leader answers a
 // write before the others hear that it is committed, so without this a client could miss its
 // own write in a snapshot or a poll.
-func (n *Node) catchUp(ctx context.Context, h *held) {
+func (n *Node) catchUp(ctx context.Context, h *groupReplica) {
 	for h.serving() == nil {
 		if index, ok := h.hub.leader.get(ctx, func() (uint64, bool) { return n.leaderApplied(ctx, h) }); ok {
 			_ = h.group.WaitApplied(ctx, index) // what is late follows as changes
@@ -43,7 +43,7 @@ func (n *Node) catchUp(ctx context.Context, h *held) {
 
 // leaderApplied asks a group's leader for the last log entry that it has applied. Members of
 // every release tell that in their status.
-func (n *Node) leaderApplied(ctx context.Context, h *held) (index uint64, ok bool) {
+func (n *Node) leaderApplied(ctx context.Context, h *groupReplica) (index uint64, ok bool) {
 	name := MemberID(h.group.Status().Leader.Member)
 	if name == "" {
 		return 0, false

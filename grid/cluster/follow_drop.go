@@ -16,7 +16,7 @@ func (s *followStream) spaceDropped() bool {
 // reportMissedDrop sends a synthetic Dropped change to a follower of one space that has read
 // a partition to its end and cannot meet the real one: it started after the drop, was reset
 // past it, or the partition never had the space. The change repeats the follower's seq.
-func (s *followStream) reportMissedDrop(pl *followPlace, p *carried) error {
+func (s *followStream) reportMissedDrop(pl *followCursor, p *hostedPartition) error {
 	if s.space == 0 || pl.dropped || p.Has(s.space) || !s.spaceDropped() {
 		return nil
 	}

@@ -33,16 +33,16 @@ const (
 	sayAgain = 30 * time.Second
 )
 
-// consent makes sure that of several members that might found a cluster, a given
+// bootstrapVote makes sure that of several members that might found a cluster, a given
 // member goes along with one.
-type consent struct {
+type bootstrapVote struct {
 	mu    sync.Mutex
 	to    MemberID
 	until time.Time
 }
 
 // grant agrees to a founder unless another one has been agreed to a moment ago.
-func (c *consent) grant(to MemberID) bool {
+func (c *bootstrapVote) grant(to MemberID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
@@ -62,15 +62,15 @@ func (n *Node) blank() bool {
 	return err == nil && empty
 }
 
-// notice is what the log was told last of one matter, and when.
-type notice struct {
+// logThrottle is what the log was told last of one matter, and when.
+type logThrottle struct {
 	text string
 	at   time.Time
 }
 
 // due reports whether the log is to be told a text: it is another one than before, or
 // was said a while ago. If so, it counts as told.
-func (n *notice) due(text string, now time.Time) bool {
+func (n *logThrottle) due(text string, now time.Time) bool {
 	if text == n.text && now.Sub(n.at) < sayAgain {
 		return false
 	}
@@ -78,19 +78,19 @@ func (n *notice) due(text string, now time.Time) bool {
 	return true
 }
 
-// founder gets a member into a cluster. It is one goroutine.
-type founder struct{ n *Node }
+// bootstrapper gets a member into a cluster. It is one goroutine.
+type bootstrapper struct{ n *Node }
 
 // run founds a cluster, or waits until this member has become part of one;
 // afterwards it keeps what others are told of this member true.
-func (f founder) run() {
-	var why notice
+func (f bootstrapper) run() {
+	var why logThrottle
 	for f.n.ctx.Err() == nil && !f.n.control.State().Formed() {
 		states, peering := f.n.states.Heard(), f.n.peering.Heard()
 		wait := foundEvery
 		if f.n.blank() {
 			ctx, cancel := context.WithTimeout(f.n.ctx, foundTime)
-			if err := f.found(ctx); err != nil && f.n.ctx.Err() == nil {
+			if err := f.bootstrap(ctx); err != nil && f.n.ctx.Err() == nil {
 				f.n.unformed.Store(new(err.Error()))
 				if why.due(err.Error(), time.Now()) {
 					f.n.log.Info("not forming a cluster yet", "reason", err)
@@ -101,7 +101,7 @@ func (f founder) run() {
 			}
 			cancel()
 		}
-		f.n.rest(wait, states, peering)
+		f.n.sleep(wait, states, peering)
 	}
 	if f.n.gossip == nil {
 		return
@@ -111,7 +111,7 @@ func (f founder) run() {
 		states := f.n.states.Heard()
 		meta := f.n.describe()
 		if meta == told {
-			f.n.rest(time.Hour, states, nil)
+			f.n.sleep(time.Hour, states, nil)
 			continue
 		}
 		told = meta
@@ -121,8 +121,8 @@ func (f founder) run() {
 	}
 }
 
-// rest waits for a time or for one of the bells.
-func (n *Node) rest(d time.Duration, a, b <-chan struct{}) {
+// sleep waits for a time or for one of the bells.
+func (n *Node) sleep(d time.Duration, a, b <-chan struct{}) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -133,12 +133,12 @@ func (n *Node) rest(d time.Duration, a, b <-chan struct{}) {
 	}
 }
 
-// found makes a cluster out of the members in sight, if this is the one to do
+// bootstrap makes a cluster out of the members in sight, if this is the one to do
 // it: all are as new as this one, there are as many as are expected, none has a
 // lower name, all agree, and nobody is missing of a cluster that their stores
 // know. An error says what is missing.
-func (f founder) found(ctx context.Context) error {
-	if err := f.n.bereft(); err != nil {
+func (f bootstrapper) bootstrap(ctx context.Context) error {
+	if err := f.n.checkLostLogs(); err != nil {
 		return err
 	}
 	if f.n.gossip != nil && len(f.n.cfg.Seeds) > 0 {
@@ -165,10 +165,10 @@ func (f founder) found(ctx context.Context) error {
 	form := &Form{
 		Partitions: f.n.cfg.Partitions, Copies: f.n.cfg.Copies, Groups: f.n.cfg.Groups, Durability: f.n.cfg.Durability,
 	}
-	roll := roll{there: map[MemberID]bool{}}
+	roll := knownMembers{there: map[MemberID]bool{}}
 	level := space.LevelFirst // of the cluster that the stores know
 	var err error
-	if form.Members, err = f.consents(ctx, peers); err != nil {
+	if form.Members, err = f.collectVotes(ctx, peers); err != nil {
 		return err
 	}
 	for _, p := range peers {
@@ -176,7 +176,7 @@ func (f founder) found(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("store of member %s: %w", p.Member, err)
 		}
-		roll.call(p.Member, &grid)
+		roll.markPresent(p.Member, &grid)
 		if err := recall(form, p.Member, &grid); err != nil {
 			return err
 		}
@@ -194,7 +194,7 @@ func (f founder) found(ctx context.Context) error {
 		f.n.log.Warn("forming the cluster anew without some of its members; what only they hold is lost", "absent", absent)
 	}
 	// Reading the stores may have taken longer than consent lasts.
-	again, err := f.consents(ctx, peers)
+	again, err := f.collectVotes(ctx, peers)
 	if err != nil {
 		return err
 	}
@@ -206,7 +206,7 @@ func (f founder) found(ctx context.Context) error {
 		level = newestOfAll(peers)
 	}
 	form.Partitions = cmp.Or(form.Partitions, PartitionsFor(len(form.Members)))
-	return f.foundWith(ctx, form, level, roll.access)
+	return f.bootstrapWith(ctx, form, level, roll.access)
 }
 
 // newestOfAll returns the highest level that all members know. A new cluster begins there:
@@ -215,12 +215,12 @@ func newestOfAll(peers []Peer) space.Level {
 	return slices.MinFunc(peers, func(a, b Peer) int { return cmp.Compare(a.Newest, b.Newest) }).Newest
 }
 
-// consents asks members to let this one found, and returns them as they want to
+// collectVotes asks members to let this one found, and returns them as they want to
 // be admitted. All must agree.
-func (f founder) consents(ctx context.Context, peers []Peer) ([]Member, error) {
+func (f bootstrapper) collectVotes(ctx context.Context, peers []Peer) ([]Member, error) {
 	var members []Member
 	for _, p := range peers {
-		answer, err := f.n.probe(ctx, p.Member, probe{Founder: f.n.name})
+		answer, err := f.n.probe(ctx, p.Member, probeRequest{Founder: f.n.name})
 		switch {
 		case errors.Is(err, ErrIndeterminate): // it gossips before it takes requests, and is asked again
 			return nil, fmt.Errorf("member %s does not answer yet", p.Member)
@@ -254,18 +254,18 @@ func recall(c *Form, m MemberID, g *StoredGrid) error {
 // errIncomplete puts a founding off until more members are there.
 var errIncomplete = errors.New("cluster: members are missing")
 
-// roll is who was in the cluster that the stores know, by the newest of their
+// knownMembers is who was in the cluster that the stores know, by the newest of their
 // accounts, and who of them is there.
-type roll struct {
+type knownMembers struct {
 	version uint64
 	members []MemberID
 	access  string // the users of a closed grid
 	there   map[MemberID]bool
 }
 
-// call notes that a member is there, and its store. The store may have got into
+// markPresent notes that a member is there, and its store. The store may have got into
 // other hands; it is there all the same.
-func (r *roll) call(m MemberID, g *StoredGrid) {
+func (r *knownMembers) markPresent(m MemberID, g *StoredGrid) {
 	r.there[m] = true
 	if g.Cluster.IsZero() {
 		return
@@ -277,13 +277,13 @@ func (r *roll) call(m MemberID, g *StoredGrid) {
 }
 
 // absent returns the members that are not there.
-func (r *roll) absent() []MemberID {
+func (r *knownMembers) absent() []MemberID {
 	return slices.DeleteFunc(slices.Clone(r.members), func(m MemberID) bool { return r.there[m] })
 }
 
 // complete says why the cluster must not be formed anew: a store that is not
 // there may be the newest.
-func (r *roll) complete(acceptLoss bool) error {
+func (r *knownMembers) complete(acceptLoss bool) error {
 	absent := r.absent()
 	all := len(r.members)
 	there := all - len(absent)
@@ -297,8 +297,8 @@ func (r *roll) complete(acceptLoss bool) error {
 	return fmt.Errorf("%w: %d of %d members of the cluster that the stores know are there, not %v: %s", errIncomplete, there, all, absent, hint)
 }
 
-// foundWith makes the formed state the first one of the control group.
-func (f founder) foundWith(ctx context.Context, form *Form, level space.Level, access string) error {
+// bootstrapWith makes the formed state the first one of the control group.
+func (f bootstrapper) bootstrapWith(ctx context.Context, form *Form, level space.Level, access string) error {
 	commands := []Command{form}
 	if len(form.Spaces) == 0 {
 		commands = append(commands, &CreateSpace{Definition: space.Definition{Name: DefaultSpace, Shape: space.ShapeAny}})

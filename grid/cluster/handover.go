@@ -14,21 +14,21 @@ func (n *Node) HandOver(ctx context.Context, g GroupID) error {
 		if _, leads := n.cgroup.Leading(); !leads {
 			return &NotLeaderError{Group: g, Leader: MemberID(n.cgroup.Status().Leader.Member)}
 		}
-		return n.over(ctx, g, n.handOverControl(ctx), func() bool { _, leads := n.cgroup.Leading(); return !leads })
+		return n.awaitStepDown(ctx, g, n.handOverControl(ctx), func() bool { _, leads := n.cgroup.Leading(); return !leads })
 	}
-	h := n.held(g)
+	h := n.replicaOf(g)
 	if h == nil {
 		return &NotLeaderError{Group: g}
 	}
 	if h.serving() == nil {
 		return h.notLeader()
 	}
-	return n.over(ctx, g, h.handOver(ctx), func() bool { return h.serving() == nil })
+	return n.awaitStepDown(ctx, g, h.handOver(ctx), func() bool { return h.serving() == nil })
 }
 
-// over waits until this member knows that a leadership which it has handed over has ended:
+// awaitStepDown waits until this member knows that a leadership which it has handed over has ended:
 // raft knows a moment before.
-func (n *Node) over(ctx context.Context, g GroupID, taken bool, ended func() bool) error {
+func (n *Node) awaitStepDown(ctx context.Context, g GroupID, taken bool, ended func() bool) error {
 	for taken {
 		changed := n.roles.Heard()
 		if ended() {

@@ -21,7 +21,7 @@ func TestHandOver(t *testing.T) {
 		write(t, r, id, "k", "v")
 		group := r.State().Table[0]
 		leads := func(name string) bool {
-			h := g.nodes[name].held(group)
+			h := g.nodes[name].replicaOf(group)
 			return h != nil && h.serving() != nil
 		}
 		var from string

@@ -156,9 +156,9 @@ func (n *Node) Inspect(ctx context.Context, what string) ([]byte, error) {
 	case "spaces":
 		view = in.spaceViews()
 	case "scale":
-		view, err = surveyor{n}.status(ctx)
+		view, err = surveyCollector{n}.status(ctx)
 	case "upgrade":
-		view = upgrader{n}.upgradeView(ctx)
+		view = levelUpgrader{n}.upgradeView(ctx)
 	default:
 		if view, err = in.monitored(ctx, what); view != nil || err != nil {
 			break
@@ -222,7 +222,7 @@ func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) 
 			State: state, Differing: differing, Mended: g.MendedTimes(in.n.name),
 			Voters: voting, Learners: len(st.Members) - len(voting),
 			Group: g.ID, Role: st.Role.String(), Serving: h.serving() != nil, Term: st.Term, Leader: st.Leader.Member,
-			Applied: st.Applied, Last: st.Last, Partitions: len(h.host.all()),
+			Applied: st.Applied, Last: st.Last, Partitions: len(h.fsm.all()),
 			Self: h.self.String(), raft: st,
 		})
 		if state == stateLoading {
@@ -231,11 +231,11 @@ func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) 
 		shown := &v.Groups[len(v.Groups)-1]
 		err := h.group.Inspect(ctx, func() {
 			shown.content = &overview.Content{Partitions: make(map[int]int64, shown.Partitions)}
-			for _, p := range sortedPartitions(h.host.all()) {
-				_, doubted := h.doubted.Load(p.ID())
+			for _, p := range sortedPartitions(h.fsm.all()) {
+				_, doubted := h.suspectStores.Load(p.ID())
 				mv, moving := control.ScaleOf(s).MoveOf(g.ID)
 				arrives := moving && mv.Partition == p.ID() // on all replicas at once, and the source still has it
-				if in.n.cfg.Store != nil && !arrives && !p.stocked(marks, doubted) {
+				if in.n.cfg.Store != nil && !arrives && !p.storeHasArchive(marks, doubted) {
 					shown.Copying = append(shown.Copying, p.ID())
 				}
 				ps := p.Status()
@@ -271,16 +271,16 @@ func (in inspector) memberViews() []memberView {
 	return views
 }
 
-// eachHeld runs fn for the partitions of every group held, where they stand still. Those
+// eachReplica runs fn for the partitions of every group held, where they stand still. Those
 // that are still being read are left out.
-func (in inspector) eachHeld(ctx context.Context, fn func(*held, *carried)) error {
+func (in inspector) eachReplica(ctx context.Context, fn func(*groupReplica, *hostedPartition)) error {
 	for i := range in.n.groups {
 		h := in.n.groups[i].Load()
-		if h == nil || h.host.making.Load() {
+		if h == nil || h.fsm.loading.Load() {
 			continue
 		}
 		err := h.group.Inspect(ctx, func() {
-			for _, p := range sortedPartitions(h.host.all()) {
+			for _, p := range sortedPartitions(h.fsm.all()) {
 				fn(h, p)
 			}
 		})
@@ -293,7 +293,7 @@ func (in inspector) eachHeld(ctx context.Context, fn func(*held, *carried)) erro
 
 func (in inspector) partitionViews(ctx context.Context) ([]partitionView, error) {
 	views := []partitionView{}
-	err := in.eachHeld(ctx, func(h *held, p *carried) {
+	err := in.eachReplica(ctx, func(h *groupReplica, p *hostedPartition) {
 		st := p.Status()
 		v := partitionView{
 			Partition: st.ID, Group: h.id, History: st.History.String(), Epoch: st.Epoch, Seq: st.Seq, Floor: st.Floor,
@@ -313,14 +313,14 @@ func (in inspector) partitionViews(ctx context.Context) ([]partitionView, error)
 // beside the writers.
 func (in inspector) digestViews(ctx context.Context) ([]digestView, error) {
 	type cut struct {
-		of      *held
+		of      *groupReplica
 		id      space.PartitionID
 		history space.History
 		applied uint64
 		image   *space.Image
 	}
 	var cuts []cut
-	err := in.eachHeld(ctx, func(h *held, p *carried) {
+	err := in.eachReplica(ctx, func(h *groupReplica, p *hostedPartition) {
 		cuts = append(cuts, cut{h, p.ID(), p.History(), h.group.Applied(), p.Image()})
 	})
 	if err != nil {
@@ -358,7 +358,7 @@ func (in inspector) pumpView() any {
 		if h == nil {
 			continue
 		}
-		for _, p := range sortedPartitions(h.host.all()) {
+		for _, p := range sortedPartitions(h.fsm.all()) {
 			last := p.Changelog().Last()
 			views = append(views, map[string]any{
 				"partition": p.ID(), "seq": last, "durable": marks[p.ID()], "backlog": last - min(last, marks[p.ID()]),

@@ -75,7 +75,7 @@ func (in inspector) Sample() *overview.Sample {
 			s.Twins[string(in.n.name)] = own.text
 		}
 	}
-	if gate := in.n.closure.gate; gate != nil {
+	if gate := in.n.security.gate; gate != nil {
 		s.Certificate = &overview.Certificate{Trouble: gate.Certs().Status().Alarm}
 	}
 	var stalled time.Duration
@@ -116,7 +116,7 @@ func (in inspector) sizes(g GroupID) map[string]overview.Size {
 	spaces := s.Spaces
 	for i := range min(len(spaces), overview.MaxSpaces) {
 		var size overview.Size
-		for id, p := range h.host.all() {
+		for id, p := range h.fsm.all() {
 			if int(id) >= len(s.Table) || s.Table[id] != g {
 				continue // it moves, and counts in the other group
 			}

@@ -28,7 +28,7 @@ func (in inspector) spaceViews() []spaceView {
 			if h == nil {
 				continue
 			}
-			for _, p := range h.host.all() {
+			for _, p := range h.fsm.all() {
 				v.Entries += p.Count(id)
 				v.Archived += p.ArchivedCount(id)
 				v.MemoryBytes += p.Resident(id)

@@ -21,15 +21,15 @@ const (
 
 // state tells what is not as it should be with the states of a group's replicas,
 // and of which partitions.
-func (h *held) state() (string, []space.PartitionID) {
+func (h *groupReplica) state() (string, []space.PartitionID) {
 	if h.quarantined.Load() {
 		return stateQuarantined, nil
 	}
-	if h.host.making.Load() {
+	if h.fsm.loading.Load() {
 		return stateLoading, nil
 	}
 	if h.serving() != nil {
-		if ps := h.compared.differing(); len(ps) > 0 {
+		if ps := h.verifier.differing(); len(ps) > 0 {
 			return stateDiffers, ps
 		}
 	}
@@ -55,7 +55,7 @@ func (in inspector) verifyViews(ctx context.Context) ([]verifyView, error) {
 		if h == nil {
 			continue
 		}
-		for _, p := range sortedPartitions(h.host.all()) {
+		for _, p := range sortedPartitions(h.fsm.all()) {
 			l := h.serving()
 			if l == nil {
 				break

@@ -17,30 +17,30 @@ import (
 //
 // It runs at once, unless others wait for the entry that the call is routed by. When it
 // has met another call it waits in line behind it: see lines.
-func (h *held) invoke(ctx context.Context, l *leadership, p *carried, call *Invocation) ([]byte, error) {
-	q := h.lines.called(ctx, call)
+func (h *groupReplica) invoke(ctx context.Context, l *leadership, p *hostedPartition, call *Invocation) ([]byte, error) {
+	q := h.hotKeys.newCall(ctx, call)
 	behind := call.Key
-	if !h.lines.there(l, p.ID(), behind) {
+	if !h.hotKeys.exists(l, p.ID(), behind) {
 		behind = nil
 	}
-	return h.pursue(l, p, q, behind, false)
+	return h.runCall(l, p, q, behind, false)
 }
 
-// usher is invoke without a goroutine that waits, for a call that finds a line: see rpc.Usher.
-func (h *held) usher(ctx context.Context, l *leadership, call *Invocation, answer func(Outcome)) bool {
-	p := h.host.partition(call.Partition)
-	if p == nil || !h.lines.there(l, p.ID(), call.Key) {
+// enqueueCall is invoke without a goroutine that waits, for a call that finds a line: see rpc.Usher.
+func (h *groupReplica) enqueueCall(ctx context.Context, l *leadership, call *Invocation, answer func(Outcome)) bool {
+	p := h.fsm.partition(call.Partition)
+	if p == nil || !h.hotKeys.exists(l, p.ID(), call.Key) {
 		return false
 	}
-	q := &queued{ctx: ctx, call: call, number: h.lines.came.Add(1)}
-	q.tell = func(out Outcome) {
-		if !errors.Is(out.Err, errPassedOver) {
+	q := &queuedCall{ctx: ctx, call: call, number: h.hotKeys.arrivals.Add(1)}
+	q.callback = func(out Outcome) {
+		if !errors.Is(out.Err, errEvicted) {
 			answer(out)
 			return
 		}
-		alone := &queued{ctx: ctx, call: call, number: q.number, attempt: q.attempt, answer: make(chan Outcome, 1)}
+		alone := &queuedCall{ctx: ctx, call: call, number: q.number, attempt: q.attempt, answer: make(chan Outcome, 1)}
 		go func() {
-			reply, err := h.pursue(l, p, alone, nil, true)
+			reply, err := h.runCall(l, p, alone, nil, true)
 			answer(Outcome{Reply: reply, Err: err})
 		}()
 	}
@@ -50,9 +50,9 @@ func (h *held) usher(ctx context.Context, l *leadership, call *Invocation, answe
 	return true
 }
 
-// pursue lets a call stand in line behind a key, or without one runs it alone, until it has its answer.
+// runCall lets a call stand in line behind a key, or without one runs it alone, until it has its answer.
 // passed says that a line has gone on without it.
-func (h *held) pursue(l *leadership, p *carried, q *queued, behind []byte, passed bool) ([]byte, error) {
+func (h *groupReplica) runCall(l *leadership, p *hostedPartition, q *queuedCall, behind []byte, passed bool) ([]byte, error) {
 	for ; ; passed = true {
 		if behind == nil {
 			reply, met, err := h.invokeAlone(l, p, q, passed)
@@ -61,8 +61,8 @@ func (h *held) pursue(l *leadership, p *carried, q *queued, behind []byte, passe
 			}
 			behind = met
 		}
-		reply, err := h.stand(l, p.ID(), behind, q)
-		if !errors.Is(err, errPassedOver) {
+		reply, err := h.waitInQueue(l, p.ID(), behind, q)
+		if !errors.Is(err, errEvicted) {
 			return reply, err
 		}
 		behind = nil
@@ -71,7 +71,7 @@ func (h *held) pursue(l *leadership, p *carried, q *queued, behind []byte, passe
 
 // invokeAlone runs a call by itself. If it meets another one it returns the key to wait
 // behind, but if its line has passed it over it tries again until its time is up.
-func (h *held) invokeAlone(l *leadership, p *carried, q *queued, passed bool) (reply, behind []byte, err error) {
+func (h *groupReplica) invokeAlone(l *leadership, p *hostedPartition, q *queuedCall, passed bool) (reply, behind []byte, err error) {
 	ctx := q.ctx
 	for {
 		out, v := h.runAlone(l, p, q, passed)
@@ -85,11 +85,11 @@ func (h *held) invokeAlone(l *leadership, p *carried, q *queued, passed bool) (r
 		case ctx.Err() != nil:
 			return nil, nil, fmt.Errorf("%w: others change what the handler reads before it is done: %w", ErrUnavailable, context.Cause(ctx))
 		case !v.locked && !passed:
-			if len(v.met) == 0 || q.searches.Load() {
+			if len(v.conflictKey) == 0 || q.searches.Load() {
 				// What a search finds is another entry each time.
-				v.met = q.call.Key
+				v.conflictKey = q.call.Key
 			}
-			return nil, v.met, nil
+			return nil, v.conflictKey, nil
 		}
 	}
 }
@@ -99,41 +99,41 @@ func (h *held) invokeAlone(l *leadership, p *carried, q *queued, passed bool) (r
 // A refusal on the call's first sending needs no command: see pendingRefusal. But when an
 // earlier sending may have taken effect, the handler sees that effect and may refuse because of
 // it. Then the refusal is proposed like a transaction, and the earlier answer wins if there is one.
-func (h *held) runAlone(l *leadership, p *carried, q *queued, passed bool) (Outcome, aftermath) {
+func (h *groupReplica) runAlone(l *leadership, p *hostedPartition, q *queuedCall, passed bool) (Outcome, retryDecision) {
 	ctx, call, since := q.ctx, q.call, p.Changelog().Last()
-	ops, err := h.handleAside(l, p, q)
+	ops, err := h.handleAsync(l, p, q)
 	if err != nil {
 		if abandoned, ok := errors.AsType[abandonedError](err); ok {
-			return Outcome{Err: abandoned.error}, aftermath{final: true}
+			return Outcome{Err: abandoned.error}, retryDecision{final: true}
 		}
 		handler, own := errors.AsType[*HandlerError](err)
 		switch {
 		case !call.Repeat && dependsOnReads(err):
 			return h.refuseAlone(ctx, l, p, &pendingRefusal{err, checks(ops), since})
 		case !own:
-			return Outcome{Err: err}, aftermath{final: true}
+			return Outcome{Err: err}, retryDecision{final: true}
 		}
 		ops = respondRefusal(ops, handler)
 	}
 	if !passed {
-		if behind := h.lines.behind(l, p.ID(), ops); behind != nil {
-			return Outcome{}, aftermath{queue: behind}
+		if behind := h.hotKeys.queueKeyFor(l, p.ID(), ops); behind != nil {
+			return Outcome{}, retryDecision{queue: behind}
 		}
 	}
 	c := q.command(ops)
 	sub := Submission{Partition: call.Partition, Command: c.Append(nil)}
 	var scratch space.Command
-	if err := h.admit(ctx, l, &sub, &scratch, h.n.patience()); err != nil {
+	if err := h.admit(ctx, l, &sub, &scratch, h.n.backpressureDeadline()); err != nil {
 		if !call.Repeat && malformedCommand(err) {
 			return h.refuseAlone(ctx, l, p, &pendingRefusal{err, checks(ops), since})
 		}
-		return Outcome{Err: err}, aftermath{final: true}
+		return Outcome{Err: err}, retryDecision{final: true}
 	}
 	stamp := l.now(p.ID())
 	out := h.submit(ctx, l, []Submission{sub})[0]
-	v := aftermathOf(out, sub.Command, stamp)
-	if !v.final && !q.again(v.kept) {
-		return Outcome{Reply: spentReply()}, aftermath{final: true}
+	v := decideRetry(out, sub.Command, stamp)
+	if !v.final && !q.nextAttempt(v.deduplicated) {
+		return Outcome{Reply: spentReply()}, retryDecision{final: true}
 	}
 	return out, v
 }
@@ -147,32 +147,32 @@ func respondRefusal(ops []space.Op, refused *HandlerError) []space.Op {
 	return append(ops, space.Op{Code: space.OpRespond, Value: []byte(refused.Message), Limit: Refused})
 }
 
-// aftermath is what an outcome means for a call.
-type aftermath struct {
-	final  bool   // it is the call's answer; otherwise the command had no effect
-	locked bool   // a transaction over several partitions holds an entry
-	met    []byte // the key of an entry that has changed since it was read
-	kept   bool   // the answer is that of an earlier proposal
-	queue  []byte // nothing was proposed, because calls that use the same entries are queued at this key
+// retryDecision is what an outcome means for a call.
+type retryDecision struct {
+	final        bool   // it is the call's answer; otherwise the command had no effect
+	locked       bool   // a transaction over several partitions holds an entry
+	conflictKey  []byte // the key of an entry that has changed since it was read
+	deduplicated bool   // the answer is that of an earlier proposal
+	queue        []byte // nothing was proposed, because calls that use the same entries are queued at this key
 }
 
-// aftermathOf looks at what became of a command that was proposed at a time of the partition's clock.
-func aftermathOf(out Outcome, command []byte, stamp space.Time) aftermath {
+// decideRetry looks at what became of a command that was proposed at a time of the partition's clock.
+func decideRetry(out Outcome, command []byte, stamp space.Time) retryDecision {
 	if out.Err != nil || !space.Aborted(out.Reply) {
-		return aftermath{final: true}
+		return retryDecision{final: true}
 	}
 	r, err := space.DecodeReply(out.Reply)
 	if err != nil || r.Failed < 0 || r.Failed >= len(r.Results) {
-		return aftermath{final: true}
+		return retryDecision{final: true}
 	}
-	v := aftermath{kept: r.Clock < stamp}
+	v := retryDecision{deduplicated: r.Clock < stamp}
 	switch r.Results[r.Failed].Code {
 	case space.CodeLocked:
 		v.locked = true
 	case space.CodeConflict, space.CodeTrimmed:
 		var c space.Command
-		if !v.kept && space.DecodeCommand(&c, command) == nil && r.Failed < len(c.Ops) {
-			v.met = c.Ops[r.Failed].Key
+		if !v.deduplicated && space.DecodeCommand(&c, command) == nil && r.Failed < len(c.Ops) {
+			v.conflictKey = c.Ops[r.Failed].Key
 		}
 	default:
 		v.final = true
@@ -187,9 +187,9 @@ func spentReply() []byte {
 	return r.Append(nil)
 }
 
-// handleAside is handle on another goroutine: a handler that does not return keeps neither
+// handleAsync is handle on another goroutine: a handler that does not return keeps neither
 // its caller nor the member from going on.
-func (h *held) handleAside(l *leadership, p *carried, q *queued) ([]space.Op, error) {
+func (h *groupReplica) handleAsync(l *leadership, p *hostedPartition, q *queuedCall) ([]space.Op, error) {
 	var ops []space.Op
 	go func() {
 		var err error
@@ -216,7 +216,7 @@ type abandonedError struct{ error }
 // from the handler counts only when the log says so too, and the entry may have
 // had its lease renewed on the way there. A transaction needs no such care: it
 // is stamped later than the handler's view.
-func (h *held) handle(l *leadership, p *carried, q *queued) ([]space.Op, error) {
+func (h *groupReplica) handle(l *leadership, p *hostedPartition, q *queuedCall) ([]space.Op, error) {
 	ctx, call := q.ctx, q.call
 	v := &handlerView{ctx: ctx, h: h, l: l, q: q, p: p, now: l.now(p.ID())}
 	ops, err := h.n.cfg.Handlers.Invoke(ctx, call, v)

@@ -21,14 +21,14 @@ type pendingRefusal struct {
 }
 
 // validate returns what is to become of the call. Nothing may be applied meanwhile.
-func (r *pendingRefusal) validate(p *carried) aftermath {
+func (r *pendingRefusal) validate(p *hostedPartition) retryDecision {
 	switch failed, code := p.Recheck(r.since, r.checks); code {
 	case space.OK:
-		return aftermath{final: true}
+		return retryDecision{final: true}
 	case space.CodeLocked:
-		return aftermath{locked: true}
+		return retryDecision{locked: true}
 	default:
-		return aftermath{met: r.checks[failed].Key}
+		return retryDecision{conflictKey: r.checks[failed].Key}
 	}
 }
 
@@ -47,10 +47,10 @@ func malformedCommand(err error) bool {
 }
 
 // inspectPartition runs fn while nothing is applied, unless p has left this replica.
-func (h *held) inspectPartition(ctx context.Context, p *carried, fn func()) error {
+func (h *groupReplica) inspectPartition(ctx context.Context, p *hostedPartition, fn func()) error {
 	here := false
 	err := h.inspect(ctx, func() {
-		if here = h.host.partition(p.ID()) == p; here {
+		if here = h.fsm.partition(p.ID()) == p; here {
 			fn()
 		}
 	})
@@ -61,8 +61,8 @@ func (h *held) inspectPartition(ctx context.Context, p *carried, fn func()) erro
 }
 
 // refuseAlone validates and confirms the refusal of a call that is in no queue.
-func (h *held) refuseAlone(ctx context.Context, l *leadership, p *carried, r *pendingRefusal) (Outcome, aftermath) {
-	v := aftermath{final: true}
+func (h *groupReplica) refuseAlone(ctx context.Context, l *leadership, p *hostedPartition, r *pendingRefusal) (Outcome, retryDecision) {
+	v := retryDecision{final: true}
 	var err error
 	if len(r.checks) > 0 {
 		err = h.inspectPartition(ctx, p, func() { v = r.validate(p) })
@@ -78,22 +78,22 @@ func (h *held) refuseAlone(ctx context.Context, l *leadership, p *carried, r *pe
 // deferRefusal returns what row.serve does for a refusal, whose checks are still the row's scratch.
 // A speculative one has read writes that are not applied yet. It cannot be validated in memory, so
 // its call is run again outside of the queue.
-func deferRefusal(q *queued, r *pendingRefusal, speculative bool) (s served, some bool) {
+func deferRefusal(q *queuedCall, r *pendingRefusal, speculative bool) (s executedCall, some bool) {
 	if speculative {
-		q.finish(Outcome{Err: errPassedOver})
+		q.finish(Outcome{Err: errEvicted})
 		return s, false
 	}
 	r.checks = slices.Clone(checks(r.checks))
-	return served{q: q, refused: r}, true
+	return executedCall{q: q, refused: r}, true
 }
 
 // validateRefusals validates the refusals of a row, before its commands change what they have
 // read. It returns those that hold, and how many calls have gone back into the queue.
-func (r *row) validateRefusals(refused []served) (valid []served, retried int) {
+func (r *callBatch) validateRefusals(refused []executedCall) (valid []executedCall, retried int) {
 	if len(refused) == 0 {
 		return nil, 0
 	}
-	verdicts := make([]aftermath, len(refused))
+	verdicts := make([]retryDecision, len(refused))
 	err := r.h.inspectPartition(r.h.ctx, r.p, func() {
 		for i, s := range refused {
 			verdicts[i] = s.refused.validate(r.p)
@@ -107,7 +107,7 @@ func (r *row) validateRefusals(refused []served) (valid []served, retried int) {
 		case verdicts[i].final:
 			valid = append(valid, s)
 		case s.q.ctx.Err() != nil:
-			s.q.finish(Outcome{Err: leftLine(s.q)})
+			s.q.finish(Outcome{Err: leftQueueError(s.q)})
 		default:
 			r.retry(s.q, verdicts[i])
 			retried++

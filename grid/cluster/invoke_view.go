@@ -11,19 +11,19 @@ import (
 // handlerView is a partition as one run of a handler sees it.
 type handlerView struct {
 	ctx context.Context //nolint:containedctx // of the one run that the view is for
-	h   *held
+	h   *groupReplica
 	l   *leadership
-	q   *queued
-	p   *carried
+	q   *queuedCall
+	p   *hostedPartition
 	// now is the leader's time on the partition's clock. Entries whose lease has
 	// ended by then are hidden, and hid says that the handler has asked for one.
 	now space.Time
 	hid atomic.Bool
-	// left is what the calls before this one in its row leave; nil: it is in none. over says
-	// that the handler has seen something of it, and overContent that it was content.
-	left              *leavings
-	over, overContent atomic.Bool
-	room              []space.Op
+	// overlay is what the calls before this one in its row leave; nil: it is in none. over says
+	// that the handler has seen something of it, and sawOverlayValue that it was content.
+	overlay                     *writeOverlay
+	sawOverlay, sawOverlayValue atomic.Bool
+	scratch                     []space.Op
 }
 
 var _ View = (*handlerView)(nil)
@@ -50,18 +50,18 @@ func (v *handlerView) Definition(name string) *space.Definition {
 }
 
 func (v *handlerView) Get(id space.ID, key []byte) (space.Entry, space.Code) {
-	if at := v.left.get(id, key); at != nil {
-		v.over.Store(true)
+	if at := v.overlay.get(id, key); at != nil {
+		v.sawOverlay.Store(true)
 		if !at.present {
 			return space.Entry{}, space.CodeNotFound
 		}
-		v.overContent.Store(true)
+		v.sawOverlayValue.Store(true)
 		return at.entry, space.OK
 	}
 	e, code := v.p.Get(id, key)
 	if code == space.CodeArchived {
 		var found Found
-		if err := v.h.recall(v.ctx, v.p, &Get{Partition: v.p.ID(), Space: id, Key: key}, &found); err != nil {
+		if err := v.h.readArchived(v.ctx, v.p, &Get{Partition: v.p.ID(), Space: id, Key: key}, &found); err != nil {
 			return space.Entry{}, space.CodeArchived
 		}
 		e, code = found.Entry, found.Code
@@ -77,14 +77,14 @@ func (v *handlerView) Get(id space.ID, key []byte) (space.Entry, space.Code) {
 func (v *handlerView) Now() space.Time { return v.now }
 
 // Room returns an empty slice to which the operations of the run may be appended.
-func (v *handlerView) Room() []space.Op { return v.room }
+func (v *handlerView) Room() []space.Op { return v.scratch }
 
 // Abandon answers the call while its handler still runs. The Invoker then has to fail with
 // ErrUnavailable, so that nothing is proposed.
 func (v *handlerView) Abandon(err error) { v.q.finish(Outcome{Err: err}) }
 
-// errEarly ends a run that is repeated in the next row.
-var errEarly = fmt.Errorf("%w: a search has to wait for the calls before it", ErrUnavailable)
+// errNextBatch ends a run that is repeated in the next row.
+var errNextBatch = fmt.Errorf("%w: a search has to wait for the calls before it", ErrUnavailable)
 
 // Search returns at most limit matches, the oldest first. If they are fewer, they were all as
 // of the change seq.
@@ -96,12 +96,12 @@ func (v *handlerView) Search(id space.ID, template, condition []byte, limit int)
 	v.q.searches.Store(true)
 	filter, err := space.NewFilter(template, condition)
 	if err == nil {
-		err = v.h.acquaint(v.ctx, v.l, v.p, id)
+		err = v.h.ensureDefined(v.ctx, v.l, v.p, id)
 	}
 	if err != nil {
 		return nil, 0, err
 	}
-	q := Match{Space: id, Template: template, Predicate: condition, Limit: limit + v.left.count(id), Whole: true}
+	q := Match{Space: id, Template: template, Predicate: condition, Limit: limit + v.overlay.count(id), Whole: true}
 	var m Matched
 	touched := false
 	for more := true; more; m.Entries = nil {
@@ -112,7 +112,7 @@ func (v *handlerView) Search(id space.ID, template, condition []byte, limit int)
 			return nil, 0, err
 		}
 		for _, e := range m.Entries {
-			if at := v.left.get(id, e.Key); at != nil {
+			if at := v.overlay.get(id, e.Key); at != nil {
 				if touched = true; !at.matches(&filter) {
 					continue
 				}
@@ -123,8 +123,8 @@ func (v *handlerView) Search(id space.ID, template, condition []byte, limit int)
 			}
 		}
 	}
-	if touched || v.left.matches(id, &filter) {
-		return nil, 0, errEarly
+	if touched || v.overlay.matches(id, &filter) {
+		return nil, 0, errNextBatch
 	}
 	return found, m.Seqs[0], nil
 }

@@ -24,12 +24,12 @@ const (
 
 // run does what the leader of a group has to do, while this replica leads, until
 // the group is closed.
-func (h *held) run() {
+func (h *groupReplica) run() {
 	timer := time.NewTimer(dutyEvery)
 	defer timer.Stop()
 	for {
 		changed := h.n.states.Heard()
-		h.duties()
+		h.runOnce()
 		if h.ctx.Err() != nil {
 			return
 		}
@@ -51,17 +51,17 @@ func (h *held) run() {
 // approved reports whether the group's state is the one that the control group
 // has agreed on. Until then another bootstrap may take the place of the one that
 // made it, and nobody may rely on what it answers.
-func (h *held) approved() bool {
+func (h *groupReplica) approved() bool {
 	g, ok := h.n.control.State().Group(h.id)
 	return ok && g.Stage == Serving && g.Bootstrap.Attempt == h.attempt
 }
 
-// duties takes over if this replica has come to lead, and carries out one round.
-func (h *held) duties() {
+// runOnce takes over if this replica has come to lead, and carries out one round.
+func (h *groupReplica) runOnce() {
 	term := h.term.Load()
 	if term == 0 {
 		if h.founding() {
-			h.raise() // raft may lead already, while the state is still being read
+			h.promoteVoters() // raft may lead already, while the state is still being read
 		}
 		return
 	}
@@ -72,7 +72,7 @@ func (h *held) duties() {
 		return
 	}
 	if !h.approved() {
-		h.raise()
+		h.promoteVoters()
 		return
 	}
 	l := h.lead.Load()
@@ -94,17 +94,17 @@ func (h *held) duties() {
 // epochStart says that the epochs have risen for a leadership that has not begun to serve.
 type epochStart struct {
 	term uint64
-	at   time.Time                      // when the wall clock was read
-	of   map[space.PartitionID]*carried // the log before may yet bring others
+	at   time.Time                              // when the wall clock was read
+	of   map[space.PartitionID]*hostedPartition // the log before may yet bring others
 }
 
 // opening implements replica.GroupConfig: the epochs rise with the entry by which a new
 // leader finds out that it leads, so that nobody waits for another one.
-func (h *held) opening(term uint64) [][]byte {
+func (h *groupReplica) opening(term uint64) [][]byte {
 	if !h.approved() {
 		return nil // it may take long until this replica may serve
 	}
-	all := h.host.all()
+	all := h.fsm.all()
 	h.epochStart.Store(&epochStart{term, time.Now(), all})
 	var commands [][]byte
 	for _, c := range h.epochs(all) {
@@ -114,7 +114,7 @@ func (h *held) opening(term uint64) [][]byte {
 }
 
 // epochs returns the commands by which the epochs of partitions rise.
-func (h *held) epochs(of map[space.PartitionID]*carried) []systemCommand {
+func (h *groupReplica) epochs(of map[space.PartitionID]*hostedPartition) []systemCommand {
 	wall := h.n.cfg.Wall().UnixNano()
 	var commands []systemCommand
 	for _, p := range sortedPartitions(of) {
@@ -126,16 +126,16 @@ func (h *held) epochs(of map[space.PartitionID]*carried) []systemCommand {
 // takeOver begins a leadership: the partition clocks go on from where they
 // stand, the epochs rise if they have not yet, leases catch up, definitions that partitions
 // lack are brought to them, and then this replica serves.
-func (h *held) takeOver(term uint64) (*leadership, error) {
+func (h *groupReplica) takeOver(term uint64) (*leadership, error) {
 	ctx, cancel := context.WithTimeout(h.ctx, takeOverTime)
 	defer cancel()
-	l := &leadership{term: term, stocked: map[stockedStore]struct{}{}}
+	l := &leadership{term: term, stocked: map[replicaPartition]struct{}{}}
 	l.exchange.h, l.exchange.l = h, l
 	bases := map[space.PartitionID]space.Time{}
 	l.bases.Store(&bases)
 	err := h.group.Inspect(ctx, func() {
-		l.carries = h.host.partitions.Load()
-		for id, p := range h.host.all() {
+		l.partitions = h.fsm.partitions.Load()
+		for id, p := range h.fsm.all() {
 			bases[id] = p.Clock()
 		}
 		l.started = time.Now()
@@ -143,12 +143,12 @@ func (h *held) takeOver(term uint64) (*leadership, error) {
 	if err != nil {
 		return nil, err
 	}
-	unraised := maps.Clone(*l.carries)
+	unraised := maps.Clone(*l.partitions)
 	if up := h.epochStart.Swap(nil); up != nil && up.term == term {
 		l.started = up.at
-		maps.DeleteFunc(unraised, func(id space.PartitionID, _ *carried) bool { return up.of[id] != nil })
+		maps.DeleteFunc(unraised, func(id space.PartitionID, _ *hostedPartition) bool { return up.of[id] != nil })
 	}
-	if err := h.order(ctx, l, h.epochs(unraised)); err != nil {
+	if err := h.proposeSystem(ctx, l, h.epochs(unraised)); err != nil {
 		return nil, err
 	}
 	if err := h.skipOutage(ctx, l); err != nil {
@@ -157,8 +157,8 @@ func (h *held) takeOver(term uint64) (*leadership, error) {
 	if err := h.define(ctx, l); err != nil {
 		return nil, err
 	}
-	h.compared.forget()
-	l.solo.Store(h.solo(l))
+	h.verifier.forget()
+	l.direct.Store(h.directState(l))
 	h.lead.Store(l)
 	if h.term.Load() != term || h.quarantined.Load() {
 		h.lead.CompareAndSwap(l, nil)
@@ -169,12 +169,12 @@ func (h *held) takeOver(term uint64) (*leadership, error) {
 }
 
 // round looks after the partitions once. What fails is done in the next round.
-func (h *held) round(ctx context.Context, l *leadership) {
+func (h *groupReplica) round(ctx context.Context, l *leadership) {
 	for _, duty := range []struct {
 		what string
 		do   func(context.Context, *leadership) error
 	}{
-		{"partitions", h.regroup}, {"definitions", h.define}, {"expiry", h.expire}, {"time of day", h.tellTime}, {"rights", h.reviewWaiters},
+		{"partitions", h.regroup}, {"definitions", h.define}, {"expiry", h.expire}, {"time of day", h.syncWallClock}, {"rights", h.reviewWaiters},
 		{"waiters", h.parkAbsent}, {"trim", h.trimLogs}, {"memory", h.archive}, {"members", h.align}, {"refill", h.refill},
 	} {
 		if err := duty.do(ctx, l); err != nil && h.lead.Load() == l && h.ctx.Err() == nil {
@@ -185,10 +185,10 @@ func (h *held) round(ctx context.Context, l *leadership) {
 
 // expire removes entries whose lease has ended and answers that nobody may ask
 // for any more, and takes indexes further that are being built.
-func (h *held) expire(ctx context.Context, l *leadership) error {
+func (h *groupReplica) expire(ctx context.Context, l *leadership) error {
 	var due []systemCommand
 	err := h.group.Inspect(ctx, func() {
-		for id, p := range h.host.all() {
+		for id, p := range h.fsm.all() {
 			d := p.NextDeadline()
 			leased := d != space.Never
 			if p.Building() || leased && d <= l.now(id) || l.rounds%clockEvery == 0 && (leased || p.Status().Answers > 0) {
@@ -199,5 +199,5 @@ func (h *held) expire(ctx context.Context, l *leadership) error {
 	if err != nil {
 		return err
 	}
-	return h.order(ctx, l, due)
+	return h.proposeSystem(ctx, l, due)
 }

@@ -29,7 +29,7 @@ const (
 // align brings the group's members to what the table says, one change at a time:
 // first goes who is outlived or stale, then comes who is missing, then goes who is too
 // many; then the next step of a move, and last the leadership to the preferred replica.
-func (h *held) align(ctx context.Context, l *leadership) error {
+func (h *groupReplica) align(ctx context.Context, l *leadership) error {
 	s := h.n.control.State()
 	g, ok := s.Group(h.id)
 	if !ok || g.Stage != Serving {
@@ -76,7 +76,7 @@ func superseded(r Replica, s *State) bool {
 }
 
 // members returns who belongs to the group, and whether each votes.
-func (h *held) members() map[replica.ServerID]bool {
+func (h *groupReplica) members() map[replica.ServerID]bool {
 	members := map[replica.ServerID]bool{}
 	for _, m := range h.group.Status().Members {
 		members[m.ID] = m.Voter
@@ -86,7 +86,7 @@ func (h *held) members() map[replica.ServerID]bool {
 
 // complete adds the next replica that the table names and the group lacks, or
 // gives it its vote. It reports whether there was none.
-func (h *held) complete(ctx context.Context, s *State, g *Group, members map[replica.ServerID]bool) (settled bool, err error) {
+func (h *groupReplica) complete(ctx context.Context, s *State, g *Group, members map[replica.ServerID]bool) (settled bool, err error) {
 	settled = true
 	for _, r := range g.Replicas {
 		if m, ok := s.Member(r.Member); ok && m.State == Lost || superseded(r, s) {
@@ -106,9 +106,9 @@ func (h *held) complete(ctx context.Context, s *State, g *Group, members map[rep
 	return settled, nil
 }
 
-// raise lets others vote in a group that this replica has founded and that does
+// promoteVoters lets others vote in a group that this replica has founded and that does
 // not serve yet.
-func (h *held) raise() {
+func (h *groupReplica) promoteVoters() {
 	s := h.n.control.State()
 	g, ok := s.Group(h.id)
 	if !ok || g.Stage != Bootstrapping || g.Bootstrap.Attempt != h.attempt || g.Bootstrap.Member != h.n.name {
@@ -121,9 +121,9 @@ func (h *held) raise() {
 	}
 }
 
-// raised reports whether all replicas that the table names and that seem to be
+// votersPromoted reports whether all replicas that the table names and that seem to be
 // alive vote. Fewer might not survive the loss of one.
-func (h *held) raised(g *Group) bool {
+func (h *groupReplica) votersPromoted(g *Group) bool {
 	members := h.members()
 	for _, r := range g.Replicas {
 		if r.Role == Voter && !members[serverID(g, r)] && h.n.staying(r.Member) {
@@ -141,7 +141,7 @@ func serverID(g *Group, r Replica) replica.ServerID {
 }
 
 // removeExtra removes a replica that the table does not name.
-func (h *held) removeExtra(ctx context.Context, l *leadership, g *Group, members map[replica.ServerID]bool) (done bool, err error) {
+func (h *groupReplica) removeExtra(ctx context.Context, l *leadership, g *Group, members map[replica.ServerID]bool) (done bool, err error) {
 	wanted := map[replica.ServerID]bool{}
 	for _, r := range g.Replicas {
 		wanted[serverID(g, r)] = true
@@ -170,7 +170,7 @@ func (h *held) removeExtra(ctx context.Context, l *leadership, g *Group, members
 // move takes the next step of the group's move, if placement has one. The table
 // changes first and the group follows. A living replica stays until the stores of the
 // others have what is archived.
-func (h *held) move(ctx context.Context, l *leadership, s *State, g *Group) (done bool, err error) {
+func (h *groupReplica) move(ctx context.Context, l *leadership, s *State, g *Group) (done bool, err error) {
 	if s.Level >= space.LevelManaged {
 		return l.exchange.step(ctx, s, g)
 	}
@@ -182,7 +182,7 @@ func (h *held) move(ctx context.Context, l *leadership, s *State, g *Group) (don
 		if step.Kind == Promote && !h.group.CaughtUp(serverID(g, step.Replica)) {
 			return true, nil
 		}
-		if h.needed(s, &step) && !h.allStocked(ctx, l, step.Replicas) {
+		if h.needed(s, &step) && !h.allStoresHaveArchive(ctx, l, step.Replicas) {
 			// One that is dead need not wait, and its successor can come.
 			dead := slices.IndexFunc(m.Remove, func(r Replica) bool { return !h.n.seemsAlive(r.Member) })
 			if dead < 0 {
@@ -204,7 +204,7 @@ func (h *held) move(ctx context.Context, l *leadership, s *State, g *Group) (don
 }
 
 // needed reports whether a step removes a replica whose store others may need.
-func (h *held) needed(s *State, step *Step) bool {
+func (h *groupReplica) needed(s *State, step *Step) bool {
 	r := step.Replica
 	return step.Kind == Remove && r.Role == Voter && !superseded(r, s) && h.n.seemsAlive(r.Member)
 }
@@ -212,13 +212,13 @@ func (h *held) needed(s *State, step *Step) bool {
 // prefer hands the leadership to the preferred replica, so that leaders are spread
 // as placement wants them. Not while replicas differ: operators replace those that are
 // wrong by the leader's state, and another leader would serve other values.
-func (h *held) prefer(ctx context.Context, l *leadership, g *Group, members map[replica.ServerID]bool) error {
+func (h *groupReplica) prefer(ctx context.Context, l *leadership, g *Group, members map[replica.ServerID]bool) error {
 	r, ok := g.Preferred()
 	to := serverID(g, r)
 	if !ok || to == h.self || !members[to] || !h.group.CaughtUp(to) || !h.n.staying(r.Member) {
 		return nil
 	}
-	if time.Since(l.started) < preferAfter || time.Since(l.offered) < preferAgain || len(h.compared.differing()) > 0 {
+	if time.Since(l.started) < preferAfter || time.Since(l.offered) < preferAgain || len(h.verifier.differing()) > 0 {
 		return nil
 	}
 	l.offered = time.Now()
@@ -242,7 +242,7 @@ func (n *Node) staying(m MemberID) bool {
 }
 
 // transfer hands the leadership over.
-func (h *held) transfer(ctx context.Context, to replica.ServerID) error {
+func (h *groupReplica) transfer(ctx context.Context, to replica.ServerID) error {
 	h.log.Info("hands over", "to", to.String())
 	return h.group.Transfer(ctx, to)
 }
@@ -250,7 +250,7 @@ func (h *held) transfer(ctx context.Context, to replica.ServerID) error {
 // handOverTime makes some other replica lead. It waits for one that is up to date,
 // while there is one that seems to be alive, and reports whether another one leads or is
 // about to.
-func (h *held) handOver(ctx context.Context) bool {
+func (h *groupReplica) handOver(ctx context.Context) bool {
 	for hope := true; hope && h.term.Load() != 0; {
 		hope = false
 		for _, m := range h.group.Status().Members {

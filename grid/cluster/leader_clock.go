@@ -24,7 +24,7 @@ const clockSlack = time.Second
 
 // skipOutage skips the time that partitions with leases were without a leader. It is part of
 // taking over, after the epochs have risen, and costs nothing where there are no leases.
-func (h *held) skipOutage(ctx context.Context, l *leadership) error {
+func (h *groupReplica) skipOutage(ctx context.Context, l *leadership) error {
 	s := h.n.control.State()
 	if h.lacksReading(ctx) {
 		h.n.borrowReadings(ctx, h.id)
@@ -33,7 +33,7 @@ func (h *held) skipOutage(ctx context.Context, l *leadership) error {
 	skips := map[space.PartitionID]time.Duration{}
 	err := h.group.Inspect(ctx, func() {
 		now, wall := time.Now(), h.n.cfg.Wall().UnixNano()
-		for _, p := range sortedPartitions(h.host.all()) {
+		for _, p := range sortedPartitions(h.fsm.all()) {
 			if max(p.Level(), s.Level) < space.LevelExact || !p.Leased() {
 				continue
 			}
@@ -53,7 +53,7 @@ func (h *held) skipOutage(ctx context.Context, l *leadership) error {
 		}
 	})
 	if err == nil && len(commands) > 0 {
-		err = h.order(ctx, l, commands)
+		err = h.proposeSystem(ctx, l, commands)
 	}
 	if err != nil {
 		return err
@@ -66,7 +66,7 @@ func (h *held) skipOutage(ctx context.Context, l *leadership) error {
 }
 
 // due returns where a clock that has stood still should be now, if the time of day says byWall.
-func (c *clocks) due(p *space.Partition, stands, byWall space.Time, now time.Time) space.Time {
+func (c *partitionClocks) due(p *space.Partition, stands, byWall space.Time, now time.Time) space.Time {
 	if r, ok := c.reading(p.ID()); ok && r.history == p.History() {
 		byWall = min(byWall, r.clock.Add(now.Sub(r.at)))
 	}
@@ -74,10 +74,10 @@ func (c *clocks) due(p *space.Partition, stands, byWall space.Time, now time.Tim
 }
 
 // lacksReading reports whether leases here would depend on the time of day alone.
-func (h *held) lacksReading(ctx context.Context) bool {
+func (h *groupReplica) lacksReading(ctx context.Context) bool {
 	lacks := false
 	err := h.group.Inspect(ctx, func() {
-		for id, p := range h.host.all() {
+		for id, p := range h.fsm.all() {
 			_, has := h.n.clocks.reading(id)
 			lacks = lacks || !has && p.Level() >= space.LevelExact && p.Leased()
 		}
@@ -85,19 +85,19 @@ func (h *held) lacksReading(ctx context.Context) bool {
 	return err == nil && lacks
 }
 
-// tellTime tells partitions the time of day anew after this member's clock was set, so that
+// syncWallClock tells partitions the time of day anew after this member's clock was set, so that
 // the next leader does not take the difference for an outage. No lease changes by it.
-func (h *held) tellTime(ctx context.Context, l *leadership) error {
+func (h *groupReplica) syncWallClock(ctx context.Context, l *leadership) error {
 	if l.rounds%clockEvery != 0 {
 		return nil
 	}
 	now, wall := time.Now(), h.n.cfg.Wall().UnixNano()
 	var commands []systemCommand
-	for _, p := range sortedPartitions(h.host.all()) {
+	for _, p := range sortedPartitions(h.fsm.all()) {
 		zero := wall - int64(l.at(p.ID(), now))
-		if p.Level() >= space.LevelExact && time.Duration(zero-p.facts.Load().wall).Abs() > clockSlack {
+		if p.Level() >= space.LevelExact && time.Duration(zero-p.epochInfo.Load().wall).Abs() > clockSlack {
 			commands = append(commands, systemCommand{p.ID(), space.ClockCommand(0, zero)})
 		}
 	}
-	return h.order(ctx, l, commands)
+	return h.proposeSystem(ctx, l, commands)
 }

@@ -49,9 +49,9 @@ func TestNewLeaderWithAWrongClockEndsNoLease(t *testing.T) {
 		id := defaultSpace(t, r)
 		one(t, r, "k", space.Op{Code: space.OpWrite, Space: id, Key: []byte("k"), Value: []byte("v"), Lease: time.Hour})
 		time.Sleep(4 * clocksEvery)
-		var leader *held
+		var leader *groupReplica
 		for _, n := range g.nodes {
-			if h := n.held(1); h.serving() != nil {
+			if h := n.replicaOf(1); h.serving() != nil {
 				leader = h
 			} else {
 				n.clocks.readings.Clear()

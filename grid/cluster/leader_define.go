@@ -14,8 +14,8 @@ import (
 // of waits for the definition to arrive.
 const definitionWait = time.Second
 
-// told is what the partitions of a group have been told of the control state.
-type told struct {
+// appliedConfig is what the partitions of a group have been told of the control state.
+type appliedConfig struct {
 	spaces []space.Definition
 	sinks  []Sink
 	level  space.Level
@@ -30,16 +30,16 @@ func sameList[T any](a, b []T) bool {
 
 // define brings the definitions and sinks of the control state to the partitions
 // that lack them, if there is anything new.
-func (h *held) define(ctx context.Context, l *leadership) error {
+func (h *groupReplica) define(ctx context.Context, l *leadership) error {
 	s := h.n.control.State()
-	if l.told.known && l.told.level == s.Level && sameList(l.told.spaces, s.Spaces) && sameList(l.told.sinks, s.Sinks) {
+	if l.applied.known && l.applied.level == s.Level && sameList(l.applied.spaces, s.Spaces) && sameList(l.applied.sinks, s.Sinks) {
 		return nil
 	}
 	var commands []systemCommand
 	err := h.group.Inspect(ctx, func() {
 		// While this waited for its turn, a write may have brought what is newer.
 		s = h.n.control.State()
-		for _, p := range sortedPartitions(h.host.all()) {
+		for _, p := range sortedPartitions(h.fsm.all()) {
 			for _, c := range lacking(p.Partition, s) {
 				commands = append(commands, systemCommand{p.ID(), c})
 			}
@@ -48,10 +48,10 @@ func (h *held) define(ctx context.Context, l *leadership) error {
 	if err != nil {
 		return err
 	}
-	if err := h.order(ctx, l, commands); err != nil {
+	if err := h.proposeSystem(ctx, l, commands); err != nil {
 		return err
 	}
-	l.told = told{spaces: s.Spaces, sinks: s.Sinks, level: s.Level, known: true}
+	l.applied = appliedConfig{spaces: s.Spaces, sinks: s.Sinks, level: s.Level, known: true}
 	return nil
 }
 
@@ -114,12 +114,12 @@ func replaced(defs []space.Definition, def *space.Definition) bool {
 
 func definitionBytes(d *space.Definition) []byte { return space.DefineCommand(d).Ops[0].Value }
 
-// acquaint makes a space known to a partition before a command that names it is
+// ensureDefined makes a space known to a partition before a command that names it is
 // proposed. It does nothing if the partition knows it, and returns when it is
 // plain that there is no such space. If this member has not heard of the space
 // yet, though somebody has, it fails with ErrUnavailable: the request may be
 // repeated.
-func (h *held) acquaint(ctx context.Context, l *leadership, p *carried, id space.ID) error {
+func (h *groupReplica) ensureDefined(ctx context.Context, l *leadership, p *hostedPartition, id space.ID) error {
 	if id == 0 || p.Has(id) {
 		return nil
 	}
@@ -132,7 +132,7 @@ func (h *held) acquaint(ctx context.Context, l *leadership, p *carried, id space
 		s := h.n.control.State()
 		if def, ok := s.SpaceByID(id); ok {
 			// A failure shows in the command that follows: it finds no space.
-			_ = h.order(ctx, l, defining(p.Partition, s, def))
+			_ = h.proposeSystem(ctx, l, defining(p.Partition, s, def))
 			return nil
 		}
 		if id <= s.LastSpace {
@@ -167,12 +167,12 @@ func defining(p *space.Partition, s *State, def *space.Definition) (commands []s
 	return append(commands, systemCommand{p.ID(), space.DefineCommand(def)})
 }
 
-// acquaintAll does so for every space that the operations name.
-func (h *held) acquaintAll(ctx context.Context, l *leadership, p *carried, ops []space.Op) error {
+// ensureAllDefined does so for every space that the operations name.
+func (h *groupReplica) ensureAllDefined(ctx context.Context, l *leadership, p *hostedPartition, ops []space.Op) error {
 	last := space.ID(0)
 	for i := range ops {
 		if id := ops[i].Space; id != last {
-			if err := h.acquaint(ctx, l, p, id); err != nil {
+			if err := h.ensureDefined(ctx, l, p, id); err != nil {
 				return err
 			}
 			last = id

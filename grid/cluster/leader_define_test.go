@@ -73,7 +73,7 @@ func TestDefinitionsAreNotOld(t *testing.T) {
 			}
 			return reply.Space
 		}
-		h := n.held(r.State().Table[0])
+		h := n.replicaOf(r.State().Table[0])
 		standing, goOn, done := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 		go func() {
 			done <- h.group.Inspect(t.Context(), func() {
@@ -95,7 +95,7 @@ func TestDefinitionsAreNotOld(t *testing.T) {
 		if reply := write(t, r, next, "a", "1"); reply.Err() != nil {
 			t.Fatal(reply.Err())
 		}
-		changes, err := h.host.partition(at(r, "a")).Changelog().Read(nil, 0, 1<<20)
+		changes, err := h.fsm.partition(at(r, "a")).Changelog().Read(nil, 0, 1<<20)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -23,10 +23,10 @@ const (
 	restoreRate = 8 << 20
 )
 
-// exchange is a leader's work on the replicas of its group, from space.LevelManaged on. It
+// replicaExchange is a leader's work on the replicas of its group, from space.LevelManaged on. It
 // belongs to the goroutine of the duties, but for waits.
-type exchange struct {
-	h     *held
+type replicaExchange struct {
+	h     *groupReplica
 	l     *leadership
 	waits atomic.Pointer[string] // why the next step is not taken
 
@@ -38,7 +38,7 @@ type exchange struct {
 
 // step takes the next step towards what placement wants, and reports whether there was one to
 // take. A replica comes into the table first, and goes from it last.
-func (x *exchange) step(ctx context.Context, s *State, g *Group) (done bool, err error) {
+func (x *replicaExchange) step(ctx context.Context, s *State, g *Group) (done bool, err error) {
 	h, moves := x.h, Desired(s)
 	why := ""
 	defer func() { x.waits.Store(&why) }()
@@ -66,13 +66,13 @@ func (x *exchange) step(ctx context.Context, s *State, g *Group) (done bool, err
 		why = refusal.Detail
 		return false, nil
 	case step.Kind == AddLearner && !control.Returns(g, step.Replica):
-		if why, err = x.lack(ctx, step.Replica); why != "" {
+		if why, err = x.refusalReason(ctx, step.Replica); why != "" {
 			return false, err
 		}
 	case step.Kind == Promote && !h.group.CaughtUp(id):
 		return true, x.watch(ctx, step.Replica, id)
 	case step.Kind == Remove:
-		if why = x.whyStays(ctx, s, g, &step); why != "" {
+		if why = x.removalBlocker(ctx, s, g, &step); why != "" {
 			return false, nil
 		}
 		if id == h.self {
@@ -89,8 +89,8 @@ func (x *exchange) step(ctx context.Context, s *State, g *Group) (done bool, err
 	return true, nil
 }
 
-// whyStays says why a voter that answers cannot be spared yet, or nothing.
-func (x *exchange) whyStays(ctx context.Context, s *State, g *Group, step *Step) string {
+// removalBlocker says why a voter that answers cannot be spared yet, or nothing.
+func (x *replicaExchange) removalBlocker(ctx context.Context, s *State, g *Group, step *Step) string {
 	h := x.h
 	if !h.needed(s, step) || isLost(s, step.Replica.Member) {
 		return ""
@@ -100,7 +100,7 @@ func (x *exchange) whyStays(ctx context.Context, s *State, g *Group, step *Step)
 			return fmt.Sprintf("member %s stays until %s is up to date", step.Replica.Member, r.Member)
 		}
 	}
-	if !h.allStocked(ctx, x.l, step.Replicas) {
+	if !h.allStoresHaveArchive(ctx, x.l, step.Replicas) {
 		return fmt.Sprintf("member %s stays until the stores of the others have everything", step.Replica.Member)
 	}
 	return ""
@@ -109,7 +109,7 @@ func (x *exchange) whyStays(ctx context.Context, s *State, g *Group, step *Step)
 // remove takes a replica out of the group while the table still names it. Its member deletes it
 // as soon as the table does not: were it a voter then, one more loss would stop the group. If the
 // table does not follow, the replica is added again with what it has.
-func (x *exchange) remove(ctx context.Context, g *Group, id replica.ServerID) error {
+func (x *replicaExchange) remove(ctx context.Context, g *Group, id replica.ServerID) error {
 	h := x.h
 	if _, there := h.members()[id]; !there {
 		return nil
@@ -128,10 +128,10 @@ func without(g *Group, r Replica) Step {
 	return Step{Kind: Remove, Replica: r, Replicas: slices.DeleteFunc(slices.Clone(g.Replicas), func(o Replica) bool { return o == r })}
 }
 
-// lack says why a member cannot take a replica of the group, or nothing.
-func (x *exchange) lack(ctx context.Context, r Replica) (string, error) {
-	need := roomQuestion{Bytes: 1}
-	for _, w := range x.l.weigher.weigh(ctx, x.h) {
+// refusalReason says why a member cannot take a replica of the group, or nothing.
+func (x *replicaExchange) refusalReason(ctx context.Context, r Replica) (string, error) {
+	need := capacityRequest{Bytes: 1}
+	for _, w := range x.l.loadMeter.weigh(ctx, x.h) {
 		need.Bytes += w.Bytes
 	}
 	lack, err := askMember[string](ctx, x.h.n, r.Member, rpc.CallRoom, need)
@@ -145,7 +145,7 @@ func (x *exchange) lack(ctx context.Context, r Replica) (string, error) {
 }
 
 // watch passes over a learner that gets no nearer.
-func (x *exchange) watch(ctx context.Context, r Replica, id replica.ServerID) error {
+func (x *replicaExchange) watch(ctx context.Context, r Replica, id replica.ServerID) error {
 	h, now := x.h, time.Now()
 	if x.learner != r {
 		x.learner, x.asked, x.nearer, x.done, x.lag = r, now, now, 0, math.MaxUint64
@@ -154,7 +154,7 @@ func (x *exchange) watch(ctx context.Context, r Replica, id replica.ServerID) er
 		return nil
 	}
 	x.asked = now
-	if its, err := askMember[survey](ctx, h.n, r.Member, rpc.CallSurvey, nil); err == nil && its.Snapshots[h.id].Done > x.done {
+	if its, err := askMember[memberSurvey](ctx, h.n, r.Member, rpc.CallSurvey, nil); err == nil && its.Snapshots[h.id].Done > x.done {
 		x.done, x.nearer = its.Snapshots[h.id].Done, now
 	}
 	for _, m := range h.group.Status().Members {
@@ -172,7 +172,7 @@ func (x *exchange) watch(ctx context.Context, r Replica, id replica.ServerID) er
 	return x.passOver(ctx, r, fmt.Sprintf("its copy of group %d got no nearer for %v", h.id, stallTime))
 }
 
-func (x *exchange) passOver(ctx context.Context, r Replica, problem string) error {
+func (x *replicaExchange) passOver(ctx context.Context, r Replica, problem string) error {
 	n := x.h.n
 	x.h.log.Warn("a member gets no copies for a while", "peer", r.Member, "reason", problem)
 	return n.decideOrFail(ctx, &control.SetAbsence{Absence: control.Absence{Member: r.Member, Incarnation: r.Incarnation, Since: n.cfg.Wall().Unix(), Problem: problem}})

@@ -16,21 +16,21 @@ const (
 	reviewEvery = 3
 )
 
-// reviewed is what a leader has held its waiters against, and since when.
-type reviewed struct {
+// rightsReview is what a leader has held its waiters against, and since when.
+type rightsReview struct {
 	edition uint64
-	carries *map[space.PartitionID]*carried
+	carries *map[space.PartitionID]*hostedPartition
 	since   time.Time
 }
 
 // reviewWaiters ends the waits whose right has gone, in a closed grid.
-func (h *held) reviewWaiters(ctx context.Context, l *leadership) error {
-	gate := h.n.closure.gate
+func (h *groupReplica) reviewWaiters(ctx context.Context, l *leadership) error {
+	gate := h.n.security.gate
 	if gate == nil {
 		return nil
 	}
-	if edition := gate.Edition(); edition != l.reviewed.edition || l.carries != l.reviewed.carries {
-		l.reviewed = reviewed{edition, l.carries, time.Now()}
+	if edition := gate.Edition(); edition != l.reviewed.edition || l.partitions != l.reviewed.carries {
+		l.reviewed = rightsReview{edition, l.partitions, time.Now()}
 	} else if l.rounds%reviewEvery != 0 || time.Since(l.reviewed.since) > reviewTime {
 		return nil
 	}
@@ -41,16 +41,16 @@ func (h *held) reviewWaiters(ctx context.Context, l *leadership) error {
 	return err
 }
 
-func (h *held) dismissRefused(ctx context.Context, l *leadership) error {
+func (h *groupReplica) dismissRefused(ctx context.Context, l *leadership) error {
 	waiters := map[space.PartitionID]iter.Seq[space.Waiter]{}
 	err := h.inspect(ctx, func() {
-		for id, p := range h.host.all() {
+		for id, p := range h.fsm.all() {
 			waiters[id] = p.Waiters()
 		}
 	})
 	dismissals := func() (commands []systemCommand) {
 		for id, all := range waiters {
-			if places := h.n.closure.guard.Refused(all); len(places) > 0 {
+			if places := h.n.security.guard.Refused(all); len(places) > 0 {
 				commands = append(commands, systemCommand{id, space.DismissCommand(places)})
 			}
 		}
@@ -63,6 +63,6 @@ func (h *held) dismissRefused(ctx context.Context, l *leadership) error {
 	if err := h.n.agree(ctx); err != nil {
 		return err
 	}
-	h.n.closure.gate.Sync()
-	return h.order(ctx, l, dismissals())
+	h.n.security.gate.Sync()
+	return h.proposeSystem(ctx, l, dismissals())
 }

@@ -18,12 +18,12 @@ import (
 // moment, the same replica is added again, as one that has no vote and is brought up
 // to date like any other; that is safe as well, and only leaves what else its disk
 // may have lost to the comparison of the states.
-func (h *held) dismissStale(ctx context.Context, members map[replica.ServerID]bool) (done bool, err error) {
+func (h *groupReplica) dismissStale(ctx context.Context, members map[replica.ServerID]bool) (done bool, err error) {
 	for id := range members {
 		if id == h.self || !h.group.RolledBack(id) {
 			continue
 		}
-		mended := h.mend(ctx, id)
+		mended := h.replaceReplica(ctx, id)
 		return true, errors.Join(mended, h.group.Remove(ctx, id))
 	}
 	return false, nil
@@ -38,7 +38,7 @@ func (h *held) dismissStale(ctx context.Context, members map[replica.ServerID]bo
 // vote, and the agreement of the others that it has none ends that; when it has
 // one again its log has all of the term in which it was found out, and refuses
 // whoever it might have given its vote to before.
-func (g *governor) dismissStale(ctx context.Context, in map[replica.ServerID]bool) (done bool, err error) {
+func (g *controlReconciler) dismissStale(ctx context.Context, in map[replica.ServerID]bool) (done bool, err error) {
 	for id := range in {
 		if id != g.n.controlID && g.n.cgroup.RolledBack(id) {
 			return true, g.n.cgroup.Remove(ctx, id)

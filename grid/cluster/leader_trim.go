@@ -22,9 +22,9 @@ const (
 	retentionSteps = 60
 )
 
-// trimmer decides how much of the changelogs of a group may go. It belongs to
+// changelogTrimmer decides how much of the changelogs of a group may go. It belongs to
 // one leadership.
-type trimmer struct {
+type changelogTrimmer struct {
 	last  time.Time
 	marks map[space.PartitionID][]ageMark
 	told  map[space.PartitionID]space.Trim
@@ -38,7 +38,7 @@ type ageMark struct {
 
 // trimLogs tells the partitions how far the sinks have come, and drops changes
 // that nobody needs any more.
-func (h *held) trimLogs(ctx context.Context, l *leadership) error {
+func (h *groupReplica) trimLogs(ctx context.Context, l *leadership) error {
 	h.feedSinks(l)
 	now := time.Now()
 	t := &l.trim
@@ -58,7 +58,7 @@ func (h *held) trimLogs(ctx context.Context, l *leadership) error {
 	}
 	order := slices.Sorted(maps.Keys(external))
 	var commands []systemCommand
-	for _, p := range sortedPartitions(h.host.all()) {
+	for _, p := range sortedPartitions(h.fsm.all()) {
 		trim := space.Trim{Floor: t.floor(p, now, h.n.cfg.Retention, share)}
 		if seq, ok := durable[p.ID()]; ok {
 			trim.Watermarks = []space.Watermark{{Sink: space.StoreSink, Seq: seq}}
@@ -75,8 +75,8 @@ func (h *held) trimLogs(ctx context.Context, l *leadership) error {
 		t.told[p.ID()] = trim
 		commands = append(commands, systemCommand{p.ID(), space.TrimCommand(trim)})
 	}
-	h.weigh(t, t.requiredSinks(h.n.control.State()))
-	if err := h.order(ctx, l, commands); err != nil {
+	h.updateBackpressure(t, t.requiredSinks(h.n.control.State()))
+	if err := h.proposeSystem(ctx, l, commands); err != nil {
 		t.told = map[space.PartitionID]space.Trim{}
 		return err
 	}
@@ -85,7 +85,7 @@ func (h *held) trimLogs(ctx context.Context, l *leadership) error {
 
 // floor returns how far retention lets a partition's changelog go. The sinks are
 // for Apply to look after.
-func (t *trimmer) floor(p *carried, now time.Time, keep time.Duration, share int64) space.Seq {
+func (t *changelogTrimmer) floor(p *hostedPartition, now time.Time, keep time.Duration, share int64) space.Seq {
 	log := p.Changelog()
 	last := log.Last()
 	marks := t.marks[p.ID()]
@@ -114,7 +114,7 @@ func (n *Node) logShare() int64 {
 	count := 0
 	for i := range n.groups {
 		if h := n.groups[i].Load(); h != nil {
-			count += len(h.host.all())
+			count += len(h.fsm.all())
 		}
 	}
 	return n.cfg.RetentionBytes / int64(max(count, 1))
@@ -122,7 +122,7 @@ func (n *Node) logShare() int64 {
 
 // durable returns the changes that the stores of a majority of the replicas hold,
 // as far as they answer.
-func (h *held) durable(ctx context.Context) map[space.PartitionID]space.Seq {
+func (h *groupReplica) durable(ctx context.Context) map[space.PartitionID]space.Seq {
 	if h.n.cfg.Store == nil {
 		return nil
 	}

@@ -77,12 +77,12 @@ func (v *upgradeView) reasons() string {
 	return strings.Join(why, "; ")
 }
 
-// upgrader is a member's part in raising the level.
-type upgrader struct{ n *Node }
+// levelUpgrader is a member's part in raising the level.
+type levelUpgrader struct{ n *Node }
 
 // upgradeView asks every member that is not declared lost which levels it knows. What
 // gossip says is not enough to raise the level: it may be of a member's last life.
-func (u upgrader) upgradeView(ctx context.Context) *upgradeView {
+func (u levelUpgrader) upgradeView(ctx context.Context) *upgradeView {
 	s := u.n.control.State()
 	v := &upgradeView{
 		Agreed: s.Level, Newest: max(s.Level, u.n.newest()), Members: []upgradeMember{}, HeldBy: []MemberID{}, version: s.Version,
@@ -114,7 +114,7 @@ func (u upgrader) upgradeView(ctx context.Context) *upgradeView {
 }
 
 // askLevel fills in what a member says of its program, or that it is away.
-func (u upgrader) askLevel(ctx context.Context, m *upgradeMember) {
+func (u levelUpgrader) askLevel(ctx context.Context, m *upgradeMember) {
 	if m.Name == u.n.name {
 		m.Version, m.Level = u.n.version(), u.n.newest()
 		return
@@ -133,7 +133,7 @@ func (u upgrader) askLevel(ctx context.Context, m *upgradeMember) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
 	defer cancel()
-	answer, err := u.askKnown(ctx, m.Name, space.LevelFirst)
+	answer, err := u.askVersion(ctx, m.Name, space.LevelFirst)
 	switch {
 	case err == nil:
 		m.Version, m.Level = answer.version, answer.newest
@@ -144,14 +144,14 @@ func (u upgrader) askLevel(ctx context.Context, m *upgradeMember) {
 	}
 }
 
-// known is what a member says of its program.
-type known struct {
+// versionInfo is what a member says of its program.
+type versionInfo struct {
 	version string
 	newest  space.Level
 }
 
-// askKnown asks a member for its program, after it has written down a level.
-func (u upgrader) askKnown(ctx context.Context, to MemberID, written space.Level) (k known, err error) {
+// askVersion asks a member for its program, after it has written down a level.
+func (u levelUpgrader) askVersion(ctx context.Context, to MemberID, written space.Level) (k versionInfo, err error) {
 	e := &codec.Encoder{}
 	e.Uint(uint64(written))
 	b, err := u.n.call(ctx, to, rpc.CallLevel, e.B)
@@ -159,18 +159,18 @@ func (u upgrader) askKnown(ctx context.Context, to MemberID, written space.Level
 		return k, err
 	}
 	d := &codec.Decoder{B: b} // later programs may say more
-	k = known{version: d.String(MaxVersionBytes), newest: codec.Level(d)}
+	k = versionInfo{version: d.String(MaxVersionBytes), newest: codec.Level(d)}
 	return k, rpc.Damaged(d.Err)
 }
 
-// answerLevel answers askKnown.
-func (u upgrader) answerLevel(ctx context.Context, body []byte) ([]byte, error) {
+// answerLevel answers askVersion.
+func (u levelUpgrader) answerLevel(ctx context.Context, body []byte) ([]byte, error) {
 	d := &codec.Decoder{B: body}
 	written := codec.Level(d)
 	if d.Err != nil {
 		return nil, rpc.Malformed(d.Err)
 	}
-	if err := u.writeDown(ctx, written); err != nil {
+	if err := u.persistLevel(ctx, written); err != nil {
 		return nil, err
 	}
 	e := &codec.Encoder{}
@@ -182,8 +182,8 @@ func (u upgrader) answerLevel(ctx context.Context, body []byte) ([]byte, error) 
 // version returns that of the program, as much of it as others are told.
 func (n *Node) version() string { return n.cfg.Version[:min(len(n.cfg.Version), MaxVersionBytes)] }
 
-// writeDown returns when this member's newest snapshot of the control state has a level.
-func (u upgrader) writeDown(ctx context.Context, level space.Level) error {
+// persistLevel returns when this member's newest snapshot of the control state has a level.
+func (u levelUpgrader) persistLevel(ctx context.Context, level space.Level) error {
 	if level == space.LevelFirst {
 		return nil
 	}
@@ -202,14 +202,14 @@ func (u upgrader) writeDown(ctx context.Context, level space.Level) error {
 
 // raiseLevel raises the level to the newest that there is, if every member knows it. It may
 // be repeated. Only the leader of the control group does it; others pass it on.
-func (u upgrader) raiseLevel(ctx context.Context, c *RaiseLevel) (Reply, error) {
+func (u levelUpgrader) raiseLevel(ctx context.Context, c *RaiseLevel) (Reply, error) {
 	for range raiseTries {
 		v := u.upgradeView(ctx)
 		if len(v.HeldBy) > 0 {
 			return Reply{Code: CodeNotUpgraded, Version: v.version, Detail: v.reasons()}, nil
 		}
 		if _, leads := u.n.cgroup.Leading(); !leads {
-			return u.passOn(ctx, c)
+			return u.forwardToLeader(ctx, c)
 		}
 		if u.n.compareControl(ctx); u.n.controlDiffers() != "" {
 			return Reply{Code: CodeNotUpgraded, Version: v.version, Detail: u.n.controlDiffers()}, nil
@@ -219,7 +219,7 @@ func (u upgrader) raiseLevel(ctx context.Context, c *RaiseLevel) (Reply, error) 
 			return Reply{}, err
 		}
 		if reply.Code == OK {
-			return u.allWriteDown(ctx, v, reply)
+			return u.persistLevelOnAll(ctx, v, reply)
 		}
 		if reply.Code != CodeConflict {
 			return reply, nil
@@ -228,8 +228,8 @@ func (u upgrader) raiseLevel(ctx context.Context, c *RaiseLevel) (Reply, error) 
 	return Reply{}, fmt.Errorf("%w: the members keep changing", ErrUnavailable)
 }
 
-// passOn lets the leader of the control group carry out what only it does.
-func (u upgrader) passOn(ctx context.Context, c Command) (Reply, error) {
+// forwardToLeader lets the leader of the control group carry out what only it does.
+func (u levelUpgrader) forwardToLeader(ctx context.Context, c Command) (Reply, error) {
 	var notLeader *NotLeaderError
 	err := u.n.controlNotLeader()
 	if !errors.As(err, &notLeader) || notLeader.Leader == "" {
@@ -246,9 +246,9 @@ func (u upgrader) passOn(ctx context.Context, c Command) (Reply, error) {
 	return reply, u.n.reach(ctx, reply.Version)
 }
 
-// allWriteDown returns when every member has written the level down, so that an earlier
+// persistLevelOnAll returns when every member has written the level down, so that an earlier
 // program cannot be started over what it has.
-func (u upgrader) allWriteDown(ctx context.Context, v *upgradeView, reply Reply) (Reply, error) {
+func (u levelUpgrader) persistLevelOnAll(ctx context.Context, v *upgradeView, reply Reply) (Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, sealTime)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -258,10 +258,10 @@ func (u upgrader) allWriteDown(ctx context.Context, v *upgradeView, reply Reply)
 			id := v.Members[i].Name
 			var err error
 			if id == u.n.name {
-				err = u.writeDown(ctx, v.Newest)
+				err = u.persistLevel(ctx, v.Newest)
 			} else {
 				u.awaitGossip(ctx, id)
-				_, err = u.askKnown(ctx, id, v.Newest)
+				_, err = u.askVersion(ctx, id, v.Newest)
 			}
 			if err != nil {
 				missing[i] = fmt.Errorf("member %s: %w", id, err)
@@ -278,7 +278,7 @@ func (u upgrader) allWriteDown(ctx context.Context, v *upgradeView, reply Reply)
 
 // awaitGossip returns when a member is not kept out, or ctx has ended. One that has just started
 // has said itself that it knows the level, and gossip may still tell of its earlier program.
-func (u upgrader) awaitGossip(ctx context.Context, id MemberID) {
+func (u levelUpgrader) awaitGossip(ctx context.Context, id MemberID) {
 	for {
 		peering := u.n.peering.Heard()
 		if !slices.ContainsFunc(u.n.peers(), func(p Peer) bool { return p.Member == id && u.n.tooOld(&p) != nil }) {
@@ -303,22 +303,22 @@ func (n *Node) tooOld(p *Peer) error {
 		level, p.Member, cmp.Or(p.Version, "an early one"), p.Newest)
 }
 
-// life names one start of a member.
-type life struct {
+// memberBoot names one start of a member.
+type memberBoot struct {
 	member            MemberID
 	incarnation, boot uint64
 }
 
-// keepOut says in the log, once for each start, which members take no part, until this one
+// logExcluded says in the log, once for each start, which members take no part, until this one
 // closes.
-func (n *Node) keepOut() {
-	var told []life
+func (n *Node) logExcluded() {
+	var told []memberBoot
 	for n.ctx.Err() == nil {
 		peering := n.peering.Heard()
-		var now []life
+		var now []memberBoot
 		for _, p := range n.peers() {
 			if err := n.tooOld(&p); err != nil {
-				l := life{p.Member, p.Incarnation, p.Boot}
+				l := memberBoot{p.Member, p.Incarnation, p.Boot}
 				if now = append(now, l); !slices.Contains(told, l) {
 					n.log.Warn("a member is kept out", "err", err)
 				}
@@ -332,9 +332,9 @@ func (n *Node) keepOut() {
 	}
 }
 
-// giveUp ends this member, which would do harm if it went on: it would differ from its log, or
+// failStop ends this member, which would do harm if it went on: it would differ from its log, or
 // let everybody into a closed grid.
-func (n *Node) giveUp(err error) {
+func (n *Node) failStop(err error) {
 	n.log.Error("this member must not go on", "err", err)
 	if n.cfg.Logs.OnFatal != nil {
 		n.cfg.Logs.OnFatal(err)
@@ -344,13 +344,13 @@ func (n *Node) giveUp(err error) {
 	go func() { _ = n.Close() }()
 }
 
-// halting is a state machine that has met what it cannot read: it stands still there.
-type halting struct {
+// haltState is a state machine that has met what it cannot read: it stands still there.
+type haltState struct {
 	err error
 	end func(error) // called once
 }
 
-func (h *halting) halt(err error) {
+func (h *haltState) halt(err error) {
 	if h.err != nil {
 		return
 	}

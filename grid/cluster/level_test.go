@@ -155,7 +155,7 @@ func TestWhatALevelAllowsNeedsIt(t *testing.T) {
 		for _, n := range g.nodes {
 			g.eventually("the partitions know the space", func() bool {
 				for _, group := range n.control.State().Groups {
-					for _, p := range n.held(group.ID).host.all() {
+					for _, p := range n.replicaOf(group.ID).fsm.all() {
 						defs := p.Definitions()
 						if last := defs[len(defs)-1]; last.ID != reply.Space || !bytes.Equal(last.Extra, create.Definition.Extra) {
 							return false
@@ -179,11 +179,11 @@ func (g *rig) levels(want space.Level) bool {
 			return false
 		}
 		for _, group := range n.control.State().Groups {
-			h := n.held(group.ID)
-			if h == nil || h.host.making.Load() {
+			h := n.replicaOf(group.ID)
+			if h == nil || h.fsm.loading.Load() {
 				return false
 			}
-			for _, p := range h.host.all() {
+			for _, p := range h.fsm.all() {
 				if p.Level() != want {
 					return false
 				}
@@ -327,7 +327,7 @@ func TestReplicaEndsAtWhatItCannotRead(t *testing.T) {
 		g := newRig(t, 1, cfg)
 		g.startEarly("a")
 		n := g.nodes["a"]
-		h := n.held(1)
+		h := n.replicaOf(1)
 		garbage := func() {
 			done := make(chan struct{})
 			h.group.Submit(appendCommand(nil, 0, 0, []byte{9}), func([]byte, error) { close(done) })
@@ -346,10 +346,10 @@ func TestReplicaEndsAtWhatItCannotRead(t *testing.T) {
 		if err := ended.Load(); err == nil || !errors.Is(*err, ErrTooNew) {
 			t.Fatal("the member goes on")
 		}
-		before := h.host.partition(1).Clock()
+		before := h.fsm.partition(1).Clock()
 		h.group.Submit(appendCommand(nil, 1, before+1, new(space.TickCommand()).Append(nil)), func([]byte, error) {})
 		synctest.Wait()
-		if _, err := h.host.Image(); h.host.partition(1).Clock() != before || err == nil {
+		if _, err := h.fsm.Image(); h.fsm.partition(1).Clock() != before || err == nil {
 			t.Errorf("something was applied or kept after it: %v", err)
 		}
 	})

@@ -20,39 +20,39 @@ import (
 // entry waits in line behind it, on the leader, and the line is served in rows: see row_serve.go.
 
 const (
-	// lineLingers is how long a line of several stays when it is empty: those who have just
+	// queueLinger is how long a line of several stays when it is empty: those who have just
 	// been answered tend to come back.
-	lineLingers = 100 * time.Millisecond
-	// giveWayTime is how long others leave an entry alone at most, for a line that they have been
+	queueLinger = 100 * time.Millisecond
+	// maxYield is how long others leave an entry alone at most, for a line that they have been
 	// quicker than. A row is applied in a fraction of it.
-	giveWayTime = handlerTime
+	maxYield = handlerTime
 )
 
-// errPassedOver tells a call that its line has gone on without it.
-var errPassedOver = errors.New("cluster: the line has gone on")
+// errEvicted tells a call that its line has gone on without it.
+var errEvicted = errors.New("cluster: the line has gone on")
 
-// lines are the lines of the partitions that a replica leads.
-type lines struct {
-	came  atomic.Uint64 // calls so far
-	count atomic.Int32  // lines: where there are none, calls pass by without the lock
+// keyQueues are the lines of the partitions that a replica leads.
+type keyQueues struct {
+	arrivals atomic.Uint64 // calls so far
+	count    atomic.Int32  // lines: where there are none, calls pass by without the lock
 	// urgent counts the lines for which others have to wait; calm is rung when one has been served.
-	urgent atomic.Int32
-	calm   wake.Bell
+	urgent     atomic.Int32
+	urgentDone wake.Bell
 
 	mu struct {
 		sync.Mutex
-		by map[space.PartitionID][]*line // the oldest first
+		by map[space.PartitionID][]*keyQueue // the oldest first
 	}
 }
 
-// called returns a call that has just come.
-func (ls *lines) called(ctx context.Context, call *Invocation) *queued {
-	return &queued{ctx: ctx, call: call, number: ls.came.Add(1), answer: make(chan Outcome, 1)}
+// newCall returns a call that has just come.
+func (ls *keyQueues) newCall(ctx context.Context, call *Invocation) *queuedCall {
+	return &queuedCall{ctx: ctx, call: call, number: ls.arrivals.Add(1), answer: make(chan Outcome, 1)}
 }
 
-// behind returns the key behind which a call has to wait that uses some entries: nil if
+// queueKeyFor returns the key behind which a call has to wait that uses some entries: nil if
 // nobody else does.
-func (ls *lines) behind(l *leadership, p space.PartitionID, ops []space.Op) []byte {
+func (ls *keyQueues) queueKeyFor(l *leadership, p space.PartitionID, ops []space.Op) []byte {
 	if ls.count.Load() == 0 {
 		return nil
 	}
@@ -68,17 +68,17 @@ func (ls *lines) behind(l *leadership, p space.PartitionID, ops []space.Op) []by
 	return nil
 }
 
-// there reports whether there is a line behind a key.
-func (ls *lines) there(l *leadership, p space.PartitionID, key []byte) bool {
+// exists reports whether there is a line behind a key.
+func (ls *keyQueues) exists(l *leadership, p space.PartitionID, key []byte) bool {
 	if ls.count.Load() == 0 {
 		return false
 	}
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	return ls.lineLocked(l, p, func(ln *line) bool { return ln.of(key) }) != nil
+	return ls.findLocked(l, p, func(ln *keyQueue) bool { return ln.hasKey(key) }) != nil
 }
 
-func (ls *lines) lineLocked(l *leadership, p space.PartitionID, is func(*line) bool) *line {
+func (ls *keyQueues) findLocked(l *leadership, p space.PartitionID, is func(*keyQueue) bool) *keyQueue {
 	for _, ln := range ls.mu.by[p] {
 		if ln.l == l && is(ln) {
 			return ln
@@ -87,9 +87,9 @@ func (ls *lines) lineLocked(l *leadership, p space.PartitionID, is func(*line) b
 	return nil
 }
 
-// stand lets a call wait behind a key until it has its answer, its caller has gone, or this
-// replica leads no more. It fails with errPassedOver if the call has to see for itself.
-func (h *held) stand(l *leadership, p space.PartitionID, key []byte, q *queued) ([]byte, error) {
+// waitInQueue lets a call wait behind a key until it has its answer, its caller has gone, or this
+// replica leads no more. It fails with errEvicted if the call has to see for itself.
+func (h *groupReplica) waitInQueue(l *leadership, p space.PartitionID, key []byte, q *queuedCall) ([]byte, error) {
 	if err := h.join(l, p, key, q); err != nil {
 		return nil, err
 	}
@@ -98,11 +98,11 @@ func (h *held) stand(l *leadership, p space.PartitionID, key []byte, q *queued) 
 		return out.Reply, out.Err
 	case <-q.ctx.Done():
 	}
-	h.lines.leave(p, q)
+	h.hotKeys.leave(p, q)
 	maybe := q.abandon()
 	select {
 	case out := <-q.answer:
-		if !errors.Is(out.Err, errPassedOver) {
+		if !errors.Is(out.Err, errEvicted) {
 			return out.Reply, out.Err
 		}
 	default:
@@ -110,31 +110,31 @@ func (h *held) stand(l *leadership, p space.PartitionID, key []byte, q *queued) 
 	if maybe {
 		return nil, rpc.Indeterminate(context.Cause(q.ctx))
 	}
-	return nil, leftLine(q)
+	return nil, leftQueueError(q)
 }
 
-// leftLine is the error of a call whose caller has gone before it could take effect.
-func leftLine(q *queued) error {
+// leftQueueError is the error of a call whose caller has gone before it could take effect.
+func leftQueueError(q *queuedCall) error {
 	return fmt.Errorf("%w: the caller has left the line: %w", ErrUnavailable, context.Cause(q.ctx))
 }
 
 // join puts a call into the line behind a key. If there is none, there is one now.
-func (h *held) join(l *leadership, p space.PartitionID, key []byte, q *queued) error {
-	ls := &h.lines
+func (h *groupReplica) join(l *leadership, p space.PartitionID, key []byte, q *queuedCall) error {
+	ls := &h.hotKeys
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if h.serving() != l {
 		return &NotLeaderError{Group: h.id} // nobody would release it
 	}
-	ln := ls.lineLocked(l, p, func(ln *line) bool { return ln.of(key) })
+	ln := ls.findLocked(l, p, func(ln *keyQueue) bool { return ln.hasKey(key) })
 	if ln == nil {
-		ln = &line{partition: p, keys: [][]byte{slices.Clone(key)}, l: l, wake: make(chan struct{}, 1)}
+		ln = &keyQueue{partition: p, keys: [][]byte{slices.Clone(key)}, l: l, wake: make(chan struct{}, 1)}
 		if ls.mu.by == nil {
-			ls.mu.by = map[space.PartitionID][]*line{}
+			ls.mu.by = map[space.PartitionID][]*keyQueue{}
 		}
 		ls.mu.by[p] = append(ls.mu.by[p], ln)
 		ls.count.Add(1)
-		go h.serveLine(ln)
+		go h.serveQueue(ln)
 	}
 	if len(ln.calls) >= rpc.MaxLine {
 		return ErrLineFull
@@ -145,7 +145,7 @@ func (h *held) join(l *leadership, p space.PartitionID, key []byte, q *queued) e
 }
 
 // leave takes a call out of the line that it stands in, if it does.
-func (ls *lines) leave(p space.PartitionID, q *queued) {
+func (ls *keyQueues) leave(p space.PartitionID, q *queuedCall) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	for _, ln := range ls.mu.by[p] {
@@ -156,26 +156,26 @@ func (ls *lines) leave(p space.PartitionID, q *queued) {
 }
 
 // next calls the first one in line; nil if nobody can be run now.
-func (ls *lines) next(ln *line, now time.Time) *queued {
+func (ls *keyQueues) next(ln *keyQueue, now time.Time) *queuedCall {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	return ln.next(now)
 }
 
-// back puts a call that had no effect into its line again, at its old place. met is the key of the
+// requeue puts a call that had no effect into its line again, at its old place. met is the key of the
 // entry that it has met somebody at: if that has another line, the two become one.
-func (ls *lines) back(ln *line, q *queued, met []byte) {
+func (ls *keyQueues) requeue(ln *keyQueue, q *queuedCall, met []byte) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	for ln.into != nil {
-		ln = ln.into
+	for ln.mergedInto != nil {
+		ln = ln.mergedInto
 	}
-	if ln.over {
-		q.finish(Outcome{Err: errPassedOver}) // it finds out who leads
+	if ln.closed {
+		q.finish(Outcome{Err: errEvicted}) // it finds out who leads
 		return
 	}
-	if len(met) > 0 && !ln.of(met) {
-		other := ls.lineLocked(ln.l, ln.partition, func(x *line) bool { return x != ln && x.of(met) })
+	if len(met) > 0 && !ln.hasKey(met) {
+		other := ls.findLocked(ln.l, ln.partition, func(x *keyQueue) bool { return x != ln && x.hasKey(met) })
 		if other != nil {
 			all := ls.mu.by[ln.partition]
 			if slices.Index(all, other) < slices.Index(all, ln) {
@@ -189,9 +189,9 @@ func (ls *lines) back(ln *line, q *queued, met []byte) {
 	wake.Signal(ln.wake)
 }
 
-func (ls *lines) removeLocked(ln *line) {
-	ln.over = true
-	ls.calmLocked(ln)
+func (ls *keyQueues) removeLocked(ln *keyQueue) {
+	ln.closed = true
+	ls.clearUrgentLocked(ln)
 	all := ls.mu.by[ln.partition]
 	if i := slices.Index(all, ln); i >= 0 {
 		if all = slices.Delete(all, i, i+1); len(all) == 0 {
@@ -204,12 +204,12 @@ func (ls *lines) removeLocked(ln *line) {
 	wake.Signal(ln.wake)
 }
 
-// hurry makes others leave the entry of a line alone if they were quicker than its last row, and
+// prioritize makes others leave the entry of a line alone if they were quicker than its last row, and
 // reports whether it did.
-func (ls *lines) hurry(ln *line) bool {
+func (ls *keyQueues) prioritize(ln *keyQueue) bool {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	if !ln.beaten || ln.urgent || ln.over {
+	if !ln.lostConflict || ln.urgent || ln.closed {
 		return false
 	}
 	ln.urgent = true
@@ -218,33 +218,33 @@ func (ls *lines) hurry(ln *line) bool {
 }
 
 // served notes what came of a row: some calls were answered, or others were quicker than all.
-func (ls *lines) served(ln *line, beaten bool) {
+func (ls *keyQueues) served(ln *keyQueue, beaten bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	ls.calmLocked(ln)
-	ln.beaten = beaten
+	ls.clearUrgentLocked(ln)
+	ln.lostConflict = beaten
 }
 
-func (ls *lines) calmLocked(ln *line) {
+func (ls *keyQueues) clearUrgentLocked(ln *keyQueue) {
 	if ln.urgent {
 		ln.urgent = false
 		ls.urgent.Add(-1)
-		ls.calm.Ring()
+		ls.urgentDone.Ring()
 	}
 }
 
-// giveWay waits before a command that would once more undo the work of a line, until that is
-// served, or for giveWayTime.
-func (ls *lines) giveWay(ctx context.Context, p space.PartitionID, ops []space.Op) {
+// yield waits before a command that would once more undo the work of a line, until that is
+// served, or for maxYield.
+func (ls *keyQueues) yield(ctx context.Context, p space.PartitionID, ops []space.Op) {
 	if ls.urgent.Load() == 0 {
 		return
 	}
-	timer := time.NewTimer(giveWayTime)
+	timer := time.NewTimer(maxYield)
 	defer timer.Stop()
 	for {
-		calm := ls.calm.Heard()
+		calm := ls.urgentDone.Heard()
 		ls.mu.Lock()
-		waits := slices.ContainsFunc(ls.mu.by[p], func(ln *line) bool { return ln.urgent && ln.disturbs(ops) })
+		waits := slices.ContainsFunc(ls.mu.by[p], func(ln *keyQueue) bool { return ln.urgent && ln.disturbs(ops) })
 		ls.mu.Unlock()
 		if !waits {
 			return
@@ -259,26 +259,26 @@ func (ls *lines) giveWay(ctx context.Context, p space.PartitionID, ops []space.O
 	}
 }
 
-// left notes what a row has written, before it is proposed.
-func (ls *lines) left(ln *line, x *leavings, calls int) {
+// recordWrites notes what a row has written, before it is proposed.
+func (ls *keyQueues) recordWrites(ln *keyQueue, x *writeOverlay, calls int) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	for ln.into != nil {
-		ln = ln.into
+	for ln.mergedInto != nil {
+		ln = ln.mergedInto
 	}
 	ln.last, ln.lingers = x, calls > 1
 }
 
 // await waits until a call can be run, and reports whether there is one: otherwise the line
 // is over.
-func (ls *lines) await(ln *line) bool {
-	idle := time.Now().Add(lineLingers)
+func (ls *keyQueues) await(ln *keyQueue) bool {
+	idle := time.Now().Add(queueLinger)
 	for {
 		ls.mu.Lock()
 		now := time.Now()
 		wait, some := ln.soonest(now)
 		switch {
-		case ln.over:
+		case ln.closed:
 			ls.mu.Unlock()
 			return false
 		case some && wait <= 0:
@@ -304,7 +304,7 @@ func (ls *lines) await(ln *line) bool {
 }
 
 // release sends everybody who stands in line away: this replica leads no more.
-func (ls *lines) release(err error) {
+func (ls *keyQueues) release(err error) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	for _, all := range ls.mu.by {

@@ -128,7 +128,7 @@ func TestEveryCallerOfAHotEntryCountsOnce(t *testing.T) {
 						open = false
 					case <-time.After(200 * time.Millisecond):
 						for _, name := range sortedKeys(g.nodes) {
-							h := g.nodes[name].held(1)
+							h := g.nodes[name].replicaOf(1)
 							if h == nil || h.serving() == nil {
 								continue
 							}
@@ -202,7 +202,7 @@ func queueingAt(t *testing.T, leader *Node, c *turnstile) *queueing {
 			t.Errorf("the first call: %d, %v", n, err)
 		}
 	})
-	if len(x.n.held(1).lines.mu.by[0]) != 1 {
+	if len(x.n.replicaOf(1).hotKeys.mu.by[0]) != 1 {
 		t.Fatal("there is no line")
 	}
 	return x
@@ -289,17 +289,17 @@ func TestACallerLeavesTheLine(t *testing.T) {
 func TestWhoStandsInLineIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newQueueing(t, &turnstile{})
-		h := x.n.held(1)
-		q := h.lines.called(t.Context(), &Invocation{Key: []byte("hot")})
+		h := x.n.replicaOf(1)
+		q := h.hotKeys.newCall(t.Context(), &Invocation{Key: []byte("hot")})
 		start := time.Now()
 		x.wg.Go(func() {
-			_, err := h.stand(h.serving(), 0, q.call.Key, q)
+			_, err := h.waitInQueue(h.serving(), 0, q.call.Key, q)
 			if !errors.As(err, new(*NotLeaderError)) || time.Since(start) != 0 {
 				t.Errorf("after %v: %v", time.Since(start), err)
 			}
 		})
 		synctest.Wait()
-		h.lines.release(&NotLeaderError{Group: 1})
+		h.hotKeys.release(&NotLeaderError{Group: 1})
 		x.wg.Wait()
 	})
 }
@@ -380,7 +380,7 @@ func TestALineLeavesRoomForOthers(t *testing.T) {
 		g.ready()
 		g.eventually("the cluster is whole", g.whole)
 		r := g.nodes["a"].Router()
-		if g.nodes["a"].held(1).serving() != nil {
+		if g.nodes["a"].replicaOf(1).serving() != nil {
 			r = g.nodes["b"].Router() // it has to ask the other one
 		}
 		ctx, cancel := context.WithCancel(t.Context())

@@ -42,7 +42,7 @@ func missing(group *Group, from []Source, stored map[MemberID]StoredGrid) []spac
 
 // sources picks what a group begins with. It fails with errMissing if something is lost
 // that nobody has given up.
-func (g *governor) sources(s *State, group *Group, stored map[MemberID]StoredGrid) ([]Source, error) {
+func (g *controlReconciler) sources(s *State, group *Group, stored map[MemberID]StoredGrid) ([]Source, error) {
 	from := sources(s.PartitionsOf(group.ID), group.Replicas, stored)
 	lost := missing(group, from, stored)
 	if g.n.cfg.Store == nil || len(lost) == 0 { // without stores nothing outlives its group
@@ -71,8 +71,8 @@ func nameSome(ps []space.PartitionID) string {
 	return b.String()
 }
 
-// tell shows in the status what is missing, and warns of it when that has changed.
-func (g *governor) tell(err error) {
+// reportMissing shows in the status what is missing, and warns of it when that has changed.
+func (g *controlReconciler) reportMissing(err error) {
 	if err == nil {
 		g.n.missing.Store(nil)
 		return

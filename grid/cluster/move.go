@@ -32,18 +32,18 @@ import (
 // that is decided is over only when it has been adopted and dropped, so that a late thaw or
 // discard finds nothing.
 //
-// move_host.go and move_copy.go are what the logs do, move_source.go and move_target.go what the
+// move_fsm.go and move_copy.go are what the logs do, move_source.go and move_target.go what the
 // leaders do. Requests that come to the wrong group are passed on by router.Forwarder.
 
 // moveAgain is how soon a step is tried again.
 const moveAgain = 20 * time.Millisecond
 
-// mover is a replica's part in moves. It has a goroutine of its own: a frozen partition must
+// partitionMover is a replica's part in moves. It has a goroutine of its own: a frozen partition must
 // not wait for the other duties of a leader.
-type mover struct {
-	h        *held
+type partitionMover struct {
+	h        *groupReplica
 	wake     chan struct{} // one slot
-	progress progress      // of the partition that leaves
+	progress copyProgress  // of the partition that leaves
 
 	tried    [2]uint64 // move and term of the last copy: its bytes cannot be made twice
 	target   MemberID  // who has answered for the group targetOf last
@@ -51,11 +51,11 @@ type mover struct {
 }
 
 // run looks at what is to do whenever something has changed, until the group is closed.
-func (m *mover) run() {
+func (m *partitionMover) run() {
 	h := m.h
 	for wait := moveAgain; h.ctx.Err() == nil; {
 		states, roles := h.n.states.Heard(), h.n.roles.Heard()
-		if h.host.moves.frozen.Load() != nil {
+		if h.fsm.moves.frozen.Load() != nil {
 			h.hub.replaced() // who follows it leaves when the table says so
 		}
 		var again <-chan time.Time
@@ -86,7 +86,7 @@ func logStep(log *slog.Logger, mv control.PartitionMove, step string) {
 var errStep = errors.New("cluster: the move does not stand where its step takes it to")
 
 // propose puts a step into this group's log and returns when it is applied.
-func (m *mover) propose(ctx context.Context, l *leadership, step *moveStep) error {
+func (m *partitionMover) propose(ctx context.Context, l *leadership, step *moveStep) error {
 	ctx, cancel := context.WithTimeout(ctx, takeOverTime)
 	defer cancel()
 	out := m.h.propose(ctx, l, []Submission{{Partition: groupItself, Command: step.encode()}})[0]
@@ -98,12 +98,12 @@ func (m *mover) propose(ctx context.Context, l *leadership, step *moveStep) erro
 
 // resume lets a partition serve that has stood still, by a thaw or an adoption. It is taken over
 // as by a new leader: its clock goes on, its epoch rises, and its leases catch up.
-func (m *mover) resume(l *leadership, kind stepKind, p *parked) error {
+func (m *partitionMover) resume(l *leadership, kind stepKind, p *frozenPartition) error {
 	h := m.h
 	now, wall := time.Now(), h.n.cfg.Wall().UnixNano()
 	step, due := &moveStep{kind: kind, move: p.move, wall: wall}, p.clock
 	if p.leased {
-		due = h.n.clocks.due(p.Partition, p.clock, space.Time(wall-p.facts.Load().wall), now)
+		due = h.n.clocks.due(p.Partition, p.clock, space.Time(wall-p.epochInfo.Load().wall), now)
 	}
 	step.clock = due
 	l.setClock(p.ID(), due, now)
@@ -111,10 +111,10 @@ func (m *mover) resume(l *leadership, kind stepKind, p *parked) error {
 }
 
 // regrouped runs on the applying goroutine when a step of a move has been applied.
-func (h *held) regrouped(p space.PartitionID) {
+func (h *groupReplica) regrouped(p space.PartitionID) {
 	wake.Signal(h.mover.wake)
 	if !h.opened.Load() {
-		return // openHeld attaches
+		return // openReplica attaches
 	}
 	h.offerToStore(false)
 	h.callers.releaseOf(p)
@@ -123,29 +123,29 @@ func (h *held) regrouped(p space.PartitionID) {
 }
 
 // regroup is the duty that brings a leadership up to date when partitions have come or gone.
-func (h *held) regroup(ctx context.Context, l *leadership) error {
-	if l.carries == h.host.partitions.Load() {
+func (h *groupReplica) regroup(ctx context.Context, l *leadership) error {
+	if l.partitions == h.fsm.partitions.Load() {
 		return nil
 	}
 	return h.group.Inspect(ctx, func() {
-		l.carries, l.told.known = h.host.partitions.Load(), false
+		l.partitions, l.applied.known = h.fsm.partitions.Load(), false
 		clear(l.stocked)
-		for id, p := range *l.carries {
+		for id, p := range *l.partitions {
 			if _, has := (*l.bases.Load())[id]; !has { // by a step that was proposed in an earlier term
 				l.setClock(id, p.Clock(), time.Now())
 			}
 		}
-		l.solo.Store(h.solo(l))
+		l.direct.Store(h.directState(l))
 	})
 }
 
 // current returns a partition whose newest state is this group's, also while it is frozen; or nil.
-func (h *held) current(id space.PartitionID) *carried {
-	if p := h.host.partition(id); p != nil {
+func (h *groupReplica) current(id space.PartitionID) *hostedPartition {
+	if p := h.fsm.partition(id); p != nil {
 		return p
 	}
 	if table := h.n.control.State().Table; int(id) < len(table) && table[id] == h.id {
-		return h.host.holds(id)
+		return h.fsm.partitionOrFrozen(id)
 	}
 	return nil
 }

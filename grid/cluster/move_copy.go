@@ -23,20 +23,20 @@ const maxTapBytes = 128 << 20
 
 var errOutrun = errors.New("the partition is written faster than it is copied (raise the copy rate)")
 
-// tap remembers the commands of one partition until they are sent.
-type tap struct {
+// commandTap remembers the commands of one partition until they are sent.
+type commandTap struct {
 	partition space.PartitionID
 
-	mu     sync.Mutex
-	stream []byte
-	spoilt bool // a command is missing
+	mu      sync.Mutex
+	stream  []byte
+	invalid bool // a command is missing
 }
 
 // note runs on the applying goroutine.
-func (t *tap) note(stamp space.Time, command []byte) {
+func (t *commandTap) note(stamp space.Time, command []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.spoilt = t.spoilt || len(t.stream) > maxTapBytes; t.spoilt {
+	if t.invalid = t.invalid || len(t.stream) > maxTapBytes; t.invalid {
 		t.stream = nil
 		return
 	}
@@ -44,23 +44,23 @@ func (t *tap) note(stamp space.Time, command []byte) {
 }
 
 // fills reports whether so many commands wait that the copy has no time to lose.
-func (t *tap) fills() bool {
+func (t *commandTap) fills() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.spoilt || len(t.stream) > maxTapBytes/32
+	return t.invalid || len(t.stream) > maxTapBytes/32
 }
 
-func (t *tap) spoil() {
+func (t *commandTap) invalidate() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.spoilt = true
+	t.invalid = true
 }
 
 // take returns what has come since the last call.
-func (t *tap) take() ([]byte, error) {
+func (t *commandTap) take() ([]byte, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.spoilt {
+	if t.invalid {
 		return nil, errOutrun
 	}
 	b := t.stream
@@ -68,9 +68,9 @@ func (t *tap) take() ([]byte, error) {
 	return b, nil
 }
 
-// staged is a copy as far as the target's log has it. Its move and attempt do not change; the
+// stagedCopy is a copy as far as the target's log has it. Its move and attempt do not change; the
 // rest belongs to the goroutine that applies.
-type staged struct {
+type stagedCopy struct {
 	move, attempt uint64
 	offset        uint64 // bytes so far
 	broken        bool   // they are no export
@@ -86,7 +86,7 @@ type staged struct {
 }
 
 // add takes in the bytes at an offset, and reports whether the copy has them now.
-func (c *staged) add(h *host, offset uint64, data []byte) bool {
+func (c *stagedCopy) add(h *groupFSM, offset uint64, data []byte) bool {
 	if c.broken || offset != c.offset {
 		return !c.broken && offset+uint64(len(data)) == c.offset // a repeat
 	}
@@ -112,7 +112,7 @@ func (c *staged) add(h *host, offset uint64, data []byte) bool {
 }
 
 // restore goes on with the export until a part is used up, or the export has ended.
-func (c *staged) restore(h *host, part []byte) {
+func (c *stagedCopy) restore(h *groupFSM, part []byte) {
 	c.parts, c.rest = append(c.parts, part), part
 	if c.resume == nil {
 		c.resume, c.stop = iter.Pull(func(more func(struct{}) bool) {
@@ -133,7 +133,7 @@ func (c *staged) restore(h *host, part []byte) {
 }
 
 // close ends the coroutine. c may be nil.
-func (c *staged) close() {
+func (c *stagedCopy) close() {
 	if c != nil && c.stop != nil {
 		c.stop()
 	}

@@ -34,9 +34,9 @@ const (
 )
 
 // send does what is left of the move of a partition that leaves this group.
-func (m *mover) send(l *leadership) error {
+func (m *partitionMover) send(l *leadership) error {
 	h := m.h
-	frozen := h.host.moves.frozen.Load()
+	frozen := h.fsm.moves.frozen.Load()
 	s := h.n.control.State()
 	if frozen != nil && control.MoveIsOver(s, frozen.move) {
 		h.log.Info("a frozen partition serves again", "partition", frozen.ID())
@@ -46,7 +46,7 @@ func (m *mover) send(l *leadership) error {
 	if !ok || mv.From != h.id || frozen != nil && frozen.move != mv.ID {
 		return nil
 	}
-	d := &departure{m: m, h: h, l: l, mv: mv}
+	d := &outgoingMove{m: m, h: h, l: l, mv: mv}
 	if mv.Decided {
 		return d.finish()
 	}
@@ -66,26 +66,26 @@ func (m *mover) send(l *leadership) error {
 	return d.decide(frozen.seq)
 }
 
-// departure is one leader's work on one move.
-type departure struct {
-	m  *mover
-	h  *held
+// outgoingMove is one leader's work on one move.
+type outgoingMove struct {
+	m  *partitionMover
+	h  *groupReplica
 	l  *leadership
 	mv control.PartitionMove
 
-	tap    *tap
+	tap    *commandTap
 	offset uint64   // of the next byte of the copy
 	paced  bool     // the bytes count against the rate of copies
 	job    pace.Job // rests between parts
 }
 
-func (d *departure) did(step string) {
+func (d *outgoingMove) did(step string) {
 	d.m.progress.reach(step)
 	logStep(d.h.log, d.mv, step)
 }
 
 // copy brings the partition into the target's log, and returns it frozen when that is sealed.
-func (d *departure) copy() (*parked, error) {
+func (d *outgoingMove) copy() (*frozenPartition, error) {
 	h := d.h
 	if d.m.tried == [2]uint64{d.mv.ID, d.l.term} {
 		return nil, errors.New("its copy has failed") // and the control group has not heard of it
@@ -94,12 +94,12 @@ func (d *departure) copy() (*parked, error) {
 	if err := d.prepare(); err != nil {
 		return nil, err
 	}
-	d.tap = &tap{partition: d.mv.Partition}
-	defer h.host.moves.tap.Store(nil)
+	d.tap = &commandTap{partition: d.mv.Partition}
+	defer h.fsm.moves.tap.Store(nil)
 	var img *space.Image
-	err := d.look(func(p *carried) {
+	err := d.look(func(p *hostedPartition) {
 		img = p.Image()
-		h.host.moves.tap.Store(d.tap)
+		h.fsm.moves.tap.Store(d.tap)
 	})
 	if err != nil {
 		return nil, err
@@ -123,10 +123,10 @@ func (d *departure) copy() (*parked, error) {
 }
 
 // look runs fn with the partition while nothing is applied.
-func (d *departure) look(fn func(*carried)) error {
+func (d *outgoingMove) look(fn func(*hostedPartition)) error {
 	gone := errStep
 	err := d.h.cut(d.h.ctx, func() {
-		if p := d.h.host.partition(d.mv.Partition); p != nil {
+		if p := d.h.fsm.partition(d.mv.Partition); p != nil {
 			gone = nil
 			fn(p)
 		}
@@ -135,11 +135,11 @@ func (d *departure) look(fn func(*carried)) error {
 }
 
 // prepare makes sure that the members of both groups are fit for the move.
-func (d *departure) prepare() error {
+func (d *outgoingMove) prepare() error {
 	h, s := d.h, d.h.n.control.State()
 	var st space.Status
 	spilled := false
-	if err := d.look(func(p *carried) { st, spilled = p.Status(), p.spilled() }); err != nil {
+	if err := d.look(func(p *hostedPartition) { st, spilled = p.Status(), p.spilled() }); err != nil {
 		return err
 	}
 	if spilled {
@@ -151,7 +151,7 @@ func (d *departure) prepare() error {
 		if !ok {
 			return errStep
 		}
-		need := roomQuestion{Move: true}
+		need := capacityRequest{Move: true}
 		if id == d.mv.To {
 			need.Bytes, need.Store = st.Bytes+st.LogBytes, h.n.cfg.Store != nil
 		}
@@ -170,10 +170,12 @@ func (d *departure) prepare() error {
 }
 
 // spilled reports whether more of the partition's changes wait on disk than a copy should carry.
-func (c *carried) spilled() bool { return c.Changelog().Bytes()-c.Changelog().Memory() > maxTapBytes }
+func (c *hostedPartition) spilled() bool {
+	return c.Changelog().Bytes()-c.Changelog().Memory() > maxTapBytes
+}
 
 // Write sends the next bytes of the copy, and returns when the target's log has them.
-func (d *departure) Write(b []byte) (int, error) {
+func (d *outgoingMove) Write(b []byte) (int, error) {
 	for part := range slices.Chunk(b, partBytes) {
 		if err := d.put(&moveStep{kind: stepPart, data: part}); err != nil {
 			return 0, err
@@ -183,13 +185,13 @@ func (d *departure) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func (d *departure) put(step *moveStep) error {
+func (d *outgoingMove) put(step *moveStep) error {
 	step.move, step.partition, step.attempt, step.offset = d.mv.ID, d.mv.Partition, d.l.term, d.offset
 	patience := targetTime
-	if d.h.host.moves.frozen.Load() != nil {
+	if d.h.fsm.moves.frozen.Load() != nil {
 		patience = frozenTime
 	}
-	if _, err := d.ask(patience, &arrivalQuestion{step: step, paced: d.paced}); err != nil {
+	if _, err := d.ask(patience, &arrivalRequest{step: step, paced: d.paced}); err != nil {
 		return err
 	}
 	d.offset += uint64(len(step.data))
@@ -198,7 +200,7 @@ func (d *departure) put(step *moveStep) error {
 }
 
 // catchUp sends commands until those that come meanwhile are few.
-func (d *departure) catchUp() error {
+func (d *outgoingMove) catchUp() error {
 	for range catchUpRounds {
 		b, err := d.tap.take()
 		if err == nil {
@@ -212,25 +214,25 @@ func (d *departure) catchUp() error {
 }
 
 // compare has both groups hash the partition at the same command.
-func (d *departure) compare() error {
+func (d *outgoingMove) compare() error {
 	h, p := d.h, d.mv.Partition
 	ctx, cancel := context.WithTimeout(h.ctx, verifyTime)
 	defer cancel()
 	select {
-	case h.compared.slot <- struct{}{}: // another mark would take the place of this one
-		defer func() { <-h.compared.slot }()
+	case h.verifier.slot <- struct{}{}: // another mark would take the place of this one
+		defer func() { <-h.verifier.slot }()
 	case <-ctx.Done():
 	}
 	for range compareTries {
 		mark := rand.Uint64() | 1
-		if err := h.order(ctx, d.l, []systemCommand{{p, space.DigestCommand(mark)}}); err != nil {
+		if err := h.proposeSystem(ctx, d.l, []systemCommand{{p, space.DigestCommand(mark)}}); err != nil {
 			return err
 		}
 		ours, known := h.digests.wait(ctx, p, mark)
 		if err := d.catchUp(); err != nil {
 			return err
 		}
-		theirs, err := d.ask(verifyTime, &arrivalQuestion{mark: mark})
+		theirs, err := d.ask(verifyTime, &arrivalRequest{mark: mark})
 		switch {
 		case err != nil:
 			return err
@@ -247,7 +249,7 @@ func (d *departure) compare() error {
 }
 
 // freeze stops the partition and seals its copy.
-func (d *departure) freeze() (*parked, error) {
+func (d *outgoingMove) freeze() (*frozenPartition, error) {
 	h := d.h
 	// Without the control group the partition could neither go nor stay.
 	if err := h.n.router.Agree(h.ctx); err != nil {
@@ -256,11 +258,11 @@ func (d *departure) freeze() (*parked, error) {
 	if err := d.catchUp(); err != nil {
 		return nil, err
 	}
-	if _, err := d.ask(targetTime, &arrivalQuestion{}); err != nil {
+	if _, err := d.ask(targetTime, &arrivalRequest{}); err != nil {
 		return nil, err
 	}
 	err := d.m.propose(h.ctx, d.l, &moveStep{kind: stepFreeze, move: d.mv.ID, partition: d.mv.Partition, clock: d.l.now(d.mv.Partition)})
-	frozen := h.host.moves.frozen.Load()
+	frozen := h.fsm.moves.frozen.Load()
 	if err != nil || frozen == nil {
 		return nil, cmp.Or(err, errStep)
 	}
@@ -281,8 +283,8 @@ func (d *departure) freeze() (*parked, error) {
 }
 
 // sealed fails unless the target has all of the frozen partition.
-func (d *departure) sealed() error {
-	a, err := d.ask(frozenTime, &arrivalQuestion{})
+func (d *outgoingMove) sealed() error {
+	a, err := d.ask(frozenTime, &arrivalRequest{})
 	if err == nil && !a.Sealed {
 		err = errors.New("the leader of its group has changed while it was frozen")
 	}
@@ -291,7 +293,7 @@ func (d *departure) sealed() error {
 
 // decide has the table name the target. It asks twice: followers hear that an entry is agreed on
 // with the next one, and the partition stands still until the target's leader has.
-func (d *departure) decide(seq space.Seq) error {
+func (d *outgoingMove) decide(seq space.Seq) error {
 	ctx, cancel := context.WithTimeout(d.h.ctx, targetTime)
 	defer cancel()
 	c := &control.DecideMove{ID: d.mv.ID, Seq: seq}
@@ -303,10 +305,10 @@ func (d *departure) decide(seq space.Seq) error {
 }
 
 // finish drops the partition once it is safe in the target, and ends the move.
-func (d *departure) finish() error {
+func (d *outgoingMove) finish() error {
 	h := d.h
 	d.m.progress.reach(scale.StepDecide)
-	a, err := d.ask(targetTime, &arrivalQuestion{kept: true})
+	a, err := d.ask(targetTime, &arrivalRequest{kept: true})
 	if err != nil {
 		return err
 	}
@@ -321,7 +323,7 @@ func (d *departure) finish() error {
 }
 
 // ask repeats a question until the target's leader answers it.
-func (d *departure) ask(patience time.Duration, q *arrivalQuestion) (a arrivalAnswer, err error) {
+func (d *outgoingMove) ask(patience time.Duration, q *arrivalRequest) (a arrivalResponse, err error) {
 	h := d.h
 	ctx, cancel := context.WithTimeout(h.ctx, patience)
 	defer cancel()

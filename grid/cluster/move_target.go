@@ -10,8 +10,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/scale"
 )
 
-// arrivalQuestion is what the source's leader asks of the target's.
-type arrivalQuestion struct {
+// arrivalRequest is what the source's leader asks of the target's.
+type arrivalRequest struct {
 	group GroupID
 	move  uint64
 	mark  uint64    // asks for the digest of the copy there
@@ -20,14 +20,14 @@ type arrivalQuestion struct {
 	step  *moveStep // a part or the seal, to be proposed; may be nil
 }
 
-// arrivalAnswer is how a move stands in the target.
-type arrivalAnswer struct {
+// arrivalResponse is how a move stands in the target.
+type arrivalResponse struct {
 	Sealed bool   `json:"sealed"`
 	Digest []byte `json:"digest"`
 	Lacks  string `json:"lacks"`
 }
 
-func (q *arrivalQuestion) encode() []byte {
+func (q *arrivalRequest) encode() []byte {
 	e := &codec.Encoder{}
 	e.Uint(uint64(q.group))
 	e.Uint(q.move)
@@ -40,9 +40,9 @@ func (q *arrivalQuestion) encode() []byte {
 	return append(e.B, q.step.encode()...)
 }
 
-func decodeArrival(b []byte) (q *arrivalQuestion, err error) {
+func decodeArrival(b []byte) (q *arrivalRequest, err error) {
 	d := &codec.Decoder{B: b}
-	q = &arrivalQuestion{
+	q = &arrivalRequest{
 		group: GroupID(d.Uint(control.GroupLimit)), move: d.Uint(codec.NoLimit), mark: d.Uint(codec.NoLimit), kept: d.Bool(), paced: d.Bool(),
 	}
 	if !d.More() {
@@ -55,7 +55,7 @@ func decodeArrival(b []byte) (q *arrivalQuestion, err error) {
 }
 
 // answer answers the source, on the goroutine of its request.
-func (m *mover) answer(ctx context.Context, l *leadership, q *arrivalQuestion) (a arrivalAnswer, err error) {
+func (m *partitionMover) answer(ctx context.Context, l *leadership, q *arrivalRequest) (a arrivalResponse, err error) {
 	h := m.h
 	if err := h.n.reach(ctx, q.move); err != nil {
 		return a, err
@@ -77,24 +77,24 @@ func (m *mover) answer(ctx context.Context, l *leadership, q *arrivalQuestion) (
 	case q.kept:
 		a.Lacks = m.lacks(ctx, s, mv)
 	}
-	sealed := h.host.moves.sealed.Load()
+	sealed := h.fsm.moves.sealed.Load()
 	a.Sealed = sealed != nil && sealed.move == mv.ID
 	return a, err
 }
 
 // take puts a part of the copy into the log.
-func (m *mover) take(ctx context.Context, l *leadership, q *arrivalQuestion) error {
+func (m *partitionMover) take(ctx context.Context, l *leadership, q *arrivalRequest) error {
 	h := m.h
 	// The table may name voters that do not vote yet.
-	if g, ok := h.n.control.State().Group(h.id); q.step.offset == 0 && ok && !h.raised(g) {
+	if g, ok := h.n.control.State().Group(h.id); q.step.offset == 0 && ok && !h.votersPromoted(g) {
 		return fmt.Errorf("%w: %w", ErrUnavailable, errRaising)
 	}
-	h.n.intake.admit(ctx, len(q.step.data), q.paced)
+	h.n.copyThrottle.admit(ctx, len(q.step.data), q.paced)
 	came := time.Now()
 	if err := m.propose(ctx, l, q.step); err != nil {
 		return err
 	}
-	if p := h.host.moves.sealed.Load(); p != nil {
+	if p := h.fsm.moves.sealed.Load(); p != nil {
 		h.n.clocks.readings.Store(p.ID(), clockReading{p.History(), p.clock, came})
 	}
 	return nil
@@ -102,9 +102,9 @@ func (m *mover) take(ctx context.Context, l *leadership, q *arrivalQuestion) err
 
 // lacks says why the source still has to keep a partition, or nothing: it must serve here, and
 // the stores of all voters that are there must have what it held.
-func (m *mover) lacks(ctx context.Context, s *State, mv control.PartitionMove) string {
+func (m *partitionMover) lacks(ctx context.Context, s *State, mv control.PartitionMove) string {
 	h, g := m.h, &s.Groups[mv.To-1]
-	p := h.host.partition(mv.Partition)
+	p := h.fsm.partition(mv.Partition)
 	if p == nil || !mv.Decided || !control.HasMajority(s, g, "") {
 		return fmt.Sprintf("group %d does not serve it yet", h.id)
 	}
@@ -121,9 +121,9 @@ func (m *mover) lacks(ctx context.Context, s *State, mv control.PartitionMove) s
 }
 
 // receive adopts a copy when the table names this group, and discards one whose move is over.
-func (m *mover) receive(l *leadership) error {
+func (m *partitionMover) receive(l *leadership) error {
 	h := m.h
-	c, p := h.host.moves.copy.Load(), h.host.moves.sealed.Load()
+	c, p := h.fsm.moves.copy.Load(), h.fsm.moves.sealed.Load()
 	s := h.n.control.State()
 	mv, _ := control.ScaleOf(s).MoveOf(h.id)
 	switch {

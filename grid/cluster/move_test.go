@@ -48,7 +48,7 @@ func TestACancellationAtEachStep(t *testing.T) {
 				}
 			}()
 			time.Sleep(10 * time.Millisecond)
-			if other := 3 - r.State().Table[p]; n.held(other).host.partition(p) != nil {
+			if other := 3 - r.State().Table[p]; n.replicaOf(other).fsm.partition(p) != nil {
 				t.Errorf("at %s group %d serves the partition", step, other)
 			}
 			if step == scale.Steps[cancelAt.Load()] {
@@ -63,8 +63,8 @@ func TestACancellationAtEachStep(t *testing.T) {
 			if i >= slices.Index(scale.Steps, scale.StepDecide) {
 				home = 3 - home
 			}
-			has, other := n.held(home).host.partition(p), n.held(3-home).host
-			if r.State().Table[p] != home || has == nil || has.Count(id) != int(written.Load()) || other.holds(p) != nil || other.moves.sealed.Load() != nil {
+			has, other := n.replicaOf(home).fsm.partition(p), n.replicaOf(3-home).fsm
+			if r.State().Table[p] != home || has == nil || has.Count(id) != int(written.Load()) || other.partitionOrFrozen(p) != nil || other.moves.sealed.Load() != nil {
 				t.Fatalf("cancelled at %s, group %d is not alone with %d entries: %+v", step, home, written.Load(), g.scale())
 			}
 		}

@@ -179,21 +179,21 @@ type Node struct {
 	gossip    *Gossip // nil: alone
 	router    *Router
 
-	states  wake.Bell // the control state has changed
-	roles   wake.Bell // this member has begun or ceased to lead a group
-	peering wake.Bell // what gossip knows has changed
-	consent consent
-	closure closure
-	clocks  clocks
+	states   wake.Bell // the control state has changed
+	roles    wake.Bell // this member has begun or ceased to lead a group
+	peering  wake.Bell // what gossip knows has changed
+	consent  bootstrapVote
+	security memberSecurity
+	clocks   partitionClocks
 
-	feeds     feeds
-	intake    intake
-	dismissal dismissal
-	front     router.Forwarder // the member as its callers see it
+	feeds        memberFeeds
+	copyThrottle copyThrottle
+	dismissal    removalHandler
+	front        router.Forwarder // the member as its callers see it
 
 	backlog  atomic.Int64 // bytes that all changelogs here take of memory, about
 	caughtUp atomic.Bool  // the control state has been the newest one since the start
-	groups   [control.GroupLimit + 1]atomic.Pointer[held]
+	groups   [control.GroupLimit + 1]atomic.Pointer[groupReplica]
 	// holding has one slot, which is filled while replicas are opened and closed. That may take a
 	// while: waiting for a channel lets the clock of a simulation go on, waiting for a lock does not.
 	holding chan struct{}
@@ -202,8 +202,8 @@ type Node struct {
 	missing atomic.Pointer[string] // what keeps groups from beginning, while this member governs
 
 	monitor  *overview.Monitor
-	unformed atomic.Pointer[string] // why this member does not form a cluster
-	twin     atomic.Pointer[notice] // where and when another process of its name was last heard of
+	unformed atomic.Pointer[string]      // why this member does not form a cluster
+	twin     atomic.Pointer[logThrottle] // where and when another process of its name was last heard of
 
 	opened  atomic.Bool     // cgroup and router are there
 	ctx     context.Context // ends with Close
@@ -222,8 +222,8 @@ type Node struct {
 func OpenNode(ctx context.Context, cfg NodeConfig) (*Node, error) {
 	n := &Node{cfg: cfg, log: cfg.Logger, control: NewControl(), holding: make(chan struct{}, 1), closing: make(chan struct{}, 1)}
 	n.feeds.init(cfg.Store, cfg.Sinks)
-	n.intake.n, n.dismissal.n, n.dismissal.why = n, n, make(chan error, 1)
-	pace.Hurry(n.intake.urgent)
+	n.copyThrottle.n, n.dismissal.n, n.dismissal.why = n, n, make(chan error, 1)
+	pace.Hurry(n.copyThrottle.urgent)
 	if n.log == nil {
 		n.log = slog.New(slog.DiscardHandler)
 	}
@@ -273,11 +273,11 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	n.loadZeros()
 	n.serve()
-	n.wg.Go(founder{n}.run)
-	n.wg.Go((&keeper{n: n}).run)
-	n.wg.Go(n.govern)
-	n.wg.Go(func() { runSteward(n) })
-	n.wg.Go((&sweeper{n: n}).run)
+	n.wg.Go(bootstrapper{n}.run)
+	n.wg.Go((&replicaReconciler{n: n}).run)
+	n.wg.Go(n.runControlReconciler)
+	n.wg.Go(func() { runMembershipController(n) })
+	n.wg.Go((&storeSweeper{n: n}).run)
 	n.wg.Go(n.resolve)
 	n.wg.Go(n.watchClocks)
 	if n.spill != nil {
@@ -343,8 +343,8 @@ func (n *Node) Ready(ctx context.Context) error {
 	}
 }
 
-// held returns the replica of a group on this member that may be used, or nil.
-func (n *Node) held(g GroupID) *held {
+// replicaOf returns the replica of a group on this member that may be used, or nil.
+func (n *Node) replicaOf(g GroupID) *groupReplica {
 	if int64(g) >= int64(len(n.groups)) {
 		return nil
 	}
@@ -402,17 +402,17 @@ func (n *Node) flush() error {
 
 // leave lets the store have all that the replicas hold, which have ended: also the
 // transactions that are under way, of which no change tells.
-func (n *Node) leave(ended []*held) error {
+func (n *Node) leave(ended []*groupReplica) error {
 	if n.cfg.Store == nil || n.router == nil {
 		return nil
 	}
 	if err := n.flush(); err != nil {
 		return err
 	}
-	n.keepZeros(ended)
+	n.persistZeros(ended)
 	var all []Unfinished
 	for _, h := range ended {
-		for id, p := range h.host.withFrozen() {
+		for id, p := range h.fsm.withFrozen() {
 			if by := n.feeds.store.feeder(id); by != nil && by != h {
 				continue
 			}
@@ -465,7 +465,7 @@ func (n *Node) handOver() {
 // stop ends everything, in the reverse order of open. leave is called with the replicas when
 // nothing can be applied or answered any more and the store is still fed; nil is a member
 // that dies.
-func (n *Node) stop(leave func([]*held) error) error {
+func (n *Node) stop(leave func([]*groupReplica) error) error {
 	var failed error
 	note := func(err error) { failed = errors.Join(failed, err) }
 	n.cancel()
@@ -473,7 +473,7 @@ func (n *Node) stop(leave func([]*held) error) error {
 		note(n.gossip.Close())
 	}
 	n.holding <- struct{}{}
-	var ended []*held
+	var ended []*groupReplica
 	for i := range n.groups {
 		if h := n.groups[i].Load(); h != nil {
 			note(h.end())
@@ -502,8 +502,8 @@ func (n *Node) stop(leave func([]*held) error) error {
 	if n.transport != nil {
 		note(n.transport.Close())
 	}
-	if n.closure.admin != nil {
-		note(n.closure.admin.Close())
+	if n.security.admin != nil {
+		note(n.security.admin.Close())
 	}
 	if n.mux != nil {
 		note(n.mux.Close())

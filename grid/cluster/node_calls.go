@@ -18,16 +18,16 @@ import (
 // exportChunk is the size of one item of a stream that carries a partition.
 const exportChunk = 64 << 10
 
-// probe is what one member asks another: who are you. From the founder of a
+// probeRequest is what one member asks another: who are you. From the founder of a
 // cluster it is also the question whether the other lets it found.
-type probe struct {
+type probeRequest struct {
 	Founder MemberID // empty: no such question
 	Asker   MemberID // who wants to know what is known of its former life; empty: nobody
 	Known   uint64   // incarnation of the other one that the asker knows, 0: none
 }
 
-// probed is the answer.
-type probed struct {
+// probeResponse is the answer.
+type probeResponse struct {
 	Member  Member // as it wants to be admitted; Voter and State do not count
 	Control uint64 // its incarnation in the control group
 	Cluster ClusterID
@@ -38,7 +38,7 @@ type probed struct {
 	Former  uint64 // incarnation of the asker that is known, 0: none
 }
 
-func (p *probe) encode() []byte {
+func (p *probeRequest) encode() []byte {
 	e := &codec.Encoder{}
 	control.PutMemberID(e, &p.Founder)
 	control.PutMemberID(e, &p.Asker)
@@ -46,7 +46,7 @@ func (p *probe) encode() []byte {
 	return e.B
 }
 
-func (p *probed) encode() []byte {
+func (p *probeResponse) encode() []byte {
 	e := &codec.Encoder{}
 	control.PutMember(e, &p.Member)
 	e.Uint(p.Control)
@@ -58,7 +58,7 @@ func (p *probed) encode() []byte {
 	return e.B
 }
 
-func decodeProbed(b []byte) (p probed, err error) {
+func decodeProbed(b []byte) (p probeResponse, err error) {
 	d := &codec.Decoder{B: b}
 	p.Member = control.ReadMember(d)
 	p.Control = d.Uint(codec.NoLimit)
@@ -118,7 +118,7 @@ func (n *Node) memberCall(ctx context.Context, kind uint8, body []byte) ([]byte,
 		return e.B, err
 	case rpc.CallProbe:
 		d := &codec.Decoder{B: body}
-		p := probe{Founder: control.ReadMemberID(d), Asker: control.ReadMemberID(d), Known: d.Uint(codec.NoLimit)}
+		p := probeRequest{Founder: control.ReadMemberID(d), Asker: control.ReadMemberID(d), Known: d.Uint(codec.NoLimit)}
 		if err := d.Done(); err != nil {
 			return nil, rpc.Malformed(err)
 		}
@@ -148,7 +148,7 @@ func (n *Node) memberCall(ctx context.Context, kind uint8, body []byte) ([]byte,
 		}
 	case rpc.CallEnforce:
 		if n.cfg.Security != nil {
-			return nil, register{n}.enforce(ctx, body)
+			return nil, userRegistry{n}.enforce(ctx, body)
 		}
 	case rpc.CallArrival, rpc.CallRoom, rpc.CallSurvey, rpc.CallReach, rpc.CallFarewell, rpc.CallKept:
 		return scaleCalls{n}.answer(ctx, kind, body)
@@ -156,27 +156,27 @@ func (n *Node) memberCall(ctx context.Context, kind uint8, body []byte) ([]byte,
 		return n.answerClocks(), nil
 	case rpc.CallLevel:
 		if !n.cfg.first {
-			return upgrader{n}.answerLevel(ctx, body)
+			return levelUpgrader{n}.answerLevel(ctx, body)
 		}
 	}
 	return nil, &wire.Error{Code: rpc.CodeInvalid, Message: fmt.Sprintf("unknown request %d among members (is the other member newer?)", kind)}
 }
 
 // probed answers a probe.
-func (n *Node) probed(p probe) probed {
+func (n *Node) probed(p probeRequest) probeResponse {
 	s := n.control.State()
-	n.told(p.Known)
+	n.learnIncarnation(p.Known)
 	former := Member{}
 	if m, ok := s.Member(p.Asker); ok {
 		former = *m
 	}
-	return probed{
+	return probeResponse{
 		Member: n.self(), Control: n.controlID.Incarnation, Cluster: s.Cluster, Blank: n.blank(),
-		Granted: p.Founder != "" && n.bereft() == nil && n.consent.grant(p.Founder), Former: former.Incarnation, Disk: n.storage != nil, Store: n.cfg.Store != nil,
+		Granted: p.Founder != "" && n.checkLostLogs() == nil && n.consent.grant(p.Founder), Former: former.Incarnation, Disk: n.storage != nil, Store: n.cfg.Store != nil,
 	}
 }
 
-func (n *Node) probe(ctx context.Context, to MemberID, p probe) (probed, error) {
+func (n *Node) probe(ctx context.Context, to MemberID, p probeRequest) (probeResponse, error) {
 	if to == n.name {
 		return n.probed(p), nil
 	}
@@ -184,7 +184,7 @@ func (n *Node) probe(ctx context.Context, to MemberID, p probe) (probed, error) 
 	defer cancel()
 	b, err := n.call(ctx, to, rpc.CallProbe, p.encode())
 	if err != nil {
-		return probed{}, err
+		return probeResponse{}, err
 	}
 	return decodeProbed(b)
 }
@@ -278,13 +278,13 @@ func decodeStored(b []byte) (StoredGrid, error) {
 // report returns how far this member's store has come with the partitions of a
 // group, in the order of partitions.
 func (n *Node) report(g GroupID) []space.Watermark {
-	h := n.held(g)
+	h := n.replicaOf(g)
 	if h == nil || n.cfg.Store == nil {
 		return nil
 	}
 	marks := n.cfg.Store.Watermarks()
 	var out []space.Watermark
-	for _, p := range sortedPartitions(h.host.all()) {
+	for _, p := range sortedPartitions(h.fsm.all()) {
 		// A watermark's sink is not needed here; its place carries the partition.
 		out = append(out, space.Watermark{Sink: space.SinkID(p.ID()), Seq: marks[p.ID()]})
 	}

@@ -37,9 +37,9 @@ type clockStore interface {
 	KeepClocks(record []byte) error
 }
 
-// clocks is what a member knows of the clocks of its partitions, for when it comes to lead
+// partitionClocks is what a member knows of the clocks of its partitions, for when it comes to lead
 // them: see skipOutage.
-type clocks struct {
+type partitionClocks struct {
 	stored   map[space.PartitionID]storedZero // as at the start; never changed
 	written  map[space.PartitionID]storedZero // of who has the slot
 	slot     chan struct{}                    // holds a value while zeros are written: a member may close meanwhile
@@ -60,7 +60,7 @@ type clockReading struct {
 	at      time.Time
 }
 
-func (c *clocks) reading(p space.PartitionID) (clockReading, bool) {
+func (c *partitionClocks) reading(p space.PartitionID) (clockReading, bool) {
 	v, _ := c.readings.Load(p)
 	r, ok := v.(clockReading)
 	return r, ok
@@ -105,18 +105,18 @@ func (n *Node) watchClocks() {
 	}
 	last := map[GroupID]asked{}
 	for backoff.Pause(n.ctx, wake.OnBeat(clocksEvery)) {
-		var all []*held
+		var all []*groupReplica
 		for g := range n.groups {
-			if h := n.held(GroupID(g)); h != nil {
+			if h := n.replicaOf(GroupID(g)); h != nil {
 				all = append(all, h)
 			}
 		}
-		n.keepZeros(all)
+		n.persistZeros(all)
 		for _, h := range all {
 			epoch := space.Epoch(0)
-			for _, p := range h.host.all() {
+			for _, p := range h.fsm.all() {
 				if p.Level() >= space.LevelExact {
-					epoch += p.facts.Load().epoch // also a partition that arrives changes the sum
+					epoch += p.epochInfo.Load().epoch // also a partition that arrives changes the sum
 				}
 			}
 			if was := last[h.id]; epoch != 0 && (epoch != was.epoch || time.Since(was.at) > readingAge) && n.readClocks(h.id) {
@@ -198,9 +198,9 @@ func (n *Node) borrowReadings(ctx context.Context, id GroupID) {
 	wg.Wait()
 }
 
-// keepZeros writes the zeros of the replicas into the store if any is new. What fails is
+// persistZeros writes the zeros of the replicas into the store if any is new. What fails is
 // done by the next call.
-func (n *Node) keepZeros(all []*held) {
+func (n *Node) persistZeros(all []*groupReplica) {
 	store, ok := n.cfg.Store.(clockStore)
 	if !ok {
 		return
@@ -210,8 +210,8 @@ func (n *Node) keepZeros(all []*held) {
 	zeros := map[space.PartitionID]storedZero{}
 	maps.Copy(zeros, n.clocks.written)
 	for _, h := range all {
-		for id, p := range h.host.all() {
-			if level, f := p.Level(), p.facts.Load(); level >= space.LevelExact && (n.feeds.store.feeder(id) == h || n.feeds.store.feeder(id) == nil) {
+		for id, p := range h.fsm.all() {
+			if level, f := p.Level(), p.epochInfo.Load(); level >= space.LevelExact && (n.feeds.store.feeder(id) == h || n.feeds.store.feeder(id) == nil) {
 				zeros[id] = storedZero{id, f.epoch, f.wall}
 			}
 		}

@@ -135,7 +135,7 @@ func (g *rig) describe() {
 		b, err := g.nodes[name].Inspect(context.Background(), "status")
 		g.t.Logf("%s: %s %v", name, b, err)
 		for _, gr := range g.nodes[name].control.State().Groups {
-			if h := g.nodes[name].held(gr.ID); h != nil {
+			if h := g.nodes[name].replicaOf(gr.ID); h != nil {
 				g.t.Logf("  group %d: %v, table %v, members %v", gr.ID, gr.Stage, gr.Replicas, h.group.Status().Members)
 			}
 		}
@@ -171,7 +171,7 @@ func (g *rig) whole() bool {
 		}
 		groups = len(s.Groups)
 		for i := range s.Groups {
-			h := n.held(s.Groups[i].ID)
+			h := n.replicaOf(s.Groups[i].ID)
 			if h == nil || h.serving() == nil {
 				continue
 			}

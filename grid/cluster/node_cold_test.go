@@ -474,9 +474,9 @@ func TestTrimWaitsForStores(t *testing.T) {
 		write(t, r, id, "k", "3")
 		time.Sleep(2 * keep)
 		for _, n := range g.nodes {
-			h := n.held(r.State().Table[at(r, "k")])
+			h := n.replicaOf(r.State().Table[at(r, "k")])
 			var st space.Status
-			if err := h.group.Inspect(t.Context(), func() { st = h.host.partition(at(r, "k")).Status() }); err != nil {
+			if err := h.group.Inspect(t.Context(), func() { st = h.fsm.partition(at(r, "k")).Status() }); err != nil {
 				t.Fatal(err)
 			}
 			if st.Floor != held || st.Watermarks[0].Seq != held {

@@ -27,7 +27,7 @@ func (n *Node) openStorage() error {
 	}
 	err := n.openLogs()
 	if replica.IsDamage(err) {
-		err = n.beginAnew(err)
+		err = n.resetDamaged(err)
 	}
 	return err
 }
@@ -48,10 +48,10 @@ func (n *Node) openLogs() (err error) {
 	return err
 }
 
-// beginAnew sets the damaged folder aside, if there are others to take its content
+// resetDamaged sets the damaged folder aside, if there are others to take its content
 // from, or if the loss of what they and the store do not have is accepted.
-func (n *Node) beginAnew(damage error) error {
-	if !n.accompanied() && !n.cfg.AcceptLoss {
+func (n *Node) resetDamaged(damage error) error {
+	if !n.hasPeers() && !n.cfg.AcceptLoss {
 		return fmt.Errorf("%w: %s: %w: nobody is known to take its content from: restore the folder from a backup, or name other members to join, "+
 			"or accept the loss of what the store has not got (AcceptLoss, --accept-loss)", ErrDamaged, n.cfg.Dir, damage)
 	}
@@ -63,9 +63,9 @@ func (n *Node) beginAnew(damage error) error {
 	return n.openLogs()
 }
 
-// accompanied reports whether the member is one of several, as far as it can know
+// hasPeers reports whether the member is one of several, as far as it can know
 // without its logs.
-func (n *Node) accompanied() bool {
+func (n *Node) hasPeers() bool {
 	if n.cfg.Listen == "" {
 		return false
 	}
@@ -76,10 +76,10 @@ func (n *Node) accompanied() bool {
 	return err == nil && slices.ContainsFunc(grid.Members, func(m MemberID) bool { return m != grid.Owner })
 }
 
-// bereft says why a member that has lost its logs takes no part in founding a
+// checkLostLogs says why a member that has lost its logs takes no part in founding a
 // cluster, nil if it may: what it has lost may have been acknowledged, and exist
 // nowhere else.
-func (n *Node) bereft() error {
+func (n *Node) checkLostLogs() error {
 	if n.aside == "" || n.cfg.AcceptLoss {
 		return nil
 	}

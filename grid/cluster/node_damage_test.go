@@ -161,7 +161,7 @@ func testDamageTo(t *testing.T, kind string, damages []damage) {
 		put("k")
 		n := g.nodes["c"]
 		for i := range n.groups {
-			if h := n.held(GroupID(i)); h != nil {
+			if h := n.replicaOf(GroupID(i)); h != nil {
 				// There may be nothing new to take one of.
 				_ = h.group.Snapshot(t.Context())
 			}
@@ -306,8 +306,8 @@ func TestADamagedMajorityWaits(t *testing.T) {
 				t.Errorf("%s serves", name)
 			}
 			cancel()
-			if name != "a" && (n.control.State().Formed() || n.bereft() == nil || !strings.Contains(n.bereft().Error(), n.aside)) {
-				t.Errorf("%s: formed %v, %v", name, n.control.State().Formed(), n.bereft())
+			if name != "a" && (n.control.State().Formed() || n.checkLostLogs() == nil || !strings.Contains(n.checkLostLogs().Error(), n.aside)) {
+				t.Errorf("%s: formed %v, %v", name, n.control.State().Formed(), n.checkLostLogs())
 			}
 		}
 		for _, m := range []string{"b", "c"} {

@@ -36,10 +36,10 @@ func (g *rig) damage(member, key string, id space.ID, by byte) {
 	g.t.Helper()
 	p := space.PartitionOf([]byte(key), g.cfg.Partitions)
 	n := g.nodes[member]
-	h := n.held(n.control.State().Table[p])
+	h := n.replicaOf(n.control.State().Table[p])
 	synctest.Wait() // nobody reads it
 	err := h.group.Inspect(g.t.Context(), func() {
-		e, code := h.host.partition(p).Get(id, []byte(key))
+		e, code := h.fsm.partition(p).Get(id, []byte(key))
 		if code != space.OK {
 			g.t.Fatalf("%s is not on %s: %v", key, member, code)
 		}
@@ -66,7 +66,7 @@ func (g *rig) roles(key string) (leader string, followers []string) {
 	p := space.PartitionOf([]byte(key), g.cfg.Partitions)
 	for _, name := range sortedKeys(g.nodes) {
 		n := g.nodes[name]
-		if h := n.held(n.control.State().Table[p]); h != nil && h.serving() != nil {
+		if h := n.replicaOf(n.control.State().Table[p]); h != nil && h.serving() != nil {
 			leader = name
 		} else {
 			followers = append(followers, name)
@@ -105,7 +105,7 @@ func TestADamagedReplicaIsReplaced(t *testing.T) {
 					}
 					begun := time.Now()
 					found := false
-					h := g.nodes[odd].held(g.nodes[odd].control.State().Table[space.PartitionOf([]byte("k7"), g.cfg.Partitions)])
+					h := g.nodes[odd].replicaOf(g.nodes[odd].control.State().Table[space.PartitionOf([]byte("k7"), g.cfg.Partitions)])
 					g.eventually("the replica is begun anew", func() bool {
 						found = found || h.quarantined.Load()
 						if v := g.seen(odd, "k7", id); found && v != "" && v != "right" {
@@ -300,9 +300,9 @@ func TestJudge(t *testing.T) {
 		{[]byte{1, 1, 1, 2, none}, "d", false},
 		{[]byte{1, 1, 2, 2}, "", true},
 	} {
-		var opinions []opinion
+		var opinions []voterDigest
 		for i, s := range c.states {
-			opinions = append(opinions, opinion{voter: replica.ServerID{Member: name(i), Incarnation: 1}, known: s != none, state: [16]byte{s}})
+			opinions = append(opinions, voterDigest{voter: replica.ServerID{Member: name(i), Incarnation: 1}, known: s != none, state: [16]byte{s}})
 		}
 		v := judge(opinions)
 		odd := ""
@@ -362,7 +362,7 @@ func TestAReplicaIsMendedWhileItsMemberIsAway(t *testing.T) {
 		g.eventually("the cluster is whole", g.whole)
 		g.agree()
 		for gid, old := range before {
-			if h := g.nodes["c"].held(gid); h.self.Incarnation <= old.Incarnation {
+			if h := g.nodes["c"].replicaOf(gid); h.self.Incarnation <= old.Incarnation {
 				t.Errorf("group %d: %v came after %v", gid, h.self, old)
 			}
 		}

@@ -66,7 +66,7 @@ func (n *Node) identify() error {
 		n.incarnation = control
 	}
 	n.log = n.log.With("member", string(n.name))
-	return n.keep(control)
+	return n.persistIdentity(control)
 }
 
 // renewed returns the incarnation that this member has made a note of, if it is above kept.
@@ -84,8 +84,8 @@ func (n *Node) renewed(kept uint64) (uint64, error) {
 	return next, err
 }
 
-// keep makes the identity durable, and the control incarnation part of it.
-func (n *Node) keep(control uint64) error {
+// persistIdentity makes the identity durable, and the control incarnation part of it.
+func (n *Node) persistIdentity(control uint64) error {
 	n.controlID = replica.ServerID{Member: string(n.name), Incarnation: control}
 	if n.storage == nil {
 		return nil
@@ -111,7 +111,7 @@ func (n *Node) outlive() error {
 	case <-n.gossip.Joined():
 	case <-ctx.Done():
 	}
-	former := n.former(ctx)
+	former := n.formerIncarnation(ctx)
 	if former < n.incarnation {
 		return nil
 	}
@@ -121,12 +121,12 @@ func (n *Node) outlive() error {
 		control = former + nextLife
 	}
 	n.incarnation = former + nextLife
-	return errors.Join(n.keep(control), n.gossip.UpdateMeta(n.describe()))
+	return errors.Join(n.persistIdentity(control), n.gossip.UpdateMeta(n.describe()))
 }
 
-// former asks every member of a cluster in sight which incarnation of this member
+// formerIncarnation asks every member of a cluster in sight which incarnation of this member
 // it knows, and returns the greatest.
-func (n *Node) former(ctx context.Context) uint64 {
+func (n *Node) formerIncarnation(ctx context.Context) uint64 {
 	var mu sync.Mutex
 	var greatest uint64
 	var wg sync.WaitGroup
@@ -135,7 +135,7 @@ func (n *Node) former(ctx context.Context) uint64 {
 			continue
 		}
 		wg.Go(func() {
-			answer, err := n.probe(ctx, p.Member, probe{Asker: n.name})
+			answer, err := n.probe(ctx, p.Member, probeRequest{Asker: n.name})
 			if err != nil {
 				return // Somebody else may know; who admits this member tells it too.
 			}
@@ -152,10 +152,10 @@ func (n *Node) former(ctx context.Context) uint64 {
 // not above that of its former life.
 var errTooLow = errors.New("cluster: the clock of this host was set back, and the others know a later life of this member (start it again: it has made a note of it)")
 
-// told hears from a member that admits others which incarnation of this one it
+// learnIncarnation hears from a member that admits others which incarnation of this one it
 // knows. One that has nothing yet and is below it takes a greater one with the next
 // start.
-func (n *Node) told(known uint64) {
+func (n *Node) learnIncarnation(known uint64) {
 	if !n.fresh || known <= n.incarnation || !n.blank() {
 		return
 	}

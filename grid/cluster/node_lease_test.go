@@ -55,7 +55,7 @@ func TestALeaseThatEndedForOneEndedForAll(t *testing.T) {
 				r := n.Router()
 				id := defaultSpace(t, r)
 				kept := func(key []byte) bool {
-					_, code := n.held(1).host.partition(0).Get(id, key)
+					_, code := n.replicaOf(1).fsm.partition(0).Get(id, key)
 					return code == space.OK
 				}
 				early := 0 // how often the question came before the leader's own round

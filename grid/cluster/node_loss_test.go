@@ -120,10 +120,10 @@ func TestLossIsAcceptedByAMajority(t *testing.T) {
 // Whoever is missing is named by the newest account; a store that came into other
 // hands is there.
 func TestTheNewestAccountNamesTheMembers(t *testing.T) {
-	r := roll{there: map[MemberID]bool{}}
-	r.call("a", &StoredGrid{Cluster: ClusterID{1}, Version: 9, Owner: "a", Members: []MemberID{"a", "b", "c"}})
-	r.call("x", &StoredGrid{Cluster: ClusterID{1}, Version: 4, Owner: "c", Members: []MemberID{"a", "c", "z"}})
-	r.call("y", &StoredGrid{})
+	r := knownMembers{there: map[MemberID]bool{}}
+	r.markPresent("a", &StoredGrid{Cluster: ClusterID{1}, Version: 9, Owner: "a", Members: []MemberID{"a", "b", "c"}})
+	r.markPresent("x", &StoredGrid{Cluster: ClusterID{1}, Version: 4, Owner: "c", Members: []MemberID{"a", "c", "z"}})
+	r.markPresent("y", &StoredGrid{})
 	if got := r.absent(); !reflect.DeepEqual(got, []MemberID{"b"}) {
 		t.Errorf("%v are missed, want b alone", got)
 	}
@@ -148,7 +148,7 @@ func TestAFounderThatIsLateChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, NodeConfig{})
 		before := n.control.State()
-		if err := (founder{n}).foundWith(t.Context(), &Form{Cluster: ClusterID{9}, Durability: Memory, Members: []Member{n.self()}}, space.LevelFirst, ""); err == nil {
+		if err := (bootstrapper{n}).bootstrapWith(t.Context(), &Form{Cluster: ClusterID{9}, Durability: Memory, Members: []Member{n.self()}}, space.LevelFirst, ""); err == nil {
 			t.Error("a second cluster was founded")
 		}
 		if n.control.State() != before {

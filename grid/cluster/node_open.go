@@ -54,7 +54,7 @@ func (n *Node) listen(ctx context.Context) error {
 		return fmt.Errorf("cluster: listen for other members: %w", err)
 	}
 	n.addr = cmp.Or(n.cfg.Advertise, l.Addr().String())
-	port, err := n.closePort(ctx, tcp.Listener(l))
+	port, err := n.securePort(ctx, tcp.Listener(l))
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
@@ -71,18 +71,18 @@ func (n *Node) listen(ctx context.Context) error {
 // serve begins to answer requests, when there is something to answer with.
 func (n *Node) serve() {
 	n.opened.Store(true)
-	s := &rpc.Server{Service: newCounted(n), MemberCall: n.memberCall, Export: n.exportTo}
+	s := &rpc.Server{Service: newMeteredService(n), MemberCall: n.memberCall, Export: n.exportTo}
 	n.mux.Handle(wire.PurposeRequests, n.serveRequests(s))
-	if n.closure.admin != nil {
-		n.closure.admin.Handle(wire.PurposeRequests, func(nc net.Conn) { n.serveOperator(nc, s.Service) })
+	if n.security.admin != nil {
+		n.security.admin.Handle(wire.PurposeRequests, func(nc net.Conn) { n.serveOperator(nc, s.Service) })
 	}
-	n.wg.Go(n.keepOut)
+	n.wg.Go(n.logExcluded)
 }
 
 func (n *Node) openTransport() error {
 	var err error
 	cfg := replica.TransportConfig{
-		Mux: n.mux, Dial: n.dial, HeartbeatTimeout: n.cfg.Timing.Heartbeat, Log: n.log, Receive: n.intake.snapshot,
+		Mux: n.mux, Dial: n.dial, HeartbeatTimeout: n.cfg.Timing.Heartbeat, Log: n.log, Receive: n.copyThrottle.snapshot,
 		Confirm: func(group uint32, term uint64) bool {
 			if !n.opened.Load() {
 				return false
@@ -90,7 +90,7 @@ func (n *Node) openTransport() error {
 			if group == uint32(ControlGroup) {
 				return n.cgroup.AtTerm(term)
 			}
-			h := n.held(GroupID(group))
+			h := n.replicaOf(GroupID(group))
 			return h != nil && h.group.AtTerm(term)
 		},
 	}
@@ -108,9 +108,9 @@ func resolveBy[T ~string](field *func(T) (string, error), resolve func(string) (
 	*field = func(id T) (string, error) { return resolve(string(id)) }
 }
 
-// keeps reports whether the log of a group that carries partitions is to outlive this
+// hasDurableLog reports whether the log of a group that carries partitions is to outlive this
 // process.
-func (n *Node) keeps(g GroupID) bool {
+func (n *Node) hasDurableLog(g GroupID) bool {
 	durable := n.cfg.Durability == Disk
 	if st, ok := n.control.State().Group(g); ok {
 		durable = st.Durability == Disk
@@ -120,7 +120,7 @@ func (n *Node) keeps(g GroupID) bool {
 
 // groupStorage opens what a group rests on.
 func (n *Node) groupStorage(g GroupID) (replica.GroupStorage, error) {
-	if n.storage == nil || g != ControlGroup && !n.keeps(g) {
+	if n.storage == nil || g != ControlGroup && !n.hasDurableLog(g) {
 		return replica.MemoryStorage(replica.MemoryStorageConfig{}, uint32(g))
 	}
 	return replica.DiskStorage(n.storage, n.snapshots(g), uint32(g))
@@ -148,7 +148,7 @@ func (n *Node) openControl() error {
 	if err != nil {
 		return err
 	}
-	n.cmachine = &controlMachine{control: n.control, changed: n.stateChanged, halting: halting{end: n.giveUp}}
+	n.cmachine = &controlMachine{control: n.control, changed: n.stateChanged, haltState: haltState{end: n.failStop}}
 	n.cgroup, err = replica.OpenGroup(replica.GroupConfig{
 		ID: uint32(ControlGroup), Self: n.controlID, Storage: storage, Transport: n.transport,
 		StateMachine: n.cmachine, Timing: n.cfg.Timing,
@@ -171,7 +171,7 @@ func (n *Node) openGossip() error {
 		Logger:   n.cfg.Logger, // gossip names the member itself
 		OnChange: n.peering.Ring,
 		OnConflict: func(c *ConflictError) {
-			n.twin.Store(&notice{c.Other.String(), time.Now()})
+			n.twin.Store(&logThrottle{c.Other.String(), time.Now()})
 			n.log.Error("another process uses this member's name", "err", c)
 		},
 	})

@@ -21,7 +21,7 @@ func TestACutLeaderAnswersNoRead(t *testing.T) {
 		write(t, g.nodes["a"].Router(), id, "k", "v")
 		var leader *Node
 		for _, n := range g.nodes {
-			if h := n.held(n.control.State().Table[at(n.Router(), "k")]); h.serving() != nil {
+			if h := n.replicaOf(n.control.State().Table[at(n.Router(), "k")]); h.serving() != nil {
 				leader = n
 			}
 		}
@@ -32,7 +32,7 @@ func TestACutLeaderAnswersNoRead(t *testing.T) {
 		}
 		sure := 0
 		for range 60 {
-			if h := leader.held(leader.control.State().Table[at(leader.Router(), "k")]); h.serving() != nil {
+			if h := leader.replicaOf(leader.control.State().Table[at(leader.Router(), "k")]); h.serving() != nil {
 				sure++
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)

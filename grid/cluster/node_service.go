@@ -30,8 +30,8 @@ func (n *Node) AgreedState(ctx context.Context) (*State, error) {
 }
 
 // leading returns the group's replica here and its leadership, or the refusal.
-func (n *Node) leading(g GroupID) (*held, *leadership, error) {
-	h := n.held(g)
+func (n *Node) leading(g GroupID) (*groupReplica, *leadership, error) {
+	h := n.replicaOf(g)
 	if h == nil {
 		return nil, nil, &NotLeaderError{Group: g}
 	}
@@ -50,16 +50,16 @@ func (n *Node) Hello(_ context.Context, g GroupID) ([]Greeting, error) {
 	}
 	var gs []Greeting
 	// Commands for a partition that stands still are made now and repeated until it serves.
-	greet := func(p *parked) {
+	greet := func(p *frozenPartition) {
 		if p != nil {
 			gs = append(gs, Greeting{Partition: p.ID(), History: p.History(), Clock: p.clock})
 		}
 	}
-	greet(h.host.moves.sealed.Load())
-	for _, p := range sortedPartitions(h.host.all()) {
+	greet(h.fsm.moves.sealed.Load())
+	for _, p := range sortedPartitions(h.fsm.all()) {
 		gs = append(gs, Greeting{Partition: p.ID(), History: p.History(), Clock: l.now(p.ID())})
 	}
-	if p := h.host.moves.frozen.Load(); p != nil && h.current(p.ID()) != nil {
+	if p := h.fsm.moves.frozen.Load(); p != nil && h.current(p.ID()) != nil {
 		greet(p)
 	}
 	return gs, nil
@@ -72,7 +72,7 @@ func (n *Node) Await(ctx context.Context, g GroupID) error {
 	defer timer.Stop()
 	for {
 		changed := n.roles.Heard()
-		h := n.held(g)
+		h := n.replicaOf(g)
 		switch {
 		case h == nil:
 			return &NotLeaderError{Group: g}
@@ -105,12 +105,12 @@ func (n *Node) Submit(ctx context.Context, g GroupID, subs []Submission) []Outco
 	good := make([]Submission, 0, len(subs))
 	places := make([]int, 0, len(subs))
 	var ids []waitingCommand // of those that wait
-	until := n.patience()
+	until := n.backpressureDeadline()
 	for i := range subs {
 		if outs[i].Err = h.admit(ctx, l, &subs[i], &c, until); outs[i].Err != nil {
 			continue
 		}
-		h.lines.giveWay(ctx, subs[i].Partition, c.Ops)
+		h.hotKeys.yield(ctx, subs[i].Partition, c.Ops)
 		good, places = append(good, subs[i]), append(places, i)
 		if c.Ops[0].Wait > 0 {
 			ids = append(ids, waitingCommand{subs[i].Partition, c.Session, c.Sequence})
@@ -128,7 +128,7 @@ func (n *Node) Submit(ctx context.Context, g GroupID, subs []Submission) []Outco
 // admit checks a client's command before it is proposed: that it is well formed,
 // that only clients' operations are in it, that its partition is here and owns its keys,
 // and that its changelog has room, for which it waits no longer than until. c is scratch.
-func (h *held) admit(ctx context.Context, l *leadership, sub *Submission, c *space.Command, until time.Time) error {
+func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission, c *space.Command, until time.Time) error {
 	if err := checkCommand(sub.Command, c); err != nil {
 		return err
 	}
@@ -140,17 +140,17 @@ func (h *held) admit(ctx context.Context, l *leadership, sub *Submission, c *spa
 		// seen the level raised before this member has.
 		return fmt.Errorf("%w: an isolated command needs level %d", ErrUnavailable, space.LevelAtomic)
 	}
-	p := h.host.partition(sub.Partition)
+	p := h.fsm.partition(sub.Partition)
 	if p == nil {
 		return &NotLeaderError{Group: h.id}
 	}
 	if err := checkPlacement(p, len(h.n.control.State().Table), c.Ops); err != nil {
 		return err
 	}
-	if err := h.room(ctx, sub.Partition, c, len(sub.Command), until); err != nil {
+	if err := h.awaitCapacity(ctx, sub.Partition, c, len(sub.Command), until); err != nil {
 		return err
 	}
-	if err := h.acquaintAll(ctx, l, p, c.Ops); err != nil {
+	if err := h.ensureAllDefined(ctx, l, p, c.Ops); err != nil {
 		return err
 	}
 	if p.Archives() {
@@ -178,7 +178,7 @@ func (n *Node) readAt(ctx context.Context, g GroupID, level Level, gets []Get) (
 		return nil, err
 	}
 	if len(gets) >= aheadLeast {
-		h.host.fetch(gets)
+		h.fsm.fetch(gets)
 	}
 	found, err := readSome(gets, func(get *Get, found *Found) error { return h.read(ctx, l, get, found) })
 	if err != nil {
@@ -194,17 +194,17 @@ func (n *Node) readAt(ctx context.Context, g GroupID, level Level, gets []Get) (
 }
 
 func (n *Node) readLocal(ctx context.Context, g GroupID, gets []Get) ([]Found, error) {
-	h := n.held(g)
+	h := n.replicaOf(g)
 	if h == nil {
 		return nil, &NotLeaderError{Group: g}
 	}
 	found, err := readSome(gets, func(get *Get, found *Found) error {
-		p := h.host.partition(get.Partition)
+		p := h.fsm.partition(get.Partition)
 		if p == nil {
 			return &NotLeaderError{Group: g}
 		}
 		if found.Entry, found.Code = p.Get(get.Space, get.Key); found.Code == space.CodeArchived {
-			return h.recall(ctx, p, get, found)
+			return h.readArchived(ctx, p, get, found)
 		}
 		return nil
 	})
@@ -219,11 +219,11 @@ func (n *Node) readLocal(ctx context.Context, g GroupID, gets []Get) ([]Found, e
 
 // peek is readLocal for an entry that is in memory, or known not to be there.
 func (n *Node) peek(g GroupID, get *Get, found *Found) bool {
-	h := n.held(g)
+	h := n.replicaOf(g)
 	if h == nil {
 		return false
 	}
-	p := h.host.partition(get.Partition)
+	p := h.fsm.partition(get.Partition)
 	if p == nil {
 		return false
 	}
@@ -250,8 +250,8 @@ func readSome(gets []Get, read func(*Get, *Found) error) ([]Found, error) {
 
 // read looks an entry up. One that is there though its lease has ended is removed
 // first, so that nobody who reads later sees it again.
-func (h *held) read(ctx context.Context, l *leadership, get *Get, found *Found) error {
-	p := h.host.partition(get.Partition)
+func (h *groupReplica) read(ctx context.Context, l *leadership, get *Get, found *Found) error {
+	p := h.fsm.partition(get.Partition)
 	if p == nil {
 		return &NotLeaderError{Group: h.id}
 	}
@@ -267,14 +267,14 @@ func (h *held) read(ctx context.Context, l *leadership, get *Get, found *Found) 
 	}
 	found.Entry, found.Code = p.Get(get.Space, get.Key)
 	if found.Code == space.CodeNoSpace {
-		if err := h.acquaint(ctx, l, p, get.Space); err != nil {
+		if err := h.ensureDefined(ctx, l, p, get.Space); err != nil {
 			return err
 		}
 		found.Entry, found.Code = p.Get(get.Space, get.Key)
 	}
 	switch {
 	case found.Code == space.CodeArchived:
-		if err := h.recall(ctx, p, get, found); err != nil {
+		if err := h.readArchived(ctx, p, get, found); err != nil {
 			return err
 		}
 	case p.Archives():
@@ -303,7 +303,7 @@ func (h *held) read(ctx context.Context, l *leadership, get *Get, found *Found) 
 }
 
 // inspect runs fn while nothing is applied, for a question that has no effect.
-func (h *held) inspect(ctx context.Context, fn func()) error {
+func (h *groupReplica) inspect(ctx context.Context, fn func()) error {
 	if err := h.group.Inspect(ctx, fn); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(err))
 	}
@@ -312,8 +312,8 @@ func (h *held) inspect(ctx context.Context, fn func()) error {
 
 // tick brings a partition's clock to the leader's time, in the log: whatever this
 // leader takes for ended is so for every later leader.
-func (h *held) tick(ctx context.Context, l *leadership, id space.PartitionID) error {
-	if err := h.order(ctx, l, []systemCommand{{id, space.TickCommand()}}); err != nil {
+func (h *groupReplica) tick(ctx context.Context, l *leadership, id space.PartitionID) error {
+	if err := h.proposeSystem(ctx, l, []systemCommand{{id, space.TickCommand()}}); err != nil {
 		// That leases end is no effect of the question that found it out.
 		return fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(err))
 	}
@@ -329,7 +329,7 @@ func anyPast(es []space.Entry, now space.Time) bool {
 }
 
 // confirm makes sure that what was read before is in the log and, unless l is nil, not out of date.
-func (h *held) confirm(ctx context.Context, l *leadership) error {
+func (h *groupReplica) confirm(ctx context.Context, l *leadership) error {
 	if err := h.logged(ctx); err != nil || l == nil {
 		return err
 	}
@@ -337,7 +337,7 @@ func (h *held) confirm(ctx context.Context, l *leadership) error {
 }
 
 // confirmLead makes sure that what was read before is not out of date.
-func (h *held) confirmLead(ctx context.Context, l *leadership) error {
+func (h *groupReplica) confirmLead(ctx context.Context, l *leadership) error {
 	err := h.translate(h.group.Confirm(ctx, l.term))
 	if err != nil && !rpc.Repeatable(err) {
 		return err
@@ -357,7 +357,7 @@ func (h *held) confirmLead(ctx context.Context, l *leadership) error {
 
 // Match implements Service.
 func (n *Node) Match(ctx context.Context, g GroupID, level Level, q Match) (Matched, error) {
-	h := n.held(g)
+	h := n.replicaOf(g)
 	if h == nil {
 		return Matched{}, &NotLeaderError{Group: g}
 	}
@@ -366,12 +366,12 @@ func (n *Node) Match(ctx context.Context, g GroupID, level Level, q Match) (Matc
 		return Matched{}, h.notLeader()
 	}
 	for _, id := range q.Partitions {
-		p := h.host.partition(id)
+		p := h.fsm.partition(id)
 		if p == nil {
 			return Matched{}, &NotLeaderError{Group: g}
 		}
 		if l != nil {
-			if err := h.acquaint(ctx, l, p, q.Space); err != nil {
+			if err := h.ensureDefined(ctx, l, p, q.Space); err != nil {
 				return Matched{}, err
 			}
 		}
@@ -405,14 +405,14 @@ func (n *Node) Match(ctx context.Context, g GroupID, level Level, q Match) (Matc
 // and reports whether it stopped before the end. If it meets an entry whose
 // lease has ended by the clock of leadership l, if there is one, the partition
 // learns so first, as in read.
-func (h *held) match(ctx context.Context, l *leadership, q *Match, id space.PartitionID, room int, m *Matched) (more bool, err error) {
+func (h *groupReplica) match(ctx context.Context, l *leadership, q *Match, id space.PartitionID, room int, m *Matched) (more bool, err error) {
 	want := min(q.Limit, rpc.MaxMatched) - len(m.Entries)
 	var found []space.Entry
 	var seq space.Seq
 	search := func() error {
 		gone := false
 		err := h.group.Inspect(ctx, func() {
-			p := h.host.partition(id)
+			p := h.fsm.partition(id)
 			if p == nil {
 				gone = true
 				return
@@ -456,7 +456,7 @@ func (n *Node) Invoke(ctx context.Context, g GroupID, call Invocation) ([]byte, 
 	if err != nil {
 		return nil, err
 	}
-	p := h.host.partition(call.Partition)
+	p := h.fsm.partition(call.Partition)
 	if p == nil {
 		return nil, &NotLeaderError{Group: g}
 	}

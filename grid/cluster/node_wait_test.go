@@ -146,7 +146,7 @@ func (q *queue) leader() string {
 	q.g.eventually("somebody leads", func() bool {
 		for name, n := range q.g.nodes {
 			r := n.Router()
-			if h := n.held(r.State().Table[at(r, "{q}")]); h != nil && h.serving() != nil {
+			if h := n.replicaOf(r.State().Table[at(r, "{q}")]); h != nil && h.serving() != nil {
 				found = name
 				return true
 			}
@@ -169,19 +169,19 @@ func (q *queue) others(than string) []*Router {
 func (q *queue) waiting() int {
 	for _, n := range q.g.nodes {
 		r := n.Router()
-		h := n.held(r.State().Table[at(r, "{q}")])
+		h := n.replicaOf(r.State().Table[at(r, "{q}")])
 		if h == nil || h.serving() == nil {
 			continue
 		}
 		count := 0
-		if h.group.Inspect(q.g.t.Context(), func() { count = h.host.partition(at(r, "{q}")).Status().Waiting }) == nil {
+		if h.group.Inspect(q.g.t.Context(), func() { count = h.fsm.partition(at(r, "{q}")).Status().Waiting }) == nil {
 			return count
 		}
 	}
 	return -1
 }
 
-func (cs *callers) count() int {
+func (cs *waiterRegistry) count() int {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	return cs.mu.count
@@ -252,7 +252,7 @@ func TestAWaitMovesWithTheLeader(t *testing.T) {
 		})
 		g.eventually("the taker waits", func() bool { return q.waiting() == 1 })
 		time.Sleep(time.Second)
-		h := g.nodes[old].held(r.State().Table[at(r, "{q}")])
+		h := g.nodes[old].replicaOf(r.State().Table[at(r, "{q}")])
 		for _, m := range h.group.Status().Members {
 			if m.ID != h.self {
 				if err := h.group.Transfer(t.Context(), m.ID); err != nil {
@@ -488,7 +488,7 @@ func TestWaitsEnd(t *testing.T) {
 		q.put(t.Context(), r, "{q}late")
 		wg.Wait()
 		q.check(r)
-		if n := g.nodes["a"].held(r.State().Table[at(r, "{q}")]).callers.count(); n != 0 {
+		if n := g.nodes["a"].replicaOf(r.State().Table[at(r, "{q}")]).callers.count(); n != 0 {
 			t.Errorf("%d requests are left open", n)
 		}
 	})
@@ -574,7 +574,7 @@ func TestAWaitingCommandInCompany(t *testing.T) {
 		if outs[0].Err != nil || !space.Waits(outs[0].Reply) || outs[1].Err != nil || time.Since(begun) > time.Second {
 			t.Fatalf("%v, %v after %v", outs[0], outs[1].Err, time.Since(begun))
 		}
-		h := n.held(group)
+		h := n.replicaOf(group)
 		for range maxCallers {
 			h.callers.join(waitingCommand{session: 1}, nil)
 		}

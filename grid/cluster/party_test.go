@@ -58,11 +58,11 @@ func (x *queueing) throng(calls int, got *numbers) {
 
 // inLine returns how many calls stand in line, and how many of them have come in parties.
 func (x *queueing) inLine() (all, ushered int) {
-	ls := &x.n.held(1).lines
+	ls := &x.n.replicaOf(1).hotKeys
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	for _, q := range ls.mu.by[0][0].calls {
-		if all++; q.tell != nil {
+		if all++; q.callback != nil {
 			ushered++
 		}
 	}
@@ -136,12 +136,12 @@ func (x *queueing) send(ctx context.Context, bodies []string, answer func(int, O
 	if err != nil {
 		return err
 	}
-	p := x.n.held(1).host.partition(0)
+	p := x.n.replicaOf(1).fsm.partition(0)
 	var party rpc.Party
 	for i, body := range bodies {
 		party.Add(1, &Invocation{
 			Key: []byte("hot"), Body: []byte(body), History: p.History(), Session: 7, Sequence: uint64(i + 1), Acked: 1,
-			Deadline: x.n.held(1).serving().now(0).Add(time.Minute),
+			Deadline: x.n.replicaOf(1).serving().now(0).Add(time.Minute),
 		})
 	}
 	return party.Send(ctx, svc.(*rpc.Remote), answer)

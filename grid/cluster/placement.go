@@ -12,7 +12,7 @@ import (
 //
 // Older releases could store an entry in the wrong partition. Such an entry may still be read and
 // removed where it is.
-func checkPlacement(p *carried, count int, ops []space.Op) error {
+func checkPlacement(p *hostedPartition, count int, ops []space.Op) error {
 	for i := range ops {
 		o := &ops[i]
 		err := o.CheckPartition(p.ID(), count)
@@ -44,10 +44,10 @@ const misplacedStep = 4096
 
 // countMisplaced counts the entries in memory whose keys belong to another partition. It scans
 // a snapshot, so writes go on meanwhile.
-func (h *held) countMisplaced(ctx context.Context, id space.PartitionID) (int, error) {
+func (h *groupReplica) countMisplaced(ctx context.Context, id space.PartitionID) (int, error) {
 	var img *space.Image
 	err := h.inspect(ctx, func() {
-		if p := h.host.partition(id); p != nil {
+		if p := h.fsm.partition(id); p != nil {
 			img = p.Image()
 		}
 	})

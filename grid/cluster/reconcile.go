@@ -28,8 +28,8 @@ const (
 // errOpen says that a round has found something that is not as it should be yet.
 var errOpen = errors.New("cluster: not settled yet")
 
-// governor is what the leader of the control group remembers from round to round.
-type governor struct {
+// controlReconciler is what the leader of the control group remembers from round to round.
+type controlReconciler struct {
 	n *Node
 	// control are the incarnations of members in the control group, and what of
 	// the member they were asked for.
@@ -45,10 +45,10 @@ type controlOf struct {
 	id                replica.ServerID
 }
 
-// govern runs the cluster's affairs while this member leads the control group:
+// runControlReconciler runs the cluster's affairs while this member leads the control group:
 // it admits members, lets them vote, and has groups begun.
-func (n *Node) govern() {
-	g := &governor{n: n}
+func (n *Node) runControlReconciler() {
+	g := &controlReconciler{n: n}
 	g.forget()
 	for n.ctx.Err() == nil {
 		states, roles, peering := n.states.Heard(), n.roles.Heard(), n.peering.Heard()
@@ -67,20 +67,20 @@ func (n *Node) govern() {
 			cancel()
 		} else {
 			g.forget()
-			n.rest(governIdle, roles, nil)
+			n.sleep(governIdle, roles, nil)
 			continue
 		}
-		n.restAny(wait, states, roles, peering)
+		n.sleepAny(wait, states, roles, peering)
 	}
 }
 
-func (g *governor) forget() {
+func (g *controlReconciler) forget() {
 	g.control, g.begun = map[MemberID]controlOf{}, map[[2]uint64]time.Time{}
-	g.tell(nil)
+	g.reportMissing(nil)
 }
 
-// restAny waits for a time or for one of three bells.
-func (n *Node) restAny(d time.Duration, a, b, c <-chan struct{}) {
+// sleepAny waits for a time or for one of three bells.
+func (n *Node) sleepAny(d time.Duration, a, b, c <-chan struct{}) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -94,7 +94,7 @@ func (n *Node) restAny(d time.Duration, a, b, c <-chan struct{}) {
 
 // round settles one matter after the other. What has failed does not keep the
 // others from being settled.
-func (g *governor) round(ctx context.Context) error {
+func (g *controlReconciler) round(ctx context.Context) error {
 	err := errors.Join(g.admit(ctx), g.begin(ctx), g.vote(ctx))
 	if err == nil {
 		g.compare(ctx) // it waits for members that do not answer
@@ -104,7 +104,7 @@ func (g *governor) round(ctx context.Context) error {
 
 // admit makes members of those in sight who are not, and keeps what is known of
 // the others up to date.
-func (g *governor) admit(ctx context.Context) error {
+func (g *controlReconciler) admit(ctx context.Context) error {
 	var failed error
 	for _, p := range g.n.peers() {
 		known, ok := g.n.control.State().Member(p.Member)
@@ -116,7 +116,7 @@ func (g *governor) admit(ctx context.Context) error {
 			failed = errors.Join(failed, err)
 			continue
 		}
-		ask := probe{}
+		ask := probeRequest{}
 		if ok {
 			ask.Known = known.Incarnation
 		}
@@ -141,14 +141,14 @@ func (g *governor) admit(ctx context.Context) error {
 }
 
 // controlID returns a member's identity in the control group.
-func (g *governor) controlID(ctx context.Context, m *Member) (replica.ServerID, error) {
+func (g *controlReconciler) controlID(ctx context.Context, m *Member) (replica.ServerID, error) {
 	if m.ID == g.n.name {
 		return g.n.controlID, nil
 	}
 	if c, ok := g.control[m.ID]; ok && c.incarnation == m.Incarnation && c.boot == m.Boot {
 		return c.id, nil
 	}
-	answer, err := g.n.probe(ctx, m.ID, probe{})
+	answer, err := g.n.probe(ctx, m.ID, probeRequest{})
 	if err != nil {
 		return replica.ServerID{}, err
 	}
@@ -162,7 +162,7 @@ func (g *governor) controlID(ctx context.Context, m *Member) (replica.ServerID, 
 
 // vote makes every member learn what the control group agrees on, and lets the
 // right ones vote, one change at a time.
-func (g *governor) vote(ctx context.Context) error {
+func (g *controlReconciler) vote(ctx context.Context) error {
 	n := g.n
 	s := n.control.State()
 	in := map[replica.ServerID]bool{} // and whether it votes
@@ -220,7 +220,7 @@ func (g *governor) vote(ctx context.Context) error {
 
 // unvote removes from the control group who is no longer to be in it, and makes
 // learners of those who are not to vote.
-func (g *governor) unvote(ctx context.Context, in map[replica.ServerID]bool, want []MemberID, current map[string]replica.ServerID) error {
+func (g *controlReconciler) unvote(ctx context.Context, in map[replica.ServerID]bool, want []MemberID, current map[string]replica.ServerID) error {
 	for id, votes := range in {
 		present := current[id.Member] == id
 		switch {
@@ -236,7 +236,7 @@ func (g *governor) unvote(ctx context.Context, in map[replica.ServerID]bool, wan
 	return nil
 }
 
-func (g *governor) recordVoters(ctx context.Context, in map[replica.ServerID]bool) error {
+func (g *controlReconciler) recordVoters(ctx context.Context, in map[replica.ServerID]bool) error {
 	var votes []MemberID
 	for id, voter := range in {
 		if voter && !slices.Contains(votes, MemberID(id.Member)) {
@@ -265,12 +265,12 @@ func (n *Node) handOverControl(ctx context.Context) bool {
 
 // begin has groups begun that have no state: new ones, and those whose replicas
 // are all known to be without it.
-func (g *governor) begin(ctx context.Context) error {
+func (g *controlReconciler) begin(ctx context.Context) error {
 	n := g.n
 	s := n.control.State()
 	var stored map[MemberID]StoredGrid
 	var lacking error // holds up only the groups that it is about
-	defer func() { g.tell(lacking) }()
+	defer func() { g.reportMissing(lacking) }()
 	for i := range s.Groups {
 		group := &s.Groups[i]
 		who, due := g.due(s, group)
@@ -306,7 +306,7 @@ func (g *governor) begin(ctx context.Context) error {
 }
 
 // due says whether a group is to be begun, and by which of its replicas.
-func (g *governor) due(s *State, group *Group) (who Replica, due bool) {
+func (g *controlReconciler) due(s *State, group *Group) (who Replica, due bool) {
 	switch group.Stage {
 	case Bootstrapping:
 		key := [2]uint64{uint64(group.ID), group.Bootstrap.Attempt}
@@ -337,7 +337,7 @@ func (g *governor) due(s *State, group *Group) (who Replica, due bool) {
 // sourceGone reports whether a bootstrap that is under way waits for a store that
 // it is not going to read: its member was declared lost, or is away for so long
 // that its loss, if accepted, is a fact.
-func (g *governor) sourceGone(s *State, group *Group) bool {
+func (g *controlReconciler) sourceGone(s *State, group *Group) bool {
 	begun := g.begun[[2]uint64{uint64(group.ID), group.Bootstrap.Attempt}]
 	accepted := g.n.cfg.AcceptLoss && time.Since(begun) >= bootstrapTime
 	return slices.ContainsFunc(group.Bootstrap.Sources, func(src Source) bool {
@@ -349,11 +349,11 @@ func (g *governor) sourceGone(s *State, group *Group) bool {
 	})
 }
 
-func (g *governor) alive(m MemberID) bool { return g.n.seemsAlive(m) }
+func (g *controlReconciler) alive(m MemberID) bool { return g.n.seemsAlive(m) }
 
 // stores asks every member what its store holds. All must answer, or a majority
 // if loss is accepted; members that are declared lost do not count.
-func (g *governor) stores(ctx context.Context, s *State) (map[MemberID]StoredGrid, error) {
+func (g *controlReconciler) stores(ctx context.Context, s *State) (map[MemberID]StoredGrid, error) {
 	stored := map[MemberID]StoredGrid{}
 	asked := 0
 	var failed error
@@ -379,7 +379,7 @@ func (g *governor) stores(ctx context.Context, s *State) (map[MemberID]StoredGri
 	return stored, nil
 }
 
-func (g *governor) beginGroup(ctx context.Context, s *State, group *Group, who Replica, from []Source) error {
+func (g *controlReconciler) beginGroup(ctx context.Context, s *State, group *Group, who Replica, from []Source) error {
 	version := group.Version
 	stateless := []MemberID{}
 	// The replicas of earlier lives give way to those of the present ones.

@@ -43,7 +43,7 @@ func (n *Node) resolve() {
 }
 
 // resolve looks after the transactions of one group, if this member leads it.
-func (h *held) resolve(r *Router) error {
+func (h *groupReplica) resolve(r *Router) error {
 	l := h.serving()
 	if l == nil {
 		return nil
@@ -52,7 +52,7 @@ func (h *held) resolve(r *Router) error {
 	defer cancel()
 	left := router.LeftBehind{Lapsed: map[space.PartitionID][]space.LapsedTxn{}, Unsettled: map[space.PartitionID][]space.UnsettledTxn{}}
 	err := h.group.Inspect(ctx, func() {
-		for id, p := range h.host.all() {
+		for id, p := range h.fsm.all() {
 			now := l.now(id)
 			if x := p.Lapsed(now, maxResolved); len(x) > 0 {
 				left.Lapsed[id] = x

@@ -53,9 +53,9 @@ func (q *queue) checkAll(r *Router) {
 		for _, e := range m.Entries {
 			left[string(e.Key)] = true
 			for _, n := range q.g.nodes {
-				if h := n.held(r.State().Table[p]); h != nil && h.serving() != nil {
+				if h := n.replicaOf(r.State().Table[p]); h != nil && h.serving() != nil {
 					if err := h.group.Inspect(t.Context(), func() {
-						if x := h.host.partition(id); x.Locked(q.id, e.Key) || x.Status().Waiting > 0 {
+						if x := h.fsm.partition(id); x.Locked(q.id, e.Key) || x.Status().Waiting > 0 {
 							t.Errorf("%s is locked or somebody waits beside it", e.Key)
 						}
 					}); err != nil {

@@ -19,7 +19,7 @@ func (g *rig) busiest() (string, GroupID) {
 	for _, name := range sortedKeys(g.nodes) {
 		n := g.nodes[name]
 		for _, gr := range n.control.State().Groups {
-			if h := n.held(gr.ID); h != nil && h.serving() != nil {
+			if h := n.replicaOf(gr.ID); h != nil && h.serving() != nil {
 				led[name] = append(led[name], gr.ID)
 			}
 		}

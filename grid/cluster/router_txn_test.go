@@ -89,7 +89,7 @@ func expectNoTransactions(t *testing.T, n *Node) {
 			continue
 		}
 		err := h.group.Inspect(t.Context(), func() {
-			for id, p := range h.host.all() {
+			for id, p := range h.fsm.all() {
 				if s := p.Status(); s.Prepared > 0 || len(p.Unsettled(1<<62, 9)) > 0 {
 					t.Errorf("partition %d on %s: %d prepared, unsettled %v", id, n.name, s.Prepared, p.Unsettled(1<<62, 9))
 				}

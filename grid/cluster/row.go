@@ -6,31 +6,31 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// leavings are the entries that the calls of a row leave behind them, in the order in which
+// writeOverlay are the entries that the calls of a row leave behind them, in the order in which
 // they are proposed, over the partition as it is. Nil are none.
-type leavings struct {
-	entries map[entryAt]*leaving
+type writeOverlay struct {
+	entries map[entryKey]*overlayEntry
 	counts  map[space.ID]int // of entries
 	// under is what the row ahead leaves, which is not applied yet; nil: there is none. It does
 	// not change any more, and has nothing under it.
-	under *leavings
+	under *writeOverlay
 }
 
-// behind returns leavings that begin with what x has itself.
-func (x *leavings) behind() leavings {
-	return leavings{
-		entries: make(map[entryAt]*leaving, len(x.entries)), counts: map[space.ID]int{},
-		under: &leavings{entries: x.entries, counts: x.counts},
+// successor returns leavings that begin with what x has itself.
+func (x *writeOverlay) successor() writeOverlay {
+	return writeOverlay{
+		entries: make(map[entryKey]*overlayEntry, len(x.entries)), counts: map[space.ID]int{},
+		under: &writeOverlay{entries: x.entries, counts: x.counts},
 	}
 }
 
-type entryAt struct {
+type entryKey struct {
 	space space.ID
 	key   string
 }
 
-// leaving is an entry that was written or deleted.
-type leaving struct {
+// overlayEntry is an entry that was written or deleted.
+type overlayEntry struct {
 	entry       space.Entry // its Version is 0: the change that makes it has no number yet
 	present     bool
 	fingerprint []byte // of the content; nil: nobody has relied on it
@@ -41,20 +41,20 @@ type leaving struct {
 const shortLease = time.Second
 
 // get returns an entry if the row, or the one ahead, has written or deleted it.
-func (x *leavings) get(id space.ID, key []byte) *leaving {
+func (x *writeOverlay) get(id space.ID, key []byte) *overlayEntry {
 	if x == nil {
 		return nil
 	}
-	if at := x.entries[entryAt{id, string(key)}]; at != nil {
+	if at := x.entries[entryKey{id, string(key)}]; at != nil {
 		return at
 	}
 	return x.under.get(id, key)
 }
 
-func (x *leavings) has(id space.ID, key []byte) bool { return x.get(id, key) != nil }
+func (x *writeOverlay) has(id space.ID, key []byte) bool { return x.get(id, key) != nil }
 
 // count returns how many entries of a space get knows of, at most.
-func (x *leavings) count(id space.ID) int {
+func (x *writeOverlay) count(id space.ID) int {
 	if x == nil {
 		return 0
 	}
@@ -62,7 +62,7 @@ func (x *leavings) count(id space.ID) int {
 }
 
 // matches reports whether the row, or the one ahead, leaves an entry in a space that passes a filter.
-func (x *leavings) matches(id space.ID, f *space.Filter) bool {
+func (x *writeOverlay) matches(id space.ID, f *space.Filter) bool {
 	if x.count(id) == 0 {
 		return false
 	}
@@ -74,18 +74,18 @@ func (x *leavings) matches(id space.ID, f *space.Filter) bool {
 	return x.under.matches(id, f)
 }
 
-func (at *leaving) matches(f *space.Filter) bool {
+func (at *overlayEntry) matches(f *space.Filter) bool {
 	return at.present && f.Matches(at.entry.Kind, at.entry.Value)
 }
 
 // add puts what a command leaves over what is there. now is the time on the partition's
 // clock, lease what a space grants unless a write says otherwise. It returns false if nobody
 // can be run over the command, because it cannot be told what it leaves.
-func (x *leavings) add(ops []space.Op, now space.Time, lease func(space.ID) time.Duration) bool {
+func (x *writeOverlay) add(ops []space.Op, now space.Time, lease func(space.ID) time.Duration) bool {
 	told := true
 	for i := range ops {
 		o := &ops[i]
-		var at leaving
+		var at overlayEntry
 		switch o.Code {
 		case space.OpCheck, space.OpCheckValue, space.OpCheckMatch, space.OpRead, space.OpReadMatch, space.OpRespond:
 			continue
@@ -107,20 +107,20 @@ func (x *leavings) add(ops []space.Op, now space.Time, lease func(space.ID) time
 			told = false
 			continue
 		}
-		*x.place(o.Space, o.Key) = at
+		*x.slot(o.Space, o.Key) = at
 	}
 	return told
 }
 
-// place returns where x keeps an entry.
-func (x *leavings) place(id space.ID, key []byte) *leaving {
-	at := x.entries[entryAt{id, string(key)}]
+// slot returns where x keeps an entry.
+func (x *writeOverlay) slot(id space.ID, key []byte) *overlayEntry {
+	at := x.entries[entryKey{id, string(key)}]
 	if at == nil {
 		if x.entries == nil {
-			x.entries, x.counts = map[entryAt]*leaving{}, map[space.ID]int{}
+			x.entries, x.counts = map[entryKey]*overlayEntry{}, map[space.ID]int{}
 		}
-		at = &leaving{}
-		x.entries[entryAt{id, string(key)}] = at
+		at = &overlayEntry{}
+		x.entries[entryKey{id, string(key)}] = at
 		x.counts[id]++
 	}
 	return at
@@ -128,7 +128,7 @@ func (x *leavings) place(id space.ID, key []byte) *leaving {
 
 // bind makes the checks of a call that was run over x ask for what x has: content has no
 // version before it is applied.
-func (x *leavings) bind(ops []space.Op) {
+func (x *writeOverlay) bind(ops []space.Op) {
 	for i := range ops {
 		o := &ops[i]
 		if o.Code != space.OpCheck {

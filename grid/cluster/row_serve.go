@@ -22,36 +22,36 @@ import (
 // overtakes. Otherwise its calls go back into the line too.
 
 const (
-	// maxRow and maxRowBytes bound the calls of a row and their commands, and rowTime how
+	// maxBatchCalls and maxBatchBytes bound the calls of a row and their commands, and batchTime how
 	// long its handlers may take until it is proposed. More would not raise the throughput,
 	// only the time that the first one waits for its answer.
-	maxRow      = 1024
-	maxRowBytes = 1 << 20
-	rowTime     = 5 * time.Millisecond
-	// longRow is from how many calls on the next row is run while this one is on its way, though
+	maxBatchCalls = 1024
+	maxBatchBytes = 1 << 20
+	batchTime     = 5 * time.Millisecond
+	// longBatch is from how many calls on the next row is run while this one is on its way, though
 	// nobody waits in line yet. Shorter ones gain more by sharing a round of the log.
-	longRow = 128
-	// rowTimeBehind is rowTime while the row ahead is on its way, and this one has to wait anyway.
-	rowTimeBehind = handlerTime / 4
+	longBatch = 128
+	// pipelinedBatchTime is batchTime while the row ahead is on its way, and this one has to wait anyway.
+	pipelinedBatchTime = handlerTime / 4
 	// handlerTime is how long a line waits for one handler. Then it goes on without it.
 	handlerTime = 100 * time.Millisecond
 )
 
-// row is the calls of a line that are served together.
-type row struct {
-	h     *held
-	ln    *line
-	p     *carried
-	begun time.Time
-	until time.Time // commands wait no longer for room
-	left  leavings
-	bytes int
-	full  bool // nobody can be run over what it leaves
-	timer *time.Timer
+// callBatch is the calls of a line that are served together.
+type callBatch struct {
+	h       *groupReplica
+	queue   *keyQueue
+	p       *hostedPartition
+	begun   time.Time
+	until   time.Time // commands wait no longer for room
+	overlay writeOverlay
+	bytes   int
+	full    bool // nobody can be run over what it leaves
+	timer   *time.Timer
 	// cut says that it ended at one of its bounds, and searched that a handler has searched: the
 	// next one would have to look past all that this one leaves.
 	cut, searched bool
-	ahead         *ending // of the row that it is run over; nil: that one is applied
+	inFlight      *batchResult // of the row that it is run over; nil: that one is applied
 	// ops and encoded are scratch of the goroutine that runs the handlers.
 	ops     []space.Op
 	encoded []byte
@@ -59,17 +59,17 @@ type row struct {
 	mu struct {
 		sync.Mutex
 		sealed bool // no more calls come into it
-		served []served
+		served []executedCall
 	}
 }
 
-// ending is what comes of a row that is on its way.
-type ending struct {
+// batchResult is what comes of a row that is on its way.
+type batchResult struct {
 	done  chan struct{}
 	whole bool // all of its calls did what they were run to do; valid once done
 }
 
-func (e *ending) pending() bool {
+func (e *batchResult) pending() bool {
 	if e == nil {
 		return false
 	}
@@ -81,51 +81,51 @@ func (e *ending) pending() bool {
 	}
 }
 
-// served is a call of a row that has been run.
-type served struct {
-	q       *queued
+// executedCall is a call of a row that has been run.
+type executedCall struct {
+	q       *queuedCall
 	command []byte
 	refused *pendingRefusal // instead of a command
 }
 
-// serveLine serves a line until it is over, or until another goroutine has taken over because
+// serveQueue serves a line until it is over, or until another goroutine has taken over because
 // a handler takes long.
-func (h *held) serveLine(ln *line) {
-	var ahead *ending
-	var left leavings
+func (h *groupReplica) serveQueue(ln *keyQueue) {
+	var ahead *batchResult
+	var left writeOverlay
 	steady := false // the last row that has ended went through whole
 	calls := 0      // of the last row
-	for ahead != nil || h.lines.await(ln) {
-		p := h.host.partition(ln.partition)
+	for ahead != nil || h.hotKeys.await(ln) {
+		p := h.fsm.partition(ln.partition)
 		if p == nil {
-			h.lines.release(h.notLeader())
+			h.hotKeys.release(h.notLeader())
 			return
 		}
-		if ahead == nil && h.lines.hurry(ln) {
+		if ahead == nil && h.hotKeys.prioritize(ln) {
 			// What is on its way already is applied before the row begins.
 			_ = h.tick(h.ctx, ln.l, ln.partition) // if it fails, so will the row
 		}
-		r := &row{h: h, ln: ln, p: p, begun: time.Now(), until: h.n.patience(), ahead: ahead, left: left}
-		r.mu.served = make([]served, 0, calls+calls/4)
-		r.timer = time.AfterFunc(handlerTime, r.goOn)
+		r := &callBatch{h: h, queue: ln, p: p, begun: time.Now(), until: h.n.backpressureDeadline(), inFlight: ahead, overlay: left}
+		r.mu.served = make([]executedCall, 0, calls+calls/4)
+		r.timer = time.AfterFunc(handlerTime, r.takeOver)
 		if !r.run() {
 			return
 		}
-		ahead, left, calls = nil, leavings{}, len(r.mu.served)
+		ahead, left, calls = nil, writeOverlay{}, len(r.mu.served)
 		switch {
-		case !r.follows():
+		case !r.awaitInFlight():
 			steady = false
-		case steady && (r.cut || len(r.mu.served) >= longRow) && !r.searched && p.Level() >= space.LevelRows:
-			ahead, left = r.start(), r.left.behind()
-		case len(r.mu.served) > 0 || r.ahead == nil:
+		case steady && (r.cut || len(r.mu.served) >= longBatch) && !r.searched && p.Level() >= space.LevelRows:
+			ahead, left = r.start(), r.overlay.successor()
+		case len(r.mu.served) > 0 || r.inFlight == nil:
 			steady = r.finish()
 		}
 	}
 }
 
 // start finishes the row on another goroutine.
-func (r *row) start() *ending {
-	e := &ending{done: make(chan struct{})}
+func (r *callBatch) start() *batchResult {
+	e := &batchResult{done: make(chan struct{})}
 	go func() {
 		defer close(e.done)
 		e.whole = r.finish()
@@ -133,36 +133,36 @@ func (r *row) start() *ending {
 	return e
 }
 
-// follows waits for the row ahead, and reports whether that went through whole. If not, the calls of
+// awaitInFlight waits for the row ahead, and reports whether that went through whole. If not, the calls of
 // this one are in line again.
-func (r *row) follows() bool {
-	if r.ahead == nil {
+func (r *callBatch) awaitInFlight() bool {
+	if r.inFlight == nil {
 		return true
 	}
-	if <-r.ahead.done; r.ahead.whole {
+	if <-r.inFlight.done; r.inFlight.whole {
 		return true
 	}
 	for _, s := range r.mu.served {
 		if s.refused != nil || s.q.reopen() {
-			r.h.lines.back(r.ln, s.q, nil)
+			r.h.hotKeys.requeue(r.queue, s.q, nil)
 		}
 	}
 	return false
 }
 
-// goOn takes the line over from a goroutine whose handler takes long.
-func (r *row) goOn() {
+// takeOver takes the line over from a goroutine whose handler takes long.
+func (r *callBatch) takeOver() {
 	if !r.seal() {
 		return
 	}
-	if r.follows() {
+	if r.awaitInFlight() {
 		r.finish()
 	}
-	r.h.serveLine(r.ln)
+	r.h.serveQueue(r.queue)
 }
 
 // seal ends the row, and reports whether it was the caller who did.
-func (r *row) seal() bool {
+func (r *callBatch) seal() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.sealed {
@@ -174,7 +174,7 @@ func (r *row) seal() bool {
 
 // add puts a call into the row, with the operations of its command and the time at which it was
 // run; false if the row is sealed.
-func (r *row) add(s served, ops []space.Op, now space.Time) bool {
+func (r *callBatch) add(s executedCall, ops []space.Op, now space.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.sealed {
@@ -182,19 +182,19 @@ func (r *row) add(s served, ops []space.Op, now space.Time) bool {
 	}
 	r.mu.served = append(r.mu.served, s)
 	r.bytes += len(s.command)
-	r.full = !r.left.add(ops, now, r.h.leaseOf)
+	r.full = !r.overlay.add(ops, now, r.h.leaseOf)
 	return true
 }
 
 // run runs the handlers of the row. It returns false if the line is another goroutine's by now.
-func (r *row) run() bool {
+func (r *callBatch) run() bool {
 	var c space.Command
 	at := r.begun
 	for n := 0; !r.full; {
-		if r.cut = n == maxRow || r.bytes >= maxRowBytes || r.late(at); r.cut {
+		if r.cut = n == maxBatchCalls || r.bytes >= maxBatchBytes || r.late(at); r.cut {
 			break
 		}
-		q := r.h.lines.next(r.ln, at)
+		q := r.h.hotKeys.next(r.queue, at)
 		if q == nil {
 			if !r.awaitCall(at) {
 				break
@@ -203,7 +203,7 @@ func (r *row) run() bool {
 			continue
 		}
 		n++
-		now := r.ln.l.at(r.p.ID(), at)
+		now := r.queue.l.at(r.p.ID(), at)
 		s, some := r.serve(q, now, &c)
 		r.searched = r.searched || q.searches.Load()
 		switch {
@@ -212,11 +212,11 @@ func (r *row) run() bool {
 		case s.refused == nil && !q.reopen():
 			return false // its caller has gone
 		case time.Since(at) < handlerTime/2:
-			r.h.lines.back(r.ln, q, nil) // it was not this one that took long
+			r.h.hotKeys.requeue(r.queue, q, nil) // it was not this one that took long
 			return false
 		default:
 			r.h.log.Warn("a handler takes long: the others do not wait for it", "unit", q.call.Unit, "handler", q.call.Handler, "time", time.Since(at))
-			q.finish(Outcome{Err: errPassedOver})
+			q.finish(Outcome{Err: errEvicted})
 			return false
 		}
 	}
@@ -225,48 +225,48 @@ func (r *row) run() bool {
 }
 
 // awaitCall waits while the row ahead is on its way, and reports whether somebody may have come.
-func (r *row) awaitCall(now time.Time) bool {
-	if !r.ahead.pending() {
+func (r *callBatch) awaitCall(now time.Time) bool {
+	if !r.inFlight.pending() {
 		return false
 	}
-	over := time.NewTimer(rowTimeBehind - now.Sub(r.begun))
+	over := time.NewTimer(pipelinedBatchTime - now.Sub(r.begun))
 	defer over.Stop()
 	select {
-	case <-r.ln.wake:
+	case <-r.queue.wake:
 		return true
-	case <-r.ahead.done:
+	case <-r.inFlight.done:
 	case <-over.C:
 	}
 	return false
 }
 
 // late reports whether the handlers of the row have had their time.
-func (r *row) late(now time.Time) bool {
+func (r *callBatch) late(now time.Time) bool {
 	took := now.Sub(r.begun)
-	return took >= rowTimeBehind || took >= rowTime && !r.ahead.pending()
+	return took >= pipelinedBatchTime || took >= batchTime && !r.inFlight.pending()
 }
 
 // serve runs a call over what those before it leave. It returns false if the call has its
 // answer, or comes again. now is the time on the partition's clock. c becomes the command of the
 // call, which has no operations if it needs none.
-func (r *row) serve(q *queued, now space.Time, c *space.Command) (s served, some bool) {
+func (r *callBatch) serve(q *queuedCall, now space.Time, c *space.Command) (s executedCall, some bool) {
 	c.Ops = c.Ops[:0]
-	if q.tell != nil && q.ctx.Err() != nil { // nobody is there to take it out of the line
-		q.finish(Outcome{Err: leftLine(q)})
+	if q.callback != nil && q.ctx.Err() != nil { // nobody is there to take it out of the line
+		q.finish(Outcome{Err: leftQueueError(q)})
 		return s, false
 	}
-	h, l := r.h, r.ln.l
+	h, l := r.h, r.queue.l
 	since := r.p.Changelog().Last()
-	v := &handlerView{ctx: q.ctx, h: h, l: l, q: q, p: r.p, now: now, left: &r.left, room: r.ops[:0]}
+	v := &handlerView{ctx: q.ctx, h: h, l: l, q: q, p: r.p, now: now, overlay: &r.overlay, scratch: r.ops[:0]}
 	ops, err := h.n.cfg.Handlers.Invoke(q.ctx, q.call, v)
-	if errors.Is(err, errEarly) || v.overContent.Load() && r.p.Level() < space.LevelRows && !errors.Is(err, ErrUnavailable) {
+	if errors.Is(err, errNextBatch) || v.sawOverlayValue.Load() && r.p.Level() < space.LevelRows && !errors.Is(err, ErrUnavailable) {
 		// There is no check yet for what has no version.
-		h.lines.back(r.ln, q, nil)
+		h.hotKeys.requeue(r.queue, q, nil)
 		r.full = true
 		return s, false
 	}
-	r.left.bind(ops)
-	speculative := v.over.Load() || v.hid.Load()
+	r.overlay.bind(ops)
+	speculative := v.sawOverlay.Load() || v.hid.Load()
 	if err != nil {
 		err = refusal(err)
 		handler, own := errors.AsType[*HandlerError](err)
@@ -291,11 +291,11 @@ func (r *row) serve(q *queued, now space.Time, c *space.Command) (s served, some
 		q.finish(Outcome{Err: err})
 		return s, false
 	}
-	return served{q: q, command: sub.Command}, q.propose()
+	return executedCall{q: q, command: sub.Command}, q.propose()
 }
 
 // leaseOf returns the lease that a space grants by itself.
-func (h *held) leaseOf(id space.ID) time.Duration {
+func (h *groupReplica) leaseOf(id space.ID) time.Duration {
 	if def, ok := h.n.control.State().SpaceByID(id); ok {
 		return def.Lease
 	}
@@ -304,11 +304,11 @@ func (h *held) leaseOf(id space.ID) time.Duration {
 
 // finish proposes the row and answers its calls. What fails because something else has come
 // in between goes back into the line. It reports whether no command failed.
-func (r *row) finish() (whole bool) {
-	h, l := r.h, r.ln.l
-	h.lines.left(r.ln, &r.left, len(r.mu.served))
-	subs, of := make([]Submission, 0, len(r.mu.served)), make([]served, 0, len(r.mu.served))
-	var refused []served
+func (r *callBatch) finish() (whole bool) {
+	h, l := r.h, r.queue.l
+	h.hotKeys.recordWrites(r.queue, &r.overlay, len(r.mu.served))
+	subs, of := make([]Submission, 0, len(r.mu.served)), make([]executedCall, 0, len(r.mu.served))
+	var refused []executedCall
 	for _, s := range r.mu.served {
 		if s.refused != nil {
 			refused = append(refused, s)
@@ -321,7 +321,7 @@ func (r *row) finish() (whole bool) {
 	if len(refused) > 0 {
 		wg.Go(func() {
 			unsure := h.confirm(h.ctx, l)
-			if h.host.partition(r.p.ID()) != r.p {
+			if h.fsm.partition(r.p.ID()) != r.p {
 				unsure = h.notLeader() // calls may have joined the row after the partition had left
 			}
 			for _, s := range refused {
@@ -333,27 +333,27 @@ func (r *row) finish() (whole bool) {
 	beaten, whole := len(subs)+retried > 0, retried == 0
 	for i, out := range h.submit(h.ctx, l, subs) {
 		q := of[i].q
-		v := aftermathOf(out, of[i].command, stamp)
+		v := decideRetry(out, of[i].command, stamp)
 		whole = whole && out.Err == nil && !space.Aborted(out.Reply)
 		switch {
 		case v.final:
 			beaten = false
 			q.finish(out)
-		case !q.again(v.kept):
+		case !q.nextAttempt(v.deduplicated):
 			q.finish(Outcome{Reply: spentReply()})
 		case q.reopen():
 			r.retry(q, v)
 		}
 	}
-	h.lines.served(r.ln, beaten)
+	h.hotKeys.served(r.queue, beaten)
 	wg.Wait()
 	return whole
 }
 
 // retry puts a call that has lost a conflict, or met a lock, back into the queue.
-func (r *row) retry(q *queued, v aftermath) {
+func (r *callBatch) retry(q *queuedCall, v retryDecision) {
 	if v.locked {
 		q.ready = time.Now().Add(backoff.Jittered(lockWait))
 	}
-	r.h.lines.back(r.ln, q, v.met)
+	r.h.hotKeys.requeue(r.queue, q, v.conflictKey)
 }

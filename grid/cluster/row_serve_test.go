@@ -68,7 +68,7 @@ func TestLatecomersAreRunBehindALongRow(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		for range longRow {
+		for range longBatch {
 			x.come(t.Context(), "", answered)
 		}
 		time.Sleep(held50 + 3*way) // the first row is back, and theirs has reached the followers
@@ -77,7 +77,7 @@ func TestLatecomersAreRunBehindALongRow(t *testing.T) {
 		got.mu.Lock()
 		answers := len(got.got)
 		got.mu.Unlock()
-		if before != longRow+2 || c.runs.Load() != before+1 || answers != 1 {
+		if before != longBatch+2 || c.runs.Load() != before+1 || answers != 1 {
 			t.Errorf("%d runs before the latecomer and %d with it, %d answers", before, c.runs.Load(), answers)
 		}
 		x.wg.Wait()
@@ -94,7 +94,7 @@ func queueingAmongThree(t *testing.T, c *turnstile, way time.Duration) (x *queue
 	g.eventually("the cluster is whole", g.whole)
 	g.eventually("it is at its level", func() bool { return g.levels(space.NewestLevel) })
 	for _, n := range g.nodes {
-		if n.held(1).serving() != nil {
+		if n.replicaOf(1).serving() != nil {
 			x = queueingAt(t, n, c)
 		}
 	}

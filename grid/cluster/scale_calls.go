@@ -48,13 +48,13 @@ func (c scaleCalls) answer(ctx context.Context, kind uint8, body []byte) ([]byte
 	n := c.n
 	switch kind {
 	case rpc.CallRoom:
-		return answerWith(body, n.intake.lack)
+		return answerWith(body, n.copyThrottle.refusalReason)
 	case rpc.CallSurvey:
-		return json.Marshal(surveyor{n}.own(ctx))
+		return json.Marshal(surveyCollector{n}.own(ctx))
 	case rpc.CallReach:
 		return answerWith(body, func(id MemberID) bool { return answers(ctx, n, id) })
 	case rpc.CallFarewell:
-		return answerWith(body, n.dismissal.hear)
+		return answerWith(body, n.dismissal.handleNotice)
 	case rpc.CallKept:
 		return answerWith(body, c.kept)
 	}
@@ -73,14 +73,14 @@ func (c scaleCalls) answer(ctx context.Context, kind uint8, body []byte) ([]byte
 	return json.Marshal(a)
 }
 
-// keptAnswer is how far a member's store is with a partition.
-type keptAnswer struct {
+// storeProgress is how far a member's store is with a partition.
+type storeProgress struct {
 	Store bool      `json:"store"` // there is one
 	Fed   bool      `json:"fed"`   // it follows the partition
 	Seq   space.Seq `json:"seq"`
 }
 
-func (c scaleCalls) kept(p space.PartitionID) (a keptAnswer) {
+func (c scaleCalls) kept(p space.PartitionID) (a storeProgress) {
 	if a.Store = c.n.cfg.Store != nil; a.Store {
 		a.Seq, a.Fed = c.n.cfg.Store.Watermarks()[p]
 	}
@@ -90,7 +90,7 @@ func (c scaleCalls) kept(p space.PartitionID) (a keptAnswer) {
 // storeReaches reports whether a member's store has a partition up to a change, and whether the
 // member keeps a store. One that does not answer may.
 func storeReaches(ctx context.Context, n *Node, m MemberID, p space.PartitionID, seq space.Seq) (has, keeps bool) {
-	a, err := askMember[keptAnswer](ctx, n, m, rpc.CallKept, p)
+	a, err := askMember[storeProgress](ctx, n, m, rpc.CallKept, p)
 	return err == nil && a.Fed && a.Seq >= seq, err != nil || a.Store
 }
 
@@ -101,6 +101,6 @@ const reachTime = time.Second
 func answers(ctx context.Context, n *Node, id MemberID) bool {
 	ctx, cancel := context.WithTimeout(ctx, reachTime)
 	defer cancel()
-	a, err := n.probe(ctx, id, probe{})
+	a, err := n.probe(ctx, id, probeRequest{})
 	return err == nil && a.Member.ID == id && (a.Cluster.IsZero() || a.Cluster == n.control.State().Cluster)
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // status answers Inspect("scale").
-func (sv surveyor) status(ctx context.Context) (*scale.Status, error) {
+func (sv surveyCollector) status(ctx context.Context) (*scale.Status, error) {
 	agreed := sv.n.agree(ctx) == nil
 	s := sv.n.control.State()
 	if !s.Formed() {
@@ -196,8 +196,8 @@ func (r *scaleReport) planPartitions(weights []control.Weight) {
 	switch pace := r.x.Pace(); {
 	case r.s.Level < space.LevelManaged, want == have && !r.x.Uneven && !control.Pays(r.s, weights, moves):
 		return
-	case whyStill(r.s) != "":
-		r.notef("groups and partitions wait: %s", whyStill(r.s))
+	case rebalanceBlocker(r.s) != "":
+		r.notef("groups and partitions wait: %s", rebalanceBlocker(r.s))
 	case want > have && r.x.Follow:
 		r.notef("groups are added once the number of members has been steady for %v", pace.GrowAfter)
 	case want < have && r.x.Follow && len(r.x.Moves) == 0:

@@ -31,7 +31,7 @@ func inRig(t *testing.T, members int, cfg NodeConfig, test func(*testing.T, *rig
 
 func (g *rig) scale() *scale.Status {
 	g.t.Helper()
-	s, err := surveyor{g.nodes["a"]}.status(g.t.Context())
+	s, err := surveyCollector{g.nodes["a"]}.status(g.t.Context())
 	if err != nil {
 		g.t.Fatal(err)
 	}
@@ -196,7 +196,7 @@ func TestACopyIsPacedAndPlannedAnew(t *testing.T) {
 		for i := range 8 {
 			write(t, r, defaultSpace(t, r), fmt.Sprint(i), strings.Repeat("x", 256<<10))
 		}
-		if err := g.nodes["a"].held(1).group.Snapshot(t.Context()); err != nil {
+		if err := g.nodes["a"].replicaOf(1).group.Snapshot(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		copying := func() string {
@@ -210,7 +210,7 @@ func TestACopyIsPacedAndPlannedAnew(t *testing.T) {
 		g.start("b", "c", "d")
 		g.crash(copying())
 		slow := copying()
-		g.nodes[slow].intake.admit(t.Context(), 1<<30, true)
+		g.nodes[slow].copyThrottle.admit(t.Context(), 1<<30, true)
 		g.noted("got no nearer")
 		g.until("the third has it", func(s *scale.Status) bool { return len(s.Groups[0].Voters) == 2 })
 	})
@@ -261,10 +261,10 @@ func TestDirectWritesMove(t *testing.T) {
 		write(t, r, id, "{k}ballast", strings.Repeat("x", 256<<10))
 		g.order(&SetScale{CopyRate: 1 << 20})
 		g.order(move)
-		g.eventually("the copy has begun", func() bool { return n.held(move.To).host.moves.copy.Load() != nil })
+		g.eventually("the copy has begun", func() bool { return n.replicaOf(move.To).fsm.moves.copy.Load() != nil })
 		g.order(&CancelMove{Partition: p})
 		time.Sleep(time.Second)
-		if n.held(move.To).host.moves.copy.Load() != nil || r.State().Table[p] == move.To {
+		if n.replicaOf(move.To).fsm.moves.copy.Load() != nil || r.State().Table[p] == move.To {
 			t.Fatal("the move goes on")
 		}
 		g.order(move)
@@ -278,7 +278,7 @@ func TestDirectWritesMove(t *testing.T) {
 				one(t, r, "k", op)
 			}
 		}
-		if moved := n.held(move.To).host.partition(p); !direct || moved == nil || moved.Count(id) != 21 {
+		if moved := n.replicaOf(move.To).fsm.partition(p); !direct || moved == nil || moved.Count(id) != 21 {
 			t.Errorf("in place again: %v; %+v", direct, g.scale())
 		}
 	})
@@ -324,8 +324,8 @@ func TestAnOldTableChangesNothing(t *testing.T) {
 			age()
 			synctest.Wait()
 			n.caughtUp.Store(false)
-			err := (&keeper{n: n}).keepAll(&old)
-			if h := n.held(3); h != nil && len(h.host.all()) > 0 || n.held(1) == nil || n.held(2) == nil {
+			err := (&replicaReconciler{n: n}).reconcileAll(&old)
+			if h := n.replicaOf(3); h != nil && len(h.fsm.all()) > 0 || n.replicaOf(1) == nil || n.replicaOf(2) == nil {
 				t.Errorf("a group was begun anew, or a replica thrown away: %v", err)
 			}
 		}

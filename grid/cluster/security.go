@@ -45,8 +45,8 @@ type Security struct {
 // lingerTime is for how long a connection whose login has ended is told so, before it is closed.
 const lingerTime = 10 * time.Second
 
-// closure is what only a member of a closed grid has.
-type closure struct {
+// memberSecurity is what only a member of a closed grid has.
+type memberSecurity struct {
 	gate  *access.Gate
 	guard *guard.Guard
 	admin *wire.Mux // nil: no socket
@@ -55,10 +55,10 @@ type closure struct {
 }
 
 // Guard is for package grid: the way to the partitions for users. It is nil in an open grid.
-func (n *Node) Guard() *guard.Guard { return n.closure.guard }
+func (n *Node) Guard() *guard.Guard { return n.security.guard }
 
-// closePort gets the member its certificates, and puts them before its listener and its dialer.
-func (n *Node) closePort(ctx context.Context, l net.Listener) (net.Listener, error) {
+// securePort gets the member its certificates, and puts them before its listener and its dialer.
+func (n *Node) securePort(ctx context.Context, l net.Listener) (net.Listener, error) {
 	s := n.cfg.Security
 	if s == nil {
 		return l, nil
@@ -78,8 +78,8 @@ func (n *Node) closePort(ctx context.Context, l net.Listener) (net.Listener, err
 	if s.Audit != nil {
 		audit = s.Audit.With("member", string(n.name))
 	}
-	gate := access.NewGate(access.Config{Register: register{n}, Certs: certs, Gossip: n.GossipAddr, Unavailable: ErrUnavailable, Logger: n.log, Audit: audit})
-	n.closure.gate, n.dial, n.cfg.GossipKey = gate, certs.Dialer(cert.Member), certs.GossipKey()
+	gate := access.NewGate(access.Config{Register: userRegistry{n}, Certs: certs, Gossip: n.GossipAddr, Unavailable: ErrUnavailable, Logger: n.log, Audit: audit})
+	n.security.gate, n.dial, n.cfg.GossipKey = gate, certs.Dialer(cert.Member), certs.GossipKey()
 	return certs.Listener(l, gate.Desk()), nil
 }
 
@@ -96,7 +96,7 @@ func (n *Node) memberAddrs() []string {
 
 // openGuard starts what a closed grid needs once there is a router.
 func (n *Node) openGuard() (err error) {
-	s, c := n.cfg.Security, &n.closure
+	s, c := n.cfg.Security, &n.security
 	if s == nil {
 		return nil
 	}
@@ -136,7 +136,7 @@ func (n *Node) serveRequests(s *rpc.Server) func(net.Conn) {
 		login, stop := who.While(context.Background(), who.Ended)
 		defer stop()
 		defer context.AfterFunc(login, func() { _ = nc.SetReadDeadline(time.Now().Add(lingerTime)) })()
-		answerOn(nc, n.closure.guard.Server(who, s.Service))
+		answerOn(nc, n.security.guard.Server(who, s.Service))
 	}
 }
 
@@ -171,5 +171,5 @@ func (n *Node) serveOperator(nc net.Conn, svc Service) {
 			}
 		})
 	}
-	answerOn(nc, n.closure.guard.Server(n.closure.gate.Operator(), svc))
+	answerOn(nc, n.security.guard.Server(n.security.gate.Operator(), svc))
 }

@@ -13,7 +13,7 @@ import (
 // feedSinks has the member's sinks fed from the partitions of a group that this
 // replica leads. It is called in every round; only the first of a leadership and
 // those after a change of the sinks or the partitions do something.
-func (h *held) feedSinks(l *leadership) {
+func (h *groupReplica) feedSinks(l *leadership) {
 	sinks := h.n.cfg.Sinks
 	if sinks == nil {
 		return
@@ -25,15 +25,15 @@ func (h *held) feedSinks(l *leadership) {
 	}
 	h.feeding.Lock()
 	defer h.feeding.Unlock()
-	if h.lead.Load() != l || h.feeding.term == l.term && h.feeding.of == l.carries {
+	if h.lead.Load() != l || h.feeding.term == l.term && h.feeding.of == l.partitions {
 		return
 	}
-	h.n.feeds.sinks.offer(h, h.feeding.term != l.term, func() map[space.PartitionID]*carried { return *l.carries })
-	h.feeding.term, h.feeding.of = l.term, l.carries
+	h.n.feeds.sinks.offer(h, h.feeding.term != l.term, func() map[space.PartitionID]*hostedPartition { return *l.partitions })
+	h.feeding.term, h.feeding.of = l.term, l.partitions
 }
 
-// starveSinks ends that. It must be called after the leadership is over.
-func (h *held) starveSinks() {
+// stopFeedingSinks ends that. It must be called after the leadership is over.
+func (h *groupReplica) stopFeedingSinks() {
 	sinks := h.n.cfg.Sinks
 	if sinks == nil {
 		return
@@ -62,11 +62,11 @@ func (n *Node) Watermark(ctx context.Context, p space.PartitionID, sink space.Si
 	if int(p) >= len(s.Table) {
 		return 0, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("there is no partition %d", p)}
 	}
-	h := n.held(s.Table[p])
+	h := n.replicaOf(s.Table[p])
 	if h == nil {
 		return 0, &NotLeaderError{Group: s.Table[p]}
 	}
-	c := h.host.holds(p)
+	c := h.fsm.partitionOrFrozen(p)
 	if c == nil {
 		return 0, &NotLeaderError{Group: h.id}
 	}
@@ -107,7 +107,7 @@ func (n *Node) AwaitDurable(ctx context.Context, p space.PartitionID, seq space.
 		}
 		durable := false
 		err = h.group.Inspect(ctx, func() {
-			c := h.host.partition(p)
+			c := h.fsm.partition(p)
 			if c == nil {
 				return
 			}

@@ -40,7 +40,7 @@ func (n *Node) openSpill() (err error) {
 func (n *Node) changelogs() (logs []*space.Changelog, memory int64) {
 	for i := range n.groups {
 		if h := n.groups[i].Load(); h != nil {
-			for _, p := range h.host.all() {
+			for _, p := range h.fsm.all() {
 				logs = append(logs, p.Changelog())
 				memory += p.Changelog().Memory()
 			}

@@ -15,8 +15,8 @@ import (
 // loadWindow is the least time over which the commands of a partition are counted.
 const loadWindow = 10 * time.Second
 
-// survey is what one member tells of the groups that it leads and the copies that it receives.
-type survey struct {
+// memberSurvey is what one member tells of the groups that it leads and the copies that it receives.
+type memberSurvey struct {
 	Leads     map[GroupID]groupSurvey `json:"leads"`
 	Snapshots map[GroupID]scale.Copy  `json:"snapshots"`
 	Received  int64                   `json:"received"`
@@ -32,16 +32,16 @@ type groupSurvey struct {
 	leader MemberID
 }
 
-// weigher weighs the partitions of a leadership. It is used while nothing is applied.
-type weigher struct {
+// loadMeter weighs the partitions of a leadership. It is used while nothing is applied.
+type loadMeter struct {
 	at    time.Time
 	loads map[space.PartitionID]float64
 }
 
 // weigh returns nil if the group is closing or ctx has ended.
-func (m *weigher) weigh(ctx context.Context, h *held) (weights map[space.PartitionID]control.Weight) {
+func (m *loadMeter) weigh(ctx context.Context, h *groupReplica) (weights map[space.PartitionID]control.Weight) {
 	_ = h.group.Inspect(ctx, func() {
-		all := h.host.withFrozen()
+		all := h.fsm.withFrozen()
 		if since := time.Since(m.at); since >= loadWindow {
 			m.loads = map[space.PartitionID]float64{}
 			for id, p := range all {
@@ -60,21 +60,21 @@ func (m *weigher) weigh(ctx context.Context, h *held) (weights map[space.Partiti
 	return weights
 }
 
-// surveyor gathers surveys.
-type surveyor struct{ n *Node }
+// surveyCollector gathers surveys.
+type surveyCollector struct{ n *Node }
 
-func (sv surveyor) own(ctx context.Context) *survey {
+func (sv surveyCollector) own(ctx context.Context) *memberSurvey {
 	n := sv.n
-	own := &survey{Leads: map[GroupID]groupSurvey{}, Snapshots: map[GroupID]scale.Copy{}, Received: n.intake.received.Load()}
+	own := &memberSurvey{Leads: map[GroupID]groupSurvey{}, Snapshots: map[GroupID]scale.Copy{}, Received: n.copyThrottle.received.Load()}
 	for _, g := range n.control.State().Groups {
 		if r, ok := g.Replica(n.name); ok && r.Role == Learner {
-			own.Snapshots[g.ID] = n.intake.snapshots[g.ID].view()
+			own.Snapshots[g.ID] = n.copyThrottle.snapshots[g.ID].view()
 		}
 		h, l, err := n.leading(g.ID)
 		if err != nil {
 			continue
 		}
-		led := groupSurvey{Term: l.term, Weights: l.weigher.weigh(ctx, h), Leaving: h.mover.progress.view()}
+		led := groupSurvey{Term: l.term, Weights: l.loadMeter.weigh(ctx, h), Leaving: h.mover.progress.view()}
 		for id, votes := range h.members() {
 			if votes {
 				led.Voters = append(led.Voters, id.Member)
@@ -90,10 +90,10 @@ func (sv surveyor) own(ctx context.Context) *survey {
 }
 
 // surveys are those of the members that have answered.
-type surveys map[MemberID]*survey
+type surveys map[MemberID]*memberSurvey
 
 // all asks every member that is not known to be gone.
-func (sv surveyor) all(ctx context.Context, s *State) surveys {
+func (sv surveyCollector) all(ctx context.Context, s *State) surveys {
 	ctx, cancel := context.WithTimeout(ctx, reachTime)
 	defer cancel()
 	all := surveys{}
@@ -104,7 +104,7 @@ func (sv surveyor) all(ctx context.Context, s *State) surveys {
 			continue
 		}
 		wg.Go(func() {
-			if its, err := askMember[survey](ctx, sv.n, id, rpc.CallSurvey, nil); err == nil {
+			if its, err := askMember[memberSurvey](ctx, sv.n, id, rpc.CallSurvey, nil); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				all[id] = &its

@@ -17,17 +17,17 @@ type sweptStore interface {
 	Forget(p space.PartitionID) error
 }
 
-// sweeper frees the store of partitions that have left this member, and gossip of members that
+// storeSweeper frees the store of partitions that have left this member, and gossip of members that
 // have left the cluster. It is one goroutine.
-type sweeper struct {
+type storeSweeper struct {
 	n     *Node
 	stray map[space.PartitionID]bool // at the last look
 	table uint64                     // version at which there was none
 }
 
-func (sw *sweeper) run() {
+func (sw *storeSweeper) run() {
 	n := sw.n
-	for n.rest(sweepEvery, nil, nil); n.ctx.Err() == nil; n.rest(sweepEvery, nil, nil) {
+	for n.sleep(sweepEvery, nil, nil); n.ctx.Err() == nil; n.sleep(sweepEvery, nil, nil) {
 		s := n.control.State()
 		if s.Level < space.LevelManaged || n.gossip == nil {
 			continue
@@ -45,7 +45,7 @@ func (sw *sweeper) run() {
 	}
 }
 
-func (sw *sweeper) sweep(store sweptStore) error {
+func (sw *storeSweeper) sweep(store sweptStore) error {
 	n := sw.n
 	if err := n.agree(n.ctx); err != nil {
 		return err

@@ -20,20 +20,20 @@ import (
 // Only counts and sizes for operators may include them.
 
 // runAhead notes that a change may follow that the log does not have. Its caller may change the partition.
-func (c *carried) runAhead() {
+func (c *hostedPartition) runAhead() {
 	if c.unlogged.Load() == 0 {
 		c.unlogged.Store(uint64(c.Changelog().Last() + 1))
 	}
 }
 
 // logged reports whether the log is known to have what has just been found.
-func (c *carried) logged(found *Found) bool {
+func (c *hostedPartition) logged(found *Found) bool {
 	first := space.Seq(c.unlogged.Load())
 	return first == 0 || found.Code == space.OK && found.Entry.Version < first
 }
 
 // lastLogged returns the seq of the last change that the log has.
-func (c *carried) lastLogged() space.Seq {
+func (c *hostedPartition) lastLogged() space.Seq {
 	last := c.Changelog().Last()
 	if first := space.Seq(c.unlogged.Load()); first != 0 {
 		return min(last, first-1)
@@ -42,7 +42,7 @@ func (c *carried) lastLogged() space.Seq {
 }
 
 // readLogged is Changelog.Read for the changes that the log has.
-func (c *carried) readLogged(dst []space.Change, after space.Seq, maxBytes int) ([]space.Change, error) {
+func (c *hostedPartition) readLogged(dst []space.Change, after space.Seq, maxBytes int) ([]space.Change, error) {
 	had := len(dst)
 	dst, err := c.Changelog().Read(dst, after, maxBytes)
 	if first := space.Seq(c.unlogged.Load()); first != 0 {
@@ -57,12 +57,12 @@ func (c *carried) readLogged(dst []space.Change, after space.Seq, maxBytes int) 
 }
 
 // tail implements replica.GroupConfig.OnTail.
-func (h *held) tail() (logged func()) {
+func (h *groupReplica) tail() (logged func()) {
 	var (
-		ahead []*carried
+		ahead []*hostedPartition
 		lasts []space.Seq
 	)
-	for _, p := range h.host.all() {
+	for _, p := range h.fsm.all() {
 		if p.unlogged.Load() != 0 {
 			ahead, lasts = append(ahead, p), append(lasts, p.Changelog().Last())
 		}
@@ -79,14 +79,14 @@ func (h *held) tail() (logged func()) {
 			touched[i] = p.ID()
 		}
 		for _, g := range grants {
-			h.host.granted(g.partition, g.grants)
+			h.fsm.granted(g.partition, g.grants)
 		}
 		h.applied(touched)
 	}
 }
 
 // logged waits until the log has all that could be read until now.
-func (h *held) logged(ctx context.Context) error {
+func (h *groupReplica) logged(ctx context.Context) error {
 	if err := h.group.Logged(ctx); err != nil {
 		return unloggedRead(err)
 	}
@@ -98,12 +98,12 @@ func unloggedRead(err error) error {
 }
 
 // foundLogged waits until the log has what was found for the first gets.
-func (h *held) foundLogged(ctx context.Context, gets []Get, found []Found) error {
+func (h *groupReplica) foundLogged(ctx context.Context, gets []Get, found []Found) error {
 	if h.group.Unlogged() == nil {
 		return nil
 	}
 	for i := range found {
-		if p := h.host.partition(gets[i].Partition); p == nil || !p.logged(&found[i]) {
+		if p := h.fsm.partition(gets[i].Partition); p == nil || !p.logged(&found[i]) {
 			return h.logged(ctx)
 		}
 	}
@@ -112,7 +112,7 @@ func (h *held) foundLogged(ctx context.Context, gets []Get, found []Found) error
 
 // cut runs fn while nothing is applied, and returns when the log has what fn has seen. After an error
 // fn may have run.
-func (h *held) cut(ctx context.Context, fn func()) error {
+func (h *groupReplica) cut(ctx context.Context, fn func()) error {
 	if err := h.group.Inspect(ctx, fn); err != nil {
 		return err
 	}

@@ -18,9 +18,9 @@ const (
 	aheadLeast = 4
 )
 
-// lookahead reads commands and fetches their entries before they are applied. Most of the time of
+// commandPrefetcher reads commands and fetches their entries before they are applied. Most of the time of
 // applying a small write is otherwise spent waiting for memory.
-type lookahead struct {
+type commandPrefetcher struct {
 	space.Lookahead
 	commands [aheadCommands]space.Command // without Ops: not read
 	looked   int                          // how many of them are in use
@@ -28,9 +28,9 @@ type lookahead struct {
 	scratch  space.Scratch
 }
 
-// over looks at the first commands of what is left of a log entry, and returns at how many. What
+// scan looks at the first commands of what is left of a log entry, and returns at how many. What
 // does not decode is for the partition to refuse.
-func (l *lookahead) over(partitions map[space.PartitionID]*carried, commands [][]byte) (n int) {
+func (l *commandPrefetcher) scan(partitions map[space.PartitionID]*hostedPartition, commands [][]byte) (n int) {
 	l.forget()
 	if len(commands) < aheadLeast {
 		return len(commands)
@@ -67,7 +67,7 @@ func (l *lookahead) over(partitions map[space.PartitionID]*carried, commands [][
 }
 
 // apply applies the command that was the nth for over.
-func (l *lookahead) apply(n int, p *carried, stamp space.Time, command []byte) []byte {
+func (l *commandPrefetcher) apply(n int, p *hostedPartition, stamp space.Time, command []byte) []byte {
 	if c := &l.commands[n]; len(c.Ops) > 0 {
 		return p.ApplyWith(&l.scratch, stamp, c)
 	}
@@ -75,7 +75,7 @@ func (l *lookahead) apply(n int, p *carried, stamp space.Time, command []byte) [
 }
 
 // forget lets go of the commands, which point into a log entry.
-func (l *lookahead) forget() {
+func (l *commandPrefetcher) forget() {
 	for i := range l.looked {
 		l.commands[i].Ops = nil
 	}
@@ -84,7 +84,7 @@ func (l *lookahead) forget() {
 }
 
 // fetch brings the entries of the first reads into the processor's cache. Any goroutine may call it.
-func (h *host) fetch(gets []Get) {
+func (h *groupFSM) fetch(gets []Get) {
 	var ahead space.Lookahead
 	partitions := h.all()
 	for i := range gets[:min(len(gets), aheadOps)] {

@@ -17,20 +17,20 @@ const (
 	DefaultBacklogBytes = 512 << 20
 	// DefaultHoldBackWait is for how long a command waits for room then.
 	DefaultHoldBackWait = 2 * time.Second
-	// holdBackReserve is the part of the backlog that is kept for commands that
+	// backpressureReserve is the part of the backlog that is kept for commands that
 	// end what has begun: taking, acknowledging, giving back.
-	holdBackReserve = 4
+	backpressureReserve = 4
 	// nearlyHeld eighths of the backlog are worth a warning: before that the disk takes
 	// what memory has no room for.
 	nearlyHeld = 7
-	// holdBackEvery is how often a command that waits looks for room.
-	holdBackEvery = 25 * time.Millisecond
+	// backpressureEvery is how often a command that waits looks for room.
+	backpressureEvery = 25 * time.Millisecond
 	// sinkSeparator stands between the names of sinks that are behind.
 	sinkSeparator = ", "
 )
 
-// holdBack is what a leader may have to hold back. It does not change.
-type holdBack struct {
+// backpressureState is what a leader may have to hold back. It does not change.
+type backpressureState struct {
 	// behind has the partitions with more than their share of changes, and for
 	// each the names of the sinks that are behind.
 	behind map[space.PartitionID]string
@@ -38,16 +38,16 @@ type holdBack struct {
 	near   bool // it will come to that soon
 }
 
-// demand is how much a command asks of a changelog.
-type demand uint8
+// changelogDemand is how much a command asks of a changelog.
+type changelogDemand uint8
 
 const (
-	demandsNothing demand = iota // it reads, or decides what has begun
-	demandsReserve               // it ends the life of entries, or what hides them
-	demandsRoom                  // it adds bytes
+	demandsNothing changelogDemand = iota // it reads, or decides what has begun
+	demandsReserve                        // it ends the life of entries, or what hides them
+	demandsRoom                           // it adds bytes
 )
 
-func demandOf(c *space.Command) demand {
+func demandOf(c *space.Command) changelogDemand {
 	d := demandsNothing
 	for i := range c.Ops {
 		switch c.Ops[i].Code {
@@ -64,7 +64,7 @@ func demandOf(c *space.Command) demand {
 
 // refuses returns why a command cannot be taken now, or nil. backlog is what the
 // changelogs of the member have, about.
-func (b *holdBack) refuses(p space.PartitionID, c *space.Command, backlog int64) error {
+func (b *backpressureState) refuses(p space.PartitionID, c *space.Command, backlog int64) error {
 	if backlog < b.limit {
 		return nil
 	}
@@ -72,7 +72,7 @@ func (b *holdBack) refuses(p space.PartitionID, c *space.Command, backlog int64)
 	if !full {
 		return nil
 	}
-	if d := demandOf(c); d == demandsRoom || d == demandsReserve && backlog >= b.limit+b.limit/holdBackReserve {
+	if d := demandOf(c); d == demandsRoom || d == demandsReserve && backlog >= b.limit+b.limit/backpressureReserve {
 		return &HeldBackError{Partition: p, Sinks: sinks}
 	}
 	return nil
@@ -86,7 +86,7 @@ func (n *Node) HoldsBack(sink string) bool {
 		if h == nil || h.serving() == nil {
 			continue
 		}
-		b := h.holdBack.Load()
+		b := h.backpressure.Load()
 		if b == nil || n.backlog.Load() < b.limit {
 			continue
 		}
@@ -99,12 +99,12 @@ func (n *Node) HoldsBack(sink string) bool {
 	return false
 }
 
-// room waits until a command may be proposed, no longer than until. The commands
+// awaitCapacity waits until a command may be proposed, no longer than until. The commands
 // of the grid itself do not ask. size is the command's: between two weighings it
 // counts for what it adds.
-func (h *held) room(ctx context.Context, p space.PartitionID, c *space.Command, size int, until time.Time) error {
+func (h *groupReplica) awaitCapacity(ctx context.Context, p space.PartitionID, c *space.Command, size int, until time.Time) error {
 	for {
-		b := h.holdBack.Load()
+		b := h.backpressure.Load()
 		if b == nil {
 			return nil
 		}
@@ -113,32 +113,32 @@ func (h *held) room(ctx context.Context, p space.PartitionID, c *space.Command, 
 			h.n.backlog.Add(int64(size))
 			return nil
 		}
-		if !time.Now().Before(until) || !backoff.Pause(ctx, holdBackEvery) {
+		if !time.Now().Before(until) || !backoff.Pause(ctx, backpressureEvery) {
 			return err
 		}
 	}
 }
 
-// patience returns until when the commands of one request wait for room.
-func (n *Node) patience() time.Time {
+// backpressureDeadline returns until when the commands of one request wait for room.
+func (n *Node) backpressureDeadline() time.Time {
 	return time.Now().Add(max(0, cmp.Or(n.cfg.HoldBackWait, DefaultHoldBackWait)))
 }
 
-// weigh decides what may have to be held back until the next round: the partitions
+// updateBackpressure decides what may have to be held back until the next round: the partitions
 // that have more than their share, once all changelogs of the member have half of
 // what they may. Only those count whose sinks keep what retention alone would let
 // go.
-func (h *held) weigh(t *trimmer, sinks map[space.PartitionID][]lagging) {
+func (h *groupReplica) updateBackpressure(t *changelogTrimmer, sinks map[space.PartitionID][]sinkProgress) {
 	limit := h.n.backlogLimit()
 	logs, total := h.n.changelogs()
 	h.n.backlog.Store(total)
 	if total < limit/2 {
-		h.holdBack.Store(nil)
+		h.backpressure.Store(nil)
 		return
 	}
-	b := &holdBack{behind: map[space.PartitionID]string{}, limit: limit, near: total >= limit/8*nearlyHeld}
+	b := &backpressureState{behind: map[space.PartitionID]string{}, limit: limit, near: total >= limit/8*nearlyHeld}
 	share := limit / 2 / int64(max(len(logs), 1))
-	for id, p := range h.host.all() {
+	for id, p := range h.fsm.all() {
 		if p.Changelog().Bytes() < share {
 			continue
 		}
@@ -156,28 +156,28 @@ func (h *held) weigh(t *trimmer, sinks map[space.PartitionID][]lagging) {
 	if len(b.behind) == 0 {
 		b = nil
 	}
-	if was := h.holdBack.Swap(b); b != nil && b.near && (was == nil || !was.near) {
+	if was := h.backpressure.Swap(b); b != nil && b.near && (was == nil || !was.near) {
 		h.log.Warn("changes pile up for sinks that are behind: writes will be held back", "partitions", len(b.behind),
 			"changelog_bytes", total, "limit", limit)
 	}
 }
 
-// lagging is how far a required sink has come.
-type lagging struct {
+// sinkProgress is how far a required sink has come.
+type sinkProgress struct {
 	name      string
 	watermark space.Seq
 }
 
 // requiredSinks returns how far the required sinks have come by the newest
 // trimming of each partition.
-func (t *trimmer) requiredSinks(s *State) map[space.PartitionID][]lagging {
-	all := make(map[space.PartitionID][]lagging, len(t.told))
+func (t *changelogTrimmer) requiredSinks(s *State) map[space.PartitionID][]sinkProgress {
+	all := make(map[space.PartitionID][]sinkProgress, len(t.told))
 	for id, trim := range t.told {
 		for i := range s.Sinks {
 			if !s.Sinks[i].Required {
 				continue
 			}
-			x := lagging{name: s.Sinks[i].Name}
+			x := sinkProgress{name: s.Sinks[i].Name}
 			for _, w := range trim.Watermarks {
 				if w.Sink == s.Sinks[i].ID {
 					x.watermark = w.Seq

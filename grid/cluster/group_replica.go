@@ -18,48 +18,48 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
-// held is a group of partitions that this member holds a replica of: the state
+// groupReplica is a group of partitions that this member holds a replica of: the state
 // machine, the raft group around it, and what this member does for them while it
 // leads. Its goroutine owns the duties of a leader; see leader.go.
-type held struct {
+type groupReplica struct {
 	n        *Node
 	id       GroupID
 	self     replica.ServerID
 	attempt  uint64 // the bootstrap that the replica's state comes from
 	life     uint64 // of the replica; see control.ReplicaLife
 	log      *slog.Logger
-	host     *host
+	fsm      *groupFSM
 	group    *replica.Group
-	hub      hub
-	callers  callers
+	hub      followHub
+	callers  waiterRegistry
 	deferred deferredGrants
-	lines    lines
-	mover    mover
-	digests  digests
-	compared comparisons
+	hotKeys  keyQueues
+	mover    partitionMover
+	digests  digestWorker
+	verifier replicaVerifier
 	opened   atomic.Bool // group is there
 	// quarantined says that the state of this replica differs from that of the others:
 	// nobody may see it any more. It is never unset; another replica takes its place.
 	quarantined atomic.Bool
-	// doubted are the partitions whose store on this member is to be replaced whole: it
+	// suspectStores are the partitions whose store on this member is to be replaced whole: it
 	// could not be read, or was fed by a replica that differed from the others.
-	doubted sync.Map  // of space.PartitionID
-	founded time.Time // when this replica founded the group; of the goroutine that holds replicas
+	suspectStores sync.Map  // of space.PartitionID
+	founded       time.Time // when this replica founded the group; of the goroutine that holds replicas
 
 	term       atomic.Uint64              // of this replica's leadership as raft knows it; 0: does not lead
 	lead       atomic.Pointer[leadership] // set while this replica serves as leader
 	epochStart atomic.Pointer[epochStart] // nil: the epochs rise when this replica takes over
 	wake       chan struct{}              // term has changed; one slot
-	keeps      bool                       // the log outlives this process
+	durableLog bool                       // the log outlives this process
 
 	fromStore chan struct{} // the group may have begun with what the store holds; one slot
 
-	holdBack atomic.Pointer[holdBack] // nil: nothing
-	recency  recency                  // of entries that could be archived
-	feeding  struct {                 // of external sinks; see feedSinks
+	backpressure atomic.Pointer[backpressureState] // nil: nothing
+	recency      accessTracker                     // of entries that could be archived
+	feeding      struct {                          // of external sinks; see feedSinks
 		sync.Mutex
 		term uint64 // of the leadership that feeds; 0: none
-		of   *map[space.PartitionID]*carried
+		of   *map[space.PartitionID]*hostedPartition
 	}
 
 	ctx    context.Context // ends with the group
@@ -67,25 +67,25 @@ type held struct {
 	wg     sync.WaitGroup
 }
 
-// openHeld opens the replica over its storage, empty or not, and starts its duties.
-func (n *Node) openHeld(g *Group) (*held, error) {
+// openReplica opens the replica over its storage, empty or not, and starts its duties.
+func (n *Node) openReplica(g *Group) (*groupReplica, error) {
 	id := g.ID
-	h := &held{
+	h := &groupReplica{
 		n: n, id: id, attempt: g.Bootstrap.Attempt, life: control.ReplicaLife(g, n.name), self: serverID(g, Replica{Member: n.name, Incarnation: n.incarnation}),
 		log: n.log.With("group", uint32(id)), wake: make(chan struct{}, 1),
-		keeps: n.keeps(id), fromStore: make(chan struct{}, 1),
+		durableLog: n.hasDurableLog(id), fromStore: make(chan struct{}, 1),
 	}
 	h.ctx, h.cancel = context.WithCancel(n.ctx)
 	h.digests.init()
-	h.compared.init(h)
-	h.host = newHost(id, h.applied, h.restored, h.callers.granted)
-	h.host.marked, h.host.settled, h.host.spill = h.marked, h.attach, n.spillRestored
-	h.mover.h, h.mover.wake, h.host.moves.changed = h, make(chan struct{}, 1), h.regrouped
-	n.intake.snapshots[id].begin(0)
-	n.intake.begun[id].Store(false)
-	h.host.end = n.giveUp
+	h.verifier.init(h)
+	h.fsm = newGroupFSM(id, h.applied, h.restored, h.callers.granted)
+	h.fsm.marked, h.fsm.settled, h.fsm.spill = h.marked, h.attach, n.spillRestored
+	h.mover.h, h.mover.wake, h.fsm.moves.changed = h, make(chan struct{}, 1), h.regrouped
+	n.copyThrottle.snapshots[id].begin(0)
+	n.copyThrottle.begun[id].Store(false)
+	h.fsm.end = n.failStop
 	if n.cfg.Store != nil {
-		h.host.kept = ownStore{h}
+		h.fsm.store = ownStore{h}
 	}
 	storage, err := n.groupStorage(id)
 	if err != nil {
@@ -94,21 +94,21 @@ func (n *Node) openHeld(g *Group) (*held, error) {
 	}
 	h.group, err = replica.OpenGroup(replica.GroupConfig{
 		ID: uint32(id), Self: h.self, Storage: storage, Transport: n.transport,
-		StateMachine: h.host, Timing: n.cfg.Timing, Observer: h, Opening: h.opening, Logger: h.log,
+		StateMachine: h.fsm, Timing: n.cfg.Timing, Observer: h, Opening: h.opening, Logger: h.log,
 		Packs:            func() bool { return n.control.State().Level >= space.LevelPacked },
 		OnRolledBack:     func() { wake.Signal(h.wake) },
-		OnStateLost:      h.castOut,
+		OnStateLost:      h.quarantine,
 		OnCommit:         n.monitor.Commits.Observe,
-		OnUnread:         h.host.halt,
+		OnUnread:         h.fsm.halt,
 		OnTail:           h.tail,
-		OnTailLost:       n.giveUp,
+		OnTailLost:       n.failStop,
 		SnapshotLogBytes: n.cfg.SnapshotLogBytes,
 	})
 	if err != nil {
 		h.cancel()
 		return nil, fmt.Errorf("cluster: open group %d: %w", id, err)
 	}
-	if err := h.doubt(g); err != nil {
+	if err := h.markStoresSuspect(g); err != nil {
 		h.cancel()
 		return nil, errors.Join(err, h.group.Close())
 	}
@@ -124,7 +124,7 @@ func (n *Node) openHeld(g *Group) (*held, error) {
 
 // close stops the duties and the replica, and no longer feeds the store. Requests in
 // flight end as unknown.
-func (h *held) close() error {
+func (h *groupReplica) close() error {
 	err := h.end()
 	h.detach()
 	return err
@@ -132,41 +132,41 @@ func (h *held) close() error {
 
 // end stops the duties and the replica. Afterwards nothing is applied and nothing is
 // answered, and the store may still be fed.
-func (h *held) end() error {
+func (h *groupReplica) end() error {
 	h.cancel()
 	h.lead.Store(nil)
-	h.lines.release(&NotLeaderError{Group: h.id})
+	h.hotKeys.release(&NotLeaderError{Group: h.id})
 	h.wg.Wait()
-	h.starveSinks()
+	h.stopFeedingSinks()
 	err := h.group.Close()
-	h.host.moves.copy.Load().close()
+	h.fsm.moves.copy.Load().close()
 	h.hub.close()
 	return err
 }
 
 // detach no longer feeds the store.
-func (h *held) detach() { h.n.feeds.store.offer(h, false, nil) }
+func (h *groupReplica) detach() { h.n.feeds.store.offer(h, false, nil) }
 
 // Leading implements replica.Observer.
-func (h *held) Leading(term uint64) {
+func (h *groupReplica) Leading(term uint64) {
 	h.term.Store(term)
 	wake.Signal(h.wake)
 	h.n.roles.Ring()
 }
 
 // Following implements replica.Observer.
-func (h *held) Following(replica.ServerID, uint64) {
+func (h *groupReplica) Following(replica.ServerID, uint64) {
 	h.term.Store(0)
 	h.lead.Store(nil)
-	h.starveSinks()
+	h.stopFeedingSinks()
 	h.callers.release()
-	h.lines.release(&NotLeaderError{Group: h.id})
+	h.hotKeys.release(&NotLeaderError{Group: h.id})
 	wake.Signal(h.wake)
 	h.n.roles.Ring()
 }
 
 // applied runs on the applying goroutine after every log entry.
-func (h *held) applied(touched []space.PartitionID) {
+func (h *groupReplica) applied(touched []space.PartitionID) {
 	if st := h.n.cfg.Store; st != nil {
 		for _, p := range touched {
 			st.Notify(p)
@@ -182,9 +182,9 @@ func (h *held) applied(touched []space.PartitionID) {
 
 // restored runs on the applying goroutine after a snapshot has replaced the
 // partitions.
-func (h *held) restored() {
+func (h *groupReplica) restored() {
 	if !h.opened.Load() {
-		return // openHeld attaches
+		return // openReplica attaches
 	}
 	h.attach()
 	h.hub.replaced()
@@ -192,23 +192,23 @@ func (h *held) restored() {
 
 // attach feeds the store from the partitions as they are now, but for those whose log
 // goes on from what it holds.
-func (h *held) attach() {
+func (h *groupReplica) attach() {
 	wake.Signal(h.fromStore)
 	h.offerToStore(true)
 }
 
-func (h *held) offerToStore(anew bool) {
+func (h *groupReplica) offerToStore(anew bool) {
 	if h.n.cfg.Store != nil {
 		h.n.feeds.store.offer(h, anew, h.storable)
 	}
 }
 
 // storable returns the partitions that this replica may feed to the store.
-func (h *held) storable() map[space.PartitionID]*carried {
-	s, all := h.n.control.State(), map[space.PartitionID]*carried{}
+func (h *groupReplica) storable() map[space.PartitionID]*hostedPartition {
+	s, all := h.n.control.State(), map[space.PartitionID]*hostedPartition{}
 	mv, moving := control.ScaleOf(s).MoveOf(h.id)
-	for p, c := range h.host.withFrozen() {
-		if c.storeBacked.Load() && h.keeps {
+	for p, c := range h.fsm.withFrozen() {
+		if c.storeBacked.Load() && h.durableLog {
 			continue
 		}
 		// A log that is read again has partitions that left long ago.
@@ -221,7 +221,7 @@ func (h *held) storable() map[space.PartitionID]*carried {
 
 // notLeader is the refusal of what only the leader may do, with a hint at who it
 // is.
-func (h *held) notLeader() error {
+func (h *groupReplica) notLeader() error {
 	e := &NotLeaderError{Group: h.id}
 	if leader, _, ok := h.group.Leader(); ok && leader.Member != h.self.Member {
 		e.Leader = MemberID(leader.Member)
@@ -230,7 +230,7 @@ func (h *held) notLeader() error {
 }
 
 // translate turns an error of the group into one of a Service.
-func (h *held) translate(err error) error {
+func (h *groupReplica) translate(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -257,30 +257,30 @@ type leadership struct {
 	term uint64
 	// The partition clocks stood at bases when the leader's own clock, which is
 	// monotonic, stood at started. The map is replaced when a partition arrives.
-	started time.Time
-	bases   atomic.Pointer[map[space.PartitionID]space.Time]
-	solo    atomic.Pointer[solo] // for callers in this process
-	weigher weigher
+	started   time.Time
+	bases     atomic.Pointer[map[space.PartitionID]space.Time]
+	direct    atomic.Pointer[directState] // for callers in this process
+	loadMeter loadMeter
 
 	// What follows belongs to the goroutine of the duties.
-	carries  *map[space.PartitionID]*carried // as regroup has seen them last
-	exchange exchange
-	told     told
-	reviewed reviewed
-	expected *map[space.PartitionID]*carried // the partitions whose waiters parkAbsent has looked at
-	trim     trimmer
-	defined  uint64    // version of the control state that the sinks have heard of
-	offered  time.Time // when the preferred replica was last offered to lead
-	extra    struct {  // a replica that the table does not name
+	partitions *map[space.PartitionID]*hostedPartition // as regroup has seen them last
+	exchange   replicaExchange
+	applied    appliedConfig
+	reviewed   rightsReview
+	expected   *map[space.PartitionID]*hostedPartition // the partitions whose waiters parkAbsent has looked at
+	trim       changelogTrimmer
+	defined    uint64    // version of the control state that the sinks have heard of
+	offered    time.Time // when the preferred replica was last offered to lead
+	extra      struct {  // a replica that the table does not name
 		id    replica.ServerID
 		since time.Time
 	}
 	rounds uint64
-	// hands are where the next look for entries to archive begins, by partition and space.
-	hands map[hand]uint64
+	// clockHands are where the next look for entries to archive begins, by partition and space.
+	clockHands map[clockHand]uint64
 	// refills are the walks that bring archived entries back where there is room.
-	refills map[hand]refill
-	stocked map[stockedStore]struct{}
+	refills map[clockHand]refillScan
+	stocked map[replicaPartition]struct{}
 }
 
 // now returns the time on a partition's clock. It only grows.
@@ -308,17 +308,17 @@ func (l *leadership) setClock(p space.PartitionID, clock space.Time, at time.Tim
 }
 
 // serving returns the leadership under which this replica may serve, or nil.
-func (h *held) serving() *leadership { return h.lead.Load() }
+func (h *groupReplica) serving() *leadership { return h.lead.Load() }
 
-// waiting collects the outcomes of commands that were submitted together.
-type waiting struct {
+// outcomeCollector collects the outcomes of commands that were submitted together.
+type outcomeCollector struct {
 	mu   sync.Mutex
 	outs []Outcome
 	left int
 	done chan struct{}
 }
 
-func (w *waiting) finish(i int, reply []byte, err error) {
+func (w *outcomeCollector) finish(i int, reply []byte, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.outs[i] = Outcome{Reply: reply, Err: err}
@@ -329,7 +329,7 @@ func (w *waiting) finish(i int, reply []byte, err error) {
 
 // wait returns the outcomes when all are known or ctx has ended. What is not
 // known then may still happen.
-func (w *waiting) wait(ctx context.Context) []Outcome {
+func (w *outcomeCollector) wait(ctx context.Context) []Outcome {
 	select {
 	case <-w.done:
 		return w.outs
@@ -349,15 +349,15 @@ func (w *waiting) wait(ctx context.Context) []Outcome {
 // stampBytes bounds what appendCommand puts before a command.
 const stampBytes = 3 + 10
 
-// stampRooms are where commands wait with their stamps, up to maxStampRoom bytes of them.
-var stampRooms = sync.Pool{New: func() any { return new([]byte) }}
+// stampBuffers are where commands wait with their stamps, up to maxStampBuffer bytes of them.
+var stampBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-const maxStampRoom = 2 * maxRowBytes
+const maxStampBuffer = 2 * maxBatchBytes
 
 // submit proposes clients' commands in order and returns their outcomes. What they need
 // of the archive is loaded right before them. Those that need more are proposed once
 // again, those of different partitions at the same time.
-func (h *held) submit(ctx context.Context, l *leadership, subs []Submission) []Outcome {
+func (h *groupReplica) submit(ctx context.Context, l *leadership, subs []Submission) []Outcome {
 	loads := h.loads(ctx, subs)
 	outs := h.propose(ctx, l, append(loads, subs...))[len(loads):]
 	var again map[space.PartitionID][]int
@@ -383,7 +383,7 @@ func (h *held) submit(ctx context.Context, l *leadership, subs []Submission) []O
 
 // propose proposes encoded commands in order, stamped with the leader's time, and
 // returns their outcomes.
-func (h *held) propose(ctx context.Context, l *leadership, subs []Submission) []Outcome {
+func (h *groupReplica) propose(ctx context.Context, l *leadership, subs []Submission) []Outcome {
 	if len(subs) == 0 {
 		return nil
 	}
@@ -391,9 +391,9 @@ func (h *held) propose(ctx context.Context, l *leadership, subs []Submission) []
 	for i := range subs {
 		size += len(subs[i].Command) + stampBytes
 	}
-	room := stampRooms.Get().(*[]byte)
+	room := stampBuffers.Get().(*[]byte)
 	buf := slices.Grow((*room)[:0], size)
-	w := &waiting{outs: make([]Outcome, len(subs)), left: len(subs), done: make(chan struct{})}
+	w := &outcomeCollector{outs: make([]Outcome, len(subs)), left: len(subs), done: make(chan struct{})}
 	now := time.Now()
 	for i := range subs {
 		at := len(buf)
@@ -407,14 +407,14 @@ func (h *held) propose(ctx context.Context, l *leadership, subs []Submission) []
 		})
 	}
 	outs := w.wait(ctx)
-	if *room = buf; ctx.Err() == nil && cap(buf) <= maxStampRoom { // otherwise the group may still read it
-		stampRooms.Put(room)
+	if *room = buf; ctx.Err() == nil && cap(buf) <= maxStampBuffer { // otherwise the group may still read it
+		stampBuffers.Put(room)
 	}
 	return outs
 }
 
-// order proposes commands of the grid itself and returns the first failure.
-func (h *held) order(ctx context.Context, l *leadership, commands []systemCommand) error {
+// proposeSystem proposes commands of the grid itself and returns the first failure.
+func (h *groupReplica) proposeSystem(ctx context.Context, l *leadership, commands []systemCommand) error {
 	subs := make([]Submission, len(commands))
 	for i := range commands {
 		subs[i] = Submission{Partition: commands[i].partition, Command: commands[i].command.Append(nil)}
@@ -435,7 +435,7 @@ type systemCommand struct {
 // storeSource is a partition as the store reads it. It follows the partition
 // through restored snapshots.
 type storeSource struct {
-	h        *held
+	h        *groupReplica
 	id       space.PartitionID
 	external bool // it feeds a sink other than this member's store
 }
@@ -444,11 +444,11 @@ var _ StoreSource = (*storeSource)(nil)
 
 // Describe implements StoreSource.
 func (s *storeSource) Describe() StoreDescription {
-	p := s.h.host.holds(s.id)
+	p := s.h.fsm.partitionOrFrozen(s.id)
 	if p == nil {
 		return StoreDescription{}
 	}
-	f := p.facts.Load()
+	f := p.epochInfo.Load()
 	log := p.Changelog()
 	return StoreDescription{
 		History: p.History(), Origin: f.origin, Epoch: f.epoch, Last: p.lastLogged(),
@@ -459,10 +459,10 @@ func (s *storeSource) Describe() StoreDescription {
 // Read implements StoreSource. A store of this member that is to be replaced whole is
 // told that it has missed something.
 func (s *storeSource) Read(dst []space.Change, after space.Seq, maxBytes int) ([]space.Change, error) {
-	if _, doubted := s.h.doubted.Load(s.id); doubted && !s.external {
+	if _, doubted := s.h.suspectStores.Load(s.id); doubted && !s.external {
 		return dst, space.ErrTrimmed
 	}
-	p := s.h.host.holds(s.id)
+	p := s.h.fsm.partitionOrFrozen(s.id)
 	if p == nil {
 		return dst, space.ErrAhead
 	}
@@ -472,7 +472,7 @@ func (s *storeSource) Read(dst []space.Change, after space.Seq, maxBytes int) ([
 // Cut implements StoreSource.
 func (s *storeSource) Cut(ctx context.Context) (img *space.Image, clock space.Time, err error) {
 	err = s.h.cut(ctx, func() {
-		if p := s.h.host.holds(s.id); p != nil {
+		if p := s.h.fsm.partitionOrFrozen(s.id); p != nil {
 			img, clock = p.Image(), p.Clock()
 		}
 	})
@@ -480,7 +480,7 @@ func (s *storeSource) Cut(ctx context.Context) (img *space.Image, clock space.Ti
 		err = &NotLeaderError{Group: s.h.id}
 	}
 	if err == nil && !s.external {
-		s.h.doubted.Delete(s.id)
+		s.h.suspectStores.Delete(s.id)
 	}
 	return img, clock, err
 }

@@ -15,48 +15,48 @@ import (
 )
 
 const (
-	// stewardEvery is how often the steward looks when nothing has changed.
-	stewardEvery = time.Second
+	// membershipEvery is how often the steward looks when nothing has changed.
+	membershipEvery = time.Second
 	// awayAfter is how long a member must be out of sight before the voters are asked about it.
 	awayAfter = 2 * time.Second
 )
 
-// steward lets a cluster follow its members, from space.LevelManaged on and while this member
+// membershipController lets a cluster follow its members, from space.LevelManaged on and while this member
 // leads the control group: it finds out who is away, gives up who stays away, and sees off who has
 // gone. Groups and partitions are the spreader's.
 //
 // Delays are counted on this member's monotonic clock, and from the start by the next leader.
-type steward struct {
+type membershipController struct {
 	n        *Node
 	unseen   map[MemberID]time.Time        // since when gossip misses a member
 	absent   map[control.Absence]time.Time // since when an absence is known here
-	spreader spreader
+	spreader groupBalancer
 }
 
-// runSteward is one goroutine. It ends with the member.
-func runSteward(n *Node) {
-	var st *steward
+// runMembershipController is one goroutine. It ends with the member.
+func runMembershipController(n *Node) {
+	var st *membershipController
 	for n.ctx.Err() == nil {
 		states, roles := n.states.Heard(), n.roles.Heard()
 		if _, leads := n.cgroup.Leading(); !leads || n.control.State().Level < space.LevelManaged {
 			st = nil
-			n.rest(time.Hour, states, roles)
+			n.sleep(time.Hour, states, roles)
 			continue
 		}
 		if st == nil {
-			st = &steward{n: n, spreader: spreader{n: n, moved: map[space.PartitionID]time.Time{}}}
+			st = &membershipController{n: n, spreader: groupBalancer{n: n, moved: map[space.PartitionID]time.Time{}}}
 		}
 		ctx, cancel := context.WithTimeout(n.ctx, governTime)
-		if err := errors.Join(st.attend(ctx), st.giveUp(ctx), st.seeOff(ctx), st.spreader.round(ctx)); err != nil && n.ctx.Err() == nil {
+		if err := errors.Join(st.trackAbsences(ctx), st.declareLost(ctx), st.removeDeparted(ctx), st.spreader.round(ctx)); err != nil && n.ctx.Err() == nil {
 			n.log.Debug("a change of the cluster is put off", "err", err)
 		}
 		cancel()
-		n.rest(wake.OnBeat(stewardEvery), states, roles)
+		n.sleep(wake.OnBeat(membershipEvery), states, roles)
 	}
 }
 
-// attend keeps the list of those who are away true.
-func (st *steward) attend(ctx context.Context) error {
+// trackAbsences keeps the list of those who are away true.
+func (st *membershipController) trackAbsences(ctx context.Context) error {
 	n, s, now := st.n, st.n.control.State(), time.Now()
 	unseen, absent := map[MemberID]time.Time{}, map[control.Absence]time.Time{}
 	failed := make([]error, len(s.Members))
@@ -93,7 +93,7 @@ func (st *steward) attend(ctx context.Context) error {
 }
 
 // silent reports whether a majority of the voters gets no answer from a member, and none gets one.
-func (st *steward) silent(ctx context.Context, s *State, id MemberID) bool {
+func (st *membershipController) silent(ctx context.Context, s *State, id MemberID) bool {
 	var reached, missed atomic.Int32
 	var wg sync.WaitGroup
 	for _, voter := range s.Voters() {
@@ -111,14 +111,14 @@ func (st *steward) silent(ctx context.Context, s *State, id MemberID) bool {
 	return reached.Load() == 0 && 2*int(missed.Load()) > len(s.Voters())
 }
 
-// giveUp declares one member lost that has been away for too long.
-func (st *steward) giveUp(ctx context.Context) error {
+// declareLost declares one member lost that has been away for too long.
+func (st *membershipController) declareLost(ctx context.Context) error {
 	s := st.n.control.State()
 	x := control.ScaleOf(s)
 	for _, a := range x.Away {
 		since, known := st.absent[a]
 		if known && time.Since(since) >= x.Pace().LostAfter && control.WhyKept(s, a.Member) == "" && st.silent(ctx, s, a.Member) {
-			if _, led := (surveyor{st.n}).all(ctx, s).weights(s); !led {
+			if _, led := (surveyCollector{st.n}).all(ctx, s).weights(s); !led {
 				return errOpen // whatever the table says, a group without a leader may need it
 			}
 			st.n.log.Warn("a member is declared lost, and its copies are made anew", "peer", a.Member, "away", time.Since(since).Round(time.Second))
@@ -128,9 +128,9 @@ func (st *steward) giveUp(ctx context.Context) error {
 	return nil
 }
 
-// seeOff removes members that were to leave and hold nothing any more, and tells processes that
+// removeDeparted removes members that were to leave and hold nothing any more, and tells processes that
 // are no members: they are not in the control group, and would never hear of it.
-func (st *steward) seeOff(ctx context.Context) (failed error) {
+func (st *membershipController) removeDeparted(ctx context.Context) (failed error) {
 	n := st.n
 	for _, id := range control.ScaleOf(n.control.State()).Departing {
 		if remove := (&RemoveMember{Member: id}); control.Try(n.control.State(), remove).Code == OK {
@@ -143,7 +143,7 @@ func (st *steward) seeOff(ctx context.Context) (failed error) {
 		// A lost member gives its logs up for it: not before the others have all copies again.
 		lost := known && m.State == Lost && m.Incarnation == p.Incarnation && control.Repairing(s) == 0
 		if (lost || !known && p.Flags&FlagAdmitted != 0) && n.agree(ctx) == nil && n.control.State() == s {
-			_, err := askMember[bool](ctx, n, p.Member, rpc.CallFarewell, farewell{Cluster: s.Cluster, Version: s.Version, Incarnation: p.Incarnation, Lost: lost})
+			_, err := askMember[bool](ctx, n, p.Member, rpc.CallFarewell, removalNotice{Cluster: s.Cluster, Version: s.Version, Incarnation: p.Incarnation, Lost: lost})
 			failed = errors.Join(failed, err)
 		}
 	}

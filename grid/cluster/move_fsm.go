@@ -75,56 +75,56 @@ func decodeMoveStep(b []byte) (*moveStep, error) {
 	return s, d.Err
 }
 
-// hostMoves is what a group's state has of moves. A partition that stands still is not among
+// fsmMoves is what a group's state has of moves. A partition that stands still is not among
 // host.partitions, so that no command reaches it, not even the grid's own.
-type hostMoves struct {
-	frozen atomic.Pointer[parked] // it leaves
-	sealed atomic.Pointer[parked] // it arrives, and is whole
-	copy   atomic.Pointer[staged] // it arrives, and is not
+type fsmMoves struct {
+	frozen atomic.Pointer[frozenPartition] // it leaves
+	sealed atomic.Pointer[frozenPartition] // it arrives, and is whole
+	copy   atomic.Pointer[stagedCopy]      // it arrives, and is not
 	// ended is the last move that has ended here. Late steps of it begin nothing.
 	ended uint64
 
 	// tap is the leader's own, and no part of the state.
-	tap atomic.Pointer[tap]
+	tap atomic.Pointer[commandTap]
 	// changed is called on the applying goroutine when a partition has changed its standing.
 	changed func(space.PartitionID)
 }
 
-// parked is a partition that stands still for a move, with what any goroutine may know of it.
-type parked struct {
-	*carried
+// frozenPartition is a partition that stands still for a move, with what any goroutine may know of it.
+type frozenPartition struct {
+	*hostedPartition
 	move   uint64
 	seq    space.Seq
 	clock  space.Time
 	leased bool
 }
 
-func park(p *carried, move uint64) *parked {
-	return &parked{carried: p, move: move, seq: p.Changelog().Last(), clock: p.Clock(), leased: p.Leased()}
+func park(p *hostedPartition, move uint64) *frozenPartition {
+	return &frozenPartition{hostedPartition: p, move: move, seq: p.Changelog().Last(), clock: p.Clock(), leased: p.Leased()}
 }
 
-// holds returns a partition that the group carries or has frozen, or nil.
-func (h *host) holds(id space.PartitionID) *carried {
+// partitionOrFrozen returns a partition that the group carries or has frozen, or nil.
+func (h *groupFSM) partitionOrFrozen(id space.PartitionID) *hostedPartition {
 	if p := h.partition(id); p != nil {
 		return p
 	}
 	if f := h.moves.frozen.Load(); f != nil && f.ID() == id {
-		return f.carried
+		return f.hostedPartition
 	}
 	return h.partition(id) // thawed between the two looks
 }
 
 // withFrozen returns all partitions that holds finds. The caller owns the map.
-func (h *host) withFrozen() map[space.PartitionID]*carried {
+func (h *groupFSM) withFrozen() map[space.PartitionID]*hostedPartition {
 	all := maps.Clone(h.all())
 	if f := h.moves.frozen.Load(); f != nil {
-		all[f.ID()] = f.carried
+		all[f.ID()] = f.hostedPartition
 	}
 	return all
 }
 
 // applyStep carries out an encoded moveStep.
-func (h *host) applyStep(b []byte) []byte {
+func (h *groupFSM) applyStep(b []byte) []byte {
 	s, err := decodeMoveStep(b)
 	if err != nil {
 		h.halt(err)
@@ -150,7 +150,7 @@ func (h *host) applyStep(b []byte) []byte {
 	return []byte{stepDone}
 }
 
-func (h *host) freeze(s *moveStep) bool {
+func (h *groupFSM) freeze(s *moveStep) bool {
 	if f := h.moves.frozen.Load(); f != nil {
 		return f.move == s.move
 	}
@@ -168,14 +168,14 @@ func (h *host) freeze(s *moveStep) bool {
 }
 
 // applyOwn applies a command that is part of a step.
-func (h *host) applyOwn(p *carried, stamp space.Time, c space.Command) {
+func (h *groupFSM) applyOwn(p *hostedPartition, stamp space.Time, c space.Command) {
 	b := c.Append(nil)
 	p.ApplyBytes(stamp, b)
 	h.applyDone(p, stamp, b)
 }
 
 // stage takes in a part of a copy, and seals it behind the last one.
-func (h *host) stage(s *moveStep) bool {
+func (h *groupFSM) stage(s *moveStep) bool {
 	m := &h.moves
 	if p := m.sealed.Load(); p != nil && p.move >= s.move {
 		return p.move == s.move && s.kind == stepSeal
@@ -184,7 +184,7 @@ func (h *host) stage(s *moveStep) bool {
 	later := c == nil || cmp.Or(cmp.Compare(s.move, c.move), cmp.Compare(s.attempt, c.attempt)) > 0
 	if later && s.offset == 0 && s.move > m.ended {
 		// A group has a part in one move at a time: what is here of an earlier one was given up.
-		c = &staged{move: s.move, attempt: s.attempt}
+		c = &stagedCopy{move: s.move, attempt: s.attempt}
 		m.sealed.Store(nil)
 		m.copy.Swap(c).close()
 		m.changed(s.partition)
@@ -198,26 +198,26 @@ func (h *host) stage(s *moveStep) bool {
 	if c.p == nil || len(c.rest) > 0 || c.p.ID() != s.partition || c.p.Changelog().Last() != s.seq || c.p.Clock() != s.clock {
 		return false
 	}
-	m.sealed.Store(park(carry(c.p), s.move))
+	m.sealed.Store(park(newHostedPartition(c.p), s.move))
 	m.copy.Store(nil)
 	m.changed(s.partition)
 	return true
 }
 
 // unpark ends a move in this group. The partition serves here from now on, or is forgotten.
-func (h *host) unpark(at *atomic.Pointer[parked], s *moveStep, serves bool) bool {
+func (h *groupFSM) unpark(at *atomic.Pointer[frozenPartition], s *moveStep, serves bool) bool {
 	h.moves.ended = max(h.moves.ended, s.move)
 	p := at.Load()
 	if p == nil || p.move != s.move {
 		return !serves
 	}
 	if serves {
-		h.applyOwn(p.carried, p.clock, space.EpochCommand(s.wall))
+		h.applyOwn(p.hostedPartition, p.clock, space.EpochCommand(s.wall))
 		if p.leased {
-			h.applyOwn(p.carried, p.clock, space.ClockCommand(s.clock.Sub(p.clock), s.wall-int64(s.clock)))
+			h.applyOwn(p.hostedPartition, p.clock, space.ClockCommand(s.clock.Sub(p.clock), s.wall-int64(s.clock)))
 		}
 		all := maps.Clone(h.all())
-		all[p.ID()] = p.carried
+		all[p.ID()] = p.hostedPartition
 		h.partitions.Store(&all)
 	}
 	at.Store(nil)
@@ -235,14 +235,14 @@ type movesHead struct {
 	Pending               uint64
 }
 
-// movesImage is hostMoves at one moment.
+// movesImage is fsmMoves at one moment.
 type movesImage struct {
 	head    movesHead
 	images  []*space.Image
 	pending [][]byte
 }
 
-func (m *hostMoves) image() *movesImage {
+func (m *fsmMoves) image() *movesImage {
 	img := &movesImage{head: movesHead{Ended: m.ended}}
 	if p := m.frozen.Load(); p != nil {
 		img.head.Frozen, img.images = p.move, append(img.images, p.Image())
@@ -281,7 +281,7 @@ func (img *movesImage) export(w io.Writer) error {
 }
 
 // read fills m, which is nobody's yet, with what export wrote behind the marker.
-func (m *hostMoves) read(h *host, r io.Reader) (err error) {
+func (m *fsmMoves) read(h *groupFSM, r io.Reader) (err error) {
 	var head movesHead
 	if err := binary.Read(r, binary.BigEndian, &head); err != nil {
 		return fmt.Errorf("cluster: snapshot of group %d: %w", h.group, err)
@@ -289,20 +289,20 @@ func (m *hostMoves) read(h *host, r io.Reader) (err error) {
 	m.ended = head.Ended
 	for _, x := range []struct {
 		move uint64
-		at   *atomic.Pointer[parked]
+		at   *atomic.Pointer[frozenPartition]
 	}{{head.Frozen, &m.frozen}, {head.Sealed, &m.sealed}} {
 		if x.move != 0 {
 			p, err := space.RestoreSpilling(r, h.spill)
 			if err != nil {
 				return err
 			}
-			x.at.Store(park(carry(p), x.move))
+			x.at.Store(park(newHostedPartition(p), x.move))
 		}
 	}
 	if head.Copy == 0 {
 		return nil
 	}
-	c := &staged{move: head.Copy, attempt: head.Attempt, offset: head.Offset - head.Pending, broken: head.Broken}
+	c := &stagedCopy{move: head.Copy, attempt: head.Attempt, offset: head.Offset - head.Pending, broken: head.Broken}
 	m.copy.Swap(c).close()
 	if head.Restored {
 		if c.p, err = space.RestoreSpilling(r, h.spill); err != nil {
@@ -317,12 +317,12 @@ func (m *hostMoves) read(h *host, r io.Reader) (err error) {
 }
 
 // replace takes over what was read from a snapshot.
-func (m *hostMoves) replace(by *hostMoves) {
+func (m *fsmMoves) replace(by *fsmMoves) {
 	m.ended = by.ended
 	m.frozen.Store(by.frozen.Load())
 	m.sealed.Store(by.sealed.Load())
 	m.copy.Swap(by.copy.Swap(nil)).close()
 	if t := m.tap.Load(); t != nil {
-		t.spoil()
+		t.invalidate()
 	}
 }

@@ -20,7 +20,7 @@ func TestLookingAheadChangesNothing(t *testing.T) {
 		define := space.DefineCommand(&space.Definition{ID: 1, Name: "s"})
 		p.Apply(0, &define)
 		twin.Apply(0, &define)
-		h.all()[id], twins = carry(p), append(twins, twin)
+		h.all()[id], twins = newHostedPartition(p), append(twins, twin)
 	}
 	for entry := range 60 {
 		var commands, want [][]byte

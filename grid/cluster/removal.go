@@ -15,16 +15,16 @@ import (
 // ErrRemoved is why a member stops by itself after it was removed from its cluster.
 var ErrRemoved = errors.New("cluster: this member was removed from its cluster (its data folder can be deleted; with an empty one it joins anew)")
 
-// farewell tells a process that it is no member any more.
-type farewell struct {
+// removalNotice tells a process that it is no member any more.
+type removalNotice struct {
 	Cluster     ClusterID `json:"cluster"`
 	Version     uint64    `json:"version"` // of the control state that says so
 	Incarnation uint64    `json:"incarnation"`
 	Lost        bool      `json:"lost"` // otherwise it was removed
 }
 
-// dismissal ends a member that the others go on without.
-type dismissal struct {
+// removalHandler ends a member that the others go on without.
+type removalHandler struct {
 	n    *Node
 	once sync.Once
 	why  chan error // one slot
@@ -35,8 +35,8 @@ type dismissal struct {
 // minute, in which it still passes requests on, if it was removed.
 func (n *Node) Dismissed() <-chan error { return n.dismissal.why }
 
-// hear reports whether a farewell is for this member, which ends then.
-func (d *dismissal) hear(f farewell) bool {
+// handleNotice reports whether a farewell is for this member, which ends then.
+func (d *removalHandler) handleNotice(f removalNotice) bool {
 	n := d.n
 	if s := n.control.State(); !s.Formed() || s.Cluster != f.Cluster || s.Version > f.Version || n.incarnation != f.Incarnation {
 		return false
@@ -62,7 +62,7 @@ func (givenUpError) Error() string {
 
 func (givenUpError) Is(target error) bool { return target == ErrOutlived }
 
-func (d *dismissal) end(why error) {
+func (d *removalHandler) end(why error) {
 	d.once.Do(func() {
 		if errors.Is(why, ErrRemoved) {
 			d.n.log.Info("this member has left its cluster")
@@ -73,7 +73,7 @@ func (d *dismissal) end(why error) {
 		// Close waits for the caller. What it returns the owner gets too, from its own call.
 		go func() {
 			if errors.Is(why, ErrRemoved) {
-				d.n.rest(time.Minute, nil, nil)
+				d.n.sleep(time.Minute, nil, nil)
 			}
 			if d.n.ctx.Err() == nil {
 				_ = d.n.Close()
@@ -83,7 +83,7 @@ func (d *dismissal) end(why error) {
 }
 
 // dismiss carries out an operator's DismissMember.
-func (d *dismissal) dismiss(ctx context.Context, c *DismissMember) (Reply, error) {
+func (d *removalHandler) dismiss(ctx context.Context, c *DismissMember) (Reply, error) {
 	n := d.n
 	if err := n.agree(ctx); err != nil {
 		return Reply{}, err

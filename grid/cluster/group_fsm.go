@@ -14,16 +14,16 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// host is the state machine of one group that carries partitions: it takes the
+// groupFSM is the state machine of one group that carries partitions: it takes the
 // commands of a log entry apart and applies each to its partition. Everything
 // but the partitions themselves follows from the log.
 //
 // The group calls Apply, Image and Restore from one goroutine at a time. The
 // partitions may be read by any goroutine, as space.Partition allows.
-type host struct {
+type groupFSM struct {
 	group GroupID
 	// partitions is replaced as a whole when a snapshot is restored, or one comes or goes.
-	partitions atomic.Pointer[map[space.PartitionID]*carried]
+	partitions atomic.Pointer[map[space.PartitionID]*hostedPartition]
 	// applied is called after a log entry with the partitions that it touched.
 	// It runs on the applying goroutine and must not block.
 	applied func([]space.PartitionID)
@@ -41,39 +41,39 @@ type host struct {
 	// spill is called with the changes of a partition while they are read from a snapshot:
 	// they may be more than memory has room for.
 	spill func(*space.Changelog)
-	// kept is where the partitions of places are read from. nil: there is no store.
-	kept placeReader
-	// making says that the partitions of the newest snapshot are still being read.
-	making atomic.Bool
+	// store is where the partitions of places are read from. nil: there is no store.
+	store storeRefReader
+	// loading says that the partitions of the newest snapshot are still being read.
+	loading atomic.Bool
 
-	moves   hostMoves
+	moves   fsmMoves
 	touched []space.PartitionID
-	ahead   lookahead
-	halting
+	ahead   commandPrefetcher
+	haltState
 }
 
-var _ replica.StateMachine = (*host)(nil)
+var _ replica.StateMachine = (*groupFSM)(nil)
 
-// placeReader is this member's store, as a group reads partitions from it.
-type placeReader interface {
-	// stands fails with ErrStoreMoved if the store is not at one of the places. From then
+// storeRefReader is this member's store, as a group reads partitions from it.
+type storeRefReader interface {
+	// pin fails with ErrStoreMoved if the store is not at one of the places. From then
 	// on it stands still there.
-	stands(places []storeRef) error
+	pin(places []storeRef) error
 	// read returns the partitions in the order of places, until there is an error.
 	read(places []storeRef) iter.Seq2[*space.Partition, error]
 }
 
-// carried is one partition of a group.
-type carried struct {
+// hostedPartition is one partition of a group.
+type hostedPartition struct {
 	*space.Partition
-	facts atomic.Pointer[facts]
+	epochInfo atomic.Pointer[epochInfo]
 	// arrived is the epoch that it had when it was loaded or restored here.
 	arrived space.Epoch
 	// storeBacked says that the newest snapshot here has no more of the partition than its
 	// place in this member's store; see storeRef.
 	storeBacked atomic.Bool
-	// kept says that this member's store has had all that is in the archive.
-	kept atomic.Bool
+	// archiveStored says that this member's store has had all that is in the archive.
+	archiveStored atomic.Bool
 	// unlogged is the seq of the first change that the log may not have yet, 0 if it has all: see
 	// unlogged.go.
 	unlogged atomic.Uint64
@@ -81,9 +81,9 @@ type carried struct {
 	commands uint64
 }
 
-// facts are what any goroutine may know of a partition beside Apply. They change
+// epochInfo are what any goroutine may know of a partition beside Apply. They change
 // with its epoch, and when it is told the time of day.
-type facts struct {
+type epochInfo struct {
 	origin space.Position
 	epoch  space.Epoch
 	// wall is the wall clock, in nanoseconds since 1970, at zero on the
@@ -91,29 +91,29 @@ type facts struct {
 	wall int64
 }
 
-func carry(p *space.Partition) *carried {
-	c := &carried{Partition: p, arrived: p.Epoch()}
-	c.learn()
+func newHostedPartition(p *space.Partition) *hostedPartition {
+	c := &hostedPartition{Partition: p, arrived: p.Epoch()}
+	c.refreshEpochInfo()
 	return c
 }
 
-// learn takes note of a new epoch. Only the goroutine that applies may call it.
-func (c *carried) learn() {
+// refreshEpochInfo takes note of a new epoch. Only the goroutine that applies may call it.
+func (c *hostedPartition) refreshEpochInfo() {
 	st := c.Status()
-	c.facts.Store(&facts{origin: st.Origin, epoch: st.Epoch, wall: c.Zero()})
+	c.epochInfo.Store(&epochInfo{origin: st.Origin, epoch: st.Epoch, wall: c.Zero()})
 }
 
-func newHost(g GroupID, applied func([]space.PartitionID), restored func(), granted func(space.PartitionID, []space.Grant)) *host {
-	h := &host{group: g, applied: applied, restored: restored, granted: granted, spill: func(*space.Changelog) {}}
-	h.partitions.Store(&map[space.PartitionID]*carried{})
+func newGroupFSM(g GroupID, applied func([]space.PartitionID), restored func(), granted func(space.PartitionID, []space.Grant)) *groupFSM {
+	h := &groupFSM{group: g, applied: applied, restored: restored, granted: granted, spill: func(*space.Changelog) {}}
+	h.partitions.Store(&map[space.PartitionID]*hostedPartition{})
 	return h
 }
 
 // partition returns a partition that the group carries, or nil.
-func (h *host) partition(p space.PartitionID) *carried { return (*h.partitions.Load())[p] }
+func (h *groupFSM) partition(p space.PartitionID) *hostedPartition { return (*h.partitions.Load())[p] }
 
 // all returns the partitions by number. The map must not be changed.
-func (h *host) all() map[space.PartitionID]*carried { return *h.partitions.Load() }
+func (h *groupFSM) all() map[space.PartitionID]*hostedPartition { return *h.partitions.Load() }
 
 // appendCommand appends what the group's log holds of one command: the
 // partition, the leader's stamp on its clock, the command.
@@ -125,7 +125,7 @@ func appendCommand(dst []byte, p space.PartitionID, stamp space.Time, command []
 
 // Apply implements replica.StateMachine. A command for a partition that the group
 // does not carry has an empty reply.
-func (h *host) Apply(_ uint64, commands [][]byte) [][]byte {
+func (h *groupFSM) Apply(_ uint64, commands [][]byte) [][]byte {
 	replies := make([][]byte, len(commands))
 	h.touched = h.touched[:0]
 	partitions := h.all()
@@ -136,7 +136,7 @@ func (h *host) Apply(_ uint64, commands [][]byte) [][]byte {
 			return replies
 		}
 		if i == to {
-			from, to = i, i+h.ahead.over(partitions, commands[i:])
+			from, to = i, i+h.ahead.scan(partitions, commands[i:])
 		}
 		parser := wire.NewParser(b)
 		id, stamp := space.PartitionID(parser.Uvarint()), space.Time(parser.Varint())
@@ -162,7 +162,7 @@ func (h *host) Apply(_ uint64, commands [][]byte) [][]byte {
 }
 
 // applyDone does what follows every command of a partition.
-func (h *host) applyDone(p *carried, stamp space.Time, command []byte) {
+func (h *groupFSM) applyDone(p *hostedPartition, stamp space.Time, command []byte) {
 	id := p.ID()
 	p.commands++
 	if t := h.moves.tap.Load(); t != nil && t.partition == id {
@@ -177,8 +177,8 @@ func (h *host) applyDone(p *carried, stamp space.Time, command []byte) {
 	if h.marked != nil && p.Marked() != 0 {
 		h.marked(p.Partition)
 	}
-	if f := p.facts.Load(); p.Epoch() != f.epoch || p.Zero() != f.wall {
-		p.learn()
+	if f := p.epochInfo.Load(); p.Epoch() != f.epoch || p.Zero() != f.wall {
+		p.refreshEpochInfo()
 	}
 	if n := len(h.touched); n == 0 || h.touched[n-1] != id {
 		h.touched = append(h.touched, id)
@@ -198,28 +198,28 @@ const (
 	maxHostSection = MaxPartitions
 )
 
-// hostImage is the images of all partitions of a group.
-type hostImage struct {
-	host   *host
+// fsmSnapshot is the images of all partitions of a group.
+type fsmSnapshot struct {
+	fsm    *groupFSM
 	images []*space.Image
-	of     []*carried
+	of     []*hostedPartition
 	moves  *movesImage
 }
 
 // Image implements replica.StateMachine. Partitions are cut one after the other,
 // between two log entries, so they belong to one log position.
-func (h *host) Image() (replica.Image, error) {
+func (h *groupFSM) Image() (replica.Image, error) {
 	if h.err != nil {
 		return nil, h.err
 	}
-	img := hostImage{host: h, of: sortedPartitions(h.all()), moves: h.moves.image()}
+	img := fsmSnapshot{fsm: h, of: sortedPartitions(h.all()), moves: h.moves.image()}
 	for _, p := range img.of {
 		img.images = append(img.images, p.Image())
 	}
 	return &img, nil
 }
 
-func (i *hostImage) Export(w io.Writer) error {
+func (i *fsmSnapshot) Export(w io.Writer) error {
 	if _, err := w.Write([]byte{hostFormat}); err != nil {
 		return err
 	}
@@ -243,21 +243,21 @@ func exportPartition(w io.Writer, img *space.Image) error {
 }
 
 // Kept implements replica.KeptImage: the group does not lean on the store any more.
-func (i *hostImage) Kept() {
+func (i *fsmSnapshot) Kept() {
 	leant := false
 	for _, p := range i.of {
 		leant = p.storeBacked.Swap(false) || leant
 	}
 	if leant {
-		i.host.settled()
+		i.fsm.settled()
 	}
 }
 
-func (i *hostImage) Close() { i.images, i.moves = nil, nil }
+func (i *fsmSnapshot) Close() { i.images, i.moves = nil, nil }
 
 // Restore implements replica.StateMachine.
-func (h *host) Restore(r io.Reader) (rest func() error, err error) {
-	var moves hostMoves
+func (h *groupFSM) Restore(r io.Reader) (rest func() error, err error) {
+	var moves fsmMoves
 	defer func() { moves.copy.Load().close() }()
 	m, places, err := h.readImage(r, &moves)
 	if err != nil {
@@ -269,10 +269,10 @@ func (h *host) Restore(r io.Reader) (rest func() error, err error) {
 		h.restored()
 		return nil, nil
 	}
-	if h.kept == nil {
+	if h.store == nil {
 		return nil, fmt.Errorf("%w: it has none", ErrStoreMoved)
 	}
-	if err := h.kept.stands(places); err != nil {
+	if err := h.store.pin(places); err != nil {
 		return nil, err
 	}
 	h.moves.replace(&moves)
@@ -280,15 +280,15 @@ func (h *host) Restore(r io.Reader) (rest func() error, err error) {
 }
 
 // fill returns what reads the partitions of places, to carry them beside those of m.
-func (h *host) fill(m map[space.PartitionID]*carried, places []storeRef) (rest func() error) {
-	h.making.Store(true)
+func (h *groupFSM) fill(m map[space.PartitionID]*hostedPartition, places []storeRef) (rest func() error) {
+	h.loading.Store(true)
 	return func() error {
-		defer h.making.Store(false)
-		for p, err := range h.kept.read(places) {
+		defer h.loading.Store(false)
+		for p, err := range h.store.read(places) {
 			if err != nil {
 				return err
 			}
-			c := carry(p)
+			c := newHostedPartition(p)
 			c.storeBacked.Store(true)
 			m[p.ID()] = c
 		}
@@ -299,7 +299,7 @@ func (h *host) fill(m map[space.PartitionID]*carried, places []storeRef) (rest f
 }
 
 // readImage reads the partitions that an image holds, and the places of the others.
-func (h *host) readImage(r io.Reader, moves *hostMoves) (m map[space.PartitionID]*carried, places []storeRef, err error) {
+func (h *groupFSM) readImage(r io.Reader, moves *fsmMoves) (m map[space.PartitionID]*hostedPartition, places []storeRef, err error) {
 	var b [1]byte
 	next := func() (byte, error) {
 		_, err := io.ReadFull(r, b[:])
@@ -312,7 +312,7 @@ func (h *host) readImage(r io.Reader, moves *hostMoves) (m map[space.PartitionID
 	if format == 0 || format > hostFormat {
 		return nil, nil, fmt.Errorf("cluster: snapshot of group %d has format %d, this program reads %d (use a newer program)", h.group, format, hostFormat)
 	}
-	m = map[space.PartitionID]*carried{}
+	m = map[space.PartitionID]*hostedPartition{}
 	for {
 		mark, err := next()
 		if err != nil {
@@ -327,7 +327,7 @@ func (h *host) readImage(r io.Reader, moves *hostMoves) (m map[space.PartitionID
 			if err != nil {
 				return nil, nil, err
 			}
-			m[p.ID()] = carry(p)
+			m[p.ID()] = newHostedPartition(p)
 		case hostPlace, hostBasedPlace:
 			at, err := readPlace(r, mark)
 			if err != nil {
@@ -346,8 +346,8 @@ func (h *host) readImage(r io.Reader, moves *hostMoves) (m map[space.PartitionID
 	}
 }
 
-func sortedPartitions(m map[space.PartitionID]*carried) []*carried {
-	ps := make([]*carried, 0, len(m))
+func sortedPartitions(m map[space.PartitionID]*hostedPartition) []*hostedPartition {
+	ps := make([]*hostedPartition, 0, len(m))
 	for _, id := range slices.Sorted(maps.Keys(m)) {
 		ps = append(ps, m[id])
 	}

@@ -36,16 +36,16 @@ var codeWords = [256]string{
 	space.CodeUnprepared: "unprepared", space.CodeArchived: "archived", space.CodeForgotten: meter.Indeterminate,
 }
 
-// counted is a Node as the clients at its own port see it: it counts what they ask for.
-type counted struct {
+// meteredService is a Node as the clients at its own port see it: it counts what they ask for.
+type meteredService struct {
 	Service
 	n        *Node
 	ops      [256]*meter.Op // by space.OpCode
 	commands sync.Pool      // of *space.Command
 }
 
-func newCounted(n *Node) *counted {
-	c := &counted{Service: &n.front, n: n, commands: sync.Pool{New: func() any { return new(space.Command) }}}
+func newMeteredService(n *Node) *meteredService {
+	c := &meteredService{Service: &n.front, n: n, commands: sync.Pool{New: func() any { return new(space.Command) }}}
 	for code := range c.ops {
 		c.ops[code] = n.monitor.Requests.Op(meter.Member, cmp.Or(opWords[space.OpCode(code)], "transaction"))
 	}
@@ -54,18 +54,18 @@ func newCounted(n *Node) *counted {
 
 // counts reports whether a request is a client's. Below LevelManaged members do not say that they
 // are members, and what they pass on would be counted twice.
-func (c *counted) counts(ctx context.Context) bool {
+func (c *meteredService) counts(ctx context.Context) bool {
 	return !wire.Relayed(ctx) && c.n.control.State().Level >= space.LevelManaged
 }
 
 // Submit counts each operation of each command.
-func (c *counted) Submit(ctx context.Context, g GroupID, subs []Submission) []Outcome {
+func (c *meteredService) Submit(ctx context.Context, g GroupID, subs []Submission) []Outcome {
 	if !c.counts(ctx) {
 		return c.Service.Submit(ctx, g, subs)
 	}
 	began := time.Now()
 	outs := c.Service.Submit(ctx, g, subs)
-	run := streak{took: time.Since(began)}
+	run := opRun{took: time.Since(began)}
 	command := c.commands.Get().(*space.Command)
 	for i := range outs {
 		if space.DecodeCommand(command, subs[i].Command) == nil {
@@ -77,7 +77,7 @@ func (c *counted) Submit(ctx context.Context, g GroupID, subs []Submission) []Ou
 	return outs
 }
 
-func (c *counted) countCommand(run *streak, command *space.Command, out *Outcome) {
+func (c *meteredService) countCommand(run *opRun, command *space.Command, out *Outcome) {
 	var reply space.Reply
 	err := out.Err
 	if err == nil {
@@ -94,13 +94,13 @@ func (c *counted) countCommand(run *streak, command *space.Command, out *Outcome
 }
 
 // Read counts each key.
-func (c *counted) Read(ctx context.Context, g GroupID, level Level, gets []Get) ([]Found, error) {
+func (c *meteredService) Read(ctx context.Context, g GroupID, level Level, gets []Get) ([]Found, error) {
 	if !c.counts(ctx) {
 		return c.Service.Read(ctx, g, level, gets)
 	}
 	began := time.Now()
 	found, err := c.Service.Read(ctx, g, level, gets)
-	run := streak{op: c.ops[space.OpRead], took: time.Since(began)}
+	run := opRun{op: c.ops[space.OpRead], took: time.Since(began)}
 	if err != nil {
 		run.result, run.n = resultWord(space.OK, err), len(gets)
 	}
@@ -112,7 +112,7 @@ func (c *counted) Read(ctx context.Context, g GroupID, level Level, gets []Get) 
 }
 
 // Match counts one step of a query.
-func (c *counted) Match(ctx context.Context, g GroupID, level Level, q Match) (Matched, error) {
+func (c *meteredService) Match(ctx context.Context, g GroupID, level Level, q Match) (Matched, error) {
 	began := time.Now()
 	m, err := c.Service.Match(ctx, g, level, q)
 	c.one(ctx, "query", began, m.Code, err)
@@ -120,7 +120,7 @@ func (c *counted) Match(ctx context.Context, g GroupID, level Level, q Match) (M
 }
 
 // Browse counts one step of a query.
-func (c *counted) Browse(ctx context.Context, g GroupID, level Level, q Browse) (Browsed, error) {
+func (c *meteredService) Browse(ctx context.Context, g GroupID, level Level, q Browse) (Browsed, error) {
 	began := time.Now()
 	b, err := c.Service.Browse(ctx, g, level, q)
 	c.one(ctx, "query", began, b.Code, err)
@@ -128,7 +128,7 @@ func (c *counted) Browse(ctx context.Context, g GroupID, level Level, q Browse) 
 }
 
 // Aggregate counts one step of an aggregation.
-func (c *counted) Aggregate(ctx context.Context, g GroupID, level Level, q Aggregate) (Aggregated, error) {
+func (c *meteredService) Aggregate(ctx context.Context, g GroupID, level Level, q Aggregate) (Aggregated, error) {
 	began := time.Now()
 	a, err := c.Service.Aggregate(ctx, g, level, q)
 	c.one(ctx, "aggregate", began, a.Code, err)
@@ -136,7 +136,7 @@ func (c *counted) Aggregate(ctx context.Context, g GroupID, level Level, q Aggre
 }
 
 // Explain counts the question to one group.
-func (c *counted) Explain(ctx context.Context, g GroupID, q Match) (Explained, error) {
+func (c *meteredService) Explain(ctx context.Context, g GroupID, q Match) (Explained, error) {
 	began := time.Now()
 	e, err := c.Service.Explain(ctx, g, q)
 	c.one(ctx, "explain", began, space.OK, err)
@@ -145,7 +145,7 @@ func (c *counted) Explain(ctx context.Context, g GroupID, q Match) (Explained, e
 
 // Invoke counts the call. A handler's refusal is an answer like any other here; the metrics of
 // units tell them apart.
-func (c *counted) Invoke(ctx context.Context, g GroupID, call Invocation) ([]byte, error) {
+func (c *meteredService) Invoke(ctx context.Context, g GroupID, call Invocation) ([]byte, error) {
 	began := time.Now()
 	b, err := c.Service.Invoke(ctx, g, call)
 	c.one(ctx, "invoke", began, space.OK, err)
@@ -153,30 +153,30 @@ func (c *counted) Invoke(ctx context.Context, g GroupID, call Invocation) ([]byt
 }
 
 // Usher implements rpc.Usher, and counts the call as Invoke does.
-func (c *counted) Usher(ctx context.Context, g GroupID, call *Invocation, answer func(Outcome)) bool {
+func (c *meteredService) Usher(ctx context.Context, g GroupID, call *Invocation, answer func(Outcome)) bool {
 	h, l, err := c.n.leading(g)
 	if err != nil {
 		return false
 	}
 	if !c.counts(ctx) {
-		return h.usher(ctx, l, call, answer)
+		return h.enqueueCall(ctx, l, call, answer)
 	}
 	began := time.Now()
-	return h.usher(ctx, l, call, func(out Outcome) {
+	return h.enqueueCall(ctx, l, call, func(out Outcome) {
 		c.one(ctx, "invoke", began, space.OK, out.Err)
 		answer(out)
 	})
 }
 
 // Control counts a change of spaces, sinks or members.
-func (c *counted) Control(ctx context.Context, command Command) (Reply, error) {
+func (c *meteredService) Control(ctx context.Context, command Command) (Reply, error) {
 	began := time.Now()
 	r, err := c.Service.Control(ctx, command)
 	c.one(ctx, "control", began, space.OK, err)
 	return r, err
 }
 
-func (c *counted) one(ctx context.Context, op string, began time.Time, code space.Code, err error) {
+func (c *meteredService) one(ctx context.Context, op string, began time.Time, code space.Code, err error) {
 	if result := resultWord(code, err); result != uncounted && c.counts(ctx) {
 		c.n.monitor.Requests.Op(meter.Member, op).Add(1, result, time.Since(began))
 	}
@@ -208,15 +208,15 @@ func resultWord(code space.Code, err error) string {
 	return "refused"
 }
 
-// streak counts operations of one request that follow each other and are alike in one go.
-type streak struct {
+// opRun counts operations of one request that follow each other and are alike in one go.
+type opRun struct {
 	took   time.Duration
 	op     *meter.Op
 	result string
 	n      int
 }
 
-func (s *streak) add(op *meter.Op, result string) {
+func (s *opRun) add(op *meter.Op, result string) {
 	if op != s.op || result != s.result {
 		s.end()
 		s.op, s.result, s.n = op, result, 0
@@ -224,7 +224,7 @@ func (s *streak) add(op *meter.Op, result string) {
 	s.n++
 }
 
-func (s *streak) end() {
+func (s *opRun) end() {
 	if s.result != uncounted {
 		s.op.Add(s.n, s.result, s.took)
 	}

@@ -23,9 +23,9 @@ const (
 	firstSetback = 5 * time.Second
 )
 
-// spreader makes the number of groups follow that of the members, and spreads the partitions
+// groupBalancer makes the number of groups follow that of the members, and spreads the partitions
 // over them. It belongs to a steward, and takes one step in a round.
-type spreader struct {
+type groupBalancer struct {
 	n *Node
 
 	want   int       // groups
@@ -40,7 +40,7 @@ type spreader struct {
 	resume  time.Time
 }
 
-func (sp *spreader) round(ctx context.Context) error {
+func (sp *groupBalancer) round(ctx context.Context) error {
 	n, s, now := sp.n, sp.n.control.State(), time.Now()
 	x, have := control.ScaleOf(s), len(s.Groups)
 	if want := control.WantedGroups(s); want != sp.want {
@@ -53,7 +53,7 @@ func (sp *spreader) round(ctx context.Context) error {
 		delay = x.Pace().ShrinkAfter
 	}
 	missing := slices.ContainsFunc(keptMembers(s), func(id MemberID) bool { return !n.seemsAlive(id) })
-	if missing || whyStill(s) != "" || now.Before(sp.resume) || x.Follow && sp.want != have && now.Sub(sp.steady) < delay {
+	if missing || rebalanceBlocker(s) != "" || now.Before(sp.resume) || x.Follow && sp.want != have && now.Sub(sp.steady) < delay {
 		return nil
 	}
 	retire := &control.RetireGroup{Group: GroupID(have)}
@@ -71,8 +71,8 @@ func (sp *spreader) round(ctx context.Context) error {
 	return nil
 }
 
-// whyStill says why groups and partitions stay as they are for now, or nothing.
-func whyStill(s *State) string {
+// rebalanceBlocker says why groups and partitions stay as they are for now, or nothing.
+func rebalanceBlocker(s *State) string {
 	switch x := control.ScaleOf(s); {
 	case x.Manual:
 		return "moves are manual (spacegrid scale set --moves auto)"
@@ -86,7 +86,7 @@ func whyStill(s *State) string {
 	return ""
 }
 
-func (sp *spreader) noteSetback(last control.GivenUp, now time.Time) {
+func (sp *groupBalancer) noteSetback(last control.GivenUp, now time.Time) {
 	switch last.ID {
 	case 0:
 		sp.setback = 0
@@ -99,9 +99,9 @@ func (sp *spreader) noteSetback(last control.GivenUp, now time.Time) {
 }
 
 // spread begins the first move of the plan whose turn it is.
-func (sp *spreader) spread(ctx context.Context, s *State) error {
+func (sp *groupBalancer) spread(ctx context.Context, s *State) error {
 	n, x := sp.n, control.ScaleOf(s)
-	weights, whole := surveyor{n}.all(ctx, s).weights(s)
+	weights, whole := surveyCollector{n}.all(ctx, s).weights(s)
 	if !whole {
 		return errOpen
 	}

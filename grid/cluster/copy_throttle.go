@@ -21,12 +21,12 @@ const (
 	copyPatience = 2 * time.Minute
 )
 
-// intake is where copies arrive on a member: it slows them to the cluster's rate, and knows how
+// copyThrottle is where copies arrive on a member: it slows them to the cluster's rate, and knows how
 // far they are. Slowing senders instead would let several of them overwhelm one receiver.
-type intake struct {
+type copyThrottle struct {
 	n         *Node
 	received  atomic.Int64
-	snapshots [control.GroupLimit + 1]progress
+	snapshots [control.GroupLimit + 1]copyProgress
 	begun     [control.GroupLimit + 1]atomic.Bool // a snapshot for this replica has come before
 
 	mu   sync.Mutex
@@ -35,7 +35,7 @@ type intake struct {
 
 // admit counts bytes, and if they are paced waits until it is their turn or ctx has ended.
 // It reports whether it has waited.
-func (in *intake) admit(ctx context.Context, size int, paced bool) (waited bool) {
+func (in *copyThrottle) admit(ctx context.Context, size int, paced bool) (waited bool) {
 	if in.received.Add(int64(size)); !paced {
 		return false
 	}
@@ -46,14 +46,14 @@ func (in *intake) admit(ctx context.Context, size int, paced bool) (waited bool)
 	in.free = now.Add(wait + time.Duration(size)*time.Second/time.Duration(rate))
 	in.mu.Unlock()
 	if wait > paceSlack {
-		in.n.rest(wait, ctx.Done(), nil)
+		in.n.sleep(wait, ctx.Done(), nil)
 	}
 	return wait > paceSlack
 }
 
 // snapshot is replica.TransportConfig.Receive. Only a new replica is slowed: a voter that has
 // fallen behind is missed by its group.
-func (in *intake) snapshot(group uint32, size int64, r io.Reader) io.Reader {
+func (in *copyThrottle) snapshot(group uint32, size int64, r io.Reader) io.Reader {
 	s := in.n.control.State()
 	g, ok := s.Group(GroupID(group))
 	if !ok {
@@ -79,10 +79,10 @@ func (in *intake) snapshot(group uint32, size int64, r io.Reader) io.Reader {
 }
 
 // urgent reports whether copies and what follows them go before requests.
-func (in *intake) urgent() bool { return control.Urgent(in.n.control.State()) }
+func (in *copyThrottle) urgent() bool { return control.Urgent(in.n.control.State()) }
 
-// roomQuestion asks a member whether it can have a part in a copy.
-type roomQuestion struct {
+// capacityRequest asks a member whether it can have a part in a copy.
+type capacityRequest struct {
 	Bytes int64 `json:"bytes"` // that it is to receive
 	Move  bool  `json:"move"`  // of a partition
 	Store bool  `json:"store"` // it must keep one
@@ -92,22 +92,22 @@ type roomQuestion struct {
 // a snapshot, and in the store.
 const diskCopies = 3
 
-// roomyStore is a Store that knows whether its disk can take so many bytes more.
-type roomyStore interface{ Room(bytes int64) error }
+// capacityChecker is a Store that knows whether its disk can take so many bytes more.
+type capacityChecker interface{ Room(bytes int64) error }
 
-// lack says why this member cannot, or nothing.
-func (in *intake) lack(q roomQuestion) string {
+// refusalReason says why this member cannot, or nothing.
+func (in *copyThrottle) refusalReason(q capacityRequest) string {
 	n := in.n
 	if q.Store && n.cfg.Store == nil {
 		return "it keeps no store"
 	}
 	// No other group may feed what a snapshot here takes to stand still.
 	for g := range n.groups {
-		if h := n.groups[g].Load(); q.Move && h != nil && (h.host.making.Load() || h.storeBacked()) {
+		if h := n.groups[g].Load(); q.Move && h != nil && (h.fsm.loading.Load() || h.storeBacked()) {
 			return "it has not finished its cold start"
 		}
 	}
-	if store, ok := n.cfg.Store.(roomyStore); ok && q.Bytes > 0 {
+	if store, ok := n.cfg.Store.(capacityChecker); ok && q.Bytes > 0 {
 		if err := store.Room(diskCopies * q.Bytes); err != nil {
 			return err.Error()
 		}
@@ -115,20 +115,20 @@ func (in *intake) lack(q roomQuestion) string {
 	return ""
 }
 
-// progress is how far one copy is. Any goroutine may use it.
-type progress struct {
+// copyProgress is how far one copy is. Any goroutine may use it.
+type copyProgress struct {
 	mu          sync.Mutex
 	copy        scale.Copy
 	begun, last time.Time
 }
 
-func (p *progress) begin(total int64) {
+func (p *copyProgress) begin(total int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.copy, p.begun = scale.Copy{Total: total}, time.Now()
 }
 
-func (p *progress) advance(size int64) {
+func (p *copyProgress) advance(size int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.copy.Done += size
@@ -136,7 +136,7 @@ func (p *progress) advance(size int64) {
 }
 
 // reach notes the step of a move that is done.
-func (p *progress) reach(step string) {
+func (p *copyProgress) reach(step string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.copy.Step = step; step != scale.StepBegin {
@@ -144,13 +144,13 @@ func (p *progress) reach(step string) {
 	}
 }
 
-func (p *progress) wait(why string) {
+func (p *copyProgress) wait(why string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.copy.Waits = why
 }
 
-func (p *progress) view() scale.Copy {
+func (p *copyProgress) view() scale.Copy {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c, until := p.copy, p.last

@@ -18,16 +18,16 @@ const (
 	maxCallers = 1 << 16
 )
 
-// callers is who stands at a leader for the answer of a waiting command. It costs
+// waiterRegistry is who stands at a leader for the answer of a waiting command. It costs
 // no goroutine: the request's own is blocked, and the one that applies commands
 // hands the answer over.
-type callers struct {
+type waiterRegistry struct {
 	mu struct {
 		sync.Mutex
-		by    map[waitingCommand]*caller
+		by    map[waitingCommand]*openRequest
 		count int
 		// absent has the commands that may be waiting and have no request open. The
-		// leader removes them as it parks them: see callers_absent.go.
+		// leader removes them as it parks them: see waiters_absent.go.
 		absent map[waitingCommand]absentCaller
 	}
 }
@@ -39,16 +39,16 @@ type waitingCommand struct {
 	sequence  uint64
 }
 
-// caller is one open request.
-type caller struct {
+// openRequest is one open request.
+type openRequest struct {
 	command waitingCommand
 	// answer has one slot. Nil bytes say that the answer will not come here.
 	answer chan []byte
 	bell   chan struct{} // rung when there is an answer; one slot, shared by the commands of a request
-	next   *caller       // another request for the same command: an older one, repeated
+	next   *openRequest  // another request for the same command: an older one, repeated
 }
 
-func (c *caller) hear(reply []byte) {
+func (c *openRequest) deliver(reply []byte) {
 	select {
 	case c.answer <- reply:
 	default: // it has one
@@ -58,16 +58,16 @@ func (c *caller) hear(reply []byte) {
 
 // join adds a request, before its command is proposed, so that no answer is
 // missed; nil if there are too many. Whoever joins leaves.
-func (cs *callers) join(id waitingCommand, bell chan struct{}) *caller {
+func (cs *waiterRegistry) join(id waitingCommand, bell chan struct{}) *openRequest {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if cs.mu.count >= maxCallers {
 		return nil
 	}
 	if cs.mu.by == nil {
-		cs.mu.by = map[waitingCommand]*caller{}
+		cs.mu.by = map[waitingCommand]*openRequest{}
 	}
-	c := &caller{command: id, answer: make(chan []byte, 1), bell: bell, next: cs.mu.by[id]}
+	c := &openRequest{command: id, answer: make(chan []byte, 1), bell: bell, next: cs.mu.by[id]}
 	cs.mu.by[id] = c
 	cs.mu.count++
 	delete(cs.mu.absent, id)
@@ -76,7 +76,7 @@ func (cs *callers) join(id waitingCommand, bell chan struct{}) *caller {
 
 // leave removes a request and returns the reply that it was handed, or nil. Unless the
 // command has ended, its caller has grace to open the next request.
-func (cs *callers) leave(c *caller, ended bool, grace time.Duration) (reply []byte) {
+func (cs *waiterRegistry) leave(c *openRequest, ended bool, grace time.Duration) (reply []byte) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	cs.unlinkLocked(c)
@@ -90,7 +90,7 @@ func (cs *callers) leave(c *caller, ended bool, grace time.Duration) (reply []by
 	return reply
 }
 
-func (cs *callers) unlinkLocked(c *caller) {
+func (cs *waiterRegistry) unlinkLocked(c *openRequest) {
 	cs.mu.count--
 	first := cs.mu.by[c.command]
 	if first == c {
@@ -109,7 +109,7 @@ func (cs *callers) unlinkLocked(c *caller) {
 
 // granted hands answers over. It runs on the applying goroutine, of followers
 // too, and waits for nobody.
-func (cs *callers) granted(p space.PartitionID, grants []space.Grant) {
+func (cs *waiterRegistry) granted(p space.PartitionID, grants []space.Grant) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if cs.mu.count == 0 && len(cs.mu.absent) == 0 {
@@ -121,30 +121,30 @@ func (cs *callers) granted(p space.PartitionID, grants []space.Grant) {
 			delete(cs.mu.absent, id)
 		}
 		for c := cs.mu.by[id]; c != nil; c = c.next {
-			c.hear(g.Reply)
+			c.deliver(g.Reply)
 		}
 	}
 }
 
 // release tells all that the answers will not come here: this replica does not
 // lead any more.
-func (cs *callers) release() {
+func (cs *waiterRegistry) release() {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	for _, c := range cs.mu.by {
 		for ; c != nil; c = c.next {
-			c.hear(nil)
+			c.deliver(nil)
 		}
 	}
 }
 
 // releaseOf does so for one partition, which may be leaving the group.
-func (cs *callers) releaseOf(p space.PartitionID) {
+func (cs *waiterRegistry) releaseOf(p space.PartitionID) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	for id, c := range cs.mu.by {
 		for ; c != nil && id.partition == p; c = c.next {
-			c.hear(nil)
+			c.deliver(nil)
 		}
 	}
 }
@@ -158,7 +158,7 @@ func (cs *callers) releaseOf(p space.PartitionID) {
 // repeat a command that waits. But they pause first if the answer took less than
 // backoff.Max. To keep their latency, a request that is so young and still open counts
 // as proof of life, and the leader repeats its commands itself.
-func (h *held) submitWaiting(ctx context.Context, l *leadership, subs []Submission, ids []waitingCommand) []Outcome {
+func (h *groupReplica) submitWaiting(ctx context.Context, l *leadership, subs []Submission, ids []waitingCommand) []Outcome {
 	arrived := time.Now()
 	subs, oldClient := h.withConfirmation(subs)
 	for {
@@ -171,10 +171,10 @@ func (h *held) submitWaiting(ctx context.Context, l *leadership, subs []Submissi
 
 // withConfirmation returns waiting commands with space.FlagConfirm where their
 // partitions have the level for it, and whether it had to add the flag to any.
-func (h *held) withConfirmation(subs []Submission) (_ []Submission, added bool) {
+func (h *groupReplica) withConfirmation(subs []Submission) (_ []Submission, added bool) {
 	var c space.Command
 	for i, sub := range subs {
-		p := h.host.partition(sub.Partition)
+		p := h.fsm.partition(sub.Partition)
 		if p == nil || p.Level() < space.LevelAtomic || space.DecodeCommand(&c, sub.Command) != nil || c.Ops[0].Flags&space.FlagConfirm != 0 {
 			continue
 		}
@@ -189,9 +189,9 @@ func (h *held) withConfirmation(subs []Submission) (_ []Submission, added bool) 
 
 // awaitAnswers proposes the commands once and keeps the request open. repeat says
 // that a partition has asked for one of them to be repeated.
-func (h *held) awaitAnswers(ctx context.Context, l *leadership, subs []Submission, ids []waitingCommand) (outs []Outcome, repeat bool) {
+func (h *groupReplica) awaitAnswers(ctx context.Context, l *leadership, subs []Submission, ids []waitingCommand) (outs []Outcome, repeat bool) {
 	bell := make(chan struct{}, 1)
-	cs := make([]*caller, 0, len(ids))
+	cs := make([]*openRequest, 0, len(ids))
 	for _, id := range ids {
 		c := h.callers.join(id, bell)
 		if c == nil {

@@ -31,7 +31,7 @@ type absentCaller struct {
 }
 
 // expectLocked notes a command as absent unless it has an open request.
-func (cs *callers) expectLocked(id waitingCommand, a absentCaller) {
+func (cs *waiterRegistry) expectLocked(id waitingCommand, a absentCaller) {
 	if cs.mu.by[id] != nil {
 		return
 	}
@@ -42,7 +42,7 @@ func (cs *callers) expectLocked(id waitingCommand, a absentCaller) {
 }
 
 // expect gives the callers of a partition's waiters absentGrace to open a request.
-func (cs *callers) expect(p space.PartitionID, waiters iter.Seq[space.Waiter]) {
+func (cs *waiterRegistry) expect(p space.PartitionID, waiters iter.Seq[space.Waiter]) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	a := absentCaller{parkAt: time.Now().Add(absentGrace)}
@@ -53,7 +53,7 @@ func (cs *callers) expect(p space.PartitionID, waiters iter.Seq[space.Waiter]) {
 
 // takeOverdue removes and returns the absent commands whose grace period is over.
 // silent has the partitions in which a caller has ignored a request to repeat.
-func (cs *callers) takeOverdue(now time.Time) (overdue map[space.PartitionID][]space.Waiter, silent []space.PartitionID) {
+func (cs *waiterRegistry) takeOverdue(now time.Time) (overdue map[space.PartitionID][]space.Waiter, silent []space.PartitionID) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	for id, a := range cs.mu.absent {
@@ -73,12 +73,12 @@ func (cs *callers) takeOverdue(now time.Time) (overdue map[space.PartitionID][]s
 }
 
 // parkAbsent parks the waiters whose callers have stayed away. It is a duty of the leader.
-func (h *held) parkAbsent(ctx context.Context, l *leadership) error {
-	if l.expected != l.carries {
+func (h *groupReplica) parkAbsent(ctx context.Context, l *leadership) error {
+	if l.expected != l.partitions {
 		if err := h.expectCallers(ctx); err != nil {
 			return err
 		}
-		l.expected = l.carries
+		l.expected = l.partitions
 	}
 	overdue, silent := h.callers.takeOverdue(time.Now())
 	// A host that vanishes leaves all its requests open. Ending every request of the
@@ -88,11 +88,11 @@ func (h *held) parkAbsent(ctx context.Context, l *leadership) error {
 	}
 	var commands []systemCommand
 	for id, waiters := range overdue {
-		if p := h.host.partition(id); p != nil && p.Level() >= space.LevelAtomic {
+		if p := h.fsm.partition(id); p != nil && p.Level() >= space.LevelAtomic {
 			commands = append(commands, systemCommand{id, space.ParkCommand(waiters)})
 		}
 	}
-	err := h.order(ctx, l, commands)
+	err := h.proposeSystem(ctx, l, commands)
 	if err != nil {
 		l.expected = nil // look at all waiters again
 	}
@@ -101,10 +101,10 @@ func (h *held) parkAbsent(ctx context.Context, l *leadership) error {
 
 // expectCallers starts the grace period of the waiters that this leader has inherited,
 // from the leader before it or with a partition that has moved here.
-func (h *held) expectCallers(ctx context.Context) error {
+func (h *groupReplica) expectCallers(ctx context.Context) error {
 	waiters := map[space.PartitionID]iter.Seq[space.Waiter]{}
 	err := h.inspect(ctx, func() {
-		for id, p := range h.host.all() {
+		for id, p := range h.fsm.all() {
 			waiters[id] = p.Waiters()
 		}
 	})

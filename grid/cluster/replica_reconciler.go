@@ -34,15 +34,15 @@ const (
 // errRaising says that a group waits for its other replicas.
 var errRaising = errors.New("cluster: a new group waits for its other replicas")
 
-// keeper keeps the replicas of a member as the table says. It is one goroutine.
-type keeper struct {
+// replicaReconciler keeps the replicas of a member as the table says. It is one goroutine.
+type replicaReconciler struct {
 	n     *Node
 	bound *StoredGrid // what the store has been told
 }
 
 // run opens and closes replicas until they are those that the table gives this
 // member, and makes the first state of groups that it is told to.
-func (k *keeper) run() {
+func (k *replicaReconciler) run() {
 	again := keepAgain
 	for k.n.ctx.Err() == nil {
 		states := k.n.states.Heard()
@@ -51,7 +51,7 @@ func (k *keeper) run() {
 			k.n.dismissal.end(err)
 			return
 		}
-		switch err := k.keepAll(k.n.control.State()); {
+		switch err := k.reconcileAll(k.n.control.State()); {
 		case err == nil:
 			again = keepAgain
 		case errors.Is(err, errRaising), errors.Is(err, errLookAgain):
@@ -62,11 +62,11 @@ func (k *keeper) run() {
 			}
 			wait, again = again, min(2*again, keepEvery)
 		}
-		k.n.rest(wait, states, nil)
+		k.n.sleep(wait, states, nil)
 	}
 }
 
-func (k *keeper) keepAll(s *State) error {
+func (k *replicaReconciler) reconcileAll(s *State) error {
 	failed := k.bindStore(s)
 	if failed != nil && k.bound == nil {
 		return failed // nothing may reach a store that could be another cluster's
@@ -76,7 +76,7 @@ func (k *keeper) keepAll(s *State) error {
 		if !ok {
 			g = &Group{ID: id} // retired: it has no replicas
 		}
-		switch err := k.keepGroup(g); {
+		switch err := k.reconcileGroup(g); {
 		case errors.Is(err, errLookAgain):
 			return err // s is not the table that this member is sure of
 		case err != nil:
@@ -126,7 +126,7 @@ func keptMembers(s *State) []MemberID {
 
 // bindStore tells the store what its partitions have in common, when that has
 // changed. A store that belongs to another cluster takes nothing.
-func (k *keeper) bindStore(s *State) error {
+func (k *replicaReconciler) bindStore(s *State) error {
 	b := k.bound
 	members, begun := keptMembers(s), allBegun(s)
 	if k.n.cfg.Store == nil || !s.Formed() ||
@@ -162,8 +162,8 @@ func (k *keeper) bindStore(s *State) error {
 	return nil
 }
 
-// keepGroup brings this member's replica of one group to what the table says.
-func (k *keeper) keepGroup(g *Group) error {
+// reconcileGroup brings this member's replica of one group to what the table says.
+func (k *replicaReconciler) reconcileGroup(g *Group) error {
 	k.n.holding <- struct{}{}
 	defer func() { <-k.n.holding }()
 	if k.n.ctx.Err() != nil {
@@ -190,12 +190,12 @@ func (k *keeper) keepGroup(g *Group) error {
 			return err
 		}
 		var err error
-		if h, err = k.n.openHeld(g); err != nil {
+		if h, err = k.n.openReplica(g); err != nil {
 			return k.n.damaged(err)
 		}
 		k.n.groups[g.ID].Store(h)
 	}
-	if control.ScaleOf(k.n.control.State()).Moved > 0 && !h.host.making.Load() {
+	if control.ScaleOf(k.n.control.State()).Moved > 0 && !h.fsm.loading.Load() {
 		h.offerToStore(false)
 	}
 	if first {
@@ -210,10 +210,10 @@ var errNotSure = errors.New("cluster: this member does not know yet whether its 
 // errLookAgain says that it is now.
 var errLookAgain = errors.New("cluster: the table is looked at again")
 
-// sure reports whether this member's control state has caught up with the others
+// caughtUp reports whether this member's control state has caught up with the others
 // since the start. Right after a restart it may be older than before, and must not
 // be a reason to throw anything away.
-func (k *keeper) sure() error {
+func (k *replicaReconciler) caughtUp() error {
 	if k.n.caughtUp.Load() {
 		return nil
 	}
@@ -225,8 +225,8 @@ func (k *keeper) sure() error {
 }
 
 // discard closes a replica and forgets what it held.
-func (k *keeper) discard(h *held) error {
-	if err := k.sure(); err != nil {
+func (k *replicaReconciler) discard(h *groupReplica) error {
+	if err := k.caughtUp(); err != nil {
 		return err
 	}
 	k.n.groups[h.id].Store(nil)
@@ -234,7 +234,7 @@ func (k *keeper) discard(h *held) error {
 }
 
 // dropStored removes what is on disk of a group that this member does not hold.
-func (k *keeper) dropStored(g GroupID) error {
+func (k *replicaReconciler) dropStored(g GroupID) error {
 	if k.n.storage == nil {
 		return nil
 	}
@@ -242,7 +242,7 @@ func (k *keeper) dropStored(g GroupID) error {
 	if err != nil || !slices.Contains(ids, uint32(g)) {
 		return err
 	}
-	if err := k.sure(); err != nil {
+	if err := k.caughtUp(); err != nil {
 		return err
 	}
 	if err := k.n.storage.DropGroup(uint32(g)); err != nil {
@@ -253,7 +253,7 @@ func (k *keeper) dropStored(g GroupID) error {
 
 // dropOutdated removes what is on disk of an earlier life of the replica of a group
 // here, and notes which one this is.
-func (k *keeper) dropOutdated(g *Group) error {
+func (k *replicaReconciler) dropOutdated(g *Group) error {
 	if k.n.storage == nil {
 		return nil
 	}
@@ -274,7 +274,7 @@ func (k *keeper) dropOutdated(g *Group) error {
 
 // bootstrap makes the first state of a group, unless a bootstrap that was
 // interrupted has, and lets the group serve.
-func (k *keeper) bootstrap(h *held, g *Group) error {
+func (k *replicaReconciler) bootstrap(h *groupReplica, g *Group) error {
 	empty, err := h.group.Empty()
 	if err != nil {
 		return err
@@ -282,7 +282,7 @@ func (k *keeper) bootstrap(h *held, g *Group) error {
 	if empty {
 		// The log that is read again may be at a bootstrap of a group that was given away since.
 		if k.n.boot > 1 {
-			if err := k.sure(); err != nil {
+			if err := k.caughtUp(); err != nil {
 				return err
 			}
 		}
@@ -291,13 +291,13 @@ func (k *keeper) bootstrap(h *held, g *Group) error {
 			return err
 		}
 		coming := k.firstPartitions(others, k.n.emptyBase(k.n.ctx, g))
-		first := &firstImage{host: h.host, places: places, coming: coming, made: map[space.PartitionID]*carried{}}
+		first := &initialSnapshot{fsm: h.fsm, places: places, coming: coming, made: map[space.PartitionID]*hostedPartition{}}
 		var rest func() error
 		if len(places) > 0 {
-			rest = h.host.fill(first.made, places)
+			rest = h.fsm.fill(first.made, places)
 		}
 		if err := h.group.FoundWith(first, rest); err != nil {
-			h.host.making.Store(false)
+			h.fsm.loading.Store(false)
 			return err
 		}
 		h.attach()
@@ -310,7 +310,7 @@ func (k *keeper) bootstrap(h *held, g *Group) error {
 	if h.founded.IsZero() {
 		h.founded = time.Now()
 	}
-	if h.host.making.Load() || !(h.raised(g) && h.kept(g)) && time.Since(h.founded) < raiseTime {
+	if h.fsm.loading.Load() || !(h.votersPromoted(g) && h.storeKnowsPartitions(g)) && time.Since(h.founded) < raiseTime {
 		return errRaising
 	}
 	ctx, cancel := context.WithTimeout(k.n.ctx, memberCallTime)
@@ -318,9 +318,9 @@ func (k *keeper) bootstrap(h *held, g *Group) error {
 	return k.n.decideOrFail(ctx, &EndBootstrap{Group: g.ID, Attempt: g.Bootstrap.Attempt})
 }
 
-// kept reports whether the store here has heard of the partitions that began with
+// storeKnowsPartitions reports whether the store here has heard of the partitions that began with
 // nothing: once the group serves, one that no store has counts as lost.
-func (h *held) kept(g *Group) bool {
+func (h *groupReplica) storeKnowsPartitions(g *Group) bool {
 	if h.n.cfg.Store == nil {
 		return true
 	}
@@ -333,8 +333,8 @@ func (h *held) kept(g *Group) bool {
 
 // firstPartitions makes partitions from their sources. Each begins a history; the empty
 // ones at emptyBase.
-func (k *keeper) firstPartitions(sources []Source, emptyBase space.Seq) iter.Seq2[*space.Partition, error] {
-	return abreast(k.n.ctx, runtime.GOMAXPROCS(0), len(sources), func(ctx context.Context, i int) (*space.Partition, error) {
+func (k *replicaReconciler) firstPartitions(sources []Source, emptyBase space.Seq) iter.Seq2[*space.Partition, error] {
+	return parallelInOrder(k.n.ctx, runtime.GOMAXPROCS(0), len(sources), func(ctx context.Context, i int) (*space.Partition, error) {
 		src := &sources[i]
 		p, err := k.firstPartition(ctx, src, emptyBase)
 		if err != nil {
@@ -344,9 +344,9 @@ func (k *keeper) firstPartitions(sources []Source, emptyBase space.Seq) iter.Seq
 	})
 }
 
-// abreast makes count partitions, so many at a time, and yields them in order. It ends with
+// parallelInOrder makes count partitions, so many at a time, and yields them in order. It ends with
 // the first error.
-func abreast(ctx context.Context, workers, count int, one func(ctx context.Context, i int) (*space.Partition, error)) iter.Seq2[*space.Partition, error] {
+func parallelInOrder(ctx context.Context, workers, count int, one func(ctx context.Context, i int) (*space.Partition, error)) iter.Seq2[*space.Partition, error] {
 	return func(yield func(*space.Partition, error) bool) {
 		var wg sync.WaitGroup
 		defer wg.Wait()
@@ -383,7 +383,7 @@ func abreast(ctx context.Context, workers, count int, one func(ctx context.Conte
 	}
 }
 
-func (k *keeper) firstPartition(ctx context.Context, src *Source, emptyBase space.Seq) (*space.Partition, error) {
+func (k *replicaReconciler) firstPartition(ctx context.Context, src *Source, emptyBase space.Seq) (*space.Partition, error) {
 	var h space.History
 	rand.Read(h[:])
 	switch {
@@ -397,7 +397,7 @@ func (k *keeper) firstPartition(ctx context.Context, src *Source, emptyBase spac
 	return k.n.importFrom(ctx, src.Member, src.Partition, k.beginning(src, h))
 }
 
-func (k *keeper) beginning(src *Source, h space.History) space.Beginning {
+func (k *replicaReconciler) beginning(src *Source, h space.History) space.Beginning {
 	b := space.Beginning{History: h, Above: src.Epoch, Base: k.n.historyBase()}
 	s := k.n.control.State()
 	g, _ := s.Group(s.Table[src.Partition])

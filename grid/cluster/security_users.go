@@ -16,16 +16,16 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
-// register keeps the users of a closed grid in the control state.
-type register struct{ n *Node }
+// userRegistry keeps the users of a closed grid in the control state.
+type userRegistry struct{ n *Node }
 
-var _ access.Register = register{}
+var _ access.Register = userRegistry{}
 
-func (r register) Roster() string                    { return control.Access(r.n.control.State()) }
-func (r register) Changed() <-chan struct{}          { return r.n.states.Heard() }
-func (r register) Confirm(ctx context.Context) error { return r.n.agree(ctx) }
+func (r userRegistry) Roster() string                    { return control.Access(r.n.control.State()) }
+func (r userRegistry) Changed() <-chan struct{}          { return r.n.states.Heard() }
+func (r userRegistry) Confirm(ctx context.Context) error { return r.n.agree(ctx) }
 
-func (r register) Swap(ctx context.Context, old, next string) error {
+func (r userRegistry) Swap(ctx context.Context, old, next string) error {
 	reply, err := r.n.decide(ctx, &control.SetAccess{Before: sha256.Sum256([]byte(old)), Text: next})
 	if err != nil || reply.Code == CodeConflict {
 		return err
@@ -33,7 +33,7 @@ func (r register) Swap(ctx context.Context, old, next string) error {
 	return reply.Err()
 }
 
-func (r register) Spread(ctx context.Context, drain bool) []string {
+func (r userRegistry) Spread(ctx context.Context, drain bool) []string {
 	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
 	defer cancel()
 	s := r.n.control.State()
@@ -64,16 +64,16 @@ func (r register) Spread(ctx context.Context, drain bool) []string {
 }
 
 // enforce is the other end of Spread.
-func (r register) enforce(ctx context.Context, body []byte) error {
+func (r userRegistry) enforce(ctx context.Context, body []byte) error {
 	d := &codec.Decoder{B: body}
 	version, drain := d.Uint(codec.NoLimit), d.Uint(1) == 1
 	if err := d.Done(); err != nil {
 		return rpc.Malformed(err)
 	}
 	err := r.n.reach(ctx, version)
-	r.n.closure.gate.Sync()
+	r.n.security.gate.Sync()
 	for _, g := range r.n.control.State().Groups {
-		if h := r.n.held(g.ID); h != nil && drain && err == nil {
+		if h := r.n.replicaOf(g.ID); h != nil && drain && err == nil {
 			err = h.awaitPrepared(ctx)
 		}
 	}
@@ -82,12 +82,12 @@ func (r register) enforce(ctx context.Context, body []byte) error {
 
 // awaitPrepared waits for the end of the transactions that are prepared now. Rights are checked
 // when one is prepared, and not again at its commit.
-func (h *held) awaitPrepared(ctx context.Context) error {
+func (h *groupReplica) awaitPrepared(ctx context.Context) error {
 	var open map[space.TxnID]bool
 	for pause := backoff.Min; ; pause = backoff.Next(pause) {
 		still := map[space.TxnID]bool{}
 		err := h.inspect(ctx, func() {
-			for _, p := range h.host.withFrozen() {
+			for _, p := range h.fsm.withFrozen() {
 				for _, t := range p.Lapsed(math.MaxInt64, space.MaxPrepared) {
 					if open == nil || open[t.Txn] {
 						still[t.Txn] = true
@@ -108,7 +108,7 @@ func (h *held) awaitPrepared(ctx context.Context) error {
 // whose log turns out to be that of a closed grid ends.
 func (n *Node) stateChanged() {
 	if n.cfg.Security == nil && control.Access(n.control.State()) != "" {
-		n.closure.missing.Do(func() { n.giveUp(access.ErrClosedGrid) })
+		n.security.missing.Do(func() { n.failStop(access.ErrClosedGrid) })
 	}
 	n.states.Ring()
 }

@@ -11,18 +11,18 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-func quietHost(t *testing.T, partitions ...*space.Partition) *host {
-	h := newHost(1, func([]space.PartitionID) {}, func() {}, func(space.PartitionID, []space.Grant) {})
+func quietHost(t *testing.T, partitions ...*space.Partition) *groupFSM {
+	h := newGroupFSM(1, func([]space.PartitionID) {}, func() {}, func(space.PartitionID, []space.Grant) {})
 	h.moves.changed, h.end = func(space.PartitionID) {}, func(err error) { t.Error(err) }
 	for _, p := range partitions {
-		h.all()[p.ID()] = carry(p)
+		h.all()[p.ID()] = newHostedPartition(p)
 	}
 	t.Cleanup(func() { h.moves.copy.Load().close() })
 	return h
 }
 
 // throughSnapshot returns a replica that has nothing but a snapshot of h.
-func throughSnapshot(t *testing.T, h *host) *host {
+func throughSnapshot(t *testing.T, h *groupFSM) *groupFSM {
 	t.Helper()
 	var b bytes.Buffer
 	img, err := h.Image()
@@ -39,7 +39,7 @@ func throughSnapshot(t *testing.T, h *host) *host {
 	return next
 }
 
-func (h *host) does(s moveStep) bool {
+func (h *groupFSM) does(s moveStep) bool {
 	return h.Apply(0, [][]byte{appendCommand(nil, groupItself, 0, s.encode())})[0][0] == stepDone
 }
 
@@ -47,7 +47,7 @@ func (h *host) does(s moveStep) bool {
 // snapshot at any step: the target has the source's state, with the answers that it gave.
 func TestACopyOutlastsSnapshotsAndRepeats(t *testing.T) {
 	history := space.History{1}
-	apply := func(h *host, c space.Command) []byte {
+	apply := func(h *groupFSM, c space.Command) []byte {
 		return h.Apply(0, [][]byte{appendCommand(nil, 0, space.Time(c.Sequence), c.Append(nil))})[0]
 	}
 	insert := func(i uint64) space.Command {
@@ -56,7 +56,7 @@ func TestACopyOutlastsSnapshotsAndRepeats(t *testing.T) {
 		}}
 	}
 	for _, cut := range []int{7, 100, 1 << 20} {
-		source, target, tapped := quietHost(t, space.New(0, history)), quietHost(t), &tap{}
+		source, target, tapped := quietHost(t, space.New(0, history)), quietHost(t), &commandTap{}
 		apply(source, space.DefineCommand(&space.Definition{ID: 1, Name: "s", Shape: space.ShapeAny}))
 		answers := [][]byte{apply(source, insert(1))}
 		var stream bytes.Buffer
@@ -107,7 +107,7 @@ func TestACopyOutlastsSnapshotsAndRepeats(t *testing.T) {
 		for _, late := range []stepKind{stepFreeze, stepPart, stepThaw, stepDiscard} {
 			source.does(moveStep{kind: late, move: 5})
 			target.does(moveStep{kind: late, move: 5})
-			if source.holds(0) != nil || target.partition(0) == nil || target.moves.copy.Load() != nil {
+			if source.partitionOrFrozen(0) != nil || target.partition(0) == nil || target.moves.copy.Load() != nil {
 				t.Fatalf("a late step %d has an effect", late)
 			}
 		}
@@ -116,7 +116,7 @@ func TestACopyOutlastsSnapshotsAndRepeats(t *testing.T) {
 
 // No bytes make a step or a question about one panic, and what reads is written the same.
 func FuzzArrival(f *testing.F) {
-	f.Add((&arrivalQuestion{group: 2, move: 5, step: &moveStep{kind: stepPart, move: 5, data: []byte("export")}}).encode())
+	f.Add((&arrivalRequest{group: 2, move: 5, step: &moveStep{kind: stepPart, move: 5, data: []byte("export")}}).encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		q, err := decodeArrival(b)
 		if err != nil {
@@ -134,7 +134,7 @@ func FuzzArrival(f *testing.F) {
 
 // A source remembers a bounded number of commands, and says so when one is missing.
 func TestATapIsBounded(t *testing.T) {
-	x := &tap{stream: make([]byte, maxTapBytes+1)}
+	x := &commandTap{stream: make([]byte, maxTapBytes+1)}
 	x.note(1, []byte("one more"))
 	x.note(2, []byte("and another"))
 	if b, err := x.take(); !errors.Is(err, errOutrun) || x.stream != nil {
