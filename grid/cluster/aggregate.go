@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	// aggregateTurn is how long one answer to an Aggregate may be worked on, but
-	// for the partitions begun by then: a lost one costs no more than that.
+	// aggregateTurn is the time slice for one answer to an Aggregate. Partitions that have been
+	// started by then are finished. It limits the work that a lost answer wastes.
 	aggregateTurn = 500 * time.Millisecond
-	// aggregateLook is how many entries are taken in between two looks at the
-	// context and at whether the partition is still the same.
+	// aggregateLook is the number of entries between two checks of the context, and of whether the
+	// partition has changed.
 	aggregateLook = 512
-	// viewTries is how often a partition is read beside its commands before its
-	// content is cut between two of them.
+	// viewTries is the number of optimistic scans of a partition, concurrent with its commands,
+	// before the scan falls back to a snapshot taken between two commands.
 	viewTries = 2
 )
 
@@ -56,7 +56,7 @@ func (n *Node) Aggregate(ctx context.Context, g GroupID, level Level, q Aggregat
 		}
 	}
 	if level == Local {
-		l = nil // what is applied here, whatever the leader's clock says
+		l = nil // use the applied state, regardless of the leader's clock
 	}
 	total, done, err := h.aggregate(ctx, l, &q)
 	if err == nil {
@@ -68,7 +68,7 @@ func (n *Node) Aggregate(ctx context.Context, g GroupID, level Level, q Aggregat
 	return Aggregated{Done: done, Partial: total.Append(nil)}, nil
 }
 
-// aggregate answers for the first partitions of q, as many as one turn takes.
+// aggregate aggregates as many leading partitions of q as fit into one time slice.
 func (h *groupReplica) aggregate(ctx context.Context, l *leadership, q *Aggregate) (total *aggregate.Partial, done int, err error) {
 	pass, err := space.NewFilter(q.Template, q.Predicate)
 	if err != nil {
@@ -86,7 +86,7 @@ func (h *groupReplica) aggregate(ctx context.Context, l *leadership, q *Aggregat
 	}
 	turn := aggregateScheduler{begun: time.Now(), of: q.Partitions, pass: &pass}
 	turn.scan.Store(pass.All())
-	// One core is left for the commands.
+	// Leave one core for applying commands.
 	workers := min(max(1, runtime.GOMAXPROCS(0)-1), len(q.Partitions))
 	parts := make([]*aggregate.Partial, workers)
 	var wg sync.WaitGroup
@@ -119,21 +119,22 @@ func (h *groupReplica) aggregate(ctx context.Context, l *leadership, q *Aggregat
 	return total, turn.mu.given, nil
 }
 
-// aggregateScheduler gives the partitions of one answer out to those who work on it.
+// aggregateScheduler distributes the partitions of one answer among the workers.
 type aggregateScheduler struct {
 	begun time.Time
 	of    []space.PartitionID
 	pass  *space.Filter
-	scan  atomic.Bool // no index leads to what passes: it is not asked for any more
+	scan  atomic.Bool // no index serves the filter, so the remaining partitions are scanned
 
 	mu struct {
 		sync.Mutex
-		given int // partitions, from the first on
+		given int // number of leading partitions handed out
 		err   error
 	}
 }
 
-// next returns a partition to work on, false if none is left or time is up.
+// next returns the next partition to work on. It returns false if none is left, a worker has
+// failed, or the time slice is over.
 func (t *aggregateScheduler) next() (space.PartitionID, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -144,7 +145,7 @@ func (t *aggregateScheduler) next() (space.PartitionID, bool) {
 	return t.of[t.mu.given-1], true
 }
 
-// end notes how one of the workers ended: after a failure the others stop.
+// end records a worker's result. After a failure, the other workers stop.
 func (t *aggregateScheduler) end(err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -153,11 +154,11 @@ func (t *aggregateScheduler) end(err error) {
 	}
 }
 
-// aggregatePartition answers for one partition as it is at one moment. What an
-// index leads to it gathers between two commands. Otherwise it reads beside the
-// commands; where these do not let it finish, what the space holds is cut between
-// two of them and read from there. An entry whose lease has ended by the clock of
-// leadership l, if there is one, is removed first, as in read.
+// aggregatePartition aggregates one partition at a single point in time. If an index serves the
+// filter, it collects the candidates between two commands. Otherwise it scans optimistically,
+// concurrent with the commands, and falls back to a snapshot of the space if they keep invalidating
+// the scan. If l is not nil, entries whose leases have expired on its clock are removed first, as
+// in read.
 func (h *groupReplica) aggregatePartition(ctx context.Context, l *leadership, q *Aggregate, turn *aggregateScheduler, id space.PartitionID) (*aggregate.Partial, error) {
 	p := h.fsm.partition(id)
 	if p == nil {
@@ -206,9 +207,9 @@ func (h *groupReplica) aggregatePartition(ctx context.Context, l *leadership, q 
 	}
 }
 
-// ended returns space.Never if all leases of a partition that had to end by a
-// moment have ended, and the moment otherwise. An entry past its lease that is
-// still there then waits for the outcome of a transaction, and counts until it.
+// ended returns space.Never if the partition has expired every lease that was due at the time by,
+// and by otherwise. In the first case, an entry that remains past its lease is waiting for the
+// outcome of a transaction, and counts until then.
 func (h *groupReplica) ended(ctx context.Context, id space.PartitionID, by space.Time) (space.Time, error) {
 	err := h.group.Inspect(ctx, func() {
 		if p := h.fsm.partition(id); p == nil || p.NextDeadline() > by || p.NextDeadline() == space.Never {
@@ -221,7 +222,8 @@ func (h *groupReplica) ended(ctx context.Context, id space.PartitionID, by space
 	return by, nil
 }
 
-// walkGathered walks through what an index leads to, if it does so in one step.
+// walkGathered aggregates the candidates from an index, and reports whether the index delivered
+// them all in one step.
 func (h *groupReplica) walkGathered(ctx context.Context, w *aggregateScan, turn *aggregateScheduler, id space.PartitionID, of space.ID) (bool, error) {
 	var found []space.Entry
 	reach := space.Unindexed
@@ -244,12 +246,12 @@ func (h *groupReplica) walkGathered(ctx context.Context, w *aggregateScan, turn 
 	return reach == space.Indexed, nil
 }
 
-// closing is the error of a look between two commands that did not happen.
+// closing returns the error for a failed Group.Inspect.
 func (h *groupReplica) closing(err error) error {
 	return fmt.Errorf("%w: the replica of group %d is closing, or the request's time is up: %w", ErrUnavailable, h.id, rpc.WithoutDoubt(err))
 }
 
-// walkCut walks through what a space holds between two commands.
+// walkCut aggregates a snapshot of a space, taken between two commands.
 func (h *groupReplica) walkCut(ctx context.Context, w *aggregateScan, id space.PartitionID, of space.ID) error {
 	var content *space.Content
 	err := h.group.Inspect(ctx, func() {
@@ -268,21 +270,21 @@ func (h *groupReplica) walkCut(ctx context.Context, w *aggregateScan, id space.P
 	return nil
 }
 
-// aggregateScan takes in the entries of one partition.
+// aggregateScan accumulates the entries of one partition.
 type aggregateScan struct {
 	ctx    context.Context
 	pass   *space.Filter
 	part   *aggregate.Partial
-	steady func() bool // nil: what is walked through does not change
-	now    space.Time  // leases that end by then have ended; Never: whatever is there counts
+	steady func() bool // reports that the partition is unchanged; nil for immutable input
+	now    space.Time  // leases due by this time have expired; Never: count every entry
 
 	seen  int
 	code  space.Code
-	ended bool // an entry's lease has ended
+	ended bool // the scan found an expired lease
 	err   error
 }
 
-// entry takes in one entry; false when there is no sense in going on.
+// entry adds one entry. It returns false to stop the scan.
 func (w *aggregateScan) entry(e space.Entry) bool {
 	if w.seen++; w.seen%aggregateLook == 0 {
 		if w.err = w.ctx.Err(); w.err != nil {
@@ -315,9 +317,8 @@ func fieldsOf(e *space.Entry) []byte {
 	return e.Value
 }
 
-// count returns the number of entries of q's partitions without reading them.
-// Leases and claims that have ended by the clock of leadership l, if there is
-// one, are ended first.
+// count returns the number of entries in q's partitions without reading them. If l is not nil,
+// leases and claims that are due on its clock are expired first.
 func (h *groupReplica) count(ctx context.Context, l *leadership, q *Aggregate) (int, error) {
 	for {
 		n, gone := 0, false

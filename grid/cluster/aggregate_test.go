@@ -64,9 +64,8 @@ func rowsOf(t *testing.T, p *aggregate.Partial, err error) [][]any {
 	return rows
 }
 
-// What a grid answers over all partitions, from inside and over connections, is
-// what the entries amount to; filters narrow it, and a space that is not there is
-// an error.
+// An aggregate over all partitions matches the entries, both in process and over connections.
+// Filters narrow it, and an unknown space is an error.
 func TestAggregateOverAllPartitions(t *testing.T) {
 	local := alone(t, NodeConfig{Partitions: 16}).Router()
 	for name, r := range map[string]*Router{"in process": local, "from afar": afar(t, 16)} {
@@ -171,8 +170,7 @@ func TestIndexesDoNotChangeAggregates(t *testing.T) {
 	}
 }
 
-// An entry whose lease has ended counts for nobody, whether entries are read for
-// the answer or not.
+// An entry whose lease has expired is never counted, whether or not the aggregate reads entries.
 func TestAggregatesLeaveEndedLeasesOut(t *testing.T) {
 	for name, spec := range map[string]*aggregate.Spec{
 		"counted": {Columns: []aggregate.Column{aggregate.Count()}},
@@ -208,8 +206,8 @@ func TestAggregatesLeaveEndedLeasesOut(t *testing.T) {
 	}
 }
 
-// Beside a writer that moves amounts between the entries of one partition, in one
-// command each, the sum is always the same: a partition is seen at one moment.
+// While a writer atomically transfers amounts between entries of one partition, the sum stays
+// constant: a partition is read at a single point in time.
 func TestAggregatesSeeOneMoment(t *testing.T) {
 	r := alone(t, NodeConfig{Partitions: 1}).Router()
 	id := defaultSpace(t, r)
@@ -248,8 +246,8 @@ func TestAggregatesSeeOneMoment(t *testing.T) {
 	wg.Wait()
 }
 
-// Three members answer for all groups alike, from any of them; while one of them
-// crashes the answer takes longer and stays whole.
+// Each of three members gives the same answer for all groups. When one crashes, the answer takes
+// longer but is still complete.
 func TestAggregatesOverMembersAndThroughACrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 3, NodeConfig{})
@@ -287,7 +285,7 @@ func TestAggregatesOverMembersAndThroughACrash(t *testing.T) {
 	})
 }
 
-// No bytes of a request or an answer make a decoder panic.
+// No request or answer makes a decoder panic.
 func FuzzAggregateFrames(f *testing.F) {
 	spec := &aggregate.Spec{GroupBy: []string{"section"}, Columns: []aggregate.Column{aggregate.Count(), aggregate.Top(3, "price")}}
 	q := Aggregate{Space: 7, Template: []byte{0x80}, Spec: spec, Partitions: []space.PartitionID{1, 5}}
@@ -308,7 +306,7 @@ func FuzzAggregateFrames(f *testing.F) {
 	})
 }
 
-// The same for questions that include the archive.
+// The same for requests that include the archive.
 func FuzzBrowseFrames(f *testing.F) {
 	q := Browse{Space: 7, Partition: 3, Template: []byte{0x80}, Behind: []byte("key"), Since: 12, Limit: 10}
 	b := Browsed{Next: []byte("key"), Since: 12, Entries: []space.Entry{{Key: []byte("a"), Value: []byte("b"), Version: 3}}}
@@ -380,8 +378,7 @@ func BenchmarkAggregate(b *testing.B) {
 	}
 }
 
-// What a claim hides counts for nobody until the claim ends, whichever way the
-// answer is found.
+// A claimed entry is not counted until the claim ends, however the aggregate is computed.
 func TestAggregatesLeaveClaimedEntriesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := alone(t, NodeConfig{Partitions: 2}).Router()

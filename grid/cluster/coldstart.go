@@ -17,30 +17,30 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
-// storeRef stands in a group's first snapshot for a partition that the stores of all
-// replicas have, at one position: each replica reads its own. So a cold start neither
-// writes down what is on disk already nor sends it to members that have it, and the group
-// agrees on things while its replicas still read.
+// storeRef replaces a partition in a group's first snapshot when the stores of all replicas have
+// that partition at the same position. Each replica then loads it from its own store. A cold start
+// therefore neither rewrites data that is already on disk nor sends it to members that have it, and
+// the group can commit entries while its replicas are still loading.
 //
-// Until there is a snapshot with the partition itself, the store must stand still: it is
-// what the log goes on from. So it is not fed before that; see held.snapshotLoaded.
+// The log builds on the store's contents, so the store must not change until a snapshot contains
+// the partition itself. It is not fed before then; see groupReplica.snapshotLoaded.
 type storeRef struct {
 	Partition space.PartitionID
-	Count     uint16         // partitions of the grid
-	Origin    space.Position // where the stores stand
-	// History begins there, in this epoch and at this time.
+	Count     uint16         // the grid's partition count
+	Origin    space.Position // the position of the stores
+	// History is the new history that starts at Origin, with this Epoch and Clock.
 	History space.History
 	Epoch   space.Epoch
 	Clock   space.Time
-	// Base is the seq that it begins at. It comes last, and is written only if it is not 0.
+	// Base is the seq at which the history starts. It is encoded last, and only if it is not 0.
 	Base space.Seq
 }
 
 // storeRefBaseBytes is the encoded size of storeRef.Base.
 const storeRefBaseBytes = 8
 
-// storeRefs returns the references that a group begins with, and the sources of the partitions
-// that have none.
+// storeRefs returns the references for a group's first snapshot, and the sources of the partitions
+// that cannot use one.
 func (n *Node) storeRefs(sources []Source) (places []storeRef, others []Source, err error) {
 	stands := map[space.PartitionID]StoredPartition{}
 	if slices.ContainsFunc(sources, fromEveryStore) {
@@ -78,7 +78,7 @@ func exportPlace(w io.Writer, at storeRef) error {
 	return err
 }
 
-// readPlace reads the storeRef behind a mark, which is hostPlace or hostBasedPlace.
+// readPlace reads the storeRef that follows a mark, which is hostPlace or hostBasedPlace.
 func readPlace(r io.Reader, mark byte) (at storeRef, err error) {
 	if mark == hostPlace {
 		var noBase [storeRefBaseBytes]byte
@@ -90,22 +90,23 @@ func readPlace(r io.Reader, mark byte) (at storeRef, err error) {
 	return at, err
 }
 
-// ErrStoreMoved is returned when a replica is to begin with what its member's store
-// held at a position, and the store does not stand there.
+// ErrStoreMoved is returned when a replica must load a partition from its member's store at a given
+// position, but the store is at a different one.
 var ErrStoreMoved = errors.New("cluster: the store is not where the group's first snapshot says (the replica needs a whole snapshot from another member)")
 
-// ownStore is a member's store as one of its groups reads it.
+// ownStore reads the member's store on behalf of one of its groups.
 type ownStore struct{ h *groupReplica }
 
 var _ storeRefReader = ownStore{}
 
 func (s ownStore) pin(places []storeRef) error {
 	for i := range places {
-		s.h.n.cfg.Store.Detach(places[i].Partition) // what is fed does not stand still
+		s.h.n.cfg.Store.Detach(places[i].Partition) // stop feeding it, so that its position stays fixed
 	}
 	stored, err := s.h.n.stored(s.h.ctx)
 	if g, ok := s.h.n.control.State().Group(s.h.id); ok && len(g.Replicas) > 1 && errors.Is(err, ErrStoreLost) {
-		// It would be rebuilt from this replica, which cannot begin without it. The only one waits for an operator.
+		// The store would be rebuilt from this replica, which cannot start without the store. A group's
+		// only replica waits for an operator instead.
 		return fmt.Errorf("%w: it was set aside as damaged", ErrStoreMoved)
 	}
 	if err != nil {
@@ -123,10 +124,10 @@ func (s ownStore) pin(places []storeRef) error {
 	return nil
 }
 
-// read reads several partitions at a time, first those of the groups that this member
-// begins. Where there are other members it leaves a processor for what they say: without
-// one their messages wait for so long that they elect each other. When all groups serve,
-// the other replicas take half of the processors.
+// read loads partitions in parallel. Groups that this member bootstraps go first. In a cluster of
+// several members it leaves one processor free for their messages, which would otherwise be delayed
+// long enough to trigger elections. The other replicas wait until all groups serve (followLatest at
+// most), and then use half of the processors.
 func (s ownStore) read(places []storeRef) iter.Seq2[*space.Partition, error] {
 	workers := runtime.GOMAXPROCS(0)
 	switch {
@@ -141,8 +142,8 @@ func (s ownStore) read(places []storeRef) iter.Seq2[*space.Partition, error] {
 	})
 }
 
-// load reads a partition, from the store of another replica if this member's cannot be
-// read: that one stands at the same place.
+// load loads a partition from this member's store. If that fails, it falls back to the store of
+// another replica, which is at the same position.
 func (s ownStore) load(ctx context.Context, at *storeRef) (*space.Partition, error) {
 	n := s.h.n
 	begins := space.Beginning{History: at.History, Epoch: at.Epoch, Clock: at.Clock, Partitions: int(at.Count), Base: at.Base}
@@ -166,7 +167,7 @@ func (s ownStore) load(ctx context.Context, at *storeRef) (*space.Partition, err
 	return nil, err
 }
 
-// check makes sure that what was read from a member's store is the partition at the place.
+// check verifies that the partition loaded from a member's store is at the referenced position.
 func (at *storeRef) check(m MemberID, p *space.Partition, err error) (*space.Partition, error) {
 	if err != nil {
 		return nil, fmt.Errorf("partition %d from the store of %q: %w", at.Partition, m, err)
@@ -177,13 +178,13 @@ func (at *storeRef) check(m MemberID, p *space.Partition, err error) (*space.Par
 	return p, nil
 }
 
-// founding reports whether this replica makes the first state of the group.
+// founding reports whether this replica is bootstrapping the group.
 func (h *groupReplica) founding() bool {
 	g, ok := h.n.control.State().Group(h.id)
 	return ok && g.Stage == Bootstrapping && g.Bootstrap.Attempt == h.attempt && g.Bootstrap.Member == h.n.name
 }
 
-// awaitOthers waits until all groups serve, for so long at most.
+// awaitOthers waits until all groups serve, or until latest has passed.
 func (h *groupReplica) awaitOthers(latest time.Duration) {
 	ctx, cancel := context.WithTimeout(h.ctx, latest)
 	defer cancel()
@@ -200,16 +201,16 @@ func (h *groupReplica) awaitOthers(latest time.Duration) {
 	}
 }
 
-// initialSnapshot is the first state of a group, written while it is made.
+// initialSnapshot is a group's first snapshot. It is written while its partitions are being built.
 type initialSnapshot struct {
 	fsm    *groupFSM
-	places []storeRef                             // of what every replica reads from its own store
-	coming iter.Seq2[*space.Partition, error]     // all others
-	made   map[space.PartitionID]*hostedPartition // by Export
+	places []storeRef                             // the partitions that every replica loads from its own store
+	coming iter.Seq2[*space.Partition, error]     // all other partitions
+	made   map[space.PartitionID]*hostedPartition // filled by Export
 }
 
-// Export writes the partitions as they come. If there are no places the host carries them
-// then.
+// Export writes the partitions as they become ready. If there are no store references, it then
+// installs them in the state machine.
 func (i *initialSnapshot) Export(w io.Writer) error {
 	if _, err := w.Write([]byte{hostFormat}); err != nil {
 		return err
@@ -242,18 +243,18 @@ func (i *initialSnapshot) Export(w io.Writer) error {
 func (i *initialSnapshot) Close() {}
 
 const (
-	// snapshotAfter is how long a group that began with what the stores hold serves at least
-	// before it writes a snapshot of its own: right after a cold start there is enough to do.
+	// snapshotAfter is the minimum time that a group loaded from the stores serves before it writes a
+	// full snapshot, because members are busy right after a cold start.
 	snapshotAfter = time.Second
-	// snapshotLatest is how long it waits for all other groups to serve, and for all replicas
-	// here to have read the store.
+	// snapshotLatest limits how long that snapshot waits for all other groups to serve, and for all
+	// replicas on this member to finish loading.
 	snapshotLatest = 30 * time.Second
-	// followLatest is how long a replica that does not begin its group waits for all other
-	// groups to serve, before it reads the store.
+	// followLatest limits how long a replica that does not bootstrap its group waits for all groups
+	// to serve before it loads from the store.
 	followLatest = 5 * time.Second
 )
 
-// storeBacked reports whether the newest snapshot here leans on the store.
+// storeBacked reports whether the replica's newest snapshot depends on the store.
 func (h *groupReplica) storeBacked() bool {
 	for _, c := range h.fsm.all() {
 		if c.storeBacked.Load() {
@@ -263,7 +264,7 @@ func (h *groupReplica) storeBacked() bool {
 	return false
 }
 
-// snapshotAfterColdStart takes a snapshot each time that it begins with what the store holds.
+// snapshotAfterColdStart takes a full snapshot each time the replica has loaded from the store.
 func (h *groupReplica) snapshotAfterColdStart() {
 	for {
 		select {
@@ -295,8 +296,8 @@ func (n *Node) loadingFromStore() bool {
 	return false
 }
 
-// snapshotLoaded takes a snapshot if the newest one leans on the store, which is fed from then on.
-// It does nothing while the group's first state is not approved.
+// snapshotLoaded takes a full snapshot if the newest one depends on the store, which lets feeding
+// of the store resume. It does nothing until the group's initial state is approved.
 func (h *groupReplica) snapshotLoaded(ctx context.Context) error {
 	if !h.approved() || !h.storeBacked() {
 		return nil
@@ -304,9 +305,9 @@ func (h *groupReplica) snapshotLoaded(ctx context.Context) error {
 	return h.group.Snapshot(ctx)
 }
 
-// Settle has the store fed from every group that this member holds, also from those that
-// have just begun with what the store holds. What it holds when Flush returns after that
-// is everything. It blocks while snapshots are written.
+// Settle makes every group on this member feed the store, including those that have just been
+// loaded from it. A Flush after Settle therefore leaves the store complete. Settle blocks while
+// snapshots are written.
 func (n *Node) Settle(ctx context.Context) error {
 	var failed error
 	for i := range n.groups {

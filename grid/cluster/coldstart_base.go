@@ -7,12 +7,12 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// historyBase returns the seq at which a history begins that may follow a loss of changes: the time
-// of day in microseconds. No stored counter would do, since one copy can be restored twice. It lies
-// above every earlier seq unless a partition has averaged a million changes a second, and is exact
-// as a JSON number until the year 2255.
+// historyBase returns the starting seq for a history that may follow a loss of changes: the wall
+// clock in microseconds. A stored counter would not work, because the same copy can be restored
+// twice. The value is above every earlier seq unless a partition has averaged a million changes a
+// second, and is exact as a JSON number until the year 2255.
 //
-// Below space.LevelAtomic it is 0: older members could not read such a history.
+// Below space.LevelAtomic it is 0, because older members could not read such a history.
 func (n *Node) historyBase() space.Seq {
 	if n.control.State().Level < space.LevelAtomic {
 		return 0
@@ -33,8 +33,8 @@ func (n *Node) emptyBase(ctx context.Context, g *Group) space.Seq {
 	return 0
 }
 
-// storesHaveBegun reports whether a store says that all partitions have served. A member that
-// does not answer counts as one whose store was given up.
+// storesHaveBegun reports whether any store records that all partitions have served. A member that
+// does not answer is treated as having no store.
 func (n *Node) storesHaveBegun(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
 	defer cancel()

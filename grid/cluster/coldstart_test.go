@@ -13,8 +13,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// storesOnly is a cluster of three whose members stopped in peace and then lost their logs,
-// so that only their stores are left, with "first" under the key "k".
+// storesOnly is a cluster of three whose members shut down cleanly and then lost their logs, so
+// that only their stores are left, with "first" under the key "k".
 func storesOnly(t *testing.T) *rig {
 	t.Helper()
 	g := startWithStores(t, NodeConfig{Dir: "data", Durability: Disk})
@@ -43,9 +43,9 @@ func (g *rig) crashAll() {
 	time.Sleep(time.Second)
 }
 
-// Members whose stores have come equally far start cold from their own, without sending
-// each other what they have. Until a group has a snapshot of its own, its log goes on
-// from the stores, which therefore stand still: a second loss of power loses nothing.
+// Members whose stores are at the same position cold start from their own stores, without sending
+// data to each other. Until a group has a full snapshot, its log builds on the stores, which are
+// therefore not fed. A second power failure loses nothing.
 func TestAColdStartReadsEachStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := storesOnly(t)
@@ -103,8 +103,8 @@ func TestAColdStartReadsEachStore(t *testing.T) {
 	})
 }
 
-// A member whose store is gone or damaged while its logs still go on from it cannot use them. It
-// says so, and at its next start takes everything from the others.
+// A member cannot use logs that build on a store that is missing or damaged. It reports that, and
+// copies everything from the others at its next start.
 func TestAStoreIsLostRightAfterAColdStart(t *testing.T) {
 	for _, damaged := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -139,8 +139,8 @@ func TestAStoreIsLostRightAfterAColdStart(t *testing.T) {
 	}
 }
 
-// A replica votes and acknowledges while it reads its store. So a group serves as soon as
-// the one that leads it has read its own, with the safety of all.
+// A replica votes and acknowledges while it loads from its store. So a group serves, with full
+// durability, as soon as its leader has loaded.
 func TestGroupsServeWhileOthersReadTheirStores(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := storesOnly(t)
@@ -156,7 +156,7 @@ func TestGroupsServeWhileOthersReadTheirStores(t *testing.T) {
 		if state, _ := g.nodes["c"].replicaOf(h.id).state(); state != stateLoading {
 			t.Errorf("the replica on c is %q", state)
 		}
-		g.crash("b") // what is written now a and c agree on
+		g.crash("b") // a and c are the quorum for the following writes
 		key := keyOf(r, h.id)
 		write(t, r, defaultSpace(t, r), key, "with c alone")
 		close(loaded)
@@ -189,8 +189,8 @@ func keyOf(r *Router, id GroupID) string {
 	}
 }
 
-// A store that cannot be read is no reason to stop: another member's stands at the same
-// place. Afterwards it is written anew.
+// An unreadable store does not stop a cold start, because another member's store is at the same
+// position. The unreadable one is rewritten afterwards.
 func TestAColdStartWithAStoreThatCannotBeRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := storesOnly(t)
@@ -218,8 +218,8 @@ func TestAColdStartWithAStoreThatCannotBeRead(t *testing.T) {
 	})
 }
 
-// That this member's store is doubtful concerns nobody else: other sinks follow the
-// changelog, and it is still to be replaced when they have had images.
+// A suspect store does not affect other sinks. They follow the changelog, and the store is still
+// due for replacement after they have received snapshots.
 func TestADoubtfulStoreIsNoMatterOfOtherSinks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := startWithStores(t, NodeConfig{})
@@ -243,7 +243,7 @@ func TestADoubtfulStoreIsNoMatterOfOtherSinks(t *testing.T) {
 	})
 }
 
-// A member that no longer leads holds nothing back, whatever it did as the leader.
+// A former leader applies no backpressure, whatever it did as the leader.
 func TestWhoHoldsWritesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := startWithStores(t, NodeConfig{})

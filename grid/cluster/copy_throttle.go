@@ -15,26 +15,28 @@ import (
 )
 
 const (
-	// paceSlack is how far a copy may be ahead of its rate, so that it does not sleep for every read.
+	// paceSlack is how far a copy may run ahead of its rate, so that it need not sleep after every
+	// read.
 	paceSlack = 2 * time.Millisecond
-	// copyPatience bounds how long one copy gives way to requests.
+	// copyPatience limits how long one copy yields to requests.
 	copyPatience = 2 * time.Minute
 )
 
-// copyThrottle is where copies arrive on a member: it slows them to the cluster's rate, and knows how
-// far they are. Slowing senders instead would let several of them overwhelm one receiver.
+// copyThrottle limits the copies that arrive on a member to the cluster's copy rate, and tracks
+// their progress. It throttles the receiver because several throttled senders could still overwhelm
+// one receiver together.
 type copyThrottle struct {
 	n         *Node
 	received  atomic.Int64
 	snapshots [control.GroupLimit + 1]copyProgress
-	begun     [control.GroupLimit + 1]atomic.Bool // a snapshot for this replica has come before
+	begun     [control.GroupLimit + 1]atomic.Bool // this replica has received a snapshot before
 
 	mu   sync.Mutex
-	free time.Time // when the bytes so far have had their time
+	free time.Time // when the bytes admitted so far are paid for at the rate
 }
 
-// admit counts bytes, and if they are paced waits until it is their turn or ctx has ended.
-// It reports whether it has waited.
+// admit counts received bytes. If paced is true, it blocks until the rate allows them or ctx ends.
+// It reports whether it waited.
 func (in *copyThrottle) admit(ctx context.Context, size int, paced bool) (waited bool) {
 	if in.received.Add(int64(size)); !paced {
 		return false
@@ -51,8 +53,8 @@ func (in *copyThrottle) admit(ctx context.Context, size int, paced bool) (waited
 	return wait > paceSlack
 }
 
-// snapshot is replica.TransportConfig.Receive. Only a new replica is slowed: a voter that has
-// fallen behind is missed by its group.
+// snapshot implements replica.TransportConfig.Receive. Only a new replica is throttled, because a
+// group needs a lagging voter back quickly.
 func (in *copyThrottle) snapshot(group uint32, size int64, r io.Reader) io.Reader {
 	s := in.n.control.State()
 	g, ok := s.Group(GroupID(group))
@@ -63,7 +65,7 @@ func (in *copyThrottle) snapshot(group uint32, size int64, r io.Reader) io.Reade
 	paced := s.Level >= space.LevelManaged && mine.Role == Learner && !control.Returns(g, mine)
 	in.snapshots[group].begin(size)
 	var job pace.Job
-	// A second snapshot says that the log has run away from the first.
+	// A second snapshot means that the log has outrun the first, so this one does not yield.
 	if again := in.begun[group].Swap(true); paced && !again {
 		job = pace.Spare(copyPatience, nil)
 	}
@@ -78,30 +80,30 @@ func (in *copyThrottle) snapshot(group uint32, size int64, r io.Reader) io.Reade
 	})
 }
 
-// urgent reports whether copies and what follows them go before requests.
+// urgent reports whether copies, and the work that follows them, take priority over requests.
 func (in *copyThrottle) urgent() bool { return control.Urgent(in.n.control.State()) }
 
-// capacityRequest asks a member whether it can have a part in a copy.
+// capacityRequest asks a member whether it can take part in a copy.
 type capacityRequest struct {
-	Bytes int64 `json:"bytes"` // that it is to receive
-	Move  bool  `json:"move"`  // of a partition
-	Store bool  `json:"store"` // it must keep one
+	Bytes int64 `json:"bytes"` // that the member would receive
+	Move  bool  `json:"move"`  // the copy is a partition move
+	Store bool  `json:"store"` // the member must have a store
 }
 
-// diskCopies is how often a member's disk has what it holds: in the log or a second snapshot, in
+// diskCopies is how many times a member's data is on its disk: in the log or a second snapshot, in
 // a snapshot, and in the store.
 const diskCopies = 3
 
-// capacityChecker is a Store that knows whether its disk can take so many bytes more.
+// capacityChecker is a Store that can check whether its disk has room for more bytes.
 type capacityChecker interface{ Room(bytes int64) error }
 
-// refusalReason says why this member cannot, or nothing.
+// refusalReason returns why this member cannot take part in a copy, or "" if it can.
 func (in *copyThrottle) refusalReason(q capacityRequest) string {
 	n := in.n
 	if q.Store && n.cfg.Store == nil {
 		return "it keeps no store"
 	}
-	// No other group may feed what a snapshot here takes to stand still.
+	// No other group may feed a partition whose store position a local snapshot depends on.
 	for g := range n.groups {
 		if h := n.groups[g].Load(); q.Move && h != nil && (h.fsm.loading.Load() || h.storeBacked()) {
 			return "it has not finished its cold start"
@@ -115,7 +117,7 @@ func (in *copyThrottle) refusalReason(q capacityRequest) string {
 	return ""
 }
 
-// copyProgress is how far one copy is. Any goroutine may use it.
+// copyProgress tracks the progress of one copy. It is safe for concurrent use.
 type copyProgress struct {
 	mu          sync.Mutex
 	copy        scale.Copy
@@ -135,7 +137,7 @@ func (p *copyProgress) advance(size int64) {
 	p.copy.Total, p.last = max(p.copy.Total, p.copy.Done), time.Now()
 }
 
-// reach notes the step of a move that is done.
+// reach records that a step of a move has completed.
 func (p *copyProgress) reach(step string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

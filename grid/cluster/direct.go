@@ -12,48 +12,49 @@ import (
 	"github.com/spacegrid/spacegrid/internal/prefetch"
 )
 
-// directTurn is how often a partition is worked on before others have their turn: log
-// entries, snapshots, questions to the whole partition. It takes about a millisecond.
+// directTurn is the number of partition accesses after which a Direct yields the group to log
+// entries, snapshots and whole-partition queries. That many take about a millisecond.
 const directTurn = 512
 
-// Direct is a way to the partitions themselves, for a caller in the process of a member
-// that is the whole grid: there is nobody to agree with, so that an operation needs no identity and no
-// other goroutine. In memory it needs no log either: see [Node.Direct]. With a folder the log is written
-// afterwards: see [Node.DirectLogged].
+// Direct is the single-member fast path. When one member is the whole grid, there are no other
+// replicas to agree with, so a caller in its process can operate on the partitions in place,
+// without command identities or a hand-off to another goroutine. An in-memory member also skips the
+// log: see [Node.Direct]. A member with a data directory applies first and logs afterwards: see
+// [Node.DirectLogged]. Whatever the fast path declines goes through the [Router].
 //
-// It is used by one goroutine, between Node.Direct and Close, and may be used again.
+// A Direct is used by one goroutine between Node.Direct and Close, and can be reused.
 type Direct struct {
 	node    *Node
 	table   []GroupID
-	held    *groupReplica // entered; nil: none
+	held    *groupReplica // the entered group, or nil
 	solo    *directState
-	writes  bool          // held was entered for them too, and nothing else is applied meanwhile
-	alone   bool          // reads of held need no confirmation; false: not known yet
-	since   time.Duration // of the leadership, when held was entered
-	left    int           // of directTurn
+	writes  bool          // held was entered for writing, so the log is not being applied
+	alone   bool          // reads of held need no quorum check; false if not known yet
+	since   time.Duration // age of the leadership when held was entered
+	left    int           // accesses left of directTurn
 	touched []space.PartitionID
 	ahead   space.Lookahead
 	scratch space.Scratch
 
-	// What follows is for DirectLogged.
-	ctx      context.Context // nil: the caller does not wait for the log
-	first    *space.Op       // of those that the caller has; nil: it only reads
-	logs     bool            // held was entered for writes, and has a log for them
+	// The remaining fields are for DirectLogged.
+	ctx      context.Context // nil if the caller does not wait for the log
+	first    *space.Op       // the caller's first operation; nil if it only reads
+	logs     bool            // held was entered for writing, and the writes must be logged
 	command  []byte
 	receipts []*replica.Receipt
 	patience *time.Timer
 }
 
-// directState is what a leadership has at hand for those who work on its partitions directly.
+// directState is the data that a leadership precomputes for the fast path.
 type directState struct {
 	term    uint64
 	started time.Time
-	of      *map[space.PartitionID]*hostedPartition // what the host carried when it was made
-	parts   []directPartition                       // by number
+	of      *map[space.PartitionID]*hostedPartition // the state machine's partitions when this was built
+	parts   []directPartition                       // indexed by partition
 }
 
-// directPartition is a partition as callers beside each other use it: whoever changes it has its
-// lock, which shares its cache line with nothing.
+// directPartition is a partition shared by concurrent fast-path callers. Writers hold lock, which
+// is padded to a cache line to avoid false sharing.
 type directPartition struct {
 	*hostedPartition
 	base space.Time
@@ -77,21 +78,22 @@ func (h *groupReplica) directState(l *leadership) *directState {
 	return a
 }
 
-// Direct makes d ready and reports whether this member may be the whole grid. If so, Close
-// d after use. Between the two nothing else may be applied here: ask for nothing that waits. With
-// a folder d only reads.
+// Direct prepares d and reports whether the fast path may be available, which requires this member
+// to be the whole grid. If it returns true, Close d after use. The member may be unable to apply
+// anything else until then, so do not make blocking requests in between. With a data directory, d
+// can only read.
 func (n *Node) Direct(d *Direct) bool {
 	d.node, d.table, d.touched = n, n.control.State().Table, d.touched[:0]
 	return len(d.table) > 0 && d.enter(d.table[0])
 }
 
-// Close lets others have their turn, and tells those who follow the changes.
+// Close releases the group and notifies the readers of its changelogs.
 func (d *Direct) Close() {
 	d.leave()
 	d.node, d.table, d.ctx, d.first = nil, nil, nil, nil
 }
 
-// enter begins to work on the partitions of a group.
+// enter acquires a group for direct access, and reports whether that is possible.
 func (d *Direct) enter(g GroupID) bool {
 	h := d.node.replicaOf(g)
 	if h == nil {
@@ -101,14 +103,14 @@ func (d *Direct) enter(g GroupID) bool {
 	if l == nil {
 		return false
 	}
-	// A store on this member follows the log.
+	// A store on this member is fed from the log.
 	writes := !h.durableLog && h.n.cfg.Store == nil && h.group.Enter()
 	if !writes && !h.singleVoter() {
 		return false
 	}
 	d.logs = h.durableLog && d.first != nil && d.node.likelyDirect(d.first) && h.backpressure.Load() == nil && h.group.EnterLogging(d.ctx)
 	writes = writes || d.logs
-	// A partition that moves needs its commands in the log.
+	// The commands of a moving partition must go through the log.
 	solo := l.direct.Load()
 	moves := solo.of != h.fsm.partitions.Load() || h.fsm.moves.tap.Load() != nil
 	if moves || h.serving() != l || writes && (h.backpressure.Load() != nil || h.hotKeys.urgent.Load() > 0) {
@@ -121,15 +123,16 @@ func (d *Direct) enter(g GroupID) bool {
 	return true
 }
 
-// singleVoter reports whether the group is meant to have no other replica.
+// singleVoter reports whether the control state gives the group exactly one replica.
 func (h *groupReplica) singleVoter() bool {
 	g, ok := h.n.control.State().Group(h.id)
 	return ok && len(g.Replicas) == 1
 }
 
-// readsAlone reports whether reads need no confirmation. The only voter has all that was answered
-// until now, and what it applies later has been agreed on: so what is read from here on was the
-// newest at some time since. Raft is asked at the first read, which spares a batch of writes the cost.
+// readsAlone reports whether reads can skip the quorum check. The only voter has every write
+// acknowledged so far, and whatever it applies later is committed. So any value read from here on
+// was current at some point since. Raft is consulted on the first read only, which saves the cost
+// for a batch of writes.
 func (d *Direct) readsAlone() bool {
 	d.alone = d.alone || d.held.group.LeadsAlone(d.solo.term)
 	return d.alone
@@ -152,7 +155,7 @@ func (d *Direct) leave() {
 	}
 }
 
-// part returns a partition, or nil if it cannot be worked on directly.
+// part returns a partition, or nil if the fast path is not available for it.
 func (d *Direct) part(p space.PartitionID) *directPartition {
 	if int(p) >= len(d.table) {
 		return nil
@@ -169,11 +172,12 @@ func (d *Direct) part(p space.PartitionID) *directPartition {
 	return &d.solo.parts[p]
 }
 
-// Writes reports whether Do may be of use, and not only Get.
+// Writes reports whether Do may succeed. If it is false, only Get can.
 func (d *Direct) Writes() bool { return d.writes }
 
-// Expect says that an entry is about to be read, or written. Fetch brings all such into the
-// processor's cache at once, which takes less time than one after the other. key is kept until then.
+// Expect announces that an entry is about to be read or written. Fetch prefetches all announced
+// entries into the processor's cache together, which is faster than one cache miss after another.
+// key is retained until then.
 func (d *Direct) Expect(p space.PartitionID, id space.ID, key []byte, writes bool) {
 	if (d.writes || !writes) && int(p) < len(d.solo.parts) && d.solo.parts[p].hostedPartition != nil {
 		if writes {
@@ -183,14 +187,14 @@ func (d *Direct) Expect(p space.PartitionID, id space.ID, key []byte, writes boo
 	}
 }
 
-// Fetch ends a series of calls of Expect.
+// Fetch prefetches the entries announced by Expect.
 func (d *Direct) Fetch() { d.ahead.Run() }
 
-// Get looks an entry up and reports whether it did. If not, the question has to go through
-// the [Router].
+// Get looks up an entry and reports whether it could. If not, the read must go through the
+// [Router].
 func (d *Direct) Get(get *Get, found *Found) bool {
 	p := d.part(get.Partition)
-	if p == nil || !d.readsAlone() || get.Settled || (!d.writes || d.logs) && p.Archives() { // reads are noted there
+	if p == nil || !d.readsAlone() || get.Settled || (!d.writes || d.logs) && p.Archives() { // the regular path tracks accesses for eviction
 		return false
 	}
 	found.Entry, found.Code = p.Get(get.Space, get.Key)
@@ -210,9 +214,9 @@ func (d *Direct) Get(get *Get, found *Found) bool {
 	}
 }
 
-// Do carries out operations on keys of a partition, and reports whether it did. If not, they
-// had no effect and have to go through the [Router]. The results, one for each, are the
-// caller's, as those of [space.Partition.Direct].
+// Do runs operations on keys of one partition, and reports whether it did. If not, they had no
+// effect and must go through the [Router]. results gets one result for each operation, which the
+// caller owns as with [space.Partition.Direct].
 func (d *Direct) Do(id space.PartitionID, ops []space.Op, results []space.Result) bool {
 	p := d.part(id)
 	if p == nil || !d.writes {
@@ -220,7 +224,7 @@ func (d *Direct) Do(id space.PartitionID, ops []space.Op, results []space.Result
 	}
 	for i := range ops {
 		if space.PartitionOf(ops[i].Key, len(d.table)) != id {
-			return false // admission decides, and says why
+			return false // the regular path's admission check decides, and reports why
 		}
 	}
 	p.lock.Lock()
@@ -236,17 +240,18 @@ func (d *Direct) Do(id space.PartitionID, ops []space.Op, results []space.Result
 	return p.DirectWith(&d.scratch, p.base.Add(d.since), ops, results)
 }
 
-// endProcess ends the process because a partition is half changed, which must not be seen.
-// Whoever serves connections or handlers would go on after a panic of one.
+// endProcess crashes the process after a panic has left a partition half modified, a state that
+// must never be visible. It panics on a new goroutine, because the code that serves connections and
+// handlers would recover and continue.
 func endProcess(id space.PartitionID, broken any) {
 	trace := debug.Stack()
 	go func() { panic(fmt.Sprintf("cluster: partition %d: %v\n%s", id, broken, trace)) }()
 	select {}
 }
 
-// release ends the work on one partition.
+// release unlocks a partition after Do.
 func (d *Direct) release(id space.PartitionID, p *directPartition) {
-	if d.logs { // others hear of it when the log has it
+	if d.logs { // notifications wait until the change is in the log
 		p.lock.Unlock()
 		return
 	}

@@ -13,17 +13,18 @@ import (
 	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
-// maxDirectCommand bounds the command whose memory a Direct keeps.
+// maxDirectCommand limits the size of the command buffer that a Direct keeps for reuse.
 const maxDirectCommand = 64 << 10
 
-// DirectLogged is [Node.Direct] that also writes with a folder. What Get and Do have given counts only
-// when [Direct.Logged] has said so, after Close. ops are those that Do is going to be asked for. If there
-// are any, this and the calls that follow may wait for a write to the disk, no longer than ctx allows.
+// DirectLogged is like [Node.Direct], but can also write on a member with a data directory. The
+// results of Get and Do are provisional until [Direct.Logged], called after Close, confirms them.
+// ops are the operations that will be passed to Do. If there are any, this call and the following
+// ones may block on a disk write, until ctx ends at the latest.
 func (n *Node) DirectLogged(ctx context.Context, d *Direct, ops []space.Op) bool {
 	if d.ctx = ctx; len(ops) > 0 {
 		d.first = &ops[0]
 	}
-	// Writes with the context of a handler take the ordinary way, on which they are checked.
+	// Writes under a handler's context take the regular path, which checks them.
 	if (len(ops) == 0 || hosting.RunOf(ctx) == nil) && n.Direct(d) {
 		return true
 	}
@@ -31,7 +32,8 @@ func (n *Node) DirectLogged(ctx context.Context, d *Direct, ops []space.Op) bool
 	return false
 }
 
-// likelyDirect reports whether it is worth waiting to try an operation directly.
+// likelyDirect reports whether an operation is likely enough to qualify for the fast path to be
+// worth waiting for the group.
 func (n *Node) likelyDirect(o *space.Op) bool {
 	switch o.Code {
 	case space.OpWrite, space.OpTake, space.OpChange, space.OpRenew:
@@ -42,7 +44,7 @@ func (n *Node) likelyDirect(o *space.Op) bool {
 	}
 }
 
-// doLogged is Do for a partition that has a log, and whose lock the caller has.
+// doLogged is Do for a partition with a log. The caller holds the partition's lock.
 func (d *Direct) doLogged(p *directPartition, ops []space.Op, results []space.Result) bool {
 	now := p.base.Add(d.since)
 	done := p.DirectLogged(&d.scratch, now, ops, results, func(command []byte) bool {
@@ -61,16 +63,17 @@ func (d *Direct) doLogged(p *directPartition, ops []space.Op, results []space.Re
 	return done
 }
 
-// expect has Logged wait for a receipt, which may be nil.
+// expect adds a sync future for Logged to wait on. r may be nil.
 func (d *Direct) expect(r *replica.Receipt) {
 	if r != nil && !slices.Contains(d.receipts, r) {
 		d.receipts = append(d.receipts, r)
 	}
 }
 
-// Logged waits until the disk has what d has written and read since [Direct.Forget]: until ctx ends, or
-// for 10 seconds if that has no deadline. If it returns errors they are the outcomes of all those
-// reads, an ErrUnavailable, and of all those writes, an ErrIndeterminate. It may be called again then.
+// Logged blocks until everything that d has written and read since [Direct.Forget] is on disk. It
+// gives up when ctx ends, or after 10 seconds if ctx has no deadline. It then returns an
+// ErrUnavailable as the outcome of all those reads, and an ErrIndeterminate as the outcome of all
+// those writes, and may be called again.
 func (d *Direct) Logged(ctx context.Context) (read, write error) {
 	for _, r := range d.receipts {
 		if err := d.await(ctx, r); err != nil {
@@ -81,7 +84,7 @@ func (d *Direct) Logged(ctx context.Context) (read, write error) {
 	return nil, nil
 }
 
-// Forget ends the interest in what Logged would wait for.
+// Forget discards the sync futures that Logged would wait on.
 func (d *Direct) Forget() {
 	clear(d.receipts)
 	d.receipts = d.receipts[:0]

@@ -10,8 +10,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// put writes an entry directly if the member lets it, else as everybody does, and reports
-// which of them it was.
+// put writes an entry on the fast path if possible, and on the regular path otherwise. It reports
+// which one it used.
 func put(t *testing.T, n *Node, d *Direct, id space.ID, key, value string) (direct bool) {
 	t.Helper()
 	ops := []space.Op{{Code: space.OpWrite, Space: id, Key: []byte(key), Value: []byte(value)}}
@@ -28,9 +28,8 @@ func put(t *testing.T, n *Node, d *Direct, id space.ID, key, value string) (dire
 	return false
 }
 
-// Members that join a lone one have all that was acknowledged, whether it went through the
-// log or not, also what is written while they join; and with the first of them the direct
-// way ends.
+// Members that join a single member get every acknowledged write, logged or not, including those
+// made while they join. The first join turns the fast path off.
 func TestJoiningMembersHaveWhatWasWrittenDirectly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 1, NodeConfig{})
@@ -88,8 +87,8 @@ func TestJoiningMembersHaveWhatWasWrittenDirectly(t *testing.T) {
 	})
 }
 
-// Directly and through the log the same is seen: leases end, claims hide, a space that is
-// new or gone is no surprise, and whoever waits for an entry gets it.
+// The fast path and the log behave the same: leases expire, claims hide entries, new and dropped
+// spaces are handled, and a blocked caller gets its entry.
 func TestDirectAndLoggedAreOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, NodeConfig{})
@@ -127,7 +126,7 @@ func TestDirectAndLoggedAreOne(t *testing.T) {
 			t.Error("a write into no space was carried out directly")
 		}
 
-		// Somebody waits through the log for what is written directly.
+		// A command blocks on the regular path for an entry that is written on the fast path.
 		got := make(chan space.Reply)
 		go func() {
 			c := &Call{Partition: at(r, "job"), Ops: []space.Op{{Code: space.OpTake, Space: id, Key: []byte("job"), Wait: time.Minute, Flags: space.FlagReturn}}}
@@ -144,8 +143,8 @@ func TestDirectAndLoggedAreOne(t *testing.T) {
 	})
 }
 
-// A lone member with a folder reads directly what it has acknowledged, and writes nothing past
-// its log. Once others may lead, it has to ask them.
+// A single member with a data directory reads its acknowledged writes on the fast path, and never
+// writes around its log. Once other members could lead, reads need a quorum check.
 func TestALoneMemberWithAFolderReadsDirectly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 1, NodeConfig{Dir: "data"})

@@ -7,8 +7,8 @@ import (
 )
 
 // feederSelector decides which replica on a member feeds a partition to the store, or to the sinks.
-// Around a move two groups have it, and their replicas here apply their logs in any order. The
-// one with the higher epoch has had it later.
+// During a move two groups have the partition, and their local replicas apply their logs in no
+// particular order. The selector picks the copy with the higher epoch, which is the newer one.
 type feederSelector struct {
 	// begin and end must not block.
 	begin func(*groupReplica, space.PartitionID)
@@ -17,12 +17,14 @@ type feederSelector struct {
 	mu     sync.Mutex
 	offers map[*groupReplica]map[space.PartitionID]*hostedPartition
 	by     map[space.PartitionID]*groupReplica
-	// barred is a partition that is being removed from the store, and cannot be fed meanwhile.
+	// barred is a partition that is being deleted from the store, and must not be fed until that is
+	// done.
 	barred *space.PartitionID
 }
 
-// offer says which partitions a replica can feed from now on. has is called under the lock, so
-// that the last caller tells the newest; nil is none. With anew those that it feeds begin again.
+// offer replaces the set of partitions that a replica can feed. has is called under the lock, so
+// the last caller reports the newest set; a nil has offers nothing. If anew is true, the replica's
+// current feeds are restarted.
 func (f *feederSelector) offer(h *groupReplica, anew bool, has func() map[space.PartitionID]*hostedPartition) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -68,7 +70,8 @@ func (f *feederSelector) feeder(id space.PartitionID) *groupReplica {
 	return f.by[id]
 }
 
-// unfed runs fn if nobody feeds a partition, and lets nobody begin to meanwhile. It has one caller.
+// unfed runs fn if no replica feeds a partition, and keeps feeds from starting while fn runs. It
+// must not be called concurrently.
 func (f *feederSelector) unfed(id space.PartitionID, fn func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -83,7 +86,7 @@ func (f *feederSelector) unfed(id space.PartitionID, fn func()) {
 	f.chooseLocked(id, false)
 }
 
-// memberFeeds are the feeders of a member.
+// memberFeeds holds a member's selectors for its store and its sinks.
 type memberFeeds struct{ store, sinks feederSelector }
 
 func (f *memberFeeds) init(store Store, sinks Sinks) {

@@ -15,17 +15,18 @@ import (
 )
 
 const (
-	// followBytes is about the size of one item: large enough to cost little per
-	// change, small enough that a slow reader holds little.
+	// followBytes is the approximate size of one stream item: large enough to amortize the overhead,
+	// and small enough that a slow subscriber holds little memory.
 	followBytes = 64 << 10
-	// followMark is how long a position may move unseen, because nothing of what
-	// changed was asked for, before the follower is told.
+	// followMark is the interval of progress marks, which tell a subscriber its position when that
+	// has advanced only through changes that it did not ask for.
 	followMark = 3 * time.Second
-	// followAgain is when a follower that is ahead of this replica looks again.
+	// followAgain is the polling interval for a subscriber that is ahead of this replica.
 	followAgain = 50 * time.Millisecond
 )
 
-// followHub knows who follows the partitions of a group.
+// followHub tracks the change streams on a group's partitions. The client of such a stream is
+// called a subscriber here, to distinguish it from a raft follower.
 type followHub struct {
 	leader leaderIndex
 
@@ -36,8 +37,8 @@ type followHub struct {
 	}
 }
 
-// changed tells the followers of some partitions. It runs on the applying
-// goroutine and never waits for a follower.
+// changed wakes the streams of the given partitions. It runs on the apply goroutine and never waits
+// for a subscriber.
 func (b *followHub) changed(touched []space.PartitionID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -46,7 +47,7 @@ func (b *followHub) changed(touched []space.PartitionID) {
 	}
 }
 
-// replaced tells all followers to look at everything again.
+// replaced makes all streams recheck all their partitions.
 func (b *followHub) replaced() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -55,7 +56,7 @@ func (b *followHub) replaced() {
 	}
 }
 
-// close ends all followers.
+// close rejects new streams, and wakes the existing ones so that they end.
 func (b *followHub) close() {
 	b.mu.Lock()
 	b.mu.closed = true
@@ -82,8 +83,8 @@ func (b *followHub) leave(s *followStream) {
 	delete(b.mu.streams, s)
 }
 
-// followStream is one follower: where it stands in each partition, and which
-// partitions may have something new for it.
+// followStream is the state of one subscriber: its position in each partition, and the partitions
+// that may have new changes.
 type followStream struct {
 	space       space.ID
 	skipArchive []space.ID // see FollowRequest
@@ -91,7 +92,7 @@ type followStream struct {
 
 	send func(FollowItem) error
 	at   map[space.PartitionID]*followCursor
-	wake chan struct{} // one slot
+	wake chan struct{} // capacity 1
 	buf  []space.Change
 
 	mu struct {
@@ -100,17 +101,17 @@ type followStream struct {
 	}
 }
 
-// followCursor is a follower's place in one partition.
+// followCursor is a subscriber's position in one partition.
 type followCursor struct {
 	h  *groupReplica
 	id space.PartitionID
-	// begun is false until a snapshot or a start without one has been sent.
+	// begun is set once FollowReady is sent, with or without a snapshot.
 	begun bool
 	now   bool // start without a snapshot
-	// dropped says that the drop of the stream's only space has been sent.
+	// dropped is set once the drop of the stream's only space has been sent.
 	dropped bool
 	at      space.Position
-	told    space.Seq // what the follower knows of at
+	told    space.Seq // the last seq reported to the subscriber
 	since   time.Time // when told was sent
 }
 
@@ -138,7 +139,7 @@ func (s *followStream) touchAll() {
 	wake.Signal(s.wake)
 }
 
-// take returns the partitions to look at and forgets them.
+// take returns the dirty partitions and clears the set.
 func (s *followStream) take() []space.PartitionID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -150,7 +151,7 @@ func (s *followStream) take() []space.PartitionID {
 	return ps
 }
 
-// errFollowMoved ends a stream after the follower has been told to go elsewhere.
+// errFollowMoved ends a stream after the subscriber has been sent FollowMoved.
 var errFollowMoved = errors.New("cluster: a partition moved away")
 
 // Follow implements Service.
@@ -183,7 +184,8 @@ func (n *Node) Follow(ctx context.Context, req FollowRequest, send func(FollowIt
 			return send(FollowItem{Kind: FollowMoved, Partition: req.From[0].Partition})
 		}
 	}
-	// Who begins "now" does not wait, for that would skip what is written meanwhile.
+	// A stream that starts "now" does not wait, because it would skip the writes made in the
+	// meantime.
 	if !slices.ContainsFunc(req.From, func(f FollowFrom) bool { return f.Now }) {
 		n.catchUpAll(ctx, maps.Keys(groups))
 	}
@@ -195,7 +197,7 @@ func (n *Node) Follow(ctx context.Context, req FollowRequest, send func(FollowIt
 	return err
 }
 
-// run sends until something ends it.
+// run sends items until ctx ends or an error occurs.
 func (s *followStream) run(ctx context.Context) error {
 	marks := time.NewTicker(followMark)
 	defer marks.Stop()
@@ -232,7 +234,7 @@ func (s *followStream) run(ctx context.Context) error {
 	}
 }
 
-// mark tells the follower of positions that have moved though nothing was sent.
+// mark sends a progress mark for each position that has advanced without anything being sent.
 func (s *followStream) mark() error {
 	for _, pl := range s.at {
 		if !pl.begun || pl.told == pl.at.Seq || time.Since(pl.since) < followMark {
@@ -245,8 +247,8 @@ func (s *followStream) mark() error {
 	return nil
 }
 
-// advance sends what one partition has for the follower. ahead says that the
-// follower has seen more than this replica.
+// advance sends everything that one partition has for the subscriber. ahead is true if the
+// subscriber has seen more than this replica has applied.
 func (s *followStream) advance(ctx context.Context, pl *followCursor) (ahead bool, err error) {
 	for {
 		p := pl.h.current(pl.id)
@@ -296,7 +298,7 @@ func (s *followStream) advance(ctx context.Context, pl *followCursor) (ahead boo
 	}
 }
 
-// changes sends changes, or none, and the position behind them.
+// changes sends a possibly empty list of changes, and the position after them.
 func (s *followStream) changes(pl *followCursor, changes []space.Change, p *hostedPartition) error {
 	pl.told, pl.since = pl.at.Seq, time.Now()
 	it := FollowItem{Kind: FollowChanges, Partition: pl.id, Position: pl.at, Changes: changes}
@@ -308,14 +310,14 @@ func (s *followStream) changes(pl *followCursor, changes []space.Change, p *host
 	return s.send(it)
 }
 
-// reset tells the follower that its position cannot be continued.
+// reset tells the subscriber that the stream cannot resume from its position.
 func (s *followStream) reset(pl *followCursor, reason string) error {
 	pl.begun, pl.now, pl.at = false, false, space.Position{}
 	return s.send(FollowItem{Kind: FollowReset, Partition: pl.id, Reason: reason})
 }
 
-// begin sends a snapshot, unless the follower has or wants none, and where the
-// changes will follow from.
+// begin sends a snapshot if the subscriber needs one, and then the position from which changes
+// follow.
 func (s *followStream) begin(ctx context.Context, pl *followCursor, p *hostedPartition) error {
 	switch {
 	case !pl.at.History.IsZero():
@@ -336,8 +338,8 @@ func (s *followStream) begin(ctx context.Context, pl *followCursor, p *hostedPar
 	return s.send(FollowItem{Kind: FollowReady, Partition: pl.id, Position: pl.at})
 }
 
-// snapshot sends the entries of a partition as they are at one moment, which
-// becomes the follower's place. The partition goes on meanwhile.
+// snapshot sends a point-in-time snapshot of a partition's entries, and moves the cursor to that
+// point. Writes to the partition continue meanwhile.
 func (s *followStream) snapshot(ctx context.Context, pl *followCursor) error {
 	var p *hostedPartition
 	var img *space.Image
@@ -372,7 +374,7 @@ func (s *followStream) snapshot(ctx context.Context, pl *followCursor) error {
 	return nil
 }
 
-// spacesOf returns the spaces that the stream takes from an image.
+// spacesOf returns the spaces of a partition snapshot that the stream subscribes to.
 func (s *followStream) spacesOf(img *space.Image) []space.ID {
 	if s.space != 0 {
 		return []space.ID{s.space}

@@ -7,12 +7,12 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// archivedEntries completes the snapshot of one space with the entries that were in the
-// archive when img was cut. It pages through a store that has reached the image's seq.
+// archivedEntries completes the snapshot of one space with the entries that were archived when img
+// was taken. It pages through a store that has reached the snapshot's seq.
 //
-// The store keeps moving, so two kinds of its entries are skipped: those that the image has,
-// and those with a version above the image's seq. The latter changed after the cut, and the
-// follower gets that change, with the whole value, after the snapshot.
+// The store keeps changing, so two kinds of its entries are skipped: those that img has, and those
+// with a version above its seq. The latter changed after the snapshot, and the subscriber gets that
+// change, with the whole value, afterwards.
 func (s *followStream) archivedEntries(ctx context.Context, pl *followCursor, p *hostedPartition, img *space.Image, id space.ID) error {
 	inImage := map[string]struct{}{}
 	img.Scan(id, func(e space.Entry) bool {

@@ -11,11 +11,11 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
-// catchUpTime bounds how long the start of a stream waits for the leader. A replica that
-// cannot reach one serves what it has, within the second that a poll over HTTP may take.
+// catchUpTime limits how long the start of a stream waits for the leader. A replica that cannot
+// reach a leader serves what it has, within the one second that an HTTP poll may take.
 const catchUpTime = 750 * time.Millisecond
 
-// catchUpAll lets replicas catch up side by side, for catchUpTime at most.
+// catchUpAll lets replicas catch up concurrently, for catchUpTime at most.
 func (n *Node) catchUpAll(ctx context.Context, replicas iter.Seq[*groupReplica]) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
 	defer cancel()
@@ -26,13 +26,13 @@ func (n *Node) catchUpAll(ctx context.Context, replicas iter.Seq[*groupReplica])
 	wg.Wait()
 }
 
-// catchUp waits until a replica has applied what its leader has by now. The leader answers a
-// write before the others hear that it is committed, so without this a client could miss its
-// own write in a snapshot or a poll.
+// catchUp waits until a replica has applied everything that its leader has applied so far. The
+// leader acknowledges a write before the followers learn that it is committed, so without this a
+// client could miss its own write in a snapshot or a poll.
 func (n *Node) catchUp(ctx context.Context, h *groupReplica) {
 	for h.serving() == nil {
 		if index, ok := h.hub.leader.get(ctx, func() (uint64, bool) { return n.leaderApplied(ctx, h) }); ok {
-			_ = h.group.WaitApplied(ctx, index) // what is late follows as changes
+			_ = h.group.WaitApplied(ctx, index) // after a timeout, the rest arrives as changes
 			return
 		}
 		if !backoff.Pause(ctx, followAgain) {
@@ -41,8 +41,8 @@ func (n *Node) catchUp(ctx context.Context, h *groupReplica) {
 	}
 }
 
-// leaderApplied asks a group's leader for the last log entry that it has applied. Members of
-// every release tell that in their status.
+// leaderApplied asks a group's leader for its applied index. It uses the status, in which members
+// of every release report it.
 func (n *Node) leaderApplied(ctx context.Context, h *groupReplica) (index uint64, ok bool) {
 	name := MemberID(h.group.Status().Leader.Member)
 	if name == "" {
@@ -64,18 +64,19 @@ func (n *Node) leaderApplied(ctx context.Context, h *groupReplica) (index uint64
 	return 0, false
 }
 
-// leaderIndex lets streams that begin together share a question to the leader: one is under
-// way at a time, and its answer serves all who came before it was sent.
+// leaderIndex batches the requests for the leader's applied index of streams that start together.
+// One request is in flight at a time, and its answer serves every caller that arrived before it was
+// sent.
 type leaderIndex struct {
-	asked atomic.Uint64 // questions so far
+	asked atomic.Uint64 // number of requests so far
 	once  sync.Once
-	turn  chan struct{} // one slot, which guards the rest
+	turn  chan struct{} // a cancellable lock for the fields below
 
-	answered uint64 // the question that index answers
+	answered uint64 // the number of the request that returned index
 	index    uint64
 }
 
-// get returns the answer of an ask that began after get was called.
+// get returns the result of a call of ask that started after get was called.
 func (x *leaderIndex) get(ctx context.Context, ask func() (uint64, bool)) (index uint64, ok bool) {
 	x.once.Do(func() { x.turn = make(chan struct{}, 1) })
 	before := x.asked.Load()

@@ -13,9 +13,9 @@ func (s *followStream) spaceDropped() bool {
 	return !exists && s.space <= state.LastSpace
 }
 
-// reportMissedDrop sends a synthetic Dropped change to a follower of one space that has read
-// a partition to its end and cannot meet the real one: it started after the drop, was reset
-// past it, or the partition never had the space. The change repeats the follower's seq.
+// reportMissedDrop sends a synthetic Dropped change to a subscriber of one space that has read a
+// partition to its end and will never see the real one: it started after the drop, was reset past
+// it, or the partition never had the space. The change reuses the subscriber's current seq.
 func (s *followStream) reportMissedDrop(pl *followCursor, p *hostedPartition) error {
 	if s.space == 0 || pl.dropped || p.Has(s.space) || !s.spaceDropped() {
 		return nil

@@ -15,7 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/overview"
 )
 
-// inspectTime bounds one look at a group.
+// inspectTime is the timeout of an Inspect request other than "verify".
 const inspectTime = 5 * time.Second
 
 // statusView is what Inspect("status") shows.
@@ -28,15 +28,15 @@ type statusView struct {
 	Formed      bool        `json:"formed"`
 	Ready       bool        `json:"ready"`
 	Addr        string      `json:"addr,omitempty"`
-	Wall        time.Time   `json:"wall"` // the time of day by the member's own clock
+	Wall        time.Time   `json:"wall"` // the member's wall clock
 	Groups      []groupView `json:"groups"`
 	Entries     int         `json:"entries"`
 	Bytes       int64       `json:"bytes"`
-	LogBytes    int64       `json:"log_bytes"` // of changes that are kept
-	// SpillBytes is what the files of those take that memory has no room for.
+	LogBytes    int64       `json:"log_bytes"` // size of the retained changes
+	// SpillBytes is the size of the files with changes that did not fit into memory.
 	SpillBytes int64 `json:"spill_bytes"`
-	// Missing says which partitions no store has, whose groups wait for one that does.
-	// The leader of the control group knows.
+	// Missing names the partitions that no store has, and whose groups are waiting for such a store.
+	// Only the leader of the control group reports it.
 	Missing string `json:"missing,omitempty"`
 }
 
@@ -49,26 +49,25 @@ type groupView struct {
 	Applied    uint64  `json:"applied"`
 	Last       uint64  `json:"last"`
 	Partitions int     `json:"partitions"`
-	// State says what is not as it should be with the states of the replicas, and
-	// Differing of which partitions.
+	// State describes a problem with the replicas' states, and Differing lists the affected
+	// partitions.
 	State     string              `json:"state,omitempty"`
 	Differing []space.PartitionID `json:"differing,omitempty"`
-	// Mended is how often this member's replica was begun anew because it differed.
+	// Mended counts how often this member's replica was rebuilt because it had diverged.
 	Mended   uint64 `json:"mended,omitempty"`
 	Learners int    `json:"learners"`
-	// Copying are the partitions of which this member's store does not have all yet that
-	// is in the archive.
+	// Copying lists the partitions whose archived entries are not all in this member's store yet.
 	Copying []space.PartitionID `json:"copying,omitempty"`
-	// Self is this replica's identity, Voters those that vote as far as it knows.
+	// Self is this replica's identity, and Voters are the voters that it knows of.
 	Self   string   `json:"self"`
 	Voters []string `json:"voters"`
 
-	// For samples.
+	// These fields are used for samples.
 	raft    replica.GroupStatus
 	content *overview.Content // nil if it is not known
 }
 
-// voters lists the identities of those that vote.
+// voters returns the identities of the voting members.
 func voters(members []replica.GroupMember) []string {
 	ids := []string{}
 	for _, m := range members {
@@ -85,7 +84,7 @@ type memberView struct {
 	Boot        uint64   `json:"boot"`
 	State       string   `json:"state"`
 	Voter       bool     `json:"voter"`
-	Gossip      string   `json:"gossip"` // what gossip thinks, empty if it has not heard of it
+	Gossip      string   `json:"gossip"` // the gossip status; empty if gossip does not know the member
 	Peer        string   `json:"peer"`
 	RESP        string   `json:"resp,omitempty"`
 	HTTP        string   `json:"http,omitempty"`
@@ -103,26 +102,26 @@ type partitionView struct {
 	Bytes     int64             `json:"bytes"`
 	LogBytes  int64             `json:"log_bytes"`
 	Answers   int               `json:"answers"`
-	Repeats   int               `json:"repeats"` // answered from them
+	Repeats   int               `json:"repeats"` // retries answered from deduplication records
 	Waiting   int               `json:"waiting"` // commands that wait for an entry
-	Durable   space.Seq         `json:"durable"` // of the embedded store, on a majority
+	Durable   space.Seq         `json:"durable"` // the embedded store's watermark on a quorum
 }
 
 type digestView struct {
-	Attempt   uint64            `json:"attempt"` // tells groups of one number apart
+	Attempt   uint64            `json:"attempt"` // distinguishes groups that had the same number
 	Group     GroupID           `json:"group"`
 	Partition space.PartitionID `json:"partition"`
 	History   string            `json:"history"`
 	Seq       space.Seq         `json:"seq"`
-	Applied   uint64            `json:"applied"` // the group's log entry that the digest is of
+	Applied   uint64            `json:"applied"` // the log index at which the digest was taken
 	Content   string            `json:"content"`
 	State     string            `json:"state"`
 }
 
-// Inspect implements Service. It knows "status", "members", "partitions",
-// "table", "digest", "verify", "pump", "sinks", "spaces", "scale" and "upgrade", and of the whole grid
-// "overview", "history" and "events". All but "verify", which lets
-// the replicas of the partitions that this member leads be compared, are looks.
+// Inspect implements Service. The topics about this member are "status", "members", "partitions",
+// "table", "digest", "verify", "pump", "sinks", "spaces", "scale" and "upgrade". Those about the
+// whole grid are "overview", "history" and "events". All are read-only except "verify", which
+// compares the replicas of the partitions that this member leads.
 func (n *Node) Inspect(ctx context.Context, what string) ([]byte, error) {
 	limit := inspectTime
 	if what == "verify" {
@@ -172,10 +171,11 @@ func (n *Node) Inspect(ctx context.Context, what string) ([]byte, error) {
 	return json.Marshal(view)
 }
 
-// inspector makes the views that Inspect answers with.
+// inspector builds the views that Inspect returns.
 type inspector struct{ n *Node }
 
-// statusView fails if a group is too busy to be looked into, and returns all the rest even so.
+// statusView returns an error if a group is too busy to be inspected, together with the rest of the
+// view.
 func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) {
 	s := in.n.control.State()
 	v := &statusView{
@@ -204,7 +204,7 @@ func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) 
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		h := in.n.groups[g.ID].Load()
-		// A member stays ready while it is given one more replica, or an empty group begins.
+		// A member stays ready while it gains another replica, or while an empty group bootstraps.
 		r, mine := g.Replica(in.n.name)
 		extra := !slices.Contains(s.Table, g.ID) ||
 			s.Level >= space.LevelManaged && r.Role == Learner && !control.Returns(g, r) && g.MendedTimes(r.Member) == 0
@@ -226,7 +226,7 @@ func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) 
 			Self: h.self.String(), raft: st,
 		})
 		if state == stateLoading {
-			continue // what it holds is told when it is there
+			continue // its contents are reported once they are loaded
 		}
 		shown := &v.Groups[len(v.Groups)-1]
 		err := h.group.Inspect(ctx, func() {
@@ -234,7 +234,7 @@ func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) 
 			for _, p := range sortedPartitions(h.fsm.all()) {
 				_, doubted := h.suspectStores.Load(p.ID())
 				mv, moving := control.ScaleOf(s).MoveOf(g.ID)
-				arrives := moving && mv.Partition == p.ID() // on all replicas at once, and the source still has it
+				arrives := moving && mv.Partition == p.ID() // it arrives on all replicas at once, and the source still has it
 				if in.n.cfg.Store != nil && !arrives && !p.storeHasArchive(marks, doubted) {
 					shown.Copying = append(shown.Copying, p.ID())
 				}
@@ -271,8 +271,8 @@ func (in inspector) memberViews() []memberView {
 	return views
 }
 
-// eachReplica runs fn for the partitions of every group held, where they stand still. Those
-// that are still being read are left out.
+// eachReplica runs fn for each partition of every local replica, between two commands. It skips
+// replicas that are still loading.
 func (in inspector) eachReplica(ctx context.Context, fn func(*groupReplica, *hostedPartition)) error {
 	for i := range in.n.groups {
 		h := in.n.groups[i].Load()
@@ -309,8 +309,8 @@ func (in inspector) partitionViews(ctx context.Context) ([]partitionView, error)
 	return views, err
 }
 
-// digestViews cuts an image of every partition held and computes its digest
-// beside the writers.
+// digestViews takes a snapshot of every local partition, and computes the digests without blocking
+// writers.
 func (in inspector) digestViews(ctx context.Context) ([]digestView, error) {
 	type cut struct {
 		of      *groupReplica
@@ -343,7 +343,7 @@ func (in inspector) digestViews(ctx context.Context) ([]digestView, error) {
 	return views, nil
 }
 
-// pumpView shows how far this member's own store has come.
+// pumpView shows the progress of this member's store.
 func (in inspector) pumpView() any {
 	if s, ok := in.n.cfg.Store.(StoreInspector); ok {
 		return s.Inspect()

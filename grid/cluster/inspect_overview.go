@@ -14,25 +14,26 @@ import (
 	"github.com/spacegrid/spacegrid/internal/overview"
 )
 
-// sampleTime is how long a sample waits for groups that are busy. What they hold is unknown then.
+// sampleTime limits how long a sample waits for busy groups. After that, their contents are
+// reported as unknown.
 const sampleTime = 300 * time.Millisecond
 
-// Monitor returns the member's meters and its view of the grid, for the doors of this module.
-// Programs get the view as JSON from Inspect("overview").
+// Monitor returns the member's meters and its view of the grid, for use by this module's ports.
+// Applications get the view as JSON from Inspect("overview").
 func (n *Node) Monitor() *overview.Monitor { return n.monitor }
 
-// monitored answers the questions that are the monitor's, and others with nil.
+// monitored answers the Inspect topics that belong to the monitor, and returns nil for others.
 func (in inspector) monitored(ctx context.Context, question string) (any, error) {
 	m := in.n.monitor
 	what, number, _ := strings.Cut(question, " ")
-	after, _ := strconv.ParseUint(number, 10, 63) // 0, the beginning, if there is none
+	after, _ := strconv.ParseUint(number, 10, 63) // 0, the beginning, if no number is given
 	switch what {
 	case "overview":
 		return m.View(ctx)
 	case "history":
 		return m.History(int64(after)), nil
 	case "events":
-		_, err := m.View(ctx) // with which they are fetched
+		_, err := m.View(ctx) // View also fetches the events
 		return m.Events(after), err
 	case "log":
 		return m.Log(after), nil
@@ -105,7 +106,7 @@ func partitionNumbers(ps []space.PartitionID) (numbers []int) {
 	return numbers
 }
 
-// sizes reads the counts that the partitions of a group keep of their spaces, beside the writer.
+// sizes reads the per-space counters of a group's partitions, concurrently with writes.
 func (in inspector) sizes(g GroupID) map[string]overview.Size {
 	h := in.n.groups[g].Load()
 	if h == nil {
@@ -118,7 +119,7 @@ func (in inspector) sizes(g GroupID) map[string]overview.Size {
 		var size overview.Size
 		for id, p := range h.fsm.all() {
 			if int(id) >= len(s.Table) || s.Table[id] != g {
-				continue // it moves, and counts in the other group
+				continue // it is moving, and is counted in the other group
 			}
 			size.Entries += int64(p.Count(spaces[i].ID))
 			size.Bytes += p.Resident(spaces[i].ID)
@@ -159,7 +160,7 @@ func (in inspector) Agreed() *overview.View {
 	return v
 }
 
-// agreedMembers returns the members of the cluster, or before there is one those in sight.
+// agreedMembers returns the members of the cluster, or the visible peers if it has not formed yet.
 func (in inspector) agreedMembers(s *State) []overview.Member {
 	members := []overview.Member{}
 	for _, m := range s.Members {

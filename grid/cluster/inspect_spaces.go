@@ -4,19 +4,19 @@ package cluster
 type spaceView struct {
 	Name    string `json:"name"`
 	Entries int    `json:"entries"` // on this member, all replicas
-	// Archived of them rest in the stores alone; those in memory take MemoryBytes, of
-	// which the limit allows MemoryLimit if this member holds every partition.
+	// Archived counts the entries that exist only in the stores. The entries in memory take
+	// MemoryBytes. MemoryLimit is the limit that applies if this member hosts every partition.
 	Archived    int   `json:"archived,omitempty"`
 	MemoryBytes int64 `json:"memory_bytes"`
 	MemoryLimit int64 `json:"memory_limit,omitempty"`
-	// Of the reads by key of a space with a limit since the start, so many found the
-	// entry in memory, and so many asked the archive.
+	// For a space with a memory limit, Hits counts the reads by key since the start that found the
+	// entry in memory, and Misses those that went to the archive.
 	Hits   uint64 `json:"hits,omitempty"`
 	Misses uint64 `json:"misses,omitempty"`
 }
 
-// spaceViews counts the entries of every space on this member. The counts of
-// partitions are not of one moment.
+// spaceViews counts the entries of every space on this member. The partitions are not counted at
+// the same instant.
 func (in inspector) spaceViews() []spaceView {
 	views := []spaceView{}
 	s := in.n.control.State()

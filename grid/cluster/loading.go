@@ -10,13 +10,13 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// readLoading answers the first of the reads of a group whose first state is still being
-// loaded from stores, those of one partition.
+// readLoading serves reads from a store while a group is still loading its initial state. It
+// answers the leading gets that are for one partition.
 //
-// Nothing is applied to a group before the control group has approved of its first
-// state, so until then an entry is what the store has that its partition is loaded from.
-// Whether that was so when it was looked up, the control group is asked afterwards. What
-// the store alone cannot tell waits for the partition, as writes do.
+// Nothing is applied to a group before the control group has approved its initial state. Until
+// then, the store that a partition is loaded from has the current value of every entry. After the
+// lookup, the control group is asked to confirm that the group was still loading. Reads that the
+// store cannot answer alone wait for the partition, as writes do.
 func (n *Node) readLoading(ctx context.Context, id GroupID, gets []Get) ([]Found, error) {
 	g, attempt, ok := n.loading(id)
 	if !ok || len(gets) == 0 {
@@ -35,7 +35,7 @@ func (n *Node) readLoading(ctx context.Context, id GroupID, gets []Get) ([]Found
 	if err != nil {
 		return nil, fmt.Errorf("%w: group %d is being loaded: %w", ErrUnavailable, id, rpc.WithoutDoubt(err))
 	}
-	// Only the partition's clock tells whether a lease has ended.
+	// Only the partition's clock can tell whether a lease has expired.
 	leased := slices.ContainsFunc(found, func(f Found) bool { return f.Entry.Deadline != space.Never })
 	if leased || stands != (space.Position{History: src.History, Seq: src.Seq}) {
 		return nil, &NotLeaderError{Group: id}
@@ -49,8 +49,7 @@ func (n *Node) readLoading(ctx context.Context, id GroupID, gets []Get) ([]Found
 	return found, nil
 }
 
-// loading returns a group whose first state is being made, and which attempt at it
-// that is.
+// loading returns a group that is bootstrapping, and the number of the attempt.
 func (n *Node) loading(id GroupID) (g *Group, attempt uint64, ok bool) {
 	g, ok = n.control.State().Group(id)
 	if !ok || g.Stage != Bootstrapping {

@@ -10,9 +10,9 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// While partitions are loaded from the stores, any member answers reads by key from
-// them. What a store cannot tell for sure waits, writes do too, and no read is answered
-// from a store once a write may have been.
+// While partitions are loading, any member serves reads by key from the stores. Reads that a store
+// cannot answer reliably wait, as do writes. No read is served from a store once a write may have
+// been acknowledged.
 func TestReadsWhileLoading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 3, NodeConfig{})

@@ -15,25 +15,26 @@ import (
 )
 
 const (
-	// membershipEvery is how often the steward looks when nothing has changed.
+	// membershipEvery is how often the membership controller runs when nothing has changed.
 	membershipEvery = time.Second
-	// awayAfter is how long a member must be out of sight before the voters are asked about it.
+	// awayAfter is how long gossip must miss a member before the voters are asked to probe it.
 	awayAfter = 2 * time.Second
 )
 
-// membershipController lets a cluster follow its members, from space.LevelManaged on and while this member
-// leads the control group: it finds out who is away, gives up who stays away, and sees off who has
-// gone. Groups and partitions are the spreader's.
+// membershipController adapts a cluster to changes of its members. It detects members that are
+// away, declares them lost if they stay away, and removes members that have finished leaving. Its
+// groupBalancer handles groups and partitions. It runs on the leader of the control group, from
+// space.LevelManaged on.
 //
-// Delays are counted on this member's monotonic clock, and from the start by the next leader.
+// Delays are measured on this member's monotonic clock, and restart under the next leader.
 type membershipController struct {
 	n        *Node
-	unseen   map[MemberID]time.Time        // since when gossip misses a member
-	absent   map[control.Absence]time.Time // since when an absence is known here
+	unseen   map[MemberID]time.Time        // when gossip first missed each member
+	absent   map[control.Absence]time.Time // when this controller first saw each absence
 	spreader groupBalancer
 }
 
-// runMembershipController is one goroutine. It ends with the member.
+// runMembershipController runs the controller on the calling goroutine until the member is closed.
 func runMembershipController(n *Node) {
 	var st *membershipController
 	for n.ctx.Err() == nil {
@@ -55,7 +56,7 @@ func runMembershipController(n *Node) {
 	}
 }
 
-// trackAbsences keeps the list of those who are away true.
+// trackAbsences keeps the control state's list of absent members up to date.
 func (st *membershipController) trackAbsences(ctx context.Context) error {
 	n, s, now := st.n, st.n.control.State(), time.Now()
 	unseen, absent := map[MemberID]time.Time{}, map[control.Absence]time.Time{}
@@ -92,7 +93,7 @@ func (st *membershipController) trackAbsences(ctx context.Context) error {
 	return errors.Join(failed...)
 }
 
-// silent reports whether a majority of the voters gets no answer from a member, and none gets one.
+// silent reports whether a quorum of the voters fails to reach a member, and no voter reaches it.
 func (st *membershipController) silent(ctx context.Context, s *State, id MemberID) bool {
 	var reached, missed atomic.Int32
 	var wg sync.WaitGroup
@@ -119,7 +120,7 @@ func (st *membershipController) declareLost(ctx context.Context) error {
 		since, known := st.absent[a]
 		if known && time.Since(since) >= x.Pace().LostAfter && control.WhyKept(s, a.Member) == "" && st.silent(ctx, s, a.Member) {
 			if _, led := (surveyCollector{st.n}).all(ctx, s).weights(s); !led {
-				return errOpen // whatever the table says, a group without a leader may need it
+				return errOpen // a group without a leader may need the member, whatever the table says
 			}
 			st.n.log.Warn("a member is declared lost, and its copies are made anew", "peer", a.Member, "away", time.Since(since).Round(time.Second))
 			return st.n.decideOrFail(ctx, &control.GiveUpMember{Member: a.Member})
@@ -128,8 +129,9 @@ func (st *membershipController) declareLost(ctx context.Context) error {
 	return nil
 }
 
-// removeDeparted removes members that were to leave and hold nothing any more, and tells processes that
-// are no members: they are not in the control group, and would never hear of it.
+// removeDeparted removes leaving members that have no replicas left. It also sends removal notices
+// to processes that have ceased to be members, which are outside the control group and would
+// otherwise never find out.
 func (st *membershipController) removeDeparted(ctx context.Context) (failed error) {
 	n := st.n
 	for _, id := range control.ScaleOf(n.control.State()).Departing {
@@ -140,7 +142,7 @@ func (st *membershipController) removeDeparted(ctx context.Context) (failed erro
 	for _, p := range n.peers() {
 		s := n.control.State()
 		m, known := s.Member(p.Member)
-		// A lost member gives its logs up for it: not before the others have all copies again.
+		// A lost member deletes its logs on this notice, so wait until all copies have been rebuilt.
 		lost := known && m.State == Lost && m.Incarnation == p.Incarnation && control.Repairing(s) == 0
 		if (lost || !known && p.Flags&FlagAdmitted != 0) && n.agree(ctx) == nil && n.control.State() == s {
 			_, err := askMember[bool](ctx, n, p.Member, rpc.CallFarewell, removalNotice{Cluster: s.Cluster, Version: s.Version, Incarnation: p.Incarnation, Lost: lost})

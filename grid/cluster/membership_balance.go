@@ -13,29 +13,30 @@ import (
 )
 
 const (
-	// weighEvery is how often the partitions of a quiet cluster are weighed, and unevenTime how
-	// long moves must have been worth it before they are made.
+	// weighEvery is how often the size and load of the partitions are collected in a stable cluster.
+	// unevenTime is how long an imbalance must be worth fixing before partitions move.
 	weighEvery = 30 * time.Second
 	unevenTime = 5 * time.Minute
-	// restTime is how long a partition stays where it was moved, unless the groups change.
+	// restTime is the cooldown of a partition after a move, unless the wanted number of groups
+	// changes.
 	restTime = 10 * time.Minute
-	// firstSetback is the pause after a move was given up. It doubles up to restTime.
+	// firstSetback is the backoff after an aborted move. It doubles up to restTime.
 	firstSetback = 5 * time.Second
 )
 
-// groupBalancer makes the number of groups follow that of the members, and spreads the partitions
-// over them. It belongs to a steward, and takes one step in a round.
+// groupBalancer adjusts the number of groups to the number of members, and balances the partitions
+// over the groups. It belongs to a membershipController, and takes one step per round.
 type groupBalancer struct {
 	n *Node
 
-	want   int       // groups
-	steady time.Time // since when
+	want   int       // the wanted number of groups
+	steady time.Time // when want last changed
 
 	weighed time.Time
-	pays    time.Time // since when moves have been worth it; zero: they are not
+	pays    time.Time // since when moves have been worthwhile; zero if they are not
 	moved   map[space.PartitionID]time.Time
 
-	givenUp uint64 // the last move that was
+	givenUp uint64 // the last move that was aborted
 	setback time.Duration
 	resume  time.Time
 }
@@ -71,7 +72,7 @@ func (sp *groupBalancer) round(ctx context.Context) error {
 	return nil
 }
 
-// rebalanceBlocker says why groups and partitions stay as they are for now, or nothing.
+// rebalanceBlocker returns why groups and partitions cannot be rebalanced at the moment, or "".
 func rebalanceBlocker(s *State) string {
 	switch x := control.ScaleOf(s); {
 	case x.Manual:
@@ -98,7 +99,7 @@ func (sp *groupBalancer) noteSetback(last control.GivenUp, now time.Time) {
 	}
 }
 
-// spread begins the first move of the plan whose turn it is.
+// spread starts the first move of the plan that is currently allowed.
 func (sp *groupBalancer) spread(ctx context.Context, s *State) error {
 	n, x := sp.n, control.ScaleOf(s)
 	weights, whole := surveyCollector{n}.all(ctx, s).weights(s)
@@ -121,7 +122,7 @@ func (sp *groupBalancer) spread(ctx context.Context, s *State) error {
 	if len(moves)+len(x.Moves) == 0 {
 		return n.decideOrFail(ctx, &control.SetUneven{})
 	}
-	if x.GivenUp.ID != 0 { // those that cannot move must not hold up the others
+	if x.GivenUp.ID != 0 { // a partition that cannot move must not block the others
 		rand.Shuffle(len(moves), func(i, j int) { moves[i], moves[j] = moves[j], moves[i] })
 	}
 	for _, m := range moves {

@@ -13,8 +13,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// opWords name the operations of commands as the other doors do. The others are the checks and
-// steps of transactions.
+// opWords maps operations to the same metric labels that the other ports use. The operations that
+// are not listed are the checks and steps of transactions.
 var opWords = map[space.OpCode]string{
 	space.OpWrite: "write", space.OpTake: "take", space.OpTakeMatch: "take_match", space.OpClear: "take_match",
 	space.OpChange: "change", space.OpRenew: "change", space.OpChangeMatch: "change_match",
@@ -22,11 +22,12 @@ var opWords = map[space.OpCode]string{
 	space.OpAck: "ack", space.OpNack: "nack", space.OpExtend: "extend", space.OpCancel: "cancel",
 }
 
-// uncounted is the result of what the client's router sends again, here or elsewhere, as a matter
-// of course.
+// uncounted is the result of requests that the client's router retries routinely, on this member or
+// another.
 const uncounted = ""
 
-// codeWords name results as the other doors do. Codes that are missing are uncounted.
+// codeWords maps result codes to the same metric labels that the other ports use. Codes that are
+// not listed are uncounted.
 var codeWords = [256]string{
 	space.OK: meter.OK, space.CodeNotFound: "not_found", space.CodeExists: "exists", space.CodeConflict: "conflict",
 	space.CodeAborted: "conflict", space.CodeWrongKind: "wrong_kind", space.CodeInvalid: "invalid", space.CodeTooLarge: "too_large",
@@ -36,7 +37,7 @@ var codeWords = [256]string{
 	space.CodeUnprepared: "unprepared", space.CodeArchived: "archived", space.CodeForgotten: meter.Indeterminate,
 }
 
-// meteredService is a Node as the clients at its own port see it: it counts what they ask for.
+// meteredService wraps a Node's service to record metrics for client requests on the member port.
 type meteredService struct {
 	Service
 	n        *Node
@@ -52,8 +53,8 @@ func newMeteredService(n *Node) *meteredService {
 	return c
 }
 
-// counts reports whether a request is a client's. Below LevelManaged members do not say that they
-// are members, and what they pass on would be counted twice.
+// counts reports whether a request comes directly from a client. Below LevelManaged, members do not
+// mark their connections, so nothing is counted: forwarded requests would count twice.
 func (c *meteredService) counts(ctx context.Context) bool {
 	return !wire.Relayed(ctx) && c.n.control.State().Level >= space.LevelManaged
 }
@@ -135,7 +136,7 @@ func (c *meteredService) Aggregate(ctx context.Context, g GroupID, level Level, 
 	return a, err
 }
 
-// Explain counts the question to one group.
+// Explain counts the request to one group.
 func (c *meteredService) Explain(ctx context.Context, g GroupID, q Match) (Explained, error) {
 	began := time.Now()
 	e, err := c.Service.Explain(ctx, g, q)
@@ -143,8 +144,8 @@ func (c *meteredService) Explain(ctx context.Context, g GroupID, q Match) (Expla
 	return e, err
 }
 
-// Invoke counts the call. A handler's refusal is an answer like any other here; the metrics of
-// units tell them apart.
+// Invoke counts the call. A handler's rejection counts as an ordinary answer here; the metrics of
+// units distinguish the two.
 func (c *meteredService) Invoke(ctx context.Context, g GroupID, call Invocation) ([]byte, error) {
 	began := time.Now()
 	b, err := c.Service.Invoke(ctx, g, call)
@@ -182,7 +183,7 @@ func (c *meteredService) one(ctx context.Context, op string, began time.Time, co
 	}
 }
 
-// resultWord names what became of a request: its error, or without one its code.
+// resultWord returns the result label of a request, from its error or else from its code.
 func resultWord(code space.Code, err error) string {
 	if err == nil {
 		return codeWords[code]
@@ -208,7 +209,7 @@ func resultWord(code space.Code, err error) string {
 	return "refused"
 }
 
-// opRun counts operations of one request that follow each other and are alike in one go.
+// opRun counts a run of consecutive operations with the same kind and result in one metric update.
 type opRun struct {
 	took   time.Duration
 	op     *meter.Op

@@ -9,20 +9,20 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// maxMissingNamed is how many missing partitions are named before they are counted only.
+// maxMissingNamed limits the missing partitions that a message lists. The rest are only counted.
 const maxMissingNamed = 8
 
-// errMissing puts the beginning of a group off until a store has its partitions.
+// errMissing postpones a group's bootstrap until a store has its partitions.
 var errMissing = errors.New("cluster: partitions are missing")
 
-// allBegun reports whether every partition of the grid has served. From then on one that no
-// store has is lost and not new.
+// allBegun reports whether every partition of the grid has served. From then on, a partition that
+// no store has is lost rather than new.
 func allBegun(s *State) bool {
 	return s.Formed() && !slices.ContainsFunc(s.Groups, func(g Group) bool { return g.Stage != Serving })
 }
 
-// missing returns the partitions that would begin with nothing though the grid had them:
-// the group has served, or a store tells that all have.
+// missing returns the partitions that would start empty although they existed before. They existed
+// if the group has served, or if a store records that all groups have.
 func missing(group *Group, from []Source, stored map[MemberID]StoredGrid) []space.PartitionID {
 	had := group.Stage == Serving
 	for _, grid := range stored {
@@ -40,12 +40,12 @@ func missing(group *Group, from []Source, stored map[MemberID]StoredGrid) []spac
 	return ps
 }
 
-// sources picks what a group begins with. It fails with errMissing if something is lost
-// that nobody has given up.
+// sources chooses the sources that a group bootstraps from. It fails with errMissing if a partition
+// is lost and the operator has not accepted the loss.
 func (g *controlReconciler) sources(s *State, group *Group, stored map[MemberID]StoredGrid) ([]Source, error) {
 	from := sources(s.PartitionsOf(group.ID), group.Replicas, stored)
 	lost := missing(group, from, stored)
-	if g.n.cfg.Store == nil || len(lost) == 0 { // without stores nothing outlives its group
+	if g.n.cfg.Store == nil || len(lost) == 0 { // without stores, no data outlives its group
 		return from, nil
 	}
 	if g.n.cfg.AcceptLoss {
@@ -71,7 +71,8 @@ func nameSome(ps []space.PartitionID) string {
 	return b.String()
 }
 
-// reportMissing shows in the status what is missing, and warns of it when that has changed.
+// reportMissing publishes the missing partitions in the status, and logs a warning when they
+// change.
 func (g *controlReconciler) reportMissing(err error) {
 	if err == nil {
 		g.n.missing.Store(nil)

@@ -32,7 +32,7 @@ func bereaved(t *testing.T) (g *rig, id space.ID, member string, lost *memorySto
 	return g, id, member, lost
 }
 
-// missing returns what the members' status says to be missing.
+// missing returns the partitions that the members' status reports as missing.
 func (g *rig) missing() string {
 	all := ""
 	for name := range g.nodes {
@@ -43,8 +43,8 @@ func (g *rig) missing() string {
 	return all
 }
 
-// A cold start does not begin a partition empty that the grid had, because no store has
-// it any more: the partition waits until its store is back, and the others serve.
+// A cold start does not restart an existing partition empty just because no store has it. The
+// partition waits until its store is back, and the others serve.
 func TestAColdStartMissesAPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, id, member, lost := bereaved(t)
@@ -80,7 +80,7 @@ func TestAColdStartMissesAPartition(t *testing.T) {
 	})
 }
 
-// Who accepts the loss goes on at once.
+// With AcceptLoss, the partition starts at once.
 func TestAMissingPartitionIsGivenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, id, _, _ := bereaved(t)
@@ -95,7 +95,7 @@ func TestAMissingPartitionIsGivenUp(t *testing.T) {
 	})
 }
 
-// lateStore hears late of the partitions that its member holds.
+// lateStore attaches its member's partitions after a delay.
 type lateStore struct{ *memoryStore }
 
 func (s lateStore) Attach(p space.PartitionID, src StoreSource) error {
@@ -106,8 +106,8 @@ func (s lateStore) Attach(p space.PartitionID, src StoreSource) error {
 	return nil
 }
 
-// New partitions serve when a store knows them: a grid that ends right after its first
-// start has lost nothing, and starts again without a question.
+// New partitions serve only once a store knows them. So a grid that stops right after its first
+// start has lost nothing, and restarts without an operator's help.
 func TestNewPartitionsServeOnceTheyAreStored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := lateStore{newMemoryStore()}

@@ -13,50 +13,49 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
-// A partition changes its group in nine steps. Each is in a log before the next begins, so
-// whoever leads after a crash sees from the logs and the control state what is left to do.
+// A partition moves between groups in nine steps. Each step is in a log before the next starts, so
+// after a crash the new leader can tell from the logs and the control state what remains.
 //
-//	step      log      what
-//	begin     control  the move gets its number
-//	copy      target   an image of the partition, part by part
-//	catch-up  target   the commands that the source has applied since, with their stamps
-//	compare   both     a digest at the same command
-//	freeze    source   the partition takes no more commands and answers no reads
-//	seal      target   the last commands; the copy is whole
-//	decide    control  the table names the target
+//	step      log      what happens
+//	begin     control  the move gets its ID
+//	copy      target   a snapshot of the partition arrives in parts
+//	catch-up  target   the commands that the source has applied since arrive, with their timestamps
+//	compare   both     both compute a digest at the same command
+//	freeze    source   the partition stops accepting commands and serving reads
+//	seal      target   the last commands arrive, and the copy is complete
+//	decide    control  the table switches to the target
 //	adopt     target   the copy serves, in a new epoch of the same history
-//	drop      source   once the stores of the target have it
+//	drop      source   the partition is deleted, once the target's stores have it
 //
-// Only the control group decides, and once. The source thaws a partition, and the target
-// discards a copy, only when the move is over in the control state, never after a time. A move
-// that is decided is over only when it has been adopted and dropped, so that a late thaw or
-// discard finds nothing.
+// Only the control group decides, and only once. The source thaws a partition, and the target
+// discards a copy, only when the control state says that the move is over, never on a timeout. A
+// decided move is over only after adopt and drop, so a late thaw or discard finds nothing to undo.
 //
-// move_fsm.go and move_copy.go are what the logs do, move_source.go and move_target.go what the
-// leaders do. Requests that come to the wrong group are passed on by router.Forwarder.
+// move_fsm.go and move_copy.go have the state machine's part, move_source.go and move_target.go the
+// leaders' part. router.Forwarder forwards requests that arrive at the wrong group.
 
-// moveAgain is how soon a step is tried again.
+// moveAgain is the initial retry delay of a step.
 const moveAgain = 20 * time.Millisecond
 
-// partitionMover is a replica's part in moves. It has a goroutine of its own: a frozen partition must
-// not wait for the other duties of a leader.
+// partitionMover drives a replica's side of partition moves. It has its own goroutine, so that a
+// frozen partition does not wait for the leader's other tasks.
 type partitionMover struct {
 	h        *groupReplica
-	wake     chan struct{} // one slot
-	progress copyProgress  // of the partition that leaves
+	wake     chan struct{} // capacity 1
+	progress copyProgress  // of the outgoing partition
 
-	tried    [2]uint64 // move and term of the last copy: its bytes cannot be made twice
-	target   MemberID  // who has answered for the group targetOf last
+	tried    [2]uint64 // move and term of the last copy, whose bytes cannot be reproduced
+	target   MemberID  // the presumed leader of the group targetOf
 	targetOf GroupID
 }
 
-// run looks at what is to do whenever something has changed, until the group is closed.
+// run advances moves whenever the control state or a role changes, until the group is closed.
 func (m *partitionMover) run() {
 	h := m.h
 	for wait := moveAgain; h.ctx.Err() == nil; {
 		states, roles := h.n.states.Heard(), h.n.roles.Heard()
 		if h.fsm.moves.frozen.Load() != nil {
-			h.hub.replaced() // who follows it leaves when the table says so
+			h.hub.replaced() // its subscribers leave once the table names the target
 		}
 		var again <-chan time.Time
 		if l := h.serving(); l != nil {
@@ -77,15 +76,15 @@ func (m *partitionMover) run() {
 	}
 }
 
-// logStep tells that a step of a move is done.
+// logStep logs that a step of a move has completed.
 func logStep(log *slog.Logger, mv control.PartitionMove, step string) {
 	log.Info(scale.MoveMessage, "step", step, "partition", int(mv.Partition), "from", int(mv.From), "to", int(mv.To))
 }
 
-// errStep says that a step did not fit what the group's log had done before it.
+// errStep is returned when a step does not fit the state of the move in the group's log.
 var errStep = errors.New("cluster: the move does not stand where its step takes it to")
 
-// propose puts a step into this group's log and returns when it is applied.
+// propose proposes a step to this group's log and waits until it is applied.
 func (m *partitionMover) propose(ctx context.Context, l *leadership, step *moveStep) error {
 	ctx, cancel := context.WithTimeout(ctx, takeOverTime)
 	defer cancel()
@@ -96,8 +95,8 @@ func (m *partitionMover) propose(ctx context.Context, l *leadership, step *moveS
 	return out.Err
 }
 
-// resume lets a partition serve that has stood still, by a thaw or an adoption. It is taken over
-// as by a new leader: its clock goes on, its epoch rises, and its leases catch up.
+// resume thaws or adopts a frozen partition, so that it serves again. This works like a leader
+// change: the clock resumes, the epoch increases, and leases catch up.
 func (m *partitionMover) resume(l *leadership, kind stepKind, p *frozenPartition) error {
 	h := m.h
 	now, wall := time.Now(), h.n.cfg.Wall().UnixNano()
@@ -110,7 +109,7 @@ func (m *partitionMover) resume(l *leadership, kind stepKind, p *frozenPartition
 	return m.propose(h.ctx, l, step)
 }
 
-// regrouped runs on the applying goroutine when a step of a move has been applied.
+// regrouped runs on the apply goroutine after a step of a move has been applied.
 func (h *groupReplica) regrouped(p space.PartitionID) {
 	wake.Signal(h.mover.wake)
 	if !h.opened.Load() {
@@ -122,7 +121,7 @@ func (h *groupReplica) regrouped(p space.PartitionID) {
 	wake.Signal(h.wake)
 }
 
-// regroup is the duty that brings a leadership up to date when partitions have come or gone.
+// regroup is the leader task that updates a leadership after partitions have arrived or left.
 func (h *groupReplica) regroup(ctx context.Context, l *leadership) error {
 	if l.partitions == h.fsm.partitions.Load() {
 		return nil
@@ -131,7 +130,7 @@ func (h *groupReplica) regroup(ctx context.Context, l *leadership) error {
 		l.partitions, l.applied.known = h.fsm.partitions.Load(), false
 		clear(l.stocked)
 		for id, p := range *l.partitions {
-			if _, has := (*l.bases.Load())[id]; !has { // by a step that was proposed in an earlier term
+			if _, has := (*l.bases.Load())[id]; !has { // it arrived through a step proposed in an earlier term
 				l.setClock(id, p.Clock(), time.Now())
 			}
 		}
@@ -139,7 +138,8 @@ func (h *groupReplica) regroup(ctx context.Context, l *leadership) error {
 	})
 }
 
-// current returns a partition whose newest state is this group's, also while it is frozen; or nil.
+// current returns a partition if this group has its newest state, even if it is frozen. Otherwise
+// it returns nil.
 func (h *groupReplica) current(id space.PartitionID) *hostedPartition {
 	if p := h.fsm.partition(id); p != nil {
 		return p

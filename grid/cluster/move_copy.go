@@ -13,17 +13,18 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// The copy of a partition is one stream of bytes, which may be cut anywhere: its export, and
-// then for each command that the source has applied since a stamp, a length and the command.
-// Changes would not do: kept answers, waiting takes and prepared transactions are none.
+// The copy of a partition is a byte stream that can be split anywhere. It starts with the
+// partition's export, followed by a timestamp, a length and a body for each command that the source
+// has applied since. Shipping changes would not be enough, because deduplication records, blocked
+// takes and prepared transactions do not appear in the changelog.
 
-// maxTapBytes bounds the commands that a source remembers for a copy. Beyond it the partition is
-// written faster than it is copied, and the move is given up.
+// maxTapBytes limits the commands that a source buffers for a copy. Beyond it, the partition is
+// being written faster than it is copied, and the move is aborted.
 const maxTapBytes = 128 << 20
 
 var errOutrun = errors.New("the partition is written faster than it is copied (raise the copy rate)")
 
-// commandTap remembers the commands of one partition until they are sent.
+// commandTap buffers the applied commands of one partition until they are sent to the target.
 type commandTap struct {
 	partition space.PartitionID
 
@@ -32,7 +33,7 @@ type commandTap struct {
 	invalid bool // a command is missing
 }
 
-// note runs on the applying goroutine.
+// note appends a command. It runs on the apply goroutine.
 func (t *commandTap) note(stamp space.Time, command []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -43,7 +44,7 @@ func (t *commandTap) note(stamp space.Time, command []byte) {
 	t.stream = wire.AppendBytes(binary.AppendVarint(t.stream, int64(stamp)), command)
 }
 
-// fills reports whether so many commands wait that the copy has no time to lose.
+// fills reports whether the backlog is so large that the copy must stop yielding to requests.
 func (t *commandTap) fills() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -56,7 +57,7 @@ func (t *commandTap) invalidate() {
 	t.invalid = true
 }
 
-// take returns what has come since the last call.
+// take drains the buffer. It fails if a command is missing.
 func (t *commandTap) take() ([]byte, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -68,27 +69,27 @@ func (t *commandTap) take() ([]byte, error) {
 	return b, nil
 }
 
-// stagedCopy is a copy as far as the target's log has it. Its move and attempt do not change; the
-// rest belongs to the goroutine that applies.
+// stagedCopy is the part of a copy that the target has applied so far. move and attempt are
+// immutable; the other fields are owned by the apply goroutine.
 type stagedCopy struct {
 	move, attempt uint64
 	offset        uint64 // bytes so far
-	broken        bool   // they are no export
+	broken        bool   // the bytes are not a valid export
 
-	// The export is restored as it comes, by a coroutine, so that no log entry takes long. Half a
-	// partition cannot be written into a snapshot: the parts are kept for that.
+	// A coroutine restores the export incrementally, so that no single log entry takes long to apply.
+	// A half-restored partition cannot be written to a snapshot, so the raw parts are kept for that.
 	parts  [][]byte
 	resume func() (struct{}, bool)
 	stop   func()
 
-	p    *space.Partition // nil until the export is whole
-	rest []byte           // not read yet
+	p    *space.Partition // nil until the export is complete
+	rest []byte           // bytes not consumed yet
 }
 
-// add takes in the bytes at an offset, and reports whether the copy has them now.
+// add appends the bytes at an offset, and reports whether the copy now has them.
 func (c *stagedCopy) add(h *groupFSM, offset uint64, data []byte) bool {
 	if c.broken || offset != c.offset {
-		return !c.broken && offset+uint64(len(data)) == c.offset // a repeat
+		return !c.broken && offset+uint64(len(data)) == c.offset // a duplicate
 	}
 	c.offset += uint64(len(data))
 	if c.p == nil {
@@ -100,7 +101,7 @@ func (c *stagedCopy) add(h *groupFSM, offset uint64, data []byte) bool {
 		parser := wire.NewParser(c.rest)
 		stamp, command := space.Time(parser.Varint()), parser.Bytes(replica.MaxCommandBytes)
 		if parser.Err() != nil {
-			break // the next part has the rest of it
+			break // the command continues in the next part
 		}
 		c.rest = c.rest[len(c.rest)-parser.Len():]
 		c.p.ApplyBytes(stamp, command)
@@ -111,7 +112,7 @@ func (c *stagedCopy) add(h *groupFSM, offset uint64, data []byte) bool {
 	return !c.broken
 }
 
-// restore goes on with the export until a part is used up, or the export has ended.
+// restore feeds a part to the coroutine, until the part is consumed or the export ends.
 func (c *stagedCopy) restore(h *groupFSM, part []byte) {
 	c.parts, c.rest = append(c.parts, part), part
 	if c.resume == nil {

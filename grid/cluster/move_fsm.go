@@ -14,10 +14,10 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// groupItself stands in a group's log in the place of a partition, before a moveStep.
+// groupItself is the pseudo partition ID that marks a moveStep in a group's log.
 const groupItself space.PartitionID = MaxPartitions
 
-// stepKind says what a moveStep does. The numbers are part of the log.
+// stepKind is the kind of a moveStep. The numbers are part of the log format.
 type stepKind uint8
 
 const (
@@ -36,18 +36,18 @@ const (
 	stepDone    = 1
 )
 
-// moveStep is one step of a move in a group's log. Each may be repeated, and may come late.
+// moveStep is one step of a move in a group's log. Any step may be duplicated or arrive late.
 type moveStep struct {
 	kind      stepKind
 	move      uint64
 	partition space.PartitionID
-	// The bytes of a copy are numbered from 0 in each attempt, which is the term of the source's
-	// leader. A seal brings the last of them.
+	// The bytes of a copy are numbered from 0 in each attempt. The attempt is the term of the
+	// source's leader. A seal carries the last bytes.
 	attempt, offset uint64
 	data            []byte
-	seq             space.Seq  // seal: where the frozen partition stands
-	clock           space.Time // freeze, thaw, adopt: the leader's time on the partition's clock; seal: as seq
-	wall            int64      // thaw, adopt: the time of day
+	seq             space.Seq  // seal: the last seq of the frozen partition
+	clock           space.Time // freeze, thaw, adopt: the leader's time on the partition's clock; seal: the frozen partition's clock
+	wall            int64      // thaw, adopt: the wall clock
 }
 
 func (s *moveStep) encode() []byte {
@@ -61,7 +61,7 @@ func (s *moveStep) encode() []byte {
 	return append(e.B, s.data...)
 }
 
-// decodeMoveStep reads a step, whose data are part of b.
+// decodeMoveStep decodes a step. Its data aliases b.
 func decodeMoveStep(b []byte) (*moveStep, error) {
 	d := &codec.Decoder{B: b}
 	s := &moveStep{
@@ -75,22 +75,23 @@ func decodeMoveStep(b []byte) (*moveStep, error) {
 	return s, d.Err
 }
 
-// fsmMoves is what a group's state has of moves. A partition that stands still is not among
-// host.partitions, so that no command reaches it, not even the grid's own.
+// fsmMoves is the part of a group's state that tracks moves. A frozen or sealed partition is not in
+// groupFSM.partitions, so no command can reach it, not even a system command.
 type fsmMoves struct {
-	frozen atomic.Pointer[frozenPartition] // it leaves
-	sealed atomic.Pointer[frozenPartition] // it arrives, and is whole
-	copy   atomic.Pointer[stagedCopy]      // it arrives, and is not
-	// ended is the last move that has ended here. Late steps of it begin nothing.
+	frozen atomic.Pointer[frozenPartition] // outgoing
+	sealed atomic.Pointer[frozenPartition] // incoming and complete
+	copy   atomic.Pointer[stagedCopy]      // incoming and incomplete
+	// ended is the last move that has ended in this group. Late steps of it start nothing.
 	ended uint64
 
-	// tap is the leader's own, and no part of the state.
+	// tap is local to the leader, and not part of the replicated state.
 	tap atomic.Pointer[commandTap]
-	// changed is called on the applying goroutine when a partition has changed its standing.
+	// changed is called on the apply goroutine when a step has changed a partition's status.
 	changed func(space.PartitionID)
 }
 
-// frozenPartition is a partition that stands still for a move, with what any goroutine may know of it.
+// frozenPartition is a partition that is stopped for a move. Its own fields are safe to read from
+// any goroutine.
 type frozenPartition struct {
 	*hostedPartition
 	move   uint64
@@ -103,7 +104,7 @@ func park(p *hostedPartition, move uint64) *frozenPartition {
 	return &frozenPartition{hostedPartition: p, move: move, seq: p.Changelog().Last(), clock: p.Clock(), leased: p.Leased()}
 }
 
-// partitionOrFrozen returns a partition that the group carries or has frozen, or nil.
+// partitionOrFrozen returns a partition that the group hosts or has frozen, or nil.
 func (h *groupFSM) partitionOrFrozen(id space.PartitionID) *hostedPartition {
 	if p := h.partition(id); p != nil {
 		return p
@@ -111,10 +112,10 @@ func (h *groupFSM) partitionOrFrozen(id space.PartitionID) *hostedPartition {
 	if f := h.moves.frozen.Load(); f != nil && f.ID() == id {
 		return f.hostedPartition
 	}
-	return h.partition(id) // thawed between the two looks
+	return h.partition(id) // it may have been thawed between the two lookups
 }
 
-// withFrozen returns all partitions that holds finds. The caller owns the map.
+// withFrozen returns all partitions, including a frozen one. The caller owns the map.
 func (h *groupFSM) withFrozen() map[space.PartitionID]*hostedPartition {
 	all := maps.Clone(h.all())
 	if f := h.moves.frozen.Load(); f != nil {
@@ -123,7 +124,7 @@ func (h *groupFSM) withFrozen() map[space.PartitionID]*hostedPartition {
 	return all
 }
 
-// applyStep carries out an encoded moveStep.
+// applyStep applies an encoded moveStep.
 func (h *groupFSM) applyStep(b []byte) []byte {
 	s, err := decodeMoveStep(b)
 	if err != nil {
@@ -174,7 +175,7 @@ func (h *groupFSM) applyOwn(p *hostedPartition, stamp space.Time, c space.Comman
 	h.applyDone(p, stamp, b)
 }
 
-// stage takes in a part of a copy, and seals it behind the last one.
+// stage adds a part to the incoming copy, and seals the copy after the last part.
 func (h *groupFSM) stage(s *moveStep) bool {
 	m := &h.moves
 	if p := m.sealed.Load(); p != nil && p.move >= s.move {
@@ -183,7 +184,7 @@ func (h *groupFSM) stage(s *moveStep) bool {
 	c := m.copy.Load()
 	later := c == nil || cmp.Or(cmp.Compare(s.move, c.move), cmp.Compare(s.attempt, c.attempt)) > 0
 	if later && s.offset == 0 && s.move > m.ended {
-		// A group has a part in one move at a time: what is here of an earlier one was given up.
+		// A group takes part in one move at a time, so any leftovers are from an aborted one.
 		c = &stagedCopy{move: s.move, attempt: s.attempt}
 		m.sealed.Store(nil)
 		m.copy.Swap(c).close()
@@ -204,7 +205,8 @@ func (h *groupFSM) stage(s *moveStep) bool {
 	return true
 }
 
-// unpark ends a move in this group. The partition serves here from now on, or is forgotten.
+// unpark ends a move in this group. If serves is true, the partition serves here from now on;
+// otherwise it is dropped.
 func (h *groupFSM) unpark(at *atomic.Pointer[frozenPartition], s *moveStep, serves bool) bool {
 	h.moves.ended = max(h.moves.ended, s.move)
 	p := at.Load()
@@ -225,17 +227,17 @@ func (h *groupFSM) unpark(at *atomic.Pointer[frozenPartition], s *moveStep, serv
 	return true
 }
 
-// movesHead begins what a group's image has of moves, behind the marker hostMoving. The exports
-// of the frozen partition, the sealed one and the copy follow, as far as they are there, and then
-// the bytes of the copy that are not applied yet.
+// movesHead is the header of the move state in a group's snapshot, after the marker hostMoving. It
+// is followed by the exports of the frozen partition, the sealed partition and the copy, each if
+// present, and then by the bytes of the copy that are not applied yet.
 type movesHead struct {
-	Ended, Frozen, Sealed uint64 // moves; 0: none
+	Ended, Frozen, Sealed uint64 // move IDs; 0 for none
 	Copy, Attempt, Offset uint64
-	Restored, Broken      bool // see staged
+	Restored, Broken      bool // see stagedCopy
 	Pending               uint64
 }
 
-// movesImage is fsmMoves at one moment.
+// movesImage is a point-in-time snapshot of fsmMoves.
 type movesImage struct {
 	head    movesHead
 	images  []*space.Image
@@ -262,7 +264,7 @@ func (m *fsmMoves) image() *movesImage {
 	return img
 }
 
-// export writes nothing for a group that never had a part in a move.
+// export writes the move state. It writes nothing for a group that has never taken part in a move.
 func (img *movesImage) export(w io.Writer) error {
 	if img.head == (movesHead{}) {
 		return nil
@@ -280,7 +282,7 @@ func (img *movesImage) export(w io.Writer) error {
 	return err
 }
 
-// read fills m, which is nobody's yet, with what export wrote behind the marker.
+// read fills m, which must not be shared yet, with what export wrote after the marker.
 func (m *fsmMoves) read(h *groupFSM, r io.Reader) (err error) {
 	var head movesHead
 	if err := binary.Read(r, binary.BigEndian, &head); err != nil {
@@ -316,7 +318,7 @@ func (m *fsmMoves) read(h *groupFSM, r io.Reader) (err error) {
 	return err
 }
 
-// replace takes over what was read from a snapshot.
+// replace installs the move state that was read from a snapshot.
 func (m *fsmMoves) replace(by *fsmMoves) {
 	m.ended = by.ended
 	m.frozen.Store(by.frozen.Load())

@@ -43,8 +43,9 @@ func (h *groupFSM) does(s moveStep) bool {
 	return h.Apply(0, [][]byte{appendCommand(nil, groupItself, 0, s.encode())})[0][0] == stepDone
 }
 
-// A copy may be cut anywhere, each part may come twice, and either group may go through a
-// snapshot at any step: the target has the source's state, with the answers that it gave.
+// A copy may be split anywhere, each part may be duplicated, and either group may be restored from
+// a snapshot at any step. The target ends with the source's state, including its deduplication
+// records.
 func TestACopyOutlastsSnapshotsAndRepeats(t *testing.T) {
 	history := space.History{1}
 	apply := func(h *groupFSM, c space.Command) []byte {
@@ -114,7 +115,7 @@ func TestACopyOutlastsSnapshotsAndRepeats(t *testing.T) {
 	}
 }
 
-// No bytes make a step or a question about one panic, and what reads is written the same.
+// No input makes the decoder of a step or an arrival request panic, and valid input round-trips.
 func FuzzArrival(f *testing.F) {
 	f.Add((&arrivalRequest{group: 2, move: 5, step: &moveStep{kind: stepPart, move: 5, data: []byte("export")}}).encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -132,7 +133,7 @@ func FuzzArrival(f *testing.F) {
 	})
 }
 
-// A source remembers a bounded number of commands, and says so when one is missing.
+// A source buffers a limited number of commands, and reports when one is missing.
 func TestATapIsBounded(t *testing.T) {
 	x := &commandTap{stream: make([]byte, maxTapBytes+1)}
 	x.note(1, []byte("one more"))

@@ -21,19 +21,22 @@ import (
 )
 
 const (
-	// partBytes is how much of a copy one log entry carries. The commands of clients wait behind it.
+	// partBytes is the size of the part of a copy that one log entry carries. Client commands queue
+	// behind it.
 	partBytes = 128 << 10
-	// catchUpRounds bounds how often the commands are sent that came while the last ones were.
+	// catchUpRounds limits the rounds of catch-up. Each sends the commands that were applied during
+	// the previous one.
 	catchUpRounds = 32
-	// targetTime is how long a source waits for an answer of the target, and frozenTime how long
-	// while the partition is frozen: for about one election.
+	// targetTime is how long a source waits for the target to answer. frozenTime replaces it while
+	// the partition is frozen, and allows for about one election.
 	targetTime = 10 * time.Second
 	frozenTime = 2 * time.Second
-	// compareTries is how often digests are asked for: a replica that is busy with others makes none.
+	// compareTries limits the requests for digests. A replica that is busy with other digests skips
+	// one.
 	compareTries = 5
 )
 
-// send does what is left of the move of a partition that leaves this group.
+// send runs the remaining steps of a move out of this group.
 func (m *partitionMover) send(l *leadership) error {
 	h := m.h
 	frozen := h.fsm.moves.frozen.Load()
@@ -54,7 +57,7 @@ func (m *partitionMover) send(l *leadership) error {
 	if frozen == nil {
 		frozen, err = d.copy()
 	} else {
-		err = d.sealed() // what was remembered of the last commands is gone with the last leader
+		err = d.sealed() // the previous leader's buffered commands are lost
 	}
 	switch {
 	case h.serving() != l:
@@ -66,7 +69,7 @@ func (m *partitionMover) send(l *leadership) error {
 	return d.decide(frozen.seq)
 }
 
-// outgoingMove is one leader's work on one move.
+// outgoingMove is the state of one leader's work on one move.
 type outgoingMove struct {
 	m  *partitionMover
 	h  *groupReplica
@@ -75,8 +78,8 @@ type outgoingMove struct {
 
 	tap    *commandTap
 	offset uint64   // of the next byte of the copy
-	paced  bool     // the bytes count against the rate of copies
-	job    pace.Job // rests between parts
+	paced  bool     // the bytes count against the copy rate
+	job    pace.Job // yields to requests between parts
 }
 
 func (d *outgoingMove) did(step string) {
@@ -84,11 +87,11 @@ func (d *outgoingMove) did(step string) {
 	logStep(d.h.log, d.mv, step)
 }
 
-// copy brings the partition into the target's log, and returns it frozen when that is sealed.
+// copy runs the steps from begin to seal, and returns the frozen partition.
 func (d *outgoingMove) copy() (*frozenPartition, error) {
 	h := d.h
 	if d.m.tried == [2]uint64{d.mv.ID, d.l.term} {
-		return nil, errors.New("its copy has failed") // and the control group has not heard of it
+		return nil, errors.New("its copy has failed") // and the abort has not reached the control group
 	}
 	d.m.tried = [2]uint64{d.mv.ID, d.l.term}
 	if err := d.prepare(); err != nil {
@@ -109,7 +112,7 @@ func (d *outgoingMove) copy() (*frozenPartition, error) {
 	if err := cmp.Or(img.Export(w), w.Flush()); err != nil {
 		return nil, err
 	}
-	d.paced, d.job = false, pace.Job{} // the commands have to be outrun
+	d.paced, d.job = false, pace.Job{} // catch-up must outrun the writes, so stop throttling
 	d.did(scale.StepCopy)
 	if err := d.catchUp(); err != nil {
 		return nil, err
@@ -122,7 +125,7 @@ func (d *outgoingMove) copy() (*frozenPartition, error) {
 	return d.freeze()
 }
 
-// look runs fn with the partition while nothing is applied.
+// look runs fn on the partition between two commands.
 func (d *outgoingMove) look(fn func(*hostedPartition)) error {
 	gone := errStep
 	err := d.h.cut(d.h.ctx, func() {
@@ -134,7 +137,7 @@ func (d *outgoingMove) look(fn func(*hostedPartition)) error {
 	return cmp.Or(err, gone)
 }
 
-// prepare makes sure that the members of both groups are fit for the move.
+// prepare checks that the members of both groups are ready for the move.
 func (d *outgoingMove) prepare() error {
 	h, s := d.h, d.h.n.control.State()
 	var st space.Status
@@ -169,7 +172,7 @@ func (d *outgoingMove) prepare() error {
 	return nil
 }
 
-// spilled reports whether more of the partition's changes wait on disk than a copy should carry.
+// spilled reports whether the partition has more changes spilled to disk than a copy should carry.
 func (c *hostedPartition) spilled() bool {
 	return c.Changelog().Bytes()-c.Changelog().Memory() > maxTapBytes
 }
@@ -199,7 +202,7 @@ func (d *outgoingMove) put(step *moveStep) error {
 	return nil
 }
 
-// catchUp sends commands until those that come meanwhile are few.
+// catchUp sends buffered commands until the backlog is small.
 func (d *outgoingMove) catchUp() error {
 	for range catchUpRounds {
 		b, err := d.tap.take()
@@ -213,13 +216,13 @@ func (d *outgoingMove) catchUp() error {
 	return errOutrun
 }
 
-// compare has both groups hash the partition at the same command.
+// compare checks that both groups compute the same digest of the partition at the same command.
 func (d *outgoingMove) compare() error {
 	h, p := d.h, d.mv.Partition
 	ctx, cancel := context.WithTimeout(h.ctx, verifyTime)
 	defer cancel()
 	select {
-	case h.verifier.slot <- struct{}{}: // another mark would take the place of this one
+	case h.verifier.slot <- struct{}{}: // a concurrent verification's mark would replace this one
 		defer func() { <-h.verifier.slot }()
 	case <-ctx.Done():
 	}
@@ -251,7 +254,8 @@ func (d *outgoingMove) compare() error {
 // freeze stops the partition and seals its copy.
 func (d *outgoingMove) freeze() (*frozenPartition, error) {
 	h := d.h
-	// Without the control group the partition could neither go nor stay.
+	// Check that the control group is available. Without it, a frozen partition could neither move
+	// nor thaw.
 	if err := h.n.router.Agree(h.ctx); err != nil {
 		return nil, err
 	}
@@ -282,7 +286,7 @@ func (d *outgoingMove) freeze() (*frozenPartition, error) {
 	return frozen, nil
 }
 
-// sealed fails unless the target has all of the frozen partition.
+// sealed fails unless the target has the complete frozen partition.
 func (d *outgoingMove) sealed() error {
 	a, err := d.ask(frozenTime, &arrivalRequest{})
 	if err == nil && !a.Sealed {
@@ -291,8 +295,9 @@ func (d *outgoingMove) sealed() error {
 	return err
 }
 
-// decide has the table name the target. It asks twice: followers hear that an entry is agreed on
-// with the next one, and the partition stands still until the target's leader has.
+// decide switches the table to the target. It proposes the decision twice: followers learn that an
+// entry is committed with the next entry, and the partition stays frozen until the target's leader
+// has learned it.
 func (d *outgoingMove) decide(seq space.Seq) error {
 	ctx, cancel := context.WithTimeout(d.h.ctx, targetTime)
 	defer cancel()
@@ -322,7 +327,8 @@ func (d *outgoingMove) finish() error {
 	return h.n.decideOrFail(h.ctx, &control.FinishMove{ID: d.mv.ID})
 }
 
-// ask repeats a question until the target's leader answers it.
+// ask sends a request to the target's leader, and retries until it is answered or patience runs
+// out.
 func (d *outgoingMove) ask(patience time.Duration, q *arrivalRequest) (a arrivalResponse, err error) {
 	h := d.h
 	ctx, cancel := context.WithTimeout(h.ctx, patience)

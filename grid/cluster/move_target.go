@@ -10,17 +10,17 @@ import (
 	"github.com/spacegrid/spacegrid/internal/scale"
 )
 
-// arrivalRequest is what the source's leader asks of the target's.
+// arrivalRequest is a request from the source's leader to the target's leader.
 type arrivalRequest struct {
 	group GroupID
 	move  uint64
-	mark  uint64    // asks for the digest of the copy there
-	kept  bool      // asks what the target lacks before the source may drop the partition
-	paced bool      // the step waits for its share of the rate of copies
+	mark  uint64    // requests the copy's digest at this mark
+	kept  bool      // asks what the target still lacks before the source may drop the partition
+	paced bool      // the step is subject to the copy rate
 	step  *moveStep // a part or the seal, to be proposed; may be nil
 }
 
-// arrivalResponse is how a move stands in the target.
+// arrivalResponse is the status of a move in the target.
 type arrivalResponse struct {
 	Sealed bool   `json:"sealed"`
 	Digest []byte `json:"digest"`
@@ -54,7 +54,7 @@ func decodeArrival(b []byte) (q *arrivalRequest, err error) {
 	return q, err
 }
 
-// answer answers the source, on the goroutine of its request.
+// answer handles a request from the source, on that request's goroutine.
 func (m *partitionMover) answer(ctx context.Context, l *leadership, q *arrivalRequest) (a arrivalResponse, err error) {
 	h := m.h
 	if err := h.n.reach(ctx, q.move); err != nil {
@@ -82,10 +82,10 @@ func (m *partitionMover) answer(ctx context.Context, l *leadership, q *arrivalRe
 	return a, err
 }
 
-// take puts a part of the copy into the log.
+// take proposes a part of the copy to the log.
 func (m *partitionMover) take(ctx context.Context, l *leadership, q *arrivalRequest) error {
 	h := m.h
-	// The table may name voters that do not vote yet.
+	// The table may list voters that raft has not promoted yet.
 	if g, ok := h.n.control.State().Group(h.id); q.step.offset == 0 && ok && !h.votersPromoted(g) {
 		return fmt.Errorf("%w: %w", ErrUnavailable, errRaising)
 	}
@@ -100,15 +100,15 @@ func (m *partitionMover) take(ctx context.Context, l *leadership, q *arrivalRequ
 	return nil
 }
 
-// lacks says why the source still has to keep a partition, or nothing: it must serve here, and
-// the stores of all voters that are there must have what it held.
+// lacks returns why the source must still keep a partition, or "" if it may drop it. The partition
+// must serve here, and the stores of all available voters must have its contents.
 func (m *partitionMover) lacks(ctx context.Context, s *State, mv control.PartitionMove) string {
 	h, g := m.h, &s.Groups[mv.To-1]
 	p := h.fsm.partition(mv.Partition)
 	if p == nil || !mv.Decided || !control.HasMajority(s, g, "") {
 		return fmt.Sprintf("group %d does not serve it yet", h.id)
 	}
-	need := min(mv.Seq, p.Changelog().Last()) // less if the group has begun anew from stores
+	need := min(mv.Seq, p.Changelog().Last()) // lower if the group has had a cold start from the stores
 	for _, r := range g.Replicas {
 		if r.Role != Voter || superseded(r, s) || isLost(s, r.Member) || control.IsAway(s, r.Member) {
 			continue

@@ -32,8 +32,8 @@ func (l atStep) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// Whichever step a cancellation meets, one group has the partition afterwards, with all that was
-// written at every step. Never do two serve it, or one that the table does not name.
+// Whichever step a move is cancelled at, exactly one group has the partition afterwards, with every
+// write. It is never served by two groups, or by one that the table does not name.
 func TestACancellationAtEachStep(t *testing.T) {
 	var hook func(step string)
 	log := slog.New(atStep{slog.DiscardHandler, func(step string) { hook(step) }})

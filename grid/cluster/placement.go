@@ -7,7 +7,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/pace"
 )
 
-// checkPlacement refuses operations on keys of other partitions. It runs at admission, not in
+// checkPlacement rejects operations on keys of other partitions. It runs at admission, not in
 // Apply, so it needs no level and old logs replay as they did.
 //
 // Older releases could store an entry in the wrong partition. Such an entry may still be read and

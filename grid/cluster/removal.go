@@ -12,30 +12,30 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// ErrRemoved is why a member stops by itself after it was removed from its cluster.
+// ErrRemoved is the reason why a member stops after it has been removed from its cluster.
 var ErrRemoved = errors.New("cluster: this member was removed from its cluster (its data folder can be deleted; with an empty one it joins anew)")
 
-// removalNotice tells a process that it is no member any more.
+// removalNotice tells a process that it has ceased to be a member.
 type removalNotice struct {
 	Cluster     ClusterID `json:"cluster"`
-	Version     uint64    `json:"version"` // of the control state that says so
+	Version     uint64    `json:"version"` // of the control state that records it
 	Incarnation uint64    `json:"incarnation"`
 	Lost        bool      `json:"lost"` // otherwise it was removed
 }
 
-// removalHandler ends a member that the others go on without.
+// removalHandler shuts down a member that the cluster has removed or declared lost.
 type removalHandler struct {
 	n    *Node
 	once sync.Once
-	why  chan error // one slot
+	why  chan error // capacity 1
 }
 
-// Dismissed delivers [ErrRemoved] or [ErrOutlived], once, when the cluster goes on without this
-// member. Close it then. Otherwise it closes by itself: at once if it is outlived, and after a
-// minute, in which it still passes requests on, if it was removed.
+// Dismissed delivers [ErrRemoved] or [ErrOutlived], once, when the cluster continues without this
+// member. Close the member then. Otherwise it closes itself: immediately after ErrOutlived, and one
+// minute after ErrRemoved. It still forwards requests during that minute.
 func (n *Node) Dismissed() <-chan error { return n.dismissal.why }
 
-// handleNotice reports whether a farewell is for this member, which ends then.
+// handleNotice reports whether a removal notice applies to this member, and if so shuts it down.
 func (d *removalHandler) handleNotice(f removalNotice) bool {
 	n := d.n
 	if s := n.control.State(); !s.Formed() || s.Cluster != f.Cluster || s.Version > f.Version || n.incarnation != f.Incarnation {
@@ -53,7 +53,7 @@ func (d *removalHandler) handleNotice(f removalNotice) bool {
 	return true
 }
 
-// givenUpError is an ErrOutlived that the next start mends by itself.
+// givenUpError is an ErrOutlived from which the next start recovers automatically.
 type givenUpError struct{}
 
 func (givenUpError) Error() string {
@@ -70,7 +70,8 @@ func (d *removalHandler) end(why error) {
 			d.n.log.Error("this member must not go on", "err", why)
 		}
 		d.why <- why
-		// Close waits for the caller. What it returns the owner gets too, from its own call.
+		// Close waits for the calling goroutine, so it needs a new one. The owner gets the error from
+		// its own call of Close.
 		go func() {
 			if errors.Is(why, ErrRemoved) {
 				d.n.sleep(time.Minute, nil, nil)
@@ -95,7 +96,7 @@ func (d *removalHandler) dismiss(ctx context.Context, c *DismissMember) (Reply, 
 	if s.Level >= space.LevelManaged {
 		return n.decide(ctx, c)
 	}
-	// A dead member holds an upgrade up, so this has to work before one.
+	// A dead member blocks an upgrade, so dismissing must also work below LevelManaged.
 	plain, refusal := control.Dismissal(s, c)
 	if plain == nil {
 		return refusal, nil

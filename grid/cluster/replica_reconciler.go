@@ -20,28 +20,27 @@ import (
 )
 
 const (
-	// keepEvery is how often a member compares what it holds with the table when
-	// nothing tells it to.
+	// keepEvery is how often a member reconciles its replicas with the table when the control state
+	// does not change.
 	keepEvery = 2 * time.Second
-	// keepAgain is how soon it tries again what has failed, at first: the pause
-	// doubles up to keepEvery while it goes on failing.
+	// keepAgain is the initial retry delay after a failure. It doubles up to keepEvery.
 	keepAgain = 50 * time.Millisecond
-	// raiseTime is how long a new group waits for its replicas before it serves
-	// with those there are.
+	// raiseTime is how long a new group waits for its replicas before it serves with those it has.
 	raiseTime = 5 * time.Second
 )
 
 // errRaising says that a group waits for its other replicas.
 var errRaising = errors.New("cluster: a new group waits for its other replicas")
 
-// replicaReconciler keeps the replicas of a member as the table says. It is one goroutine.
+// replicaReconciler is the reconciliation loop that makes a member's replicas match the table. It
+// runs on one goroutine.
 type replicaReconciler struct {
 	n     *Node
-	bound *StoredGrid // what the store has been told
+	bound *StoredGrid // what was last passed to Store.Bind
 }
 
-// run opens and closes replicas until they are those that the table gives this
-// member, and makes the first state of groups that it is told to.
+// run opens and closes replicas until they match the table, and bootstraps the groups that are
+// assigned to this member.
 func (k *replicaReconciler) run() {
 	again := keepAgain
 	for k.n.ctx.Err() == nil {
@@ -69,7 +68,7 @@ func (k *replicaReconciler) run() {
 func (k *replicaReconciler) reconcileAll(s *State) error {
 	failed := k.bindStore(s)
 	if failed != nil && k.bound == nil {
-		return failed // nothing may reach a store that could be another cluster's
+		return failed // do not feed a store that could belong to another cluster
 	}
 	for id := GroupID(1); id <= max(GroupID(len(s.Groups)), control.ScaleOf(s).Retired()); id++ {
 		g, ok := s.Group(id)
@@ -78,7 +77,7 @@ func (k *replicaReconciler) reconcileAll(s *State) error {
 		}
 		switch err := k.reconcileGroup(g); {
 		case errors.Is(err, errLookAgain):
-			return err // s is not the table that this member is sure of
+			return err // s may be stale
 		case err != nil:
 			failed = errors.Join(failed, fmt.Errorf("group %d: %w", id, err))
 		}
@@ -86,20 +85,19 @@ func (k *replicaReconciler) reconcileAll(s *State) error {
 	return failed
 }
 
-// ErrOutlived is why a member stops by itself: the others know of a later life of
-// it, or have declared this one lost.
+// ErrOutlived is the reason why a member stops when the cluster knows a later incarnation or boot
+// of it, or has declared it lost.
 var ErrOutlived = errors.New("cluster: this life of the member is over (start it with an empty data directory; it takes its state from the others)")
 
-// outlived reports whether the others have gone on without this life of the
-// member: its disk was rolled back or copied, or it was given up.
+// outlived returns an error if the cluster has moved on from this incarnation or boot of the
+// member, because its disk was rolled back or copied, or it was declared lost.
 //
-// It is not asked before this member votes and acknowledges. The boot is known to
-// the others once the control group has agreed on it, and for that the control
-// group needs a leader: when all members start at once, as after a loss of power,
-// the votes of members whose boots are not agreed on yet are the only ones there
-// are, and if they waited nobody would ever start. Nor would it tell a copy made
-// in the last life from an ordinary restart: both start under the next boot. That
-// one is found out by what it had acknowledged; see replica.Group.RolledBack.
+// The member does not wait for this check before it votes and acknowledges entries. The others
+// learn of a boot only when the control group commits it, which takes a leader. When all members
+// start at once, as after a power failure, no boot is committed yet, so waiting would deadlock the
+// cluster. The check also could not distinguish a copy made during the last boot from an ordinary
+// restart, since both start under the next boot number. Such a copy is detected by what the member
+// had acknowledged; see replica.Group.RolledBack.
 func (n *Node) outlived() error {
 	m, ok := n.control.State().Member(n.name)
 	switch {
@@ -124,8 +122,8 @@ func keptMembers(s *State) []MemberID {
 	return ids
 }
 
-// bindStore tells the store what its partitions have in common, when that has
-// changed. A store that belongs to another cluster takes nothing.
+// bindStore writes the grid's metadata to the store whenever it has changed. It fails for a store
+// that belongs to another cluster.
 func (k *replicaReconciler) bindStore(s *State) error {
 	b := k.bound
 	members, begun := keptMembers(s), allBegun(s)
@@ -142,14 +140,14 @@ func (k *replicaReconciler) bindStore(s *State) error {
 			return fmt.Errorf("cluster: the store belongs to cluster %s, this member to %s (move the store's folder away)", has.Cluster, s.Cluster)
 		}
 		if has.Version > s.Version {
-			// This member has not heard yet of all that its store was told before: its log
-			// is read again once the control group has a leader. Should none come, a cold
-			// start needs what the store has.
+			// The store is ahead of this member's control state, which is replayed only once the control
+			// group has a leader. Do not overwrite the store: if no leader appears, a cold start needs
+			// its contents.
 			return nil
 		}
 		b = &has
 	}
-	// What has begun once has, also while a cold start is under way.
+	// Begun is never reset, not even during a cold start.
 	begun = begun || b.Begun
 	b = &StoredGrid{
 		Cluster: s.Cluster, Version: s.Version, Level: s.Level, Owner: k.n.name, Members: members, Count: len(s.Table),
@@ -162,7 +160,7 @@ func (k *replicaReconciler) bindStore(s *State) error {
 	return nil
 }
 
-// reconcileGroup brings this member's replica of one group to what the table says.
+// reconcileGroup makes this member's replica of one group match the table.
 func (k *replicaReconciler) reconcileGroup(g *Group) error {
 	k.n.holding <- struct{}{}
 	defer func() { <-k.n.holding }()
@@ -179,7 +177,7 @@ func (k *replicaReconciler) reconcileGroup(g *Group) error {
 	case !mine && h == nil:
 		return k.dropStored(g.ID)
 	case h != nil && (!mine || h.life < control.ReplicaLife(g, k.n.name)):
-		// Moved away, or begun anew, here or elsewhere: what is here is void.
+		// The replica has moved away or was restarted from scratch, so the local state is obsolete.
 		if err := k.discard(h); err != nil || !mine {
 			return err
 		}
@@ -204,15 +202,15 @@ func (k *replicaReconciler) reconcileGroup(g *Group) error {
 	return nil
 }
 
-// errNotSure puts off what cannot be undone.
+// errNotSure postpones an irreversible action until the table is known to be current.
 var errNotSure = errors.New("cluster: this member does not know yet whether its table is the newest one")
 
-// errLookAgain says that it is now.
+// errLookAgain restarts reconciliation after the table has been refreshed.
 var errLookAgain = errors.New("cluster: the table is looked at again")
 
-// caughtUp reports whether this member's control state has caught up with the others
-// since the start. Right after a restart it may be older than before, and must not
-// be a reason to throw anything away.
+// caughtUp returns nil if this member's control state has caught up with the cluster since the
+// start. Right after a restart the state may be older than before, and must not be a reason to
+// delete anything.
 func (k *replicaReconciler) caughtUp() error {
 	if k.n.caughtUp.Load() {
 		return nil
@@ -224,7 +222,7 @@ func (k *replicaReconciler) caughtUp() error {
 	return errLookAgain
 }
 
-// discard closes a replica and forgets what it held.
+// discard closes a replica and deletes its data.
 func (k *replicaReconciler) discard(h *groupReplica) error {
 	if err := k.caughtUp(); err != nil {
 		return err
@@ -233,7 +231,7 @@ func (k *replicaReconciler) discard(h *groupReplica) error {
 	return errors.Join(h.close(), k.dropStored(h.id))
 }
 
-// dropStored removes what is on disk of a group that this member does not hold.
+// dropStored deletes the log and snapshots of a group that this member does not host.
 func (k *replicaReconciler) dropStored(g GroupID) error {
 	if k.n.storage == nil {
 		return nil
@@ -251,8 +249,8 @@ func (k *replicaReconciler) dropStored(g GroupID) error {
 	return replica.RemoveSnapshots(k.n.snapshots(g))
 }
 
-// dropOutdated removes what is on disk of an earlier life of the replica of a group
-// here, and notes which one this is.
+// dropOutdated deletes the on-disk data of an earlier generation of a group's local replica, and
+// records the current generation (control.ReplicaLife).
 func (k *replicaReconciler) dropOutdated(g *Group) error {
 	if k.n.storage == nil {
 		return nil
@@ -272,15 +270,16 @@ func (k *replicaReconciler) dropOutdated(g *Group) error {
 	return k.n.storage.SetMeta(name, binary.AppendUvarint(nil, life))
 }
 
-// bootstrap makes the first state of a group, unless a bootstrap that was
-// interrupted has, and lets the group serve.
+// bootstrap builds a group's initial state, unless an interrupted bootstrap already has, and then
+// lets the group serve.
 func (k *replicaReconciler) bootstrap(h *groupReplica, g *Group) error {
 	empty, err := h.group.Empty()
 	if err != nil {
 		return err
 	}
 	if empty {
-		// The log that is read again may be at a bootstrap of a group that was given away since.
+		// The control log is being replayed, and may be at the bootstrap of a group that has since
+		// moved to other members.
 		if k.n.boot > 1 {
 			if err := k.caughtUp(); err != nil {
 				return err
@@ -305,8 +304,8 @@ func (k *replicaReconciler) bootstrap(h *groupReplica, g *Group) error {
 	if h.quarantined.Load() {
 		return fmt.Errorf("%w: its first state cannot be read from the store of this member", ErrDamaged)
 	}
-	// A group that serves on one replica dies with it. If the others stay away,
-	// it serves all the same.
+	// A group that serves with a single replica is lost with it, so wait for the others. After
+	// raiseTime it serves without them.
 	if h.founded.IsZero() {
 		h.founded = time.Now()
 	}
@@ -318,8 +317,8 @@ func (k *replicaReconciler) bootstrap(h *groupReplica, g *Group) error {
 	return k.n.decideOrFail(ctx, &EndBootstrap{Group: g.ID, Attempt: g.Bootstrap.Attempt})
 }
 
-// storeKnowsPartitions reports whether the store here has heard of the partitions that began with
-// nothing: once the group serves, one that no store has counts as lost.
+// storeKnowsPartitions reports whether the local store has a record of the partitions that started
+// empty. Once the group serves, a partition that no store has counts as lost.
 func (h *groupReplica) storeKnowsPartitions(g *Group) bool {
 	if h.n.cfg.Store == nil {
 		return true
@@ -331,8 +330,8 @@ func (h *groupReplica) storeKnowsPartitions(g *Group) bool {
 	})
 }
 
-// firstPartitions makes partitions from their sources. Each begins a history; the empty
-// ones at emptyBase.
+// firstPartitions builds partitions from their sources. Each starts a new history, the empty ones
+// at emptyBase.
 func (k *replicaReconciler) firstPartitions(sources []Source, emptyBase space.Seq) iter.Seq2[*space.Partition, error] {
 	return parallelInOrder(k.n.ctx, runtime.GOMAXPROCS(0), len(sources), func(ctx context.Context, i int) (*space.Partition, error) {
 		src := &sources[i]
@@ -344,8 +343,8 @@ func (k *replicaReconciler) firstPartitions(sources []Source, emptyBase space.Se
 	})
 }
 
-// parallelInOrder makes count partitions, so many at a time, and yields them in order. It ends with
-// the first error.
+// parallelInOrder builds count partitions with the given number of workers, and yields them in
+// order. It stops at the first error.
 func parallelInOrder(ctx context.Context, workers, count int, one func(ctx context.Context, i int) (*space.Partition, error)) iter.Seq2[*space.Partition, error] {
 	return func(yield func(*space.Partition, error) bool) {
 		var wg sync.WaitGroup
@@ -401,8 +400,8 @@ func (k *replicaReconciler) beginning(src *Source, h space.History) space.Beginn
 	b := space.Beginning{History: h, Above: src.Epoch, Base: k.n.historyBase()}
 	s := k.n.control.State()
 	g, _ := s.Group(s.Table[src.Partition])
-	// Only the stores of replicas are asked for archived entries later. Of any other one
-	// everything is loaded, and goes to the archive when the replicas' stores have it.
+	// Archived entries are later read only from the stores of replicas. From any other store
+	// everything is loaded into memory, and is archived once the replicas' stores have it.
 	if _, stays := g.Replica(src.Member); stays || src.Member == "" {
 		b.Partitions = len(s.Table)
 	}

@@ -10,18 +10,17 @@ import (
 )
 
 const (
-	// resolveEvery is how often a member looks for transactions whose coordinator
-	// is late.
+	// resolveEvery is how often a member checks for transactions whose coordinator is overdue.
 	resolveEvery = 500 * time.Millisecond
-	// resolveTime bounds one attempt to find out what became of them.
+	// resolveTime is the timeout of one attempt to resolve them.
 	resolveTime = 5 * time.Second
-	// maxResolved bounds the transactions of one partition in one attempt.
+	// maxResolved limits the transactions per partition in one attempt.
 	maxResolved = 256
 )
 
-// resolve finishes, for the partitions that this member leads, the transactions
-// that their coordinators have left behind, until the member is closed. What
-// fails is tried again in the next round.
+// resolve is the recovery loop of two-phase commit. Until the member is closed, it completes the
+// transactions that coordinators have abandoned in the partitions that this member leads. Failures
+// are retried in the next round.
 func (n *Node) resolve() {
 	timer := time.NewTimer(resolveEvery)
 	defer timer.Stop()
@@ -42,7 +41,7 @@ func (n *Node) resolve() {
 	}
 }
 
-// resolve looks after the transactions of one group, if this member leads it.
+// resolve resolves the abandoned transactions of one group, if this member leads it.
 func (h *groupReplica) resolve(r *Router) error {
 	l := h.serving()
 	if l == nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// callMember is Node.call for any member, also this one.
+// callMember is like Node.call, but also works for this member itself.
 func callMember(ctx context.Context, n *Node, to MemberID, kind uint8, body []byte) ([]byte, error) {
 	if to == n.name {
 		return scaleCalls{n}.answer(ctx, kind, body)
@@ -17,8 +17,8 @@ func callMember(ctx context.Context, n *Node, to MemberID, kind uint8, body []by
 	return n.call(ctx, to, kind, body)
 }
 
-// askMember asks a question that is answered from memory. These are rare, and travel as JSON, to
-// which later releases can add.
+// askMember sends a request that the member answers from memory. Such requests are rare, and are
+// encoded as JSON so that later releases can add fields.
 func askMember[T any](ctx context.Context, n *Node, to MemberID, kind uint8, question any) (answer T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
 	defer cancel()
@@ -32,7 +32,7 @@ func askMember[T any](ctx context.Context, n *Node, to MemberID, kind uint8, que
 	return answer, err
 }
 
-// answerWith answers askMember.
+// answerWith is the server side of askMember.
 func answerWith[Q, A any](body []byte, answer func(Q) A) ([]byte, error) {
 	var q Q
 	if err := json.Unmarshal(body, &q); err != nil {
@@ -41,7 +41,7 @@ func answerWith[Q, A any](body []byte, answer func(Q) A) ([]byte, error) {
 	return json.Marshal(answer(q))
 }
 
-// scaleCalls answers what members ask each other about copies and absences.
+// scaleCalls handles the requests between members about copies and absences.
 type scaleCalls struct{ n *Node }
 
 func (c scaleCalls) answer(ctx context.Context, kind uint8, body []byte) ([]byte, error) {
@@ -73,10 +73,10 @@ func (c scaleCalls) answer(ctx context.Context, kind uint8, body []byte) ([]byte
 	return json.Marshal(a)
 }
 
-// storeProgress is how far a member's store is with a partition.
+// storeProgress is the position of a partition in a member's store.
 type storeProgress struct {
-	Store bool      `json:"store"` // there is one
-	Fed   bool      `json:"fed"`   // it follows the partition
+	Store bool      `json:"store"` // the member has a store
+	Fed   bool      `json:"fed"`   // the store is being fed the partition
 	Seq   space.Seq `json:"seq"`
 }
 
@@ -87,17 +87,17 @@ func (c scaleCalls) kept(p space.PartitionID) (a storeProgress) {
 	return a
 }
 
-// storeReaches reports whether a member's store has a partition up to a change, and whether the
-// member keeps a store. One that does not answer may.
+// storeReaches reports whether a member's store has a partition up to seq, and whether the member
+// has a store. A member that does not answer is assumed to have one.
 func storeReaches(ctx context.Context, n *Node, m MemberID, p space.PartitionID, seq space.Seq) (has, keeps bool) {
 	a, err := askMember[storeProgress](ctx, n, m, rpc.CallKept, p)
 	return err == nil && a.Fed && a.Seq >= seq, err != nil || a.Store
 }
 
-// reachTime is how long a member may take to show that it is there.
+// reachTime is the timeout of a liveness probe.
 const reachTime = time.Second
 
-// answers reports whether a member of this cluster answers this one.
+// answers probes a member of this cluster, and reports whether it responds.
 func answers(ctx context.Context, n *Node, id MemberID) bool {
 	ctx, cancel := context.WithTimeout(ctx, reachTime)
 	defer cancel()

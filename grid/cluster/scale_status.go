@@ -23,7 +23,7 @@ func (sv surveyCollector) status(ctx context.Context) (*scale.Status, error) {
 	return scaleStatus(s, sv.all(ctx, s), agreed), nil
 }
 
-// scaleReport is a scale.Status in the making.
+// scaleReport builds a scale.Status.
 type scaleReport struct {
 	scale.Status
 	s   *State
@@ -31,8 +31,8 @@ type scaleReport struct {
 	all surveys
 }
 
-// scaleStatus says how a cluster stands. Its plan comes from the functions that leaders and
-// steward act by. agreed says that the control group has confirmed the state.
+// scaleStatus describes the state of a cluster. Its plan comes from the same functions that the
+// leaders and the membershipController use. agreed is true if the control group has confirmed s.
 func scaleStatus(s *State, all surveys, agreed bool) *scale.Status {
 	r := &scaleReport{s: s, x: control.ScaleOf(s), all: all}
 	r.Status = scale.Status{Settled: true, WantedCopies: s.Copies, Settings: r.settings(), Moved: r.x.Moved, Copies: []scale.Copy{}, Plan: []scale.Step{}, Notes: []string{}}

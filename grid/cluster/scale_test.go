@@ -89,8 +89,8 @@ func (s stuck) State() *State               { return s.state }
 func (stuck) Refresh(context.Context) error { return nil }
 func (stuck) Agree(context.Context) error   { return nil }
 
-// Callers of a hot entry count once each while groups come and go, also through a client that
-// keeps its first table. One that asks learns the new table by itself.
+// Each call on a hot entry takes effect once while groups are added and retired, even through a
+// client that keeps its first table. A client that refreshes picks up the new table by itself.
 func TestGroupsFollowMembers(t *testing.T) {
 	inRig(t, 3, NodeConfig{Handlers: &turnstile{}}, func(t *testing.T, g *rig, r *Router) {
 		empty, _ := r.Control(t.Context(), &CreateSpace{Definition: space.Definition{Name: "empty", Shape: space.ShapeAny}})
@@ -142,7 +142,7 @@ func TestGroupsFollowMembers(t *testing.T) {
 		stop()
 		callers.Wait()
 		got.once(t)
-		// Its waits in all partitions are spread over other groups than it thinks.
+		// Its waits in all partitions are served by other groups than its table says.
 		take, began := space.Op{Code: space.OpTakeMatch, Space: empty.Space, Limit: 1, Wait: time.Second}, time.Now()
 		if reply, err := old.WaitAny(t.Context(), take); err != nil || !errors.Is(reply.Err(), space.ErrNotFound) || time.Since(began) > 1500*time.Millisecond {
 			t.Errorf("after %v: %+v, %v", time.Since(began), reply, err)
@@ -188,8 +188,8 @@ func TestALossMendsItself(t *testing.T) {
 	})
 }
 
-// A copy arrives at the rate that is set and tells how far it is. If its member dies, or it
-// gets no nearer, another member gets it.
+// A copy arrives at the configured rate and reports its progress. If its member dies or it stalls,
+// it is reassigned to another member.
 func TestACopyIsPacedAndPlannedAnew(t *testing.T) {
 	inRig(t, 1, NodeConfig{Groups: 1, Copies: 2, SnapshotLogBytes: 1 << 10}, func(t *testing.T, g *rig, r *Router) {
 		g.order(&SetScale{CopyRate: 1 << 20})
@@ -252,8 +252,8 @@ func TestAMoveMindsTheStores(t *testing.T) {
 	})
 }
 
-// What a lone member writes in place while a partition is copied moves with it, and a move that
-// is cancelled leaves nothing behind.
+// A single member's fast-path writes during a copy move with the partition, and a cancelled move
+// leaves nothing behind.
 func TestDirectWritesMove(t *testing.T) {
 	inRig(t, 1, NodeConfig{Groups: 2}, func(t *testing.T, g *rig, r *Router) {
 		n, id, p := g.nodes["a"], defaultSpace(t, r), at(r, "k")
@@ -304,8 +304,8 @@ func TestClustersDoNotMix(t *testing.T) {
 	})
 }
 
-// A member that reads its log again passes the table by which it was to begin a group that it
-// has given away since. It begins nothing, and keeps the replicas that this table does not name.
+// A member that replays its control log passes a table that told it to bootstrap a group that has
+// since moved away. It bootstraps nothing, and keeps the replicas that this table does not list.
 func TestAnOldTableChangesNothing(t *testing.T) {
 	inRig(t, 1, NodeConfig{Dir: "data", Groups: 3}, func(t *testing.T, g *rig, r *Router) {
 		old := *r.State()

@@ -12,10 +12,10 @@ import (
 	"github.com/spacegrid/spacegrid/internal/scale"
 )
 
-// loadWindow is the least time over which the commands of a partition are counted.
+// loadWindow is the minimum period over which a partition's command rate is measured.
 const loadWindow = 10 * time.Second
 
-// memberSurvey is what one member tells of the groups that it leads and the copies that it receives.
+// memberSurvey is a member's report on the groups that it leads and the copies that it receives.
 type memberSurvey struct {
 	Leads     map[GroupID]groupSurvey `json:"leads"`
 	Snapshots map[GroupID]scale.Copy  `json:"snapshots"`
@@ -25,20 +25,21 @@ type memberSurvey struct {
 type groupSurvey struct {
 	Term    uint64                               `json:"term"`
 	Weights map[space.PartitionID]control.Weight `json:"weights"`
-	Voters  []string                             `json:"voters"` // as raft has them
-	Waits   string                               `json:"waits"`  // why its replicas do not change
+	Voters  []string                             `json:"voters"` // according to raft's configuration
+	Waits   string                               `json:"waits"`  // why changes of its replicas are blocked
 	Leaving scale.Copy                           `json:"leaving"`
 
 	leader MemberID
 }
 
-// loadMeter weighs the partitions of a leadership. It is used while nothing is applied.
+// loadMeter measures the size and command rate of a leadership's partitions. It is accessed only
+// between commands.
 type loadMeter struct {
 	at    time.Time
 	loads map[space.PartitionID]float64
 }
 
-// weigh returns nil if the group is closing or ctx has ended.
+// weigh returns the weights of the partitions, or nil if the group is closing or ctx has ended.
 func (m *loadMeter) weigh(ctx context.Context, h *groupReplica) (weights map[space.PartitionID]control.Weight) {
 	_ = h.group.Inspect(ctx, func() {
 		all := h.fsm.withFrozen()
@@ -60,7 +61,7 @@ func (m *loadMeter) weigh(ctx context.Context, h *groupReplica) (weights map[spa
 	return weights
 }
 
-// surveyCollector gathers surveys.
+// surveyCollector collects surveys from the members.
 type surveyCollector struct{ n *Node }
 
 func (sv surveyCollector) own(ctx context.Context) *memberSurvey {
@@ -89,10 +90,10 @@ func (sv surveyCollector) own(ctx context.Context) *memberSurvey {
 	return own
 }
 
-// surveys are those of the members that have answered.
+// surveys holds the reports of the members that answered.
 type surveys map[MemberID]*memberSurvey
 
-// all asks every member that is not known to be gone.
+// all surveys every member that is neither lost nor away.
 func (sv surveyCollector) all(ctx context.Context, s *State) surveys {
 	ctx, cancel := context.WithTimeout(ctx, reachTime)
 	defer cancel()
@@ -115,7 +116,7 @@ func (sv surveyCollector) all(ctx context.Context, s *State) surveys {
 	return all
 }
 
-// group returns what the newest leader of a group has said.
+// group returns the report of a group's leader with the highest term.
 func (all surveys) group(g GroupID) (newest groupSurvey) {
 	for id, its := range all {
 		if led := its.Leads[g]; led.Term > newest.Term {
@@ -126,7 +127,7 @@ func (all surveys) group(g GroupID) (newest groupSurvey) {
 	return newest
 }
 
-// weights returns those of all partitions, and whether each is known.
+// weights returns the weights of all partitions, and whether all of them are known.
 func (all surveys) weights(s *State) (weights []control.Weight, whole bool) {
 	weights, known := make([]control.Weight, len(s.Table)), make([]bool, len(s.Table))
 	for _, g := range s.Groups {

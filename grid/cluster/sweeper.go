@@ -8,21 +8,21 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// sweepEvery is how often a member looks for what it keeps of the past. It removes what it has
-// found twice in a row: by then no batch is on its way to the store any more.
+// sweepEvery is how often a member looks for obsolete data. A partition is deleted only after two
+// consecutive sweeps have found it, by which time no batch for it is in flight to the store.
 const sweepEvery = 30 * time.Second
 
-// sweptStore is a Store that can forget a partition which is not attached.
+// sweptStore is a Store that can delete a partition that is not attached.
 type sweptStore interface {
 	Forget(p space.PartitionID) error
 }
 
-// storeSweeper frees the store of partitions that have left this member, and gossip of members that
-// have left the cluster. It is one goroutine.
+// storeSweeper is a garbage collector. It deletes partitions that have left this member from the
+// store, and members that have left the cluster from gossip. It runs on one goroutine.
 type storeSweeper struct {
 	n     *Node
-	stray map[space.PartitionID]bool // at the last look
-	table uint64                     // version at which there was none
+	stray map[space.PartitionID]bool // found by the previous sweep
+	table uint64                     // the last table version at which there were no strays
 }
 
 func (sw *storeSweeper) run() {

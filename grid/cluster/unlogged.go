@@ -10,29 +10,31 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// The partitions of a single member with a folder may be ahead of their log: see Direct. A loss of power
-// would undo such changes, so nobody outside hears of them:
+// On a single member with a data directory, the partitions may be ahead of their log: see Direct. A
+// power failure would undo the changes in this unsynced tail, so they must not be visible outside:
 //
-//   - who reads entries waits afterwards (held.confirm, held.foundLogged, held.cut);
-//   - who follows a changelog gets it as far as the log goes (carried.readLogged);
-//   - who waits for an entry is answered when the log has what gave it (deferredGrants).
+//   - Readers of entries wait for the log after reading (groupReplica.confirm, foundLogged, cut).
+//   - Readers of a changelog see only the logged changes (hostedPartition.readLogged).
+//   - A blocked command gets its reply once the change that satisfied it is logged
+//     (deferredGrants).
 //
-// Only counts and sizes for operators may include them.
+// Only the counts and sizes shown to operators may include unlogged changes.
 
-// runAhead notes that a change may follow that the log does not have. Its caller may change the partition.
+// runAhead records that the partition's next change may be unlogged. The caller must have write
+// access to the partition.
 func (c *hostedPartition) runAhead() {
 	if c.unlogged.Load() == 0 {
 		c.unlogged.Store(uint64(c.Changelog().Last() + 1))
 	}
 }
 
-// logged reports whether the log is known to have what has just been found.
+// logged reports whether the result of a lookup is known to be in the log already.
 func (c *hostedPartition) logged(found *Found) bool {
 	first := space.Seq(c.unlogged.Load())
 	return first == 0 || found.Code == space.OK && found.Entry.Version < first
 }
 
-// lastLogged returns the seq of the last change that the log has.
+// lastLogged returns the seq of the last logged change.
 func (c *hostedPartition) lastLogged() space.Seq {
 	last := c.Changelog().Last()
 	if first := space.Seq(c.unlogged.Load()); first != 0 {
@@ -41,7 +43,7 @@ func (c *hostedPartition) lastLogged() space.Seq {
 	return last
 }
 
-// readLogged is Changelog.Read for the changes that the log has.
+// readLogged is Changelog.Read restricted to logged changes.
 func (c *hostedPartition) readLogged(dst []space.Change, after space.Seq, maxBytes int) ([]space.Change, error) {
 	had := len(dst)
 	dst, err := c.Changelog().Read(dst, after, maxBytes)
@@ -85,7 +87,7 @@ func (h *groupReplica) tail() (logged func()) {
 	}
 }
 
-// logged waits until the log has all that could be read until now.
+// logged waits until everything that has been readable so far is in the log.
 func (h *groupReplica) logged(ctx context.Context) error {
 	if err := h.group.Logged(ctx); err != nil {
 		return unloggedRead(err)
@@ -97,7 +99,7 @@ func unloggedRead(err error) error {
 	return fmt.Errorf("%w: what was read is not on disk: %w", ErrUnavailable, rpc.WithoutDoubt(err))
 }
 
-// foundLogged waits until the log has what was found for the first gets.
+// foundLogged waits until the results in found, which answer the leading gets, are in the log.
 func (h *groupReplica) foundLogged(ctx context.Context, gets []Get, found []Found) error {
 	if h.group.Unlogged() == nil {
 		return nil
@@ -110,8 +112,8 @@ func (h *groupReplica) foundLogged(ctx context.Context, gets []Get, found []Foun
 	return nil
 }
 
-// cut runs fn while nothing is applied, and returns when the log has what fn has seen. After an error
-// fn may have run.
+// cut runs fn between two commands, and returns once everything that fn saw is in the log. fn may
+// have run even if cut returns an error.
 func (h *groupReplica) cut(ctx context.Context, fn func()) error {
 	if err := h.group.Inspect(ctx, fn); err != nil {
 		return err
@@ -119,7 +121,8 @@ func (h *groupReplica) cut(ctx context.Context, fn func()) error {
 	return h.logged(ctx)
 }
 
-// deferredGrants are answers to commands that had been waiting, decided by what the log does not have yet.
+// deferredGrants holds replies to blocked commands until the changes that satisfied them are
+// logged.
 type deferredGrants struct {
 	mu  sync.Mutex
 	all []partitionGrants

@@ -13,51 +13,51 @@ import (
 )
 
 const (
-	// maxCallers bounds the requests that a replica keeps open. Whoever comes when
-	// there are so many is told at once that the command waits.
+	// maxCallers limits the requests that a replica holds open. Beyond it, a request is answered at
+	// once that its command is waiting.
 	maxCallers = 1 << 16
 )
 
-// waiterRegistry is who stands at a leader for the answer of a waiting command. It costs
-// no goroutine: the request's own is blocked, and the one that applies commands
-// hands the answer over.
+// waiterRegistry tracks the long polls on a leader: the open requests that wait for the reply to a
+// blocking command. It needs no goroutine of its own. Each request blocks on its own goroutine, and
+// the apply goroutine delivers the reply.
 type waiterRegistry struct {
 	mu struct {
 		sync.Mutex
 		by    map[waitingCommand]*openRequest
 		count int
-		// absent has the commands that may be waiting and have no request open. The
-		// leader removes them as it parks them: see waiters_absent.go.
+		// absent has the commands that may be waiting but have no open request. The leader removes them
+		// when it parks them: see waiters_absent.go.
 		absent map[waitingCommand]absentCaller
 	}
 }
 
-// waitingCommand is the identity of a command in a group.
+// waitingCommand identifies a blocking command within a group.
 type waitingCommand struct {
 	partition space.PartitionID
 	session   space.SessionID
 	sequence  uint64
 }
 
-// openRequest is one open request.
+// openRequest is the registration of one request for one blocking command.
 type openRequest struct {
 	command waitingCommand
-	// answer has one slot. Nil bytes say that the answer will not come here.
+	// answer has capacity 1. A nil reply means that this replica will not deliver one.
 	answer chan []byte
-	bell   chan struct{} // rung when there is an answer; one slot, shared by the commands of a request
-	next   *openRequest  // another request for the same command: an older one, repeated
+	bell   chan struct{} // signalled on delivery; capacity 1, shared by the commands of a request
+	next   *openRequest  // an older request for the same command, which this one retries
 }
 
 func (c *openRequest) deliver(reply []byte) {
 	select {
 	case c.answer <- reply:
-	default: // it has one
+	default: // it already has a reply
 	}
 	wake.Signal(c.bell)
 }
 
-// join adds a request, before its command is proposed, so that no answer is
-// missed; nil if there are too many. Whoever joins leaves.
+// join registers a request, or returns nil if there are too many. Call it before proposing the
+// command, so that no reply is missed, and call leave afterwards.
 func (cs *waiterRegistry) join(id waitingCommand, bell chan struct{}) *openRequest {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -74,8 +74,8 @@ func (cs *waiterRegistry) join(id waitingCommand, bell chan struct{}) *openReque
 	return c
 }
 
-// leave removes a request and returns the reply that it was handed, or nil. Unless the
-// command has ended, its caller has grace to open the next request.
+// leave unregisters a request and returns the reply delivered to it, or nil. Unless the command has
+// ended, its caller gets the grace period to open the next request.
 func (cs *waiterRegistry) leave(c *openRequest, ended bool, grace time.Duration) (reply []byte) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -107,8 +107,8 @@ func (cs *waiterRegistry) unlinkLocked(c *openRequest) {
 	first.next = c.next
 }
 
-// granted hands answers over. It runs on the applying goroutine, of followers
-// too, and waits for nobody.
+// granted delivers replies to open requests. It runs on the apply goroutine, also on followers, and
+// never blocks on a request.
 func (cs *waiterRegistry) granted(p space.PartitionID, grants []space.Grant) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -126,8 +126,7 @@ func (cs *waiterRegistry) granted(p space.PartitionID, grants []space.Grant) {
 	}
 }
 
-// release tells all that the answers will not come here: this replica does not
-// lead any more.
+// release ends all open requests without a reply, because this replica has stopped leading.
 func (cs *waiterRegistry) release() {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -138,7 +137,7 @@ func (cs *waiterRegistry) release() {
 	}
 }
 
-// releaseOf does so for one partition, which may be leaving the group.
+// releaseOf is release for one partition, for example one that is leaving the group.
 func (cs *waiterRegistry) releaseOf(p space.PartitionID) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -149,15 +148,15 @@ func (cs *waiterRegistry) releaseOf(p space.PartitionID) {
 	}
 }
 
-// submitWaiting proposes commands that all may wait, and returns when one of them
-// has its answer or is to be repeated, when WaitSlice is over, when ctx has ended, or
-// when this replica does not lead any more. The outcome of the others says that they
-// wait. They then do, as far as is known here: whoever sends them again learns more.
+// submitWaiting proposes commands that are all blocking, and holds the request open. It returns
+// when one command has its reply or must be resent, when WaitSlice has passed, when ctx ends, or
+// when this replica stops leading. The other commands are reported as still waiting, as far as this
+// replica knows; the client learns more by resending them.
 //
-// Clients from before space.LevelAtomic get the two-phase hand-out too, because they
-// repeat a command that waits. But they pause first if the answer took less than
-// backoff.Max. To keep their latency, a request that is so young and still open counts
-// as proof of life, and the leader repeats its commands itself.
+// Clients that predate space.LevelAtomic also get the two-phase hand-out, because they resend a
+// waiting command anyway. But they pause first if the answer took less than backoff.Max. To spare
+// them that latency, a request that is still open and younger than backoff.Max counts as proof of
+// liveness, and the leader resends its commands itself.
 func (h *groupReplica) submitWaiting(ctx context.Context, l *leadership, subs []Submission, ids []waitingCommand) []Outcome {
 	arrived := time.Now()
 	subs, oldClient := h.withConfirmation(subs)
@@ -169,8 +168,8 @@ func (h *groupReplica) submitWaiting(ctx context.Context, l *leadership, subs []
 	}
 }
 
-// withConfirmation returns waiting commands with space.FlagConfirm where their
-// partitions have the level for it, and whether it had to add the flag to any.
+// withConfirmation sets space.FlagConfirm on the blocking commands whose partitions have the level
+// for it, and reports whether it had to add the flag to any.
 func (h *groupReplica) withConfirmation(subs []Submission) (_ []Submission, added bool) {
 	var c space.Command
 	for i, sub := range subs {
@@ -187,8 +186,8 @@ func (h *groupReplica) withConfirmation(subs []Submission) (_ []Submission, adde
 	return subs, added
 }
 
-// awaitAnswers proposes the commands once and keeps the request open. repeat says
-// that a partition has asked for one of them to be repeated.
+// awaitAnswers proposes the commands once and holds the request open. repeat is true if a partition
+// has asked for one of them to be resent.
 func (h *groupReplica) awaitAnswers(ctx context.Context, l *leadership, subs []Submission, ids []waitingCommand) (outs []Outcome, repeat bool) {
 	bell := make(chan struct{}, 1)
 	cs := make([]*openRequest, 0, len(ids))

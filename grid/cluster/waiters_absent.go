@@ -9,28 +9,28 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Failure detection for the callers of waiting commands. Nothing is taken for a dead
-// caller whatever happens here (see space.FlagConfirm), but an entry would be held for
-// each one in turn. So the leader parks every waiter that has had no open request for a
-// grace period. A wrong suspicion costs a live caller at most the entries that are handed
-// out before it returns; it keeps its place.
+// Failure detection for the callers of blocking commands. The two-phase hand-out already ensures
+// that nothing is taken for a dead caller (see space.FlagConfirm), but an entry would be reserved
+// for each dead caller in succession. So the leader parks every waiter that has had no open request
+// for a grace period. A false suspicion costs a live caller at most the entries that are handed out
+// before it returns; it keeps its position in the queue.
 
 const (
 	// absentGrace is how long a caller has to open its next request after one was
 	// answered, and to find a new leader.
 	absentGrace = time.Second
-	// closedGrace replaces absentGrace if the caller ended the request or its connection
-	// broke. It leaves time for a cancellation or a reconnect, which make parking needless.
+	// closedGrace replaces absentGrace if the caller ended the request or its connection broke. It
+	// leaves time for a cancellation or a reconnect, either of which makes parking unnecessary.
 	closedGrace = 200 * time.Millisecond
 )
 
 // absentCaller describes a waiting command without an open request.
 type absentCaller struct {
 	parkAt time.Time
-	asked  bool // its last request was told to repeat at once
+	asked  bool // its last request was told to resend at once
 }
 
-// expectLocked notes a command as absent unless it has an open request.
+// expectLocked marks a command as absent unless it has an open request.
 func (cs *waiterRegistry) expectLocked(id waitingCommand, a absentCaller) {
 	if cs.mu.by[id] != nil {
 		return
@@ -51,8 +51,8 @@ func (cs *waiterRegistry) expect(p space.PartitionID, waiters iter.Seq[space.Wai
 	}
 }
 
-// takeOverdue removes and returns the absent commands whose grace period is over.
-// silent has the partitions in which a caller has ignored a request to repeat.
+// takeOverdue removes and returns the absent commands whose grace period is over. silent lists the
+// partitions in which a caller has ignored a request to resend.
 func (cs *waiterRegistry) takeOverdue(now time.Time) (overdue map[space.PartitionID][]space.Waiter, silent []space.PartitionID) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -72,7 +72,7 @@ func (cs *waiterRegistry) takeOverdue(now time.Time) (overdue map[space.Partitio
 	return overdue, silent
 }
 
-// parkAbsent parks the waiters whose callers have stayed away. It is a duty of the leader.
+// parkAbsent parks the waiters whose grace period is over. It is a task of the leader loop.
 func (h *groupReplica) parkAbsent(ctx context.Context, l *leadership) error {
 	if l.expected != l.partitions {
 		if err := h.expectCallers(ctx); err != nil {
@@ -81,8 +81,8 @@ func (h *groupReplica) parkAbsent(ctx context.Context, l *leadership) error {
 		l.expected = l.partitions
 	}
 	overdue, silent := h.callers.takeOverdue(time.Now())
-	// A host that vanishes leaves all its requests open. Ending every request of the
-	// partition finds its other waiters in one more grace period instead of one each.
+	// A host that vanishes leaves all its requests open. Ending every request of the partition
+	// detects its other waiters in one more grace period, instead of one period each.
 	for _, id := range silent {
 		h.callers.releaseOf(id)
 	}
@@ -94,13 +94,13 @@ func (h *groupReplica) parkAbsent(ctx context.Context, l *leadership) error {
 	}
 	err := h.proposeSystem(ctx, l, commands)
 	if err != nil {
-		l.expected = nil // look at all waiters again
+		l.expected = nil // check all waiters again
 	}
 	return err
 }
 
-// expectCallers starts the grace period of the waiters that this leader has inherited,
-// from the leader before it or with a partition that has moved here.
+// expectCallers starts the grace period of the waiters that this leader has inherited, from the
+// previous leader or with a partition that has moved here.
 func (h *groupReplica) expectCallers(ctx context.Context) error {
 	waiters := map[space.PartitionID]iter.Seq[space.Waiter]{}
 	err := h.inspect(ctx, func() {

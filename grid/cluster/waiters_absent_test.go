@@ -59,7 +59,7 @@ func (g *rig) newQueue(r *Router, name string) *queue {
 	return g.queue(reply.Space)
 }
 
-// enqueue starts a caller that waits, and returns when it has its place.
+// enqueue starts a blocking caller, and returns once it is in the wait queue.
 func (q *queue) enqueue(wg *sync.WaitGroup, wait func()) {
 	q.g.t.Helper()
 	before := q.waiting()
@@ -131,7 +131,7 @@ func TestDeadCallersTakeNothing(t *testing.T) {
 	}
 }
 
-// A caller that was cut off for long enough to be parked keeps its place.
+// A caller that was cut off for long enough to be parked keeps its position in the queue.
 func TestAParkedCallerKeepsItsPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 1, NodeConfig{})
@@ -158,8 +158,8 @@ func TestAParkedCallerKeepsItsPlace(t *testing.T) {
 	})
 }
 
-// A client that does not know the two-phase hand-out gets an entry at once while its request
-// is young, by its usual repeat after that, and nothing when it has gone.
+// A client that predates the two-phase hand-out gets an entry at once while its request is recent,
+// through its usual resend after that, and not at all once it is gone.
 func TestEarlierClientsAreConfirmedToo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, NodeConfig{})

@@ -403,7 +403,7 @@ func (l *waitBatch) cancel(ctx context.Context) {
 		if !ok {
 			continue
 		}
-		defer p.s.release(id) //nolint:revive,gocritic // when the lot is done
+		defer p.s.release(id) //nolint:revive,gocritic // when the batch is done
 		command := p.command(id, space.Op{Code: space.OpCancel, Target: p.id.sequence})
 		waits, subs = append(waits, p), append(subs, rpc.Submission{Partition: p.partition, Command: command})
 	}
