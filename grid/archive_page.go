@@ -20,7 +20,7 @@ const (
 // pageArchive answers, for the partition of a bookmark alone, like a Match that sees the
 // archive too.
 func (g *Grid) pageArchive(ctx context.Context, id space.ID, from Bookmark, limit int) (cluster.Matched, error) {
-	l := lowest{from: from.Order, most: max(limit, leastPage)}
+	l := archivePager{from: from.Order, most: max(limit, leastPage)}
 	q := cluster.Browse{Space: id, Partition: from.Partition, Limit: browsePage}
 	for more := true; more; more = len(q.Behind) > 0 {
 		b, err := g.router.Browse(ctx, cluster.Linearizable, q)
@@ -45,9 +45,9 @@ func (g *Grid) pageArchive(ctx context.Context, id space.ID, from Bookmark, limi
 	return m, nil
 }
 
-// lowest gathers, of the entries that it is given in any order, those with the lowest
+// archivePager gathers, of the entries that it is given in any order, those with the lowest
 // order numbers at or above from, as many as there is room for.
-type lowest struct {
+type archivePager struct {
 	from uint64
 	most int // entries
 	// below is the lowest order number for which there was no room; 0 if there was for all.
@@ -56,7 +56,7 @@ type lowest struct {
 	size    int // bytes of keys and values
 }
 
-func (l *lowest) add(e *space.Entry) {
+func (l *archivePager) add(e *space.Entry) {
 	if e.Order < l.from || l.below > 0 && e.Order >= l.below {
 		return
 	}
@@ -69,7 +69,7 @@ func (l *lowest) add(e *space.Entry) {
 }
 
 // cut sorts the entries and lets go of those for which there is no room.
-func (l *lowest) cut() {
+func (l *archivePager) cut() {
 	slices.SortFunc(l.entries, func(a, b space.Entry) int { return cmp.Compare(a.Order, b.Order) })
 	n := 0
 	for l.size = 0; n < min(len(l.entries), l.most) && l.size < leastPageBytes; n++ {

@@ -26,11 +26,11 @@ type Batch struct {
 	unfit  bool // an operation on a key was refused when it was added
 	// partitions are those of the grid; 0: not known yet. A batch may be older than its grid.
 	partitions int
-	steps      []step
+	steps      []batchStep
 
 	lookups []cluster.Lookup
 	ops     []space.Op
-	links   []link         // of ops
+	links   []opLink       // of ops
 	results []space.Result // of ops that were carried out directly
 	firsts  []int          // the first op of each partition, from 1, in the order of their coming
 	lasts   []int          // by partition: its last op, from 1; 0: none
@@ -40,21 +40,21 @@ type Batch struct {
 
 	staged bool // what was not carried out directly is in the outbox
 	direct cluster.Direct
-	piece  piece
-	outbox outbox
-	// unlogged is the outcome of what was carried out directly, if the disk has not said that it has it.
-	unlogged struct{ read, write error }
+	piece  partitionScratch
+	outbox batchOutbox
+	// syncErr is the outcome of what was carried out directly, if the disk has not said that it has it.
+	syncErr struct{ read, write error }
 }
 
-// step is an operation as the caller counts them.
-type step struct {
+// batchStep is an operation as the caller counts them.
+type batchStep struct {
 	op     int // position in ops, from 1; 0: a lookup, or refused
 	lookup int
 	refuse error
 }
 
-// link leads from an operation to the next one of its partition, and to its answer.
-type link struct {
+// opLink leads from an operation to the next one of its partition, and to its answer.
+type opLink struct {
 	partition space.PartitionID
 	joined    bool          // it shares a command with the one before it: see Batch.Join
 	next      int           // from 1; 0: none
@@ -76,11 +76,11 @@ func (b *Batch) formed() bool {
 
 func (b *Batch) learnPartitions() {
 	b.partitions = b.g.Partitions()
-	b.reach(b.partitions)
+	b.growPartitions(b.partitions)
 }
 
-// reach makes room for so many partitions in lasts.
-func (b *Batch) reach(partitions int) {
+// growPartitions makes room for so many partitions in lasts.
+func (b *Batch) growPartitions(partitions int) {
 	b.lasts = append(b.lasts, make([]int, max(partitions-len(b.lasts), 0))...)
 }
 
@@ -126,7 +126,7 @@ func (b *Batch) Reset() {
 	clear(b.results)
 	b.steps, b.lookups, b.ops, b.links = b.steps[:0], b.lookups[:0], b.ops[:0], b.links[:0]
 	b.results, b.firsts, b.staged = b.results[:0], b.firsts[:0], false
-	b.unfit, b.unlogged.read, b.unlogged.write = false, nil, nil
+	b.unfit, b.syncErr.read, b.syncErr.write = false, nil, nil
 	b.direct.Forget()
 	b.outbox.reset()
 }
@@ -140,7 +140,7 @@ func (b *Batch) Len() int { return len(b.steps) }
 // not fit has the result ErrInvalid.
 func (b *Batch) Do(op space.Op) int {
 	if op.Kind == space.KindFields || len(op.Mutations) > 0 && op.Mutations[0].Field != "" {
-		if err := b.g.conform(&op); err != nil {
+		if err := b.g.validateOp(&op); err != nil {
 			return b.refuseUnfit(err)
 		}
 	}
@@ -179,10 +179,10 @@ func (b *Batch) Set(id space.ID, key, value []byte) int {
 
 // add makes the place of an operation, and returns it to be filled in.
 func (b *Batch) add(p space.PartitionID) *space.Op {
-	b.ops, b.links = append(b.ops, space.Op{}), append(b.links, link{partition: p})
+	b.ops, b.links = append(b.ops, space.Op{}), append(b.links, opLink{partition: p})
 	n := len(b.ops)
 	if int(p) >= len(b.lasts) {
-		b.reach(int(p) + 1)
+		b.growPartitions(int(p) + 1)
 	}
 	if last := b.lasts[p]; last > 0 {
 		b.links[last-1].next = n
@@ -190,7 +190,7 @@ func (b *Batch) add(p space.PartitionID) *space.Op {
 		b.firsts = append(b.firsts, n)
 	}
 	b.lasts[p] = n
-	b.steps = append(b.steps, step{op: n})
+	b.steps = append(b.steps, batchStep{op: n})
 	return &b.ops[n-1]
 }
 
@@ -204,7 +204,7 @@ func (b *Batch) Get(id space.ID, key []byte) int {
 	if b.atomic || b.lasts[p] > 0 {
 		return b.DoIn(p, space.Op{Code: space.OpRead, Space: id, Key: key})
 	}
-	b.steps = append(b.steps, step{lookup: len(b.lookups)})
+	b.steps = append(b.steps, batchStep{lookup: len(b.lookups)})
 	b.lookups = append(b.lookups, cluster.Lookup{Get: cluster.Get{Partition: p, Space: id, Key: key}})
 	return len(b.steps) - 1
 }
@@ -212,7 +212,7 @@ func (b *Batch) Get(id space.ID, key []byte) int {
 // Refuse adds an operation that is known to fail, so that the results keep their
 // places.
 func (b *Batch) Refuse(err error) int {
-	b.steps = append(b.steps, step{refuse: err})
+	b.steps = append(b.steps, batchStep{refuse: err})
 	return len(b.steps) - 1
 }
 
@@ -243,7 +243,7 @@ func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 		}
 	}
 	b.outbox.send(ctx, b)
-	b.unlogged.read, b.unlogged.write = b.direct.Logged(ctx)
+	b.syncErr.read, b.syncErr.write = b.direct.Logged(ctx)
 	return nil
 }
 
@@ -257,7 +257,7 @@ func (g *Grid) runLocal(ctx context.Context, b *Batch) error {
 // stage puts everything into the outbox.
 func (b *Batch) stage(joint bool) {
 	for i := range b.lookups {
-		b.outbox.ask(b, &b.lookups[i])
+		b.outbox.addLookup(b, &b.lookups[i])
 	}
 	for _, first := range b.firsts {
 		b.outbox.pack(b, first, joint)

@@ -15,10 +15,10 @@ func (b *Batch) runDirectly(ctx context.Context, node *cluster.Node) bool {
 		return false
 	}
 	defer b.direct.Close()
-	b.lookAhead()
+	b.prefetch()
 	for i := range b.lookups {
 		if l := &b.lookups[i]; !b.direct.Get(&l.Get, &l.Found) {
-			b.outbox.ask(b, l)
+			b.outbox.addLookup(b, l)
 		}
 	}
 	for len(b.results) < len(b.ops) {
@@ -32,22 +32,22 @@ func (b *Batch) runDirectly(ctx context.Context, node *cluster.Node) bool {
 	return true
 }
 
-// A batch looks ahead if it has minAhead operations, and at maxAhead of each kind: the entries of
+// A batch looks ahead if it has minPrefetchOps operations, and at maxPrefetchOps of each kind: the entries of
 // more would not stay in the cache.
 const (
-	minAhead = 4
-	maxAhead = 512
+	minPrefetchOps = 4
+	maxPrefetchOps = 512
 )
 
-func (b *Batch) lookAhead() {
-	if len(b.steps) < minAhead {
+func (b *Batch) prefetch() {
+	if len(b.steps) < minPrefetchOps {
 		return
 	}
-	for i := range min(len(b.lookups), maxAhead) {
+	for i := range min(len(b.lookups), maxPrefetchOps) {
 		l := &b.lookups[i]
 		b.direct.Expect(l.Partition, l.Space, l.Key, false)
 	}
-	for i := range min(len(b.ops), maxAhead) {
+	for i := range min(len(b.ops), maxPrefetchOps) {
 		o := &b.ops[i]
 		b.direct.Expect(b.links[i].partition, o.Space, o.Key, o.Code != space.OpRead)
 	}
@@ -79,13 +79,13 @@ func (b *Batch) doDirectly(first int) bool {
 	return true
 }
 
-// piece is scratch for the operations of one partition, side by side.
-type piece struct {
+// partitionScratch is scratch for the operations of one partition, side by side.
+type partitionScratch struct {
 	ops     []space.Op
 	results []space.Result
 }
 
-func (c *piece) reset() {
+func (c *partitionScratch) reset() {
 	clear(c.ops)
 	clear(c.results)
 	c.ops, c.results = c.ops[:0], c.results[:0]

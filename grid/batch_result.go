@@ -45,7 +45,7 @@ func (b *Batch) sharedResult(at int) (space.Result, error) {
 		return r, s.refuse
 	case s.op == 0:
 		l := &b.lookups[s.lookup]
-		if err := cmp.Or(l.Err, b.unlogged.read); err != nil {
+		if err := cmp.Or(l.Err, b.syncErr.read); err != nil {
 			return r, err
 		}
 		if r.Code = l.Found.Code; r.Code == space.OK {
@@ -54,8 +54,8 @@ func (b *Batch) sharedResult(at int) (space.Result, error) {
 		return r, r.Code.Err()
 	}
 	switch x := &b.links[s.op-1]; {
-	case x.call == nil && b.unlogged.write != nil:
-		return r, b.unlogged.write
+	case x.call == nil && b.syncErr.write != nil:
+		return r, b.syncErr.write
 	case x.call == nil:
 		r = b.results[s.op-1]
 	case x.call.Err != nil:
@@ -72,7 +72,7 @@ func (b *Batch) sharedResult(at int) (space.Result, error) {
 func (b *Batch) sharedEntry(at int) (space.Entry, error) {
 	if s := &b.steps[at]; s.refuse == nil && s.op == 0 {
 		l := &b.lookups[s.lookup]
-		if err := cmp.Or(l.Err, b.unlogged.read); err != nil {
+		if err := cmp.Or(l.Err, b.syncErr.read); err != nil {
 			return space.Entry{}, err
 		}
 		return l.Found.Entry, l.Found.Code.Err()

@@ -103,7 +103,7 @@ func (s *Space[T]) ChangeMatch(ctx context.Context, f Filter, limit int, parts .
 func (s *Space[T]) changed(e Changed[Entry]) (Changed[T], error) {
 	c := Changed[T]{Version: e.Version, Fields: e.Fields}
 	if err := s.codec.decode(space.Entry{Key: e.Value.Key, Value: e.Value.Value, Kind: e.Value.Kind}, &c.Value); err != nil {
-		return c, &UnfitError{Entry: e.Value.detached(), Reason: err, fate: fateChanged}
+		return c, &UnfitError{Entry: e.Value.detached(), Reason: err, outcome: outcomeChanged}
 	}
 	return c, nil
 }
@@ -246,10 +246,10 @@ func (g *Grid) changeMatch(ctx context.Context, def *space.Definition, f Filter,
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: "a change by template looks for entries: it knows no version, and creates none", Hint: "use If, or Change with a key"}
 	}
 	op.Limit = limit
-	if err := g.conform(&op); err != nil {
+	if err := g.validateOp(&op); err != nil {
 		return nil, err
 	}
-	es, err := g.handOutMany(ctx, def, op)
+	es, err := g.acquireMany(ctx, def, op)
 	return entriesOf(es), err
 }
 

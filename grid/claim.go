@@ -85,7 +85,7 @@ func (g *Grid) claimMatch(ctx context.Context, def *space.Definition, f Filter, 
 	if err != nil {
 		return nil, err
 	}
-	es, err := g.handOutMany(ctx, def, space.Op{
+	es, err := g.acquireMany(ctx, def, space.Op{
 		Code: space.OpClaimMatch, Space: def.ID, Template: template, Predicate: condition,
 		Limit: o.Limit, Lease: o.Lease, Wait: o.Wait, Flags: scanFlag(o.AllowScan),
 	})
@@ -137,7 +137,7 @@ func (g *Grid) Nack(ctx context.Context, spaceName string, key []byte, t Token, 
 		if op.Match != 0 || op.Lease != 0 || op.Flags != space.FlagReturn || op.Template != nil || op.Predicate != nil {
 			return &space.Error{Code: space.CodeInvalid, Detail: "a nack takes mutations only", Hint: "the token is its condition"}
 		}
-		if err := g.conform(&op); err != nil {
+		if err := g.validateOp(&op); err != nil {
 			return err
 		}
 	}
@@ -165,7 +165,7 @@ func (g *Grid) settleClaim(ctx context.Context, spaceName string, key []byte, op
 		return &space.Error{Code: space.CodeInvalid, Detail: "a claim without a key", Hint: "give the key of the entry that was claimed"}
 	}
 	op.Space = def.ID
-	_, err = g.handOutIn(ctx, space.PartitionOf(key, g.Partitions()), op)
+	_, err = g.acquireIn(ctx, space.PartitionOf(key, g.Partitions()), op)
 	return err
 }
 

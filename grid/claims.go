@@ -45,7 +45,7 @@ func (s *Space[T]) held(ctx context.Context, c *Claim) (*Held[T], error) {
 	h := &Held[T]{Claim: c}
 	err := s.codec.decode(space.Entry{Value: c.Entry.Value, Kind: c.Entry.Kind}, &h.Value)
 	if err != nil {
-		return nil, errors.Join(&UnfitError{Entry: c.Entry, Reason: err, fate: fateGivenBack}, c.Nack(ctx, NackOptions{Delay: unfitDelay}))
+		return nil, errors.Join(&UnfitError{Entry: c.Entry, Reason: err, outcome: outcomeReleased}, c.Nack(ctx, NackOptions{Delay: unfitDelay}))
 	}
 	return h, nil
 }
@@ -79,7 +79,7 @@ func (s *Space[T]) Claims(ctx context.Context, f Filter, o ClaimOptions) iter.Se
 				return
 			}
 			if err != nil {
-				s.g.giveBack(ctx, cs)
+				s.g.releaseClaims(ctx, cs)
 				yield(nil, err)
 				return
 			}
@@ -87,23 +87,23 @@ func (s *Space[T]) Claims(ctx context.Context, f Filter, o ClaimOptions) iter.Se
 				if yield(s.held(ctx, c)) {
 					continue
 				}
-				s.g.giveBack(ctx, cs[i+1:])
+				s.g.releaseClaims(ctx, cs[i+1:])
 				return
 			}
 		}
 	}
 }
 
-// giveBackTime bounds giving back what a loop has not come to.
-const giveBackTime = 5 * time.Second
+// releaseTimeout bounds giving back what a loop has not come to.
+const releaseTimeout = 5 * time.Second
 
-// giveBack gives claims back that nobody has looked at. Those that it does not
+// releaseClaims gives claims back that nobody has looked at. Those that it does not
 // reach end with their leases.
-func (g *Grid) giveBack(ctx context.Context, cs []*Claim) {
+func (g *Grid) releaseClaims(ctx context.Context, cs []*Claim) {
 	if len(cs) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), giveBackTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 	defer cancel()
 	b := g.NewBatch()
 	for _, c := range cs {

@@ -16,7 +16,7 @@ import (
 
 // codec turns values of a struct type into entries and back, as its tags say.
 type codec[T any] struct {
-	*layout
+	*structLayout
 }
 
 func newCodec[T any]() (codec[T], error) {

@@ -17,7 +17,7 @@ func (a Addition[N]) asMutation() Mutation { return a.m }
 
 // checkedParts applies the parts of a change after checking them against a struct type.
 type checkedParts struct {
-	layout *layout
+	layout *structLayout
 	parts  []ChangePart
 	// unknown is told of a mutation of a field that the struct lacks; it may be nil.
 	unknown func(path string)
@@ -63,7 +63,7 @@ func (c *checkedParts) mutate(op *space.Op, m Mutation) error {
 
 // checked returns the parts of a change, to be checked against T when they are applied.
 func (s *Space[T]) checked(parts []ChangePart) []ChangePart {
-	return []ChangePart{&checkedParts{layout: s.codec.layout, parts: parts, unknown: s.warnUnknown}}
+	return []ChangePart{&checkedParts{layout: s.codec.structLayout, parts: parts, unknown: s.warnUnknown}}
 }
 
 // warnUnknown logs the first mutation of a field that T lacks. It is often a misspelling, but a program may
@@ -78,7 +78,7 @@ func (s *Space[T]) warnUnknown(path string) {
 // Nack gives the entry back: see [Grid.Nack]. Mutations are checked against T as by [Space.Change].
 func (h Held[T]) Nack(ctx context.Context, o NackOptions, parts ...ChangePart) error {
 	if c, err := newCodec[T](); err == nil && len(parts) > 0 {
-		parts = []ChangePart{&checkedParts{layout: c.layout, parts: parts}}
+		parts = []ChangePart{&checkedParts{layout: c.structLayout, parts: parts}}
 	}
 	return h.Claim.Nack(ctx, o, parts...)
 }

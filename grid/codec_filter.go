@@ -178,7 +178,7 @@ func hasArguments(f Filter) bool {
 	switch f := f.(type) {
 	case Condition:
 		return f.args != nil
-	case narrowed:
+	case combinedFilter:
 		return f.condition.args != nil || hasArguments(f.template)
 	case Template:
 		for _, v := range f {
@@ -210,28 +210,28 @@ func (f failedFilter) parts() (template, condition []byte, err error) { return n
 // bindFilter binds both parts of a filter. A field of the template for which several values stand moves
 // into the condition.
 func bindFilter(f Filter, binder constantBinder) Filter {
-	var n narrowed
+	var n combinedFilter
 	switch f := f.(type) {
 	case Condition:
 		n.condition = f
 	case Template:
 		n.template = f
-	case narrowed:
+	case combinedFilter:
 		n = f
 	default:
 		return f
 	}
 	b := boundFilter{condition: n.condition.bind(binder)}
 	for _, name := range slices.Sorted(maps.Keys(n.template)) {
-		if err := b.demand(name, n.template[name], binder); err != nil {
+		if err := b.addField(name, n.template[name], binder); err != nil {
 			return failedFilter{fmt.Errorf("template: %w", err)}
 		}
 	}
 	return b
 }
 
-// demand adds a field of a template.
-func (b *boundFilter) demand(name string, v any, binder constantBinder) error {
+// addField adds a field of a template.
+func (b *boundFilter) addField(name string, v any, binder constantBinder) error {
 	a, err := gocodec.NewArgument(v)
 	if err != nil {
 		return errPath("field", name, err)

@@ -21,8 +21,8 @@ const (
 var cursorTable = crc32.MakeTable(crc32.Castagnoli)
 
 // cursor returns the cursor of the places in all partitions; none if one is not known.
-func (w *Watcher) cursor(ids []space.ID, places []place) Cursor {
-	if slices.ContainsFunc(places, func(x place) bool { return !x.known }) {
+func (w *Watcher) cursor(ids []space.ID, places []watchPosition) Cursor {
+	if slices.ContainsFunc(places, func(x watchPosition) bool { return !x.known }) {
 		return ""
 	}
 	b := appendCursorScope(make([]byte, 0, 2<<10), ids, w.scope.all)
@@ -54,7 +54,7 @@ func appendCursorScope(b []byte, ids []space.ID, all bool) []byte {
 
 // decode reads a cursor of some spaces, which are in order, into a place for each partition. One of
 // all spaces can be continued as long as those that it is of are there, and others may have come.
-func (c Cursor) decode(ids []space.ID, all bool, places []place) error {
+func (c Cursor) decode(ids []space.ID, all bool, places []watchPosition) error {
 	bad := &space.Error{Code: space.CodeInvalid, Detail: "this is not a cursor of this space", Hint: "begin with a snapshot"}
 	b, err := base64.RawURLEncoding.DecodeString(string(c))
 	const sum, history = 4, len(space.History{})
@@ -82,7 +82,7 @@ func (c Cursor) decode(ids []space.ID, all bool, places []place) error {
 		copy(x.History[:], r.b)
 		r.b = r.b[history:]
 		x.Seq = space.Seq(r.next())
-		places[p] = place{at: x, known: true}
+		places[p] = watchPosition{at: x, known: true}
 	}
 	if len(r.b) != 0 {
 		return bad

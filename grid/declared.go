@@ -21,8 +21,8 @@ func (g *Grid) current(id space.ID) (*space.Definition, bool) {
 	return g.unguarded.State().SpaceByID(id)
 }
 
-// conform holds an operation against the definition that its space has now.
-func (g *Grid) conform(op *space.Op) error {
+// validateOp holds an operation against the definition that its space has now.
+func (g *Grid) validateOp(op *space.Op) error {
 	def, ok := g.current(op.Space)
 	if !ok {
 		return nil // the partition says so

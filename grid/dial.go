@@ -28,7 +28,7 @@ func awaitMembers(ctx context.Context, ready func(context.Context) error, dial w
 	var asking sync.WaitGroup
 	asking.Go(func() {
 		defer stop()
-		for pause := identifyAfter; wrong == nil && rest(waiting, pause); pause = identifyEvery {
+		for pause := identifyAfter; wrong == nil && sleepFor(waiting, pause); pause = identifyEvery {
 			wrong = wrongPorts(waiting, dial, addrs)
 		}
 	})

@@ -18,19 +18,19 @@ const (
 	maxFillBytes = 64 << 20
 	// fullReplyBytes is the size at which a partition stops, whatever it was asked for.
 	fullReplyBytes = 4 << 20
-	// fillPatience is how long entries that were taken or claimed are kept from their
+	// fillTimeout is how long entries that were taken or claimed are kept from their
 	// caller by one group that does not answer.
-	fillPatience = 2 * time.Second
+	fillTimeout = 2 * time.Second
 )
 
 // ErrPartial comes with the entries that a change by filter has changed, when a further
 // partition refused it or could not be reached. Its text has the reason.
 var ErrPartial = errors.New("grid: done in part")
 
-// filling brings a take, claim or change that one partition has served up to its limit from
+// limitFiller brings a take, claim or change that one partition has served up to its limit from
 // the others. No partition is asked twice for a change, since what it has changed may
 // still match.
-type filling struct {
+type limitFiller struct {
 	g       *Grid
 	op      space.Op
 	until   time.Time // no partition is asked after it; zero: no such time
@@ -38,15 +38,15 @@ type filling struct {
 	bytes   int
 }
 
-// handOutMany is handOut from as many partitions as the operation's limit needs. Entries
+// acquireMany is acquire from as many partitions as the operation's limit needs. Entries
 // that are returned have been handed out, also if an error comes with them.
-func (g *Grid) handOutMany(ctx context.Context, def *space.Definition, op space.Op) ([]space.Entry, error) {
-	es, err := g.handOut(ctx, def, op)
+func (g *Grid) acquireMany(ctx context.Context, def *space.Definition, op space.Op) ([]space.Entry, error) {
+	es, err := g.acquire(ctx, def, op)
 	if err != nil || len(es) >= op.Limit {
 		return es, err
 	}
 	op.Wait = 0
-	f := filling{g: g, op: op}
+	f := limitFiller{g: g, op: op}
 	if op.Code == space.OpClaimMatch { // the first claims are running out meanwhile
 		f.until = time.Now().Add(cmp.Or(op.Lease, def.ClaimLease, space.DefaultClaimLease) / 4)
 	}
@@ -60,7 +60,7 @@ func (g *Grid) handOutMany(ctx context.Context, def *space.Definition, op space.
 		if len(rest) == 0 {
 			continue
 		}
-		switch err := f.from(ctx, turned(rest)); {
+		switch err := f.from(ctx, rotateRandomly(rest)); {
 		case errors.Is(err, ErrIndeterminate):
 			return f.entries, fmt.Errorf("grid: after %d entries: %w", len(f.entries), err)
 		case err != nil && op.Code == space.OpChangeMatch:
@@ -75,7 +75,7 @@ func (g *Grid) handOutMany(ctx context.Context, def *space.Definition, op space.
 
 // add takes what a partition has handed out, and reports whether to ask it again, because
 // it has stopped at the bounds of a command.
-func (f *filling) add(es []space.Entry) (again bool) {
+func (f *limitFiller) add(es []space.Entry) (again bool) {
 	size := 0
 	for i := range es {
 		size += len(es[i].Key) + len(es[i].Value)
@@ -85,7 +85,7 @@ func (f *filling) add(es []space.Entry) (again bool) {
 }
 
 // wanted returns how many entries to ask for next.
-func (f *filling) wanted() int {
+func (f *limitFiller) wanted() int {
 	if f.bytes >= maxFillBytes || !f.until.IsZero() && time.Now().After(f.until) {
 		return 0
 	}
@@ -94,9 +94,9 @@ func (f *filling) wanted() int {
 
 // from goes through partitions of one group. A read tells how many matches each has, so
 // that many of them are asked in one round of the log, and none in vain.
-func (f *filling) from(ctx context.Context, rest []space.PartitionID) error {
+func (f *limitFiller) from(ctx context.Context, rest []space.PartitionID) error {
 	for wanted := f.wanted(); wanted > 0 && len(rest) > 0; wanted = f.wanted() {
-		m, err := f.look(ctx, rest, wanted)
+		m, err := f.findMatches(ctx, rest, wanted)
 		if err != nil {
 			return err
 		}
@@ -118,7 +118,7 @@ func (f *filling) from(ctx context.Context, rest []space.PartitionID) error {
 		f.g.router.Do(ctx, calls)
 		var failed error
 		for _, c := range calls {
-			es, err := handed(c)
+			es, err := callEntries(c)
 			if f.add(es) {
 				rest = append(rest, c.Partition)
 			}
@@ -133,15 +133,15 @@ func (f *filling) from(ctx context.Context, rest []space.PartitionID) error {
 	return nil
 }
 
-// look reads the first matches in partitions of one group.
-func (f *filling) look(ctx context.Context, partitions []space.PartitionID, limit int) (cluster.Matched, error) {
+// findMatches reads the first matches in partitions of one group.
+func (f *limitFiller) findMatches(ctx context.Context, partitions []space.PartitionID, limit int) (cluster.Matched, error) {
 	if f.op.Code != space.OpChangeMatch {
-		patience := fillPatience
+		timeout := fillTimeout
 		if !f.until.IsZero() {
-			patience = min(patience, time.Until(f.until))
+			timeout = min(timeout, time.Until(f.until))
 		}
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, patience)
+		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
 	m, err := f.g.router.Match(ctx, cluster.Linearizable, cluster.Match{

@@ -49,7 +49,7 @@ func Where(text string, args ...any) Condition {
 
 // And returns the filter for entries of which the condition is true and which
 // match a template.
-func (c Condition) And(t Template) Filter { return narrowed{c, t} }
+func (c Condition) And(t Template) Filter { return combinedFilter{c, t} }
 
 //nolint:unparam // a Filter has two parts
 func (c Condition) parts() (template, condition []byte, err error) {
@@ -73,13 +73,13 @@ func asCondition(condition []byte) Condition {
 	return Condition{p: p, err: err}
 }
 
-// narrowed is a condition and a template, both of which must hold.
-type narrowed struct {
+// combinedFilter is a condition and a template, both of which must hold.
+type combinedFilter struct {
 	condition Condition
 	template  Template
 }
 
-func (n narrowed) parts() (template, condition []byte, err error) {
+func (n combinedFilter) parts() (template, condition []byte, err error) {
 	if _, condition, err = n.condition.parts(); err != nil {
 		return nil, nil, err
 	}

@@ -30,16 +30,16 @@ type Grid struct {
 	// topology is where a remote handle learns of the cluster; nil: from node.
 	topology *cluster.RemoteTopology
 	// handlers are those of the member; nil: remote.
-	handlers *handlers
-	host     hosting.Host
-	member   *assembly.Member // node with its store and sinks; nil: remote
-	hints    hints
-	lines    txLines
-	batches  sync.Pool        // of *Batch, for single operations
-	wall     func() time.Time // nil: the system's
-	log      *slog.Logger     // nil: remote
+	handlers  *handlerRegistry
+	host      hosting.Host
+	member    *assembly.Member // node with its store and sinks; nil: remote
+	hints     partitionHints
+	keyQueues txKeyQueues
+	batches   sync.Pool        // of *Batch, for single operations
+	wall      func() time.Time // nil: the system's
+	log       *slog.Logger     // nil: remote
 
-	refresher refresher // of a remote handle
+	refresher definitionRefresher // of a remote handle
 	closed    atomic.Bool
 }
 
@@ -116,7 +116,7 @@ func (g *Grid) Close() error {
 	if g.closed.Swap(true) {
 		return nil
 	}
-	g.lines.close()
+	g.keyQueues.close()
 	if g.node == nil {
 		g.refresher.close()
 		return errors.Join(g.unguarded.Close(), g.topology.Close())

@@ -36,24 +36,24 @@ type Handler interface {
 	Serve(ctx context.Context, tx *Txn, request []byte) (response []byte, err error)
 }
 
-// handlers are the handlers that this process hosts, by unit and name. It is the
+// handlerRegistry are the handlers that this process hosts, by unit and name. It is the
 // cluster's Invoker.
-type handlers struct {
+type handlerRegistry struct {
 	mu     sync.RWMutex
-	byName map[handlerName]*hosted
+	byName map[handlerName]*hostedHandler
 	host   *hosting.Host
 }
 
-var _ cluster.Invoker = (*handlers)(nil)
+var _ cluster.Invoker = (*handlerRegistry)(nil)
 
 type handlerName struct{ unit, name string }
 
-func newHandlers(host *hosting.Host, c *Config) *handlers {
+func newHandlers(host *hosting.Host, c *Config) *handlerRegistry {
 	host.SetLogger(c.Logger)
 	for _, unit := range c.Units {
 		host.Expect(unit, true)
 	}
-	return &handlers{byName: map[handlerName]*hosted{}, host: host}
+	return &handlerRegistry{byName: map[handlerName]*hostedHandler{}, host: host}
 }
 
 // Host joins the handle to package processingunit and to the gateways. Its type is internal:
@@ -77,7 +77,7 @@ func (g *Grid) Handle(unit, name string, h Handler) error {
 	if b, ok := h.(hosting.Bounded); ok {
 		bounds = b.Bounds()
 	}
-	g.handlers.byName[key] = &hosted{h, bounds, g.host.Task(unit, hosting.Handler, name, nil)}
+	g.handlers.byName[key] = &hostedHandler{h, bounds, g.host.Task(unit, hosting.Handler, name, nil)}
 	return nil
 }
 
@@ -92,7 +92,7 @@ func (g *Grid) Unhandle(unit, name string) {
 }
 
 // Invoke implements cluster.Invoker.
-func (h *handlers) Invoke(ctx context.Context, call *cluster.Invocation, v cluster.View) ([]space.Op, error) {
+func (h *handlerRegistry) Invoke(ctx context.Context, call *cluster.Invocation, v cluster.View) ([]space.Op, error) {
 	handler := h.find(call)
 	if handler == nil {
 		if h.host.Expected(call.Unit) {
@@ -108,7 +108,7 @@ func (h *handlers) Invoke(ctx context.Context, call *cluster.Invocation, v clust
 	return handler.invoke(ctx, call, v.(leaderView))
 }
 
-func (h *handlers) find(call *cluster.Invocation) *hosted {
+func (h *handlerRegistry) find(call *cluster.Invocation) *hostedHandler {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return h.byName[handlerName{call.Unit, call.Handler}]

@@ -22,8 +22,8 @@ const (
 	maxIDBytes  = 4 * space.MaxKeyBytes // an id may be made of a key and some names
 )
 
-// answer is what a request with an id was told.
-type answer struct {
+// dedupRecord is what a request with an id was told.
+type dedupRecord struct {
 	Request  []byte `grid:"request"` // its fingerprint
 	Response []byte `grid:"response,omitempty"`
 	Refused  bool   `grid:"refused,omitempty"`
@@ -72,20 +72,20 @@ func (g *Grid) needLevel(ctx context.Context, level space.Level, what string) er
 
 // invokeOnce is invoke for a call with an id. Every outcome goes through the log, behind a
 // check of the answer's entry: a twin may be just ahead, and be why the handler refuses.
-func (h *hosted) invokeOnce(tx *Tx) ([]space.Op, error) {
+func (h *hostedHandler) invokeOnce(tx *Tx) ([]space.Op, error) {
 	def := tx.view.Definition(answerSpace)
 	if def == nil {
 		return nil, fmt.Errorf("%w: this member has not heard of space %s", ErrUnavailable, answerSpace)
 	}
-	key, a := answerKey(tx.call, tx.view.Partitions()), answer{Request: space.Fingerprint(tx.call.Body)}
+	key, a := dedupKey(tx.call, tx.view.Partitions()), dedupRecord{Request: space.Fingerprint(tx.call.Body)}
 	kept, err := tx.read(answerSpace, key, true)
 	if err == nil {
-		var first answer
+		var first dedupRecord
 		if err := Unmarshal(kept.Value, &first); err != nil {
 			return nil, err
 		}
 		if !bytes.Equal(first.Request, a.Request) {
-			first = answer{Refused: true, Code: codeIDReused, Message: "another request had this id: give each request its own"}
+			first = dedupRecord{Refused: true, Code: codeIDReused, Message: "another request had this id: give each request its own"}
 		}
 		h.task.Count(hosting.Repeated)
 		return first.appendTo(tx.command(false)), nil
@@ -113,16 +113,16 @@ func (h *hosted) invokeOnce(tx *Tx) ([]space.Op, error) {
 }
 
 // appendTo appends the operations that carry the answer to its caller: see responseOf.
-func (a *answer) appendTo(ops []space.Op) []space.Op {
+func (a *dedupRecord) appendTo(ops []space.Op) []space.Op {
 	if !a.Refused {
 		return append(ops, respond(a.Response))
 	}
 	return append(ops, respond([]byte(a.Code)), space.Op{Code: space.OpRespond, Value: []byte(a.Message), Limit: cluster.Refused})
 }
 
-// answerKey returns the key of a call's answer: a hash of what names the request, behind the
+// dedupKey returns the key of a call's answer: a hash of what names the request, behind the
 // lowest number that as a {tag} puts it into the call's partition. Every hash slot has one.
-func answerKey(call *cluster.Invocation, partitions int) []byte {
+func dedupKey(call *cluster.Invocation, partitions int) []byte {
 	var name []byte
 	for _, part := range []string{call.Unit, call.Handler, string(call.Key), call.ID} {
 		name = wire.AppendString(name, part)

@@ -22,17 +22,17 @@ const (
 // errAbandoned ends a run whose caller has had its answer.
 var errAbandoned = fmt.Errorf("%w: the handler has run out of time", ErrUnavailable)
 
-// hosted is a handler with its bounds and its counts.
-type hosted struct {
+// hostedHandler is a handler with its bounds and its counts.
+type hostedHandler struct {
 	Handler
 	hosting.Bounds
 	task *hosting.Task
 }
 
 // invoke runs one call, and returns what cluster.Invoker does.
-func (h *hosted) invoke(ctx context.Context, call *cluster.Invocation, v leaderView) ([]space.Op, error) {
-	tx, room := newLocal(ctx, call, v)
-	defer room.vacate(tx)
+func (h *hostedHandler) invoke(ctx context.Context, call *cluster.Invocation, v leaderView) ([]space.Op, error) {
+	tx, buf := newLocal(ctx, call, v)
+	defer buf.release(tx)
 	if call.ID != "" {
 		return h.invokeOnce(tx)
 	}
@@ -67,7 +67,7 @@ func refusalOf(err error) *HandlerError {
 
 // run runs the handler within its bounds. If what it returns is no answer to the call,
 // tx.broken says why.
-func (h *hosted) run(tx *Tx) (response []byte, err error) {
+func (h *hostedHandler) run(tx *Tx) (response []byte, err error) {
 	if !h.Slots.Acquire(tx.ctx) {
 		h.task.Report(hosting.Overloaded, "calls are sent back: the unit runs as many handlers as it may")
 		tx.broken = cluster.ErrOverloaded
@@ -112,7 +112,7 @@ func (h *hosted) run(tx *Tx) (response []byte, err error) {
 
 // serve calls the handler. One that panics refuses its request: the caller would
 // otherwise repeat it to the next leader, and one request would end every member.
-func (h *hosted) serve(tx *Tx) (response []byte, err error) {
+func (h *hostedHandler) serve(tx *Tx) (response []byte, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			h.task.Report(hosting.Panicked, "a handler has panicked", "panic", r, "stack", string(debug.Stack()))

@@ -18,15 +18,15 @@ const (
 	// hintTries bounds the partitions that are asked on a hint before entries are
 	// looked for: each that is asked in vain costs a log record.
 	hintTries = 2
-	// hintLook is how many hand-outs come from a remembered partition for each one
+	// hintExploreEvery is how many hand-outs come from a remembered partition for each one
 	// that looks for another, as long as there is room to remember it.
-	hintLook = 8
+	hintExploreEvery = 8
 )
 
-// hints is where entries that pass a filter were found last. It makes taking the
+// partitionHints is where entries that pass a filter were found last. It makes taking the
 // next one cheap, and never more than that: what it does not know, or knows
 // wrongly, is looked for.
-type hints struct {
+type partitionHints struct {
 	mu       sync.Mutex
 	byFilter map[string][]space.PartitionID
 
@@ -43,18 +43,18 @@ func hintKey(o *space.Op) string {
 }
 
 // pick returns a partition to ask first; false if it is better to look.
-func (h *hints) pick(key string) (space.PartitionID, bool) {
+func (h *partitionHints) pick(key string) (space.PartitionID, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	known := h.byFilter[key]
-	if len(known) == 0 || len(known) < hintWidth && rand.IntN(hintLook) == 0 {
+	if len(known) == 0 || len(known) < hintWidth && rand.IntN(hintExploreEvery) == 0 {
 		return 0, false
 	}
 	return known[rand.IntN(len(known))], true
 }
 
 // hit remembers that a partition had an entry.
-func (h *hints) hit(key string, p space.PartitionID) {
+func (h *partitionHints) hit(key string, p space.PartitionID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	known, ok := h.byFilter[key]
@@ -74,7 +74,7 @@ func (h *hints) hit(key string, p space.PartitionID) {
 }
 
 // miss forgets a partition that had none.
-func (h *hints) miss(key string, p space.PartitionID) {
+func (h *partitionHints) miss(key string, p space.PartitionID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	known := h.byFilter[key]

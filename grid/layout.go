@@ -22,8 +22,8 @@ const tagName = gocodec.TagName
 // maxLayoutDepth is how deep structs in structs are looked into.
 const maxLayoutDepth = 8
 
-// layout is what the tags of a struct type say.
-type layout struct {
+// structLayout is what the tags of a struct type say.
+type structLayout struct {
 	goType  reflect.Type
 	key     int // field of the struct; -1 if there is none
 	routing int
@@ -61,9 +61,9 @@ var layouts sync.Map
 
 // layoutOf returns what the tags of a struct type say, which is not to be changed. The error
 // is ErrInvalid.
-func layoutOf(t reflect.Type) (*layout, error) {
+func layoutOf(t reflect.Type) (*structLayout, error) {
 	if l, ok := layouts.Load(t); ok {
-		return l.(*layout), nil
+		return l.(*structLayout), nil
 	}
 	l, err := readLayout(t)
 	if err == nil {
@@ -72,8 +72,8 @@ func layoutOf(t reflect.Type) (*layout, error) {
 	return l, err
 }
 
-func readLayout(t reflect.Type) (*layout, error) {
-	l := &layout{goType: t, key: -1, routing: -1, lease: -1}
+func readLayout(t reflect.Type) (*structLayout, error) {
+	l := &structLayout{goType: t, key: -1, routing: -1, lease: -1}
 	if t.Kind() != reflect.Struct {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s is not a struct", t), Hint: "use a struct type, or a Batch for raw values"}
 	}
@@ -100,7 +100,7 @@ func parseTag(f reflect.StructField) (name string, options []string) {
 }
 
 // walk reads the fields of a struct whose own path is prefix.
-func (l *layout) walk(t reflect.Type, prefix string, depth int) error {
+func (l *structLayout) walk(t reflect.Type, prefix string, depth int) error {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		name, options := parseTag(f)
@@ -151,7 +151,7 @@ func (l *layout) walk(t reflect.Type, prefix string, depth int) error {
 	return nil
 }
 
-func (l *layout) addField(path string, stored predicate.Type, form gocodec.Form) {
+func (l *structLayout) addField(path string, stored predicate.Type, form gocodec.Form) {
 	l.declared = append(l.declared, space.Field{Path: path, Type: stored})
 	if stored == predicate.String && form == gocodec.Text {
 		stored = predicate.Any // filters also look for the bytes from before the field had the option
@@ -169,7 +169,7 @@ func quoted(name string) string {
 
 // layoutField is a field whose options are being read.
 type layoutField struct {
-	l          *layout
+	l          *structLayout
 	f          reflect.StructField
 	name, path string
 	top        bool // not inside of another struct
@@ -189,18 +189,18 @@ func (x *layoutField) option(o string) error {
 	}
 	switch word {
 	case "key":
-		return x.claim(&x.l.key, &x.l.keyName, "key", keyable(x.f.Type), keyHint)
+		return x.assignRole(&x.l.key, &x.l.keyName, "key", keyable(x.f.Type), keyHint)
 	case "routing":
-		return x.claim(&x.l.routing, &x.l.routingName, "routing", keyable(x.f.Type) && x.f.Type.Kind() != reflect.Slice, "a routing field is a string or an integer, or has MarshalText and UnmarshalText")
+		return x.assignRole(&x.l.routing, &x.l.routingName, "routing", keyable(x.f.Type) && x.f.Type.Kind() != reflect.Slice, "a routing field is a string or an integer, or has MarshalText and UnmarshalText")
 	case "group":
 		none := -1
 		if x.l.groupName != "" {
 			none = 0
 		}
-		return x.claim(&none, &x.l.groupName, "group", true, "")
+		return x.assignRole(&none, &x.l.groupName, "group", true, "")
 	case "lease":
 		kind := x.f.Type == reflect.TypeFor[time.Duration]() || x.f.Type == reflect.TypeFor[time.Time]()
-		return x.claim(&x.l.lease, new(string), "lease", kind, "a lease is a time.Duration or a time.Time")
+		return x.assignRole(&x.l.lease, new(string), "lease", kind, "a lease is a time.Duration or a time.Time")
 	case "index":
 		return x.indexed(argument)
 	case "ordered":
@@ -232,15 +232,15 @@ var formNeeds = map[gocodec.Form]string{
 	gocodec.Nullable: "a type like sql.NullString",
 }
 
-// claim gives a field an office that only one field of the struct has.
-func (x *layoutField) claim(at *int, name *string, office string, fits bool, hint string) error {
+// assignRole gives a field an office that only one field of the struct has.
+func (x *layoutField) assignRole(at *int, name *string, role string, fits bool, hint string) error {
 	switch {
 	case !x.top:
-		return x.refuse("put it into the outer struct", "the %s cannot lie inside of another struct", office)
+		return x.refuse("put it into the outer struct", "the %s cannot lie inside of another struct", role)
 	case *at >= 0:
-		return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s has two fields for its %s", x.l.goType, office)}
+		return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s has two fields for its %s", x.l.goType, role)}
 	case !fits:
-		return x.refuse(hint, "it cannot be the %s", office)
+		return x.refuse(hint, "it cannot be the %s", role)
 	}
 	*at, *name = x.i, x.name
 	return nil
@@ -276,7 +276,7 @@ func (x *layoutField) indexed(argument string) error {
 }
 
 // definition returns the definition of a space of such entries.
-func (l *layout) definition(name string) (space.Definition, error) {
+func (l *structLayout) definition(name string) (space.Definition, error) {
 	def := space.Definition{Name: name, Shape: space.ShapeFields, Key: l.keyName, Routing: l.routingName, Group: l.groupName}
 	if l.declare {
 		def.Fields = slices.Clone(l.declared)

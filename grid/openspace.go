@@ -64,25 +64,25 @@ func OpenSpace[T any](ctx context.Context, g *Grid, name string) (*Space[T], err
 
 // missing returns the indexes that an existing space lacks, or why entries of
 // this layout cannot be in it.
-func (l *layout) missing(def, wanted *space.Definition) ([]space.Index, error) {
+func (l *structLayout) missing(def, wanted *space.Definition) ([]space.Index, error) {
 	if def.Shape == space.ShapeBytes {
 		return nil, &space.Error{Code: space.CodeWrongKind, Detail: fmt.Sprintf("space %q holds bytes, not fields", def.Name)}
 	}
-	for _, office := range []struct{ name, has, want string }{
+	for _, role := range []struct{ name, has, want string }{
 		{"key", def.Key, wanted.Key}, {"routing field", def.Routing, wanted.Routing}, {"group", def.Group, wanted.Group},
 	} {
 		// A space whose definition names no key takes any; a type that names no
 		// routing or group leaves that to the space.
-		if office.want == "" || office.has == office.want || office.has == "" && office.name == "key" {
+		if role.want == "" || role.has == role.want || role.has == "" && role.name == "key" {
 			continue
 		}
 		has := "none"
-		if office.has != "" {
-			has = fmt.Sprintf("%q", office.has)
+		if role.has != "" {
+			has = fmt.Sprintf("%q", role.has)
 		}
 		return nil, &cluster.Error{
 			Code:   cluster.CodeSpaceConflict,
-			Detail: fmt.Sprintf("the %s of space %q is %s, that of %s is %q", office.name, def.Name, has, l.goType, office.want),
+			Detail: fmt.Sprintf("the %s of space %q is %s, that of %s is %q", role.name, def.Name, has, l.goType, role.want),
 		}
 	}
 	var missing []space.Index

@@ -9,9 +9,9 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// outbox is what a batch sends to those who lead its partitions: one command for each
+// batchOutbox is what a batch sends to those who lead its partitions: one command for each
 // partition and, since a command takes only so much, more of them in further rounds.
-type outbox struct {
+type batchOutbox struct {
 	rounds  [][]*cluster.Call
 	lookups []*cluster.Lookup
 	// readFirst says that a lookup is followed by an operation in its partition, which it must not see.
@@ -23,7 +23,7 @@ type outbox struct {
 const maxSpareCalls = 16
 
 // call returns an empty call.
-func (o *outbox) call() *cluster.Call {
+func (o *batchOutbox) call() *cluster.Call {
 	last := len(o.spare) - 1
 	if last < 0 {
 		return &cluster.Call{}
@@ -34,7 +34,7 @@ func (o *outbox) call() *cluster.Call {
 }
 
 // send has everything carried out and returns when the outcomes are known or ctx has ended.
-func (o *outbox) send(ctx context.Context, b *Batch) {
+func (o *batchOutbox) send(ctx context.Context, b *Batch) {
 	r := b.g.router
 	switch {
 	case len(o.lookups) == 0:
@@ -53,13 +53,13 @@ func (o *outbox) send(ctx context.Context, b *Batch) {
 	}
 }
 
-// ask adds a lookup of a batch.
-func (o *outbox) ask(b *Batch, l *cluster.Lookup) {
+// addLookup adds a lookup of a batch.
+func (o *batchOutbox) addLookup(b *Batch, l *cluster.Lookup) {
 	o.lookups = append(o.lookups, l)
 	o.readFirst = o.readFirst || b.lasts[l.Partition] > 0
 }
 
-func (o *outbox) reset() {
+func (o *batchOutbox) reset() {
 	for i, calls := range o.rounds {
 		for _, c := range calls {
 			if len(o.spare) < maxSpareCalls && cap(c.Ops) == 1 {
@@ -77,7 +77,7 @@ func (o *outbox) reset() {
 
 // pack makes the commands of one partition, from its first operation on. An atomic batch is one
 // command. Any other is cut to size, though never between operations that are joined.
-func (o *outbox) pack(b *Batch, first int, joint bool) {
+func (o *batchOutbox) pack(b *Batch, first int, joint bool) {
 	var c *cluster.Call
 	bytes, round := 0, 0
 	for i := first; i > 0; i = b.links[i-1].next {

@@ -12,16 +12,16 @@ import (
 // somebody else has altered.
 const refreshEvery = 2 * time.Second
 
-// refresher keeps the definitions of a remote handle up to date, which otherwise asks for
+// definitionRefresher keeps the definitions of a remote handle up to date, which otherwise asks for
 // them only when a request fails. The zero value has not begun.
-type refresher struct {
+type definitionRefresher struct {
 	once   sync.Once
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
 
 // begin starts it, unless it has been started or closed.
-func (r *refresher) begin(router *cluster.Router) {
+func (r *definitionRefresher) begin(router *cluster.Router) {
 	r.once.Do(func() {
 		ctx, cancel := context.WithCancel(context.Background())
 		r.cancel = cancel
@@ -38,7 +38,7 @@ func (r *refresher) begin(router *cluster.Router) {
 	})
 }
 
-func (r *refresher) close() {
+func (r *definitionRefresher) close() {
 	r.once.Do(func() {})
 	if r.cancel != nil {
 		r.cancel()

@@ -13,8 +13,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
-// scope is which spaces a watch is about.
-type scope struct {
+// watchScope is which spaces a watch is about.
+type watchScope struct {
 	all   bool // whichever there are
 	named bool // events say which space they are of
 
@@ -23,14 +23,14 @@ type scope struct {
 		// spaces are those of the watch; of a watch of all, those that its cursors
 		// depend on: a space that is among them and gone when the watch is continued
 		// has left entries behind that nobody would take back.
-		spaces map[space.ID]watched
+		spaces map[space.ID]watchedSpace
 		// newest has the latest space under each watched name; empty in a watch of all.
 		newest map[string]space.ID
 	}
 }
 
-// watched is one space of a watch.
-type watched struct {
+// watchedSpace is one space of a watch.
+type watchedSpace struct {
 	name  string // "" if events do not say it
 	shape space.Shape
 	gone  int // partitions that have seen it dropped
@@ -63,7 +63,7 @@ func (g *Grid) WatchSpaces(ctx context.Context, names []string, o WatchOptions) 
 		return nil, err
 	}
 	if !of.all {
-		return g.watchScope(of, everything, o)
+		return g.newWatcher(of, everything, o)
 	}
 	if g.Partitions() == 0 {
 		if err := g.router.Agree(ctx); err != nil {
@@ -71,30 +71,30 @@ func (g *Grid) WatchSpaces(ctx context.Context, names []string, o WatchOptions) 
 		}
 	}
 	of.addAll(g.knownSpaces(ctx))
-	w, err := g.watchScope(of, everything, o)
+	w, err := g.newWatcher(of, everything, o)
 	if errors.Is(err, ErrInvalid) && g.router.Agree(ctx) == nil {
 		// The cursor may be of a space that was created elsewhere a moment ago.
 		of.addAll(g.knownSpaces(ctx))
-		return g.watchScope(of, everything, o)
+		return g.newWatcher(of, everything, o)
 	}
 	return w, err
 }
 
-func newScope(defs ...space.Definition) *scope {
-	s := &scope{}
-	s.mu.spaces = map[space.ID]watched{}
+func newScope(defs ...space.Definition) *watchScope {
+	s := &watchScope{}
+	s.mu.spaces = map[space.ID]watchedSpace{}
 	s.mu.newest = map[string]space.ID{}
 	s.addAll(defs)
 	return s
 }
 
-func (s *scope) addAll(defs []space.Definition) {
+func (s *watchScope) addAll(defs []space.Definition) {
 	for i := range defs {
 		s.add(&defs[i])
 	}
 }
 
-func (s *scope) add(def *space.Definition) watched {
+func (s *watchScope) add(def *space.Definition) watchedSpace {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	x := s.mu.spaces[def.ID]
@@ -110,7 +110,7 @@ func (s *scope) add(def *space.Definition) watched {
 }
 
 // recreated reports whether a space is a later one with a name that the watch follows.
-func (s *scope) recreated(def *space.Definition) bool {
+func (s *watchScope) recreated(def *space.Definition) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	id, watched := s.mu.newest[def.Name]
@@ -118,7 +118,7 @@ func (s *scope) recreated(def *space.Definition) bool {
 }
 
 // onlyName returns the name in a watch of one space.
-func (s *scope) onlyName() string {
+func (s *watchScope) onlyName() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for name := range s.mu.newest {
@@ -129,7 +129,7 @@ func (s *scope) onlyName() string {
 
 // unwatchedArchives returns the spaces with a memory limit that a watch of several leaves
 // out. Members send such a watch all spaces, and need not read these from disk for it.
-func (s *scope) unwatchedArchives(state *cluster.State) (ids []space.ID) {
+func (s *watchScope) unwatchedArchives(state *cluster.State) (ids []space.ID) {
 	if s.all || s.single() != 0 || state.Level < space.LevelAtomic {
 		return nil
 	}
@@ -145,14 +145,14 @@ func (s *scope) unwatchedArchives(state *cluster.State) (ids []space.ID) {
 }
 
 // ids returns the spaces, in order.
-func (s *scope) ids() []space.ID {
+func (s *watchScope) ids() []space.ID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Sorted(maps.Keys(s.mu.spaces))
 }
 
 // single returns the only space there can be, 0 if there may be others.
-func (s *scope) single() space.ID {
+func (s *watchScope) single() space.ID {
 	if ids := s.ids(); !s.all && len(ids) == 1 {
 		return ids[0]
 	}
@@ -160,7 +160,7 @@ func (s *scope) single() space.ID {
 }
 
 // learn takes note of a space that is created or altered.
-func (s *scope) learn(c *space.Change) {
+func (s *watchScope) learn(c *space.Change) {
 	if c.Op != space.Defined {
 		return
 	}
@@ -173,7 +173,7 @@ func (s *scope) learn(c *space.Change) {
 
 // dropped takes note of a space that is gone from one more of the partitions, and
 // reports whether that was the last, so that the space has left the scope.
-func (s *scope) dropped(id space.ID, partitions int) bool {
+func (s *watchScope) dropped(id space.ID, partitions int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	x, known := s.mu.spaces[id]
@@ -188,8 +188,8 @@ func (s *scope) dropped(id space.ID, partitions int) bool {
 	return false
 }
 
-// about returns what is known of a space, false if the watch is not about it.
-func (w *Watcher) about(ctx context.Context, id space.ID) (watched, bool) {
+// spaceInfo returns what is known of a space, false if the watch is not about it.
+func (w *Watcher) spaceInfo(ctx context.Context, id space.ID) (watchedSpace, bool) {
 	w.scope.mu.Lock()
 	x, known := w.scope.mu.spaces[id]
 	w.scope.mu.Unlock()
@@ -207,17 +207,17 @@ func (w *Watcher) about(ctx context.Context, id space.ID) (watched, bool) {
 	return w.scope.add(def), true
 }
 
-// aboutRecreated is about for a space in a snapshot that the watch does not know. After a
+// recreatedSpaceInfo is about for a space in a snapshot that the watch does not know. After a
 // reset that may be a new space with a watched name, whose creation the watch has skipped.
 // It blocks until the handle has heard of the space, or ctx ends.
-func (w *Watcher) aboutRecreated(ctx context.Context, id space.ID) (watched, bool) {
+func (w *Watcher) recreatedSpaceInfo(ctx context.Context, id space.ID) (watchedSpace, bool) {
 	for id > w.g.router.State().LastSpace && w.g.router.Agree(ctx) != nil {
 		if w.g.closed.Load() || !backoff.Pause(ctx, backoff.Min) {
-			return watched{}, false
+			return watchedSpace{}, false
 		}
 	}
 	if def, ok := w.g.router.State().SpaceByID(id); ok && w.scope.recreated(def) {
 		return w.scope.add(def), true
 	}
-	return watched{}, false
+	return watchedSpace{}, false
 }

@@ -7,11 +7,11 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// settled is where a watch stands according to the loop over its events: behind
+// settledPosition is where a watch stands according to the loop over its events: behind
 // every event that the loop has dealt with, and behind no other.
-type settled struct {
-	mu     sync.Mutex
-	places []place
+type settledPosition struct {
+	mu        sync.Mutex
+	positions []watchPosition
 	// retired is a space that has left the scope with an event that is not settled yet; 0 if
 	// none. The settled cursor still names it, or a resumed watch would miss that event.
 	retired space.ID
@@ -31,7 +31,7 @@ func (w *Watcher) Settled() Cursor {
 			ids = slices.Insert(ids, at, id)
 		}
 	}
-	return w.cursor(ids, w.settled.places)
+	return w.cursor(ids, w.settled.positions)
 }
 
 // Abreast reports whether two watchers with the same options have settled the same changes, so
@@ -43,11 +43,11 @@ func (w *Watcher) Abreast(other *Watcher) bool {
 		return false
 	}
 	w.settled.mu.Lock()
-	ours := slices.Clone(w.settled.places)
+	ours := slices.Clone(w.settled.positions)
 	w.settled.mu.Unlock()
 	other.settled.mu.Lock()
 	defer other.settled.mu.Unlock()
-	return slices.EqualFunc(ours, other.settled.places, func(a, b place) bool {
+	return slices.EqualFunc(ours, other.settled.positions, func(a, b watchPosition) bool {
 		return a.ready && b.ready && a.at.History == b.at.History && max(a.last, b.last) <= min(a.at.Seq, b.at.Seq)
 	})
 }
@@ -62,5 +62,5 @@ func (w *Watcher) Settle(e *Event) { w.settle(e.Partition) }
 func (w *Watcher) settle(p space.PartitionID) {
 	w.settled.mu.Lock()
 	defer w.settled.mu.Unlock()
-	w.settled.places[p], w.settled.retired = w.places[p], 0
+	w.settled.positions[p], w.settled.retired = w.positions[p], 0
 }

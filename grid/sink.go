@@ -113,9 +113,9 @@ func (g *Grid) ResyncSink(ctx context.Context, name string) error {
 	return g.operateAll(ctx, &assembly.SinkRequest{Do: assembly.DoResync, Sink: name})
 }
 
-const operateAgain = 50 * time.Millisecond
+const operateRetryInterval = 50 * time.Millisecond
 
-func rest(ctx context.Context, d time.Duration) bool {
+func sleepFor(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -171,7 +171,7 @@ func (g *Grid) WaitDurable(ctx context.Context, p space.PartitionID, version spa
 			}
 			return nil
 		}
-		if err = cutShort(ctx, err); !errors.Is(err, ErrUnavailable) || !rest(ctx, operateAgain) {
+		if err = asUnavailable(ctx, err); !errors.Is(err, ErrUnavailable) || !sleepFor(ctx, operateRetryInterval) {
 			return err
 		}
 	}

@@ -44,7 +44,7 @@ func (g *Grid) operateAll(ctx context.Context, r *assembly.SinkRequest) error {
 			return err
 		case len(left) == 0:
 			return nil
-		case !rest(ctx, operateAgain):
+		case !sleepFor(ctx, operateRetryInterval):
 			return fmt.Errorf("grid: %d partitions were not reached: %w", len(left), errors.Join(err, ctx.Err()))
 		}
 	}
@@ -65,7 +65,7 @@ func (g *Grid) operateRound(ctx context.Context, body []byte) (done []space.Part
 			var b []byte
 			if failed == nil {
 				b, failed = svc.Operate(ctx, body)
-				failed = cutShort(ctx, failed)
+				failed = asUnavailable(ctx, failed)
 			}
 			var some []space.PartitionID
 			if failed == nil {
@@ -84,9 +84,9 @@ func (g *Grid) operateRound(ctx context.Context, body []byte) (done []space.Part
 	return done, err
 }
 
-// cutShort makes an answer that did not come one that says no more than that: to wait
+// asUnavailable makes an answer that did not come one that says no more than that: to wait
 // changes nothing, and a resync that began twice has begun.
-func cutShort(ctx context.Context, err error) error {
+func asUnavailable(ctx context.Context, err error) error {
 	if !errors.Is(err, ErrIndeterminate) {
 		return err
 	}

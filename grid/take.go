@@ -40,9 +40,9 @@ func (g *Grid) takeKey(ctx context.Context, op space.Op, key any) (e space.Entry
 	if op.Wait, err = waitOf(op.Wait); err != nil {
 		return e, err
 	}
-	es, err := g.handOutIn(ctx, space.PartitionOf(op.Key, g.Partitions()), op)
+	es, err := g.acquireIn(ctx, space.PartitionOf(op.Key, g.Partitions()), op)
 	if err != nil {
-		return e, gaveUp(ctx, op.Wait, err)
+		return e, waitError(ctx, op.Wait, err)
 	}
 	return es[0], nil
 }
@@ -83,7 +83,7 @@ func (g *Grid) takeMatch(ctx context.Context, def *space.Definition, f Filter, o
 	if op.Template, op.Predicate, err = filterFor(def, f); err != nil {
 		return nil, err
 	}
-	return g.handOutMany(ctx, def, op)
+	return g.acquireMany(ctx, def, op)
 }
 
 // Wait makes a take wait so long for its entry, where it would fail with
@@ -128,7 +128,7 @@ func (s *Space[T]) TakeMatch(ctx context.Context, f Filter, options ...WriteOpti
 func (s *Space[T]) taken(e space.Entry) (v T, err error) {
 	if err := s.codec.decode(e, &v); err != nil {
 		var none T
-		return none, &UnfitError{Entry: entryOf(e).detached(), Reason: err, fate: fateTaken}
+		return none, &UnfitError{Entry: entryOf(e).detached(), Reason: err, outcome: outcomeTaken}
 	}
 	return v, nil
 }

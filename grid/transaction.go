@@ -58,8 +58,8 @@ type Tx struct {
 	scope hosting.Run
 	// partial names the spaces of AllowPartialQuery.
 	partial []string
-	// place is that of Transact.
-	place txPlace
+	// queueState is that of Transact.
+	queueState txQueueState
 
 	seen    map[txnKey]*txEntry // filled once there are many
 	order   []*txEntry          // in the order of the first touch
@@ -89,11 +89,11 @@ type txEntry struct {
 	lease   time.Duration // asked for by the write
 
 	fetched bool // it was asked for by its key
-	// early says that it was read as a transaction just ahead leaves it. In place of a version,
+	// speculative says that it was read as a transaction just ahead leaves it. In place of a version,
 	// kind and the fingerprint of content have to hold then, if it was there.
-	early   bool
-	kind    space.Kind
-	content []byte
+	speculative bool
+	kind        space.Kind
+	content     []byte
 
 	keepsLease bool  // the write is a change of what is stored
 	deleted    bool  // the removal is no take
@@ -156,11 +156,11 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 		defer cancel()
 	}
 	var before error // why the last run came to nothing
-	for wait, place := transactionWait, g.place(ctx); ; {
-		tx := &Tx{g: g, ctx: ctx, place: place}
+	for wait, state := transactionWait, g.newQueueState(ctx); ; {
+		tx := &Tx{g: g, ctx: ctx, queueState: state}
 		err := tx.run(f)
 		switch {
-		case again(err):
+		case isRetryable(err):
 			before = err
 		case before != nil && ctx.Err() != nil && errors.Is(err, ErrUnavailable):
 			// The time was up in the middle of a run.
@@ -168,7 +168,7 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 		default:
 			return err
 		}
-		if place = tx.place.next(); !tx.place.queued {
+		if state = tx.queueState.next(); !tx.queueState.queued {
 			backoff.Pause(ctx, wait)
 			wait = min(2*wait, transactionWaitMax)
 		}
@@ -180,44 +180,44 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 
 // run runs f once and commits.
 func (tx *Tx) run(f func(tx *Tx) error) error {
-	defer tx.place.pass()
+	defer tx.queueState.endTurn()
 	err := tx.callValidated(f)
 	switch {
 	case tx.conflict != nil:
-		return &metError{tx.conflict}
+		return &retryableError{tx.conflict}
 	case err != nil:
 		return tx.validated(err)
 	}
-	if err = tx.met(tx.commit(true)); refusedWrite(err) {
-		if unsure := tx.validateReads(); again(unsure) {
+	if err = tx.markRetryable(tx.commit(true)); refusedWrite(err) {
+		if unsure := tx.validateReads(); isRetryable(unsure) {
 			return unsure
 		}
 	}
 	return err
 }
 
-// metError marks an error that another run may not meet.
-type metError struct{ error }
+// retryableError marks an error that another run may not meet.
+type retryableError struct{ error }
 
-func (e *metError) Unwrap() error { return e.error }
+func (e *retryableError) Unwrap() error { return e.error }
 
-// again reports whether a transaction is to be run again.
-func again(err error) bool {
-	_, met := errors.AsType[*metError](err)
+// isRetryable reports whether a transaction is to be run again.
+func isRetryable(err error) bool {
+	_, met := errors.AsType[*retryableError](err)
 	return met
 }
 
-// met marks what a commit fails with if that comes from what others do.
-func (tx *Tx) met(err error) error {
+// markRetryable marks what a commit fails with if that comes from what others do.
+func (tx *Tx) markRetryable(err error) error {
 	for _, other := range []error{
 		ErrConflict, ErrLocked, space.ErrFull, cluster.ErrTxnTooSlow, &space.Error{Code: space.CodeTrimmed},
 	} {
 		if errors.Is(err, other) {
-			return &metError{err}
+			return &retryableError{err}
 		}
 	}
 	if errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrClosed) && tx.ctx.Err() == nil {
-		return &metError{err}
+		return &retryableError{err}
 	}
 	return err
 }
@@ -248,8 +248,8 @@ func (tx *Tx) read(spaceName string, key []byte, versioned bool) (Entry, error) 
 	switch {
 	case err != nil:
 		return Entry{}, err
-	case versioned && x.early && !x.written:
-		return Entry{}, tx.runAgainExactly()
+	case versioned && x.speculative && !x.written:
+		return Entry{}, tx.retryOnCommitted()
 	case !x.present:
 		return Entry{}, ErrNotFound
 	}
@@ -273,7 +273,7 @@ func (tx *Tx) Write(spaceName string, e Entry) error {
 	}
 	x.lease, x.keepsLease = e.Lease, false
 	tx.put(x, Entry{Key: x.entry.Key, Value: e.Value, Kind: e.Kind})
-	return tx.within()
+	return tx.checkLimits()
 }
 
 // put makes e what the transaction leaves.
@@ -368,7 +368,7 @@ func (tx *Tx) entry(k txnKey) (*txEntry, error) {
 	}
 	tx.order = append(tx.order, x)
 	tx.bytes += len(k.key)
-	return x, tx.within()
+	return x, tx.checkLimits()
 }
 
 // lookup returns the view of an entry, nil if it was not touched so far.
@@ -390,9 +390,9 @@ func (tx *Tx) lookup(k txnKey) *txEntry {
 	return tx.seen[k]
 }
 
-// within checks the bounds of what the transaction has gathered. Those of a handler are
+// checkLimits checks the bounds of what the transaction has gathered. Those of a handler are
 // those of one command.
-func (tx *Tx) within() error {
+func (tx *Tx) checkLimits() error {
 	if tx.local() {
 		if len(tx.order) <= space.MaxOps && tx.bytes <= space.MaxCommandBytes {
 			return nil
@@ -416,7 +416,7 @@ func (tx *Tx) fetch(x *txEntry, versioned bool) error {
 	if tx.local() {
 		return tx.fetchLocal(x)
 	}
-	if known, err := tx.fetchInLine(x, versioned); known || err != nil {
+	if known, err := tx.fetchQueued(x, versioned); known || err != nil {
 		return err
 	}
 	p := space.PartitionOf(x.entry.Key, tx.g.Partitions())
@@ -431,7 +431,7 @@ func (tx *Tx) fetch(x *txEntry, versioned bool) error {
 		return found.Code.Err()
 	}
 	x.found(&found.Entry, found.Code == space.OK)
-	if r := tx.place.row; r != nil {
+	if r := tx.queueState.batch; r != nil {
 		r.read(x.key, &found.Entry, found.Code == space.OK)
 	}
 	return nil

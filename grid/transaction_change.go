@@ -53,7 +53,7 @@ func (tx *Tx) change(spaceName string, key any, field func(key any) (any, error)
 		x.lease, x.keepsLease = tx.leaseKept(x)
 	}
 	tx.put(x, Entry{Key: e.Key, Value: e.Value, Kind: e.Kind, Deadline: e.Deadline})
-	return x.entry, tx.within()
+	return x.entry, tx.checkLimits()
 }
 
 // leaseKept returns the values of x.lease and x.keepsLease that leave the lease of a present entry as it is.

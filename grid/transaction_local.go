@@ -27,26 +27,26 @@ type leaderView interface {
 	Abandon(err error)
 }
 
-// localRoom is what the transaction of a handler needs for its first entries.
-type localRoom struct {
+// localTxBuffer is what the transaction of a handler needs for its first entries.
+type localTxBuffer struct {
 	entries [4]txEntry
 	order   [4]*txEntry
 }
 
-var localRooms = sync.Pool{New: func() any { return new(localRoom) }}
+var localTxBuffers = sync.Pool{New: func() any { return new(localTxBuffer) }}
 
 // newLocal returns the transaction of a handler, and the room that it has until it is vacated.
-func newLocal(ctx context.Context, call *cluster.Invocation, v leaderView) (*Tx, *localRoom) {
-	room := localRooms.Get().(*localRoom)
-	return &Tx{ctx: ctx, call: call, view: v, spare: room.entries[:], order: room.order[:0]}, room
+func newLocal(ctx context.Context, call *cluster.Invocation, v leaderView) (*Tx, *localTxBuffer) {
+	buf := localTxBuffers.Get().(*localTxBuffer)
+	return &Tx{ctx: ctx, call: call, view: v, spare: buf.entries[:], order: buf.order[:0]}, buf
 }
 
-// vacate takes the room from a transaction that has ended. A handler that has kept it reaches nobody else's entries.
-func (r *localRoom) vacate(tx *Tx) {
+// release takes the room from a transaction that has ended. A handler that has kept it reaches nobody else's entries.
+func (r *localTxBuffer) release(tx *Tx) {
 	clear(r.entries[:min(len(tx.order), len(r.entries))])
 	clear(r.order[:])
 	tx.spare, tx.order, tx.seen = nil, nil, nil
-	localRooms.Put(r)
+	localTxBuffers.Put(r)
 }
 
 func (tx *Tx) local() bool { return tx.view != nil }

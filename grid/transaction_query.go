@@ -85,14 +85,14 @@ func (tx *Tx) query(def *space.Definition, f Filter, one bool) ([]Entry, error) 
 	}
 	tx.queries = append(tx.queries, queries...)
 	tx.bytes += len(queries) * (len(tmpl) + len(condition))
-	if err := tx.within(); err != nil {
+	if err := tx.checkLimits(); err != nil {
 		return nil, err
 	}
 	for _, x := range tx.order {
 		if x.key.space == def.ID && !matched[x.key] && passes(x) {
 			if !x.written {
 				// It was read as a match and is none any more.
-				return nil, tx.overtaken()
+				return nil, tx.markConflict()
 			}
 			found = append(found, x.entry)
 		}
@@ -127,7 +127,7 @@ func (tx *Tx) note(k txnKey, e *space.Entry) (*txEntry, error) {
 	case x.acks():
 		return nil, ErrFenced // it would be hidden
 	case x.looked && x.version != e.Version:
-		return nil, tx.overtaken()
+		return nil, tx.markConflict()
 	case x.looked:
 		return x, nil
 	}
@@ -135,8 +135,8 @@ func (tx *Tx) note(k txnKey, e *space.Entry) (*txEntry, error) {
 	return x, nil
 }
 
-// overtaken gives the run up: what it has read does not hold any more.
-func (tx *Tx) overtaken() error {
+// markConflict gives the run up: what it has read does not hold any more.
+func (tx *Tx) markConflict() error {
 	tx.conflict = ErrConflict
 	if tx.local() {
 		tx.broken = fmt.Errorf("%w: others change what the handler reads before it is done", ErrUnavailable)
@@ -150,10 +150,10 @@ func (tx *Tx) search(def *space.Definition, q txQuery, limit int) (entries []spa
 	if tx.local() {
 		return tx.searchLocal(def, q, limit)
 	}
-	if tx.place.early {
-		return nil, nil, tx.runAgainExactly()
+	if tx.queueState.speculative {
+		return nil, nil, tx.retryOnCommitted()
 	}
-	if err := tx.settle(); err != nil {
+	if err := tx.awaitCommitted(); err != nil {
 		return nil, nil, err
 	}
 	groups := tx.g.router.Groups()

@@ -24,7 +24,7 @@ func (tx *Tx) callValidated(f func(tx *Tx) error) (err error) {
 			return
 		}
 		if tx.conflict == nil {
-			if unsure := tx.validateReads(); again(unsure) {
+			if unsure := tx.validateReads(); isRetryable(unsure) {
 				tx.conflict = unsure
 			}
 		}
@@ -38,13 +38,13 @@ func (tx *Tx) callValidated(f func(tx *Tx) error) (err error) {
 }
 
 // validated returns the error that a run has ended with if its reads hold. Otherwise it returns
-// a *metError, or why that could not be found out.
+// a *retryableError, or why that could not be found out.
 func (tx *Tx) validated(failure error) error {
 	unsure := tx.validateReads()
 	switch {
 	case unsure == nil:
 		return failure
-	case again(unsure):
+	case isRetryable(unsure):
 		return unsure
 	case tx.readOnce(), tx.interruptedBy(failure):
 		return failure
@@ -55,15 +55,15 @@ func (tx *Tx) validated(failure error) error {
 	return fmt.Errorf("%w; nothing was changed, and the reads of the transaction could not be validated, so its error may be wrong: %s", unsure, failure.Error())
 }
 
-// validateReads checks that what the run has read still holds. It returns a *metError if not.
+// validateReads checks that what the run has read still holds. It returns a *retryableError if not.
 func (tx *Tx) validateReads() error {
 	err := tx.commit(false)
 	if errors.Is(err, ErrClaimed) || errors.Is(err, ErrTooLarge) {
 		err = tx.validateByPartition()
 	}
-	err = tx.met(err)
-	if err != nil && !again(err) && (tx.place.early || errors.Is(err, ErrNoSpace)) {
-		return &metError{ErrConflict}
+	err = tx.markRetryable(err)
+	if err != nil && !isRetryable(err) && (tx.queueState.speculative || errors.Is(err, ErrNoSpace)) {
+		return &retryableError{ErrConflict}
 	}
 	return err
 }

@@ -13,27 +13,27 @@ type UnfitError struct {
 	Entry
 	Reason error // an ErrWrongKind
 
-	fate fate
+	outcome unfitOutcome
 }
 
-// fate is what has happened to an entry that does not fit, in words.
-type fate string
+// unfitOutcome is what has happened to an entry that does not fit, in words.
+type unfitOutcome string
 
 const (
-	fateGivenBack fate = "was given back"
-	fateTaken     fate = "is removed: only this error still has it, as an UnfitError"
-	fateChanged   fate = "has changed all the same"
+	outcomeReleased unfitOutcome = "was given back"
+	outcomeTaken    unfitOutcome = "is removed: only this error still has it, as an UnfitError"
+	outcomeChanged  unfitOutcome = "has changed all the same"
 )
 
 // Error names the entry and says what has happened to it and why.
 func (e *UnfitError) Error() string {
-	return fmt.Sprintf("grid: the entry %q does not fit its Go type and %s: %v", e.Key, e.fate, e.Reason)
+	return fmt.Sprintf("grid: the entry %q does not fit its Go type and %s: %v", e.Key, e.outcome, e.Reason)
 }
 
 // Unwrap returns the reason if the entry was given back. After a take or change it
 // returns nil: the reason is a refusal, and would say that nothing has happened.
 func (e *UnfitError) Unwrap() error {
-	if e.fate == fateGivenBack {
+	if e.outcome == outcomeReleased {
 		return e.Reason
 	}
 	return nil

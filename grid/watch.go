@@ -79,21 +79,21 @@ type WatchOptions struct {
 
 // Watcher follows what happens in a space. It is used by one goroutine.
 type Watcher struct {
-	g       *Grid
-	scope   *scope
-	filter  space.Filter
-	claims  bool
-	req     cluster.FollowRequest
-	places  []place // by partition
-	ready   int     // how many of them are
-	settled settled
-	scratch []Event
+	g         *Grid
+	scope     *watchScope
+	filter    space.Filter
+	claims    bool
+	req       cluster.FollowRequest
+	positions []watchPosition // by partition
+	ready     int             // how many of them are
+	settled   settledPosition
+	scratch   []Event
 
 	droppedIn map[space.PartitionID]bool // where the only space of the watch is gone
 }
 
-// place is where a watch stands in one partition.
-type place struct {
+// watchPosition is where a watch stands in one partition.
+type watchPosition struct {
 	at    space.Position
 	last  space.Seq // between this and at nothing was for the watch
 	known bool      // there is a position: from a cursor, or behind a snapshot
@@ -124,29 +124,29 @@ func (g *Grid) watch(def space.Definition, template, condition []byte, o WatchOp
 	if err != nil {
 		return nil, err
 	}
-	return g.watchScope(newScope(def), filter, o)
+	return g.newWatcher(newScope(def), filter, o)
 }
 
-func (g *Grid) watchScope(of *scope, filter space.Filter, o WatchOptions) (w *Watcher, err error) {
-	w = &Watcher{g: g, scope: of, filter: filter, claims: o.Claims, places: make([]place, g.Partitions())}
+func (g *Grid) newWatcher(of *watchScope, filter space.Filter, o WatchOptions) (w *Watcher, err error) {
+	w = &Watcher{g: g, scope: of, filter: filter, claims: o.Claims, positions: make([]watchPosition, g.Partitions())}
 	if o.From != "" {
-		if err = o.From.decode(of.ids(), of.all, w.places); err != nil {
+		if err = o.From.decode(of.ids(), of.all, w.positions); err != nil {
 			return nil, err
 		}
 	}
-	w.req = cluster.FollowRequest{Space: of.single(), From: make([]cluster.FollowFrom, len(w.places))}
+	w.req = cluster.FollowRequest{Space: of.single(), From: make([]cluster.FollowFrom, len(w.positions))}
 	w.req.SkipArchive = of.unwatchedArchives(g.router.State())
-	for p := range w.places {
-		w.req.From[p] = cluster.FollowFrom{Partition: space.PartitionID(p), After: w.places[p].at, Now: o.Now}
+	for p := range w.positions {
+		w.req.From[p] = cluster.FollowFrom{Partition: space.PartitionID(p), After: w.positions[p].at, Now: o.Now}
 	}
-	w.settled.places = slices.Clone(w.places)
+	w.settled.positions = slices.Clone(w.positions)
 	return w, nil
 }
 
 // Cursor returns the position after the last event that Events has yielded. It
 // may be kept and continued on any member. It is empty until every partition is
 // past its snapshot.
-func (w *Watcher) Cursor() Cursor { return w.cursor(w.scope.ids(), w.places) }
+func (w *Watcher) Cursor() Cursor { return w.cursor(w.scope.ids(), w.positions) }
 
 // Events yields events until ctx ends, the loop is left, or the watch fails; the
 // last event of a failed watch comes with the error.
@@ -180,18 +180,18 @@ var errLeft = errors.New("grid: the loop over a watch was left")
 
 // item turns one item into events.
 func (w *Watcher) item(ctx context.Context, it cluster.FollowItem, yield func(Event) bool) bool {
-	p, x := it.Partition, &w.places[it.Partition]
+	p, x := it.Partition, &w.positions[it.Partition]
 	switch it.Kind {
 	case cluster.FollowReset:
 		if x.ready {
 			w.ready--
 		}
-		*x = place{}
+		*x = watchPosition{}
 		return yield(Event{Kind: Reset, Partition: p, Cause: it.Reason})
 	case cluster.FollowEntries:
-		about, ok := w.about(ctx, it.Space)
+		about, ok := w.spaceInfo(ctx, it.Space)
 		if !ok {
-			about, ok = w.aboutRecreated(ctx, it.Space)
+			about, ok = w.recreatedSpaceInfo(ctx, it.Space)
 		}
 		if !ok {
 			return true
@@ -204,7 +204,7 @@ func (w *Watcher) item(ctx context.Context, it cluster.FollowItem, yield func(Ev
 		}
 	case cluster.FollowReady:
 		again := x.ready // a stream has gone on at another member
-		*x = place{at: it.Position, last: it.Position.Seq, known: true, ready: true}
+		*x = watchPosition{at: it.Position, last: it.Position.Seq, known: true, ready: true}
 		if again {
 			break
 		}
@@ -219,7 +219,7 @@ func (w *Watcher) item(ctx context.Context, it cluster.FollowItem, yield func(Ev
 
 func (w *Watcher) changes(ctx context.Context, it cluster.FollowItem, yield func(Event) bool) bool {
 	events := w.classifyAll(ctx, it.Changes)
-	x, reported := &w.places[it.Partition], false
+	x, reported := &w.positions[it.Partition], false
 	for i := range it.Changes {
 		c := &it.Changes[i]
 		e := events[i]
@@ -255,7 +255,7 @@ func (w *Watcher) classifyAll(ctx context.Context, changes []space.Change) []Eve
 	for i := range changes {
 		e := Event{Kind: Mark}
 		w.scope.learn(&changes[i])
-		if about, ok := w.about(ctx, changes[i].Space); ok {
+		if about, ok := w.spaceInfo(ctx, changes[i].Space); ok {
 			if kind, ok := w.classify(&changes[i], about.shape); ok {
 				e = Event{Kind: kind, Space: about.name}
 			}

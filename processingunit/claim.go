@@ -19,7 +19,7 @@ import (
 // unless it has another space for them. An entry that does not fit T is left to other versions
 // of the program, without using any.
 func Claim[T any](u *Unit, jobs *grid.Space[T], work func(ctx context.Context, job *Job[T]) error, o WorkOptions) {
-	name, o := u.spaceName(jobs), o.completed()
+	name, o := u.spaceName(jobs), o.withDefaults()
 	code := func(ctx context.Context, j *Job[T]) error {
 		if err := decode(j.claim.Entry, &j.Value); err != nil {
 			return err
@@ -28,7 +28,7 @@ func Claim[T any](u *Unit, jobs *grid.Space[T], work func(ctx context.Context, j
 	}
 	u.add("claim", name, func() {
 		u.setups = append(u.setups, func(ctx context.Context, g *grid.Grid) error { return prepareJobs(ctx, g, name, o.Attempts) })
-		u.workers = append(u.workers, func(c *crew) {
+		u.workers = append(u.workers, func(c *workerPool) {
 			w := c.worker(hosting.Claim, name, o)
 			w.fetch(name, func(claim *grid.Claim) {
 				j := &Job[T]{Attempts: claim.Attempts, id: name + "/" + string(claim.Entry.Key), g: c.g, claim: claim}

@@ -42,7 +42,7 @@ func (u *Unit) deploy(ctx context.Context, g *grid.Grid, handles bool) error {
 		u.mu.deploying = false
 		return err
 	}
-	u.mu.g, u.mu.state, u.mu.handles, u.mu.crew = g, Ready, handles, startCrew(u, g)
+	u.mu.g, u.mu.state, u.mu.handles, u.mu.crew = g, Ready, handles, startWorkerPool(u, g)
 	return nil
 }
 
@@ -53,7 +53,7 @@ func (u *Unit) setUp(ctx context.Context, g *grid.Grid) error {
 	}
 	for _, step := range u.setups {
 		err := step(ctx, g)
-		for passing(err) && sleep(ctx, retryPause) {
+		for isTransient(err) && sleep(ctx, retryPause) {
 			err = step(ctx, g)
 		}
 		if err != nil {
@@ -63,8 +63,8 @@ func (u *Unit) setUp(ctx context.Context, g *grid.Grid) error {
 	return nil
 }
 
-// passing reports whether an error is that of a grid that is away for the moment.
-func passing(err error) bool {
+// isTransient reports whether an error is that of a grid that is away for the moment.
+func isTransient(err error) bool {
 	return !errors.Is(err, grid.ErrClosed) && (errors.Is(err, grid.ErrUnavailable) || errors.Is(err, grid.ErrIndeterminate))
 }
 

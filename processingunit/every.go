@@ -9,9 +9,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
-// lookEvery is how often the wall clock is looked at while a schedule waits: the clock of a
+// clockCheckInterval is how often the wall clock is looked at while a schedule waits: the clock of a
 // partition stands still in an outage.
-const lookEvery = time.Minute
+const clockCheckInterval = time.Minute
 
 // Tick is a time of a schedule.
 type Tick struct {
@@ -32,12 +32,12 @@ func Every(u *Unit, name, schedule string, work func(ctx context.Context, job *J
 	if err != nil {
 		panic(fmt.Sprintf("processingunit: schedule %q of unit %q: %v", name, u.name, err))
 	}
-	key, o := u.name+"/every/"+name, o.completed()
+	key, o := u.name+"/every/"+name, o.withDefaults()
 	u.add("schedule", name, func() {
 		u.setups = append(u.setups, func(ctx context.Context, g *grid.Grid) error { return ensureTask(ctx, g, key) })
-		u.workers = append(u.workers, func(c *crew) {
+		u.workers = append(u.workers, func(c *workerPool) {
 			w := c.worker(hosting.Every, name, o)
-			c.wg.Go(func() { w.takeTurns(key, func(claim *grid.Claim) { w.tick(claim, s, work) }) })
+			c.wg.Go(func() { w.runSingleton(key, func(claim *grid.Claim) { w.tick(claim, s, work) }) })
 		})
 	})
 }
@@ -47,13 +47,13 @@ func (w *worker) tick(c *grid.Claim, s schedule, work func(context.Context, *Job
 	var task taskEntry
 	if err := decode(c.Entry, &task); err != nil {
 		w.count(string(c.Entry.Key), err)
-		w.giveBack(c, grid.NackOptions{Uncounted: true, Delay: unfitPause})
+		w.releaseClaim(c, grid.NackOptions{Uncounted: true, Delay: unfitPause})
 		return
 	}
 	now := w.g.Wall()
 	tick, last := s.due(task.Last, now)
 	if tick.At.After(now) {
-		w.giveBack(c, grid.NackOptions{Uncounted: true, Delay: min(tick.At.Sub(now), lookEvery)})
+		w.releaseClaim(c, grid.NackOptions{Uncounted: true, Delay: min(tick.At.Sub(now), clockCheckInterval)})
 		return
 	}
 	task.Last = last

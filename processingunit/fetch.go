@@ -13,46 +13,46 @@ const (
 	// the jobs that one of them asks for.
 	maxFetchers = 8
 	maxFetch    = 64
-	// lookPause is the time between two looks at a space that has just had work, and looks how
+	// shortPollInterval is the time between two looks at a space that has just had work, and looks how
 	// many of them find nothing before it is waited for.
-	lookPause = 25 * time.Millisecond
-	looks     = 20
+	shortPollInterval = 25 * time.Millisecond
+	shortPolls        = 20
 )
 
-// fetchers claim the entries of a space for workers that are free, and never more.
+// jobFetcher claim the entries of a space for workers that are free, and never more.
 //
 // To wait for an entry costs two commands in every partition, to look for one a read in every
 // group. So of those that have found nothing only one goes on, the scout, and it looks for a
 // while before it waits. When it has found work the next one takes its place.
-type fetchers struct {
+type jobFetcher struct {
 	*worker
-	space       string
-	run         func(*grid.Claim)
-	free, scout *semaphore.Weighted
+	space        string
+	run          func(*grid.Claim)
+	free, poller *semaphore.Weighted
 }
 
 // fetch has run called for the entries of a space, until the unit stops.
 func (w *worker) fetch(space string, run func(*grid.Claim)) {
-	f := &fetchers{w, space, run, semaphore.NewWeighted(int64(w.options.Workers)), semaphore.NewWeighted(1)}
+	f := &jobFetcher{w, space, run, semaphore.NewWeighted(int64(w.options.Workers)), semaphore.NewWeighted(1)}
 	for range min(w.options.Workers, maxFetchers) {
 		w.wg.Go(f.loop)
 	}
 }
 
-func (f *fetchers) loop() {
+func (f *jobFetcher) loop() {
 	for f.taking.Err() == nil {
-		if !f.claim(0) && f.scout.Acquire(f.taking, 1) == nil {
+		if !f.claim(0) && f.poller.Acquire(f.taking, 1) == nil {
 			f.await()
-			f.scout.Release(1)
+			f.poller.Release(1)
 		}
 	}
 }
 
 // await returns when it has found work, or the unit stops.
-func (f *fetchers) await() {
-	for n := 0; sleep(f.taking, lookPause); n++ {
+func (f *jobFetcher) await() {
+	for n := 0; sleep(f.taking, shortPollInterval); n++ {
 		wait := time.Duration(0)
-		if n >= looks {
+		if n >= shortPolls {
 			wait = pollTime
 		}
 		if f.claim(wait) {
@@ -62,7 +62,7 @@ func (f *fetchers) await() {
 }
 
 // claim asks once for work, when a worker is free, and reports whether there was some.
-func (f *fetchers) claim(wait time.Duration) bool {
+func (f *jobFetcher) claim(wait time.Duration) bool {
 	if f.free.Acquire(f.taking, 1) != nil {
 		return false
 	}

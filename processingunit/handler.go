@@ -18,35 +18,37 @@ import (
 // one is logged as a warning: see Config.RefuseOutsideWrites.
 func Handle[Request, Response any](u *Unit, name string, serve func(context.Context, *grid.Txn, Request) (Response, error)) {
 	u.add("handler", name, func() {
-		u.handlers[name] = namedHandler[Request, Response]{typed[Request, Response]{u, u.config.Timeout, serve}}
+		u.handlers[name] = namedHandler[Request, Response]{typedHandler[Request, Response]{u, u.config.Timeout, serve}}
 		u.mu.untimed = u.config.Timeout == 0
 	})
 }
 
-// typed is a handler whose request and response have Go types.
-type typed[Request, Response any] struct {
+// typedHandler is a handler whose request and response have Go types.
+type typedHandler[Request, Response any] struct {
 	unit    *Unit
 	timeout time.Duration
 	serve   func(context.Context, *grid.Txn, Request) (Response, error)
 }
 
 // Bounds implements hosting.Bounded.
-func (h typed[Request, Response]) Bounds() hosting.Bounds {
+func (h typedHandler[Request, Response]) Bounds() hosting.Bounds {
 	return hosting.Bounds{Slots: h.unit.slots, Timeout: h.timeout, Remember: h.unit.config.Remember, RefuseWrites: true}
 }
 
 // namedHandler is a handler that Handle has added. Its unit decides on writes outside of its transaction.
-type namedHandler[Request, Response any] struct{ typed[Request, Response] }
+type namedHandler[Request, Response any] struct {
+	typedHandler[Request, Response]
+}
 
 // Bounds implements hosting.Bounded.
 func (h namedHandler[Request, Response]) Bounds() hosting.Bounds {
-	b := h.typed.Bounds()
+	b := h.typedHandler.Bounds()
 	b.RefuseWrites = h.unit.config.RefuseOutsideWrites
 	return b
 }
 
 // Serve implements grid.Handler.
-func (h typed[Request, Response]) Serve(ctx context.Context, tx *grid.Txn, body []byte) ([]byte, error) {
+func (h typedHandler[Request, Response]) Serve(ctx context.Context, tx *grid.Txn, body []byte) ([]byte, error) {
 	if err := h.unit.begin(); err != nil {
 		return nil, err
 	}

@@ -78,7 +78,7 @@ func (j *Job[T]) settle(end func() error) error {
 func (j *Job[T]) run(w *worker, code func(context.Context, *Job[T]) error) {
 	ctx, cancel := context.WithCancelCause(w.working)
 	defer cancel(nil)
-	release := w.keep(j.claim, func(err error) {
+	release := w.keepAlive(j.claim, func(err error) {
 		if !j.settling.Load() {
 			cancel(err)
 		}
@@ -96,11 +96,11 @@ func (j *Job[T]) run(w *worker, code func(context.Context, *Job[T]) error) {
 	switch {
 	case j.settled.Load():
 	case errors.Is(err, errStopped):
-		w.giveBack(j.claim, grid.NackOptions{Uncounted: true})
+		w.releaseClaim(j.claim, grid.NackOptions{Uncounted: true})
 	case isUnfit(err):
-		w.giveBack(j.claim, grid.NackOptions{Uncounted: true, Delay: unfitPause})
+		w.releaseClaim(j.claim, grid.NackOptions{Uncounted: true, Delay: unfitPause})
 	default:
-		w.giveBack(j.claim, grid.NackOptions{Delay: w.pause(j.claim.Attempts)})
+		w.releaseClaim(j.claim, grid.NackOptions{Delay: w.retryDelay(j.claim.Attempts)})
 	}
 	select {
 	case <-returned:

@@ -41,7 +41,7 @@ func (m Method[Request, Response]) Handle(u *Unit, serve func(ctx context.Contex
 	if _, err := routingField(reflect.TypeFor[Request]()); err != nil {
 		panic(fmt.Sprintf("processingunit: method %q: %v", m.Name, err))
 	}
-	h := typed[Request, Response]{u, cmp.Or(u.config.Timeout, defaultTimeout), func(ctx context.Context, tx *grid.Txn, r Request) (Response, error) {
+	h := typedHandler[Request, Response]{u, cmp.Or(u.config.Timeout, defaultTimeout), func(ctx context.Context, tx *grid.Txn, r Request) (Response, error) {
 		// Other clients send the key apart. With a wrong one a request would work or fail as
 		// the partitions happen to fall, and its id would be another.
 		if key, err := keyOf(&r); err != nil || !bytes.Equal(key, tx.Key()) {

@@ -30,8 +30,8 @@ type WorkOptions struct {
 // minLease leaves time to extend a claim.
 const minLease = 100 * time.Millisecond
 
-// completed returns the options with their defaults.
-func (o WorkOptions) completed() WorkOptions {
+// withDefaults returns the options with their defaults.
+func (o WorkOptions) withDefaults() WorkOptions {
 	o = WorkOptions{
 		Workers: cmp.Or(o.Workers, 8), Attempts: cmp.Or(o.Attempts, 10),
 		Pause: cmp.Or(o.Pause, time.Second), Timeout: cmp.Or(o.Timeout, time.Minute), Lease: cmp.Or(o.Lease, 10*time.Second),

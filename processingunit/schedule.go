@@ -70,13 +70,13 @@ func (s schedule) next(t time.Time) time.Time {
 	if s.zone == nil {
 		return s.after(t.UTC())
 	}
-	for r := reading(t.In(s.zone)); ; {
+	for r := wallClock(t.In(s.zone)); ; {
 		r = s.after(r)
 		at := time.Date(r.Year(), r.Month(), r.Day(), r.Hour(), r.Minute(), r.Second(), 0, s.zone)
 		// No clock shows a time that is skipped: at is before the change or after it.
-		if start, end := at.ZoneBounds(); reading(at).Before(r) {
+		if start, end := at.ZoneBounds(); wallClock(at).Before(r) {
 			at = end
-		} else if reading(at).After(r) {
+		} else if wallClock(at).After(r) {
 			at = start
 		}
 		if at.After(t) {
@@ -92,8 +92,8 @@ func (s schedule) after(t time.Time) time.Time {
 	return s.times.Next(t.Add(farAhead)) // 29 February may be eight years away
 }
 
-// reading returns what a clock shows at t, as if it were UTC.
-func reading(t time.Time) time.Time {
+// wallClock returns what a clock shows at t, as if it were UTC.
+func wallClock(t time.Time) time.Time {
 	_, offset := t.Zone()
 	return t.UTC().Add(time.Duration(offset) * time.Second)
 }

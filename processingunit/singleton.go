@@ -31,9 +31,9 @@ func ensureTask(ctx context.Context, g *grid.Grid, key string) error {
 	return err
 }
 
-// takeTurns calls turn whenever this process has claimed the entry of a task, until the unit
+// runSingleton calls turn whenever this process has claimed the entry of a task, until the unit
 // stops. turn settles the claim.
-func (w *worker) takeTurns(key string, turn func(*grid.Claim)) {
+func (w *worker) runSingleton(key string, turn func(*grid.Claim)) {
 	for w.taking.Err() == nil {
 		c, err := w.g.Claim(w.taking, taskSpace, key, grid.ClaimOptions{Lease: w.options.Lease, Wait: pollTime})
 		if err == nil {

@@ -23,8 +23,8 @@ type Step[T any] struct {
 	Undo func(ctx context.Context, job *Job[T]) error
 }
 
-// progress is where a saga stands, in fields of its entry.
-type progress struct {
+// sagaProgress is where a saga stands, in fields of its entry.
+type sagaProgress struct {
 	Step    string `grid:"_step"` // empty: the first
 	Undo    bool   `grid:"_undo,omitempty"`
 	Refusal string `grid:"_refusal,omitempty"` // why it is undone, for people
@@ -58,7 +58,7 @@ func (s saga[T]) index(name string) int {
 }
 
 func (s saga[T]) work(ctx context.Context, j *Job[T]) error {
-	var at progress
+	var at sagaProgress
 	if j.next != nil {
 		return errors.New("processingunit: Steps is for Claim, and not for a schedule or a step")
 	}
@@ -72,35 +72,35 @@ func (s saga[T]) work(ctx context.Context, j *Job[T]) error {
 	j.id += "/" + s[i].Name
 	if at.Undo {
 		j.id += "/undo"
-		s.turnBack(j, i, at.Refusal)
+		s.compensate(j, i, at.Refusal)
 		return s[i].Undo(ctx, j)
 	}
 	if i+1 < len(s) {
-		j.next = func() ([]byte, error) { return moved(j, progress{Step: s[i+1].Name}) }
+		j.next = func() ([]byte, error) { return advancedValue(j, sagaProgress{Step: s[i+1].Name}) }
 	}
 	err := s[i].Do(ctx, j)
 	// A handler that the step has called may have broken down, which is no decision.
 	if refusal, ok := errors.AsType[*grid.HandlerError](err); ok && refusal.Code != "timeout" && refusal.Code != "panic" && !j.settled.Load() {
-		s.turnBack(j, i, err.Error())
+		s.compensate(j, i, err.Error())
 		return j.Done(ctx, nil)
 	}
 	return err
 }
 
-// turnBack makes the job go on with the last step before i that has something to undo.
-func (s saga[T]) turnBack(j *Job[T], i int, refusal string) {
+// compensate makes the job go on with the last step before i that has something to undo.
+func (s saga[T]) compensate(j *Job[T], i int, refusal string) {
 	j.next = nil
 	for _, step := range slices.Backward(s[:i]) {
 		if step.Undo != nil {
-			j.next = func() ([]byte, error) { return moved(j, progress{step.Name, true, refusal}) }
+			j.next = func() ([]byte, error) { return advancedValue(j, sagaProgress{step.Name, true, refusal}) }
 			return
 		}
 	}
 }
 
-// moved returns the value of a job's entry at its next step. Fields that T does not have stay:
+// advancedValue returns the value of a job's entry at its next step. Fields that T does not have stay:
 // they are another version's.
-func moved[T any](j *Job[T], to progress) ([]byte, error) {
+func advancedValue[T any](j *Job[T], to sagaProgress) ([]byte, error) {
 	var old T
 	err := decode(j.claim.Entry, &old)
 	fieldsOf := func(value []byte, failed error) map[string]any {

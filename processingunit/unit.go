@@ -79,7 +79,7 @@ type Unit struct {
 	handlers map[string]grid.Handler
 	spaces   map[any]string // names, by *grid.Space
 	setups   []func(context.Context, *grid.Grid) error
-	workers  []func(*crew)
+	workers  []func(*workerPool)
 
 	mu struct {
 		sync.Mutex
@@ -89,7 +89,7 @@ type Unit struct {
 		deploying bool
 		handles   bool // the handlers are registered with g
 		g         *grid.Grid
-		crew      *crew
+		crew      *workerPool
 		running   sync.WaitGroup
 	}
 }

@@ -63,10 +63,10 @@ type deadChange struct {
 // A change that fails, or does not fit T, holds up the others until it has used up its attempts.
 // Then it is written to the space spacegrid.changes-dead.
 func Watch[T any](u *Unit, name string, s *grid.Space[T], hear func(ctx context.Context, change Change[T]) error, o WorkOptions) {
-	spaceName, key, o := u.spaceName(s), u.name+"/watch/"+name, o.completed()
+	spaceName, key, o := u.spaceName(s), u.name+"/watch/"+name, o.withDefaults()
 	code := func(ctx context.Context, id string, e *grid.Event) error {
 		change := Change[T]{Kind: e.Kind, Key: string(e.Entry.Key), Cause: e.Cause, id: id}
-		if entry := subject(e); entry.Value != nil {
+		if entry := eventEntry(e); entry.Value != nil {
 			if err := decode(entry, &change.Value); err != nil {
 				return err
 			}
@@ -75,40 +75,40 @@ func Watch[T any](u *Unit, name string, s *grid.Space[T], hear func(ctx context.
 	}
 	u.add("watch", name, func() {
 		u.setups = append(u.setups, func(ctx context.Context, g *grid.Grid) error { return ensureTask(ctx, g, key) })
-		u.workers = append(u.workers, func(c *crew) {
-			w := &watch{worker: c.worker(hosting.Watch, name, o), space: spaceName, key: key, code: code}
-			c.wg.Go(func() { w.takeTurns(key, w.turn) })
+		u.workers = append(u.workers, func(c *workerPool) {
+			w := &watchWorker{worker: c.worker(hosting.Watch, name, o), space: spaceName, key: key, code: code}
+			c.wg.Go(func() { w.runSingleton(key, w.runClaimed) })
 		})
 	})
 }
 
-// subject returns the entry that an event is about.
-func subject(e *grid.Event) grid.Entry {
+// eventEntry returns the entry that an event is about.
+func eventEntry(e *grid.Event) grid.Entry {
 	if e.Kind == grid.Removed {
 		return e.Before
 	}
 	return e.Entry
 }
 
-// watch is a Watch at work. Its cursor lies beside the entry that it has claimed, and needs no
+// watchWorker is a Watch at work. Its cursor lies beside the entry that it has claimed, and needs no
 // fence: one that a former holder writes late only makes changes come again.
-type watch struct {
+type watchWorker struct {
 	*worker
 	space, key string
 	code       func(ctx context.Context, id string, e *grid.Event) error
-	heard      atomic.Bool // of a change, since the cursor was saved
+	dirty      atomic.Bool // of a change, since the cursor was saved
 }
 
-func (w *watch) cursorKey() string { return "cursor/" + w.key }
+func (w *watchWorker) cursorKey() string { return "cursor/" + w.key }
 
-// turn follows the space for as long as this process has the claim.
-func (w *watch) turn(c *grid.Claim) {
+// runClaimed follows the space for as long as this process has the claim.
+func (w *watchWorker) runClaimed(c *grid.Claim) {
 	ctx, cancel := context.WithCancelCause(w.working)
 	defer cancel(nil)
-	release := w.keep(c, cancel)
+	release := w.keepAlive(c, cancel)
 	err := w.follow(ctx)
 	release()
-	w.giveBack(c, grid.NackOptions{Uncounted: true})
+	w.releaseClaim(c, grid.NackOptions{Uncounted: true})
 	if errors.Is(err, grid.ErrNoSpace) {
 		w.task.Log(hosting.Failed, "the space of a watch was dropped; the watch waits for a new one of that name", "space", w.space)
 		sleep(w.taking, retryPause)
@@ -118,7 +118,7 @@ func (w *watch) turn(c *grid.Claim) {
 }
 
 // follow hands changes over until ctx ends, the unit stops or the grid fails.
-func (w *watch) follow(ctx context.Context) error {
+func (w *watchWorker) follow(ctx context.Context) error {
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
 	defer context.AfterFunc(w.taking, stop)()
@@ -141,7 +141,7 @@ func (w *watch) follow(ctx context.Context) error {
 	var saving sync.WaitGroup
 	saving.Go(func() {
 		for last := time.Now(); sleep(reading, saveEvery); {
-			if w.heard.Swap(false) || time.Since(last) >= saveIdleEvery {
+			if w.dirty.Swap(false) || time.Since(last) >= saveIdleEvery {
 				w.save(tasks, watcher)
 				last = time.Now()
 			}
@@ -159,30 +159,30 @@ func (w *watch) follow(ctx context.Context) error {
 			err = reading.Err()
 		}
 		if err == nil {
-			err = w.hear(ctx, reading, &e)
+			err = w.deliver(ctx, reading, &e)
 		}
 		if err != nil {
 			return err
 		}
 		watcher.Settle(&e)
 		if e.Kind != grid.Mark {
-			w.heard.Store(true)
+			w.dirty.Store(true)
 		}
 	}
 	return reading.Err()
 }
 
-func (w *watch) save(tasks *grid.Space[taskEntry], watcher *grid.Watcher) {
+func (w *watchWorker) save(tasks *grid.Space[taskEntry], watcher *grid.Watcher) {
 	if cursor := watcher.Settled(); cursor != "" {
 		if _, err := tasks.Write(w.leaving, taskEntry{Key: w.cursorKey(), Cursor: cursor}); err != nil {
-			w.heard.Store(true) // so that it is tried again
+			w.dirty.Store(true) // so that it is tried again
 		}
 	}
 }
 
-// hear is done with an event when it returns nil. An attempt runs under ctx; none begins after
+// deliver is done with an event when it returns nil. An attempt runs under ctx; none begins after
 // the end of reading.
-func (w *watch) hear(ctx, reading context.Context, e *grid.Event) error {
+func (w *watchWorker) deliver(ctx, reading context.Context, e *grid.Event) error {
 	switch e.Kind {
 	case grid.Snapshot, grid.Written, grid.Updated, grid.Removed:
 	case grid.Reset:
@@ -198,15 +198,15 @@ func (w *watch) hear(ctx, reading context.Context, e *grid.Event) error {
 		case err == nil:
 			return nil
 		case n >= w.options.Attempts && ctx.Err() == nil:
-			return w.bury(ctx, id, e, err)
-		case !sleep(reading, w.pause(n-1)):
+			return w.writeDeadLetter(ctx, id, e, err)
+		case !sleep(reading, w.retryDelay(n-1)):
 			return reading.Err()
 		}
 	}
 }
 
-// bury keeps a change that has used up its attempts.
-func (w *watch) bury(ctx context.Context, id string, e *grid.Event, reason error) error {
+// writeDeadLetter keeps a change that has used up its attempts.
+func (w *watchWorker) writeDeadLetter(ctx context.Context, id string, e *grid.Event, reason error) error {
 	dead, err := grid.OpenSpace[deadChange](ctx, w.g, deadChangeSpace)
 	if err != nil {
 		return err
@@ -215,7 +215,7 @@ func (w *watch) bury(ctx context.Context, id string, e *grid.Event, reason error
 		Key: fmt.Sprintf("%.16x", sha256.Sum256([]byte(w.key+"/"+id))), Watch: w.key, Change: id,
 		Removed: e.Kind == grid.Removed, Error: fmt.Sprintf("%.1000s", reason),
 	}
-	if value := subject(e).Value; len(value) <= space.MaxValueBytes/2 {
+	if value := eventEntry(e).Value; len(value) <= space.MaxValueBytes/2 {
 		letter.Value = value
 	}
 	_, err = dead.Write(ctx, letter)

@@ -19,9 +19,9 @@ const (
 	retryPause = 500 * time.Millisecond
 	// pollTime is how long one request waits for work.
 	pollTime = 30 * time.Second
-	// leaveTime is how long a crew that stops tries to give back what it holds. The rest
+	// releaseTimeout is how long a crew that stops tries to give back what it holds. The rest
 	// comes to others when its leases end.
-	leaveTime = time.Second
+	releaseTimeout = time.Second
 	// maxPause is where pauses between attempts stop growing.
 	maxPause = time.Minute
 )
@@ -32,9 +32,9 @@ var (
 	errTimedOut = fmt.Errorf("processingunit: the run is out of time: %w", context.DeadlineExceeded)
 )
 
-// crew is the workers of a unit in one process. It stops in three stages, each the end of a
+// workerPool is the workers of a unit in one process. It stops in three stages, each the end of a
 // context: nothing new is taken; what runs is abandoned; nothing is given back any more.
-type crew struct {
+type workerPool struct {
 	unit *Unit
 	g    *grid.Grid
 
@@ -45,8 +45,8 @@ type crew struct {
 	done chan struct{}
 }
 
-func startCrew(u *Unit, g *grid.Grid) *crew {
-	c := &crew{unit: u, g: g, done: make(chan struct{})}
+func startWorkerPool(u *Unit, g *grid.Grid) *workerPool {
+	c := &workerPool{unit: u, g: g, done: make(chan struct{})}
 	c.leaving, c.endLeaving = context.WithCancelCause(context.Background())
 	c.working, c.endWorking = context.WithCancelCause(c.leaving)
 	c.taking, c.endTaking = context.WithCancelCause(c.working)
@@ -63,7 +63,7 @@ func startCrew(u *Unit, g *grid.Grid) *crew {
 }
 
 // stop ends the crew and waits for it. The end of ctx cuts grace and leaving short.
-func (c *crew) stop(ctx context.Context) {
+func (c *workerPool) stop(ctx context.Context) {
 	wait := func(d time.Duration) {
 		select {
 		case <-c.done:
@@ -75,7 +75,7 @@ func (c *crew) stop(ctx context.Context) {
 		c.endTaking(errStopped)
 		wait(c.unit.config.Grace)
 		c.endWorking(errStopped)
-		wait(leaveTime)
+		wait(releaseTimeout)
 	}
 	c.endLeaving(errStopped)
 	<-c.done
@@ -83,12 +83,12 @@ func (c *crew) stop(ctx context.Context) {
 
 // worker is one function of a unit, at work.
 type worker struct {
-	*crew
+	*workerPool
 	task    *hosting.Task
 	options WorkOptions
 }
 
-func (c *crew) worker(kind hosting.Kind, name string, o WorkOptions) *worker {
+func (c *workerPool) worker(kind hosting.Kind, name string, o WorkOptions) *worker {
 	return &worker{c, c.g.Host().Task(c.unit.name, kind, name, c.unit.config.Logger), o}
 }
 
@@ -161,8 +161,8 @@ func isUnfit(err error) bool {
 	return unfit
 }
 
-// keep extends a claim until release is called, and calls lost if it has ended before.
-func (w *worker) keep(c *grid.Claim, lost func(error)) (release func()) {
+// keepAlive extends a claim until release is called, and calls lost if it has ended before.
+func (w *worker) keepAlive(c *grid.Claim, lost func(error)) (release func()) {
 	ctx, cancel := context.WithCancel(w.working)
 	w.wg.Go(func() {
 		for sleep(ctx, c.Lease/3) {
@@ -176,8 +176,8 @@ func (w *worker) keep(c *grid.Claim, lost func(error)) (release func()) {
 	return cancel
 }
 
-// giveBack shows a claimed entry again. If that fails, the end of its lease does it.
-func (w *worker) giveBack(c *grid.Claim, o grid.NackOptions) {
+// releaseClaim shows a claimed entry again. If that fails, the end of its lease does it.
+func (w *worker) releaseClaim(c *grid.Claim, o grid.NackOptions) {
 	if err := c.Nack(w.leaving, o); err != nil && !errors.Is(err, grid.ErrFenced) {
 		w.task.Log(hosting.Failed, "an entry cannot be given back, and waits for its lease to end", "key", string(c.Entry.Key), "error", err)
 	}
@@ -191,8 +191,8 @@ func (w *worker) idle(err error) {
 	}
 }
 
-// pause returns the time to wait after an attempt that had so many before it.
-func (w *worker) pause(before int) time.Duration {
+// retryDelay returns the time to wait after an attempt that had so many before it.
+func (w *worker) retryDelay(before int) time.Duration {
 	d := w.options.Pause
 	for ; before > 0 && d < maxPause; before-- {
 		d = min(2*d, maxPause)

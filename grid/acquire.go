@@ -40,10 +40,10 @@ func scanFlag(allow bool) space.OpFlags {
 	return 0
 }
 
-// handOut carries out an operation that takes, claims or changes entries by
+// acquire carries out an operation that takes, claims or changes entries by
 // filter, in one partition that has some, and returns them. If there are none it
 // waits as long as the operation says; then it is ErrNotFound.
-func (g *Grid) handOut(ctx context.Context, def *space.Definition, op space.Op) ([]space.Entry, error) {
+func (g *Grid) acquire(ctx context.Context, def *space.Definition, op space.Op) ([]space.Entry, error) {
 	wait, err := waitOf(op.Wait)
 	if err != nil {
 		return nil, err
@@ -56,36 +56,36 @@ func (g *Grid) handOut(ctx context.Context, def *space.Definition, op space.Op) 
 	}
 	op.Wait = wait
 	if p, ok := g.routed(def, op.Template, op.Predicate); ok {
-		es, err := g.handOutIn(ctx, p, op)
-		return es, gaveUp(ctx, wait, err)
+		es, err := g.acquireIn(ctx, p, op)
+		return es, waitError(ctx, wait, err)
 	}
 	op.Wait = 0
-	es, err := g.handOutNow(ctx, op)
+	es, err := g.acquireNow(ctx, op)
 	if wait > 0 && errors.Is(err, ErrNotFound) {
 		op.Wait = wait
-		es, err = g.handOutLater(ctx, op)
+		es, err = g.acquireBlocking(ctx, op)
 	}
-	return es, gaveUp(ctx, wait, err)
+	return es, waitError(ctx, wait, err)
 }
 
-// handOutLater carries out an operation in the first partition that has something
+// acquireBlocking carries out an operation in the first partition that has something
 // for it while it waits.
-func (g *Grid) handOutLater(ctx context.Context, op space.Op) ([]space.Entry, error) {
+func (g *Grid) acquireBlocking(ctx context.Context, op space.Op) ([]space.Entry, error) {
 	if g.closed.Load() {
 		return nil, ErrClosed
 	}
 	c := &cluster.Call{}
 	c.Reply, c.Err = g.router.WaitAny(ctx, op)
-	es, err := handed(c)
+	es, err := callEntries(c)
 	if err == nil {
 		g.hints.hit(hintKey(&op), space.PartitionOf(es[0].Key, g.Partitions()))
 	}
 	return es, err
 }
 
-// gaveUp returns the reason why a wait was given up in the place of the error that
+// waitError returns the reason why a wait was given up in the place of the error that
 // came of it, if that proves that nothing has happened.
-func gaveUp(ctx context.Context, wait time.Duration, err error) error {
+func waitError(ctx context.Context, wait time.Duration, err error) error {
 	if wait > 0 && ctx.Err() != nil && (errors.Is(err, space.ErrCancelled) || errors.Is(err, ErrUnavailable)) {
 		return fmt.Errorf("grid: the wait was given up: %w", context.Cause(ctx))
 	}
@@ -95,9 +95,9 @@ func gaveUp(ctx context.Context, wait time.Duration, err error) error {
 	return err
 }
 
-// handOutIn carries out an operation in one partition and returns the entries,
+// acquireIn carries out an operation in one partition and returns the entries,
 // after waiting there if the operation says so.
-func (g *Grid) handOutIn(ctx context.Context, p space.PartitionID, op space.Op) ([]space.Entry, error) {
+func (g *Grid) acquireIn(ctx context.Context, p space.PartitionID, op space.Op) ([]space.Entry, error) {
 	if g.closed.Load() {
 		return nil, ErrClosed
 	}
@@ -107,11 +107,11 @@ func (g *Grid) handOutIn(ctx context.Context, p space.PartitionID, op space.Op) 
 	} else {
 		g.router.Do(ctx, []*cluster.Call{c})
 	}
-	return handed(c)
+	return callEntries(c)
 }
 
-// handed returns what a call has brought.
-func handed(c *cluster.Call) ([]space.Entry, error) {
+// callEntries returns what a call has brought.
+func callEntries(c *cluster.Call) ([]space.Entry, error) {
 	if c.Err != nil {
 		return nil, c.Err
 	}
@@ -161,36 +161,36 @@ func routedAmong(partitions int, def *space.Definition, template, condition []by
 	return space.PartitionID(max(found, 0)), found >= 0
 }
 
-// handOutNow carries out an operation that does not wait: where entries were found
+// acquireNow carries out an operation that does not wait: where entries were found
 // last, otherwise where some are found now.
-func (g *Grid) handOutNow(ctx context.Context, op space.Op) ([]space.Entry, error) {
+func (g *Grid) acquireNow(ctx context.Context, op space.Op) ([]space.Entry, error) {
 	key := hintKey(&op)
 	for range hintTries {
 		p, ok := g.hints.pick(key)
 		if !ok {
 			break
 		}
-		es, err := g.handOutIn(ctx, p, op)
+		es, err := g.acquireIn(ctx, p, op)
 		if !errors.Is(err, ErrNotFound) {
 			return es, err
 		}
 		g.hints.miss(key, p)
 	}
-	s := search{g: g, op: op, key: key}
+	s := matchSearch{g: g, op: op, key: key}
 	return s.run(ctx)
 }
 
-// search looks for a partition that an operation can be carried out in: the leader
+// matchSearch looks for a partition that an operation can be carried out in: the leader
 // of each group is asked where among its partitions there is a match.
-type search struct {
+type matchSearch struct {
 	g   *Grid
 	op  space.Op
 	key string
 }
 
-// sighting is where a match was seen in a group, and the partitions that were not
+// matchLocation is where a match was seen in a group, and the partitions that were not
 // looked at yet.
-type sighting struct {
+type matchLocation struct {
 	at   space.PartitionID
 	seen bool
 	rest []space.PartitionID
@@ -200,24 +200,24 @@ type sighting struct {
 // run asks one group, chosen at random, and only if it has nothing all others at
 // once. A failure counts if nothing is found elsewhere. An unknown outcome is the end:
 // an entry may have been handed out by it, and the caller has to hear that.
-func (s *search) run(ctx context.Context) ([]space.Entry, error) {
+func (s *matchSearch) run(ctx context.Context) ([]space.Entry, error) {
 	groups := slices.DeleteFunc(s.g.router.Groups(), func(ps []space.PartitionID) bool { return len(ps) == 0 })
 	rand.Shuffle(len(groups), func(i, j int) { groups[i], groups[j] = groups[j], groups[i] })
 	if len(groups) == 0 {
 		return nil, ErrNotFound
 	}
-	es, failed := s.carryOut(ctx, s.look(ctx, turned(groups[0])))
+	es, failed := s.acquireAt(ctx, s.findMatch(ctx, rotateRandomly(groups[0])))
 	if len(es) > 0 || errors.Is(failed, ErrIndeterminate) {
 		return es, failed
 	}
-	seen := make([]sighting, len(groups)-1)
+	seen := make([]matchLocation, len(groups)-1)
 	var wg sync.WaitGroup
 	for i, partitions := range groups[1:] {
-		wg.Go(func() { seen[i] = s.look(ctx, turned(partitions)) })
+		wg.Go(func() { seen[i] = s.findMatch(ctx, rotateRandomly(partitions)) })
 	}
 	wg.Wait()
 	for _, x := range seen {
-		es, err := s.carryOut(ctx, x)
+		es, err := s.acquireAt(ctx, x)
 		if len(es) > 0 || errors.Is(err, ErrIndeterminate) {
 			return es, err
 		}
@@ -231,18 +231,18 @@ func (s *search) run(ctx context.Context) ([]space.Entry, error) {
 	return nil, failed
 }
 
-// turned returns partitions from any one on, so that none is preferred.
-func turned(partitions []space.PartitionID) []space.PartitionID {
+// rotateRandomly returns partitions from any one on, so that none is preferred.
+func rotateRandomly(partitions []space.PartitionID) []space.PartitionID {
 	start := rand.IntN(len(partitions))
 	return append(slices.Clone(partitions[start:]), partitions[:start]...)
 }
 
-// look asks for the first match in partitions of one group. Where some may be in the
+// findMatch asks for the first match in partitions of one group. Where some may be in the
 // archive it fails with ErrArchived, as the operation would: whoever hears that there is
 // no match believes that the work is done.
-func (s *search) look(ctx context.Context, partitions []space.PartitionID) sighting {
+func (s *matchSearch) findMatch(ctx context.Context, partitions []space.PartitionID) matchLocation {
 	if len(partitions) == 0 {
-		return sighting{}
+		return matchLocation{}
 	}
 	m, err := s.g.router.Match(ctx, cluster.Linearizable, cluster.Match{
 		Space: s.op.Space, Template: s.op.Template, Predicate: s.op.Predicate, Partitions: partitions,
@@ -252,21 +252,21 @@ func (s *search) look(ctx context.Context, partitions []space.PartitionID) sight
 		err = m.Code.Err()
 	}
 	if err != nil || len(m.Entries) == 0 {
-		return sighting{err: err}
+		return matchLocation{err: err}
 	}
-	x := sighting{at: space.PartitionOf(m.Entries[0].Key, s.g.Partitions()), seen: true}
+	x := matchLocation{at: space.PartitionOf(m.Entries[0].Key, s.g.Partitions()), seen: true}
 	if i := slices.Index(partitions, x.at); i >= 0 {
 		x.rest = partitions[i+1:]
 	}
 	return x
 }
 
-// carryOut carries the operation out where a match was seen. Somebody else may be
+// acquireAt carries the operation out where a match was seen. Somebody else may be
 // faster, and an entry that is seen may have to stay where it is, behind another
 // one of its group: then it goes on looking.
-func (s *search) carryOut(ctx context.Context, x sighting) ([]space.Entry, error) {
+func (s *matchSearch) acquireAt(ctx context.Context, x matchLocation) ([]space.Entry, error) {
 	for x.err == nil && x.seen {
-		es, err := s.g.handOutIn(ctx, x.at, s.op)
+		es, err := s.g.acquireIn(ctx, x.at, s.op)
 		switch {
 		case err == nil:
 			s.g.hints.hit(s.key, x.at)
@@ -274,7 +274,7 @@ func (s *search) carryOut(ctx context.Context, x sighting) ([]space.Entry, error
 		case !errors.Is(err, ErrNotFound):
 			return nil, err
 		}
-		x = s.look(ctx, x.rest)
+		x = s.findMatch(ctx, x.rest)
 	}
 	return nil, x.err
 }
