@@ -4,8 +4,10 @@
 //
 // A reader meets five things:
 //
-//   - [Partition]: all that one partition holds. [Partition.Apply] is the only
-//     way to change it; [Partition.Get] reads one entry beside a running Apply.
+//   - [Partition]: all that one partition holds. [Partition.Apply] changes it,
+//     and so do [Partition.Direct], [Partition.DirectWith] and
+//     [Partition.DirectLogged], the fast path of a single member.
+//     [Partition.Get] reads one entry beside a running Apply.
 //   - [Command] and [Op]: what is asked. A command is a list of operations on
 //     one partition that take effect together or not at all.
 //   - [Reply] and [Result]: what came of it, one result for each operation.
@@ -58,9 +60,11 @@
 // locked and kept until the transaction's home partition has decided, once, and is
 // then installed as one command, or given up. Readers see what was there before,
 // others who would change it get [CodeLocked]. The argument why this is
-// serializable, and what may be forgotten when, stands in txn.go. It does not
-// outlive the grid: a cold start from stores knows nothing of what was prepared,
-// and finds each partition as far as its own store has come.
+// serializable, and what may be forgotten when, stands in txn.go. After an
+// orderly stop, a cold start resumes the prepared transactions, because a member
+// that shuts down saves them in its store. If all members crash and their raft logs
+// are lost too, each partition restarts from as far as its own store had come, so a
+// transaction that finished just before may be only partly present.
 //
 // # What it does not do
 //
