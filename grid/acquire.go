@@ -18,10 +18,10 @@ import (
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
-// longWait is what Forever stands for as the time of a wait.
+// longWait is the timeout that stands in for Forever.
 const longWait = 100 * 365 * 24 * time.Hour
 
-// waitOf returns for how long an operation waits.
+// waitOf validates a Wait option and returns the timeout.
 func waitOf(d time.Duration) (time.Duration, error) {
 	switch {
 	case d == Forever:
@@ -32,7 +32,7 @@ func waitOf(d time.Duration) (time.Duration, error) {
 	return min(d, longWait), nil
 }
 
-// scanFlag returns the flag of an operation that may examine any number of entries.
+// scanFlag returns FlagAllowScan if allow is set.
 func scanFlag(allow bool) space.OpFlags {
 	if allow {
 		return space.FlagAllowScan
@@ -40,15 +40,14 @@ func scanFlag(allow bool) space.OpFlags {
 	return 0
 }
 
-// acquire carries out an operation that takes, claims or changes entries by
-// filter, in one partition that has some, and returns them. If there are none it
-// waits as long as the operation says; then it is ErrNotFound.
+// acquire takes, claims or changes entries by filter in one partition that has matches, and returns
+// them. If there are none, it blocks for op.Wait and then returns ErrNotFound.
 func (g *Grid) acquire(ctx context.Context, def *space.Definition, op space.Op) ([]space.Entry, error) {
 	wait, err := waitOf(op.Wait)
 	if err != nil {
 		return nil, err
 	}
-	if g.gate != nil { // now, and not only when the search has found something
+	if g.gate != nil { // check rights up front, not only once there is a match
 		check := access.From(ctx).Checker(g.router.State())
 		if err := check.Ops([]space.Op{op}); access.Refused(err) {
 			return nil, err
@@ -68,8 +67,8 @@ func (g *Grid) acquire(ctx context.Context, def *space.Definition, op space.Op) 
 	return es, waitError(ctx, wait, err)
 }
 
-// acquireBlocking carries out an operation in the first partition that has something
-// for it while it waits.
+// acquireBlocking waits in all partitions and executes the operation in the first one that gets a
+// match.
 func (g *Grid) acquireBlocking(ctx context.Context, op space.Op) ([]space.Entry, error) {
 	if g.closed.Load() {
 		return nil, ErrClosed
@@ -83,8 +82,8 @@ func (g *Grid) acquireBlocking(ctx context.Context, op space.Op) ([]space.Entry,
 	return es, err
 }
 
-// waitError returns the reason why a wait was given up in the place of the error that
-// came of it, if that proves that nothing has happened.
+// waitError translates the error of a cancelled wait into the cause of the cancellation, provided
+// that the error proves that the operation had no effect.
 func waitError(ctx context.Context, wait time.Duration, err error) error {
 	if wait > 0 && ctx.Err() != nil && (errors.Is(err, space.ErrCancelled) || errors.Is(err, ErrUnavailable)) {
 		return fmt.Errorf("grid: the wait was given up: %w", context.Cause(ctx))
@@ -95,8 +94,8 @@ func waitError(ctx context.Context, wait time.Duration, err error) error {
 	return err
 }
 
-// acquireIn carries out an operation in one partition and returns the entries,
-// after waiting there if the operation says so.
+// acquireIn executes an operation in one partition, blocking there if op.Wait is set, and returns
+// the entries.
 func (g *Grid) acquireIn(ctx context.Context, p space.PartitionID, op space.Op) ([]space.Entry, error) {
 	if g.closed.Load() {
 		return nil, ErrClosed
@@ -110,7 +109,7 @@ func (g *Grid) acquireIn(ctx context.Context, p space.PartitionID, op space.Op) 
 	return callEntries(c)
 }
 
-// callEntries returns what a call has brought.
+// callEntries returns the entries or the error of a finished call.
 func callEntries(c *cluster.Call) ([]space.Entry, error) {
 	if c.Err != nil {
 		return nil, c.Err
@@ -121,13 +120,13 @@ func callEntries(c *cluster.Call) ([]space.Entry, error) {
 	return c.Reply.Results[0].Entries, nil
 }
 
-// routed returns the only partition that can have entries that pass a filter, if
-// there is one: the filter asks for one value of the space's routing field.
+// routed returns the only partition that can hold matches, if the filter fixes the space's routing
+// field to one value.
 func (g *Grid) routed(def *space.Definition, template, condition []byte) (space.PartitionID, bool) {
 	return routedAmong(g.Partitions(), def, template, condition)
 }
 
-// routedAmong is routed in a grid of so many partitions.
+// routedAmong is routed for a given partition count.
 func routedAmong(partitions int, def *space.Definition, template, condition []byte) (space.PartitionID, bool) {
 	if def.Routing == "" {
 		return 0, false
@@ -146,7 +145,7 @@ func routedAmong(partitions int, def *space.Definition, template, condition []by
 	found := -1
 	for _, v := range values {
 		if k := msgp.KindOf(v); k != msgp.String && k != msgp.Int {
-			continue // no entry has it there
+			continue // not a valid routing value
 		}
 		tag, err := KeyOf(v)
 		if err != nil || len(tag) == 0 || bytes.ContainsAny(tag, "{}") {
@@ -161,8 +160,8 @@ func routedAmong(partitions int, def *space.Definition, template, condition []by
 	return space.PartitionID(max(found, 0)), found >= 0
 }
 
-// acquireNow carries out an operation that does not wait: where entries were found
-// last, otherwise where some are found now.
+// acquireNow executes a non-blocking operation. It tries partitions that had matches recently, then
+// falls back to a search.
 func (g *Grid) acquireNow(ctx context.Context, op space.Op) ([]space.Entry, error) {
 	key := hintKey(&op)
 	for range hintTries {
@@ -180,16 +179,16 @@ func (g *Grid) acquireNow(ctx context.Context, op space.Op) ([]space.Entry, erro
 	return s.run(ctx)
 }
 
-// matchSearch looks for a partition that an operation can be carried out in: the leader
-// of each group is asked where among its partitions there is a match.
+// matchSearch finds a partition in which an operation can succeed, by asking each group's leader
+// which of its partitions has a match.
 type matchSearch struct {
 	g   *Grid
 	op  space.Op
 	key string
 }
 
-// matchLocation is where a match was seen in a group, and the partitions that were not
-// looked at yet.
+// matchLocation is the partition of a group in which a match was seen, and the partitions not
+// searched yet.
 type matchLocation struct {
 	at   space.PartitionID
 	seen bool
@@ -197,9 +196,9 @@ type matchLocation struct {
 	err  error
 }
 
-// run asks one group, chosen at random, and only if it has nothing all others at
-// once. A failure counts if nothing is found elsewhere. An unknown outcome is the end:
-// an entry may have been handed out by it, and the caller has to hear that.
+// run asks one random group and, if that has no match, all others in parallel. An error is returned
+// only if no group has a match. An indeterminate outcome ends the search, because it may have taken
+// an entry and the caller must be told.
 func (s *matchSearch) run(ctx context.Context) ([]space.Entry, error) {
 	groups := slices.DeleteFunc(s.g.router.Groups(), func(ps []space.PartitionID) bool { return len(ps) == 0 })
 	rand.Shuffle(len(groups), func(i, j int) { groups[i], groups[j] = groups[j], groups[i] })
@@ -231,15 +230,15 @@ func (s *matchSearch) run(ctx context.Context) ([]space.Entry, error) {
 	return nil, failed
 }
 
-// rotateRandomly returns partitions from any one on, so that none is preferred.
+// rotateRandomly rotates partitions by a random offset, so that none is preferred.
 func rotateRandomly(partitions []space.PartitionID) []space.PartitionID {
 	start := rand.IntN(len(partitions))
 	return append(slices.Clone(partitions[start:]), partitions[:start]...)
 }
 
-// findMatch asks for the first match in partitions of one group. Where some may be in the
-// archive it fails with ErrArchived, as the operation would: whoever hears that there is
-// no match believes that the work is done.
+// findMatch finds the first match in partitions of one group. If matches may be archived it fails
+// with ErrArchived, as the operation would. Reporting no match would make the caller believe that
+// all work is done.
 func (s *matchSearch) findMatch(ctx context.Context, partitions []space.PartitionID) matchLocation {
 	if len(partitions) == 0 {
 		return matchLocation{}
@@ -261,9 +260,8 @@ func (s *matchSearch) findMatch(ctx context.Context, partitions []space.Partitio
 	return x
 }
 
-// acquireAt carries the operation out where a match was seen. Somebody else may be
-// faster, and an entry that is seen may have to stay where it is, behind another
-// one of its group: then it goes on looking.
+// acquireAt executes the operation where a match was seen. It resumes the search if another client
+// got there first, or if the entry is blocked behind an earlier one with the same group value.
 func (s *matchSearch) acquireAt(ctx context.Context, x matchLocation) ([]space.Entry, error) {
 	for x.err == nil && x.seen {
 		es, err := s.g.acquireIn(ctx, x.at, s.op)

@@ -9,7 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// Parcel is one piece of work: somebody has to bring it somewhere.
+// Parcel is one piece of work: a delivery.
 type Parcel struct {
 	ID    string `grid:"id,key"`
 	City  string `grid:"city,index"`
@@ -33,8 +33,8 @@ func withParcels(show func(ctx context.Context, parcels *grid.Space[Parcel]) err
 	}
 }
 
-// A take removes an entry and returns it: whoever has it has it alone. This one
-// waits until somebody writes what it asks for.
+// A take removes an entry and returns it, so only one caller gets it. This one blocks until a
+// matching entry is written.
 func ExampleSpace_TakeMatch() {
 	withParcels(func(ctx context.Context, parcels *grid.Space[Parcel]) error {
 		done := make(chan error)
@@ -60,9 +60,9 @@ func ExampleSpace_TakeMatch() {
 	// another one: true
 }
 
-// Work that must not get lost is claimed. Nobody else sees it then; Ack removes it
-// when it is done, Nack gives it back, and if the worker dies it comes back by
-// itself when the lease of the claim ends.
+// Claim work that must not be lost. A claim hides the entry from other workers. Ack removes it when
+// the work is done, and Nack releases it. If the worker dies, the entry reappears when the claim's
+// lease expires.
 func ExampleSpace_Claims() {
 	withParcels(func(ctx context.Context, parcels *grid.Space[Parcel]) error {
 		if _, err := parcels.Write(ctx, Parcel{ID: "p1", City: "Rome"}); err != nil {

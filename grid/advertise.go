@@ -11,8 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 )
 
-// advertise puts host into the addresses that a member tells others: see
-// [Config.Advertise].
+// advertise substitutes host into the addresses that the member advertises: see [Config.Advertise].
 func advertise(ctx context.Context, node *cluster.NodeConfig, host string) error {
 	if host == "" {
 		return nil
@@ -26,11 +25,11 @@ func advertise(ctx context.Context, node *cluster.NodeConfig, host string) error
 	}
 	node.RESP, node.HTTP = withHost(node.RESP, host), withHost(node.HTTP, host)
 	node.Advertise = withHost(node.Listen, host)
-	node.GossipAdvertise = withHost(node.GossipAddr, ip.String()) // gossip carries no names
+	node.GossipAdvertise = withHost(node.GossipAddr, ip.String()) // gossip needs an IP address
 	return nil
 }
 
-// advertisedIP returns the address of a host, one of version 4 if it has several.
+// advertisedIP resolves host, preferring an IPv4 address.
 func advertisedIP(ctx context.Context, host string) (netip.Addr, error) {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		return netip.Addr{}, fmt.Errorf("the ports are those listened on: say only %s", name)
@@ -46,8 +45,8 @@ func advertisedIP(ctx context.Context, host string) (netip.Addr, error) {
 	return ip, nil
 }
 
-// withHost replaces the host of an address. One on loopback stays: nobody would reach it
-// under another name.
+// withHost replaces the host of an address. A loopback address is left unchanged, because it would
+// be unreachable under another name.
 func withHost(addr, host string) string {
 	bound, port, err := net.SplitHostPort(addr)
 	if err != nil || bound == "localhost" || net.ParseIP(bound).IsLoopback() {

@@ -11,17 +11,17 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 )
 
-// AggregateSpec says what an aggregate computes; see package aggregate.
+// AggregateSpec specifies what an aggregate query computes; see package aggregate.
 type AggregateSpec = aggregate.Spec
 
-// AggregateResult is the answer: rows of Go values.
+// AggregateResult is the result of an aggregate query: rows of Go values.
 type AggregateResult = aggregate.Result
 
 // Ranked is an entry in a column of Top or Bottom.
 type Ranked = aggregate.Ranked
 
-// Aggregation is one part of what an aggregate computes: a column such as
-// Sum("price"), or what concerns its rows, such as GroupBy("section").
+// Aggregation is one clause of an aggregate query: a column such as Sum("price"), or a modifier
+// such as GroupBy("section").
 type Aggregation interface {
 	addTo(q *aggregateQuery)
 }
@@ -38,7 +38,7 @@ type Column struct{ column aggregate.Column }
 
 func (c Column) addTo(q *aggregateQuery) { q.spec.Columns = append(q.spec.Columns, c.column) }
 
-// As returns the column under another name than "sum_price" and its like.
+// As renames the column. The default name has the form "sum_price".
 func (c Column) As(name string) Column { return Column{c.column.As(name)} }
 
 // Count counts entries.
@@ -47,7 +47,7 @@ func Count() Column { return Column{aggregate.Count()} }
 // CountOf counts the entries that have a value at the path.
 func CountOf(path string) Column { return Column{aggregate.CountOf(path)} }
 
-// Sum adds the numbers at the path, exactly: an integer if all of them are.
+// Sum is the exact sum of the numbers at the path. It is an integer if all of them are.
 func Sum(path string) Column { return Column{aggregate.Sum(path)} }
 
 // Min is the lowest value at the path.
@@ -59,7 +59,7 @@ func Max(path string) Column { return Column{aggregate.Max(path)} }
 // Avg is the mean of the numbers at the path, a float.
 func Avg(path string) Column { return Column{aggregate.Avg(path)} }
 
-// Distinct counts the different values at the path.
+// Distinct counts the distinct values at the path.
 func Distinct(path string) Column { return Column{aggregate.Distinct(path)} }
 
 // Top is the n entries with the highest values at the path, highest first.
@@ -77,8 +77,8 @@ func GroupBy(paths ...string) Aggregation {
 	return aggregationFunc(func(q *aggregateQuery) { q.spec.GroupBy = append(q.spec.GroupBy, paths...) })
 }
 
-// Having keeps the rows of which a condition is true, written as for [Where] over
-// the columns' names: Having("sum_price > ?", 1000).
+// Having keeps only the rows that satisfy a condition. The condition uses the syntax of [Where] and
+// refers to column names: Having("sum_price > ?", 1000).
 func Having(text string, args ...any) Aggregation {
 	c := Where(text, args...)
 	return aggregationFunc(func(q *aggregateQuery) {
@@ -90,8 +90,8 @@ func Having(text string, args ...any) Aggregation {
 	})
 }
 
-// OrderBy puts the rows in the order of columns or of paths grouped by, the first
-// name first; a minus before a name turns its order round.
+// OrderBy sorts the rows by columns or GroupBy paths, most significant first. Prefix a name with a
+// minus sign for descending order.
 func OrderBy(names ...string) Aggregation {
 	return aggregationFunc(func(q *aggregateQuery) {
 		for _, name := range names {
@@ -104,29 +104,30 @@ func OrderBy(names ...string) Aggregation {
 	})
 }
 
-// Limit cuts the answer behind n rows.
+// Limit returns at most n rows.
 func Limit(n int) Aggregation {
 	return aggregationFunc(func(q *aggregateQuery) { q.spec.Limit = n })
 }
 
-// Nearest reads what the nearest replica has, which may be old.
+// Nearest reads from the nearest replica, which may be stale.
 func Nearest() Aggregation {
 	return aggregationFunc(func(q *aggregateQuery) { q.level = cluster.Local })
 }
 
-// WithArchive takes in the entries of a space with a memory limit that are in the
-// archive too, as [QueryOptions].Archive does for a query. Without it an aggregate sees
-// those in memory, and sets MemoryOnly in its result; only the number of all entries
-// always counts both.
+// WithArchive includes the archived entries of a space with a memory limit (those evicted to disk),
+// as [QueryOptions].Archive does for a query. Without it, an aggregate covers only the entries in
+// memory and sets MemoryOnly in its result. An unfiltered count of all entries always includes the
+// archive.
 func WithArchive() Aggregation {
 	return aggregationFunc(func(q *aggregateQuery) { q.archive = true })
 }
 
-// Aggregate computes over the entries of a space that pass a filter, beside the
-// data; parts add to the specification. Each partition is seen at one moment,
-// another one for each. Any number of entries may be looked at: no write waits for
-// that. What does not fit the limits of package aggregate is refused with
-// ErrTooLarge, a sum over something that is no number with ErrWrongKind.
+// Aggregate computes an aggregate over the entries of a space that match a filter. It runs on the
+// members that hold the data. The parts are added to spec.
+//
+// Each partition is read at one point in time, which differs between partitions. An aggregate may
+// scan any number of entries and does not block writes. It fails with ErrTooLarge if it exceeds the
+// limits of package aggregate, and with ErrWrongKind if it sums a value that is not a number.
 func (g *Grid) Aggregate(ctx context.Context, spaceName string, f Filter, spec AggregateSpec, parts ...Aggregation) (*AggregateResult, error) {
 	def, err := g.Describe(ctx, spaceName)
 	if err != nil {
@@ -143,7 +144,7 @@ func (g *Grid) aggregate(ctx context.Context, def *space.Definition, f Filter, s
 	if err != nil {
 		return nil, err
 	}
-	// What the parts add must not end up in the caller's slices.
+	// Clip the slices so that the parts do not append into the caller's arrays.
 	spec.GroupBy, spec.Columns, spec.OrderBy = slices.Clip(spec.GroupBy), slices.Clip(spec.Columns), slices.Clip(spec.OrderBy)
 	q := aggregateQuery{spec: spec}
 	for _, p := range parts {
@@ -172,8 +173,7 @@ func (g *Grid) aggregate(ctx context.Context, def *space.Definition, f Filter, s
 	return result, nil
 }
 
-// checkPaths refuses paths to fields that are not declared in a space that
-// declares its fields.
+// checkPaths rejects paths to undeclared fields, if the space declares its fields.
 func checkPaths(def *space.Definition, spec *AggregateSpec) error {
 	if len(def.Fields) == 0 {
 		return nil
@@ -196,9 +196,9 @@ func checkPaths(def *space.Definition, spec *AggregateSpec) error {
 	return nil
 }
 
-// Count returns how many entries of a space pass a filter. Without a filter no
-// entry is looked at. Archived entries count too: with a filter, a count of a space with
-// a memory limit reads all its entries from the stores.
+// Count returns the number of entries in a space that match a filter. Without a filter it scans
+// nothing. Archived entries are included, so a filtered count of a space with a memory limit reads
+// all its entries from the stores.
 func (g *Grid) Count(ctx context.Context, spaceName string, f Filter) (int64, error) {
 	def, err := g.Describe(ctx, spaceName)
 	if err != nil {
@@ -207,8 +207,7 @@ func (g *Grid) Count(ctx context.Context, spaceName string, f Filter) (int64, er
 	return g.count(ctx, &def, f)
 }
 
-// CountAll returns how many entries the space of an id has, without looking at
-// them.
+// CountAll returns the number of entries in the space with the given id, without scanning them.
 func (g *Grid) CountAll(ctx context.Context, id space.ID) (int64, error) {
 	if g.Partitions() == 0 {
 		return 0, errUnformed
@@ -228,18 +227,19 @@ func (g *Grid) count(ctx context.Context, def *space.Definition, f Filter) (int6
 	return r.Rows[0].Values[0].(int64), nil
 }
 
-// Count returns how many entries pass a filter; nil counts all, without looking
-// at them. See [Grid.Count].
+// Count returns the number of entries that match a filter. A nil filter counts all entries without
+// scanning them. See [Grid.Count].
 func (s *Space[T]) Count(ctx context.Context, f Filter) (int64, error) {
 	return s.g.count(ctx, &s.typed, s.bound(f))
 }
 
-// Aggregate computes over the entries that pass a filter, beside the data:
+// Aggregate computes an aggregate over the entries that match a filter, on the members that hold
+// the data:
 //
 //	rows, err := seats.Aggregate(ctx, grid.Where("price < ?", 20),
 //		grid.GroupBy("section"), grid.Count(), grid.Sum("price"))
 //
-// Paths are those of the stored fields. See [Grid.Aggregate].
+// Paths use the stored field names. See [Grid.Aggregate].
 func (s *Space[T]) Aggregate(ctx context.Context, f Filter, parts ...Aggregation) (*AggregateResult, error) {
 	return s.g.aggregate(ctx, &s.typed, s.bound(f), AggregateSpec{}, s.checkedColumns(parts))
 }

@@ -5,35 +5,36 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/assembly"
 )
 
-// SinkKind is a kind of external sink that a member's program knows: see Config.Sinks. Its
-// Open returns a datapump.Sink for [SinkSettings]; EveryChange keeps changes of one entry from
-// being folded. [assembly.SinkKind] has the details.
+// SinkKind is a type of external sink that a member's program supports: see Config.Sinks. Its Open
+// returns a datapump.Sink for the given [SinkSettings]. EveryChange disables the coalescing of
+// changes to the same entry. See [assembly.SinkKind] for details.
 type SinkKind = assembly.SinkKind
 
-// SinkSettings are what a SinkKind gets to open a sink with: the sink's Name, Spaces and
-// Config, and what it may ask of the member. [assembly.SinkSettings] lists all fields.
+// SinkSettings are the arguments with which a SinkKind opens a sink: the sink's Name, Spaces and
+// Config, and callbacks into the member. [assembly.SinkSettings] lists all fields.
 type SinkSettings = assembly.SinkSettings
 
-// DeadLetterID names a dead letter of a sink, by Partition and Seq.
+// DeadLetterID identifies a dead letter of a sink by Partition and Seq.
 type DeadLetterID = assembly.DeadLetterID
 
-// DeadLetter is a change that a sink has refused for good, or that is Parked behind one: its
-// Space, Key, Op and Value, the Reason, and the time At which it was refused.
+// DeadLetter is a change that a sink has permanently rejected, or that is Parked behind such a
+// change. It has the change's Space, Key, Op and Value, the Reason, and the time At which it was
+// rejected.
 type DeadLetter = assembly.DeadLetter
 
-// PumpStatus is how far a member's store is, as Inspect("pump") tells.
+// PumpStatus is the progress of a member's store, as reported by Inspect("pump").
 type PumpStatus = assembly.PumpStatus
 
-// SinkStatus is how one sink is fed from one member, as Inspect("sinks") tells.
+// SinkStatus is the state of one sink on one member, as reported by Inspect("sinks").
 type SinkStatus = assembly.SinkStatus
 
-// SinkPartitionStatus is how far a sink is with one partition.
+// SinkPartitionStatus is a sink's progress in one partition.
 type SinkPartitionStatus = assembly.SinkPartitionStatus
 
-// ErrForeignStore is returned when a member's store belongs to another cluster
-// than the one the member is in. Nothing in it has been changed.
+// ErrForeignStore is returned when a member's store belongs to a different cluster than the member.
+// The store has not been modified.
 var ErrForeignStore = assembly.ErrForeignStore
 
-// DecodeAccount reads what a member's store says of the grid that it belongs to. How
-// far its partitions have come is not part of it.
+// DecodeAccount decodes a store's description of the grid that it belongs to. The description does
+// not include the progress of the partitions.
 func DecodeAccount(b []byte) (cluster.StoredGrid, error) { return assembly.DecodeAccount(b) }

@@ -11,31 +11,28 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Alteration is what may change of a space while it has entries. What is left
-// out stays as it is.
+// Alteration lists the changes to make to an existing space. Fields that are left unset change
+// nothing.
 type Alteration struct {
-	// AddIndexes that are there already are not an error, nor are DropIndexes,
-	// names, that are gone. A new index serves once every entry is in it; until
-	// then searches go on as they did before: see [Grid.Building].
+	// AddIndexes and DropIndexes (by name) are idempotent. A new index is used once it has been built;
+	// until then searches run as before. See [Grid.Building].
 	AddIndexes  []space.Index
 	DropIndexes []string
-	// AddFields declares fields, those that are declared already with the new
-	// type. DropFields are paths.
+	// AddFields declares fields, or changes the type of those already declared. DropFields are paths.
 	AddFields  []space.Field
 	DropFields []string
-	// ClaimLease 0 is the default, MaxAttempts 0 no limit. See space.Definition.
+	// A ClaimLease of 0 selects the default, and a MaxAttempts of 0 means no limit. See
+	// space.Definition.
 	ClaimLease  *time.Duration
 	MaxAttempts *int
-	// DeadLetter is the name of a space of the same shape; empty is none.
+	// DeadLetter names the dead-letter space, which must have the same shape. Empty means none.
 	DeadLetter *string
-	// MemoryLimit in bytes; 0 is none. Entries that are in the archive then come back
-	// little by little: as far as a higher limit has room, and all of them without one,
-	// for which the members need the memory.
+	// MemoryLimit is in bytes; 0 means no limit. Raising it gradually loads archived entries back, as
+	// far as they fit. Removing it loads all of them, so the members need enough memory.
 	MemoryLimit *int64
 }
 
-// AlterSpace changes the definition of a space, as a whole or not at all, and
-// returns the one that is then in force.
+// AlterSpace atomically changes the definition of a space and returns the new definition.
 func (g *Grid) AlterSpace(ctx context.Context, name string, a Alteration) (space.Definition, error) {
 	def, err := g.Describe(ctx, name)
 	if err != nil {
@@ -66,8 +63,8 @@ func (g *Grid) AlterSpace(ctx context.Context, name string, a Alteration) (space
 	return g.Describe(ctx, name)
 }
 
-// checkMemoryLimit refuses a limit so low that its space would soon take no writes. One
-// that the space has already is left alone: it may be older than this rule.
+// checkMemoryLimit rejects a limit so low that the space would soon stop accepting writes. The
+// space's current limit is always accepted, because it may predate this check.
 func (g *Grid) checkMemoryLimit(name string, limit int64) error {
 	least := space.LeastMemoryLimit(g.Partitions())
 	if limit <= 0 || limit >= least {
@@ -82,8 +79,8 @@ func (g *Grid) checkMemoryLimit(name string, limit int64) error {
 	}
 }
 
-// asRefusal makes what the control group says of a wrong definition the error
-// that the same mistake has everywhere else.
+// asRefusal converts the control group's error for an invalid definition into the *space.Error that
+// the same mistake causes elsewhere.
 func asRefusal(err error) error {
 	if refused, ok := errors.AsType[*cluster.Error](err); ok && refused.Code == cluster.CodeInvalid {
 		return &space.Error{Code: space.CodeInvalid, Detail: strings.TrimPrefix(refused.Detail, "space: invalid: ")}
@@ -91,9 +88,8 @@ func asRefusal(err error) error {
 	return err
 }
 
-// DeadLetterSpace returns the identity of the space of a name, to which a space
-// of a shape can send what exceeds its attempts. The error is of CodeInvalid if it
-// cannot.
+// DeadLetterSpace returns the id of the named space, after checking that it can be the dead-letter
+// space of a space with the given shape. If it cannot, the error has CodeInvalid.
 func (g *Grid) DeadLetterSpace(ctx context.Context, name string, shape space.Shape) (space.ID, error) {
 	dead, err := g.Describe(ctx, name)
 	if err != nil {
@@ -108,8 +104,7 @@ func (g *Grid) DeadLetterSpace(ctx context.Context, name string, shape space.Sha
 	return dead.ID, nil
 }
 
-// SpaceName returns the name of the space of an identity, empty if it is not known
-// here.
+// SpaceName returns the name of the space with the given id, or "" if this handle does not know it.
 func (g *Grid) SpaceName(id space.ID) string {
 	if def, ok := g.router.State().SpaceByID(id); ok {
 		return def.Name

@@ -10,10 +10,10 @@ import (
 // browsePage is how many entries a query that includes the archive fetches at a time.
 const browsePage = 1024
 
-// complete reports whether a search of a space has to see every entry without being
-// told to look into the archive: the space has no memory limit, though an earlier one may
-// have left entries there. What a caller knows of the definition may be older.
-// If not, the search leaves entries out, which is logged.
+// complete reports whether a search must cover every entry even though the caller did not ask for
+// the archive. That is the case if the space has no memory limit, although an earlier limit may
+// have left entries archived. It uses the handle's current definition, since the caller's may be
+// older. If it returns false the search omits entries, and it logs a warning.
 func (g *Grid) complete(id space.ID) bool {
 	def, ok := g.router.State().SpaceByID(id)
 	if !ok || def.MemoryLimit == 0 {
@@ -29,8 +29,7 @@ func (g *Grid) memoryLimited(id space.ID) bool {
 	return ok && def.MemoryLimit > 0
 }
 
-// browse yields what passes a filter in memory and in the archive, partition by
-// partition.
+// browse yields the matches in memory and in the archive, partition by partition.
 func (g *Grid) browse(ctx context.Context, q cluster.Browse, o QueryOptions, yield func(Entry, error) bool) {
 	left := o.Limit
 	for p := range g.router.State().Table {
@@ -42,8 +41,8 @@ func (g *Grid) browse(ctx context.Context, q cluster.Browse, o QueryOptions, yie
 	}
 }
 
-// browsePartition yields what passes a filter in one partition, archived entries
-// included, a page at a time, and returns how many, and whether to go on.
+// browsePartition yields the matches in one partition, including archived entries, a page at a
+// time. It returns their number and whether to continue.
 func (g *Grid) browsePartition(ctx context.Context, q cluster.Browse, o QueryOptions, limit int, yield func(Entry, error) bool) (int, bool) {
 	n := 0
 	for more := true; more; more = len(q.Behind) > 0 && (o.Limit == 0 || n < limit) {

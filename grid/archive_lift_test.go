@@ -62,9 +62,9 @@ func TestALiftedMemoryLimit(t *testing.T) {
 	}
 }
 
-// TestAFilterHandsNothingOutOfAnArchive: what is handed out or changed by a filter is
-// refused in a space with a memory limit, wherever its matches are, and whether it waits
-// or not: it never says that there is none.
+// TestAFilterHandsNothingOutOfAnArchive: a take, claim or change by filter is rejected in a space
+// with a memory limit, wherever its matches are and whether or not it blocks. It never reports that
+// there is no match.
 func TestAFilterHandsNothingOutOfAnArchive(t *testing.T) {
 	t.Parallel()
 	v := openVault(t)

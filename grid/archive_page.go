@@ -10,15 +10,13 @@ import (
 )
 
 const (
-	// leastPage and leastPageBytes are how much a page has of a partition with an archive:
-	// a store keeps entries by their keys, so that each page costs a walk through all of
-	// them.
+	// leastPage and leastPageBytes set the page size for a partition with an archive. Pages are large
+	// because a store is sorted by key, so each page costs a scan of all entries.
 	leastPage      = 4096 // entries
 	leastPageBytes = 8 << 20
 )
 
-// pageArchive answers, for the partition of a bookmark alone, like a Match that sees the
-// archive too.
+// pageArchive works like a Match that includes the archive, for the bookmark's partition only.
 func (g *Grid) pageArchive(ctx context.Context, id space.ID, from Bookmark, limit int) (cluster.Matched, error) {
 	l := archivePager{from: from.Order, most: max(limit, leastPage)}
 	q := cluster.Browse{Space: id, Partition: from.Partition, Limit: browsePage}
@@ -45,12 +43,12 @@ func (g *Grid) pageArchive(ctx context.Context, id space.ID, from Bookmark, limi
 	return m, nil
 }
 
-// archivePager gathers, of the entries that it is given in any order, those with the lowest
-// order numbers at or above from, as many as there is room for.
+// archivePager is a top-k selection. From entries added in any order, it keeps those with the
+// lowest order numbers at or above from, up to the page size.
 type archivePager struct {
 	from uint64
 	most int // entries
-	// below is the lowest order number for which there was no room; 0 if there was for all.
+	// below is the lowest order number that did not fit, or 0 if all did.
 	below   uint64
 	entries []space.Entry
 	size    int // bytes of keys and values
@@ -62,13 +60,13 @@ func (l *archivePager) add(e *space.Entry) {
 	}
 	l.entries = append(l.entries, *e)
 	l.size += len(e.Key) + len(e.Value)
-	// Twice the room, so that sorting costs each entry little.
+	// Collect up to twice the page size, to amortize the cost of sorting.
 	if len(l.entries) >= 2*l.most || l.size >= 2*leastPageBytes {
 		l.cut()
 	}
 }
 
-// cut sorts the entries and lets go of those for which there is no room.
+// cut sorts the entries and drops those that do not fit.
 func (l *archivePager) cut() {
 	slices.SortFunc(l.entries, func(a, b space.Entry) int { return cmp.Compare(a.Order, b.Order) })
 	n := 0

@@ -8,9 +8,9 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// firstMatches is query for callers that cannot ask for the archive; o.Limit is at least 1.
-// In a space with a memory limit it tries memory first, where indexes serve, and goes
-// through the stores only if memory has fewer matches than the limit.
+// firstMatches is query for callers that have no archive option; o.Limit is at least 1. In a space
+// with a memory limit it searches memory first, where indexes apply, and scans the stores only if
+// memory has fewer matches than the limit.
 func (g *Grid) firstMatches(ctx context.Context, def *space.Definition, f Filter, o QueryOptions) iter.Seq2[Entry, error] {
 	if !g.memoryLimited(def.ID) {
 		return g.query(ctx, def, f, o)
@@ -33,7 +33,7 @@ func (g *Grid) firstMatches(ctx context.Context, def *space.Definition, f Filter
 	}
 }
 
-// matchesInMemory returns up to o.Limit entries in memory that pass a filter.
+// matchesInMemory returns up to o.Limit matching entries that are in memory.
 func (g *Grid) matchesInMemory(ctx context.Context, def *space.Definition, f Filter, o QueryOptions) (found []Entry, err error) {
 	q := cluster.Match{Space: def.ID, AllowScan: o.AllowScan}
 	if q.Template, q.Predicate, err = filterFor(def, f); err != nil {

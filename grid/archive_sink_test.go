@@ -11,7 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// counted is a sink in memory that counts the images that are begun for it.
+// counted is an in-memory sink that counts the partition snapshots started for it.
 type counted struct {
 	*sinktest.Memory
 	images atomic.Int64
@@ -22,9 +22,9 @@ func (c *counted) BeginResync(ctx context.Context, to datapump.Target) (datapump
 	return c.Memory.BeginResync(ctx, to)
 }
 
-// TestANewSinkGetsTheArchive: a sink that comes late to a space with a memory limit gets
-// what rests in the stores too, while the space is written, with one image of each
-// partition: the stores are always a little behind, and they are waited for.
+// TestANewSinkGetsTheArchive: a sink added to a space with a memory limit also gets the archived
+// entries, under concurrent writes, with one snapshot per partition. The stores always lag a
+// little, and the snapshot waits for them.
 func TestANewSinkGetsTheArchive(t *testing.T) {
 	t.Parallel()
 	sink := &counted{Memory: sinktest.NewMemory()}

@@ -9,64 +9,66 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access"
 )
 
-// Bounds of the commands that a batch is cut into. They lie below what one log
-// entry takes, so that commands of several clients share one.
+// Size limits of the commands that a batch is split into. They are below the limits of a log entry,
+// so that commands from several clients can share one.
 const (
 	maxBatchOps   = 512
 	maxBatchBytes = 128 << 10
 )
 
-// Batch is a list of operations that are carried out together: one command for each
-// partition, all at once. The operations of one partition take effect in the
-// order in which they were added; between partitions there is no order. A Batch
-// is used by one goroutine and may be reset and used again.
+// Batch is a list of operations that are sent together: one command per partition, in parallel.
+// Operations in the same partition take effect in the order in which they were added. There is no
+// ordering between partitions.
+//
+// A Batch is not safe for concurrent use. It can be reused after Reset.
 type Batch struct {
 	g      *Grid
 	atomic bool
-	unfit  bool // an operation on a key was refused when it was added
-	// partitions are those of the grid; 0: not known yet. A batch may be older than its grid.
+	unfit  bool // an operation on a key was rejected when it was added
+	// partitions is the grid's partition count, or 0 if not known yet. A batch may be created before
+	// its grid is formed.
 	partitions int
 	steps      []batchStep
 
 	lookups []cluster.Lookup
 	ops     []space.Op
-	links   []opLink       // of ops
-	results []space.Result // of ops that were carried out directly
-	firsts  []int          // the first op of each partition, from 1, in the order of their coming
-	lasts   []int          // by partition: its last op, from 1; 0: none
+	links   []opLink       // parallel to ops
+	results []space.Result // of ops that ran on the single-member fast path
+	firsts  []int          // each partition's first op, 1-based, in order of addition
+	lasts   []int          // by partition: its last op, 1-based; 0: none
 
-	// borrowed says that the batch is this package's own, and copies that its results have to be copied.
+	// borrowed marks a batch from this package's pool. copies means that results must be copied.
 	borrowed, copies bool
 
-	staged bool // what was not carried out directly is in the outbox
+	staged bool // all that did not run on the fast path is in the outbox
 	direct cluster.Direct
 	piece  partitionScratch
 	outbox batchOutbox
-	// syncErr is the outcome of what was carried out directly, if the disk has not said that it has it.
+	// syncErr is set if the fast path ran operations but their sync to disk was not confirmed.
 	syncErr struct{ read, write error }
 }
 
-// batchStep is an operation as the caller counts them.
+// batchStep is an operation as the caller indexes it.
 type batchStep struct {
-	op     int // position in ops, from 1; 0: a lookup, or refused
+	op     int // index in ops, 1-based; 0: a lookup, or rejected
 	lookup int
 	refuse error
 }
 
-// opLink leads from an operation to the next one of its partition, and to its answer.
+// opLink links an operation to the next one in its partition, and to its result.
 type opLink struct {
 	partition space.PartitionID
-	joined    bool          // it shares a command with the one before it: see Batch.Join
-	next      int           // from 1; 0: none
-	call      *cluster.Call // nil: the answer is in results
-	at        int           // in the call
+	joined    bool          // it shares a command with the previous one: see Batch.Join
+	next      int           // 1-based; 0: none
+	call      *cluster.Call // nil: the result is in results
+	at        int           // index in the call
 }
 
-// NewBatch returns an empty batch whose operations succeed or fail one by one. Those on keys have
-// the result ErrUnavailable if they are added before the grid is formed: see [Grid.Ready].
+// NewBatch returns an empty batch whose operations succeed or fail independently. Operations on
+// keys that are added before the grid is formed fail with ErrUnavailable: see [Grid.Ready].
 func (g *Grid) NewBatch() *Batch { return &Batch{g: g} }
 
-// formed reports whether it is known by now which partition a key belongs to.
+// formed reports whether the partition count is known, so that keys can be routed.
 func (b *Batch) formed() bool {
 	if b.partitions == 0 {
 		b.learnPartitions()
@@ -79,19 +81,19 @@ func (b *Batch) learnPartitions() {
 	b.growPartitions(b.partitions)
 }
 
-// growPartitions makes room for so many partitions in lasts.
+// growPartitions extends lasts to the given number of partitions.
 func (b *Batch) growPartitions(partitions int) {
 	b.lasts = append(b.lasts, make([]int, max(partitions-len(b.lasts), 0))...)
 }
 
-// refuseUnfit is Refuse for what fails an atomic batch as a whole.
+// refuseUnfit is Refuse for an error that fails an atomic batch as a whole.
 func (b *Batch) refuseUnfit(err error) int {
 	b.unfit = true
 	return b.Refuse(err)
 }
 
-// borrow returns an empty batch for a few operations, to be released when their results
-// have been taken out of it.
+// borrow returns an empty batch from the pool, for a few operations. Release it after reading its
+// results.
 func (g *Grid) borrow() *Batch {
 	if b, ok := g.batches.Get().(*Batch); ok {
 		return b
@@ -106,8 +108,8 @@ func (g *Grid) release(b *Batch) {
 	g.batches.Put(b)
 }
 
-// NewAtomicBatch returns an empty batch whose operations take effect together or
-// not at all. They must lie in one partition: see [ErrCrossPartition].
+// NewAtomicBatch returns an empty batch whose operations take effect together or not at all. They
+// must all be in one partition: see [ErrCrossPartition].
 func (g *Grid) NewAtomicBatch() *Batch {
 	b := g.NewBatch()
 	b.atomic = true
@@ -134,10 +136,11 @@ func (b *Batch) Reset() {
 // Len returns the number of operations.
 func (b *Batch) Len() int { return len(b.steps) }
 
-// Do adds an operation on a key and returns its place. The operation's slices
-// must not change before the batch has run. Fields that it writes are held against the
-// key field and the declared fields of their space: see [space.Definition]. What does
-// not fit has the result ErrInvalid.
+// Do adds an operation on a key and returns its index in the batch. Do not modify the operation's
+// slices until the batch has run.
+//
+// The fields that it writes are validated against the space's key field and declared fields: see
+// [space.Definition]. If they do not match, its result is ErrInvalid.
 func (b *Batch) Do(op space.Op) int {
 	if op.Kind == space.KindFields || len(op.Mutations) > 0 && op.Mutations[0].Field != "" {
 		if err := b.g.validateOp(&op); err != nil {
@@ -151,11 +154,13 @@ func (b *Batch) Do(op space.Op) int {
 	return len(b.steps) - 1
 }
 
-// DoIn adds an operation for a given partition, for those without a key. It is sent as
-// it is, whatever its space declares. An operation on a key of another partition has the result
-// ErrInvalid, unless it reads or takes an entry that an older release has misplaced there.
+// DoIn adds an operation for a given partition and returns its index. Use it for operations without
+// a key. The operation is not validated against the space's declared fields.
+//
+// An operation on a key of another partition fails with ErrInvalid, unless it reads or takes an
+// entry that an older release misplaced there.
 func (b *Batch) DoIn(p space.PartitionID, op space.Op) int {
-	// The leader would refuse the partition's whole command; this refuses the one operation.
+	// The leader would reject the partition's whole command; this rejects only the one operation.
 	if op.Code != space.OpRead && op.Code != space.OpTake && b.formed() {
 		if err := op.CheckPartition(p, b.partitions); err != nil {
 			return b.refuseUnfit(err)
@@ -165,9 +170,9 @@ func (b *Batch) DoIn(p space.PartitionID, op space.Op) int {
 	return len(b.steps) - 1
 }
 
-// Set adds a write of opaque bytes with the lease of their space, whatever the key has now, and returns
-// its place. It is [Batch.Do] for the commonest operation, at less cost. Key and value must not change
-// before the batch has run.
+// Set adds an unconditional write of raw bytes with the space's default lease, and returns its
+// index. It is a cheaper form of [Batch.Do] for the most common operation. Do not modify key or
+// value until the batch has run.
 func (b *Batch) Set(id space.ID, key, value []byte) int {
 	if !b.formed() {
 		return b.refuseUnfit(errUnformed)
@@ -177,7 +182,7 @@ func (b *Batch) Set(id space.ID, key, value []byte) int {
 	return len(b.steps) - 1
 }
 
-// add makes the place of an operation, and returns it to be filled in.
+// add appends an empty operation and returns it for the caller to fill in.
 func (b *Batch) add(p space.PartitionID) *space.Op {
 	b.ops, b.links = append(b.ops, space.Op{}), append(b.links, opLink{partition: p})
 	n := len(b.ops)
@@ -194,8 +199,8 @@ func (b *Batch) add(p space.PartitionID) *space.Op {
 	return &b.ops[n-1]
 }
 
-// Get adds a read of a key and returns its place. It sees the operations that
-// were added before it, and none of those added after.
+// Get adds a read of a key and returns its index. The read sees the operations added before it, and
+// none of those added after it.
 func (b *Batch) Get(id space.ID, key []byte) int {
 	if !b.formed() {
 		return b.refuseUnfit(errUnformed)
@@ -209,19 +214,17 @@ func (b *Batch) Get(id space.ID, key []byte) int {
 	return len(b.steps) - 1
 }
 
-// Refuse adds an operation that is known to fail, so that the results keep their
-// places.
+// Refuse adds a placeholder whose result is err, so that later results keep their indexes.
 func (b *Batch) Refuse(err error) int {
 	b.steps = append(b.steps, batchStep{refuse: err})
 	return len(b.steps) - 1
 }
 
-// Run carries the batch out and returns when the outcome of every operation is
-// known or ctx has ended. The error is ErrCrossPartition, or nil: what became of
-// an operation is said by Result.
+// Run executes the batch. It blocks until the outcome of every operation is known or ctx ends. It
+// returns only ErrCrossPartition or nil: get the outcome of each operation from [Batch.Result].
 func (g *Grid) Run(ctx context.Context, b *Batch) error { return g.run(ctx, b, false) }
 
-// run is Run. The operations of a joint batch are in one command, and may fail one by one.
+// run implements Run. The operations of a joint batch share one command but may fail independently.
 func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 	if b.atomic && len(b.firsts) > 1 {
 		return ErrCrossPartition
@@ -232,7 +235,7 @@ func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 		}
 		return nil
 	}
-	// A batch that runs again repeats its requests, which is harmless.
+	// Running a batch again resends the same requests, which is harmless.
 	if !b.staged {
 		b.staged, b.copies = true, !b.borrowed && g.copiesFor(ctx)
 		if g.gate != nil && !b.permitted(access.From(ctx)) {
@@ -247,7 +250,7 @@ func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 	return nil
 }
 
-// runLocal is Run for a batch of reads that may be old.
+// runLocal is Run for a batch of reads that may be stale.
 func (g *Grid) runLocal(ctx context.Context, b *Batch) error {
 	b.stage(false)
 	g.router.Read(ctx, cluster.Local, b.outbox.lookups)

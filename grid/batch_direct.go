@@ -7,9 +7,9 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// runDirectly carries the batch out on this goroutine, as far as that is possible, and puts
-// the rest into the outbox. It returns false and does nothing unless the member in this process
-// is the whole grid.
+// runDirectly is the single-member fast path: it executes as much of the batch as it can on the
+// calling goroutine, and puts the rest into the outbox. Unless the embedded member is the whole
+// grid, it does nothing and returns false.
 func (b *Batch) runDirectly(ctx context.Context, node *cluster.Node) bool {
 	if !node.DirectLogged(ctx, &b.direct, b.ops) {
 		return false
@@ -32,8 +32,8 @@ func (b *Batch) runDirectly(ctx context.Context, node *cluster.Node) bool {
 	return true
 }
 
-// A batch looks ahead if it has minPrefetchOps operations, and at maxPrefetchOps of each kind: the entries of
-// more would not stay in the cache.
+// A batch prefetches entries into the CPU cache if it has at least minPrefetchOps operations. It
+// prefetches at most maxPrefetchOps of each kind, because more would not stay in the cache.
 const (
 	minPrefetchOps = 4
 	maxPrefetchOps = 512
@@ -54,8 +54,8 @@ func (b *Batch) prefetch() {
 	b.direct.Fetch()
 }
 
-// doDirectly carries out the operations of one partition, as one command of them would be:
-// who follows the changes sees them together.
+// doDirectly executes one partition's operations as a single command, so that watchers and sinks
+// see their changes together.
 func (b *Batch) doDirectly(first int) bool {
 	p := b.links[first-1].partition
 	if b.links[first-1].next == 0 {
@@ -65,7 +65,7 @@ func (b *Batch) doDirectly(first int) bool {
 	defer c.reset()
 	for i := first; i > 0; i = b.links[i-1].next {
 		if len(c.ops) == maxBatchOps {
-			return false // it is cut into several commands
+			return false // it must be split into several commands
 		}
 		c.ops, c.results = append(c.ops, b.ops[i-1]), append(c.results, space.Result{})
 	}
@@ -79,7 +79,7 @@ func (b *Batch) doDirectly(first int) bool {
 	return true
 }
 
-// partitionScratch is scratch for the operations of one partition, side by side.
+// partitionScratch is a buffer that holds one partition's operations contiguously.
 type partitionScratch struct {
 	ops     []space.Op
 	results []space.Result

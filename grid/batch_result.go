@@ -8,9 +8,10 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Result returns what became of the operation at a place. A failed operation of
-// an atomic batch makes all of them fail: the one that failed with its own
-// error, the others with [space.ErrAborted]. Its entries are the caller's.
+// Result returns the outcome of the operation at an index. The caller owns the returned entries.
+//
+// In an atomic batch, one failed operation fails all of them: it reports its own error, and the
+// others report [space.ErrAborted].
 func (b *Batch) Result(at int) (space.Result, error) {
 	r, err := b.sharedResult(at)
 	if b.copies {
@@ -23,8 +24,8 @@ func (b *Batch) Result(at int) (space.Result, error) {
 	return r, err
 }
 
-// Entry returns what the read at a place of the batch found, or its error. It is
-// Result for reads, with fewer allocations.
+// Entry returns the entry found by the read at an index, or its error. It is Result for reads, with
+// fewer allocations.
 func (b *Batch) Entry(at int) (space.Entry, error) {
 	e, err := b.sharedEntry(at)
 	if b.copies {

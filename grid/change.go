@@ -14,9 +14,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/gocodec"
 )
 
-// ChangePart is a part of a change: a mutation ([Set], [Add], [Push], …) or a
-// condition or option ([If], [IfVersion], [OrCreate], [WithLease], [AllowScan]). A part that
-// was made of what cannot be stored says so when the change is carried out.
+// ChangePart is one argument of a change: a mutation ([Set], [Add], [Push], …), or a condition or
+// option ([If], [IfVersion], [OrCreate], [WithLease], [AllowScan]). If a part is built from a value
+// that cannot be stored, the call that uses it returns the error.
 type ChangePart interface {
 	amend(*space.Op) error
 }
@@ -27,20 +27,20 @@ func (o WriteOption) amend(op *space.Op) error {
 	return nil
 }
 
-// OrCreate makes a change begin with an entry without fields if the key is
-// absent, where it would fail with [ErrNotFound]. The field that holds the key,
-// if the space has one, is set, and [WithLease] says how long the entry lives.
+// OrCreate turns a change into an upsert: if the key is absent, the change starts from an empty
+// entry instead of failing with [ErrNotFound]. The space's key field, if it has one, is filled in.
+// Use [WithLease] to set the new entry's lease.
 func OrCreate() WriteOption {
 	return func(o *space.Op) { o.Flags |= space.FlagCreate }
 }
 
-// AllowScan lets a change by template examine any number of entries if no index
-// serves, where it would fail with [ErrScanRefused].
+// AllowScan lets a change by filter scan any number of entries when no index applies, instead of
+// failing with [ErrScanRefused].
 func AllowScan() WriteOption {
 	return func(o *space.Op) { o.Flags |= space.FlagAllowScan }
 }
 
-// Changed is what a change has made of an entry.
+// Changed is the result of a change: the entry's new value and version.
 type Changed[T any] struct {
 	Value   T
 	Version Version
@@ -49,26 +49,28 @@ type Changed[T any] struct {
 	Fields int
 }
 
-// Change changes the entry under a key where it is, without sending it here and
-// back, and returns what it has become. The parts take effect in order and
-// together or not at all, and once, however often the grid has to send them;
-// nobody sees the entry in between. Other members of the grid are told what is to
-// be done, subscribers and stores what came of it.
+// Change atomically updates the entry under a key on the server and returns its new value. The
+// parts are applied in order, all or nothing, and exactly once even if the request is retried.
+// Readers never see an intermediate state. Replicas receive the mutations; watchers and stores
+// receive the resulting value.
 //
 //	seats.Change(ctx, "A1", grid.Add("stock", -2).Min(0), grid.Set("owner.name", "ada"))
 //
-// Mutations are checked against T. A value is converted to the type of its field where
-// nothing is lost, and is otherwise [ErrInvalid]; a sum that leaves the range of its
-// field is [ErrRange]. A field that T does not have is changed unchecked, with one warning
-// in a member's log, unless T has the tag option strict: then it is [ErrInvalid].
+// Mutations are checked against T. A value is converted to its field's type if that is lossless,
+// and is [ErrInvalid] otherwise. A sum that overflows its field is [ErrRange]. A field that T lacks
+// is changed without checks, and an embedded member logs one warning; if T has the tag option
+// strict, it is [ErrInvalid] instead.
 //
-// It fails with [ErrNotFound] if there is no entry (see [OrCreate]), with
-// [ErrUnmet] or [ErrConflict] if a condition does not hold, with [ErrRange] if a
-// number would leave its bounds or a position its array, with [ErrWrongKind] if
-// something that is there is not what a mutation works on, and with
-// [ErrTooLarge]; nothing has changed then. Should the fields not fit T any more,
-// the error is an [*UnfitError], and Changed has the version that was made all the
-// same.
+// After any of these errors, nothing has changed:
+//
+//   - [ErrNotFound]: there is no such entry (see [OrCreate]).
+//   - [ErrUnmet] or [ErrConflict]: a condition does not hold.
+//   - [ErrRange]: a number would leave its bounds, or an array index is out of range.
+//   - [ErrWrongKind]: an existing value has the wrong type for a mutation.
+//   - [ErrTooLarge]: a size limit is exceeded.
+//
+// If the change succeeds but the entry does not decode into T, the error is an [*UnfitError], and
+// Changed still holds the new version.
 func (s *Space[T]) Change(ctx context.Context, key any, parts ...ChangePart) (Changed[T], error) {
 	e, err := s.g.change(ctx, &s.def, key, s.codec.keyField, s.checked(parts))
 	if err != nil {
@@ -77,15 +79,14 @@ func (s *Space[T]) Change(ctx context.Context, key any, parts ...ChangePart) (Ch
 	return s.changed(e)
 }
 
-// ChangeMatch changes limit entries that pass a filter, or all if there are fewer, each
-// once and as by [Space.Change], and returns what they have become, or ErrNotFound.
-// Within a partition they are the oldest ones; which partition is asked first is left to
-// chance. One call changes at most 4,096 entries or 4 MiB in a partition, and about
-// 64 MiB in all.
+// ChangeMatch changes up to limit entries that match a filter, each once and as [Space.Change]
+// does. It returns their new values, or ErrNotFound. Within a partition it picks the oldest
+// entries; the first partition is chosen at random. One call changes at most 4,096 entries or 4 MiB
+// per partition, and about 64 MiB in total.
 //
-// The entries of one partition are changed together or not at all. If a partition fails
-// after others have changed theirs, those are returned with [ErrPartial], or with
-// [ErrIndeterminate]. [Grid.Transact] changes all or nothing.
+// The change is atomic within each partition. If a partition fails after others have succeeded, the
+// changed entries are returned with [ErrPartial] or [ErrIndeterminate]. Use [Grid.Transact] to
+// change all or nothing.
 func (s *Space[T]) ChangeMatch(ctx context.Context, f Filter, limit int, parts ...ChangePart) ([]Changed[T], error) {
 	es, err := s.g.changeMatch(ctx, &s.typed, s.bound(f), limit, s.checked(parts))
 	if len(es) == 0 {
@@ -119,8 +120,8 @@ func (g *Grid) Change(ctx context.Context, spaceName string, key any, parts ...C
 	return c, err
 }
 
-// ChangeMatch changes the first entries of a space that pass a filter, as
-// [Space.ChangeMatch] does.
+// ChangeMatch changes up to limit entries of a space that match a filter, as [Space.ChangeMatch]
+// does.
 func (g *Grid) ChangeMatch(ctx context.Context, spaceName string, f Filter, limit int, parts ...ChangePart) ([]Entry, error) {
 	def, err := g.Describe(ctx, spaceName)
 	if err != nil {
@@ -130,8 +131,8 @@ func (g *Grid) ChangeMatch(ctx context.Context, spaceName string, f Filter, limi
 	return g.ownEntries(ctx, es), err
 }
 
-// change is Change once the space is known. field makes the value of the field
-// that holds the key.
+// change implements Change for a resolved space. field converts the key to the value of the key
+// field.
 func (g *Grid) change(ctx context.Context, def *space.Definition, key any, field func(key any) (any, error), parts []ChangePart) (Changed[Entry], error) {
 	op, err := keyedChangeOp(def, key, field, parts)
 	if err != nil {
@@ -169,8 +170,8 @@ func keyedChangeOp(def *space.Definition, key any, field func(key any) (any, err
 	return op, nil
 }
 
-// keyField returns what the field of a key holds in an entry without a Go type:
-// the key as it is given, text if its bytes are.
+// keyField returns the key field's value for an entry without a Go type: the key as given, with
+// bytes converted to a string if they are valid UTF-8.
 func keyField(key any) (any, error) {
 	if b, ok := key.([]byte); ok && utf8.Valid(b) {
 		return string(b), nil
@@ -182,7 +183,7 @@ func keyField(key any) (any, error) {
 	return key, nil
 }
 
-// ownKey returns a key without the part that routes it.
+// ownKey returns a key without its routing part.
 func ownKey(def *space.Definition, key any) any {
 	switch k := key.(type) {
 	case RoutedKey:
@@ -195,7 +196,7 @@ func ownKey(def *space.Definition, key any) any {
 	return key
 }
 
-// keyField returns what T's key field holds under a key.
+// keyField returns the value of T's key field for a key.
 func (c *codec[T]) keyField(given any) (any, error) {
 	key, err := Key(given)
 	if err != nil {
@@ -217,7 +218,7 @@ func (c *codec[T]) keyField(given any) (any, error) {
 	case f.Kind() == reflect.Slice:
 		f.SetBytes(key)
 	default:
-		_ = f.Addr().Interface().(encoding.TextUnmarshaler).UnmarshalText(key) // the text then differs
+		_ = f.Addr().Interface().(encoding.TextUnmarshaler).UnmarshalText(key) // a failure shows in the comparison below
 	}
 	if !bytes.Equal(keyOf(f), key) {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%q is no key of type %s", key, f.Type()), Hint: "give the key as the key field's type"}
@@ -228,7 +229,7 @@ func (c *codec[T]) keyField(given any) (any, error) {
 	return f.Interface(), nil
 }
 
-// changeMatch is ChangeMatch once the space is known.
+// changeMatch implements ChangeMatch for a resolved space.
 func (g *Grid) changeMatch(ctx context.Context, def *space.Definition, f Filter, limit int, parts []ChangePart) ([]Entry, error) {
 	template, condition, err := filterFor(def, f)
 	if err != nil {
@@ -253,7 +254,7 @@ func (g *Grid) changeMatch(ctx context.Context, def *space.Definition, f Filter,
 	return entriesOf(es), err
 }
 
-// changeOp puts the parts of a change together.
+// changeOp builds an operation from the parts of a change.
 func changeOp(code space.OpCode, def *space.Definition, parts []ChangePart) (space.Op, error) {
 	op := space.Op{Code: code, Space: def.ID, Flags: space.FlagReturn, Kind: space.KindFields}
 	for _, p := range parts {
@@ -283,7 +284,7 @@ func changeOp(code space.OpCode, def *space.Definition, parts []ChangePart) (spa
 	return op, nil
 }
 
-// errPath wraps what is wrong with a mutation, or returns nil.
+// errPath adds the mutation's name and path to err. It returns nil if err is nil.
 func errPath(what, path string, err error) error {
 	if err == nil {
 		return nil

@@ -8,52 +8,51 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Token is the proof of a claim; its text is "epoch-number". The tokens under
-// which one entry is claimed only grow, also over failures of members. A holder that
-// sends its token along with whatever it writes elsewhere can be told from one that
-// came after it: see [space.Token.Compare].
+// Token is the fencing token of a claim. Its text form is "epoch-number". Successive claims on an
+// entry get increasing tokens, even across member failures. Send the token with writes to other
+// systems so that they can detect a stale holder: see [space.Token.Compare].
 type Token = space.Token
 
-// ParseToken reads the text of a token.
+// ParseToken parses the text form of a token.
 func ParseToken(s string) (Token, error) { return space.ParseToken(s) }
 
-// ErrFenced is returned to the holder of a claim that has ended: its lease was
-// over, or it was settled already. Somebody else may have the entry by now.
+// ErrFenced is returned to the holder of a claim that has ended, because its lease expired or it
+// was already acked or nacked. Another worker may hold the entry by now.
 var ErrFenced = space.ErrFenced
 
-// ErrClaimed is returned to whoever would read, take or write an entry that a
-// claim hides, by its key.
+// ErrClaimed is returned when you read, take or write a claimed entry by its key.
 var ErrClaimed = space.ErrClaimed
 
-// ClaimOptions say how entries are claimed.
+// ClaimOptions configure a claim.
 type ClaimOptions struct {
-	// Lease is how long the claim lasts unless it is extended; 0 is the space's
-	// own, which is [space.DefaultClaimLease] if it has none.
+	// Lease is how long the claim lasts unless it is extended. 0 uses the space's claim lease, which
+	// defaults to [space.DefaultClaimLease].
 	Lease time.Duration
-	// Wait is how long to wait if there is no such entry; 0 does not wait,
-	// Forever waits until the context ends.
+	// Wait is how long to block if there is no such entry. 0 does not block; Forever blocks until the
+	// context ends.
 	Wait      time.Duration
-	Limit     int  // at most so many entries; 0 is 1
-	AllowScan bool // examine any number of entries if no index serves
+	Limit     int  // maximum number of entries; 0 means 1
+	AllowScan bool // scan any number of entries if no index applies
 }
 
-// Claim is an entry that is held: nobody else sees it until the claim is
-// acknowledged, which removes it, or given back, or its lease ends, which shows it
-// again in its old place. Space, Entry.Key and Token are all that it takes to
-// settle it, in any process: see [Grid.Ack].
+// Claim is a time-limited reservation of an entry, like a message under a queue's visibility
+// timeout. The entry is hidden from other clients while the claim lasts. Ack removes it; Nack or
+// the expiry of the lease makes it visible again in its original position.
+//
+// Space, Entry.Key and Token are enough to ack or nack the claim from any process: see [Grid.Ack].
 type Claim struct {
 	Space    string
 	Entry    Entry
 	Token    Token
 	Attempts int           // earlier claims of the entry that ended without an Ack
-	Lease    time.Duration // from the moment at which it was granted
+	Lease    time.Duration // counted from when the claim was granted
 
 	g     *Grid
 	space space.ID
 }
 
-// Claim hides the entry under a key and returns it, or ErrNotFound; ErrClaimed if
-// somebody else holds it. With ClaimOptions.Wait it waits until it is there.
+// Claim claims the entry under a key. It returns ErrNotFound if there is none, and ErrClaimed if it
+// is already claimed. With ClaimOptions.Wait it blocks until the entry is available.
 func (g *Grid) Claim(ctx context.Context, spaceName string, key any, o ClaimOptions) (*Claim, error) {
 	def, err := g.Describe(ctx, spaceName)
 	if err != nil {
@@ -66,11 +65,12 @@ func (g *Grid) Claim(ctx context.Context, spaceName string, key any, o ClaimOpti
 	return g.claimOf(&def, e, o.Lease), nil
 }
 
-// ClaimMatch hides entries that pass a filter and returns them, or ErrNotFound:
-// as [Grid.TakeMatch] takes them, but for the time of a lease. Work that is
-// claimed is done at least once: a holder that dies loses its claims when their
-// leases end, and others get the entries. It spends at most about a quarter of the
-// lease on filling its limit.
+// ClaimMatch claims entries that match a filter, or returns ErrNotFound. It selects entries as
+// [Grid.TakeMatch] does, but only hides them for the duration of a lease. It spends at most about a
+// quarter of the lease on filling its limit.
+//
+// Claims give at-least-once processing: if a holder dies, its leases expire and other workers get
+// the entries.
 func (g *Grid) ClaimMatch(ctx context.Context, spaceName string, f Filter, o ClaimOptions) ([]*Claim, error) {
 	def, err := g.Describe(ctx, spaceName)
 	if err != nil {
@@ -79,7 +79,7 @@ func (g *Grid) ClaimMatch(ctx context.Context, spaceName string, f Filter, o Cla
 	return g.claimMatch(ctx, &def, f, o)
 }
 
-// claimMatch is ClaimMatch once the space is known.
+// claimMatch implements ClaimMatch for a resolved space.
 func (g *Grid) claimMatch(ctx context.Context, def *space.Definition, f Filter, o ClaimOptions) ([]*Claim, error) {
 	template, condition, err := filterFor(def, f)
 	if err != nil {
@@ -106,24 +106,25 @@ func (g *Grid) claimOf(def *space.Definition, e space.Entry, lease time.Duration
 	}
 }
 
-// NackOptions say how a claimed entry is given back.
+// NackOptions configure how a claimed entry is released.
 type NackOptions struct {
-	Delay time.Duration // nobody sees it before that; 0 shows it at once
-	// Uncounted does not count the claim as an attempt, of which the space may
-	// allow so many: for a holder that did not try.
+	Delay time.Duration // how long the entry stays hidden; 0 makes it visible at once
+	// Uncounted keeps the claim from counting towards the space's limit on attempts. Use it if the
+	// holder did not try to process the entry.
 	Uncounted bool
 }
 
-// Ack ends a claim and removes the entry: the work is done. It is ErrFenced if
-// there is no such claim any more, and then nothing has changed.
+// Ack marks the work as done: it ends the claim and removes the entry. If the claim has already
+// ended, it returns ErrFenced and changes nothing.
 func (g *Grid) Ack(ctx context.Context, spaceName string, key []byte, t Token) error {
 	return g.settleClaim(ctx, spaceName, key, space.Op{Code: space.OpAck, Token: t})
 }
 
-// Nack ends a claim and shows the entry again, in its old place, changed by
-// mutations if there are any. An entry that has no attempt left moves to the
-// space's dead letters instead. It is ErrFenced if there is no such claim any more,
-// or an error of a mutation; then nothing has changed.
+// Nack ends a claim, applies the given mutations, if any, and makes the entry visible again in its
+// original position. An entry with no attempts left moves to the dead-letter space instead.
+//
+// Nack returns ErrFenced if the claim has already ended, or the error of a mutation. In both cases
+// nothing has changed.
 func (g *Grid) Nack(ctx context.Context, spaceName string, key []byte, t Token, o NackOptions, parts ...ChangePart) error {
 	def, err := g.Describe(ctx, spaceName)
 	if err != nil {
@@ -148,14 +149,14 @@ func (g *Grid) Nack(ctx context.Context, spaceName string, key []byte, t Token, 
 	return g.settleClaim(ctx, spaceName, key, op)
 }
 
-// Extend makes a claim last for lease from now on, 0 for the space's own lease. It
-// is ErrFenced if there is no such claim any more.
+// Extend renews a claim so that it expires after lease, counted from now. 0 uses the space's claim
+// lease. It returns ErrFenced if the claim has already ended.
 func (g *Grid) Extend(ctx context.Context, spaceName string, key []byte, t Token, lease time.Duration) error {
 	return g.settleClaim(ctx, spaceName, key, space.Op{Code: space.OpExtend, Token: t, Lease: lease})
 }
 
-// settleClaim carries out an operation of a claim's holder, which is judged by
-// its token; the key says where.
+// settleClaim executes an ack, nack or extension. The token identifies the claim; the key only
+// selects the partition.
 func (g *Grid) settleClaim(ctx context.Context, spaceName string, key []byte, op space.Op) error {
 	def, err := g.Describe(ctx, spaceName)
 	if err != nil {
@@ -172,12 +173,12 @@ func (g *Grid) settleClaim(ctx context.Context, spaceName string, key []byte, op
 // Ack removes the entry: see [Grid.Ack].
 func (c *Claim) Ack(ctx context.Context) error { return c.g.Ack(ctx, c.Space, c.Entry.Key, c.Token) }
 
-// Nack gives the entry back: see [Grid.Nack].
+// Nack releases the entry: see [Grid.Nack].
 func (c *Claim) Nack(ctx context.Context, o NackOptions, parts ...ChangePart) error {
 	return c.g.Nack(ctx, c.Space, c.Entry.Key, c.Token, o, parts...)
 }
 
-// Extend makes the claim last for lease from now on: see [Grid.Extend].
+// Extend renews the claim for lease, counted from now: see [Grid.Extend].
 func (c *Claim) Extend(ctx context.Context, lease time.Duration) error {
 	return c.g.Extend(ctx, c.Space, c.Entry.Key, c.Token, lease)
 }

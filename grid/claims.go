@@ -10,17 +10,17 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// unfitDelay is how long an entry rests that was claimed and does not fit the Go
-// type it was claimed as, so that it does not keep a worker from the others.
+// unfitDelay is how long a claimed entry stays hidden after it failed to decode into its Go type,
+// so that it does not keep a worker from other entries.
 const unfitDelay = time.Second
 
-// Held is a claim with the value of its entry.
+// Held is a claim together with the decoded value of its entry.
 type Held[T any] struct {
 	*Claim
 	Value T
 }
 
-// Claim hides the entry under a key and returns it, or ErrNotFound: see [Grid.Claim].
+// Claim claims the entry under a key, or returns ErrNotFound: see [Grid.Claim].
 func (s *Space[T]) Claim(ctx context.Context, key any, o ClaimOptions) (*Held[T], error) {
 	c, err := s.g.Claim(ctx, s.def.Name, key, o)
 	if err != nil {
@@ -29,8 +29,8 @@ func (s *Space[T]) Claim(ctx context.Context, key any, o ClaimOptions) (*Held[T]
 	return s.held(ctx, c)
 }
 
-// ClaimMatch hides an entry that passes a filter and returns it, or ErrNotFound:
-// see [Grid.ClaimMatch]. It claims one; Limit does not count.
+// ClaimMatch claims one entry that matches a filter, or returns ErrNotFound: see [Grid.ClaimMatch].
+// ClaimOptions.Limit is ignored.
 func (s *Space[T]) ClaimMatch(ctx context.Context, f Filter, o ClaimOptions) (*Held[T], error) {
 	o.Limit = 1
 	cs, err := s.g.claimMatch(ctx, &s.typed, s.bound(f), o)
@@ -40,7 +40,7 @@ func (s *Space[T]) ClaimMatch(ctx context.Context, f Filter, o ClaimOptions) (*H
 	return s.held(ctx, cs[0])
 }
 
-// held adds the value to a claim, or gives the entry back if there is none.
+// held decodes the value of a claimed entry, or releases the entry if that fails.
 func (s *Space[T]) held(ctx context.Context, c *Claim) (*Held[T], error) {
 	h := &Held[T]{Claim: c}
 	err := s.codec.decode(space.Entry{Value: c.Entry.Value, Kind: c.Entry.Kind}, &h.Value)
@@ -50,8 +50,8 @@ func (s *Space[T]) held(ctx context.Context, c *Claim) (*Held[T], error) {
 	return h, nil
 }
 
-// Claims yields entries that pass a filter, each claimed for the loop's body, one
-// after the other and for as long as ctx lasts:
+// Claims is a consumer loop: it claims entries that match a filter and yields them one at a time,
+// until ctx ends.
 //
 //	for job, err := range jobs.Claims(ctx, grid.Where("state = 'new'"), grid.ClaimOptions{Lease: time.Minute}) {
 //		if err != nil { … }
@@ -62,14 +62,13 @@ func (s *Space[T]) held(ctx context.Context, c *Claim) (*Held[T], error) {
 //		err = job.Ack(ctx)
 //	}
 //
-// It waits for the next one for ClaimOptions.Wait, and ends when there was none;
-// 0 waits for ever. The body acknowledges each or gives it back; what it does
-// neither with comes to others when the lease ends. ClaimOptions.Limit fetches so
-// many at a time, whose leases begin together; those that are left when the loop
-// ends are given back.
+// It waits up to ClaimOptions.Wait for the next entry and ends if none arrives. Here a Wait of 0
+// means forever. The loop body should ack or nack each claim; otherwise the entry is redelivered
+// when its lease expires. ClaimOptions.Limit prefetches that many entries at a time, and their
+// leases start together. Prefetched entries that are left when the loop ends are released.
 //
-// An entry that does not fit T is reported as an [*UnfitError], and the loop may
-// go on. After any other error nothing follows; the end of ctx is one.
+// An entry that does not decode into T is reported as an [*UnfitError], and the loop may continue.
+// Any other error, including the end of ctx, ends the iteration.
 func (s *Space[T]) Claims(ctx context.Context, f Filter, o ClaimOptions) iter.Seq2[*Held[T], error] {
 	o.Wait = cmp.Or(o.Wait, Forever)
 	return func(yield func(*Held[T], error) bool) {
@@ -94,11 +93,11 @@ func (s *Space[T]) Claims(ctx context.Context, f Filter, o ClaimOptions) iter.Se
 	}
 }
 
-// releaseTimeout bounds giving back what a loop has not come to.
+// releaseTimeout limits the time spent on releasing prefetched claims.
 const releaseTimeout = 5 * time.Second
 
-// releaseClaims gives claims back that nobody has looked at. Those that it does not
-// reach end with their leases.
+// releaseClaims nacks claims that were never yielded. Those that it cannot reach expire with their
+// leases.
 func (g *Grid) releaseClaims(ctx context.Context, cs []*Claim) {
 	if len(cs) == 0 {
 		return

@@ -10,8 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 )
 
-// TestClosedGridSaysSo: whoever uses a grid after Close learns it at once, and not when
-// the time for an answer is up.
+// TestClosedGridSaysSo: a call after Close fails immediately instead of timing out.
 func TestClosedGridSaysSo(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
 		for _, x := range []struct {

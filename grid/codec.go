@@ -14,7 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
-// codec turns values of a struct type into entries and back, as its tags say.
+// codec converts between values of a struct type and entries, according to the type's tags.
 type codec[T any] struct {
 	*structLayout
 }
@@ -38,8 +38,8 @@ func keyable(t reflect.Type) bool {
 	return gocodec.TextKey(t)
 }
 
-// keyOf returns the entry key of a value: the text of its key field, behind the
-// {text of its routing field} if there is one and the key has no {tag} itself.
+// keyOf returns the entry key of a value: the text of its key field, prefixed with {routing value}
+// if T has a routing field and the key has no {tag} of its own.
 func (c *codec[T]) keyOf(v *T) []byte {
 	f := reflect.ValueOf(v).Elem()
 	key := keyOf(f.Field(c.key))
@@ -49,10 +49,9 @@ func (c *codec[T]) keyOf(v *T) []byte {
 	return routedKey(keyOf(f.Field(c.routing)), key)
 }
 
-// RoutedKey is the key of an entry in a space with a routing field: entries whose
-// routing fields have the same text lie in one partition. Both are of types
-// that [Key] takes. The entry's key is "{Routing}Key", or Key as it is if that
-// has a {tag} already.
+// RoutedKey is the key of an entry in a space with a routing field. Entries whose routing values
+// have the same text share a partition. Both fields must have types that [Key] accepts. The stored
+// key is "{Routing}Key", or just Key if that already contains a {tag}.
 type RoutedKey struct {
 	Routing, Key any
 }
@@ -64,7 +63,7 @@ func routedKey(routing, key []byte) []byte {
 	return fmt.Appendf(nil, "{%s}%s", routing, key)
 }
 
-// unrouted returns a key without the {tag} that routedKey puts before it.
+// unrouted strips the {tag} prefix that routedKey adds.
 func unrouted(key []byte) []byte {
 	if end := bytes.IndexByte(key, '}'); end > 1 && key[0] == '{' && end+1 < len(key) {
 		return key[end+1:]
@@ -144,8 +143,8 @@ func (c *codec[T]) inEntry(e space.Entry, err error) error {
 	return &space.Error{Code: cause.Code, Detail: fmt.Sprintf("entry %q: %s", e.Key, cause.Detail), Hint: cause.Hint}
 }
 
-// withTypedKey returns fields whose key field has T's type, if it holds such a key as text:
-// so it is filled in for a writer that names the key alone.
+// withTypedKey converts a key field that holds text to the type of T's key field. The field is
+// filled in as text when a writer supplies only the key.
 func (c *codec[T]) withTypedKey(fields []byte) ([]byte, bool) {
 	field, _ := msgp.Field(fields, c.keyName)
 	text, _, err := msgp.ReadString(field)
@@ -162,15 +161,15 @@ func (c *codec[T]) withTypedKey(fields []byte) ([]byte, bool) {
 	return fields, err == nil
 }
 
-// Marshal returns the canonical msgpack form of a Go value. Structs become maps under the names in
-// their grid tags; the package comment describes the stored form of other types.
+// Marshal returns the canonical msgpack encoding of a Go value. Structs become maps keyed by the
+// names in their grid tags; the package comment describes the stored form of other types.
 //
-// The error names the field. It is ErrTooLarge above 1 MiB, and otherwise ErrInvalid: for a value that
-// is nested more than 16 deep or contains itself, and for one that would not be read back as it is.
+// Errors name the field. A value above 1 MiB is ErrTooLarge. A value that is nested more than 16
+// levels deep, contains itself or would not survive a round trip is ErrInvalid.
 func Marshal(v any) ([]byte, error) { return gocodec.Marshal(v) }
 
-// unstorable is the refusal of a value that msgp does not take. The hint is for all
-// but its size.
+// unstorable returns the error for a value that msgp rejects. The hint is used unless the value is
+// too large.
 func unstorable(err error, hint string) error {
 	if errors.Is(err, msgp.ErrTooLarge) {
 		return &space.Error{Code: space.CodeTooLarge, Detail: err.Error(), Hint: "split it over several entries"}
@@ -178,9 +177,10 @@ func unstorable(err error, hint string) error {
 	return &space.Error{Code: space.CodeInvalid, Detail: err.Error(), Hint: hint}
 }
 
-// Unmarshal fills the value that v points to from msgpack, which may come from anywhere. It converts
-// where nothing is lost, as a write to a declared field does: 5.0 and "5" fit an int, RFC 3339 text
-// fits a time.Time, and nil gives the zero value. A float32 gets the nearest value that it has.
+// Unmarshal decodes msgpack from any source into the value that v points to. It applies lossless
+// conversions, as a write to a declared field does: 5.0 and "5" decode into an int, RFC 3339 text
+// into a time.Time, and nil into the zero value. A float32 is rounded to the nearest value.
 //
-// What does not fit is ErrWrongKind; the error names the field, the stored type and the Go type.
+// A value that cannot be converted is ErrWrongKind. The error names the field, the stored type and
+// the Go type.
 func Unmarshal(b []byte, v any) error { return gocodec.Unmarshal(b, v) }

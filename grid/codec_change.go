@@ -19,7 +19,7 @@ func (a Addition[N]) asMutation() Mutation { return a.m }
 type checkedParts struct {
 	layout *structLayout
 	parts  []ChangePart
-	// unknown is told of a mutation of a field that the struct lacks; it may be nil.
+	// unknown is called for a mutation of a field that the struct lacks. It may be nil.
 	unknown func(path string)
 }
 
@@ -75,7 +75,7 @@ func (s *Space[T]) warnUnknown(path string) {
 	}
 }
 
-// Nack gives the entry back: see [Grid.Nack]. Mutations are checked against T as by [Space.Change].
+// Nack releases the entry: see [Grid.Nack]. Mutations are checked against T as in [Space.Change].
 func (h Held[T]) Nack(ctx context.Context, o NackOptions, parts ...ChangePart) error {
 	if c, err := newCodec[T](); err == nil && len(parts) > 0 {
 		parts = []ChangePart{&checkedParts{layout: c.structLayout, parts: parts}}

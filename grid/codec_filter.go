@@ -16,9 +16,10 @@ import (
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
-// A filter is made before its space is known, but the stored form of a value such as a UUID depends on
-// the tag of its field. So a condition keeps such arguments, and is bound to a space when it is used:
-// each constant is replaced by the values that stand for it in its field.
+// Filter arguments are bound late. A filter is built before its space is known, but the stored form
+// of a value such as a UUID depends on the tag of its field. So a condition keeps such arguments,
+// and is bound to a space when it is used: each constant is replaced by the stored values that
+// represent it in its field.
 
 // conditionArguments are the arguments that have several forms, by the constant that each was parsed as.
 type conditionArguments struct {
@@ -140,7 +141,7 @@ func (c Condition) untyped(def *space.Definition) Condition {
 	return c.bind(untypedBinder(def))
 }
 
-// untypedBinder looks for an argument in each form that its field may hold.
+// untypedBinder matches an argument in each form that its field may hold.
 func untypedBinder(def *space.Definition) constantBinder {
 	return func(path []string, op string, a gocodec.Argument) ([][]byte, error) {
 		values, err := a.Untyped(path, op)
@@ -152,7 +153,7 @@ func untypedBinder(def *space.Definition) constantBinder {
 			return err != nil || def.CheckFilter(nil, p.Append(nil)) != nil
 		})
 		if len(admitted) == 0 {
-			return values[:1], nil // for the check of the filter to explain
+			return values[:1], nil // so that CheckFilter reports the error
 		}
 		return admitted, nil
 	}
@@ -207,8 +208,8 @@ type failedFilter struct{ err error }
 //nolint:unparam // a Filter has two parts
 func (f failedFilter) parts() (template, condition []byte, err error) { return nil, nil, f.err }
 
-// bindFilter binds both parts of a filter. A field of the template for which several values stand moves
-// into the condition.
+// bindFilter binds both parts of a filter. A template field with several stored forms moves into
+// the condition.
 func bindFilter(f Filter, binder constantBinder) Filter {
 	var n combinedFilter
 	switch f := f.(type) {

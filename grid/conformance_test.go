@@ -16,8 +16,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/spacetest"
 )
 
-// repeats is what a handle has no way to be asked for: it repeats by itself, which
-// the workload under failures shows.
+// repeats cannot be requested from a handle: it retries by itself, which the workload under
+// failures covers.
 const repeats = "entries/a request that is repeated takes effect once"
 
 // A member in this process offers spaces as they are meant to be.

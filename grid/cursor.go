@@ -9,10 +9,10 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Cursor is a watcher's position: opaque text that any member understands.
+// Cursor is a watcher's position. It is opaque text that is valid on any member.
 type Cursor string
 
-// The formats of cursors: of one space, and of several or all.
+// Cursor formats: for one space, and for several or all.
 const (
 	cursorOfOne     = 1
 	cursorOfSeveral = 2
@@ -20,7 +20,7 @@ const (
 
 var cursorTable = crc32.MakeTable(crc32.Castagnoli)
 
-// cursor returns the cursor of the places in all partitions; none if one is not known.
+// cursor encodes the positions in all partitions. It returns "" if one of them is unknown.
 func (w *Watcher) cursor(ids []space.ID, places []watchPosition) Cursor {
 	if slices.ContainsFunc(places, func(x watchPosition) bool { return !x.known }) {
 		return ""
@@ -36,7 +36,7 @@ func (w *Watcher) cursor(ids []space.ID, places []watchPosition) Cursor {
 	return Cursor(base64.RawURLEncoding.EncodeToString(b))
 }
 
-// appendCursorScope appends which spaces a cursor is of.
+// appendCursorScope appends the spaces that a cursor covers.
 func appendCursorScope(b []byte, ids []space.ID, all bool) []byte {
 	if !all && len(ids) == 1 {
 		return binary.AppendUvarint(append(b, cursorOfOne), uint64(ids[0]))
@@ -52,8 +52,8 @@ func appendCursorScope(b []byte, ids []space.ID, all bool) []byte {
 	return b
 }
 
-// decode reads a cursor of some spaces, which are in order, into a place for each partition. One of
-// all spaces can be continued as long as those that it is of are there, and others may have come.
+// decode parses a cursor for the given sorted spaces into one position per partition. A cursor for
+// all spaces stays valid while every space that it lists exists, even if others have been created.
 func (c Cursor) decode(ids []space.ID, all bool, places []watchPosition) error {
 	bad := &space.Error{Code: space.CodeInvalid, Detail: "this is not a cursor of this space", Hint: "begin with a snapshot"}
 	b, err := base64.RawURLEncoding.DecodeString(string(c))
@@ -90,7 +90,7 @@ func (c Cursor) decode(ids []space.ID, all bool, places []watchPosition) error {
 	return nil
 }
 
-// cursorReader takes a cursor apart. What is not there reads as zero.
+// cursorReader parses a cursor. Missing data reads as zero.
 type cursorReader struct{ b []byte }
 
 func (r *cursorReader) next() uint64 {
@@ -103,7 +103,7 @@ func (r *cursorReader) next() uint64 {
 	return v
 }
 
-// scope reads what appendCursorScope wrote; no space if it is something else.
+// scope reads what appendCursorScope wrote. It returns no spaces for an unknown format.
 func (r *cursorReader) scope() (ids []space.ID, all bool) {
 	switch r.next() {
 	case cursorOfOne:

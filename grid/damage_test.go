@@ -17,7 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/ports"
 )
 
-// trio is three members with real folders, that meet over loopback.
+// trio is three members with real data directories, connected over loopback.
 type trio struct {
 	t       testing.TB
 	configs []grid.Config
@@ -128,8 +128,7 @@ func (x *trio) stored(i int) {
 	x.t.Fatalf("the store of member %d is %+v", i, s)
 }
 
-// hurt does something to every file of a kind in a folder, and returns how many
-// there were.
+// hurt damages every file of a kind in a directory, and returns their number.
 func hurt(t *testing.T, dir, kind string, do func([]byte) []byte) (hit int) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -241,8 +240,8 @@ func testDamagedFiles(t *testing.T, dirs []string, kind string, do func([]byte) 
 	}
 }
 
-// A lone member that has lost its logs and its store says so, and where; nothing is
-// begun anew until the loss is accepted.
+// A single member that has lost its logs and its store reports that, with the location. It does not
+// start over until the loss is accepted.
 func TestALoneMemberWithDamagedFilesRefuses(t *testing.T) {
 	c := grid.Config{Dir: t.TempDir(), Name: "m1", Partitions: 4, OnFatal: func(err error) { t.Error(err) }}
 	g, err := grid.Open(t.Context(), c)

@@ -8,30 +8,30 @@ import (
 	"github.com/spacegrid/spacegrid/internal/declared"
 )
 
-// keepCurrent makes the handle hear of altered definitions from now on, as a member does.
+// keepCurrent makes a remote handle track altered definitions from here on, as a member does.
 func (g *Grid) keepCurrent() {
 	if g.node == nil {
 		g.refresher.begin(g.unguarded)
 	}
 }
 
-// current returns the definition that a space has now. It must not be changed.
+// current returns the current definition of a space, which must not be modified.
 func (g *Grid) current(id space.ID) (*space.Definition, bool) {
 	g.keepCurrent()
 	return g.unguarded.State().SpaceByID(id)
 }
 
-// validateOp holds an operation against the definition that its space has now.
+// validateOp validates an operation against the current definition of its space.
 func (g *Grid) validateOp(op *space.Op) error {
 	def, ok := g.current(op.Space)
 	if !ok {
-		return nil // the partition says so
+		return nil // the partition reports the missing space
 	}
 	return declared.Conform(def, op)
 }
 
-// entry returns a value as it is written. One that its space would convert to what T
-// cannot read is refused.
+// entry encodes a value for writing. It rejects a value that T could not decode after its
+// conversion to the space's declared types.
 func (s *Space[T]) entry(v *T) (Entry, error) {
 	value, err := s.codec.encode(v)
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 )
 
-// Every way to write is held against the definition, also one that somebody else has altered.
+// Every kind of write is validated against the definition, even one that another client has
+// altered.
 func TestWritesFitTheDefinition(t *testing.T) {
 	type visit struct {
 		ID    int    `grid:"id,key"`

@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// identifyAfter is how long members may take to answer before the addresses are asked what
-	// else listens there, identifyEvery how often that is repeated.
+	// If no member has answered after identifyAfter, the addresses are probed for other protocols. The
+	// probe is repeated every identifyEvery.
 	identifyAfter = 200 * time.Millisecond
 	identifyEvery = time.Second
 
 	whichPort = "use the address of --listen, by default port 7381"
 )
 
-// awaitMembers waits for ready, but not if every address turns out to be that of something else.
+// awaitMembers waits for ready, but fails early if no address turns out to be a member's peer port.
 func awaitMembers(ctx context.Context, ready func(context.Context) error, dial wire.Dialer, addrs []string) error {
 	waiting, stop := context.WithCancel(ctx)
 	defer stop()
@@ -44,14 +44,15 @@ func awaitMembers(ctx context.Context, ready func(context.Context) error, dial w
 		return fmt.Errorf("grid: %w", wrong)
 	case wrong != nil:
 		return &dialError{fmt.Errorf("grid: %w (%s)", wrong, whichPort)}
-	case errors.Is(err, ErrIndeterminate) && ctx.Err() != nil: // a question has no outcome that could be unknown
+	case errors.Is(err, ErrIndeterminate) && ctx.Err() != nil: // a read has no outcome that could be unknown
 		return &dialError{fmt.Errorf("grid: something listens at %s, but no member of a formed cluster has answered (%s): %w",
 			strings.Join(addrs, " or "), whichPort, ctx.Err())}
 	}
 	return err
 }
 
-// wrongPorts says what answers at each address, nil if one may be a member's.
+// wrongPorts returns an error that describes what answers at each address, or nil if one of them
+// may be a member.
 func wrongPorts(ctx context.Context, dial wire.Dialer, addrs []string) (all error) {
 	for _, addr := range addrs {
 		wrong := wire.Identify(ctx, dial, addr)

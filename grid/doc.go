@@ -1,7 +1,6 @@
-// Package grid is what applications import: a replicated, partitioned, in-memory
-// space of entries, either as a member inside the application's own process
-// ([Open]) or from outside ([Dial]). Both give a [Grid], so that code written for
-// one runs on the other.
+// Package grid is the Go API of Spacegrid, a replicated, partitioned, in-memory data grid. [Open]
+// embeds a member in your process, and [Dial] connects to a remote cluster. Both return a [Grid],
+// so the same code runs embedded or remote.
 //
 //	g, err := grid.Open(ctx, grid.Config{}) // one member, in memory, no listener
 //	if err != nil { … }
@@ -19,14 +18,14 @@
 //	for seat, err := range seats.Query(ctx, grid.Where("row < ? and buyer = ''", 10)) { … }
 //	rows, err := seats.Aggregate(ctx, nil, grid.GroupBy("row"), grid.Count())
 //
-// A reader meets [Grid], [Space] and [Entry] first, then [Mutation] and [If] for
-// changes that are made where the entry is, [Batch] for many operations at once,
-// [Watcher] for what changes, and [Handler] for code that runs beside the data.
+// Start with [Grid], [Space] and [Entry]. Then see [Mutation] and [If] for atomic server-side
+// updates, [Batch] for sending many operations at once, [Watcher] for subscribing to changes, and
+// [Handler] for code that runs next to the data.
 //
 // # Structs
 //
-// The tags of a struct type say how its values are stored, and with
-// [OpenSpace] how their space is defined:
+// Struct tags control how a type's values are stored. [OpenSpace] also derives the definition of
+// the space from them:
 //
 //	type Seat struct {
 //		ID      string        `grid:"id,key"`
@@ -38,52 +37,52 @@
 //		scratch int           // not exported: not stored
 //	}
 //
-// The first word is the name of the stored field, without one the Go name; a
-// field called "-" is not stored. Options follow:
+// A tag starts with the name of the stored field, which defaults to the Go name. A field named "-"
+// is not stored. Options follow the name:
 //
-//	key            the entry's key: a string, []byte, an integer, or the text of
-//	               a type like a UUID
-//	routing        entries with the same value lie in one partition: see RoutedKey
-//	group          orders takes and claims within a partition: tag the field
-//	               "group,routing" for an order over the whole space
-//	lease          the entry's lease when it is written: a time.Duration, or the
-//	               time.Time of its end; zero is the space's default
-//	index          a hash index on this field
-//	index=name:n   this field is the n-th of a compound index
-//	ordered        the index named before it in the tag also serves ranges of its
-//	               last field, which is this one; alone, an ordered index on this field
-//	omitempty      a zero value is not stored: the field is absent
-//	text           stored as a string, by MarshalText: for UUIDs and addresses
-//	number         stored as a number, by MarshalText: for decimals and big.Int;
-//	               a value that a float64 or an integer would round is refused
-//	json           a struct is stored as the value that its MarshalJSON describes
-//	nullable       a type like sql.NullString is stored as its value, or as nil
+//	key           the entry's key: a string, []byte, an integer, or the text of
+//	              a type like a UUID
+//	routing       entries with the same value share a partition: see RoutedKey
+//	group         orders takes and claims within a partition; use "group,routing"
+//	              to order them across the whole space
+//	lease         the entry's time to live, set on write: a time.Duration, or the
+//	              time.Time at which it expires; zero uses the space's default
+//	index         a hash index on this field
+//	index=name:n  this field is the n-th field of a compound index
+//	ordered       after an index option, that index also supports range queries on
+//	              its last field, which must be this one; on its own, an ordered
+//	              index on this field
+//	omitempty     a zero value is not stored, so the field is absent
+//	text          stored as a string, using MarshalText: for UUIDs and addresses
+//	number        stored as a number, using MarshalText: for decimals and big.Int;
+//	              a value that a float64 or an integer would round is rejected
+//	json          a struct is stored as the value that its MarshalJSON describes
+//	nullable      a type like sql.NullString is stored as its value, or as nil
 //
-// A struct within is stored as a map, and its fields may be indexed too, by paths
-// with dots; one that is embedded without a tag is stored as if its fields were
-// the outer one's. Without an option, a type with MarshalBinary or MarshalText is
-// stored as bytes. A struct whose data is all unexported is stored by its
-// MarshalJSON, or as a time if it is defined from time.Time; otherwise it is refused.
+// A nested struct is stored as a map. Its fields can be indexed too, under dotted paths. An
+// embedded struct without a tag is flattened into the outer struct. Without an option, a type that
+// has MarshalBinary or MarshalText is stored as bytes. A struct with only unexported data is stored
+// using its MarshalJSON, or as a time if it is defined from time.Time; otherwise it is rejected.
 //
-// A blank field holds the options of the struct as a whole:
+// Options for the whole struct go on a blank field:
 //
 //	_ struct{} `grid:",declare,strict"`
 //
-//	declare        OpenSpace declares the fields' types, which all ports then keep to
-//	strict         a mutation of a field that the struct lacks is ErrInvalid
+//	declare       OpenSpace declares the fields' types, which all ports then enforce
+//	strict        mutating a field that the struct lacks is ErrInvalid
 //
-// # Promises
+// # Guarantees
 //
-// An operation that returned without an error has been agreed on by a majority of
-// the partition's replicas, and is on their disks before it returns where the
-// grid is durable. Reads are linearizable unless they ask for less. Every
-// operation is repeated until its outcome is known or its context ends; a repeat
-// never takes effect twice. What remains unknown is reported as
-// [ErrIndeterminate], never as a failure.
+// An operation that returns without an error has been committed by a quorum of the partition's
+// replicas. In a durable grid, that quorum has it on disk before the call returns. Reads are
+// linearizable unless you ask for a local read.
 //
-// # What it does not do
+// Every operation is retried until its outcome is known or its context ends. Retries are
+// deduplicated, so an operation never takes effect twice. An outcome that is still unknown is
+// reported as [ErrIndeterminate], never as a failure.
 //
-// It does not hide which partition a key belongs to: operations on several
-// partitions are atomic together only inside of [Grid.Transact], at the price of
-// two more exchanges.
+// # Limitations
+//
+// Partitioning is visible to the application. Operations on several partitions are atomic only
+// inside [Grid.Transact], which costs two extra round trips.
 package grid

@@ -10,11 +10,11 @@ import (
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
-// Version is the version of an entry: the number of the change that made it in
-// its partition. It never repeats within a partition's history.
+// Version is an entry's version: the sequence number of the change that wrote it, within its
+// partition. It never repeats within a partition's history.
 type Version = space.Seq
 
-// Kind says how an entry's value is to be read.
+// Kind is the encoding of an entry's value.
 type Kind = space.Kind
 
 // The kinds of a value.
@@ -23,20 +23,18 @@ const (
 	Fields = space.KindFields // a canonical msgpack map of named fields
 )
 
-// Forever asks for a lease that does not end, also in a space that grants
-// shorter ones by default.
+// Forever requests a lease that never expires, even in a space with a default lease.
 const Forever = space.Forever
 
-// Entry is one entry without a Go type. Changing the slices of one that was read changes nothing
-// in the grid. Those of one that is written must not change until the write has ended.
+// Entry is an untyped entry. You may modify the slices of an entry that you have read without
+// affecting the grid. Do not modify those of an entry that you are writing until the write returns.
 type Entry struct {
 	Key     []byte
 	Value   []byte
 	Kind    Kind
-	Version Version       // of the entry as read; not looked at by writes
-	Lease   time.Duration // asked for by a write: 0 is the space's default
-	// Deadline is the end of the lease on the partition's clock, 0 if it does
-	// not end..
+	Version Version       // set by reads; ignored by writes
+	Lease   time.Duration // requested by a write; 0 uses the space's default
+	// Deadline is when the lease expires, on the partition's clock, or 0 if it never does.
 	Deadline space.Time
 }
 
@@ -58,9 +56,8 @@ func (e Entry) Field(name string) (any, bool) {
 	return v, err == nil
 }
 
-// FieldsOf returns the canonical value of an entry of fields, from Go values:
-// nil, booleans, integers, floats, strings, []byte, time.Time, []any and
-// map[string]any of these.
+// FieldsOf encodes named fields as the canonical value of an entry. The values may be nil,
+// booleans, integers, floats, strings, []byte, time.Time, and []any or map[string]any of these.
 func FieldsOf(fields map[string]any) ([]byte, error) {
 	b, err := msgp.AppendValue(nil, fields)
 	if err != nil {
@@ -75,9 +72,9 @@ func FieldsOf(fields map[string]any) ([]byte, error) {
 	return b, nil
 }
 
-// Template says which entries are meant: those that have all its fields with
-// equal values. A field that is not named may have any value. Fields are
-// compared as stored: a Go zero value is a value.
+// Template is a query by example: it matches the entries that have all of its fields with equal
+// values. Other fields may have any value. Fields are compared as stored, so a Go zero value is not
+// a wildcard.
 type Template map[string]any
 
 // encode returns the canonical form; nil matches everything.

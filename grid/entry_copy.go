@@ -9,9 +9,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
-// Inside this package an Entry aliases the memory that it came from. On an embedded member that
-// is the replica itself: a record, the changelog or a kept answer. So an Entry is copied where it
-// is handed to the application. Typed reads decode in place and need no copy.
+// Inside this package an Entry aliases the memory that it came from. On an embedded member that is
+// the replica itself: a record, the changelog or a deduplication record. So an Entry is copied when
+// it is returned to the application. Typed reads decode in place and need no copy.
 
 // detached returns e with a key and a value of its own.
 func (e Entry) detached() Entry {
@@ -39,11 +39,11 @@ func copyPair(key, value []byte) (keyCopy, valueCopy []byte) {
 	return keyCopy, valueCopy
 }
 
-// copiesFor reports whether what a caller reads has to be copied. A remote handle has read it
-// from a connection, and the grid's own ports change nothing.
+// copiesFor reports whether results must be copied for this caller. A remote handle has read them
+// from a connection, and the grid's own ports never modify them.
 func (g *Grid) copiesFor(ctx context.Context) bool { return g.node != nil && !hosting.ZeroCopy(ctx) }
 
-// ownEntries returns entries as the caller of ctx may have them.
+// ownEntries copies entries if the caller needs copies.
 func (g *Grid) ownEntries(ctx context.Context, entries []Entry) []Entry {
 	if g.copiesFor(ctx) {
 		return detachAll(entries)

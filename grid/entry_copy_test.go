@@ -106,7 +106,8 @@ func replicasAgree(t *testing.T, c *gridtest.Cluster) {
 	}
 }
 
-// No entry that an embedded member returns is the replica's memory: neither a record nor a kept answer.
+// No entry that an embedded member returns aliases the replica's memory: neither a record nor a
+// deduplication record.
 func TestEntriesOfAMemberAreCopies(t *testing.T) {
 	key, same := []byte(copiedKey), grid.Set("text", "text")
 	inBatch := func(ctx context.Context, g *grid.Grid, b *grid.Batch, id space.ID) error {

@@ -9,14 +9,13 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Explanation says how the entries that pass a filter are found, and what that
-// costs. Its String is for people.
+// Explanation is a query plan: how the matches of a filter are found, and at what cost. Its String
+// method formats it for display.
 type Explanation = space.Explanation
 
-// Explain finds the first entries that pass a filter, at most limit in every
-// partition, and tells how instead of returning them; 0 is as many as it takes for
-// a picture. With neither allowScan nor an index that serves, a partition gives up
-// where a query would, and the explanation says so.
+// Explain runs a search and returns its query plan instead of the entries. It stops after limit
+// matches per partition; 0 means 4,096. If no index applies and allowScan is false, a partition
+// gives up where a query would, and the explanation reports that.
 func (g *Grid) Explain(ctx context.Context, spaceName string, f Filter, limit int, allowScan bool) (Explanation, error) {
 	def, err := g.Describe(ctx, spaceName)
 	if err != nil {
@@ -33,12 +32,11 @@ func (g *Grid) Explain(ctx context.Context, spaceName string, f Filter, limit in
 	return e.Explanation, err
 }
 
-// explainMost is the most entries that an explanation goes through in one partition:
-// it does so between two commands, which wait for it.
+// explainMost is the default limit of Explain per partition. The search runs between two commands
+// and blocks them.
 const explainMost = 4096
 
-// IndexBuilding is an index that does not serve yet, and how much of the entries
-// is in it, from 0 to 1.
+// IndexBuilding is an index that is still being built. Done is its progress, from 0 to 1.
 type IndexBuilding struct {
 	Index string
 	Done  float64
@@ -51,7 +49,7 @@ func (g *Grid) Building(ctx context.Context, def *space.Definition) ([]IndexBuil
 	}
 	e, err := g.router.Explain(ctx, cluster.Match{Space: def.ID, Limit: 1})
 	if errors.Is(err, ErrDenied) {
-		return nil, nil // who may read only some keys sees the definition alone
+		return nil, nil // a user restricted to some keys sees only the definition
 	}
 	if err != nil {
 		return nil, fmt.Errorf("how far the indexes are: %w", err)

@@ -14,32 +14,32 @@ import (
 )
 
 const (
-	// maxFillBytes is the size of keys and values at which no further partition is asked.
+	// maxFillBytes is the total size of keys and values at which no further partition is asked.
 	maxFillBytes = 64 << 20
-	// fullReplyBytes is the size at which a partition stops, whatever it was asked for.
+	// fullReplyBytes is the reply size at which a partition stops, regardless of the limit.
 	fullReplyBytes = 4 << 20
-	// fillTimeout is how long entries that were taken or claimed are kept from their
-	// caller by one group that does not answer.
+	// fillTimeout limits how long one unresponsive group can delay the return of entries that are
+	// already taken or claimed.
 	fillTimeout = 2 * time.Second
 )
 
-// ErrPartial comes with the entries that a change by filter has changed, when a further
-// partition refused it or could not be reached. Its text has the reason.
+// ErrPartial is returned, together with the changed entries, when a change by filter succeeded in
+// some partitions and another one rejected it or was unreachable. Its text gives the reason.
 var ErrPartial = errors.New("grid: done in part")
 
-// limitFiller brings a take, claim or change that one partition has served up to its limit from
-// the others. No partition is asked twice for a change, since what it has changed may
-// still match.
+// limitFiller continues a take, claim or change in further partitions, after the first one returned
+// fewer entries than the limit. A change never visits a partition twice, because the changed
+// entries may still match.
 type limitFiller struct {
 	g       *Grid
 	op      space.Op
-	until   time.Time // no partition is asked after it; zero: no such time
+	until   time.Time // no partition is asked after it; zero: no deadline
 	entries []space.Entry
 	bytes   int
 }
 
-// acquireMany is acquire from as many partitions as the operation's limit needs. Entries
-// that are returned have been handed out, also if an error comes with them.
+// acquireMany is acquire over as many partitions as the operation's limit needs. The operation has
+// taken effect on all returned entries, even if there is also an error.
 func (g *Grid) acquireMany(ctx context.Context, def *space.Definition, op space.Op) ([]space.Entry, error) {
 	es, err := g.acquire(ctx, def, op)
 	if err != nil || len(es) >= op.Limit {
@@ -47,7 +47,7 @@ func (g *Grid) acquireMany(ctx context.Context, def *space.Definition, op space.
 	}
 	op.Wait = 0
 	f := limitFiller{g: g, op: op}
-	if op.Code == space.OpClaimMatch { // the first claims are running out meanwhile
+	if op.Code == space.OpClaimMatch { // the leases of the first claims are already running
 		f.until = time.Now().Add(cmp.Or(op.Lease, def.ClaimLease, space.DefaultClaimLease) / 4)
 	}
 	first, again := space.PartitionOf(es[0].Key, g.Partitions()), f.add(es)
@@ -64,17 +64,17 @@ func (g *Grid) acquireMany(ctx context.Context, def *space.Definition, op space.
 		case errors.Is(err, ErrIndeterminate):
 			return f.entries, fmt.Errorf("grid: after %d entries: %w", len(f.entries), err)
 		case err != nil && op.Code == space.OpChangeMatch:
-			// The reason is not wrapped: to callers it means that nothing has changed.
+			// Do not wrap the cause: callers would take it to mean that nothing has changed.
 			return f.entries, fmt.Errorf("%w: %d entries were changed, and others were not: %s", ErrPartial, len(f.entries), err.Error())
 		}
-		// A take or claim passes over a group that fails: callers drop what comes with an
-		// error. They hear of it when nothing else is left.
+		// A take or claim skips a failing group, because callers discard results that come with an error.
+		// They get the error once no other matches are left.
 	}
 	return f.entries, nil
 }
 
-// add takes what a partition has handed out, and reports whether to ask it again, because
-// it has stopped at the bounds of a command.
+// add collects one partition's entries. It reports whether to ask that partition again because it
+// stopped at the limits of a command.
 func (f *limitFiller) add(es []space.Entry) (again bool) {
 	size := 0
 	for i := range es {
@@ -92,8 +92,8 @@ func (f *limitFiller) wanted() int {
 	return min(f.op.Limit-len(f.entries), space.MaxOps)
 }
 
-// from goes through partitions of one group. A read tells how many matches each has, so
-// that many of them are asked in one round of the log, and none in vain.
+// from fills from the partitions of one group. It first counts each partition's matches with a
+// read, so that many partitions share one round of the log and none is asked needlessly.
 func (f *limitFiller) from(ctx context.Context, rest []space.PartitionID) error {
 	for wanted := f.wanted(); wanted > 0 && len(rest) > 0; wanted = f.wanted() {
 		m, err := f.findMatches(ctx, rest, wanted)

@@ -28,7 +28,7 @@ func numbered(t *testing.T, g *grid.Grid, def space.Definition, n int, key func(
 	}
 }
 
-// A limit is filled from all partitions, with each entry once, whoever else takes.
+// A limit is filled from all partitions, with each entry once, even under concurrent takes.
 func TestLimitsAreFilled(t *testing.T) {
 	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		ctx, g := t.Context(), c.Dial()

@@ -8,47 +8,45 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 )
 
-// Filter says which entries are meant: a [Template], a condition made by [Where],
-// or both, by [Condition.And]. nil means all.
+// Filter selects entries. It is a [Template], a condition from [Where], or both combined with
+// [Condition.And]. A nil Filter matches all entries.
 type Filter interface {
 	// parts returns both in binary form, nil where there is none.
 	parts() (template, condition []byte, err error)
 }
 
-// Condition is a predicate: a filter where entries are looked for, and what must
-// hold of an entry for a change to take effect.
+// Condition is a predicate on an entry. It serves as a filter in searches and as a precondition in
+// changes.
 type Condition struct {
 	p   *predicate.Predicate
-	err error // of the text, told when the condition is used
+	err error // parse error, returned when the condition is used
 	// args are those that still need the stored form of their field; nil if there are none.
 	args *conditionArguments
 }
 
-// Where returns the condition that a text states, such as
+// Where parses a condition, such as
 //
 //	grid.Where("price < ? and section = ?", 20, "A")
 //
-// The language is that of package predicate: comparisons, in, between, prefix,
-// contains and is null, joined by and, or and not, over fields, constants and
-// arithmetic. Arguments take the place of ?, $1 or :name. What is wrong with the
-// text is said by the call that uses the condition: its error is ErrInvalid, and
-// a *predicate.Error that names the place.
+// The syntax is that of package predicate: comparisons, in, between, prefix, contains and is null,
+// combined with and, or and not, over fields, constants and arithmetic. Arguments replace the
+// placeholders ?, $1 or :name. A syntax error is returned by the call that uses the condition. It
+// matches ErrInvalid and wraps a *predicate.Error with the position.
 //
-// A [Space] converts arguments and constants to the stored form of their fields, so a
-// UUID is found by its value or its text. A comparison that the stored form cannot
-// answer is ErrInvalid and names the field.
+// A [Space] converts arguments and constants to the stored form of their fields, so you can match a
+// UUID by its value or its text. A comparison that the stored form does not support is ErrInvalid,
+// and the error names the field.
 func Where(text string, args ...any) Condition {
 	parsed, kept, unstored := splitArguments(args)
 	if unstored != nil {
-		_, err := predicate.Parse(text, args...) // names the place, and unstored the field
+		_, err := predicate.Parse(text, args...) // err gives the position, unstored the field
 		return Condition{err: errors.Join(err, unstored)}
 	}
 	p, err := predicate.Parse(text, parsed...)
 	return Condition{p: p, err: err, args: kept}
 }
 
-// And returns the filter for entries of which the condition is true and which
-// match a template.
+// And returns a filter that matches entries that satisfy both the condition and the template.
 func (c Condition) And(t Template) Filter { return combinedFilter{c, t} }
 
 //nolint:unparam // a Filter has two parts
@@ -87,9 +85,8 @@ func (n combinedFilter) parts() (template, condition []byte, err error) {
 	return template, condition, err
 }
 
-// filterFor returns the parts of a filter, which may be nil, for a space. A filter
-// that could match nothing there, because it names a field that is not declared,
-// is refused.
+// filterFor encodes a filter, which may be nil, for a space. It rejects a filter that names an
+// undeclared field and so could never match.
 func filterFor(def *space.Definition, f Filter) (template, condition []byte, err error) {
 	if f == nil {
 		return nil, nil, nil

@@ -20,14 +20,14 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// Grid is a handle to a grid: of the member in this process, or of a remote
-// cluster. All methods may be called concurrently.
+// Grid is a handle to a grid, either through a member embedded in this process or as a client of a
+// remote cluster. It is safe for concurrent use.
 type Grid struct {
 	router    routes
-	unguarded *cluster.Router // behind router, or the same
+	unguarded *cluster.Router // the router without its decorators
 	gate      *access.Gate    // nil: the grid is open
 	node      *cluster.Node   // nil: remote
-	// topology is where a remote handle learns of the cluster; nil: from node.
+	// topology is a remote handle's view of the cluster; nil on a member.
 	topology *cluster.RemoteTopology
 	// handlers are those of the member; nil: remote.
 	handlers  *handlerRegistry
@@ -43,20 +43,18 @@ type Grid struct {
 	closed    atomic.Bool
 }
 
-// DefaultSpace is the space that every grid has from the start: database 0 of
-// Redis clients.
+// DefaultSpace is the space that every grid starts with. Redis clients see it as database 0.
 const DefaultSpace = "default"
 
-// Dial returns a handle to a remote cluster, given the peer addresses
-// (host:port) of some of its members. It blocks until one of them has answered
-// and the cluster is formed, or ctx ends. It fails with ErrUnavailable, and does so
-// at once if every address speaks another protocol, such as HTTP or that of Redis.
+// Dial connects to a remote cluster, given the peer addresses (host:port) of some of its members.
+// It blocks until one of them has answered and the cluster is formed, or until ctx ends. It fails
+// with ErrUnavailable, immediately if every address speaks another protocol, such as HTTP or Redis.
 //
-// The handle outlasts restarts of the cluster. If the cluster is restored, or another one takes
-// its addresses, the handle goes on as long as the partition count and the numbers of the spaces
-// that it has seen stay the same. It does not go on with another cluster once it has used claims,
-// transactions or versions. When it cannot go on, every request fails with an error that matches
-// [ErrClosed] and says why: close the handle and dial again.
+// The handle survives cluster restarts. If the cluster is restored from a backup, or another
+// cluster takes over its addresses, the handle keeps working as long as the partition count and the
+// ids of the spaces it has seen are unchanged. Once it has used claims, transactions or versions,
+// it does not switch to another cluster. When it cannot continue, every request fails with an error
+// that matches [ErrClosed] and gives the reason: close the handle and dial again.
 func Dial(ctx context.Context, addrs ...string) (*Grid, error) {
 	dial, err := wire.TCPDialer("")
 	if err != nil {
@@ -65,10 +63,9 @@ func Dial(ctx context.Context, addrs ...string) (*Grid, error) {
 	return DialWith(ctx, dial, addrs...)
 }
 
-// DialWith is Dial over connections that dial opens, given an address that a
-// member has told of itself. With [Login.Dial] it reaches a closed grid. It fails
-// at once if every address refuses the login, with ErrLogin, or has a certificate
-// that does not verify.
+// DialWith is Dial with a custom dialer, which is called with the addresses that the members
+// advertise. Pass [Login.Dial] to connect to a secured grid. DialWith fails immediately if every
+// address rejects the login (ErrLogin) or presents a certificate that does not verify.
 func DialWith(ctx context.Context, dial func(ctx context.Context, addr string) (net.Conn, error), addrs ...string) (*Grid, error) {
 	if len(addrs) == 0 {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: "no address to dial", Hint: "give the peer address of a member, such as 127.0.0.1:7381"}
@@ -87,20 +84,19 @@ func DialWith(ctx context.Context, dial func(ctx context.Context, addr string) (
 	}
 	g := &Grid{router: handlerGuard{remoteRoutes{router, topology}}, unguarded: router, topology: topology}
 	if loggedIn.Load() {
-		g.gate = access.NewGate(access.Config{}) // a door before this handle must not lend its rights to anybody
+		g.gate = access.NewGate(access.Config{}) // a gateway on this handle must not lend its rights to its clients
 	}
 	return g, nil
 }
 
-// Router returns the way to the partitions, for doors and tools that speak of
-// partitions and operations themselves.
+// Router returns the low-level router, for gateways and tools that address partitions and
+// operations directly.
 func (g *Grid) Router() *cluster.Router { return g.unguarded }
 
 // Node returns the member in this process, nil for a remote handle.
 func (g *Grid) Node() *cluster.Node { return g.node }
 
-// Wall returns the time of day as the member in this process has it; see
-// [Config].
+// Wall returns the wall-clock time of the embedded member; see [Config].
 func (g *Grid) Wall() time.Time {
 	if g.wall == nil {
 		return time.Now()
@@ -108,9 +104,8 @@ func (g *Grid) Wall() time.Time {
 	return g.wall()
 }
 
-// Close ends the handle; an embedded member stops after what it has
-// acknowledged is in its store. The workers of units finish their jobs first. It is safe to
-// call twice.
+// Close closes the handle. The workers of processing units finish their jobs first. An embedded
+// member stops once all acknowledged writes are in its store. It is safe to call Close twice.
 func (g *Grid) Close() error {
 	g.host.Stop(context.Background())
 	if g.closed.Swap(true) {
@@ -124,11 +119,12 @@ func (g *Grid) Close() error {
 	return g.member.Close()
 }
 
-// Partitions returns the number of partitions, which never changes. It is 0 until the member in this
-// process has heard that the grid is formed: see [Grid.Ready].
+// Partitions returns the number of partitions, which never changes. It returns 0 until the embedded
+// member has learned that the grid is formed: see [Grid.Ready].
 func (g *Grid) Partitions() int { return len(g.router.State().Table) }
 
-// Spaces returns the definitions of all spaces, by name; ErrUnavailable before the grid is formed.
+// Spaces returns the definitions of all spaces, sorted by name. It returns ErrUnavailable until the
+// grid is formed.
 func (g *Grid) Spaces(ctx context.Context) ([]space.Definition, error) {
 	if g.closed.Load() {
 		return nil, ErrClosed
@@ -150,8 +146,8 @@ func (g *Grid) Spaces(ctx context.Context) ([]space.Definition, error) {
 	return defs, nil
 }
 
-// CreateSpace defines a space and returns when every part of the grid can use
-// it. Creating a space again with the same definition is not an error.
+// CreateSpace creates a space and blocks until the whole grid can use it. Creating it again with
+// the same definition is not an error.
 func (g *Grid) CreateSpace(ctx context.Context, def space.Definition) (space.Definition, error) {
 	if err := def.Validate(); err != nil {
 		return space.Definition{}, err
@@ -168,7 +164,7 @@ func (g *Grid) CreateSpace(ctx context.Context, def space.Definition) (space.Def
 	}
 	made, ok := g.router.State().SpaceByID(reply.Space)
 	if !ok {
-		return space.Definition{}, noSpace(def.Name) // dropped at once by somebody else
+		return space.Definition{}, noSpace(def.Name) // dropped concurrently
 	}
 	if warning := declared.Scattered(made, g.Partitions()); warning != "" && g.log != nil {
 		g.log.Warn("groups hold within each partition only", "space", made.Name, "hint", warning)
@@ -186,9 +182,8 @@ func (g *Grid) DropSpace(ctx context.Context, name string) error {
 	return err
 }
 
-// Describe returns the definition of a space, or ErrNoSpace if the cluster has agreed
-// on none of that name. It fails with ErrUnavailable if it does not know the name and
-// cannot find out what the cluster has agreed on.
+// Describe returns the definition of a space, or ErrNoSpace if it does not exist. If the handle
+// does not know the name and cannot get the cluster's current state, it returns ErrUnavailable.
 func (g *Grid) Describe(ctx context.Context, name string) (space.Definition, error) {
 	if g.gate != nil {
 		if err := access.From(ctx).Knows(name); err != nil {
@@ -198,7 +193,7 @@ func (g *Grid) Describe(ctx context.Context, name string) (space.Definition, err
 	if def, ok := g.router.State().Space(name); ok {
 		return def.Clone(), nil
 	}
-	// It may have been created elsewhere since this member last heard of the others.
+	// The space may have been created since this handle's state was last updated.
 	if err := g.router.Agree(ctx); err != nil {
 		return space.Definition{}, err
 	}

@@ -11,33 +11,32 @@ import (
 	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
-// Handler is application code that runs on the member that leads a partition,
-// beside its data, as one transaction. processingunit registers handlers; a
-// Handler must be safe for concurrent use.
+// Handler is application code that runs as one transaction on the leader of a partition, next to
+// its data, like a stored procedure. Package processingunit registers handlers. A Handler must be
+// safe for concurrent use.
 //
-// What Serve reads through tx is validated when the transaction commits, and
-// what it writes takes effect in the same log record as its response. If
-// something it read has changed meanwhile, it is run again; it must therefore
-// have no effect but through tx. An error refuses the request without effect, and
-// so does a panic, which is logged. ErrUnknownHandler says that the handler is gone,
-// and reaches the caller as if it had not been found.
+// Handlers use optimistic concurrency control. What Serve reads through tx is validated at commit,
+// and its writes commit in the same log record as its response. If something that it read has
+// changed, Serve is run again, so it must have no side effects except through tx. An error rejects
+// the request without effect. So does a panic, which is logged. Returning ErrUnknownHandler means
+// that the handler is gone; the caller sees it as if the handler had not been found.
 //
-// A run may see entries that never existed together. The caller hears nothing of such a run:
-// the reads behind an error or a panic are validated too.
+// A run may see an inconsistent set of entries. The caller never sees the outcome of such a run,
+// because the reads behind an error or a panic are validated too.
 //
-// A write with ctx that does not go through tx commits by itself, on every run. The member logs
-// a warning for the first one of each handler; processingunit can refuse them.
+// A write that uses ctx but bypasses tx commits on its own, on every run. The member logs a warning
+// for each handler's first such write; processingunit can reject them.
 //
-// Calls that use the same entry are served one after the other, in the order of their coming,
-// and none of them fails because of the others. An entry that a call before this one has just
-// written may have no number yet: its Version is 0. A handler that takes longer than 100 ms is
-// not waited for. It is run again if others have changed what it read.
+// Calls that use the same entry wait in a per-key queue and are served in arrival order, so none of
+// them fails because of the others. An entry that the preceding call has just written may not be
+// committed yet; its Version is then 0. The queue does not wait for a handler that takes longer
+// than 100 ms. Such a handler is run again if other calls have changed what it read.
 type Handler interface {
 	Serve(ctx context.Context, tx *Txn, request []byte) (response []byte, err error)
 }
 
-// handlerRegistry are the handlers that this process hosts, by unit and name. It is the
-// cluster's Invoker.
+// handlerRegistry holds the handlers of this process, by unit and name. It is the cluster's
+// Invoker.
 type handlerRegistry struct {
 	mu     sync.RWMutex
 	byName map[handlerName]*hostedHandler
@@ -56,13 +55,12 @@ func newHandlers(host *hosting.Host, c *Config) *handlerRegistry {
 	return &handlerRegistry{byName: map[handlerName]*hostedHandler{}, host: host}
 }
 
-// Host joins the handle to package processingunit and to the gateways. Its type is internal:
-// it is not for applications.
+// Host connects the handle to package processingunit and to the gateways. Its type is internal;
+// applications do not use it.
 func (g *Grid) Host() *hosting.Host { return &g.host }
 
-// Handle makes a handler of a unit available on the member in this process. A
-// handler has to be available on every member that may lead one of its
-// partitions. It fails on a remote handle and if the name is taken.
+// Handle registers a unit's handler on the embedded member. Register it on every member that may
+// lead one of its partitions. Handle fails on a remote handle, and if the name is taken.
 func (g *Grid) Handle(unit, name string, h Handler) error {
 	if g.node == nil {
 		return &space.Error{Code: space.CodeInvalid, Detail: "a remote handle hosts no handlers", Hint: "open a member with grid.Open"}
@@ -81,7 +79,7 @@ func (g *Grid) Handle(unit, name string, h Handler) error {
 	return nil
 }
 
-// Unhandle takes a handler back. Calls in progress end normally.
+// Unhandle unregisters a handler. Calls in progress finish normally.
 func (g *Grid) Unhandle(unit, name string) {
 	if g.handlers == nil {
 		return
@@ -98,10 +96,10 @@ func (h *handlerRegistry) Invoke(ctx context.Context, call *cluster.Invocation, 
 		if h.host.Expected(call.Unit) {
 			return nil, fmt.Errorf("%w: unit %s is being deployed", ErrUnavailable, call.Unit)
 		}
-		handler = h.find(call) // it may have come this moment
+		handler = h.find(call) // it may have been registered just now
 	}
 	if handler == nil {
-		// Names that callers make up do not become metrics.
+		// Keep caller-supplied names out of metric labels.
 		h.host.Task("", hosting.Handler, "", nil).Report(hosting.Unknown, "a handler is called that this member does not have", "called", call.Unit+"/"+call.Handler)
 		return nil, ErrUnknownHandler
 	}
@@ -114,10 +112,10 @@ func (h *handlerRegistry) find(call *cluster.Invocation) *hostedHandler {
 	return h.byName[handlerName{call.Unit, call.Handler}]
 }
 
-// Call sends a request to a unit's handler on the leader of the key's partition
-// and returns the handler's response. The handler's transaction takes effect
-// exactly once, however often the request has to be repeated; a refusal by the
-// handler is a *HandlerError. ErrLineFull says that too many wait for the same entry.
+// Call sends a request to a unit's handler on the leader of the key's partition, and returns the
+// response. The handler's transaction takes effect exactly once, even if the request is retried. If
+// the handler rejects the request, the error is a *HandlerError. ErrLineFull means that too many
+// calls are queued for the same entry.
 func (g *Grid) Call(ctx context.Context, unit, handler string, key, request []byte) ([]byte, error) {
 	if err := g.checkCall(key); err != nil {
 		return nil, err
@@ -138,8 +136,8 @@ func (g *Grid) checkCall(key []byte) error {
 	return nil
 }
 
-// responseOf takes the response, or the refusal, out of the last result of a reply. The code
-// of a refusal is in the result before: checks and writes return no entry.
+// responseOf extracts the response or the rejection from the last result of a reply. A rejection's
+// code is in the result before it, which is unambiguous because checks and writes return no entry.
 func responseOf(reply space.Reply, err error) ([]byte, error) {
 	if err == nil {
 		err = reply.Err()
@@ -158,5 +156,5 @@ func responseOf(reply space.Reply, err error) ([]byte, error) {
 		}
 		return nil, refusal
 	}
-	return bytes.Clone(last.Entries[0].Value), nil // on a member the reply is the partition's kept answer
+	return bytes.Clone(last.Entries[0].Value), nil // on a member the reply aliases the deduplication record
 }

@@ -15,8 +15,8 @@ import (
 // and again each time that the handler is run.
 type handlerGuard struct{ routes }
 
-// checkOutsideWrite is asked before a write that is made with the context of a run. It refuses
-// the write, or warns of the handler's first one.
+// checkOutsideWrite is called before a write that uses the context of a handler run. It rejects the
+// write, or logs a warning for the handler's first one.
 func checkOutsideWrite(run *hosting.Run) error {
 	if run == nil {
 		return nil
@@ -77,8 +77,8 @@ func (r handlerGuard) WaitAny(ctx context.Context, op space.Op) (space.Reply, er
 	return r.routes.WaitAny(ctx, op)
 }
 
-// checkOutsideCommit is checkOutsideWrite for a transaction, which may only read. Tx.send asks
-// it, and not the decorator: a queued transaction is sent with another context.
+// checkOutsideCommit is checkOutsideWrite for a transaction, which may be read-only. Tx.send calls
+// it rather than the decorator, because a queued transaction is sent with another context.
 func checkOutsideCommit(ctx context.Context, parts []*cluster.TxnPart) error {
 	run := hosting.RunOf(ctx)
 	if run == nil || !slices.ContainsFunc(parts, func(p *cluster.TxnPart) bool { return slices.ContainsFunc(p.Ops, opWrites) }) {

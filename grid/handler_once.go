@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// answerSpace has the answers to requests with an id. They are entries like any other, so
-	// they survive whatever the effects of their requests survive.
+	// answerSpace holds the deduplication records of CallOnce. They are ordinary entries, so they are
+	// exactly as durable as the effects of their requests.
 	answerSpace = access.AnswerSpace
 	maxIDBytes  = 4 * space.MaxKeyBytes // an id may be made of a key and some names
 )
 
-// dedupRecord is what a request with an id was told.
+// dedupRecord is the stored outcome of a request with an id.
 type dedupRecord struct {
 	Request  []byte `grid:"request"` // its fingerprint
 	Response []byte `grid:"response,omitempty"`
@@ -31,15 +31,15 @@ type dedupRecord struct {
 	Message  string `grid:"message,omitempty"`
 }
 
-// CallOnce is [Grid.Call] for a request that its caller may send again: from another
-// process, through another port, or after the grid was restarted. Of all calls with the same
-// unit, handler, key and id one takes effect, and the others get its response or its
-// refusal. So it is safe to repeat one after ErrIndeterminate.
+// CallOnce is [Grid.Call] with an idempotency key. You may resend the request from another process,
+// through another port, or after a restart of the grid. Of all calls with the same unit, handler,
+// key and id, one takes effect and the others get its response or rejection. It is therefore safe
+// to retry after ErrIndeterminate.
 //
-// The answer is kept for an hour, unless the unit says otherwise. A panic, a timeout and an
-// error of the handler that is no *HandlerError are not kept. Another request under the same
-// id is refused with the code "id-reused". An id has 1 to 4096 bytes; it needs a grid at
-// level 3, and is ErrInvalid below.
+// The outcome is kept for an hour, unless the unit configures otherwise. Panics, timeouts and
+// handler errors other than a *HandlerError are not kept. A different request with the same id is
+// rejected with the code "id-reused". An id has 1 to 4096 bytes. CallOnce needs a grid at level 3,
+// and returns ErrInvalid below that.
 func (g *Grid) CallOnce(ctx context.Context, id, unit, handler string, key, request []byte) ([]byte, error) {
 	if err := g.checkCall(key); err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func (g *Grid) CallOnce(ctx context.Context, id, unit, handler string, key, requ
 	return responseOf(g.router.InvokeOnce(ctx, id, unit, handler, space.PartitionOf(key, g.Partitions()), key, request))
 }
 
-// needLevel refuses what not all members may know yet.
+// needLevel rejects a feature that some members may not support yet.
 func (g *Grid) needLevel(ctx context.Context, level space.Level, what string) error {
 	if g.router.State().Level >= level {
 		return nil
@@ -70,8 +70,9 @@ func (g *Grid) needLevel(ctx context.Context, level space.Level, what string) er
 	return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s needs a grid at level %d", what, level), Hint: "finish the upgrade: see spacegrid upgrade status"}
 }
 
-// invokeOnce is invoke for a call with an id. Every outcome goes through the log, behind a
-// check of the answer's entry: a twin may be just ahead, and be why the handler refuses.
+// invokeOnce is invoke for a call with an id. Every outcome goes through the log, guarded by a
+// check of the deduplication record: a duplicate may be just ahead of this call, and may be the
+// reason why the handler rejects it.
 func (h *hostedHandler) invokeOnce(tx *Tx) ([]space.Op, error) {
 	def := tx.view.Definition(answerSpace)
 	if def == nil {
@@ -120,8 +121,9 @@ func (a *dedupRecord) appendTo(ops []space.Op) []space.Op {
 	return append(ops, respond([]byte(a.Code)), space.Op{Code: space.OpRespond, Value: []byte(a.Message), Limit: cluster.Refused})
 }
 
-// dedupKey returns the key of a call's answer: a hash of what names the request, behind the
-// lowest number that as a {tag} puts it into the call's partition. Every hash slot has one.
+// dedupKey returns the key of a call's deduplication record: a hash of the request's identity,
+// prefixed with the lowest numeric {tag} that maps to the call's partition. Every hash slot has
+// such a tag.
 func dedupKey(call *cluster.Invocation, partitions int) []byte {
 	var name []byte
 	for _, part := range []string{call.Unit, call.Handler, string(call.Key), call.ID} {

@@ -8,10 +8,10 @@ import (
 	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
-// AllowPartialQuery says that this run of a handler means to search a space only in the partition
-// of its request. That is all that [Tx.Query] and [Tx.First] search in a handler; in a space without
-// a routing field the member warns of it, unless this was called before. It changes no result, and
-// has no effect in [Grid.Transact].
+// AllowPartialQuery declares that this handler run intends to search a space only in the request's
+// partition. In a handler, [Tx.Query] and [Tx.First] never search other partitions. If the space
+// has no routing field the member logs a warning about that, unless AllowPartialQuery was called
+// first. It changes no result, and has no effect in [Grid.Transact].
 func (tx *Tx) AllowPartialQuery(spaceName string) {
 	if !slices.Contains(tx.partial, spaceName) {
 		tx.partial = append(tx.partial, spaceName)
@@ -32,7 +32,7 @@ func (tx *Tx) warnOfPartialSearch(def *space.Definition) {
 	}
 }
 
-// crossPartitionError is ErrCrossPartition in the terms of a handler.
+// crossPartitionError is ErrCrossPartition with a message for handlers.
 type crossPartitionError struct{ text string }
 
 func (e *crossPartitionError) Error() string { return e.text }

@@ -12,17 +12,17 @@ import (
 	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
-// Codes of the refusals that the grid makes in a handler's place.
+// Codes of the rejections that the grid issues on a handler's behalf.
 const (
 	codePanic    = "panic"
 	codeTimeout  = "timeout"
 	codeIDReused = "id-reused"
 )
 
-// errAbandoned ends a run whose caller has had its answer.
+// errAbandoned ends a run whose caller has already been told of the timeout.
 var errAbandoned = fmt.Errorf("%w: the handler has run out of time", ErrUnavailable)
 
-// hostedHandler is a handler with its bounds and its counts.
+// hostedHandler is a handler with its limits and metrics.
 type hostedHandler struct {
 	Handler
 	hosting.Bounds
@@ -53,7 +53,7 @@ func respond(response []byte) space.Op {
 	return space.Op{Code: space.OpRespond, Value: response}
 }
 
-// refusalOf returns what the caller hears of a handler's error.
+// refusalOf converts a handler's error into the error that the caller receives.
 func refusalOf(err error) *HandlerError {
 	refusal, ok := errors.AsType[*HandlerError](err)
 	switch {
@@ -65,8 +65,8 @@ func refusalOf(err error) *HandlerError {
 	return refusal
 }
 
-// run runs the handler within its bounds. If what it returns is no answer to the call,
-// tx.broken says why.
+// run runs the handler within its limits. If the result must be discarded, tx.broken gives the
+// reason.
 func (h *hostedHandler) run(tx *Tx) (response []byte, err error) {
 	if !h.Slots.Acquire(tx.ctx) {
 		h.task.Report(hosting.Overloaded, "calls are sent back: the unit runs as many handlers as it may")
@@ -95,7 +95,7 @@ func (h *hostedHandler) run(tx *Tx) (response []byte, err error) {
 	refusal, refused := errors.AsType[*HandlerError](err)
 	switch {
 	case late:
-		<-tx.ctx.Done() // the caller hears of the timeout, and not of this
+		<-tx.ctx.Done() // let the timeout reach the caller first
 		tx.broken = errAbandoned
 	case tx.broken != nil:
 	case err == nil:
@@ -110,8 +110,8 @@ func (h *hostedHandler) run(tx *Tx) (response []byte, err error) {
 	return response, err
 }
 
-// serve calls the handler. One that panics refuses its request: the caller would
-// otherwise repeat it to the next leader, and one request would end every member.
+// serve calls the handler and turns a panic into a rejection. Otherwise the caller would retry at
+// the next leader, and one request would crash every member.
 func (h *hostedHandler) serve(tx *Tx) (response []byte, err error) {
 	defer func() {
 		if r := recover(); r != nil {

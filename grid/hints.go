@@ -9,23 +9,22 @@ import (
 )
 
 const (
-	// maxHinted bounds the filters that a handle remembers anything of. Any other
-	// is forgotten for a new one.
+	// maxHinted limits the number of filters with hints. At the limit, a new filter evicts an
+	// arbitrary one.
 	maxHinted = 1024
-	// hintWidth is how many partitions are remembered of one filter: enough that
-	// many consumers of one kind of entry do not all go to one place.
+	// hintWidth is the number of partitions cached per filter: enough to spread many consumers of the
+	// same filter.
 	hintWidth = 8
-	// hintTries bounds the partitions that are asked on a hint before entries are
-	// looked for: each that is asked in vain costs a log record.
+	// hintTries limits the hinted partitions that are tried before a search, because each miss costs a
+	// log record.
 	hintTries = 2
-	// hintExploreEvery is how many hand-outs come from a remembered partition for each one
-	// that looks for another, as long as there is room to remember it.
+	// While a filter has fewer than hintWidth hints, one in hintExploreEvery operations ignores them
+	// and searches, to discover more partitions.
 	hintExploreEvery = 8
 )
 
-// partitionHints is where entries that pass a filter were found last. It makes taking the
-// next one cheap, and never more than that: what it does not know, or knows
-// wrongly, is looked for.
+// partitionHints caches the partitions in which each filter last had matches, to make the next take
+// cheap. It is only an optimization: a missing or wrong hint falls back to a search.
 type partitionHints struct {
 	mu       sync.Mutex
 	byFilter map[string][]space.PartitionID
@@ -33,7 +32,7 @@ type partitionHints struct {
 	memoryOnlyWarned sync.Map // of space.ID: see warnMemoryOnly
 }
 
-// hintKey returns what entries are remembered by.
+// hintKey returns the cache key for an operation's space and filter.
 func hintKey(o *space.Op) string {
 	b := make([]byte, 0, 8+len(o.Template)+len(o.Predicate))
 	for _, n := range []int{int(o.Space), len(o.Template)} {
@@ -42,7 +41,7 @@ func hintKey(o *space.Op) string {
 	return string(append(append(b, o.Template...), o.Predicate...))
 }
 
-// pick returns a partition to ask first; false if it is better to look.
+// pick returns a partition to try first, or false if the caller should search.
 func (h *partitionHints) pick(key string) (space.PartitionID, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

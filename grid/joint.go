@@ -5,14 +5,12 @@ import (
 	"errors"
 )
 
-// RunJoint carries out an atomic batch whose operations may fail one by one:
-// those that succeed are seen together or not at all, a failed one changes
-// nothing. It fails as Run does.
+// RunJoint executes an atomic batch whose operations may fail independently. Those that succeed
+// become visible together, and a failed one changes nothing. It returns the same errors as Run.
 //
-// The batch waits as a whole for the locks of transactions. If its results exceed the 4 MiB of one
-// reply, nothing takes effect: one operation has the result ErrTooLarge, the others
-// [space.ErrAborted]. Below [space.LevelAtomic] such an operation fails alone, as does one that
-// meets a lock.
+// The whole batch waits for locks held by transactions. If its results exceed the 4 MiB of one
+// reply, nothing takes effect: one operation reports ErrTooLarge and the others [space.ErrAborted].
+// Below [space.LevelAtomic] such an operation fails alone, as does one that hits a lock.
 func (g *Grid) RunJoint(ctx context.Context, b *Batch) error {
 	if !b.atomic {
 		return errors.New("grid: only an atomic batch can be joint (see NewAtomicBatch)")
@@ -20,11 +18,11 @@ func (g *Grid) RunJoint(ctx context.Context, b *Batch) error {
 	return g.run(ctx, b, true)
 }
 
-// Join keeps the operations that were added from a place on together: those of one partition
-// take effect at one moment, also if one has to wait for the lock of a transaction (from
-// [space.LevelAtomic] on). They still fail one by one. If they exceed [space.MaxOps] or
-// [space.MaxCommandBytes] in one partition, all of those have the result ErrTooLarge.
-// It does not apply to [Batch.Get].
+// Join groups the operations from index from onwards. Those in the same partition take effect at
+// the same instant, even if one must wait for a transaction's lock (from [space.LevelAtomic] on).
+// They still fail independently. If they exceed [space.MaxOps] or [space.MaxCommandBytes] in one
+// partition, all operations in that partition report ErrTooLarge. Join does not apply to
+// [Batch.Get].
 func (b *Batch) Join(from int) {
 	for _, s := range b.steps[from:] {
 		if s.op == 0 {

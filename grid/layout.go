@@ -19,10 +19,10 @@ import (
 // package comment describes them.
 const tagName = gocodec.TagName
 
-// maxLayoutDepth is how deep structs in structs are looked into.
+// maxLayoutDepth limits how deep nested structs are inspected.
 const maxLayoutDepth = 8
 
-// structLayout is what the tags of a struct type say.
+// structLayout is the parsed form of a struct type's tags.
 type structLayout struct {
 	goType  reflect.Type
 	key     int // field of the struct; -1 if there is none
@@ -47,7 +47,7 @@ type structLayout struct {
 type layoutIndex struct {
 	name   string
 	parts  []layoutPart
-	sorted string // the path that the option ordered stood at
+	sorted string // the path that has the option ordered
 }
 
 type layoutPart struct {
@@ -55,12 +55,11 @@ type layoutPart struct {
 	path     string
 }
 
-// layouts has the layouts that were asked for, by reflect.Type: handlers read and write
-// structs at every call.
+// layouts caches layouts by reflect.Type, because handlers read and write structs on every call.
 var layouts sync.Map
 
-// layoutOf returns what the tags of a struct type say, which is not to be changed. The error
-// is ErrInvalid.
+// layoutOf returns the layout of a struct type, which must not be modified. The error is
+// ErrInvalid.
 func layoutOf(t reflect.Type) (*structLayout, error) {
 	if l, ok := layouts.Load(t); ok {
 		return l.(*structLayout), nil
@@ -144,7 +143,7 @@ func (l *structLayout) walk(t reflect.Type, prefix string, depth int) error {
 		if err := l.walk(inner, prefix+name+".", depth+1); err != nil {
 			return err
 		}
-		if len(l.fields) == before { // nothing is known of what lies in it
+		if len(l.fields) == before { // its contents are unknown
 			l.addField(prefix+name, predicate.Map, gocodec.Default)
 		}
 	}
@@ -232,7 +231,7 @@ var formNeeds = map[gocodec.Form]string{
 	gocodec.Nullable: "a type like sql.NullString",
 }
 
-// assignRole gives a field an office that only one field of the struct has.
+// assignRole gives a field a role that only one field of the struct may have.
 func (x *layoutField) assignRole(at *int, name *string, role string, fits bool, hint string) error {
 	switch {
 	case !x.top:

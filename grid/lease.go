@@ -7,10 +7,10 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Renew grants the entry under a key a new lease, counted from now: a duration,
-// Forever, or 0 for the space's default. It returns the version made, or
-// ErrNotFound if the entry's lease has ended or it is gone otherwise. A lease may
-// be made shorter too. IfVersion renews that version only.
+// Renew gives the entry under a key a new lease, counted from now: a duration, Forever, or 0 for
+// the space's default. The new lease may be shorter than the old one. Renew returns the new
+// version, or ErrNotFound if the entry has expired or was removed. With IfVersion it renews only
+// that version.
 func (s *Space[T]) Renew(ctx context.Context, key any, lease time.Duration, options ...WriteOption) (Version, error) {
 	k, err := Key(key)
 	if err != nil {

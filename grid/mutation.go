@@ -10,21 +10,19 @@ import (
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
-// Mutation changes one value of an entry. What it changes is named by a path:
-// names of fields, from the entry's own into the maps that they hold, with dots
-// in between, and positions in arrays, from 0.
+// Mutation changes one value inside an entry. A path addresses the value: it consists of field
+// names and zero-based array indexes, separated by dots.
 //
 //	"stock"        the field stock
 //	"owner.name"   the field name of the map in the field owner
-//	"log.0.text"   of the first element of the array in the field log
-//	`"a.b".c`      of the map in the field whose own name is a.b
+//	"log.0.text"   the field text of the first element of the array log
+//	`"a.b".c`      the field c of the map in the field named a.b
 //
-// Maps that are not there are made where something is put into them. An element
-// is there or the mutation fails with [ErrRange]; [Push] adds one. A path through
-// anything else fails with [ErrWrongKind].
+// Missing maps are created when a value is put into them. A missing array element fails with
+// [ErrRange]; use [Push] to add one. A path through any other type fails with [ErrWrongKind].
 //
-// A [Space] stores a value as it stores the field of its struct. Without one, values
-// are those that [FieldsOf] takes, and structs, which are stored as by [Marshal].
+// A [Space] encodes a value in the same way as the corresponding struct field. Without a Space,
+// values may be those that [FieldsOf] accepts, or structs, which are encoded as by [Marshal].
 type Mutation struct {
 	what, path string
 	m          space.Mutation
@@ -80,55 +78,52 @@ func valueOf(v any) ([]byte, error) {
 	return a.Value, err
 }
 
-// Set sets a value, whatever was there.
+// Set sets a value, replacing any existing one.
 func Set(path string, v any) Mutation { return mutationWith("set", space.MutSet, path, v) }
 
-// Unset removes a field, or an element, behind which the others move up. If
-// there is no such field nothing changes.
+// Unset removes a field, or an array element, shifting the later elements down. If there is no such
+// field, nothing changes.
 func Unset(path string) Mutation { return mutation("unset", space.MutUnset, path) }
 
 // Default sets a value if there is none.
 func Default(path string, v any) Mutation { return mutationWith("default", space.MutDefault, path, v) }
 
-// Append adds text to the end of a string, or of bytes. Nothing is an empty
-// string.
+// Append appends text to a string or to bytes. A missing value counts as an empty string.
 func Append(path, text string) Mutation {
 	m := mutation("append", space.MutAppend, path)
 	m.m.Arg = []byte(text)
 	return m
 }
 
-// Push adds an element to the end of an array. Nothing is an empty array.
+// Push appends an element to an array. A missing value counts as an empty array.
 func Push(path string, v any) Mutation { return mutationWith("push", space.MutPush, path, v) }
 
-// Insert adds an element to the end of an array unless it has an equal one
-// already, so that the array is a set. Nothing is an empty array. Numbers are
-// equal if they have the same value: 1 and 1.0 are.
+// Insert treats an array as a set: it appends an element unless an equal one is present. A missing
+// value counts as an empty array. Numbers are compared by value, so 1 equals 1.0.
 func Insert(path string, v any) Mutation { return mutationWith("insert", space.MutInsert, path, v) }
 
-// Remove removes all elements of an array that are equal to v, as in [Insert].
-// Nothing is an empty array, and stays nothing.
+// Remove removes all array elements that equal v, compared as in [Insert]. A missing value stays
+// missing.
 func Remove(path string, v any) Mutation { return mutationWith("remove", space.MutRemove, path, v) }
 
-// Lowest sets a value if there is none, or a greater one: the lowest that was
-// ever given stays. Values of different kinds have an order too, see
-// msgp.Compare.
+// Lowest keeps a running minimum: it sets the value if the current one is missing or greater.
+// Values of different kinds are ordered too; see msgp.Compare.
 func Lowest(path string, v any) Mutation { return mutationWith("lowest", space.MutLowest, path, v) }
 
-// Highest sets a value if there is none, or a smaller one.
+// Highest keeps a running maximum: it sets the value if the current one is missing or smaller.
 func Highest(path string, v any) Mutation { return mutationWith("highest", space.MutHighest, path, v) }
 
-// Number is what can be added.
+// Number is the set of types that [Add] accepts.
 type Number interface {
 	~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint | ~uint8 | ~uint16 | ~uint32 | ~uint64 | ~float32 | ~float64
 }
 
-// Addition is a mutation that adds, and that may have bounds.
+// Addition is the mutation that [Add] returns. Min and Max set bounds on it.
 type Addition[N Number] struct{ m Mutation }
 
-// Add adds to a number; nothing is 0. The sum is a float if either is one. The sum of
-// integers has 64 bits, beyond which Add fails with [ErrRange]. A grid below level 3
-// refuses to add an integer to a float, with [ErrWrongKind].
+// Add adds n to a number. A missing value counts as 0. The sum is a float if either operand is. A
+// sum of integers that overflows 64 bits fails with [ErrRange]. In a grid below level 3, adding an
+// integer to a float fails with [ErrWrongKind].
 func Add[N Number](path string, n N) Addition[N] {
 	m := mutation("add", space.MutAdd, path)
 	if arg, err := numberOf(n); m.err == nil {
@@ -174,14 +169,14 @@ func numberOf[N Number](n N) ([]byte, error) {
 	return b, nil
 }
 
-// If makes a change fail with [ErrUnmet], without effect, unless the entry
-// matches a predicate, whose question marks stand for the arguments:
+// If is a precondition: the change fails with [ErrUnmet], without effect, unless the entry matches
+// the predicate. Arguments replace the question marks:
 //
 //	grid.If("stock >= ? and not closed", 2)
 //
-// The language is that of package predicate. An entry that is not there meets no
-// condition, also not with [OrCreate]. In a change by template a condition
-// narrows what is looked for. Of several conditions all must hold.
+// The syntax is that of package predicate. A missing entry satisfies no condition, even with
+// [OrCreate]. In a change by filter, a condition narrows the filter. If there are several
+// conditions, all must hold.
 func If(text string, args ...any) Condition { return Where(text, args...) }
 
 func (c Condition) amend(op *space.Op) error {

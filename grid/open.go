@@ -12,9 +12,9 @@ import (
 	"github.com/spacegrid/spacegrid/grid/replica"
 )
 
-// Open starts a member in this process and returns a handle to its grid. A grid
-// of one member is ready at once, unless Config.Early is set; otherwise Ready tells
-// when the cluster is formed and can serve. The member stops with Close.
+// Open starts an embedded member and returns a handle to its grid. A single-member grid is ready
+// when Open returns, unless Config.Early is set. Otherwise call [Grid.Ready] to wait until the
+// cluster can serve requests. Close stops the member.
 func Open(ctx context.Context, c Config) (*Grid, error) {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -59,8 +59,8 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 	return g, nil
 }
 
-// Ready waits until the grid can serve: the cluster is formed and every partition
-// has a leader that answers.
+// Ready blocks until the grid can serve requests: the cluster is formed, and every partition has a
+// leader that responds.
 func (g *Grid) Ready(ctx context.Context) error {
 	if g.node != nil {
 		return g.node.Ready(ctx)

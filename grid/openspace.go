@@ -12,17 +12,16 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// OpenSpace returns the typed view of a space. It creates the space from T's tags
-// if it does not exist, and adds the indexes that an existing one lacks: these
-// serve once every entry is in them. A space whose key, routing or group is
-// another field than T's, or that has an index of the same name over other
-// fields, is refused with ErrSpaceConflict. With the tag option declare it also
-// declares the fields that the space has not declared yet.
+// OpenSpace returns a typed view of a space. If the space does not exist, it is created from T's
+// tags. If it exists, missing indexes are added, and are used once they have been built. With the
+// tag option declare, OpenSpace also declares the fields that the space has not declared yet.
 //
-// A field of a type whose data is all unexported, and that has no marshalers, cannot
-// be stored. OpenSpace creates no space for such a T: the error is ErrInvalid and names
-// the field. It opens an existing one, whose entries stay readable; a write is then
-// ErrInvalid unless the field is zero.
+// It returns ErrSpaceConflict if the space's key, routing or group field differs from T's, or if an
+// index of the same name covers other fields.
+//
+// A field cannot be stored if its type has only unexported data and no marshalers. OpenSpace does
+// not create a space for such a T: it returns ErrInvalid and names the field. It does open an
+// existing space, whose entries stay readable; writes are then ErrInvalid unless the field is zero.
 func OpenSpace[T any](ctx context.Context, g *Grid, name string) (*Space[T], error) {
 	c, err := newCodec[T]()
 	if err != nil {
@@ -38,7 +37,7 @@ func OpenSpace[T any](ctx context.Context, g *Grid, name string) (*Space[T], err
 			return nil, err
 		}
 		def, err = g.CreateSpace(ctx, wanted)
-		if errors.Is(err, ErrSpaceConflict) { // somebody else was faster
+		if errors.Is(err, ErrSpaceConflict) { // created concurrently
 			def, err = g.Describe(ctx, name)
 		}
 	}
@@ -71,8 +70,8 @@ func (l *structLayout) missing(def, wanted *space.Definition) ([]space.Index, er
 	for _, role := range []struct{ name, has, want string }{
 		{"key", def.Key, wanted.Key}, {"routing field", def.Routing, wanted.Routing}, {"group", def.Group, wanted.Group},
 	} {
-		// A space whose definition names no key takes any; a type that names no
-		// routing or group leaves that to the space.
+		// A space without a key field accepts any. A type without a routing or group field uses the
+		// space's.
 		if role.want == "" || role.has == role.want || role.has == "" && role.name == "key" {
 			continue
 		}
@@ -89,7 +88,7 @@ func (l *structLayout) missing(def, wanted *space.Definition) ([]space.Index, er
 	for _, x := range wanted.Indexes {
 		same := func(y space.Index) bool { return y.Ordered == x.Ordered && slices.Equal(y.Fields, x.Fields) }
 		if slices.ContainsFunc(def.Indexes, same) {
-			continue // whatever it is called
+			continue // under any name
 		}
 		if i := slices.IndexFunc(def.Indexes, func(y space.Index) bool { return y.Name == x.Name }); i >= 0 {
 			return nil, &cluster.Error{

@@ -9,14 +9,14 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// batchOutbox is what a batch sends to those who lead its partitions: one command for each
-// partition and, since a command takes only so much, more of them in further rounds.
+// batchOutbox holds the requests that a batch sends to its partitions' leaders: one command per
+// partition and round. Operations that exceed the size of a command go into later rounds.
 type batchOutbox struct {
 	rounds  [][]*cluster.Call
 	lookups []*cluster.Lookup
 	// readFirst says that a lookup is followed by an operation in its partition, which it must not see.
 	readFirst bool
-	spare     []*cluster.Call // empty ones, with room for an operation
+	spare     []*cluster.Call // pooled calls with capacity for one operation
 }
 
 // maxSpareCalls bounds what a batch keeps for its next use.
@@ -33,7 +33,7 @@ func (o *batchOutbox) call() *cluster.Call {
 	return c
 }
 
-// send has everything carried out and returns when the outcomes are known or ctx has ended.
+// send sends all requests, and blocks until their outcomes are known or ctx ends.
 func (o *batchOutbox) send(ctx context.Context, b *Batch) {
 	r := b.g.router
 	switch {

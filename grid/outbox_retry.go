@@ -68,7 +68,7 @@ func (b *Batch) resend(ctx context.Context, c *cluster.Call, indexes []int) {
 		to++
 	}
 	if to-from == len(indexes) {
-		return // all are joined, and the failure is theirs
+		return // all are joined, so they fail together
 	}
 	for _, part := range [][]int{indexes[:from], indexes[from:to], indexes[to:]} {
 		if len(part) == 0 {

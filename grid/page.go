@@ -7,29 +7,27 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// pageExchanges bounds the questions that one page may cost, so that going
-// through a grid whose partitions are mostly empty is answered piece by piece.
+// pageExchanges limits the requests per page, so that paging through mostly empty partitions still
+// returns in bounded steps.
 const pageExchanges = 64
 
-// Bookmark is a place in the content of a space, which is ordered by partition and
-// within a partition by the first write of each entry. The order survives
-// changes of leaders and moves of partitions, so a bookmark is valid on any handle.
-// The zero Bookmark is the beginning.
+// Bookmark is a pagination cursor for a space. Entries are ordered by partition, and within a
+// partition by their first write. The order survives leader changes and partition moves, so a
+// bookmark is valid on any handle. The zero Bookmark is the start.
 type Bookmark struct {
 	Partition space.PartitionID
 	Order     uint64
 }
 
-// Page returns about limit entries of a space from a bookmark on, and the bookmark
-// behind them; done says that there is nothing behind it. A page may have fewer
-// entries, or none, and not be the last.
+// Page returns about limit entries of a space, starting at a bookmark, and the bookmark of the next
+// page. done reports that there are no more pages; a short or empty page need not be the last.
 //
-// An entry that is there from the first page to the last is seen exactly once.
-// One written meanwhile may be missed; one removed and written again may be seen
-// twice. Pages read what is committed when they are asked for.
+// Each page reads the data committed at the time of the call. An entry that exists throughout the
+// scan is returned exactly once. An entry written during the scan may be missed, and one that is
+// removed and written again may be returned twice.
 //
-// Entries in the archive are among them. Each page of a space that may have some costs a
-// walk through what a store has of a partition, and has more entries than were asked for.
+// Archived entries are included. If a space may have any, each page scans one partition in a store,
+// and holds more entries than limit.
 func (g *Grid) Page(ctx context.Context, id space.ID, from Bookmark, limit int) (entries []Entry, next Bookmark, done bool, err error) {
 	table := g.router.State().Table
 	if len(table) == 0 {
@@ -72,8 +70,7 @@ func (g *Grid) Page(ctx context.Context, id space.ID, from Bookmark, limit int) 
 	return entries, from, int(from.Partition) >= len(table), nil
 }
 
-// Clock returns an estimate of a partition's clock now, against which
-// Entry.Deadline is counted.
+// Clock estimates the current time on a partition's clock, which Entry.Deadline refers to.
 func (g *Grid) Clock(ctx context.Context, p space.PartitionID) (space.Time, error) {
 	return g.router.Clock(ctx, p)
 }

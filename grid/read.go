@@ -12,23 +12,22 @@ import (
 	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
-// ReadOptions say how entries are read by filter.
+// ReadOptions configure a read by filter.
 type ReadOptions struct {
-	Limit int // at most so many entries; 0 is 1
-	// Wait is how long to wait if there is no such entry; 0 does not wait,
-	// Forever waits until the context ends.
+	Limit int // maximum number of entries; 0 means 1
+	// Wait is how long to block if there is no such entry. 0 does not block; Forever blocks until the
+	// context ends.
 	Wait      time.Duration
-	AllowScan bool // examine any number of entries if no index serves
+	AllowScan bool // scan any number of entries if no index applies
 }
 
-// ReadMatch returns entries that pass a filter, or ErrNotFound: at least one if
-// there is any, at most ReadOptions.Limit. With ReadOptions.Wait it waits for the
-// first one. Any number of readers see the same entry; those who wait do not stand
-// in the way of takes, so an entry that is taken at once may be seen by none of
-// them.
+// ReadMatch returns between one and ReadOptions.Limit entries that match a filter, or ErrNotFound.
+// With ReadOptions.Wait it blocks until there is a match. Any number of readers can see the same
+// entry. Blocked readers do not delay takes, so they may all miss an entry that is taken
+// immediately.
 //
-// In a space with a memory limit it searches the archive too if memory has fewer
-// matches than the limit. That reads all entries from the stores, whatever indexes there are.
+// In a space with a memory limit, it also searches the archive if memory has fewer matches than the
+// limit. That reads all entries from the stores, regardless of indexes.
 func (g *Grid) ReadMatch(ctx context.Context, spaceName string, f Filter, o ReadOptions) ([]Entry, error) {
 	def, err := g.Describe(ctx, spaceName)
 	if err != nil {
@@ -38,8 +37,8 @@ func (g *Grid) ReadMatch(ctx context.Context, spaceName string, f Filter, o Read
 	return g.ownEntries(ctx, es), err
 }
 
-// ReadMatch returns the value of one entry that passes a filter, or ErrNotFound:
-// see [Grid.ReadMatch]. It reads one; Limit does not count.
+// ReadMatch returns the value of one entry that matches a filter, or ErrNotFound: see
+// [Grid.ReadMatch]. ReadOptions.Limit is ignored.
 func (s *Space[T]) ReadMatch(ctx context.Context, f Filter, o ReadOptions) (T, error) {
 	var v T
 	o.Limit = 1
@@ -50,7 +49,7 @@ func (s *Space[T]) ReadMatch(ctx context.Context, f Filter, o ReadOptions) (T, e
 	return v, err
 }
 
-// readMatch is ReadMatch once the space is known.
+// readMatch implements ReadMatch for a resolved space.
 func (g *Grid) readMatch(ctx context.Context, def *space.Definition, f Filter, o ReadOptions) ([]Entry, error) {
 	wait, err := waitOf(o.Wait)
 	if err != nil {
@@ -79,10 +78,9 @@ func (g *Grid) readMatch(ctx context.Context, def *space.Definition, f Filter, o
 	return es, waitError(ctx, wait, err)
 }
 
-// eachArrival calls arrived once it follows a space, and then whenever an entry that
-// passes the filter may have come, until it returns true or an error. What was
-// there before the first call was there for it to find. It is ErrNotFound when the
-// time is up.
+// eachArrival watches a space. It calls arrived once the watch is established, so that no earlier
+// entry is missed, and again whenever a match may have arrived. It stops when arrived returns true
+// or an error, and returns ErrNotFound on timeout.
 func (g *Grid) eachArrival(ctx context.Context, def *space.Definition, f Filter, wait time.Duration, arrived func() (bool, error)) error {
 	template, condition, err := filterFor(def, f)
 	if err != nil {

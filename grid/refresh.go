@@ -8,12 +8,12 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 )
 
-// refreshEvery is how long a remote handle may hold writes against a definition that
-// somebody else has altered.
+// refreshEvery limits how long a remote handle validates writes against a definition that another
+// client has altered.
 const refreshEvery = 2 * time.Second
 
-// definitionRefresher keeps the definitions of a remote handle up to date, which otherwise asks for
-// them only when a request fails. The zero value has not begun.
+// definitionRefresher polls the space definitions for a remote handle, which otherwise fetches them
+// only after a failed request. The zero value is not started.
 type definitionRefresher struct {
 	once   sync.Once
 	cancel context.CancelFunc
@@ -31,7 +31,7 @@ func (r *definitionRefresher) begin(router *cluster.Router) {
 				case <-ctx.Done():
 					return
 				case <-time.After(refreshEvery):
-					_ = router.Refresh(ctx) // requests tell of members that do not answer
+					_ = router.Refresh(ctx) // regular requests report unreachable members
 				}
 			}
 		})

@@ -8,8 +8,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
 )
 
-// routes is the way to the partitions: a *cluster.Router, the remoteRoutes of a remote handle, or in a
-// member of a closed grid the guard before it, which checks the rights of whoever the context names.
+// routes is the interface to the partitions. It is a *cluster.Router, the remoteRoutes of a remote
+// handle or, on a member of a secured grid, the guard that checks the rights of the context's user.
 //
 //nolint:interfacebloat // all that this package asks of a router
 type routes interface {

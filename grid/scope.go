@@ -13,16 +13,16 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
-// watchScope is which spaces a watch is about.
+// watchScope is the set of spaces that a watch covers.
 type watchScope struct {
-	all   bool // whichever there are
-	named bool // events say which space they are of
+	all   bool // every space, including future ones
+	named bool // events carry the name of their space
 
 	mu struct {
 		sync.Mutex
-		// spaces are those of the watch; of a watch of all, those that its cursors
-		// depend on: a space that is among them and gone when the watch is continued
-		// has left entries behind that nobody would take back.
+		// spaces are the watched spaces. In a watch of all spaces, they are those that its cursors depend
+		// on: if one of them is gone when the watch resumes, the consumer holds entries whose removal
+		// would never be reported.
 		spaces map[space.ID]watchedSpace
 		// newest has the latest space under each watched name; empty in a watch of all.
 		newest map[string]space.ID
@@ -36,15 +36,16 @@ type watchedSpace struct {
 	gone  int // partitions that have seen it dropped
 }
 
-// WatchSpaces prepares to follow several spaces at once, or all of them, also those
-// that are created meanwhile, if none is named. Events come in the order of commit
-// over all of the spaces, partition by partition, and say which space they are of.
-// Templates and conditions are for watches of one space. A cursor is one of the same
-// spaces; of all spaces it is void once one of them has been dropped meanwhile.
+// WatchSpaces creates a watcher for several spaces. With no names it watches all spaces, including
+// those created later. Within a partition, events arrive in commit order across the spaces, and
+// each names its space. Templates and conditions are not supported here; use [Grid.Watch].
 //
-// A space that is dropped yields a Dropped event for each partition. A watch of several or
-// all spaces then goes on, and follows a new space of the same name from its creation. A
-// watch of one space ends with ErrNoSpace.
+// A cursor is valid only for the same set of spaces. A cursor for all spaces becomes invalid once
+// one of them is dropped.
+//
+// Dropping a space yields one Dropped event per partition. A watch of several or all spaces then
+// continues, and follows a new space of the same name from its creation. A watch of one space ends
+// with ErrNoSpace.
 func (g *Grid) WatchSpaces(ctx context.Context, names []string, o WatchOptions) (*Watcher, error) {
 	if o.Template != nil || o.Where.p != nil || o.Where.err != nil {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: "a watch of several spaces has no filter", Hint: "watch them one by one"}
@@ -159,7 +160,7 @@ func (s *watchScope) single() space.ID {
 	return 0
 }
 
-// learn takes note of a space that is created or altered.
+// learn records a space that was created or altered.
 func (s *watchScope) learn(c *space.Change) {
 	if c.Op != space.Defined {
 		return
@@ -171,8 +172,8 @@ func (s *watchScope) learn(c *space.Change) {
 	}
 }
 
-// dropped takes note of a space that is gone from one more of the partitions, and
-// reports whether that was the last, so that the space has left the scope.
+// dropped records that one more partition has dropped a space. It reports whether that was the last
+// one, in which case the space has left the scope.
 func (s *watchScope) dropped(id space.ID, partitions int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -188,7 +189,7 @@ func (s *watchScope) dropped(id space.ID, partitions int) bool {
 	return false
 }
 
-// spaceInfo returns what is known of a space, false if the watch is not about it.
+// spaceInfo returns the name and shape of a space, or false if the watch does not cover it.
 func (w *Watcher) spaceInfo(ctx context.Context, id space.ID) (watchedSpace, bool) {
 	w.scope.mu.Lock()
 	x, known := w.scope.mu.spaces[id]
@@ -207,9 +208,9 @@ func (w *Watcher) spaceInfo(ctx context.Context, id space.ID) (watchedSpace, boo
 	return w.scope.add(def), true
 }
 
-// recreatedSpaceInfo is about for a space in a snapshot that the watch does not know. After a
-// reset that may be a new space with a watched name, whose creation the watch has skipped.
-// It blocks until the handle has heard of the space, or ctx ends.
+// recreatedSpaceInfo is spaceInfo for an unknown space in a snapshot. After a reset that may be a
+// new space with a watched name, whose creation the watch has skipped. It blocks until the handle
+// knows the space or ctx ends.
 func (w *Watcher) recreatedSpaceInfo(ctx context.Context, id space.ID) (watchedSpace, bool) {
 	for id > w.g.router.State().LastSpace && w.g.router.Agree(ctx) != nil {
 		if w.g.closed.Load() || !backoff.Pause(ctx, backoff.Min) {

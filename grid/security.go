@@ -18,32 +18,32 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// Security closes a grid: see [Config].
+// Security holds the settings of a secured grid: see [Config].
 type Security = cluster.Security
 
-// Refusals of a closed grid, for errors.Is. The request had no effect.
+// Errors of a secured grid, for errors.Is. The request had no effect.
 var (
-	// ErrLogin: the user, password or token is missing or wrong, or has ceased to hold.
+	// ErrLogin means that the user, password or token is missing, wrong or not valid any more.
 	ErrLogin = access.ErrLogin
-	// ErrDenied: no rule of the user allows the request.
+	// ErrDenied means that none of the user's rules allows the request.
 	ErrDenied = access.ErrDenied
 )
 
-// Login is how a client gets into a closed grid:
+// Login holds a client's credentials for a secured grid:
 //
 //	login := grid.Login{CAFile: "ca.crt", Token: os.Getenv("SPACEGRID_TOKEN")}
 //	g, err := grid.DialWith(ctx, login.Dial, "10.0.0.1:7381")
 type Login struct {
-	// User and Password are those of a user. A Token takes the place of both.
+	// Set either User and Password, or Token.
 	User, Password, Token string
-	// CAFile is a PEM file with the authority of the grid: a copy of a member's certs/ca.crt.
-	// It is read for every connection. Empty: the authorities of the system.
+	// CAFile is a PEM file with the grid's certificate authority: a copy of a member's certs/ca.crt.
+	// It is read for every connection. If empty, the system's roots are used.
 	CAFile string
 }
 
-// Dial opens a TLS connection to a member and logs in, for [DialWith]. It blocks until that is
-// done or ctx ends, and fails with ErrLogin if the member refuses. The secret is told only to a
-// member whose certificate names the host of addr.
+// Dial opens a TLS connection to a member and logs in. Pass it to [DialWith]. It blocks until the
+// handshake is done or ctx ends, and returns ErrLogin if the member rejects the credentials. They
+// are sent only if the member's certificate names the host of addr.
 func (l Login) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	var roots *x509.CertPool
 	if l.CAFile != "" {
@@ -67,10 +67,11 @@ func (l Login) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return nc, err
 }
 
-// Gate is for the doors of this module: where users log in. It is nil in an open grid.
+// Gate returns the authenticator that this module's gateways use to log users in. It is nil in an
+// open grid.
 func (g *Grid) Gate() *access.Gate { return g.gate }
 
-// securityOf returns the settings of a closed grid with their defaults, nil for an open one.
+// securityOf returns the security settings with defaults applied, or nil for an open grid.
 func securityOf(c *Config) *Security {
 	if c.Security == nil {
 		return nil
@@ -93,8 +94,8 @@ func (g *Grid) knownSpaces(ctx context.Context) []space.Definition {
 	return slices.DeleteFunc(slices.Clone(defs), func(d space.Definition) bool { return !rules.Know(d.Name) })
 }
 
-// permitted reports whether a batch may run, and refuses all of it if not. A batch that is
-// carried out in place passes no router, and so no other check.
+// permitted checks the user's rights for a batch, and rejects all of it if one is missing. The
+// single-member fast path bypasses the router, so this is its only check.
 func (b *Batch) permitted(who *access.Who) bool {
 	if who == nil {
 		return true

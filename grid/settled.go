@@ -7,8 +7,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// settledPosition is where a watch stands according to the loop over its events: behind
-// every event that the loop has dealt with, and behind no other.
+// settledPosition is a watch's acknowledged position: after every event that the event loop has
+// finished with, and after no other.
 type settledPosition struct {
 	mu        sync.Mutex
 	positions []watchPosition
@@ -17,11 +17,10 @@ type settledPosition struct {
 	retired space.ID
 }
 
-// Settled returns the position after the last events that the loop over Events
-// is done with. Unlike everything else of a Watcher it may be called by any
-// goroutine, for example to note the position of a watch that rests. It may lag
-// behind Cursor and never leads to a gap. Empty until every partition is past
-// its snapshot.
+// Settled returns the position after the last events that the loop over Events has finished with.
+// Any goroutine may call it, for example to checkpoint an idle watch. It may lag behind Cursor, but
+// resuming from it never skips an event. It is empty until every partition has finished its
+// snapshot.
 func (w *Watcher) Settled() Cursor {
 	w.settled.mu.Lock()
 	defer w.settled.mu.Unlock()
@@ -34,10 +33,10 @@ func (w *Watcher) Settled() Cursor {
 	return w.cursor(ids, w.settled.positions)
 }
 
-// Abreast reports whether two watchers with the same options have settled the same changes, so
-// that either could go on for the other without gap or repetition. That is never so before
-// both have had their SnapshotEnd. Their cursors may differ all the same, by changes that are
-// for neither. Like Settled it may be called by any goroutine.
+// Abreast reports whether two watchers with the same options have settled the same changes, so that
+// either could take over from the other without gaps or duplicates. It is false until both have had
+// their SnapshotEnd. Their cursors may still differ, by changes that concern neither. Any goroutine
+// may call it.
 func (w *Watcher) Abreast(other *Watcher) bool {
 	if !slices.Equal(w.scope.ids(), other.scope.ids()) {
 		return false
@@ -52,13 +51,12 @@ func (w *Watcher) Abreast(other *Watcher) bool {
 	})
 }
 
-// Settle notes, from inside the loop over Events, that the loop is done with an
-// event, which Settled otherwise learns a little later. A loop that hands its events
-// on under a lock, and settles them there, lets others read under the same lock a
-// position that is exactly behind what was handed on.
+// Settle acknowledges an event from inside the loop over Events. Without it, Settled advances
+// slightly later. If a loop forwards and settles its events under a lock, other goroutines can take
+// that lock and read a position that is exactly after the forwarded events.
 func (w *Watcher) Settle(e *Event) { w.settle(e.Partition) }
 
-// settle notes that the loop is done with all events of one item.
+// settle records that the loop has finished with all events of one item.
 func (w *Watcher) settle(p space.PartitionID) {
 	w.settled.mu.Lock()
 	defer w.settled.mu.Unlock()

@@ -15,23 +15,23 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// SinkDefinition is a sink as the cluster has agreed on it.
+// SinkDefinition is the cluster-wide definition of a sink.
 type SinkDefinition struct {
 	Name string `json:"name"`
 	// Kind is one of Config.Sinks; "store" is the embedded store of every member.
 	Kind string `json:"kind"`
-	// Required sinks hold changes until they have them: see ErrHeldBack. Others
-	// start over from an image when they have been away for too long.
+	// Required makes the grid retain changes until the sink has them, with backpressure if needed: see
+	// ErrHeldBack. An optional sink that has been down for too long restarts from partition snapshots.
 	Required bool `json:"required"`
-	// Spaces are the names of those that the sink gets; empty: all.
+	// Spaces names the spaces that the sink receives; empty means all.
 	Spaces []string `json:"spaces,omitempty"`
-	// Config is for the kind, such as YAML or JSON. It is shown to everybody who may
-	// see the sinks: a secret belongs into the environment, or a file, that it names.
+	// Config holds the settings for the kind, for example as YAML or JSON. It is visible to every user
+	// who may list sinks, so keep secrets in an environment variable or a file that it refers to.
 	Config string `json:"config,omitempty"`
 	Paused bool   `json:"paused,omitempty"`
 }
 
-// SinkAlteration is what may change of a sink; nil stays as it is.
+// SinkAlteration lists the changes to make to a sink. Nil fields change nothing.
 type SinkAlteration struct {
 	Required *bool
 	Paused   *bool
@@ -41,12 +41,12 @@ type SinkAlteration struct {
 // Errors about sinks, for errors.Is.
 var (
 	ErrNoSink       = cluster.ErrNoSink       // no sink of that name
-	ErrSinkConflict = cluster.ErrSinkConflict // a sink of that name with another definition
-	// ErrHeldBack: a required sink is so far behind that writes are refused for a
-	// while. The write had no effect.
+	ErrSinkConflict = cluster.ErrSinkConflict // a sink of that name has a different definition
+	// ErrHeldBack is backpressure: a required sink is so far behind that writes are temporarily
+	// rejected. The write had no effect.
 	ErrHeldBack = cluster.ErrHeldBack
-	// ErrDeadLettered: a required sink has refused the change for good, or keeps it
-	// waiting behind one that it refused.
+	// ErrDeadLettered means that a required sink has permanently rejected the change, or has parked it
+	// behind a rejected one.
 	ErrDeadLettered = datapump.ErrDeadLettered
 )
 
@@ -66,9 +66,8 @@ func (g *Grid) Sinks() []SinkDefinition {
 	return defs
 }
 
-// AddSink defines a sink. From then on the leader of every partition feeds it,
-// from the beginning or from an image. Adding it again with the same definition
-// is not an error.
+// AddSink defines a sink. The leader of every partition then feeds it, from the first change or
+// from a partition snapshot. Adding it again with the same definition is not an error.
 func (g *Grid) AddSink(ctx context.Context, d SinkDefinition) error {
 	if d.Kind == assembly.StoreSinkName || d.Kind == "" {
 		return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("a sink of kind %q cannot be added", d.Kind), Hint: "name one of the kinds that the members' program knows"}
@@ -87,28 +86,28 @@ func (g *Grid) AddSink(ctx context.Context, d SinkDefinition) error {
 	return asRefusal(err)
 }
 
-// AlterSink changes what may change of a sink: settings take effect when it is
-// opened anew, at once; a sink that is paused lets changes pile up.
+// AlterSink changes a sink. New settings take effect immediately, by reopening the sink. Changes
+// accumulate while a sink is paused.
 func (g *Grid) AlterSink(ctx context.Context, name string, a SinkAlteration) error {
 	_, err := g.router.Control(ctx, &cluster.AlterSink{Name: name, Required: a.Required, Paused: a.Paused, Config: a.Config})
 	return asRefusal(err)
 }
 
-// RemoveSink ends the feeding of a sink; what it holds stays.
+// RemoveSink stops feeding a sink. The data in the sink is left in place.
 func (g *Grid) RemoveSink(ctx context.Context, name string) error {
 	_, err := g.router.Control(ctx, &cluster.RemoveSink{Name: name})
 	return asRefusal(err)
 }
 
-// FlushSink waits until a sink has everything that was written before the call.
-// Of the embedded store, every member's that answers.
+// FlushSink blocks until a sink has everything that was written before the call. For the embedded
+// store, it waits for the store of every member that responds.
 func (g *Grid) FlushSink(ctx context.Context, name string) error {
 	return g.operateAll(ctx, &assembly.SinkRequest{Do: assembly.DoFlush, Sink: name})
 }
 
-// ResyncSink has a sink brought up again from images of all partitions, whatever
-// it holds, also what another grid has left in it. It returns when that has begun
-// everywhere; FlushSink waits for the end.
+// ResyncSink reloads a sink from snapshots of all partitions, regardless of what it holds,
+// including data left by another grid. It returns once the reload has started everywhere; use
+// FlushSink to wait for its end.
 func (g *Grid) ResyncSink(ctx context.Context, name string) error {
 	return g.operateAll(ctx, &assembly.SinkRequest{Do: assembly.DoResync, Sink: name})
 }
@@ -126,9 +125,9 @@ func sleepFor(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// DeadLetters returns at most limit dead letters of a sink that come after one;
-// the zero DeadLetterID comes before all. Large ones come fewer at a time: there are
-// no more only when none come.
+// DeadLetters returns up to limit dead letters of a sink that follow the given id. The zero
+// DeadLetterID starts at the beginning. Large letters make a page shorter, so only an empty page
+// marks the end.
 func (g *Grid) DeadLetters(ctx context.Context, sink string, after DeadLetterID, limit int) ([]DeadLetter, error) {
 	b, err := g.operateOne(ctx, &assembly.SinkRequest{Do: assembly.DoDead, Sink: sink, ID: after, Limit: limit})
 	if err != nil {
@@ -141,23 +140,22 @@ func (g *Grid) DeadLetters(ctx context.Context, sink string, after DeadLetterID,
 	return letters, nil
 }
 
-// ReplayDeadLetter has a sink take a dead letter after all, and what waited for
-// it. A letter that is refused again stays.
+// ReplayDeadLetter redelivers a dead letter to its sink, with the changes parked behind it. A
+// letter that is rejected again remains a dead letter.
 func (g *Grid) ReplayDeadLetter(ctx context.Context, sink string, id DeadLetterID) error {
 	_, err := g.operateOne(ctx, &assembly.SinkRequest{Do: assembly.DoReplay, Sink: sink, ID: id})
 	return err
 }
 
-// DropDeadLetter gives a dead letter up and has the sink take what waited for it.
+// DropDeadLetter discards a dead letter and delivers the changes parked behind it.
 func (g *Grid) DropDeadLetter(ctx context.Context, sink string, id DeadLetterID) error {
 	_, err := g.operateOne(ctx, &assembly.SinkRequest{Do: assembly.DoDrop, Sink: sink, ID: id})
 	return err
 }
 
-// WaitDurable waits until a change is durable in every required sink: that is, a
-// version in the partition of its key. It fails with ErrDeadLettered if one of
-// them has refused the change. Without required sinks it returns when the change
-// is there.
+// WaitDurable blocks until a change is durable in every required sink. The change is identified by
+// its key's partition and its version. WaitDurable returns ErrDeadLettered if one of the sinks has
+// rejected the change. Without required sinks, it returns as soon as the change exists.
 func (g *Grid) WaitDurable(ctx context.Context, p space.PartitionID, version space.Seq) error {
 	for {
 		b, err := g.operateOne(ctx, &assembly.SinkRequest{Do: assembly.DoDurable, ID: DeadLetterID{Partition: p, Seq: version}, Version: g.router.State().Version})
@@ -177,7 +175,7 @@ func (g *Grid) WaitDurable(ctx context.Context, p space.PartitionID, version spa
 	}
 }
 
-// SinkAlarms lists the alarms that a sink can have, in the words of its status.
+// SinkAlarms lists the alarms that a sink can raise, by the names used in its status.
 func SinkAlarms() (words []string) {
 	for _, a := range datapump.Alarms() {
 		words = append(words, a.String())

@@ -9,26 +9,29 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// SinkFunc makes a kind of sink of a function, which gets every batch before the
-// next one is made, on the member that leads. It is for pipes, such as brokers,
-// that cannot keep in one transaction how far they have come: the replicas of a
-// partition keep it for them, some hundred milliseconds behind. So each change
-// comes at least once: in order, and after a failure or with another leader again
-// from there. It begins with the oldest change that is kept, some minutes before the
+// SinkFunc turns a function into a kind of sink. The function runs on the partition's leader and
+// receives one batch at a time.
+//
+// It is meant for destinations such as message brokers, which cannot store a watermark in the same
+// transaction as the data. The partition's replicas store it instead, a few hundred milliseconds
+// behind. Delivery is therefore at least once and in order: after a failure or a leader change it
+// resumes from that watermark. It starts at the oldest retained change, some minutes before the
 // sink was added.
 //
-// There is nothing in a pipe that could be replaced. So one that is optional stops for
-// a partition when it was away for so long that its changes are no longer kept. And
-// what a pipe has not got when all members end and their logs are gone, or were never
-// on disk, does not come: the partitions then begin anew from the members' stores,
-// which have the entries and not the changes. A line in the log tells.
+// Such a destination has no contents that a snapshot could replace, which has two consequences:
+//
+//   - An optional sink stops for a partition if it was down for so long that its changes are not
+//     retained any more.
+//   - If all members stop and their logs are lost or were never on disk, undelivered changes are
+//     lost. The partitions then restart from the members' stores, which hold entries but not
+//     changes. The member logs a warning.
 func SinkFunc(take func(ctx context.Context, b *datapump.Batch) error) SinkKind {
 	return SinkKind{EveryChange: true, Open: func(_ context.Context, s SinkSettings) (datapump.Sink, error) {
 		return &funcSink{take: take, settings: s, parts: map[space.PartitionID]*funcPartition{}}, nil
 	}}
 }
 
-// funcSink is a function as a sink.
+// funcSink adapts a function to datapump.Sink.
 type funcSink struct {
 	take     func(context.Context, *datapump.Batch) error
 	settings SinkSettings
@@ -37,7 +40,7 @@ type funcSink struct {
 	parts map[space.PartitionID]*funcPartition
 }
 
-// funcPartition is how far the function has come on this member.
+// funcPartition is the function's progress in one partition on this member.
 type funcPartition struct {
 	fence datapump.Fence
 	seq   space.Seq
@@ -54,8 +57,8 @@ func (f *funcSink) Fence(ctx context.Context, x datapump.Fence) (datapump.Standi
 	p := f.parts[x.Partition]
 	switch {
 	case p == nil || p.fence.History != x.History || p.fence.Epoch < x.Epoch:
-		// Another leader may have been at work meanwhile. A history that began with
-		// entries begins there: what is before is not in its changelogs.
+		// Another leader may have fed the sink meanwhile. A history that was loaded from a store starts
+		// at its origin: earlier changes are not in its changelogs.
 		p = &funcPartition{fence: x, seq: max(kept, x.Origin.Seq)}
 		f.parts[x.Partition] = p
 		if kept <= x.Origin.Seq && !x.Origin.History.IsZero() {

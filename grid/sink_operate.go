@@ -14,8 +14,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// operateAll asks the members, again and again, until every partition has been
-// dealt with by one that leads it: leaders may change meanwhile, members be away.
+// operateAll sends a request to all members, and retries until every partition has been handled by
+// its leader. Leaders may change and members may be unreachable meanwhile.
 func (g *Grid) operateAll(ctx context.Context, r *assembly.SinkRequest) error {
 	if g.closed.Load() {
 		return ErrClosed
@@ -50,8 +50,8 @@ func (g *Grid) operateAll(ctx context.Context, r *assembly.SinkRequest) error {
 	}
 }
 
-// operateRound asks every member once and returns the partitions that those dealt
-// with who answered, and an error: one that does not pass by itself, if there is.
+// operateRound asks every member once. It returns the partitions that were handled, and one of the
+// errors, preferring a permanent one.
 func (g *Grid) operateRound(ctx context.Context, body []byte) (done []space.PartitionID, err error) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -84,8 +84,8 @@ func (g *Grid) operateRound(ctx context.Context, body []byte) (done []space.Part
 	return done, err
 }
 
-// asUnavailable makes an answer that did not come one that says no more than that: to wait
-// changes nothing, and a resync that began twice has begun.
+// asUnavailable converts ErrIndeterminate into ErrUnavailable. These requests are safe to retry:
+// waiting changes nothing, and starting a resync twice is harmless.
 func asUnavailable(ctx context.Context, err error) error {
 	if !errors.Is(err, ErrIndeterminate) {
 		return err
@@ -114,8 +114,8 @@ func (g *Grid) knowSink(ctx context.Context, name string) error {
 	return nil
 }
 
-// operateOne asks the member that leads the partition of the request, or, if
-// anybody can answer, whoever does.
+// operateOne sends a request to the leader of its partition. If the request does not need the
+// leader, it falls back to any member that responds.
 func (g *Grid) operateOne(ctx context.Context, r *assembly.SinkRequest) ([]byte, error) {
 	if g.closed.Load() {
 		return nil, ErrClosed

@@ -188,8 +188,8 @@ func TestSinkOverLeaderKills(t *testing.T) {
 	}, withSinks(map[string]grid.SinkKind{"journal": kind(db)}))
 }
 
-// A write that the database refuses is a dead letter: who waits for it to be
-// durable is told, everything else flows, a replay brings it in.
+// A write that the database rejects becomes a dead letter: WaitDurable reports it, other changes
+// keep flowing, and a replay delivers it.
 func TestSinkDeadLetters(t *testing.T) {
 	db := newJournal()
 	poisoned := sinktest.Poison(db)
@@ -333,8 +333,8 @@ func TestHeldBack(t *testing.T) {
 	}))
 }
 
-// An optional sink holds nobody up: when it was away for too long, it starts over
-// from an image. A sink gets the spaces that it was defined with, only.
+// An optional sink never blocks writes: after a long outage it restarts from a snapshot. A sink
+// gets only the spaces in its definition.
 func TestOptionalSink(t *testing.T) {
 	db := newJournal()
 	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
@@ -378,8 +378,8 @@ func TestOptionalSink(t *testing.T) {
 	}))
 }
 
-// Changes of a space that was dropped hold up no sink, though nobody knows the space's
-// name any more: all members were started again since.
+// Changes of a dropped space block no sink, even though its name is forgotten because all members
+// have restarted since.
 func TestSinkAfterADroppedSpace(t *testing.T) {
 	db := newJournal()
 	k := kind(db)
@@ -427,8 +427,7 @@ func TestSinkAfterADroppedSpace(t *testing.T) {
 	}, withSinks(map[string]grid.SinkKind{"journal": k}))
 }
 
-// Who has altered a sink and flushes it waits for the sink as it is now, not for the
-// one that was fed until a moment ago.
+// FlushSink after AlterSink waits for the altered sink, not for the previous one.
 func TestFlushAfterAlterSink(t *testing.T) {
 	journals := map[string]*journal{"one": newJournal(), "two": newJournal()}
 	k := grid.SinkKind{EveryChange: true, Open: func(_ context.Context, s grid.SinkSettings) (datapump.Sink, error) {
@@ -454,8 +453,8 @@ func TestFlushAfterAlterSink(t *testing.T) {
 	}, withSinks(map[string]grid.SinkKind{"journal": k}))
 }
 
-// Who has waited in vain learns that the time is up, and not that something may have
-// happened: to wait changes nothing.
+// A wait that times out reports the timeout and not an indeterminate outcome, because waiting
+// changes nothing.
 func TestWaitsThatEndLeaveNothingOpen(t *testing.T) {
 	db := newJournal()
 	db.down.Store(true)
@@ -480,8 +479,8 @@ func TestWaitsThatEndLeaveNothingOpen(t *testing.T) {
 	}, withSinks(map[string]grid.SinkKind{"journal": kind(db)}))
 }
 
-// A paused sink gets nothing until it is resumed, whoever leads; altered settings
-// open it anew; a removed one is fed no more and frees its place.
+// A paused sink gets nothing until it is resumed, under any leader. Altered settings reopen it. A
+// removed sink is not fed and frees its slot.
 func TestAlterSink(t *testing.T) {
 	db := newJournal()
 	var opened atomic.Pointer[string]

@@ -17,31 +17,32 @@ import (
 // queryPage is how many entries a query fetches at a time.
 const queryPage = 256
 
-// Space is a typed view of a space: its entries are values of the struct type T.
-// All methods may be called concurrently and block until the outcome is known or
-// the context ends. Keys are given as the key field's type: a string, []byte, an
-// integer or a type like a UUID; in a space with a routing field as a [RoutedKey].
+// Space is a typed view of a space whose entries are values of the struct type T. It is safe for
+// concurrent use. Its methods block until the outcome is known or the context ends.
+//
+// Pass keys as the key field's type: a string, []byte, an integer or a type like a UUID. In a space
+// with a routing field, pass a [RoutedKey].
 type Space[T any] struct {
 	g     *Grid
 	def   space.Definition
 	codec codec[T]
 	// typed is def with T's fields declared: a filter may name no other.
 	typed space.Definition
-	// warned is set once the log has a mutation of a field that T lacks.
+	// warned is set once a mutation of a field that T lacks has been logged.
 	warned *atomic.Bool
 }
 
-// Definition returns the definition that the view works under.
+// Definition returns the definition of the space as of when the view was opened.
 func (s *Space[T]) Definition() space.Definition { return s.def.Clone() }
 
 // WriteOption modifies a write.
 type WriteOption func(*space.Op)
 
-// WithLease grants the entry a lease; Forever overrides the space's default.
+// WithLease sets the entry's lease (its time to live). Forever overrides the space's default.
 func WithLease(d time.Duration) WriteOption { return func(o *space.Op) { o.Lease = d } }
 
-// KeepLease makes a write leave the end of an existing entry's lease as it is. A new
-// entry gets the lease that it would get without this option.
+// KeepLease makes a write keep an existing entry's expiry time. A new entry gets the lease that it
+// would get without this option.
 func KeepLease() WriteOption { return func(o *space.Op) { o.Flags |= space.FlagKeepLease } }
 
 // IfAbsent makes a write fail with ErrExists if the key is present.
@@ -54,8 +55,8 @@ func IfPresent() WriteOption { return func(o *space.Op) { o.Mode = space.ModeUpd
 // has this version.
 func IfVersion(v Version) WriteOption { return func(o *space.Op) { o.Match = v } }
 
-// Write writes a value under its key and returns the version made. It replaces the
-// whole entry; [Space.Update] keeps the fields that T does not have.
+// Write stores a value under its key and returns the new version. It replaces the whole entry; use
+// [Space.Update] to keep the fields that T does not have.
 func (s *Space[T]) Write(ctx context.Context, v T, options ...WriteOption) (Version, error) {
 	e, err := s.entry(&v)
 	if err != nil {
@@ -81,10 +82,10 @@ func (s *Space[T]) ReadVersion(ctx context.Context, key any) (T, Version, error)
 	return s.read(ctx, key, s.g.Run)
 }
 
-// ReadLocal is [Space.Read] from the replica in this process, which asks nobody and answers also
-// while its member is cut off. What it returns may be old: it may lack a write that has been
-// acknowledged, even the caller's own, or be an entry whose lease has just ended. A handle that has no
-// replica of the key's partition asks a member that has one.
+// ReadLocal is [Space.Read] from the replica in this process. It needs no round trip, and works
+// while the member is cut off from the others. The result may be stale: it may miss an acknowledged
+// write, even your own, or be an entry whose lease has just expired. A handle without a replica of
+// the key's partition asks a member that has one.
 func (s *Space[T]) ReadLocal(ctx context.Context, key any) (T, error) {
 	v, _, err := s.read(ctx, key, s.g.runLocal)
 	return v, err
@@ -129,12 +130,13 @@ func (s *Space[T]) Delete(ctx context.Context, key any) (bool, error) {
 	return err == nil, err
 }
 
-// Update reads a value, lets change modify it and writes it back if nobody else
-// wrote meanwhile; otherwise it begins again. An error of change ends it.
+// Update is an optimistic read-modify-write. It reads a value, calls change on it and writes it
+// back, and retries from the start if the entry was written in between. An error from change aborts
+// it. Stored fields that T does not have are preserved, including those in nested structs, maps and
+// slices.
 //
-// Stored fields that T does not have stay, also inside of nested structs, maps and
-// slices. The lease begins anew: it is the space's default, or that of T's lease
-// field. [Space.UpdateWith] can keep it.
+// The lease restarts, with the space's default or the value of T's lease field. Use
+// [Space.UpdateWith] to keep it.
 func (s *Space[T]) Update(ctx context.Context, key any, change func(*T) error) error {
 	return s.UpdateWith(ctx, key, change)
 }
@@ -183,10 +185,9 @@ func leaseOptions(method string, lease time.Duration, options []WriteOption) (sp
 	return op, nil
 }
 
-// Query yields the values that pass a filter. Each partition is seen at one
-// moment per page of entries; an entry that is there all the while is yielded
-// exactly once. The order within a partition is that of the first writes. After
-// an error nothing follows.
+// Query yields the values that match a filter. It fetches them in pages, and each page sees a
+// partition at one point in time. An entry that exists throughout the query is yielded exactly
+// once. Within a partition, entries are ordered by their first write. An error ends the iteration.
 func (s *Space[T]) Query(ctx context.Context, f Filter) iter.Seq2[T, error] {
 	return s.QueryWith(ctx, f, QueryOptions{})
 }
@@ -213,7 +214,7 @@ func (s *Space[T]) do(ctx context.Context, op space.Op, options []WriteOption) (
 	return s.g.do(ctx, op)
 }
 
-// do carries out one operation on a key.
+// do executes one operation on a key.
 func (g *Grid) do(ctx context.Context, op space.Op) (space.Result, error) {
 	b := g.borrow()
 	defer g.release(b)
@@ -226,19 +227,18 @@ func (g *Grid) do(ctx context.Context, op space.Op) (space.Result, error) {
 
 // QueryOptions modify a query.
 type QueryOptions struct {
-	Limit     int  // at most so many entries; 0 is all
-	AllowScan bool // examine any number of entries if no index serves
-	// Local reads what the nearest replica has, which may be old.
+	Limit     int  // maximum number of entries; 0 means all
+	AllowScan bool // scan any number of entries if no index applies
+	// Local reads from the nearest replica, which may be stale.
 	Local bool
-	// Archive looks at the entries of a space with a memory limit that are in the archive
-	// too; without it a query sees those in memory. Of a space whose limit was lifted a
-	// query sees all entries without it, also while they come back. It goes through all of them in the
-	// members' stores, whatever indexes there are, and yields those of a partition in the
-	// order of their keys.
+	// Archive includes the archived entries of a space with a memory limit (those evicted to disk).
+	// Without it, a query sees only the entries in memory. Once a space's limit is removed, a query
+	// sees all entries without this option, even while they are being loaded back.
 	//
-	// That is no single moment: what was written before the query began is seen, what
-	// changes while it lasts may be seen as it was before or after. An entry that is there
-	// and passes all the while is yielded exactly once, no key is yielded twice.
+	// An archive query scans all entries in the members' stores, regardless of indexes, and yields
+	// each partition's entries in key order. It is not a point-in-time read: writes from before the
+	// query are visible, and concurrent changes may or may not be. An entry that exists and matches
+	// throughout is yielded exactly once, and no key is yielded twice.
 	Archive bool
 }
 
@@ -249,8 +249,8 @@ func (o *QueryOptions) level() cluster.Level {
 	return cluster.Linearizable
 }
 
-// Query yields the entries of a space that pass a filter, from all partitions.
-// After an error nothing follows.
+// Query yields the entries of a space that match a filter, from all partitions. An error ends the
+// iteration.
 func (g *Grid) Query(ctx context.Context, spaceName string, f Filter, o QueryOptions) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		def, err := g.Describe(ctx, spaceName)
@@ -262,7 +262,7 @@ func (g *Grid) Query(ctx context.Context, spaceName string, f Filter, o QueryOpt
 	}
 }
 
-// query is Query once the space is known.
+// query implements Query for a resolved space.
 func (g *Grid) query(ctx context.Context, def *space.Definition, f Filter, o QueryOptions) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		template, condition, err := filterFor(def, f)
@@ -294,8 +294,8 @@ func (g *Grid) query(ctx context.Context, def *space.Definition, f Filter, o Que
 	}
 }
 
-// queryGroup yields the matches of one group's partitions, a page at a time, and
-// returns how many, and whether to go on.
+// queryGroup yields the matches in one group's partitions, a page at a time. It returns their
+// number and whether to continue.
 func (g *Grid) queryGroup(ctx context.Context, q cluster.Match, o QueryOptions, limit int, yield func(Entry, error) bool) (int, bool) {
 	n := 0
 	for len(q.Partitions) > 0 {
@@ -334,9 +334,9 @@ func (g *Grid) queryGroup(ctx context.Context, q cluster.Match, o QueryOptions, 
 	return n, true
 }
 
-// Key returns the key form of a string, []byte, integer or RoutedKey, or the text of an
-// array or struct that has MarshalText and UnmarshalText, such as a UUID. Other types,
-// times among them, are ErrInvalid.
+// Key encodes a value as a key. It accepts a string, []byte, an integer, a RoutedKey, or an array
+// or struct that has MarshalText and UnmarshalText, such as a UUID. Other types, including times,
+// are ErrInvalid.
 func Key(key any) ([]byte, error) {
 	switch k := key.(type) {
 	case string:
@@ -361,8 +361,8 @@ func Key(key any) ([]byte, error) {
 	return keyOf(v), nil
 }
 
-// KeyOf returns the key that a field's canonical value stands for: strings and
-// bytes as they are, integers as decimal text.
+// KeyOf converts a field's canonical value to a key: strings and bytes unchanged, integers as
+// decimal text.
 func KeyOf(value []byte) ([]byte, error) {
 	v, err := msgp.Decode(value)
 	if err != nil {

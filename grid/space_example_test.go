@@ -76,7 +76,7 @@ func ExampleWhere() {
 	// space: invalid: space "seats": no field prize (the declared fields are buyer string, id string, price int, section string)
 }
 
-// What entries amount to is computed where they lie; only the rows travel.
+// An aggregate runs on the members that hold the entries; only the result rows are sent.
 func ExampleSpace_Aggregate() {
 	withSeats(func(ctx context.Context, seats *grid.Space[Seat]) error {
 		sections, err := seats.Aggregate(ctx, grid.Where("price >= 13"),

@@ -8,10 +8,10 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/assembly"
 )
 
-// CopyStore has a member copy its store to dir, an absolute path on the member's
-// machine that must not exist, and returns when the copy is on disk there. It has
-// everything that the member's replicas had applied when they were asked. The member
-// goes on meanwhile. What is left of a copy that fails is removed.
+// CopyStore makes an online copy of a member's store in dir, an absolute path on the member's
+// machine that must not exist. It blocks until the copy is on disk. The copy contains everything
+// that the member's replicas had applied at the time of the request. The member keeps serving
+// meanwhile. A failed copy is removed.
 func (g *Grid) CopyStore(ctx context.Context, member MemberID, dir string) error {
 	if g.closed.Load() {
 		return ErrClosed

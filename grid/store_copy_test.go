@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Who keeps nothing has nothing to copy, and a path has to mean one place.
+// A member without a store has nothing to copy, and the path must be absolute.
 func TestCopyStoreRefuses(t *testing.T) {
 	for name, c := range map[string]struct{ data, to string }{
 		"a member in memory": {"", "/copy"},

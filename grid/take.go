@@ -7,19 +7,19 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// TakeOptions say how entries are taken.
+// TakeOptions configure a take.
 type TakeOptions struct {
-	Limit int // at most so many entries; 0 is 1
-	// Wait is how long to wait if there is no such entry; 0 does not wait,
-	// Forever waits until the context ends.
+	Limit int // maximum number of entries; 0 means 1
+	// Wait is how long to block if there is no such entry. 0 does not block; Forever blocks until the
+	// context ends.
 	Wait      time.Duration
-	AllowScan bool // examine any number of entries if no index serves
+	AllowScan bool // scan any number of entries if no index applies
 }
 
-// Take removes the entry under a key and returns it, or ErrNotFound. With
-// TakeOptions.Wait it waits for one to be written, or for the end of the claim or
-// transaction that it is in. A wait whose process has died takes nothing that is
-// written later, from [space.LevelAtomic] on.
+// Take atomically removes and returns the entry under a key, or returns ErrNotFound. With
+// TakeOptions.Wait it blocks until the entry is written, or until the claim or transaction that
+// holds it ends. From [space.LevelAtomic] on, a blocked take whose process has died does not
+// consume entries that are written later.
 func (g *Grid) Take(ctx context.Context, spaceName string, key any, o TakeOptions) (Entry, error) {
 	def, err := g.Describe(ctx, spaceName)
 	if err != nil {
@@ -32,7 +32,7 @@ func (g *Grid) Take(ctx context.Context, spaceName string, key any, o TakeOption
 	return g.ownEntry(ctx, entryOf(e)), nil
 }
 
-// takeKey carries out a take or claim of the entry under a key.
+// takeKey takes or claims the entry under a key.
 func (g *Grid) takeKey(ctx context.Context, op space.Op, key any) (e space.Entry, err error) {
 	if op.Key, err = Key(key); err != nil {
 		return e, err
@@ -47,26 +47,24 @@ func (g *Grid) takeKey(ctx context.Context, op space.Op, key any) (e space.Entry
 	return es[0], nil
 }
 
-// TakeMatch removes entries that pass a filter and returns them, or ErrNotFound:
-// TakeOptions.Limit of them if there are so many, from as many partitions as that needs
-// and of each the oldest ones. Which partition is asked first is left to chance; if the
-// filter names one value of the space's routing field, it is the one that has
-// such entries.
+// TakeMatch removes and returns up to TakeOptions.Limit entries that match a filter, or returns
+// ErrNotFound. It visits as many partitions as the limit needs and takes the oldest entries of
+// each. The first partition is chosen at random, unless the filter fixes the space's routing field
+// to one value.
 //
-// There are fewer though more match if they exceed about 64 MiB, if others wait behind
-// them in their groups, or if a partition fails after another has served: that error
-// comes when nothing else is left. With [ErrIndeterminate] come the entries that are known
-// to be taken.
+// It returns fewer entries than match if they exceed about 64 MiB, if the others are blocked behind
+// earlier entries with the same group value, or if a partition fails after another has returned
+// entries. Such a failure is reported once no other matches are left. [ErrIndeterminate] comes with
+// the entries that are known to be taken.
 //
-// With TakeOptions.Wait it waits for the first entry that somebody writes. Those
-// who wait are served in the order in which they came, partition by partition,
-// and nobody who comes later overtakes them; after each minute they go to the end
-// of the line, unless the routing field names the partition. Without that a wait
-// costs two commands in every partition.
+// With TakeOptions.Wait it blocks until a match is written. Each partition serves its waiters in
+// FIFO order, and later callers do not overtake them. Unless the routing field selects the
+// partition, a wait costs two commands in every partition, and the waiter moves to the back of the
+// queue every minute.
 //
-// An entry is taken at most once, and the answer is not lost with a connection or
-// a leader. What a process has taken dies with it: to take work that must be done
-// use [Grid.ClaimMatch].
+// An entry is taken at most once, and the response survives the loss of a connection or a leader.
+// But a taken entry is lost if your process dies, so use [Grid.ClaimMatch] for work that must be
+// done.
 func (g *Grid) TakeMatch(ctx context.Context, spaceName string, f Filter, o TakeOptions) ([]Entry, error) {
 	def, err := g.Describe(ctx, spaceName)
 	if err != nil {
@@ -76,8 +74,7 @@ func (g *Grid) TakeMatch(ctx context.Context, spaceName string, f Filter, o Take
 	return g.ownEntries(ctx, entriesOf(es)), err
 }
 
-// takeMatch is TakeMatch once the space is known. The operation has what the
-// options say.
+// takeMatch implements TakeMatch for a resolved space. op carries the options.
 func (g *Grid) takeMatch(ctx context.Context, def *space.Definition, f Filter, op space.Op) (_ []space.Entry, err error) {
 	op.Code, op.Space = space.OpTakeMatch, def.ID
 	if op.Template, op.Predicate, err = filterFor(def, f); err != nil {
@@ -86,13 +83,13 @@ func (g *Grid) takeMatch(ctx context.Context, def *space.Definition, f Filter, o
 	return g.acquireMany(ctx, def, op)
 }
 
-// Wait makes a take wait so long for its entry, where it would fail with
-// [ErrNotFound]; [Forever] waits until the context ends.
+// Wait makes a take block for up to d instead of failing with [ErrNotFound]. [Forever] blocks until
+// the context ends.
 func Wait(d time.Duration) WriteOption { return func(o *space.Op) { o.Wait = d } }
 
-// Take removes the entry under a key and returns its value, or ErrNotFound. With
-// [Wait] it waits for the entry. If the entry does not fit T, it is removed all the
-// same, and the error is an [*UnfitError], which has it.
+// Take removes the entry under a key and returns its value, or ErrNotFound. With [Wait] it blocks
+// until the entry exists. An entry that does not decode into T is still removed, and is returned in
+// an [*UnfitError].
 func (s *Space[T]) Take(ctx context.Context, key any, options ...WriteOption) (T, error) {
 	op := space.Op{Code: space.OpTake, Space: s.def.ID, Flags: space.FlagReturn}
 	for _, o := range options {
@@ -106,10 +103,9 @@ func (s *Space[T]) Take(ctx context.Context, key any, options ...WriteOption) (T
 	return s.taken(e)
 }
 
-// TakeMatch removes one entry that passes a filter and returns its value, or
-// ErrNotFound. Within a partition it is the oldest one; which partition is asked
-// is left to chance. The options are [Wait] and [AllowScan]; otherwise it is
-// [Grid.TakeMatch], and for an entry that does not fit T [Space.Take].
+// TakeMatch removes one entry that matches a filter and returns its value, or ErrNotFound. It takes
+// the oldest match of a randomly chosen partition. The options are [Wait] and [AllowScan]. See
+// [Grid.TakeMatch] for details, and [Space.Take] for entries that do not decode into T.
 func (s *Space[T]) TakeMatch(ctx context.Context, f Filter, options ...WriteOption) (T, error) {
 	var op space.Op
 	for _, o := range options {
@@ -123,8 +119,8 @@ func (s *Space[T]) TakeMatch(ctx context.Context, f Filter, options ...WriteOpti
 	return s.taken(es[0])
 }
 
-// taken returns the value of an entry that was removed, or the entry in an error:
-// there is no other copy.
+// taken decodes a removed entry. If that fails it returns the entry in the error, because no other
+// copy exists.
 func (s *Space[T]) taken(e space.Entry) (v T, err error) {
 	if err := s.codec.decode(e, &v); err != nil {
 		var none T

@@ -47,8 +47,8 @@ func TestATakeDoesNotLoseWhatDoesNotFit(t *testing.T) {
 	}
 }
 
-// TestTakesWait: a take by key or filter waits for the entry that somebody writes,
-// and no longer than it says.
+// TestTakesWait: a take by key or filter blocks until the entry is written, but not beyond its
+// timeout.
 func TestTakesWait(t *testing.T) {
 	g, jobs, ctx := openJobs(t, 0)
 	takes := map[string]func(context.Context, time.Duration) (job, error){

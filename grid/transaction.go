@@ -13,62 +13,63 @@ import (
 	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
-// Bounds of one transaction. They keep what a partition has to lock and to keep
-// for it small.
+// Limits of one transaction. They bound what a partition must lock and store for it.
 const (
 	MaxTransactionKeys       = 1024                  // keys read, found and written
 	MaxTransactionBytes      = 1 << 20               // keys, values and templates sent at the commit
-	MaxTransactionPartitions = space.MaxParticipants // a query counts all that it searches
+	MaxTransactionPartitions = space.MaxParticipants // a query counts every partition that it searches
 
-	// fewKeys is how many entries are searched one by one before a map pays.
+	// fewKeys is the number of entries up to which a linear search beats a map.
 	fewKeys = 8
 
-	// transactionWait and transactionWaitMax are the first and the longest pause
-	// before a transaction that met another one is run again.
+	// transactionWait and transactionWaitMax are the initial and the maximum backoff before a
+	// conflicting transaction is retried.
 	transactionWait    = time.Millisecond
 	transactionWaitMax = 100 * time.Millisecond
 )
 
-// TransactionRef names a transaction whose outcome is unknown.
+// TransactionRef identifies a transaction whose outcome is unknown.
 type TransactionRef = cluster.TxnRef
 
-// UnknownTransactionError is returned by [Grid.Transact] when the time was up
-// before the outcome of a transaction was known, or before it was in force
-// everywhere. It is an ErrIndeterminate; [Grid.TransactionStatus] tells.
+// UnknownTransactionError is returned by [Grid.Transact] if it timed out before the outcome was
+// known, or before the transaction was applied in every partition. It matches ErrIndeterminate. Use
+// [Grid.TransactionStatus] to find the outcome.
 type UnknownTransactionError = cluster.TxnUnknownError
 
 // Errors of transactions, for errors.Is.
 var (
-	// ErrLocked: a transaction that is being decided has locked the entry.
+	// ErrLocked means that the entry is locked by a transaction that is being committed.
 	ErrLocked = space.ErrLocked
-	// ErrTransactionForgotten: the status was asked for too late.
+	// ErrTransactionForgotten means that the status was requested too late.
 	ErrTransactionForgotten = cluster.ErrTxnForgotten
 )
 
-// Tx is one run of a transaction: of [Grid.Transact], over any partitions, or of a handler,
-// where keys outside of the request's partition are ErrCrossPartition. It is used by one
-// goroutine and ends with the function that got it. The entries that it returns are copies.
-// A value that it is given must not be changed until the transaction has ended.
+// Tx is one attempt of a transaction. In [Grid.Transact] it may use any partitions. In a handler,
+// keys outside the request's partition are ErrCrossPartition.
+//
+// A Tx is not safe for concurrent use, and is valid only until the function that received it
+// returns. The entries that it returns are copies. Do not modify a value that you have passed to it
+// until the transaction has ended.
 type Tx struct {
 	ctx context.Context // a Tx does not outlive it
-	g   *Grid           // of Transact
-	// call, view and scope are those of a handler. scope is the context that it is given.
+	g   *Grid           // set in Transact
+	// call, view and scope are set in a handler. scope is the context that the handler receives.
 	call  *cluster.Invocation
 	view  leaderView
 	scope hosting.Run
 	// partial names the spaces of AllowPartialQuery.
 	partial []string
-	// queueState is that of Transact.
+	// queueState is the per-key queue state of Transact.
 	queueState txQueueState
 
 	seen    map[txnKey]*txEntry // filled once there are many
-	order   []*txEntry          // in the order of the first touch
-	spare   []txEntry           // for those that are touched next
+	order   []*txEntry          // in order of first access
+	spare   []txEntry           // preallocated for the next accesses
 	queries []txQuery
 	bytes   int
-	// conflict is set once it is plain that what was read does not hold any more.
+	// conflict is set once the read set is known to be stale.
 	conflict error
-	// broken is why the run of a handler is void, whatever it returns.
+	// broken is the reason why a handler's run is discarded, whatever it returns.
 	broken error
 }
 
@@ -80,27 +81,28 @@ type txnKey struct {
 // txEntry is an entry as the transaction sees it.
 type txEntry struct {
 	key     txnKey
-	looked  bool          // it was read: version has to hold at the commit
-	version space.Seq     // as read; 0: absent, or written by a call just ahead
-	stored  bool          // it was there when it was read
-	entry   Entry         // as the transaction leaves it
-	present bool          // the transaction leaves it there
+	looked  bool          // it was read: version is validated at commit
+	version space.Seq     // as read; 0: absent, or an uncommitted write of a preceding call
+	stored  bool          // it existed when it was read
+	entry   Entry         // including the transaction's own writes
+	present bool          // it exists after the transaction's own writes
 	written bool          // the transaction wrote or removed it
-	lease   time.Duration // asked for by the write
+	lease   time.Duration // requested by the write
 
-	fetched bool // it was asked for by its key
-	// speculative says that it was read as a transaction just ahead leaves it. In place of a version,
-	// kind and the fingerprint of content have to hold then, if it was there.
+	fetched bool // it was read by key
+	// speculative means that the entry was read from the uncommitted writes of a preceding
+	// transaction. It has no version yet, so if it existed, the commit validates kind and the
+	// fingerprint in content instead.
 	speculative bool
 	kind        space.Kind
 	content     []byte
 
-	keepsLease bool  // the write is a change of what is stored
-	deleted    bool  // the removal is no take
+	keepsLease bool  // the write keeps the stored entry's lease
+	deleted    bool  // the removal is a delete, not a take
 	token      Token // of the claim that the transaction acknowledges
 }
 
-// found notes what is stored. What the transaction has written it goes on seeing.
+// found records the stored state. The transaction keeps seeing its own writes.
 func (x *txEntry) found(e *space.Entry, present bool) {
 	x.looked, x.stored, x.version = true, present, e.Version
 	if present && !x.written {
@@ -108,7 +110,7 @@ func (x *txEntry) found(e *space.Entry, present bool) {
 	}
 }
 
-// txQuery is a search of one partition that has to find nothing new at the commit.
+// txQuery is a search of one partition. The commit validates that it has no new matches (phantoms).
 type txQuery struct {
 	partition space.PartitionID
 	space     space.ID
@@ -117,35 +119,37 @@ type txQuery struct {
 	seq       space.Seq
 }
 
-// Transact runs f and commits what it did: all of it, in any number of spaces and
-// partitions, or nothing. Among transactions it is serializable: the result is
-// that of running them one after the other. Readers outside of transactions see
-// it partition by partition, and completely once Transact has returned.
+// Transact runs f as a transaction and commits its writes atomically, across any spaces and
+// partitions. Transactions are serializable with respect to each other. Readers outside
+// transactions see the writes partition by partition, and all of them once Transact has returned.
 //
-// f reads and writes through tx, and sees its own writes. Writes are kept back
-// until f returns; then the commit checks that everything f read, found absent or
-// searched for is still so. If it is not, or if another transaction is about to
-// change it, f is run again on new reads after a pause, until ctx ends (10
-// seconds if it has no deadline): f must have no effect but through tx. While it
-// runs it may see entries that never were together; such a run is not committed.
+// Concurrency control is optimistic. f reads and writes through tx, and sees its own writes. Writes
+// are buffered until f returns. The commit then validates everything that f read, found absent or
+// searched for. If any of it has changed, or another transaction is about to change it, f is
+// retried after a backoff, until ctx ends (10 seconds if it has no deadline). So f must have no
+// side effects except through tx. It may see an inconsistent set of entries; such a run is never
+// committed.
 //
-// Transactions of one handle that have met at an entry wait in line for it, in the order
-// of their coming, inside the read that asks for it by its key. Those of one partition
-// that read through [Space.In] are then committed many at once, each over what the one
-// before leaves: a run that has seen what never comes true is not committed either, and
-// its error is not returned. One that runs longer than 100 ms is not waited for. If
-// 16,384 wait already, the read fails with ErrLineFull.
+// When transactions of one handle conflict on an entry, they wait in a per-key queue, in arrival
+// order, inside the call that reads the entry by key. Single-partition transactions that read
+// through [Space.In] are then committed in batches, and each runs speculatively on the writes of
+// those before it. A run that saw a write that never commits is not committed, and its error is not
+// returned. The queue does not wait for a run that takes longer than 100 ms. If 16,384 transactions
+// are already queued, the read fails with ErrLineFull.
 //
-// An error or a panic of f ends the transaction without effect and reaches the caller,
-// unless what f read had changed: then f is run again. If several reads cannot be
-// validated, for example because ctx has ended, the error says why and quotes that of
-// f without wrapping it. Other errors: ErrConflict, ErrLocked or others that say what
-// was in the way when the time was up; ErrTooLarge at one of the bounds; an
-// *[UnknownTransactionError].
+// An error or a panic in f aborts the transaction and is passed on to the caller, unless f's reads
+// were stale, in which case f is retried. If f made several reads and they cannot be validated, for
+// example because ctx has ended, the error gives that reason and quotes f's error without wrapping
+// it. Other errors are:
 //
-// The commit of a transaction that touches one partition is one command. One that
-// touches several is prepared in each, decided in the partition of its first
-// write, and finished in each: two exchanges more.
+//   - ErrConflict, ErrLocked or another error that tells what blocked the transaction when it timed
+//     out.
+//   - ErrTooLarge, if it exceeds a limit such as [MaxTransactionKeys].
+//   - An *[UnknownTransactionError].
+//
+// A transaction in one partition commits with a single command. One that spans several uses
+// two-phase commit, which costs two extra round trips: it is prepared in each partition, decided in
+// the partition of its first write, and finished in each.
 func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 	if g.closed.Load() {
 		return ErrClosed
@@ -155,7 +159,7 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 		ctx, cancel = context.WithTimeout(ctx, cluster.DefaultTimeout)
 		defer cancel()
 	}
-	var before error // why the last run came to nothing
+	var before error // why the previous attempt failed
 	for wait, state := transactionWait, g.newQueueState(ctx); ; {
 		tx := &Tx{g: g, ctx: ctx, queueState: state}
 		err := tx.run(f)
@@ -163,7 +167,7 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 		case isRetryable(err):
 			before = err
 		case before != nil && ctx.Err() != nil && errors.Is(err, ErrUnavailable):
-			// The time was up in the middle of a run.
+			// The timeout hit in the middle of a retry.
 			return fmt.Errorf("grid: the transaction met others until its time was up: %w", errors.Join(before, err))
 		default:
 			return err
@@ -196,18 +200,19 @@ func (tx *Tx) run(f func(tx *Tx) error) error {
 	return err
 }
 
-// retryableError marks an error that another run may not meet.
+// retryableError marks an error that another attempt may avoid.
 type retryableError struct{ error }
 
 func (e *retryableError) Unwrap() error { return e.error }
 
-// isRetryable reports whether a transaction is to be run again.
+// isRetryable reports whether a transaction should be retried.
 func isRetryable(err error) bool {
 	_, met := errors.AsType[*retryableError](err)
 	return met
 }
 
-// markRetryable marks what a commit fails with if that comes from what others do.
+// markRetryable wraps a commit error in a retryableError if it is caused by contention or is
+// transient.
 func (tx *Tx) markRetryable(err error) error {
 	for _, other := range []error{
 		ErrConflict, ErrLocked, space.ErrFull, cluster.ErrTxnTooSlow, &space.Error{Code: space.CodeTrimmed},
@@ -222,9 +227,9 @@ func (tx *Tx) markRetryable(err error) error {
 	return err
 }
 
-// TransactionStatus reports whether a transaction was committed; if it was, it is
-// in force everywhere when TransactionStatus returns. One that is not decided yet
-// is given up. It can be asked for ten minutes after the transaction at least.
+// TransactionStatus reports whether a transaction was committed. If so, it is applied in every
+// partition by the time TransactionStatus returns. An undecided transaction is aborted. The status
+// is available for at least ten minutes after the transaction.
 func (g *Grid) TransactionStatus(ctx context.Context, ref TransactionRef) (committed bool, err error) {
 	if g.closed.Load() {
 		return false, ErrClosed
@@ -232,14 +237,14 @@ func (g *Grid) TransactionStatus(ctx context.Context, ref TransactionRef) (commi
 	return g.router.TxnStatus(ctx, ref)
 }
 
-// Read returns the entry under a key of a space as the transaction leaves it, or
+// Read returns the entry under a key of a space, including the transaction's own writes, or
 // ErrNotFound.
 func (tx *Tx) Read(spaceName string, key []byte) (Entry, error) {
 	e, err := tx.read(spaceName, key, true)
 	return e.detached(), err
 }
 
-// read is Read without the copy. Unless it is versioned, the caller looks at nothing but the content.
+// read is Read without the copy. Unless versioned is set, the caller uses only the content.
 func (tx *Tx) read(spaceName string, key []byte, versioned bool) (Entry, error) {
 	x, err := tx.touch(spaceName, key)
 	if err == nil && !x.looked && !x.written {
@@ -256,7 +261,7 @@ func (tx *Tx) read(spaceName string, key []byte, versioned bool) (Entry, error) 
 	return x.entry, nil
 }
 
-// Write writes an entry; its Key, Value, Kind and Lease count.
+// Write writes an entry. It uses the entry's Key, Value, Kind and Lease.
 func (tx *Tx) Write(spaceName string, e Entry) error {
 	if e.Kind == Fields && tx.broken == nil {
 		def, err := tx.definition(spaceName)
@@ -276,7 +281,7 @@ func (tx *Tx) Write(spaceName string, e Entry) error {
 	return tx.checkLimits()
 }
 
-// put makes e what the transaction leaves.
+// put buffers e as the transaction's write.
 func (tx *Tx) put(x *txEntry, e Entry) {
 	if x.written {
 		tx.bytes -= len(x.entry.Value)
@@ -306,8 +311,8 @@ func (tx *Tx) Delete(spaceName string, key []byte) (bool, error) {
 func (tx *Tx) remove(spaceName string, key []byte, deleted bool) (Entry, error) {
 	x, err := tx.touch(spaceName, key)
 	if err == nil && !x.looked {
-		// Also if the transaction has written it: the commit has to know whether
-		// there is anything to remove.
+		// Fetch even if the transaction has written the entry: the commit must know whether there is a
+		// stored one to remove.
 		err = tx.fetch(x, false)
 	}
 	switch {
@@ -321,7 +326,7 @@ func (tx *Tx) remove(spaceName string, key []byte, deleted bool) (Entry, error) 
 	return taken, nil
 }
 
-// definition returns that of a space, which is not to be changed.
+// definition returns the definition of a space, which must not be modified.
 func (tx *Tx) definition(name string) (*space.Definition, error) {
 	if !tx.local() {
 		tx.g.keepCurrent()
@@ -353,7 +358,7 @@ func (tx *Tx) touch(spaceName string, key []byte) (*txEntry, error) {
 	return tx.entry(txnKey{def.ID, string(key)})
 }
 
-// entry returns the view of an entry, a new one if it was not touched so far.
+// entry returns the view of an entry, creating it on first access.
 func (tx *Tx) entry(k txnKey) (*txEntry, error) {
 	if x := tx.lookup(k); x != nil {
 		return x, nil
@@ -371,7 +376,7 @@ func (tx *Tx) entry(k txnKey) (*txEntry, error) {
 	return x, tx.checkLimits()
 }
 
-// lookup returns the view of an entry, nil if it was not touched so far.
+// lookup returns the view of an entry, or nil if it has not been accessed.
 func (tx *Tx) lookup(k txnKey) *txEntry {
 	if len(tx.order) <= fewKeys {
 		for _, x := range tx.order {
@@ -390,8 +395,7 @@ func (tx *Tx) lookup(k txnKey) *txEntry {
 	return tx.seen[k]
 }
 
-// checkLimits checks the bounds of what the transaction has gathered. Those of a handler are
-// those of one command.
+// checkLimits checks the size of the transaction. A handler has the limits of one command.
 func (tx *Tx) checkLimits() error {
 	if tx.local() {
 		if len(tx.order) <= space.MaxOps && tx.bytes <= space.MaxCommandBytes {

@@ -13,44 +13,48 @@ import (
 )
 
 const (
-	// maxTxBatch and maxTxBatchBytes bound the transactions of a row, and their keys and values.
+	// maxTxBatch limits the transactions in a batch, and maxTxBatchBytes their keys and values.
 	maxTxBatch      = 1024
 	maxTxBatchBytes = 1 << 20
-	// deadlineSlack is the part of their time by which the deadlines of a row may differ. It ends
-	// with the earliest, so that no command outlasts its caller's.
+	// The deadlines in a batch may differ by 1/deadlineSlack of the remaining time. The batch uses the
+	// earliest, so that no command outlives its caller's deadline.
 	deadlineSlack = 8
 )
 
-// txBatch is transactions of one partition that run one after the other, each on its caller's goroutine
-// and over what those before it leave. Their commands are sent together, in that order. Each checks by
-// its content what it has seen of the others, so it takes effect only over that, whatever becomes of them.
+// txBatch is a batch of single-partition transactions from one queue. They run one at a time, each
+// on its caller's goroutine, and their commands are sent together in that order.
+//
+// writeOverlay holds the entries that the batch has read and its uncommitted writes. Each
+// transaction reads through it, so it runs speculatively on the results of those before it. Its
+// command validates such reads by content, so a wrong guess aborts at Apply and is retried.
 type txBatch struct {
 	queue     *txKeyQueue
-	turnEnded chan struct{} // the one whose turn it was is through; one slot
+	turnEnded chan struct{} // signals that the admitted transaction is done; capacity 1
 	done      chan struct{} // closed when the calls have their outcomes
-	deadline  time.Time     // it belongs to who serves the line
+	deadline  time.Time     // owned by the goroutine that serves the queue
 
 	mu           sync.Mutex
-	sealed       bool // nothing below changes any more
-	closing      bool // nobody else is to be called
-	wrote        bool // somebody wants the line's entry changed
+	sealed       bool // the fields below are frozen
+	closing      bool // admit no more transactions
+	wrote        bool // a transaction writes the queue's entry
 	writeOverlay map[txnKey]overlayEntry
 	calls        []*cluster.Call
 	bytes        int
 }
 
-// overlayEntry is an entry as a row has read it, or leaves it.
+// overlayEntry is an entry as a batch has read or written it.
 type overlayEntry struct {
 	space.Entry
 	present     bool
-	speculative bool // a command of the row makes it so, and it has no version yet
+	speculative bool // an uncommitted write of the batch, without a version yet
 }
 
 func newTxBatch(q *txKeyQueue) *txBatch {
 	return &txBatch{queue: q, turnEnded: make(chan struct{}, 1), done: make(chan struct{}), writeOverlay: map[txnKey]overlayEntry{}}
 }
 
-// admit reports whether a transaction with a deadline may be in the row, and reckons with it if so.
+// admit reports whether a transaction with the given deadline may join the batch, and if so lowers
+// the batch's deadline to it where needed.
 func (r *txBatch) admit(end time.Time) bool {
 	if !r.deadline.IsZero() && end.Sub(r.deadline).Abs() > time.Until(r.deadline)/deadlineSlack {
 		return false
@@ -61,7 +65,7 @@ func (r *txBatch) admit(end time.Time) bool {
 	return true
 }
 
-// endTurn ends a turn. Nil is no row.
+// endTurn lets the queue admit the next transaction. It does nothing on a nil batch.
 func (r *txBatch) endTurn() {
 	if r != nil {
 		r.turnEnded <- struct{}{}
@@ -74,7 +78,7 @@ func (r *txBatch) full() bool {
 	return r.closing || len(r.calls) >= maxTxBatch || r.bytes >= maxTxBatchBytes
 }
 
-// get returns what the row knows of an entry.
+// get looks an entry up in the overlay.
 func (r *txBatch) get(k txnKey) (e overlayEntry, known bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -82,7 +86,7 @@ func (r *txBatch) get(k txnKey) (e overlayEntry, known bool) {
 	return e, known && !r.sealed
 }
 
-// read notes an entry as it is stored.
+// read caches a stored entry in the overlay.
 func (r *txBatch) read(k txnKey, e *space.Entry, present bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -91,7 +95,7 @@ func (r *txBatch) read(k txnKey, e *space.Entry, present bool) {
 	}
 }
 
-// stop ends the row if it has commands, and reports whether it did.
+// stop closes the batch to further transactions if it has commands, and reports whether it did.
 func (r *txBatch) stop() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -102,7 +106,8 @@ func (r *txBatch) stop() bool {
 	return true
 }
 
-// closeAfter ends the row behind a transaction that commits by itself, and may change the line's entry.
+// closeAfter closes the batch after a transaction that commits on its own. writer says whether that
+// transaction writes the queue's entry.
 func (r *txBatch) closeAfter(writer bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -111,8 +116,8 @@ func (r *txBatch) closeAfter(writer bool) {
 	}
 }
 
-// add takes over the operations of a transaction: checks, writes and takes. It returns nil if the row
-// has gone on without it.
+// add appends a transaction's checks, writes and takes as one command, and applies the writes to
+// the overlay. It returns nil if the batch is already sealed.
 func (r *txBatch) add(ops []space.Op) *cluster.Call {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -121,7 +126,7 @@ func (r *txBatch) add(ops []space.Op) *cluster.Call {
 	}
 	for i := range ops {
 		o := &ops[i]
-		o.Value = bytes.Clone(o.Value) // its caller may leave, and use it again
+		o.Value = bytes.Clone(o.Value) // the caller may time out and reuse the slice
 		r.bytes += len(o.Key) + len(o.Value)
 		if o.Code == space.OpWrite || o.Code == space.OpTake {
 			k := txnKey{o.Space, string(o.Key)}
@@ -134,14 +139,14 @@ func (r *txBatch) add(ops []space.Op) *cluster.Call {
 	return c
 }
 
-// txBatchResult is what has come of a row.
+// txBatchResult summarizes a committed batch for the throttle.
 type txBatchResult struct {
 	calls      int
-	wrote      bool // somebody in it wanted to change the line's entry
-	conflicted bool // somebody who is not in it was quicker
+	wrote      bool // a transaction tried to write the queue's entry
+	conflicted bool // it lost a conflict with a writer outside the batch
 }
 
-// commit sends the row and tells its callers.
+// commit seals and sends the batch, then wakes its callers.
 func (r *txBatch) commit(ctx context.Context, to routes) txBatchResult {
 	r.mu.Lock()
 	r.sealed = true

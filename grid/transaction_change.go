@@ -8,16 +8,16 @@ import (
 	"github.com/spacegrid/spacegrid/internal/declared"
 )
 
-// Change changes the entry under a key as [Grid.Change] does, and returns what it has become.
-// Other fields and the lease stay as they are. It counts as a read and a write. After an
-// error the entry is as it was, and the transaction may go on. [IfVersion] is ErrInvalid:
-// a transaction checks versions by itself.
+// Change changes the entry under a key as [Grid.Change] does, and returns its new value. Other
+// fields and the lease are preserved. It counts as a read and a write. After an error the entry is
+// unchanged, and the transaction may continue. [IfVersion] is ErrInvalid, because a transaction
+// validates versions itself.
 func (tx *Tx) Change(spaceName string, key []byte, parts ...ChangePart) (Entry, error) {
 	e, err := tx.change(spaceName, key, keyField, parts)
 	return e.detached(), err
 }
 
-// change is Change. field makes the value of the field that holds the key.
+// change implements Change. field converts the key to the value of the key field.
 func (tx *Tx) change(spaceName string, key any, field func(key any) (any, error), parts []ChangePart) (Entry, error) {
 	def, err := tx.definition(spaceName)
 	if err != nil {
@@ -62,16 +62,17 @@ func (tx *Tx) leaseKept(x *txEntry) (lease time.Duration, keeps bool) {
 	case x.written:
 		return x.lease, x.keepsLease
 	case tx.local() && x.entry.Deadline != space.Never:
-		// Apply does not look at it; the calls behind this one in a row do.
+		// Apply ignores this lease, but later calls in the same batch see it.
 		return max(x.entry.Deadline.Sub(tx.view.Now()), 1), true
 	}
 	return Forever, true
 }
 
-// Ack acknowledges a claim as part of the transaction: its entry is removed if, and only if,
-// all else takes effect. If the claim has ended, the commit fails with ErrFenced. A write
-// to the entry's key in the same transaction puts a new value in its place, with no attempts
-// counted. Over several partitions it needs a grid at level 3; below, the commit is ErrInvalid.
+// Ack acknowledges a claim as part of the transaction: its entry is removed if and only if the
+// transaction commits. If the claim has ended, the commit fails with ErrFenced. Writing the entry's
+// key in the same transaction replaces it with a new value, with its attempts reset. In a
+// transaction over several partitions, Ack needs a grid at level 3; below that, the commit is
+// ErrInvalid.
 func (tx *Tx) Ack(c *Claim) error {
 	if c.Token == (Token{}) {
 		return &space.Error{Code: space.CodeInvalid, Detail: "a claim without a token", Hint: "give the claim as it was granted"}

@@ -8,12 +8,11 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// commit carries out what the transaction gathered; without writes it only checks
-// that what was read holds.
+// commit validates the read set and, if writes is set, applies the buffered writes.
 func (tx *Tx) commit(writes bool) error {
 	parts, home := tx.parts(writes)
-	// Also a single read is checked: the entry may be one that another transaction has
-	// changed already as others see it, and that lies in the last partition to hear.
+	// Even a single read is validated: the entry may be in the last partition to finish another
+	// transaction, whose writes are already visible elsewhere.
 	if len(parts) == 0 {
 		return nil
 	}
@@ -62,7 +61,7 @@ func (tx *Tx) parts(writes bool) (parts map[space.PartitionID]*cluster.TxnPart, 
 	return parts, home
 }
 
-// check returns the operation that fails if the search would find more by now.
+// check returns the operation that fails if the search has new matches.
 func (q *txQuery) check() space.Op {
 	return space.Op{Code: space.OpCheckMatch, Space: q.space, Template: q.template, Predicate: q.condition, Match: q.seq}
 }
@@ -70,13 +69,12 @@ func (q *txQuery) check() space.Op {
 // acks reports whether the transaction acknowledges a claim on the entry.
 func (x *txEntry) acks() bool { return x.token != Token{} }
 
-// appendOps appends the check of what was read and, with writes, what leaves the entry as the
-// transaction wants it.
+// appendOps appends the entry's read check and, if writes is set, its write.
 func (x *txEntry) appendOps(ops []space.Op, writes bool) []space.Op {
 	return x.appendWrite(x.appendCheck(ops, writes), writes)
 }
 
-// appendCheck appends the check of what was read or, with writes, the ack of a claim.
+// appendCheck appends the entry's read check or, if writes is set, the ack of its claim.
 func (x *txEntry) appendCheck(ops []space.Op, writes bool) []space.Op {
 	switch {
 	case x.acks() && writes:
@@ -89,7 +87,7 @@ func (x *txEntry) appendCheck(ops []space.Op, writes bool) []space.Op {
 	return ops
 }
 
-// appendWrite appends, with writes, what leaves the entry as the transaction wants it.
+// appendWrite appends the entry's write or removal, if writes is set.
 func (x *txEntry) appendWrite(ops []space.Op, writes bool) []space.Op {
 	op := space.Op{Code: space.OpTake, Space: x.key.space, Key: x.entry.Key}
 	switch {

@@ -11,15 +11,17 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// The transaction of a handler is local: it reads the memory of one partition on its leader,
-// and the member commits it.
+// A handler's transaction is local: it reads one partition's memory on the leader, and the member
+// commits it.
 
-// leaderView is the partition of a local transaction. The views of a cluster.Node are such.
+// leaderView is the partition as a local transaction sees it. The views of a cluster.Node implement
+// it.
 type leaderView interface {
 	cluster.View
 	// Now returns the time on the partition's clock.
 	Now() space.Time
-	// Search returns at most limit matches. If they are fewer, they were all as of the change seq.
+	// Search returns at most limit matches. If it returns fewer, they are all the matches as of change
+	// seq.
 	Search(id space.ID, template, condition []byte, limit int) (found []space.Entry, seq space.Seq, err error)
 	// Room returns an empty slice to which the operations of the run may be appended.
 	Room() []space.Op
@@ -27,7 +29,7 @@ type leaderView interface {
 	Abandon(err error)
 }
 
-// localTxBuffer is what the transaction of a handler needs for its first entries.
+// localTxBuffer is pooled storage for the first entries of a handler's transaction.
 type localTxBuffer struct {
 	entries [4]txEntry
 	order   [4]*txEntry
@@ -35,13 +37,14 @@ type localTxBuffer struct {
 
 var localTxBuffers = sync.Pool{New: func() any { return new(localTxBuffer) }}
 
-// newLocal returns the transaction of a handler, and the room that it has until it is vacated.
+// newLocal returns a handler's transaction and its buffer, which the caller must release.
 func newLocal(ctx context.Context, call *cluster.Invocation, v leaderView) (*Tx, *localTxBuffer) {
 	buf := localTxBuffers.Get().(*localTxBuffer)
 	return &Tx{ctx: ctx, call: call, view: v, spare: buf.entries[:], order: buf.order[:0]}, buf
 }
 
-// release takes the room from a transaction that has ended. A handler that has kept it reaches nobody else's entries.
+// release detaches the buffer from a finished transaction and returns it to the pool. A handler
+// that has kept the Tx then cannot reach another transaction's entries.
 func (r *localTxBuffer) release(tx *Tx) {
 	clear(r.entries[:min(len(tx.order), len(r.entries))])
 	clear(r.order[:])

@@ -8,19 +8,19 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Query returns the entries of a space that pass a filter, as the transaction
-// leaves them: stored ones by partition and there by first write, then those
-// that only the transaction has written. The commit checks that they have not
-// changed and that no others pass.
+// Query returns the entries of a space that match a filter, including the transaction's own writes.
+// Stored entries come first, ordered by partition and then by first write, followed by those that
+// only the transaction has written. The commit validates that they are unchanged and that there are
+// no new matches.
 //
-// It searches all partitions, each of which then takes part in the transaction. A
-// template that fixes the space's routing field searches the one partition that
-// has such entries. More entries than a transaction may touch are ErrTooLarge.
+// Query searches all partitions, which all become participants in the transaction. A template that
+// fixes the space's routing field limits it to one partition. A result with more entries than a
+// transaction may touch is ErrTooLarge.
 //
-// In a handler it searches the request's partition alone. If the space has a routing field,
-// the filter has to fix it to a value of that partition: otherwise it is ErrCrossPartition.
-// If it has none, matches in other partitions are missed, and the member logs a warning
-// unless [Tx.AllowPartialQuery] was called.
+// In a handler, Query searches only the request's partition. If the space has a routing field, the
+// filter must fix it to a value in that partition; otherwise the error is ErrCrossPartition. If it
+// has none, matches in other partitions are missed, and the member logs a warning unless
+// [Tx.AllowPartialQuery] was called.
 func (tx *Tx) Query(spaceName string, f Filter) ([]Entry, error) {
 	def, err := tx.definition(spaceName)
 	if err != nil {
@@ -30,9 +30,9 @@ func (tx *Tx) Query(spaceName string, f Filter) ([]Entry, error) {
 	return detachAll(found), err
 }
 
-// First returns one entry that passes a filter, as a rule the oldest of its partition, or
-// ErrNotFound. It looks where [Tx.Query] does, however many entries pass. The commit checks
-// that this one has not changed, or that there still is none.
+// First returns one entry that matches a filter, usually the oldest of its partition, or
+// ErrNotFound. It searches the same partitions as [Tx.Query], and works with any number of matches.
+// The commit validates that this entry is unchanged, or that there is still no match.
 func (tx *Tx) First(spaceName string, f Filter) (Entry, error) {
 	def, err := tx.definition(spaceName)
 	if err != nil {
@@ -42,7 +42,7 @@ func (tx *Tx) First(spaceName string, f Filter) (Entry, error) {
 	return e.detached(), err
 }
 
-// first is First once the space is known.
+// first implements First for a resolved space.
 func (tx *Tx) first(def *space.Definition, f Filter) (Entry, error) {
 	found, err := tx.query(def, f, true)
 	switch {
@@ -54,7 +54,7 @@ func (tx *Tx) first(def *space.Definition, f Filter) (Entry, error) {
 	return found[0], nil
 }
 
-// query is Query once the space is known. With one it may stop at the first match.
+// query implements Query for a resolved space. If one is set, it may stop at the first match.
 func (tx *Tx) query(def *space.Definition, f Filter, one bool) ([]Entry, error) {
 	tmpl, condition, err := filterFor(def, f)
 	if err != nil {
@@ -91,7 +91,7 @@ func (tx *Tx) query(def *space.Definition, f Filter, one bool) ([]Entry, error) 
 	for _, x := range tx.order {
 		if x.key.space == def.ID && !matched[x.key] && passes(x) {
 			if !x.written {
-				// It was read as a match and is none any more.
+				// It matched when it was read, but the search did not find it.
 				return nil, tx.markConflict()
 			}
 			found = append(found, x.entry)
@@ -118,14 +118,14 @@ func (tx *Tx) wanted(id space.ID, one bool) int {
 	return n
 }
 
-// note takes over that an entry was found stored.
+// note adds an entry that a search found to the read set.
 func (tx *Tx) note(k txnKey, e *space.Entry) (*txEntry, error) {
 	x, err := tx.entry(k)
 	switch {
 	case err != nil:
 		return nil, err
 	case x.acks():
-		return nil, ErrFenced // it would be hidden
+		return nil, ErrFenced // a live claim would have hidden it
 	case x.looked && x.version != e.Version:
 		return nil, tx.markConflict()
 	case x.looked:
@@ -135,7 +135,7 @@ func (tx *Tx) note(k txnKey, e *space.Entry) (*txEntry, error) {
 	return x, nil
 }
 
-// markConflict gives the run up: what it has read does not hold any more.
+// markConflict aborts the run because its read set is stale.
 func (tx *Tx) markConflict() error {
 	tx.conflict = ErrConflict
 	if tx.local() {
@@ -144,8 +144,8 @@ func (tx *Tx) markConflict() error {
 	return ErrConflict
 }
 
-// search looks for stored matches in the partitions that can have some, until it has limit
-// of them, and returns with them what a commit has to check that relies on having all.
+// search collects up to limit stored matches from the partitions that can hold any. It also returns
+// the queries that the commit must validate if the caller relies on having all matches.
 func (tx *Tx) search(def *space.Definition, q txQuery, limit int) (entries []space.Entry, queries []txQuery, err error) {
 	if tx.local() {
 		return tx.searchLocal(def, q, limit)
@@ -191,7 +191,7 @@ func (tx *Tx) search(def *space.Definition, q txQuery, limit int) (entries []spa
 func (tx *Tx) searchGroup(what txQuery, partitions []space.PartitionID, limit int) (entries []space.Entry, queries []txQuery, err error) {
 	q := cluster.Match{
 		Space: what.space, Template: what.template, Predicate: what.condition, Partitions: partitions, Limit: min(limit, queryPage),
-		Whole: true, // refused at once where entries may be archived, as the commit would be
+		Whole: true, // fail now if entries may be archived, as the commit would
 	}
 	for len(q.Partitions) > 0 {
 		m, err := tx.g.router.Match(tx.ctx, cluster.Linearizable, q)

@@ -14,27 +14,33 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
-// Transactions that read and write one entry undo each other's work: of those that have read it, one
-// commits. So once that has happened, the transactions of a handle wait in line for the entry, inside
-// the read that asks for it, and are served in rows as calls of handlers are on a leader: see txBatch.
-// Nothing but speed and order rests on a line. Each commit checks what it has read, as ever.
+// This file implements per-key queues for hot keys in Transact.
+//
+// Under optimistic concurrency control, only one of the transactions that read and write an entry
+// at the same time can commit. So after the first conflict, the transactions of a handle queue for
+// that entry, inside the read that asks for it. They are then committed in batches, as handler
+// calls are on a leader: see txBatch.
+//
+// A queue affects only throughput and ordering, not correctness. Every commit still validates its
+// reads.
 
 const (
-	// maxTxQueue bounds the transactions that wait for one entry, as for calls of handlers.
+	// maxTxQueue limits the transactions that wait for one entry. Handler calls have the same limit.
 	maxTxQueue = 16384
-	// txQueueLinger is how long a line of several stays when it is empty: those who have just been
-	// answered tend to come back.
+	// txQueueLinger is how long a contended queue is kept once it is empty, because callers that were
+	// just served tend to come back.
 	txQueueLinger = 100 * time.Millisecond
-	// txBatchWindow is how long a row takes further transactions after its first one, and txRunTimeout how long
-	// it waits for them at most. Then the line goes on without the one that is running.
+	// txBatchWindow is how long a batch admits more transactions after its first one has run.
+	// txRunTimeout limits how long it waits for them to run; after that the queue continues without
+	// the running one.
 	txBatchWindow = 5 * time.Millisecond
 	txRunTimeout  = 100 * time.Millisecond
 )
 
-// txKeyQueues are the lines of a handle. The zero value is ready.
+// txKeyQueues holds the per-key queues of a handle. The zero value is ready to use.
 type txKeyQueues struct {
-	arrivals atomic.Uint64 // transactions so far
-	count    atomic.Int32  // lines: where there are none, reads pass by without the lock
+	arrivals atomic.Uint64 // transactions so far; the source of their numbers
+	count    atomic.Int32  // number of queues; at 0, reads skip the lock
 	wg       sync.WaitGroup
 
 	mu struct {
@@ -44,25 +50,25 @@ type txKeyQueues struct {
 	}
 }
 
-// txKeyQueue is the transactions that wait for an entry.
+// txKeyQueue is the queue of transactions that wait for one entry.
 type txKeyQueue struct {
 	key       txnKey
 	partition space.PartitionID
-	wake      chan struct{} // somebody has come; one slot
+	wake      chan struct{} // signals an arrival; capacity 1
 	cancel    context.CancelFunc
-	waiting   []*txWaiter // by number; it belongs to the lock of the lines
+	waiting   []*txWaiter // sorted by number; guarded by txKeyQueues.mu
 }
 
-// txWaiter is a transaction in line.
+// txWaiter is a queued transaction.
 type txWaiter struct {
-	number   uint64 // it goes before all who came after it
+	number   uint64 // arrival order; lower numbers go first
 	deadline time.Time
-	admitted chan *txBatch // one slot; nil: the line is over
+	admitted chan *txBatch // capacity 1; nil means that the queue has ended
 }
 
 func waiterOrder(t *txWaiter, number uint64) int { return cmp.Compare(t.number, number) }
 
-// open makes sure that there is a line for an entry.
+// open creates the queue for an entry, unless it exists.
 func (qs *txKeyQueues) open(r routes, key txnKey, p space.PartitionID) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
@@ -82,8 +88,8 @@ func (qs *txKeyQueues) open(r routes, key txnKey, p space.PartitionID) {
 	})
 }
 
-// enqueueAndWait waits in the line for an entry, and returns the row in which it is the caller's turn: nil if
-// there is no such line, or none any more. ctx has a deadline.
+// enqueueAndWait waits in an entry's queue and returns the batch that admitted the caller. It
+// returns nil if there is no such queue, or if the queue ends first. ctx must have a deadline.
 func (qs *txKeyQueues) enqueueAndWait(ctx context.Context, key txnKey, number uint64) (*txBatch, error) {
 	if qs.count.Load() == 0 {
 		return nil, nil //nolint:nilnil // no line
@@ -95,7 +101,7 @@ func (qs *txKeyQueues) enqueueAndWait(ctx context.Context, key txnKey, number ui
 	return qs.await(ctx, q, t)
 }
 
-// await is stand for one who has joined.
+// await blocks until a queued transaction is admitted, the queue ends or ctx ends.
 func (qs *txKeyQueues) await(ctx context.Context, q *txKeyQueue, t *txWaiter) (*txBatch, error) {
 	select {
 	case r := <-t.admitted:
@@ -108,7 +114,7 @@ func (qs *txKeyQueues) await(ctx context.Context, q *txKeyQueue, t *txWaiter) (*
 	return nil, errQueueTimeout(ctx)
 }
 
-// enqueue puts a transaction where its number belongs. Without a line it returns no turn.
+// enqueue inserts a transaction in number order. It returns no waiter if the entry has no queue.
 func (qs *txKeyQueues) enqueue(ctx context.Context, key txnKey, number uint64) (*txKeyQueue, *txWaiter, error) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
@@ -127,7 +133,8 @@ func (qs *txKeyQueues) enqueue(ctx context.Context, key txnKey, number uint64) (
 	return q, t, nil
 }
 
-// remove takes a transaction out of its line; false if it has been called.
+// remove takes a transaction out of its queue. It returns false if the transaction was already
+// dequeued.
 func (qs *txKeyQueues) remove(q *txKeyQueue, t *txWaiter) bool {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
@@ -138,7 +145,8 @@ func (qs *txKeyQueues) remove(q *txKeyQueue, t *txWaiter) bool {
 	return found
 }
 
-// admitNext gives the first in line its turn in a row, and reports whether there was one that fits in.
+// admitNext admits the head of the queue to a batch. It returns false if the queue is empty or the
+// head's deadline does not suit the batch.
 func (qs *txKeyQueues) admitNext(q *txKeyQueue, r *txBatch) bool {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
@@ -150,7 +158,7 @@ func (qs *txKeyQueues) admitNext(q *txKeyQueue, r *txBatch) bool {
 	return true
 }
 
-// serve commits row after row, for as long as the line is of use.
+// serve fills and commits batches until the queue is idle or the throttle ends it.
 func (qs *txKeyQueues) serve(ctx context.Context, r routes, q *txKeyQueue) {
 	throttle := newTxThrottle(time.Now())
 	for lingers := true; ; {
@@ -171,7 +179,7 @@ func (qs *txKeyQueues) serve(ctx context.Context, r routes, q *txKeyQueue) {
 	}
 }
 
-// awaitFirst calls the first transaction of a row, and reports whether one has come.
+// awaitFirst admits the first transaction of a batch, and reports whether one arrived.
 func (qs *txKeyQueues) awaitFirst(ctx context.Context, q *txKeyQueue, batch *txBatch, lingers bool) bool {
 	over := time.NewTimer(txQueueLinger)
 	defer over.Stop()
@@ -189,11 +197,11 @@ func (qs *txKeyQueues) awaitFirst(ctx context.Context, q *txKeyQueue, batch *txB
 	return false
 }
 
-// fill waits for the transaction that has been called into a row, and calls the next ones.
+// fill waits for the admitted transaction to run, then admits the next ones, one at a time.
 func (qs *txKeyQueues) fill(ctx context.Context, q *txKeyQueue, batch *txBatch) {
 	timeout := time.NewTimer(txRunTimeout)
 	defer timeout.Stop()
-	var first time.Time // when it had run
+	var first time.Time // when the first transaction finished its turn
 	for {
 		select {
 		case <-batch.turnEnded:
@@ -209,14 +217,14 @@ func (qs *txKeyQueues) fill(ctx context.Context, q *txKeyQueue, batch *txBatch) 
 			return
 		}
 		if !qs.admitNext(q, batch) {
-			if runtime.Gosched(); !qs.admitNext(q, batch) { // some are about to come
+			if runtime.Gosched(); !qs.admitNext(q, batch) { // let runnable callers enqueue
 				return
 			}
 		}
 	}
 }
 
-// end lets those who wait in a line go on by themselves.
+// end removes a queue and lets its waiters proceed on their own.
 func (qs *txKeyQueues) end(q *txKeyQueue) {
 	q.cancel()
 	qs.mu.Lock()
@@ -229,7 +237,7 @@ func (qs *txKeyQueues) end(q *txKeyQueue) {
 	qs.count.Add(-1)
 }
 
-// close ends all lines, and waits for them.
+// close ends all queues and waits for their goroutines.
 func (qs *txKeyQueues) close() {
 	qs.mu.Lock()
 	qs.mu.closed = true

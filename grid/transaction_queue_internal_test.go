@@ -9,7 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access"
 )
 
-// A line takes so many and no more, and when it ends all of them go on.
+// A queue has a size limit, and releases all its waiters when it ends.
 func TestALineOfTransactionsIsBounded(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -32,7 +32,8 @@ func TestALineOfTransactionsIsBounded(t *testing.T) {
 	}
 }
 
-// A row ends with the earliest deadline in it, and takes nobody for whom that is much too soon.
+// A batch uses its earliest deadline, and does not admit a transaction for which that is much too
+// soon.
 func TestARowOfTransactionsHasOneDeadline(t *testing.T) {
 	r, end := newTxBatch(nil), time.Now().Add(80*time.Hour)
 	for _, x := range []struct {
@@ -48,8 +49,8 @@ func TestARowOfTransactionsHasOneDeadline(t *testing.T) {
 	}
 }
 
-// A line rests after a stint, lets others go first for a while if they have used that, and ends when
-// it serves nobody but a few readers.
+// A queue pauses after a time slice, yields for a while if others have used the pause, and ends
+// when it serves only a few readers.
 func TestThePaceOfALineOfTransactions(t *testing.T) {
 	const ms = time.Millisecond
 	won, lost := txBatchResult{calls: 9, wrote: true}, txBatchResult{calls: 9, wrote: true, conflicted: true}
@@ -71,7 +72,7 @@ func TestThePaceOfALineOfTransactions(t *testing.T) {
 	}
 }
 
-// A user of a closed grid is never shown what a row has read by the rights of another.
+// A user of a secured grid never sees what a batch has read with another user's rights.
 func TestTransactionsOfUsersStandInNoLine(t *testing.T) {
 	g, key := &Grid{}, txnKey{1, "hot"}
 	ln := &txKeyQueue{key: key}

@@ -11,22 +11,24 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access"
 )
 
-// txQueueState is what a transaction of Transact has to do with lines: see txKeyQueues. It stands in one at
-// most, that of the first entry it reads which has one, so that no two wait for each other.
+// txQueueState is a transaction's state in the per-key queues: see txKeyQueues. To avoid deadlock,
+// a run joins at most one queue: that of the first entry it reads that has one.
 type txQueueState struct {
-	number uint64 // by its coming, the same in all runs; 0: it stands in no line
-	// committedOnly says that it waits until those before it are through, instead of running over what they leave.
+	number uint64 // arrival order, kept across retries; 0: it never queues
+	// committedOnly disables speculative reads: the transaction waits until those before it have
+	// committed.
 	committedOnly bool
 
-	batch       *txBatch // in which it is its turn; nil: in none
-	waited      bool     // in this run
-	speculative bool     // it has seen what is not committed yet
-	// queued says that it was beaten at an entry which has a line: it need not pause before the next run.
+	batch       *txBatch // the batch in which it is running, or nil
+	waited      bool     // it has waited in a queue during this run
+	speculative bool     // it has read an uncommitted write
+	// queued means that the run lost a conflict on an entry with a queue, so the retry needs no
+	// backoff.
 	queued bool
 }
 
-// newQueueState returns that of a transaction which has just come. Those of a closed grid's users take none:
-// they would see what others have read, by other rights.
+// newQueueState returns the state of a new transaction. Transactions of a secured grid's users
+// never queue, because they would see entries that were read with another user's rights.
 func (g *Grid) newQueueState(ctx context.Context) txQueueState {
 	if access.From(ctx) != nil {
 		return txQueueState{}
@@ -34,12 +36,12 @@ func (g *Grid) newQueueState(ctx context.Context) txQueueState {
 	return txQueueState{number: g.keyQueues.arrivals.Add(1), committedOnly: g.router.State().Level < space.LevelRows}
 }
 
-// next returns the place for the next run.
+// next returns the state for the next attempt.
 func (p *txQueueState) next() txQueueState {
 	return txQueueState{number: p.number, committedOnly: p.committedOnly}
 }
 
-// endTurn ends its turn, if it has one.
+// endTurn ends the transaction's turn in its batch, if it has one.
 func (p *txQueueState) endTurn() {
 	p.batch.endTurn()
 	p.batch = nil
@@ -49,8 +51,8 @@ func errQueueTimeout(ctx context.Context) error {
 	return fmt.Errorf("%w: the transaction has waited in line until its time was up: %w", ErrUnavailable, context.Cause(ctx))
 }
 
-// fetchQueued waits for the transaction's turn if an entry has a line, and reports whether its row
-// knows the entry. With versioned it is one that is committed.
+// fetchQueued waits for the transaction's turn if the entry has a queue, and reports whether the
+// batch's overlay supplied the entry. If versioned is set, it accepts only a committed entry.
 func (tx *Tx) fetchQueued(x *txEntry, versioned bool) (known bool, err error) {
 	if x.fetched = true; tx.queueState.number != 0 && !tx.queueState.waited {
 		tx.queueState.batch, err = tx.g.keyQueues.enqueueAndWait(tx.ctx, x.key, tx.queueState.number)
@@ -73,14 +75,14 @@ func (tx *Tx) fetchQueued(x *txEntry, versioned bool) (known bool, err error) {
 	return known, nil
 }
 
-// awaitCommitted ends the transaction's row before it. If there are others in it, it returns when they are
-// through, and it is the first of the next one.
+// awaitCommitted leaves the current batch if that already has commands. It blocks until they have
+// been sent and answered, and the transaction is first in the next batch.
 func (tx *Tx) awaitCommitted() error {
 	r := tx.queueState.batch
 	if r == nil || !r.stop() {
 		return nil
 	}
-	// It is in line again before the row can end, so that nobody gets in front of it.
+	// Requeue before the batch can end, so that no other transaction overtakes this one.
 	q, t, err := tx.g.keyQueues.enqueue(tx.ctx, r.queue.key, tx.queueState.number)
 	tx.queueState.endTurn()
 	if t != nil {
@@ -89,13 +91,15 @@ func (tx *Tx) awaitCommitted() error {
 	return err
 }
 
-// retryOnCommitted gives the run up: it has seen what is not committed yet, and needs what is.
+// retryOnCommitted aborts a run that has read speculatively but needs committed data. The retry
+// does not speculate.
 func (tx *Tx) retryOnCommitted() error {
 	tx.queueState.committedOnly, tx.queueState.queued = true, true
 	return tx.markConflict()
 }
 
-// send commits the parts of a transaction: in its row if it has a turn and may, and else by itself.
+// send commits the parts of a transaction: in its batch if it has one and is eligible, otherwise on
+// its own.
 func (tx *Tx) send(parts []*cluster.TxnPart) error {
 	if err := checkOutsideCommit(tx.ctx, parts); err != nil {
 		return err
@@ -124,7 +128,7 @@ func (tx *Tx) send(parts []*cluster.TxnPart) error {
 	return err
 }
 
-// awaitBatch returns what has become of the transaction's command in a row.
+// awaitBatch waits for the outcome of the transaction's command in a batch.
 func (tx *Tx) awaitBatch(r *txBatch, c *cluster.Call) error {
 	select {
 	case <-r.done:
@@ -146,7 +150,8 @@ func (tx *Tx) awaitBatch(r *txBatch, c *cluster.Call) error {
 	return err
 }
 
-// queueOnConflict opens a line for the entry at which a command has failed, if the transaction wanted to change it.
+// queueOnConflict opens a queue for the entry on which a command conflicted, if the transaction
+// writes that entry.
 func (tx *Tx) queueOnConflict(p space.PartitionID, ops []space.Op, results []space.Result) {
 	at := slices.IndexFunc(results, func(r space.Result) bool { return r.Code == space.CodeConflict })
 	if at < 0 || at >= len(ops) || tx.queueState.number == 0 {
@@ -155,6 +160,6 @@ func (tx *Tx) queueOnConflict(p space.PartitionID, ops []space.Op, results []spa
 	key := txnKey{ops[at].Space, string(ops[at].Key)}
 	if x := tx.lookup(key); x != nil && x.written {
 		tx.g.keyQueues.open(tx.g.router, key, p)
-		tx.queueState.queued = x.fetched // what a search finds may be another entry next time
+		tx.queueState.queued = x.fetched // a search may find a different entry next time
 	}
 }

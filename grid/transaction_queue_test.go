@@ -61,8 +61,8 @@ func (x *till) come(call func()) {
 	synctest.Wait()
 }
 
-// queue has a line begin behind the purse, which has one coin when the first in it is through. That
-// one takes 50 ms.
+// queue starts a per-key queue for the purse, which has one coin once the first transaction is
+// done. That one takes 50 ms.
 func (x *till) queue() {
 	met, first := false, make(chan struct{}, 1)
 	defer func() { <-first }()
@@ -91,8 +91,8 @@ func (x *till) holds(coins int) {
 	}
 }
 
-// Callers of several handles who all change one entry are all served, each of them once and none much
-// later than the others, though the leader dies.
+// Callers on several handles that all change one entry are each served once, and none much later
+// than the others, even though the leader dies.
 func TestTransactionsAtAHotEntryAllCount(t *testing.T) {
 	const callers, each = 600, 4
 	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
@@ -125,7 +125,7 @@ func TestTransactionsAtAHotEntryAllCount(t *testing.T) {
 	})
 }
 
-// Those who wait for an entry are served in the order of their coming, once each and all in one round.
+// Queued transactions are served in arrival order, once each and all in one round.
 func TestTransactionsInLineShareARound(t *testing.T) {
 	const callers = 200
 	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
@@ -150,7 +150,7 @@ func TestTransactionsInLineShareARound(t *testing.T) {
 	})
 }
 
-// Nobody commits, or is refused, because of what one before it in its row never did.
+// No transaction commits or fails because of a speculative write that never committed.
 func TestTransactionsDoNotRestOnWhatNeverHappened(t *testing.T) {
 	errTooMany := errors.New("too many")
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
@@ -179,8 +179,8 @@ func TestTransactionsDoNotRestOnWhatNeverHappened(t *testing.T) {
 	})
 }
 
-// Who needs more than the content of what is ahead of it has the entry as it is committed: its version,
-// in a search, in a transaction over several partitions.
+// A transaction that needs more than an entry's content gets the committed entry: for its version,
+// in a search, or over several partitions.
 func TestTransactionsInLineThatNeedWhatIsCommitted(t *testing.T) {
 	needs := map[string]func(x *till, tx *grid.Tx, had int) error{
 		"version": func(_ *till, tx *grid.Tx, _ int) error {
@@ -222,8 +222,8 @@ func TestTransactionsInLineThatNeedWhatIsCommitted(t *testing.T) {
 	}
 }
 
-// A line holds up nobody for long: not behind one who hangs or panics, not who has no time left, and not
-// those who only read the entry or use others.
+// A queue delays no transaction for long: not behind one that hangs or panics, not past its
+// deadline, and not if it only reads the entry or uses others.
 func TestALineOfTransactionsGivesWay(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
 		x := newTill(t, c.Member(0))
@@ -296,13 +296,13 @@ func TestABusyLineLetsOtherHandlesThrough(t *testing.T) {
 	})
 }
 
-// An error that rests on what is not committed is not returned while nobody knows whether that will be.
+// An error based on a speculative read is not returned while the outcome of that write is unknown.
 func TestARefusalInLineIsNotReturnedUnchecked(t *testing.T) {
 	errTooMany := errors.New("too many")
 	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		x := newTill(t, c.Member(0))
 		x.queue()
-		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // so they have a row of their own
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // so they get a batch of their own
 		defer cancel()
 		x.come(func() {
 			_, _ = x.pay(ctx, func(*grid.Tx, int) error { c.Isolate(0); return nil })
@@ -318,7 +318,8 @@ func TestARefusalInLineIsNotReturnedUnchecked(t *testing.T) {
 	})
 }
 
-// A read that tells the version waits for those before it in line, and does not fail because of them.
+// A read that returns the version waits for the transactions queued before it, and does not fail
+// because of them.
 func TestAReadOfTheVersionWaitsInLine(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
 		x := newTill(t, c.Member(0))

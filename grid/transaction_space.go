@@ -7,7 +7,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/gocodec"
 )
 
-// TxSpace is a typed view of a space inside of a transaction: see [Space.In].
+// TxSpace is a typed view of a space inside a transaction: see [Space.In].
 type TxSpace[T any] struct {
 	tx *Tx
 	s  *Space[T]
@@ -25,9 +25,8 @@ func (v TxSpace[T]) Read(key any) (value T, err error) {
 	return v.decoded(v.tx.read(v.s.def.Name, k, false))
 }
 
-// Take removes the entry under a key and returns its value, or ErrNotFound. An
-// entry that does not fit T stays: the function that runs the transaction may go on
-// after the error.
+// Take removes the entry under a key and returns its value, or ErrNotFound. An entry that does not
+// decode into T is not removed, and the transaction may continue after the error.
 func (v TxSpace[T]) Take(key any) (T, error) {
 	k, err := Key(key)
 	if err != nil {
@@ -41,9 +40,9 @@ func (v TxSpace[T]) Take(key any) (T, error) {
 	return value, err
 }
 
-// Write writes a value under its key. If the transaction has read that entry, by its key or
-// by a filter, the stored fields that T does not have stay; to drop them, delete the entry
-// first. The lease begins anew, as for [Space.Write].
+// Write writes a value under its key. If the transaction has read that entry, by key or by filter,
+// stored fields that T does not have are preserved; to drop them, delete the entry first. The lease
+// restarts, as with [Space.Write].
 func (v TxSpace[T]) Write(value T) error {
 	e, err := v.s.entry(&value)
 	if err != nil {
@@ -77,7 +76,7 @@ func (tx *Tx) writeTyped(def *space.Definition, plan *gocodec.Plan, e Entry, kee
 	}
 	x := tx.lookup(txnKey{def.ID, string(e.Key)})
 	if x == nil && len(tx.order) > 0 {
-		// The space has another ID if it was created anew since def was read.
+		// The space has a different ID if it was recreated since def was read.
 		if x, err = tx.touch(def.Name, e.Key); err != nil {
 			return err
 		}
@@ -102,7 +101,7 @@ func (tx *Tx) writeTyped(def *space.Definition, plan *gocodec.Plan, e Entry, kee
 	return nil
 }
 
-// Query returns the values that pass a filter: see [Tx.Query].
+// Query returns the values that match a filter: see [Tx.Query].
 func (v TxSpace[T]) Query(f Filter) ([]T, error) {
 	es, err := v.tx.query(&v.s.typed, v.s.bound(f), false)
 	if err != nil {
@@ -117,14 +116,14 @@ func (v TxSpace[T]) Query(f Filter) ([]T, error) {
 	return values, nil
 }
 
-// First returns one value that passes a filter, or ErrNotFound: see [Tx.First].
+// First returns one value that matches a filter, or ErrNotFound: see [Tx.First].
 func (v TxSpace[T]) First(f Filter) (T, error) {
 	return v.decoded(v.tx.first(&v.s.typed, v.s.bound(f)))
 }
 
-// Change changes the entry under a key and returns what it has become: see [Tx.Change]. The
-// mutations are checked against T as by [Space.Change]. If the result does not fit T all the
-// same, the error is ErrWrongKind and the change is part of the transaction.
+// Change changes the entry under a key and returns its new value: see [Tx.Change]. Mutations are
+// checked against T as in [Space.Change]. If the result still does not decode into T, the error is
+// ErrWrongKind and the change remains part of the transaction.
 func (v TxSpace[T]) Change(key any, parts ...ChangePart) (T, error) {
 	return v.decoded(v.tx.change(v.s.def.Name, key, v.s.codec.keyField, v.s.checked(parts)))
 }

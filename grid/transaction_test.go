@@ -37,8 +37,8 @@ func openBank(t *testing.T) (*grid.Grid, context.Context, *grid.Space[purse], *g
 	return g, ctx, purses, bills
 }
 
-// TestTransactSeesItsOwnWrites and nobody else does before it is committed: then
-// everybody does, in all spaces.
+// TestTransactSeesItsOwnWrites: other readers see them only after the commit, and then in all
+// spaces.
 func TestTransactSeesItsOwnWrites(t *testing.T) {
 	g, ctx, purses, bills := openBank(t)
 	for _, p := range []purse{{"ann", 10}, {"bob", 0}} {

@@ -37,8 +37,8 @@ func (tx *Tx) callValidated(f func(tx *Tx) error) (err error) {
 	return err
 }
 
-// validated returns the error that a run has ended with if its reads hold. Otherwise it returns
-// a *retryableError, or why that could not be found out.
+// validated returns the run's error if its reads are still valid. Otherwise it returns a
+// *retryableError, or the reason why validation failed.
 func (tx *Tx) validated(failure error) error {
 	unsure := tx.validateReads()
 	switch {
@@ -81,7 +81,7 @@ func (tx *Tx) validateByPartition() error {
 	return nil
 }
 
-// readOnce reports whether the run has read one key at most, which is always a state that existed.
+// readOnce reports whether the run has read at most one key, which is always a consistent state.
 func (tx *Tx) readOnce() bool {
 	reads := 0
 	for _, x := range tx.order {

@@ -5,7 +5,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/declared"
 )
 
-// Txn is the [Tx] of a [Handler], with the key of its request. It ends with the handler.
+// Txn is the older form of [Tx]; new code takes a Tx, as a processingunit.Method does. Txn is the
+// transaction that a [Handler] receives, and adds the key of the request. It is valid until the
+// handler returns.
 type Txn struct{ *Tx }
 
 // Key returns the key that the request was routed by.
@@ -22,8 +24,8 @@ func (tx *Txn) Delete(spaceName string, key []byte) (bool, error) {
 	return tx.Tx.Delete(spaceName, key)
 }
 
-// ReadIn returns the value under a key of a space of structs, inside of a
-// transaction, or ErrNotFound.
+// ReadIn is the older form of [Space.In] followed by [TxSpace.Read]. It returns the value under a
+// key of a space of structs, inside a transaction, or ErrNotFound.
 func ReadIn[T any](tx *Txn, spaceName string, key any) (T, error) {
 	var v T
 	k, err := Key(key)
@@ -42,7 +44,8 @@ func ReadIn[T any](tx *Txn, spaceName string, key any) (T, error) {
 	return v, err
 }
 
-// WriteIn writes a value under its key, inside of a transaction, as [TxSpace.Write] does.
+// WriteIn is the older form of [Space.In] followed by [TxSpace.Write]. It writes a value under its
+// key, inside a transaction, in the same way.
 func WriteIn[T any](tx *Txn, spaceName string, v T) error {
 	c, err := newCodec[T]()
 	if err != nil {

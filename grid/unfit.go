@@ -2,13 +2,13 @@ package grid
 
 import "fmt"
 
-// UnfitError is returned for an entry that was claimed, taken or changed and does
-// not fit the Go type of the [Space] that did it. It has the entry as it is stored.
+// UnfitError is returned when an entry was claimed, taken or changed through a [Space], but does
+// not decode into that Space's Go type. It holds the entry as stored.
 //
-//   - A claim gives the entry back as a failed attempt, so that it ends among the
-//     dead letters of a space that has some.
-//   - A take has removed the entry: nobody but this error has it any more.
-//   - A change has taken effect; the entry is as the change left it.
+//   - After a claim, the entry is released as a failed attempt, so it eventually moves to the
+//     dead-letter space, if there is one.
+//   - After a take, the entry is removed, and this error holds the only copy.
+//   - After a change, the change has taken effect, and the error holds the resulting entry.
 type UnfitError struct {
 	Entry
 	Reason error // an ErrWrongKind
@@ -16,7 +16,7 @@ type UnfitError struct {
 	outcome unfitOutcome
 }
 
-// unfitOutcome is what has happened to an entry that does not fit, in words.
+// unfitOutcome describes what happened to an entry that failed to decode.
 type unfitOutcome string
 
 const (
@@ -30,8 +30,8 @@ func (e *UnfitError) Error() string {
 	return fmt.Sprintf("grid: the entry %q does not fit its Go type and %s: %v", e.Key, e.outcome, e.Reason)
 }
 
-// Unwrap returns the reason if the entry was given back. After a take or change it
-// returns nil: the reason is a refusal, and would say that nothing has happened.
+// Unwrap returns the reason if the entry was released. After a take or change it returns nil,
+// because the reason is an error that would suggest that nothing has happened.
 func (e *UnfitError) Unwrap() error {
 	if e.outcome == outcomeReleased {
 		return e.Reason

@@ -33,8 +33,8 @@ func ExampleSpace_Renew() {
 	// over: true
 }
 
-// Whoever watches sees what happens to the entries that pass a filter, with the
-// value before: one that comes to pass is matched, one that ceases to, unmatched.
+// A watcher sees the changes to entries that match a filter, with the previous value. An entry that
+// starts to match is Matched, and one that stops is Unmatched.
 func ExampleGrid_Watch() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

@@ -10,74 +10,73 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// EventKind says what an event is about.
+// EventKind is the type of an event.
 type EventKind uint8
 
 // The kinds of events.
 const (
-	// Snapshot: an entry that was there when the watch began.
+	// Snapshot is an entry that existed when the watch began.
 	Snapshot EventKind = iota
-	// SnapshotEnd: every partition's snapshot is complete; changes follow. (Those
-	// of partitions that were complete earlier may have come before.) In a watch
-	// without a snapshot it says that every partition has answered.
+	// SnapshotEnd means that every partition's snapshot is complete. Changes from partitions that
+	// finished earlier may arrive before it. In a watch without a snapshot, it means that every
+	// partition has responded.
 	SnapshotEnd
-	// Written, Updated, Removed: a change, see space.ChangeOp.
+	// Written, Updated and Removed are changes: see space.ChangeOp.
 	Written
 	Updated
 	Removed
-	// Matched and Unmatched: an update by which the entry came to match the
-	// watch's template, or ceased to. Where the value before is not known, in
-	// spaces that do not hold fields, every update to a value that does not
-	// match is Unmatched, and none is Matched.
+	// Matched and Unmatched are updates after which the entry starts or stops matching the watch's
+	// filter. In spaces that do not hold fields the previous value is unknown, so every update to a
+	// non-matching value is Unmatched, and none is Matched.
 	Matched
 	Unmatched
-	// Claimed and Released: a claim hides the entry; it is there again, with a
-	// new version and one more attempt. They come only if asked for; otherwise
-	// a release is an update.
+	// Claimed means that a claim hides the entry. Released means that it is visible again, with a new
+	// version and one more attempt. Both need WatchOptions.Claims; otherwise a release is reported as
+	// an update.
 	Claimed
 	Released
-	// Reset: what the watcher has of one partition is void, for Cause; entries
-	// of a snapshot follow and replace it.
+	// Reset means that the consumer must discard what it has of one partition. Cause gives the reason.
+	// A new snapshot of the partition follows.
 	Reset
-	// Mark: nothing happened; Cursor of the watch has moved on.
+	// Mark means that nothing relevant happened, but the watch's Cursor has advanced.
 	Mark
-	// Dropped: the space is gone, and all entries that it had in one partition. It
-	// comes from WatchSpaces only; a watch from Watch ends with ErrNoSpace instead.
+	// Dropped means that the space is gone, with all its entries in one partition. Only WatchSpaces
+	// reports it; a watcher from Watch ends with ErrNoSpace instead.
 	Dropped
 )
 
-// Event is one thing that a watcher sees. Events of one partition come in the
-// order of commit, without gap and without repetition.
+// Event is one notification from a watcher. The events of a partition arrive in commit order,
+// without gaps or duplicates.
 type Event struct {
 	Kind      EventKind
-	Space     string // the name; only from WatchSpaces
+	Space     string // the space's name; set only by WatchSpaces
 	Partition space.PartitionID
-	Seq       space.Seq // of the change; of a Snapshot the version of the entry
+	Seq       space.Seq // of the change; for a Snapshot, the entry's version
 	Cause     string    // Removed: deleted, taken, expired, cleared or exhausted; Reset: why
 	Entry     Entry     // Removed, Claimed: only the key
-	Before    Entry     // the entry before a change, in spaces of fields; its Value is nil if it is not known or there was none
-	Previous  Version   // the version before; 0 if there was none
+	Before    Entry     // the previous entry, in spaces of fields; Value is nil if it is unknown or there was none
+	Previous  Version   // the previous version; 0 if there was none
 	More      bool      // further events of the same command follow
 }
 
-// WatchOptions say where a watch begins and what it is about.
+// WatchOptions set where a watch starts and what it reports.
 type WatchOptions struct {
-	// From continues at a cursor that an earlier watch of the same space had
-	// reached, on any member. Empty begins with a snapshot, unless Now is set.
+	// From resumes at a cursor from an earlier watch of the same space, on any member. If it is empty,
+	// the watch starts with a snapshot, unless Now is set.
 	From Cursor
-	// Now leaves the snapshot out.
+	// Now skips the snapshot.
 	Now bool
-	// Template and Where leave out what has nothing to do with entries that match
-	// both: a change is reported if the entry matched before or matches after it.
-	// Removals in spaces that do not hold fields are all reported: what the entry
-	// was is not known any more.
+	// Template and Where filter the events: a change is reported if the entry matches both, either
+	// before or after it. In spaces that do not hold fields, all removals are reported, because the
+	// removed value is unknown.
 	Template Template
 	Where    Condition
-	// Claims reports claims and releases too.
+	// Claims also reports claims and releases.
 	Claims bool
 }
 
-// Watcher follows what happens in a space. It is used by one goroutine.
+// Watcher is a subscription to the changes of a space. It is not safe for concurrent use, except
+// where a method says so.
 type Watcher struct {
 	g         *Grid
 	scope     *watchScope
@@ -85,26 +84,26 @@ type Watcher struct {
 	claims    bool
 	req       cluster.FollowRequest
 	positions []watchPosition // by partition
-	ready     int             // how many of them are
+	ready     int             // number of positions that are ready
 	settled   settledPosition
 	scratch   []Event
 
-	droppedIn map[space.PartitionID]bool // where the only space of the watch is gone
+	droppedIn map[space.PartitionID]bool // partitions that have dropped the watch's only space
 }
 
-// watchPosition is where a watch stands in one partition.
+// watchPosition is a watch's position in one partition.
 type watchPosition struct {
 	at    space.Position
-	last  space.Seq // between this and at nothing was for the watch
-	known bool      // there is a position: from a cursor, or behind a snapshot
-	ready bool      // the partition has answered, with all of its snapshot
+	last  space.Seq // no change between last and at concerned the watch
+	known bool      // at is set, from a cursor or after a snapshot
+	ready bool      // the partition has responded and finished its snapshot
 }
 
-// Watch prepares to follow a space. It fails with ErrInvalid if the cursor is
-// not one of this space and grid.
+// Watch creates a watcher for a space; iterate over [Watcher.Events] to start it. It fails with
+// ErrInvalid if the cursor belongs to another space or grid. The snapshot includes the archived
+// entries of a space with a memory limit.
 //
-// The snapshot includes the archived entries of a space with a memory limit. If the space
-// is dropped, [Watcher.Events] yields the changes up to the drop and then ErrNoSpace; a new
+// If the space is dropped, Events yields the changes up to the drop and then ErrNoSpace. A new
 // space of the same name needs a new watch.
 func (g *Grid) Watch(ctx context.Context, spaceName string, o WatchOptions) (*Watcher, error) {
 	def, err := g.Describe(ctx, spaceName)
@@ -118,7 +117,7 @@ func (g *Grid) Watch(ctx context.Context, spaceName string, o WatchOptions) (*Wa
 	return g.watch(def, template, condition, o)
 }
 
-// watch is Watch once the space and the parts of the filter are known.
+// watch implements Watch for a resolved space and an encoded filter.
 func (g *Grid) watch(def space.Definition, template, condition []byte, o WatchOptions) (*Watcher, error) {
 	filter, err := space.NewFilter(template, condition)
 	if err != nil {
@@ -143,17 +142,16 @@ func (g *Grid) newWatcher(of *watchScope, filter space.Filter, o WatchOptions) (
 	return w, nil
 }
 
-// Cursor returns the position after the last event that Events has yielded. It
-// may be kept and continued on any member. It is empty until every partition is
-// past its snapshot.
+// Cursor returns the position after the last event that Events has yielded. You can store it and
+// resume from it on any member. It is empty until every partition has finished its snapshot.
 func (w *Watcher) Cursor() Cursor { return w.cursor(w.scope.ids(), w.positions) }
 
-// Events yields events until ctx ends, the loop is left, or the watch fails; the
-// last event of a failed watch comes with the error.
+// Events yields events until ctx ends, you break out of the loop, or the watch fails. A failed
+// watch yields its error last.
 func (w *Watcher) Events(ctx context.Context) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		yield = w.g.yieldOwnEvents(ctx, yield)
-		left := false // the loop
+		left := false // the consumer has left the loop
 		err := w.g.router.Follow(ctx, w.req, func(it cluster.FollowItem) error {
 			left = left || !w.item(ctx, it, func(e Event) bool { return yield(e, nil) })
 			if left {
@@ -167,8 +165,7 @@ func (w *Watcher) Events(ctx context.Context) iter.Seq2[Event, error] {
 		if errors.Is(err, errSpaceDropped) {
 			err = w.droppedError(ctx)
 		}
-		// A loop that was left may not be given anything more, whatever else
-		// ended the stream at the same time.
+		// Never call yield after the loop has exited, even if the stream also ended for another reason.
 		if !left {
 			yield(Event{}, err)
 		}
@@ -203,12 +200,12 @@ func (w *Watcher) item(ctx context.Context, it cluster.FollowItem, yield func(Ev
 			}
 		}
 	case cluster.FollowReady:
-		again := x.ready // a stream has gone on at another member
+		again := x.ready // the stream has resumed on another member
 		*x = watchPosition{at: it.Position, last: it.Position.Seq, known: true, ready: true}
 		if again {
 			break
 		}
-		if w.ready++; w.ready == len(w.req.From) { // which may ask for some partitions only
+		if w.ready++; w.ready == len(w.req.From) { // the request may cover only some partitions
 			return yield(Event{Kind: SnapshotEnd, Partition: p})
 		}
 	case cluster.FollowChanges:
@@ -223,8 +220,8 @@ func (w *Watcher) changes(ctx context.Context, it cluster.FollowItem, yield func
 	for i := range it.Changes {
 		c := &it.Changes[i]
 		e := events[i]
-		// The cursor moves with what is yielded, and not into a command: with the last
-		// event of one it moves behind all of it.
+		// The cursor advances with the yielded events, but never into the middle of a command: it moves
+		// past the whole command with its last event.
 		if !e.More {
 			x.at = space.Position{History: it.Position.History, Seq: c.Seq + space.Seq(c.More)}
 		}
@@ -248,8 +245,8 @@ func (w *Watcher) changes(ctx context.Context, it cluster.FollowItem, yield func
 	return reported || yield(Event{Kind: Mark, Partition: it.Partition, Seq: it.Position.Seq})
 }
 
-// classifyAll returns an event for each change, with nothing but Kind, Space and More:
-// a Mark for those that are not reported.
+// classifyAll returns an event for each change, with only Kind, Space and More set. Changes that
+// are not reported get a Mark.
 func (w *Watcher) classifyAll(ctx context.Context, changes []space.Change) []Event {
 	events := w.scratch[:0]
 	for i := range changes {
@@ -262,7 +259,7 @@ func (w *Watcher) classifyAll(ctx context.Context, changes []space.Change) []Eve
 		}
 		events = append(events, e)
 	}
-	more := false // the command has an event further on
+	more := false // the command has a later event
 	for i := range slices.Backward(changes) {
 		more = more && changes[i].More > 0
 		events[i].More = more
@@ -272,9 +269,9 @@ func (w *Watcher) classifyAll(ctx context.Context, changes []space.Change) []Eve
 	return events
 }
 
-// classify says what a change is to this watch; false if nothing.
+// classify returns the kind of event for a change, or false if the watch does not report it.
 func (w *Watcher) classify(c *space.Change, shape space.Shape) (EventKind, bool) {
-	known := shape == space.ShapeFields // the value before is, if there was one
+	known := shape == space.ShapeFields // the previous value, if any, is known
 	before := !known || c.Before != nil && w.filter.Matches(space.KindFields, c.Before)
 	after := w.filter.Matches(c.Kind, c.Value)
 	switch c.Op {
