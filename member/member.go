@@ -1,5 +1,6 @@
-// Package member makes a program of processing units. It has all that spacegrid serve has: the
-// flags, the ports for Redis and HTTP clients, sinks, metrics, the log and an orderly stop.
+// Package member turns processing units into a server program. The program has everything that
+// spacegrid serve has: its flags, the Redis and HTTP ports, sinks, metrics, logging and graceful
+// shutdown.
 //
 //	func main() {
 //		u := processingunit.New("tickets")
@@ -7,10 +8,10 @@
 //		member.Main(u)
 //	}
 //
-// With --worker the same program holds no data: it connects to the members at --addr and runs
-// the jobs, schedules and watches of its units. Any number of those may come and go.
+// With --worker, the same program holds no data. It connects to the members at --addr and runs its
+// units' jobs, schedules and watches. You can start and stop any number of workers.
 //
-// A program that needs another life cycle calls grid.Open and processingunit.Unit.Deploy itself.
+// A program that needs a different lifecycle calls grid.Open and processingunit.Unit.Deploy itself.
 package member
 
 import (
@@ -32,12 +33,12 @@ import (
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
-// Main runs the program as its command line says, until SIGINT or SIGTERM, and then returns. After
-// a failure it ends the process with status 1, after a mistake in the command line with 2.
+// Main parses the command line and runs the program until SIGINT or SIGTERM, then returns. It exits
+// the process with status 1 after a failure, and with status 2 after a usage error.
 //
-// Flags that the program has defined with package flag are parsed too, before any function of a
-// unit runs; the program does not call flag.Parse. They are written with two hyphens, and take
-// the place of a member's flag of the same name.
+// Main also parses the flags that the program has defined with package flag, before any function of
+// a unit runs, so do not call flag.Parse. These flags take two hyphens, and override a member's
+// flag of the same name.
 func Main(units ...*processingunit.Unit) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	p := &program{Process: serve.Process{Out: os.Stderr}, units: units}
@@ -55,7 +56,7 @@ func Main(units ...*processingunit.Unit) {
 	os.Exit(status) //nolint:revive // it stands for the program's main
 }
 
-// workerFlags are those that mean something without data.
+// workerFlags are the flags that apply with --worker.
 var workerFlags = []string{"worker", "addr", "http", "allow-origin", "drain-delay", "insecure", "log-level"}
 
 type program struct {
@@ -63,7 +64,7 @@ type program struct {
 	units  []*processingunit.Unit
 	worker bool
 	addrs  []string
-	begun  bool // the command line has been understood
+	begun  bool // the command line was valid
 }
 
 func (p *program) command() *cobra.Command {
@@ -78,7 +79,7 @@ func (p *program) command() *cobra.Command {
 		PreRunE: func(*cobra.Command, []string) error { return p.check(ours.Flags()) },
 		RunE:    func(c *cobra.Command, _ []string) error { return p.run(c.Context()) },
 	}
-	// The program's come first, so that a flag of a later release takes none away.
+	// Add the program's flags first, so that a flag of a later release cannot shadow one.
 	c.Flags().AddGoFlagSet(flag.CommandLine)
 	c.Flags().AddFlagSet(ours.Flags())
 	return c

@@ -10,14 +10,16 @@ import (
 	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
-// Claim adds workers that take the entries of a space as jobs, in every process that has the
-// unit. Entries with the same value in a field tagged group are worked on one after the other.
-// Tag it "group,routing": Deploy refuses groups in a space without a routing field, where they
-// would be spread over partitions. The space comes from [Space].
+// Claim adds workers that consume a space as a job queue, in every process that has the unit. The
+// space must come from [Space].
 //
-// An entry that has used up its attempts moves to the space's dead letters: to NAME-dead,
-// unless it has another space for them. An entry that does not fit T is left to other versions
-// of the program, without using any.
+// Entries with the same value in a field tagged group are processed one at a time. Tag that field
+// "group,routing": Deploy rejects a group field in a space without a routing field, because a group
+// would be spread over partitions.
+//
+// An entry that has used up its attempts moves to the space's dead-letter space, by default
+// NAME-dead. An entry that does not decode into T is left for other versions of the program, and
+// does not use up an attempt.
 func Claim[T any](u *Unit, jobs *grid.Space[T], work func(ctx context.Context, job *Job[T]) error, o WorkOptions) {
 	name, o := u.spaceName(jobs), o.withDefaults()
 	code := func(ctx context.Context, j *Job[T]) error {
@@ -38,8 +40,8 @@ func Claim[T any](u *Unit, jobs *grid.Space[T], work func(ctx context.Context, j
 	})
 }
 
-// prepareJobs checks that a space can keep its groups in order, and gives it its limit on
-// attempts and a place for what exceeds it.
+// prepareJobs checks that a space can keep its groups in order, and sets its limit on attempts and
+// its dead-letter space.
 func prepareJobs(ctx context.Context, g *grid.Grid, name string, attempts int) error {
 	def, err := g.Describe(ctx, name)
 	switch {

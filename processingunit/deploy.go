@@ -10,10 +10,10 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// Deploy opens the unit's spaces, makes its handlers available on the member in this process
-// and starts its workers. It blocks until the grid can serve or ctx ends. Calls that come
-// meanwhile wait; for those that come before, see grid.Config.Units. The workers run until
-// the unit is drained or the grid is closed.
+// Deploy opens the unit's spaces, registers its handlers on the embedded member and starts its
+// workers. It blocks until the grid can serve requests or ctx ends. Calls that arrive during Deploy
+// wait; for earlier ones, see grid.Config.Units. The workers run until the unit is drained or the
+// grid is closed.
 func (u *Unit) Deploy(ctx context.Context, g *grid.Grid) error {
 	g.Host().Expect(u.name, true)
 	defer g.Host().Expect(u.name, false)
@@ -46,7 +46,8 @@ func (u *Unit) deploy(ctx context.Context, g *grid.Grid, handles bool) error {
 	return nil
 }
 
-// setUp makes what the unit needs in the grid. Every step may be repeated, by any process.
+// setUp creates what the unit needs in the grid. Every step is idempotent, so any process may
+// repeat it.
 func (u *Unit) setUp(ctx context.Context, g *grid.Grid) error {
 	if err := g.Router().Ready(ctx); err != nil {
 		return err
@@ -63,12 +64,12 @@ func (u *Unit) setUp(ctx context.Context, g *grid.Grid) error {
 	return nil
 }
 
-// isTransient reports whether an error is that of a grid that is away for the moment.
+// isTransient reports whether an error means that the grid is temporarily unavailable.
 func isTransient(err error) bool {
 	return !errors.Is(err, grid.ErrClosed) && (errors.Is(err, grid.ErrUnavailable) || errors.Is(err, grid.ErrIndeterminate))
 }
 
-// register makes all handlers available, or none.
+// register registers all handlers, or none.
 func (u *Unit) register(g *grid.Grid) error {
 	var done []string
 	for name, h := range u.handlers {
@@ -83,22 +84,20 @@ func (u *Unit) register(g *grid.Grid) error {
 	return nil
 }
 
-// Drain stops the unit's workers, takes its handlers away from the member in this process and
-// waits for the requests in progress: if all handlers have a timeout, no longer than that. Jobs
-// that are not done within Config.Grace are given back. A new unit of the same name can then
-// be deployed.
+// Drain stops the unit's workers, unregisters its handlers from the embedded member and waits for
+// the requests in progress. If all handlers have a timeout, it waits no longer than that. Jobs that
+// do not finish within Config.Grace are released. A new unit of the same name can then be deployed.
 //
-// The member goes on leading its partitions. Requests for their keys fail with
-// grid.ErrUnknownHandler until a unit of that name is deployed on it again or another
-// member leads, also if all others have the unit. To leave, call grid.Grid.Close
-// instead while the unit is deployed: it hands the partitions over, and callers go on
-// to the members that lead them then.
+// The member keeps leading its partitions. Requests for their keys fail with grid.ErrUnknownHandler
+// until a unit of that name is deployed on it again or another member becomes leader, even if all
+// other members have the unit. To shut a member down, call grid.Grid.Close instead, while the unit
+// is still deployed: it transfers leadership, and callers move on to the new leaders.
 func (u *Unit) Drain() {
 	u.mu.Lock()
 	crew := u.mu.crew
 	u.mu.Unlock()
 	if crew != nil {
-		crew.stop(context.Background()) // first: its jobs may call the handlers
+		crew.stop(context.Background()) // stop it first: its jobs may call the handlers
 	}
 	u.mu.Lock()
 	if u.mu.handles {

@@ -1,12 +1,12 @@
-// Package processingunit hosts application code beside the data that it works on. A [Unit]
-// has spaces, and functions that are called in one of four ways:
+// Package processingunit runs application code next to the data that it works on. A [Unit] declares
+// spaces and four kinds of functions:
 //
-//   - a [Method] answers a request, as one transaction on the leader of its partition;
-//   - [Claim] works off the entries of a space, each as a [Job], perhaps in [Steps];
-//   - [Every] runs on a schedule, in one process of all;
-//   - [Watch] hears of the changes of a space, in one process of all.
+//   - A [Method] handles a request as one transaction on the leader of its partition.
+//   - [Claim] consumes a space as a job queue. Each entry is a [Job], optionally a saga of [Steps].
+//   - [Every] runs on a schedule, in one process at a time.
+//   - [Watch] receives the changes of a space, in one process at a time.
 //
-// Package member makes a program of units, and gridtest deploys them in a test.
+// Package member turns units into a program, and package gridtest deploys them in a test.
 //
 //	var Sell = processingunit.Method[Order, Seat]{Unit: "tickets", Name: "sell"}
 //
@@ -19,28 +19,27 @@
 //
 //	seat, err := Sell.Call(ctx, g, Order{Seat: "A1", Buyer: "ann"})
 //
-// # Promises
+// # Guarantees
 //
-// What a handler reads is validated when its transaction commits; what it writes
-// takes effect together with its response, in one log record, exactly once for
-// each request. A handler may be run several times and must therefore have no
-// effect but through its transaction.
+// A handler's reads are validated when its transaction commits. Its writes commit together with its
+// response, in one log record, exactly once per request. A handler may be run several times, so it
+// must have no side effects except through its transaction.
 //
-// Requests that want the same entry wait for each other on the member that leads its
-// partition, in the order of their coming, and are agreed on hundreds at a time. Only when
-// 16,384 wait already is the next one refused, with grid.ErrLineFull.
+// Requests for the same entry wait in a per-key queue on the partition's leader. They are served in
+// arrival order and committed in batches of hundreds. A request is rejected, with grid.ErrLineFull,
+// only if 16,384 are already queued.
 //
-// A job runs at least once. What it does through [Job.Done] takes effect once.
+// A job runs at least once. What it does through [Job.Done] takes effect exactly once.
 //
-// # What it does not do
+// # Limitations
 //
-// The transaction of a handler has one partition: the keys it uses share a {tag} or are the
-// routing key itself.
+// A handler's transaction is confined to one partition: the keys that it uses must share a {tag} or
+// be the routing key itself.
 //
-// A member does not give the partitions that it leads away because it lacks a unit:
-// requests for them fail with grid.ErrUnknownHandler. A member that leaves closes its
-// grid, which hands them over, and needs no [Unit.Drain] before.
+// A member that lacks a unit still leads its partitions, and requests for them fail with
+// grid.ErrUnknownHandler. To shut a member down, close its grid, which transfers leadership. There
+// is no need to call [Unit.Drain] first.
 //
-// Go cannot end a goroutine or bound its memory. Code that runs out of time is abandoned,
-// and keeps its place among the runs of its unit until it returns.
+// Go cannot kill a goroutine or limit its memory. Code that times out is abandoned, and counts
+// against its unit's concurrency limit until it returns.
 package processingunit

@@ -9,24 +9,25 @@ import (
 	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
-// clockCheckInterval is how often the wall clock is looked at while a schedule waits: the clock of a
-// partition stands still in an outage.
+// clockCheckInterval is how often a waiting schedule checks the wall clock, because a partition's
+// clock stops during an outage.
 const clockCheckInterval = time.Minute
 
-// Tick is a time of a schedule.
+// Tick is one scheduled time.
 type Tick struct {
 	At     time.Time // when it was due, in UTC; the same in every attempt
-	Missed int       // later times that have passed too, and get no run of their own; at most 100,000
+	Missed int       // later times that have also passed and get no run of their own; at most 100,000
 }
 
 // Every adds a function that runs on a schedule, in one of the processes that have the unit. Each
-// time is a job: it is tried until it succeeds, and the next one does not begin before. Times
-// that pass meanwhile, or while no process runs, come as one job that is told how many they were.
+// scheduled time is a job: it is retried until it succeeds, and the next one does not start before
+// that. Times that pass meanwhile, or while no process is running, are coalesced into one job: see
+// Tick.Missed.
 //
-// The schedule has the five fields of cron, such as "30 2 * * MON-FRI", or is "@hourly", "@daily"
-// or "@every 10s", in whole seconds. It is in UTC unless it begins like "TZ=Europe/Berlin ". A time
-// of day that a change of the clocks skips runs at the change; one that it repeats runs once.
-// Every panics if the schedule is wrong.
+// The schedule is a five-field cron expression such as "30 2 * * MON-FRI", or "@hourly", "@daily"
+// or "@every 10s", in whole seconds. It is in UTC unless it has a prefix like "TZ=Europe/Berlin ".
+// A time that a daylight saving change skips runs at the change; a time that it repeats runs once.
+// Every panics if the schedule is invalid.
 func Every(u *Unit, name, schedule string, work func(ctx context.Context, job *Job[Tick]) error, o WorkOptions) {
 	s, err := parseSchedule(schedule)
 	if err != nil {
@@ -42,7 +43,7 @@ func Every(u *Unit, name, schedule string, work func(ctx context.Context, job *J
 	})
 }
 
-// tick runs a schedule's job if one is due, and otherwise gives its entry back until then.
+// tick runs a schedule's job if one is due, and otherwise releases its entry with a delay.
 func (w *worker) tick(c *grid.Claim, s schedule, work func(context.Context, *Job[Tick]) error) {
 	var task taskEntry
 	if err := decode(c.Entry, &task); err != nil {

@@ -9,21 +9,22 @@ import (
 )
 
 const (
-	// maxFetchers bounds the requests for work that one Claim has open in a process, and maxFetch
-	// the jobs that one of them asks for.
+	// maxFetchers limits the concurrent claim requests of one Claim in a process, and maxFetch the
+	// jobs per request.
 	maxFetchers = 8
 	maxFetch    = 64
-	// shortPollInterval is the time between two looks at a space that has just had work, and looks how
-	// many of them find nothing before it is waited for.
+	// After a space has had work, it is polled every shortPollInterval. After shortPolls empty polls,
+	// the fetcher switches to long polling.
 	shortPollInterval = 25 * time.Millisecond
 	shortPolls        = 20
 )
 
-// jobFetcher claim the entries of a space for workers that are free, and never more.
+// jobFetcher claims entries for idle workers, and never more than they can start.
 //
-// To wait for an entry costs two commands in every partition, to look for one a read in every
-// group. So of those that have found nothing only one goes on, the scout, and it looks for a
-// while before it waits. When it has found work the next one takes its place.
+// A blocking claim costs two commands in every partition, and a non-blocking one a read in every
+// group. So when the space is empty, only one goroutine keeps polling: the holder of the poller
+// semaphore. It uses short polls for a while before it blocks. Once it finds work, the next
+// goroutine takes over.
 type jobFetcher struct {
 	*worker
 	space        string
@@ -31,7 +32,7 @@ type jobFetcher struct {
 	free, poller *semaphore.Weighted
 }
 
-// fetch has run called for the entries of a space, until the unit stops.
+// fetch starts goroutines that call run for the entries of a space, until the unit stops.
 func (w *worker) fetch(space string, run func(*grid.Claim)) {
 	f := &jobFetcher{w, space, run, semaphore.NewWeighted(int64(w.options.Workers)), semaphore.NewWeighted(1)}
 	for range min(w.options.Workers, maxFetchers) {
@@ -48,7 +49,7 @@ func (f *jobFetcher) loop() {
 	}
 }
 
-// await returns when it has found work, or the unit stops.
+// await polls until it finds work or the unit stops.
 func (f *jobFetcher) await() {
 	for n := 0; sleep(f.taking, shortPollInterval); n++ {
 		wait := time.Duration(0)
@@ -61,7 +62,7 @@ func (f *jobFetcher) await() {
 	}
 }
 
-// claim asks once for work, when a worker is free, and reports whether there was some.
+// claim waits for an idle worker, asks for work once, and reports whether it got any.
 func (f *jobFetcher) claim(wait time.Duration) bool {
 	if f.free.Acquire(f.taking, 1) != nil {
 		return false
@@ -70,7 +71,8 @@ func (f *jobFetcher) claim(wait time.Duration) bool {
 	for n < min(f.options.Workers/maxFetchers, maxFetch) && f.free.TryAcquire(1) {
 		n++
 	}
-	// A claim that is cut off on its way may be granted to nobody, and costs its entry an attempt.
+	// A claim request that is cancelled in flight may be granted without a holder, which costs its
+	// entry an attempt.
 	ctx := f.working
 	if wait > 0 {
 		ctx = f.taking

@@ -10,11 +10,11 @@ import (
 	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
-// Handle adds a handler that is called by its name, with a key beside the request: see
-// [Call]. A [Method] does the same with types that both sides share. Request and response
-// are structs or plain values, sent as msgpack under the names in their grid tags.
+// Handle adds a handler that is called by name, with the routing key passed separately: see [Call].
+// A [Method] does the same with types that the handler and its callers share. The request and the
+// response are structs or plain values, sent as msgpack under the names in their grid tags.
 //
-// A write with the handler's context that bypasses its transaction is carried out, and the first
+// A write that uses the handler's context but bypasses its transaction is executed, and the first
 // one is logged as a warning: see Config.RefuseOutsideWrites.
 func Handle[Request, Response any](u *Unit, name string, serve func(context.Context, *grid.Txn, Request) (Response, error)) {
 	u.add("handler", name, func() {
@@ -35,7 +35,8 @@ func (h typedHandler[Request, Response]) Bounds() hosting.Bounds {
 	return hosting.Bounds{Slots: h.unit.slots, Timeout: h.timeout, Remember: h.unit.config.Remember, RefuseWrites: true}
 }
 
-// namedHandler is a handler that Handle has added. Its unit decides on writes outside of its transaction.
+// namedHandler is a handler added by Handle. Its unit's Config decides whether it may write outside
+// its transaction.
 type namedHandler[Request, Response any] struct {
 	typedHandler[Request, Response]
 }
@@ -64,8 +65,8 @@ func (h typedHandler[Request, Response]) Serve(ctx context.Context, tx *grid.Txn
 	return grid.Marshal(response)
 }
 
-// begin admits one request, unless Drain has been called since the member looked its
-// handler up. The caller gets the error that it would have got a moment later.
+// begin admits one request, unless Drain was called after the member looked up the handler. The
+// caller then gets the same error as it would a moment later.
 func (u *Unit) begin() error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -76,16 +77,16 @@ func (u *Unit) begin() error {
 	return nil
 }
 
-// refusalCode is the form of a code: one word on every port.
+// refusalCode is the syntax of a code, which must be a single word in every protocol.
 var refusalCode = regexp.MustCompile(`^[a-z][a-z0-9-]{0,63}$`)
 
-// Refusal returns a refusal that a handler and its callers share:
+// Refusal returns a sentinel error that a handler and its callers share:
 //
 //	var ErrSoldOut = processingunit.Refusal("sold-out")
 //
-// The handler returns it, or wraps it to say more; the caller finds it with errors.Is, and
-// other clients get the code. It panics unless the code is a lower-case letter followed by
-// at most 63 of them, digits and hyphens.
+// The handler returns it, optionally wrapped with details. Go callers test for it with errors.Is,
+// and other clients receive the code. Refusal panics unless the code is a lower-case letter
+// followed by at most 63 lower-case letters, digits and hyphens.
 func Refusal(code string) error {
 	if !refusalCode.MatchString(code) {
 		panic(fmt.Sprintf("processingunit: %q is no code of a refusal, as sold-out is", code))
@@ -93,8 +94,8 @@ func Refusal(code string) error {
 	return &grid.HandlerError{Code: code, Message: code}
 }
 
-// Refuse returns the error by which a handler refuses a request: the caller gets
-// it as a *grid.HandlerError, and nothing has changed.
+// Refuse returns an error with which a handler rejects a request. The caller receives it as a
+// *grid.HandlerError, and nothing has changed.
 func Refuse(format string, args ...any) error {
 	return &grid.HandlerError{Message: fmt.Sprintf(format, args...)}
 }

@@ -22,9 +22,9 @@ type bid struct {
 	Price int    `grid:"price"`
 }
 
-// TestEveryBidderIsAnswered: hundreds bid for one lot at the same time. Each one raises the price
-// by one or is told why not; nobody is told that others were quicker. A handler that panics
-// refuses its own caller.
+// TestEveryBidderIsAnswered: hundreds of callers bid for one lot concurrently. Each raises the
+// price by one or is told why not; none gets a conflict. A handler that panics fails only its own
+// caller.
 func TestEveryBidderIsAnswered(t *testing.T) {
 	g, ctx := openGrid(t)
 	lots, err := grid.OpenSpace[lot](ctx, g, "lots")

@@ -10,33 +10,34 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// unfitPause is how long an entry rests that a worker does not understand.
+// unfitPause is how long an entry stays hidden after a worker failed to decode it.
 const unfitPause = time.Second
 
-// Job is one attempt at a piece of work. If its function returns nil the job is done; after
-// an error or a panic it is tried again. The function's context ends when its time is up, its
-// unit stops, or it is known to have lost the job.
+// Job is one attempt at a piece of work. The job is done if its function returns nil, and is
+// retried after an error or a panic. The function's context is cancelled on timeout, when the unit
+// stops, or when the worker learns that it has lost the claim.
 type Job[T any] struct {
 	Value    T
-	Attempts int // earlier ones that have failed, or whose process has died
+	Attempts int // earlier attempts that failed or whose process died
 
 	id    string
 	g     *grid.Grid
 	claim *grid.Claim
-	// next returns the value that takes the entry's place when the job is done. Nil removes it.
+	// next returns the value that replaces the entry when the job is done. If next is nil, the entry
+	// is removed.
 	next func() ([]byte, error)
-	// settling says that the claim may have ended by the job's own doing, settled that it has.
+	// settling means that the job itself may have ended the claim; settled means that it has.
 	settling, settled atomic.Bool
 }
 
-// ID names the job, the same in every attempt and every process. Give it to whatever the job
-// calls, as the idempotency key. It is made of the space and the entry's key, so jobs that are
-// to be told apart need different keys, also if one comes after the other.
+// ID identifies the job, and is the same in every attempt and process. Pass it as the idempotency
+// key to the services that the job calls. It consists of the space and the entry's key, so distinct
+// jobs need distinct keys, even if they do not overlap in time.
 func (j *Job[T]) ID() string { return j.id }
 
-// Done ends the job and commits its effect, as one transaction over any partitions: see
-// grid.Grid.Transact. Of all attempts at a job one succeeds in it; the others get
-// grid.ErrFenced. effect may be run several times, and may be nil. Return what Done returns.
+// Done completes the job and commits effect in the same transaction, over any partitions: see
+// grid.Grid.Transact. Only one attempt of a job can succeed in Done; the others get grid.ErrFenced.
+// effect may be run several times, and may be nil. Return Done's result from the job's function.
 func (j *Job[T]) Done(ctx context.Context, effect func(tx *grid.Tx) error) error {
 	return j.settle(func() error {
 		return j.g.Transact(ctx, func(tx *grid.Tx) error {
@@ -56,9 +57,9 @@ func (j *Job[T]) Done(ctx context.Context, effect func(tx *grid.Tx) error) error
 	})
 }
 
-// Snooze gives the job back without counting an attempt. It comes again after d, or after an
-// hour if that is sooner, and at once after a cold start: a job that waits for a moment looks
-// at the clock each time. Return what Snooze returns.
+// Snooze releases the job without counting an attempt. It is redelivered after d, at most an hour
+// later, and immediately after a cold start. A job that waits for a point in time must therefore
+// check the clock on every delivery. Return Snooze's result from the job's function.
 func (j *Job[T]) Snooze(ctx context.Context, d time.Duration) error {
 	return j.settle(func() error {
 		return j.claim.Nack(ctx, grid.NackOptions{Delay: min(max(d, 0), space.MaxClaimLease), Uncounted: true})
@@ -74,7 +75,8 @@ func (j *Job[T]) settle(end func() error) error {
 	return err
 }
 
-// run makes one attempt and settles the claim. It returns once the code has, or the unit stops.
+// run makes one attempt, then acks or nacks the claim. It returns once the code has returned or the
+// unit stops.
 func (j *Job[T]) run(w *worker, code func(context.Context, *Job[T]) error) {
 	ctx, cancel := context.WithCancelCause(w.working)
 	defer cancel(nil)

@@ -14,11 +14,11 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Method names a handler together with the types of its request and response. It is declared
-// once, in a package that the unit and its callers share.
+// Method names a handler and the types of its request and response. Declare it once, in a package
+// that the unit and its callers share.
 //
-// Request is a struct. Its field with the tag option routing, or else the one with key,
-// decides beside which partition a request runs:
+// Request must be a struct. Its field with the tag option routing, or else the one with key,
+// selects the partition in which the request runs:
 //
 //	type Hold struct {
 //		Show  string `grid:"show,routing"`
@@ -31,9 +31,10 @@ type Method[Request, Response any] struct {
 // inHandler marks the context of a method's handler.
 type inHandler struct{}
 
-// Handle adds the method's handler to its unit. serve runs as one transaction, perhaps several
-// times: it must have no effect but through tx. Any error refuses the request without effect.
-// Handle panics if u has another name or Request has no field to be routed by.
+// Handle adds the method's handler to its unit. serve runs as one transaction and may be run
+// several times, so it must have no side effects except through tx. Any error rejects the request
+// without effect. Handle panics if u's name is not m.Unit, or if Request has no routing or key
+// field.
 func (m Method[Request, Response]) Handle(u *Unit, serve func(ctx context.Context, tx *grid.Tx, request Request) (Response, error)) {
 	if m.Unit != u.name {
 		panic(fmt.Sprintf("processingunit: method %q of unit %q is added to unit %q", m.Name, m.Unit, u.name))
@@ -42,8 +43,8 @@ func (m Method[Request, Response]) Handle(u *Unit, serve func(ctx context.Contex
 		panic(fmt.Sprintf("processingunit: method %q: %v", m.Name, err))
 	}
 	h := typedHandler[Request, Response]{u, cmp.Or(u.config.Timeout, defaultTimeout), func(ctx context.Context, tx *grid.Txn, r Request) (Response, error) {
-		// Other clients send the key apart. With a wrong one a request would work or fail as
-		// the partitions happen to fall, and its id would be another.
+		// Other clients send the key separately. With a wrong key, success would depend on how keys
+		// happen to map to partitions, and deduplication would see a different request.
 		if key, err := keyOf(&r); err != nil || !bytes.Equal(key, tx.Key()) {
 			var none Response
 			return none, Refuse("malformed request: it is routed by %q, but the key of the call is %q", key, tx.Key())
@@ -53,16 +54,16 @@ func (m Method[Request, Response]) Handle(u *Unit, serve func(ctx context.Contex
 	u.add("handler", m.Name, func() { u.handlers[m.Name] = h })
 }
 
-// Call sends a request and returns the response. It blocks until the outcome is known or ctx
-// ends (10 seconds if it has no deadline). Errors are those of grid.Grid.Call. With the
-// context of a method's handler it is grid.ErrInvalid: that would be an effect beside the
-// transaction, and could wait for itself.
+// Call sends a request and returns the response. It blocks until the outcome is known or ctx ends
+// (10 seconds if it has no deadline). Errors are those of grid.Grid.Call. Calling it with the
+// context of a method's handler is grid.ErrInvalid, because that would be a side effect outside the
+// transaction and could deadlock.
 func (m Method[Request, Response]) Call(ctx context.Context, g *grid.Grid, request Request) (Response, error) {
 	return m.call(ctx, &request, func(key, body []byte) ([]byte, error) { return g.Call(ctx, m.Unit, m.Name, key, body) })
 }
 
-// CallOnce is Call for a request that may be sent again, by any process: of all with the same
-// id one takes effect, and the others get its answer. See grid.Grid.CallOnce.
+// CallOnce is Call with an idempotency key. Any process may resend the request: of all calls with
+// the same id, one takes effect and the others get its outcome. See grid.Grid.CallOnce.
 func (m Method[Request, Response]) CallOnce(ctx context.Context, g *grid.Grid, id string, request Request) (Response, error) {
 	return m.call(ctx, &request, func(key, body []byte) ([]byte, error) { return g.CallOnce(ctx, id, m.Unit, m.Name, key, body) })
 }
@@ -99,10 +100,10 @@ func keyOf[Request any](request *Request) ([]byte, error) {
 	return grid.Key(v.Field(i).Interface())
 }
 
-// routingFields has what routingField has found, by reflect.Type.
+// routingFields caches the results of routingField by reflect.Type.
 var routingFields sync.Map
 
-// routingField returns the number of the field that requests of a type are routed by.
+// routingField returns the index of the field that requests of a type are routed by.
 func routingField(t reflect.Type) (int, error) {
 	if i, ok := routingFields.Load(t); ok {
 		return i.(int), nil

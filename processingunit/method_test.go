@@ -94,8 +94,8 @@ func codeOf(err error) string {
 	return fmt.Sprint(err)
 }
 
-// TestEverybodyWantsTheFirstFreePlace: each is sold once, what a query has not found does not
-// appear behind its back, and nobody is run over and over.
+// TestEverybodyWantsTheFirstFreePlace: each place is sold once, queries see no phantoms, and no
+// call is rerun over and over.
 func TestEverybodyWantsTheFirstFreePlace(t *testing.T) {
 	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		const size, buyers, calls = 150, 100, 400
@@ -158,7 +158,7 @@ func TestWhatASearchHasNotFoundStaysAway(t *testing.T) {
 	})
 }
 
-// TestALateHandlerHasNoEffect, also if it returns while its line still waits for it.
+// TestALateHandlerHasNoEffect, even if it returns while its queue still waits for it.
 func TestALateHandlerHasNoEffect(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
 		c.Deploy(func() *processingunit.Unit {
@@ -189,7 +189,7 @@ func TestALateHandlerHasNoEffect(t *testing.T) {
 	})
 }
 
-// TestARequestWithAnIDTakesEffectOnce, whoever sends it, also after its leader has died.
+// TestARequestWithAnIDTakesEffectOnce, from any sender, even after its leader has died.
 func TestARequestWithAnIDTakesEffectOnce(t *testing.T) {
 	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		c.Deploy(shop)
@@ -249,8 +249,8 @@ func TestWhichAnswersAreKept(t *testing.T) {
 	})
 }
 
-// TestAHandlerThatNeverReturns, alone or in a line, has no effect and holds up nobody but its
-// own unit, once that has no room left.
+// TestAHandlerThatNeverReturns, alone or in a queue, has no effect. It blocks only its own unit,
+// once that has no free runs.
 func TestAHandlerThatNeverReturns(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
 		stuck := processingunit.Method[counter, int]{Unit: "bad", Name: "add"}
@@ -271,7 +271,7 @@ func TestAHandlerThatNeverReturns(t *testing.T) {
 			if _, err := stuck.Call(ctx, g, counter{Name: "a"}); codeOf(err) != "timeout" {
 				t.Error(err)
 			}
-			together(50, func(int) { must(add.Call(ctx, g, counter{"a", 1})) }) // leaves a line
+			together(50, func(int) { must(add.Call(ctx, g, counter{"a", 1})) }) // leaves a queue
 		}
 		together(3, func(int) {
 			if _, err := stuck.Call(ctx, c.Member(0), counter{Name: "b"}); !errors.Is(err, grid.ErrUnavailable) {

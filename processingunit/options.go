@@ -8,22 +8,22 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// WorkOptions say how the function of a [Claim], [Every] or [Watch] is run. A zero field
-// means its default; one out of range is a panic where the function is added.
+// WorkOptions configure how the function of a [Claim], [Every] or [Watch] is run. Zero fields use
+// their defaults. A value out of range panics when the function is added.
 type WorkOptions struct {
-	// Workers is how many jobs of a Claim run at once in each process; default 8. Schedules
-	// and watches have one.
+	// Workers is the number of concurrent jobs of a Claim in each process; default 8. Schedules and
+	// watches have one worker.
 	Workers int
-	// Attempts is how often a job or a change is tried before it becomes a dead letter;
-	// default 10, at most 65,536. A schedule is tried until it succeeds.
+	// Attempts is how often a job or a change is tried before it becomes a dead letter; default 10, at
+	// most 65,536. A schedule is retried until it succeeds.
 	Attempts int
-	// Pause is the time before the second attempt, or a little less; default a second, at most
-	// an hour. It doubles with each attempt, up to a minute.
+	// Pause is the backoff before the second attempt; default one second, at most an hour. It doubles
+	// with each attempt, up to a minute. Jitter shortens it by up to a quarter.
 	Pause time.Duration
-	// Timeout is how long one attempt may take; default a minute.
+	// Timeout limits one attempt; default one minute.
 	Timeout time.Duration
-	// Lease is how long the work of a process that has died waits for another one; default 10
-	// seconds, from 100 ms to an hour. It is extended while the work goes on.
+	// Lease is how long it takes for a dead process's work to pass to another one; default 10 seconds,
+	// from 100 ms to an hour. It is renewed while the work is running.
 	Lease time.Duration
 }
 

@@ -11,10 +11,9 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// TestRepeatDoesNotSeeItsOwnEffect: a call whose answer was lost is sent again.
-// Its handler now finds the seat sold, to nobody but this very call; the answer
-// is the first one all the same. Without the log's word on it the buyer would be
-// told that the seat is gone.
+// TestRepeatDoesNotSeeItsOwnEffect: a call whose response was lost is retried. Its handler finds
+// the seat sold, by this very call, yet the caller gets the first response. Without deduplication
+// in the log, the buyer would be told that the seat is gone.
 func TestRepeatDoesNotSeeItsOwnEffect(t *testing.T) {
 	g, ctx := openGrid(t)
 	seats, err := grid.OpenSpace[seat](ctx, g, "seats")
@@ -55,7 +54,7 @@ func TestRepeatDoesNotSeeItsOwnEffect(t *testing.T) {
 	if err != nil || !bytes.Equal(again, first) {
 		t.Fatalf("first %x, then %x, %v", first, again, err)
 	}
-	// Another call is refused, by the log when it is a repeat, at once when not.
+	// Another call is refused: through the log if it is a retry, otherwise immediately.
 	call.Sequence = 2
 	reply, err := g.Node().Invoke(ctx, group, call)
 	if err != nil {

@@ -9,18 +9,19 @@ import (
 )
 
 const (
-	// maxMissed bounds the times that are counted after an outage.
+	// maxMissed limits the missed times that are counted after an outage.
 	maxMissed = 100_000
 	allHours  = 1<<24 - 1
 	// farAhead is how far the parser's schedules look for their next time, at least.
 	farAhead = 4 * 365 * 24 * time.Hour
 )
 
-// schedule says when something is due.
+// schedule computes when a job is due.
 type schedule struct {
 	times cron.Schedule
-	// zone is set if times are readings of a clock in that zone, written as UTC. Left to itself,
-	// the parser's schedule drops the hour that summer time skips and fires twice in the other.
+	// zone is set if times holds wall-clock times of that zone, represented as UTC. On its own, the
+	// parser's schedule drops the hour that daylight saving time skips, and fires twice in the
+	// repeated hour.
 	zone *time.Location
 }
 
@@ -73,7 +74,7 @@ func (s schedule) next(t time.Time) time.Time {
 	for r := wallClock(t.In(s.zone)); ; {
 		r = s.after(r)
 		at := time.Date(r.Year(), r.Month(), r.Day(), r.Hour(), r.Minute(), r.Second(), 0, s.zone)
-		// No clock shows a time that is skipped: at is before the change or after it.
+		// A skipped time does not exist, so at falls before or after the clock change.
 		if start, end := at.ZoneBounds(); wallClock(at).Before(r) {
 			at = end
 		} else if wallClock(at).After(r) {
@@ -92,7 +93,7 @@ func (s schedule) after(t time.Time) time.Time {
 	return s.times.Next(t.Add(farAhead)) // 29 February may be eight years away
 }
 
-// wallClock returns what a clock shows at t, as if it were UTC.
+// wallClock returns the wall-clock time of t in its zone, represented as UTC.
 func wallClock(t time.Time) time.Time {
 	_, offset := t.Zone()
 	return t.UTC().Add(time.Duration(offset) * time.Second)

@@ -8,18 +8,18 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// taskSpace has an entry for each schedule and watch. The process that has claimed it is the
-// one of all that runs the task.
+// taskSpace has an entry for each schedule and watch. The claim on it works as a leader election:
+// only the process that holds it runs the task.
 const taskSpace = "spacegrid.tasks"
 
 // taskEntry is an entry of taskSpace.
 type taskEntry struct {
 	Key    string      `grid:"key,key"`
-	Last   time.Time   `grid:"last,omitempty"`   // of a schedule: all times until then are done
-	Cursor grid.Cursor `grid:"cursor,omitempty"` // of a watch
+	Last   time.Time   `grid:"last,omitempty"`   // for a schedule: all times up to this one are done
+	Cursor grid.Cursor `grid:"cursor,omitempty"` // for a watch
 }
 
-// ensureTask makes the entry of a task unless it is there.
+// ensureTask creates the entry of a task unless it exists.
 func ensureTask(ctx context.Context, g *grid.Grid, key string) error {
 	tasks, err := grid.OpenSpace[taskEntry](ctx, g, taskSpace)
 	if err == nil {
@@ -32,7 +32,7 @@ func ensureTask(ctx context.Context, g *grid.Grid, key string) error {
 }
 
 // runSingleton calls turn whenever this process has claimed the entry of a task, until the unit
-// stops. turn settles the claim.
+// stops. turn must ack or nack the claim.
 func (w *worker) runSingleton(key string, turn func(*grid.Claim)) {
 	for w.taking.Err() == nil {
 		c, err := w.g.Claim(w.taking, taskSpace, key, grid.ClaimOptions{Lease: w.options.Lease, Wait: pollTime})
@@ -41,7 +41,7 @@ func (w *worker) runSingleton(key string, turn func(*grid.Claim)) {
 			continue
 		}
 		w.idle(err)
-		// Somebody may have removed it, to let the task begin anew.
+		// The entry may have been deleted to restart the task.
 		if err := ensureTask(w.taking, w.g, key); err != nil {
 			w.idle(err)
 		}

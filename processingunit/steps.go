@@ -15,29 +15,33 @@ import (
 
 // Step is one step of a saga: see [Steps].
 type Step[T any] struct {
-	// Name is kept in the entries that are at this step, so it stays over versions of the program.
+	// Name is stored in the entries that are at this step, so keep it stable across versions of the
+	// program.
 	Name string
-	// Do does the step. It refuses with a [Refusal] or by [Refuse], and has then done nothing.
+	// Do performs the step. To abort the saga it returns a [Refusal] or [Refuse] error, and must then
+	// have had no effect.
 	Do func(ctx context.Context, job *Job[T]) error
-	// Undo takes Do back after a later step has refused. It may be nil, and cannot refuse.
+	// Undo is the compensating action, run after a later step has refused. It may be nil, and cannot
+	// refuse.
 	Undo func(ctx context.Context, job *Job[T]) error
 }
 
-// sagaProgress is where a saga stands, in fields of its entry.
+// sagaProgress is the state of a saga, stored in fields of its entry.
 type sagaProgress struct {
 	Step    string `grid:"_step"` // empty: the first
 	Undo    bool   `grid:"_undo,omitempty"`
-	Refusal string `grid:"_refusal,omitempty"` // why it is undone, for people
+	Refusal string `grid:"_refusal,omitempty"` // human-readable reason for the undo
 }
 
-// Steps returns the function for a [Claim] whose jobs are sagas. Each step is a job of its own,
-// with its own ID and attempts. When it is done the entry moves on to the next step, in the
-// transaction of [Job.Done], with what the step has made of Job.Value until then. When a step
-// refuses, the steps before it are undone, the last one first. At either end the entry is removed.
+// Steps returns the function for a [Claim] whose jobs are sagas. Each step is a separate job with
+// its own ID and attempts. When a step is done, the transaction of [Job.Done] advances the entry to
+// the next step and saves the step's changes to Job.Value so far. When a step refuses, the earlier
+// steps are undone in reverse order. The entry is removed once the saga has completed or been
+// undone.
 //
-// The entry gets the fields _step, _undo and _refusal, and no longer has a lease. One at a step
-// that this program does not know is left to other versions. Steps panics unless there are
-// steps, each with a Do and a name of its own.
+// The entry gains the fields _step, _undo and _refusal, and loses its lease. An entry at a step
+// that this program does not know is left for other versions. Steps panics unless there is at least
+// one step, and each has a Do and a unique name.
 func Steps[T any](steps ...Step[T]) func(ctx context.Context, job *Job[T]) error {
 	s := saga[T](slices.Clone(steps))
 	if len(s) == 0 {
@@ -79,7 +83,7 @@ func (s saga[T]) work(ctx context.Context, j *Job[T]) error {
 		j.next = func() ([]byte, error) { return advancedValue(j, sagaProgress{Step: s[i+1].Name}) }
 	}
 	err := s[i].Do(ctx, j)
-	// A handler that the step has called may have broken down, which is no decision.
+	// A timeout or a panic in a handler that the step called is a failure, not a refusal.
 	if refusal, ok := errors.AsType[*grid.HandlerError](err); ok && refusal.Code != "timeout" && refusal.Code != "panic" && !j.settled.Load() {
 		s.compensate(j, i, err.Error())
 		return j.Done(ctx, nil)
@@ -87,7 +91,7 @@ func (s saga[T]) work(ctx context.Context, j *Job[T]) error {
 	return err
 }
 
-// compensate makes the job go on with the last step before i that has something to undo.
+// compensate makes the job continue with the last step before i that has an Undo.
 func (s saga[T]) compensate(j *Job[T], i int, refusal string) {
 	j.next = nil
 	for _, step := range slices.Backward(s[:i]) {
@@ -98,8 +102,8 @@ func (s saga[T]) compensate(j *Job[T], i int, refusal string) {
 	}
 }
 
-// advancedValue returns the value of a job's entry at its next step. Fields that T does not have stay:
-// they are another version's.
+// advancedValue returns the value of a job's entry at its next step. Fields that T does not have
+// are preserved, because they belong to another version of the program.
 func advancedValue[T any](j *Job[T], to sagaProgress) ([]byte, error) {
 	var old T
 	err := decode(j.claim.Entry, &old)

@@ -12,10 +12,10 @@ import (
 	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
-// State says what a unit does.
+// State is the lifecycle state of a unit.
 type State int
 
-// The states of a unit, in their order.
+// The states of a unit, in order.
 const (
 	Loading  State = iota // not deployed, or the grid is not ready
 	Ready                 // serves requests
@@ -35,31 +35,31 @@ func (s State) String() string {
 	return fmt.Sprintf("state(%d)", int(s))
 }
 
-// Config bounds a unit in one process. A zero field means its default.
+// Config sets the limits of a unit in one process. Zero fields use their defaults.
 type Config struct {
-	// Runs is how many of its handlers run at once, abandoned ones included; default 1,024.
+	// Runs limits the unit's concurrent handler runs, including abandoned ones; default 1,024.
 	Runs int
-	// Waiting is how many calls wait for one of those to end; default 16,384. Further ones
-	// are sent back and repeated until their time is up; then they are grid.ErrUnavailable.
+	// Waiting limits the calls that wait for a free run; default 16,384. Further calls are rejected
+	// and retried until they time out with grid.ErrUnavailable.
 	Waiting int
-	// Timeout is how long one run of a handler may take. Then its context ends, nothing that
-	// it does counts, and the caller is refused with the code "timeout". Default 5 seconds
-	// for a [Method]; none for what is added by [Handle].
+	// Timeout limits one run of a handler. On timeout its context is cancelled, its transaction is
+	// discarded, and the caller gets a refusal with the code "timeout". The default is 5 seconds for a
+	// [Method], and no timeout for handlers added by [Handle].
 	Timeout time.Duration
-	// Remember is how long the answer to a request with an id is kept; default an hour.
+	// Remember is how long the outcome of a CallOnce is kept for deduplication; default one hour.
 	Remember time.Duration
-	// Grace is how long jobs may go on when the unit stops; default 5 seconds.
+	// Grace is how long running jobs may continue when the unit stops; default 5 seconds.
 	Grace time.Duration
-	// Logger hears what goes wrong in workers; default that of the member, if there is one.
+	// Logger receives the workers' errors; default the member's logger, if there is one.
 	Logger *slog.Logger
-	// RefuseOutsideWrites makes a write fail with grid.ErrInvalid if it is made with the context
-	// of a handler and not through its transaction. That is always so for a [Method]. For what is
-	// added by [Handle] the default is to carry the write out, and to log a warning once.
+	// RefuseOutsideWrites makes a write fail with grid.ErrInvalid if it uses a handler's context but
+	// bypasses its transaction. That always applies to a [Method]. For handlers added by [Handle], the
+	// default is to execute the write and log a warning once.
 	RefuseOutsideWrites bool
 }
 
-// The defaults of Config. Timeout is half of what a caller waits, so that it hears why;
-// Grace lets a member close within ten seconds.
+// The defaults of Config. Timeout is half of a caller's default timeout, so that the caller learns
+// the reason. Grace lets a member close within ten seconds.
 const (
 	defaultRuns    = 1024
 	defaultWaiting = 16384
@@ -67,15 +67,14 @@ const (
 	defaultGrace   = 5 * time.Second
 )
 
-// Unit is a named set of spaces, handlers and workers. They are added before it is deployed,
-// and it is deployed once. Adding something twice, or too late, panics: both are mistakes
-// of the program.
+// Unit is a named set of spaces, handlers and workers. Add them first, then deploy the unit once.
+// Adding something twice or after deployment is a programming error and panics.
 type Unit struct {
 	name   string
 	config Config
 	slots  *hosting.Slots
 
-	// What is added does not change once deploying has begun.
+	// The fields below are frozen once deployment has begun.
 	handlers map[string]grid.Handler
 	spaces   map[any]string // names, by *grid.Space
 	setups   []func(context.Context, *grid.Grid) error
@@ -94,10 +93,10 @@ type Unit struct {
 	}
 }
 
-// New returns an empty unit with the default bounds.
+// New returns an empty unit with the default limits.
 func New(name string) *Unit { return NewWith(name, Config{}) }
 
-// NewWith returns an empty unit. It panics if a bound is negative.
+// NewWith returns an empty unit with the given Config. It panics if a limit is negative.
 func NewWith(name string, c Config) *Unit {
 	if min(c.Runs, c.Waiting) < 0 || min(c.Timeout, c.Remember, c.Grace) < 0 {
 		panic(fmt.Sprintf("processingunit: a bound of unit %q is negative", name))
@@ -114,21 +113,22 @@ func NewWith(name string, c Config) *Unit {
 // Name returns the unit's name.
 func (u *Unit) Name() string { return u.name }
 
-// State returns what the unit does.
+// State returns the unit's lifecycle state.
 func (u *Unit) State() State {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.mu.state
 }
 
-// Grid returns the handle that the unit is deployed on, for its workers; nil before.
+// Grid returns the handle that the unit is deployed on, for use in its workers. It is nil before
+// deployment.
 func (u *Unit) Grid() *grid.Grid {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.mu.g
 }
 
-// add runs what adds a part to the unit, unless it has that part or is deployed.
+// add calls add under the unit's lock. It panics if the unit already has that part or is deployed.
 func (u *Unit) add(what, name string, add func()) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -140,9 +140,9 @@ func (u *Unit) add(what, name string, add func()) {
 	add()
 }
 
-// Space declares a space of the unit. It is opened as by grid.OpenSpace when the unit is
-// deployed, before any of its code runs; until then the result must not be used, except to
-// be given to [Claim] and [Watch].
+// Space declares a space of the unit. It is opened as by grid.OpenSpace when the unit is deployed,
+// before any of the unit's code runs. Until then, use the result only as an argument to [Claim] and
+// [Watch].
 func Space[T any](u *Unit, name string) *grid.Space[T] {
 	s := new(grid.Space[T])
 	u.add("space", name, func() {
@@ -158,7 +158,7 @@ func Space[T any](u *Unit, name string) *grid.Space[T] {
 	return s
 }
 
-// spaceName returns the name of what Space has returned.
+// spaceName returns the name of a space that Space has declared.
 func (u *Unit) spaceName(s any) string {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -120,7 +120,7 @@ func TestHandlerRunsAgainWhenItsReadsChanged(t *testing.T) {
 			return sold{}, err
 		}
 		if runs++; runs < 3 {
-			// Somebody else is faster.
+			// A concurrent write gets in first.
 			if _, err := seats.Write(ctx, seat{ID: "1", Buyer: fmt.Sprint("other", runs)}); err != nil {
 				return sold{}, err
 			}

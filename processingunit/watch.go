@@ -15,28 +15,28 @@ import (
 )
 
 const (
-	// saveEvery is how often a watch notes how far it has come, and saveIdleEvery how often if
-	// only other spaces change: well within the time for which changes are kept.
+	// saveEvery is how often a watch checkpoints its cursor. saveIdleEvery applies while only other
+	// spaces change, and is well within the retention of changes.
 	saveEvery     = time.Second
 	saveIdleEvery = 30 * time.Second
-	// deadChangeSpace has the changes that watches have given up on.
+	// deadChangeSpace holds the dead letters of watches.
 	deadChangeSpace = "spacegrid.changes-dead"
 )
 
-// Change is what has happened to an entry.
+// Change is one change to an entry, as delivered by [Watch].
 type Change[T any] struct {
-	// Kind is grid.Written, grid.Updated, grid.Removed, or grid.Snapshot for an entry that was
-	// there when the watch began, or began anew.
+	// Kind is grid.Written, grid.Updated or grid.Removed, or grid.Snapshot for an entry that existed
+	// when the watch started or restarted.
 	Kind  grid.EventKind
 	Key   string
-	Value T      // as it has become; of a removal, as it was
-	Cause string // of a removal: deleted, taken, expired, cleared or exhausted
+	Value T      // the new value; for a removal, the last one
+	Cause string // for a removal: deleted, taken, expired, cleared or exhausted
 
 	id string
 }
 
-// ID names the change, the same whenever it comes: the space, the key and the version. Give it
-// to whatever is called for the change, as the idempotency key.
+// ID identifies the change by space, key and version, and is the same on every delivery. Pass it as
+// the idempotency key to the services that you call for the change.
 func (c Change[T]) ID() string { return c.id }
 
 // deadChange is an entry of deadChangeSpace.
@@ -49,19 +49,20 @@ type deadChange struct {
 	Error   string `grid:"error"`
 }
 
-// Watch adds a function that hears of the changes of a space, in one of the processes that have
-// the unit: one at a time, at least once, those of one partition in their order. The space comes
-// from [Space]. How far the watch has come is kept in the grid under its name.
+// Watch adds a function that receives the changes of a space, in one of the processes that have the
+// unit. Changes are delivered one at a time, at least once, and in order within each partition. The
+// space must come from [Space].
 //
-// It begins with the entries that are there. So it does again after a cold start, and when it is
-// further behind than changes are kept, ten minutes at most; what was removed or overwritten
-// meanwhile does not come then. Where every single change counts, write a job with it.
+// The watch checkpoints its position in the grid under its name. It starts with a snapshot of the
+// existing entries. It starts over with a new snapshot after a cold start, and when it falls behind
+// the retention of changes (ten minutes at most). Entries that were removed or overwritten in
+// between are then not reported. If every change matters, write a job together with it.
 //
-// If the space is dropped, the watch logs a warning and waits for a new space of that name, whose
-// entries it then begins with. The function is not called for the entries that were dropped.
+// If the space is dropped, the watch logs a warning, waits for a new space of that name and starts
+// with its entries. The function is not called for the dropped entries.
 //
-// A change that fails, or does not fit T, holds up the others until it has used up its attempts.
-// Then it is written to the space spacegrid.changes-dead.
+// A change that fails or does not decode into T blocks later changes until it has used up its
+// attempts. It is then written to the space spacegrid.changes-dead.
 func Watch[T any](u *Unit, name string, s *grid.Space[T], hear func(ctx context.Context, change Change[T]) error, o WorkOptions) {
 	spaceName, key, o := u.spaceName(s), u.name+"/watch/"+name, o.withDefaults()
 	code := func(ctx context.Context, id string, e *grid.Event) error {
@@ -90,18 +91,18 @@ func eventEntry(e *grid.Event) grid.Entry {
 	return e.Entry
 }
 
-// watchWorker is a Watch at work. Its cursor lies beside the entry that it has claimed, and needs no
-// fence: one that a former holder writes late only makes changes come again.
+// watchWorker runs a Watch. Its cursor is stored in a separate entry from the one it claims, and
+// needs no fencing: a late write by a former holder only causes redelivery.
 type watchWorker struct {
 	*worker
 	space, key string
 	code       func(ctx context.Context, id string, e *grid.Event) error
-	dirty      atomic.Bool // of a change, since the cursor was saved
+	dirty      atomic.Bool // a change was delivered since the last checkpoint
 }
 
 func (w *watchWorker) cursorKey() string { return "cursor/" + w.key }
 
-// runClaimed follows the space for as long as this process has the claim.
+// runClaimed follows the space for as long as this process holds the claim.
 func (w *watchWorker) runClaimed(c *grid.Claim) {
 	ctx, cancel := context.WithCancelCause(w.working)
 	defer cancel(nil)
@@ -117,7 +118,7 @@ func (w *watchWorker) runClaimed(c *grid.Claim) {
 	w.idle(err)
 }
 
-// follow hands changes over until ctx ends, the unit stops or the grid fails.
+// follow delivers changes until ctx ends, the unit stops or the grid fails.
 func (w *watchWorker) follow(ctx context.Context) error {
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
@@ -175,13 +176,13 @@ func (w *watchWorker) follow(ctx context.Context) error {
 func (w *watchWorker) save(tasks *grid.Space[taskEntry], watcher *grid.Watcher) {
 	if cursor := watcher.Settled(); cursor != "" {
 		if _, err := tasks.Write(w.leaving, taskEntry{Key: w.cursorKey(), Cursor: cursor}); err != nil {
-			w.dirty.Store(true) // so that it is tried again
+			w.dirty.Store(true) // retry at the next checkpoint
 		}
 	}
 }
 
-// deliver is done with an event when it returns nil. An attempt runs under ctx; none begins after
-// the end of reading.
+// deliver passes an event to the function, with retries. The event is finished if it returns nil.
+// Attempts run under ctx, and none starts after reading has ended.
 func (w *watchWorker) deliver(ctx, reading context.Context, e *grid.Event) error {
 	switch e.Kind {
 	case grid.Snapshot, grid.Written, grid.Updated, grid.Removed:
@@ -205,7 +206,7 @@ func (w *watchWorker) deliver(ctx, reading context.Context, e *grid.Event) error
 	}
 }
 
-// writeDeadLetter keeps a change that has used up its attempts.
+// writeDeadLetter stores a change that has used up its attempts.
 func (w *watchWorker) writeDeadLetter(ctx context.Context, id string, e *grid.Event, reason error) error {
 	dead, err := grid.OpenSpace[deadChange](ctx, w.g, deadChangeSpace)
 	if err != nil {

@@ -15,25 +15,26 @@ import (
 )
 
 const (
-	// retryPause is the time between two tries at a grid that does not answer.
+	// retryPause is the delay between retries while the grid is unavailable.
 	retryPause = 500 * time.Millisecond
-	// pollTime is how long one request waits for work.
+	// pollTime is the timeout of one long poll for work.
 	pollTime = 30 * time.Second
-	// releaseTimeout is how long a crew that stops tries to give back what it holds. The rest
-	// comes to others when its leases end.
+	// releaseTimeout is how long a stopping pool tries to release its claims. The remaining ones are
+	// redelivered when their leases expire.
 	releaseTimeout = time.Second
-	// maxPause is where pauses between attempts stop growing.
+	// maxPause caps the backoff between attempts.
 	maxPause = time.Minute
 )
 
-// Why a run was ended from outside.
+// Causes with which a run's context is cancelled.
 var (
 	errStopped  = errors.New("processingunit: the unit stops")
 	errTimedOut = fmt.Errorf("processingunit: the run is out of time: %w", context.DeadlineExceeded)
 )
 
-// workerPool is the workers of a unit in one process. It stops in three stages, each the end of a
-// context: nothing new is taken; what runs is abandoned; nothing is given back any more.
+// workerPool runs the workers of a unit in one process. It shuts down in three stages, each by
+// cancelling a context: taking stops new claims, working abandons the running jobs, and leaving
+// stops releasing claims.
 type workerPool struct {
 	unit *Unit
 	g    *grid.Grid
@@ -62,7 +63,8 @@ func startWorkerPool(u *Unit, g *grid.Grid) *workerPool {
 	return c
 }
 
-// stop ends the crew and waits for it. The end of ctx cuts grace and leaving short.
+// stop shuts the pool down and waits for it. If ctx ends, it skips the rest of the grace period and
+// of the time for releasing claims.
 func (c *workerPool) stop(ctx context.Context) {
 	wait := func(d time.Duration) {
 		select {
@@ -81,7 +83,7 @@ func (c *workerPool) stop(ctx context.Context) {
 	<-c.done
 }
 
-// worker is one function of a unit, at work.
+// worker runs one function of a unit.
 type worker struct {
 	*workerPool
 	task    *hosting.Task
@@ -92,14 +94,15 @@ func (c *workerPool) worker(kind hosting.Kind, name string, o WorkOptions) *work
 	return &worker{c, c.g.Host().Task(c.unit.name, kind, name, c.unit.config.Logger), o}
 }
 
-// attempt runs application code and counts what comes of it. It returns when that does, or
-// without it when its time is up or ctx ends; returned is closed once the code has returned.
+// attempt runs application code and records the outcome in the metrics. It returns when the code
+// does, or abandons the code on timeout or when ctx ends. returned is closed once the code has
+// returned.
 func (w *worker) attempt(ctx context.Context, id string, code func(context.Context) error) (returned <-chan struct{}, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, w.options.Timeout, errTimedOut)
 	defer cancel()
 	done := make(chan struct{})
 	var outcome error
-	var decided atomic.Bool // whoever sets it says whether the run counts
+	var decided atomic.Bool // the side that sets it first decides whether the run counts
 	go func() {
 		begun := w.task.Begin()
 		defer func() {
@@ -136,7 +139,7 @@ type panicError struct {
 
 func (e *panicError) Error() string { return fmt.Sprintf("panic: %v", e.value) }
 
-// unfitError says that this version of the program does not understand an entry.
+// unfitError means that this version of the program cannot decode an entry.
 type unfitError struct{ error }
 
 func (w *worker) count(id string, err error) {
@@ -161,12 +164,12 @@ func isUnfit(err error) bool {
 	return unfit
 }
 
-// keepAlive extends a claim until release is called, and calls lost if it has ended before.
+// keepAlive renews a claim until release is called. It calls lost if the claim ends before that.
 func (w *worker) keepAlive(c *grid.Claim, lost func(error)) (release func()) {
 	ctx, cancel := context.WithCancel(w.working)
 	w.wg.Go(func() {
 		for sleep(ctx, c.Lease/3) {
-			// After any other error the next try may still be in time.
+			// After any other error, the next renewal may still be in time.
 			if err := c.Extend(ctx, c.Lease); errors.Is(err, grid.ErrFenced) {
 				lost(err)
 				return
@@ -176,14 +179,14 @@ func (w *worker) keepAlive(c *grid.Claim, lost func(error)) (release func()) {
 	return cancel
 }
 
-// releaseClaim shows a claimed entry again. If that fails, the end of its lease does it.
+// releaseClaim nacks a claim. If that fails, the entry is released when the lease expires.
 func (w *worker) releaseClaim(c *grid.Claim, o grid.NackOptions) {
 	if err := c.Nack(w.leaving, o); err != nil && !errors.Is(err, grid.ErrFenced) {
 		w.task.Log(hosting.Failed, "an entry cannot be given back, and waits for its lease to end", "key", string(c.Entry.Key), "error", err)
 	}
 }
 
-// idle deals with a request for work that has brought none.
+// idle handles a poll that returned no work. It logs unexpected errors and backs off.
 func (w *worker) idle(err error) {
 	if w.taking.Err() == nil && !errors.Is(err, grid.ErrNotFound) && !errors.Is(err, grid.ErrClaimed) {
 		w.task.Log(hosting.Failed, "a worker cannot ask for work, and tries again", "error", err)
@@ -191,13 +194,14 @@ func (w *worker) idle(err error) {
 	}
 }
 
-// retryDelay returns the time to wait after an attempt that had so many before it.
+// retryDelay returns the exponential backoff after an attempt, given the number of attempts before
+// it.
 func (w *worker) retryDelay(before int) time.Duration {
 	d := w.options.Pause
 	for ; before > 0 && d < maxPause; before-- {
 		d = min(2*d, maxPause)
 	}
-	return d - rand.N(d/4+1) // what has failed together does not come back together
+	return d - rand.N(d/4+1) // jitter, so that jobs that failed together do not retry together
 }
 
 // sleep waits for d; false if ctx ended first.

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// patience is how long the cluster waits for what has to happen, in its own
-	// time. An election takes a second, giving up on a silent member a few.
+	// patience is the timeout of the cluster's waits, on the test's clock. An election takes a second,
+	// and giving up on a silent member a few.
 	patience = time.Minute
 	pollTime = 20 * time.Millisecond
 	// partitions keeps a small cluster small.
@@ -27,8 +27,8 @@ const (
 	clientHost = "client"
 )
 
-// Cluster is a grid of members in this process. Its methods are for the goroutine
-// of the test; what goes wrong fails the test. Members are numbered from 0.
+// Cluster is a grid whose members run in this process, numbered from 0. Call its methods from the
+// test's goroutine. They fail the test on any error.
 type Cluster struct {
 	t       testing.TB
 	config  grid.Config
@@ -42,19 +42,19 @@ type Cluster struct {
 // Option changes what New and Run start.
 type Option func(*grid.Config)
 
-// WithConfig lets change the configuration that every member starts with.
-// Addresses, names and data folders are the cluster's own.
+// WithConfig modifies the configuration that every member starts with. The cluster sets addresses,
+// names and data directories itself.
 func WithConfig(change func(*grid.Config)) Option { return change }
 
-// Run runs a test with a cluster whose members all serve, in a bubble with a
-// clock of its own. What body starts has to end with it, as testing/synctest says.
+// Run runs body with a ready cluster, inside a testing/synctest bubble with a virtual clock. As
+// synctest requires, goroutines that body starts must end with it.
 func Run(t *testing.T, members int, body func(t *testing.T, c *Cluster), options ...Option) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { body(t, New(t, members, options...)) })
 }
 
-// New starts a cluster and returns when all its members serve. It ends with the
-// test.
+// New starts a cluster and blocks until all its members are ready. The cluster stops when the test
+// ends.
 func New(t testing.TB, members int, options ...Option) *Cluster {
 	t.Helper()
 	c := &Cluster{t: t, net: wire.NewNetwork(), gossip: cluster.NewMemNet(1), members: make([]*grid.Grid, members)}
@@ -82,12 +82,12 @@ func (c *Cluster) check(err error) {
 	}
 }
 
-// end stops what runs and lets what gossip has begun run out.
+// end stops the running members and waits for pending gossip work to finish.
 func (c *Cluster) end() {
 	for _, g := range c.members {
 		if g != nil {
 			abort(g)
-			// The cluster is going: the last members cannot agree on anything.
+			// Ignore the error: the last members have no quorum.
 			_ = g.Close()
 		}
 	}
@@ -134,7 +134,7 @@ func (c *Cluster) Member(member int) *grid.Grid {
 	return c.members[member]
 }
 
-// Dial returns a remote handle, closed with the test.
+// Dial returns a remote handle, which is closed when the test ends.
 func (c *Cluster) Dial() *grid.Grid {
 	c.t.Helper()
 	var addrs []string
@@ -149,9 +149,9 @@ func (c *Cluster) Dial() *grid.Grid {
 	return g
 }
 
-// Ready waits until all running members serve. If no member is down, it also waits
-// until every group has all its voters, so that any one member may be killed: one that
-// was started again votes only when it has caught up.
+// Ready blocks until all running members are ready. If no member is down, it also waits until every
+// group has all its voters, so that any one member can be killed. A restarted member votes only
+// after it has caught up.
 func (c *Cluster) Ready() {
 	c.t.Helper()
 	for i, g := range c.members {
@@ -170,7 +170,7 @@ func (c *Cluster) Ready() {
 	}
 }
 
-// Kill ends a member as kill -9 would: nobody hears from it any more.
+// Kill stops a member abruptly, like kill -9: it sends nothing more.
 func (c *Cluster) Kill(member int) {
 	c.t.Helper()
 	g := c.Member(member)
@@ -178,11 +178,11 @@ func (c *Cluster) Kill(member int) {
 	c.net.Crash(c.Name(member))
 	c.members[member] = nil
 	abort(g)
-	// It is cut off from the others, so its farewell fails.
+	// The member is cut off, so its graceful leave fails.
 	_ = g.Close()
 }
 
-// Start starts a member that was killed.
+// Start restarts a member that was killed.
 func (c *Cluster) Start(member int) {
 	c.t.Helper()
 	if c.members[member] != nil {
@@ -192,14 +192,14 @@ func (c *Cluster) Start(member int) {
 	c.open(member)
 }
 
-// Cut cuts the link between two members, in both directions. What is sent over it
-// arrives when it is healed.
+// Cut cuts the link between two members in both directions. Data sent over it is delivered after
+// Heal.
 func (c *Cluster) Cut(a, b int) {
 	c.CutOneWay(a, b)
 	c.CutOneWay(b, a)
 }
 
-// CutOneWay cuts the way from one member to another.
+// CutOneWay cuts the link from one member to another, in that direction only.
 func (c *Cluster) CutOneWay(from, to int) {
 	c.net.CutOneWay(c.Name(from), c.Name(to))
 	c.gossip.Cut(c.Name(from), c.Name(to))
@@ -215,8 +215,8 @@ func (c *Cluster) Isolate(member int) {
 	c.net.Cut(c.Name(member), clientHost)
 }
 
-// Slow makes everything that a member and remote handles send each other take d on its
-// way, from now on. Healing does not end it; a d of 0 does.
+// Slow adds a latency of d in each direction between a member and the remote handles. Heal does not
+// remove it; call Slow with 0 for that.
 func (c *Cluster) Slow(member int, d time.Duration) {
 	c.net.Delay(c.Name(member), clientHost, d)
 	c.net.Delay(clientHost, c.Name(member), d)
@@ -235,7 +235,7 @@ func (c *Cluster) Heal() {
 	}
 }
 
-// Leader returns the member that leads the partition of a key, once there is one.
+// Leader returns the member that leads a key's partition, waiting for an election if necessary.
 func (c *Cluster) Leader(key string) int {
 	c.t.Helper()
 	leader := -1
@@ -263,7 +263,7 @@ func (c *Cluster) leads(g *grid.Grid, p space.PartitionID) bool {
 	return err == nil
 }
 
-// Await waits until a condition holds.
+// Await polls until cond returns true. It fails the test after a minute.
 func (c *Cluster) Await(what string, cond func() bool) {
 	c.t.Helper()
 	deadline := time.Now().Add(patience)

@@ -7,9 +7,9 @@ import (
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
-// Deploy deploys a unit on every running member, and on each that is started later. Every
-// member has its own, which newUnit makes. Under [Run] its leases, pauses and schedules go
-// by the clock of the test, which begins at midnight UTC on 1 January 2000.
+// Deploy deploys a unit on every running member, and on each member that starts later. It calls
+// newUnit once per member. Under [Run], the unit's leases, pauses and schedules use the virtual
+// clock, which starts at midnight UTC on 1 January 2000.
 func (c *Cluster) Deploy(newUnit func() *processingunit.Unit) {
 	c.t.Helper()
 	c.units = append(c.units, newUnit)
@@ -49,7 +49,7 @@ func (c *Cluster) deployLater(g *grid.Grid, units []*processingunit.Unit) {
 	}()
 }
 
-// abort ends the workers of a member without grace.
+// abort stops a member's workers without a grace period.
 func abort(g *grid.Grid) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()

@@ -1,5 +1,5 @@
-// Package gridtest runs a whole grid inside a test: members in this process, a
-// network in memory whose links can be cut, and time that costs nothing.
+// Package gridtest runs a whole grid inside a test, with in-process members, an in-memory network
+// whose links you can cut, and virtual time.
 //
 //	func TestOrdersSurviveALeader(t *testing.T) {
 //		gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
@@ -11,14 +11,12 @@
 //		})
 //	}
 //
-// [Run] puts the test into a bubble of testing/synctest: its clock stands still
-// while anything is to be done and jumps when everybody waits, so that leases end
-// and leaders are elected in no time, and every run sees the same timers. [New]
-// makes the same cluster under the real clock, for tests that talk to something
-// outside.
+// [Run] runs the test in a testing/synctest bubble. Its clock stands still while any goroutine can
+// run, and jumps ahead when all are blocked. Leases therefore expire and elections finish without
+// real waiting, and every run sees the same timers. [New] creates the same cluster on the real
+// clock, for tests that talk to external systems.
 //
-// Members are those that processes run, all of it: agreement, gossip, routing.
-// Only sockets are replaced, and nothing is kept on disk: a member that is killed
-// and started again is a new one, which takes its data from the others, so a
-// majority has to stay.
+// The members run the production code, including raft, gossip and routing. Only the sockets are
+// replaced, and nothing is stored on disk. A member that is killed and restarted is a new one that
+// copies its data from the others, so a quorum must stay alive.
 package gridtest

@@ -19,23 +19,23 @@ type replicas struct {
 	} `json:"groups"`
 }
 
-// voter is a replica of a group. Its identity is another one after each start.
+// voter is a replica of a group. Its id changes with each start.
 type voter struct {
 	group cluster.GroupID
 	id    string
 }
 
-// allVote reports whether every group has a leader that counts as many voters as the
-// group is to have, all of them replicas that run and know of each other. The control group
-// is one of them. A leader counts a voter before it is agreed on: if it were killed then,
-// the others would go on without that one.
+// allVote reports whether every group, including the control group, has a leader and its full
+// number of voters, all running and aware of each other. The leader's view is not enough: it counts
+// a voter before that change is committed, and if it were killed then, the others would continue
+// without that voter.
 func (c *Cluster) allVote() bool {
-	running := map[voter][]string{}         // whom each counts
+	running := map[voter][]string{}         // the voters that each replica knows
 	votes := map[cluster.GroupID][]string{} // as the leaders know them
 	for _, g := range c.members {
 		view, err := c.replicasOf(g)
 		if err != nil {
-			return false // it is busy; the next look tells
+			return false // it is busy; the next poll tries again
 		}
 		for _, r := range view.Groups {
 			slices.Sort(r.Voters)

@@ -9,8 +9,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 )
 
-// A watcher that takes its time in the loop holds up nobody but itself: the clock
-// goes on, others write meanwhile, and it gets every change of every group.
+// A slow watcher delays only itself: the clock advances, others keep writing, and it gets every
+// change of every group.
 func TestAWatcherMaySleepInItsLoop(t *testing.T) {
 	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		ctx := t.Context()
