@@ -92,8 +92,7 @@ func ExampleSpace_Claims() {
 	// delivered: p1 after 1 call
 }
 
-// A claim can be settled by another process than the one that made it: all that it
-// takes is the space, the key and the token.
+// Another process can ack or nack a claim. It needs only the space, the key and the token.
 func ExampleGrid_Ack() {
 	ctx := context.Background()
 	g, err := grid.Open(ctx, grid.Config{})

@@ -57,8 +57,8 @@ func TestANewSinkGetsTheArchive(t *testing.T) {
 	}
 }
 
-// TestAllStoresAnew: the stores of all members are replaced at once, while the space is
-// written. Each needs what another one has, so they must go on following meanwhile.
+// TestAllStoresAnew: the stores of all members are replaced at once, under concurrent writes. Each
+// needs data from another, so they must keep following changes meanwhile.
 func TestAllStoresAnew(t *testing.T) {
 	t.Parallel()
 	v := openVault(t)

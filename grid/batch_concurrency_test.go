@@ -13,8 +13,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// So many callers insert at once that their writes are merged, while a leader is killed. Each
-// insert takes effect once, and its caller is told the version that a watcher sees.
+// So many callers insert at once that their writes are coalesced, while a leader is killed. Each
+// insert takes effect once, and its caller gets the version that a watcher sees.
 func TestAThrongWritesWhileALeaderDies(t *testing.T) {
 	const callers, each = 400, 12
 	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {

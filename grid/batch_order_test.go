@@ -43,7 +43,7 @@ func TestReadInABatchPrecedesLaterWrites(t *testing.T) {
 	})
 }
 
-// Set takes its turn among the other operations of its key, and is refused for what they are.
+// Set is ordered among the other operations on its key, and is rejected for the same reasons.
 func TestSetIsAWriteLikeOthers(t *testing.T) {
 	for _, members := range []int{1, 3} {
 		gridtest.Run(t, members, func(t *testing.T, c *gridtest.Cluster) {

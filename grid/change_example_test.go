@@ -18,8 +18,8 @@ type Show struct {
 	Best   float64        `grid:"best"`
 }
 
-// Tickets are sold as long as there are some: the question and the sale are one
-// step, in the place where the entry is.
+// Tickets are sold while there are any left. The check and the sale are one atomic step on the
+// server.
 func ExampleSpace_Change() {
 	ctx := context.Background()
 	g, err := grid.Open(ctx, grid.Config{})
@@ -97,7 +97,7 @@ func ExampleGrid_Change() {
 	// space: wrong kind of value
 }
 
-// A change that depends on what is there.
+// A conditional change.
 func ExampleIf() {
 	ctx := context.Background()
 	g, err := grid.Open(ctx, grid.Config{})

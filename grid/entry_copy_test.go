@@ -85,7 +85,7 @@ func TestEntriesOfATransactionAreCopies(t *testing.T) {
 	}
 }
 
-// The response of a call is not the answer that the partition keeps for a retry of it.
+// The response of a call does not alias the partition's deduplication record.
 func TestAResponseIsACopy(t *testing.T) {
 	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		ctx, g := t.Context(), c.Member(c.Leader(copiedKey))

@@ -12,7 +12,7 @@ import (
 // are aliases of the ones in package space.
 var (
 	ErrNotFound    = space.ErrNotFound    // no such entry, or no match
-	ErrExists      = space.ErrExists      // an insert found the key present
+	ErrExists      = space.ErrExists      // an insert found that the key exists
 	ErrConflict    = space.ErrConflict    // the entry has another version, or a transaction's reads are stale
 	ErrWrongKind   = space.ErrWrongKind   // the entry's value is not of the requested kind
 	ErrInvalid     = space.ErrInvalid     // the request is malformed

@@ -11,7 +11,7 @@ import (
 // Filter selects entries. It is a [Template], a condition from [Where], or both combined with
 // [Condition.And]. A nil Filter matches all entries.
 type Filter interface {
-	// parts returns both in binary form, nil where there is none.
+	// parts returns the encoded template and condition; either may be nil.
 	parts() (template, condition []byte, err error)
 }
 
@@ -52,7 +52,7 @@ func (c Condition) And(t Template) Filter { return combinedFilter{c, t} }
 //nolint:unparam // a Filter has two parts
 func (c Condition) parts() (template, condition []byte, err error) {
 	if c.args != nil && c.err == nil {
-		c = c.untyped(&space.Definition{}) // for its error
+		c = c.untyped(&space.Definition{}) // only to get its error
 	}
 	switch {
 	case errors.Is(c.err, space.ErrInvalid):

@@ -113,7 +113,7 @@ func (h *hostedHandler) invokeOnce(tx *Tx) ([]space.Op, error) {
 	return a.appendTo(append(ops, space.Op{Code: space.OpWrite, Space: def.ID, Key: key, Value: value, Kind: Fields, Lease: h.Remember})), nil
 }
 
-// appendTo appends the operations that carry the answer to its caller: see responseOf.
+// appendTo appends the operations that return the outcome to the caller: see responseOf.
 func (a *dedupRecord) appendTo(ops []space.Op) []space.Op {
 	if !a.Refused {
 		return append(ops, respond(a.Response))

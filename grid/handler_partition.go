@@ -39,7 +39,7 @@ func (e *crossPartitionError) Error() string { return e.text }
 
 func (e *crossPartitionError) Unwrap() error { return ErrCrossPartition }
 
-// foreignKey is the error for a key that lies in another partition than the handler's request.
+// foreignKey is the error for a key outside the partition of the handler's request.
 func (tx *Tx) foreignKey(spaceName string, key []byte) error {
 	return &crossPartitionError{fmt.Sprintf(
 		"grid: key %.128q of space %q lies in another partition than the request's key %.128q, and %s can use only that one "+

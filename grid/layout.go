@@ -33,7 +33,7 @@ type structLayout struct {
 	routingName, groupName string
 
 	indexes []*layoutIndex
-	fields  []space.Field // all that is stored, with the type that a filter may compare it with
+	fields  []space.Field // every stored field, with the type that a filter may compare it with
 	// declared is fields with the types that the option declare gives the space.
 	declared []space.Field
 
@@ -43,7 +43,7 @@ type structLayout struct {
 	declare, strict bool
 }
 
-// layoutIndex is an index as its fields name it.
+// layoutIndex is an index as declared in the tags.
 type layoutIndex struct {
 	name   string
 	parts  []layoutPart
@@ -174,7 +174,7 @@ type layoutField struct {
 	top        bool // not inside of another struct
 	i          int
 	form       gocodec.Form
-	index      *layoutIndex // named last
+	index      *layoutIndex // the index most recently named in the tag
 }
 
 func (x *layoutField) refuse(hint, format string, args ...any) error {

@@ -18,7 +18,7 @@ type Member = cluster.Member
 // nor lost.
 const MemberActive = cluster.Active
 
-// ErrSpaceConflict is returned when a space of that name exists with another definition.
+// ErrSpaceConflict is returned when a space of that name exists with a different definition.
 var ErrSpaceConflict = cluster.ErrSpaceConflict
 
 // Members returns the members, sorted by name. It does not block, and returns none until the

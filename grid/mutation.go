@@ -38,7 +38,7 @@ func (m Mutation) amend(op *space.Op) error {
 	return nil
 }
 
-// mutation makes a mutation of what the path names.
+// mutation builds a mutation for a path.
 func mutation(what string, code space.MutationCode, path string) Mutation {
 	m := Mutation{what: what, path: path}
 	steps, err := SplitPath(path)

@@ -75,8 +75,8 @@ func (o *batchOutbox) reset() {
 	o.rounds, o.lookups, o.readFirst = o.rounds[:0], o.lookups[:0], false
 }
 
-// pack makes the commands of one partition, from its first operation on. An atomic batch is one
-// command. Any other is cut to size, though never between operations that are joined.
+// pack builds the commands of one partition, starting at its first operation. An atomic batch is
+// one command. Other batches are split by size, but never between joined operations.
 func (o *batchOutbox) pack(b *Batch, first int, joint bool) {
 	var c *cluster.Call
 	bytes, round := 0, 0
@@ -99,8 +99,8 @@ func (o *batchOutbox) pack(b *Batch, first int, joint bool) {
 	}
 }
 
-// groupSize returns the number of the operations that are joined to the one at position i, counted
-// from 1, with that one, and about their bytes.
+// groupSize returns the count and approximate size in bytes of operation i (1-based) and those
+// joined to it.
 func (b *Batch) groupSize(i int) (ops, bytes int) {
 	for {
 		op := &b.ops[i-1]

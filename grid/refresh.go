@@ -20,7 +20,7 @@ type definitionRefresher struct {
 	wg     sync.WaitGroup
 }
 
-// begin starts it, unless it has been started or closed.
+// begin starts the refresher, unless it has been started or closed.
 func (r *definitionRefresher) begin(router *cluster.Router) {
 	r.once.Do(func() {
 		ctx, cancel := context.WithCancel(context.Background())

@@ -31,7 +31,7 @@ type watchScope struct {
 
 // watchedSpace is one space of a watch.
 type watchedSpace struct {
-	name  string // "" if events do not say it
+	name  string // "" if events do not carry it
 	shape space.Shape
 	gone  int // partitions that have seen it dropped
 }
@@ -110,7 +110,7 @@ func (s *watchScope) add(def *space.Definition) watchedSpace {
 	return x
 }
 
-// recreated reports whether a space is a later one with a name that the watch follows.
+// recreated reports whether a space is a newer one with a watched name.
 func (s *watchScope) recreated(def *space.Definition) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -152,7 +152,7 @@ func (s *watchScope) ids() []space.ID {
 	return slices.Sorted(maps.Keys(s.mu.spaces))
 }
 
-// single returns the only space there can be, 0 if there may be others.
+// single returns the watch's only space, or 0 if there may be others.
 func (s *watchScope) single() space.ID {
 	if ids := s.ids(); !s.all && len(ids) == 1 {
 		return ids[0]

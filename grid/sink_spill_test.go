@@ -14,9 +14,9 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 )
 
-// A database is away for longer than memory has room for its changes: they wait on disk,
-// also over a restart of the member, and arrive once and in order. Writes are held back
-// when the disk has its share too. When all has arrived the disk has its room back.
+// A database is down for so long that its changes exceed memory. They spill to disk, survive a
+// restart of the member, and arrive once and in order. Backpressure starts when the disk quota is
+// used up too. Once all changes are delivered, the disk space is freed.
 func TestBacklogOnDisk(t *testing.T) {
 	const memory, disk, size = 512 << 10, 4 << 20, 4 << 10
 	db := newJournal()

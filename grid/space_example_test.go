@@ -8,7 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// Seat is a seat in a hall: the tags say how it is stored, found and held.
+// Seat is a seat in a hall. The tags say how it is stored and indexed.
 type Seat struct {
 	ID      string        `grid:"id,key"`
 	Section string        `grid:"section,index=offer:1"`
@@ -50,7 +50,7 @@ func ExampleOpenSpace() {
 	// Output: id [{offer [section price] true}]
 }
 
-// A condition finds entries, narrows takes and changes, and counts.
+// A condition works in queries, takes, changes and counts.
 func ExampleWhere() {
 	withSeats(func(ctx context.Context, seats *grid.Space[Seat]) error {
 		cheap := grid.Where("section = ? and price < ?", "B", 16)

@@ -100,8 +100,8 @@ func (tx *Tx) query(def *space.Definition, f Filter, one bool) ([]Entry, error) 
 	return found, nil
 }
 
-// wanted returns how many stored matches a search asks for: more than the transaction may
-// touch, or if one will do, one more than it may have changed.
+// wanted returns the limit for a search: one more than the transaction may touch or, if one match
+// is enough, one more than it has written in the space.
 func (tx *Tx) wanted(id space.ID, one bool) int {
 	switch {
 	case !one && tx.local():
@@ -186,8 +186,8 @@ func (tx *Tx) search(def *space.Definition, q txQuery, limit int) (entries []spa
 	return entries, queries, nil
 }
 
-// searchGroup searches partitions of one group, page by page. The commit checks
-// from the first page of each partition on.
+// searchGroup searches partitions of one group, page by page. The commit validates each partition
+// from the seq of its first page.
 func (tx *Tx) searchGroup(what txQuery, partitions []space.PartitionID, limit int) (entries []space.Entry, queries []txQuery, err error) {
 	q := cluster.Match{
 		Space: what.space, Template: what.template, Predicate: what.condition, Partitions: partitions, Limit: min(limit, queryPage),

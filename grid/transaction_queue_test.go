@@ -268,7 +268,7 @@ func TestALineOfTransactionsGivesWay(t *testing.T) {
 	})
 }
 
-// A handle that keeps an entry busy lets a slower one through.
+// A handle that keeps an entry busy still lets a slower handle commit.
 func TestABusyLineLetsOtherHandlesThrough(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
 		busy, other := newTill(t, c.Member(0)), newTill(t, c.Dial())

@@ -9,7 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// An entry lives for ever, or as long as its lease, which can be renewed.
+// An entry lives forever unless it has a lease, which can be renewed.
 func ExampleSpace_Renew() {
 	withParcels(func(ctx context.Context, parcels *grid.Space[Parcel]) error {
 		if _, err := parcels.Write(ctx, Parcel{ID: "p1"}, grid.WithLease(time.Minute)); err != nil {
@@ -56,7 +56,7 @@ func ExampleGrid_Watch() {
 			panic(err)
 		}
 		switch e.Kind {
-		case grid.SnapshotEnd: // what was there has been told; now it is changed
+		case grid.SnapshotEnd: // the snapshot is complete; now change the entry
 			for _, calls := range []int{0, 1, 2, 0} {
 				if _, err := parcels.Write(ctx, Parcel{ID: "p1", Calls: calls}); err != nil {
 					panic(err)
@@ -81,8 +81,7 @@ func ExampleGrid_Watch() {
 	// unmatched, it had 2
 }
 
-// An explanation tells how a query would find what it asks for, and what that
-// costs.
+// Explain shows a query's plan and its cost.
 func ExampleGrid_Explain() {
 	ctx := context.Background()
 	g, err := grid.Open(ctx, grid.Config{Partitions: 1})

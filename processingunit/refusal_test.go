@@ -308,7 +308,7 @@ func TestTransactReportsNothingOfATornRead(t *testing.T) {
 	}
 }
 
-// A saga is not turned back, and no attempt is used, because its effect had a torn read.
+// A saga is not undone, and no attempt is used, because its effect had a torn read.
 func TestASagaIgnoresATornRead(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
 		ctx, g := t.Context(), c.Member(0)

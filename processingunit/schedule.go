@@ -12,7 +12,7 @@ const (
 	// maxMissed limits the missed times that are counted after an outage.
 	maxMissed = 100_000
 	allHours  = 1<<24 - 1
-	// farAhead is how far the parser's schedules look for their next time, at least.
+	// farAhead is a lower bound on how far the parser's schedules search for their next time.
 	farAhead = 4 * 365 * 24 * time.Hour
 )
 

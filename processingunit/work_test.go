@@ -46,7 +46,7 @@ func (d *diary) want(t *testing.T, prefix string, want ...string) {
 	}
 }
 
-// workers returns what makes a unit that works off the space jobs.
+// workers returns a constructor for a unit that consumes the space jobs.
 func workers[T any](o options, work func(context.Context, *processingunit.Job[T]) error) func() *processingunit.Unit {
 	return func() *processingunit.Unit {
 		u := processingunit.New("workers")

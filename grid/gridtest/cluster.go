@@ -21,7 +21,7 @@ const (
 	// and giving up on a silent member a few.
 	patience = time.Minute
 	pollTime = 20 * time.Millisecond
-	// partitions keeps a small cluster small.
+	// partitions is low to keep test clusters cheap.
 	partitions = 12
 	// clientHost is where remote handles dial from.
 	clientHost = "client"
@@ -39,7 +39,7 @@ type Cluster struct {
 	units   []func() *processingunit.Unit
 }
 
-// Option changes what New and Run start.
+// Option configures the cluster that New or Run starts.
 type Option func(*grid.Config)
 
 // WithConfig modifies the configuration that every member starts with. The cluster sets addresses,

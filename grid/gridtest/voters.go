@@ -9,7 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 )
 
-// replicas are those of one member, as its status shows them.
+// replicas is the part of a member's status that lists its replicas.
 type replicas struct {
 	Groups []struct {
 		Group   cluster.GroupID `json:"group"`
