@@ -222,7 +222,8 @@ func TestARequestWithAnIDTakesEffectOnce(t *testing.T) {
 	})
 }
 
-// TestWhichAnswersAreKept: no panic or timeout is kept, and nothing for longer than the unit says.
+// TestWhichAnswersAreKept: panics and plain errors are not kept, and nothing is kept for longer
+// than the unit says.
 func TestWhichAnswersAreKept(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
 		var n atomic.Int32
