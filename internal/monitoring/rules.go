@@ -10,7 +10,7 @@ import (
 )
 
 // advice is that of every alert: the member knows more than a metric can say.
-const advice = "Run spacegrid doctor, or open a member's console: both say where, and what to do."
+const advice = "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
 
 // Alerting returns the signals that have an alert: one for each kind of alarm, then those of the table.
 func Alerting() (all []Signal) {
@@ -56,7 +56,7 @@ func span(d time.Duration) string {
 
 // Rules returns the rule file, in YAML.
 func Rules() []byte {
-	b := []byte(`# Alerts for Spacegrid. Scrape each cluster as a job of its own whose name begins with "spacegrid".
+	b := []byte(`# Alerts for Spacegrid. Scrape each cluster as a separate job whose name starts with "spacegrid".
 # Written by: go test ./internal/monitoring -update
 groups:
   - name: spacegrid

@@ -61,12 +61,12 @@ func Signals() []Signal {
 	m1, group1 := map[string]string{"instance": "m1"}, map[string]string{"group": "1"}
 	return []Signal{
 		{"Health", "Alarms", "none", "{{name}}", `max by (name) (spacegrid_alarm{JOB})`, nil},
-		{"Health", "Members that are up", "none", member, `up{JOB}`, &Alert{
+		{"Health", "Members up", "none", member, `up{JOB}`, &Alert{
 			Name: "SpacegridMemberDown", When: "== 0", For: 2 * minute, Grave: true, Says: "Prometheus cannot scrape a member",
 			Well: Series{up: "1+0x30"}, Ill: Series{up: "0+0x30"}, Labels: m1,
 		}},
-		{"Health", "Leaders of each group", "none", "group {{group}}", `sum by (job, group) (spacegrid_raft_is_leader{JOB})`, &Alert{
-			Name: "SpacegridGroupLeaderless", When: "== 0", For: minute, Grave: true, Says: "No member that is scraped leads a group",
+		{"Health", "Leaders per group", "none", "group {{group}}", `sum by (job, group) (spacegrid_raft_is_leader{JOB})`, &Alert{
+			Name: "SpacegridGroupLeaderless", When: "== 0", For: minute, Grave: true, Says: "A group has no leader among the scraped members",
 			Well: Series{leads: "1+0x30"}, Ill: Series{leads: "0+0x30"}, Labels: group1,
 		}},
 		// A rolling restart hands each group on and back, so only elections that go on are news.
@@ -81,7 +81,7 @@ func Signals() []Signal {
 		{"Requests", "Failed, or outcome unknown", "percentunit", "share",
 			`(sum by (job) (rate(spacegrid_ops_total{JOB,` + byClients + `,` + failures + `}[WINDOW])) or 0 * sum by (job) (spacegrid_ops_total{JOB}))` +
 				` / sum by (job) (rate(spacegrid_ops_total{JOB,` + byClients + `}[WINDOW]))`, &Alert{
-				Name: "SpacegridRequestsFail", When: "> 0.01", For: 10 * minute, Grave: true, Says: "More than 1% of requests fail by the grid's fault",
+				Name: "SpacegridRequestsFail", When: "> 0.01", For: 10 * minute, Grave: true, Says: "More than 1% of requests fail with server-side errors",
 				Well: requests(991, 9), Ill: requests(989, 11), From: minute,
 			}},
 
@@ -90,7 +90,7 @@ func Signals() []Signal {
 			Well: commits(988), Ill: commits(987), From: minute, Labels: m1,
 		}},
 		{"Replication", "Disk syncs, p99", "s", member, p99("spacegrid_sync_seconds", "", "instance"), nil},
-		{"Replication", "Commands that wait to be proposed", "short", member, `sum by (instance) (spacegrid_group_queue_commands{JOB})`, nil},
+		{"Replication", "Commands queued for proposal", "short", member, `sum by (instance) (spacegrid_group_queue_commands{JOB})`, nil},
 		{"Replication", "Members by version", "none", "{{version}}", `sum by (version) (spacegrid_build_info{JOB})`, nil},
 
 		{"Sinks", "Lag", "s", "{{sink}}", `max by (sink) (spacegrid_pump_lag_seconds{JOB})`, nil},
@@ -98,9 +98,9 @@ func Signals() []Signal {
 		{"Sinks", "Changes delivered", "ops", "{{sink}}", `sum by (sink) (rate(spacegrid_pump_durable_total{JOB}[WINDOW]))`, nil},
 		{"Sinks", "Dead letters", "short", "{{sink}}", `sum by (sink) (spacegrid_pump_dead_letters{JOB})`, nil},
 
-		{"Room", "Memory, of its limit", "percentunit", member, `spacegrid_memory_live_bytes{JOB} / spacegrid_memory_limit_bytes{JOB}`, nil},
-		{"Room", "Disk in use", "percentunit", member, `1 - spacegrid_disk_free_bytes{JOB} / spacegrid_disk_size_bytes{JOB}`, nil},
-		{"Room", "Entries of the largest spaces, all copies", "short", "{{space}}", `topk(10, sum by (space) (spacegrid_space_entries{JOB}))`, nil},
-		{"Room", "Takes and claims that wait", "short", member, `spacegrid_waiting_commands{JOB}`, nil},
+		{"Capacity", "Memory as a share of the limit", "percentunit", member, `spacegrid_memory_live_bytes{JOB} / spacegrid_memory_limit_bytes{JOB}`, nil},
+		{"Capacity", "Disk in use", "percentunit", member, `1 - spacegrid_disk_free_bytes{JOB} / spacegrid_disk_size_bytes{JOB}`, nil},
+		{"Capacity", "Entries of the largest spaces, all copies", "short", "{{space}}", `topk(10, sum by (space) (spacegrid_space_entries{JOB}))`, nil},
+		{"Capacity", "Blocked takes and claims", "short", member, `spacegrid_waiting_commands{JOB}`, nil},
 	}
 }

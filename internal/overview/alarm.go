@@ -35,29 +35,29 @@ func Kinds() []Kind {
 	const minute = time.Minute
 	return []Kind{
 		{"not-formed", true, 5 * minute, "The members have not formed a cluster", notFormed},
-		{"partitions-missing", true, minute, "No store has some partitions that the grid had", partitionsMissing},
+		{"partitions-missing", true, minute, "Some partitions are missing from every store", partitionsMissing},
 		{"no-leader", true, minute, "A group has no leader", noLeader},
-		{"replicas-differ", true, minute, "Replicas differ, and no majority says which is right", replicasDiffer},
-		{"sink-held-back", true, minute, "Writes are refused because a required sink is too far behind", eachSink(sinkHeldBack)},
-		{"name-used-twice", true, minute, "Two processes have the name of one member", eachMember(nameUsedTwice)},
-		{"member-unreachable", true, 2 * minute, "A member runs, but cannot be reached at its address", eachMember(memberUnreachable)},
-		{"member-away", true, 5 * minute, "A member does not answer", eachMember(memberAway)},
+		{"replicas-differ", true, minute, "Replicas have diverged and no majority agrees", replicasDiffer},
+		{"sink-held-back", true, minute, "Writes are rejected because a required sink is too far behind", eachSink(sinkHeldBack)},
+		{"name-used-twice", true, minute, "Two processes use the same member name", eachMember(nameUsedTwice)},
+		{"member-unreachable", true, 2 * minute, "A member is running but unreachable at its address", eachMember(memberUnreachable)},
+		{"member-away", true, 5 * minute, "A member is not responding", eachMember(memberAway)},
 		{"disk-full", true, minute, "A member's disk is nearly full", eachMember(diskFull)},
 		{"memory-high", true, 5 * minute, "A member's memory is near its limit", eachMember(memoryHigh)},
-		{"certificate-trouble", true, 15 * minute, "A certificate expires soon, or new files for it are refused", eachMember(certificateTrouble)},
-		{"sink-away", false, 5 * minute, "A sink fails", eachSink(sinkAway)},
-		{"sink-refused", false, 5 * minute, "A sink has refused changes", eachSink(sinkRefused)},
-		{"sink-paused", false, time.Hour, "Changes pile up for a paused sink", eachSink(sinkPaused)},
-		{"sink-behind", false, 10 * minute, "A sink does not keep up", eachSink(sinkBehind)},
-		{"replica-behind", false, 15 * minute, "A member's replicas are not in step", eachMember(replicaBehind)},
-		{"copies-short", false, 15 * minute, "There are fewer members than copies were asked for", copiesShort},
-		{"move-blocked", false, 2 * minute, "A member cannot take a replica", eachMember(moveBlocked)},
+		{"certificate-trouble", true, 15 * minute, "A certificate expires soon, or its new files were rejected", eachMember(certificateTrouble)},
+		{"sink-away", false, 5 * minute, "A sink is failing", eachSink(sinkAway)},
+		{"sink-refused", false, 5 * minute, "A sink has rejected changes, or its table has rows that it did not write", eachSink(sinkRefused)},
+		{"sink-paused", false, time.Hour, "A paused sink has a growing backlog", eachSink(sinkPaused)},
+		{"sink-behind", false, 10 * minute, "A sink is lagging", eachSink(sinkBehind)},
+		{"replica-behind", false, 15 * minute, "A member's replicas are out of sync", eachMember(replicaBehind)},
+		{"copies-short", false, 15 * minute, "There are fewer members than configured copies", copiesShort},
+		{"move-blocked", false, 2 * minute, "A member cannot accept a replica", eachMember(moveBlocked)},
 		{"disk-filling", false, 15 * minute, "Less than a tenth of a member's disk is free", eachMember(diskFilling)},
-		{"disk-slow", false, 5 * minute, "A member's disk takes long to sync", eachMember(diskSlow)},
+		{"disk-slow", false, 5 * minute, "A member's disk is slow to sync", eachMember(diskSlow)},
 		{"clocks-apart", false, 10 * minute, "A member's clock differs from the others'", clocksApart},
-		{"backup-old", false, time.Hour, "A member's store has not been copied in time", eachMember(backupOld)},
+		{"backup-old", false, time.Hour, "A member's backup is overdue", eachMember(backupOld)},
 		{"versions-differ", false, time.Hour, "The members run different releases", versionsDiffer},
-		{"upgrade-unfinished", false, 24 * time.Hour, "All members know a higher level than the cluster's", upgradeUnfinished},
+		{"upgrade-unfinished", false, 24 * time.Hour, "All members support a higher level than the cluster uses", upgradeUnfinished},
 	}
 }
 
@@ -78,7 +78,7 @@ func commandAt(addr, args string) string {
 func (v *View) remindOfLogin(a *Alarm) {
 	own := v.sampleOf(v.By)
 	if own != nil && own.Certificate != nil && !strings.Contains(a.Command, " --admin ") && !strings.Contains(a.Command, " --dir ") {
-		a.Do = strings.TrimSuffix(a.Do, ":") + " (it takes a login, or --admin):"
+		a.Do = strings.TrimSuffix(a.Do, ":") + " (needs a login or --admin):"
 	}
 }
 

@@ -25,7 +25,7 @@ func notFormed(v *View, raise func(Alarm)) {
 	raise(Alarm{
 		Where: wholeCluster, after: settleTime,
 		Says:    fmt.Sprintf("There is no cluster yet, so nothing is served: %s.", v.Waiting),
-		Do:      "Start the missing members, with the same --cluster and with --join naming gossip addresses. Then wait for it:",
+		Do:      "Start the missing members with the same --cluster, and with gossip addresses in --join. Then wait for the cluster:",
 		Command: v.command("status"),
 	})
 }
@@ -45,8 +45,8 @@ func partitionsMissing(v *View, raise func(Alarm)) {
 	if what := v.missing(); what != "" {
 		raise(Alarm{
 			Where:   wholeCluster,
-			Says:    fmt.Sprintf("A part of the grid does not start: %s.", what),
-			Do:      "Start the members with the stores that have them, or all members with --accept-loss to give them up. Then check:",
+			Says:    fmt.Sprintf("Part of the grid cannot start: %s.", what),
+			Do:      "Start the members whose stores have these partitions, or start all members with --accept-loss to accept their loss. Then check:",
 			Command: v.command("status"),
 		})
 	}
@@ -57,12 +57,12 @@ func noLeader(v *View, raise func(Alarm)) {
 		if g.Leader != "" || !v.matters(&g) || g.ID != 0 && v.missing() != "" {
 			continue
 		}
-		means := "its partitions can be neither read nor written"
+		means := "its partitions cannot be read or written"
 		if g.ID == 0 {
 			means = "spaces, sinks and members cannot be changed"
 		}
 		voters, silent := g.votes()
-		do := "Let its members reach each other at their --listen addresses. Then check:"
+		do := "Make sure that its members can reach each other at their --listen addresses. Then check:"
 		if 2*len(silent) >= voters {
 			do = fmt.Sprintf("Start %s again: a leader needs %d of %d votes. Then check:", list(silent), voters/2+1, voters)
 		}
@@ -78,13 +78,13 @@ func replicasDiffer(v *View, raise func(Alarm)) {
 		if !g.Differs {
 			continue
 		}
-		says := fmt.Sprintf("The replicas of %s differ, and no majority says which is right: %s serves its own.", named("partition", g.Differing), g.Leader)
+		says := fmt.Sprintf("The replicas of %s differ and no majority agrees: %s serves its own copy.", named("partition", g.Differing), g.Leader)
 		if g.ID == 0 {
-			says = fmt.Sprintf("The members differ in what the cluster has agreed on; the log of %s says which.", g.Leader)
+			says = fmt.Sprintf("The members' copies of the cluster state differ; the log of %s has the details.", g.Leader)
 		}
 		raise(Alarm{
 			Where: fmt.Sprintf("group %d", g.ID), Says: says,
-			Do: "Start the members that are wrong with an empty data folder, one at a time. Then compare again:", Command: v.command("status --verify"),
+			Do: "Restart the members that have wrong data with an empty data directory, one at a time. Then compare again:", Command: v.command("status --verify"),
 		})
 	}
 }
@@ -94,7 +94,7 @@ func copiesShort(v *View, raise func(Alarm)) {
 	if n, _ := v.staying(); v.Formed && n > 1 && n < v.Copies {
 		raise(Alarm{
 			Where: wholeCluster, after: settleTime,
-			Says:    fmt.Sprintf("There are %d members for %d copies: writes stop with the loss of %s.", n, v.Copies, some((n+1)/2, "member")),
+			Says:    fmt.Sprintf("There are %d members for %d copies: losing %s stops writes.", n, v.Copies, some((n+1)/2, "member")),
 			Do:      fmt.Sprintf("Start %s with --join. Then check:", some(v.Copies-n, "more member")),
 			Command: v.command("members"),
 		})
@@ -132,8 +132,8 @@ func upgradeUnfinished(v *View, raise func(Alarm)) {
 	}
 	raise(Alarm{
 		Where: wholeCluster, after: settleTime,
-		Says:    fmt.Sprintf("The cluster is at level %d though all members know a higher one: what that brings is not in use.", v.Level),
-		Do:      "Once you will not go back to the older release, finish the upgrade:",
+		Says:    fmt.Sprintf("The cluster is at level %d, but all members support a higher one: its features are not enabled.", v.Level),
+		Do:      "When you are sure that you will not roll back, finish the upgrade:",
 		Command: v.command("upgrade finish"),
 	})
 }

@@ -50,11 +50,11 @@ func memberAway(v *View, m *Member) (a Alarm) {
 	if means == "" && m.Place == placeLeaving {
 		return Alarm{} // it was drained in order to be stopped
 	}
-	gone := "start one of the same name with an empty folder elsewhere"
+	gone := "start a member with the same name and an empty data directory elsewhere"
 	if _, others := v.staying(); others >= v.Copies && spare >= 0 {
-		gone = "spacegrid member lost " + m.Name + " has the others make its copies anew"
+		gone = "spacegrid member lost " + m.Name + " rebuilds its replicas on the other members"
 	}
-	a.Says = fmt.Sprintf("%s does not answer. %s", m.Name, cmp.Or(means, "It holds no copy that counts."))
+	a.Says = fmt.Sprintf("%s does not answer. %s", m.Name, cmp.Or(means, "It holds no voting replica of any partition."))
 	a.Do = fmt.Sprintf("Start %s again. If its machine is gone, %s. Then check:", m.Name, gone)
 	a.Command = v.command("status")
 	return a
@@ -73,7 +73,7 @@ func (v *View) without(member string) (says string, least int) {
 		}
 		switch least = spare; {
 		case spare < 0:
-			says = fmt.Sprintf("With %d of %d copies left, its partitions cannot be used.", left, voters)
+			says = fmt.Sprintf("With %d of %d copies left, its partitions are unavailable.", left, voters)
 		case spare == 0:
 			says = fmt.Sprintf("%d of %d copies are left; the next loss stops writes.", left, voters)
 		default:
@@ -89,7 +89,7 @@ func memberUnreachable(v *View, m *Member) Alarm {
 	}
 	return Alarm{
 		after:   catchUpTime,
-		Says:    fmt.Sprintf("%s runs and gossips, but %s cannot reach it at %s: %s.", m.Name, v.By, m.Peer, m.Error),
+		Says:    fmt.Sprintf("%s is alive according to gossip, but %s cannot reach it at %s: %s.", m.Name, v.By, m.Peer, m.Error),
 		Do:      "Open that port in the firewall, or restart the member with the right --advertise. Then check:",
 		Command: v.command("status"),
 	}
@@ -106,8 +106,8 @@ func nameUsedTwice(v *View, m *Member) Alarm {
 		return Alarm{}
 	}
 	return Alarm{
-		Says:    fmt.Sprintf("Another process, which gossips at %s, calls itself %s too: only one of them can be the member.", twin, m.Name),
-		Do:      "Stop the one that came later, or give it another --name. Then check:",
+		Says:    fmt.Sprintf("Another process, with the gossip address %s, also uses the name %s: only one of them can be the member.", twin, m.Name),
+		Do:      "Stop the one that started later, or give it another --name. Then check:",
 		Command: v.command("members"),
 	}
 }
@@ -132,8 +132,8 @@ func replicaBehind(v *View, m *Member) Alarm {
 	}
 	return Alarm{
 		after:   catchUpTime,
-		Says:    fmt.Sprintf("%s is not in step in %s (%s): until it is, there is one copy fewer.", m.Name, named("group", groups), state),
-		Do:      "Stop no other member. If it does not catch up by itself, look at its disk and network. To see how far it is:",
+		Says:    fmt.Sprintf("%s is out of sync in %s (%s): until it catches up, there is one copy fewer.", m.Name, named("group", groups), state),
+		Do:      "Do not stop any other member. If it does not catch up, check its disk and network. To see its progress:",
 		Command: v.command("status"),
 	}
 }
@@ -148,20 +148,20 @@ func diskFull(_ *View, m *Member) Alarm {
 	if !m.Disk.Full() {
 		return Alarm{}
 	}
-	return lackOfRoom(m, "the member ends when a write fails")
+	return lackOfRoom(m, "the member exits if a write fails")
 }
 
 func diskFilling(_ *View, m *Member) Alarm {
 	if !m.Disk.Filling() || m.Disk.Full() {
 		return Alarm{}
 	}
-	return lackOfRoom(m, "changes that wait for a sink are not kept there any more")
+	return lackOfRoom(m, "sink backlogs no longer spill to this disk")
 }
 
 func lackOfRoom(m *Member, means string) Alarm {
 	return Alarm{
 		Says:    fmt.Sprintf("The disk of %s has %s of %s free: %s.", m.Name, humanize.IBytes(m.Disk.Free), humanize.IBytes(m.Disk.Total), means),
-		Do:      "Enlarge it, or remove files other than those in its folders raft and store. Then check, on its machine:",
+		Do:      "Enlarge the disk, or delete files outside the raft and store directories. Then check, on its machine:",
 		Command: "spacegrid doctor --dir " + shellWord(m.Disk.Dir),
 	}
 }
@@ -172,8 +172,8 @@ func diskSlow(_ *View, m *Member) Alarm {
 	}
 	return Alarm{
 		after:   catchUpTime,
-		Says:    fmt.Sprintf("The disk of %s takes %s to sync: writes that depend on it wait as long.", m.Name, rough(max(m.sync, m.Disk.Stalled))),
-		Do:      "Stop what else keeps the disk busy, or replace it. Then measure, on its machine:",
+		Says:    fmt.Sprintf("The disk of %s takes %s to sync: writes that depend on it are delayed by that much.", m.Name, rough(max(m.sync, m.Disk.Stalled))),
+		Do:      "Stop other heavy users of the disk, or replace it. Then measure, on its machine:",
 		Command: "spacegrid doctor --dir " + shellWord(m.Disk.Dir),
 	}
 }
@@ -184,9 +184,9 @@ func memoryHigh(v *View, m *Member) Alarm {
 	}
 	return Alarm{
 		after: settleTime,
-		Says: fmt.Sprintf("%s needs %s of memory and is to stay within %s: it slows down, and the system may kill it.",
+		Says: fmt.Sprintf("%s needs %s of memory and its limit is %s: it slows down, and the system may kill it.",
 			m.Name, humanize.IBytes(m.Memory.Live), humanize.IBytes(m.Memory.Limit)),
-		Do:      "Restart it with more memory, or give the largest spaces a --memory-limit: the console has their sizes. Then check:",
+		Do:      "Restart it with more memory, or give the largest spaces a --memory-limit (the console shows their sizes). Then check:",
 		Command: v.command("status"),
 	}
 }
@@ -218,8 +218,8 @@ func certificateTrouble(_ *View, m *Member) Alarm {
 		return Alarm{}
 	}
 	return Alarm{
-		Says:    fmt.Sprintf("On %s, %s. Nobody can connect by a certificate that has expired.", m.Name, m.sample.Certificate.Trouble),
-		Do:      "Put valid files in place; they are read without a restart. Then check:",
+		Says:    fmt.Sprintf("On %s, %s. Connections fail once a certificate has expired.", m.Name, m.sample.Certificate.Trouble),
+		Do:      "Install valid certificate files; they are reloaded without a restart. Then check:",
 		Command: commandAt(m.Peer, "cert status"),
 	}
 }
@@ -229,8 +229,8 @@ func moveBlocked(v *View, m *Member) Alarm {
 		return Alarm{}
 	}
 	return Alarm{
-		Says:    fmt.Sprintf("%s cannot take a replica, so a repair or a drain may be waiting: %s.", m.Name, m.Problem),
-		Do:      "Make room on its disk, or look at its network; it is tried again within a minute. To see what waits:",
+		Says:    fmt.Sprintf("%s cannot accept a replica, which may block a repair or a drain: %s.", m.Name, m.Problem),
+		Do:      "Free space on its disk, or check its network; the copy is retried within a minute. To see what is blocked:",
 		Command: v.command("scale status"),
 	}
 }
@@ -258,8 +258,8 @@ func clocksApart(v *View, raise func(Alarm)) {
 		}
 		return Alarm{
 			after:   settleTime,
-			Says:    fmt.Sprintf("The clock of %s is %s %s the others': leases that are given as a date, or outlast a restart, end at the wrong time.", m.Name, rough(off), how),
-			Do:      "Set it, and keep it right by NTP. Then check:",
+			Says:    fmt.Sprintf("The clock of %s is %s %s the others': leases that are given as a date, or that span a restart, expire at the wrong time.", m.Name, rough(off), how),
+			Do:      "Correct the clock and synchronize it with NTP. Then check:",
 			Command: v.command("doctor"),
 		}
 	})(v, raise)

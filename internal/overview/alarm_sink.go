@@ -25,7 +25,7 @@ func (sink *Sink) has(alarm string) bool { return len(sink.alarms[alarm]) > 0 }
 
 // lacks says how far the sink is behind.
 func (sink *Sink) lacks() string {
-	return fmt.Sprintf("lacks %s, the oldest for %s", some(sink.BacklogChanges, "change"), rough(time.Duration(sink.LagMillis)*time.Millisecond))
+	return fmt.Sprintf("is behind by %s, with a lag of %s", some(sink.BacklogChanges, "change"), rough(time.Duration(sink.LagMillis)*time.Millisecond))
 }
 
 func sinkHeldBack(v *View, s *Sink) Alarm {
@@ -33,12 +33,12 @@ func sinkHeldBack(v *View, s *Sink) Alarm {
 		return Alarm{}
 	}
 	a := Alarm{
-		Says:    fmt.Sprintf("Writes are refused because the required sink %s %s.", s.Name, s.lacks()),
-		Do:      "Bring the sink back. Or let writes go on without it, and it gets an image when it returns:",
+		Says:    fmt.Sprintf("Writes are rejected because the required sink %s %s.", s.Name, s.lacks()),
+		Do:      "Bring the sink back, or make it optional so that writes resume; it then gets a snapshot when it returns:",
 		Command: v.command("sink alter " + shellWord(s.Name) + " --required=false"),
 	}
 	if s.Kind == kindStore {
-		a.Do = fmt.Sprintf("Look at the disks of %s. Then wait for the stores:", list(s.alarms["held back"]))
+		a.Do = fmt.Sprintf("Check the disks of %s. Then wait for the stores:", list(s.alarms["held back"]))
 		a.Command = v.command("pump flush " + shellWord(s.Name))
 	}
 	return a
@@ -48,14 +48,14 @@ func sinkAway(v *View, s *Sink) Alarm {
 	if !s.has("away") || s.Paused {
 		return Alarm{}
 	}
-	means := "it gets an image if they are no longer kept"
+	means := "it gets a snapshot if they are no longer kept"
 	if s.Required {
 		means = "none is lost"
 	}
 	return Alarm{
-		Says: fmt.Sprintf("Sink %s fails on %s: %s. It lacks %s; %s.",
+		Says: fmt.Sprintf("Sink %s is failing on %s: %s. It is behind by %s; %s.",
 			s.Name, list(s.alarms["away"]), cmp.Or(s.Trouble, "it does not answer"), some(s.BacklogChanges, "change"), means),
-		Do:      "Bring it back; it is tried again by itself. Then wait until it has caught up:",
+		Do:      "Bring it back; delivery is retried automatically. Then wait until it has caught up:",
 		Command: v.command("pump flush " + shellWord(s.Name)),
 	}
 }
@@ -64,20 +64,20 @@ func sinkRefused(v *View, s *Sink) Alarm {
 	switch {
 	case s.DeadLetters > 0:
 		return Alarm{
-			Says:    fmt.Sprintf("Sink %s has refused %s for good. Later changes of the same keys wait; all others flow.", s.Name, some(s.DeadLetters, "change")),
-			Do:      "Put right what the reasons of its dead letters say. Then replay them:",
+			Says:    fmt.Sprintf("Sink %s has refused %s permanently. Later changes to the same keys are queued; other keys are not affected.", s.Name, some(s.DeadLetters, "change")),
+			Do:      "Fix the causes that its dead letters report. Then replay them:",
 			Command: v.command("pump dead replay " + shellWord(s.Name) + " --all"),
 		}
 	case s.has("refused") && s.Trouble != "":
 		return Alarm{
-			Says:    fmt.Sprintf("Sink %s refuses whole partitions, and gets none of their changes: %s.", s.Name, s.Trouble),
-			Do:      "Put that right. To see which partitions they are:",
+			Says:    fmt.Sprintf("Sink %s refuses whole partitions and receives none of their changes: %s.", s.Name, s.Trouble),
+			Do:      "Fix the cause. To list the affected partitions:",
 			Command: v.command("pump status " + shellWord(s.Name)),
 		}
 	case s.warning != "":
 		return Alarm{
 			Says:    fmt.Sprintf("Sink %s refuses to delete rows: %s", s.Name, s.warning),
-			Do:      "Load the rows, or set foreign_rows. Then have them counted again:",
+			Do:      "Load the rows, or set foreign_rows. Then recount them:",
 			Command: v.command("pump flush " + shellWord(s.Name)),
 		}
 	}
@@ -89,8 +89,8 @@ func sinkPaused(v *View, s *Sink) Alarm {
 		return Alarm{}
 	}
 	return Alarm{
-		Says: fmt.Sprintf("Sink %s is paused and %s.", s.Name, s.lacks()),
-		Do:   "Feed it again:", Command: v.command("pump resume " + shellWord(s.Name)),
+		Says: fmt.Sprintf("Sink %s is paused. It %s.", s.Name, s.lacks()),
+		Do:   "Resume it:", Command: v.command("pump resume " + shellWord(s.Name)),
 	}
 }
 
@@ -101,7 +101,7 @@ func sinkBehind(v *View, s *Sink) Alarm {
 	return Alarm{
 		after:   askTime, // a sink that has just come back is done in a moment
 		Says:    fmt.Sprintf("Sink %s %s.", s.Name, s.lacks()),
-		Do:      "Look for a lock or a slow disk in the sink. Then wait until it has caught up:",
+		Do:      "Check the sink for a lock or a slow disk. Then wait until it has caught up:",
 		Command: v.command("pump flush " + shellWord(s.Name)),
 	}
 }

@@ -137,7 +137,7 @@ func (m *Monitor) keepAlarms(v *View) {
 		m.events.add(e)
 	}
 	for _, a := range ended {
-		keep(a, "info", "Over after "+rough(v.At.Sub(a.Since))+": "+a.Where+".")
+		keep(a, "info", "Cleared after "+rough(v.At.Sub(a.Since))+": "+a.Where+".")
 	}
 	for _, a := range begun {
 		if a.Grave {
