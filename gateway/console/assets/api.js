@@ -39,7 +39,7 @@ export async function request(address, options = {}) {
   }
   if (response.ok) return response;
   if (response.status === 401) logOut();
-  throw new Problem(await response.json().catch(() => ({ status: 0, message: `A proxy has answered with status ${response.status}.` })));
+  throw new Problem(await response.json().catch(() => ({ status: 0, message: `A proxy responded with status ${response.status}.` })));
 }
 
 /** Asks for JSON, by POST if there is a body. */
@@ -53,7 +53,7 @@ export async function change(method, address, options) {
   try {
     await request(address, { method, ...options });
   } catch (problem) {
-    if (problem.status === 0) problem.hint = 'The request may have taken effect: look before you repeat it.';
+    if (problem.status === 0) problem.hint = 'The request may have taken effect: check before you retry.';
     throw problem;
   }
 }

@@ -68,7 +68,7 @@ function Gone({ view, at }) {
     <div class="notice bad" role="alert">
       <${Icon} name="bad" />
       <p>
-        ${view.by} does not answer, and it serves this page. What you see is of ${clock(at)}.${' '}
+        ${view.by} does not answer, and it serves this page. The data shown is from ${clock(at)}.${' '}
         ${others.map((m) => html`<a href="${location.protocol}//${m.http}/${location.hash}">Open on ${m.name}</a>`)}
       </p>
     </div>`;
@@ -99,8 +99,8 @@ function Console({ who, theme, toggleTheme }) {
       <div class="tools">
         ${view && html`<${Age} at=${at} by=${view.by} />`}
         <button class="find" data-key="/" aria-label="Find" onClick=${() => setOpen(() => Finder)}><${Icon} name="find" /><span class="roomy">Find</span><kbd class="roomy">/</kbd></button>
-        <button class="quiet roomy" data-key="?" aria-label="Keys" title="Keys" onClick=${() => setOpen(() => KeyList)}><${Icon} name="keys" /></button>
-        <button class="quiet" data-key="t" aria-label="Light or dark" title="Light or dark" onClick=${toggleTheme}><${Icon} name="theme" /></button>
+        <button class="quiet roomy" data-key="?" aria-label="Keyboard shortcuts" title="Keyboard shortcuts" onClick=${() => setOpen(() => KeyList)}><${Icon} name="keys" /></button>
+        <button class="quiet" data-key="t" aria-label="Switch theme" title="Switch theme" onClick=${toggleTheme}><${Icon} name="theme" /></button>
         ${who.closed && html`<button onClick=${logOut}>Log out<span class="roomy dim">${who.user}</span></button>`}
       </div>
     </header>

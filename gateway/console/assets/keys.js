@@ -42,13 +42,13 @@ export function useKeys() {
 }
 
 const KEYS = [
-  ['/', 'Find a page, space, sink or member'], ['j', 'Next row'], ['k', 'Row before'], ['Enter', 'Open the row'], ['y', 'Copy the command'],
+  ['/', 'Find a page, space, sink or member'], ['j', 'Next row'], ['k', 'Previous row'], ['Enter', 'Open the row'], ['y', 'Copy the command'],
   ['f', 'Filter'], ['n', 'Next page'], ['p', 'Pause the live tail'], ['r', 'Replay the dead letter'], ['d', 'Drop the dead letter'],
-  ['t', 'Light or dark'], ['Esc', 'Close, or leave a field'],
+  ['t', 'Switch theme'], ['Esc', 'Close, or leave a field'],
 ];
 
 export const KeyList = ({ pages, onClose }) => html`
-  <${Dialog} title="Keys" onClose=${onClose}>
+  <${Dialog} title="Keyboard shortcuts" onClose=${onClose}>
     <dl class="keys">
       ${[...pages.map((p) => [p.keys, p.title]), ...KEYS].map(([keys, does]) => html`
         <div><dt>${keys.split(' ').map((key) => html`<kbd>${key}</kbd>`)}</dt><dd>${does}</dd></div>`)}
@@ -77,11 +77,11 @@ export function Finder({ pages, view, onClose }) {
       <form class="stack" onSubmit=${submitted(() => found[at] && open(found[at]))}>
         <input role="combobox" aria-label="Name" aria-expanded="true" aria-controls="found" aria-activedescendant=${found[at] && `found${at}`}
           placeholder="A page, space, sink or member" autocomplete="off" onInput=${(e) => setState({ text: e.target.value, at: 0 })} onKeyDown=${move} />
-        <ul id="found" role="listbox" aria-label="Found">
+        <ul id="found" role="listbox" aria-label="Results">
           ${found.map((thing, i) => html`
             <li id="found${i}" role="option" aria-selected=${String(i === at)} onClick=${() => open(thing)}>${thing.name}<small>${thing.kind}</small></li>`)}
         </ul>
-        ${!found.length && html`<p class="dim">Nothing has that name.</p>`}
+        ${!found.length && html`<p class="dim">No matches.</p>`}
       </form>
     <//>`;
 }

@@ -85,7 +85,7 @@ export function Command({ line }) {
 
 /** The end of every page. */
 export const Same = ({ view, args, route }) => html`
-  <div class="same"><span>The same from a shell</span><${Command} line=${command(view, args)} /><code>${route}</code></div>`;
+  <div class="same"><span>Equivalent command</span><${Command} line=${command(view, args)} /><code>${route}</code></div>`;
 
 export const Empty = ({ title, children }) => html`<div class="card empty"><strong>${title}</strong>${children}</div>`;
 

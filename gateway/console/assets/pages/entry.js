@@ -40,7 +40,7 @@ export function Entry({ space, parameter, onChange, onClose }) {
         ${entry && html`
           <textarea name="value" aria-label="Value" rows="12" spellcheck=${false} readonly=${entry.binary} defaultValue=${entry.text} />
           <div class="row">
-            <small class="grow">Version ${entry.version}, ${bytes(entry.size)}. ${entry.binary ? 'Bytes, in hexadecimal.' : 'Saving gives it the default lease.'}</small>
+            <small class="grow">Version ${entry.version}, ${bytes(entry.size)}. ${entry.binary ? 'Bytes, in hexadecimal.' : 'Saving resets its lease to the default.'}</small>
             <button type="button" onClick=${() => setRemoving(true)}>Remove…</button>
             <button class="primary" disabled=${entry.binary}>Save</button>
           </div>`}
@@ -48,6 +48,6 @@ export function Entry({ space, parameter, onChange, onClose }) {
     <//>
     ${removing && html`
       <${Confirm} verb="Remove the entry" name=${space} action=${() => send('DELETE', 'Removed.')} onClose=${() => setRemoving(false)}>
-        It is removed from ${clip(space)}, and from the sinks that follow it.
+        The entry will be removed from ${clip(space)} and from the sinks that receive its changes.
       <//>`}`;
 }

@@ -23,9 +23,9 @@ export function Events({ view, query: { member = '', level = '', text = '' } }) 
     && LEVELS.indexOf(e.level) >= LEVELS.indexOf(level)
     && [e.says, e.detail, e.alarm].join(' ').toLowerCase().includes(text.toLowerCase()));
   return html`
-    <${Heading} title="Events">The logs of all members, and alarms as they begin and end.<//>
+    <${Heading} title="Events">The logs of all members, and when alarms were raised and cleared.<//>
     <div class="filter">
-      <label class="field">with<input data-key="f" defaultValue=${text} placeholder="any text" onInput=${(e) => location.replace(here({ text: e.target.value }))} /></label>
+      <label class="field">contains<input data-key="f" defaultValue=${text} placeholder="any text" onInput=${(e) => location.replace(here({ text: e.target.value }))} /></label>
       <select aria-label="Member" value=${member} onChange=${(e) => go(here({ member: e.target.value }))}>
         <option value="">All members</option>${view.members.map((m) => html`<option value=${m.name}>${m.name}</option>`)}
       </select>
@@ -37,7 +37,7 @@ export function Events({ view, query: { member = '', level = '', text = '' } }) 
       ['Level', (e) => html`<${State} is=${e.level} />`],
       ['Member', (e) => e.member && html`<${MemberName} view=${view} name=${e.member} />`],
       ['Event', (e) => html`${e.alarm && html`<code class="tag">${e.alarm}</code>`}${e.says} <code class="dim">${e.detail}</code>`, 'prose'],
-    ]} />` : data && html`<${Empty} title="No such events"><p>A member keeps the last ${KEPT}.</p><//>`}
+    ]} />` : data && html`<${Empty} title="No matching events"><p>A member keeps the last ${KEPT}.</p><//>`}
     ${events.length > SHOWN && html`<p class="dim">The newest ${SHOWN} of ${events.length}. Filter to see older ones.</p>`}
     <${Same} view=${view} args="events${member && ` --member ${word(member)}`}${level && ` --level ${word(level)}`}" route="GET /v1/events" />`;
 }

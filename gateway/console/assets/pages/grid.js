@@ -8,20 +8,20 @@ import { Bar, Icon, MemberName, Same, State, Table, Tabs } from '../parts.js';
 import { Plot, useHistory } from '../plot.js';
 
 const PLOTS = [
-  { title: 'Writes', series: { writes: 'a second' }, format: short, hue: 'hue0' },
-  { title: 'Reads', series: { reads: 'a second' }, format: short, hue: 'hue1' },
+  { title: 'Writes', series: { writes: 'per second' }, format: short, hue: 'hue0' },
+  { title: 'Reads', series: { reads: 'per second' }, format: short, hue: 'hue1' },
   { title: 'Latency', series: { p99_ms: 'p99', p50_ms: 'median' }, format: millis, hue: 'hue2' },
-  { title: 'Failures', series: { failed: 'a second', unknown: 'outcome unknown' }, format: short, hue: 'bad' },
+  { title: 'Failures', series: { failed: 'per second', unknown: 'outcome unknown' }, format: short, hue: 'bad' },
   { title: 'Commits', series: { commit_p99_ms: 'p99', sync_p99_ms: 'disk sync' }, format: millis, hue: 'hue3' },
-  { title: 'Memory', series: { memory: 'on the fullest member' }, format: bytes, binary: true, hue: 'hue4' },
+  { title: 'Memory', series: { memory: 'highest of any member' }, format: bytes, binary: true, hue: 'hue4' },
 ];
 
 function verdict(view, gone) {
-  if (gone) return ['warn', 'Out of touch'];
+  if (gone) return ['warn', 'Connection lost'];
   if (!view.formed) return ['warn', 'Waiting for a cluster'];
-  if (view.alarms.length) return [tone(view.alarms[0]), `${some(view.alarms.length, 'thing needs', 'things need')} attention`];
+  if (view.alarms.length) return [tone(view.alarms[0]), `${some(view.alarms.length, 'alarm needs', 'alarms need')} attention`];
   if (view.members.some((m) => m.state !== 'ready')) return ['warn', 'Not every member is ready'];
-  return ['good', 'All is well'];
+  return ['good', 'Healthy'];
 }
 
 function summary({ formed, waiting, members, spaces, partitions, copies }) {
@@ -45,7 +45,7 @@ function Members({ view }) {
     ['Memory', (m) => (m.memory ? html`<${Bar} share=${m.memory.used / m.memory.limit} tone=${alarmed(m, 'memory')} />${bytes(m.memory.used)}` : '–')],
     ['Disk', (m) => (m.disk?.total ? html`<${Bar} share=${1 - m.disk.free / m.disk.total} tone=${alarmed(m, 'disk-f')} />${bytes(m.disk.free)} free` : '–')],
     ['Version', (m) => m.version ?? '–', 'dim'],
-    ['Up', (m) => seconds(m.uptime_s), 'number dim'],
+    ['Uptime', (m) => seconds(m.uptime_s), 'number dim'],
   ]} />`;
 }
 
@@ -60,7 +60,7 @@ export function Grid({ view, query, theme, gone }) {
       <${Tabs} label="Time" items=${[[5, '5 min'], [15, '15 min'], [60, '1 hour']].map(([n, text]) => [text, here({ minutes: n }), n === minutes])} />
     </div>
     <${Alarms} view=${view} alarms=${view.alarms} />
-    <h2 class="unseen">Figures</h2>
+    <h2 class="unseen">Charts</h2>
     <div class="plots">${PLOTS.map((plot) => html`<${Plot} ...${plot} points=${points} theme=${theme} />`)}</div>
     <h2 class="unseen">Members</h2>
     <${Members} view=${view} />

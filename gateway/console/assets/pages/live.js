@@ -15,9 +15,9 @@ const CHANGES = ['written', 'updated', 'removed', 'dropped'];
 const SAYS = {
   connecting: '',
   live: 'Every change, newest first.',
-  sampling: `Too many to show all: ${ROWS} changes every two seconds, newest first.`,
-  reconnecting: 'The stream has broken. It will go on where it was.',
-  paused: 'Changes in the meantime are left out.',
+  sampling: `Too many changes to show: sampling ${ROWS} every two seconds, newest first.`,
+  reconnecting: 'The stream was interrupted. It will resume where it left off.',
+  paused: 'Changes made while paused are skipped.',
   ended: '',
 };
 
@@ -52,7 +52,7 @@ async function follow(space, signal, onChange, onState) {
     if (state === 'sampling' || last?.op === 'reset') {
       cursor = 'now';
       seen.clear();
-      onChange({ op: 'gap', key: '', value: last?.reason === 'changed' ? 'The space was dropped and created again.' : 'Changes are left out here.' });
+      onChange({ op: 'gap', key: '', value: last?.reason === 'changed' ? 'The space was dropped and created again.' : 'Some changes were skipped here.' });
     } else if (last?.op !== 'end' && !signal.aborted) {
       onState({ state: 'reconnecting' });
     }
@@ -94,6 +94,6 @@ export function Live({ view, space: { name } }) {
       ['Key', (c) => c.key && html`<a href=${link('spaces', { space: name, key: keyParameter(c.key) })}><code>${clip(keyText(c.key))}</code></a>`, 'cut'],
       ['Value', (c) => html`<code>${c.value}</code>`, 'cut wide'],
       ['Position', (c) => c.seq && `${c.partition}:${c.seq}`, 'number dim'],
-    ]} />` : html`<${Empty} title="Waiting for a change"><p>Whatever is written to ${name} appears here.</p><//>`}
+    ]} />` : html`<${Empty} title="Waiting for a change"><p>Changes to ${name} appear here.</p><//>`}
     <${Same} view=${view} args="watch ${word(name)}" route="GET /v1/changes?spaces=${name}&cursor=now" />`;
 }

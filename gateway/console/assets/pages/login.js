@@ -15,11 +15,11 @@ export function Login({ onLogin }) {
       <form class="card stack" onSubmit=${submitted(submit)}>
         <img src="console/icon.svg" alt="" />
         <h1>Log in to Spacegrid</h1>
-        <label>User<input name="user" autocomplete="username" autocapitalize="none" placeholder="Empty for a token" autofocus /></label>
+        <label>User<input name="user" autocomplete="username" autocapitalize="none" placeholder="Leave empty to use a token" autofocus /></label>
         <label>Password or token<input name="secret" type="password" autocomplete="current-password" required /></label>
         <${Failure} error=${error && { message: error.message }} />
         <button class="primary">Log in</button>
-        <small>The console can do what you can, and forgets you when this tab is closed.</small>
+        <small>The console has your permissions. Closing this tab logs you out.</small>
       </form>
     </main>`;
 }

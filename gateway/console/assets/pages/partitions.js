@@ -12,7 +12,7 @@ const ROOMY = 128;
 function trouble(group, partition) {
   if (!group.leader) return 'no leader';
   if (partition === undefined ? group.differs : group.differing?.includes(partition)) return 'differs';
-  return group.replicas.some((r) => r.voter && r.state !== 'ok') ? 'short of a copy' : undefined;
+  return group.replicas.some((r) => r.voter && r.state !== 'ok') ? 'under-replicated' : undefined;
 }
 
 function Cells({ view }) {
@@ -25,7 +25,7 @@ function Cells({ view }) {
         const { hue, letters } = look(view, group.leader);
         const wrong = trouble(group, id);
         const says = [
-          `Partition ${id}: group ${p.group}`, `led by ${group.leader ?? 'nobody'}`, some(p.entries, 'entry', 'entries'), wrong, p.to && `moving to group ${p.to}`,
+          `Partition ${id}: group ${p.group}`, `led by ${group.leader ?? 'no member'}`, some(p.entries, 'entry', 'entries'), wrong, p.to && `moving to group ${p.to}`,
         ].filter(Boolean).join(', ');
         return html`
           <li class="${wrong === 'differs' ? 'bad' : hue} ${p.to ? 'moving' : ''}" title=${says} aria-label=${says}>
@@ -45,7 +45,7 @@ export function Partitions({ view }) {
       <${Cells} view=${view} />
       <div class="row legend">
         ${view.members.map((m) => html`<span>${name(m.name)}<span class="dim">${m.leads >= 0 ? `leads ${m.leads}` : m.state}</span></span>`)}
-        ${view.groups.some((g) => g.id && trouble(g)) && html`<span class="dim"><${Icon} name="warn" />a copy is away, behind or differs</span>`}
+        ${view.groups.some((g) => g.id && trouble(g)) && html`<span class="dim"><${Icon} name="warn" />a replica is away, lagging or diverged</span>`}
       </div>
     </div>
     <${Moves} view=${view} />

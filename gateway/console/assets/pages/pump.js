@@ -18,7 +18,7 @@ function Letters({ sink, after = '', onChange }) {
   const replaying = useAction();
   async function settle(letter, method, verb, done) {
     await change(method, path`sinks/${sink.name}/letters/${letter.id}` + verb);
-    tell(`Letter ${letter.id} was ${done}.`);
+    tell(`Dead letter ${letter.id} was ${done}.`);
     const row = document.activeElement.closest('tr');
     (row?.nextElementSibling ?? row?.previousElementSibling)?.focus();
     reload();
@@ -34,7 +34,7 @@ function Letters({ sink, after = '', onChange }) {
     </div>
     <${Failure} error=${replaying.error ?? error} />
     ${letters.length > 0 && html`<${Table} label="Dead letters" rows=${letters} id=${(l) => l.id} columns=${[
-      ['Letter', (l) => html`<code>${l.id}</code><small>${moment(l.at)}</small>`],
+      ['ID', (l) => html`<code>${l.id}</code><small>${moment(l.at)}</small>`],
       ['Entry', (l) => html`<code>${l.space}/${clip(keyText(l.key))}</code><small>${l.op}</small>`, 'cut'],
       ['Reason and value', (l) => html`${clip(l.reason, 500)}<small><code>${valueText(l.value)}</code></small>`, 'prose'],
       ['Actions', (l) => (l.parked ? html`<${State} is="parked" />` : html`
@@ -42,8 +42,8 @@ function Letters({ sink, after = '', onChange }) {
         <button data-key="d" onClick=${() => setDropping(l)}>Drop…</button>`), 'actions'],
     ]} />`}
     ${dropping && html`
-      <${Confirm} verb="Drop the letter" name=${dropping.id} action=${() => settle(dropping, 'DELETE', '', 'dropped')} onClose=${() => setDropping()}>
-        ${sink.name} will never get this change. Those that wait for it go on.
+      <${Confirm} verb="Drop the dead letter" name=${dropping.id} action=${() => settle(dropping, 'DELETE', '', 'dropped')} onClose=${() => setDropping()}>
+        ${sink.name} will never receive this change. The changes queued behind it will proceed.
       <//>`}`;
 }
 
@@ -62,7 +62,7 @@ export function Pump({ view, query, who, theme, reload }) {
   const refusing = view.sinks.filter((s) => s.dead_letters > 0);
   const chosen = refusing.find((s) => s.name === query.sink) ?? refusing[0];
   return html`
-    <${Heading} title="Pump">Every change flows to the sinks, in order and once.<//>
+    <${Heading} title="Pump">Every change is delivered to the sinks in order and takes effect once.<//>
     <${Alarms} view=${view} alarms=${view.alarms.filter((a) => a.where.startsWith('sink '))} />
     <${Failure} error=${error} />
     ${view.sinks.length > 0 && html`<${Table} label="Sinks" rows=${view.sinks} id=${(s) => s.name} columns=${[
@@ -75,8 +75,8 @@ export function Pump({ view, query, who, theme, reload }) {
       ['Dead letters', (s) => count(s.dead_letters), 'number'],
       ['Actions', (s) => html`
         ${s.kind !== 'store' && who.closed && html`<button onClick=${() => setResyncing(s)}>Resync…</button>`}
-        ${s.kind !== 'store' && (s.paused ? button(s, 'Resume', 'is fed again') : button(s, 'Pause', 'is paused'))}
-        ${button(s, 'Flush', 'has everything')}`, 'actions'],
+        ${s.kind !== 'store' && (s.paused ? button(s, 'Resume', 'has resumed') : button(s, 'Pause', 'is paused'))}
+        ${button(s, 'Flush', 'is up to date')}`, 'actions'],
     ]} />`}
     ${chosen && html`<${Letters} key=${chosen.name} sink=${chosen} after=${query.after} onChange=${reload} />`}
     ${view.sinks.length > 0 && html`
@@ -86,13 +86,13 @@ export function Pump({ view, query, who, theme, reload }) {
         <${Plot} title="Lag" series=${{ lag_ms: 'of the oldest change' }} format=${millis} hue="hue2" ...${{ points, theme }} />
       </div>`}
     ${view.sinks.every((s) => s.kind === 'store') && html`
-      <${Empty} title="No database follows this grid yet">
-        <p>With its connection string in the members' environment:</p>
+      <${Empty} title="No database sink yet">
+        <p>Put the connection string in the members' environment, then run:</p>
         <${Command} line=${command(view, "sink add shop --kind postgres --config 'dsn: env:SHOP_DSN'")} />
       <//>`}
     ${resyncing && html`
-      <${Confirm} verb="Resync the sink" name=${resyncing.name} action=${() => order(resyncing, 'resync', 'is being filled anew')} onClose=${() => setResyncing()}>
-        All that it holds is replaced by the entries of the grid, and its dead letters are given up.
+      <${Confirm} verb="Resync the sink" name=${resyncing.name} action=${() => order(resyncing, 'resync', 'is being rebuilt')} onClose=${() => setResyncing()}>
+        The sink's contents will be replaced with the grid's entries, and its dead letters will be discarded.
       <//>`}
     <${Same} view=${view} args="pump status" route="GET /v1/overview" />`;
 }

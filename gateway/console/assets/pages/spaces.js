@@ -16,7 +16,7 @@ function List({ view }) {
   const spaces = data?.spaces.map((s) => ({ ...s, ...sizes.get(s.name) })) ?? [];
   const largest = Math.max(...spaces.map((s) => s.bytes ?? 0));
   return html`
-    <${Heading} title="Spaces">Entries and memory are those of one copy.<//>
+    <${Heading} title="Spaces">Entry counts and memory are for one replica.<//>
     <${Failure} error=${error} />
     <${Table} label="Spaces" rows=${spaces} id=${(s) => s.name} columns=${[
       ['Space', (s) => html`<a href=${link('spaces', { space: s.name })}>${s.name}</a>`],
@@ -44,7 +44,7 @@ function Definition({ view, space }) {
     ${indexes && html`<${Table} label="Indexes" rows=${indexes} id=${(x) => x.name} columns=${[
       ['Index', (x) => x.name],
       ['Fields', (x) => x.fields.map((field) => html`<code class="tag">${field}</code>`)],
-      ['Serves', (x) => (x.ordered ? 'equality and ranges' : 'equality')],
+      ['Supports', (x) => (x.ordered ? 'equality and ranges' : 'equality')],
       ['Built', (x) => html`<${Bar} share=${x.building ?? 1} />${Math.floor((x.building ?? 1) * 100)}%`],
     ]} />`}
     ${fields && html`<${Table} label="Fields" rows=${fields} id=${(f) => f.path} columns=${[['Field', (f) => f.path], ['Type', (f) => f.type ?? 'any']]} />`}

@@ -92,7 +92,7 @@ async function letterIsReplayedByKeyboard({ page, press }) {
 async function deathIsTold({ page, press, audit }) {
   await page.setViewportSize({ width: 1280, height: 450 });
   await press('g', 'g');
-  await page.getByText('All is well').waitFor();
+  await page.getByText('Healthy').waitFor();
   await press('j', 'j', 'j');
   const row = await page.evaluateHandle(() => document.activeElement);
   const { y } = await row.boundingBox();
