@@ -18,10 +18,10 @@ func (a *app) aggregateCommand() *cobra.Command {
 	var q form.Aggregate
 	c := &cobra.Command{
 		Use:   "aggregate SPACE [COLUMN...]",
-		Short: "Count, sum and group entries beside the data",
-		Long: `Count, sum and group entries beside the data. Columns are count, count(path),
-sum(path), min, max, avg, distinct, top(n, path) and bottom(n, path), each with
-"as name" if wanted; without any entries are counted.`,
+		Short: "Count, sum and group entries on the members",
+		Long: `Count, sum and group entries on the members that hold them. A column is count,
+count(path), sum(path), min, max, avg, distinct, top(n, path) or bottom(n, path),
+optionally followed by "as name". With no columns, the command counts entries.`,
 		Example: `  spacegrid aggregate seats
   spacegrid aggregate seats --by section count "sum(price) as total" --order -total --where "not sold"`,
 		Args: cobra.MinimumNArgs(1),
@@ -48,12 +48,12 @@ sum(path), min, max, avg, distinct, top(n, path) and bottom(n, path), each with
 		},
 	}
 	filter.register(c)
-	c.Flags().StringArrayVar(&q.GroupBy, "by", nil, "make one row for each value of this field (repeat for more fields)")
-	c.Flags().StringVar(&q.Having, "having", "", "only rows that meet this condition on the columns")
-	c.Flags().StringArrayVar(&q.OrderBy, "order", nil, "put the rows in the order of this column; -column turns it round (repeat for more)")
-	c.Flags().IntVar(&q.Limit, "limit", 0, "at most so many rows; 0 is all")
-	c.Flags().BoolVar(&q.Local, "local", false, "read what the nearest replica has, which may be old")
-	c.Flags().BoolVar(&q.Archive, "archive", false, "of a space with a memory limit, take in what is not in memory too")
+	c.Flags().StringArrayVar(&q.GroupBy, "by", nil, "group by this field (repeatable)")
+	c.Flags().StringVar(&q.Having, "having", "", "keep only rows whose columns meet this condition")
+	c.Flags().StringArrayVar(&q.OrderBy, "order", nil, "sort rows by this column; -column sorts in descending order (repeatable)")
+	c.Flags().IntVar(&q.Limit, "limit", 0, "maximum number of rows; 0 means no limit")
+	c.Flags().BoolVar(&q.Local, "local", false, "read from the nearest replica, which may be stale")
+	c.Flags().BoolVar(&q.Archive, "archive", false, "in a space with a memory limit, include entries evicted to disk")
 	return c
 }
 
@@ -119,7 +119,7 @@ func (a *app) explainCommand() *cobra.Command {
 	var scan bool
 	c := &cobra.Command{
 		Use:   "explain SPACE [TEMPLATE]",
-		Short: "Tell how a query would find its entries, and what that costs",
+		Short: "Show how a query would find its entries, and what it costs",
 		Example: `  spacegrid explain seats '{"row":1}'
   spacegrid explain seats --where "price < 20"`,
 		Args: cobra.RangeArgs(1, 2),
@@ -144,8 +144,8 @@ func (a *app) explainCommand() *cobra.Command {
 		},
 	}
 	filter.registerWhere(c)
-	c.Flags().IntVar(&limit, "limit", 0, "at most so many entries of each partition; 0 is as many as it takes for a picture")
-	c.Flags().BoolVar(&scan, "allow-scan", false, "examine any number of entries if no index serves")
+	c.Flags().IntVar(&limit, "limit", 0, "maximum number of entries per partition; 0 means 4096")
+	c.Flags().BoolVar(&scan, "allow-scan", false, "allow an unlimited scan if no index applies")
 	return c
 }
 

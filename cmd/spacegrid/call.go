@@ -17,14 +17,15 @@ func (a *app) callCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "call UNIT HANDLER KEY JSON",
 		Short: "Call a handler of a processing unit and print its response",
-		Long: `Call a handler of a processing unit, beside the data of a key, and print its
-response as JSON. A refusal ends with status 5, an unknown handler with 3.`,
+		Long: `Call a handler of a processing unit on the member that holds a key, and print the
+response as JSON. The exit status is 5 if the handler rejects the call, and 3 if the
+handler is unknown.`,
 		Example: `  spacegrid call tickets sell A1 '{"id":"A1","buyer":"ann"}' --id order-17`,
 		Args:    cobra.ExactArgs(4),
 		RunE: func(c *cobra.Command, args []string) error {
 			request, err := msgp.FromJSON(nil, []byte(args[3]))
 			if err != nil {
-				return cli.Usagef("the request is no JSON that the grid can hold: %v", err)
+				return cli.Usagef("the request is not JSON that the grid can store: %v", err)
 			}
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
 				if c.Flags().Changed("id") {
@@ -34,7 +35,7 @@ response as JSON. A refusal ends with status 5, an unknown handler with 3.`,
 			})
 		},
 	}
-	c.Flags().StringVar(&id, "id", "", "id of the request: a repeat has no effect and gets the first answer")
+	c.Flags().StringVar(&id, "id", "", "idempotency key: a retry with the same id has no effect and returns the first response")
 	return c
 }
 
@@ -58,7 +59,7 @@ func (a *app) showResponse(response []byte, err error) error {
 	text := []byte("null")
 	if len(response) > 0 {
 		if text, err = msgp.AppendJSON(nil, response); err != nil {
-			return fmt.Errorf("the call has taken effect, but its response has no JSON: %w", err)
+			return fmt.Errorf("the call took effect, but its response cannot be shown as JSON: %w", err)
 		}
 	}
 	_, err = fmt.Fprintf(a.Out, "%s\n", text)

@@ -35,7 +35,7 @@ func TestCall(t *testing.T) {
 	}{
 		{"add k 2 --id a", "2\n", 0}, {"add k 2 --id a", "2\n", 0}, {"add k 2", "4\n", 0},
 		{"add k 2", "refused: full", 5}, {"add k 2 -o json", `"refusal":"full"`, 5},
-		{"add k {", "no JSON", 2}, {"add k 1 --id=", "0 bytes", 2}, {"other k 1", "no such unit or handler", 3},
+		{"add k {", "is not JSON", 2}, {"add k 1 --id=", "0 bytes", 2}, {"other k 1", "no such unit or handler", 3},
 	} {
 		var out strings.Builder
 		status := run(t.Context(), strings.Fields("--addr "+g.Node().Addr()+" call shop "+c.args), nil, &out, &out)

@@ -15,11 +15,12 @@ import (
 )
 
 func (a *app) certCommand() *cobra.Command {
-	c := &cobra.Command{Use: "cert", Short: "Make and look at the certificates of a closed grid"}
+	c := &cobra.Command{Use: "cert", Short: "Create and inspect the certificates of a secured grid"}
 	c.AddCommand(&cobra.Command{
-		Use: "new DIR", Short: "Make an authority for members that start without join tokens",
-		Long: `Make an authority and a gossip key in DIR. Every member that is started with a copy
-of it, as --certs DIR, signs its own certificate. The folder may be read-only.`,
+		Use: "new DIR", Short: "Create a certificate authority for members that start without join tokens",
+		Long: `Create a certificate authority and a gossip key in DIR. A member started with a copy of
+that directory, as --certs DIR, signs its own certificate. The directory may be
+read-only.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error { return cert.NewAuthority(args[0]) },
 	}, &cobra.Command{
@@ -43,10 +44,10 @@ of it, as --certs DIR, signs its own certificate. The folder may be read-only.`,
 func (a *app) joinTokenCommand() *cobra.Command {
 	q := access.Request{Verb: access.Invite}
 	c := &cobra.Command{
-		Use: "join-token", Short: "Print a token with which a member or a writer joins a closed grid",
-		Long: `The newcomer needs the token at its first start only, and gets its certificates from
-the member that made it. A token ends when that member stops. Whoever has one for a
-member can have all data.`,
+		Use: "join-token", Short: "Print a token that lets a member or writer join a secured grid",
+		Long: `The new member or writer needs the token only for its first start, when it gets its
+certificates from the member that issued the token. The token becomes invalid when that
+member stops. Keep it secret: a token for a member gives access to all data.`,
 		Example: `  spacegrid join-token --admin data`,
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -67,7 +68,7 @@ member can have all data.`,
 		},
 	}
 	c.Flags().StringVar(&q.Name, "for", string(cert.Member), "member or writer")
-	c.Flags().IntVar(&q.Uses, "uses", 1, "how many may join with it")
-	c.Flags().DurationVar(&q.Life, "expires", cert.JoinTime, "how long it holds")
+	c.Flags().IntVar(&q.Uses, "uses", 1, "how many processes may join with the token")
+	c.Flags().DurationVar(&q.Life, "expires", cert.JoinTime, "how long the token is valid")
 	return c
 }

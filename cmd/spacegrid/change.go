@@ -36,7 +36,7 @@ func (f *mutationFlag) Type() string {
 func (f *mutationFlag) Set(text string) error {
 	if f.op == "min" || f.op == "max" {
 		if len(*f.list) == 0 || (*f.list)[len(*f.list)-1]["op"] != "add" {
-			return cli.Usagef("--%s belongs behind --add", f.op)
+			return cli.Usagef("--%s must follow --add", f.op)
 		}
 		(*f.list)[len(*f.list)-1][f.op] = json.RawMessage(valueText(text))
 		return nil
@@ -74,12 +74,12 @@ func (a *app) changeCommand() *cobra.Command {
 	var limit int
 	c := &cobra.Command{
 		Use:   "change SPACE [KEY]",
-		Short: "Change an entry where it is, or those that match",
-		Long: `Change an entry where it is, or those that match, and print what it has become.
-Mutations take effect in the order given, all of them or none. A path leads
-through objects and, by position, through arrays: owner.name, log.0.text. A
-value is JSON, or else text. Entries that match are changed partition by
-partition: after an error, those that are printed have been changed.`,
+		Short: "Update an entry in place, or all entries that match",
+		Long: `Update an entry in place, or all entries that match, and print the result. Mutations are
+applied atomically, in the order given. A path selects object fields by name and array
+elements by position: owner.name, log.0.text. A value is parsed as JSON, or else taken
+as text. Matching entries are updated one partition at a time: after an error, the
+entries already printed have been changed.`,
 		Example: `  spacegrid change seats A1 --add stock=-2 --min 0 --set owner.name=ada --if "not sold"
   spacegrid change jobs --where "state = 'new'" --limit 10 --set state=held`,
 		Args: cobra.RangeArgs(1, 2),
@@ -148,10 +148,10 @@ partition: after an error, those that are printed have been changed.`,
 		},
 	}
 	for _, f := range []struct{ name, usage string }{
-		{"set", "set a value"}, {"unset", "remove a field or an element"}, {"default", "set a value if there is none"},
-		{"add", "add to a number"}, {"min", "of the add before: refuse a sum below"}, {"max", "of the add before: refuse a sum above"},
-		{"append", "add to the end of a text"}, {"push", "add an element to an array"},
-		{"insert", "add an element unless the array has it"}, {"remove", "remove equal elements from an array"},
+		{"set", "set a value"}, {"unset", "remove a field or an element"}, {"default", "set a value if it is missing"},
+		{"add", "add to a number"}, {"min", "fail if the preceding --add gives a result below this"}, {"max", "fail if the preceding --add gives a result above this"},
+		{"append", "append to a string"}, {"push", "add an element to an array"},
+		{"insert", "add an element unless the array already contains it"}, {"remove", "remove equal elements from an array"},
 		{"lowest", "keep the lower value"}, {"highest", "keep the higher value"},
 	} {
 		c.Flags().Var(&mutationFlag{f.name, &list}, f.name, f.usage)
@@ -159,8 +159,8 @@ partition: after an error, those that are printed have been changed.`,
 	filter.register(c)
 	condition.register(c, "if", "fail unless the entry meets this condition")
 	c.Flags().Uint64Var(&ifVersion, "if-version", 0, "fail unless the entry has this version")
-	c.Flags().BoolVar(&create, "create", false, "begin with an empty entry if there is none")
-	c.Flags().IntVar(&limit, "limit", 1, "at most so many entries that match")
-	c.Flags().BoolVar(&scan, "allow-scan", false, "examine any number of entries if no index serves")
+	c.Flags().BoolVar(&create, "create", false, "start from an empty entry if the key does not exist")
+	c.Flags().IntVar(&limit, "limit", 1, "maximum number of matching entries to change")
+	c.Flags().BoolVar(&scan, "allow-scan", false, "allow an unlimited scan if no index applies")
 	return c
 }

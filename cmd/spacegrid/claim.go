@@ -24,10 +24,10 @@ func (a *app) claimCommand() *cobra.Command {
 	var o grid.ClaimOptions
 	c := &cobra.Command{
 		Use:   "claim SPACE [KEY]",
-		Short: "Hide entries for a while and print them with their tokens",
-		Long: `Hide entries for a while and print them with their tokens. Whoever has a token
-acknowledges the entry, which removes it, or gives it back. If neither happens
-the entry is there again when the lease of the claim ends.`,
+		Short: "Reserve entries for a limited time and print them with their tokens",
+		Long: `Reserve entries for a limited time and print them with their claim tokens. A claimed
+entry is hidden. Use its token to acknowledge the entry, which removes it, or to release
+it. If you do neither, the entry becomes visible again when the claim's lease expires.`,
 		Example: `  spacegrid claim jobs --match '{"state":"new"}' --lease 5m --wait 1m
   spacegrid ack jobs job-17 3-1042`,
 		Args: cobra.RangeArgs(1, 2),
@@ -60,10 +60,10 @@ the entry is there again when the lease of the claim ends.`,
 		},
 	}
 	filter.register(c)
-	c.Flags().DurationVar(&o.Lease, "lease", 0, "how long the claim lasts; 0 is the space's own")
-	c.Flags().DurationVar(&o.Wait, "wait", 0, "wait so long for an entry")
-	c.Flags().IntVar(&o.Limit, "limit", 1, "at most so many")
-	c.Flags().BoolVar(&o.AllowScan, "allow-scan", false, "examine any number of entries if no index serves")
+	c.Flags().DurationVar(&o.Lease, "lease", 0, "how long the claim lasts; 0 uses the space's default")
+	c.Flags().DurationVar(&o.Wait, "wait", 0, "how long to wait for an entry")
+	c.Flags().IntVar(&o.Limit, "limit", 1, "maximum number of entries")
+	c.Flags().BoolVar(&o.AllowScan, "allow-scan", false, "allow an unlimited scan if no index applies")
 	return c
 }
 
@@ -109,26 +109,26 @@ func (a *app) settleCommand(use, short string, do func(ctx context.Context, g *g
 }
 
 func (a *app) ackCommand() *cobra.Command {
-	return a.settleCommand("ack", "Remove an entry that was claimed: the work is done", func(ctx context.Context, g *grid.Grid, space string, key []byte, t grid.Token) error {
+	return a.settleCommand("ack", "Acknowledge a claimed entry, which removes it", func(ctx context.Context, g *grid.Grid, space string, key []byte, t grid.Token) error {
 		return g.Ack(ctx, space, key, t)
 	})
 }
 
 func (a *app) nackCommand() *cobra.Command {
 	var o grid.NackOptions
-	c := a.settleCommand("nack", "Show an entry that was claimed again", func(ctx context.Context, g *grid.Grid, space string, key []byte, t grid.Token) error {
+	c := a.settleCommand("nack", "Release a claimed entry so that it can be claimed again", func(ctx context.Context, g *grid.Grid, space string, key []byte, t grid.Token) error {
 		return g.Nack(ctx, space, key, t, o)
 	})
-	c.Flags().DurationVar(&o.Delay, "delay", 0, "nobody sees it before that")
-	c.Flags().BoolVar(&o.Uncounted, "uncounted", false, "the claim does not count as an attempt")
+	c.Flags().DurationVar(&o.Delay, "delay", 0, "keep the entry hidden for this long")
+	c.Flags().BoolVar(&o.Uncounted, "uncounted", false, "do not count the claim as an attempt")
 	return c
 }
 
 func (a *app) extendCommand() *cobra.Command {
 	var lease time.Duration
-	c := a.settleCommand("extend", "Make a claim last from now on", func(ctx context.Context, g *grid.Grid, space string, key []byte, t grid.Token) error {
+	c := a.settleCommand("extend", "Renew the lease of a claim", func(ctx context.Context, g *grid.Grid, space string, key []byte, t grid.Token) error {
 		return g.Extend(ctx, space, key, t, lease)
 	})
-	c.Flags().DurationVar(&lease, "lease", 0, "so long; 0 is the space's own")
+	c.Flags().DurationVar(&lease, "lease", 0, "new lease, counted from now; 0 uses the space's default")
 	return c
 }

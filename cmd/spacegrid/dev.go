@@ -16,7 +16,7 @@ func (a *app) devCommand() *cobra.Command {
 	p := serve.Process{Out: a.Err}
 	c := &cobra.Command{
 		Use:   "dev",
-		Short: "Run one member in memory, all doors open on loopback",
+		Short: "Run one in-memory member with all ports on loopback",
 		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			p.Config.Expect = 1

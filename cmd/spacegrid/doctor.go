@@ -37,15 +37,16 @@ func (a *app) doctorCommand() *cobra.Command {
 	var portBase int
 	c := &cobra.Command{
 		Use:   "doctor",
-		Short: "List everything that is wrong with the grid, or with this machine, and what to do",
-		Long: `Doctor lists the alarms of the grid, each with what to do, and tries whether the
-addresses that members tell their clients can be reached from here. It answers before
-there is a cluster, too.
+		Short: "Diagnose problems with the grid or this machine, and suggest fixes",
+		Long: `Doctor lists the grid's alarms with advice for each, and checks that the addresses the
+members advertise to clients are reachable from here. It also works before the cluster
+has formed.
 
-With --dir or --port-base it looks at this machine instead and needs no member: room
-and sync time of the folder, the limit of open files, and whether the ports are free.
+With --dir or --port-base it checks this machine instead and needs no member: the
+directory's free space and fsync time, the open file limit, and whether the ports are
+free.
 
-It ends with 1 if anything is grave, and with 6 if no member answers.`,
+The exit status is 1 if any finding is grave, and 6 if no member responds.`,
 		Example: "  spacegrid doctor\n  spacegrid doctor --dir /var/lib/spacegrid --port-base 7379",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -63,7 +64,7 @@ It ends with 1 if anything is grave, and with 6 if no member answers.`,
 			return a.diagnose(v, []finding{checkCluster(v), checkAddresses(c.Context(), v), checkAlarms(v)})
 		},
 	}
-	c.Flags().StringVar(&dir, "dir", "", "data folder to check, or where one is going to be")
+	c.Flags().StringVar(&dir, "dir", "", "data directory to check; it need not exist yet")
 	c.Flags().IntVar(&portBase, "port-base", 0, "first of four ports that should be free")
 	return c
 }
@@ -132,7 +133,7 @@ func checkAddresses(ctx context.Context, v *overview.View) finding {
 		}
 	}
 	if trying.Wait(); len(failed) == 0 {
-		return finding{"addresses", foundOK, "the members that answer can be reached from here"}
+		return finding{"addresses", foundOK, "all responding members are reachable from here"}
 	}
 	slices.Sort(failed)
 	return finding{"addresses", foundWarning, "clients here cannot reach " + strings.Join(failed, ", ") + ": look at the firewall and at --advertise"}

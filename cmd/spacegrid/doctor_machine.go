@@ -38,7 +38,7 @@ func checkMachine(ctx context.Context, dir string, portBase int) []finding {
 func checkOpenFiles(limit int) finding {
 	if limit < serve.EnoughFiles {
 		return finding{"open files", foundWarning, fmt.Sprintf(
-			"%d at most, so all ports together refuse clients beyond about %d: for Redis, HTTP, WebSocket and members at their limits raise it to %d (ulimit -n, LimitNOFILE)",
+			"the limit is %d, so all ports together accept only about %d clients: raise it to %d to let Redis, HTTP, WebSocket and member connections reach their limits (ulimit -n, LimitNOFILE)",
 			limit, limit-fdlimit.Reserve(limit), serve.EnoughFiles)}
 	}
 	return finding{"open files", foundOK, fmt.Sprintf("%d at most", limit)}
@@ -62,7 +62,7 @@ func checkRoom(dir string) finding {
 	case d.Total == 0:
 		return finding{"room", foundWarning, "the file system of " + dir + " does not say"}
 	case d.Full():
-		return finding{"room", foundGrave, says + ": a member ends when a write fails"}
+		return finding{"room", foundGrave, says + ": a member exits when a write fails"}
 	case d.Filling():
 		return finding{"room", foundWarning, says + ": keep a tenth free"}
 	}
@@ -76,7 +76,7 @@ func checkSync(dir string) finding {
 	case err != nil:
 		return finding{"sync", foundGrave, "this user cannot write there: " + err.Error()}
 	case took >= overview.SlowSync:
-		return finding{"sync", foundWarning, says + ": every write of a client waits as long"}
+		return finding{"sync", foundWarning, says + ": every client write waits this long"}
 	}
 	return finding{"sync", foundOK, says}
 }

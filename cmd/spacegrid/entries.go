@@ -115,10 +115,10 @@ func (a *app) writeCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "write SPACE [KEY] VALUE",
 		Short: "Write an entry",
-		Long: `Write an entry. VALUE is a JSON object for a space of fields, text for one of
-bytes, and - for standard input. Without KEY the key is taken from the space's
-key field, behind the {text} of its routing field if it has one. Declared fields
-are converted to their types where nothing is lost, and refused otherwise.`,
+		Long: `Write an entry. VALUE is a JSON object for a space of fields, or text for a space of
+bytes; - reads it from standard input. Without KEY, the key is taken from the space's
+key field, prefixed with the routing field as a {tag} if the space has one. Declared
+fields are converted to their types if that is lossless, and rejected otherwise.`,
 		Example: `  spacegrid write seats '{"id":"A1","row":1}'
   spacegrid write default greeting hello`,
 		Args: cobra.RangeArgs(2, 3),
@@ -158,8 +158,8 @@ are converted to their types where nothing is lost, and refused otherwise.`,
 			})
 		},
 	}
-	c.Flags().DurationVar(&lease, "lease", 0, "how long the entry lives; 0 is the space's default")
-	c.Flags().BoolVar(&insert, "insert", false, "fail if the key is present")
+	c.Flags().DurationVar(&lease, "lease", 0, "the entry's time to live; 0 uses the space's default")
+	c.Flags().BoolVar(&insert, "insert", false, "fail if the key exists")
 	c.Flags().Uint64Var(&ifVersion, "if-version", 0, "fail unless the entry has this version")
 	condition.register(c, "if", "fail unless the entry meets this condition")
 	return c
@@ -297,9 +297,9 @@ func (a *app) queryCommand() *cobra.Command {
 		},
 	}
 	filter.registerWhere(c)
-	c.Flags().IntVar(&o.Limit, "limit", 100, "at most so many; 0 is all")
-	c.Flags().BoolVar(&o.AllowScan, "allow-scan", false, "examine any number of entries if no index serves")
-	c.Flags().BoolVar(&o.Local, "local", false, "read what the nearest replica has, which may be old")
-	c.Flags().BoolVar(&o.Archive, "archive", false, "of a space with a memory limit, look at what is not in memory too")
+	c.Flags().IntVar(&o.Limit, "limit", 100, "maximum number of entries; 0 means no limit")
+	c.Flags().BoolVar(&o.AllowScan, "allow-scan", false, "allow an unlimited scan if no index applies")
+	c.Flags().BoolVar(&o.Local, "local", false, "read from the nearest replica, which may be stale")
+	c.Flags().BoolVar(&o.Archive, "archive", false, "in a space with a memory limit, also search entries evicted to disk")
 	return c
 }

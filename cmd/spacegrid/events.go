@@ -17,7 +17,7 @@ func (a *app) eventsCommand() *cobra.Command {
 	levels := []string{"info", "warn", "error"}
 	c := &cobra.Command{
 		Use:   "events",
-		Short: "Show the latest lines of all members' logs, and when alarms began and ended",
+		Short: "Show recent log lines of all members, and when alarms were raised and cleared",
 		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			least := slices.Index(levels, level)
@@ -41,7 +41,7 @@ func (a *app) eventsCommand() *cobra.Command {
 			return a.Show(events, t)
 		},
 	}
-	c.Flags().StringVar(&member, "member", "", "only those of this member")
-	c.Flags().StringVar(&level, "level", "info", "only from this level on: info, warn or error")
+	c.Flags().StringVar(&member, "member", "", "show only this member's events")
+	c.Flags().StringVar(&level, "level", "info", "minimum level: info, warn or error")
 	return c
 }

@@ -18,15 +18,15 @@ func (a *app) exportCommand() *cobra.Command {
 	var values bool
 	c := &cobra.Command{
 		Use:   "export SPACE [FILE]",
-		Short: "Write the entries of a space as JSON lines",
-		Long: `Write the entries of a space to a file (.gz compresses) or to standard output, each
-as a line of JSON that spacegrid import makes the same entry of. An entry whose key
-is in the key field of its space is its value alone. Any other has its key beside it:
-{"$key":"ann","$value":{"name":"Ann"}}. Values of bytes are strings, or
-{"$bytes":"…"} in base64 if they are no text.
+		Short: "Export the entries of a space as JSON lines",
+		Long: `Export the entries of a space to a file (compressed if it ends in .gz) or to standard
+output. Each entry becomes a line of JSON from which spacegrid import recreates it. If
+the key is in the space's key field, the line is just the value. Otherwise it includes
+the key: {"$key":"ann","$value":{"name":"Ann"}}. Byte values are written as
+strings, or as {"$bytes":"…"} in base64 if they are not text.
 
-Left out are entries that are claimed at the moment, leases, and what the space is:
-spacegrid store snapshot copies them too, and spacegrid store load brings them back.`,
+The export omits leases, entries that are currently claimed, and the definition of the
+space. To keep those too, use spacegrid store snapshot and spacegrid store load.`,
 		Example: `  spacegrid export cities cities.jsonl.gz
   spacegrid export customers --values | jq .name`,
 		Args: cobra.RangeArgs(1, 2),
@@ -38,7 +38,7 @@ spacegrid store snapshot copies them too, and spacegrid store load brings them b
 			return a.exportFile(c.Context(), args[0], path, values)
 		},
 	}
-	c.Flags().BoolVar(&values, "values", false, "write values alone, for other programs: keys that are in no field are lost")
+	c.Flags().BoolVar(&values, "values", false, "export only values, for other programs; keys that are not stored in a field are lost")
 	return c
 }
 

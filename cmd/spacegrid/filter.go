@@ -9,15 +9,15 @@ import (
 )
 
 // conditionHelp is the language of conditions, in short.
-const conditionHelp = `Conditions are close to those of SQL:
+const conditionHelp = `Conditions use a syntax similar to SQL:
 
-  price < 20 and not (section = 'A' or sold)    text stands in single quotes
+  price < 20 and not (section = 'A' or sold)    text goes in single quotes
   row between 1 and 9     row in (1, 2)         owner.name is null
   name prefix 'an'        tags contains 'vip'   price * seats <= 250
-  start >= ts '2026-12-24T09:00:00Z'            a time, with its zone
+  start >= ts '2026-12-24T09:00:00Z'            a timestamp, with its zone
 
-Each ? is filled from --args. There and in templates a time is
-{"$time":"2026-12-24T09:00:00Z"}.`
+Each ? is a placeholder filled from --args. In --args and in templates, write a
+timestamp as {"$time":"2026-12-24T09:00:00Z"}.`
 
 // conditionFlags are a condition and its arguments.
 type conditionFlags struct{ text, args string }
@@ -25,7 +25,7 @@ type conditionFlags struct{ text, args string }
 func (f *conditionFlags) register(c *cobra.Command, name, usage string) {
 	c.Flags().StringVar(&f.text, name, "", usage+`, such as "price < ?"`)
 	if c.Flags().Lookup("args") == nil {
-		c.Flags().StringVar(&f.args, "args", "", "its arguments, a JSON list such as [20], or an object of names")
+		c.Flags().StringVar(&f.args, "args", "", "arguments of the condition: a JSON array such as [20], or an object of named values")
 	}
 }
 

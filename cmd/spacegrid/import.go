@@ -54,33 +54,36 @@ func (a *app) importCommand() *cobra.Command {
 	var f importFlags
 	c := &cobra.Command{
 		Use:   "import SPACE FILE",
-		Short: "Write the rows of a file as entries",
-		Long: `Write the rows of a CSV or JSON file (.gz too, - for standard input) as entries. The
-space is created if it does not exist, with the first row that is written.
+		Short: "Import the rows of a file as entries",
+		Long: `Import the rows of a CSV or JSON file as entries. The file may be compressed (.gz), and
+- reads standard input. If the space does not exist, it is created when the first row is
+written.
 
-How a table is written is found out: what separates its cells, which row names the
-columns, its encoding, its decimal mark. What may mean two things is refused, with the
-flag that decides; what is read in another way than it is written is told on stderr.
+The separator, header row, encoding and decimal mark are detected automatically.
+Ambiguous input is rejected, and the error names the flag that resolves it. Anything
+that is not imported as written is reported on stderr.
 
-A CSV column has the type that the space declares for it, or else the first of the
-types int, float, bool, date, time, json and text that all its cells can be read as:
-the whole file is looked at first, of standard input the first 10,000 rows. Empty
-cells are left out, and so is n/a among numbers. Days and times become timestamps in
-UTC. The space that is created declares the columns with their types, so that a filter
-that names none of them is refused. --type COLUMN=bytes reads PostgreSQL's bytea.
+A CSV column gets the type that the space declares for it. Otherwise it gets the first
+of int, float, bool, date, time, json and text that fits all its cells. Type inference
+reads the whole file first, or the first 10,000 rows of standard input. Empty cells are
+omitted, as is n/a in a numeric column. Dates and times become UTC timestamps. A new
+space declares the columns and their types, so a filter that names none of them is
+rejected. --type COLUMN=bytes reads PostgreSQL's bytea.
 
-JSON is read as lines, as one array, or as objects one behind another. A line that
-spacegrid export wrote with its key, {"$key":…,"$value":…}, becomes the entry that it
-was; a space that is created for such lines, without --key, takes fields and bytes.
-Without a key every row is an entry of its own, equal rows too; the keys of one import
-are in the order of its rows. A row that cannot be read ends the import with its
-number, unless --skip-bad. A CSV file is checked first, so nothing of it is written then.
+JSON input may be JSON lines, one array, or concatenated objects. A line of the form
+{"$key":…,"$value":…}, as written by spacegrid export, recreates the original entry.
+A space created for such lines, without --key, accepts both fields and bytes.
 
---key order,line makes keys such as 17:2. Of rows with equal keys the last one stays,
-and the others are counted on stderr; --duplicates refuse refuses the file instead.
+Without a key, every row becomes a separate entry, even if rows are identical, and the
+generated keys follow the order of the rows. An invalid row stops the import with its
+row number, unless you pass --skip-bad. A CSV file is validated first, so in that case
+nothing is written.
 
-An index on several fields is written a,b. With :ordered behind it the last of them
-also serves comparisons, ranges and prefixes: section,price:ordered.`,
+--key order,line builds composite keys such as 17:2. If rows share a key, the last one
+wins and the others are counted on stderr; --duplicates refuse rejects the file instead.
+
+Write an index on several fields as a,b. With the suffix :ordered, the last field also
+supports comparisons, ranges and prefixes: section,price:ordered.`,
 		Example: `  spacegrid import airports airports.csv --key iata
   spacegrid import cities cities.jsonl.gz --key id --index country
   spacegrid import strikes birdstrikes.csv --index 'Origin State,Flight Date:ordered'
@@ -90,19 +93,19 @@ also serves comparisons, ranges and prefixes: section,price:ordered.`,
 			return a.importFile(c.Context(), args[0], args[1], &f)
 		},
 	}
-	c.Flags().StringVar(&f.key, "key", "", "field that is the entry's key, a nested one (customer.id) or several (order,line); without it keys are generated")
-	c.Flags().StringVar(&f.duplicates, "duplicates", duplicatesWarn, "rows with the key of an earlier row: warn keeps the last and counts them, refuse writes nothing")
-	c.Flags().StringVar(&f.format, "format", "", "csv or jsonl; by default from the file's name, or its first lines")
-	c.Flags().StringArrayVar(&f.indexes, "index", nil, "when the space is created: index on a field, or on several, ordered or not: a,b:ordered (repeat for more)")
-	c.Flags().StringArrayVar(&f.types, "type", nil, "type of a CSV column instead of the inferred one: zip=text")
-	c.Flags().BoolVar(&f.skipBad, "skip-bad", false, "leave rows out that cannot be read, and count them")
+	c.Flags().StringVar(&f.key, "key", "", "key field, which may be nested (customer.id) or composite (order,line); by default keys are generated")
+	c.Flags().StringVar(&f.duplicates, "duplicates", duplicatesWarn, "how to handle duplicate keys: warn keeps the last row and counts the others, refuse writes nothing")
+	c.Flags().StringVar(&f.format, "format", "", "csv or jsonl; by default detected from the file's name or first lines")
+	c.Flags().StringArrayVar(&f.indexes, "index", nil, "index for a new space, on one or more fields, optionally ordered: a,b:ordered (repeatable)")
+	c.Flags().StringArrayVar(&f.types, "type", nil, "override the inferred type of a CSV column: zip=text")
+	c.Flags().BoolVar(&f.skipBad, "skip-bad", false, "skip invalid rows and count them")
 	c.Flags().StringVar(&f.encoding, "encoding", "", "encoding of the file if it is not UTF-8, such as windows-1252")
-	c.Flags().StringVar(&f.separator, "separator", "", "what separates the cells of a CSV file: comma, semicolon, tab, pipe or another character")
-	c.Flags().IntVar(&f.layout.Header, "header", 0, "row of a CSV file that names the columns")
-	c.Flags().StringSliceVar(&f.layout.Columns, "columns", nil, "names of the columns of a CSV file without a header: id,name")
-	c.Flags().StringVar(&f.rows, "rows", "", "rows of a CSV file that hold data, counted from 1: 3-90, 3- or -90")
+	c.Flags().StringVar(&f.separator, "separator", "", "CSV separator: comma, semicolon, tab, pipe or another character")
+	c.Flags().IntVar(&f.layout.Header, "header", 0, "number of the CSV row that holds the column names")
+	c.Flags().StringSliceVar(&f.layout.Columns, "columns", nil, "column names for a CSV file without a header: id,name")
+	c.Flags().StringVar(&f.rows, "rows", "", "range of CSV rows that hold data, counted from 1: 3-90, 3- or -90")
 	c.Flags().StringVar(&f.decimal, "decimal", "", "decimal mark of numbers in a CSV file: . or ,")
-	c.Flags().StringVar(&f.dates, "dates", "", "order in dates such as 05/03/2024 in a CSV file: dmy or mdy")
+	c.Flags().StringVar(&f.dates, "dates", "", "order of day and month in CSV dates such as 05/03/2024: dmy or mdy")
 	return c
 }
 
@@ -231,7 +234,7 @@ func (a *app) importFile(ctx context.Context, name, path string, f *importFlags)
 func (a *app) chooseTypes(rows *rowReader, in *importInput, f *importFlags, def *space.Definition, key *keySpec, set map[string]table.Type) error {
 	if rows.table == nil {
 		if len(set) > 0 {
-			return cli.Usagef("--type is for CSV: rows of JSON say their types themselves")
+			return cli.Usagef("--type applies only to CSV: JSON values carry their own types")
 		}
 		return nil
 	}
@@ -503,18 +506,18 @@ func (im *importer) tell(a *app, err error) {
 		a.Notef("left out: %d rows without a value", im.rows.blank)
 	}
 	if im.rows.row == 1 && im.rows.list != "" {
-		a.Notef("the file is one object that has a list in %q: jq -c '.%q[]' gives the members as lines", im.rows.list, im.rows.list)
+		a.Notef("the file is a single object with an array in %q: jq -c '.%q[]' prints its elements as lines", im.rows.list, im.rows.list)
 	}
 	if im.skipped > 0 {
 		a.Notef("left out: %d rows that cannot be read, the first of them %v", im.skipped, im.firstBad)
 	}
 	switch {
 	case err == nil && im.loose:
-		a.Notef("the rows got new keys: imported again they would be there twice, unless --key names a field that tells them apart")
+		a.Notef("the rows got generated keys: importing them again would duplicate them, unless --key names a unique field")
 	case err == nil, im.written == 0 && !errors.Is(err, grid.ErrIndeterminate): // nothing to go on from
 	case im.loose:
-		a.Notef("%d rows are written, with new keys: import only what is missing, as the same rows would be there twice", im.written)
+		a.Notef("%d rows were written with generated keys: import only the missing rows, or you will get duplicates", im.written)
 	default:
-		a.Notef("%d rows are written: import the whole file again when the cause is gone, no row will be there twice", im.written)
+		a.Notef("%d rows were written: fix the cause and import the whole file again, which creates no duplicates", im.written)
 	}
 }

@@ -107,7 +107,7 @@ func (k *keySpec) of(fields []byte) ([]byte, error) {
 			return keyOfField(p.text, v)
 		}
 		if texts[i], ok = partText(v); !ok {
-			return nil, fmt.Errorf("field %q cannot be part of a key: that is a text, a time or an integer without a point", p.text)
+			return nil, fmt.Errorf("field %q cannot be part of a key: it must be text, a time or an integer without a decimal point", p.text)
 		}
 	}
 	k.settled = true
@@ -132,7 +132,7 @@ func (p *keyPart) in(fields []byte) ([]byte, bool) {
 func keyOfField(name string, v []byte) ([]byte, error) {
 	key, err := grid.KeyOf(v)
 	if err != nil || len(key) == 0 || len(key) > space.MaxKeyBytes {
-		return nil, fmt.Errorf("field %q cannot be a key: it has 1 to %d bytes, and is a text or an integer without a point", name, space.MaxKeyBytes)
+		return nil, fmt.Errorf("field %q cannot be a key: it must have 1 to %d bytes, and be text or an integer without a decimal point", name, space.MaxKeyBytes)
 	}
 	return key, nil
 }

@@ -87,7 +87,7 @@ func importIndexes(flags, columns []string) ([]space.Index, error) {
 			case !slices.Contains(columns, field):
 				return nil, cli.Usagef("--index %s: there is no column %q; there are %s", text, field, strings.Join(columns, ", "))
 			case strings.Contains(field, "."):
-				return nil, cli.Usagef("--index %s: column %q has a dot in its name, which in an index leads into a map", text, field)
+				return nil, cli.Usagef("--index %s: column %q has a dot in its name, which an index treats as a path into a map", text, field)
 			}
 		}
 		x.Name = indexName(x.Fields, indexes)

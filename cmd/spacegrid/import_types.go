@@ -126,7 +126,7 @@ func advise(err error, def *space.Definition, set map[string]table.Type) error {
 		err = fmt.Errorf("%w; the space declares it so: spacegrid space alter %s --field %q lets it hold fractions, then import again",
 			misfit, def.Name, field+":"+predicate.Float.String())
 	case declared && !asked:
-		err = fmt.Errorf("%w, and the space declares it so: mend the cell, or leave such rows out by --skip-bad", misfit)
+		err = fmt.Errorf("%w, and the space declares it so: fix the cell, or skip such rows with --skip-bad", misfit)
 	default:
 		err = fmt.Errorf("%w (--type %q reads the column as text, --skip-bad leaves such rows out)", misfit, misfit.Column+"="+cellText.String())
 	}

@@ -203,7 +203,7 @@ func (l *loader) limitAttempts(ctx context.Context, s *loadedSpace) error {
 	if !errors.Is(err, grid.ErrNoSpace) {
 		return err
 	}
-	l.a.Notef("space %s: its limit of %d attempts was left out, because the space is not there that entries go to after them", s.Name, s.stored.MaxAttempts)
+	l.a.Notef("space %s: its limit of %d attempts was left out, because its dead-letter space does not exist", s.Name, s.stored.MaxAttempts)
 	l.a.Notef("  create that, then: spacegrid space alter %s --max-attempts %d --dead-letter %s", s.Name, s.stored.MaxAttempts, cmp.Or(dead, "SPACE"))
 	return nil
 }
@@ -296,7 +296,7 @@ func (l *loader) judge() error {
 		l.a.Notef("incomplete: %d partitions were being replaced: some of their entries are missing, or as they were before", torn)
 	}
 	if l.lost > 0 {
-		l.a.Notef("incomplete: %d entries are missing, or as they were before: the sink's filter could not carry out what came last, and kept no value", l.lost)
+		l.a.Notef("incomplete: %d entries are missing or stale: the sink's filter failed on their last change, and no value was kept", l.lost)
 	}
 	if absent > 0 || torn > 0 || l.lost > 0 {
 		return cli.Exit(cli.ExitError)

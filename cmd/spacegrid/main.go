@@ -47,15 +47,15 @@ type app struct{ *cli.App }
 func (a *app) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "spacegrid",
-		Short: "A replicated in-memory grid of entries, with its system of record behind it",
-		Long: `Spacegrid keeps the working data of an application in a replicated in-memory
-grid and streams every committed change, in order, to a store.
+		Short: "A replicated in-memory data grid that streams its changes to a system of record",
+		Long: `Spacegrid keeps an application's working data in a replicated in-memory grid and streams
+every committed change, in order, to a store.
 
 Try it:
-  spacegrid demo                     a ticket on-sale over three processes, one of them killed
-  spacegrid dev                      one member in memory, all doors open on loopback
-  redis-cli -p 7379 set a 1          any Redis client
-  spacegrid watch default            what happens, as it happens`,
+  spacegrid demo                     run a ticket sale on three processes and kill one
+  spacegrid dev                      run one in-memory member on loopback
+  redis-cli -p 7379 set a 1          write with any Redis client
+  spacegrid watch default            print changes as they happen`,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Args:          cobra.NoArgs,

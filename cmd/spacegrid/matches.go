@@ -100,6 +100,6 @@ func (a *app) noteMore(ctx context.Context, m matches, n int, changed []grid.Ent
 	case n >= m.limit:
 		a.Notef("more entries match: --limit is %d", max(m.limit, 1))
 	default:
-		a.Notef("more entries match than could be had at once")
+		a.Notef("more entries match than one request can return")
 	}
 }

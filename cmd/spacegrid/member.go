@@ -18,19 +18,19 @@ import (
 func (a *app) memberCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "member",
-		Short: "List the members, and take one out of the cluster",
-		Long: `A member joins by being started with --join. One that runs goes with "leave"; one that is
-gone for good is declared "lost", and then removed.`,
+		Short: "List, drain and remove the members of the cluster",
+		Long: `To add a member, start it with --join. To remove a running member, use "leave". If a
+member is permanently gone, declare it "lost" and then remove it.`,
 		Example: `  spacegrid member leave m4 --wait 10m
   spacegrid member lost m3 --wait 10m && spacegrid member remove m3`,
 	}
 	c.AddCommand(
-		a.scaleView("list", "Show what each member holds and leads, and who is away", a.showMembers),
-		a.memberChange(manage.Drain, "Move a member's replicas to the others; it stays a member"),
+		a.scaleView("list", "Show what each member holds and leads, and which members are away", a.showMembers),
+		a.memberChange(manage.Drain, "Move a member's replicas to other members, but keep it in the cluster"),
 		a.memberChange(manage.Undrain, "Let a drained or leaving member hold replicas again"),
-		a.memberChange(manage.Leave, "Drain a member and remove it; its process ends then"),
-		a.memberChange(manage.Lost, "Declare that a member never returns, so that its copies are made anew"),
-		a.memberChange(manage.Remove, "Forget a drained or lost member that holds nothing"),
+		a.memberChange(manage.Leave, "Drain a member and remove it; its process then exits"),
+		a.memberChange(manage.Lost, "Declare a member permanently lost, so that its replicas are rebuilt"),
+		a.memberChange(manage.Remove, "Remove a drained or lost member that holds no replicas"),
 	)
 	return c
 }
@@ -65,15 +65,15 @@ func (a *app) memberChange(do, short string) *cobra.Command {
 					return a.awaitScale(c.Context(), g, wait, func(s *scale.Status) bool { return s.DoneWith(args[0]) })
 				}
 				if c.Flags().Lookup("wait") != nil {
-					a.Notef("begun; spacegrid scale status shows how far it is")
+					a.Notef("started; spacegrid scale status shows the progress")
 				}
 				return nil
 			})
 		},
 	}
 	if do != manage.Undrain && do != manage.Remove {
-		c.Flags().BoolVar(&shrink, "copies-may-shrink", false, "go on even if fewer members are left than there are to be copies")
-		c.Flags().DurationVar(&wait, "wait", 0, "wait up to this long until the others have what it held")
+		c.Flags().BoolVar(&shrink, "copies-may-shrink", false, "proceed even if fewer members remain than the configured number of copies")
+		c.Flags().DurationVar(&wait, "wait", 0, "how long to wait for other members to take over its replicas")
 	}
 	return c
 }

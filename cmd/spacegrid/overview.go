@@ -57,7 +57,7 @@ func askFirst(ctx context.Context, g *grid.Grid, members []string, what string, 
 		}
 	}
 	if errors.Is(err, grid.ErrInvalid) {
-		return errors.New("the members run a release without alarms and events: spacegrid status and pump status work with it")
+		return errors.New("the members run a release without alarms and events: use spacegrid status and pump status instead")
 	}
 	return err
 }

@@ -16,14 +16,14 @@ import (
 const watchEvery = time.Second
 
 func (a *app) pumpCommand() *cobra.Command {
-	c := &cobra.Command{Use: "pump", Short: "See how far the sinks are, and operate them", Args: cobra.NoArgs,
+	c := &cobra.Command{Use: "pump", Short: "Monitor and control the delivery of changes to sinks", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}
 	c.AddCommand(a.pumpStatusCommand(), a.pumpDeadCommand(),
-		a.pumpOrderCommand("pause", "Let changes for a sink pile up, whoever leads, until it is resumed",
+		a.pumpOrderCommand("pause", "Pause a sink; its changes queue up until it is resumed, even across leader changes",
 			func(ctx context.Context, g *grid.Grid, name string) error {
 				return alterSink(ctx, g, name, "paused", grid.SinkAlteration{Paused: new(true)})
 			}),
-		a.pumpOrderCommand("resume", "Feed a paused sink again",
+		a.pumpOrderCommand("resume", "Resume a paused sink",
 			func(ctx context.Context, g *grid.Grid, name string) error {
 				return alterSink(ctx, g, name, "paused", grid.SinkAlteration{Paused: new(false)})
 			}),
@@ -46,10 +46,11 @@ func (a *app) pumpResyncCommand() *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
 		Use:   "resync SINK",
-		Short: "Bring a sink up again from the entries themselves",
-		Long: `Resync replaces what a sink holds by an image of every partition, whatever it
-holds: also what another grid has left in it, and its dead letters. Then it follows
-as before. It begins at once; spacegrid pump flush waits for the end.
+		Short: "Rebuild a sink from the grid's current entries",
+		Long: `Resync replaces the contents of a sink with a snapshot of every partition. That includes
+data written by another grid, and the sink's dead letters. Afterwards the sink receives
+changes as usual. The resync starts immediately; use spacegrid pump flush to wait for it
+to finish.
 
 Rows that no sink wrote stay in a mapped table, unless it has foreign_rows: delete.`,
 		Args: cobra.ExactArgs(1),
@@ -60,7 +61,7 @@ Rows that no sink wrote stay in a mapped table, unless it has foreign_rows: dele
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error { return g.ResyncSink(ctx, args[0]) })
 		},
 	}
-	c.Flags().BoolVar(&yes, "yes", false, "replace what the sink holds")
+	c.Flags().BoolVar(&yes, "yes", false, "confirm that the sink's contents are replaced")
 	return c
 }
 
@@ -68,13 +69,20 @@ func (a *app) pumpStatusCommand() *cobra.Command {
 	var watch bool
 	c := &cobra.Command{
 		Use:   "status [SINK]",
-		Short: "Show what waits for every sink, what is wrong, and what to do about it",
-		Long: `Status shows how every sink does, or the partitions of one, those with the oldest
-changes first. The state is ok, behind (its lag or backlog is above the limit of the
-members, see serve --help), refused (it does not take some changes, or a partition),
-away (it has failed for some time), held back (writes wait for it), paused, or
-retrying: it has just failed. Lines that begin with ! say what to do; with -o json
-every member's answer has them as advice.`,
+		Short: "Show each sink's backlog and problems, with advice",
+		Long: `Status shows the state of every sink, or the partitions of one sink, those with the
+oldest changes first. The states are:
+
+  ok         no problem
+  behind     its lag or backlog exceeds the members' limit (see serve --help)
+  refused    it rejects some changes, or a whole partition
+  retrying   it has just failed
+  away       it has been failing for some time
+  held back  writes are waiting for it (backpressure)
+  paused     delivery is paused
+
+Lines that start with ! give advice. With -o json, they are in the advice field of each
+member's response.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			show := a.showPumps
@@ -92,7 +100,7 @@ every member's answer has them as advice.`,
 			return a.watchPumps(c.Context(), g, show)
 		},
 	}
-	c.Flags().BoolVarP(&watch, "watch", "w", false, "show it anew every second")
+	c.Flags().BoolVarP(&watch, "watch", "w", false, "refresh every second")
 	return c
 }
 

@@ -25,22 +25,22 @@ const maxListed = 1000
 func (a *app) pumpDeadCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "dead",
-		Short: "List, show, replay or drop the changes that a sink has refused",
-		Long: `A sink may refuse a change for good: a constraint, a value that a column cannot
-hold. The change is then kept as a dead letter, and so are later changes of its
-key; everything else flows. Put right what the reason says and replay the letter,
-or drop it: then the changes that wait for it go on without it. A letter is named
-PARTITION:SEQ.
+		Short: "List, show, replay or drop the changes that a sink has rejected",
+		Long: `A sink may reject a change permanently, for example because it violates a constraint or
+does not fit a column. The change is then kept as a dead letter, and later changes to
+its key queue behind it. Other keys are not affected. Fix the cause and replay the dead
+letter, or drop it so that the queued changes proceed without it. A dead letter is
+identified as PARTITION:SEQ.
 
-Of a change that the sink's filter could not carry out no value is kept, for the
-filter may be there to hide it. Such a letter cannot be replayed: put the filter
-right, and spacegrid pump resync brings what is missing from the grid.`,
+If the sink's filter fails on a change, the value is not kept, because the filter may
+exist to hide it. Such a dead letter cannot be replayed. Fix the filter, then run
+spacegrid pump resync to copy the missing data from the grid.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	c.AddCommand(a.deadListCommand(), a.deadShowCommand(),
-		a.deadSettleCommand("replay", "Have the sink take a dead letter after all, and what waits for it", replayLetter),
-		a.deadSettleCommand("drop", "Give a dead letter up; what waits for it goes on", (*grid.Grid).DropDeadLetter))
+		a.deadSettleCommand("replay", "Retry a dead letter and the changes queued behind it", replayLetter),
+		a.deadSettleCommand("drop", "Discard a dead letter; the changes queued behind it proceed", (*grid.Grid).DropDeadLetter))
 	return c
 }
 
@@ -135,8 +135,8 @@ func (a *app) deadListCommand() *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&after, "after", "0:0", "letters behind this one")
-	c.Flags().IntVar(&limit, "limit", 100, "at most so many, up to 1000")
+	c.Flags().StringVar(&after, "after", "0:0", "start after this dead letter")
+	c.Flags().IntVar(&limit, "limit", 100, "maximum number of dead letters, up to 1000")
 	return c
 }
 
@@ -213,7 +213,7 @@ func (a *app) deadSettleCommand(verb, short string, do func(*grid.Grid, context.
 			})
 		},
 	}
-	c.Flags().BoolVar(&all, "all", false, "all letters that were refused")
+	c.Flags().BoolVar(&all, "all", false, "all dead letters that the sink rejected")
 	return c
 }
 

@@ -28,16 +28,16 @@ const (
 func (a *app) pumpFlushCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "flush SINK",
-		Short: "Wait until a sink has everything that was written before",
-		Long: `Flush waits until a sink has dealt with everything that was written before. It ends
-with status 0 only if all of that is in the sink's tables. Changes that the sink has
-refused, and those that wait for them, are not: then it says how many there are, and
-ends with 1. So it does when changes wait for a sink that is paused, or still wait
-when the time of --timeout is up: then it says why, and what to do.
+		Short: "Wait until a sink has all changes written so far",
+		Long: `Flush waits until a sink has processed all changes written before the call. The exit
+status is 0 only if all of them are in the sink's tables. It is 1 if the sink has
+rejected changes; flush then reports how many are rejected or queued behind those. It is
+also 1 if changes are pending for a paused sink, or are still pending when --timeout
+expires; flush then explains why and what to do.
 
-A database or a writer is asked even if no change waits for it, so one that is down,
-or was restored from a backup, does not count as up to date. Rows that the sink did
-not write are counted on stderr; they do not change the status.`,
+Flush contacts a database or writer even if no changes are pending, so one that is down
+or was restored from a backup does not count as up to date. Rows that the sink did not
+write are counted on stderr and do not affect the exit status.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error { return a.flush(ctx, g, args[0]) })

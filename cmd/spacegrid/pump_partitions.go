@@ -21,7 +21,7 @@ type fedPartition struct {
 func (a *app) showPump(ctx context.Context, g *grid.Grid, name string) error {
 	known := func(d grid.SinkDefinition) bool { return d.Name == name }
 	if !slices.ContainsFunc(g.Sinks(), known) {
-		return cli.Usagef("there is no sink %q: spacegrid sink list shows those there are", name)
+		return cli.Usagef("there is no sink %q: spacegrid sink list shows the existing ones", name)
 	}
 	all := askAll[[]grid.SinkStatus](ctx, g, "sinks")
 	parts := []fedPartition{}

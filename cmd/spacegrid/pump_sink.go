@@ -23,17 +23,17 @@ const maxConfigBytes = 64 << 10
 func (a *app) sinkCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "sink",
-		Short: "Define where committed changes go beside the members' own stores",
-		Long: `Every committed change goes, in order, to the store of every member and to the
-sinks that are defined here, each of which the leader of a partition feeds. A
-required sink loses nothing: changes are kept until it has them, and writes are
-held back before there are too many. An optional one starts over from an image
-when it was away for too long.`,
+		Short: "Define destinations for committed changes, in addition to the members' stores",
+		Long: `Every committed change is delivered, in order, to each member's store and to the sinks
+defined here. The leader of a partition delivers its changes to these sinks. A required
+sink never misses a change: changes are kept until it has them, and writes are held back
+before the backlog grows too large. An optional sink that was unavailable for too long
+starts over from a snapshot.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	c.AddCommand(a.sinkAddCommand(), a.sinkLoadCommand(), a.sinkListCommand(), a.sinkAlterCommand(), a.pumpOrderCommand(
-		"remove", "Feed a sink no more; what it holds stays",
+		"remove", "Remove a sink; the data it holds is not deleted",
 		func(ctx context.Context, g *grid.Grid, name string) error {
 			if err := notStore(g.Sinks(), name, "removed"); err != nil {
 				return err
@@ -87,29 +87,31 @@ func (a *app) sinkAddCommand() *cobra.Command {
 	var config string
 	c := &cobra.Command{
 		Use:   "add NAME",
-		Short: "Define a sink and feed it from now on",
-		Long: `A sink gets every committed change, of all spaces or of some. Its settings are YAML.
-Of kind postgres it is a database, which only the members know how to reach:
+		Short: "Add a sink and start delivering changes to it",
+		Long: `A sink receives every committed change, from all spaces or from selected ones. Its
+settings are YAML. A sink of kind postgres is a database, and only the members resolve
+its connection string:
 
-  dsn: env:SHOP_DSN          # or file:/path, in their environment
-  mappings:                  # spaces with tables of their own
+  dsn: env:SHOP_DSN          # or file:/path, resolved on the members
+  mappings:                  # spaces that have their own tables
     - space: orders
       table: orders
       columns:
         - {name: id, type: text, from: $key}
         - {name: total, type: "numeric(12,2)"}
-  filter:                    # what passes, and how it looks there
+  filter:                    # selects and transforms changes
     steps:
       - drop: [internal.notes]
 
-Of kind writer it is a process of spacegrid writer:
+A sink of kind writer is a spacegrid writer process:
 
   address: 10.0.0.9:7390
 
-Rows that a table has already are not deleted. The command waits up to 3 seconds for a
-sink of these kinds to start, and warns of such rows, and of whatever stops the sink.
+Existing rows in a table are not deleted. The command waits up to 3 seconds for a sink
+of these kinds to start, and warns about such rows and about anything that blocks the
+sink.
 
-Everything that can be set is in docs/postgres.md and docs/writers.md.`,
+See docs/postgres.md and docs/writers.md for all settings.`,
 		Example: `  spacegrid sink add pg --kind postgres --required --config @pg.yaml
   spacegrid sink add orders --kind postgres --space orders --space customers --config @orders.yaml`,
 		Args: cobra.ExactArgs(1),
@@ -134,10 +136,10 @@ Everything that can be set is in docs/postgres.md and docs/writers.md.`,
 			})
 		},
 	}
-	c.Flags().StringVar(&d.Kind, "kind", "", "what it is: one of the kinds that the members know")
+	c.Flags().StringVar(&d.Kind, "kind", "", "kind of sink; the members must support it")
 	c.Flags().BoolVar(&d.Required, "required", false, "keep every change until the sink has it")
-	c.Flags().StringArrayVar(&d.Spaces, "space", nil, "feed it the changes of this space only (repeat for more)")
-	c.Flags().StringVar(&config, "config", "", "settings of the kind, or @FILE; secrets belong into the environment of the members")
+	c.Flags().StringArrayVar(&d.Spaces, "space", nil, "deliver only the changes of this space (repeatable)")
+	c.Flags().StringVar(&config, "config", "", "the sink's settings, or @FILE; keep secrets in the members' environment")
 	_ = c.MarkFlagRequired("kind") // fails for unknown flags only
 	return c
 }
@@ -187,7 +189,7 @@ func (a *app) sinkAlterCommand() *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&required, "required", false, "keep every change until the sink has it")
-	c.Flags().StringVar(&config, "config", "", "settings of the kind, or @FILE")
+	c.Flags().StringVar(&config, "config", "", "the sink's settings, or @FILE")
 	return c
 }
 

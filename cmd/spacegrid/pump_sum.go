@@ -144,7 +144,7 @@ func (l *sinkLine) advice() []string {
 	})
 	for i, text := range troubles {
 		if i == maxTroubles {
-			say("and %d troubles more: spacegrid pump status -o json", len(troubles)-i)
+			say("and %d more problems: spacegrid pump status -o json", len(troubles)-i)
 			break
 		}
 		where := l.troubles[text]
@@ -155,24 +155,24 @@ func (l *sinkLine) advice() []string {
 		say("%s (on %s)", text, at)
 	}
 	if len(troubles) > 0 && l.retryIn > 0 && !l.paused {
-		say("it is tried again in %s by itself, and goes on once this is put right", l.retryIn.Round(100*time.Millisecond))
+		say("the next retry is in %s; delivery resumes once this is fixed", l.retryIn.Round(100*time.Millisecond))
 	}
 	if l.resyncing > 0 {
-		say("%d of %d partitions are brought up again from images: wait", l.resyncing, l.partitions)
+		say("%d of %d partitions are being rebuilt from snapshots: wait", l.resyncing, l.partitions)
 	}
 	switch {
 	case l.backlog > 0 && l.paused:
 		say("paused, %d changes wait: spacegrid pump resume %s", l.backlog, l.name)
 	case l.backlog > 0 && len(troubles) == 0 && l.lag > laggingAfter && l.ahead() > l.lag:
-		say("%d changes behind, at the present rate for %s", l.backlog, l.ahead().Round(time.Second))
+		say("%d changes behind, about %s to catch up at the current rate", l.backlog, l.ahead().Round(time.Second))
 	case l.backlog > 0 && len(troubles) == 0 && l.lag > laggingAfter:
-		say("%d changes wait, the oldest for %s: if it stays, look for a lock in the sink, and at the members' logs", l.backlog, lagText(l.lag))
+		say("%d changes wait, the oldest for %s: if this persists, look for a lock in the sink and check the members' logs", l.backlog, lagText(l.lag))
 	}
 	switch {
 	case l.state == sinkHeldBack && l.kind == "store":
 		say("writes are held back until it has caught up: look at the member's disk")
 	case l.state == sinkHeldBack:
-		say("writes are held back until it has caught up: put it right, or do without: spacegrid sink alter %s --required=false", l.name)
+		say("writes are held back until it has caught up: fix it, or make it optional: spacegrid sink alter %s --required=false", l.name)
 	case l.required && l.backlog > 0 && l.lag > laggingAfter:
 		say("it is required: its changes are kept, and writes will be held back when there are too many")
 	}

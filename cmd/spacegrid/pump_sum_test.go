@@ -27,7 +27,7 @@ func TestAdvice(t *testing.T) {
 		{"a moment behind", false, func(s *grid.SinkStatus) { s.BacklogChanges, s.LagMillis, s.State = 100, 20, "behind" }, nil},
 		{"down", false, func(s *grid.SinkStatus) {
 			s.State, s.Trouble, s.Breaker, s.RetryMS, s.BacklogChanges, s.LagMillis = "failing", "connection refused", "open", 3000, 9, 60000
-		}, []string{"connection refused (on m1)", "tried again in 3s by itself, and goes on once this is put right", "writes will be held back"}},
+		}, []string{"connection refused (on m1)", "the next retry is in 3s; delivery resumes once this is fixed", "writes will be held back"}},
 		{"one partition", false, func(s *grid.SinkStatus) { s.Partitions[0].Trouble = "another grid's" }, []string{"another grid's (on m1, partition 3)"}},
 		{"paused", true, func(s *grid.SinkStatus) { s.State, s.BacklogChanges = "paused", 7 }, []string{"7 changes wait: spacegrid pump resume db"}},
 		{"paused while away", true, func(s *grid.SinkStatus) {
@@ -36,12 +36,12 @@ func TestAdvice(t *testing.T) {
 		{"dead letters", false, func(s *grid.SinkStatus) { s.DeadLetters, s.Parked = 2, 5 },
 			[]string{"2 dead letters, 5 changes wait for them: spacegrid pump dead list db"}},
 		{"slow", false, func(s *grid.SinkStatus) { s.BacklogChanges, s.LagMillis, s.Rate = 6000, 30000, 100 },
-			[]string{"at the present rate for 1m0s", "writes will be held back"}},
+			[]string{"about 1m0s to catch up at the current rate", "writes will be held back"}},
 		{"stuck", false, func(s *grid.SinkStatus) { s.BacklogChanges, s.LagMillis, s.Rate = 1, 42000, 3 },
 			[]string{"1 changes wait, the oldest for 42s: ", "writes will be held back"}},
 		{"held back", false, func(s *grid.SinkStatus) { s.Alarm, s.BacklogChanges, s.Rate = "held back", 9, 1 },
-			[]string{"writes are held back until it has caught up: put it right, or do without: spacegrid sink alter db"}},
-		{"resync", false, func(s *grid.SinkStatus) { s.Partitions[0].State = "resyncing" }, []string{"1 of 1 partitions are brought up again"}},
+			[]string{"writes are held back until it has caught up: fix it, or make it optional: spacegrid sink alter db"}},
+		{"resync", false, func(s *grid.SinkStatus) { s.Partitions[0].State = "resyncing" }, []string{"1 of 1 partitions are being rebuilt"}},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			s, d := ok(), def

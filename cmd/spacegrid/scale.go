@@ -24,21 +24,21 @@ const scaleEvery = 250 * time.Millisecond
 func (a *app) scaleCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "scale",
-		Short: "See and steer how groups and partitions follow the members",
+		Short: "Monitor and control the rebalancing of groups and partitions",
 		Example: `  spacegrid scale plan
   spacegrid scale wait 10m
   spacegrid scale set --lost-after 30m --copy-rate 200MiB`,
 	}
 	c.AddCommand(
-		a.scaleView("status", "Show the groups, the copies under way, and what they wait for", a.showScale),
-		a.scaleView("plan", "Show what the cluster is going to do", a.showPlan),
+		a.scaleView("status", "Show the groups, the copies in progress, and what they are waiting for", a.showScale),
+		a.scaleView("plan", "Show the planned rebalancing steps", a.showPlan),
 		a.scaleSetCommand(),
 		&cobra.Command{
-			Use: "wait DURATION", Short: "Wait until nobody is away and nothing is under way or planned", Args: cobra.ExactArgs(1),
+			Use: "wait DURATION", Short: "Wait until no member is away and no rebalancing is running or planned", Args: cobra.ExactArgs(1),
 			RunE: func(c *cobra.Command, args []string) error {
 				limit, err := time.ParseDuration(args[0])
 				if err != nil || limit <= 0 {
-					return cli.Usagef("%q is no time to wait for: write 90s or 10m", args[0])
+					return cli.Usagef("%q is not a duration: write 90s or 10m", args[0])
 				}
 				return a.manage(c, func(_ context.Context, g *grid.Grid) error {
 					return a.awaitScale(c.Context(), g, limit, func(s *scale.Status) bool { return s.Settled })
@@ -46,17 +46,17 @@ func (a *app) scaleCommand() *cobra.Command {
 			},
 		},
 		&cobra.Command{
-			Use: "move PARTITION GROUP", Short: "Begin to move a partition to another group", Args: cobra.ExactArgs(2),
+			Use: "move PARTITION GROUP", Short: "Start moving a partition to another group", Args: cobra.ExactArgs(2),
 			RunE: func(c *cobra.Command, args []string) error {
 				group, err := strconv.Atoi(args[1])
 				if err != nil {
-					return cli.Usagef("%q is no number of a group", args[1])
+					return cli.Usagef("%q is not a group number", args[1])
 				}
 				return a.manage(c, func(ctx context.Context, g *grid.Grid) error { return manage.Move(ctx, g, args[0], group) })
 			},
 		},
 		&cobra.Command{
-			Use: "cancel PARTITION", Short: "Give up the move of a partition", Args: cobra.ExactArgs(1),
+			Use: "cancel PARTITION", Short: "Cancel the move of a partition", Args: cobra.ExactArgs(1),
 			RunE: func(c *cobra.Command, args []string) error {
 				return a.manage(c, func(ctx context.Context, g *grid.Grid) error { return manage.Cancel(ctx, g, args[0]) })
 			},
@@ -149,7 +149,7 @@ func (a *app) showPlan(s *scale.Status) error {
 func (a *app) scaleSetCommand() *cobra.Command {
 	var s scale.Settings
 	c := &cobra.Command{
-		Use: "set", Short: "Change how the whole cluster follows its members", Args: cobra.NoArgs,
+		Use: "set", Short: "Change the cluster's rebalancing and repair settings", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if s == (scale.Settings{}) {
 				return cli.Usagef("say what to set; spacegrid scale status shows the settings")
@@ -158,12 +158,12 @@ func (a *app) scaleSetCommand() *cobra.Command {
 		},
 	}
 	p := c.Flags()
-	p.StringVar(&s.Groups, "groups", "", "how many groups there are to be, or auto: one for each member")
-	p.StringVar(&s.Moves, "moves", "", "auto, or manual: groups and partitions stay unless you move them")
-	p.StringVar(&s.LostAfter, "lost-after", "", "how long a member may be away before its copies are made anew, or never")
-	p.StringVar(&s.GrowAfter, "grow-after", "", "how long there must have been more members before groups are added")
-	p.StringVar(&s.ShrinkAfter, "shrink-after", "", "how long there must have been fewer members before groups are retired")
-	p.Var((*cli.ByteSize)(&s.CopyRate), "copy-rate", "what a member receives of copies in a second, such as 64MiB; above that, copies do not give way to requests")
+	p.StringVar(&s.Groups, "groups", "", "number of raft groups, or auto for one per member")
+	p.StringVar(&s.Moves, "moves", "", "auto, or manual: groups and partitions move only when you move them")
+	p.StringVar(&s.LostAfter, "lost-after", "", "how long a member may be away before its replicas are rebuilt, or never")
+	p.StringVar(&s.GrowAfter, "grow-after", "", "how long to wait after the cluster grows before adding groups")
+	p.StringVar(&s.ShrinkAfter, "shrink-after", "", "how long to wait after the cluster shrinks before retiring groups")
+	p.Var((*cli.ByteSize)(&s.CopyRate), "copy-rate", "maximum bytes of copied data that a member receives per second (64MiB by default); a value above the default also turns off throttling by CPU load")
 	p.Lookup("copy-rate").DefValue = ""
 	return c
 }
@@ -187,7 +187,7 @@ func (a *app) awaitScale(ctx context.Context, g *grid.Grid, limit time.Duration,
 			told, last = lines, time.Now()
 		}
 		if !backoff.Pause(ctx, scaleEvery) {
-			return fmt.Errorf("not done yet; the cluster goes on with it (spacegrid scale status): %w", ctx.Err())
+			return fmt.Errorf("not done yet; the cluster continues in the background (spacegrid scale status): %w", ctx.Err())
 		}
 	}
 }

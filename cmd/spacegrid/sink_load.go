@@ -17,22 +17,23 @@ func (a *app) sinkLoadCommand() *cobra.Command {
 	var replace bool
 	c := &cobra.Command{
 		Use:   "load NAME [SPACE...]",
-		Short: "Write what the database of a sink holds into a running grid",
-		Long: `Write what a database holds into a grid that runs: all spaces, or those that are named.
-NAME and --config are those of the sink of kind postgres that kept it there; the database
-is reached from here, and nothing in it is changed, so that a standby will do. This is how
-entries come back when a grid is gone with all its members.
+		Short: "Load the contents of a sink's database into a running grid",
+		Long: `Load all spaces, or the named ones, from a database into a running grid. Use this to
+recover entries after a grid has been lost with all its members. NAME and --config are
+those of the postgres sink that wrote the database. The command connects from this
+machine and only reads, so a standby is enough.
 
-Spaces without a mapping are there whole; those with tables of their own are if their
-mapping has whole: true. What a filter has changed or left out does not come back. What the
-database had refused does: of an entry that waits as a dead letter the last state is loaded.
+Spaces without a mapping are stored in full. Spaces with their own tables are stored in
+full if their mapping has whole: true. Data that a filter changed or dropped cannot be
+recovered. Changes that the database rejected can: for an entry with dead letters, the
+latest state is loaded.
 
-If the sink had not got everything, the command loads what is there, says what is missing,
-and ends with the status 1.
+If the sink was incomplete, the command loads what is there, reports what is missing,
+and exits with status 1.
 
-Load before the sink is defined in the new grid. Afterwards it says that it holds what
-another grid wrote, and spacegrid pump resync NAME has the new one go on from there. That
-replaces all that the sink holds, so load first whatever is still needed of it.
+Load before you define the sink in the new grid. The sink then reports that it holds
+another grid's data, and spacegrid pump resync NAME hands it over to the new grid. A
+resync replaces everything in the sink, so first load all that you still need.
 ` + loadRules,
 		Example: `  spacegrid sink load pg --config @pg.yaml`,
 		Args:    cobra.MinimumNArgs(1),
@@ -74,7 +75,7 @@ type postgresOrigin struct {
 }
 
 func (o postgresOrigin) survey(ctx context.Context) (*holding, error) {
-	h := holding{absent: "the sink had not been given them: what they held has to come from elsewhere"}
+	h := holding{absent: "the sink never received them: recover their entries from another source"}
 	var err error
 	if h.grid, err = o.w.Partitions(ctx); err != nil {
 		return nil, err

@@ -89,13 +89,13 @@ type termFlags struct {
 }
 
 func (f *termFlags) register(c *cobra.Command) {
-	c.Flags().StringArrayVar(&f.indexes, "index", nil, "index on a field, or on several: a,b (repeat for more indexes)")
-	c.Flags().StringArrayVar(&f.ordered, "ordered", nil, "the same, and the last field serves comparisons and ranges too")
-	c.Flags().StringArrayVar(&f.fields, "field", nil, "declare a field and its type, path:type (repeat for more fields)")
-	c.Flags().DurationVar(&f.claimLease, "claim-lease", 0, "how long a claim lasts that says nothing; 0 is 30s")
-	c.Flags().IntVar(&f.maxAttempts, "max-attempts", 0, "claims of an entry that may end without an ack; 0 is no limit")
-	c.Flags().StringVar(&f.deadLetter, "dead-letter", "", "space that an entry moves to after that")
-	c.Flags().Var(&f.memoryLimit, "memory-limit", "what the entries may take in memory, such as 64MiB: others rest in the stores until they are asked for by key, but for those with a lease, which stay; at least 64KiB for each partition, 0 is no limit")
+	c.Flags().StringArrayVar(&f.indexes, "index", nil, "index on a field, or on several: a,b (repeatable)")
+	c.Flags().StringArrayVar(&f.ordered, "ordered", nil, "like --index, but the last field also supports comparisons and ranges")
+	c.Flags().StringArrayVar(&f.fields, "field", nil, "declare a field and its type as path:type (repeatable)")
+	c.Flags().DurationVar(&f.claimLease, "claim-lease", 0, "default lease of a claim; 0 means 30s")
+	c.Flags().IntVar(&f.maxAttempts, "max-attempts", 0, "how many claims of an entry may end without an ack; 0 means no limit")
+	c.Flags().StringVar(&f.deadLetter, "dead-letter", "", "space that an entry moves to after --max-attempts")
+	c.Flags().Var(&f.memoryLimit, "memory-limit", "memory limit for entries, such as 64MiB, and at least 64KiB per partition; entries beyond it are evicted to the stores until requested by key, except those with a lease; 0 means no limit")
 }
 
 // parse returns the indexes and the declared fields.
@@ -165,10 +165,10 @@ func (a *app) spaceCreateCommand() *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&shape, "shape", "fields", "any, fields or bytes")
-	c.Flags().StringVar(&def.Key, "key", "", "field that an entry's key is taken from")
-	c.Flags().StringVar(&def.Group, "group", "", "field by whose value takes and claims hand entries out in order, one at a time; name it as --routing too")
-	c.Flags().StringVar(&def.Routing, "routing", "", "field whose text is the {tag} of every key, so that equal values lie together")
-	c.Flags().DurationVar(&def.Lease, "lease", 0, "lease of entries written without one; 0 is forever")
+	c.Flags().StringVar(&def.Key, "key", "", "field that supplies an entry's key")
+	c.Flags().StringVar(&def.Group, "group", "", "FIFO group field: takes and claims return entries with the same value in order, one at a time; pass it as --routing too")
+	c.Flags().StringVar(&def.Routing, "routing", "", "field whose text is the {tag} of every key, so that equal values share a partition")
+	c.Flags().DurationVar(&def.Lease, "lease", 0, "default lease of entries; 0 means no expiry")
 	terms.register(c)
 	return c
 }
@@ -181,10 +181,10 @@ func (a *app) spaceAlterCommand() *cobra.Command {
 	var change grid.Alteration
 	c := &cobra.Command{
 		Use:   "alter NAME",
-		Short: "Change indexes, declared fields and the terms of claims",
-		Long: `Change indexes, declared fields and the terms of claims of a space, all of what is
-given or nothing. A new index serves once every entry is in it; describe shows
-how far it is.`,
+		Short: "Change the indexes, declared fields and claim settings of a space",
+		Long: `Change the indexes, declared fields and claim settings of a space. The changes are
+applied atomically. A new index is used once it covers every entry; describe shows its
+progress.`,
 		Example: `  spacegrid space alter seats --ordered price --drop-index section
   spacegrid space alter jobs --claim-lease 5m --max-attempts 3 --dead-letter failed`,
 		Args: cobra.ExactArgs(1),
@@ -218,8 +218,8 @@ how far it is.`,
 		},
 	}
 	terms.register(c)
-	c.Flags().StringArrayVar(&change.DropIndexes, "drop-index", nil, "drop the index of this name (repeat for more)")
-	c.Flags().StringArrayVar(&change.DropFields, "drop-field", nil, "declare a field no more (repeat for more)")
+	c.Flags().StringArrayVar(&change.DropIndexes, "drop-index", nil, "drop the index with this name (repeatable)")
+	c.Flags().StringArrayVar(&change.DropFields, "drop-field", nil, "remove the declaration of a field (repeatable)")
 	return c
 }
 
@@ -262,7 +262,7 @@ func (a *app) describe(ctx context.Context, g *grid.Grid, d *space.Definition) e
 func (a *app) spaceDescribeCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "describe NAME",
-		Short: "Show how a space is defined",
+		Short: "Show the definition of a space",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
@@ -291,6 +291,6 @@ func (a *app) spaceDropCommand() *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&yes, "yes", false, "really drop it")
+	c.Flags().BoolVar(&yes, "yes", false, "confirm the drop")
 	return c
 }

@@ -84,13 +84,13 @@ func (a *app) statusCommand() *cobra.Command {
 	verify := false
 	c := &cobra.Command{
 		Use:   "status",
-		Short: "Show how the grid is: members, groups, leaders, entries",
-		Long: `Show how the grid is, with a line for each group on each member. Group 0 agrees on
-the cluster itself and has no partitions; the others hold the entries. The grid's
-alarms follow on standard error.
+		Short: "Show the state of the grid: members, groups, leaders, entries",
+		Long: `Show the state of the grid, with one line per group and member. Group 0 is the control
+group: it replicates the cluster's own state and has no partitions. The other groups
+hold the entries. Alarms follow on standard error.
 
-While there is no cluster it says what the members wait for, and waits with them
-until --timeout; spacegrid doctor does not wait.`,
+If the cluster has not formed yet, status reports what the members are waiting for and
+waits until --timeout; spacegrid doctor does not wait.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.withCluster(c.Context(), func(ctx context.Context, g *grid.Grid) error {
@@ -101,7 +101,7 @@ until --timeout; spacegrid doctor does not wait.`,
 			})
 		},
 	}
-	c.Flags().BoolVar(&verify, "verify", false, "have the replicas of every partition compared, and replaced where a majority disagrees with one; count misplaced entries")
+	c.Flags().BoolVar(&verify, "verify", false, "compare the replicas of every partition, replace any that disagree with the majority, and count misplaced entries")
 	return c
 }
 

@@ -15,9 +15,9 @@ func (a *app) membersCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "members",
 		Short: "List the members of the cluster",
-		Long: `List the members of the cluster. STATE is a member's place in the cluster, which it
-keeps while it is away. GOSSIP says whether it runs, as the others see it: they
-notice a member that died within some seconds.`,
+		Long: `List the members of the cluster. STATE is the membership state, which a member keeps
+while it is away. GOSSIP shows whether the other members consider it alive; they detect
+a dead member within a few seconds.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return a.WithGrid(c.Context(), a.members) },
 	}

@@ -16,36 +16,37 @@ import (
 func (a *app) storeCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "store",
-		Short: "Copy stores, check copies, and bring back what they hold",
-		Long: `Every member keeps a store: the entries of its partitions, with all definitions. A
-cluster that starts without logs starts from the stores.
+		Short: "Back up, verify and restore the members' stores",
+		Long: `Every member keeps a store: the entries of its partitions and all definitions. A cluster
+that starts without raft logs loads its data from the stores.
 
-To save a cluster, copy the store of every member, one after the other, while they
-run; then take the copies to another machine:
+To back up a running cluster, copy the store of each member in turn, then move the
+copies to another machine:
   spacegrid store snapshot /backup/m1 --addr HOST1:7381
   spacegrid store snapshot /backup/m2 --addr HOST2:7381
 
-To go back to it, stop all members, move their data folders away, restore a copy for
+To restore, stop all members, move their data directories aside, restore a copy for
 each, and start them under their old names:
   spacegrid store restore /backup/m1 data/m1
 
-What holds then: every partition is as it was at one moment, in the copy that has come
-furthest with it. That is after the first copy was begun, so everything acknowledged
-before is there, if the copies of all members are. Partitions need not be of the same
-moment: of a transaction over several of them that was under way, a part may be
-missing. To have all of one moment, let nobody write meanwhile. Claims are over.
-New versions and claim tokens are higher than all before the restore, unless the copies
-were made below level 7 (see spacegrid upgrade). A member that is started with an empty
-data folder takes its partitions from the others, as long as these have copies of all
-partitions.
+After a restore, each partition is in its state at a single point in time, taken from
+its most recent copy. That point is after the start of the first copy, so every write
+acknowledged before then is present, provided you restore the copies of all members.
+Different partitions may be from different points in time, so a cross-partition
+transaction that was in progress may be incomplete. For a consistent backup, stop writes
+while you copy.
 
-The store of a spacegrid writer is no such copy: it has the entries that it was fed
-with, and not what a grid needs to know of itself, so that it is refused. Its entries
-go into a grid that runs:
+Claims do not survive a restore. New versions and claim tokens are higher than all those
+before the restore, unless the copies were made below level 7 (see spacegrid upgrade). A
+member started with an empty data directory gets its partitions from the others,
+provided they have copies of all partitions.
+
+The store of a spacegrid writer cannot be restored this way: it holds the entries it
+received, but not the grid's metadata. Load its entries into a running grid instead:
   spacegrid store load data/archive
 
-A sink such as PostgreSQL may have gone further than the copies; it says so, and
-spacegrid pump resync brings it back to what the grid has.`,
+A sink such as PostgreSQL may be ahead of the copies. It reports that, and spacegrid
+pump resync resets it to the grid's contents.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
@@ -67,13 +68,12 @@ func (a *app) storeSnapshotCommand() *cobra.Command {
 	var member string
 	c := &cobra.Command{
 		Use:   "snapshot DIR",
-		Short: "Have a running member copy its store to a new folder on its machine",
-		Long: `Have the member at --addr copy its store to DIR, a path on the member's machine that
-must not exist. The member goes on meanwhile. The copy has everything that had been
-acknowledged before, as far as this member leads or had heard of it; it appears whole
-or not at all. On the file system of the store it takes next to no room and time,
-because files that do not change are shared; elsewhere they are copied, for which
---timeout may have to be longer.`,
+		Short: "Copy a running member's store to a new directory on its machine",
+		Long: `Make the member at --addr copy its store to DIR, a path on the member's machine that
+must not exist. The member keeps serving. The copy contains every previously
+acknowledged write that this member led or had received, and it appears atomically. On
+the store's own file system it takes almost no space or time, because immutable files
+are shared. Elsewhere the files are copied, which may need a longer --timeout.`,
 		Example: `  spacegrid store snapshot /backup/m1 --addr 127.0.0.1:7381`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -98,7 +98,7 @@ because files that do not change are shared; elsewhere they are copied, for whic
 			})
 		},
 	}
-	c.Flags().StringVar(&member, "member", "", "name of the member, if its address is not one that it tells others")
+	c.Flags().StringVar(&member, "member", "", "name of the member, if --addr is not its advertised address")
 	return c
 }
 
@@ -121,5 +121,5 @@ func (a *app) memberAsked(ctx context.Context, g *grid.Grid, name string) (grid.
 	if name != "" {
 		return "", fmt.Errorf("%w: no member is named %s: spacegrid members lists them", grid.ErrNotFound, name)
 	}
-	return "", cli.Usagef("no member calls %s its address: name one with --member", a.Flags.Addrs[0])
+	return "", cli.Usagef("no member advertises the address %s: name one with --member", a.Flags.Addrs[0])
 }

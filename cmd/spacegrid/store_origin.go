@@ -46,9 +46,9 @@ func (o *storeOrigin) survey(ctx context.Context) (*holding, error) {
 		return nil, err
 	}
 	first := o.copies[0]
-	h := holding{grid: first.grid, absent: "load the copies of all members at once, each of the others behind --with: together they have all partitions"}
+	h := holding{grid: first.grid, absent: "load the copies of all members in one command, naming the others with --with: together they have all partitions"}
 	if first.owner == store.Writer {
-		h.absent = "the writer had not been given them: what they held has to come from elsewhere"
+		h.absent = "the writer never received them: recover their entries from another source"
 		// Members' own stores have none: they take everything.
 		var err error
 		if h.letters, err = readLetters(ctx, writer.New(first.store, nil)); err != nil {

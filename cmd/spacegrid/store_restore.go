@@ -20,22 +20,22 @@ const memberLogsDir = "raft"
 func (a *app) storeRestoreCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "restore COPY DIR",
-		Short: "Put a copy into the new data folder of a member that does not run",
-		Long: `Put a copy into DIR, the data folder of a member that does not run, and check all of
-it. A copy that is damaged is refused, and DIR is left without a store. DIR must have
-neither a store nor logs: a member that has logs goes on with those. The copy itself
-stays as it is.
+		Short: "Restore a copy into the new data directory of a stopped member",
+		Long: `Restore a copy into DIR, the data directory of a stopped member, and verify it in full.
+A damaged copy is rejected, and DIR is left without a store. DIR must contain neither a
+store nor raft logs, because a member that has logs resumes from them. The copy is not
+modified.
 
-All members of the cluster have to start from copies, or from empty data folders:
-those that have logs are the cluster, and whoever joins them takes over what they
-have. spacegrid store --help says what holds after such a start.`,
+All members of the cluster must start from copies or from empty data directories. If any
+still have logs, they define the cluster's state, and members that join adopt it. See
+spacegrid store --help for the guarantees after a restore.`,
 		Example: `  spacegrid store restore /backup/m1 data/m1 && spacegrid serve --name m1 --dir data/m1`,
 		Args:    cobra.ExactArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
 			from, data := args[0], args[1]
 			switch _, err := os.Stat(filepath.Join(data, memberLogsDir)); {
 			case err == nil:
-				return cli.Usagef("%s has the logs of a member, who would go on with them: name a new data folder, or move that one away", data)
+				return cli.Usagef("%s contains raft logs, from which the member would resume: name a new data directory, or move this one away", data)
 			case !errors.Is(err, fs.ErrNotExist):
 				return err
 			}

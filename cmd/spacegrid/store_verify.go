@@ -100,11 +100,11 @@ func (a *app) storeVerifyCommand() *cobra.Command {
 	var parts bool
 	c := &cobra.Command{
 		Use:   "verify DIR",
-		Short: "Read all of a copy, or of the store of a member that does not run, and say what is there",
-		Long: `Read every byte of a store and check it: checksums, the form of every entry, and that
-each is where it belongs. Nothing is changed. Says how many entries there are in each
-space, and how far each partition has come. If anything is damaged, it is named and
-the exit status is 1.`,
+		Short: "Verify a copy, or the store of a stopped member, and summarize its contents",
+		Long: `Read a whole store and verify its checksums and the format and placement of every entry.
+The store is not modified. The command prints the number of entries in each space and
+the position of each partition. If it finds damage, it reports where and exits with
+status 1.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			dir := storeIn(args[0])
@@ -132,7 +132,7 @@ func (a *app) damagedStore(dir string, err error) error {
 	for _, line := range r.Damage {
 		a.Notef("error: %s", cli.Printable(line))
 	}
-	a.Notef("  nothing of %s is to be relied on: take another copy", cli.Printable(dir))
+	a.Notef("  do not rely on anything in %s: take another copy", cli.Printable(dir))
 	if a.Flags.Output == cli.OutputJSON {
 		if err := a.JSON(r); err != nil {
 			return err

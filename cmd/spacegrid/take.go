@@ -77,9 +77,9 @@ func (a *app) takeCommand() *cobra.Command {
 	}
 	filter.register(c)
 	condition.register(c, "if", "fail unless the entry meets this condition")
-	c.Flags().IntVar(&o.Limit, "limit", 1, "at most so many")
-	c.Flags().DurationVar(&o.Wait, "wait", 0, "wait so long for an entry")
-	c.Flags().BoolVar(&o.AllowScan, "allow-scan", false, "examine any number of entries if no index serves")
+	c.Flags().IntVar(&o.Limit, "limit", 1, "maximum number of entries")
+	c.Flags().DurationVar(&o.Wait, "wait", 0, "how long to wait for an entry")
+	c.Flags().BoolVar(&o.AllowScan, "allow-scan", false, "allow an unlimited scan if no index applies")
 	return c
 }
 

@@ -11,20 +11,20 @@ import (
 
 func (a *app) tokenCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "token", Short: "Make and remove the tokens with which applications log in",
-		Long: `A token has the rights of its user. A user may have several, so that one can be
-replaced without a gap: add the next, hand it out, remove the old one.`,
+		Use: "token", Short: "Create and remove login tokens for applications",
+		Long: `A token has the rights of its user. A user may have several tokens, so you can rotate
+them without downtime: add a new one, deploy it, then remove the old one.`,
 	}
 	q := access.Request{Verb: access.AddToken}
-	add := &cobra.Command{Use: "add USER", Short: "Print a new token", Args: cobra.ExactArgs(1), RunE: func(c *cobra.Command, args []string) error {
+	add := &cobra.Command{Use: "add USER", Short: "Create a token and print it", Args: cobra.ExactArgs(1), RunE: func(c *cobra.Command, args []string) error {
 		q.Name = args[0]
 		return a.administer(c.Context(), q)
 	}}
-	add.Flags().DurationVar(&q.Life, "expires", 0, "how long it holds (default: until it is removed)")
-	add.Flags().StringVar(&q.Note, "note", "", "what it is for")
+	add.Flags().DurationVar(&q.Life, "expires", 0, "how long the token is valid (default: until it is removed)")
+	add.Flags().StringVar(&q.Note, "note", "", "description of the token's purpose")
 	c.AddCommand(add,
-		&cobra.Command{Use: "list", Short: "List the tokens by their ids", Args: cobra.NoArgs, RunE: a.listTokens},
-		&cobra.Command{Use: "remove ID", Short: "Remove a token; its logins end", Args: cobra.ExactArgs(1), RunE: func(c *cobra.Command, args []string) error {
+		&cobra.Command{Use: "list", Short: "List the tokens by id", Args: cobra.NoArgs, RunE: a.listTokens},
+		&cobra.Command{Use: "remove ID", Short: "Remove a token and end its sessions", Args: cobra.ExactArgs(1), RunE: func(c *cobra.Command, args []string) error {
 			return a.administer(c.Context(), access.Request{Verb: access.RemoveToken, Name: args[0]})
 		}},
 	)

@@ -39,17 +39,17 @@ const (
 func (a *app) upgradeCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "upgrade",
-		Short: "See how far an upgrade of the members is, and finish it",
-		Long: `Members are upgraded one after the other: stop one, start it with the newer release,
-wait until it is ready, go on with the next. Until the upgrade is finished they write what
-the release before can read, and each can go back to it.`,
+		Short: "Show the progress of a rolling upgrade, and finish it",
+		Long: `Upgrade members one at a time: stop one, start it with the newer release, wait until it
+is ready, then continue with the next. Until you finish the upgrade, members write data
+that the previous release can read, so each can be rolled back.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	c.AddCommand(
 		&cobra.Command{
 			Use:   "status",
-			Short: "Show which member runs what, and what is missing",
+			Short: "Show which release each member runs, and what remains to be done",
 			Args:  cobra.NoArgs,
 			RunE: func(c *cobra.Command, _ []string) error {
 				return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
@@ -63,7 +63,7 @@ the release before can read, and each can go back to it.`,
 		},
 		&cobra.Command{
 			Use:   "finish",
-			Short: "Use what the newer release brings; no member can go back afterwards",
+			Short: "Enable the newer release's features; members cannot be rolled back afterwards",
 			Args:  cobra.NoArgs,
 			RunE: func(c *cobra.Command, _ []string) error {
 				return a.WithGrid(c.Context(), a.finishUpgrade)
@@ -170,7 +170,7 @@ func (v *upgradeView) words() []string {
 	for _, m := range v.Members {
 		switch m.State {
 		case memberAway:
-			lines = append(lines, fmt.Sprintf("%s does not answer: start it, with an empty folder if what it had is gone", m.Name))
+			lines = append(lines, fmt.Sprintf("%s does not answer: start it, with an empty data directory if its data is lost", m.Name))
 		case memberOlder:
 			lines = append(lines, fmt.Sprintf("%s runs an earlier release: stop it, and start it with the newer one", m.Name))
 		}

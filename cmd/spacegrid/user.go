@@ -16,21 +16,21 @@ import (
 
 func (a *app) userCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "user", Short: "Say who may do what in a closed grid",
-		Long: `A user has rules, which add up, and a password, tokens or both.
+		Use: "user", Short: "Manage the users and permissions of a secured grid",
+		Long: `A user has a set of rules, which are additive, and a password, tokens or both.
 
   read:SPACE      read, query, aggregate, watch
-  take:SPACE      and take, delete, claim
-  write:SPACE     and write, change, clear
-  own:SPACE       and create, alter, drop the space
+  take:SPACE      also take, delete, claim
+  write:SPACE     also write, change, clear
+  own:SPACE       also create, alter, drop the space
   call:UNIT       call the handlers of a unit
-  monitor         look at members, sinks and metrics
-  operate         and change them
-  grant           users, tokens and join tokens
+  monitor         view members, sinks and metrics
+  operate         also change them
+  grant           manage users, tokens and join tokens
   admin           all of these
 
-A name may end in *. LEVEL:SPACE:PREFIX* is for the keys that begin so.
-Beside a member, --admin DIR needs no login.`,
+A name may end in *. LEVEL:SPACE:PREFIX* applies only to keys with that prefix. On a
+member's machine, --admin DIR needs no login.`,
 		Example: `  spacegrid user add shop 'own:orders*' 'write:default:cart:*' --admin data`,
 	}
 	alter := func(use, short string, args cobra.PositionalArgs, fill func(q *access.Request, rest []string) error) *cobra.Command {
@@ -43,7 +43,7 @@ Beside a member, --admin DIR needs no login.`,
 		}}
 	}
 	var withPassword bool
-	add := alter("add NAME [RULE...]", "Add a user, and print a token for it unless it gets a password", cobra.MinimumNArgs(1), func(q *access.Request, rules []string) (err error) {
+	add := alter("add NAME [RULE...]", "Add a user, and print a token for it unless you set a password", cobra.MinimumNArgs(1), func(q *access.Request, rules []string) (err error) {
 		q.Verb = access.AddUser
 		if q.Grant, err = access.ParseRules(rules...); err == nil && withPassword {
 			q.Password, err = a.newPassword()
@@ -55,26 +55,26 @@ Beside a member, --admin DIR needs no login.`,
 		return func(q *access.Request, _ []string) error { q.Disabled = &disabled; return nil }
 	}
 	c.AddCommand(add,
-		alter("grant NAME RULE...", "Give a user more rules", cobra.MinimumNArgs(2), func(q *access.Request, rules []string) (err error) {
+		alter("grant NAME RULE...", "Grant rules to a user", cobra.MinimumNArgs(2), func(q *access.Request, rules []string) (err error) {
 			q.Grant, err = access.ParseRules(rules...)
 			return err
 		}),
-		alter("revoke NAME RULE...", "Take rules from a user, also on open connections", cobra.MinimumNArgs(2), func(q *access.Request, rules []string) (err error) {
+		alter("revoke NAME RULE...", "Revoke rules from a user, including on open connections", cobra.MinimumNArgs(2), func(q *access.Request, rules []string) (err error) {
 			q.Revoke, err = access.ParseRules(rules...)
 			return err
 		}),
-		alter("passwd NAME", "Set a password from standard input; logins with the old one end", cobra.ExactArgs(1), func(q *access.Request, _ []string) (err error) {
+		alter("passwd NAME", "Set a password from standard input, and end sessions that used the old one", cobra.ExactArgs(1), func(q *access.Request, _ []string) (err error) {
 			q.Password, err = a.newPassword()
 			return err
 		}),
-		alter("disable NAME", "End all logins of a user, and refuse new ones", cobra.ExactArgs(1), disable(true)),
-		alter("enable NAME", "Let a disabled user in again", cobra.ExactArgs(1), disable(false)),
-		alter("remove NAME", "Remove a user with its tokens", cobra.ExactArgs(1), func(q *access.Request, _ []string) error {
+		alter("disable NAME", "End all sessions of a user and reject new logins", cobra.ExactArgs(1), disable(true)),
+		alter("enable NAME", "Re-enable a disabled user", cobra.ExactArgs(1), disable(false)),
+		alter("remove NAME", "Remove a user and its tokens", cobra.ExactArgs(1), func(q *access.Request, _ []string) error {
 			q.Verb = access.RemoveUser
 			return nil
 		}),
 		a.usersCommand("list", "List the users with their rules", access.List),
-		a.usersCommand("whoami", "Show who has logged in, with which rules", access.WhoAmI),
+		a.usersCommand("whoami", "Show the current user and its rules", access.WhoAmI),
 	)
 	return c
 }
@@ -102,7 +102,7 @@ func (a *app) administer(ctx context.Context, q access.Request) error {
 	case a.Flags.Output == cli.OutputJSON:
 		return a.JSON(answer)
 	case answer.Secret != "":
-		a.Notef("a token of %s, shown this once:", q.Name)
+		a.Notef("token for %s, shown only once:", q.Name)
 		fmt.Fprintln(a.Out, answer.Secret)
 	}
 	return nil

@@ -48,13 +48,14 @@ func (a *app) watchCommand() *cobra.Command {
 	var f watchFlags
 	c := &cobra.Command{
 		Use:   "watch SPACE…",
-		Short: "Print what happens in spaces, as it happens",
-		Long: `Watch prints every committed change of one space, of several or, with --all, of
-every one, in the order of each partition. With -o json each line has a cursor, at
-which --from goes on, through any member, without missing anything.
+		Short: "Print the changes in spaces as they happen",
+		Long: `Watch prints every committed change in one or more spaces, or in all of them with --all.
+Changes are ordered within each partition. With -o json, each line includes a cursor.
+Pass it to --from to resume on any member without missing a change.
 
-A watch of one space ends with status 3 when that space is dropped. A watch of several
-prints "dropped" for each partition, and follows a new space of the same name.`,
+A watch on a single space exits with status 3 when that space is dropped. A watch on
+several spaces prints "dropped" for each partition, and follows a new space of the
+same name.`,
 		Example: `  spacegrid watch default
   spacegrid watch seats --snapshot --match '{"row":1}' -o json
   spacegrid watch orders seats --from "$cursor" --once -o json`,
@@ -86,13 +87,13 @@ prints "dropped" for each partition, and follows a new space of the same name.`,
 			return a.printEvents(c.Context(), w, &f)
 		},
 	}
-	c.Flags().BoolVar(&f.snapshot, "snapshot", false, "begin with the entries that are there")
-	c.Flags().StringVar(&f.from, "from", "", "continue at a cursor")
+	c.Flags().BoolVar(&f.snapshot, "snapshot", false, "print the existing entries first")
+	c.Flags().StringVar(&f.from, "from", "", "resume from a cursor")
 	f.filter.register(c)
-	c.Flags().BoolVar(&f.all, "all", false, "watch all spaces, also those that are created meanwhile")
-	c.Flags().BoolVar(&f.claims, "claims", false, "show claims and releases of entries too")
-	c.Flags().BoolVar(&f.once, "once", false, "end when everything that has happened is shown")
-	c.Flags().IntVar(&f.limit, "limit", 0, "end after so many events; 0 goes on until interrupted")
+	c.Flags().BoolVar(&f.all, "all", false, "watch all spaces, including those created later")
+	c.Flags().BoolVar(&f.claims, "claims", false, "also show claims and releases of entries")
+	c.Flags().BoolVar(&f.once, "once", false, "exit after catching up with all changes so far")
+	c.Flags().IntVar(&f.limit, "limit", 0, "exit after this many events; 0 runs until interrupted")
 	return c
 }
 

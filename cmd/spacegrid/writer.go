@@ -36,11 +36,11 @@ func (a *app) writerCommand() *cobra.Command {
 	var f writerFlags
 	c := &cobra.Command{
 		Use:   "writer",
-		Short: "Keep what a sink gets in a process and a folder of its own",
-		Long: `A writer keeps the changes of a grid in a store of its own, wherever it runs: its
-disk and its memory are not the members'. It is fed as a sink of kind writer, with
-all spaces or some; a grid may have several. A writer that was away gets what it
-missed, or an image if that is no longer kept.`,
+		Short: "Run a separate process that stores the changes of a sink in its own directory",
+		Long: `A writer keeps a grid's changes in its own store. It can run on any machine, and does
+not use the members' disk or memory. It receives changes as a sink of kind writer, for
+all spaces or selected ones; a grid may have several writers. After an outage, a writer
+receives the changes it missed, or a snapshot if they are no longer kept.`,
 		Example: `  spacegrid writer --dir data/archive
   spacegrid sink add archive --kind writer --config 'address: 127.0.0.1:7390' --space orders`,
 		Args: cobra.NoArgs,
@@ -55,8 +55,8 @@ missed, or an image if that is no longer kept.`,
 		},
 	}
 	p := c.Flags()
-	p.StringVar(&f.dir, "dir", "", "data folder")
-	p.StringVar(&f.listen, "listen", sinkkinds.DefaultWriter, "address for the members")
+	p.StringVar(&f.dir, "dir", "", "data directory")
+	p.StringVar(&f.listen, "listen", sinkkinds.DefaultWriter, "address that members connect to")
 	f.joining.Register(p)
 	p.BoolVar(&f.insecure, "insecure", false, "listen beyond loopback without TLS, for an open grid")
 	p.StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")
@@ -75,11 +75,11 @@ func (a *app) runWriter(ctx context.Context, f *writerFlags) (err error) {
 		return err
 	}
 	if err := folder.MakePrivate(nil, f.dir); err != nil {
-		return fmt.Errorf("data folder: %w", err)
+		return fmt.Errorf("data directory: %w", err)
 	}
 	s, err := store.OpenAnew(store.Config{Dir: filepath.Join(f.dir, writerStoreDir), Logger: log, OnFatal: func(err error) {
 		a.Notef("error: %v", err)
-		a.Notef("  free or replace the disk and start the writer again: what it lacks is still with the members")
+		a.Notef("  free or replace the disk and start the writer again: the members still have the changes that it is missing")
 		os.Exit(cli.ExitError)
 	}})
 	if err != nil {
@@ -102,7 +102,7 @@ func (a *app) runWriter(ctx context.Context, f *writerFlags) (err error) {
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
-	a.Notef("writer  members %s  folder %s", l.Addr(), f.dir)
+	a.Notef("writer  members %s  directory %s", l.Addr(), f.dir)
 	<-ctx.Done()
 	a.Notef("stopping")
 	return server.Close()

@@ -25,10 +25,10 @@ func checkWriterFolder(dir string) error {
 		members = owner == store.Member
 	}
 	if err != nil {
-		return fmt.Errorf("data folder %s: %w", dir, err)
+		return fmt.Errorf("data directory %s: %w", dir, err)
 	}
 	if members {
-		return fmt.Errorf("%s is the data folder of a member (start that with spacegrid serve --dir %s, and give the writer a folder of its own)", dir, dir)
+		return fmt.Errorf("%s is the data directory of a member (start that with spacegrid serve --dir %s, and give the writer its own directory)", dir, dir)
 	}
 	return nil
 }
@@ -68,10 +68,10 @@ func (o *writerOwner) admit(g remote.Greeting) error {
 	}
 	var kept feed
 	if err := json.Unmarshal(b, &kept); err != nil {
-		return fmt.Errorf("the store does not say what it is fed with: %w", err)
+		return fmt.Errorf("the store does not record which sink it belongs to: %w", err)
 	}
 	if kept != offered {
-		return fmt.Errorf("its folder belongs to %s, not to %s (run another writer, with an empty folder)", &kept, &offered)
+		return fmt.Errorf("its directory belongs to %s, not to %s (run another writer, with an empty directory)", &kept, &offered)
 	}
 	return nil
 }

@@ -66,7 +66,7 @@ type Envelope struct {
 }
 
 // ErrOpen is the answer of an open grid to any Request.
-var ErrOpen = invalid("this grid is open: it has no users and no certificates", "docs/security.md says how to close it")
+var ErrOpen = invalid("this grid is open: it has no users and no certificates", "docs/security.md explains how to secure it")
 
 // Answer is the reply to a Request.
 type Answer struct {
@@ -185,7 +185,7 @@ func (g *Gate) spread(ctx context.Context, takes bool) ([]string, error) {
 			return unreached, nil
 		}
 		if !backoff.Pause(ctx, reviewEvery) {
-			return unreached, fmt.Errorf("the change is made, but %s may not obey it for %v: %w", strings.Join(unreached, ", "), trustTime, ctx.Err())
+			return unreached, fmt.Errorf("the change is made, but %s may not enforce it for %v: %w", strings.Join(unreached, ", "), trustTime, ctx.Err())
 		}
 	}
 }

@@ -134,7 +134,7 @@ func (g *Gate) Run(ctx context.Context) {
 // meanwhile: a change, even of nothing, begins an edition, and subscribers of two editions share no watch.
 func firstRoster(r *roster) error {
 	if len(r.Changes) > 0 {
-		return errors.New("access: there is a roster already")
+		return errors.New("access: a user table already exists")
 	}
 	return nil
 }
@@ -167,7 +167,7 @@ func (g *Gate) Sync() {
 	}
 	var err error
 	if e.roster, err = parseRoster(e.text); err != nil {
-		g.cfg.Logger.Error("no user is let in", "err", err)
+		g.cfg.Logger.Error("all logins are rejected", "err", err)
 		e.roster = &roster{}
 	}
 	var doubt error
@@ -206,5 +206,5 @@ func (e *edition) fill(now time.Time, doubt error) {
 }
 
 func (g *Gate) errStale() error {
-	return fmt.Errorf("%w: this member is cut off from the others and cannot know who may do what", g.cfg.Unavailable)
+	return fmt.Errorf("%w: this member is cut off from the others and cannot check permissions", g.cfg.Unavailable)
 }

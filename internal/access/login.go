@@ -65,7 +65,7 @@ func (g *Gate) identify(ctx context.Context, e *edition, w *Who, name, secret st
 		}
 		w.user, w.credential = t.User, t.Hash
 		if e.passes[t.Hash] == nil || name != "" && name != "default" && name != t.User {
-			return errors.New("the token has expired, or its user is disabled or another one")
+			return errors.New("the token has expired, its user is disabled, or it belongs to another user")
 		}
 		return nil
 	}

@@ -76,13 +76,13 @@ func hashToken(secret string) string {
 func parseRoster(text string) (*roster, error) {
 	r := &roster{Users: map[string]*user{}, Tokens: map[string]*token{}}
 	if err := json.Unmarshal([]byte(cmp.Or(text, "{}")), r); err != nil {
-		return nil, fmt.Errorf("access: the users of this grid do not read: %w", err)
+		return nil, fmt.Errorf("access: cannot decode the users of this grid: %w", err)
 	}
 	return r, nil
 }
 
 func noUser(name string) error {
-	return &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("there is no user %.64q", name), Hint: "spacegrid user list shows those there are"}
+	return &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("there is no user %.64q", name), Hint: "spacegrid user list shows the existing users"}
 }
 
 // setUser carries out a request that adds or changes a user. hash is that of its password.
@@ -95,7 +95,7 @@ func (r *roster) setUser(q *Request, hash string) error {
 	case q.Verb == AlterUser:
 		return noUser(q.Name)
 	case !userName.MatchString(q.Name):
-		return invalid(fmt.Sprintf("%.64q is no name for a user", q.Name), "use up to 64 letters, digits, '_', '.', '@' and '-'")
+		return invalid(fmt.Sprintf("%.64q is not a valid user name", q.Name), "use up to 64 letters, digits, '_', '.', '@' and '-'")
 	default:
 		u = &user{Disabled: q.Verb == PutUser}
 		r.Users[q.Name] = u
@@ -138,7 +138,7 @@ func (r *roster) addToken(q *Request, by string, now time.Time) (string, error) 
 	case r.Users[q.Name] == nil:
 		return "", noUser(q.Name)
 	case q.Life < 0 || len(q.Note) > maxNoteBytes:
-		return "", invalid(fmt.Sprintf("a token expires in the future, and its note has at most %d bytes", maxNoteBytes), "")
+		return "", invalid(fmt.Sprintf("a token must expire in the future, and its note may have at most %d bytes", maxNoteBytes), "")
 	}
 	maps.DeleteFunc(r.Tokens, func(_ string, t *token) bool { return t.expired(now) })
 	t := Token{ID: strings.ToLower(rand.Text()[:12]), User: q.Name, Note: q.Note, By: by, Created: now.UTC().Truncate(time.Second)}
@@ -152,7 +152,7 @@ func (r *roster) addToken(q *Request, by string, now time.Time) (string, error) 
 
 func (r *roster) removeToken(id string) error {
 	if r.Tokens[id] == nil {
-		return &space.Error{Code: space.CodeNotFound, Detail: "there is no token with this id", Hint: "spacegrid token list shows those there are"}
+		return &space.Error{Code: space.CodeNotFound, Detail: "there is no token with this id", Hint: "spacegrid token list shows the existing tokens"}
 	}
 	delete(r.Tokens, id)
 	return nil

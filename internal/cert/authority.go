@@ -39,7 +39,7 @@ type authority struct {
 // if there is an authority in it already.
 func NewAuthority(dir string) error {
 	if Present(dir) {
-		return fmt.Errorf("cert: %s has an authority already (name another folder)", dir)
+		return fmt.Errorf("cert: %s has an authority already (name another directory)", dir)
 	}
 	key, keyPEM, err := newKey()
 	if err != nil {

@@ -205,8 +205,8 @@ func TestFilesAreTriedFirst(t *testing.T) {
 			files
 			alarm string
 		}{
-			{files{leafFile: "half a file"}, "no pair"},
-			{files{leafFile: s.issue(s.first, id, now)[leafFile]}, "no pair"},
+			{files{leafFile: "half a file"}, "not a key pair"},
+			{files{leafFile: s.issue(s.first, id, now)[leafFile]}, "not a key pair"},
 			{s.issue(s.first, id, now.Add(-100*day)), "expired"},
 			{s.issue(s.first, Identity{Member, "c", "m3"}, now), "--name"},
 			{s.issue(other, id, now), "none of the authorities"},

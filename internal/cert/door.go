@@ -30,10 +30,10 @@ type doorPair struct {
 func (k *Keeper) loadDoor(certFile, keyFile string) error {
 	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
 	if err != nil {
-		return fmt.Errorf("%s and %s are no pair: %w", certFile, keyFile, err)
+		return fmt.Errorf("%s and %s are not a key pair: %w", certFile, keyFile, err)
 	}
 	if now := time.Now(); now.Before(pair.Leaf.NotBefore) || now.After(pair.Leaf.NotAfter) {
-		return fmt.Errorf("%s holds from %v to %v (replace it, or set the clock)", certFile, pair.Leaf.NotBefore, pair.Leaf.NotAfter)
+		return fmt.Errorf("%s is valid from %v to %v (replace it, or set the clock)", certFile, pair.Leaf.NotBefore, pair.Leaf.NotAfter)
 	}
 	k.door.Store(&doorPair{certFile, keyFile, pair})
 	return nil

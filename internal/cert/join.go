@@ -76,9 +76,9 @@ func (k *Keeper) Invite(role Role, uses int, life time.Duration) (string, error)
 	h := k.held.Load()
 	switch {
 	case h.signer == nil:
-		return "", errors.New("the certificates of this grid are issued elsewhere: get one there and start the newcomer with --certs")
+		return "", errors.New("the certificates of this grid are issued externally: get one from that authority and start the new process with --certs")
 	case role != Member && role != Writer, uses < 1, uses > maxUses, life <= 0, life > maxJoinTime:
-		return "", fmt.Errorf("a join token is for 1 to %d members or writers, and holds for at most %v", maxUses, maxJoinTime)
+		return "", fmt.Errorf("a join token is for 1 to %d members or writers, and is valid for at most %v", maxUses, maxJoinTime)
 	}
 	t := joinToken{authority: sha256.Sum256(h.signer.cert.Raw), addr: k.cfg.Members()[0]}
 	rand.Read(t.secret[:])
@@ -90,7 +90,7 @@ func (k *Keeper) Invite(role Role, uses int, life time.Duration) (string, error)
 	case 0:
 		all.byHash = map[[sha256.Size]byte]*invitation{}
 	case maxInvited:
-		return "", fmt.Errorf("this member has made %d join tokens that still hold: ask another one", maxInvited)
+		return "", fmt.Errorf("this member has issued %d join tokens that are still valid: ask another member", maxInvited)
 	}
 	all.byHash[sha256.Sum256(hex.AppendEncode(nil, t.secret[:]))] = &invitation{role: role, until: time.Now().Add(life), uses: uses}
 	return t.encode(), nil

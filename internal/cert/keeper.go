@@ -148,7 +148,7 @@ func (k *Keeper) try(f files) (h *holding, err error) {
 		}
 	}
 	if h.pair, err = tls.X509KeyPair([]byte(leaf), []byte(leafKey)); err != nil {
-		return nil, fmt.Errorf("%s and %s are no pair: %w", leafFile, leafKeyFile, err)
+		return nil, fmt.Errorf("%s and %s are not a key pair: %w", leafFile, leafKeyFile, err)
 	}
 	chain, err := parseCerts(leaf)
 	if err != nil {

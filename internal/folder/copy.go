@@ -12,7 +12,7 @@ import (
 )
 
 // ErrExists is returned by Copy when there is something at the place of the copy.
-var ErrExists = errors.New("folder: there is something at this path (name one that does not exist)")
+var ErrExists = errors.New("folder: the path already exists (name one that does not exist)")
 
 // Copy makes a folder at dir, which must not exist, that holds everything that was
 // committed before the call, and returns when it is on disk. Who reads and writes
@@ -27,7 +27,7 @@ func (f *Folder) Copy(ctx context.Context, dir string) error {
 	dir = fsys.PathJoin(dir) // without a slash at its end
 	begun := dir + unfinished
 	if within(fsys, dir, f.failure.dir) {
-		return fmt.Errorf("folder: copy: %s is inside of %s, which holds nothing else (name another path)", dir, f.failure.dir)
+		return fmt.Errorf("folder: copy: %s is inside %s, which must hold nothing else (name another path)", dir, f.failure.dir)
 	}
 	f.copying.Lock()
 	defer f.copying.Unlock()

@@ -31,7 +31,7 @@ var (
 	// that makes every later Open fail with the same error.
 	ErrDamaged = errors.New("folder: damaged")
 	// ErrManyAside is returned by SetAside when KeptAside folders are there.
-	ErrManyAside = errors.New("folder: damaged again and again (replace the disk, or check it and remove the folders set aside)")
+	ErrManyAside = errors.New("folder: damaged repeatedly (replace the disk, or check it and remove the directories that were set aside)")
 	errNotMarked = errors.New("folder: not marked as damaged")
 )
 
@@ -151,7 +151,7 @@ func countAside(fsys vfs.FS, root string) (last, count int, err error) {
 		return 0, 0, nil
 	}
 	if err != nil {
-		return 0, 0, fmt.Errorf("folder: look for folders set aside: %w", err)
+		return 0, 0, fmt.Errorf("folder: look for directories set aside: %w", err)
 	}
 	for _, name := range names {
 		digits, ok := strings.CutPrefix(name, fsys.PathBase(root)+asideInfix)

@@ -40,7 +40,7 @@ const (
 var (
 	// ErrLocked is returned when another process, or another Folder of this one,
 	// has the folder open.
-	ErrLocked = errors.New("folder: in use by another process (stop it, or give this member a data folder of its own)")
+	ErrLocked = errors.New("folder: in use by another process (stop it, or give this member its own data directory)")
 	// ErrNewerFormat is matched by every error that says that a newer program wrote the
 	// folder, or something in it. That is no damage: the folder is neither marked nor set
 	// aside, and what it holds stays as it is.
@@ -48,7 +48,7 @@ var (
 		"(start that version again, or restore a copy that this one can read)")
 	// ErrForeign is returned when the folder holds something else, or nothing
 	// when it is opened for reading only. It is left as it is.
-	ErrForeign = errors.New("folder: holds something else (check the path, or choose an empty folder)")
+	ErrForeign = errors.New("folder: holds something else (check the path, or choose an empty directory)")
 	// ErrDamagedFormat is returned when the format file cannot be understood.
 	// The folder is left as it is.
 	ErrDamagedFormat = fmt.Errorf("%w format file", ErrDamaged)

@@ -355,7 +355,7 @@ func (l *ledger) close(failed bool) error {
 	return errors.Join(err, l.mu.file.Close())
 }
 
-var errLedgerEnded = errors.New("the folder is closed")
+var errLedgerEnded = errors.New("the directory is closed")
 
 // sync writes a slot and makes it durable. Then the other one is next.
 func (l *ledger) sync() error {

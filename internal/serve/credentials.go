@@ -26,9 +26,9 @@ var CredentialFlags = []string{"user", "password-file", "token-file", "ca"}
 
 // Register adds the flags.
 func (c *Credentials) Register(p *pflag.FlagSet) {
-	p.StringVar(&c.user, "user", "", "user of a closed grid; also from $SPACEGRID_USER")
-	p.StringVar(&c.passwordFile, "password-file", "", "file with its password; or the password in $SPACEGRID_PASSWORD")
-	p.StringVar(&c.tokenFile, "token-file", "", "file with a token, in place of user and password; or the token in $SPACEGRID_TOKEN")
+	p.StringVar(&c.user, "user", "", "user name for a secured grid; also from $SPACEGRID_USER")
+	p.StringVar(&c.passwordFile, "password-file", "", "file that contains the password; or set $SPACEGRID_PASSWORD")
+	p.StringVar(&c.tokenFile, "token-file", "", "file that contains a token, instead of user and password; or set $SPACEGRID_TOKEN")
 	p.StringVar(&c.ca, "ca", "", "the grid's ca.crt; also from $SPACEGRID_CA")
 }
 

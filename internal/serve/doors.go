@@ -112,7 +112,7 @@ func (d *doors) announceClose(delay time.Duration, log *slog.Logger) {
 	if delay <= 0 {
 		return
 	}
-	log.Info("serving on while load balancers turn away; another signal ends the wait", "delay", delay)
+	log.Info("still serving while load balancers drain this member; send another signal to stop waiting", "delay", delay)
 	select {
 	case <-time.After(delay):
 	case <-again.Done():

@@ -49,37 +49,37 @@ type Flags struct {
 // Register gives the flags to a command.
 func (f *Flags) Register(c *cobra.Command) {
 	p := c.Flags()
-	p.StringVar(&f.Config.Name, "name", "", "the member's name, unique and stable; drawn once if empty")
-	p.StringVar(&f.Config.Dir, "dir", "", "data folder; without one nothing is kept")
-	p.StringVar(&f.durability, "durability", "", "disk: acknowledge after a majority has synced; memory: after a majority has it, and if all fail at once the last moment is lost (default: disk with --dir)")
+	p.StringVar(&f.Config.Name, "name", "", "the member's name, unique and stable; generated once if empty")
+	p.StringVar(&f.Config.Dir, "dir", "", "data directory; without one, nothing is persisted")
+	p.StringVar(&f.durability, "durability", "", "disk: acknowledge after a majority has synced; memory: after a majority has received the write, so the latest writes are lost if all fail at once (default: disk with --dir)")
 	p.StringSliceVar(&f.Config.Join, "join", nil, "gossip addresses of other members")
-	p.IntVar(&f.Config.Expect, "expect", 1, "how many members form the cluster together")
-	p.StringVar(&f.Config.Cluster, "cluster", "", "name that keeps clusters apart")
-	p.StringVar(&f.Config.Zone, "zone", "", "members of one zone may fail together")
-	p.IntVar(&f.Config.Partitions, "partitions", 0, "partitions of a new cluster, fixed for its life; 64 if up to eight members form it (default 256)")
-	p.IntVar(&f.Config.Copies, "copies", 0, "replicas of every partition of a new cluster (default 3)")
-	p.IntVar(&f.Config.Groups, "groups", 0, "groups that agree on the writes of a new cluster; fewer suit members that share a machine (default: one for each member)")
-	p.BoolVar(&f.Config.AcceptLoss, "accept-loss", false, "start cold without members that do not report; what only they had is lost")
+	p.IntVar(&f.Config.Expect, "expect", 1, "number of members that form the initial cluster")
+	p.StringVar(&f.Config.Cluster, "cluster", "", "cluster name, which keeps separate clusters from merging")
+	p.StringVar(&f.Config.Zone, "zone", "", "failure domain: members in one zone may fail together")
+	p.IntVar(&f.Config.Partitions, "partitions", 0, "number of partitions in a new cluster, which cannot be changed later; 64 if up to eight members form it (default 256)")
+	p.IntVar(&f.Config.Copies, "copies", 0, "replicas per partition in a new cluster (default 3)")
+	p.IntVar(&f.Config.Groups, "groups", 0, "number of raft groups in a new cluster; use fewer if members share a machine (default: one per member)")
+	p.BoolVar(&f.Config.AcceptLoss, "accept-loss", false, "cold start without waiting for missing members; data that only they had is lost")
 	p.IntVar(&f.portBase, "port-base", portBase, "first of four ports on loopback: RESP, HTTP, members, gossip")
 	p.StringVar(&f.Config.RESP, "resp", "", "address for Redis clients (default from --port-base; - for none)")
 	p.BoolVar(&f.atomicMSET, "atomic-mset", false, "run an MSET over several partitions as a transaction: atomic, but slower and limited to 1,024 keys and 1 MiB")
 	p.StringVar(&f.Config.HTTP, "http", "", "address for HTTP and WebSocket (default from --port-base; - for none)")
 	p.StringVar(&f.Config.Listen, "listen", "", "address for members and remote clients (default from --port-base)")
-	p.StringVar(&f.Config.Gossip, "gossip", "", "address for membership (default from --port-base)")
-	p.StringVar(&f.Config.Advertise, "advertise", "", "host at which members and clients reach this member, if not the one listened on; the ports of --port-base then listen on all addresses")
+	p.StringVar(&f.Config.Gossip, "gossip", "", "address for membership gossip (default from --port-base)")
+	p.StringVar(&f.Config.Advertise, "advertise", "", "host at which members and clients reach this member, if it differs from the listen address; the ports of --port-base then listen on all addresses")
 	p.StringSliceVar(&f.origins, "allow-origin", nil, "origins, such as https://shop.example, whose pages may use HTTP and WebSocket")
-	p.StringSliceVar(&f.hosts, "allow-host", nil, "names and addresses, without port, under which HTTP is answered, and for the certificate of a closed member (default: any, but on loopback only localhost)")
-	p.Func("drain-delay", "`duration` for which a member that is asked to stop fails /readyz and serves on (default: 5s if HTTP listens beyond loopback, else 0s)", func(s string) error {
+	p.StringSliceVar(&f.hosts, "allow-host", nil, "host names and addresses, without port, that HTTP accepts and that a secured member's certificate covers (default: any, but only localhost on loopback)")
+	p.Func("drain-delay", "`duration` for which a stopping member fails /readyz but keeps serving (default: 5s if HTTP listens beyond loopback, else 0s)", func(s string) error {
 		d, err := time.ParseDuration(s)
 		f.DrainDelay = &d
 		return err
 	})
-	p.StringVar(&f.Config.Source, "source", "", "address that connections to other members are bound to (default: the system's choice)")
-	p.DurationVar(&f.Config.Alarms.Lag, "alarm-lag", datapump.DefaultAlarmLag, "raise an alarm when a sink lacks changes that are older")
-	p.Uint64Var(&f.Config.Alarms.Bytes, "alarm-backlog", datapump.DefaultAlarmBytes, "raise an alarm when more bytes wait for a sink")
-	p.DurationVar(&f.Config.Alarms.Away, "alarm-away", datapump.DefaultAlarmAway, "raise an alarm when a sink has failed for so long")
-	p.DurationVar(&f.backupEvery, "alarm-backup", 0, "raise an alarm when the store has not been copied for so long (default: never)")
-	p.StringVar(&f.clock, "clock", "", "file with an offset, such as -5s, that the wall clock is off by")
+	p.StringVar(&f.Config.Source, "source", "", "source address for connections to other members (default: chosen by the system)")
+	p.DurationVar(&f.Config.Alarms.Lag, "alarm-lag", datapump.DefaultAlarmLag, "raise an alarm when a sink's lag exceeds this")
+	p.Uint64Var(&f.Config.Alarms.Bytes, "alarm-backlog", datapump.DefaultAlarmBytes, "raise an alarm when a sink's backlog exceeds this many bytes")
+	p.DurationVar(&f.Config.Alarms.Away, "alarm-away", datapump.DefaultAlarmAway, "raise an alarm when a sink has been failing for this long")
+	p.DurationVar(&f.backupEvery, "alarm-backup", 0, "raise an alarm when the store has not been backed up for this long (default: never)")
+	p.StringVar(&f.clock, "clock", "", "file that contains an offset, such as -5s, to apply to the wall clock")
 	f.security.register(p)
 	p.BoolVar(&f.insecure, "insecure", false, "listen beyond loopback without TLS and users")
 	p.StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")
@@ -94,7 +94,7 @@ func (f *Flags) complete(addresses func() error) error {
 	case "":
 	case "disk":
 		if f.Config.Dir == "" {
-			return usagef("durability disk needs a data folder: --dir")
+			return usagef("durability disk needs a data directory: --dir")
 		}
 	case "memory":
 		f.Config.InMemory = true
@@ -102,7 +102,7 @@ func (f *Flags) complete(addresses func() error) error {
 		return usagef("unknown durability %q: disk or memory", f.durability)
 	}
 	if f.Config.Source != "" && net.ParseIP(f.Config.Source) == nil {
-		return usagef("--source %q is no IP address", f.Config.Source)
+		return usagef("--source %q is not an IP address", f.Config.Source)
 	}
 	if f.clock != "" {
 		var err error

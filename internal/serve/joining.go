@@ -17,8 +17,8 @@ type Joining struct {
 
 // Register adds the flags.
 func (j *Joining) Register(p *pflag.FlagSet) {
-	p.StringVar(&j.Certs, "certs", "", "folder with the certificates of a closed grid (default: certs in --dir)")
-	p.StringVar(&j.tokenFile, "join-token-file", "", "file with the token for the first start in a closed grid; or the token in $"+JoinVariable)
+	p.StringVar(&j.Certs, "certs", "", "directory with the certificates of a secured grid (default: certs in --dir)")
+	p.StringVar(&j.tokenFile, "join-token-file", "", "file that contains the token for the first start in a secured grid; or set $"+JoinVariable)
 }
 
 // Closed reports whether the process with a data folder has certificates, or is to get them.
@@ -33,7 +33,7 @@ func (j *Joining) Closed(dir string, insecure bool) (closed bool, err error) {
 		return false, err
 	}
 	if closed = closed || joined || j.Token != ""; closed && insecure {
-		return false, usagef("this process has the certificates or a join token of a closed grid, and --insecure does not open that: leave it out")
+		return false, usagef("this process has the certificates or a join token of a secured grid, and --insecure cannot turn that off: remove the flag")
 	}
 	return closed, nil
 }

@@ -81,7 +81,7 @@ func answerProbe(w http.ResponseWriter, r *http.Request) bool {
 		fmt.Fprintln(w, "ok")
 	case "/readyz":
 		w.Header().Set("Retry-After", "1")
-		http.Error(w, "[-] member failed: the process is opening its data folder, or waits for a member\nnot ready", http.StatusServiceUnavailable)
+		http.Error(w, "[-] member failed: the process is opening its data directory, or waiting for a member\nnot ready", http.StatusServiceUnavailable)
 	case "/metrics":
 		fmt.Fprintf(w, "# TYPE spacegrid_build_info gauge\nspacegrid_build_info{go=%q,version=%q} 1\n"+
 			"# TYPE spacegrid_member_ready gauge\nspacegrid_member_ready 0\n", runtime.Version(), version.Program)

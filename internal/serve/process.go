@@ -62,7 +62,7 @@ func (p *Process) RunMember(ctx context.Context) error {
 func (p *Process) fatal(err error) {
 	p.notef("error: %v", err)
 	if !errors.Is(err, cluster.ErrTooNew) && !errors.Is(err, access.ErrClosedGrid) { // which say themselves what to do
-		p.notef("  free or replace the disk and start the member again: what was acknowledged is on the others")
+		p.notef("  free or replace the disk and start the member again: acknowledged writes are on the other members")
 	}
 	os.Exit(1) //nolint:revive // see above
 }
@@ -79,7 +79,7 @@ func (p *Process) RunWorker(ctx context.Context, addrs []string) error {
 			p.Config.HTTP = ""
 			return nil
 		}
-		return CheckExposure(p.Config.HTTP, p.insecure || logsIn, "log in to a closed grid, and the port has only probes and metrics")
+		return CheckExposure(p.Config.HTTP, p.insecure || logsIn, "log in to a secured grid, and the port has only probes and metrics")
 	})
 	if err != nil {
 		return err
@@ -226,7 +226,7 @@ func Listen(addr, door, flag string) (net.Listener, error) {
 	var lc net.ListenConfig
 	l, err := lc.Listen(context.Background(), "tcp", addr)
 	if err != nil {
-		return nil, fmt.Errorf("%s door: %w (is another member or writer running? choose another port with %s)", door, err, flag)
+		return nil, fmt.Errorf("%s port: %w (is another member or writer running? choose another port with %s)", door, err, flag)
 	}
 	return tcp.Listener(l), nil
 }

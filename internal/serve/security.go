@@ -41,12 +41,12 @@ type security struct {
 
 func (s *security) register(p *pflag.FlagSet) {
 	s.Register(p)
-	p.BoolVar(&s.secure, "secure", false, "close the grid with a new authority unless there are certificates or a join token (default for a new grid beyond loopback)")
-	p.StringVar(&s.tlsCert, "tls-cert", "", "certificate for the Redis and HTTP ports of a closed grid (default: the member's)")
-	p.StringVar(&s.tlsKey, "tls-key", "", "key of --tls-cert")
-	p.StringVar(&s.auditFile, "audit", "", "file to which a closed grid appends its audit log, as JSON lines (default: the log)")
-	p.StringVar(&s.copyDir, "copy-dir", "", "folder below which users of a closed grid may have the store copied")
-	p.StringVar(&s.secretsDir, "secrets-dir", "", "folder with the files that sinks of a closed grid may read (default: secrets in --dir)")
+	p.BoolVar(&s.secure, "secure", false, "secure the grid, creating a certificate authority unless there are certificates or a join token (default for a new grid beyond loopback)")
+	p.StringVar(&s.tlsCert, "tls-cert", "", "certificate for the Redis and HTTP ports of a secured grid (default: the member's)")
+	p.StringVar(&s.tlsKey, "tls-key", "", "private key for --tls-cert")
+	p.StringVar(&s.auditFile, "audit", "", "file to which a secured grid appends its audit log, as JSON lines (default: the log)")
+	p.StringVar(&s.copyDir, "copy-dir", "", "directory under which users of a secured grid may create store snapshots")
+	p.StringVar(&s.secretsDir, "secrets-dir", "", "directory with the files that sinks of a secured grid may read (default: secrets in --dir)")
 }
 
 // completeSecurity decides whether the member is closed. exposed is why it cannot be open.
@@ -62,13 +62,13 @@ func (f *Flags) completeSecurity(exposed error) error {
 	create := s.secure || !closed && exposed != nil && first
 	switch closed = closed || create; {
 	case !closed && exposed == nil && s.tlsCert+s.tlsKey+s.auditFile+s.copyDir+s.secretsDir != "":
-		return usagef("--tls-cert, --audit, --copy-dir and --secrets-dir are for a closed grid: add --secure")
+		return usagef("--tls-cert, --audit, --copy-dir and --secrets-dir need a secured grid: add --secure")
 	case !closed:
 		return exposed
 	case f.insecure:
 		return usagef("--secure and --insecure exclude each other")
 	case c.Dir == "":
-		return usagef("a member of a closed grid needs a data folder for its users: --dir")
+		return usagef("a member of a secured grid needs a data directory for its users: --dir")
 	case (s.tlsCert == "") != (s.tlsKey == ""):
 		return usagef("--tls-cert and --tls-key go together")
 	}
@@ -127,7 +127,7 @@ func (p *Process) openClosed(ctx context.Context, c grid.Config) (*grid.Grid, er
 // introduceClosed tells the operator of a closed member what to do next.
 func (p *Process) introduceClosed(g *grid.Grid) {
 	c := &p.Config
-	p.notef("closed: clients need %s and a user: spacegrid user add NAME RULE... --admin %s", filepath.Join(p.security.Certs, cert.AuthorityFile), c.Dir)
+	p.notef("secured: clients need %s and a user: spacegrid user add NAME RULE... --admin %s", filepath.Join(p.security.Certs, cert.AuthorityFile), c.Dir)
 	if !p.security.founds {
 		return
 	}

@@ -33,7 +33,7 @@ func TestWhichMembersAreClosed(t *testing.T) {
 		"--dir old --advertise m":            "--secure",
 		"--dir new --advertise m --join n:1": "join token",
 		"--dir new --tls-cert c --tls-key k": "add --secure",
-		"--dir joined --insecure":            "does not open",
+		"--dir joined --insecure":            "cannot turn that off",
 	} {
 		var f Flags
 		var c cobra.Command

@@ -112,7 +112,7 @@ func (a *App) Report(c *cobra.Command, err error) {
 	case ExitCode(err) == ExitUsage:
 		hint = helpFor(c) + " shows how it is used"
 	case rejected(err):
-		hint = "a closed grid takes --ca with --token-file, or with --user and --password-file; beside a member, --admin DIR"
+		hint = "a secured grid needs --ca with --token-file, or with --user and --password-file; on a member's machine, use --admin DIR"
 	case errors.As(err, new(*wire.WrongPortError)):
 		hint = "name it with --addr or " + AddrVariable
 	case errors.Is(err, grid.ErrUnavailable):

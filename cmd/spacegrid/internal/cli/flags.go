@@ -44,12 +44,12 @@ const (
 // Register gives the flags to the root command, which checks them before any subcommand runs.
 func (f *Flags) Register(root *cobra.Command) {
 	p := root.PersistentFlags()
-	p.StringSliceVar(&f.Addrs, "addr", []string{DefaultPeer}, "peer address of a member, or several; also from $"+AddrVariable)
+	p.StringSliceVar(&f.Addrs, "addr", []string{DefaultPeer}, "peer address of one or more members; also from $"+AddrVariable)
 	p.StringVarP(&f.Output, "output", "o", OutputTable, "table or json")
-	p.DurationVar(&f.Timeout, "timeout", 30*time.Second, "how long a command may take")
+	p.DurationVar(&f.Timeout, "timeout", 30*time.Second, "timeout for the command")
 	f.given = p
 	f.login.Register(p)
-	p.StringVar(&f.admin, "admin", "", "data folder of a closed member on this machine: all rights, without a login; also from $"+adminVariable)
+	p.StringVar(&f.admin, "admin", "", "data directory of a secured member on this machine; gives all rights without a login; also from $"+adminVariable)
 	root.PersistentPreRunE = func(*cobra.Command, []string) error {
 		if addrs := strings.Fields(strings.ReplaceAll(os.Getenv(AddrVariable), ",", " ")); len(addrs) > 0 && !p.Changed("addr") {
 			f.Addrs = addrs

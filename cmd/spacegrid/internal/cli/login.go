@@ -39,7 +39,7 @@ func (f *Flags) completeAdmin(addrGiven bool) error {
 func (a *App) Dialer() (wire.Dialer, error) {
 	if dir := a.Flags.admin; dir != "" {
 		if _, err := os.ReadDir(filepath.Join(dir, access.AdminFolder)); err != nil {
-			return nil, Usagef("--admin takes the data folder of a member of a closed grid, and is for the owner of that folder: %w", err)
+			return nil, Usagef("--admin needs the data directory of a member of a secured grid, and must be run by that directory's owner: %w", err)
 		}
 		return access.AdminDialer(dir), nil
 	}

@@ -20,7 +20,7 @@ func (s *ByteSize) Type() string { return "bytes" }
 func (s *ByteSize) Set(text string) error {
 	n, err := humanize.ParseBytes(text)
 	if err != nil || n > math.MaxInt64 {
-		return fmt.Errorf("%q is no size (write 64MiB, or a number of bytes)", text)
+		return fmt.Errorf("%q is not a size (write 64MiB, or a number of bytes)", text)
 	}
 	*s = ByteSize(n)
 	return nil
