@@ -30,12 +30,17 @@ type termStore struct {
 	unsynced atomic.Bool // term may not be on disk yet
 }
 
+// noSyncStore is a stable store that can write without waiting for the disk.
+type noSyncStore interface {
+	setNoSync(name, value []byte) error
+}
+
+var _ noSyncStore = (*GroupLog)(nil)
+
 func newTermStore(stable raft.StableStore) *termStore {
 	s := &termStore{StableStore: stable, writeSem: make(chan struct{}, 1)}
-	if l, ok := stable.(interface {
-		setLater(name, value []byte) error
-	}); ok {
-		s.setNoSync = l.setLater
+	if l, ok := stable.(noSyncStore); ok {
+		s.setNoSync = l.setNoSync
 	}
 	return s
 }
