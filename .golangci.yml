@@ -2,7 +2,7 @@
 # look for bugs, for waste and for misleading prose. How long, how deep and how
 # dense code may be is for its readers to judge, in review.
 # Rules about this repository alone (imports, the pure core, labels) are a Go
-# test: internal/lint.
+# test: internal/proof/lint.
 version: "2"
 
 run:
@@ -11,7 +11,7 @@ run:
 linters:
   default: all
   disable:
-    # Checked by internal/lint, with a reason for each row.
+    # Checked by internal/proof/lint, with a reason for each row.
     - depguard
     - gochecknoinits
     - godox
@@ -182,7 +182,7 @@ linters:
     staticcheck:
       checks:
         - all
-        - -ST1000 # internal/lint asks for package comments
+        - -ST1000 # internal/proof/lint asks for package comments
         - -ST1003 # initials: revive and the eye
         - -QF1001 # De Morgan's other form is not always the clearer one
         - -QF1010 # bytes print as bytes where that is meant

@@ -69,15 +69,15 @@ model: ## compare a partition with its model for TIME or ten million operations,
 	$(GO) test -C grid/space -count=1 -timeout 0 -run '^TestModelForLong$$' -model.time=$(TIME) -model.seed=$(SEED)
 
 sim: sim-atomicity ## run whole clusters in memory, with faults, for TIME from SEED on; sim-atomicity first
-	$(GO) test ./internal/sim -count=1 -timeout 0 -v -run '^TestClustersForLong$$' -sim.time=$(TIME) -sim.seed=$(SEED)
+	$(GO) test ./internal/proof/sim -count=1 -timeout 0 -v -run '^TestClustersForLong$$' -sim.time=$(TIME) -sim.seed=$(SEED)
 
 .PHONY: sim-atomicity
 sim-atomicity: ## in memory: pipelines, MULTI, transactions and handlers on the same keys, for TIME from SEED on
-	$(GO) test ./internal/sim -count=1 -timeout 0 -v -run '^TestAtomicity$$' -sim.time=$(TIME) -sim.seed=$(SEED)
+	$(GO) test ./internal/proof/sim -count=1 -timeout 0 -v -run '^TestAtomicity$$' -sim.time=$(TIME) -sim.seed=$(SEED)
 
 .PHONY: sim-alone
 sim-alone: ## in memory: a single member whose disk stalls and whose power fails, for TIME from SEED on
-	$(GO) test ./internal/sim -count=1 -timeout 0 -v -run '^TestAMemberAlone$$' -sim.time=$(TIME) -sim.seed=$(SEED)
+	$(GO) test ./internal/proof/sim -count=1 -timeout 0 -v -run '^TestAMemberAlone$$' -sim.time=$(TIME) -sim.seed=$(SEED)
 
 .PHONY: security security-faults security-cost security-clients
 security: ## every request to a closed grid against every kind of user
@@ -98,7 +98,7 @@ redis-diff: ## compare random commands with redis-server, and print the known di
 	$(GO) test ./gateway/resp -count=1 -run '^TestDifferencesFromRedis$$' -v
 
 bugs: ## break the product in every known way and demand that a test notices
-	$(GO) test ./internal/chaos/bugs -count=1 -timeout 0 -v -run '^TestBugsAreCaught$$' -bugs.catch $(ARGS)
+	$(GO) test ./internal/proof/chaos/bugs -count=1 -timeout 0 -v -run '^TestBugsAreCaught$$' -bugs.catch $(ARGS)
 
 fuzz: ## fuzz every target for FUZZTIME, all of them for FUZZBUDGET seconds at most
 	@.ci/fuzz $(FUZZTIME) $(FUZZBUDGET)
@@ -122,8 +122,8 @@ verify: ## check the downloaded modules against go.sum, in both modules
 	$(GO) mod verify
 	cd tools && $(GO) mod verify
 
-rules: ## check the import rules and the rest of internal/lint
-	$(GO) test -count=1 ./internal/lint
+rules: ## check the import rules and the rest of internal/proof/lint
+	$(GO) test -count=1 ./internal/proof/lint
 
 readme: ## run the commands that README.md and the pages in docs promise
 	@for page in README.md $$(grep -rl '^<!-- ci -->' docs); do .ci/readme $$page || exit 1; done
@@ -171,7 +171,7 @@ damage: bin/chaos ## every kind of damage to every kind of file of one member
 	bin/chaos chaos damage $(ARGS)
 
 pump-faults: ## put the data pump and its stores through eight proofs, one line of JSON for each store
-	$(GO) test ./internal/chaos/pumpfaults -count=1 -timeout 0 -v -run '^TestPumpFaults$$' -pump.rate=100 -pump.down=$(DOWN) -pump.burst=$(BURST) $(ARGS)
+	$(GO) test ./internal/proof/chaos/pumpfaults -count=1 -timeout 0 -v -run '^TestPumpFaults$$' -pump.rate=100 -pump.down=$(DOWN) -pump.burst=$(BURST) $(ARGS)
 
 soak: bin/chaos ## load in peace for an hour, and whether anything grows
 	bin/chaos chaos soak --time 1h $(ARGS)
@@ -198,8 +198,8 @@ elastic-throughput: bin/chaos ## writes with 3 to 6 members, each with a process
 	bin/chaos chaos elastic throughput $(ARGS)
 
 sim-moves: ## in memory: moves under all faults for TIME, then 20 crashes of each leader at each step
-	$(GO) test ./internal/sim -count=1 -timeout 0 -v -run '^TestMovesUnderFaults$$' -sim.time=$(TIME) -sim.seed=$(SEED)
-	$(GO) test ./internal/sim -count=1 -timeout 0 -v -run '^TestCrashesAtEachStep$$' -sim.strikes=20 -sim.seed=$(SEED)
+	$(GO) test ./internal/proof/sim -count=1 -timeout 0 -v -run '^TestMovesUnderFaults$$' -sim.time=$(TIME) -sim.seed=$(SEED)
+	$(GO) test ./internal/proof/sim -count=1 -timeout 0 -v -run '^TestCrashesAtEachStep$$' -sim.strikes=20 -sim.seed=$(SEED)
 
 mixed: bin/chaos ## the demo and the trial with members of each release beside those of this build
 	@programs=$$(scripts/released) && for from in $$programs; do \
@@ -214,9 +214,9 @@ compare: bin/chaos ## every comparison, with NATS, etcd, Olric and Valkey where 
 	$(GO) build -C bench/peers -o ../../bin/peers .
 	bin/chaos bench compare --peers bin/peers $(or $(ARGS),--only all)
 
-# What operators see, tried with real processes: see internal/chaos/drills.
-BROWSER_TOOLS := internal/chaos/drills/browser/node_modules
-drill = mkdir -p bin; rm -f bin/$@.json; $(GO) test -C internal/chaos/drills -count=1 -timeout 0 -v -run '^$(1)$$' -drills -result $(CURDIR)/bin/$@.json $(2) $(ARGS); \
+# What operators see, tried with real processes: see internal/proof/chaos/drills.
+BROWSER_TOOLS := internal/proof/chaos/drills/browser/node_modules
+drill = mkdir -p bin; rm -f bin/$@.json; $(GO) test -C internal/proof/chaos/drills -count=1 -timeout 0 -v -run '^$(1)$$' -drills -result $(CURDIR)/bin/$@.json $(2) $(ARGS); \
 	status=$$?; cat bin/$@.json; exit $$status
 
 .PHONY: alarms alarms-calm counts console console-shots console-cost console-large alerts

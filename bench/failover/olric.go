@@ -12,7 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/spacegrid/spacegrid/internal/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 )
 
 // olricMembers is how many members a cluster has.

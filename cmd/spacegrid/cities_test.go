@@ -22,8 +22,8 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness"
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/chaos/lab"
-	"github.com/spacegrid/spacegrid/internal/chaos/workload"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
 )
 
 // citiesData names another file than the sample to import, with the same fields:

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 )
 
 // A member that listens on all addresses, as in a container, tells others the advertised

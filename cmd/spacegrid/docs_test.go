@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness"
-	"github.com/spacegrid/spacegrid/internal/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 )
 
 // tried is a command block of a page that is marked to be tried, and the output that

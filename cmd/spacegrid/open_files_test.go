@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/fdlimit"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/serve"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )

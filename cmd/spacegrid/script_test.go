@@ -18,7 +18,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/spacegrid/spacegrid/internal/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 )
 
 // perProcessor is how many of the long tests run at a time for each processor, unless
@@ -78,7 +78,7 @@ func TestScripts(t *testing.T) {
 		RequireExplicitExec: true,
 		Setup: func(env *testscript.Env) error {
 			env.Values[scriptDatabaseKey{}] = &scriptDatabase{}
-			released, err := filepath.Abs("../../internal/released/testdata/3d75f7a.tar.gz")
+			released, err := filepath.Abs("../../internal/proof/released/testdata/3d75f7a.tar.gz")
 			if err != nil {
 				return err
 			}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/spacegrid/spacegrid/internal/chaos/workload"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
 )
 
 // scriptPartitions is how many partitions the members have whose stores are read.

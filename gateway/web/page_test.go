@@ -54,7 +54,7 @@ func TestPageShowsAConversation(t *testing.T) {
 // The page names every message, field and kind of event that was released.
 func TestPageNamesEveryFrame(t *testing.T) {
 	page := readText(t, "../../docs/websocket.md")
-	for line := range strings.Lines(readText(t, "../../internal/surface/testdata/frames.txt")) {
+	for line := range strings.Lines(readText(t, "../../internal/proof/surface/testdata/frames.txt")) {
 		if words := strings.Fields(line); !strings.Contains(page, "`"+words[len(words)-1]+"`") {
 			t.Errorf("the page lacks %s", words)
 		}

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/check"
+	"github.com/spacegrid/spacegrid/internal/proof/check"
 )
 
 // TestTransactionsAreAtomicAndSerializable: transfers between accounts in several

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/chaos/workload"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
 )
 
 // ReadStore reads what the store in a folder holds of a space, whose member must

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
-	"github.com/spacegrid/spacegrid/internal/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 )
 
 // NoDisks leaves the members' folders on the file system that there is: a value of

@@ -14,8 +14,8 @@ import (
 	"github.com/spacegrid/spacegrid/bench/failover"
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness"
-	"github.com/spacegrid/spacegrid/internal/chaos/fault"
-	"github.com/spacegrid/spacegrid/internal/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/fault"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 )
 
 // Targets of the measurement. redis-default has Redis's own node timeout of 15 s,

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness"
-	"github.com/spacegrid/spacegrid/internal/chaos/elastic"
-	"github.com/spacegrid/spacegrid/internal/chaos/workload"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/elastic"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
 	"github.com/spacegrid/spacegrid/internal/serve"
 )
 

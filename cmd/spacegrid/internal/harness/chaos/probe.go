@@ -11,8 +11,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/chaos"
-	"github.com/spacegrid/spacegrid/internal/chaos/workload"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
 )
 
 func probeCommand(a *cli.App) *cobra.Command {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness"
-	"github.com/spacegrid/spacegrid/internal/chaos"
-	"github.com/spacegrid/spacegrid/internal/chaos/lab"
-	"github.com/spacegrid/spacegrid/internal/chaos/workload"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
 )
 
 func upgradeCommand(a *cli.App) *cobra.Command {

@@ -16,7 +16,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 )
 
 // The times of the demo.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness"
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/chaos/workload"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
 )
 
 // readStore reads the seats that a store has, whose member must have stopped.

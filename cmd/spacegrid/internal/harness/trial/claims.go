@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
-	"github.com/spacegrid/spacegrid/internal/check"
+	"github.com/spacegrid/spacegrid/internal/proof/check"
 )
 
 // claimsReport is the last line of a run of claims. Its names are part of the

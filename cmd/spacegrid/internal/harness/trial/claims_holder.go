@@ -13,7 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/check"
+	"github.com/spacegrid/spacegrid/internal/proof/check"
 )
 
 const (

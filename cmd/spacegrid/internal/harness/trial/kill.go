@@ -9,7 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness"
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 )
 
 const (

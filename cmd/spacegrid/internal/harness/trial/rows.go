@@ -16,8 +16,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/chaos/workload"
 	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
 )
 
 // maxLineBytes bounds one line. As JSON a value takes up to ten times its size.

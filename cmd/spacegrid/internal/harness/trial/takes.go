@@ -10,8 +10,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/chaos/workload"
-	"github.com/spacegrid/spacegrid/internal/check"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
+	"github.com/spacegrid/spacegrid/internal/proof/check"
 )
 
 // takesReport is the last line of a run of takes. Its names are part of the

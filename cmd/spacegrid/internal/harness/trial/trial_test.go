@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spacegrid/spacegrid/internal/chaos/workload"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
 )
 
 // Rows are equal if they are equal as JSON values, whatever their order, spacing

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/check"
+	"github.com/spacegrid/spacegrid/internal/proof/check"
 )
 
 // A history that a client wrote reads back; of a client that was killed the line

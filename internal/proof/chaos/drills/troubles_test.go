@@ -1,0 +1,261 @@
+package drills
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/spacegrid/spacegrid/internal/folder"
+	"github.com/spacegrid/spacegrid/internal/ports"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+)
+
+var released = flag.String("released", "", "the program of an earlier release")
+
+// troubles bring the alarms about, by their names. The first member is the one that is looked at.
+var troubles = map[string]func(*testing.T) trouble{
+	"not-formed": func(t *testing.T) trouble {
+		s := plan(t, 3)
+		s.must(s.Member(0).Start())
+		s.must(s.Member(1).Start())
+		return trouble{s, "cluster", func() { s.up() }}
+	},
+	"partitions-missing": func(t *testing.T) trouble {
+		s := plan(t, 3, "--copies", "1")
+		s.must(s.StartAll())
+		s.must(s.AwaitReady(t.Context()))
+		s.fill(100, 10)
+		s.run("sleep 2; spacegrid pump flush store")
+		s.must(s.StopAll())
+		s.run("rm -r m?/data/raft m3/data/store")
+		s.must(s.StartAll())
+		return trouble{s, "cluster", func() {
+			s.must(s.StopAll())
+			for _, m := range s.All() {
+				s.must(m.Start("--accept-loss"))
+			}
+			s.must(s.AwaitReady(t.Context()))
+		}}
+	},
+	"no-leader": func(t *testing.T) trouble {
+		s := start(t, 3)
+		s.Kill(s.Member(1), s.Member(2))
+		return trouble{s, "group 1", func() { s.up() }}
+	},
+	// The same folders go on three times, with another value each time, and each member starts
+	// from the store of another of these.
+	"replicas-differ": func(t *testing.T) trouble {
+		s := start(t, 3, "--groups", "1", "--partitions", "2")
+		s.must(s.StopAll())
+		s.run("for m in m1 m2 m3; do mv $m/data $m/fork; done")
+		for _, m := range s.All() {
+			s.run("for m in m1 m2 m3; do cp -a $m/fork $m/data; done")
+			s.up().run("spacegrid write default k " + m.Name() + "; sleep 1")
+			s.must(s.StopAll())
+			s.run(fmt.Sprintf("mv %s/data/store %[1]s/store; rm -r m?/data", m.Name()))
+		}
+		s.run("for m in m1 m2 m3; do mkdir $m/data; mv $m/store $m/data; done")
+		s.up().run("spacegrid status --verify || true")
+		return trouble{s, "group 1", func() {
+			v, err := s.view(0)
+			s.must(err)
+			for _, m := range s.All() {
+				if m.Name() != v.Groups[1].Leader {
+					s.must(m.Stop())
+					s.must(m.Wipe())
+					s.up()
+				}
+			}
+		}}
+	},
+	"sink-held-back": func(t *testing.T) trouble {
+		s := start(t, 1, "--dir", "", "--partitions", "1")
+		s.run("spacegrid sink add shop --kind writer --required --config 'address: " + s.free(1)[0] + "'; sleep 1")
+		client, value := s.redis(0), make([]byte, 1<<19)
+		for i := 0; i < 2000 && client.Set(t.Context(), "k", value, 0).Err() == nil; i++ {
+			value[0]++
+		}
+		return trouble{s, "sink shop", nil}
+	},
+	"name-used-twice": func(t *testing.T) trouble {
+		s := start(t, 3)
+		twin := s.join("m2")
+		return trouble{s, "member m2", twin.Kill}
+	},
+	"member-unreachable": func(t *testing.T) trouble {
+		s := start(t, 3)
+		s.need(s.Rights().Network) // the filter is one of the lab's own network
+		s.run(fmt.Sprintf(`nft 'add table inet drill; add chain inet drill arrive { type filter hook input priority 0; }; `+
+			`add rule inet drill arrive ip daddr %s tcp dport %d reject with tcp reset'`, s.Member(1).IP(), lab.PortPeer))
+		return trouble{s, "member m2", func() { s.run("nft delete table inet drill") }}
+	},
+	"member-away": func(t *testing.T) trouble {
+		s := start(t, 3)
+		s.Member(1).Kill()
+		return trouble{s, "member m2", func() { s.up() }}
+	},
+	"disk-full":    func(t *testing.T) trouble { return crowded(t, 200<<20) },
+	"disk-filling": func(t *testing.T) trouble { return crowded(t, 450<<20) },
+	"memory-high": func(t *testing.T) trouble {
+		t.Setenv("GOMEMLIMIT", "64MiB")
+		s := start(t, 1)
+		s.fill(128, 1<<19)
+		return trouble{s, "member m1", func() {
+			t.Setenv("GOMEMLIMIT", "2GiB")
+			s.must(s.StopAll())
+			s.up()
+		}}
+	},
+	"certificate-trouble": expiring,
+	"move-blocked": func(t *testing.T) trouble {
+		s := plan(t, 2, "--groups", "1", "--copies", "1")
+		s.need(s.Rights().Disk)
+		s.must(s.StartAll())
+		s.must(s.AwaitReady(t.Context()))
+		s.fill(80, 1<<19)
+		v, err := s.view(0)
+		s.must(err)
+		holder, other := s.Member(0), s.Member(1)
+		if v.Groups[1].Leader != holder.Name() {
+			holder, other = other, holder
+		}
+		x := s.crowd(other, 100<<20)
+		s.run("sleep 2; spacegrid member drain " + holder.Name())
+		return x
+	},
+	"sink-away": func(t *testing.T) trouble {
+		s, db := shop(t)
+		s.must(db.Stop())
+		s.run(anOrder)
+		return trouble{s, "sink shop", func() { s.must(db.Restart()) }}
+	},
+	"sink-refused": func(t *testing.T) trouble {
+		s, _ := shop(t)
+		s.run(`spacegrid write orders '{"id":"o-2"}'`)
+		return trouble{s, "sink shop", func() { s.run(allowNobody) }}
+	},
+	"sink-paused": func(t *testing.T) trouble {
+		s, _ := shop(t)
+		s.run("spacegrid pump pause shop; sleep 1; " + anOrder)
+		return trouble{s, "sink shop", nil}
+	},
+	"sink-behind": func(t *testing.T) trouble {
+		s, db := shop(t, "--alarm-lag", "2s")
+		conn, err := db.Connect(t.Context(), "postgres")
+		s.must(err)
+		_, err = conn.Exec(t.Context(), "BEGIN; LOCK orders")
+		s.must(err)
+		s.run(anOrder)
+		return trouble{s, "sink shop", func() { conn.Close(t.Context()) }}
+	},
+	"replica-behind": func(t *testing.T) trouble { return slowDisk(t, 20*time.Second) },
+	"disk-slow":      func(t *testing.T) trouble { return slowDisk(t, 400*time.Millisecond) },
+	"copies-short": func(t *testing.T) trouble {
+		s := plan(t, 2)
+		s.must(s.StartAll())
+		return trouble{s, "cluster", func() { s.join("m3", "--dir", t.TempDir()) }}
+	},
+	"clocks-apart": func(t *testing.T) trouble {
+		s := start(t, 3)
+		s.must(s.Member(0).SetClock(time.Minute))
+		return trouble{s, "member m1", func() { s.must(s.Member(0).SetClock(0)) }}
+	},
+	"backup-old": func(t *testing.T) trouble { return trouble{start(t, 1, "--alarm-backup", "24h"), "member m1", nil} },
+	"versions-differ": func(t *testing.T) trouble {
+		s, upgrade := withOlder(t)
+		s.await(raisedWithin, func() error {
+			v, err := s.view(0)
+			if err == nil && (v.Members[2].State != "ready" || v.Members[2].Memory != nil || v.Members[2].Disk != nil) {
+				err = fmt.Errorf("the older member is %+v", v.Members[2])
+			}
+			return err
+		})
+		return trouble{s, "cluster", upgrade}
+	},
+	"upgrade-unfinished": func(t *testing.T) trouble {
+		s, upgrade := withOlder(t)
+		upgrade()
+		return trouble{s, "cluster", nil}
+	},
+}
+
+// crowded leaves so many bytes of a member's disk free.
+func crowded(t *testing.T, left uint64) trouble {
+	s := start(t, 3)
+	s.need(s.Rights().Disk)
+	return s.crowd(s.Member(1), left)
+}
+
+func (s *stage) crowd(m *lab.Member, left uint64) trouble {
+	free, _ := folder.Room(nil, m.Dir())
+	s.run(fmt.Sprintf("fallocate -l %d %s/ballast", free-left, m.Name()))
+	return trouble{s, "member " + m.Name(), func() { s.run("rm " + m.Name() + "/ballast") }}
+}
+
+// slowDisk delays the syncs of a follower.
+func slowDisk(t *testing.T, by time.Duration) trouble {
+	s := start(t, 3, "--groups", "1")
+	s.need(s.Rights().Trace)
+	v, err := s.view(0)
+	s.must(err)
+	m := s.Member(1)
+	if v.Groups[1].Leader == m.Name() {
+		m = s.Member(2)
+	}
+	s.trickle()
+	tracer := s.beside("strace", "strace", "-f", "-o", os.DevNull, "-p", strconv.Itoa(m.PID()),
+		"-e", "trace=fsync,fdatasync", "-e", fmt.Sprint("inject=fsync,fdatasync:delay_exit=", by.Microseconds()))
+	return trouble{s, "member " + m.Name(), tracer.Kill}
+}
+
+// withOlder returns a cluster whose third member runs an earlier release until upgrade is called.
+func withOlder(t *testing.T) (s *stage, upgrade func()) {
+	if *released == "" {
+		t.Skip("it takes -released")
+	}
+	s = plan(t, 3)
+	m := s.Member(2)
+	m.Use(*released)
+	return s.up(), func() {
+		s.must(m.Stop())
+		m.Use(s.Binary())
+		s.up()
+	}
+}
+
+func (s *stage) free(n int) []string {
+	addrs, err := ports.Free(s.t.Context(), n)
+	s.must(err)
+	return addrs
+}
+
+// join starts a process that the lab has not planned.
+func (s *stage) join(name string, flags ...string) *lab.Process {
+	at := s.free(2)
+	return s.beside("further-"+name, append([]string{s.Binary(), "serve", "--name", name, "--resp", "-", "--http", "-",
+		"--listen", at[0], "--gossip", at[1], "--join", s.Member(0).Flag("--gossip")}, flags...)...)
+}
+
+// redis returns a client of a member that repeats nothing.
+func (s *stage) redis(member int) *redis.Client {
+	c := redis.NewClient(&redis.Options{Addr: s.Member(member).Flag("--resp"), MaxRetries: -1, ReadTimeout: 30 * time.Second, DisableIdentity: true, Protocol: 2})
+	s.t.Cleanup(func() { c.Close() })
+	return c
+}
+
+// fill writes so many entries of a size to the default space.
+func (s *stage) fill(entries, size int) {
+	pipe, value := s.redis(0).Pipeline(), make([]byte, size)
+	for i := range entries {
+		pipe.Set(s.t.Context(), strconv.Itoa(i), value, 0)
+		if pipe.Len()*(size+100) > 1<<18 || i == entries-1 {
+			_, err := pipe.Exec(s.t.Context())
+			s.must(err)
+		}
+	}
+}
