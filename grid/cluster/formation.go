@@ -121,18 +121,6 @@ func (f bootstrapper) run() {
 	}
 }
 
-// sleep waits for a time or for one of the bells.
-func (n *Node) sleep(d time.Duration, a, b <-chan struct{}) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-a:
-	case <-b:
-	case <-n.ctx.Done():
-	}
-}
-
 // bootstrap makes a cluster out of the members in sight, if this is the one to do
 // it: all are as new as this one, there are as many as are expected, none has a
 // lower name, all agree, and nobody is missing of a cluster that their stores

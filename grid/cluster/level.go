@@ -29,14 +29,6 @@ const (
 	raiseTries = 5
 )
 
-// newest returns the highest level that this member goes along with.
-func (n *Node) newest() space.Level {
-	if n.cfg.first {
-		return space.LevelFirst
-	}
-	return space.NewestLevel
-}
-
 // States of a member in an upgrade.
 const (
 	upgradeReady = "ready" // it knows the newest level
@@ -178,9 +170,6 @@ func (u levelUpgrader) answerLevel(ctx context.Context, body []byte) ([]byte, er
 	e.Uint(uint64(u.n.newest()))
 	return e.B, nil
 }
-
-// version returns that of the program, as much of it as others are told.
-func (n *Node) version() string { return n.cfg.Version[:min(len(n.cfg.Version), MaxVersionBytes)] }
 
 // persistLevel returns when this member's newest snapshot of the control state has a level.
 func (u levelUpgrader) persistLevel(ctx context.Context, level space.Level) error {
@@ -330,18 +319,6 @@ func (n *Node) logExcluded() {
 		case <-n.ctx.Done():
 		}
 	}
-}
-
-// failStop ends this member, which would do harm if it went on: it would differ from its log, or
-// let everybody into a closed grid.
-func (n *Node) failStop(err error) {
-	n.log.Error("this member must not go on", "err", err)
-	if n.cfg.Logs.OnFatal != nil {
-		n.cfg.Logs.OnFatal(err)
-		return
-	}
-	// Close waits for the goroutine that has found it out.
-	go func() { _ = n.Close() }()
 }
 
 // haltState is a state machine that has met what it cannot read: it stands still there.

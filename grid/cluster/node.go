@@ -157,18 +157,11 @@ type Network struct {
 // closes replicas as the table says, one that governs the cluster while this
 // member leads the control group, its steward and its sweeper, and some for each replica held.
 type Node struct {
-	cfg         NodeConfig
-	log         *slog.Logger
-	name        MemberID
-	incarnation uint64 // of what the replicas of partitions hold
-	controlID   replica.ServerID
-	boot        uint64
-	fresh       bool      // without a memory of an earlier life
-	aside       string    // the damaged folder that this member's own has replaced; "" if none
-	outranked   sync.Once // it was told that its incarnation is too low
+	nodeEnv
+	memberStorage
+	memberIdentity
 
-	storage   *replica.LogStorage // nil: in memory
-	spill     *spill.Folder       // nil: changes stay in memory
+	spill     *spill.Folder // nil: changes stay in memory
 	dial      wire.Dialer
 	mux       *wire.Mux
 	addr      string // told to others
@@ -205,8 +198,7 @@ type Node struct {
 	unformed atomic.Pointer[string]      // why this member does not form a cluster
 	twin     atomic.Pointer[logThrottle] // where and when another process of its name was last heard of
 
-	opened  atomic.Bool     // cgroup and router are there
-	ctx     context.Context // ends with Close
+	opened  atomic.Bool // cgroup and router are there
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 	closing chan struct{} // one slot, filled during Close; a channel for the reason of holding
@@ -220,7 +212,7 @@ type Node struct {
 // OpenNode starts a member. It returns once the member runs; Ready tells when the
 // cluster serves. Errors are those of its folder and addresses.
 func OpenNode(ctx context.Context, cfg NodeConfig) (*Node, error) {
-	n := &Node{cfg: cfg, log: cfg.Logger, control: NewControl(), holding: make(chan struct{}, 1), closing: make(chan struct{}, 1)}
+	n := newNode(cfg)
 	n.feeds.init(cfg.Store, cfg.Sinks)
 	n.copyThrottle.n, n.dismissal.n, n.dismissal.why = n, n, make(chan error, 1)
 	pace.Hurry(n.copyThrottle.urgent)
@@ -248,6 +240,16 @@ func OpenNode(ctx context.Context, cfg NodeConfig) (*Node, error) {
 		return nil, errors.Join(err, n.Close())
 	}
 	return n, nil
+}
+
+// newNode connects the parts of a Node. It opens nothing.
+func newNode(cfg NodeConfig) *Node {
+	n := &Node{control: NewControl(), holding: make(chan struct{}, 1), closing: make(chan struct{}, 1)}
+	n.nodeEnv = nodeEnv{cfg: cfg, log: cfg.Logger, shutdown: n.Close}
+	env := &n.nodeEnv
+	n.memberStorage = memberStorage{nodeEnv: env}
+	n.memberIdentity = memberIdentity{nodeEnv: env, disk: &n.memberStorage}
+	return n
 }
 
 // open starts everything, from the disk up. What it has started is closed by

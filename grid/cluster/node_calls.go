@@ -165,7 +165,7 @@ func (n *Node) memberCall(ctx context.Context, kind uint8, body []byte) ([]byte,
 // probed answers a probe.
 func (n *Node) probed(p probeRequest) probeResponse {
 	s := n.control.State()
-	n.learnIncarnation(p.Known)
+	n.learnIncarnation(p.Known, n.blank)
 	former := Member{}
 	if m, ok := s.Member(p.Asker); ok {
 		former = *m
@@ -191,14 +191,6 @@ func (n *Node) probe(ctx context.Context, to MemberID, p probeRequest) (probeRes
 
 // memberCallTime bounds a question to a member that answers from memory.
 const memberCallTime = 2 * time.Second
-
-// stored returns what this member's store holds.
-func (n *Node) stored(ctx context.Context) (StoredGrid, error) {
-	if n.cfg.Store == nil {
-		return StoredGrid{}, nil
-	}
-	return n.cfg.Store.Stored(ctx)
-}
 
 func (n *Node) storedOf(ctx context.Context, id MemberID) (StoredGrid, error) {
 	if id == n.name {

@@ -22,79 +22,95 @@ const (
 	nextLife = 1 << 20
 )
 
+// memberIdentity says which member this process is, and which incarnation of it. It is set while
+// the member opens and does not change afterwards.
+type memberIdentity struct {
+	*nodeEnv
+
+	disk *memberStorage
+
+	name        MemberID
+	incarnation uint64           // of the member's partition replicas
+	controlID   replica.ServerID // of its control group replica, which may be on disk when the others are not
+	boot        uint64           // counts the starts with this data directory, from 1
+	fresh       bool             // no partition logs survive from an earlier start
+	aside       string           // where damaged logs were moved to; "" if there were none
+	outranked   sync.Once        // stops the member when its incarnation turns out to be too low
+}
+
 // identify settles name, incarnation and boot, and keeps them. What is in memory
 // gets an incarnation that no earlier life can have had, as far as the clock of
 // this host tells; see outlive.
-func (n *Node) identify() error {
-	fresh := uint64(n.cfg.Wall().UnixNano())
-	n.name, n.incarnation, n.boot = n.cfg.Name, fresh, 1
+func (id *memberIdentity) identify() error {
+	fresh := uint64(id.cfg.Wall().UnixNano())
+	id.name, id.incarnation, id.boot = id.cfg.Name, fresh, 1
 	control := fresh
-	n.fresh = true
-	if n.storage != nil {
-		kept, err := n.meta(metaName)
+	id.fresh = true
+	if id.disk.storage != nil {
+		kept, err := id.disk.meta(metaName)
 		if err != nil {
 			return err
 		}
-		if n.name == "" {
-			n.name = MemberID(kept)
+		if id.name == "" {
+			id.name = MemberID(kept)
 		}
-		if len(kept) > 0 && string(kept) != string(n.name) {
-			return fmt.Errorf("cluster: the folder %s belongs to member %q, not %q (give it its name, or another folder)", n.cfg.Dir, kept, n.name)
+		if len(kept) > 0 && string(kept) != string(id.name) {
+			return fmt.Errorf("cluster: the folder %s belongs to member %q, not %q (give it its name, or another folder)", id.cfg.Dir, kept, id.name)
 		}
-		if control, err = n.keptNumber(metaIncarnation, fresh); err != nil {
+		if control, err = id.disk.keptNumber(metaIncarnation, fresh); err != nil {
 			return err
 		}
-		if control, err = n.renewed(control); err != nil {
+		if control, err = id.renewed(control); err != nil {
 			return err
 		}
-		boot, err := n.keptNumber(metaBoot, 0)
+		boot, err := id.disk.keptNumber(metaBoot, 0)
 		if err != nil {
 			return err
 		}
-		n.boot, n.fresh = boot+1, len(kept) == 0 || n.cfg.Durability != Disk
-		if n.aside, err = replica.Aside(n.logs(), n.cfg.Dir); err != nil {
+		id.boot, id.fresh = boot+1, len(kept) == 0 || id.cfg.Durability != Disk
+		if id.aside, err = replica.Aside(id.disk.logs(), id.cfg.Dir); err != nil {
 			return err
 		}
 	}
-	if n.name == "" {
-		n.name = MemberID("m" + strconv.FormatUint(rand.Uint64()>>32|1<<32, 36))
+	if id.name == "" {
+		id.name = MemberID("m" + strconv.FormatUint(rand.Uint64()>>32|1<<32, 36))
 	}
-	if err := CheckMemberID(n.name); err != nil {
+	if err := CheckMemberID(id.name); err != nil {
 		return err
 	}
-	if n.cfg.Durability == Disk {
-		n.incarnation = control
+	if id.cfg.Durability == Disk {
+		id.incarnation = control
 	}
-	n.log = n.log.With("member", string(n.name))
-	return n.persistIdentity(control)
+	id.log = id.log.With("member", string(id.name))
+	return id.persistIdentity(control)
 }
 
 // renewed returns the incarnation that this member has made a note of, if it is above kept.
 // The logs of the life before are dropped: it was told while it had nothing, or after the
 // others had made its copies anew.
-func (n *Node) renewed(kept uint64) (uint64, error) {
-	next, err := n.keptNumber(metaNext, 0)
+func (id *memberIdentity) renewed(kept uint64) (uint64, error) {
+	next, err := id.disk.keptNumber(metaNext, 0)
 	if err != nil || next <= kept {
 		return kept, err
 	}
-	groups, err := n.storage.Groups()
+	groups, err := id.disk.storage.Groups()
 	for _, g := range append(groups, uint32(ControlGroup)) {
-		err = errors.Join(err, n.storage.DropGroup(g), replica.RemoveSnapshots(n.snapshots(GroupID(g))))
+		err = errors.Join(err, id.disk.storage.DropGroup(g), replica.RemoveSnapshots(id.disk.snapshots(GroupID(g))))
 	}
 	return next, err
 }
 
 // persistIdentity makes the identity durable, and the control incarnation part of it.
-func (n *Node) persistIdentity(control uint64) error {
-	n.controlID = replica.ServerID{Member: string(n.name), Incarnation: control}
-	if n.storage == nil {
+func (id *memberIdentity) persistIdentity(control uint64) error {
+	id.controlID = replica.ServerID{Member: string(id.name), Incarnation: control}
+	if id.disk.storage == nil {
 		return nil
 	}
 	// The name comes last: with it the folder is one that has been used.
 	return errors.Join(
-		n.storage.SetMeta(metaIncarnation, binary.AppendUvarint(nil, control)),
-		n.storage.SetMeta(metaBoot, binary.AppendUvarint(nil, n.boot)),
-		n.storage.SetMeta(metaName, []byte(n.name)),
+		id.disk.storage.SetMeta(metaIncarnation, binary.AppendUvarint(nil, control)),
+		id.disk.storage.SetMeta(metaBoot, binary.AppendUvarint(nil, id.boot)),
+		id.disk.storage.SetMeta(metaName, []byte(id.name)),
 	)
 }
 
@@ -115,13 +131,18 @@ func (n *Node) outlive() error {
 	if former < n.incarnation {
 		return nil
 	}
-	n.log.Warn("others know of an earlier life of this member that the clock puts after this one", "incarnation", former)
-	control := n.controlID.Incarnation
-	if control == n.incarnation {
+	return errors.Join(n.supersede(former), n.gossip.UpdateMeta(n.describe()))
+}
+
+// supersede moves to an incarnation above former and persists it.
+func (id *memberIdentity) supersede(former uint64) error {
+	id.log.Warn("others know of an earlier life of this member that the clock puts after this one", "incarnation", former)
+	control := id.controlID.Incarnation
+	if control == id.incarnation {
 		control = former + nextLife
 	}
-	n.incarnation = former + nextLife
-	return errors.Join(n.persistIdentity(control), n.gossip.UpdateMeta(n.describe()))
+	id.incarnation = former + nextLife
+	return id.persistIdentity(control)
 }
 
 // formerIncarnation asks every member of a cluster in sight which incarnation of this member
@@ -155,42 +176,32 @@ var errTooLow = errors.New("cluster: the clock of this host was set back, and th
 // learnIncarnation hears from a member that admits others which incarnation of this one it
 // knows. One that has nothing yet and is below it takes a greater one with the next
 // start.
-func (n *Node) learnIncarnation(known uint64) {
-	if !n.fresh || known <= n.incarnation || !n.blank() {
+func (id *memberIdentity) learnIncarnation(known uint64, blank func() bool) {
+	if !id.fresh || known <= id.incarnation || !blank() {
 		return
 	}
-	n.outranked.Do(func() {
+	id.outranked.Do(func() {
 		err := errTooLow
-		if n.storage != nil && n.cfg.Durability == Disk {
-			err = errors.Join(err, n.storage.SetMeta(metaNext, binary.AppendUvarint(nil, known+nextLife)))
+		if id.disk.storage != nil && id.cfg.Durability == Disk {
+			err = errors.Join(err, id.disk.storage.SetMeta(metaNext, binary.AppendUvarint(nil, known+nextLife)))
 		}
-		n.log.Error("this member must be started again", "err", err, "known", known)
-		if n.cfg.Logs.OnFatal != nil {
-			n.cfg.Logs.OnFatal(err)
+		id.log.Error("this member must be started again", "err", err, "known", known)
+		if id.cfg.Logs.OnFatal != nil {
+			id.cfg.Logs.OnFatal(err)
 			return
 		}
 		// Close waits for who has asked.
-		go func() { _ = n.Close() }()
+		go func() { _ = id.shutdown() }()
 	})
 }
 
-// meta returns a record of the member, nil if there is none.
-func (n *Node) meta(name string) ([]byte, error) {
-	b, err := n.storage.Meta(name)
-	if errors.Is(err, replica.ErrNoMeta) {
-		return nil, nil
+// checkLostLogs says why a member that has lost its logs takes no part in founding a
+// cluster, nil if it may: what it has lost may have been acknowledged, and exist
+// nowhere else.
+func (id *memberIdentity) checkLostLogs() error {
+	if id.aside == "" || id.cfg.AcceptLoss {
+		return nil
 	}
-	return b, err
-}
-
-func (n *Node) keptNumber(name string, otherwise uint64) (uint64, error) {
-	b, err := n.meta(name)
-	if err != nil || b == nil {
-		return otherwise, err
-	}
-	v, k := binary.Uvarint(b)
-	if k != len(b) {
-		return 0, &CorruptError{What: "record " + name + " of the member"}
-	}
-	return v, nil
+	return fmt.Errorf("%w: the logs of this member were damaged and are in %s: it waits for a majority of its cluster "+
+		"(start the others, or restore that folder, or accept the loss of what the stores have not got: AcceptLoss, --accept-loss)", ErrDamaged, id.aside)
 }

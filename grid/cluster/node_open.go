@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"path/filepath"
-	"strconv"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
@@ -124,22 +122,6 @@ func (n *Node) groupStorage(g GroupID) (replica.GroupStorage, error) {
 		return replica.MemoryStorage(replica.MemoryStorageConfig{}, uint32(g))
 	}
 	return replica.DiskStorage(n.storage, n.snapshots(g), uint32(g))
-}
-
-func (n *Node) snapshots(g GroupID) replica.SnapshotStoreConfig {
-	cfg := n.snapshotRoot()
-	cfg.Dir = filepath.Join(cfg.Dir, strconv.Itoa(int(g)))
-	return cfg
-}
-
-// snapshotRoot is the folder with a folder for each group's snapshots.
-func (n *Node) snapshotRoot() replica.SnapshotStoreConfig {
-	cfg := n.cfg.Snapshots
-	cfg.Dir = filepath.Join(n.cfg.Dir, "snapshots")
-	if cfg.Logger == nil {
-		cfg.Logger = n.log
-	}
-	return cfg
 }
 
 // openControl opens the control group's replica, empty or with what it had.

@@ -79,19 +79,6 @@ func (g *controlReconciler) forget() {
 	g.reportMissing(nil)
 }
 
-// sleepAny waits for a time or for one of three bells.
-func (n *Node) sleepAny(d time.Duration, a, b, c <-chan struct{}) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-a:
-	case <-b:
-	case <-c:
-	case <-n.ctx.Done():
-	}
-}
-
 // round settles one matter after the other. What has failed does not keep the
 // others from being settled.
 func (g *controlReconciler) round(ctx context.Context) error {
