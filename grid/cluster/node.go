@@ -20,7 +20,6 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backoff"
 	"github.com/spacegrid/spacegrid/internal/overview"
 	"github.com/spacegrid/spacegrid/internal/pace"
-	"github.com/spacegrid/spacegrid/internal/spill"
 	"github.com/spacegrid/spacegrid/internal/wake"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
@@ -160,8 +159,8 @@ type Node struct {
 	nodeEnv
 	memberStorage
 	memberIdentity
+	changeBacklog
 
-	spill     *spill.Folder // nil: changes stay in memory
 	dial      wire.Dialer
 	mux       *wire.Mux
 	addr      string // told to others
@@ -184,8 +183,7 @@ type Node struct {
 	dismissal    removalHandler
 	front        router.Forwarder // the member as its callers see it
 
-	backlog  atomic.Int64 // bytes that all changelogs here take of memory, about
-	caughtUp atomic.Bool  // the control state has been the newest one since the start
+	caughtUp atomic.Bool // the control state has been the newest one since the start
 	groups   [control.GroupLimit + 1]atomic.Pointer[groupReplica]
 	// holding has one slot, which is filled while replicas are opened and closed. That may take a
 	// while: waiting for a channel lets the clock of a simulation go on, waiting for a lock does not.
@@ -249,6 +247,7 @@ func newNode(cfg NodeConfig) *Node {
 	env := &n.nodeEnv
 	n.memberStorage = memberStorage{nodeEnv: env}
 	n.memberIdentity = memberIdentity{nodeEnv: env, disk: &n.memberStorage}
+	n.changeBacklog = changeBacklog{nodeEnv: env, state: n.control.State, listLogs: n.changelogs}
 	return n
 }
 

@@ -120,8 +120,8 @@ func (h *groupReplica) awaitCapacity(ctx context.Context, p space.PartitionID, c
 }
 
 // backpressureDeadline returns until when the commands of one request wait for room.
-func (n *Node) backpressureDeadline() time.Time {
-	return time.Now().Add(max(0, cmp.Or(n.cfg.HoldBackWait, DefaultHoldBackWait)))
+func (b *changeBacklog) backpressureDeadline() time.Time {
+	return time.Now().Add(max(0, cmp.Or(b.cfg.HoldBackWait, DefaultHoldBackWait)))
 }
 
 // updateBackpressure decides what may have to be held back until the next round: the partitions

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -22,13 +23,26 @@ const (
 	spillFrom, spillTo = 6, 4
 )
 
+// changeBacklog bounds the memory used by changes that required sinks have not committed yet. The
+// oldest changes spill to disk first. If that is not enough, leaders apply backpressure to writes:
+// see backpressureState.
+type changeBacklog struct {
+	*nodeEnv
+
+	state    func() *State
+	listLogs func() (logs []*space.Changelog, memory int64) // of all partitions on this member
+
+	backlog atomic.Int64  // estimated bytes of memory used by all changelogs
+	spill   *spill.Folder // nil if changes stay in memory
+}
+
 // openSpill makes room on disk for changes that wait for sinks.
-func (n *Node) openSpill() (err error) {
-	if n.cfg.Dir == "" || n.cfg.SpillBytes < 0 {
+func (b *changeBacklog) openSpill() (err error) {
+	if b.cfg.Dir == "" || b.cfg.SpillBytes < 0 {
 		return nil
 	}
-	n.spill, err = spill.Open(spill.Config{
-		Dir: filepath.Join(n.cfg.Dir, "spill"), FS: n.cfg.Logs.FS, MaxBytes: n.cfg.SpillBytes, OnFatal: n.cfg.Logs.OnFatal,
+	b.spill, err = spill.Open(spill.Config{
+		Dir: filepath.Join(b.cfg.Dir, "spill"), FS: b.cfg.Logs.FS, MaxBytes: b.cfg.SpillBytes, OnFatal: b.cfg.Logs.OnFatal,
 	})
 	if err != nil {
 		return fmt.Errorf("cluster: %w", err)
@@ -49,21 +63,21 @@ func (n *Node) changelogs() (logs []*space.Changelog, memory int64) {
 	return logs, memory
 }
 
-func (n *Node) backlogLimit() int64 { return cmp.Or(n.cfg.BacklogBytes, DefaultBacklogBytes) }
+func (b *changeBacklog) backlogLimit() int64 { return cmp.Or(b.cfg.BacklogBytes, DefaultBacklogBytes) }
 
 // spillLogs keeps what the changelogs take of memory within bounds, as long as the disk
 // has room. It is the only one to spill changelogs of partitions that are in use.
-func (n *Node) spillLogs() {
+func (b *changeBacklog) spillLogs() {
 	full := false
-	for backoff.Pause(n.ctx, wake.OnBeat(spillEvery)) {
-		logs, memory := n.changelogs()
-		if memory < n.backlogLimit()/8*spillFrom {
+	for backoff.Pause(b.ctx, wake.OnBeat(spillEvery)) {
+		logs, memory := b.listLogs()
+		if memory < b.backlogLimit()/8*spillFrom {
 			continue
 		}
-		excess := float64(memory-n.backlogLimit()/8*spillTo) / float64(memory)
-		err := n.spillEach(logs, func(log *space.Changelog) int64 { return int64(excess * float64(log.Memory())) })
+		excess := float64(memory-b.backlogLimit()/8*spillTo) / float64(memory)
+		err := b.spillEach(logs, func(log *space.Changelog) int64 { return int64(excess * float64(log.Memory())) })
 		if err != nil && !full {
-			n.log.Warn("changes that wait for sinks stay in memory", "bytes", memory, "on_disk", n.spill.Bytes(), "err", err)
+			b.log.Warn("changes that wait for sinks stay in memory", "bytes", memory, "on_disk", b.spill.Bytes(), "err", err)
 		}
 		full = err != nil
 	}
@@ -71,8 +85,8 @@ func (n *Node) spillLogs() {
 
 // spillEach moves the oldest changes of changelogs to disk, of each so many bytes. They
 // share a file: sinks come to changes of one time at about the same time.
-func (n *Node) spillEach(logs []*space.Changelog, bytes func(*space.Changelog) int64) error {
-	file := n.spill.Begin()
+func (b *changeBacklog) spillEach(logs []*space.Changelog, bytes func(*space.Changelog) int64) error {
+	file := b.spill.Begin()
 	for _, log := range logs {
 		if _, err := log.Spill(bytes(log), file.Keep); err != nil {
 			return errors.Join(err, file.Close())
@@ -83,11 +97,11 @@ func (n *Node) spillEach(logs []*space.Changelog, bytes func(*space.Changelog) i
 
 // spillRestored does that while a partition is read from a snapshot, whose changes may
 // be more than memory has room for.
-func (n *Node) spillRestored(log *space.Changelog) {
-	share := n.backlogLimit() / 8 * spillTo / int64(max(1, len(n.control.State().Table)))
-	if n.spill == nil || log.Memory() < 2*share {
+func (b *changeBacklog) spillRestored(log *space.Changelog) {
+	share := b.backlogLimit() / 8 * spillTo / int64(max(1, len(b.state().Table)))
+	if b.spill == nil || log.Memory() < 2*share {
 		return
 	}
 	// What finds no room on disk stays in memory, and spillLogs says so.
-	_ = n.spillEach([]*space.Changelog{log}, func(log *space.Changelog) int64 { return log.Memory() - share })
+	_ = b.spillEach([]*space.Changelog{log}, func(log *space.Changelog) int64 { return log.Memory() - share })
 }
