@@ -283,8 +283,8 @@ func (u levelUpgrader) awaitGossip(ctx context.Context, id MemberID) {
 
 // tooOld says why a member must take no part: its program does not know what the cluster
 // has agreed on.
-func (n *Node) tooOld(p *Peer) error {
-	level := n.control.State().Level
+func (ps *peerServer) tooOld(p *Peer) error {
+	level := ps.state().Level
 	if p.Newest >= level {
 		return nil
 	}
@@ -300,23 +300,23 @@ type memberBoot struct {
 
 // logExcluded says in the log, once for each start, which members take no part, until this one
 // closes.
-func (n *Node) logExcluded() {
+func (ps *peerServer) logExcluded() {
 	var told []memberBoot
-	for n.ctx.Err() == nil {
-		peering := n.peering.Heard()
+	for ps.ctx.Err() == nil {
+		peering := ps.peering.Heard()
 		var now []memberBoot
-		for _, p := range n.peers() {
-			if err := n.tooOld(&p); err != nil {
+		for _, p := range ps.peers() {
+			if err := ps.tooOld(&p); err != nil {
 				l := memberBoot{p.Member, p.Incarnation, p.Boot}
 				if now = append(now, l); !slices.Contains(told, l) {
-					n.log.Warn("a member is kept out", "err", err)
+					ps.log.Warn("a member is kept out", "err", err)
 				}
 			}
 		}
 		told = now
 		select {
 		case <-peering:
-		case <-n.ctx.Done():
+		case <-ps.ctx.Done():
 		}
 	}
 }

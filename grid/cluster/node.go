@@ -14,7 +14,6 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backoff"
@@ -159,21 +158,16 @@ type Node struct {
 	nodeEnv
 	memberStorage
 	memberIdentity
+	peerServer
 	changeBacklog
 
-	dial      wire.Dialer
-	mux       *wire.Mux
-	addr      string // told to others
 	transport *replica.Transport
-	links     rpc.Links
 	control   *Control
 	cgroup    *replica.Group
-	gossip    *Gossip // nil: alone
 	router    *Router
 
 	states   wake.Bell // the control state has changed
 	roles    wake.Bell // this member has begun or ceased to lead a group
-	peering  wake.Bell // what gossip knows has changed
 	consent  bootstrapVote
 	security memberSecurity
 	clocks   partitionClocks
@@ -193,8 +187,7 @@ type Node struct {
 	missing atomic.Pointer[string] // what keeps groups from beginning, while this member governs
 
 	monitor  *overview.Monitor
-	unformed atomic.Pointer[string]      // why this member does not form a cluster
-	twin     atomic.Pointer[logThrottle] // where and when another process of its name was last heard of
+	unformed atomic.Pointer[string] // why this member does not form a cluster
 
 	opened  atomic.Bool // cgroup and router are there
 	cancel  context.CancelFunc
@@ -247,6 +240,7 @@ func newNode(cfg NodeConfig) *Node {
 	env := &n.nodeEnv
 	n.memberStorage = memberStorage{nodeEnv: env}
 	n.memberIdentity = memberIdentity{nodeEnv: env, disk: &n.memberStorage}
+	n.peerServer = peerServer{nodeEnv: env, identity: &n.memberIdentity, disk: &n.memberStorage, state: n.control.State}
 	n.changeBacklog = changeBacklog{nodeEnv: env, state: n.control.State, listLogs: n.changelogs}
 	return n
 }
@@ -258,7 +252,7 @@ func (n *Node) open(ctx context.Context) error {
 		return errors.New("cluster: durability disk needs a data directory (set Dir, or choose memory)")
 	}
 	n.clocks.slot = make(chan struct{}, 1)
-	listen := func() error { return n.listen(ctx) }
+	listen := func() error { return n.listen(ctx, n.securePort) }
 	for _, step := range []func() error{n.openStorage, n.openSpill, n.identify, listen, n.openGossip, n.outlive, n.openTransport, n.openControl} {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -301,14 +295,7 @@ func (n *Node) Addr() string {
 
 // GossipAddr returns the address that others may be given as a seed, "" if there
 // is no listener.
-func (n *Node) GossipAddr() string {
-	for _, p := range n.peers() {
-		if n.gossip != nil && p.Member == n.name {
-			return p.Gossip.String()
-		}
-	}
-	return ""
-}
+func (n *Node) GossipAddr() string { return n.gossipAddr() }
 
 // Router returns the way to all partitions through this member. It is closed with
 // the Node.

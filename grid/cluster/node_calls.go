@@ -70,39 +70,6 @@ func decodeProbed(b []byte) (p probeResponse, err error) {
 	return p, rpc.Damaged(d.Done())
 }
 
-// call asks another member.
-func (n *Node) call(ctx context.Context, to MemberID, kind uint8, body []byte) ([]byte, error) {
-	addr, err := n.peerAddr(string(to))
-	if err != nil {
-		return nil, err
-	}
-	conn, err := n.links.Connect(ctx, addr)
-	if err != nil {
-		return nil, err
-	}
-	b, err := conn.Call(ctx, kind, body)
-	return b, rpc.FromWire(err)
-}
-
-// peerAddr returns where a member listens for other members.
-func (n *Node) peerAddr(id string) (string, error) {
-	if m, ok := n.control.State().Member(MemberID(id)); ok && m.Peer != "" && n.gossip == nil {
-		return m.Peer, nil
-	}
-	for _, p := range n.peers() {
-		if string(p.Member) == id && p.Peer != "" {
-			if err := n.tooOld(&p); err != nil {
-				return "", fmt.Errorf("%w: %w", ErrUnavailable, err)
-			}
-			return p.Peer, nil
-		}
-	}
-	if m, ok := n.control.State().Member(MemberID(id)); ok && m.Peer != "" {
-		return m.Peer, nil
-	}
-	return "", fmt.Errorf("%w: member %s has no address", ErrUnavailable, id)
-}
-
 // memberCall answers another member.
 func (n *Node) memberCall(ctx context.Context, kind uint8, body []byte) ([]byte, error) {
 	switch kind {
@@ -192,11 +159,11 @@ func (n *Node) probe(ctx context.Context, to MemberID, p probeRequest) (probeRes
 // memberCallTime bounds a question to a member that answers from memory.
 const memberCallTime = 2 * time.Second
 
-func (n *Node) storedOf(ctx context.Context, id MemberID) (StoredGrid, error) {
-	if id == n.name {
-		return n.stored(ctx)
+func (ps *peerServer) storedOf(ctx context.Context, id MemberID) (StoredGrid, error) {
+	if id == ps.identity.name {
+		return ps.stored(ctx)
 	}
-	b, err := n.call(ctx, id, rpc.CallStored, nil)
+	b, err := ps.call(ctx, id, rpc.CallStored, nil)
 	if err != nil {
 		return StoredGrid{}, err
 	}
@@ -304,17 +271,17 @@ func decodeReport(b []byte) (marks []space.Watermark, keeps bool, err error) {
 }
 
 // exportTo streams a partition out of the store to another member.
-func (n *Node) exportTo(ctx context.Context, body []byte, send func([]byte) error) error {
+func (ps *peerServer) exportTo(ctx context.Context, body []byte, send func([]byte) error) error {
 	d := &codec.Decoder{B: body}
 	p := space.PartitionID(d.Uint(MaxPartitions - 1))
 	if err := d.Done(); err != nil {
 		return rpc.Malformed(err)
 	}
-	if n.cfg.Store == nil {
+	if ps.cfg.Store == nil {
 		return rpc.ToWire(ErrUnavailable)
 	}
 	w := bufio.NewWriterSize(writerFunc(func(b []byte) (int, error) { return len(b), send(b) }), exportChunk)
-	err := n.cfg.Store.Export(ctx, p, w)
+	err := ps.cfg.Store.Export(ctx, p, w)
 	if err == nil {
 		err = w.Flush()
 	}
@@ -330,23 +297,23 @@ func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
 // importFrom reads a partition out of another member's store and begins a
 // history with it.
-func (n *Node) importFrom(ctx context.Context, m MemberID, p space.PartitionID, b space.Beginning) (*space.Partition, error) {
-	stream, err := n.exportOf(ctx, m, p)
+func (ps *peerServer) importFrom(ctx context.Context, m MemberID, p space.PartitionID, b space.Beginning) (*space.Partition, error) {
+	stream, err := ps.exportOf(ctx, m, p)
 	if err != nil {
 		return nil, err
 	}
 	// What is left of the stream is of no interest.
 	defer func() { _ = stream.stream.Close() }()
-	return n.cfg.Store.Import(ctx, stream, b)
+	return ps.cfg.Store.Import(ctx, stream, b)
 }
 
 // exportOf opens another member's export of a partition, for the caller to close.
-func (n *Node) exportOf(ctx context.Context, m MemberID, p space.PartitionID) (*streamReader, error) {
-	addr, err := n.peerAddr(string(m))
+func (ps *peerServer) exportOf(ctx context.Context, m MemberID, p space.PartitionID) (*streamReader, error) {
+	addr, err := ps.peerAddr(string(m))
 	if err != nil {
 		return nil, err
 	}
-	conn, err := n.links.Connect(ctx, addr)
+	conn, err := ps.links.Connect(ctx, addr)
 	if err != nil {
 		return nil, err
 	}

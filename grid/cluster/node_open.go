@@ -1,17 +1,11 @@
 package cluster
 
 import (
-	"cmp"
-	"context"
-	"errors"
 	"fmt"
 	"net"
-	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/replica"
-	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/tcp"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
@@ -23,48 +17,6 @@ const (
 	metaNext        = "next"     // incarnation to take with the next start, if it is greater
 	metaAttempt     = "attempt/" // and the group: the life of its replica, which begins with the bootstrap
 )
-
-// aloneAddr is where a member without a listener listens, on a network of its own.
-const aloneAddr = "alone:1"
-
-func (n *Node) listen(ctx context.Context) error {
-	listen, addr := n.cfg.Network.Listen, n.cfg.Listen
-	n.dial = n.cfg.Network.Dial
-	switch {
-	case addr == "":
-		// A network of its own: the same way as with others, without others.
-		alone := wire.NewNetwork()
-		listen, addr, n.dial = alone.Listen, aloneAddr, alone.Dialer("alone")
-	case listen == nil:
-		listen = func(addr string) (net.Listener, error) {
-			var lc net.ListenConfig
-			return lc.Listen(n.ctx, "tcp", addr)
-		}
-	}
-	if n.dial == nil {
-		var err error
-		if n.dial, err = wire.TCPDialer(n.cfg.Source); err != nil {
-			return err
-		}
-	}
-	l, err := listen(addr)
-	if err != nil {
-		return fmt.Errorf("cluster: listen for other members: %w", err)
-	}
-	n.addr = cmp.Or(n.cfg.Advertise, l.Addr().String())
-	port, err := n.securePort(ctx, tcp.Listener(l))
-	if err != nil {
-		return errors.Join(err, l.Close())
-	}
-	n.links = rpc.NewLinks(n.dial)
-	// Without certificates the mark is what gets a member past a port that is full of clients.
-	n.links.Relays = func() bool { return n.cfg.Security == nil }
-	n.mux = wire.NewMux(port, wire.MuxConfig{Log: n.log})
-	if at, ok := l.Addr().(*net.TCPAddr); ok && at.IP.IsUnspecified() && n.cfg.Advertise == "" {
-		return fmt.Errorf("cluster: this member listens on all addresses of its host at %s (say which one to advertise)", n.addr)
-	}
-	return nil
-}
 
 // serve begins to answer requests, when there is something to answer with.
 func (n *Node) serve() {
@@ -140,65 +92,4 @@ func (n *Node) openControl() error {
 		return n.damaged(fmt.Errorf("cluster: open the control group: %w", err))
 	}
 	return nil
-}
-
-func (n *Node) openGossip() error {
-	if n.cfg.Listen == "" {
-		return nil
-	}
-	var err error
-	n.gossip, err = StartGossip(GossipConfig{
-		Meta: n.describe(), Cluster: n.cfg.ClusterName, Bind: n.cfg.GossipAddr, Advertise: n.cfg.GossipAdvertise,
-		Seeds: n.cfg.Seeds, Key: n.cfg.GossipKey, Source: n.cfg.Source, Transport: n.cfg.Network.Gossip,
-		Logger:   n.cfg.Logger, // gossip names the member itself
-		OnChange: n.peering.Ring,
-		OnConflict: func(c *ConflictError) {
-			n.twin.Store(&logThrottle{c.Other.String(), time.Now()})
-			n.log.Error("another process uses this member's name", "err", c)
-		},
-	})
-	return err
-}
-
-// self is this member as it wants to be admitted.
-func (n *Node) self() Member {
-	return Member{
-		ID: n.name, Incarnation: n.incarnation, Boot: n.boot, Peer: n.addr,
-		RESP: n.cfg.RESP, HTTP: n.cfg.HTTP, Zone: n.cfg.Zone, State: Active,
-	}
-}
-
-// describe is this member as gossip tells others.
-func (n *Node) describe() Meta {
-	m := n.self()
-	meta := Meta{
-		Member: m.ID, Incarnation: m.Incarnation, Boot: m.Boot, Peer: m.Peer,
-		RESP: m.RESP, HTTP: m.HTTP, Zone: m.Zone, Version: n.version(), Newest: n.newest(),
-	}
-	s := n.control.State()
-	if s.Formed() {
-		meta.Flags |= FlagAdmitted
-	}
-	if s.Level >= space.LevelManaged {
-		meta.Cluster = s.Cluster
-	}
-	if n.storage != nil {
-		meta.Flags |= FlagDisk
-	}
-	return meta
-}
-
-// peers returns the members that seem to be alive, this one included.
-func (n *Node) peers() []Peer {
-	if n.gossip == nil {
-		return []Peer{{Meta: n.describe(), Status: Alive}}
-	}
-	all := n.gossip.Members()
-	alive := all[:0]
-	for _, p := range all {
-		if p.Status == Alive || p.Status == Suspect {
-			alive = append(alive, p)
-		}
-	}
-	return alive
 }

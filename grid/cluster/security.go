@@ -83,17 +83,6 @@ func (n *Node) securePort(ctx context.Context, l net.Listener) (net.Listener, er
 	return certs.Listener(l, gate.Desk()), nil
 }
 
-// memberAddrs returns where the members listen, this one first.
-func (n *Node) memberAddrs() []string {
-	addrs := []string{n.addr}
-	for _, m := range n.control.State().Members {
-		if m.ID != n.name {
-			addrs = append(addrs, m.Peer)
-		}
-	}
-	return addrs
-}
-
 // openGuard starts what a closed grid needs once there is a router.
 func (n *Node) openGuard() (err error) {
 	s, c := n.cfg.Security, &n.security

@@ -1,0 +1,192 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/tcp"
+	"github.com/spacegrid/spacegrid/internal/wake"
+	"github.com/spacegrid/spacegrid/internal/wire"
+)
+
+// aloneAddr is where a member without a listener listens, on a network of its own.
+const aloneAddr = "alone:1"
+
+// peerServer is the member's connection to the other members. It owns the listener, the outgoing
+// connections and gossip, resolves member names to addresses, and sends requests. Incoming requests
+// concern all parts of a Node, so Node.memberCall dispatches them.
+type peerServer struct {
+	*nodeEnv
+
+	identity *memberIdentity
+	disk     *memberStorage
+	state    func() *State
+
+	addr    string // the advertised address
+	mux     *wire.Mux
+	dial    wire.Dialer
+	links   rpc.Links
+	gossip  *Gossip                     // nil without a listener
+	peering wake.Bell                   // signals a change in gossip's view of the members
+	twin    atomic.Pointer[logThrottle] // where and when another process last used this member's name
+}
+
+func (ps *peerServer) listen(ctx context.Context, secure func(context.Context, net.Listener) (net.Listener, error)) error {
+	listen, addr := ps.cfg.Network.Listen, ps.cfg.Listen
+	ps.dial = ps.cfg.Network.Dial
+	switch {
+	case addr == "":
+		// A network of its own: the same way as with others, without others.
+		alone := wire.NewNetwork()
+		listen, addr, ps.dial = alone.Listen, aloneAddr, alone.Dialer("alone")
+	case listen == nil:
+		listen = func(addr string) (net.Listener, error) {
+			var lc net.ListenConfig
+			return lc.Listen(ps.ctx, "tcp", addr)
+		}
+	}
+	if ps.dial == nil {
+		var err error
+		if ps.dial, err = wire.TCPDialer(ps.cfg.Source); err != nil {
+			return err
+		}
+	}
+	l, err := listen(addr)
+	if err != nil {
+		return fmt.Errorf("cluster: listen for other members: %w", err)
+	}
+	ps.addr = cmp.Or(ps.cfg.Advertise, l.Addr().String())
+	port, err := secure(ctx, tcp.Listener(l))
+	if err != nil {
+		return errors.Join(err, l.Close())
+	}
+	ps.links = rpc.NewLinks(ps.dial)
+	// Without certificates the mark is what gets a member past a port that is full of clients.
+	ps.links.Relays = func() bool { return ps.cfg.Security == nil }
+	ps.mux = wire.NewMux(port, wire.MuxConfig{Log: ps.log})
+	if at, ok := l.Addr().(*net.TCPAddr); ok && at.IP.IsUnspecified() && ps.cfg.Advertise == "" {
+		return fmt.Errorf("cluster: this member listens on all addresses of its host at %s (say which one to advertise)", ps.addr)
+	}
+	return nil
+}
+
+func (ps *peerServer) openGossip() error {
+	if ps.cfg.Listen == "" {
+		return nil
+	}
+	var err error
+	ps.gossip, err = StartGossip(GossipConfig{
+		Meta: ps.describe(), Cluster: ps.cfg.ClusterName, Bind: ps.cfg.GossipAddr, Advertise: ps.cfg.GossipAdvertise,
+		Seeds: ps.cfg.Seeds, Key: ps.cfg.GossipKey, Source: ps.cfg.Source, Transport: ps.cfg.Network.Gossip,
+		Logger:   ps.cfg.Logger, // gossip names the member itself
+		OnChange: ps.peering.Ring,
+		OnConflict: func(c *ConflictError) {
+			ps.twin.Store(&logThrottle{c.Other.String(), time.Now()})
+			ps.log.Error("another process uses this member's name", "err", c)
+		},
+	})
+	return err
+}
+
+// self is this member as it wants to be admitted.
+func (ps *peerServer) self() Member {
+	return Member{
+		ID: ps.identity.name, Incarnation: ps.identity.incarnation, Boot: ps.identity.boot, Peer: ps.addr,
+		RESP: ps.cfg.RESP, HTTP: ps.cfg.HTTP, Zone: ps.cfg.Zone, State: Active,
+	}
+}
+
+// describe is this member as gossip tells others.
+func (ps *peerServer) describe() Meta {
+	m := ps.self()
+	meta := Meta{
+		Member: m.ID, Incarnation: m.Incarnation, Boot: m.Boot, Peer: m.Peer,
+		RESP: m.RESP, HTTP: m.HTTP, Zone: m.Zone, Version: ps.version(), Newest: ps.newest(),
+	}
+	s := ps.state()
+	if s.Formed() {
+		meta.Flags |= FlagAdmitted
+	}
+	if s.Level >= space.LevelManaged {
+		meta.Cluster = s.Cluster
+	}
+	if ps.disk.storage != nil {
+		meta.Flags |= FlagDisk
+	}
+	return meta
+}
+
+// peers returns the members that seem to be alive, this one included.
+func (ps *peerServer) peers() []Peer {
+	if ps.gossip == nil {
+		return []Peer{{Meta: ps.describe(), Status: Alive}}
+	}
+	all := ps.gossip.Members()
+	alive := all[:0]
+	for _, p := range all {
+		if p.Status == Alive || p.Status == Suspect {
+			alive = append(alive, p)
+		}
+	}
+	return alive
+}
+
+func (ps *peerServer) gossipAddr() string {
+	for _, p := range ps.peers() {
+		if ps.gossip != nil && p.Member == ps.identity.name {
+			return p.Gossip.String()
+		}
+	}
+	return ""
+}
+
+// memberAddrs returns where the members listen, this one first.
+func (ps *peerServer) memberAddrs() []string {
+	addrs := []string{ps.addr}
+	for _, m := range ps.state().Members {
+		if m.ID != ps.identity.name {
+			addrs = append(addrs, m.Peer)
+		}
+	}
+	return addrs
+}
+
+// peerAddr returns where a member listens for other members.
+func (ps *peerServer) peerAddr(id string) (string, error) {
+	if m, ok := ps.state().Member(MemberID(id)); ok && m.Peer != "" && ps.gossip == nil {
+		return m.Peer, nil
+	}
+	for _, p := range ps.peers() {
+		if string(p.Member) == id && p.Peer != "" {
+			if err := ps.tooOld(&p); err != nil {
+				return "", fmt.Errorf("%w: %w", ErrUnavailable, err)
+			}
+			return p.Peer, nil
+		}
+	}
+	if m, ok := ps.state().Member(MemberID(id)); ok && m.Peer != "" {
+		return m.Peer, nil
+	}
+	return "", fmt.Errorf("%w: member %s has no address", ErrUnavailable, id)
+}
+
+// call asks another member.
+func (ps *peerServer) call(ctx context.Context, to MemberID, kind uint8, body []byte) ([]byte, error) {
+	addr, err := ps.peerAddr(string(to))
+	if err != nil {
+		return nil, err
+	}
+	conn, err := ps.links.Connect(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	b, err := conn.Call(ctx, kind, body)
+	return b, rpc.FromWire(err)
+}
