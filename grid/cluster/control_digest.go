@@ -30,20 +30,20 @@ func (d *controlDigest) comparable(o *controlDigest) bool {
 }
 
 // controlDigest looks at the control state while nothing is applied to it.
-func (n *Node) controlDigest(ctx context.Context) (d controlDigest, err error) {
+func (cp *controlPlane) controlDigest(ctx context.Context) (d controlDigest, err error) {
 	e := &codec.Encoder{}
-	err = n.cgroup.Inspect(ctx, func() {
-		d.applied = n.cgroup.Applied()
-		d.since = n.cmachine.madeAt(d.applied)
-		control.PutState(e, n.control.State())
+	err = cp.cgroup.Inspect(ctx, func() {
+		d.applied = cp.cgroup.Applied()
+		d.since = cp.cmachine.madeAt(d.applied)
+		control.PutState(e, cp.control.State())
 	})
 	sum := sha256.Sum256(e.B)
 	copy(d.state[:], sum[:])
 	return d, err
 }
 
-func (n *Node) answerControlDigest(ctx context.Context) ([]byte, error) {
-	d, err := n.controlDigest(ctx)
+func (cp *controlPlane) answerControlDigest(ctx context.Context) ([]byte, error) {
+	d, err := cp.controlDigest(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -54,10 +54,10 @@ func (n *Node) answerControlDigest(ctx context.Context) ([]byte, error) {
 	return e.B, nil
 }
 
-func (n *Node) controlDigestOf(ctx context.Context, id MemberID) (c controlDigest, err error) {
+func (cp *controlPlane) controlDigestOf(ctx context.Context, id MemberID) (c controlDigest, err error) {
 	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
 	defer cancel()
-	b, err := n.call(ctx, id, rpc.CallControlDigest, nil)
+	b, err := cp.network.call(ctx, id, rpc.CallControlDigest, nil)
 	if err != nil {
 		return c, err
 	}
@@ -71,18 +71,18 @@ func (n *Node) controlDigestOf(ctx context.Context, id MemberID) (c controlDiges
 // leads the control group, and remembers what it has found for the status. No member is taken
 // out for it: all that rests on the state would go as well. But one that differs from most
 // does not go on leading.
-func (n *Node) compareControl(ctx context.Context) {
-	own, err := n.controlDigest(ctx)
+func (cp *controlPlane) compareControl(ctx context.Context) {
+	own, err := cp.controlDigest(ctx)
 	if err != nil {
 		return
 	}
-	opinions := []voterDigest{{voter: n.controlID, known: true, state: own.state}}
-	for _, m := range n.cgroup.Status().Members {
-		if m.ID == n.controlID {
+	opinions := []voterDigest{{voter: cp.identity.controlID, known: true, state: own.state}}
+	for _, m := range cp.cgroup.Status().Members {
+		if m.ID == cp.identity.controlID {
 			continue
 		}
 		o := voterDigest{voter: m.ID}
-		if d, err := n.controlDigestOf(ctx, MemberID(m.ID.Member)); err == nil && own.comparable(&d) {
+		if d, err := cp.controlDigestOf(ctx, MemberID(m.ID.Member)); err == nil && own.comparable(&d) {
 			o.known, o.state = true, d.state
 		}
 		opinions = append(opinions, o)
@@ -95,20 +95,20 @@ func (n *Node) compareControl(ctx context.Context) {
 	case len(found.odd) > 0:
 		differs = fmt.Sprintf("the control state of %v differs from that of the others", found.odd)
 	}
-	before := n.differs.Swap(&differs)
+	before := cp.differs.Swap(&differs)
 	if differs != "" && (before == nil || *before != differs) {
-		n.log.Error(differs + " (start a member that is wrong with an empty data directory, and it takes the state of the others)")
+		cp.log.Error(differs + " (start a member that is wrong with an empty data directory, and it takes the state of the others)")
 	}
-	if slices.Contains(found.odd, n.controlID) {
-		n.handOverControl(ctx)
+	if slices.Contains(found.odd, cp.identity.controlID) {
+		cp.handOverControl(ctx)
 	}
 }
 
 // controlDiffers returns what compareControl has found last, while this member leads the
 // control group.
-func (n *Node) controlDiffers() string {
-	if _, leads := n.cgroup.Leading(); leads {
-		if d := n.differs.Load(); d != nil {
+func (cp *controlPlane) controlDiffers() string {
+	if _, leads := cp.cgroup.Leading(); leads {
+		if d := cp.differs.Load(); d != nil {
 			return *d
 		}
 	}
@@ -117,9 +117,9 @@ func (n *Node) controlDiffers() string {
 
 // compare compares the control states now and then.
 func (g *controlReconciler) compare(ctx context.Context) {
-	if every := g.n.cfg.VerifyEvery; every > 0 && time.Since(g.compared) >= every {
+	if every := g.cfg.VerifyEvery; every > 0 && time.Since(g.compared) >= every {
 		g.compared = time.Now()
-		g.n.compareControl(ctx)
+		g.plane.compareControl(ctx)
 	}
 }
 

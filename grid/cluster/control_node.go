@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/codec"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
@@ -12,7 +14,44 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/wake"
 )
+
+// controlPlane is the member's replica of the control group, the raft group that holds the cluster's
+// own State. It proposes commands, forwarding them to the leader if necessary, and lets callers wait
+// for a version of the state. bootstrapper, controlReconciler and levelUpgrader work on top of it.
+type controlPlane struct {
+	*nodeEnv
+
+	identity    *memberIdentity
+	disk        *memberStorage
+	network     *peerServer
+	roleChanged *wake.Bell // Node.roles
+
+	control  *Control
+	cgroup   *replica.Group
+	cmachine *controlMachine
+	states   wake.Bell // signals a change of the control state
+	consent  bootstrapVote
+	caughtUp atomic.Bool // the state has been up to date at least once since the start
+
+	// Problems to show in the status.
+	unformed atomic.Pointer[string] // why this member does not form a cluster
+	missing  atomic.Pointer[string] // why groups cannot bootstrap, while this member leads the control group
+	differs  atomic.Pointer[string] // how the members' control states differ; see compareControl
+}
+
+// openGroup opens the replica. changed is called after every change of the control state.
+func (cp *controlPlane) openGroup(storage replica.GroupStorage, transport *replica.Transport, changed func()) (err error) {
+	cp.cmachine = &controlMachine{control: cp.control, changed: changed, haltState: haltState{end: cp.failStop}}
+	cp.cgroup, err = replica.OpenGroup(replica.GroupConfig{
+		ID: uint32(ControlGroup), Self: cp.identity.controlID, Storage: storage, Transport: transport,
+		StateMachine: cp.cmachine, Timing: cp.cfg.Timing,
+		Observer: controlObserver{cp.roleChanged}, OnRolledBack: cp.roleChanged.Ring, OnUnread: cp.cmachine.halt,
+		Logger: cp.log.With("group", uint32(ControlGroup)),
+	})
+	return err
+}
 
 // controlMachine is the control group's state machine as a replica drives it.
 type controlMachine struct {
@@ -69,13 +108,13 @@ func (i controlImage) Export(w io.Writer) error { return i.state.Snapshot(w) }
 func (controlImage) Close()                     {}
 
 // controlObserver wakes what depends on who leads the control group.
-type controlObserver struct{ n *Node }
+type controlObserver struct{ roles *wake.Bell }
 
 // Leading implements replica.Observer.
-func (o controlObserver) Leading(uint64) { o.n.roles.Ring() }
+func (o controlObserver) Leading(uint64) { o.roles.Ring() }
 
 // Following implements replica.Observer.
-func (o controlObserver) Following(replica.ServerID, uint64) { o.n.roles.Ring() }
+func (o controlObserver) Following(replica.ServerID, uint64) { o.roles.Ring() }
 
 // Control implements Service. Commands by which members settle among themselves
 // who holds what are refused.
@@ -85,7 +124,7 @@ func (n *Node) Control(ctx context.Context, c Command) (Reply, error) {
 	case *DismissMember:
 		return n.dismissal.dismiss(ctx, c)
 	case *RaiseLevel:
-		return levelUpgrader{n}.raiseLevel(ctx, c)
+		return newLevelUpgrader(&n.controlPlane).raiseLevel(ctx, c)
 	case *Form, *AdmitMember, *SetVoters, *SetReplicas, *BeginBootstrap, *EndBootstrap, *MendReplica, *control.SetAccess, *control.SetDiverged:
 		own = true
 	}
@@ -97,16 +136,16 @@ func (n *Node) Control(ctx context.Context, c Command) (Reply, error) {
 
 // decide proposes a command to the control group until it is settled and this
 // member has what came of it. Commands to the control group may be repeated.
-func (n *Node) decide(ctx context.Context, c Command) (Reply, error) {
+func (cp *controlPlane) decide(ctx context.Context, c Command) (Reply, error) {
 	ctx, cancel := router.Bounded(ctx)
 	defer cancel()
 	body := EncodeCommand(c)
 	for wait := backoff.Min; ; wait = backoff.Next(wait) {
-		reply, err := n.decideOnce(ctx, body)
+		reply, err := cp.decideOnce(ctx, body)
 		if err == nil {
-			return reply, n.reach(ctx, reply.Version)
+			return reply, cp.reach(ctx, reply.Version)
 		}
-		if !rpc.Repeatable(err) || n.ctx.Err() != nil {
+		if !rpc.Repeatable(err) || cp.ctx.Err() != nil {
 			return Reply{}, err
 		}
 		if !backoff.Pause(ctx, wait) {
@@ -116,8 +155,8 @@ func (n *Node) decide(ctx context.Context, c Command) (Reply, error) {
 }
 
 // decideOrFail is decide for callers to whom a refusal is an error like any other.
-func (n *Node) decideOrFail(ctx context.Context, c Command) error {
-	reply, err := n.decide(ctx, c)
+func (cp *controlPlane) decideOrFail(ctx context.Context, c Command) error {
+	reply, err := cp.decide(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -126,11 +165,11 @@ func (n *Node) decideOrFail(ctx context.Context, c Command) error {
 
 // decideOnce proposes here if this member leads the control group, and at the
 // leader otherwise.
-func (n *Node) decideOnce(ctx context.Context, body []byte) (Reply, error) {
-	b, err := n.proposeControl(ctx, body)
+func (cp *controlPlane) decideOnce(ctx context.Context, body []byte) (Reply, error) {
+	b, err := cp.proposeControl(ctx, body)
 	var notLeader *NotLeaderError
 	if errors.As(err, &notLeader) && notLeader.Leader != "" {
-		b, err = n.call(ctx, notLeader.Leader, rpc.CallPropose, body)
+		b, err = cp.network.call(ctx, notLeader.Leader, rpc.CallPropose, body)
 	}
 	if err != nil {
 		return Reply{}, err
@@ -140,38 +179,38 @@ func (n *Node) decideOnce(ctx context.Context, body []byte) (Reply, error) {
 }
 
 // proposeControl proposes an encoded command here.
-func (n *Node) proposeControl(ctx context.Context, body []byte) ([]byte, error) {
-	if _, leads := n.cgroup.Leading(); !leads {
-		return nil, n.controlNotLeader()
+func (cp *controlPlane) proposeControl(ctx context.Context, body []byte) ([]byte, error) {
+	if _, leads := cp.cgroup.Leading(); !leads {
+		return nil, cp.controlNotLeader()
 	}
-	if reply := control.Proposable(n.control.State(), body); reply.Code != OK {
+	if reply := control.Proposable(cp.control.State(), body); reply.Code != OK {
 		return EncodeReply(reply), nil
 	}
-	b, err := n.cgroup.Propose(ctx, body)
+	b, err := cp.cgroup.Propose(ctx, body)
 	switch {
 	case err == nil:
 		return b, nil
 	case errors.Is(err, replica.ErrNotLeader), errors.Is(err, replica.ErrGroupClosed):
-		return nil, n.controlNotLeader()
+		return nil, cp.controlNotLeader()
 	case errors.Is(err, replica.ErrOverloaded):
 		return nil, ErrOverloaded
 	}
 	return nil, rpc.Indeterminate(err)
 }
 
-func (n *Node) controlNotLeader() error {
+func (cp *controlPlane) controlNotLeader() error {
 	e := &NotLeaderError{Group: ControlGroup}
-	if leader, _, ok := n.cgroup.Leader(); ok && leader.Member != string(n.name) {
+	if leader, _, ok := cp.cgroup.Leader(); ok && leader.Member != string(cp.identity.name) {
 		e.Leader = MemberID(leader.Member)
 	}
 	return e
 }
 
 // reach waits until this member has the control state at a version.
-func (n *Node) reach(ctx context.Context, version uint64) error {
+func (cp *controlPlane) reach(ctx context.Context, version uint64) error {
 	for {
-		changed := n.states.Heard()
-		if n.control.State().Version >= version {
+		changed := cp.states.Heard()
+		if cp.control.State().Version >= version {
 			return nil
 		}
 		select {
@@ -183,20 +222,20 @@ func (n *Node) reach(ctx context.Context, version uint64) error {
 }
 
 // agreedVersion asks the control group's leader for the version of its state.
-func (n *Node) agreedVersion(ctx context.Context) (uint64, error) {
-	if term, leads := n.cgroup.Leading(); leads {
-		version := n.control.State().Version
-		if err := n.cgroup.Confirm(ctx, term); err != nil {
+func (cp *controlPlane) agreedVersion(ctx context.Context) (uint64, error) {
+	if term, leads := cp.cgroup.Leading(); leads {
+		version := cp.control.State().Version
+		if err := cp.cgroup.Confirm(ctx, term); err != nil {
 			return 0, fmt.Errorf("%w: %w", ErrUnavailable, err)
 		}
 		return version, nil
 	}
 	var notLeader *NotLeaderError
-	err := n.controlNotLeader()
+	err := cp.controlNotLeader()
 	if !errors.As(err, &notLeader) || notLeader.Leader == "" {
 		return 0, err
 	}
-	b, err := n.call(ctx, notLeader.Leader, rpc.CallVersion, nil)
+	b, err := cp.network.call(ctx, notLeader.Leader, rpc.CallVersion, nil)
 	if err != nil {
 		return 0, err
 	}
@@ -204,3 +243,32 @@ func (n *Node) agreedVersion(ctx context.Context) (uint64, error) {
 	version := d.Uint(codec.NoLimit)
 	return version, rpc.Damaged(d.Done())
 }
+
+// refreshTime bounds one look for a newer control state.
+const refreshTime = time.Second
+
+// refresh implements Node.Refresh.
+func (cp *controlPlane) refresh(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, refreshTime)
+	defer cancel()
+	version, err := cp.agreedVersion(ctx)
+	if err != nil {
+		return err
+	}
+	return cp.reach(ctx, version)
+}
+
+// agree is Refresh for those that cannot do without.
+func (cp *controlPlane) agree(ctx context.Context) error {
+	if err := cp.refresh(ctx); err != nil {
+		return fmt.Errorf("%w: the control group does not answer: %w", ErrUnavailable, err)
+	}
+	return nil
+}
+
+// topology adapts controlPlane to the router's Topology interface.
+type topology struct{ plane *controlPlane }
+
+func (t topology) State() *State                     { return t.plane.control.State() }
+func (t topology) Refresh(ctx context.Context) error { return t.plane.refresh(ctx) }
+func (t topology) Agree(ctx context.Context) error   { return t.plane.agree(ctx) }

@@ -54,11 +54,11 @@ func (c *bootstrapVote) grant(to MemberID) bool {
 }
 
 // blank reports whether this member has never been part of a cluster.
-func (n *Node) blank() bool {
-	if n.control.State().Formed() {
+func (cp *controlPlane) blank() bool {
+	if cp.control.State().Formed() {
 		return false
 	}
-	empty, err := n.cgroup.Empty()
+	empty, err := cp.cgroup.Empty()
 	return err == nil && empty
 }
 
@@ -79,21 +79,31 @@ func (n *logThrottle) due(text string, now time.Time) bool {
 }
 
 // bootstrapper gets a member into a cluster. It is one goroutine.
-type bootstrapper struct{ n *Node }
+type bootstrapper struct {
+	*nodeEnv
+
+	identity *memberIdentity
+	network  *peerServer
+	plane    *controlPlane
+}
+
+func newBootstrapper(cp *controlPlane) bootstrapper {
+	return bootstrapper{nodeEnv: cp.nodeEnv, identity: cp.identity, network: cp.network, plane: cp}
+}
 
 // run founds a cluster, or waits until this member has become part of one;
 // afterwards it keeps what others are told of this member true.
 func (f bootstrapper) run() {
 	var why logThrottle
-	for f.n.ctx.Err() == nil && !f.n.control.State().Formed() {
-		states, peering := f.n.states.Heard(), f.n.peering.Heard()
+	for f.ctx.Err() == nil && !f.plane.control.State().Formed() {
+		states, peering := f.plane.states.Heard(), f.network.peering.Heard()
 		wait := foundEvery
-		if f.n.blank() {
-			ctx, cancel := context.WithTimeout(f.n.ctx, foundTime)
-			if err := f.bootstrap(ctx); err != nil && f.n.ctx.Err() == nil {
-				f.n.unformed.Store(new(err.Error()))
+		if f.plane.blank() {
+			ctx, cancel := context.WithTimeout(f.ctx, foundTime)
+			if err := f.bootstrap(ctx); err != nil && f.ctx.Err() == nil {
+				f.plane.unformed.Store(new(err.Error()))
 				if why.due(err.Error(), time.Now()) {
-					f.n.log.Info("not forming a cluster yet", "reason", err)
+					f.log.Info("not forming a cluster yet", "reason", err)
 				}
 				if errors.Is(err, errIncomplete) {
 					wait = incompleteEvery
@@ -101,22 +111,22 @@ func (f bootstrapper) run() {
 			}
 			cancel()
 		}
-		f.n.sleep(wait, states, peering)
+		f.sleep(wait, states, peering)
 	}
-	if f.n.gossip == nil {
+	if f.network.gossip == nil {
 		return
 	}
 	// The description has the cluster's identity once the level allows it.
-	for told := (Meta{}); told.Cluster.IsZero() && f.n.ctx.Err() == nil; {
-		states := f.n.states.Heard()
-		meta := f.n.describe()
+	for told := (Meta{}); told.Cluster.IsZero() && f.ctx.Err() == nil; {
+		states := f.plane.states.Heard()
+		meta := f.network.describe()
 		if meta == told {
-			f.n.sleep(time.Hour, states, nil)
+			f.sleep(time.Hour, states, nil)
 			continue
 		}
 		told = meta
-		if err := f.n.gossip.UpdateMeta(meta); err != nil && f.n.ctx.Err() == nil {
-			f.n.log.Warn("others are not told that this member is part of the cluster", "err", err)
+		if err := f.network.gossip.UpdateMeta(meta); err != nil && f.ctx.Err() == nil {
+			f.log.Warn("others are not told that this member is part of the cluster", "err", err)
 		}
 	}
 }
@@ -126,17 +136,17 @@ func (f bootstrapper) run() {
 // lower name, all agree, and nobody is missing of a cluster that their stores
 // know. An error says what is missing.
 func (f bootstrapper) bootstrap(ctx context.Context) error {
-	if err := f.n.checkLostLogs(); err != nil {
+	if err := f.identity.checkLostLogs(); err != nil {
 		return err
 	}
-	if f.n.gossip != nil && len(f.n.cfg.Seeds) > 0 {
+	if f.network.gossip != nil && len(f.cfg.Seeds) > 0 {
 		select {
-		case <-f.n.gossip.Joined():
+		case <-f.network.gossip.Joined():
 		default:
 			return fmt.Errorf("no seed has answered")
 		}
 	}
-	peers := f.n.peers()
+	peers := f.network.peers()
 	for _, p := range peers {
 		if p.Flags&FlagAdmitted != 0 {
 			return fmt.Errorf("member %s belongs to a cluster, which will admit this one", p.Member)
@@ -145,13 +155,13 @@ func (f bootstrapper) bootstrap(ctx context.Context) error {
 	switch {
 	case len(peers) == 0:
 		return fmt.Errorf("this member does not see itself yet")
-	case len(peers) < f.n.cfg.Expect:
-		return fmt.Errorf("%d of %d members are there", len(peers), f.n.cfg.Expect)
-	case slices.MinFunc(peers, func(a, b Peer) int { return cmp.Compare(a.Member, b.Member) }).Member != f.n.name:
+	case len(peers) < f.cfg.Expect:
+		return fmt.Errorf("%d of %d members are there", len(peers), f.cfg.Expect)
+	case slices.MinFunc(peers, func(a, b Peer) int { return cmp.Compare(a.Member, b.Member) }).Member != f.identity.name:
 		return fmt.Errorf("another member is to form the cluster")
 	}
 	form := &Form{
-		Partitions: f.n.cfg.Partitions, Copies: f.n.cfg.Copies, Groups: f.n.cfg.Groups, Durability: f.n.cfg.Durability,
+		Partitions: f.cfg.Partitions, Copies: f.cfg.Copies, Groups: f.cfg.Groups, Durability: f.cfg.Durability,
 	}
 	roll := knownMembers{there: map[MemberID]bool{}}
 	level := space.LevelFirst // of the cluster that the stores know
@@ -160,7 +170,7 @@ func (f bootstrapper) bootstrap(ctx context.Context) error {
 		return err
 	}
 	for _, p := range peers {
-		grid, err := f.n.storedOf(ctx, p.Member)
+		grid, err := f.network.storedOf(ctx, p.Member)
 		if err != nil {
 			return fmt.Errorf("store of member %s: %w", p.Member, err)
 		}
@@ -175,11 +185,11 @@ func (f bootstrapper) bootstrap(ctx context.Context) error {
 			return fmt.Errorf("the cluster that the stores know is at level %d, and the program of member %s knows levels up to %d (start it with a newer release)", level, p.Member, p.Newest)
 		}
 	}
-	if err := roll.complete(f.n.cfg.AcceptLoss); err != nil {
+	if err := roll.complete(f.cfg.AcceptLoss); err != nil {
 		return err
 	}
 	if absent := roll.absent(); len(absent) > 0 {
-		f.n.log.Warn("forming the cluster anew without some of its members; what only they hold is lost", "absent", absent)
+		f.log.Warn("forming the cluster anew without some of its members; what only they hold is lost", "absent", absent)
 	}
 	// Reading the stores may have taken longer than consent lasts.
 	again, err := f.collectVotes(ctx, peers)
@@ -208,7 +218,7 @@ func newestOfAll(peers []Peer) space.Level {
 func (f bootstrapper) collectVotes(ctx context.Context, peers []Peer) ([]Member, error) {
 	var members []Member
 	for _, p := range peers {
-		answer, err := f.n.probe(ctx, p.Member, probeRequest{Founder: f.n.name})
+		answer, err := f.plane.probe(ctx, p.Member, probeRequest{Founder: f.identity.name})
 		switch {
 		case errors.Is(err, ErrIndeterminate): // it gossips before it takes requests, and is asked again
 			return nil, fmt.Errorf("member %s does not answer yet", p.Member)
@@ -291,7 +301,7 @@ func (f bootstrapper) bootstrapWith(ctx context.Context, form *Form, level space
 	if len(form.Spaces) == 0 {
 		commands = append(commands, &CreateSpace{Definition: space.Definition{Name: DefaultSpace, Shape: space.ShapeAny}})
 	}
-	commands = append(commands, &SetSink{Name: control.StoreSinkName, Required: f.n.cfg.Store != nil})
+	commands = append(commands, &SetSink{Name: control.StoreSinkName, Required: f.cfg.Store != nil})
 	first, err := control.FirstState(commands, level)
 	if err != nil {
 		return err
@@ -300,9 +310,9 @@ func (f bootstrapper) bootstrapWith(ctx context.Context, form *Form, level space
 	// Another founder may have been quicker. What its control group applies here is
 	// not to be replaced, neither now nor when founding fails.
 	var put bool
-	err = f.n.cgroup.Inspect(ctx, func() {
-		if before := f.n.control.State(); !before.Formed() {
-			put = control.SwapState(f.n.control, before, first)
+	err = f.plane.cgroup.Inspect(ctx, func() {
+		if before := f.plane.control.State(); !before.Formed() {
+			put = control.SwapState(f.plane.control, before, first)
 		}
 	})
 	switch {
@@ -311,11 +321,11 @@ func (f bootstrapper) bootstrapWith(ctx context.Context, form *Form, level space
 	case !put:
 		return errors.New("cluster: this member has become part of a cluster meanwhile")
 	}
-	if err := f.n.cgroup.Found(); err != nil {
-		control.SwapState(f.n.control, first, &State{})
+	if err := f.plane.cgroup.Found(); err != nil {
+		control.SwapState(f.plane.control, first, &State{})
 		return fmt.Errorf("cluster: found the control group: %w", err)
 	}
-	f.n.states.Ring()
-	f.n.log.Info("has formed the cluster", "cluster", form.Cluster.String(), "members", len(form.Members))
+	f.plane.states.Ring()
+	f.log.Info("has formed the cluster", "cluster", form.Cluster.String(), "members", len(form.Members))
 	return nil
 }

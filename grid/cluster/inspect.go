@@ -157,7 +157,7 @@ func (n *Node) Inspect(ctx context.Context, what string) ([]byte, error) {
 	case "scale":
 		view, err = surveyCollector{n}.status(ctx)
 	case "upgrade":
-		view = levelUpgrader{n}.upgradeView(ctx)
+		view = newLevelUpgrader(&n.controlPlane).upgradeView(ctx)
 	default:
 		if view, err = in.monitored(ctx, what); view != nil || err != nil {
 			break

@@ -40,8 +40,8 @@ func (h *groupReplica) dismissStale(ctx context.Context, members map[replica.Ser
 // whoever it might have given its vote to before.
 func (g *controlReconciler) dismissStale(ctx context.Context, in map[replica.ServerID]bool) (done bool, err error) {
 	for id := range in {
-		if id != g.n.controlID && g.n.cgroup.RolledBack(id) {
-			return true, g.n.cgroup.Remove(ctx, id)
+		if id != g.identity.controlID && g.plane.cgroup.RolledBack(id) {
+			return true, g.plane.cgroup.Remove(ctx, id)
 		}
 	}
 	return false, nil

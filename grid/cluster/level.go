@@ -70,14 +70,24 @@ func (v *upgradeView) reasons() string {
 }
 
 // levelUpgrader is a member's part in raising the level.
-type levelUpgrader struct{ n *Node }
+type levelUpgrader struct {
+	*nodeEnv
+
+	identity *memberIdentity
+	network  *peerServer
+	plane    *controlPlane
+}
+
+func newLevelUpgrader(cp *controlPlane) levelUpgrader {
+	return levelUpgrader{nodeEnv: cp.nodeEnv, identity: cp.identity, network: cp.network, plane: cp}
+}
 
 // upgradeView asks every member that is not declared lost which levels it knows. What
 // gossip says is not enough to raise the level: it may be of a member's last life.
 func (u levelUpgrader) upgradeView(ctx context.Context) *upgradeView {
-	s := u.n.control.State()
+	s := u.plane.control.State()
 	v := &upgradeView{
-		Agreed: s.Level, Newest: max(s.Level, u.n.newest()), Members: []upgradeMember{}, HeldBy: []MemberID{}, version: s.Version,
+		Agreed: s.Level, Newest: max(s.Level, u.newest()), Members: []upgradeMember{}, HeldBy: []MemberID{}, version: s.Version,
 	}
 	for _, id := range keptMembers(s) {
 		v.Members = append(v.Members, upgradeMember{Name: id})
@@ -107,18 +117,18 @@ func (u levelUpgrader) upgradeView(ctx context.Context) *upgradeView {
 
 // askLevel fills in what a member says of its program, or that it is away.
 func (u levelUpgrader) askLevel(ctx context.Context, m *upgradeMember) {
-	if m.Name == u.n.name {
-		m.Version, m.Level = u.n.version(), u.n.newest()
+	if m.Name == u.identity.name {
+		m.Version, m.Level = u.version(), u.newest()
 		return
 	}
-	heard := u.n.peers()
-	if u.n.gossip != nil {
-		heard = u.n.gossip.Members() // also what those who are away said last
+	heard := u.network.peers()
+	if u.network.gossip != nil {
+		heard = u.network.gossip.Members() // also what those who are away said last
 	}
 	for _, p := range heard {
 		if p.Member == m.Name {
 			m.Version, m.Level = p.Version, p.Newest
-			if (p.Status == Alive || p.Status == Suspect) && u.n.tooOld(&p) != nil {
+			if (p.Status == Alive || p.Status == Suspect) && u.network.tooOld(&p) != nil {
 				return
 			}
 		}
@@ -146,7 +156,7 @@ type versionInfo struct {
 func (u levelUpgrader) askVersion(ctx context.Context, to MemberID, written space.Level) (k versionInfo, err error) {
 	e := &codec.Encoder{}
 	e.Uint(uint64(written))
-	b, err := u.n.call(ctx, to, rpc.CallLevel, e.B)
+	b, err := u.network.call(ctx, to, rpc.CallLevel, e.B)
 	if err != nil {
 		return k, err
 	}
@@ -166,8 +176,8 @@ func (u levelUpgrader) answerLevel(ctx context.Context, body []byte) ([]byte, er
 		return nil, err
 	}
 	e := &codec.Encoder{}
-	e.String(u.n.version())
-	e.Uint(uint64(u.n.newest()))
+	e.String(u.version())
+	e.Uint(uint64(u.newest()))
 	return e.B, nil
 }
 
@@ -177,9 +187,9 @@ func (u levelUpgrader) persistLevel(ctx context.Context, level space.Level) erro
 		return nil
 	}
 	for {
-		changed := u.n.states.Heard()
-		if u.n.control.State().Level >= level {
-			return u.n.cgroup.Snapshot(ctx)
+		changed := u.plane.states.Heard()
+		if u.plane.control.State().Level >= level {
+			return u.plane.cgroup.Snapshot(ctx)
 		}
 		select {
 		case <-changed:
@@ -197,13 +207,13 @@ func (u levelUpgrader) raiseLevel(ctx context.Context, c *RaiseLevel) (Reply, er
 		if len(v.HeldBy) > 0 {
 			return Reply{Code: CodeNotUpgraded, Version: v.version, Detail: v.reasons()}, nil
 		}
-		if _, leads := u.n.cgroup.Leading(); !leads {
+		if _, leads := u.plane.cgroup.Leading(); !leads {
 			return u.forwardToLeader(ctx, c)
 		}
-		if u.n.compareControl(ctx); u.n.controlDiffers() != "" {
-			return Reply{Code: CodeNotUpgraded, Version: v.version, Detail: u.n.controlDiffers()}, nil
+		if u.plane.compareControl(ctx); u.plane.controlDiffers() != "" {
+			return Reply{Code: CodeNotUpgraded, Version: v.version, Detail: u.plane.controlDiffers()}, nil
 		}
-		reply, err := u.n.decide(ctx, &RaiseLevel{Level: v.Newest, Version: v.version})
+		reply, err := u.plane.decide(ctx, &RaiseLevel{Level: v.Newest, Version: v.version})
 		if err != nil {
 			return Reply{}, err
 		}
@@ -220,11 +230,11 @@ func (u levelUpgrader) raiseLevel(ctx context.Context, c *RaiseLevel) (Reply, er
 // forwardToLeader lets the leader of the control group carry out what only it does.
 func (u levelUpgrader) forwardToLeader(ctx context.Context, c Command) (Reply, error) {
 	var notLeader *NotLeaderError
-	err := u.n.controlNotLeader()
+	err := u.plane.controlNotLeader()
 	if !errors.As(err, &notLeader) || notLeader.Leader == "" {
 		return Reply{}, err
 	}
-	b, err := u.n.call(ctx, notLeader.Leader, rpc.CallControl, EncodeCommand(c))
+	b, err := u.network.call(ctx, notLeader.Leader, rpc.CallControl, EncodeCommand(c))
 	if err != nil {
 		return Reply{}, err
 	}
@@ -232,7 +242,7 @@ func (u levelUpgrader) forwardToLeader(ctx context.Context, c Command) (Reply, e
 	if err != nil {
 		return Reply{}, rpc.Damaged(err)
 	}
-	return reply, u.n.reach(ctx, reply.Version)
+	return reply, u.plane.reach(ctx, reply.Version)
 }
 
 // persistLevelOnAll returns when every member has written the level down, so that an earlier
@@ -246,7 +256,7 @@ func (u levelUpgrader) persistLevelOnAll(ctx context.Context, v *upgradeView, re
 		wg.Go(func() {
 			id := v.Members[i].Name
 			var err error
-			if id == u.n.name {
+			if id == u.identity.name {
 				err = u.persistLevel(ctx, v.Newest)
 			} else {
 				u.awaitGossip(ctx, id)
@@ -269,8 +279,8 @@ func (u levelUpgrader) persistLevelOnAll(ctx context.Context, v *upgradeView, re
 // has said itself that it knows the level, and gossip may still tell of its earlier program.
 func (u levelUpgrader) awaitGossip(ctx context.Context, id MemberID) {
 	for {
-		peering := u.n.peering.Heard()
-		if !slices.ContainsFunc(u.n.peers(), func(p Peer) bool { return p.Member == id && u.n.tooOld(&p) != nil }) {
+		peering := u.network.peering.Heard()
+		if !slices.ContainsFunc(u.network.peers(), func(p Peer) bool { return p.Member == id && u.network.tooOld(&p) != nil }) {
 			return
 		}
 		select {

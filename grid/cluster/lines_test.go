@@ -309,7 +309,7 @@ func TestAFullLineRefusesAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newQueueing(t, &turnstile{})
 		var got numbers
-		other := NewRouter(RouterConfig{Topology: topology{x.n}, Self: x.n.name, Local: x.n})
+		other := NewRouter(RouterConfig{Topology: topology{&x.n.controlPlane}, Self: x.n.name, Local: x.n})
 		defer other.Close()
 		for i := range rpc.MaxLine {
 			r := []*Router{x.r, other}[i%2] // no client has so many requests open in one partition

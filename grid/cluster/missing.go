@@ -45,11 +45,11 @@ func missing(group *Group, from []Source, stored map[MemberID]StoredGrid) []spac
 func (g *controlReconciler) sources(s *State, group *Group, stored map[MemberID]StoredGrid) ([]Source, error) {
 	from := sources(s.PartitionsOf(group.ID), group.Replicas, stored)
 	lost := missing(group, from, stored)
-	if g.n.cfg.Store == nil || len(lost) == 0 { // without stores, no data outlives its group
+	if g.cfg.Store == nil || len(lost) == 0 { // without stores, no data outlives its group
 		return from, nil
 	}
-	if g.n.cfg.AcceptLoss {
-		g.n.log.Warn("partitions begin empty, since no store has them; what they held is lost", "group", group.ID, "partitions", nameSome(lost))
+	if g.cfg.AcceptLoss {
+		g.log.Warn("partitions begin empty, since no store has them; what they held is lost", "group", group.ID, "partitions", nameSome(lost))
 		return from, nil
 	}
 	return nil, fmt.Errorf("%w: the grid had partitions %s of group %d, and no store of a member has them: bring back the stores that do, "+
@@ -75,11 +75,11 @@ func nameSome(ps []space.PartitionID) string {
 // change.
 func (g *controlReconciler) reportMissing(err error) {
 	if err == nil {
-		g.n.missing.Store(nil)
+		g.plane.missing.Store(nil)
 		return
 	}
 	text := err.Error()
-	if before := g.n.missing.Swap(&text); before == nil || *before != text {
-		g.n.log.Warn("a part of the grid does not start", "err", err)
+	if before := g.plane.missing.Swap(&text); before == nil || *before != text {
+		g.log.Warn("a part of the grid does not start", "err", err)
 	}
 }

@@ -159,16 +159,13 @@ type Node struct {
 	memberStorage
 	memberIdentity
 	peerServer
+	controlPlane
 	changeBacklog
 
 	transport *replica.Transport
-	control   *Control
-	cgroup    *replica.Group
 	router    *Router
 
-	states   wake.Bell // the control state has changed
 	roles    wake.Bell // this member has begun or ceased to lead a group
-	consent  bootstrapVote
 	security memberSecurity
 	clocks   partitionClocks
 
@@ -177,17 +174,13 @@ type Node struct {
 	dismissal    removalHandler
 	front        router.Forwarder // the member as its callers see it
 
-	caughtUp atomic.Bool // the control state has been the newest one since the start
-	groups   [control.GroupLimit + 1]atomic.Pointer[groupReplica]
+	groups [control.GroupLimit + 1]atomic.Pointer[groupReplica]
 	// holding has one slot, which is filled while replicas are opened and closed. That may take a
 	// while: waiting for a channel lets the clock of a simulation go on, waiting for a lock does not.
 	holding chan struct{}
 	hashing sync.Mutex // held while a digest is computed: one at a time, whatever the number of groups
 
-	missing atomic.Pointer[string] // what keeps groups from beginning, while this member governs
-
-	monitor  *overview.Monitor
-	unformed atomic.Pointer[string] // why this member does not form a cluster
+	monitor *overview.Monitor
 
 	opened  atomic.Bool // cgroup and router are there
 	cancel  context.CancelFunc
@@ -196,8 +189,6 @@ type Node struct {
 	closed  sync.Once
 	failed  error // of Close
 
-	cmachine *controlMachine
-	differs  atomic.Pointer[string] // how the control states differ; see compareControl
 }
 
 // OpenNode starts a member. It returns once the member runs; Ready tells when the
@@ -235,11 +226,14 @@ func OpenNode(ctx context.Context, cfg NodeConfig) (*Node, error) {
 
 // newNode connects the parts of a Node. It opens nothing.
 func newNode(cfg NodeConfig) *Node {
-	n := &Node{control: NewControl(), holding: make(chan struct{}, 1), closing: make(chan struct{}, 1)}
+	n := &Node{holding: make(chan struct{}, 1), closing: make(chan struct{}, 1)}
 	n.nodeEnv = nodeEnv{cfg: cfg, log: cfg.Logger, shutdown: n.Close}
 	env := &n.nodeEnv
 	n.memberStorage = memberStorage{nodeEnv: env}
 	n.memberIdentity = memberIdentity{nodeEnv: env, disk: &n.memberStorage}
+	n.controlPlane = controlPlane{
+		nodeEnv: env, identity: &n.memberIdentity, disk: &n.memberStorage, network: &n.peerServer, roleChanged: &n.roles, control: NewControl(),
+	}
 	n.peerServer = peerServer{nodeEnv: env, identity: &n.memberIdentity, disk: &n.memberStorage, state: n.control.State}
 	n.changeBacklog = changeBacklog{nodeEnv: env, state: n.control.State, listLogs: n.changelogs}
 	return n
@@ -261,16 +255,16 @@ func (n *Node) open(ctx context.Context) error {
 			return err
 		}
 	}
-	n.router = NewRouter(RouterConfig{Topology: topology{n}, Self: n.name, Local: &n.front, Peek: n.peek, Dial: n.dial})
+	n.router = NewRouter(RouterConfig{Topology: topology{&n.controlPlane}, Self: n.name, Local: &n.front, Peek: n.peek, Dial: n.dial})
 	n.front = router.Forwarder{Service: n, Router: n.router}
 	if err := n.openGuard(); err != nil {
 		return err
 	}
 	n.loadZeros()
 	n.serve()
-	n.wg.Go(bootstrapper{n}.run)
+	n.wg.Go(newBootstrapper(&n.controlPlane).run)
 	n.wg.Go((&replicaReconciler{n: n}).run)
-	n.wg.Go(n.runControlReconciler)
+	n.wg.Go(newControlReconciler(&n.controlPlane, n.seemsAlive).run)
 	n.wg.Go(func() { runMembershipController(n) })
 	n.wg.Go((&storeSweeper{n: n}).run)
 	n.wg.Go(n.resolve)

@@ -123,33 +123,33 @@ func (n *Node) memberCall(ctx context.Context, kind uint8, body []byte) ([]byte,
 		return n.answerClocks(), nil
 	case rpc.CallLevel:
 		if !n.cfg.first {
-			return levelUpgrader{n}.answerLevel(ctx, body)
+			return newLevelUpgrader(&n.controlPlane).answerLevel(ctx, body)
 		}
 	}
 	return nil, &wire.Error{Code: rpc.CodeInvalid, Message: fmt.Sprintf("unknown request %d among members (is the other member newer?)", kind)}
 }
 
 // probed answers a probe.
-func (n *Node) probed(p probeRequest) probeResponse {
-	s := n.control.State()
-	n.learnIncarnation(p.Known, n.blank)
+func (cp *controlPlane) probed(p probeRequest) probeResponse {
+	s := cp.control.State()
+	cp.identity.learnIncarnation(p.Known, cp.blank)
 	former := Member{}
 	if m, ok := s.Member(p.Asker); ok {
 		former = *m
 	}
 	return probeResponse{
-		Member: n.self(), Control: n.controlID.Incarnation, Cluster: s.Cluster, Blank: n.blank(),
-		Granted: p.Founder != "" && n.checkLostLogs() == nil && n.consent.grant(p.Founder), Former: former.Incarnation, Disk: n.storage != nil, Store: n.cfg.Store != nil,
+		Member: cp.network.self(), Control: cp.identity.controlID.Incarnation, Cluster: s.Cluster, Blank: cp.blank(),
+		Granted: p.Founder != "" && cp.identity.checkLostLogs() == nil && cp.consent.grant(p.Founder), Former: former.Incarnation, Disk: cp.disk.storage != nil, Store: cp.cfg.Store != nil,
 	}
 }
 
-func (n *Node) probe(ctx context.Context, to MemberID, p probeRequest) (probeResponse, error) {
-	if to == n.name {
-		return n.probed(p), nil
+func (cp *controlPlane) probe(ctx context.Context, to MemberID, p probeRequest) (probeResponse, error) {
+	if to == cp.identity.name {
+		return cp.probed(p), nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
 	defer cancel()
-	b, err := n.call(ctx, to, rpc.CallProbe, p.encode())
+	b, err := cp.network.call(ctx, to, rpc.CallProbe, p.encode())
 	if err != nil {
 		return probeResponse{}, err
 	}

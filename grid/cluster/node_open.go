@@ -82,13 +82,7 @@ func (n *Node) openControl() error {
 	if err != nil {
 		return err
 	}
-	n.cmachine = &controlMachine{control: n.control, changed: n.stateChanged, haltState: haltState{end: n.failStop}}
-	n.cgroup, err = replica.OpenGroup(replica.GroupConfig{
-		ID: uint32(ControlGroup), Self: n.controlID, Storage: storage, Transport: n.transport,
-		StateMachine: n.cmachine, Timing: n.cfg.Timing,
-		Observer: controlObserver{n}, OnRolledBack: n.roles.Ring, OnUnread: n.cmachine.halt, Logger: n.log.With("group", uint32(ControlGroup)),
-	})
-	if err != nil {
+	if err := n.openGroup(storage, n.transport, n.stateChanged); err != nil {
 		return n.damaged(fmt.Errorf("cluster: open the control group: %w", err))
 	}
 	return nil

@@ -468,33 +468,7 @@ func (n *Node) Invoke(ctx context.Context, g GroupID, call Invocation) ([]byte, 
 
 // Refresh implements Topology: it returns when this member has what the control
 // group had agreed on when it was called.
-func (n *Node) Refresh(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, refreshTime)
-	defer cancel()
-	version, err := n.agreedVersion(ctx)
-	if err != nil {
-		return err
-	}
-	return n.reach(ctx, version)
-}
-
-// refreshTime bounds one look for a newer control state.
-const refreshTime = time.Second
-
-// topology is the Node as a Topology.
-type topology struct{ n *Node }
-
-func (t topology) State() *State                     { return t.n.control.State() }
-func (t topology) Refresh(ctx context.Context) error { return t.n.Refresh(ctx) }
-func (t topology) Agree(ctx context.Context) error   { return t.n.agree(ctx) }
-
-// agree is Refresh for those that cannot do without.
-func (n *Node) agree(ctx context.Context) error {
-	if err := n.Refresh(ctx); err != nil {
-		return fmt.Errorf("%w: the control group does not answer: %w", ErrUnavailable, err)
-	}
-	return nil
-}
+func (n *Node) Refresh(ctx context.Context) error { return n.refresh(ctx) }
 
 // checkCommand validates a client's command before it is proposed, so that a
 // hostile client cannot make replicas apply what they take for granted.

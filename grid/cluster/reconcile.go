@@ -30,7 +30,13 @@ var errOpen = errors.New("cluster: not settled yet")
 
 // controlReconciler is what the leader of the control group remembers from round to round.
 type controlReconciler struct {
-	n *Node
+	*nodeEnv
+
+	identity *memberIdentity
+	network  *peerServer
+	plane    *controlPlane
+	alive    func(MemberID) bool // by gossip
+
 	// control are the incarnations of members in the control group, and what of
 	// the member they were asked for.
 	control map[MemberID]controlOf
@@ -45,32 +51,35 @@ type controlOf struct {
 	id                replica.ServerID
 }
 
-// runControlReconciler runs the cluster's affairs while this member leads the control group:
+func newControlReconciler(cp *controlPlane, alive func(MemberID) bool) *controlReconciler {
+	return &controlReconciler{nodeEnv: cp.nodeEnv, identity: cp.identity, network: cp.network, plane: cp, alive: alive}
+}
+
+// run runs the cluster's affairs while this member leads the control group:
 // it admits members, lets them vote, and has groups begun.
-func (n *Node) runControlReconciler() {
-	g := &controlReconciler{n: n}
+func (g *controlReconciler) run() {
 	g.forget()
-	for n.ctx.Err() == nil {
-		states, roles, peering := n.states.Heard(), n.roles.Heard(), n.peering.Heard()
+	for g.ctx.Err() == nil {
+		states, roles, peering := g.plane.states.Heard(), g.plane.roleChanged.Heard(), g.network.peering.Heard()
 		wait := governIdle
-		if _, leads := n.cgroup.Leading(); leads && n.control.State().Formed() {
-			ctx, cancel := context.WithTimeout(n.ctx, governTime)
+		if _, leads := g.plane.cgroup.Leading(); leads && g.plane.control.State().Formed() {
+			ctx, cancel := context.WithTimeout(g.ctx, governTime)
 			if err := g.round(ctx); err != nil {
 				wait = governEvery
 				if errors.Is(err, errMissing) {
 					wait = incompleteEvery
 				}
-				if !errors.Is(err, errOpen) && n.ctx.Err() == nil {
-					n.log.Debug("an affair of the cluster is put off", "err", err)
+				if !errors.Is(err, errOpen) && g.ctx.Err() == nil {
+					g.log.Debug("an affair of the cluster is put off", "err", err)
 				}
 			}
 			cancel()
 		} else {
 			g.forget()
-			n.sleep(governIdle, roles, nil)
+			g.sleep(governIdle, roles, nil)
 			continue
 		}
-		n.sleepAny(wait, states, roles, peering)
+		g.sleepAny(wait, states, roles, peering)
 	}
 }
 
@@ -93,13 +102,13 @@ func (g *controlReconciler) round(ctx context.Context) error {
 // the others up to date.
 func (g *controlReconciler) admit(ctx context.Context) error {
 	var failed error
-	for _, p := range g.n.peers() {
-		known, ok := g.n.control.State().Member(p.Member)
+	for _, p := range g.network.peers() {
+		known, ok := g.plane.control.State().Member(p.Member)
 		if ok && known.Incarnation == p.Incarnation && known.Boot == p.Boot && known.Peer == p.Peer &&
 			known.RESP == p.RESP && known.HTTP == p.HTTP && known.Zone == p.Zone {
 			continue
 		}
-		if err := g.n.tooOld(&p); err != nil {
+		if err := g.network.tooOld(&p); err != nil {
 			failed = errors.Join(failed, err)
 			continue
 		}
@@ -107,8 +116,8 @@ func (g *controlReconciler) admit(ctx context.Context) error {
 		if ok {
 			ask.Known = known.Incarnation
 		}
-		answer, err := g.n.probe(ctx, p.Member, ask)
-		if err == nil && !answer.Cluster.IsZero() && answer.Cluster != g.n.control.State().Cluster {
+		answer, err := g.plane.probe(ctx, p.Member, ask)
+		if err == nil && !answer.Cluster.IsZero() && answer.Cluster != g.plane.control.State().Cluster {
 			err = fmt.Errorf("it belongs to cluster %s", answer.Cluster)
 		}
 		if err == nil && !ok && !answer.Blank {
@@ -116,7 +125,7 @@ func (g *controlReconciler) admit(ctx context.Context) error {
 		}
 		if err == nil {
 			var reply Reply
-			if reply, err = g.n.decide(ctx, &AdmitMember{Member: answer.Member}); err == nil {
+			if reply, err = g.plane.decide(ctx, &AdmitMember{Member: answer.Member}); err == nil {
 				err = reply.Err()
 			}
 		}
@@ -129,13 +138,13 @@ func (g *controlReconciler) admit(ctx context.Context) error {
 
 // controlID returns a member's identity in the control group.
 func (g *controlReconciler) controlID(ctx context.Context, m *Member) (replica.ServerID, error) {
-	if m.ID == g.n.name {
-		return g.n.controlID, nil
+	if m.ID == g.identity.name {
+		return g.identity.controlID, nil
 	}
 	if c, ok := g.control[m.ID]; ok && c.incarnation == m.Incarnation && c.boot == m.Boot {
 		return c.id, nil
 	}
-	answer, err := g.n.probe(ctx, m.ID, probeRequest{})
+	answer, err := g.plane.probe(ctx, m.ID, probeRequest{})
 	if err != nil {
 		return replica.ServerID{}, err
 	}
@@ -150,10 +159,9 @@ func (g *controlReconciler) controlID(ctx context.Context, m *Member) (replica.S
 // vote makes every member learn what the control group agrees on, and lets the
 // right ones vote, one change at a time.
 func (g *controlReconciler) vote(ctx context.Context) error {
-	n := g.n
-	s := n.control.State()
+	s := g.plane.control.State()
 	in := map[replica.ServerID]bool{} // and whether it votes
-	for _, m := range n.cgroup.Status().Members {
+	for _, m := range g.plane.cgroup.Status().Members {
 		in[m.ID] = m.Voter
 	}
 	if done, err := g.dismissStale(ctx, in); done {
@@ -180,20 +188,20 @@ func (g *controlReconciler) vote(ctx context.Context) error {
 		current[id.Member] = id
 		// An earlier life of it goes before this one votes, as in a group of partitions (outlived).
 		for have := range in {
-			if have.Member == id.Member && have.Incarnation < id.Incarnation && have != n.controlID {
-				return errors.Join(errOpen, n.cgroup.Remove(ctx, have))
+			if have.Member == id.Member && have.Incarnation < id.Incarnation && have != g.identity.controlID {
+				return errors.Join(errOpen, g.plane.cgroup.Remove(ctx, have))
 			}
 		}
 		votes, there := in[id]
 		switch {
 		case !there:
-			return errors.Join(errOpen, n.cgroup.AddLearner(ctx, id))
+			return errors.Join(errOpen, g.plane.cgroup.AddLearner(ctx, id))
 		case !votes && slices.Contains(want, m.ID):
-			if !n.cgroup.CaughtUp(id) {
+			if !g.plane.cgroup.CaughtUp(id) {
 				open = errOpen
 				continue
 			}
-			return errors.Join(errOpen, n.cgroup.AddVoter(ctx, id))
+			return errors.Join(errOpen, g.plane.cgroup.AddVoter(ctx, id))
 		}
 	}
 	if open != nil {
@@ -211,13 +219,13 @@ func (g *controlReconciler) unvote(ctx context.Context, in map[replica.ServerID]
 	for id, votes := range in {
 		present := current[id.Member] == id
 		switch {
-		case id == g.n.controlID && votes && !slices.Contains(want, g.n.name):
-			g.n.handOverControl(ctx)
+		case id == g.identity.controlID && votes && !slices.Contains(want, g.identity.name):
+			g.plane.handOverControl(ctx)
 			return errOpen
-		case id == g.n.controlID:
+		case id == g.identity.controlID:
 		case !present, votes && !slices.Contains(want, MemberID(id.Member)):
 			// One that still belongs to the cluster is added again, as a learner.
-			return errors.Join(errOpen, g.n.cgroup.Remove(ctx, id))
+			return errors.Join(errOpen, g.plane.cgroup.Remove(ctx, id))
 		}
 	}
 	return nil
@@ -231,18 +239,18 @@ func (g *controlReconciler) recordVoters(ctx context.Context, in map[replica.Ser
 		}
 	}
 	slices.Sort(votes)
-	if slices.Equal(votes, g.n.control.State().Voters()) || len(votes) > MaxVoters {
+	if slices.Equal(votes, g.plane.control.State().Voters()) || len(votes) > MaxVoters {
 		return nil
 	}
-	return g.n.decideOrFail(ctx, &SetVoters{Members: votes})
+	return g.plane.decideOrFail(ctx, &SetVoters{Members: votes})
 }
 
 // handOverControl lets another voter lead the control group, and reports whether one does
 // or is about to.
-func (n *Node) handOverControl(ctx context.Context) bool {
-	for _, m := range n.cgroup.Status().Members {
-		if m.Voter && m.ID != n.controlID && n.cgroup.CaughtUp(m.ID) {
-			if err := n.cgroup.Transfer(ctx, m.ID); err == nil {
+func (cp *controlPlane) handOverControl(ctx context.Context) bool {
+	for _, m := range cp.cgroup.Status().Members {
+		if m.Voter && m.ID != cp.identity.controlID && cp.cgroup.CaughtUp(m.ID) {
+			if err := cp.cgroup.Transfer(ctx, m.ID); err == nil {
 				return true
 			}
 		}
@@ -253,8 +261,7 @@ func (n *Node) handOverControl(ctx context.Context) bool {
 // begin has groups begun that have no state: new ones, and those whose replicas
 // are all known to be without it.
 func (g *controlReconciler) begin(ctx context.Context) error {
-	n := g.n
-	s := n.control.State()
+	s := g.plane.control.State()
 	var stored map[MemberID]StoredGrid
 	var lacking error // holds up only the groups that it is about
 	defer func() { g.reportMissing(lacking) }()
@@ -326,7 +333,7 @@ func (g *controlReconciler) due(s *State, group *Group) (who Replica, due bool) 
 // that its loss, if accepted, is a fact.
 func (g *controlReconciler) sourceGone(s *State, group *Group) bool {
 	begun := g.begun[[2]uint64{uint64(group.ID), group.Bootstrap.Attempt}]
-	accepted := g.n.cfg.AcceptLoss && time.Since(begun) >= bootstrapTime
+	accepted := g.cfg.AcceptLoss && time.Since(begun) >= bootstrapTime
 	return slices.ContainsFunc(group.Bootstrap.Sources, func(src Source) bool {
 		if src.Member == "" {
 			return false
@@ -335,8 +342,6 @@ func (g *controlReconciler) sourceGone(s *State, group *Group) bool {
 		return !ok || m.State == Lost || accepted && !g.alive(src.Member)
 	})
 }
-
-func (g *controlReconciler) alive(m MemberID) bool { return g.n.seemsAlive(m) }
 
 // stores asks every member what its store holds. All must answer, or a majority
 // if loss is accepted; members that are declared lost do not count.
@@ -350,18 +355,18 @@ func (g *controlReconciler) stores(ctx context.Context, s *State) (map[MemberID]
 			continue
 		}
 		asked++
-		grid, err := g.n.storedOf(ctx, m.ID)
+		grid, err := g.network.storedOf(ctx, m.ID)
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("store of member %s: %w", m.ID, err))
 			continue
 		}
 		stored[m.ID] = grid
 	}
-	if failed != nil && (!g.n.cfg.AcceptLoss || 2*len(stored) <= asked) {
+	if failed != nil && (!g.cfg.AcceptLoss || 2*len(stored) <= asked) {
 		return nil, fmt.Errorf("%w (wait for it, declare it lost, or accept the loss of what only it has)", failed)
 	}
 	if failed != nil {
-		g.n.log.Warn("starting without some stores; what only they hold is lost", "err", failed)
+		g.log.Warn("starting without some stores; what only they hold is lost", "err", failed)
 	}
 	return stored, nil
 }
@@ -377,7 +382,7 @@ func (g *controlReconciler) beginGroup(ctx context.Context, s *State, group *Gro
 		}
 	}
 	if changed {
-		reply, err := g.n.decide(ctx, &SetReplicas{Group: group.ID, Version: version, Replicas: rs})
+		reply, err := g.plane.decide(ctx, &SetReplicas{Group: group.ID, Version: version, Replicas: rs})
 		if err == nil {
 			err = reply.Err()
 		}
@@ -386,7 +391,7 @@ func (g *controlReconciler) beginGroup(ctx context.Context, s *State, group *Gro
 		}
 		version = reply.Group
 	}
-	reply, err := g.n.decide(ctx, &BeginBootstrap{
+	reply, err := g.plane.decide(ctx, &BeginBootstrap{
 		Group: group.ID, Version: version, Member: who.Member, Incarnation: who.Incarnation,
 		Stateless: stateless, Sources: from,
 	})

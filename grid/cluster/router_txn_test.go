@@ -457,7 +457,7 @@ func TestLostDecisionIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, NodeConfig{Partitions: 4})
 		id := defaultSpace(t, n.Router())
-		r := NewRouter(RouterConfig{Topology: topology{n}, Self: n.name, Local: deaf{n, time.Now().Add(2 * time.Second)}})
+		r := NewRouter(RouterConfig{Topology: topology{&n.controlPlane}, Self: n.name, Local: deaf{n, time.Now().Add(2 * time.Second)}})
 		defer r.Close()
 		keys := keysApart(r, 2)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -513,7 +513,7 @@ func TestGivenUpKeysAreFreeSoon(t *testing.T) {
 				here = append(here, key)
 			}
 		}
-		r := NewRouter(RouterConfig{Topology: topology{n}, Self: n.name, Local: apart{n, table[0], time.Now().Add(3 * time.Second)}})
+		r := NewRouter(RouterConfig{Topology: topology{&n.controlPlane}, Self: n.name, Local: apart{n, table[0], time.Now().Add(3 * time.Second)}})
 		defer r.Close()
 		for _, keys := range [][]string{there, here} {
 			ref := prepared(t, n.Router(), []*TxnPart{partOf(r, writeOp(id, keys[0], "1")), partOf(r, writeOp(id, keys[1], "1"))})
