@@ -236,6 +236,10 @@ func newNode(cfg NodeConfig) *Node {
 	}
 	n.peerServer = peerServer{nodeEnv: env, identity: &n.memberIdentity, disk: &n.memberStorage, state: n.control.State}
 	n.changeBacklog = changeBacklog{nodeEnv: env, state: n.control.State, listLogs: n.changelogs}
+	n.security = memberSecurity{nodeEnv: env, identity: &n.memberIdentity, network: &n.peerServer, users: userRegistry{
+		identity: &n.memberIdentity, network: &n.peerServer, plane: &n.controlPlane,
+		replicaOf: n.replicaOf, syncGate: func() { n.security.gate.Sync() },
+	}}
 	return n
 }
 
@@ -246,7 +250,7 @@ func (n *Node) open(ctx context.Context) error {
 		return errors.New("cluster: durability disk needs a data directory (set Dir, or choose memory)")
 	}
 	n.clocks.slot = make(chan struct{}, 1)
-	listen := func() error { return n.listen(ctx, n.securePort) }
+	listen := func() error { return n.listen(ctx, n.security.securePort) }
 	for _, step := range []func() error{n.openStorage, n.openSpill, n.identify, listen, n.openGossip, n.outlive, n.openTransport, n.openControl} {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -257,7 +261,7 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	n.router = NewRouter(RouterConfig{Topology: topology{&n.controlPlane}, Self: n.name, Local: &n.front, Peek: n.peek, Dial: n.dial})
 	n.front = router.Forwarder{Service: n, Router: n.router}
-	if err := n.openGuard(); err != nil {
+	if err := n.security.openGuard(n.router, &n.wg); err != nil {
 		return err
 	}
 	n.loadZeros()

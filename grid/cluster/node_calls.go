@@ -115,7 +115,7 @@ func (n *Node) memberCall(ctx context.Context, kind uint8, body []byte) ([]byte,
 		}
 	case rpc.CallEnforce:
 		if n.cfg.Security != nil {
-			return nil, userRegistry{n}.enforce(ctx, body)
+			return nil, n.security.users.enforce(ctx, body)
 		}
 	case rpc.CallArrival, rpc.CallRoom, rpc.CallSurvey, rpc.CallReach, rpc.CallFarewell, rpc.CallKept:
 		return scaleCalls{n}.answer(ctx, kind, body)

@@ -22,9 +22,9 @@ const (
 func (n *Node) serve() {
 	n.opened.Store(true)
 	s := &rpc.Server{Service: newMeteredService(n), MemberCall: n.memberCall, Export: n.exportTo}
-	n.mux.Handle(wire.PurposeRequests, n.serveRequests(s))
+	n.mux.Handle(wire.PurposeRequests, n.security.serveRequests(s))
 	if n.security.admin != nil {
-		n.security.admin.Handle(wire.PurposeRequests, func(nc net.Conn) { n.serveOperator(nc, s.Service) })
+		n.security.admin.Handle(wire.PurposeRequests, func(nc net.Conn) { n.security.serveOperator(nc, s.Service) })
 	}
 	n.wg.Go(n.logExcluded)
 }
@@ -86,4 +86,10 @@ func (n *Node) openControl() error {
 		return n.damaged(fmt.Errorf("cluster: open the control group: %w", err))
 	}
 	return nil
+}
+
+// stateChanged runs after every change of the control state, and wakes the goroutines that wait for one.
+func (n *Node) stateChanged() {
+	n.security.checkSecured(n.control.State())
+	n.states.Ring()
 }

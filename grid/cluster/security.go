@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/guard"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/internal/access"
@@ -47,6 +48,12 @@ const lingerTime = 10 * time.Second
 
 // memberSecurity is what only a member of a closed grid has.
 type memberSecurity struct {
+	*nodeEnv
+
+	identity *memberIdentity
+	network  *peerServer
+	users    userRegistry
+
 	gate  *access.Gate
 	guard *guard.Guard
 	admin *wire.Mux // nil: no socket
@@ -58,8 +65,8 @@ type memberSecurity struct {
 func (n *Node) Guard() *guard.Guard { return n.security.guard }
 
 // securePort gets the member its certificates, and puts them before its listener and its dialer.
-func (n *Node) securePort(ctx context.Context, l net.Listener) (net.Listener, error) {
-	s := n.cfg.Security
+func (ms *memberSecurity) securePort(ctx context.Context, l net.Listener) (net.Listener, error) {
+	s := ms.cfg.Security
 	if s == nil {
 		return l, nil
 	}
@@ -67,25 +74,25 @@ func (n *Node) securePort(ctx context.Context, l net.Listener) (net.Listener, er
 		return nil, errors.New("cluster: a member of a closed grid needs a folder for its certificates (set Dir, or Security.Certs)")
 	}
 	certs, err := cert.Open(ctx, cert.Config{
-		Dir: s.Certs, Self: cert.Identity{Role: cert.Member, Cluster: cmp.Or(n.cfg.ClusterName, "spacegrid"), Name: string(n.name)},
-		Hosts: cert.Hosts(s.Hosts, n.addr, n.cfg.Listen, n.cfg.RESP, n.cfg.HTTP),
-		Token: s.JoinToken, Create: s.NewAuthority, Dial: n.dial, Members: n.memberAddrs, Logger: n.log,
+		Dir: s.Certs, Self: cert.Identity{Role: cert.Member, Cluster: cmp.Or(ms.cfg.ClusterName, "spacegrid"), Name: string(ms.identity.name)},
+		Hosts: cert.Hosts(s.Hosts, ms.network.addr, ms.cfg.Listen, ms.cfg.RESP, ms.cfg.HTTP),
+		Token: s.JoinToken, Create: s.NewAuthority, Dial: ms.network.dial, Members: ms.network.memberAddrs, Logger: ms.log,
 	})
 	if err != nil {
 		return nil, err
 	}
-	audit := n.log
+	audit := ms.log
 	if s.Audit != nil {
-		audit = s.Audit.With("member", string(n.name))
+		audit = s.Audit.With("member", string(ms.identity.name))
 	}
-	gate := access.NewGate(access.Config{Register: userRegistry{n}, Certs: certs, Gossip: n.GossipAddr, Unavailable: ErrUnavailable, Logger: n.log, Audit: audit})
-	n.security.gate, n.dial, n.cfg.GossipKey = gate, certs.Dialer(cert.Member), certs.GossipKey()
+	gate := access.NewGate(access.Config{Register: ms.users, Certs: certs, Gossip: ms.network.gossipAddr, Unavailable: ErrUnavailable, Logger: ms.log, Audit: audit})
+	ms.gate, ms.network.dial, ms.cfg.GossipKey = gate, certs.Dialer(cert.Member), certs.GossipKey()
 	return certs.Listener(l, gate.Desk()), nil
 }
 
 // openGuard starts what a closed grid needs once there is a router.
-func (n *Node) openGuard() (err error) {
-	s, c := n.cfg.Security, &n.security
+func (ms *memberSecurity) openGuard(r *Router, wg *sync.WaitGroup) (err error) {
+	s := ms.cfg.Security
 	if s == nil {
 		return nil
 	}
@@ -95,18 +102,18 @@ func (n *Node) openGuard() (err error) {
 			return err
 		}
 	}
-	c.guard = guard.New(c.gate, n.router, copyDir)
-	for _, run := range []func(context.Context){c.gate.Run, c.gate.Certs().Run} {
-		n.wg.Go(func() { run(n.ctx) })
+	ms.guard = guard.New(ms.gate, r, copyDir)
+	for _, run := range []func(context.Context){ms.gate.Run, ms.gate.Certs().Run} {
+		wg.Go(func() { run(ms.ctx) })
 	}
 	if s.AdminDir == "" {
 		return nil
 	}
-	l, err := access.ListenAdmin(n.ctx, s.AdminDir)
+	l, err := access.ListenAdmin(ms.ctx, s.AdminDir)
 	if err != nil {
 		return fmt.Errorf("cluster: open the operator's socket: %w", err)
 	}
-	c.admin = wire.NewMux(wire.ClosedListener{Listener: l, Admit: n.admitOperator}, wire.MuxConfig{Log: n.log})
+	ms.admin = wire.NewMux(wire.ClosedListener{Listener: l, Admit: ms.admitOperator}, wire.MuxConfig{Log: ms.log})
 	return nil
 }
 
@@ -115,9 +122,9 @@ func answerOn(nc net.Conn, s *rpc.Server) {
 }
 
 // serveRequests returns what answers on a connection. In a closed grid only members get s as it is.
-func (n *Node) serveRequests(s *rpc.Server) func(net.Conn) {
+func (ms *memberSecurity) serveRequests(s *rpc.Server) func(net.Conn) {
 	return func(nc net.Conn) {
-		if n.cfg.Security == nil || nc.(*wire.Peer).Member != "" {
+		if ms.cfg.Security == nil || nc.(*wire.Peer).Member != "" {
 			answerOn(nc, s)
 			return
 		}
@@ -125,19 +132,19 @@ func (n *Node) serveRequests(s *rpc.Server) func(net.Conn) {
 		login, stop := who.While(context.Background(), who.Ended)
 		defer stop()
 		defer context.AfterFunc(login, func() { _ = nc.SetReadDeadline(time.Now().Add(lingerTime)) })()
-		answerOn(nc, n.security.guard.Server(who, s.Service))
+		answerOn(nc, ms.guard.Server(who, s.Service))
 	}
 }
 
 // admitOperator finds the member that the operator wants to speak to: this one, or one that this
 // one connects to.
-func (n *Node) admitOperator(ctx context.Context, nc net.Conn) (*wire.Peer, error) {
+func (ms *memberSecurity) admitOperator(ctx context.Context, nc net.Conn) (*wire.Peer, error) {
 	peer := &wire.Peer{Conn: nc}
 	return peer, access.AcceptAdmin(nc, func(addr string) (err error) {
 		switch {
-		case addr == access.ThisMember, addr == n.addr:
-		case slices.Contains(n.memberAddrs(), addr):
-			peer.Client, err = n.links.Connect(ctx, addr)
+		case addr == access.ThisMember, addr == ms.network.addr:
+		case slices.Contains(ms.network.memberAddrs(), addr):
+			peer.Client, err = ms.network.links.Connect(ctx, addr)
 		default:
 			err = fmt.Errorf("cluster: no member listens at %s", addr)
 		}
@@ -145,7 +152,7 @@ func (n *Node) admitOperator(ctx context.Context, nc net.Conn) (*wire.Peer, erro
 	})
 }
 
-func (n *Node) serveOperator(nc net.Conn, svc Service) {
+func (ms *memberSecurity) serveOperator(nc net.Conn, svc Service) {
 	if conn, other := nc.(*wire.Peer).Client.(*wire.Conn); other {
 		svc = rpc.NewRemote(conn)
 		served := make(chan struct{})
@@ -160,5 +167,12 @@ func (n *Node) serveOperator(nc net.Conn, svc Service) {
 			}
 		})
 	}
-	answerOn(nc, n.security.guard.Server(n.security.gate.Operator(), svc))
+	answerOn(nc, ms.guard.Server(ms.gate.Operator(), svc))
+}
+
+// checkSecured stops a member that has no security configuration if s belongs to a secured grid.
+func (ms *memberSecurity) checkSecured(s *State) {
+	if ms.cfg.Security == nil && control.Access(s) != "" {
+		ms.missing.Do(func() { ms.failStop(access.ErrClosedGrid) })
+	}
 }

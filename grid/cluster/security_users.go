@@ -17,16 +17,22 @@ import (
 )
 
 // userRegistry keeps the users of a closed grid in the control state.
-type userRegistry struct{ n *Node }
+type userRegistry struct {
+	identity  *memberIdentity
+	network   *peerServer
+	plane     *controlPlane
+	replicaOf func(GroupID) *groupReplica
+	syncGate  func() // makes the member's access.Gate load the current users
+}
 
 var _ access.Register = userRegistry{}
 
-func (r userRegistry) Roster() string                    { return control.Access(r.n.control.State()) }
-func (r userRegistry) Changed() <-chan struct{}          { return r.n.states.Heard() }
-func (r userRegistry) Confirm(ctx context.Context) error { return r.n.agree(ctx) }
+func (r userRegistry) Roster() string                    { return control.Access(r.plane.control.State()) }
+func (r userRegistry) Changed() <-chan struct{}          { return r.plane.states.Heard() }
+func (r userRegistry) Confirm(ctx context.Context) error { return r.plane.agree(ctx) }
 
 func (r userRegistry) Swap(ctx context.Context, old, next string) error {
-	reply, err := r.n.decide(ctx, &control.SetAccess{Before: sha256.Sum256([]byte(old)), Text: next})
+	reply, err := r.plane.decide(ctx, &control.SetAccess{Before: sha256.Sum256([]byte(old)), Text: next})
 	if err != nil || reply.Code == CodeConflict {
 		return err
 	}
@@ -36,7 +42,7 @@ func (r userRegistry) Swap(ctx context.Context, old, next string) error {
 func (r userRegistry) Spread(ctx context.Context, drain bool) []string {
 	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
 	defer cancel()
-	s := r.n.control.State()
+	s := r.plane.control.State()
 	unreached := make([]string, len(s.Members))
 	body := append(binary.AppendUvarint(nil, s.Version), 0)
 	if drain {
@@ -49,10 +55,10 @@ func (r userRegistry) Spread(ctx context.Context, drain bool) []string {
 		}
 		wg.Go(func() {
 			var err error
-			if m.ID == r.n.name {
+			if m.ID == r.identity.name {
 				err = r.enforce(ctx, body)
 			} else {
-				_, err = r.n.call(ctx, m.ID, rpc.CallEnforce, body)
+				_, err = r.network.call(ctx, m.ID, rpc.CallEnforce, body)
 			}
 			if err != nil {
 				unreached[i] = string(m.ID)
@@ -70,10 +76,10 @@ func (r userRegistry) enforce(ctx context.Context, body []byte) error {
 	if err := d.Done(); err != nil {
 		return rpc.Malformed(err)
 	}
-	err := r.n.reach(ctx, version)
-	r.n.security.gate.Sync()
-	for _, g := range r.n.control.State().Groups {
-		if h := r.n.replicaOf(g.ID); h != nil && drain && err == nil {
+	err := r.plane.reach(ctx, version)
+	r.syncGate()
+	for _, g := range r.plane.control.State().Groups {
+		if h := r.replicaOf(g.ID); h != nil && drain && err == nil {
 			err = h.awaitPrepared(ctx)
 		}
 	}
@@ -102,13 +108,4 @@ func (h *groupReplica) awaitPrepared(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-}
-
-// stateChanged tells those who wait for another control state. A member without certificates
-// whose log turns out to be that of a closed grid ends.
-func (n *Node) stateChanged() {
-	if n.cfg.Security == nil && control.Access(n.control.State()) != "" {
-		n.security.missing.Do(func() { n.failStop(access.ErrClosedGrid) })
-	}
-	n.states.Ring()
 }
