@@ -12,24 +12,24 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 )
 
-// The members' control states are compared as the replicas of partitions are. They change
-// seldom, so no mark in the log is needed: each member says from which entry on its state is
-// the one that it has, and two that were in force at the same entry have to be equal. Members
-// that do not know the question have no part in it.
+// The members' control states are compared by digest, like partition replicas. The state rarely
+// changes, so no marker in the log is needed. Each member reports the range of log entries over
+// which its current state has been in effect, and two states whose ranges overlap must be equal.
+// Members whose program does not support the request are skipped.
 
-// controlDigest is what a member has of the control state.
+// controlDigest is the hash of a member's control state, with the log range in which it is valid.
 type controlDigest struct {
-	since   uint64 // the log entry that has made it
-	applied uint64 // the last entry that has not changed it
+	since   uint64 // the log entry that produced the state
+	applied uint64 // the last applied entry, at which the state was still the same
 	state   [16]byte
 }
 
-// comparable reports whether two states were in force at the same entry.
+// comparable reports whether the log ranges of two digests overlap.
 func (d *controlDigest) comparable(o *controlDigest) bool {
 	return d.since <= o.applied && o.since <= d.applied
 }
 
-// controlDigest looks at the control state while nothing is applied to it.
+// controlDigest computes the digest of the local control state, serialized with Apply.
 func (cp *controlPlane) controlDigest(ctx context.Context) (d controlDigest, err error) {
 	e := &codec.Encoder{}
 	err = cp.cgroup.Inspect(ctx, func() {
@@ -67,10 +67,10 @@ func (cp *controlPlane) controlDigestOf(ctx context.Context, id MemberID) (c con
 	return c, rpc.Damaged(d.Done())
 }
 
-// compareControl compares the control states of all members with that of this one, which
-// leads the control group, and remembers what it has found for the status. No member is taken
-// out for it: all that rests on the state would go as well. But one that differs from most
-// does not go on leading.
+// compareControl compares every member's control state with that of this member, which leads the
+// control group, and records the result for the status. A member that differs is not quarantined,
+// because everything that depends on its state would go with it. But if this member differs from
+// the majority, it transfers the leadership.
 func (cp *controlPlane) compareControl(ctx context.Context) {
 	own, err := cp.controlDigest(ctx)
 	if err != nil {
@@ -104,8 +104,8 @@ func (cp *controlPlane) compareControl(ctx context.Context) {
 	}
 }
 
-// controlDiffers returns what compareControl has found last, while this member leads the
-// control group.
+// controlDiffers returns the last finding of compareControl. It returns "" if the states agreed or
+// this member does not lead the control group.
 func (cp *controlPlane) controlDiffers() string {
 	if _, leads := cp.cgroup.Leading(); leads {
 		if d := cp.differs.Load(); d != nil {
@@ -115,7 +115,7 @@ func (cp *controlPlane) controlDiffers() string {
 	return ""
 }
 
-// compare compares the control states now and then.
+// compare runs compareControl once per NodeConfig.VerifyEvery.
 func (g *controlReconciler) compare(ctx context.Context) {
 	if every := g.cfg.VerifyEvery; every > 0 && time.Since(g.compared) >= every {
 		g.compared = time.Now()
@@ -123,8 +123,8 @@ func (g *controlReconciler) compare(ctx context.Context) {
 	}
 }
 
-// madeAt returns the entry from which on the control state is what it is. One that came with
-// a snapshot may be as young as the last entry applied when somebody first asks.
+// madeAt returns the index of the log entry that produced the control state. After a restore from a
+// snapshot the index is unknown, so the first call uses the last applied entry as an upper bound.
 func (m *controlMachine) madeAt(applied uint64) uint64 {
 	if m.restored {
 		m.since, m.restored = applied, false

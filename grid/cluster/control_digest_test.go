@@ -9,7 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 )
 
-// controlLeader returns who leads the control group.
+// controlLeader returns the member that leads the control group.
 func (g *rig) controlLeader() (name string) {
 	g.eventually("the control group has a leader", func() bool {
 		for _, n := range g.nodes {
@@ -22,9 +22,9 @@ func (g *rig) controlLeader() (name string) {
 	return name
 }
 
-// The members' control states are compared now and then. A difference is told by the status,
-// keeps an upgrade from being finished, and ends the leadership of a member that differs from
-// most. Members of the first release cannot be asked, and are left alone.
+// The members' control states are compared periodically. A difference shows in the status, blocks
+// an upgrade, and ends the leadership of a member that differs from the majority. Members of the
+// first release do not support the request and are skipped.
 func TestControlStatesAreCompared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 3, NodeConfig{Partitions: 4, VerifyEvery: verifyOften})
@@ -49,7 +49,7 @@ func TestControlStatesAreCompared(t *testing.T) {
 	})
 }
 
-// Only states that were in force at the same entry of the log say anything about each other.
+// Two states are only comparable if they were in effect at the same log entry.
 func TestComparableControlStates(t *testing.T) {
 	at := func(since, applied uint64) *controlDigest { return &controlDigest{since: since, applied: applied} }
 	for _, c := range []struct {

@@ -53,12 +53,12 @@ func (cp *controlPlane) openGroup(storage replica.GroupStorage, transport *repli
 	return err
 }
 
-// controlMachine is the control group's state machine as a replica drives it.
+// controlMachine adapts Control to replica.StateMachine.
 type controlMachine struct {
 	control  *Control
 	changed  func()
-	since    uint64 // the entry that has made the state; see madeAt
-	restored bool   // the state came with a snapshot, and since is not known
+	since    uint64 // index of the log entry that produced the state; see madeAt
+	restored bool   // the state came from a snapshot, so since is unknown
 	haltState
 }
 
@@ -84,7 +84,7 @@ func (m *controlMachine) Apply(index uint64, commands [][]byte) [][]byte {
 	return replies
 }
 
-// Image implements replica.StateMachine. A State never changes.
+// Image implements replica.StateMachine. A State is immutable, so it needs no copy.
 func (m *controlMachine) Image() (replica.Image, error) {
 	if m.err != nil {
 		return nil, m.err
@@ -107,7 +107,7 @@ type controlImage struct{ state *State }
 func (i controlImage) Export(w io.Writer) error { return i.state.Snapshot(w) }
 func (controlImage) Close()                     {}
 
-// controlObserver wakes what depends on who leads the control group.
+// controlObserver signals changes of the control group's leader.
 type controlObserver struct{ roles *wake.Bell }
 
 // Leading implements replica.Observer.
@@ -116,8 +116,8 @@ func (o controlObserver) Leading(uint64) { o.roles.Ring() }
 // Following implements replica.Observer.
 func (o controlObserver) Following(replica.ServerID, uint64) { o.roles.Ring() }
 
-// Control implements Service. Commands by which members settle among themselves
-// who holds what are refused.
+// Control implements Service. It rejects the internal commands that members use to manage
+// membership and placement.
 func (n *Node) Control(ctx context.Context, c Command) (Reply, error) {
 	own := control.MembersOwn(c)
 	switch c := c.(type) {
@@ -134,8 +134,8 @@ func (n *Node) Control(ctx context.Context, c Command) (Reply, error) {
 	return n.decide(ctx, c)
 }
 
-// decide proposes a command to the control group until it is settled and this
-// member has what came of it. Commands to the control group may be repeated.
+// decide proposes a command to the control group, and waits until this member has applied the
+// result. It retries with backoff, which is safe for all control commands.
 func (cp *controlPlane) decide(ctx context.Context, c Command) (Reply, error) {
 	ctx, cancel := router.Bounded(ctx)
 	defer cancel()
@@ -154,7 +154,7 @@ func (cp *controlPlane) decide(ctx context.Context, c Command) (Reply, error) {
 	}
 }
 
-// decideOrFail is decide for callers to whom a refusal is an error like any other.
+// decideOrFail is like decide, but returns a rejection as an error.
 func (cp *controlPlane) decideOrFail(ctx context.Context, c Command) error {
 	reply, err := cp.decide(ctx, c)
 	if err != nil {
@@ -163,8 +163,8 @@ func (cp *controlPlane) decideOrFail(ctx context.Context, c Command) error {
 	return reply.Err()
 }
 
-// decideOnce proposes here if this member leads the control group, and at the
-// leader otherwise.
+// decideOnce makes one attempt: locally if this member leads the control group, and otherwise by
+// forwarding to the leader.
 func (cp *controlPlane) decideOnce(ctx context.Context, body []byte) (Reply, error) {
 	b, err := cp.proposeControl(ctx, body)
 	var notLeader *NotLeaderError
@@ -178,7 +178,7 @@ func (cp *controlPlane) decideOnce(ctx context.Context, body []byte) (Reply, err
 	return reply, rpc.Damaged(err)
 }
 
-// proposeControl proposes an encoded command here.
+// proposeControl proposes an encoded command on the local replica, which must be the leader.
 func (cp *controlPlane) proposeControl(ctx context.Context, body []byte) ([]byte, error) {
 	if _, leads := cp.cgroup.Leading(); !leads {
 		return nil, cp.controlNotLeader()
@@ -206,7 +206,7 @@ func (cp *controlPlane) controlNotLeader() error {
 	return e
 }
 
-// reach waits until this member has the control state at a version.
+// reach blocks until this member's control state has at least the given version.
 func (cp *controlPlane) reach(ctx context.Context, version uint64) error {
 	for {
 		changed := cp.states.Heard()
@@ -221,7 +221,8 @@ func (cp *controlPlane) reach(ctx context.Context, version uint64) error {
 	}
 }
 
-// agreedVersion asks the control group's leader for the version of its state.
+// agreedVersion returns the version of the control group leader's state, confirmed by a quorum
+// check.
 func (cp *controlPlane) agreedVersion(ctx context.Context) (uint64, error) {
 	if term, leads := cp.cgroup.Leading(); leads {
 		version := cp.control.State().Version
@@ -244,7 +245,7 @@ func (cp *controlPlane) agreedVersion(ctx context.Context) (uint64, error) {
 	return version, rpc.Damaged(d.Done())
 }
 
-// refreshTime bounds one look for a newer control state.
+// refreshTime is the timeout of one refresh.
 const refreshTime = time.Second
 
 // refresh implements Node.Refresh.
@@ -258,7 +259,8 @@ func (cp *controlPlane) refresh(ctx context.Context) error {
 	return cp.reach(ctx, version)
 }
 
-// agree is Refresh for those that cannot do without.
+// agree is like refresh, but wraps a failure in ErrUnavailable, for callers that cannot proceed
+// with stale state.
 func (cp *controlPlane) agree(ctx context.Context) error {
 	if err := cp.refresh(ctx); err != nil {
 		return fmt.Errorf("%w: the control group does not answer: %w", ErrUnavailable, err)

@@ -1,65 +1,75 @@
-// Package cluster makes members out of processes and a grid out of members: who
-// belongs to it, who holds which partition, and how a command finds its way
-// there.
+// Package cluster joins processes into a grid. It decides which members belong to the cluster and
+// which of them host each partition, and it routes commands to the partitions' leaders.
 //
-// A reader meets:
+// Applications do not need this package. They use package grid, which is built on it.
 //
-//   - [Node]: one member. It holds replicas of groups, leads some of them, and
-//     serves what it leads. It is what the files of this package are about.
-//   - [Store]: what keeps the record of a member's partitions, from which a
-//     cluster starts when all its logs are gone.
+// # Main types
 //
-// The rest lies in five packages below internal, whose names aliases.go brings here:
+//   - [Node] is one member. It hosts group replicas, leads some of them, and serves requests for
+//     those that it leads.
+//   - [Store] persists a member's partitions, so that a cluster can restart after all its logs are
+//     lost (a cold start).
 //
-//   - control: [State], what the members have agreed on, and [Desired], where replicas should be.
-//   - gossip: [Gossip], who seems to be alive. It is a hint and never decides.
-//   - rpc: [Service], what a member does for its clients, and [Remote], the same over a connection.
-//   - router: [Router], which finds leaders and repeats commands until their outcome is known.
-//   - guard: what holds the requests of users against their rights, in a closed grid.
+// Five internal packages hold the rest, and aliases.go re-exports their names:
 //
-// # How it works
+//   - control: [State], the replicated cluster state, and [Desired], the target placement of replicas.
+//   - gossip: [Gossip], the failure detector. It provides hints and never makes decisions.
+//   - rpc: [Service], a member's API for clients, and [Remote], the same API over a connection.
+//   - router: [Router], which finds leaders and retries commands until their outcome is known.
+//   - guard: authorization of users' requests in a secured grid.
 //
-// The control group, of at most five voters, agrees on the State; every member
-// learns it. A few loops compare what there is with what there should be, again and
-// again, so that a crash at any point is made good by the next look:
+// # Parts of a Node
 //
-//	formation.go  the founder forms a cluster, or waits to be admitted to one
-//	reconcile.go  the control group's leader admits members, begins groups, changes the table
-//	replica_reconciler.go     the keeper opens and closes the replicas that the table gives this member
-//	leader.go     a group's leader takes over, and brings its members to what the table says
-//	membership.go    the control group's leader finds out who is away, and lets groups follow members
-//	move.go       the leaders of two groups pass a partition from one to the other
+// A Node is divided by the state that each part owns:
 //
-// A leader stamps commands with its time on the partition's clock, which goes on
-// from where the last leader's stood. While there is no leader no lease ends; the next
-// one makes up for that time (leader_clock.go).
+//	memberStorage   node_damage.go    the raft logs on disk, and recovery from damage
+//	memberIdentity  node_identity.go  name, incarnation and boot count
+//	peerServer      node_peers.go     the listener, connections to other members, and gossip
+//	controlPlane    control_node.go   the control group's replica and the cluster state
+//	changeBacklog   sink_spill.go     memory and disk for changes that sinks have not committed
+//	memberSecurity  security.go       certificates, logins and the admin socket
 //
-// # Promises
+// # Reconciliation
 //
-// A command that was answered has been applied by a majority of its group's
-// replicas and takes effect once, however often it was sent. A linearizable read
-// sees every command that was answered before it began. Errors tell what is
-// known: that the request had no effect, or that it may have had one.
+// The control group, a raft group with at most five voters, replicates the State to every member.
+// Reconciliation loops repeatedly compare the actual state with the desired one, so the next round
+// recovers from a crash at any point:
 //
-// A follower gets what a partition holds and then every change in order, once,
-// over crashes of the members it follows from.
+//	formation.go           a new member forms a cluster, or waits to be admitted to one
+//	reconcile.go           the control leader admits members, bootstraps groups and updates the table
+//	replica_reconciler.go  each member opens and closes the replicas that the table assigns to it
+//	leader.go              a group's leader takes over, and aligns its membership with the table
+//	membership.go          the control leader detects absent members and adapts the groups to them
+//	move.go                the leaders of two groups move a partition from one to the other
 //
-// A group never begins anew while one of its replicas may hold its state. A cold
-// start takes each partition from the store that has come furthest, once every
-// member has said how far its store has come; only an operator makes it go on
-// without one.
+// A leader stamps commands with the time on the partition's clock, which continues from where the
+// previous leader left it. Leases do not expire while there is no leader, and the next leader
+// accounts for that time (leader_clock.go).
 //
-// Replicas are compared: within [NodeConfig.VerifyEvery] each leader has marked the
-// log of each of its partitions once, and every voter has hashed its whole state at
-// that mark. A replica against which a majority of the voters agrees is not read any
-// more from that moment, leads no more, and another one with a new identity takes its
-// place. Where there is no majority nobody is touched, the status says so, and the leader
-// compares again when an operator has replaced a replica. What is derived from the
-// state, such as indexes and the table of keys, is not compared.
+// # Guarantees
 //
-// # What it does not do
+// An acknowledged command is stored by a quorum of its group's voters, and takes effect
+// once however often it was retried. A linearizable read sees every command that was acknowledged
+// before the read began. An error says whether the request had no effect or may have had one.
 //
-// It does not look inside entries (grid/space), does not agree by itself
-// (grid/replica) and does not write stores (datapump, writer). Without
-// [NodeConfig.Security] it knows no users: whoever reaches its listener may ask.
+// A subscriber to a partition (Follow) receives its contents and then every change, once and in
+// order, even if the members that serve it crash.
+//
+// A group is never bootstrapped again while one of its replicas may still hold its state. A cold
+// start loads each partition from the most advanced store, after every member has reported its
+// store's position. Only an operator can make it proceed without a member.
+//
+// Replicas are verified against each other. Once per [NodeConfig.VerifyEvery], each leader writes a
+// marker to the log for each of its partitions, and every voter hashes the partition's whole state
+// at that marker. A replica that differs from a majority of the voters is quarantined: it stops
+// serving reads and leading immediately, and a replica with a new identity replaces it. Without a
+// majority, no replica is quarantined and the status reports the difference. The leader compares
+// again after an operator has replaced a replica. Derived state, such as indexes and the key table,
+// is not compared.
+//
+// # Out of scope
+//
+// The package does not interpret entries (grid/space does), implement consensus (grid/replica does)
+// or write stores (datapump and writer do). Without [NodeConfig.Security] it has no users, and
+// serves any client that can reach its listener.
 package cluster

@@ -14,34 +14,33 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// DefaultSpace is the space that every cluster has from its start.
+// DefaultSpace is the name of the space that every new cluster starts with.
 const DefaultSpace = "default"
 
 const (
-	// foundEvery is how often a member that belongs to no cluster looks around.
+	// foundEvery is how often a member without a cluster tries to form one.
 	foundEvery = 100 * time.Millisecond
-	// incompleteEvery is how often all stores are read while members are missing;
-	// one that comes is heard at once.
+	// incompleteEvery is how often all stores are read again while members are missing. A member
+	// that arrives triggers an attempt immediately.
 	incompleteEvery = 2 * time.Second
-	// consentTime is how long a member holds to the founder it has agreed to.
+	// consentTime is how long a bootstrapVote is binding.
 	consentTime = 5 * time.Second
-	// foundTime bounds one attempt to found, in which every member is asked what
-	// its store holds.
+	// foundTime is the timeout of one attempt to form a cluster, which includes querying every
+	// member's store.
 	foundTime = 30 * time.Second
-	// sayAgain is how often the log repeats why no cluster forms, for as long as the
-	// reason stays the same.
+	// sayAgain is how often an unchanged reason for not forming a cluster is logged again.
 	sayAgain = 30 * time.Second
 )
 
-// bootstrapVote makes sure that of several members that might found a cluster, a given
-// member goes along with one.
+// bootstrapVote is a member's time-limited vote for the member that may form the cluster. When
+// several candidates compete, it supports only one of them at a time.
 type bootstrapVote struct {
 	mu    sync.Mutex
 	to    MemberID
 	until time.Time
 }
 
-// grant agrees to a founder unless another one has been agreed to a moment ago.
+// grant votes for a candidate, unless an unexpired vote went to another one.
 func (c *bootstrapVote) grant(to MemberID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -62,14 +61,14 @@ func (cp *controlPlane) blank() bool {
 	return err == nil && empty
 }
 
-// logThrottle is what the log was told last of one matter, and when.
+// logThrottle suppresses repeats of a log message. It holds the last message and its time.
 type logThrottle struct {
 	text string
 	at   time.Time
 }
 
-// due reports whether the log is to be told a text: it is another one than before, or
-// was said a while ago. If so, it counts as told.
+// due reports whether text should be logged, because it differs from the last message or sayAgain
+// has passed. If so, it records text as logged.
 func (n *logThrottle) due(text string, now time.Time) bool {
 	if text == n.text && now.Sub(n.at) < sayAgain {
 		return false
@@ -78,7 +77,8 @@ func (n *logThrottle) due(text string, now time.Time) bool {
 	return true
 }
 
-// bootstrapper gets a member into a cluster. It is one goroutine.
+// bootstrapper forms a new cluster, or waits for the member to be admitted to an existing one. It
+// runs on one goroutine.
 type bootstrapper struct {
 	*nodeEnv
 
@@ -91,8 +91,7 @@ func newBootstrapper(cp *controlPlane) bootstrapper {
 	return bootstrapper{nodeEnv: cp.nodeEnv, identity: cp.identity, network: cp.network, plane: cp}
 }
 
-// run founds a cluster, or waits until this member has become part of one;
-// afterwards it keeps what others are told of this member true.
+// run loops until this member is part of a cluster, and then updates its gossip metadata to say so.
 func (f bootstrapper) run() {
 	var why logThrottle
 	for f.ctx.Err() == nil && !f.plane.control.State().Formed() {
@@ -116,7 +115,7 @@ func (f bootstrapper) run() {
 	if f.network.gossip == nil {
 		return
 	}
-	// The description has the cluster's identity once the level allows it.
+	// The metadata includes the cluster id once the level allows it.
 	for told := (Meta{}); told.Cluster.IsZero() && f.ctx.Err() == nil; {
 		states := f.plane.states.Heard()
 		meta := f.network.describe()
@@ -131,10 +130,9 @@ func (f bootstrapper) run() {
 	}
 }
 
-// bootstrap makes a cluster out of the members in sight, if this is the one to do
-// it: all are as new as this one, there are as many as are expected, none has a
-// lower name, all agree, and nobody is missing of a cluster that their stores
-// know. An error says what is missing.
+// bootstrap forms a cluster from the visible peers. It requires that all of them are blank, at
+// least Expect are present, this member has the lowest name, all vote for it, and no member is
+// missing from a previous cluster that their stores record. The error names the unmet condition.
 func (f bootstrapper) bootstrap(ctx context.Context) error {
 	if err := f.identity.checkLostLogs(); err != nil {
 		return err
@@ -164,7 +162,7 @@ func (f bootstrapper) bootstrap(ctx context.Context) error {
 		Partitions: f.cfg.Partitions, Copies: f.cfg.Copies, Groups: f.cfg.Groups, Durability: f.cfg.Durability,
 	}
 	roll := knownMembers{there: map[MemberID]bool{}}
-	level := space.LevelFirst // of the cluster that the stores know
+	level := space.LevelFirst // of the previous cluster, according to the stores
 	var err error
 	if form.Members, err = f.collectVotes(ctx, peers); err != nil {
 		return err
@@ -191,7 +189,7 @@ func (f bootstrapper) bootstrap(ctx context.Context) error {
 	if absent := roll.absent(); len(absent) > 0 {
 		f.log.Warn("forming the cluster anew without some of its members; what only they hold is lost", "absent", absent)
 	}
-	// Reading the stores may have taken longer than consent lasts.
+	// The votes may have expired while the stores were read.
 	again, err := f.collectVotes(ctx, peers)
 	if err != nil {
 		return err
@@ -207,20 +205,20 @@ func (f bootstrapper) bootstrap(ctx context.Context) error {
 	return f.bootstrapWith(ctx, form, level, roll.access)
 }
 
-// newestOfAll returns the highest level that all members know. A new cluster begins there:
-// it has nothing yet that an earlier release could go on with.
+// newestOfAll returns the highest level that all peers support. A new cluster starts at that level,
+// because it has no data that an older release would need to read.
 func newestOfAll(peers []Peer) space.Level {
 	return slices.MinFunc(peers, func(a, b Peer) int { return cmp.Compare(a.Newest, b.Newest) }).Newest
 }
 
-// collectVotes asks members to let this one found, and returns them as they want to
-// be admitted. All must agree.
+// collectVotes asks every peer to vote for this member, and returns the records to admit them with.
+// The vote must be unanimous.
 func (f bootstrapper) collectVotes(ctx context.Context, peers []Peer) ([]Member, error) {
 	var members []Member
 	for _, p := range peers {
 		answer, err := f.plane.probe(ctx, p.Member, probeRequest{Founder: f.identity.name})
 		switch {
-		case errors.Is(err, ErrIndeterminate): // it gossips before it takes requests, and is asked again
+		case errors.Is(err, ErrIndeterminate): // a member gossips before it serves; the next attempt retries
 			return nil, fmt.Errorf("member %s does not answer yet", p.Member)
 		case err != nil:
 			return nil, fmt.Errorf("member %s: %w", p.Member, err)
@@ -234,7 +232,7 @@ func (f bootstrapper) collectVotes(ctx context.Context, peers []Peer) ([]Member,
 	return members, nil
 }
 
-// recall takes over what a store knows of the cluster that it belonged to.
+// recall merges a store's metadata about its previous cluster into c.
 func recall(c *Form, m MemberID, g *StoredGrid) error {
 	if g.Cluster.IsZero() {
 		return nil
@@ -249,20 +247,20 @@ func recall(c *Form, m MemberID, g *StoredGrid) error {
 	return nil
 }
 
-// errIncomplete puts a founding off until more members are there.
+// errIncomplete postpones forming a cluster until more members are present.
 var errIncomplete = errors.New("cluster: members are missing")
 
-// knownMembers is who was in the cluster that the stores know, by the newest of their
-// accounts, and who of them is there.
+// knownMembers tracks the members of the previous cluster, according to the newest store, and which
+// of them are present.
 type knownMembers struct {
 	version uint64
 	members []MemberID
-	access  string // the users of a closed grid
+	access  string // the users of a secured grid
 	there   map[MemberID]bool
 }
 
-// markPresent notes that a member is there, and its store. The store may have got into
-// other hands; it is there all the same.
+// markPresent records that a member and its store are present. The store's original owner counts as
+// present too, even if another member has the store now.
 func (r *knownMembers) markPresent(m MemberID, g *StoredGrid) {
 	r.there[m] = true
 	if g.Cluster.IsZero() {
@@ -274,13 +272,13 @@ func (r *knownMembers) markPresent(m MemberID, g *StoredGrid) {
 	}
 }
 
-// absent returns the members that are not there.
+// absent returns the known members that are not present.
 func (r *knownMembers) absent() []MemberID {
 	return slices.DeleteFunc(slices.Clone(r.members), func(m MemberID) bool { return r.there[m] })
 }
 
-// complete says why the cluster must not be formed anew: a store that is not
-// there may be the newest.
+// complete returns an error if too few members are present for a cold start. An absent member's
+// store may be the newest one.
 func (r *knownMembers) complete(acceptLoss bool) error {
 	absent := r.absent()
 	all := len(r.members)
@@ -295,7 +293,7 @@ func (r *knownMembers) complete(acceptLoss bool) error {
 	return fmt.Errorf("%w: %d of %d members of the cluster that the stores know are there, not %v: %s", errIncomplete, there, all, absent, hint)
 }
 
-// bootstrapWith makes the formed state the first one of the control group.
+// bootstrapWith builds the initial control state and bootstraps the control group with it.
 func (f bootstrapper) bootstrapWith(ctx context.Context, form *Form, level space.Level, access string) error {
 	commands := []Command{form}
 	if len(form.Spaces) == 0 {
@@ -307,8 +305,8 @@ func (f bootstrapper) bootstrapWith(ctx context.Context, form *Form, level space
 		return err
 	}
 	first = control.WithAccess(first, access)
-	// Another founder may have been quicker. What its control group applies here is
-	// not to be replaced, neither now nor when founding fails.
+	// Another member may have formed a cluster first. State that its control group has applied here
+	// must not be overwritten, either now or by the rollback below.
 	var put bool
 	err = f.plane.cgroup.Inspect(ctx, func() {
 		if before := f.plane.control.State(); !before.Formed() {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// A member that cannot form a cluster says why at once, and then now and then.
+// A member that cannot form a cluster logs the reason immediately, and then periodically.
 func TestWhyNoClusterFormsIsSaidRarely(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer

@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// HandOver implements Service. Who takes over is who is up to date. The leader
-// that placement prefers has the group back within seconds.
+// HandOver implements Service. It transfers a group's leadership to an up-to-date replica, and
+// blocks for at most two seconds. The preferred leader regains the group within seconds.
 func (n *Node) HandOver(ctx context.Context, g GroupID) error {
 	ctx, cancel := context.WithTimeout(ctx, handOverTime)
 	defer cancel()
@@ -26,8 +26,8 @@ func (n *Node) HandOver(ctx context.Context, g GroupID) error {
 	return n.awaitStepDown(ctx, g, h.handOver(ctx), func() bool { return h.serving() == nil })
 }
 
-// awaitStepDown waits until this member knows that a leadership which it has handed over has ended:
-// raft knows a moment before.
+// awaitStepDown waits until this member has observed the end of a transferred leadership, which
+// happens slightly after raft reports the transfer.
 func (n *Node) awaitStepDown(ctx context.Context, g GroupID, taken bool, ended func() bool) error {
 	for taken {
 		changed := n.roles.Heard()

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A leader that is asked to hands its group over, others say who leads, and the
-// group goes on with what it had.
+// A leader transfers its leadership on request, other members name the leader, and the group keeps
+// its data.
 func TestHandOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 3, NodeConfig{})
@@ -34,7 +34,7 @@ func TestHandOver(t *testing.T) {
 				t.Errorf("%s, which does not lead: %v", name, err)
 			}
 		}
-		// Over a connection, as it comes from outside.
+		// Over a connection, as a remote client would.
 		asked := "a"
 		if from == "a" {
 			asked = "b"
@@ -77,8 +77,7 @@ func TestHandOver(t *testing.T) {
 	})
 }
 
-// The wall clock that a member is given is the one that it shows and that its
-// identity is drawn from.
+// A member reports the configured wall clock, and derives its incarnation from it.
 func TestWall(t *testing.T) {
 	then := time.Date(2046, 1, 1, 0, 0, 0, 0, time.UTC)
 	n, err := OpenNode(t.Context(), NodeConfig{Wall: func() time.Time { return then }})

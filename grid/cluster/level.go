@@ -15,47 +15,47 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// How the members of a cluster come to a higher level: each tells by gossip which levels its
-// program knows. Somebody asks for the level to be raised; the leader of the control group
-// asks every member itself, and proposes it if all know it. Then every member writes a
-// snapshot of the control state, which a program that does not know levels cannot open: it
-// ends at its start, before it has touched anything.
+// Raising the cluster's level (its feature version) works as follows. Each member gossips the
+// highest level that its program supports. On request, the control group's leader asks every member
+// directly, and proposes the new level if all support it. Then every member snapshots the control
+// state. A program that predates levels cannot open that snapshot, so it exits at startup before it
+// modifies anything.
 
 const (
-	// sealTime bounds how long a member takes to write the level down.
+	// sealTime is the timeout for all members to persist the level.
 	sealTime = 10 * time.Second
-	// raiseTries is how often the members are looked at anew because something has changed
-	// in the control state meanwhile.
+	// raiseTries limits the attempts to raise the level when the control state changes
+	// concurrently.
 	raiseTries = 5
 )
 
 // States of a member in an upgrade.
 const (
-	upgradeReady = "ready" // it knows the newest level
+	upgradeReady = "ready" // it supports the newest level
 	upgradeOlder = "older" // its program does not
-	upgradeAway  = "away"  // it does not answer
+	upgradeAway  = "away"  // it is unreachable
 )
 
 // upgradeView is what Inspect("upgrade") shows.
 type upgradeView struct {
 	Agreed space.Level `json:"agreed"`
-	// Newest is the highest level that the program of any member knows.
+	// Newest is the highest level that any member supports.
 	Newest  space.Level     `json:"newest"`
 	Members []upgradeMember `json:"members"`
-	// HeldBy names the members for which the level cannot be raised.
+	// HeldBy lists the members that block the upgrade.
 	HeldBy []MemberID `json:"held_by"`
 
-	version uint64 // of the control state that the members are of
+	version uint64 // of the control state that Members was taken from
 }
 
 type upgradeMember struct {
 	Name    MemberID    `json:"name"`
-	Version string      `json:"version"` // of the program; empty if it does not say
-	Level   space.Level `json:"level"`   // the highest that it knows
+	Version string      `json:"version"` // of the program; empty if not reported
+	Level   space.Level `json:"level"`   // the highest that it supports
 	State   string      `json:"state"`
 }
 
-// reasons says why the level cannot be raised.
+// reasons explains why the level cannot be raised.
 func (v *upgradeView) reasons() string {
 	var why []string
 	for _, m := range v.Members {
@@ -69,7 +69,7 @@ func (v *upgradeView) reasons() string {
 	return strings.Join(why, "; ")
 }
 
-// levelUpgrader is a member's part in raising the level.
+// levelUpgrader raises the cluster's level, and handles the related requests from other members.
 type levelUpgrader struct {
 	*nodeEnv
 
@@ -82,8 +82,8 @@ func newLevelUpgrader(cp *controlPlane) levelUpgrader {
 	return levelUpgrader{nodeEnv: cp.nodeEnv, identity: cp.identity, network: cp.network, plane: cp}
 }
 
-// upgradeView asks every member that is not declared lost which levels it knows. What
-// gossip says is not enough to raise the level: it may be of a member's last life.
+// upgradeView asks every member that is not declared lost for its highest level. Gossip is not
+// reliable enough for an upgrade, because it may describe a member's previous run.
 func (u levelUpgrader) upgradeView(ctx context.Context) *upgradeView {
 	s := u.plane.control.State()
 	v := &upgradeView{
@@ -115,7 +115,7 @@ func (u levelUpgrader) upgradeView(ctx context.Context) *upgradeView {
 	return v
 }
 
-// askLevel fills in what a member says of its program, or that it is away.
+// askLevel fills in a member's version and level, or marks it as away.
 func (u levelUpgrader) askLevel(ctx context.Context, m *upgradeMember) {
 	if m.Name == u.identity.name {
 		m.Version, m.Level = u.version(), u.newest()
@@ -123,7 +123,7 @@ func (u levelUpgrader) askLevel(ctx context.Context, m *upgradeMember) {
 	}
 	heard := u.network.peers()
 	if u.network.gossip != nil {
-		heard = u.network.gossip.Members() // also what those who are away said last
+		heard = u.network.gossip.Members() // includes the last metadata of unreachable members
 	}
 	for _, p := range heard {
 		if p.Member == m.Name {
@@ -142,17 +142,17 @@ func (u levelUpgrader) askLevel(ctx context.Context, m *upgradeMember) {
 	case rpc.Repeatable(err), errors.Is(err, ErrIndeterminate):
 		m.State = upgradeAway
 	default:
-		m.Version, m.Level = "", space.LevelFirst // it has answered that it does not know the question
+		m.Version, m.Level = "", space.LevelFirst // it answered, but does not support the request
 	}
 }
 
-// versionInfo is what a member says of its program.
+// versionInfo is a member's program version and the highest level that it supports.
 type versionInfo struct {
 	version string
 	newest  space.Level
 }
 
-// askVersion asks a member for its program, after it has written down a level.
+// askVersion asks a member to persist the level written, and then to report its versionInfo.
 func (u levelUpgrader) askVersion(ctx context.Context, to MemberID, written space.Level) (k versionInfo, err error) {
 	e := &codec.Encoder{}
 	e.Uint(uint64(written))
@@ -160,12 +160,12 @@ func (u levelUpgrader) askVersion(ctx context.Context, to MemberID, written spac
 	if err != nil {
 		return k, err
 	}
-	d := &codec.Decoder{B: b} // later programs may say more
+	d := &codec.Decoder{B: b} // later releases may append fields
 	k = versionInfo{version: d.String(MaxVersionBytes), newest: codec.Level(d)}
 	return k, rpc.Damaged(d.Err)
 }
 
-// answerLevel answers askVersion.
+// answerLevel handles the request that askVersion sends.
 func (u levelUpgrader) answerLevel(ctx context.Context, body []byte) ([]byte, error) {
 	d := &codec.Decoder{B: body}
 	written := codec.Level(d)
@@ -181,7 +181,7 @@ func (u levelUpgrader) answerLevel(ctx context.Context, body []byte) ([]byte, er
 	return e.B, nil
 }
 
-// persistLevel returns when this member's newest snapshot of the control state has a level.
+// persistLevel waits until the local control state has reached level, and then snapshots it.
 func (u levelUpgrader) persistLevel(ctx context.Context, level space.Level) error {
 	if level == space.LevelFirst {
 		return nil
@@ -199,8 +199,8 @@ func (u levelUpgrader) persistLevel(ctx context.Context, level space.Level) erro
 	}
 }
 
-// raiseLevel raises the level to the newest that there is, if every member knows it. It may
-// be repeated. Only the leader of the control group does it; others pass it on.
+// raiseLevel raises the cluster to the newest level if every member supports it. It is idempotent.
+// It runs on the control group's leader, and other members forward the request there.
 func (u levelUpgrader) raiseLevel(ctx context.Context, c *RaiseLevel) (Reply, error) {
 	for range raiseTries {
 		v := u.upgradeView(ctx)
@@ -227,7 +227,8 @@ func (u levelUpgrader) raiseLevel(ctx context.Context, c *RaiseLevel) (Reply, er
 	return Reply{}, fmt.Errorf("%w: the members keep changing", ErrUnavailable)
 }
 
-// forwardToLeader lets the leader of the control group carry out what only it does.
+// forwardToLeader sends a command to the control group's leader, and waits until this member has
+// applied the result.
 func (u levelUpgrader) forwardToLeader(ctx context.Context, c Command) (Reply, error) {
 	var notLeader *NotLeaderError
 	err := u.plane.controlNotLeader()
@@ -245,8 +246,8 @@ func (u levelUpgrader) forwardToLeader(ctx context.Context, c Command) (Reply, e
 	return reply, u.plane.reach(ctx, reply.Version)
 }
 
-// persistLevelOnAll returns when every member has written the level down, so that an earlier
-// program cannot be started over what it has.
+// persistLevelOnAll waits until every member has persisted the level, so that an older program
+// cannot be started on its data.
 func (u levelUpgrader) persistLevelOnAll(ctx context.Context, v *upgradeView, reply Reply) (Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, sealTime)
 	defer cancel()
@@ -275,8 +276,9 @@ func (u levelUpgrader) persistLevelOnAll(ctx context.Context, v *upgradeView, re
 	return reply, nil
 }
 
-// awaitGossip returns when a member is not kept out, or ctx has ended. One that has just started
-// has said itself that it knows the level, and gossip may still tell of its earlier program.
+// awaitGossip blocks until gossip stops showing a member as too old, or ctx ends. A member that has
+// just restarted may have confirmed the level directly while gossip still describes its older
+// program.
 func (u levelUpgrader) awaitGossip(ctx context.Context, id MemberID) {
 	for {
 		peering := u.network.peering.Heard()
@@ -291,8 +293,8 @@ func (u levelUpgrader) awaitGossip(ctx context.Context, id MemberID) {
 	}
 }
 
-// tooOld says why a member must take no part: its program does not know what the cluster
-// has agreed on.
+// tooOld returns an error if a member must be excluded because its program does not support the
+// cluster's level.
 func (ps *peerServer) tooOld(p *Peer) error {
 	level := ps.state().Level
 	if p.Newest >= level {
@@ -302,13 +304,13 @@ func (ps *peerServer) tooOld(p *Peer) error {
 		level, p.Member, cmp.Or(p.Version, "an early one"), p.Newest)
 }
 
-// memberBoot names one start of a member.
+// memberBoot identifies one start of a member.
 type memberBoot struct {
 	member            MemberID
 	incarnation, boot uint64
 }
 
-// logExcluded says in the log, once for each start, which members take no part, until this one
+// logExcluded logs each excluded member once per start of that member. It runs until this member
 // closes.
 func (ps *peerServer) logExcluded() {
 	var told []memberBoot
@@ -331,7 +333,7 @@ func (ps *peerServer) logExcluded() {
 	}
 }
 
-// haltState is a state machine that has met what it cannot read: it stands still there.
+// haltState stops a state machine at the first log entry that it cannot decode.
 type haltState struct {
 	err error
 	end func(error) // called once

@@ -8,8 +8,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// At the first level a member tells what its store holds as version 0.1.0-dev did, which wrote
-// both the control state and the answer here.
+// At the first level, a member encodes its store's metadata as version 0.1.0-dev did. That version
+// wrote the control state and the response used here.
 func TestStoredGridOfTheFirstRelease(t *testing.T) {
 	const (
 		state = "736763746c01000000ec0700000000000000000000000000000003010303036d303001000d31302e302e302e303a373338310000000101" +

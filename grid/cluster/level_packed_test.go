@@ -10,8 +10,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Entries of the log are packed from LevelPacked on and not before, where a member may go back to a
-// program that cannot read them. Either way a member finds them again after a crash.
+// Log entries are compressed from LevelPacked on. Below it they are not, because a member may be
+// downgraded to a program that cannot read them. Either way, they survive a crash.
 func TestEntriesArePackedFromTheirLevelOn(t *testing.T) {
 	value := strings.Repeat("much alike ", 5000)
 	for _, level := range []space.Level{space.LevelPacked - 1, space.LevelPacked} {
@@ -51,7 +51,7 @@ func TestEntriesArePackedFromTheirLevelOn(t *testing.T) {
 	}
 }
 
-// longestEntry returns the most bytes that an entry of a log has. L is as for appendLater.
+// longestEntry returns the size of the largest entry in a log. L is as for appendLater.
 func longestEntry[L any](t *testing.T, get func(uint64, *L) error, first, last uint64) (longest int) {
 	t.Helper()
 	for i := first; i <= last; i++ {

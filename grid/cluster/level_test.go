@@ -37,8 +37,8 @@ func (g *rig) startEarly(names ...string) {
 	g.eventually("the cluster is whole", g.whole)
 }
 
-// raiseTo brings a cluster to a level, which need not be the newest. Like an upgrade it looks again
-// if the members have decided something else meanwhile.
+// raiseTo raises a cluster to a level, which need not be the newest. Like an upgrade, it retries if
+// the control state changed concurrently.
 func (g *rig) raiseTo(level space.Level) {
 	g.t.Helper()
 	g.eventually("the level is decided", func() bool {
@@ -52,8 +52,8 @@ func (g *rig) raiseTo(level space.Level) {
 	g.eventually("it is at its level", func() bool { return g.levels(level) })
 }
 
-// A new cluster begins at the newest level that all its members know, and no earlier program
-// can be started over what any of them has. Whoever comes later has to know the level.
+// A new cluster starts at the newest level that all its members support, and no older program can
+// be started on their data. Members that join later must support the level.
 func TestNewClusterBeginsAtTheNewestLevel(t *testing.T) {
 	for _, early := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -78,8 +78,8 @@ func TestNewClusterBeginsAtTheNewestLevel(t *testing.T) {
 	}
 }
 
-// An upgrade is finished when every member is there and knows the level, and until then
-// whoever asks is told who holds it back.
+// An upgrade finishes once every member is reachable and supports the level. Until then, the reply
+// names the members that block it.
 func TestAnUpgradeIsFinishedWhenAllMembersKnowTheLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 3, NodeConfig{Dir: "data"})
@@ -131,8 +131,8 @@ func TestAnUpgradeIsFinishedWhenAllMembersKnowTheLevel(t *testing.T) {
 	})
 }
 
-// What a level allows is refused before it is proposed while the cluster is below it. A
-// client of version 0.1.0-dev is shown a definition without what it cannot read.
+// A feature is rejected before it is proposed while the cluster is below its level. A client of
+// version 0.1.0-dev gets definitions without the fields that it cannot read.
 func TestWhatALevelAllowsNeedsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 2, NodeConfig{Dir: "data", Partitions: 4})
@@ -226,8 +226,8 @@ func TestLevelRisesUnderLoad(t *testing.T) {
 	})
 }
 
-// A member that comes back with an earlier program, and without what it had, is kept out until
-// it runs the newer one. A client of any release is answered in a form that it reads.
+// A member that returns with an older program and no data is excluded until it runs the newer one.
+// A client of any release gets responses in a format that it can read.
 func TestEarlierProgramsAfterAnUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 3, NodeConfig{Partitions: 4})
@@ -280,8 +280,8 @@ func TestEarlierProgramsAfterAnUpgrade(t *testing.T) {
 	})
 }
 
-// A cluster that starts from its stores goes on at its level: what they hold may need it. A
-// member that does not know it founds nothing on them.
+// A cold start keeps the cluster's level, because the stored data may need it. A member that does
+// not support the level does not form a cluster from the stores.
 func TestColdStartGoesOnAtTheLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := startWithStores(t, NodeConfig{Partitions: 4})
@@ -317,8 +317,8 @@ func TestColdStartGoesOnAtTheLevel(t *testing.T) {
 	})
 }
 
-// A replica that meets a command which it cannot read, though the others have agreed on it,
-// ends its member with a reason and applies nothing more. At the first level it passes over it.
+// A replica that cannot decode a committed command stops its member with a reason, and applies
+// nothing further. At the first level it skips the command.
 func TestReplicaEndsAtWhatItCannotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var ended atomic.Pointer[error]
@@ -355,8 +355,8 @@ func TestReplicaEndsAtWhatItCannotRead(t *testing.T) {
 	})
 }
 
-// An entry of the log that only a later program can read ends the member too, whichever group
-// it is of, and not as damage.
+// A log entry that only a newer program can read stops the member too, in any group, and is not
+// treated as damage.
 func TestMemberEndsAtALaterProgramsEntry(t *testing.T) {
 	for _, group := range []GroupID{ControlGroup, 1} {
 		synctest.Test(t, func(t *testing.T) {
@@ -388,8 +388,8 @@ func TestMemberEndsAtALaterProgramsEntry(t *testing.T) {
 	}
 }
 
-// appendLater appends a command entry of a later format to the log of a group. L is the type
-// of an entry, which belongs to the library behind replica.
+// appendLater appends a command entry in a newer format to a group's log. L is the raft library's
+// entry type.
 func appendLater[L any](t *testing.T, log interface {
 	LastIndex() (uint64, error)
 	GetLog(index uint64, entry *L) error

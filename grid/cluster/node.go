@@ -23,138 +23,138 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// Invoker runs the handlers of units that this process hosts.
+// Invoker runs the handlers of the processing units that this process hosts.
 type Invoker interface {
-	// Invoke runs one call as a transaction over v and returns the operations
-	// that make it: checks of what was read, writes, and the response. It has no
-	// other effect and may be run again. An error refuses the call; the checks of
-	// what led to it are returned all the same.
+	// Invoke runs one call as a transaction over v and returns its operations: checks on what it
+	// read, its writes and its response. It must have no other side effects, because it may be run
+	// again. An error rejects the call. The checks on the reads that led to the error must be
+	// returned with it.
 	Invoke(ctx context.Context, call *Invocation, v View) ([]space.Op, error)
 }
 
-// View is a partition as a handler sees it, on the leader.
+// View is a handler's read-only view of a partition on its leader.
 type View interface {
 	Partitions() int
-	// Definition returns the definition of a space by name, nil if there is none.
+	// Definition returns the definition of the named space, or nil if there is none.
 	Definition(name string) *space.Definition
-	// Get returns an entry; one whose lease has ended is not found.
+	// Get returns an entry. An entry whose lease has expired is reported as not found.
 	Get(id space.ID, key []byte) (space.Entry, space.Code)
 }
 
-// NodeConfig says who a member is, where it keeps what it has and whom it meets.
-// The zero value is a grid of one member in memory.
+// NodeConfig configures a member: its identity, its storage and how it finds other members. The
+// zero value is a single-member grid in memory.
 type NodeConfig struct {
-	// Name is the member's name, unique in the cluster and the same after a
-	// restart. Empty: the one that is kept in Dir, or a new one.
+	// Name is the member's name. It must be unique in the cluster and stay the same across
+	// restarts. If empty, the name stored in Dir is used, or a random one is generated.
 	Name MemberID
-	// Dir keeps logs and identity; the member is its only user. Empty: everything
-	// is in memory, and a restarted member is a new one that takes its state
-	// from the others.
+	// Dir is the directory for the member's logs and identity. It must not be shared. If empty, all
+	// state is in memory, and a restarted member joins as a new one and copies its state from the
+	// others.
 	Dir string
-	// Durability of the groups, decided by the member that forms the cluster.
-	// Default Disk with a Dir, Memory without.
+	// Durability applies to the groups, and is taken from the member that forms the cluster. The
+	// default is Disk if Dir is set, and Memory otherwise.
 	Durability Durability
 
-	// Listen is the host:port for other members and remote clients, port 0 picks
-	// one. Empty: none, and no gossip; a grid of one member.
+	// Listen is the host:port for other members and remote clients. Port 0 picks a free port. If
+	// empty, there is no listener and no gossip, and the grid has a single member.
 	Listen string
-	// Advertise is what others are told instead of the address listened on.
+	// Advertise is the address given to other members and clients. The default is the listener's.
 	Advertise string
-	// GossipAddr, GossipAdvertise, GossipKey and Seeds are those of GossipConfig.
+	// GossipAddr, GossipAdvertise, GossipKey, Seeds and ClusterName configure gossip; see
+	// GossipConfig.
 	GossipAddr      string
 	GossipAdvertise string
 	GossipKey       []byte
 	Seeds           []string
 	ClusterName     string
-	// Source is the address that outgoing connections are bound to, those of gossip
-	// too, if any. Empty: the system chooses for members, and gossip leaves from
-	// where it listens.
+	// Source is the local address for outgoing connections, including gossip. If empty, the system
+	// chooses it for connections to members, and gossip uses its listening address.
 	Source string
-	// Zone names what fails together with this member.
+	// Zone names the member's failure domain.
 	Zone string
-	// RESP and HTTP are the addresses of this member's doors, for others to tell
-	// their clients.
+	// RESP and HTTP are the addresses of the member's Redis and HTTP ports, which other members
+	// pass on to their clients.
 	RESP, HTTP string
-	// Version of the program, for listings.
+	// Version is the program's version, shown in member listings.
 	Version string
 
-	// Expect is how many members form the cluster together, if there is none to
-	// join. 0 and 1: this one alone.
+	// Expect is the number of members needed to form a new cluster when there is none to join. With
+	// 0 or 1, this member can form one alone.
 	Expect int
-	// Partitions, Copies and Groups of a cluster that this member forms; see Form.
+	// Partitions, Copies and Groups apply to a cluster that this member forms; see Form.
 	Partitions, Copies, Groups int
-	// AcceptLoss lets a cold start go on without the stores of members that do
-	// not answer, and lose what only they had. Partitions that no store has begin
-	// empty.
+	// AcceptLoss lets a cold start proceed without the stores of unreachable members, losing any
+	// data that only they held. Partitions that no store has start empty.
 	AcceptLoss bool
 
-	// Changes are kept for Retention, but no more than RetentionBytes of them on
-	// this member; what a required sink lacks is kept in any case. 0:
-	// DefaultRetention, DefaultRetentionBytes.
+	// Retention is how long changes stay in the changelog, and RetentionBytes limits their size on
+	// this member. Changes that a required sink has not committed are kept regardless. Zero means
+	// DefaultRetention and DefaultRetentionBytes.
 	Retention      time.Duration
 	RetentionBytes int64
 
-	// VerifyEvery is how long the leaders take to compare the replicas of all their
-	// partitions once. 0: DefaultVerifyEvery; negative: only when asked to.
+	// VerifyEvery is the period in which leaders compare the replicas of all their partitions once.
+	// Zero means DefaultVerifyEvery. If negative, replicas are only compared on request.
 	VerifyEvery time.Duration
-	// BacklogBytes is how many bytes of changes this member keeps in memory for required
-	// sinks that are behind, and HoldBackWait for how long commands that would add
-	// to them wait before they are refused with a *HeldBackError. 0:
-	// DefaultBacklogBytes, DefaultHoldBackWait; a negative wait refuses at once.
+	// BacklogBytes limits the bytes of changes that this member keeps in memory for lagging
+	// required sinks. At the limit, commands that would add changes wait for up to HoldBackWait and
+	// then fail with a *HeldBackError (backpressure). Zero means DefaultBacklogBytes and
+	// DefaultHoldBackWait. With a negative wait they fail immediately.
 	BacklogBytes int64
 	HoldBackWait time.Duration
-	// SpillBytes is how many bytes of such changes this member keeps in Dir before memory
-	// is to hold them. 0: spill.DefaultBytes, as long as a tenth of the disk is free;
-	// negative: none.
+	// SpillBytes limits the bytes of that backlog that may spill to Dir. The rest stays in memory.
+	// Zero means spill.DefaultBytes, as long as a tenth of the disk is free. A negative value
+	// disables spilling.
 	SpillBytes int64
 
-	// Store keeps the record of the partitions, if there is to be one.
+	// Store persists the partitions for a cold start. It may be nil.
 	Store Store
-	// Sinks feeds external sinks from the partitions that this member leads; nil:
-	// they are fed by the others.
+	// Sinks feeds external sinks from the partitions that this member leads. If nil, that is left
+	// to the other members.
 	Sinks Sinks
-	// Handlers run units' requests, if there are any.
+	// Handlers runs calls to processing units. It may be nil.
 	Handlers Invoker
 
-	// Timing of every group.
+	// Timing sets the raft timeouts of every group.
 	Timing replica.Timing
-	// Wall tells the time of day wherever a decision depends on it. It may be wrong
-	// and may jump. Nil: the system's.
+	// Wall is the wall clock for all decisions that depend on the time of day. It may be wrong and
+	// may jump. The default is time.Now.
 	Wall func() time.Time
-	// Logger gets what an operator should know; nil discards it.
+	// Logger receives messages for operators. If nil, they are discarded.
 	Logger *slog.Logger
-	// SnapshotLogBytes is how much log a group applies between snapshots, or half of what
-	// a snapshot takes if that is more. Default replica.DefaultSnapshotLogBytes.
+	// SnapshotLogBytes is how many bytes of log a group applies between snapshots. Half the size of
+	// a snapshot is used instead if that is larger. The default is replica.DefaultSnapshotLogBytes.
 	SnapshotLogBytes int64
-	// Logs and Snapshots are how logs and snapshots are kept in Dir. Their Dir is
-	// not looked at.
+	// Logs and Snapshots configure log and snapshot storage in Dir. Their own Dir fields are
+	// ignored.
 	Logs      replica.LogStorageConfig
 	Snapshots replica.SnapshotStoreConfig
-	// Security closes the grid; nil leaves it open to whoever reaches a port.
+	// Security makes the member part of a secured grid. If nil, the grid is open to any client that
+	// can reach a port.
 	Security *Security
 
 	// Network replaces TCP and UDP, for simulations.
 	Network Network
 
-	first        bool          // the member knows space.LevelFirst alone, for tests
+	first        bool          // makes the member support only space.LevelFirst, for tests
 	snapshotLate time.Duration // added to snapshotAfter, for tests
 }
 
-// Network is how a member reaches others.
+// Network replaces the network through which a member reaches the others.
 type Network struct {
 	Listen func(addr string) (net.Listener, error)
 	Dial   wire.Dialer
 	Gossip *MemTransport
 }
 
-// Node is one member of a cluster: it takes part in the control group, holds
-// replicas of groups, and serves both its own process and, through its listener,
-// others.
+// Node is one member of a cluster. It takes part in the control group, hosts group replicas, and
+// serves requests from its own process and, through its listener, from others.
 //
-// Its goroutines are: one that forms or joins a cluster, one that opens and
-// closes replicas as the table says, one that governs the cluster while this
-// member leads the control group, its steward and its sweeper, and some for each replica held.
+// Its background goroutines form or join a cluster, open and close replicas to match the placement
+// table, and sweep the store. While the member leads the control group, they also reconcile the
+// cluster's membership and groups. Each replica has further goroutines of its own.
 type Node struct {
+	// Each part owns its state, and none holds the Node. newNode connects them.
 	nodeEnv
 	memberStorage
 	memberIdentity
@@ -165,34 +165,33 @@ type Node struct {
 	transport *replica.Transport
 	router    *Router
 
-	roles    wake.Bell // this member has begun or ceased to lead a group
+	roles    wake.Bell // signals that this member gained or lost the leadership of a group
 	security memberSecurity
 	clocks   partitionClocks
 
 	feeds        memberFeeds
 	copyThrottle copyThrottle
 	dismissal    removalHandler
-	front        router.Forwarder // the member as its callers see it
+	front        router.Forwarder // the entry point for callers
 
 	groups [control.GroupLimit + 1]atomic.Pointer[groupReplica]
-	// holding has one slot, which is filled while replicas are opened and closed. That may take a
-	// while: waiting for a channel lets the clock of a simulation go on, waiting for a lock does not.
+	// holding is a one-slot semaphore, held while replicas are opened and closed. That can be slow,
+	// and a simulation's clock advances while a goroutine waits on a channel, but not on a mutex.
 	holding chan struct{}
-	hashing sync.Mutex // held while a digest is computed: one at a time, whatever the number of groups
+	hashing sync.Mutex // limits the member to computing one digest at a time, across all groups
 
 	monitor *overview.Monitor
 
-	opened  atomic.Bool // cgroup and router are there
+	opened  atomic.Bool // set once cgroup and router exist
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
-	closing chan struct{} // one slot, filled during Close; a channel for the reason of holding
+	closing chan struct{} // one-slot semaphore held during Close; a channel for the same reason as holding
 	closed  sync.Once
-	failed  error // of Close
-
+	failed  error // the result of Close
 }
 
-// OpenNode starts a member. It returns once the member runs; Ready tells when the
-// cluster serves. Errors are those of its folder and addresses.
+// OpenNode starts a member and returns once it is running. Use [Node.Ready] to wait until the
+// cluster serves requests. It fails if the data directory or the addresses cannot be used.
 func OpenNode(ctx context.Context, cfg NodeConfig) (*Node, error) {
 	n := newNode(cfg)
 	n.feeds.init(cfg.Store, cfg.Sinks)
@@ -243,8 +242,8 @@ func newNode(cfg NodeConfig) *Node {
 	return n
 }
 
-// open starts everything, from the disk up. What it has started is closed by
-// Close, also after an error.
+// open starts all parts, beginning with storage. Close releases whatever it started, even if it
+// failed partway.
 func (n *Node) open(ctx context.Context) error {
 	if n.cfg.Durability == Disk && n.cfg.Dir == "" {
 		return errors.New("cluster: durability disk needs a data directory (set Dir, or choose memory)")
@@ -282,8 +281,8 @@ func (n *Node) open(ctx context.Context) error {
 // Name returns the member's name.
 func (n *Node) Name() MemberID { return n.name }
 
-// Addr returns the address that other members and remote clients are told, "" if
-// there is no listener.
+// Addr returns the address advertised to other members and remote clients, or "" if there is no
+// listener.
 func (n *Node) Addr() string {
 	if n.cfg.Listen == "" {
 		return ""
@@ -291,16 +290,16 @@ func (n *Node) Addr() string {
 	return n.addr
 }
 
-// GossipAddr returns the address that others may be given as a seed, "" if there
-// is no listener.
+// GossipAddr returns the address that other members can use as a seed, or "" if there is no
+// listener.
 func (n *Node) GossipAddr() string { return n.gossipAddr() }
 
-// Router returns the way to all partitions through this member. It is closed with
-// the Node.
+// Router returns the router that reaches all partitions through this member. Closing the Node
+// closes it.
 func (n *Node) Router() *Router { return n.router }
 
-// Ready waits until the cluster is formed and every group has a leader that
-// serves.
+// Ready blocks until the cluster is formed, every group has a serving leader and this member's
+// control state is up to date. It fails if ctx ends first.
 func (n *Node) Ready(ctx context.Context) error {
 	if err := n.router.Ready(ctx); err != nil {
 		return err
@@ -316,8 +315,7 @@ func (n *Node) Ready(ctx context.Context) error {
 			}
 		}
 	}
-	// A member that was away knows spaces again once it has what was agreed on
-	// meanwhile.
+	// A member that was away must catch up on the control state to know the current spaces.
 	for wait := backoff.Min; ; wait = backoff.Next(wait) {
 		err := n.Refresh(ctx)
 		if err == nil {
@@ -329,7 +327,7 @@ func (n *Node) Ready(ctx context.Context) error {
 	}
 }
 
-// replicaOf returns the replica of a group on this member that may be used, or nil.
+// replicaOf returns this member's replica of a group, or nil if it has none or it is quarantined.
 func (n *Node) replicaOf(g GroupID) *groupReplica {
 	if int64(g) >= int64(len(n.groups)) {
 		return nil
@@ -341,16 +339,15 @@ func (n *Node) replicaOf(g GroupID) *groupReplica {
 }
 
 const (
-	// handOverTime bounds how long a closing member waits for others to take over
-	// what it leads, and flushTime how long for its store.
+	// Timeouts of a graceful shutdown: for transferring leaderships, for flushing the store, and
+	// for announcing the departure by gossip.
 	handOverTime = 2 * time.Second
 	flushTime    = 10 * time.Second
 	leaveTime    = time.Second
 )
 
-// Close hands over what this member leads, tells the others that it goes, lets
-// its store catch up, each for a bounded time, and stops. It is safe to call
-// twice.
+// Close shuts the member down gracefully. It transfers its leaderships, announces its departure and
+// flushes its store, each with a timeout, and then stops. It is safe to call more than once.
 func (n *Node) Close() error {
 	n.closing <- struct{}{}
 	defer func() { <-n.closing }()
@@ -359,15 +356,15 @@ func (n *Node) Close() error {
 			n.handOver()
 			n.feedStoreInTime()
 		}
-		// Most of the backlog, while the others are served yet.
+		// Flush most of the backlog while the member still serves the others.
 		flushed := n.flush()
 		n.failed = errors.Join(flushed, n.stop(n.leave))
 	})
 	return n.failed
 }
 
-// feedStoreInTime lets the store have everything, if that does not take too long: without
-// it what the store lacks is in the logs.
+// feedStoreInTime waits up to flushTime for the store to catch up after a cold start. On a timeout,
+// the changes that the store lacks remain in the logs.
 func (n *Node) feedStoreInTime() {
 	ctx, cancel := context.WithTimeout(n.ctx, flushTime)
 	defer cancel()
@@ -376,7 +373,7 @@ func (n *Node) feedStoreInTime() {
 	}
 }
 
-// flush waits until the store has all that has been applied here.
+// flush waits up to flushTime until the store has every change applied on this member.
 func (n *Node) flush() error {
 	if n.cfg.Store == nil || n.router == nil {
 		return nil
@@ -386,8 +383,8 @@ func (n *Node) flush() error {
 	return n.cfg.Store.Flush(ctx)
 }
 
-// leave lets the store have all that the replicas hold, which have ended: also the
-// transactions that are under way, of which no change tells.
+// leave flushes the stopped replicas to the store, and also saves their unfinished transactions,
+// which do not appear in the changelog.
 func (n *Node) leave(ended []*groupReplica) error {
 	if n.cfg.Store == nil || n.router == nil {
 		return nil
@@ -404,7 +401,7 @@ func (n *Node) leave(ended []*groupReplica) error {
 			}
 			index := h.group.Applied()
 			if h.current(id) == nil {
-				index = 1 // it has moved: whatever its new group leaves is newer
+				index = 1 // the partition has moved, so anything its new group saves is newer
 			}
 			if txns := p.Unfinished(); txns != nil {
 				all = append(all, Unfinished{
@@ -419,10 +416,10 @@ func (n *Node) leave(ended []*groupReplica) error {
 	return n.cfg.Store.Leave(ctx, all)
 }
 
-// handOverTime makes other members lead what this one leads, where they can.
+// handOver transfers this member's leaderships to other members where possible, and leaves gossip.
 func (n *Node) handOver() {
 	if n.gossip != nil {
-		// So that nobody hands back what this member hands over.
+		// Advertise draining, so that other members do not transfer the leaderships back.
 		meta := n.describe()
 		meta.Flags |= FlagDraining
 		if err := n.gossip.UpdateMeta(meta); err != nil {
@@ -448,9 +445,9 @@ func (n *Node) handOver() {
 	}
 }
 
-// stop ends everything, in the reverse order of open. leave is called with the replicas when
-// nothing can be applied or answered any more and the store is still fed; nil is a member
-// that dies.
+// stop shuts everything down, in the reverse order of open. It calls leave with the replicas once
+// they can no longer apply or answer anything, but still feed the store. A nil leave simulates a
+// crash.
 func (n *Node) stop(leave func([]*groupReplica) error) error {
 	var failed error
 	note := func(err error) { failed = errors.Join(failed, err) }
@@ -468,9 +465,8 @@ func (n *Node) stop(leave func([]*groupReplica) error) error {
 		}
 	}
 	<-n.holding
-	// Now that nothing more can be answered: what was answered until a moment ago may
-	// be in logs alone, and a cluster that stops as a whole starts from its stores if
-	// the logs are gone.
+	// No more requests can be answered. The last acknowledged writes may exist only in the logs,
+	// and a cluster that stops as a whole restarts from its stores if the logs are gone.
 	if leave != nil {
 		note(leave(ended))
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Writes and reads through the router of a member alone, in memory.
+// Writes and reads through the router of a single member, in memory.
 func BenchmarkAlone(b *testing.B) {
 	n, err := OpenNode(b.Context(), NodeConfig{})
 	if err != nil {

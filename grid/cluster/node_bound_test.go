@@ -11,8 +11,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// A short question makes no long answer: reads and matches stop at a bound, at
-// every level, and the answer fits a frame.
+// A small request cannot produce a huge response: reads and matches stop at a limit, at every
+// consistency level, and the response fits in a frame.
 func TestAnswersToQuestionsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, NodeConfig{Partitions: 1})
@@ -41,7 +41,7 @@ func TestAnswersToQuestionsAreBounded(t *testing.T) {
 	})
 }
 
-// Who asks through a router has all of it nevertheless, over connections too.
+// A router still returns the complete result, also over connections.
 func TestLongAnswersToQuestionsComeInParts(t *testing.T) {
 	r := afar(t, 4)
 	id := defaultSpace(t, r)

@@ -15,27 +15,27 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// exportChunk is the size of one item of a stream that carries a partition.
+// exportChunk is the size in bytes of one item in a partition export stream.
 const exportChunk = 64 << 10
 
-// probeRequest is what one member asks another: who are you. From the founder of a
-// cluster it is also the question whether the other lets it found.
+// probeRequest asks another member for its identity. A member that is forming a cluster also uses
+// it to request a vote.
 type probeRequest struct {
-	Founder MemberID // empty: no such question
-	Asker   MemberID // who wants to know what is known of its former life; empty: nobody
-	Known   uint64   // incarnation of the other one that the asker knows, 0: none
+	Founder MemberID // the member that requests a vote; empty if none does
+	Asker   MemberID // the member that asks for its own previous incarnation; empty if none does
+	Known   uint64   // the receiver's incarnation as known to the sender; 0 if unknown
 }
 
-// probeResponse is the answer.
+// probeResponse answers a probeRequest.
 type probeResponse struct {
-	Member  Member // as it wants to be admitted; Voter and State do not count
+	Member  Member // the record to admit it with; Voter and State are ignored
 	Control uint64 // its incarnation in the control group
 	Cluster ClusterID
 	Blank   bool // it has no control state of any kind
-	Granted bool // the founder may found
+	Granted bool // it votes for Founder
 	Disk    bool
 	Store   bool
-	Former  uint64 // incarnation of the asker that is known, 0: none
+	Former  uint64 // Asker's incarnation as known to the responder; 0 if unknown
 }
 
 func (p *probeRequest) encode() []byte {
@@ -70,7 +70,7 @@ func decodeProbed(b []byte) (p probeResponse, err error) {
 	return p, rpc.Damaged(d.Done())
 }
 
-// memberCall answers another member.
+// memberCall dispatches a request from another member.
 func (n *Node) memberCall(ctx context.Context, kind uint8, body []byte) ([]byte, error) {
 	switch kind {
 	case rpc.CallPropose:
@@ -129,7 +129,7 @@ func (n *Node) memberCall(ctx context.Context, kind uint8, body []byte) ([]byte,
 	return nil, &wire.Error{Code: rpc.CodeInvalid, Message: fmt.Sprintf("unknown request %d among members (is the other member newer?)", kind)}
 }
 
-// probed answers a probe.
+// probed handles a probeRequest.
 func (cp *controlPlane) probed(p probeRequest) probeResponse {
 	s := cp.control.State()
 	cp.identity.learnIncarnation(p.Known, cp.blank)
@@ -156,7 +156,7 @@ func (cp *controlPlane) probe(ctx context.Context, to MemberID, p probeRequest) 
 	return decodeProbed(b)
 }
 
-// memberCallTime bounds a question to a member that answers from memory.
+// memberCallTime is the timeout for requests that a member answers from memory.
 const memberCallTime = 2 * time.Second
 
 func (ps *peerServer) storedOf(ctx context.Context, id MemberID) (StoredGrid, error) {
@@ -193,7 +193,7 @@ func encodeStored(g *StoredGrid) []byte {
 		e.Uint(g.Partitions[i].Unfinished)
 	}
 	if g.Level > space.LevelFirst {
-		e.Uint(uint64(g.Level)) // a program that does not know levels founds nothing on it
+		e.Uint(uint64(g.Level)) // a program without levels rejects this, and so forms no cluster from it
 	}
 	if g.Access != "" {
 		e.String(g.Access)
@@ -234,8 +234,7 @@ func decodeStored(b []byte) (StoredGrid, error) {
 	return g, rpc.Damaged(d.Done())
 }
 
-// report returns how far this member's store has come with the partitions of a
-// group, in the order of partitions.
+// report returns the store's watermark for each partition of a group, in partition order.
 func (n *Node) report(g GroupID) []space.Watermark {
 	h := n.replicaOf(g)
 	if h == nil || n.cfg.Store == nil {
@@ -244,7 +243,7 @@ func (n *Node) report(g GroupID) []space.Watermark {
 	marks := n.cfg.Store.Watermarks()
 	var out []space.Watermark
 	for _, p := range sortedPartitions(h.fsm.all()) {
-		// A watermark's sink is not needed here; its place carries the partition.
+		// The sink id is not needed here, so the field carries the partition id.
 		out = append(out, space.Watermark{Sink: space.SinkID(p.ID()), Seq: marks[p.ID()]})
 	}
 	return out
@@ -260,7 +259,7 @@ func encodeReport(marks []space.Watermark, keeps bool) []byte {
 	return e.B
 }
 
-// decodeReport reads how far a member's store has come, and whether it keeps one.
+// decodeReport decodes a member's store watermarks, and whether it has a store at all.
 func decodeReport(b []byte) (marks []space.Watermark, keeps bool, err error) {
 	d := &codec.Decoder{B: b}
 	marks = codec.List(d, MaxPartitions, func(d *codec.Decoder) space.Watermark {
@@ -270,7 +269,7 @@ func decodeReport(b []byte) (marks []space.Watermark, keeps bool, err error) {
 	return marks, keeps, rpc.Damaged(d.Done())
 }
 
-// exportTo streams a partition out of the store to another member.
+// exportTo streams a partition from the store to another member.
 func (ps *peerServer) exportTo(ctx context.Context, body []byte, send func([]byte) error) error {
 	d := &codec.Decoder{B: body}
 	p := space.PartitionID(d.Uint(MaxPartitions - 1))
@@ -295,19 +294,18 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
-// importFrom reads a partition out of another member's store and begins a
-// history with it.
+// importFrom loads a partition from another member's store and starts a new history with it.
 func (ps *peerServer) importFrom(ctx context.Context, m MemberID, p space.PartitionID, b space.Beginning) (*space.Partition, error) {
 	stream, err := ps.exportOf(ctx, m, p)
 	if err != nil {
 		return nil, err
 	}
-	// What is left of the stream is of no interest.
+	// The rest of the stream is not needed.
 	defer func() { _ = stream.stream.Close() }()
 	return ps.cfg.Store.Import(ctx, stream, b)
 }
 
-// exportOf opens another member's export of a partition, for the caller to close.
+// exportOf opens an export stream of a partition on another member. The caller must close it.
 func (ps *peerServer) exportOf(ctx context.Context, m MemberID, p space.PartitionID) (*streamReader, error) {
 	addr, err := ps.peerAddr(string(m))
 	if err != nil {
@@ -326,7 +324,7 @@ func (ps *peerServer) exportOf(ctx context.Context, m MemberID, p space.Partitio
 	return &streamReader{ctx: ctx, stream: stream}, nil
 }
 
-// streamReader reads the items of a stream as bytes.
+// streamReader adapts a stream of items to io.Reader.
 type streamReader struct {
 	ctx    context.Context
 	stream *wire.Stream

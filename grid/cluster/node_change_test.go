@@ -14,8 +14,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Time without a leader counts for a lease. Below the level that brings this it does not,
-// and an idle partition loses no more than a few seconds of the rest.
+// Time without a leader counts against a lease. Below the level that introduces this it does not,
+// and an idle partition loses at most a few seconds of the remaining time.
 func TestLeasesOverAnOutage(t *testing.T) {
 	leaseOverAnOutage(t, NodeConfig{Dir: "data"}, time.Hour+time.Minute)
 	leaseOverAnOutage(t, NodeConfig{Dir: "data", first: true}, time.Minute)
@@ -97,7 +97,7 @@ func TestMembersJoinAndLeave(t *testing.T) {
 	})
 }
 
-// A member that closes hands over first: nobody waits for an election.
+// A member that closes transfers its leaderships first, so no request waits for an election.
 func TestCloseHandsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 3, NodeConfig{})
@@ -131,8 +131,7 @@ func TestCloseHandsOver(t *testing.T) {
 	})
 }
 
-// A member whose disk was rolled back stops by itself: what it has forgotten,
-// others may count on.
+// A member whose disk was rolled back stops itself, because others may rely on what it has lost.
 func TestARolledBackDiskIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 3, NodeConfig{Dir: "data"})
@@ -157,7 +156,7 @@ func TestARolledBackDiskIsRefused(t *testing.T) {
 		if err := g.nodes["c"].outlived(); !errors.Is(err, ErrOutlived) {
 			t.Error(err)
 		}
-		// With an empty disk it is welcome.
+		// With an empty disk it can rejoin.
 		g.crash("c")
 		delete(g.disks, "c")
 		g.start("c")
@@ -167,7 +166,7 @@ func TestARolledBackDiskIsRefused(t *testing.T) {
 	})
 }
 
-// Members meet over real sockets as they do in memory.
+// Members form a cluster over real sockets as they do in memory.
 func TestMembersMeetOverTCP(t *testing.T) {
 	start := func(cfg NodeConfig) *Node {
 		cfg.Listen, cfg.GossipAddr, cfg.Partitions = "127.0.0.1:0", "127.0.0.1:0", 8
@@ -240,9 +239,9 @@ func TestALostMemberIsReplaced(t *testing.T) {
 	})
 }
 
-// The member that makes the first state of a group may die at any moment: the
-// group begins once, with it or with another one. (One that dies before any group is
-// told to begin is waited for: only it knows what its store holds.)
+// The member that bootstraps a group may crash at any moment, and the group is still bootstrapped
+// once, by it or by another member. (A member that crashes before any bootstrap has started is
+// waited for, because only it knows what its store holds.)
 func TestAGroupBeginsThoughItsFirstMemberDies(t *testing.T) {
 	for _, after := range []time.Duration{0, 100 * time.Millisecond, 150 * time.Millisecond, 300 * time.Millisecond} {
 		t.Run(after.String(), func(t *testing.T) {

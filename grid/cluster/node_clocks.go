@@ -19,41 +19,41 @@ import (
 )
 
 const (
-	// clocksEvery is how soon after a change of leaders a member reads the clocks of its
-	// partitions and writes their zeros down. It also bounds the question to a leader.
+	// clocksEvery is how soon after a leader change a member reads its partitions' clocks and
+	// persists their zero points. It is also the timeout for asking a leader.
 	clocksEvery = 500 * time.Millisecond
-	// readingAge is when a clock is read again under one leader: no two run quite alike.
+	// readingAge is how often a clock is read again under the same leader, because clocks drift.
 	readingAge = time.Minute
-	// zerosFormat is the first byte of the record of zeros.
+	// zerosFormat is the format version, and the first byte, of the record of zero points.
 	zerosFormat = 1
 )
 
-// clockStore is a Store that keeps one record for the clocks. With any other, leases go on
-// after a cold start where they stood.
+// clockStore is a Store that can persist one record for the partition clocks. With any other Store,
+// leases resume after a cold start with the time that they had left.
 type clockStore interface {
-	// Clocks returns what KeepClocks was given last, or nil.
+	// Clocks returns the record last passed to KeepClocks, or nil.
 	Clocks() ([]byte, error)
-	// KeepClocks returns when the record is durable.
+	// KeepClocks blocks until the record is durable.
 	KeepClocks(record []byte) error
 }
 
-// partitionClocks is what a member knows of the clocks of its partitions, for when it comes to lead
-// them: see skipOutage.
+// partitionClocks tracks the clocks of a member's partitions, so that it can account for the time
+// without a leader when it takes over: see skipOutage.
 type partitionClocks struct {
-	stored   map[space.PartitionID]storedZero // as at the start; never changed
-	written  map[space.PartitionID]storedZero // of who has the slot
-	slot     chan struct{}                    // holds a value while zeros are written: a member may close meanwhile
-	readings sync.Map                         // of clockReading, by space.PartitionID
+	stored   map[space.PartitionID]storedZero // as loaded at the start; read-only
+	written  map[space.PartitionID]storedZero // as last persisted; guarded by slot
+	slot     chan struct{}                    // one-slot semaphore, because Close may persist concurrently
+	readings sync.Map                         // space.PartitionID to clockReading
 }
 
-// storedZero is a partition's Zero in an epoch.
+// storedZero is the zero point of a partition's clock (its Zero) in an epoch.
 type storedZero struct {
 	Partition space.PartitionID
 	Epoch     space.Epoch
 	Zero      int64
 }
 
-// clockReading says that a partition's clock had come at least so far at a moment.
+// clockReading is a lower bound on a partition's clock at a given local time.
 type clockReading struct {
 	history space.History
 	clock   space.Time
@@ -66,7 +66,7 @@ func (c *partitionClocks) reading(p space.PartitionID) (clockReading, bool) {
 	return r, ok
 }
 
-// loadZeros reads what the store has, before any replica is opened.
+// loadZeros loads the zero points from the store. It runs before any replica is opened.
 func (n *Node) loadZeros() {
 	store, ok := n.cfg.Store.(clockStore)
 	if !ok {
@@ -97,7 +97,7 @@ func decodeZeros(b []byte) (map[space.PartitionID]storedZero, error) {
 	return zeros, nil
 }
 
-// watchClocks keeps readings and stored zeros up to date until the member is closed.
+// watchClocks keeps the readings and the persisted zero points up to date until the member closes.
 func (n *Node) watchClocks() {
 	type asked struct {
 		epoch space.Epoch
@@ -116,7 +116,7 @@ func (n *Node) watchClocks() {
 			epoch := space.Epoch(0)
 			for _, p := range h.fsm.all() {
 				if p.Level() >= space.LevelExact {
-					epoch += p.epochInfo.Load().epoch // also a partition that arrives changes the sum
+					epoch += p.epochInfo.Load().epoch // a newly arrived partition changes the sum too
 				}
 			}
 			if was := last[h.id]; epoch != 0 && (epoch != was.epoch || time.Since(was.at) > readingAge) && n.readClocks(h.id) {
@@ -126,7 +126,7 @@ func (n *Node) watchClocks() {
 	}
 }
 
-// readClocks asks the leader of a group for its clocks, and reports whether it has answered.
+// readClocks asks a group's leader for its clocks, and reports whether it answered.
 func (n *Node) readClocks(g GroupID) bool {
 	ctx, cancel := context.WithTimeout(n.ctx, clocksEvery)
 	defer cancel()
@@ -143,7 +143,7 @@ func (n *Node) readClocks(g GroupID) bool {
 	return true
 }
 
-// answerClocks answers borrowReadings.
+// answerClocks handles the request that borrowReadings sends.
 func (n *Node) answerClocks() []byte {
 	var list []Greeting
 	for p := range n.control.State().Table {
@@ -160,8 +160,8 @@ func (n *Node) answerClocks() []byte {
 	return e.B
 }
 
-// borrowReadings takes the readings that this member lacks from the first other replica of
-// a group that has some. It blocks for clocksEvery at most.
+// borrowReadings fills in missing readings from the first other replica of the group that has any.
+// It blocks for at most clocksEvery.
 func (n *Node) borrowReadings(ctx context.Context, id GroupID) {
 	s := n.control.State()
 	g, ok := s.Group(id)
@@ -198,8 +198,8 @@ func (n *Node) borrowReadings(ctx context.Context, id GroupID) {
 	wg.Wait()
 }
 
-// persistZeros writes the zeros of the replicas into the store if any is new. What fails is
-// done by the next call.
+// persistZeros writes the replicas' zero points to the store if any has changed. After a failure,
+// the next call retries.
 func (n *Node) persistZeros(all []*groupReplica) {
 	store, ok := n.cfg.Store.(clockStore)
 	if !ok {

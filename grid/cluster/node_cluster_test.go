@@ -17,8 +17,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// rig is a cluster in one process: networks in memory whose links can be cut,
-// disks in memory that lose what was not synced, time that the test decides.
+// rig is a cluster in one process, with in-memory networks whose links can be cut, in-memory disks
+// that lose unsynced data, and virtual time.
 type rig struct {
 	t      *testing.T
 	net    *wire.Network
@@ -92,7 +92,8 @@ func (g *rig) start(names ...string) {
 // crash ends a member as a loss of power would.
 func (g *rig) crash(name string) { g.cutOff(name).stop(nil) }
 
-// cutOff takes networks and disk from a member, and returns its node, which still runs.
+// cutOff disconnects a member from its networks and disk, and returns its node, which keeps
+// running.
 func (g *rig) cutOff(name string) *Node {
 	n := g.nodes[name]
 	g.gossip.Isolate(name)
@@ -104,8 +105,8 @@ func (g *rig) cutOff(name string) *Node {
 	return n
 }
 
-// restartWith crashes a member and starts it with another disk in the same instant. The
-// former life may take half a second to end, for which a leader of two would step down.
+// restartWith crashes a member and immediately starts it with another disk. The old node may take
+// half a second to stop, long enough for a leader of two to step down.
 func (g *rig) restartWith(name string, disk *vfs.MemFS) {
 	g.t.Helper()
 	former := g.cutOff(name)
@@ -129,7 +130,7 @@ func (g *rig) ready() {
 	}
 }
 
-// describe logs how the members stand.
+// describe logs the state of the members.
 func (g *rig) describe() {
 	for _, name := range sortedKeys(g.nodes) {
 		b, err := g.nodes[name].Inspect(context.Background(), "status")

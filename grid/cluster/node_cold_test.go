@@ -25,11 +25,11 @@ type memoryStore struct {
 	grid StoredGrid
 	rows map[space.PartitionID]*storedRows
 	src  map[space.PartitionID]StoreSource
-	stop bool          // nothing gets durable any more
-	hide bool          // it tells what it holds, and does not give it out
+	stop bool          // no further changes become durable
+	hide bool          // it describes its contents but does not export them
 	slow chan struct{} // nothing is loaded before it is closed; nil: no wait
 	torn bool          // its rows cannot be read
-	lost bool          // it has taken the place of a damaged one
+	lost bool          // it replaced a damaged store
 	wg   sync.WaitGroup
 }
 
@@ -42,7 +42,7 @@ type storedRows struct {
 	Left   Unfinished
 }
 
-// left returns what was under way where the rows stand.
+// left returns the unfinished transactions recorded at the rows' position.
 func (r *storedRows) left() Unfinished {
 	if r.Left.At != r.At {
 		return Unfinished{}
@@ -85,7 +85,7 @@ func (s *memoryStore) Bind(_ context.Context, g StoredGrid) error {
 	return nil
 }
 
-// await lets nothing be loaded while the store is slow.
+// await blocks loading while the store is slow.
 func (s *memoryStore) await(ctx context.Context) error {
 	if s.slow == nil {
 		return nil
@@ -325,21 +325,21 @@ func (s *memoryStore) Leave(_ context.Context, all []Unfinished) error {
 	return nil
 }
 
-// freeze lets nothing more become durable.
+// freeze stops changes from becoming durable.
 func (s *memoryStore) freeze() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stop = true
 }
 
-// hideRows lets nothing be read by other members.
+// hideRows prevents other members from reading the rows.
 func (s *memoryStore) hideRows() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.hide = true
 }
 
-// thaw makes the store usable by the next life of its member.
+// thaw makes the store usable for the member's next start.
 func (s *memoryStore) thaw() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -347,9 +347,9 @@ func (s *memoryStore) thaw() {
 	clear(s.src)
 }
 
-// When all logs are gone, the stores are what the cluster starts from: each
-// partition from the store that has come furthest, with the spaces and their
-// numbers, the leases and the versions as they were, under a new history.
+// When all logs are gone, the cluster starts from the stores. Each partition loads from the most
+// advanced store, under a new history, and keeps its spaces and their ids, its leases and its
+// versions.
 func TestColdStartFromStores(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := startWithStores(t, NodeConfig{})
@@ -414,8 +414,8 @@ func TestColdStartFromStores(t *testing.T) {
 	})
 }
 
-// A history that began at a cold start outranks every store of the history before
-// it: also one that was left behind then, though it had seen more leaders.
+// A history that began at a cold start supersedes every store of the previous history, even one
+// that was left out then and had seen more leaders.
 func TestTheSecondColdStartTakesTheSecondHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := startWithStores(t, NodeConfig{})
@@ -457,7 +457,7 @@ func TestTheSecondColdStartTakesTheSecondHistory(t *testing.T) {
 	})
 }
 
-// The changelog is trimmed no further than the stores of a majority have come.
+// The changelog is not trimmed beyond what a majority of the stores have.
 func TestTrimWaitsForStores(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const keep = 10 * time.Second
@@ -486,8 +486,8 @@ func TestTrimWaitsForStores(t *testing.T) {
 	})
 }
 
-// A cold start waits for every member that has a store, until the operator
-// declares one lost. When it comes back after all, it is welcome as a new one.
+// A cold start waits for every member that has a store, until the operator declares one lost. If
+// that member returns, it joins as a new one.
 func TestColdStartGoesOnWithoutALostMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := startWithStores(t, NodeConfig{Dir: "data", Durability: Memory})
@@ -503,8 +503,7 @@ func TestColdStartGoesOnWithoutALostMember(t *testing.T) {
 			g.crash(m)
 			g.stores[m].thaw()
 		}
-		// What the members have agreed on is on their disks; what the partitions
-		// held was in their memory.
+		// The control state is on the members' disks, but the partitions were only in memory.
 		g.start("a", "b")
 		time.Sleep(20 * time.Second)
 		if v, err := tryRead(g.nodes["a"].Router(), id, "k"); err == nil {
@@ -533,9 +532,8 @@ func tryRead(r *Router, id space.ID, key string) (string, error) {
 	return string(l.Found.Entry.Value), l.Err
 }
 
-// A member that starts without a majority knows no more than its log had when it was last
-// shortened. Its store, which has the later definitions, keeps them: a cold start may
-// have nothing else.
+// A member that starts without a quorum only knows the state as of its last log compaction. Its
+// store keeps the newer definitions, because a cold start may have no other source.
 func TestAStoreKeepsLaterDefinitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := startWithStores(t, NodeConfig{Dir: "data", Durability: Disk})

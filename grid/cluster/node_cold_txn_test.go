@@ -9,9 +9,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
 )
 
-// When all members stop in peace and their logs are lost, transactions that were under way
-// end as if nothing had happened: what is decided comes into force everywhere, also where
-// it was not yet, and what is not decided is given up and locks nothing any more.
+// When all members stop cleanly and their logs are lost, unfinished transactions still resolve:
+// committed ones take effect in every partition, and undecided ones abort and release their locks.
 func TestTransactionsGoOnAfterAColdStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := startWithStores(t, NodeConfig{})

@@ -14,8 +14,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// increments counts in entries of a space from every member at once, and knows
-// what must have come of it.
+// increments increments entries of a space from every member concurrently, and tracks the expected
+// totals.
 type increments struct {
 	g       *rig
 	id      space.ID
@@ -89,9 +89,8 @@ func (c *increments) check(r *Router) {
 	}
 }
 
-// A member that dies and comes back with its disk costs nothing that was
-// acknowledged, and no increment is made twice: those who repeat to the end
-// count exactly.
+// A member that crashes and returns with its disk loses no acknowledged write, and no increment is
+// applied twice: clients that retry until they succeed count exactly.
 func TestCrashedMembersComeBackWithoutLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 3, NodeConfig{Dir: "data"})
@@ -214,8 +213,8 @@ func TestCutLinksNeverCountTwice(t *testing.T) {
 	})
 }
 
-// Without disks a member that comes back is a new one: it takes its state from
-// the others and votes again, and the old one is forgotten.
+// Without a disk, a restarted member is a new incarnation. It copies its state from the others and
+// votes again, and the old incarnation is removed.
 func TestMembersInMemoryComeBackAsNewOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 3, NodeConfig{})

@@ -11,13 +11,12 @@ import (
 	"github.com/spacegrid/spacegrid/grid/replica"
 )
 
-// ErrDamaged is returned when what a member keeps is damaged and it must not go on
-// with it.
+// ErrDamaged is returned when a member's data is damaged and it is not safe to continue.
 var ErrDamaged = errors.New("cluster: damaged data")
 
-// ErrStoreLost is returned by Store.Stored while a store is empty because it took
-// the place of a damaged one: what it does not hold may exist nowhere else, so
-// nothing may begin anew as if it were all.
+// ErrStoreLost is returned by Store.Stored while a store is empty because it replaced a damaged
+// one. The missing data may exist nowhere else, so a cold start must not treat the store as
+// complete.
 var ErrStoreLost = errors.New("cluster: the store was set aside as damaged and is not rebuilt yet")
 
 // memberStorage owns the raft logs and the metadata records in the member's data directory, and
@@ -28,9 +27,8 @@ type memberStorage struct {
 	storage *replica.LogStorage // nil without a data directory
 }
 
-// openStorage opens the logs, after it has checked everything that rests on them. A
-// damaged folder is set aside, and the member begins again as one that has nothing
-// and takes everything from the others.
+// openStorage verifies and opens the logs and snapshots. If they are damaged, it moves them aside,
+// and the member starts empty and copies its state from the others.
 func (m *memberStorage) openStorage() error {
 	if m.cfg.Dir == "" {
 		return nil
@@ -42,7 +40,7 @@ func (m *memberStorage) openStorage() error {
 	return err
 }
 
-// logs is where the logs are and how they are kept.
+// logs returns the configuration of the log storage.
 func (m *memberStorage) logs() replica.LogStorageConfig {
 	cfg := m.cfg.Logs
 	cfg.Dir = filepath.Join(m.cfg.Dir, "log")
@@ -52,14 +50,14 @@ func (m *memberStorage) logs() replica.LogStorageConfig {
 	return cfg
 }
 
-// openLogs opens the logs if nothing that the member keeps is damaged.
+// openLogs opens the logs, and fails if they or the snapshots are damaged.
 func (m *memberStorage) openLogs() (err error) {
 	m.storage, err = replica.OpenCheckedLogStorage(m.logs(), m.snapshotRoot(), metaName)
 	return err
 }
 
-// resetDamaged sets the damaged folder aside, if there are others to take its content
-// from, or if the loss of what they and the store do not have is accepted.
+// resetDamaged moves the damaged logs aside and opens empty ones. It refuses unless there are peers
+// to recover from, or AcceptLoss allows losing what neither they nor the store have.
 func (m *memberStorage) resetDamaged(damage error) error {
 	if !m.hasPeers() && !m.cfg.AcceptLoss {
 		return fmt.Errorf("%w: %s: %w: nobody is known to take its content from: restore the folder from a backup, or name other members to join, "+
@@ -73,8 +71,8 @@ func (m *memberStorage) resetDamaged(damage error) error {
 	return m.openLogs()
 }
 
-// hasPeers reports whether the member is one of several, as far as it can know
-// without its logs.
+// hasPeers reports whether the member belongs to a cluster of several, judging by its configuration
+// and its store, since its logs are unreadable.
 func (m *memberStorage) hasPeers() bool {
 	if m.cfg.Listen == "" {
 		return false
@@ -86,9 +84,9 @@ func (m *memberStorage) hasPeers() bool {
 	return err == nil && slices.ContainsFunc(grid.Members, func(m MemberID) bool { return m != grid.Owner })
 }
 
-// damaged notes that what was read of the logs or snapshots does not verify, so that
-// the next start sets them aside, and ends what rests on them. Any other error is
-// returned as it is.
+// damaged handles an error from reading logs or snapshots. If it indicates damage, the storage is
+// marked so that the next start moves it aside, and everything that depends on it stops. Other
+// errors are returned unchanged.
 func (m *memberStorage) damaged(err error) error {
 	if m.storage == nil || !replica.IsDamage(err) && !errors.Is(err, ErrStoreMoved) {
 		return err
@@ -102,7 +100,7 @@ func (m *memberStorage) snapshots(g GroupID) replica.SnapshotStoreConfig {
 	return cfg
 }
 
-// snapshotRoot is the folder with a folder for each group's snapshots.
+// snapshotRoot returns the configuration for the parent of the groups' snapshot directories.
 func (m *memberStorage) snapshotRoot() replica.SnapshotStoreConfig {
 	cfg := m.cfg.Snapshots
 	cfg.Dir = filepath.Join(m.cfg.Dir, "snapshots")
@@ -112,7 +110,7 @@ func (m *memberStorage) snapshotRoot() replica.SnapshotStoreConfig {
 	return cfg
 }
 
-// meta returns a record of the member, nil if there is none.
+// meta returns a metadata record, or nil if it does not exist.
 func (m *memberStorage) meta(name string) ([]byte, error) {
 	b, err := m.storage.Meta(name)
 	if errors.Is(err, replica.ErrNoMeta) {

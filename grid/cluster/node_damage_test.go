@@ -54,7 +54,7 @@ func flipped(b []byte, at int) []byte {
 	return b
 }
 
-// files returns everything under a folder by its path.
+// files returns the contents of all files under a directory, by path.
 func files(t *testing.T, fsys vfs.FS, dir string) map[string][]byte {
 	t.Helper()
 	all := map[string][]byte{}
@@ -119,12 +119,11 @@ func kindOf(at string) string {
 	return kind
 }
 
-// Whatever a disk does to whichever file of one of three members, while it is away:
-// nothing wrong is ever served, and the member is as good as before, from what it
-// still has or, under a new incarnation, from the others.
+// Whichever file of one of three members is damaged while it is stopped, it never serves wrong data
+// and recovers fully, from its remaining data or, under a new incarnation, from the others.
 //
-// Without -every-damage each kind of file meets three kinds of damage: it is
-// missing, and two that change from one kind to the next.
+// Without -every-damage, each kind of file gets three kinds of damage: removal, and two that vary
+// with the kind of file.
 func TestADamagedMemberIsRebuiltFromTheOthers(t *testing.T) {
 	for i, kind := range []string{".log", ".sst", "MANIFEST", "marker.manifest", "marker.format-version", "OPTIONS", "RAFTLOG", "LEDGER", "LOCK", ".snap"} {
 		t.Run(kind, func(t *testing.T) {
@@ -231,8 +230,8 @@ func testDamageTo(t *testing.T, kind string, damages []damage) {
 	}
 }
 
-// Without others nothing begins anew in silence: the member refuses, its folder as
-// it was, until somebody accepts the loss.
+// A single member never silently starts empty. It refuses to start and leaves its directory
+// unchanged until the operator accepts the loss.
 func TestALoneDamagedMemberRefuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := vfs.NewCrashableMem()
@@ -277,8 +276,8 @@ func TestALoneDamagedMemberRefuses(t *testing.T) {
 	})
 }
 
-// A majority that is damaged does not begin anew either: it waits, says for what,
-// and goes on once the damage is undone.
+// A damaged majority does not start empty either. It waits, reports why, and continues once the
+// damage is repaired.
 func TestADamagedMajorityWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := startWithStores(t, NodeConfig{Dir: damageDir, Partitions: 4})
@@ -325,7 +324,7 @@ func TestADamagedMajorityWaits(t *testing.T) {
 // A member that comes back with nothing and with a clock that was set back gets an
 // incarnation above its former one, whether it meets the others at once or later.
 func TestABlankMemberOutgrowsItsFormerLife(t *testing.T) {
-	const ahead = 1 << 60 // nanoseconds: the former life's clock was decades ahead
+	const ahead = 1 << 60 // nanoseconds: the previous incarnation's clock was decades ahead
 	for name, meets := range map[string]bool{"others are there": true, "others come later": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -371,9 +370,9 @@ func TestABlankMemberOutgrowsItsFormerLife(t *testing.T) {
 	}
 }
 
-// A member that loses its disk again, while the others still take in its new life, is
-// taken in all the same: at no moment does a life that is over have a vote beside one
-// that has begun, for then two of four votes would be gone for good.
+// A member that loses its disk again while its new incarnation is still being admitted can still
+// rejoin. An old and a new incarnation never vote at the same time, because two of four votes would
+// then be lost for good.
 func TestADiskMayBeLostAgainAtAnyMoment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 3, NodeConfig{Dir: damageDir, Partitions: 4})

@@ -37,7 +37,7 @@ func (g *rig) damage(member, key string, id space.ID, by byte) {
 	p := space.PartitionOf([]byte(key), g.cfg.Partitions)
 	n := g.nodes[member]
 	h := n.replicaOf(n.control.State().Table[p])
-	synctest.Wait() // nobody reads it
+	synctest.Wait() // no goroutine is reading it
 	err := h.group.Inspect(g.t.Context(), func() {
 		e, code := h.fsm.partition(p).Get(id, []byte(key))
 		if code != space.OK {
@@ -75,7 +75,7 @@ func (g *rig) roles(key string) (leader string, followers []string) {
 	return leader, followers
 }
 
-// mended returns how often a member's replica of a key's group was begun anew.
+// mended returns how often a member's replica of a key's group was replaced.
 func (g *rig) mended(member, key string) uint64 {
 	s := g.nodes[member].control.State()
 	return s.Groups[s.Table[space.PartitionOf([]byte(key), g.cfg.Partitions)]-1].MendedTimes(MemberID(member))
@@ -142,8 +142,8 @@ func TestADamagedReplicaIsReplaced(t *testing.T) {
 	}
 }
 
-// Without a majority for one of the states nobody is touched: the leader serves on,
-// and the status says which partitions differ.
+// Without a majority for one state, no replica is quarantined: the leader keeps serving, and the
+// status lists the partitions that differ.
 func TestWithoutAMajorityNobodyIsTouched(t *testing.T) {
 	for name, members := range map[string][]string{"two": {"a", "b"}, "three": {"a", "b", "c"}} {
 		t.Run(name, func(t *testing.T) {
@@ -224,8 +224,7 @@ func (g *rig) inspect(member, what string, v any) {
 	}
 }
 
-// Whoever asks has the replicas compared at once, and is told of each partition
-// what that came to.
+// A request compares the replicas immediately, and returns the result for each partition.
 func TestComparisonOnRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 3, NodeConfig{VerifyEvery: -1})
@@ -277,7 +276,7 @@ func TestComparisonOnRequest(t *testing.T) {
 	})
 }
 
-// A minority never decides, and who says nothing counts.
+// A minority never decides, and voters that do not answer count towards the total.
 func TestJudge(t *testing.T) {
 	const none = 0
 	for _, c := range []struct {
@@ -336,8 +335,8 @@ func TestDigestsOfOtherFormatsAreUnknown(t *testing.T) {
 	}
 }
 
-// A member that is away while its replica is mended comes back with another one,
-// whatever lies on its disk.
+// A member that is away while its replica is replaced returns with a new one, whatever is on its
+// disk.
 func TestAReplicaIsMendedWhileItsMemberIsAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, id := compared(t, NodeConfig{Dir: "data"}, "a", "b", "c")

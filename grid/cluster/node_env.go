@@ -18,7 +18,7 @@ type nodeEnv struct {
 	shutdown func() error    // closes the member and waits for its goroutines
 }
 
-// sleep waits for a time or for one of the bells.
+// sleep blocks until d has passed, a or b is ready, or the member closes.
 func (e *nodeEnv) sleep(d time.Duration, a, b <-chan struct{}) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -30,7 +30,7 @@ func (e *nodeEnv) sleep(d time.Duration, a, b <-chan struct{}) {
 	}
 }
 
-// sleepAny waits for a time or for one of three bells.
+// sleepAny is sleep with three channels.
 func (e *nodeEnv) sleepAny(d time.Duration, a, b, c <-chan struct{}) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -43,7 +43,7 @@ func (e *nodeEnv) sleepAny(d time.Duration, a, b, c <-chan struct{}) {
 	}
 }
 
-// newest returns the highest level that this member goes along with.
+// newest returns the highest level that this member supports.
 func (e *nodeEnv) newest() space.Level {
 	if e.cfg.first {
 		return space.LevelFirst
@@ -51,22 +51,22 @@ func (e *nodeEnv) newest() space.Level {
 	return space.NewestLevel
 }
 
-// version returns that of the program, as much of it as others are told.
+// version returns the program's version, truncated to the length that is sent to other members.
 func (e *nodeEnv) version() string { return e.cfg.Version[:min(len(e.cfg.Version), MaxVersionBytes)] }
 
-// failStop ends this member, which would do harm if it went on: it would differ from its log, or
-// let everybody into a closed grid.
+// failStop stops the member when continuing would do harm: its state would diverge from its log, or
+// it would let unauthenticated clients into a secured grid.
 func (e *nodeEnv) failStop(err error) {
 	e.log.Error("this member must not go on", "err", err)
 	if e.cfg.Logs.OnFatal != nil {
 		e.cfg.Logs.OnFatal(err)
 		return
 	}
-	// Close waits for the goroutine that has found it out.
+	// Close waits for the calling goroutine, so it must run on another one.
 	go func() { _ = e.shutdown() }()
 }
 
-// stored returns what this member's store holds.
+// stored describes the contents of this member's store. The result is zero if there is no store.
 func (e *nodeEnv) stored(ctx context.Context) (StoredGrid, error) {
 	if e.cfg.Store == nil {
 		return StoredGrid{}, nil

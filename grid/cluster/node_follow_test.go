@@ -173,8 +173,8 @@ func (c *counter) Invoke(_ context.Context, call *Invocation, v View) ([]space.O
 	}, nil
 }
 
-// A handler whose reads have changed is run again; one that refuses has no
-// effect; one that nobody knows is said to be unknown.
+// A handler whose reads have changed is run again, a handler that rejects a call has no effect, and
+// an unregistered handler is reported as unknown.
 func TestInvokeRunsUntilItsReadsHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &counter{}

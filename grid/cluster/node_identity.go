@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// formerWait is how long a member that knows nothing of an earlier life waits
-	// for others to ask. Those that it does not see by then tell it later.
+	// formerWait is how long a fresh member waits for peers that it can ask for its previous
+	// incarnation. Peers that it has not seen by then report it later: see learnIncarnation.
 	formerWait = time.Second
-	// nextLife is how far apart the incarnations of two lives are at least. Its
-	// replicas count on from a member's incarnation, one for each bootstrap.
+	// nextLife is the minimum gap between two incarnations of a member. The gap is for its
+	// replicas, which count up from the member's incarnation by one for each bootstrap.
 	nextLife = 1 << 20
 )
 
@@ -38,9 +38,9 @@ type memberIdentity struct {
 	outranked   sync.Once        // stops the member when its incarnation turns out to be too low
 }
 
-// identify settles name, incarnation and boot, and keeps them. What is in memory
-// gets an incarnation that no earlier life can have had, as far as the clock of
-// this host tells; see outlive.
+// identify determines the name, incarnation and boot count, and persists them. State that lives
+// only in memory takes its incarnation from the wall clock, which makes it greater than all earlier
+// ones unless the clock was set back. outlive handles that case.
 func (id *memberIdentity) identify() error {
 	fresh := uint64(id.cfg.Wall().UnixNano())
 	id.name, id.incarnation, id.boot = id.cfg.Name, fresh, 1
@@ -85,9 +85,10 @@ func (id *memberIdentity) identify() error {
 	return id.persistIdentity(control)
 }
 
-// renewed returns the incarnation that this member has made a note of, if it is above kept.
-// The logs of the life before are dropped: it was told while it had nothing, or after the
-// others had made its copies anew.
+// renewed returns the incarnation recorded under metaNext if it is greater than kept, and kept
+// otherwise. In the first case it drops the previous incarnation's logs. That is safe because the
+// record is only written while the member has no state, or after its replicas were rebuilt
+// elsewhere.
 func (id *memberIdentity) renewed(kept uint64) (uint64, error) {
 	next, err := id.disk.keptNumber(metaNext, 0)
 	if err != nil || next <= kept {
@@ -100,13 +101,14 @@ func (id *memberIdentity) renewed(kept uint64) (uint64, error) {
 	return next, err
 }
 
-// persistIdentity makes the identity durable, and the control incarnation part of it.
+// persistIdentity sets controlID to the given incarnation, and writes the identity to disk if the
+// member has storage.
 func (id *memberIdentity) persistIdentity(control uint64) error {
 	id.controlID = replica.ServerID{Member: string(id.name), Incarnation: control}
 	if id.disk.storage == nil {
 		return nil
 	}
-	// The name comes last: with it the folder is one that has been used.
+	// The name is written last, because it marks the directory as used.
 	return errors.Join(
 		id.disk.storage.SetMeta(metaIncarnation, binary.AppendUvarint(nil, control)),
 		id.disk.storage.SetMeta(metaBoot, binary.AppendUvarint(nil, id.boot)),
@@ -114,9 +116,8 @@ func (id *memberIdentity) persistIdentity(control uint64) error {
 	)
 }
 
-// outlive gives a member that has no memory of an earlier life an incarnation above
-// all that the others in sight know of it. A clock that was set back would give it
-// a lower one, which they refuse for ever.
+// outlive raises a fresh member's incarnation above any that its reachable peers know for it.
+// Otherwise a clock that was set back would give it a lower one, which they would reject forever.
 func (n *Node) outlive() error {
 	if !n.fresh || n.gossip == nil || len(n.cfg.Seeds) == 0 {
 		return nil
@@ -145,8 +146,8 @@ func (id *memberIdentity) supersede(former uint64) error {
 	return id.persistIdentity(control)
 }
 
-// formerIncarnation asks every member of a cluster in sight which incarnation of this member
-// it knows, and returns the greatest.
+// formerIncarnation asks every reachable member of a cluster which incarnation it knows for this
+// member, and returns the greatest.
 func (n *Node) formerIncarnation(ctx context.Context) uint64 {
 	var mu sync.Mutex
 	var greatest uint64
@@ -158,7 +159,7 @@ func (n *Node) formerIncarnation(ctx context.Context) uint64 {
 		wg.Go(func() {
 			answer, err := n.probe(ctx, p.Member, probeRequest{Asker: n.name})
 			if err != nil {
-				return // Somebody else may know; who admits this member tells it too.
+				return // Another peer may know, and the member that admits this one reports it too.
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -169,12 +170,11 @@ func (n *Node) formerIncarnation(ctx context.Context) uint64 {
 	return greatest
 }
 
-// errTooLow is why a member stops by itself when it is told that its incarnation is
-// not above that of its former life.
+// errTooLow stops a member that learns that its incarnation is lower than a previous one.
 var errTooLow = errors.New("cluster: the clock of this host was set back, and the others know a later life of this member (start it again: it has made a note of it)")
 
-// learnIncarnation hears from a member that admits others which incarnation of this one it
-// knows. One that has nothing yet and is below it takes a greater one with the next
+// learnIncarnation handles the incarnation that the admitting member knows for this one. If this
+// member is fresh, blank and has a lower incarnation, it stops, and takes a greater one at its next
 // start.
 func (id *memberIdentity) learnIncarnation(known uint64, blank func() bool) {
 	if !id.fresh || known <= id.incarnation || !blank() {
@@ -190,14 +190,13 @@ func (id *memberIdentity) learnIncarnation(known uint64, blank func() bool) {
 			id.cfg.Logs.OnFatal(err)
 			return
 		}
-		// Close waits for who has asked.
+		// Close waits for the request that is being handled, so it must run on another goroutine.
 		go func() { _ = id.shutdown() }()
 	})
 }
 
-// checkLostLogs says why a member that has lost its logs takes no part in founding a
-// cluster, nil if it may: what it has lost may have been acknowledged, and exist
-// nowhere else.
+// checkLostLogs returns an error if this member must not help form a cluster because its logs were
+// damaged. They may have held acknowledged writes that exist nowhere else.
 func (id *memberIdentity) checkLostLogs() error {
 	if id.aside == "" || id.cfg.AcceptLoss {
 		return nil

@@ -22,9 +22,8 @@ func (s seeker) Invoke(_ context.Context, call *Invocation, v View) ([]space.Op,
 	return nil, s.refuse
 }
 
-// Whoever was told that an entry is gone because its lease has ended was told
-// what the log says: no later leader, whose clock may stand earlier, shows the
-// entry again.
+// Once a client has been told that a lease expired, the expiry is in the log. No later leader shows
+// the entry again, even if its clock is behind.
 func TestALeaseThatEndedForOneEndedForAll(t *testing.T) {
 	gone := errors.New("it is gone")
 	asks := map[string]func(*testing.T, *Router, space.ID, []byte) error{
@@ -58,7 +57,7 @@ func TestALeaseThatEndedForOneEndedForAll(t *testing.T) {
 					_, code := n.replicaOf(1).fsm.partition(0).Get(id, key)
 					return code == space.OK
 				}
-				early := 0 // how often the question came before the leader's own round
+				early := 0 // how often the request came before the leader's own round
 				for i := range 40 {
 					key := fmt.Append(nil, "k", i)
 					one(t, r, string(key), space.Op{Code: space.OpWrite, Space: id, Key: key, Value: []byte("v"), Lease: 30 * time.Millisecond})

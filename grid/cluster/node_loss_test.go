@@ -53,9 +53,8 @@ func TestAColdStartWaitsForAllStores(t *testing.T) {
 	})
 }
 
-// A cold start whose source goes away for good begins anew from the other stores,
-// when the source is declared lost or at once if loss is accepted, and never ends
-// before.
+// A cold start whose source disappears for good restarts from the other stores, when the source is
+// declared lost or immediately if loss is accepted. It never finishes before that.
 func TestAColdStartOutlivesItsSource(t *testing.T) {
 	for name, accept := range map[string]bool{"declared lost": false, "loss accepted": true} {
 		t.Run(name, func(t *testing.T) {
@@ -99,7 +98,7 @@ func TestAColdStartOutlivesItsSource(t *testing.T) {
 	}
 }
 
-// Who accepts loss starts cold with more than half of the members, not with less.
+// With AcceptLoss, a cold start needs more than half of the members.
 func TestLossIsAcceptedByAMajority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, id := behind(t)
@@ -117,8 +116,8 @@ func TestLossIsAcceptedByAMajority(t *testing.T) {
 	})
 }
 
-// Whoever is missing is named by the newest account; a store that came into other
-// hands is there.
+// The newest store determines which members are missing. A store that another member has taken over
+// counts as present.
 func TestTheNewestAccountNamesTheMembers(t *testing.T) {
 	r := knownMembers{there: map[MemberID]bool{}}
 	r.markPresent("a", &StoredGrid{Cluster: ClusterID{1}, Version: 9, Owner: "a", Members: []MemberID{"a", "b", "c"}})
@@ -129,7 +128,7 @@ func TestTheNewestAccountNamesTheMembers(t *testing.T) {
 	}
 }
 
-// What a member tells of its store arrives as it is.
+// A store's metadata survives encoding and decoding.
 func TestAnAccountSurvivesItsEncoding(t *testing.T) {
 	want := StoredGrid{
 		Cluster: ClusterID{1}, Version: 2, Owner: "a", Members: []MemberID{"a", "b"}, Count: 3, Begun: true,
@@ -142,8 +141,8 @@ func TestAnAccountSurvivesItsEncoding(t *testing.T) {
 	}
 }
 
-// A member that has become part of a cluster does not found another one, whatever
-// it was about to do, and keeps what it has agreed on.
+// A member that has joined a cluster does not form another one, even if an attempt was in progress,
+// and keeps its control state.
 func TestAFounderThatIsLateChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, NodeConfig{})
@@ -165,8 +164,7 @@ func (s slowStore) Stored(ctx context.Context) (StoredGrid, error) {
 	return s.memoryStore.Stored(ctx)
 }
 
-// A founder whose members have agreed to another one while it read their stores
-// does not found.
+// A member does not form a cluster if its peers voted for another one while it read their stores.
 func TestConsentThatRanOutIsAskedForAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, err := OpenNode(t.Context(), NodeConfig{Store: slowStore{newMemoryStore()}})

@@ -9,16 +9,16 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// Names of what a member knows of itself before any group starts.
+// Keys of the metadata records that a member reads before any group starts.
 const (
 	metaName        = "member"
 	metaIncarnation = "incarnation"
 	metaBoot        = "boot"
-	metaNext        = "next"     // incarnation to take with the next start, if it is greater
-	metaAttempt     = "attempt/" // and the group: the life of its replica, which begins with the bootstrap
+	metaNext        = "next"     // incarnation to adopt at the next start, if it is greater than the current one
+	metaAttempt     = "attempt/" // followed by the group id: the generation of its replica, counted from the bootstrap
 )
 
-// serve begins to answer requests, when there is something to answer with.
+// serve starts answering requests. The control group and the router must be open.
 func (n *Node) serve() {
 	n.opened.Store(true)
 	s := &rpc.Server{Service: newMeteredService(n), MemberCall: n.memberCall, Export: n.exportTo}
@@ -50,16 +50,15 @@ func (n *Node) openTransport() error {
 	return err
 }
 
-// assign and resolveBy fill fields of types that belong to the library behind
-// replica, which only replica imports.
+// assign and resolveBy set fields whose types belong to the raft library, which only package
+// replica may import.
 func assign[T ~string](field *T, value string) { *field = T(value) }
 
 func resolveBy[T ~string](field *func(T) (string, error), resolve func(string) (string, error)) {
 	*field = func(id T) (string, error) { return resolve(string(id)) }
 }
 
-// hasDurableLog reports whether the log of a group that carries partitions is to outlive this
-// process.
+// hasDurableLog reports whether a partition group's log is kept on disk.
 func (n *Node) hasDurableLog(g GroupID) bool {
 	durable := n.cfg.Durability == Disk
 	if st, ok := n.control.State().Group(g); ok {
@@ -68,7 +67,7 @@ func (n *Node) hasDurableLog(g GroupID) bool {
 	return n.storage != nil && durable
 }
 
-// groupStorage opens what a group rests on.
+// groupStorage opens the log and snapshot storage of a group.
 func (n *Node) groupStorage(g GroupID) (replica.GroupStorage, error) {
 	if n.storage == nil || g != ControlGroup && !n.hasDurableLog(g) {
 		return replica.MemoryStorage(replica.MemoryStorageConfig{}, uint32(g))
@@ -76,7 +75,7 @@ func (n *Node) groupStorage(g GroupID) (replica.GroupStorage, error) {
 	return replica.DiskStorage(n.storage, n.snapshots(g), uint32(g))
 }
 
-// openControl opens the control group's replica, empty or with what it had.
+// openControl opens the control group's replica, restoring any state that it has on disk.
 func (n *Node) openControl() error {
 	storage, err := n.groupStorage(ControlGroup)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// aloneAddr is where a member without a listener listens, on a network of its own.
+// aloneAddr is the address of a member without a listener, on a private in-memory network.
 const aloneAddr = "alone:1"
 
 // peerServer is the member's connection to the other members. It owns the listener, the outgoing
@@ -43,7 +43,7 @@ func (ps *peerServer) listen(ctx context.Context, secure func(context.Context, n
 	ps.dial = ps.cfg.Network.Dial
 	switch {
 	case addr == "":
-		// A network of its own: the same way as with others, without others.
+		// A private network lets a single member use the same code paths as a cluster.
 		alone := wire.NewNetwork()
 		listen, addr, ps.dial = alone.Listen, aloneAddr, alone.Dialer("alone")
 	case listen == nil:
@@ -68,7 +68,8 @@ func (ps *peerServer) listen(ctx context.Context, secure func(context.Context, n
 		return errors.Join(err, l.Close())
 	}
 	ps.links = rpc.NewLinks(ps.dial)
-	// Without certificates the mark is what gets a member past a port that is full of clients.
+	// Without certificates, the relay flag is what lets a member connect to a port that clients
+	// have filled.
 	ps.links.Relays = func() bool { return ps.cfg.Security == nil }
 	ps.mux = wire.NewMux(port, wire.MuxConfig{Log: ps.log})
 	if at, ok := l.Addr().(*net.TCPAddr); ok && at.IP.IsUnspecified() && ps.cfg.Advertise == "" {
@@ -85,7 +86,7 @@ func (ps *peerServer) openGossip() error {
 	ps.gossip, err = StartGossip(GossipConfig{
 		Meta: ps.describe(), Cluster: ps.cfg.ClusterName, Bind: ps.cfg.GossipAddr, Advertise: ps.cfg.GossipAdvertise,
 		Seeds: ps.cfg.Seeds, Key: ps.cfg.GossipKey, Source: ps.cfg.Source, Transport: ps.cfg.Network.Gossip,
-		Logger:   ps.cfg.Logger, // gossip names the member itself
+		Logger:   ps.cfg.Logger, // gossip adds the member's name itself
 		OnChange: ps.peering.Ring,
 		OnConflict: func(c *ConflictError) {
 			ps.twin.Store(&logThrottle{c.Other.String(), time.Now()})
@@ -95,7 +96,7 @@ func (ps *peerServer) openGossip() error {
 	return err
 }
 
-// self is this member as it wants to be admitted.
+// self returns the record with which this member asks to be admitted.
 func (ps *peerServer) self() Member {
 	return Member{
 		ID: ps.identity.name, Incarnation: ps.identity.incarnation, Boot: ps.identity.boot, Peer: ps.addr,
@@ -103,7 +104,7 @@ func (ps *peerServer) self() Member {
 	}
 }
 
-// describe is this member as gossip tells others.
+// describe returns the metadata that gossip publishes for this member.
 func (ps *peerServer) describe() Meta {
 	m := ps.self()
 	meta := Meta{
@@ -123,7 +124,7 @@ func (ps *peerServer) describe() Meta {
 	return meta
 }
 
-// peers returns the members that seem to be alive, this one included.
+// peers returns the members that gossip considers alive or suspect, including this one.
 func (ps *peerServer) peers() []Peer {
 	if ps.gossip == nil {
 		return []Peer{{Meta: ps.describe(), Status: Alive}}
@@ -147,7 +148,7 @@ func (ps *peerServer) gossipAddr() string {
 	return ""
 }
 
-// memberAddrs returns where the members listen, this one first.
+// memberAddrs returns the peer addresses of all members, starting with this one.
 func (ps *peerServer) memberAddrs() []string {
 	addrs := []string{ps.addr}
 	for _, m := range ps.state().Members {
@@ -158,7 +159,8 @@ func (ps *peerServer) memberAddrs() []string {
 	return addrs
 }
 
-// peerAddr returns where a member listens for other members.
+// peerAddr resolves a member's name to its peer address, preferring gossip to the control state. It
+// fails for a member whose program does not support the cluster's level.
 func (ps *peerServer) peerAddr(id string) (string, error) {
 	if m, ok := ps.state().Member(MemberID(id)); ok && m.Peer != "" && ps.gossip == nil {
 		return m.Peer, nil
@@ -177,7 +179,7 @@ func (ps *peerServer) peerAddr(id string) (string, error) {
 	return "", fmt.Errorf("%w: member %s has no address", ErrUnavailable, id)
 }
 
-// call asks another member.
+// call sends a request to another member and waits for the response.
 func (ps *peerServer) call(ctx context.Context, to MemberID, kind uint8, body []byte) ([]byte, error) {
 	addr, err := ps.peerAddr(string(to))
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// maxFoundBytes bounds keys and values of one answer to a Read or Match, but
-	// for its last entry, so that a short question cannot ask for gigabytes.
+	// maxFoundBytes limits the keys and values in one Read or Match response, not counting its last
+	// entry, so that a small request cannot produce a response of gigabytes.
 	maxFoundBytes = 4 << 20
 )
 
@@ -29,7 +29,8 @@ func (n *Node) AgreedState(ctx context.Context) (*State, error) {
 	return n.control.State(), nil
 }
 
-// leading returns the group's replica here and its leadership, or the refusal.
+// leading returns the local replica of a group and its leadership, or an error if this member is
+// not the serving leader.
 func (n *Node) leading(g GroupID) (*groupReplica, *leadership, error) {
 	h := n.replicaOf(g)
 	if h == nil {
@@ -49,7 +50,8 @@ func (n *Node) Hello(_ context.Context, g GroupID) ([]Greeting, error) {
 		return nil, err
 	}
 	var gs []Greeting
-	// Commands for a partition that stands still are made now and repeated until it serves.
+	// Include partitions that are being moved. Clients build commands for them now, and retry until
+	// the partition serves again.
 	greet := func(p *frozenPartition) {
 		if p != nil {
 			gs = append(gs, Greeting{Partition: p.ID(), History: p.History(), Clock: p.clock})
@@ -65,8 +67,8 @@ func (n *Node) Hello(_ context.Context, g GroupID) ([]Greeting, error) {
 	return gs, nil
 }
 
-// Await implements Service. It ends after a while, so that whoever waits shows
-// that it is there.
+// Await implements Service. It is a long poll that returns after rpc.WaitSlice at the latest, so
+// that a caller has to show that it is still there.
 func (n *Node) Await(ctx context.Context, g GroupID) error {
 	timer := time.NewTimer(rpc.WaitSlice)
 	defer timer.Stop()
@@ -104,7 +106,7 @@ func (n *Node) Submit(ctx context.Context, g GroupID, subs []Submission) []Outco
 	var c space.Command
 	good := make([]Submission, 0, len(subs))
 	places := make([]int, 0, len(subs))
-	var ids []waitingCommand // of those that wait
+	var ids []waitingCommand // the blocking commands
 	until := n.backpressureDeadline()
 	for i := range subs {
 		if outs[i].Err = h.admit(ctx, l, &subs[i], &c, until); outs[i].Err != nil {
@@ -125,9 +127,9 @@ func (n *Node) Submit(ctx context.Context, g GroupID, subs []Submission) []Outco
 	return outs
 }
 
-// admit checks a client's command before it is proposed: that it is well formed,
-// that only clients' operations are in it, that its partition is here and owns its keys,
-// and that its changelog has room, for which it waits no longer than until. c is scratch.
+// admit validates a client's command before it is proposed. The command must be well formed and
+// contain only client operations, and its partition must be hosted here and own its keys. Under
+// backpressure, admit blocks until there is capacity or until the given time. c is scratch space.
 func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission, c *space.Command, until time.Time) error {
 	if err := checkCommand(sub.Command, c); err != nil {
 		return err
@@ -217,7 +219,8 @@ func (n *Node) readLocal(ctx context.Context, g GroupID, gets []Get) ([]Found, e
 	return found, nil
 }
 
-// peek is readLocal for an entry that is in memory, or known not to be there.
+// peek is the fast path of readLocal, for an entry that is in memory or known to be absent. It
+// reports whether found is usable.
 func (n *Node) peek(g GroupID, get *Get, found *Found) bool {
 	h := n.replicaOf(g)
 	if h == nil {
@@ -232,7 +235,7 @@ func (n *Node) peek(g GroupID, get *Get, found *Found) bool {
 	return (found.Code == space.OK || absent) && p.logged(found)
 }
 
-// readSome looks up as many of the gets as one answer takes, at least one.
+// readSome looks up as many of the gets as fit in one response, and at least one.
 func readSome(gets []Get, read func(*Get, *Found) error) ([]Found, error) {
 	found := make([]Found, len(gets))
 	size := 0
@@ -248,8 +251,8 @@ func readSome(gets []Get, read func(*Get, *Found) error) ([]Found, error) {
 	return found, nil
 }
 
-// read looks an entry up. One that is there though its lease has ended is removed
-// first, so that nobody who reads later sees it again.
+// read looks up an entry. If its lease has expired, the expiry is committed first, so that no later
+// read can see the entry again.
 func (h *groupReplica) read(ctx context.Context, l *leadership, get *Get, found *Found) error {
 	p := h.fsm.partition(get.Partition)
 	if p == nil {
@@ -280,7 +283,7 @@ func (h *groupReplica) read(ctx context.Context, l *leadership, get *Get, found 
 	case p.Archives():
 		h.recency.hit(get)
 	}
-	// An entry without a lease needs no look at the clock.
+	// An entry without a lease does not need a clock reading.
 	for found.Code == space.OK && found.Entry.Deadline != space.Never && past(&found.Entry, l.now(get.Partition)) {
 		if err := h.tick(ctx, l, get.Partition); err != nil {
 			return err
@@ -292,7 +295,7 @@ func (h *groupReplica) read(ctx context.Context, l *leadership, get *Get, found 
 				return err
 			}
 			if locked {
-				break // its lease waits for the outcome of a transaction
+				break // its expiry waits for the outcome of a transaction
 			}
 		}
 	}
@@ -302,7 +305,7 @@ func (h *groupReplica) read(ctx context.Context, l *leadership, get *Get, found 
 	return nil
 }
 
-// inspect runs fn while nothing is applied, for a question that has no effect.
+// inspect runs fn while no command is being applied. fn must be read-only.
 func (h *groupReplica) inspect(ctx context.Context, fn func()) error {
 	if err := h.group.Inspect(ctx, fn); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(err))
@@ -310,25 +313,27 @@ func (h *groupReplica) inspect(ctx context.Context, fn func()) error {
 	return nil
 }
 
-// tick brings a partition's clock to the leader's time, in the log: whatever this
-// leader takes for ended is so for every later leader.
+// tick advances a partition's clock to the leader's time through the log, so that a lease that has
+// expired for this leader has expired for all later leaders too.
 func (h *groupReplica) tick(ctx context.Context, l *leadership, id space.PartitionID) error {
 	if err := h.proposeSystem(ctx, l, []systemCommand{{id, space.TickCommand()}}); err != nil {
-		// That leases end is no effect of the question that found it out.
+		// The read that triggered the expiry has no effect of its own, so its outcome is not in
+		// doubt.
 		return fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(err))
 	}
 	return nil
 }
 
-// past reports whether an entry's lease has ended.
+// past reports whether an entry's lease has expired.
 func past(e *space.Entry, now space.Time) bool { return e.Deadline != space.Never && e.Deadline <= now }
 
-// anyPast reports whether the lease of any entry has ended.
+// anyPast reports whether the lease of any of the entries has expired.
 func anyPast(es []space.Entry, now space.Time) bool {
 	return slices.ContainsFunc(es, func(e space.Entry) bool { return past(&e, now) })
 }
 
-// confirm makes sure that what was read before is in the log and, unless l is nil, not out of date.
+// confirm waits until the state that was just read is in the log. Unless l is nil, it also verifies
+// that the read was not stale.
 func (h *groupReplica) confirm(ctx context.Context, l *leadership) error {
 	if err := h.logged(ctx); err != nil || l == nil {
 		return err
@@ -336,17 +341,18 @@ func (h *groupReplica) confirm(ctx context.Context, l *leadership) error {
 	return h.confirmLead(ctx, l)
 }
 
-// confirmLead makes sure that what was read before is not out of date.
+// confirmLead verifies with a quorum check that this replica still leads, so that the preceding
+// read was not stale.
 func (h *groupReplica) confirmLead(ctx context.Context, l *leadership) error {
 	err := h.translate(h.group.Confirm(ctx, l.term))
 	if err != nil && !rpc.Repeatable(err) {
 		return err
 	}
 	if h.quarantined.Load() {
-		return h.notLeader() // what was read may be wrong
+		return h.notLeader() // the data that was read may be corrupt
 	}
 	if err != nil {
-		// A read has no effect, whatever became of its confirmation.
+		// A read has no effect, so it can be retried whatever happened to the quorum check.
 		if h.serving() == nil {
 			return h.notLeader()
 		}
@@ -377,7 +383,7 @@ func (n *Node) Match(ctx context.Context, g GroupID, level Level, q Match) (Matc
 		}
 	}
 	if level == Local {
-		l = nil // what is applied here, whatever the leader's clock says
+		l = nil // read the locally applied state, ignoring the leader's clock
 	}
 	m := Matched{Next: q.From}
 	room := maxFoundBytes
@@ -401,10 +407,9 @@ func (n *Node) Match(ctx context.Context, g GroupID, level Level, q Match) (Matc
 	return m, nil
 }
 
-// match searches one partition until it has found what is wanted or room bytes,
-// and reports whether it stopped before the end. If it meets an entry whose
-// lease has ended by the clock of leadership l, if there is one, the partition
-// learns so first, as in read.
+// match searches one partition until it has enough entries or room bytes, and reports whether it
+// stopped early. If l is not nil and a result has expired by the leader's clock, it commits the
+// expiry as read does, and searches again.
 func (h *groupReplica) match(ctx context.Context, l *leadership, q *Match, id space.PartitionID, room int, m *Matched) (more bool, err error) {
 	want := min(q.Limit, rpc.MaxMatched) - len(m.Entries)
 	var found []space.Entry
@@ -466,12 +471,12 @@ func (n *Node) Invoke(ctx context.Context, g GroupID, call Invocation) ([]byte, 
 	return h.invoke(ctx, l, p, &call)
 }
 
-// Refresh implements Topology: it returns when this member has what the control
-// group had agreed on when it was called.
+// Refresh implements Topology. It blocks until this member has applied everything that the control
+// group had committed at the time of the call, and fails after one second.
 func (n *Node) Refresh(ctx context.Context) error { return n.refresh(ctx) }
 
-// checkCommand validates a client's command before it is proposed, so that a
-// hostile client cannot make replicas apply what they take for granted.
+// checkCommand decodes and validates a client's command before it is proposed, so that a malicious
+// client cannot violate the assumptions that replicas make when they apply it.
 func checkCommand(b []byte, c *space.Command) error {
 	if err := space.DecodeCommand(c, b); err != nil {
 		return err

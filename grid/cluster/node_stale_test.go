@@ -53,7 +53,7 @@ func testRolledBack(t *testing.T, members int, delay time.Duration, rebooted boo
 	put("old")
 	backup := g.disks[victim].CrashClone(vfs.CrashCloneCfg{})
 	if rebooted {
-		// The copy then starts under the number that was seen of this life.
+		// The copy then starts with the boot count that the others last saw.
 		g.crash(victim)
 		g.start(victim)
 		g.ready()

@@ -16,8 +16,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// queue is entries of one partition that are written by some and taken by
-// others, and a record of who did what and when.
+// queue is a work queue in one partition, with a record of all writes and takes and their times.
 type queue struct {
 	g  *rig
 	id space.ID
@@ -27,7 +26,7 @@ type queue struct {
 		written map[string]bool      // asked for; true: acknowledged
 		asked   map[string]time.Time // when a write was begun
 		taken   []handed
-		unknown int // takes and writes whose outcome nobody knows
+		unknown int // takes and writes with an unknown outcome
 		waits   int // that ended with nothing
 	}
 }
@@ -95,9 +94,8 @@ func (q *queue) take(ctx context.Context, r *Router, taker int, o space.Op) (ok 
 	return true
 }
 
-// check reads the record: every entry was handed out once or is left, none was
-// handed out before anybody wrote it, and none but those of unknown outcome is
-// missing.
+// check verifies the record: every entry was delivered once or remains, none was delivered before
+// it was written, and only entries with an unknown outcome are missing.
 func (q *queue) check(r *Router) {
 	t := q.g.t
 	t.Helper()
@@ -187,8 +185,8 @@ func (cs *waiterRegistry) count() int {
 	return cs.mu.count
 }
 
-// Those who wait are served first come, first served, whoever leads: places in
-// line outlive the leader, and the slices in which a wait is asked for.
+// Waiters are served first come, first served. Their queue positions survive leader changes and the
+// renewal of a long poll.
 func TestWaitersKeepTheirPlaces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 3, NodeConfig{Dir: "data"})
@@ -230,8 +228,8 @@ func TestWaitersKeepTheirPlaces(t *testing.T) {
 	})
 }
 
-// A wait moves with the leader at once, also if the old one lives on: nobody stands
-// at a member where the answer will not come.
+// A wait moves to the new leader immediately, even if the old one is still running, so no client
+// waits on a member that will not answer.
 func TestAWaitMovesWithTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 3, NodeConfig{})
@@ -276,8 +274,8 @@ func TestAWaitMovesWithTheLeader(t *testing.T) {
 	})
 }
 
-// Many take and many write while leaders die and callers give up: every entry is
-// handed out exactly once, and none is lost with a caller who gave up in time.
+// With many takers and writers, crashing leaders and callers that cancel, every entry is delivered
+// exactly once, and none is lost to a caller that canceled in time.
 func TestEveryEntryIsHandedOutOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 3, NodeConfig{Dir: "data"})
@@ -343,9 +341,8 @@ func TestEveryEntryIsHandedOutOnce(t *testing.T) {
 	})
 }
 
-// Claims that wait lose nothing, whatever becomes of members, links and workers:
-// what a lost answer had hidden is shown again, and every entry is acknowledged
-// exactly once.
+// Blocking claims lose nothing when members, links or workers fail: an entry whose response was
+// lost becomes visible again, and every entry is acknowledged exactly once.
 func TestWaitingClaimsLoseNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 3, NodeConfig{Dir: "data"})
@@ -453,8 +450,8 @@ func (q *queue) work(ctx context.Context, r *Router, acks *acknowledged) {
 	}
 }
 
-// A wait ends when its time is up, when its caller goes, and when its space has
-// nobody left to serve it; it leaves nothing behind.
+// A wait ends when it times out, when its caller leaves, and when its space can no longer serve it.
+// It leaves no state behind.
 func TestWaitsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 1, NodeConfig{})
@@ -494,8 +491,8 @@ func TestWaitsEnd(t *testing.T) {
 	})
 }
 
-// A waiting call holds up nobody: not the other calls of its client, however many
-// there are, and not those in the same request.
+// A blocking call delays neither the other calls of its client, however many there are, nor those
+// in the same request.
 func TestWaitersHoldUpNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 1, NodeConfig{})
@@ -547,8 +544,8 @@ func TestWaitersHoldUpNobody(t *testing.T) {
 	})
 }
 
-// A command that waits is answered at once in company, and when too many requests
-// are open.
+// A blocking command is answered immediately if it shares a request with others, or if too many
+// requests are open.
 func TestAWaitingCommandInCompany(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, NodeConfig{})

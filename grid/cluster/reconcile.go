@@ -13,22 +13,23 @@ import (
 )
 
 const (
-	// governEvery is how often the leader of the control group compares what
-	// there is with what there should be while something is open, and
-	// governIdle while nothing is.
+	// governEvery is the interval between the controlReconciler's rounds while work is pending, and
+	// governIdle is the interval otherwise.
 	governEvery = 200 * time.Millisecond
 	governIdle  = 2 * time.Second
-	// governTime bounds one round.
+	// governTime is the timeout of one round.
 	governTime = 10 * time.Second
-	// bootstrapTime is how long a member that does not answer may take over the
-	// first state of a group before another one is asked.
+	// bootstrapTime is how long an unreachable member may take to bootstrap a group before another
+	// member is chosen.
 	bootstrapTime = 10 * time.Second
 )
 
-// errOpen says that a round has found something that is not as it should be yet.
+// errOpen means that a round left work pending.
 var errOpen = errors.New("cluster: not settled yet")
 
-// controlReconciler is what the leader of the control group remembers from round to round.
+// controlReconciler is the reconciliation loop of the control group's leader. It admits members,
+// manages the control group's voters and starts group bootstraps. Its caches are reset when the
+// member loses the leadership.
 type controlReconciler struct {
 	*nodeEnv
 
@@ -37,12 +38,12 @@ type controlReconciler struct {
 	plane    *controlPlane
 	alive    func(MemberID) bool // by gossip
 
-	// control are the incarnations of members in the control group, and what of
-	// the member they were asked for.
+	// control caches each member's identity in the control group, with the incarnation and boot for
+	// which it is valid.
 	control map[MemberID]controlOf
-	// begun is when a bootstrap was first seen under way, by group and attempt.
+	// begun records when each bootstrap was first seen in progress, by group and attempt.
 	begun map[[2]uint64]time.Time
-	// compared is when the members' control states were compared last.
+	// compared is when the members' control states were last compared.
 	compared time.Time
 }
 
@@ -55,8 +56,7 @@ func newControlReconciler(cp *controlPlane, alive func(MemberID) bool) *controlR
 	return &controlReconciler{nodeEnv: cp.nodeEnv, identity: cp.identity, network: cp.network, plane: cp, alive: alive}
 }
 
-// run runs the cluster's affairs while this member leads the control group:
-// it admits members, lets them vote, and has groups begun.
+// run reconciles whenever this member leads the control group, until the member closes.
 func (g *controlReconciler) run() {
 	g.forget()
 	for g.ctx.Err() == nil {
@@ -88,18 +88,16 @@ func (g *controlReconciler) forget() {
 	g.reportMissing(nil)
 }
 
-// round settles one matter after the other. What has failed does not keep the
-// others from being settled.
+// round runs each reconciliation step once. A failing step does not block the others.
 func (g *controlReconciler) round(ctx context.Context) error {
 	err := errors.Join(g.admit(ctx), g.begin(ctx), g.vote(ctx))
 	if err == nil {
-		g.compare(ctx) // it waits for members that do not answer
+		g.compare(ctx) // last, because it waits for unreachable members
 	}
 	return err
 }
 
-// admit makes members of those in sight who are not, and keeps what is known of
-// the others up to date.
+// admit admits the peers that gossip has discovered, and updates the records of existing members.
 func (g *controlReconciler) admit(ctx context.Context) error {
 	var failed error
 	for _, p := range g.network.peers() {
@@ -156,11 +154,11 @@ func (g *controlReconciler) controlID(ctx context.Context, m *Member) (replica.S
 	return c.id, nil
 }
 
-// vote makes every member learn what the control group agrees on, and lets the
-// right ones vote, one change at a time.
+// vote adds every member to the control group as a learner, and promotes the desired voters. It
+// makes one membership change per call.
 func (g *controlReconciler) vote(ctx context.Context) error {
 	s := g.plane.control.State()
-	in := map[replica.ServerID]bool{} // and whether it votes
+	in := map[replica.ServerID]bool{} // true for voters
 	for _, m := range g.plane.cgroup.Status().Members {
 		in[m.ID] = m.Voter
 	}
@@ -177,7 +175,7 @@ func (g *controlReconciler) vote(ctx context.Context) error {
 		}
 		id, err := g.controlID(ctx, m)
 		if err != nil {
-			// It is away. What it was in the group it stays.
+			// The member is unreachable, so it keeps its current role.
 			for have := range in {
 				if have.Member == string(m.ID) {
 					current[have.Member] = have
@@ -186,7 +184,7 @@ func (g *controlReconciler) vote(ctx context.Context) error {
 			continue
 		}
 		current[id.Member] = id
-		// An earlier life of it goes before this one votes, as in a group of partitions (outlived).
+		// Remove an earlier incarnation before this one votes, as partition groups do (outlived).
 		for have := range in {
 			if have.Member == id.Member && have.Incarnation < id.Incarnation && have != g.identity.controlID {
 				return errors.Join(errOpen, g.plane.cgroup.Remove(ctx, have))
@@ -213,8 +211,7 @@ func (g *controlReconciler) vote(ctx context.Context) error {
 	return g.recordVoters(ctx, in)
 }
 
-// unvote removes from the control group who is no longer to be in it, and makes
-// learners of those who are not to vote.
+// unvote removes servers that do not belong in the control group, and demotes unwanted voters.
 func (g *controlReconciler) unvote(ctx context.Context, in map[replica.ServerID]bool, want []MemberID, current map[string]replica.ServerID) error {
 	for id, votes := range in {
 		present := current[id.Member] == id
@@ -224,7 +221,7 @@ func (g *controlReconciler) unvote(ctx context.Context, in map[replica.ServerID]
 			return errOpen
 		case id == g.identity.controlID:
 		case !present, votes && !slices.Contains(want, MemberID(id.Member)):
-			// One that still belongs to the cluster is added again, as a learner.
+			// A server that still belongs to the cluster is added back later, as a learner.
 			return errors.Join(errOpen, g.plane.cgroup.Remove(ctx, id))
 		}
 	}
@@ -245,8 +242,8 @@ func (g *controlReconciler) recordVoters(ctx context.Context, in map[replica.Ser
 	return g.plane.decideOrFail(ctx, &SetVoters{Members: votes})
 }
 
-// handOverControl lets another voter lead the control group, and reports whether one does
-// or is about to.
+// handOverControl transfers the control group's leadership to a caught-up voter, and reports
+// whether that succeeded. The new leader may not have taken over yet.
 func (cp *controlPlane) handOverControl(ctx context.Context) bool {
 	for _, m := range cp.cgroup.Status().Members {
 		if m.Voter && m.ID != cp.identity.controlID && cp.cgroup.CaughtUp(m.ID) {
@@ -258,12 +255,12 @@ func (cp *controlPlane) handOverControl(ctx context.Context) bool {
 	return false
 }
 
-// begin has groups begun that have no state: new ones, and those whose replicas
-// are all known to be without it.
+// begin starts a bootstrap for each group without state: new groups, and groups whose replicas are
+// all known to have lost it.
 func (g *controlReconciler) begin(ctx context.Context) error {
 	s := g.plane.control.State()
 	var stored map[MemberID]StoredGrid
-	var lacking error // holds up only the groups that it is about
+	var lacking error // blocks only the affected groups
 	defer func() { g.reportMissing(lacking) }()
 	for i := range s.Groups {
 		group := &s.Groups[i]
@@ -274,8 +271,7 @@ func (g *controlReconciler) begin(ctx context.Context) error {
 		if who.Member == "" {
 			return fmt.Errorf("group %d: no member that could begin it is in sight", group.ID)
 		}
-		// Another attempt takes what the first one was to take, if that is still
-		// to be had.
+		// A retry reuses the sources of the previous attempt if they are still available.
 		from := group.Bootstrap.Sources
 		if !slices.Contains(s.Table, group.ID) {
 			from = nil
@@ -299,7 +295,7 @@ func (g *controlReconciler) begin(ctx context.Context) error {
 	return lacking
 }
 
-// due says whether a group is to be begun, and by which of its replicas.
+// due reports whether a group needs a bootstrap, and which replica should run it.
 func (g *controlReconciler) due(s *State, group *Group) (who Replica, due bool) {
 	switch group.Stage {
 	case Bootstrapping:
@@ -328,9 +324,9 @@ func (g *controlReconciler) due(s *State, group *Group) (who Replica, due bool) 
 	return Replica{}, true
 }
 
-// sourceGone reports whether a bootstrap that is under way waits for a store that
-// it is not going to read: its member was declared lost, or is away for so long
-// that its loss, if accepted, is a fact.
+// sourceGone reports whether a running bootstrap waits for a store that it will never read: the
+// store's member was removed or declared lost, or AcceptLoss is set and the member is unreachable
+// after bootstrapTime.
 func (g *controlReconciler) sourceGone(s *State, group *Group) bool {
 	begun := g.begun[[2]uint64{uint64(group.ID), group.Bootstrap.Attempt}]
 	accepted := g.cfg.AcceptLoss && time.Since(begun) >= bootstrapTime
@@ -343,8 +339,8 @@ func (g *controlReconciler) sourceGone(s *State, group *Group) bool {
 	})
 }
 
-// stores asks every member what its store holds. All must answer, or a majority
-// if loss is accepted; members that are declared lost do not count.
+// stores asks every member for the contents of its store. All must answer, or a majority if loss is
+// accepted. Members that are declared lost do not count.
 func (g *controlReconciler) stores(ctx context.Context, s *State) (map[MemberID]StoredGrid, error) {
 	stored := map[MemberID]StoredGrid{}
 	asked := 0
@@ -374,7 +370,7 @@ func (g *controlReconciler) stores(ctx context.Context, s *State) (map[MemberID]
 func (g *controlReconciler) beginGroup(ctx context.Context, s *State, group *Group, who Replica, from []Source) error {
 	version := group.Version
 	stateless := []MemberID{}
-	// The replicas of earlier lives give way to those of the present ones.
+	// Replace the replicas of earlier incarnations with those of the current ones.
 	rs, changed := present(s, group)
 	for _, r := range rs {
 		if group.Stage == Serving {
@@ -401,8 +397,7 @@ func (g *controlReconciler) beginGroup(ctx context.Context, s *State, group *Gro
 	return reply.Err()
 }
 
-// present returns the replicas of a group under their members' present
-// incarnations.
+// present returns a group's replicas with their members' current incarnations.
 func present(s *State, group *Group) (rs []Replica, changed bool) {
 	for _, r := range group.Replicas {
 		if m, ok := s.Member(r.Member); ok && m.State != Lost && m.Incarnation != r.Incarnation {
@@ -415,10 +410,9 @@ func present(s *State, group *Group) (rs []Replica, changed bool) {
 	return rs, changed
 }
 
-// sources picks for each partition the store that has come furthest, and notes the
-// highest epoch that any of them has seen: the new history has to outrank also
-// those that it does not come from. Where the stores of all replicas have come equally
-// far, each is to take its own.
+// sources picks the most advanced store for each partition. It also records the highest epoch in
+// any store, because the new history must supersede the stores that it is not loaded from too. If
+// the stores of all replicas are at the same position, each replica loads from its own.
 func sources(ps []space.PartitionID, replicas []Replica, stored map[MemberID]StoredGrid) []Source {
 	best := map[space.PartitionID]StoredPartition{}
 	from := map[space.PartitionID]MemberID{}
@@ -437,7 +431,7 @@ func sources(ps []space.PartitionID, replicas []Replica, stored map[MemberID]Sto
 				at[p.ID] = map[MemberID]space.Position{}
 			}
 			at[p.ID][m] = p.Position
-			// Of equal ones that of a replica: archived entries can stay there.
+			// On a tie, prefer a replica's store, so that archived entries can stay where they are.
 			b, ok := best[p.ID]
 			if !ok || newer(&p, &b) || !newer(&b, &p) && stays(m) && !stays(from[p.ID]) {
 				best[p.ID], from[p.ID] = p, m
@@ -452,7 +446,7 @@ func sources(ps []space.PartitionID, replicas []Replica, stored map[MemberID]Sto
 				Partition: p, Kind: FromStore, Member: from[p],
 				History: b.Position.History, Seq: b.Position.Seq, Epoch: epochs[p],
 			}
-			// Where one store has unfinished transactions, others may have earlier ones.
+			// If one store has unfinished transactions, the others may have older ones.
 			if b.Unfinished == 0 && !slices.ContainsFunc(replicas, func(r Replica) bool { return at[p][r.Member] != b.Position }) {
 				out[i].Member = ""
 			}
@@ -461,9 +455,9 @@ func sources(ps []space.PartitionID, replicas []Replica, stored map[MemberID]Sto
 	return out
 }
 
-// newer compares two stores of one partition. Within a history the numbers
-// decide, and at one number the transactions that are not in it; a history that began
-// later began above the epochs of those before.
+// newer reports whether store a is ahead of store b for one partition. Within a history, Seq
+// decides, and the unfinished transactions break a tie. Across histories Epoch decides, because a
+// later history starts above the epochs of earlier ones.
 func newer(a, b *StoredPartition) bool {
 	if a.Position.History == b.Position.History {
 		return cmp.Or(cmp.Compare(a.Position.Seq, b.Position.Seq), cmp.Compare(a.Unfinished, b.Unfinished)) > 0

@@ -20,33 +20,38 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// Security makes a member one of a closed grid: members speak TLS and show certificates, gossip
-// is encrypted, and clients log in. A grid that was closed once does not start without it. The
-// program in whose process the member runs may do everything.
+// Security configures a member of a secured grid: members use mutual TLS, gossip is encrypted, and
+// clients must log in. Once a grid has been secured, its members do not start without it. The
+// program that embeds the member has all rights.
 type Security struct {
-	// Certs is the folder of the certificates. With grid.Open, the default is certs in the data folder.
+	// Certs is the certificate directory. With grid.Open, the default is certs in the data
+	// directory.
 	Certs string
-	// JoinToken fills that folder if it is empty, from the member that made the token; opening
-	// waits for that one. Without a token, NewAuthority makes the certificates of a new grid
-	// there. With neither, an empty folder is an error.
+	// JoinToken fetches certificates into an empty Certs directory from the member that issued the
+	// token. Opening blocks until that member is reachable. Without a token, NewAuthority creates
+	// the certificates for a new grid there. With neither, an empty directory is an error.
 	JoinToken    string
 	NewAuthority bool
-	// Hosts are names and addresses under which clients reach the member, beside those that it
-	// listens on and advertises, the name of its machine and localhost.
+	// Hosts lists additional names and addresses at which clients reach the member. Its listening
+	// and advertised addresses, its host name and localhost are always included.
 	Hosts []string
-	// AdminDir is the folder of the socket through which the operator has all rights. With
-	// grid.Open, the default is admin in the data folder. Without one there is no socket.
+	// AdminDir is the directory of the admin socket, which gives the operator all rights. With
+	// grid.Open, the default is admin in the data directory. If empty, there is no socket.
 	AdminDir string
-	// CopyDir is the folder below which users may have the store copied. Empty: only the operator may.
+	// CopyDir is the directory under which users may create copies of the store. If empty, only the
+	// operator may create them.
 	CopyDir string
-	// Audit gets refusals, first logins and what administrators do. Default: the member's logger.
+	// Audit logs denied requests, first logins and administrative actions. The default is the
+	// member's logger.
 	Audit *slog.Logger
 }
 
-// lingerTime is for how long a connection whose login has ended is told so, before it is closed.
+// lingerTime is how long a connection stays open after its login has ended, so that the client can
+// be told why.
 const lingerTime = 10 * time.Second
 
-// memberSecurity is what only a member of a closed grid has.
+// memberSecurity owns a member's certificates, authentication, authorization and admin socket. In
+// an open grid, gate, guard and admin are nil.
 type memberSecurity struct {
 	*nodeEnv
 
@@ -56,15 +61,17 @@ type memberSecurity struct {
 
 	gate  *access.Gate
 	guard *guard.Guard
-	admin *wire.Mux // nil: no socket
+	admin *wire.Mux // nil without an admin socket
 
-	missing sync.Once // the grid has turned out to be closed, and the member is not
+	missing sync.Once // stops a member that lacks Security in a secured grid
 }
 
-// Guard is for package grid: the way to the partitions for users. It is nil in an open grid.
+// Guard returns the authorizing path to the partitions, or nil in an open grid. It is exported for
+// package grid.
 func (n *Node) Guard() *guard.Guard { return n.security.guard }
 
-// securePort gets the member its certificates, and puts them before its listener and its dialer.
+// securePort loads or obtains the member's certificates, and wraps the listener in TLS. It also
+// replaces the member's dialer and gossip key. In an open grid it returns l unchanged.
 func (ms *memberSecurity) securePort(ctx context.Context, l net.Listener) (net.Listener, error) {
 	s := ms.cfg.Security
 	if s == nil {
@@ -90,7 +97,8 @@ func (ms *memberSecurity) securePort(ctx context.Context, l net.Listener) (net.L
 	return certs.Listener(l, gate.Desk()), nil
 }
 
-// openGuard starts what a closed grid needs once there is a router.
+// openGuard starts authorization in front of r, and opens the admin socket. Its goroutines join wg.
+// In an open grid it does nothing.
 func (ms *memberSecurity) openGuard(r *Router, wg *sync.WaitGroup) (err error) {
 	s := ms.cfg.Security
 	if s == nil {
@@ -121,7 +129,8 @@ func answerOn(nc net.Conn, s *rpc.Server) {
 	wire.NewServer(wire.ServerConfig{Handle: s.Call, Stream: s.Stream, MaxFrame: rpc.MaxRequestBytes}).Serve(nc)
 }
 
-// serveRequests returns what answers on a connection. In a closed grid only members get s as it is.
+// serveRequests returns the connection handler. In a secured grid only members reach s directly,
+// and clients go through the guard.
 func (ms *memberSecurity) serveRequests(s *rpc.Server) func(net.Conn) {
 	return func(nc net.Conn) {
 		if ms.cfg.Security == nil || nc.(*wire.Peer).Member != "" {
@@ -136,8 +145,8 @@ func (ms *memberSecurity) serveRequests(s *rpc.Server) func(net.Conn) {
 	}
 }
 
-// admitOperator finds the member that the operator wants to speak to: this one, or one that this
-// one connects to.
+// admitOperator performs the handshake on the admin socket. The operator names a target member,
+// which is either this one or another that this one proxies to.
 func (ms *memberSecurity) admitOperator(ctx context.Context, nc net.Conn) (*wire.Peer, error) {
 	peer := &wire.Peer{Conn: nc}
 	return peer, access.AcceptAdmin(nc, func(addr string) (err error) {

@@ -16,7 +16,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
-// userRegistry keeps the users of a closed grid in the control state.
+// userRegistry implements access.Register. It stores the users of a secured grid in the control
+// state.
 type userRegistry struct {
 	identity  *memberIdentity
 	network   *peerServer
@@ -69,7 +70,8 @@ func (r userRegistry) Spread(ctx context.Context, drain bool) []string {
 	return slices.DeleteFunc(unreached, func(name string) bool { return name == "" })
 }
 
-// enforce is the other end of Spread.
+// enforce handles the request that Spread sends. It catches up to a version of the control state,
+// applies its users and, if asked to drain, waits for prepared transactions.
 func (r userRegistry) enforce(ctx context.Context, body []byte) error {
 	d := &codec.Decoder{B: body}
 	version, drain := d.Uint(codec.NoLimit), d.Uint(1) == 1
@@ -86,8 +88,8 @@ func (r userRegistry) enforce(ctx context.Context, body []byte) error {
 	return err
 }
 
-// awaitPrepared waits for the end of the transactions that are prepared now. Rights are checked
-// when one is prepared, and not again at its commit.
+// awaitPrepared waits for all currently prepared transactions to finish. Rights are checked when a
+// transaction is prepared, and not again when it commits.
 func (h *groupReplica) awaitPrepared(ctx context.Context) error {
 	var open map[space.TxnID]bool
 	for pause := backoff.Min; ; pause = backoff.Next(pause) {

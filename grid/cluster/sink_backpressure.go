@@ -12,38 +12,40 @@ import (
 )
 
 const (
-	// DefaultBacklogBytes is how many bytes of changes a member keeps in memory for
-	// required sinks before it holds back those who make more.
+	// DefaultBacklogBytes is the default for NodeConfig.BacklogBytes: the bytes of changes that a
+	// member keeps in memory for required sinks before it applies backpressure to writers.
 	DefaultBacklogBytes = 512 << 20
-	// DefaultHoldBackWait is for how long a command waits for room then.
+	// DefaultHoldBackWait is the default for NodeConfig.HoldBackWait: how long a command waits for
+	// capacity under backpressure.
 	DefaultHoldBackWait = 2 * time.Second
-	// backpressureReserve is the part of the backlog that is kept for commands that
-	// end what has begun: taking, acknowledging, giving back.
+	// Commands that finish work (take, acknowledge, release) may exceed the limit by
+	// 1/backpressureReserve of it.
 	backpressureReserve = 4
-	// nearlyHeld eighths of the backlog are worth a warning: before that the disk takes
-	// what memory has no room for.
+	// A warning is logged at nearlyHeld eighths of the limit. Below that, spilling to disk absorbs
+	// the backlog.
 	nearlyHeld = 7
-	// backpressureEvery is how often a command that waits looks for room.
+	// backpressureEvery is how often a blocked command polls for capacity.
 	backpressureEvery = 25 * time.Millisecond
-	// sinkSeparator stands between the names of sinks that are behind.
+	// sinkSeparator separates the names of lagging sinks.
 	sinkSeparator = ", "
 )
 
-// backpressureState is what a leader may have to hold back. It does not change.
+// backpressureState lists the partitions whose writes a leader blocks once the backlog reaches the
+// limit. It is immutable.
 type backpressureState struct {
-	// behind has the partitions with more than their share of changes, and for
-	// each the names of the sinks that are behind.
+	// behind maps each partition that has more than its share of the backlog to the names of its
+	// lagging sinks.
 	behind map[space.PartitionID]string
 	limit  int64
-	near   bool // it will come to that soon
+	near   bool // the backlog is close to the limit
 }
 
-// changelogDemand is how much a command asks of a changelog.
+// changelogDemand classifies a command by the changelog capacity that it needs.
 type changelogDemand uint8
 
 const (
-	demandsNothing changelogDemand = iota // it reads, or decides what has begun
-	demandsReserve                        // it ends the life of entries, or what hides them
+	demandsNothing changelogDemand = iota // it reads, or resolves work that is in progress
+	demandsReserve                        // it removes entries, or ends claims on them
 	demandsRoom                           // it adds bytes
 )
 
@@ -62,8 +64,8 @@ func demandOf(c *space.Command) changelogDemand {
 	return d
 }
 
-// refuses returns why a command cannot be taken now, or nil. backlog is what the
-// changelogs of the member have, about.
+// refuses returns a *HeldBackError if a command cannot be accepted now. backlog is the estimated
+// size of all changelogs on the member.
 func (b *backpressureState) refuses(p space.PartitionID, c *space.Command, backlog int64) error {
 	if backlog < b.limit {
 		return nil
@@ -78,8 +80,8 @@ func (b *backpressureState) refuses(p space.PartitionID, c *space.Command, backl
 	return nil
 }
 
-// HoldsBack reports whether this member holds writes back because of a sink. Those that it
-// held back as a leader are another one's by now.
+// HoldsBack reports whether this member is applying backpressure to writes because the named sink
+// lags. Only groups that it currently leads count.
 func (n *Node) HoldsBack(sink string) bool {
 	for i := range n.groups {
 		h := n.groups[i].Load()
@@ -99,9 +101,9 @@ func (n *Node) HoldsBack(sink string) bool {
 	return false
 }
 
-// awaitCapacity waits until a command may be proposed, no longer than until. The commands
-// of the grid itself do not ask. size is the command's: between two weighings it
-// counts for what it adds.
+// awaitCapacity blocks until a command may be proposed, and fails at the time until. System
+// commands bypass it. size is the command's size in bytes, which is added to the backlog estimate
+// until updateBackpressure measures it again.
 func (h *groupReplica) awaitCapacity(ctx context.Context, p space.PartitionID, c *space.Command, size int, until time.Time) error {
 	for {
 		b := h.backpressure.Load()
@@ -119,15 +121,16 @@ func (h *groupReplica) awaitCapacity(ctx context.Context, p space.PartitionID, c
 	}
 }
 
-// backpressureDeadline returns until when the commands of one request wait for room.
+// backpressureDeadline returns the time until which the commands of a new request wait for
+// capacity.
 func (b *changeBacklog) backpressureDeadline() time.Time {
 	return time.Now().Add(max(0, cmp.Or(b.cfg.HoldBackWait, DefaultHoldBackWait)))
 }
 
-// updateBackpressure decides what may have to be held back until the next round: the partitions
-// that have more than their share, once all changelogs of the member have half of
-// what they may. Only those count whose sinks keep what retention alone would let
-// go.
+// updateBackpressure measures the backlog and selects the partitions that are subject to
+// backpressure until the next round. Once the member's changelogs reach half the limit, those are
+// the partitions that have more than their share, if a lagging sink pins changes that retention
+// alone would drop.
 func (h *groupReplica) updateBackpressure(t *changelogTrimmer, sinks map[space.PartitionID][]sinkProgress) {
 	limit := h.n.backlogLimit()
 	logs, total := h.n.changelogs()
@@ -162,14 +165,13 @@ func (h *groupReplica) updateBackpressure(t *changelogTrimmer, sinks map[space.P
 	}
 }
 
-// sinkProgress is how far a required sink has come.
+// sinkProgress is the watermark of a required sink.
 type sinkProgress struct {
 	name      string
 	watermark space.Seq
 }
 
-// requiredSinks returns how far the required sinks have come by the newest
-// trimming of each partition.
+// requiredSinks returns the required sinks' watermarks for each partition, as of its latest trim.
 func (t *changelogTrimmer) requiredSinks(s *State) map[space.PartitionID][]sinkProgress {
 	all := make(map[space.PartitionID][]sinkProgress, len(t.told))
 	for id, trim := range t.told {

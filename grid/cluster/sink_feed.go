@@ -10,9 +10,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
-// feedSinks has the member's sinks fed from the partitions of a group that this
-// replica leads. It is called in every round; only the first of a leadership and
-// those after a change of the sinks or the partitions do something.
+// feedSinks connects the member's sinks to the partitions of a group that this replica leads. It is
+// called in every leader round, but only acts in the first round of a leadership and after the
+// sinks or the partitions have changed.
 func (h *groupReplica) feedSinks(l *leadership) {
 	sinks := h.n.cfg.Sinks
 	if sinks == nil {
@@ -32,7 +32,7 @@ func (h *groupReplica) feedSinks(l *leadership) {
 	h.feeding.term, h.feeding.of = l.term, l.partitions
 }
 
-// stopFeedingSinks ends that. It must be called after the leadership is over.
+// stopFeedingSinks disconnects the sinks. It must be called after the leadership has ended.
 func (h *groupReplica) stopFeedingSinks() {
 	sinks := h.n.cfg.Sinks
 	if sinks == nil {
@@ -47,7 +47,7 @@ func (h *groupReplica) stopFeedingSinks() {
 	h.n.feeds.sinks.offer(h, false, nil)
 }
 
-// Operate passes a request about sinks on to whoever feeds them on this member.
+// Operate forwards a request about sinks to NodeConfig.Sinks. It fails if that is nil.
 func (n *Node) Operate(ctx context.Context, request []byte) ([]byte, error) {
 	if n.cfg.Sinks == nil {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: "this member feeds no sinks", Hint: "ask another member"}
@@ -55,8 +55,8 @@ func (n *Node) Operate(ctx context.Context, request []byte) ([]byte, error) {
 	return n.cfg.Sinks.Operate(ctx, request)
 }
 
-// Watermark returns how far a sink is with a partition held by this member, by
-// what the replicas have agreed on; 0 if they have not heard of the sink.
+// Watermark returns a sink's replicated watermark for a partition, or 0 if the replicas do not know
+// the sink. It fails with a *NotLeaderError if this member does not host the partition.
 func (n *Node) Watermark(ctx context.Context, p space.PartitionID, sink space.SinkID) (seq space.Seq, err error) {
 	s := n.control.State()
 	if int(p) >= len(s.Table) {
@@ -84,14 +84,13 @@ func (n *Node) Watermark(ctx context.Context, p space.PartitionID, sink space.Si
 	return seq, h.translate(err)
 }
 
-// durableEvery is how often it is looked whether a change has become durable. The
-// watermarks move as often as logs are trimmed.
+// durableEvery is how often AwaitDurable polls. Watermarks advance when changelogs are trimmed.
 const durableEvery = 20 * time.Millisecond
 
-// AwaitDurable waits until a change of a partition that this member leads is
-// durable in every required sink, by the watermarks that the replicas have agreed
-// on. Which sinks there are is asked of the control state, of a version or a later one:
-// a partition hears of a new sink a moment after whoever has added it.
+// AwaitDurable blocks until the replicated watermarks show that a change is durable in every
+// required sink, or until ctx ends. This member must lead the partition. The list of sinks comes
+// from the control state at the given version or later, because a partition learns of a new sink
+// slightly after the client that added it.
 func (n *Node) AwaitDurable(ctx context.Context, p space.PartitionID, seq space.Seq, version uint64) error {
 	if err := n.reach(ctx, version); err != nil {
 		return err
@@ -129,23 +128,21 @@ func (n *Node) AwaitDurable(ctx context.Context, p space.PartitionID, seq space.
 	}
 }
 
-// Sinks feeds external sinks from the partitions that a member leads. The methods
-// may be called concurrently and must not block, but for Operate.
+// Sinks feeds external sinks from the partitions that a member leads. The methods may be called
+// concurrently. Only Operate may block.
 type Sinks interface {
-	// Define says which sinks there are, the embedded store among them, as of a
-	// version of the control state. An older version than one before is ignored.
+	// Define sets the list of sinks, including the embedded store, as of a version of the control
+	// state. A version older than that of an earlier call is ignored.
 	Define(version uint64, sinks []Sink)
-	// Lead begins to feed all sinks from a partition that this member leads from
-	// now on, and Unlead ends it. src may be used as long as it tells of the
-	// partition.
+	// Lead starts feeding all sinks from a partition that this member has begun to lead, and Unlead
+	// stops it. src may be used as long as it describes the partition.
 	Lead(p space.PartitionID, src StoreSource)
 	Unlead(p space.PartitionID)
-	// Notify says that a partition that is led has new changes.
+	// Notify signals that a partition that this member leads has new changes.
 	Notify(p space.PartitionID)
-	// Watermarks returns the last durable change of every partition that is fed,
-	// by sink.
+	// Watermarks returns the last durable change of every partition being fed, by sink.
 	Watermarks() map[space.SinkID]map[space.PartitionID]space.Seq
-	// Operate carries out what an operator, or a writer who waits, asks of the
-	// sinks of this member.
+	// Operate executes a request to this member's sinks, from an operator or from a client that
+	// waits for a write.
 	Operate(ctx context.Context, request []byte) ([]byte, error)
 }

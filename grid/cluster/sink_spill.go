@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// spillEvery is how often a member looks at what its changelogs take of memory.
+	// spillEvery is how often a member checks the memory use of its changelogs.
 	spillEvery = 250 * time.Millisecond
-	// When that is spillFrom eighths of NodeConfig.BacklogBytes, the oldest changes go to
-	// disk until it is spillTo eighths: more than retention alone comes to, and well
-	// before writes are held back.
+	// Spilling starts at spillFrom eighths of NodeConfig.BacklogBytes, and moves the oldest changes
+	// to disk until spillTo eighths remain. That is more than retention alone keeps, and well below
+	// the point where backpressure starts.
 	spillFrom, spillTo = 6, 4
 )
 
@@ -36,7 +36,7 @@ type changeBacklog struct {
 	spill   *spill.Folder // nil if changes stay in memory
 }
 
-// openSpill makes room on disk for changes that wait for sinks.
+// openSpill opens the spill directory, unless there is no data directory or spilling is disabled.
 func (b *changeBacklog) openSpill() (err error) {
 	if b.cfg.Dir == "" || b.cfg.SpillBytes < 0 {
 		return nil
@@ -50,7 +50,8 @@ func (b *changeBacklog) openSpill() (err error) {
 	return nil
 }
 
-// changelogs returns those of the partitions here, and what they take of memory.
+// changelogs returns the changelogs of all partitions on this member, and their memory use in
+// bytes.
 func (n *Node) changelogs() (logs []*space.Changelog, memory int64) {
 	for i := range n.groups {
 		if h := n.groups[i].Load(); h != nil {
@@ -65,8 +66,8 @@ func (n *Node) changelogs() (logs []*space.Changelog, memory int64) {
 
 func (b *changeBacklog) backlogLimit() int64 { return cmp.Or(b.cfg.BacklogBytes, DefaultBacklogBytes) }
 
-// spillLogs keeps what the changelogs take of memory within bounds, as long as the disk
-// has room. It is the only one to spill changelogs of partitions that are in use.
+// spillLogs keeps the changelogs' memory use within bounds while the disk has space. It is the only
+// goroutine that spills the changelogs of partitions in use.
 func (b *changeBacklog) spillLogs() {
 	full := false
 	for backoff.Pause(b.ctx, wake.OnBeat(spillEvery)) {
@@ -83,8 +84,8 @@ func (b *changeBacklog) spillLogs() {
 	}
 }
 
-// spillEach moves the oldest changes of changelogs to disk, of each so many bytes. They
-// share a file: sinks come to changes of one time at about the same time.
+// spillEach moves the oldest bytes(log) bytes of each changelog to disk. They share one file,
+// because sinks consume changes of similar age at about the same time.
 func (b *changeBacklog) spillEach(logs []*space.Changelog, bytes func(*space.Changelog) int64) error {
 	file := b.spill.Begin()
 	for _, log := range logs {
@@ -95,13 +96,13 @@ func (b *changeBacklog) spillEach(logs []*space.Changelog, bytes func(*space.Cha
 	return file.Close()
 }
 
-// spillRestored does that while a partition is read from a snapshot, whose changes may
-// be more than memory has room for.
+// spillRestored spills a changelog while its partition is restored from a snapshot, whose changes
+// may not fit in memory.
 func (b *changeBacklog) spillRestored(log *space.Changelog) {
 	share := b.backlogLimit() / 8 * spillTo / int64(max(1, len(b.state().Table)))
 	if b.spill == nil || log.Memory() < 2*share {
 		return
 	}
-	// What finds no room on disk stays in memory, and spillLogs says so.
+	// Changes that do not fit on disk stay in memory, and spillLogs logs a warning.
 	_ = b.spillEach([]*space.Changelog{log}, func(log *space.Changelog) int64 { return log.Memory() - share })
 }
