@@ -7,6 +7,7 @@ version: "2"
 
 run:
   timeout: 15m
+  build-tags: [proof]
 
 linters:
   default: all

@@ -79,7 +79,7 @@ func (o Options) String() string {
 	case o.Strikes != nil:
 		test = "TestCrashes -sim.strikes=1"
 	}
-	return fmt.Sprintf("%+v\nrepeat with: go test ./internal/proof/sim -count=1 -run %s -sim.seed=%d", struct {
+	return fmt.Sprintf("%+v\nrepeat with: go test -tags proof ./internal/proof/sim -count=1 -run %s -sim.seed=%d", struct {
 		Members, Copies, Partitions int
 		Disk                        bool
 		Unsynced                    int

@@ -139,7 +139,7 @@ func buildUpgrade(ctx context.Context, r *Runner, c Catcher, overlay, dir string
 // compile makes the test program of a package.
 func (r *Runner) compile(ctx context.Context, pkg, overlay, dir string) (string, error) {
 	program := filepath.Join(dir, filepath.Base(pkg)+".test")
-	args := []string{"test", "-c", "-ldflags=-s -w", "-o", program}
+	args := []string{"test", "-c", "-tags=proof", "-ldflags=-s -w", "-o", program}
 	if overlay != "" {
 		args = append(args, "-overlay", overlay)
 	}

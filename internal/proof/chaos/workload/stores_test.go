@@ -1,3 +1,5 @@
+//go:build proof
+
 package workload_test
 
 import (

@@ -1,0 +1,163 @@
+# Fault tests, simulations and comparisons that take minutes to hours. The Makefile includes this file.
+
+TIME   ?= 10m# duration of model checks and simulations
+SEED   ?= 0# their first seed; 0 picks a random one
+DOWN   ?= 60s# in pump-faults: how long a sink is down, an owner is frozen, and leaders are moved
+BURST  ?= 10m# in pump-faults: how long the tenfold load lasts
+ORDERS ?= 20# in upgrade: the number of random orders in which members are replaced
+DATA   ?=# the input file of queries and cities
+
+.PHONY: model sim sim-atomicity sim-alone security security-faults security-cost security-clients redis-diff bugs trial takes claims
+.PHONY: archive queries cities tickets mistakes auction chaos-smoke chaos power damage pump-faults soak upgrade upgrade-smoke elastic
+.PHONY: elastic-faults elastic-throughput sim-moves mixed failover compare alarms alarms-calm counts console console-shots console-cost
+.PHONY: console-large alerts bin/chaos
+
+model: ## compare a partition with its model for TIME or ten million operations, from SEED
+	$(GO) test -C grid/space -count=1 -timeout 0 -run '^TestModelForLong$$' -model.time=$(TIME) -model.seed=$(SEED)
+
+sim: sim-atomicity ## run whole clusters in memory, with faults, for TIME from SEED on; sim-atomicity first
+	$(GO) test -tags proof ./internal/proof/sim -count=1 -timeout 0 -v -run '^TestClustersForLong$$' -sim.time=$(TIME) -sim.seed=$(SEED)
+
+sim-atomicity: ## in memory: pipelines, MULTI, transactions and handlers on the same keys, for TIME from SEED on
+	$(GO) test -tags proof ./internal/proof/sim -count=1 -timeout 0 -v -run '^TestAtomicity$$' -sim.time=$(TIME) -sim.seed=$(SEED)
+
+sim-alone: ## in memory: a single member whose disk stalls and whose power fails, for TIME from SEED on
+	$(GO) test -tags proof ./internal/proof/sim -count=1 -timeout 0 -v -run '^TestAMemberAlone$$' -sim.time=$(TIME) -sim.seed=$(SEED)
+
+security: ## send every request to a secured grid, by every kind of user
+	@scripts/security
+
+security-faults: ## unauthorized peers, the first release, and certificate and permission changes while leaders are killed
+	@scripts/security faults
+
+security-cost: ## measure the cost of authorization, TLS and failed logins
+	@scripts/security cost
+
+security-clients: ## Redis clients of four languages, a browser and Go log in over TLS
+	@scripts/security clients
+
+redis-diff: ## compare random commands with redis-server, and print the known differences
+	$(GO) test ./gateway/resp -count=1 -run '^TestAgainstRedis$$' -redis.seeds=300
+	$(GO) test ./gateway/resp -count=1 -run '^TestDifferencesFromRedis$$' -v
+
+bugs: ## apply each seeded bug and check that a test catches it
+	$(GO) test -tags proof ./internal/proof/chaos/bugs -count=1 -timeout 0 -v -run '^TestBugsAreCaught$$' -bugs.catch $(ARGS)
+
+trial: ## run the acceptance trial
+	scripts/trial $(ARGS)
+
+takes: ## take entries while leaders are killed, and check that each was returned once
+	scripts/work takes $(ARGS)
+
+claims: ## claim entries of ordered groups while leaders and holders are killed
+	scripts/work claims $(ARGS)
+
+archive: ## fill a space with 5 million entries and a memory limit of 64 MiB, and check that none is missing
+	$(COMMAND) trial archive $(ARGS)
+
+queries: ## compare the answers about the CSV file DATA (birdstrikes.csv, whole) with those of SQLite
+	@[ -f "$(DATA)" ] || { echo "give a file: make queries DATA=/path/to/birdstrikes.csv"; exit 1; }
+	SPACEGRID_QUERIES_DATA="$$(realpath "$(DATA)")" $(GO) test -count=1 -v -run TestQueriesAgreeWithSQLite ./cmd/spacegrid
+
+cities: ## compare the cities of DATA (cities.jsonl.gz) in PostgreSQL with the grid, under load and after a failover
+	@[ -f "$(DATA)" ] || { echo "give a file: make cities DATA=/path/to/cities.jsonl.gz"; exit 1; }
+	SPACEGRID_CITIES_DATA="$$(realpath "$(DATA)")" $(GO) test -count=1 -v -run TestCitiesInPostgreSQLEqualTheGrid ./cmd/spacegrid
+
+tickets: ## the ticket shop under load, restarts and kills; receipts, bank, grid and PostgreSQL must agree
+	$(GO) test -tags proof ./examples/tickets -count=1 -v -run '^TestUnderLoad$$' -load 30s $(ARGS)
+
+mistakes: ## the ticket shop with three mistakes, which its check must find
+	$(GO) test -tags proof ./examples/tickets -count=1 -v -run '^TestMistakesAreFound$$' -load 20s $(ARGS)
+
+auction: ## the auction under load, restarts and kills; receipts, grid and PostgreSQL must agree
+	$(GO) test -tags proof ./examples/auction -count=1 -v -run '^TestUnderLoad$$' -load 30s -peak 500 $(ARGS)
+
+chaos-smoke: bin/chaos ## real processes under each family of faults, once (5 minutes)
+	bin/chaos chaos matrix --smoke --rounds 1 --under 8s
+
+chaos: bin/chaos ## every workload under every family of faults, for 60 minutes; resumes if interrupted
+	bin/chaos chaos matrix --time 60m --out bin/chaos-results --page bin/chaos-results/README.md $(ARGS)
+
+power: bin/chaos ## power failure of all members at once, 50 times under load
+	bin/chaos chaos run --workload set --fault power-all --times 10 --strikes 5 $(ARGS)
+
+damage: bin/chaos ## every kind of damage to every kind of file of one member
+	bin/chaos chaos damage $(ARGS)
+
+pump-faults: ## run eight fault scenarios against the data pump; prints a line of JSON for each store
+	$(GO) test -tags proof ./internal/proof/chaos/pumpfaults -count=1 -timeout 0 -v -run '^TestPumpFaults$$' -pump.rate=100 -pump.down=$(DOWN) -pump.burst=$(BURST) $(ARGS)
+
+soak: bin/chaos ## run an hour of load without faults, and check for leaks
+	bin/chaos chaos soak --time 1h $(ARGS)
+
+upgrade: bin/chaos ## from each release to this build under load, member by member, back, and forward again; then in ORDERS random orders
+	@programs=$$(scripts/released) && for from in $$programs; do \
+		bin/chaos chaos upgrade --from $$from $(ARGS) && \
+		bin/chaos chaos upgrade --from $$from --under 1s --orders $(ORDERS) $(ARGS) || exit 1; done
+
+upgrade-smoke: bin/chaos ## the same in one random order, from the first release and the last (two minutes)
+	@programs=$$(scripts/released --ends) && for from in $$programs; do \
+		bin/chaos chaos upgrade --from $$from --under 1s --orders 1 $(ARGS) || exit 1; done
+
+elastic: bin/chaos ## from 3 members to 5, 4 and 3 under load, with 1 GiB in the grid
+	bin/chaos chaos elastic grow --bytes 1GiB --baseline 5m $(ARGS)
+
+elastic-faults: bin/chaos ## losses, restarts, kills at each step of a move, clients of each release; ARGS='--quiet 10m'
+	@for scene in loss restarts strikes; do bin/chaos chaos elastic $$scene $(ARGS) || exit 1; done
+	@programs=$$(scripts/released) && for from in $$programs; do \
+		bin/chaos chaos elastic released --from $$from $(ARGS) || exit 1; done
+
+elastic-throughput: bin/chaos ## writes with 3 to 6 members, each with a processor quota of its own
+	bin/chaos chaos elastic throughput $(ARGS)
+
+sim-moves: ## in memory: moves under all faults for TIME, then 20 crashes of each leader at each step
+	$(GO) test -tags proof ./internal/proof/sim -count=1 -timeout 0 -v -run '^TestMovesUnderFaults$$' -sim.time=$(TIME) -sim.seed=$(SEED)
+	$(GO) test -tags proof ./internal/proof/sim -count=1 -timeout 0 -v -run '^TestCrashesAtEachStep$$' -sim.strikes=20 -sim.seed=$(SEED)
+
+mixed: bin/chaos ## the demo and the trial with members of each release beside those of this build
+	@programs=$$(scripts/released) && for from in $$programs; do \
+		bin/chaos demo --released $$from && BROKEN=0 scripts/trial --released $$from $(ARGS) || exit 1; done
+
+failover: bin/chaos ## how long clients cannot write after a member is killed, frozen or cut off, beside Redis and Olric
+	cd bench/failover/olricd && $(GO) build -o ../../../bin/olricd .
+	bin/chaos bench failover --olricd bin/olricd $(ARGS)
+
+compare: bin/chaos ## every comparison, with NATS, etcd, Olric and Valkey where they are installed
+	$(GO) build -C bench/peers -o ../../bin/peers .
+	bin/chaos bench compare --peers bin/peers $(or $(ARGS),--only all)
+
+# Monitoring, tested with real processes: see internal/proof/chaos/drills.
+BROWSER_TOOLS := internal/proof/chaos/drills/browser/node_modules
+drill = mkdir -p bin; rm -f bin/$@.json; $(GO) test -C internal/proof/chaos/drills -tags proof -count=1 -timeout 0 -v -run '^$(1)$$' -drills -result $(CURDIR)/bin/$@.json $(2) $(ARGS); \
+	status=$$?; cat bin/$@.json; exit $$status
+
+alarms: ## trigger every alarm, follow its advice, and check that it clears
+	@$(call drill,TestAlarms,-released "$$(scripts/released 3d75f7a)")
+
+alarms-calm: ## load and a rolling restart for TIME, without a false alarm (needs Prometheus)
+	@$(call drill,TestCalm,-calm $(TIME))
+
+counts: ## compare what clients of every port count with the metrics
+	@$(call drill,TestCounts)
+
+console: $(BROWSER_TOOLS) ## use the console in a browser (needs Node and Chromium)
+	@$(call drill,TestConsole)
+
+console-shots: $(BROWSER_TOOLS) ## save screenshots of every page in bin/shots
+	@rm -rf bin/shots; $(call drill,TestConsoleShots,-shots $(CURDIR)/bin/shots)
+
+console-cost: ## measure throughput with and without twenty pages and two scrapers
+	@$(call drill,TestCostOfLooking)
+
+console-large: ## time what the console asks for with 5 million entries in a space
+	@$(call drill,TestLargeSpace)
+
+alerts: ## test the alert rules and the dashboard (needs Prometheus)
+	@$(call drill,TestAlerts)
+
+$(BROWSER_TOOLS): $(dir $(BROWSER_TOOLS))package.json
+	cd $(dir $@) && npm install --no-package-lock --no-audit --no-fund --ignore-scripts && touch node_modules
+
+# Always rebuilt: go build tracks what has changed.
+bin/chaos:
+	$(GO) build -o bin/chaos ./cmd/spacegrid
