@@ -113,7 +113,7 @@ func (d *Direct) enter(g GroupID) bool {
 	// The commands of a moving partition must go through the log.
 	solo := l.direct.Load()
 	moves := solo.of != h.fsm.partitions.Load() || h.fsm.moves.tap.Load() != nil
-	if moves || h.serving() != l || writes && (h.backpressure.Load() != nil || h.hotKeys.urgent.Load() > 0) {
+	if moves || h.serving() != l || writes && (h.backpressure.Load() != nil || h.hotKeys.Urgent()) {
 		if writes {
 			h.group.Leave()
 		}

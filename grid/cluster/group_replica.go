@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -33,7 +34,7 @@ type groupReplica struct {
 	hub      followHub
 	callers  waiterRegistry
 	deferred deferredGrants
-	hotKeys  keyQueues
+	hotKeys  *hotkey.Scheduler
 	mover    partitionMover
 	digests  digestWorker
 	verifier replicaVerifier
@@ -76,6 +77,7 @@ func (n *Node) openReplica(g *Group) (*groupReplica, error) {
 		durableLog: n.hasDurableLog(id), fromStore: make(chan struct{}, 1),
 	}
 	h.ctx, h.cancel = context.WithCancel(n.ctx)
+	h.hotKeys = newHotKeyScheduler(h)
 	h.digests.init()
 	h.verifier.init(h)
 	h.fsm = newGroupFSM(id, h.applied, h.restored, h.callers.granted)
@@ -135,7 +137,7 @@ func (h *groupReplica) close() error {
 func (h *groupReplica) end() error {
 	h.cancel()
 	h.lead.Store(nil)
-	h.hotKeys.release(&NotLeaderError{Group: h.id})
+	h.hotKeys.Release(&NotLeaderError{Group: h.id})
 	h.wg.Wait()
 	h.stopFeedingSinks()
 	err := h.group.Close()
@@ -160,7 +162,7 @@ func (h *groupReplica) Following(replica.ServerID, uint64) {
 	h.lead.Store(nil)
 	h.stopFeedingSinks()
 	h.callers.release()
-	h.hotKeys.release(&NotLeaderError{Group: h.id})
+	h.hotKeys.Release(&NotLeaderError{Group: h.id})
 	wake.Signal(h.wake)
 	h.n.roles.Ring()
 }
@@ -261,6 +263,7 @@ type leadership struct {
 	bases     atomic.Pointer[map[space.PartitionID]space.Time]
 	direct    atomic.Pointer[directState] // for callers in this process
 	loadMeter loadMeter
+	hotKeys   hotKeyLeader
 
 	// What follows belongs to the goroutine of the duties.
 	partitions *map[space.PartitionID]*hostedPartition // as regroup has seen them last
@@ -352,7 +355,7 @@ const stampBytes = 3 + 10
 // stampBuffers are where commands wait with their stamps, up to maxStampBuffer bytes of them.
 var stampBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-const maxStampBuffer = 2 * maxBatchBytes
+const maxStampBuffer = 2 * hotkey.MaxBatchBytes
 
 // submit proposes clients' commands in order and returns their outcomes. What they need
 // of the archive is loaded right before them. Those that need more are proposed once

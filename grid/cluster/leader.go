@@ -130,6 +130,7 @@ func (h *groupReplica) takeOver(term uint64) (*leadership, error) {
 	ctx, cancel := context.WithTimeout(h.ctx, takeOverTime)
 	defer cancel()
 	l := &leadership{term: term, stocked: map[replicaPartition]struct{}{}}
+	l.hotKeys = hotKeyLeader{h, l}
 	l.exchange.h, l.exchange.l = h, l
 	bases := map[space.PartitionID]space.Time{}
 	l.bases.Store(&bases)

@@ -112,7 +112,7 @@ func (n *Node) Submit(ctx context.Context, g GroupID, subs []Submission) []Outco
 		if outs[i].Err = h.admit(ctx, l, &subs[i], &c, until); outs[i].Err != nil {
 			continue
 		}
-		h.hotKeys.yield(ctx, subs[i].Partition, c.Ops)
+		h.hotKeys.Yield(ctx, subs[i].Partition, c.Ops)
 		good, places = append(good, subs[i]), append(places, i)
 		if c.Ops[0].Wait > 0 {
 			ids = append(ids, waitingCommand{subs[i].Partition, c.Session, c.Sequence})

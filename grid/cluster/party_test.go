@@ -58,15 +58,8 @@ func (x *queueing) throng(calls int, got *numbers) {
 
 // inLine returns how many calls stand in line, and how many of them have come in parties.
 func (x *queueing) inLine() (all, ushered int) {
-	ls := &x.n.replicaOf(1).hotKeys
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	for _, q := range ls.mu.by[0][0].calls {
-		if all++; q.callback != nil {
-			ushered++
-		}
-	}
-	return all, ushered
+	q := x.n.replicaOf(1).hotKeys.Queues(0)[0]
+	return q.Calls, q.Enqueued
 }
 
 // A crowd comes in parties from LevelParties on, and not before: a member may be of a program that

@@ -1,4 +1,4 @@
-package cluster
+package hotkey
 
 import (
 	"bytes"
@@ -8,20 +8,21 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
 // queuedCall is a call of a handler, which stands in line once it has met others at an entry.
 type queuedCall struct {
 	ctx     context.Context //nolint:containedctx // of the one call
-	call    *Invocation
+	call    *rpc.Invocation
 	number  uint64    // it goes before all who came after it
 	attempt uint8     // of its next command
 	ready   time.Time // it is not run before; zero: at any time
 	state   atomic.Uint32
-	answer  chan Outcome // one slot
+	answer  chan rpc.Outcome // one slot
 	// callback takes the place of answer where no goroutine waits for the call; told says that it was called.
-	callback   func(Outcome)
+	callback   func(rpc.Outcome)
 	calledBack atomic.Bool
 	// searches says that its handler finds entries by a filter.
 	searches atomic.Bool
@@ -45,7 +46,7 @@ func (q *queuedCall) reopen() bool { return q.state.CompareAndSwap(callProposed,
 func (q *queuedCall) abandon() (maybe bool) { return q.state.Swap(callAbandoned) == callProposed }
 
 // finish answers the call, and waits for nobody.
-func (q *queuedCall) finish(out Outcome) {
+func (q *queuedCall) finish(out rpc.Outcome) {
 	if q.callback != nil {
 		if !q.calledBack.Swap(true) {
 			q.callback(out)
@@ -100,44 +101,44 @@ type keyQueue struct {
 	mergedInto *keyQueue
 	closed     bool // it serves nobody any more
 
-	l    *leadership
+	l    Leader
 	wake chan struct{} // somebody has come, or it is over; one slot
 }
 
 func byNumber(a, b *queuedCall) int { return cmp.Compare(a.number, b.number) }
 
 // join puts a call where its number belongs.
-func (ln *keyQueue) join(q *queuedCall) {
-	n := len(ln.calls)
-	if n > 0 && ln.calls[n-1].number > q.number {
-		n, _ = slices.BinarySearchFunc(ln.calls, q, byNumber)
+func (kq *keyQueue) join(q *queuedCall) {
+	n := len(kq.calls)
+	if n > 0 && kq.calls[n-1].number > q.number {
+		n, _ = slices.BinarySearchFunc(kq.calls, q, byNumber)
 	}
-	ln.calls = slices.Insert(ln.calls, n, q)
+	kq.calls = slices.Insert(kq.calls, n, q)
 }
 
 // leave takes a call out; false if it does not stand here.
-func (ln *keyQueue) leave(q *queuedCall) bool {
-	n, found := slices.BinarySearchFunc(ln.calls, q, byNumber)
+func (kq *keyQueue) leave(q *queuedCall) bool {
+	n, found := slices.BinarySearchFunc(kq.calls, q, byNumber)
 	if found {
-		ln.drop(n)
+		kq.drop(n)
 	}
 	return found
 }
 
-func (ln *keyQueue) drop(n int) {
+func (kq *keyQueue) drop(n int) {
 	if n == 0 {
-		ln.calls[0] = nil
-		ln.calls = ln.calls[1:]
+		kq.calls[0] = nil
+		kq.calls = kq.calls[1:]
 		return
 	}
-	ln.calls = slices.Delete(ln.calls, n, n+1)
+	kq.calls = slices.Delete(kq.calls, n, n+1)
 }
 
 // next takes out the first call that may be run by now, or returns nil.
-func (ln *keyQueue) next(now time.Time) *queuedCall {
-	for n, q := range ln.calls {
+func (kq *keyQueue) next(now time.Time) *queuedCall {
+	for n, q := range kq.calls {
 		if !q.ready.After(now) {
-			ln.drop(n)
+			kq.drop(n)
 			return q
 		}
 	}
@@ -145,9 +146,9 @@ func (ln *keyQueue) next(now time.Time) *queuedCall {
 }
 
 // soonest returns how long it is until a call may be run; false if none stands in line.
-func (ln *keyQueue) soonest(now time.Time) (time.Duration, bool) {
+func (kq *keyQueue) soonest(now time.Time) (time.Duration, bool) {
 	wait, some := time.Duration(0), false
-	for _, q := range ln.calls {
+	for _, q := range kq.calls {
 		left := q.ready.Sub(now)
 		if left <= 0 {
 			return 0, true
@@ -160,36 +161,36 @@ func (ln *keyQueue) soonest(now time.Time) (time.Duration, bool) {
 }
 
 // hasKey reports whether the line is that of a key.
-func (ln *keyQueue) hasKey(key []byte) bool {
-	return slices.ContainsFunc(ln.keys, func(k []byte) bool { return bytes.Equal(k, key) })
+func (kq *keyQueue) hasKey(key []byte) bool {
+	return slices.ContainsFunc(kq.keys, func(k []byte) bool { return bytes.Equal(k, key) })
 }
 
 // concerns reports whether somebody who uses an entry has to stand here.
-func (ln *keyQueue) concerns(id space.ID, key []byte) bool {
-	return ln.hasKey(key) || ln.last.has(id, key)
+func (kq *keyQueue) concerns(id space.ID, key []byte) bool {
+	return kq.hasKey(key) || kq.last.has(id, key)
 }
 
 // disturbs reports whether operations would undo the work of a row of the line.
-func (ln *keyQueue) disturbs(ops []space.Op) bool {
+func (kq *keyQueue) disturbs(ops []space.Op) bool {
 	return slices.ContainsFunc(ops, func(o space.Op) bool {
 		switch o.Code {
 		case space.OpCheck, space.OpCheckValue, space.OpCheckMatch, space.OpRead, space.OpReadMatch, space.OpRespond:
 			return false
 		default:
-			return len(o.Key) > 0 && ln.hasKey(o.Key)
+			return len(o.Key) > 0 && kq.hasKey(o.Key)
 		}
 	})
 }
 
 // absorb takes over the calls of a line whose calls use the same entries: beside each other
 // they would only undo each other's work.
-func (ln *keyQueue) absorb(other *keyQueue) {
+func (kq *keyQueue) absorb(other *keyQueue) {
 	for _, key := range other.keys {
-		if !ln.hasKey(key) {
-			ln.keys = append(ln.keys, key)
+		if !kq.hasKey(key) {
+			kq.keys = append(kq.keys, key)
 		}
 	}
-	ln.calls = append(ln.calls, other.calls...)
-	slices.SortFunc(ln.calls, byNumber)
-	other.calls, other.mergedInto, other.closed = nil, ln, true
+	kq.calls = append(kq.calls, other.calls...)
+	slices.SortFunc(kq.calls, byNumber)
+	other.calls, other.mergedInto, other.closed = nil, kq, true
 }

@@ -1,20 +1,21 @@
-package cluster
+package hotkey
 
 import (
 	"context"
 	"fmt"
 	"sync/atomic"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// handlerView is a partition as one run of a handler sees it.
-type handlerView struct {
+// View is a partition as one run of a handler sees it.
+type View struct {
 	ctx context.Context //nolint:containedctx // of the one run that the view is for
-	h   *groupReplica
-	l   *leadership
+	sc  *Scheduler
+	l   Leader
 	q   *queuedCall
-	p   *hostedPartition
+	p   Partition
 	// now is the leader's time on the partition's clock. Entries whose lease has
 	// ended by then are hidden, and hid says that the handler has asked for one.
 	now space.Time
@@ -26,12 +27,10 @@ type handlerView struct {
 	scratch                     []space.Op
 }
 
-var _ View = (*handlerView)(nil)
+func (v *View) Partitions() int { return len(v.sc.cfg.State().Table) }
 
-func (v *handlerView) Partitions() int { return len(v.h.n.control.State().Table) }
-
-func (v *handlerView) Definition(name string) *space.Definition {
-	if def, ok := v.h.n.control.State().Space(name); ok {
+func (v *View) Definition(name string) *space.Definition {
+	if def, ok := v.sc.cfg.State().Space(name); ok {
 		return def
 	}
 	// The partition may know a space that this member has not heard of yet.
@@ -41,15 +40,15 @@ func (v *handlerView) Definition(name string) *space.Definition {
 		}
 	}
 	// A call must not be refused for what this member is the last to hear of.
-	if v.h.n.agree(v.ctx) == nil {
-		if def, ok := v.h.n.control.State().Space(name); ok {
+	if v.sc.cfg.Refresh(v.ctx) == nil {
+		if def, ok := v.sc.cfg.State().Space(name); ok {
 			return def
 		}
 	}
 	return nil
 }
 
-func (v *handlerView) Get(id space.ID, key []byte) (space.Entry, space.Code) {
+func (v *View) Get(id space.ID, key []byte) (space.Entry, space.Code) {
 	if at := v.overlay.get(id, key); at != nil {
 		v.sawOverlay.Store(true)
 		if !at.present {
@@ -60,13 +59,13 @@ func (v *handlerView) Get(id space.ID, key []byte) (space.Entry, space.Code) {
 	}
 	e, code := v.p.Get(id, key)
 	if code == space.CodeArchived {
-		var found Found
-		if err := v.h.readArchived(v.ctx, v.p, &Get{Partition: v.p.ID(), Space: id, Key: key}, &found); err != nil {
+		found, err := v.l.ReadArchived(v.ctx, v.p, id, key)
+		if err != nil {
 			return space.Entry{}, space.CodeArchived
 		}
 		e, code = found.Entry, found.Code
 	}
-	if code == space.OK && past(&e, v.now) {
+	if code == space.OK && e.Deadline != space.Never && e.Deadline <= v.now {
 		v.hid.Store(true)
 		return space.Entry{}, space.CodeNotFound
 	}
@@ -74,17 +73,17 @@ func (v *handlerView) Get(id space.ID, key []byte) (space.Entry, space.Code) {
 }
 
 // Now returns the time of the run on the partition's clock.
-func (v *handlerView) Now() space.Time { return v.now }
+func (v *View) Now() space.Time { return v.now }
 
 // Room returns an empty slice to which the operations of the run may be appended.
-func (v *handlerView) Room() []space.Op { return v.scratch }
+func (v *View) Room() []space.Op { return v.scratch }
 
 // Abandon answers the call while its handler still runs. The Invoker then has to fail with
 // ErrUnavailable, so that nothing is proposed.
-func (v *handlerView) Abandon(err error) { v.q.finish(Outcome{Err: err}) }
+func (v *View) Abandon(err error) { v.q.finish(rpc.Outcome{Err: err}) }
 
 // errNextBatch ends a run that is repeated in the next row.
-var errNextBatch = fmt.Errorf("%w: a search has to wait for the calls before it", ErrUnavailable)
+var errNextBatch = fmt.Errorf("%w: a search has to wait for the calls before it", rpc.ErrUnavailable)
 
 // Search returns at most limit matches, the oldest first. If they are fewer, they were all as
 // of the change seq.
@@ -92,20 +91,20 @@ var errNextBatch = fmt.Errorf("%w: a search has to wait for the calls before it"
 // In a row, everybody who wants some match gets one that those before have left. That there
 // are no more than those found cannot be checked over changes that have no number yet: if
 // the row has a bearing on it, the call begins the next one.
-func (v *handlerView) Search(id space.ID, template, condition []byte, limit int) (found []space.Entry, seq space.Seq, err error) {
+func (v *View) Search(id space.ID, template, condition []byte, limit int) (found []space.Entry, seq space.Seq, err error) {
 	v.q.searches.Store(true)
 	filter, err := space.NewFilter(template, condition)
 	if err == nil {
-		err = v.h.ensureDefined(v.ctx, v.l, v.p, id)
+		err = v.l.EnsureDefined(v.ctx, v.p, id)
 	}
 	if err != nil {
 		return nil, 0, err
 	}
-	q := Match{Space: id, Template: template, Predicate: condition, Limit: limit + v.overlay.count(id), Whole: true}
-	var m Matched
+	q := rpc.Match{Space: id, Template: template, Predicate: condition, Limit: limit + v.overlay.count(id), Whole: true}
+	var m rpc.Matched
 	touched := false
 	for more := true; more; m.Entries = nil {
-		if more, err = v.h.match(v.ctx, v.l, &q, v.p.ID(), maxFoundBytes, &m); err == nil {
+		if more, err = v.l.Match(v.ctx, v.p.ID(), &q, &m); err == nil {
 			err = m.Code.Err()
 		}
 		if err != nil {

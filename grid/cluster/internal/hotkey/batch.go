@@ -1,4 +1,4 @@
-package cluster
+package hotkey
 
 import (
 	"bytes"
@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backoff"
 )
@@ -22,26 +23,26 @@ import (
 // overtakes. Otherwise its calls go back into the line too.
 
 const (
-	// maxBatchCalls and maxBatchBytes bound the calls of a row and their commands, and batchTime how
+	// maxBatchCalls and MaxBatchBytes bound the calls of a row and their commands, and batchTime how
 	// long its handlers may take until it is proposed. More would not raise the throughput,
 	// only the time that the first one waits for its answer.
 	maxBatchCalls = 1024
-	maxBatchBytes = 1 << 20
+	MaxBatchBytes = 1 << 20
 	batchTime     = 5 * time.Millisecond
-	// longBatch is from how many calls on the next row is run while this one is on its way, though
+	// LongBatch is from how many calls on the next row is run while this one is on its way, though
 	// nobody waits in line yet. Shorter ones gain more by sharing a round of the log.
-	longBatch = 128
+	LongBatch = 128
 	// pipelinedBatchTime is batchTime while the row ahead is on its way, and this one has to wait anyway.
-	pipelinedBatchTime = handlerTime / 4
-	// handlerTime is how long a line waits for one handler. Then it goes on without it.
-	handlerTime = 100 * time.Millisecond
+	pipelinedBatchTime = HandlerTime / 4
+	// HandlerTime is how long a line waits for one handler. Then it goes on without it.
+	HandlerTime = 100 * time.Millisecond
 )
 
 // callBatch is the calls of a line that are served together.
 type callBatch struct {
-	h       *groupReplica
+	sc      *Scheduler
 	queue   *keyQueue
-	p       *hostedPartition
+	p       Partition
 	begun   time.Time
 	until   time.Time // commands wait no longer for room
 	overlay writeOverlay
@@ -90,24 +91,24 @@ type executedCall struct {
 
 // serveQueue serves a line until it is over, or until another goroutine has taken over because
 // a handler takes long.
-func (h *groupReplica) serveQueue(ln *keyQueue) {
+func (sc *Scheduler) serveQueue(kq *keyQueue) {
 	var ahead *batchResult
 	var left writeOverlay
 	steady := false // the last row that has ended went through whole
 	calls := 0      // of the last row
-	for ahead != nil || h.hotKeys.await(ln) {
-		p := h.fsm.partition(ln.partition)
+	for ahead != nil || sc.await(kq) {
+		p := kq.l.Partition(kq.partition)
 		if p == nil {
-			h.hotKeys.release(h.notLeader())
+			sc.Release(kq.l.NotLeader())
 			return
 		}
-		if ahead == nil && h.hotKeys.prioritize(ln) {
+		if ahead == nil && sc.prioritize(kq) {
 			// What is on its way already is applied before the row begins.
-			_ = h.tick(h.ctx, ln.l, ln.partition) // if it fails, so will the row
+			_ = kq.l.Tick(sc.ctx, kq.partition) // if it fails, so will the row
 		}
-		r := &callBatch{h: h, queue: ln, p: p, begun: time.Now(), until: h.n.backpressureDeadline(), inFlight: ahead, overlay: left}
+		r := &callBatch{sc: sc, queue: kq, p: p, begun: time.Now(), until: sc.cfg.AdmitDeadline(), inFlight: ahead, overlay: left}
 		r.mu.served = make([]executedCall, 0, calls+calls/4)
-		r.timer = time.AfterFunc(handlerTime, r.takeOver)
+		r.timer = time.AfterFunc(HandlerTime, r.takeOver)
 		if !r.run() {
 			return
 		}
@@ -115,7 +116,7 @@ func (h *groupReplica) serveQueue(ln *keyQueue) {
 		switch {
 		case !r.awaitInFlight():
 			steady = false
-		case steady && (r.cut || len(r.mu.served) >= longBatch) && !r.searched && p.Level() >= space.LevelRows:
+		case steady && (r.cut || len(r.mu.served) >= LongBatch) && !r.searched && p.Level() >= space.LevelRows:
 			ahead, left = r.start(), r.overlay.successor()
 		case len(r.mu.served) > 0 || r.inFlight == nil:
 			steady = r.finish()
@@ -144,7 +145,7 @@ func (r *callBatch) awaitInFlight() bool {
 	}
 	for _, s := range r.mu.served {
 		if s.refused != nil || s.q.reopen() {
-			r.h.hotKeys.requeue(r.queue, s.q, nil)
+			r.sc.requeue(r.queue, s.q, nil)
 		}
 	}
 	return false
@@ -158,7 +159,7 @@ func (r *callBatch) takeOver() {
 	if r.awaitInFlight() {
 		r.finish()
 	}
-	r.h.serveQueue(r.queue)
+	r.sc.serveQueue(r.queue)
 }
 
 // seal ends the row, and reports whether it was the caller who did.
@@ -182,7 +183,7 @@ func (r *callBatch) add(s executedCall, ops []space.Op, now space.Time) bool {
 	}
 	r.mu.served = append(r.mu.served, s)
 	r.bytes += len(s.command)
-	r.full = !r.overlay.add(ops, now, r.h.leaseOf)
+	r.full = !r.overlay.add(ops, now, r.sc.leaseOf)
 	return true
 }
 
@@ -191,10 +192,10 @@ func (r *callBatch) run() bool {
 	var c space.Command
 	at := r.begun
 	for n := 0; !r.full; {
-		if r.cut = n == maxBatchCalls || r.bytes >= maxBatchBytes || r.late(at); r.cut {
+		if r.cut = n == maxBatchCalls || r.bytes >= MaxBatchBytes || r.late(at); r.cut {
 			break
 		}
-		q := r.h.hotKeys.next(r.queue, at)
+		q := r.sc.next(r.queue, at)
 		if q == nil {
 			if !r.awaitCall(at) {
 				break
@@ -203,7 +204,7 @@ func (r *callBatch) run() bool {
 			continue
 		}
 		n++
-		now := r.queue.l.at(r.p.ID(), at)
+		now := r.queue.l.Clock(r.p.ID(), at)
 		s, some := r.serve(q, now, &c)
 		r.searched = r.searched || q.searches.Load()
 		switch {
@@ -211,12 +212,12 @@ func (r *callBatch) run() bool {
 			at = time.Now()
 		case s.refused == nil && !q.reopen():
 			return false // its caller has gone
-		case time.Since(at) < handlerTime/2:
-			r.h.hotKeys.requeue(r.queue, q, nil) // it was not this one that took long
+		case time.Since(at) < HandlerTime/2:
+			r.sc.requeue(r.queue, q, nil) // it was not this one that took long
 			return false
 		default:
-			r.h.log.Warn("a handler takes long: the others do not wait for it", "unit", q.call.Unit, "handler", q.call.Handler, "time", time.Since(at))
-			q.finish(Outcome{Err: errEvicted})
+			r.sc.cfg.Logger.Warn("a handler takes long: the others do not wait for it", "unit", q.call.Unit, "handler", q.call.Handler, "time", time.Since(at))
+			q.finish(rpc.Outcome{Err: errEvicted})
 			return false
 		}
 	}
@@ -252,16 +253,16 @@ func (r *callBatch) late(now time.Time) bool {
 func (r *callBatch) serve(q *queuedCall, now space.Time, c *space.Command) (s executedCall, some bool) {
 	c.Ops = c.Ops[:0]
 	if q.callback != nil && q.ctx.Err() != nil { // nobody is there to take it out of the line
-		q.finish(Outcome{Err: leftQueueError(q)})
+		q.finish(rpc.Outcome{Err: leftQueueError(q)})
 		return s, false
 	}
-	h, l := r.h, r.queue.l
+	sc, l := r.sc, r.queue.l
 	since := r.p.Changelog().Last()
-	v := &handlerView{ctx: q.ctx, h: h, l: l, q: q, p: r.p, now: now, overlay: &r.overlay, scratch: r.ops[:0]}
-	ops, err := h.n.cfg.Handlers.Invoke(q.ctx, q.call, v)
-	if errors.Is(err, errNextBatch) || v.sawOverlayValue.Load() && r.p.Level() < space.LevelRows && !errors.Is(err, ErrUnavailable) {
+	v := &View{ctx: q.ctx, sc: sc, l: l, q: q, p: r.p, now: now, overlay: &r.overlay, scratch: r.ops[:0]}
+	ops, err := sc.cfg.Invoke(q.ctx, q.call, v)
+	if errors.Is(err, errNextBatch) || v.sawOverlayValue.Load() && r.p.Level() < space.LevelRows && !errors.Is(err, rpc.ErrUnavailable) {
 		// There is no check yet for what has no version.
-		h.hotKeys.requeue(r.queue, q, nil)
+		sc.requeue(r.queue, q, nil)
 		r.full = true
 		return s, false
 	}
@@ -269,12 +270,12 @@ func (r *callBatch) serve(q *queuedCall, now space.Time, c *space.Command) (s ex
 	speculative := v.sawOverlay.Load() || v.hid.Load()
 	if err != nil {
 		err = refusal(err)
-		handler, own := errors.AsType[*HandlerError](err)
+		handler, own := errors.AsType[*rpc.HandlerError](err)
 		switch {
 		case dependsOnReads(err) && !q.call.Repeat && (!own || !speculative):
 			return deferRefusal(q, &pendingRefusal{err, ops, since}, speculative)
 		case !own:
-			q.finish(Outcome{Err: err})
+			q.finish(rpc.Outcome{Err: err})
 			return s, false
 		}
 		// What it was refused for may never happen, or be its own earlier effect: the log says.
@@ -282,21 +283,21 @@ func (r *callBatch) serve(q *queuedCall, now space.Time, c *space.Command) (s ex
 	}
 	command := q.command(ops)
 	r.ops, r.encoded = ops, command.Append(r.encoded[:0])
-	sub := Submission{Partition: r.p.ID(), Command: bytes.Clone(r.encoded)}
-	if err := h.admit(q.ctx, l, &sub, c, r.until); err != nil {
+	sub := rpc.Submission{Partition: r.p.ID(), Command: bytes.Clone(r.encoded)}
+	if c.Ops, err = l.Admit(q.ctx, sub, c.Ops, r.until); err != nil {
 		if !q.call.Repeat && malformedCommand(err) {
 			c.Ops = c.Ops[:0]
 			return deferRefusal(q, &pendingRefusal{err, ops, since}, speculative)
 		}
-		q.finish(Outcome{Err: err})
+		q.finish(rpc.Outcome{Err: err})
 		return s, false
 	}
 	return executedCall{q: q, command: sub.Command}, q.propose()
 }
 
 // leaseOf returns the lease that a space grants by itself.
-func (h *groupReplica) leaseOf(id space.ID) time.Duration {
-	if def, ok := h.n.control.State().SpaceByID(id); ok {
+func (sc *Scheduler) leaseOf(id space.ID) time.Duration {
+	if def, ok := sc.cfg.State().SpaceByID(id); ok {
 		return def.Lease
 	}
 	return shortLease - 1 // whoever knows no space cannot tell
@@ -305,33 +306,33 @@ func (h *groupReplica) leaseOf(id space.ID) time.Duration {
 // finish proposes the row and answers its calls. What fails because something else has come
 // in between goes back into the line. It reports whether no command failed.
 func (r *callBatch) finish() (whole bool) {
-	h, l := r.h, r.queue.l
-	h.hotKeys.recordWrites(r.queue, &r.overlay, len(r.mu.served))
-	subs, of := make([]Submission, 0, len(r.mu.served)), make([]executedCall, 0, len(r.mu.served))
+	sc, l := r.sc, r.queue.l
+	sc.recordWrites(r.queue, &r.overlay, len(r.mu.served))
+	subs, of := make([]rpc.Submission, 0, len(r.mu.served)), make([]executedCall, 0, len(r.mu.served))
 	var refused []executedCall
 	for _, s := range r.mu.served {
 		if s.refused != nil {
 			refused = append(refused, s)
 			continue
 		}
-		subs, of = append(subs, Submission{Partition: r.p.ID(), Command: s.command}), append(of, s)
+		subs, of = append(subs, rpc.Submission{Partition: r.p.ID(), Command: s.command}), append(of, s)
 	}
 	refused, retried := r.validateRefusals(refused)
 	var wg sync.WaitGroup
 	if len(refused) > 0 {
 		wg.Go(func() {
-			unsure := h.confirm(h.ctx, l)
-			if h.fsm.partition(r.p.ID()) != r.p {
-				unsure = h.notLeader() // calls may have joined the row after the partition had left
+			unsure := l.Confirm(sc.ctx)
+			if l.Partition(r.p.ID()) != r.p {
+				unsure = l.NotLeader() // calls may have joined the row after the partition had left
 			}
 			for _, s := range refused {
-				s.q.finish(Outcome{Err: cmp.Or(unsure, s.refused.err)})
+				s.q.finish(rpc.Outcome{Err: cmp.Or(unsure, s.refused.err)})
 			}
 		})
 	}
-	stamp := l.now(r.p.ID())
+	stamp := l.Clock(r.p.ID(), time.Now())
 	beaten, whole := len(subs)+retried > 0, retried == 0
-	for i, out := range h.submit(h.ctx, l, subs) {
+	for i, out := range l.Submit(sc.ctx, subs) {
 		q := of[i].q
 		v := decideRetry(out, of[i].command, stamp)
 		whole = whole && out.Err == nil && !space.Aborted(out.Reply)
@@ -340,12 +341,12 @@ func (r *callBatch) finish() (whole bool) {
 			beaten = false
 			q.finish(out)
 		case !q.nextAttempt(v.deduplicated):
-			q.finish(Outcome{Reply: spentReply()})
+			q.finish(rpc.Outcome{Reply: spentReply()})
 		case q.reopen():
 			r.retry(q, v)
 		}
 	}
-	h.hotKeys.served(r.queue, beaten)
+	sc.served(r.queue, beaten)
 	wg.Wait()
 	return whole
 }
@@ -355,5 +356,5 @@ func (r *callBatch) retry(q *queuedCall, v retryDecision) {
 	if v.locked {
 		q.ready = time.Now().Add(backoff.Jittered(lockWait))
 	}
-	r.h.hotKeys.requeue(r.queue, q, v.conflictKey)
+	r.sc.requeue(r.queue, q, v.conflictKey)
 }

@@ -1,4 +1,4 @@
-package cluster
+package hotkey
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backoff"
 )
@@ -17,51 +18,51 @@ import (
 //
 // It runs at once, unless others wait for the entry that the call is routed by. When it
 // has met another call it waits in line behind it: see lines.
-func (h *groupReplica) invoke(ctx context.Context, l *leadership, p *hostedPartition, call *Invocation) ([]byte, error) {
-	q := h.hotKeys.newCall(ctx, call)
+func (sc *Scheduler) Invoke(ctx context.Context, l Leader, p Partition, call *rpc.Invocation) ([]byte, error) {
+	q := sc.newCall(ctx, call)
 	behind := call.Key
-	if !h.hotKeys.exists(l, p.ID(), behind) {
+	if !sc.exists(l, p.ID(), behind) {
 		behind = nil
 	}
-	return h.runCall(l, p, q, behind, false)
+	return sc.runCall(l, p, q, behind, false)
 }
 
 // enqueueCall is invoke without a goroutine that waits, for a call that finds a line: see rpc.Usher.
-func (h *groupReplica) enqueueCall(ctx context.Context, l *leadership, call *Invocation, answer func(Outcome)) bool {
-	p := h.fsm.partition(call.Partition)
-	if p == nil || !h.hotKeys.exists(l, p.ID(), call.Key) {
+func (sc *Scheduler) Enqueue(ctx context.Context, l Leader, call *rpc.Invocation, answer func(rpc.Outcome)) bool {
+	p := l.Partition(call.Partition)
+	if p == nil || !sc.exists(l, p.ID(), call.Key) {
 		return false
 	}
-	q := &queuedCall{ctx: ctx, call: call, number: h.hotKeys.arrivals.Add(1)}
-	q.callback = func(out Outcome) {
+	q := &queuedCall{ctx: ctx, call: call, number: sc.arrivals.Add(1)}
+	q.callback = func(out rpc.Outcome) {
 		if !errors.Is(out.Err, errEvicted) {
 			answer(out)
 			return
 		}
-		alone := &queuedCall{ctx: ctx, call: call, number: q.number, attempt: q.attempt, answer: make(chan Outcome, 1)}
+		alone := &queuedCall{ctx: ctx, call: call, number: q.number, attempt: q.attempt, answer: make(chan rpc.Outcome, 1)}
 		go func() {
-			reply, err := h.runCall(l, p, alone, nil, true)
-			answer(Outcome{Reply: reply, Err: err})
+			reply, err := sc.runCall(l, p, alone, nil, true)
+			answer(rpc.Outcome{Reply: reply, Err: err})
 		}()
 	}
-	if err := h.join(l, p.ID(), call.Key, q); err != nil {
-		q.finish(Outcome{Err: err})
+	if err := sc.join(l, p.ID(), call.Key, q); err != nil {
+		q.finish(rpc.Outcome{Err: err})
 	}
 	return true
 }
 
 // runCall lets a call stand in line behind a key, or without one runs it alone, until it has its answer.
 // passed says that a line has gone on without it.
-func (h *groupReplica) runCall(l *leadership, p *hostedPartition, q *queuedCall, behind []byte, passed bool) ([]byte, error) {
+func (sc *Scheduler) runCall(l Leader, p Partition, q *queuedCall, behind []byte, passed bool) ([]byte, error) {
 	for ; ; passed = true {
 		if behind == nil {
-			reply, met, err := h.invokeAlone(l, p, q, passed)
+			reply, met, err := sc.invokeAlone(l, p, q, passed)
 			if met == nil {
 				return reply, err
 			}
 			behind = met
 		}
-		reply, err := h.waitInQueue(l, p.ID(), behind, q)
+		reply, err := sc.waitInQueue(l, p.ID(), behind, q)
 		if !errors.Is(err, errEvicted) {
 			return reply, err
 		}
@@ -71,19 +72,19 @@ func (h *groupReplica) runCall(l *leadership, p *hostedPartition, q *queuedCall,
 
 // invokeAlone runs a call by itself. If it meets another one it returns the key to wait
 // behind, but if its line has passed it over it tries again until its time is up.
-func (h *groupReplica) invokeAlone(l *leadership, p *hostedPartition, q *queuedCall, passed bool) (reply, behind []byte, err error) {
+func (sc *Scheduler) invokeAlone(l Leader, p Partition, q *queuedCall, passed bool) (reply, behind []byte, err error) {
 	ctx := q.ctx
 	for {
-		out, v := h.runAlone(l, p, q, passed)
+		out, v := sc.runAlone(l, p, q, passed)
 		switch {
 		case v.final:
 			return out.Reply, nil, out.Err
 		case v.queue != nil:
 			return nil, v.queue, nil
 		case v.locked && !backoff.Pause(ctx, lockWait):
-			return nil, nil, fmt.Errorf("%w: %w", ErrUnavailable, space.CodeLocked.Err())
+			return nil, nil, fmt.Errorf("%w: %w", rpc.ErrUnavailable, space.CodeLocked.Err())
 		case ctx.Err() != nil:
-			return nil, nil, fmt.Errorf("%w: others change what the handler reads before it is done: %w", ErrUnavailable, context.Cause(ctx))
+			return nil, nil, fmt.Errorf("%w: others change what the handler reads before it is done: %w", rpc.ErrUnavailable, context.Cause(ctx))
 		case !v.locked && !passed:
 			if len(v.conflictKey) == 0 || q.searches.Load() {
 				// What a search finds is another entry each time.
@@ -99,52 +100,51 @@ func (h *groupReplica) invokeAlone(l *leadership, p *hostedPartition, q *queuedC
 // A refusal on the call's first sending needs no command: see pendingRefusal. But when an
 // earlier sending may have taken effect, the handler sees that effect and may refuse because of
 // it. Then the refusal is proposed like a transaction, and the earlier answer wins if there is one.
-func (h *groupReplica) runAlone(l *leadership, p *hostedPartition, q *queuedCall, passed bool) (Outcome, retryDecision) {
+func (sc *Scheduler) runAlone(l Leader, p Partition, q *queuedCall, passed bool) (rpc.Outcome, retryDecision) {
 	ctx, call, since := q.ctx, q.call, p.Changelog().Last()
-	ops, err := h.handleAsync(l, p, q)
+	ops, err := sc.handleAsync(l, p, q)
 	if err != nil {
 		if abandoned, ok := errors.AsType[abandonedError](err); ok {
-			return Outcome{Err: abandoned.error}, retryDecision{final: true}
+			return rpc.Outcome{Err: abandoned.error}, retryDecision{final: true}
 		}
-		handler, own := errors.AsType[*HandlerError](err)
+		handler, own := errors.AsType[*rpc.HandlerError](err)
 		switch {
 		case !call.Repeat && dependsOnReads(err):
-			return h.refuseAlone(ctx, l, p, &pendingRefusal{err, checks(ops), since})
+			return sc.refuseAlone(ctx, l, p, &pendingRefusal{err, checks(ops), since})
 		case !own:
-			return Outcome{Err: err}, retryDecision{final: true}
+			return rpc.Outcome{Err: err}, retryDecision{final: true}
 		}
 		ops = respondRefusal(ops, handler)
 	}
 	if !passed {
-		if behind := h.hotKeys.queueKeyFor(l, p.ID(), ops); behind != nil {
-			return Outcome{}, retryDecision{queue: behind}
+		if behind := sc.queueKeyFor(l, p.ID(), ops); behind != nil {
+			return rpc.Outcome{}, retryDecision{queue: behind}
 		}
 	}
 	c := q.command(ops)
-	sub := Submission{Partition: call.Partition, Command: c.Append(nil)}
-	var scratch space.Command
-	if err := h.admit(ctx, l, &sub, &scratch, h.n.backpressureDeadline()); err != nil {
+	sub := rpc.Submission{Partition: call.Partition, Command: c.Append(nil)}
+	if _, err := l.Admit(ctx, sub, nil, sc.cfg.AdmitDeadline()); err != nil {
 		if !call.Repeat && malformedCommand(err) {
-			return h.refuseAlone(ctx, l, p, &pendingRefusal{err, checks(ops), since})
+			return sc.refuseAlone(ctx, l, p, &pendingRefusal{err, checks(ops), since})
 		}
-		return Outcome{Err: err}, retryDecision{final: true}
+		return rpc.Outcome{Err: err}, retryDecision{final: true}
 	}
-	stamp := l.now(p.ID())
-	out := h.submit(ctx, l, []Submission{sub})[0]
+	stamp := l.Clock(p.ID(), time.Now())
+	out := l.Submit(ctx, []rpc.Submission{sub})[0]
 	v := decideRetry(out, sub.Command, stamp)
 	if !v.final && !q.nextAttempt(v.deduplicated) {
-		return Outcome{Reply: spentReply()}, retryDecision{final: true}
+		return rpc.Outcome{Reply: spentReply()}, retryDecision{final: true}
 	}
 	return out, v
 }
 
 // respondRefusal returns what says in the log that a handler refuses, over what it has read.
-func respondRefusal(ops []space.Op, refused *HandlerError) []space.Op {
+func respondRefusal(ops []space.Op, refused *rpc.HandlerError) []space.Op {
 	ops = checks(ops)
 	if refused.Code != "" {
 		ops = append(ops, space.Op{Code: space.OpRespond, Value: []byte(refused.Code)})
 	}
-	return append(ops, space.Op{Code: space.OpRespond, Value: []byte(refused.Message), Limit: Refused})
+	return append(ops, space.Op{Code: space.OpRespond, Value: []byte(refused.Message), Limit: rpc.Refused})
 }
 
 // retryDecision is what an outcome means for a call.
@@ -157,7 +157,7 @@ type retryDecision struct {
 }
 
 // decideRetry looks at what became of a command that was proposed at a time of the partition's clock.
-func decideRetry(out Outcome, command []byte, stamp space.Time) retryDecision {
+func decideRetry(out rpc.Outcome, command []byte, stamp space.Time) retryDecision {
 	if out.Err != nil || !space.Aborted(out.Reply) {
 		return retryDecision{final: true}
 	}
@@ -189,12 +189,12 @@ func spentReply() []byte {
 
 // handleAsync is handle on another goroutine: a handler that does not return keeps neither
 // its caller nor the member from going on.
-func (h *groupReplica) handleAsync(l *leadership, p *hostedPartition, q *queuedCall) ([]space.Op, error) {
+func (sc *Scheduler) handleAsync(l Leader, p Partition, q *queuedCall) ([]space.Op, error) {
 	var ops []space.Op
 	go func() {
 		var err error
-		ops, err = h.handle(l, p, q)
-		q.finish(Outcome{Reply: []byte{}, Err: err})
+		ops, err = sc.handle(l, p, q)
+		q.finish(rpc.Outcome{Reply: []byte{}, Err: err})
 	}()
 	select {
 	case out := <-q.answer:
@@ -203,9 +203,9 @@ func (h *groupReplica) handleAsync(l *leadership, p *hostedPartition, q *queuedC
 		}
 		return ops, out.Err
 	case <-q.ctx.Done():
-		return nil, fmt.Errorf("%w: the handler has not returned: %w", ErrUnavailable, context.Cause(q.ctx))
-	case <-h.ctx.Done():
-		return nil, &NotLeaderError{Group: h.id}
+		return nil, fmt.Errorf("%w: the handler has not returned: %w", rpc.ErrUnavailable, context.Cause(q.ctx))
+	case <-sc.ctx.Done():
+		return nil, &rpc.NotLeaderError{Group: sc.cfg.Group}
 	}
 }
 
@@ -216,15 +216,15 @@ type abandonedError struct{ error }
 // from the handler counts only when the log says so too, and the entry may have
 // had its lease renewed on the way there. A transaction needs no such care: it
 // is stamped later than the handler's view.
-func (h *groupReplica) handle(l *leadership, p *hostedPartition, q *queuedCall) ([]space.Op, error) {
+func (sc *Scheduler) handle(l Leader, p Partition, q *queuedCall) ([]space.Op, error) {
 	ctx, call := q.ctx, q.call
-	v := &handlerView{ctx: ctx, h: h, l: l, q: q, p: p, now: l.now(p.ID())}
-	ops, err := h.n.cfg.Handlers.Invoke(ctx, call, v)
-	if err != nil && v.hid.Load() && !errors.Is(err, ErrUnavailable) {
-		if err := h.tick(ctx, l, p.ID()); err != nil {
+	v := &View{ctx: ctx, sc: sc, l: l, q: q, p: p, now: l.Clock(p.ID(), time.Now())}
+	ops, err := sc.cfg.Invoke(ctx, call, v)
+	if err != nil && v.hid.Load() && !errors.Is(err, rpc.ErrUnavailable) {
+		if err := l.Tick(ctx, p.ID()); err != nil {
 			return nil, err
 		}
-		ops, err = h.n.cfg.Handlers.Invoke(ctx, call, v)
+		ops, err = sc.cfg.Invoke(ctx, call, v)
 	}
 	if err != nil {
 		return ops, refusal(err)
@@ -245,12 +245,12 @@ const lockWait = 20 * time.Millisecond
 
 // refusal turns an error of an Invoker into one of a Service.
 func refusal(err error) error {
-	var handler *HandlerError
+	var handler *rpc.HandlerError
 	var refused *space.Error
 	switch {
-	case errors.Is(err, ErrUnknownHandler), errors.Is(err, ErrUnavailable), errors.Is(err, ErrOverloaded),
+	case errors.Is(err, rpc.ErrUnknownHandler), errors.Is(err, rpc.ErrUnavailable), errors.Is(err, rpc.ErrOverloaded),
 		errors.As(err, &handler), errors.As(err, &refused):
 		return err
 	}
-	return &HandlerError{Message: err.Error()}
+	return &rpc.HandlerError{Message: err.Error()}
 }

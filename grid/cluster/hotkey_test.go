@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -202,7 +203,7 @@ func queueingAt(t *testing.T, leader *Node, c *turnstile) *queueing {
 			t.Errorf("the first call: %d, %v", n, err)
 		}
 	})
-	if len(x.n.replicaOf(1).hotKeys.mu.by[0]) != 1 {
+	if len(x.n.replicaOf(1).hotKeys.Queues(0)) != 1 {
 		t.Fatal("there is no line")
 	}
 	return x
@@ -290,16 +291,15 @@ func TestWhoStandsInLineIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newQueueing(t, &turnstile{})
 		h := x.n.replicaOf(1)
-		q := h.hotKeys.newCall(t.Context(), &Invocation{Key: []byte("hot")})
 		start := time.Now()
 		x.wg.Go(func() {
-			_, err := h.waitInQueue(h.serving(), 0, q.call.Key, q)
+			_, err := h.invoke(t.Context(), h.serving(), h.fsm.partition(0), &Invocation{Key: []byte("hot")})
 			if !errors.As(err, new(*NotLeaderError)) || time.Since(start) != 0 {
 				t.Errorf("after %v: %v", time.Since(start), err)
 			}
 		})
 		synctest.Wait()
-		h.hotKeys.release(&NotLeaderError{Group: 1})
+		h.hotKeys.Release(&NotLeaderError{Group: 1})
 		x.wg.Wait()
 	})
 }
@@ -351,7 +351,7 @@ func TestASlowHandlerIsPassedOver(t *testing.T) {
 		x := newQueueing(t, c)
 		start := time.Now()
 		x.come(t.Context(), "", func(n int, err error) {
-			if n != 2 || err != nil || time.Since(start) > held50+handlerTime {
+			if n != 2 || err != nil || time.Since(start) > held50+hotkey.HandlerTime {
 				t.Errorf("the one before it: %d, %v, after %v", n, err, time.Since(start))
 			}
 		})
@@ -362,7 +362,7 @@ func TestASlowHandlerIsPassedOver(t *testing.T) {
 		})
 		for i := range 100 {
 			x.come(t.Context(), "", func(n int, err error) {
-				if n != i+3 || err != nil || time.Since(start) > held50+handlerTime {
+				if n != i+3 || err != nil || time.Since(start) > held50+hotkey.HandlerTime {
 					t.Errorf("number %d behind it: %d, %v, after %v", i, n, err, time.Since(start))
 				}
 			})

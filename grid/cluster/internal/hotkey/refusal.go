@@ -1,10 +1,11 @@
-package cluster
+package hotkey
 
 import (
 	"context"
 	"errors"
 	"slices"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -21,7 +22,7 @@ type pendingRefusal struct {
 }
 
 // validate returns what is to become of the call. Nothing may be applied meanwhile.
-func (r *pendingRefusal) validate(p *hostedPartition) retryDecision {
+func (r *pendingRefusal) validate(p Partition) retryDecision {
 	switch failed, code := p.Recheck(r.since, r.checks); code {
 	case space.OK:
 		return retryDecision{final: true}
@@ -35,7 +36,7 @@ func (r *pendingRefusal) validate(p *hostedPartition) retryDecision {
 // dependsOnReads reports whether an error of an Invoker is an answer to the call, and so may have
 // come of what the handler read. Other errors say that the handler could not be run.
 func dependsOnReads(err error) bool {
-	_, own := errors.AsType[*HandlerError](err)
+	_, own := errors.AsType[*rpc.HandlerError](err)
 	_, refused := errors.AsType[*space.Error](err)
 	return own || refused
 }
@@ -46,33 +47,19 @@ func malformedCommand(err error) bool {
 	return errors.Is(err, space.ErrInvalid) || errors.Is(err, space.ErrTooLarge)
 }
 
-// inspectPartition runs fn while nothing is applied, unless p has left this replica.
-func (h *groupReplica) inspectPartition(ctx context.Context, p *hostedPartition, fn func()) error {
-	here := false
-	err := h.inspect(ctx, func() {
-		if here = h.fsm.partition(p.ID()) == p; here {
-			fn()
-		}
-	})
-	if err == nil && !here {
-		return h.notLeader()
-	}
-	return err
-}
-
 // refuseAlone validates and confirms the refusal of a call that is in no queue.
-func (h *groupReplica) refuseAlone(ctx context.Context, l *leadership, p *hostedPartition, r *pendingRefusal) (Outcome, retryDecision) {
+func (sc *Scheduler) refuseAlone(ctx context.Context, l Leader, p Partition, r *pendingRefusal) (rpc.Outcome, retryDecision) {
 	v := retryDecision{final: true}
 	var err error
 	if len(r.checks) > 0 {
-		err = h.inspectPartition(ctx, p, func() { v = r.validate(p) })
+		err = l.Inspect(ctx, p, func() { v = r.validate(p) })
 	}
 	if err == nil && v.final {
-		if err = h.confirm(ctx, l); err == nil {
+		if err = l.Confirm(ctx); err == nil {
 			err = r.err
 		}
 	}
-	return Outcome{Err: err}, v
+	return rpc.Outcome{Err: err}, v
 }
 
 // deferRefusal returns what row.serve does for a refusal, whose checks are still the row's scratch.
@@ -80,7 +67,7 @@ func (h *groupReplica) refuseAlone(ctx context.Context, l *leadership, p *hosted
 // its call is run again outside of the queue.
 func deferRefusal(q *queuedCall, r *pendingRefusal, speculative bool) (s executedCall, some bool) {
 	if speculative {
-		q.finish(Outcome{Err: errEvicted})
+		q.finish(rpc.Outcome{Err: errEvicted})
 		return s, false
 	}
 	r.checks = slices.Clone(checks(r.checks))
@@ -94,7 +81,7 @@ func (r *callBatch) validateRefusals(refused []executedCall) (valid []executedCa
 		return nil, 0
 	}
 	verdicts := make([]retryDecision, len(refused))
-	err := r.h.inspectPartition(r.h.ctx, r.p, func() {
+	err := r.queue.l.Inspect(r.sc.ctx, r.p, func() {
 		for i, s := range refused {
 			verdicts[i] = s.refused.validate(r.p)
 		}
@@ -103,11 +90,11 @@ func (r *callBatch) validateRefusals(refused []executedCall) (valid []executedCa
 	for i, s := range refused {
 		switch {
 		case err != nil:
-			s.q.finish(Outcome{Err: err})
+			s.q.finish(rpc.Outcome{Err: err})
 		case verdicts[i].final:
 			valid = append(valid, s)
 		case s.q.ctx.Err() != nil:
-			s.q.finish(Outcome{Err: leftQueueError(s.q)})
+			s.q.finish(rpc.Outcome{Err: leftQueueError(s.q)})
 		default:
 			r.retry(s.q, verdicts[i])
 			retried++

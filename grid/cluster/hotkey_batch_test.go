@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -68,7 +69,7 @@ func TestLatecomersAreRunBehindALongRow(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		for range longBatch {
+		for range hotkey.LongBatch {
 			x.come(t.Context(), "", answered)
 		}
 		time.Sleep(held50 + 3*way) // the first row is back, and theirs has reached the followers
@@ -77,7 +78,7 @@ func TestLatecomersAreRunBehindALongRow(t *testing.T) {
 		got.mu.Lock()
 		answers := len(got.got)
 		got.mu.Unlock()
-		if before != longBatch+2 || c.runs.Load() != before+1 || answers != 1 {
+		if before != hotkey.LongBatch+2 || c.runs.Load() != before+1 || answers != 1 {
 			t.Errorf("%d runs before the latecomer and %d with it, %d answers", before, c.runs.Load(), answers)
 		}
 		x.wg.Wait()

@@ -1,0 +1,94 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+var _ View = (*hotkey.View)(nil)
+
+// newHotKeyScheduler returns the scheduler for the handler calls of a replica.
+func newHotKeyScheduler(h *groupReplica) *hotkey.Scheduler {
+	n := h.n
+	return hotkey.NewScheduler(h.ctx, hotkey.Config{
+		Group: h.id, Logger: h.log, State: n.control.State, Refresh: n.agree, AdmitDeadline: n.backpressureDeadline,
+		Invoke: func(ctx context.Context, call *Invocation, v *hotkey.View) ([]space.Op, error) {
+			return n.cfg.Handlers.Invoke(ctx, call, v)
+		},
+	})
+}
+
+// invoke runs a handler call and returns the reply of its command. See [hotkey.Scheduler.Invoke].
+func (h *groupReplica) invoke(ctx context.Context, l *leadership, p *hostedPartition, call *Invocation) ([]byte, error) {
+	return h.hotKeys.Invoke(ctx, &l.hotKeys, p, call)
+}
+
+// enqueueCall queues a handler call without blocking. See [hotkey.Scheduler.Enqueue].
+func (h *groupReplica) enqueueCall(ctx context.Context, l *leadership, call *Invocation, answer func(Outcome)) bool {
+	return h.hotKeys.Enqueue(ctx, &l.hotKeys, call, answer)
+}
+
+// hotKeyLeader implements [hotkey.Leader] for one term of a replica. It is a field of the leadership,
+// so its address identifies the term and a call need not allocate one.
+type hotKeyLeader struct {
+	h *groupReplica
+	l *leadership
+}
+
+func (x *hotKeyLeader) Serving() bool { return x.h.serving() == x.l }
+
+func (x *hotKeyLeader) NotLeader() error { return x.h.notLeader() }
+
+func (x *hotKeyLeader) Partition(id space.PartitionID) hotkey.Partition {
+	if p := x.h.fsm.partition(id); p != nil {
+		return p
+	}
+	return nil // a nil pointer would make a non-nil interface
+}
+
+func (x *hotKeyLeader) Clock(id space.PartitionID, now time.Time) space.Time { return x.l.at(id, now) }
+
+func (x *hotKeyLeader) Admit(ctx context.Context, sub Submission, scratch []space.Op, until time.Time) ([]space.Op, error) {
+	c := space.Command{Ops: scratch}
+	err := x.h.admit(ctx, x.l, &sub, &c, until)
+	return c.Ops, err
+}
+
+func (x *hotKeyLeader) Submit(ctx context.Context, subs []Submission) []Outcome {
+	return x.h.submit(ctx, x.l, subs)
+}
+
+func (x *hotKeyLeader) Confirm(ctx context.Context) error { return x.h.confirm(ctx, x.l) }
+
+func (x *hotKeyLeader) Tick(ctx context.Context, id space.PartitionID) error {
+	return x.h.tick(ctx, x.l, id)
+}
+
+func (x *hotKeyLeader) Inspect(ctx context.Context, p hotkey.Partition, fn func()) error {
+	here := false
+	err := x.h.inspect(ctx, func() {
+		if here = x.Partition(p.ID()) == p; here {
+			fn()
+		}
+	})
+	if err == nil && !here {
+		return x.h.notLeader()
+	}
+	return err
+}
+
+func (x *hotKeyLeader) ReadArchived(ctx context.Context, p hotkey.Partition, id space.ID, key []byte) (found Found, err error) {
+	err = x.h.readArchived(ctx, p.(*hostedPartition), &Get{Partition: p.ID(), Space: id, Key: key}, &found)
+	return found, err
+}
+
+func (x *hotKeyLeader) EnsureDefined(ctx context.Context, p hotkey.Partition, id space.ID) error {
+	return x.h.ensureDefined(ctx, x.l, p.(*hostedPartition), id)
+}
+
+func (x *hotKeyLeader) Match(ctx context.Context, id space.PartitionID, q *Match, m *Matched) (more bool, err error) {
+	return x.h.match(ctx, x.l, q, id, maxFoundBytes, m)
+}

@@ -1,0 +1,72 @@
+package hotkey
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// Config is what a [Scheduler] needs from its member. All fields are required.
+type Config struct {
+	Group  control.GroupID
+	Logger *slog.Logger
+	// Invoke runs a handler once against v and returns the operations of its transaction. If the
+	// handler fails, Invoke returns the error together with the checks of what the handler read.
+	Invoke func(ctx context.Context, call *rpc.Invocation, v *View) ([]space.Op, error)
+	// State returns the member's copy of the control state.
+	State func() *control.State
+	// Refresh blocks until that copy has caught up with the control group.
+	Refresh func(ctx context.Context) error
+	// AdmitDeadline returns until when a command that arrives now may wait under backpressure.
+	AdmitDeadline func() time.Time
+}
+
+// Leader is one leadership term of a replica. Values must be comparable, and equal only for the
+// same term: a queue belongs to the term in which it was created.
+type Leader interface {
+	Reader
+	// Serving reports whether the replica still serves in this term.
+	Serving() bool
+	// NotLeader returns the error that redirects a caller to the current leader.
+	NotLeader() error
+	// Partition returns a partition of the group, or nil if it is not served here.
+	Partition(id space.PartitionID) Partition
+	// Clock converts a local time to the partition's clock.
+	Clock(id space.PartitionID, now time.Time) space.Time
+	// Admit validates a command and waits under backpressure, no longer than until. It returns the
+	// command's operations, decoded into scratch.
+	Admit(ctx context.Context, sub rpc.Submission, scratch []space.Op, until time.Time) ([]space.Op, error)
+	// Submit proposes commands in order and waits for their outcomes.
+	Submit(ctx context.Context, subs []rpc.Submission) []rpc.Outcome
+	// Confirm checks that earlier reads are in the log and that a quorum still follows this leader.
+	Confirm(ctx context.Context) error
+	// Tick advances the partition's clock through the log and waits until that is applied.
+	Tick(ctx context.Context, id space.PartitionID) error
+}
+
+// Reader is the part of a [Leader] that reads partitions.
+type Reader interface {
+	// Inspect runs fn while no command is being applied. It fails if p has left the replica.
+	Inspect(ctx context.Context, p Partition, fn func()) error
+	// ReadArchived looks up an entry that is not in memory.
+	ReadArchived(ctx context.Context, p Partition, id space.ID, key []byte) (rpc.Found, error)
+	// EnsureDefined gives p the definition of a space if it lacks it.
+	EnsureDefined(ctx context.Context, p Partition, id space.ID) error
+	// Match appends one page of matches to m and reports whether there are more.
+	Match(ctx context.Context, id space.PartitionID, q *rpc.Match, m *rpc.Matched) (more bool, err error)
+}
+
+// Partition is the part of [space.Partition] that this package reads. Values are compared to detect
+// that a partition has moved away or was replaced by a snapshot.
+type Partition interface {
+	ID() space.PartitionID
+	Level() space.Level
+	Definitions() []space.Definition
+	Changelog() *space.Changelog
+	Get(id space.ID, key []byte) (space.Entry, space.Code)
+	Recheck(since space.Seq, checks []space.Op) (failed int, code space.Code)
+}
