@@ -45,6 +45,36 @@ const (
 	maxLookupBytes = 1 << 20
 )
 
+// archiver moves entries of spaces with a memory limit between memory and the archive, which is the
+// stores of the group's members. Any replica reads archived entries through it. The leader also evicts
+// entries (archive_evict.go) and loads them back (archive_refill.go).
+type archiver struct {
+	*raftGroup
+	member   storeClient
+	name     MemberID // of this member
+	hasStore bool     // this member has a store
+	recency  accessTracker
+
+	// The remaining fields belong to the leader's goroutine and last for one term; see beginTerm.
+	clockHands map[clockHand]uint64 // where the next eviction scan starts
+	refills    map[clockHand]refillScan
+	stocked    map[replicaPartition]struct{} // the stores that are known to hold the archived entries
+}
+
+// storeClient is how an archiver reaches the stores of this member and of others.
+type storeClient interface {
+	lookup(ctx context.Context, m MemberID, gets []Get) ([]Found, space.Position, error)
+	browse(ctx context.Context, m MemberID, q *Browse) (Browsed, space.Position, error)
+	report(g GroupID) []space.Watermark
+	call(ctx context.Context, to MemberID, kind uint8, body []byte) ([]byte, error)
+	seemsAlive(m MemberID) bool
+}
+
+// beginTerm resets the leader's state when this replica takes over.
+func (a *archiver) beginTerm() {
+	a.clockHands, a.refills, a.stocked = map[clockHand]uint64{}, map[clockHand]refillScan{}, map[replicaPartition]struct{}{}
+}
+
 // lookup asks a member's store.
 func (n *Node) lookup(ctx context.Context, m MemberID, gets []Get) ([]Found, space.Position, error) {
 	if m == n.name {
@@ -88,15 +118,15 @@ var errAlone = errors.New("there is no other store")
 
 // stores returns the members whose stores follow the group, this one first, and last those of
 // the group that a partition has just come from.
-func (h *groupReplica) stores(p space.PartitionID) []MemberID {
-	all := []MemberID{h.n.name}
-	for _, m := range h.group.Status().Members {
-		if id := MemberID(m.ID.Member); id != h.n.name {
+func (a *archiver) stores(p space.PartitionID) []MemberID {
+	all := []MemberID{a.name}
+	for _, m := range a.group.Status().Members {
+		if id := MemberID(m.ID.Member); id != a.name {
 			all = append(all, id)
 		}
 	}
-	s := h.n.control.State()
-	if mv, ok := control.ScaleOf(s).MoveOf(h.id); ok && mv.Partition == p {
+	s := a.control.State()
+	if mv, ok := control.ScaleOf(s).MoveOf(a.id); ok && mv.Partition == p {
 		for _, r := range s.Groups[mv.From-1].Replicas {
 			if !slices.Contains(all, r.Member) {
 				all = append(all, r.Member)
@@ -115,9 +145,9 @@ func (c *hostedPartition) covers(at space.Position) (space.Seq, bool) {
 // fetch asks the stores for entries of one space of a partition, until one answers that
 // has come as far as the partition asks, and returns how far that is. The answer may be
 // to the first gets only.
-func (h *groupReplica) fetch(ctx context.Context, p *hostedPartition, gets []Get) (found []Found, at space.Seq, err error) {
-	at, err = h.askStores(ctx, p, func() space.Seq { return p.ArchivedAt(gets[0].Space) }, func(ctx context.Context, m MemberID) (at space.Position, err error) {
-		found, at, err = h.n.lookup(ctx, m, gets)
+func (a *archiver) fetch(ctx context.Context, p *hostedPartition, gets []Get) (found []Found, at space.Seq, err error) {
+	at, err = a.askStores(ctx, p, func() space.Seq { return p.ArchivedAt(gets[0].Space) }, func(ctx context.Context, m MemberID) (at space.Position, err error) {
+		found, at, err = a.member.lookup(ctx, m, gets)
 		return at, err
 	})
 	return found, at, err
@@ -125,16 +155,16 @@ func (h *groupReplica) fetch(ctx context.Context, p *hostedPartition, gets []Get
 
 // askStores asks one store after the other, until one answers that has come as far as
 // need says, which runs while nothing is applied, and returns how far that one is.
-func (h *groupReplica) askStores(ctx context.Context, p *hostedPartition, need func() space.Seq, ask func(context.Context, MemberID) (space.Position, error)) (space.Seq, error) {
+func (a *archiver) askStores(ctx context.Context, p *hostedPartition, need func() space.Seq, ask func(context.Context, MemberID) (space.Position, error)) (space.Seq, error) {
 	ctx, cancel := context.WithTimeout(ctx, archiveTime)
 	defer cancel()
 	reason := errBehind
 	for {
 		var least space.Seq
-		if err := h.group.Inspect(ctx, func() { least = need() }); err != nil {
+		if err := a.group.Inspect(ctx, func() { least = need() }); err != nil {
 			return 0, fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(err))
 		}
-		for _, m := range h.stores(p.ID()) {
+		for _, m := range a.stores(p.ID()) {
 			at, err := ask(ctx, m)
 			if err != nil {
 				reason = err
@@ -149,9 +179,9 @@ func (h *groupReplica) askStores(ctx context.Context, p *hostedPartition, need f
 }
 
 // readArchived finds an entry that is not in memory.
-func (h *groupReplica) readArchived(ctx context.Context, p *hostedPartition, get *Get, found *Found) error {
+func (a *archiver) readArchived(ctx context.Context, p *hostedPartition, get *Get, found *Found) error {
 	archived := false
-	err := h.group.Inspect(ctx, func() {
+	err := a.group.Inspect(ctx, func() {
 		if archived = p.Archived(get.Space, get.Key); !archived {
 			found.Entry, found.Code = p.Get(get.Space, get.Key)
 		}
@@ -165,12 +195,12 @@ func (h *groupReplica) readArchived(ctx context.Context, p *hostedPartition, get
 		}
 		return nil
 	}
-	stored, _, err := h.fetch(ctx, p, []Get{*get})
+	stored, _, err := a.fetch(ctx, p, []Get{*get})
 	if err != nil {
 		return err
 	}
 	*found = stored[0]
-	h.recency.missed(get, found.Code == space.OK)
+	a.recency.missed(get, found.Code == space.OK)
 	return nil
 }
 
@@ -196,21 +226,21 @@ func (c *hostedPartition) unknown(ops []space.Op) map[space.ID][]Get {
 // loads returns the commands that bring back what others need, as far as this member's
 // store has it now. Whether that is far enough Apply decides: where it is not, the commands
 // that need it are refused, and it is waited for.
-func (h *groupReplica) loads(ctx context.Context, subs []Submission) []Submission {
+func (a *archiver) loads(ctx context.Context, subs []Submission) []Submission {
 	var loads []Submission
 	var c space.Command
 	for i := range subs {
-		p := h.fsm.partition(subs[i].Partition)
+		p := a.fsm.partition(subs[i].Partition)
 		if p == nil || !p.Archives() || space.DecodeCommand(&c, subs[i].Command) != nil {
 			continue
 		}
 		for id, gets := range p.unknown(c.Ops) {
-			found, at, err := h.n.lookup(ctx, h.n.name, gets)
+			found, at, err := a.member.lookup(ctx, a.name, gets)
 			if err != nil {
 				continue
 			}
 			if seq, ok := p.covers(at); ok {
-				load := h.loadCommand(id, seq, gets, found)
+				load := a.loadCommand(id, seq, gets, found)
 				loads = append(loads, Submission{Partition: p.ID(), Command: load.Append(nil)})
 			}
 		}
@@ -219,23 +249,23 @@ func (h *groupReplica) loads(ctx context.Context, subs []Submission) []Submissio
 }
 
 // loadCommand returns the command that brings back what a store has found.
-func (h *groupReplica) loadCommand(id space.ID, at space.Seq, gets []Get, found []Found) space.Command {
+func (a *archiver) loadCommand(id space.ID, at space.Seq, gets []Get, found []Found) space.Command {
 	stored := make([]space.Stored, len(found))
 	for i := range found {
 		stored[i] = space.Stored{Key: gets[i].Key, Found: found[i].Code == space.OK, Entry: found[i].Entry}
 	}
-	h.recency.used(gets[:len(found)]) // they are not to go before they are needed
+	a.recency.used(gets[:len(found)]) // they are not to go before they are needed
 	return space.LoadCommand(id, at, stored)
 }
 
 // loadFrom brings what the stores have under keys of one space back into memory.
-func (h *groupReplica) loadFrom(ctx context.Context, l *leadership, p *hostedPartition, gets []Get) error {
+func (a *archiver) loadFrom(ctx context.Context, l *leadership, p *hostedPartition, gets []Get) error {
 	for len(gets) > 0 {
-		load, left, err := h.fetchLoad(ctx, p, gets)
+		load, left, err := a.fetchLoad(ctx, p, gets)
 		if err != nil {
 			return err
 		}
-		out := h.propose(ctx, l, []Submission{load})[0]
+		out := a.propose(ctx, l, []Submission{load})[0]
 		if out.Err != nil {
 			// Loading is no effect of the command that needs it.
 			return fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(out.Err))
@@ -256,28 +286,28 @@ func (h *groupReplica) loadFrom(ctx context.Context, l *leadership, p *hostedPar
 
 // fetchLoad returns the command that brings back what the stores have under the first
 // keys, and the keys that are left.
-func (h *groupReplica) fetchLoad(ctx context.Context, p *hostedPartition, gets []Get) (load Submission, left []Get, err error) {
-	found, at, err := h.fetch(ctx, p, gets)
+func (a *archiver) fetchLoad(ctx context.Context, p *hostedPartition, gets []Get) (load Submission, left []Get, err error) {
+	found, at, err := a.fetch(ctx, p, gets)
 	if err != nil {
 		return Submission{}, nil, err
 	}
-	c := h.loadCommand(gets[0].Space, at, gets, found)
+	c := a.loadCommand(gets[0].Space, at, gets, found)
 	return Submission{Partition: p.ID(), Command: c.Append(nil)}, gets[len(found):], nil
 }
 
 // submitLoaded proposes a command again that was refused because entries had gone to
 // the archive, together with what brings them back, until they stay long enough.
-func (h *groupReplica) submitLoaded(ctx context.Context, l *leadership, sub Submission) Outcome {
+func (a *archiver) submitLoaded(ctx context.Context, l *leadership, sub Submission) Outcome {
 	var c space.Command
 	if err := space.DecodeCommand(&c, sub.Command); err != nil {
 		return Outcome{Err: err}
 	}
-	p := h.fsm.partition(sub.Partition)
+	p := a.fsm.partition(sub.Partition)
 	for ctx.Err() == nil && p != nil {
 		var lot []Submission
 		for _, gets := range p.unknown(c.Ops) {
 			for len(gets) > 0 {
-				load, left, err := h.fetchLoad(ctx, p, gets)
+				load, left, err := a.fetchLoad(ctx, p, gets)
 				if err != nil {
 					return Outcome{Err: err}
 				}
@@ -285,7 +315,7 @@ func (h *groupReplica) submitLoaded(ctx context.Context, l *leadership, sub Subm
 			}
 		}
 		// Apart from each other the entries might be gone again before the command comes.
-		out := h.propose(ctx, l, append(lot, sub))[len(lot)]
+		out := a.propose(ctx, l, append(lot, sub))[len(lot)]
 		if out.Err != nil || !space.Needs(out.Reply) {
 			return out
 		}
@@ -319,7 +349,7 @@ func (s *storeSource) readAny(ctx context.Context, archive Archive, p *hostedPar
 	n := s.h.n
 	_, doubted := s.h.suspectStores.Load(s.id)
 	reason := errAlone
-	for _, m := range s.h.stores(s.id) {
+	for _, m := range s.h.archiver.stores(s.id) {
 		if m == n.name && (doubted || !s.external) {
 			continue
 		}

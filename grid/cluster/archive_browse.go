@@ -59,7 +59,7 @@ func (n *Node) Browse(ctx context.Context, g GroupID, level Level, q Browse) (Br
 		b.InMemory, err = h.storeless(ctx, p)
 	}
 	if err == nil && !b.InMemory {
-		b, err = h.browse(ctx, p, &q)
+		b, err = h.archiver.browse(ctx, p, &q)
 	}
 	if err == nil && !b.InMemory {
 		err = h.refresh(ctx, l, p, &q, &f, &b)
@@ -92,10 +92,10 @@ func (h *groupReplica) storeless(ctx context.Context, p *hostedPartition) (none 
 }
 
 // browse has a page from the first store that has come far enough.
-func (h *groupReplica) browse(ctx context.Context, p *hostedPartition, q *Browse) (Browsed, error) {
+func (a *archiver) browse(ctx context.Context, p *hostedPartition, q *Browse) (Browsed, error) {
 	var b Browsed
-	_, err := h.askStores(ctx, p, func() space.Seq { return q.Since }, func(ctx context.Context, m MemberID) (at space.Position, err error) {
-		b, at, err = h.n.browse(ctx, m, q)
+	_, err := a.askStores(ctx, p, func() space.Seq { return q.Since }, func(ctx context.Context, m MemberID) (at space.Position, err error) {
+		b, at, err = a.member.browse(ctx, m, q)
 		return at, err
 	})
 	b.Since = q.Since

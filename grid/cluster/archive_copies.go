@@ -49,10 +49,10 @@ type replicaPartition struct {
 
 // allStoresHaveArchive reports whether the stores of all these replicas have had what is archived, as
 // far as their members keep one and seem to be alive: for one that is gone nobody can wait.
-func (h *groupReplica) allStoresHaveArchive(ctx context.Context, l *leadership, replicas []Replica) bool {
+func (a *archiver) allStoresHaveArchive(ctx context.Context, replicas []Replica) bool {
 	need := map[space.PartitionID]space.Seq{}
-	err := h.group.Inspect(ctx, func() {
-		for id, p := range h.fsm.all() {
+	err := a.group.Inspect(ctx, func() {
+		for id, p := range a.fsm.all() {
 			least := p.archiveSeq()
 			if p.Level() >= space.LevelManaged { // the folder of who leaves may be deleted
 				for _, w := range p.Status().Watermarks {
@@ -70,7 +70,7 @@ func (h *groupReplica) allStoresHaveArchive(ctx context.Context, l *leadership, 
 		return false
 	}
 	for _, r := range replicas {
-		if len(need) > 0 && h.n.seemsAlive(r.Member) && !h.storeHas(ctx, l, r, need) {
+		if len(need) > 0 && a.member.seemsAlive(r.Member) && !a.storeHas(ctx, r, need) {
 			return false
 		}
 	}
@@ -79,18 +79,18 @@ func (h *groupReplica) allStoresHaveArchive(ctx context.Context, l *leadership, 
 
 // storeHas asks a member for its store. What that has had once it need not have again: it may
 // always be a little behind.
-func (h *groupReplica) storeHas(ctx context.Context, l *leadership, r Replica, need map[space.PartitionID]space.Seq) bool {
-	marks, keeps, err := h.reportOf(ctx, r.Member)
+func (a *archiver) storeHas(ctx context.Context, r Replica, need map[space.PartitionID]space.Seq) bool {
+	marks, keeps, err := a.reportOf(ctx, r.Member)
 	if err != nil {
 		return false
 	}
 	for _, w := range marks {
 		if p := space.PartitionID(w.Sink); w.Seq >= need[p] {
-			l.stocked[replicaPartition{r, p}] = struct{}{}
+			a.stocked[replicaPartition{r, p}] = struct{}{}
 		}
 	}
 	for p := range need {
-		if _, has := l.stocked[replicaPartition{r, p}]; keeps && !has {
+		if _, has := a.stocked[replicaPartition{r, p}]; keeps && !has {
 			return false
 		}
 	}
@@ -99,15 +99,15 @@ func (h *groupReplica) storeHas(ctx context.Context, l *leadership, r Replica, n
 
 // reportOf asks a member how far its store has come with the partitions of the group, and
 // whether it keeps one.
-func (h *groupReplica) reportOf(ctx context.Context, m MemberID) (marks []space.Watermark, keeps bool, err error) {
-	if m == h.n.name {
-		return h.n.report(h.id), h.n.cfg.Store != nil, nil
+func (a *archiver) reportOf(ctx context.Context, m MemberID) (marks []space.Watermark, keeps bool, err error) {
+	if m == a.name {
+		return a.member.report(a.id), a.hasStore, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
 	defer cancel()
 	e := &codec.Encoder{}
-	e.Uint(uint64(h.id))
-	b, err := h.n.call(ctx, m, rpc.CallReport, e.B)
+	e.Uint(uint64(a.id))
+	b, err := a.member.call(ctx, m, rpc.CallReport, e.B)
 	if err != nil {
 		return nil, false, err
 	}

@@ -32,14 +32,14 @@ type clockHand struct {
 	space     space.ID
 }
 
-// archive lets entries of spaces with a memory limit rest in the stores alone, and
+// evict lets entries of spaces with a memory limit rest in the stores alone, and
 // brings those back that were asked for again. It goes round: an entry that was used
 // since the last time is let off once.
-func (h *groupReplica) archive(ctx context.Context, l *leadership) error {
-	if err := h.reloadHot(ctx, l); err != nil {
+func (a *archiver) evict(ctx context.Context, l *leadership) error {
+	if err := a.reloadHot(ctx, l); err != nil {
 		return err
 	}
-	s := h.n.control.State()
+	s := a.control.State()
 	var commands []systemCommand
 	for i := range s.Spaces {
 		def := &s.Spaces[i]
@@ -47,39 +47,36 @@ func (h *groupReplica) archive(ctx context.Context, l *leadership) error {
 			continue
 		}
 		share := def.Share(len(s.Table))
-		for id, p := range h.fsm.all() {
+		for id, p := range a.fsm.all() {
 			if p.Resident(def.ID) < share*archiveFrom/100 {
 				continue
 			}
-			c, err := h.victims(ctx, l, p, def.ID, p.Resident(def.ID)-share*archiveTo/100)
+			c, err := a.victims(ctx, p, def.ID, p.Resident(def.ID)-share*archiveTo/100)
 			if err != nil {
 				return err
 			}
 			commands = append(commands, systemCommand{id, c})
 		}
 	}
-	return h.proposeSystem(ctx, l, commands)
+	return a.proposeSystem(ctx, l, commands)
 }
 
-func (h *groupReplica) victims(ctx context.Context, l *leadership, p *hostedPartition, id space.ID, bytes int64) (space.Command, error) {
-	if l.clockHands == nil {
-		l.clockHands = map[clockHand]uint64{}
-	}
+func (a *archiver) victims(ctx context.Context, p *hostedPartition, id space.ID, bytes int64) (space.Command, error) {
 	at := clockHand{p.ID(), id}
 	var orders []uint64
-	err := h.group.Inspect(ctx, func() {
-		spare := func(key []byte) bool { return h.recency.testAndClear(id, key) }
-		orders, l.clockHands[at] = p.Victims(nil, id, l.clockHands[at], bytes, archiveLook, spare)
+	err := a.group.Inspect(ctx, func() {
+		spare := func(key []byte) bool { return a.recency.testAndClear(id, key) }
+		orders, a.clockHands[at] = p.Victims(nil, id, a.clockHands[at], bytes, archiveLook, spare)
 	})
 	return space.ArchiveCommand(id, orders), err
 }
 
-// memory waits until the spaces that a command adds to have room, no longer than until.
-func (h *groupReplica) memory(ctx context.Context, p *hostedPartition, c *space.Command, until time.Time) error {
+// awaitMemory waits until the spaces that a command adds to have room, no longer than until.
+func (a *archiver) awaitMemory(ctx context.Context, p *hostedPartition, c *space.Command, until time.Time) error {
 	if demandOf(c) != demandsRoom {
 		return nil
 	}
-	partitions := len(h.n.control.State().Table)
+	partitions := len(a.control.State().Table)
 	for i := range c.Ops {
 		id := c.Ops[i].Space
 		limit := p.MemoryLimit(id)
@@ -88,7 +85,7 @@ func (h *groupReplica) memory(ctx context.Context, p *hostedPartition, c *space.
 		}
 		for p.Resident(id) > limit/int64(partitions)*archiveHold/100 {
 			if !time.Now().Before(until) || !backoff.Pause(ctx, backpressureEvery) {
-				return h.noMemory(id)
+				return a.noMemory(id)
 			}
 		}
 	}
@@ -96,9 +93,9 @@ func (h *groupReplica) memory(ctx context.Context, p *hostedPartition, c *space.
 }
 
 // noMemory refuses a write to a space that has no room left.
-func (h *groupReplica) noMemory(id space.ID) error {
+func (a *archiver) noMemory(id space.ID) error {
 	name := fmt.Sprint(id)
-	if def, ok := h.n.control.State().SpaceByID(id); ok {
+	if def, ok := a.control.State().SpaceByID(id); ok {
 		name = strconv.Quote(def.Name)
 	}
 	return &space.Error{
@@ -191,18 +188,18 @@ func (r *accessTracker) take() []Get {
 }
 
 // reloadHot loads the entries that were read more than once lately.
-func (h *groupReplica) reloadHot(ctx context.Context, l *leadership) error {
+func (a *archiver) reloadHot(ctx context.Context, l *leadership) error {
 	by := map[clockHand][]Get{}
-	for _, g := range h.recency.take() {
+	for _, g := range a.recency.take() {
 		at := clockHand{g.Partition, g.Space}
 		by[at] = append(by[at], g)
 	}
 	for at, gets := range by {
-		p := h.fsm.partition(at.partition)
+		p := a.fsm.partition(at.partition)
 		if p == nil {
 			continue
 		}
-		if err := h.loadFrom(ctx, l, p, gets); err != nil {
+		if err := a.loadFrom(ctx, l, p, gets); err != nil {
 			return err
 		}
 	}

@@ -34,24 +34,21 @@ type refillScan struct {
 
 // refill brings archived entries back of spaces that have room for them. It is the last of
 // the duties: a store that does not answer holds it up.
-func (h *groupReplica) refill(ctx context.Context, l *leadership) error {
-	if l.refills == nil {
-		l.refills = map[clockHand]refillScan{}
-	}
-	s := h.n.control.State()
+func (a *archiver) refill(ctx context.Context, l *leadership, round uint64) error {
+	s := a.control.State()
 	begun := time.Now()
-	for _, p := range h.fsm.all() {
+	for _, p := range a.fsm.all() {
 		if !p.Archives() {
 			continue
 		}
 		for i := range s.Spaces {
 			id := s.Spaces[i].ID
-			for hasRoom(p.Partition, id, len(s.Table)) && l.refills[clockHand{p.ID(), id}].rest <= l.rounds {
+			for hasRoom(p.Partition, id, len(s.Table)) && a.refills[clockHand{p.ID(), id}].rest <= round {
 				if time.Since(begun) > refillTime {
 					return nil
 				}
-				if err := h.refillSome(ctx, l, p, id); err != nil {
-					l.refills[clockHand{p.ID(), id}] = refillScan{rest: l.rounds + refillRest}
+				if err := a.refillSome(ctx, l, round, p, id); err != nil {
+					a.refills[clockHand{p.ID(), id}] = refillScan{rest: round + refillRest}
 					return err
 				}
 			}
@@ -67,13 +64,13 @@ func hasRoom(p *space.Partition, id space.ID, partitions int) bool {
 }
 
 // refillSome takes one step of a walk.
-func (h *groupReplica) refillSome(ctx context.Context, l *leadership, p *hostedPartition, id space.ID) error {
+func (a *archiver) refillSome(ctx context.Context, l *leadership, round uint64, p *hostedPartition, id space.ID) error {
 	at := clockHand{p.ID(), id}
-	walk := l.refills[at]
+	walk := a.refills[at]
 	q := Browse{Space: id, Partition: p.ID(), Behind: walk.behind, Limit: refillPage}
 	var b Browsed
-	seq, err := h.askStores(ctx, p, func() space.Seq { return p.ArchivedAt(id) }, func(ctx context.Context, m MemberID) (pos space.Position, err error) {
-		b, pos, err = h.n.browse(ctx, m, &q)
+	seq, err := a.askStores(ctx, p, func() space.Seq { return p.ArchivedAt(id) }, func(ctx context.Context, m MemberID) (pos space.Position, err error) {
+		b, pos, err = a.member.browse(ctx, m, &q)
 		return pos, err
 	})
 	if err != nil {
@@ -82,17 +79,17 @@ func (h *groupReplica) refillSome(ctx context.Context, l *leadership, p *hostedP
 	stored, behind := missingOf(p.Partition, id, &b)
 	if len(stored) > 0 {
 		walk.loaded = true
-		if err := h.proposeSystem(ctx, l, []systemCommand{{p.ID(), space.LoadCommand(id, seq, stored)}}); err != nil {
+		if err := a.proposeSystem(ctx, l, []systemCommand{{p.ID(), space.LoadCommand(id, seq, stored)}}); err != nil {
 			return err
 		}
 	}
 	if walk.behind = behind; len(behind) == 0 {
 		if !walk.loaded {
-			walk.rest = l.rounds + refillRest
+			walk.rest = round + refillRest
 		}
 		walk.loaded = false
 	}
-	l.refills[at] = walk
+	a.refills[at] = walk
 	return nil
 }
 

@@ -21,7 +21,7 @@ func (s *followStream) archivedEntries(ctx context.Context, pl *followCursor, p 
 	})
 	q := Browse{Space: id, Partition: pl.id, Since: p.storeSeq(img.Seq()), Limit: rpc.MaxMatched}
 	for more := true; more; more = len(q.Behind) > 0 {
-		page, err := pl.h.browse(ctx, p, &q)
+		page, err := pl.h.archiver.browse(ctx, p, &q)
 		if err != nil {
 			return err
 		}

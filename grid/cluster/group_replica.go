@@ -4,16 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/wake"
@@ -23,32 +20,22 @@ import (
 // machine, the raft group around it, and what this member does for them while it
 // leads. Its goroutine owns the duties of a leader; see leader.go.
 type groupReplica struct {
+	raftGroup
 	n        *Node
-	id       GroupID
-	self     replica.ServerID
-	attempt  uint64 // the bootstrap that the replica's state comes from
 	life     uint64 // of the replica; see control.ReplicaLife
-	log      *slog.Logger
-	fsm      *groupFSM
-	group    *replica.Group
 	hub      followHub
 	callers  waiterRegistry
 	deferred deferredGrants
 	hotKeys  *hotkey.Scheduler
 	mover    partitionMover
+	archiver archiver
 	digests  digestWorker
 	verifier replicaVerifier
-	opened   atomic.Bool // group is there
-	// quarantined says that the state of this replica differs from that of the others:
-	// nobody may see it any more. It is never unset; another replica takes its place.
-	quarantined atomic.Bool
 	// suspectStores are the partitions whose store on this member is to be replaced whole: it
 	// could not be read, or was fed by a replica that differed from the others.
 	suspectStores sync.Map  // of space.PartitionID
 	founded       time.Time // when this replica founded the group; of the goroutine that holds replicas
 
-	term       atomic.Uint64              // of this replica's leadership as raft knows it; 0: does not lead
-	lead       atomic.Pointer[leadership] // set while this replica serves as leader
 	epochStart atomic.Pointer[epochStart] // nil: the epochs rise when this replica takes over
 	wake       chan struct{}              // term has changed; one slot
 	durableLog bool                       // the log outlives this process
@@ -56,14 +43,12 @@ type groupReplica struct {
 	fromStore chan struct{} // the group may have begun with what the store holds; one slot
 
 	backpressure atomic.Pointer[backpressureState] // nil: nothing
-	recency      accessTracker                     // of entries that could be archived
 	feeding      struct {                          // of external sinks; see feedSinks
 		sync.Mutex
 		term uint64 // of the leadership that feeds; 0: none
 		of   *map[space.PartitionID]*hostedPartition
 	}
 
-	ctx    context.Context // ends with the group
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
@@ -72,12 +57,16 @@ type groupReplica struct {
 func (n *Node) openReplica(g *Group) (*groupReplica, error) {
 	id := g.ID
 	h := &groupReplica{
-		n: n, id: id, attempt: g.Bootstrap.Attempt, life: control.ReplicaLife(g, n.name), self: serverID(g, Replica{Member: n.name, Incarnation: n.incarnation}),
-		log: n.log.With("group", uint32(id)), wake: make(chan struct{}, 1),
+		raftGroup: raftGroup{
+			id: id, self: serverID(g, Replica{Member: n.name, Incarnation: n.incarnation}), attempt: g.Bootstrap.Attempt,
+			log: n.log.With("group", uint32(id)), control: n.control, staying: n.staying,
+		},
+		n: n, life: control.ReplicaLife(g, n.name), wake: make(chan struct{}, 1),
 		durableLog: n.hasDurableLog(id), fromStore: make(chan struct{}, 1),
 	}
 	h.ctx, h.cancel = context.WithCancel(n.ctx)
 	h.hotKeys = newHotKeyScheduler(h)
+	h.archiver = archiver{raftGroup: &h.raftGroup, member: n, name: n.name, hasStore: n.cfg.Store != nil}
 	h.digests.init()
 	h.verifier.init(h)
 	h.fsm = newGroupFSM(id, h.applied, h.restored, h.callers.granted)
@@ -221,39 +210,6 @@ func (h *groupReplica) storable() map[space.PartitionID]*hostedPartition {
 	return all
 }
 
-// notLeader is the refusal of what only the leader may do, with a hint at who it
-// is.
-func (h *groupReplica) notLeader() error {
-	e := &NotLeaderError{Group: h.id}
-	if leader, _, ok := h.group.Leader(); ok && leader.Member != h.self.Member {
-		e.Leader = MemberID(leader.Member)
-	}
-	return e
-}
-
-// translate turns an error of the group into one of a Service.
-func (h *groupReplica) translate(err error) error {
-	if err == nil {
-		return nil
-	}
-	var notLeader *replica.NotLeaderError
-	switch {
-	case errors.As(err, &notLeader):
-		e := &NotLeaderError{Group: h.id}
-		if notLeader.Leader.Member != h.self.Member {
-			e.Leader = MemberID(notLeader.Leader.Member)
-		}
-		return e
-	case errors.Is(err, replica.ErrOverloaded):
-		return ErrOverloaded
-	case errors.Is(err, replica.ErrCommandTooLarge):
-		return &space.Error{Code: space.CodeTooLarge, Detail: "command", Hint: "split it"}
-	case errors.Is(err, replica.ErrNotLeader), errors.Is(err, replica.ErrGroupClosed):
-		return &NotLeaderError{Group: h.id}
-	}
-	return rpc.Indeterminate(err)
-}
-
 // leadership is one term of this replica as leader.
 type leadership struct {
 	term uint64
@@ -279,11 +235,6 @@ type leadership struct {
 		since time.Time
 	}
 	rounds uint64
-	// clockHands are where the next look for entries to archive begins, by partition and space.
-	clockHands map[clockHand]uint64
-	// refills are the walks that bring archived entries back where there is room.
-	refills map[clockHand]refillScan
-	stocked map[replicaPartition]struct{}
 }
 
 // now returns the time on a partition's clock. It only grows.
@@ -310,58 +261,11 @@ func (l *leadership) setClock(p space.PartitionID, clock space.Time, at time.Tim
 	}
 }
 
-// serving returns the leadership under which this replica may serve, or nil.
-func (h *groupReplica) serving() *leadership { return h.lead.Load() }
-
-// outcomeCollector collects the outcomes of commands that were submitted together.
-type outcomeCollector struct {
-	mu   sync.Mutex
-	outs []Outcome
-	left int
-	done chan struct{}
-}
-
-func (w *outcomeCollector) finish(i int, reply []byte, err error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.outs[i] = Outcome{Reply: reply, Err: err}
-	if w.left--; w.left == 0 {
-		close(w.done)
-	}
-}
-
-// wait returns the outcomes when all are known or ctx has ended. What is not
-// known then may still happen.
-func (w *outcomeCollector) wait(ctx context.Context) []Outcome {
-	select {
-	case <-w.done:
-		return w.outs
-	case <-ctx.Done():
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	outs := append([]Outcome(nil), w.outs...)
-	for i := range outs {
-		if outs[i].Reply == nil && outs[i].Err == nil {
-			outs[i].Err = rpc.Indeterminate(context.Cause(ctx))
-		}
-	}
-	return outs
-}
-
-// stampBytes bounds what appendCommand puts before a command.
-const stampBytes = 3 + 10
-
-// stampBuffers are where commands wait with their stamps, up to maxStampBuffer bytes of them.
-var stampBuffers = sync.Pool{New: func() any { return new([]byte) }}
-
-const maxStampBuffer = 2 * hotkey.MaxBatchBytes
-
 // submit proposes clients' commands in order and returns their outcomes. What they need
 // of the archive is loaded right before them. Those that need more are proposed once
 // again, those of different partitions at the same time.
 func (h *groupReplica) submit(ctx context.Context, l *leadership, subs []Submission) []Outcome {
-	loads := h.loads(ctx, subs)
+	loads := h.archiver.loads(ctx, subs)
 	outs := h.propose(ctx, l, append(loads, subs...))[len(loads):]
 	var again map[space.PartitionID][]int
 	for i := range subs {
@@ -376,63 +280,12 @@ func (h *groupReplica) submit(ctx context.Context, l *leadership, subs []Submiss
 	for _, places := range again {
 		wg.Go(func() {
 			for _, i := range places {
-				outs[i] = h.submitLoaded(ctx, l, subs[i])
+				outs[i] = h.archiver.submitLoaded(ctx, l, subs[i])
 			}
 		})
 	}
 	wg.Wait()
 	return outs
-}
-
-// propose proposes encoded commands in order, stamped with the leader's time, and
-// returns their outcomes.
-func (h *groupReplica) propose(ctx context.Context, l *leadership, subs []Submission) []Outcome {
-	if len(subs) == 0 {
-		return nil
-	}
-	size := 0
-	for i := range subs {
-		size += len(subs[i].Command) + stampBytes
-	}
-	room := stampBuffers.Get().(*[]byte)
-	buf := slices.Grow((*room)[:0], size)
-	w := &outcomeCollector{outs: make([]Outcome, len(subs)), left: len(subs), done: make(chan struct{})}
-	now := time.Now()
-	for i := range subs {
-		at := len(buf)
-		buf = appendCommand(buf, subs[i].Partition, l.at(subs[i].Partition, now), subs[i].Command)
-		h.group.Submit(buf[at:len(buf):len(buf)], func(reply []byte, err error) {
-			err = h.translate(err)
-			if err == nil && len(reply) == 0 {
-				err = &NotLeaderError{Group: h.id} // the partition is not here
-			}
-			w.finish(i, reply, err)
-		})
-	}
-	outs := w.wait(ctx)
-	if *room = buf; ctx.Err() == nil && cap(buf) <= maxStampBuffer { // otherwise the group may still read it
-		stampBuffers.Put(room)
-	}
-	return outs
-}
-
-// proposeSystem proposes commands of the grid itself and returns the first failure.
-func (h *groupReplica) proposeSystem(ctx context.Context, l *leadership, commands []systemCommand) error {
-	subs := make([]Submission, len(commands))
-	for i := range commands {
-		subs[i] = Submission{Partition: commands[i].partition, Command: commands[i].command.Append(nil)}
-	}
-	for _, out := range h.propose(ctx, l, subs) {
-		if out.Err != nil {
-			return out.Err
-		}
-	}
-	return nil
-}
-
-type systemCommand struct {
-	partition space.PartitionID
-	command   space.Command
 }
 
 // storeSource is a partition as the store reads it. It follows the partition

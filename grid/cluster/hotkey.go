@@ -81,7 +81,7 @@ func (x *hotKeyLeader) Inspect(ctx context.Context, p hotkey.Partition, fn func(
 }
 
 func (x *hotKeyLeader) ReadArchived(ctx context.Context, p hotkey.Partition, id space.ID, key []byte) (found Found, err error) {
-	err = x.h.readArchived(ctx, p.(*hostedPartition), &Get{Partition: p.ID(), Space: id, Key: key}, &found)
+	err = x.h.archiver.readArchived(ctx, p.(*hostedPartition), &Get{Partition: p.ID(), Space: id, Key: key}, &found)
 	return found, err
 }
 

@@ -33,7 +33,7 @@ func (in inspector) spaceViews() []spaceView {
 				v.Archived += p.ArchivedCount(id)
 				v.MemoryBytes += p.Resident(id)
 			}
-			reads := h.recency.readsOf(id)
+			reads := h.archiver.recency.readsOf(id)
 			v.Hits += reads.hits.Load()
 			v.Misses += reads.misses.Load()
 		}

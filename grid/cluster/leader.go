@@ -48,14 +48,6 @@ func (h *groupReplica) run() {
 	}
 }
 
-// approved reports whether the group's state is the one that the control group
-// has agreed on. Until then another bootstrap may take the place of the one that
-// made it, and nobody may rely on what it answers.
-func (h *groupReplica) approved() bool {
-	g, ok := h.n.control.State().Group(h.id)
-	return ok && g.Stage == Serving && g.Bootstrap.Attempt == h.attempt
-}
-
 // runOnce takes over if this replica has come to lead, and carries out one round.
 func (h *groupReplica) runOnce() {
 	term := h.term.Load()
@@ -129,7 +121,8 @@ func (h *groupReplica) epochs(of map[space.PartitionID]*hostedPartition) []syste
 func (h *groupReplica) takeOver(term uint64) (*leadership, error) {
 	ctx, cancel := context.WithTimeout(h.ctx, takeOverTime)
 	defer cancel()
-	l := &leadership{term: term, stocked: map[replicaPartition]struct{}{}}
+	l := &leadership{term: term}
+	h.archiver.beginTerm()
 	l.hotKeys = hotKeyLeader{h, l}
 	l.exchange.h, l.exchange.l = h, l
 	bases := map[space.PartitionID]space.Time{}
@@ -176,7 +169,8 @@ func (h *groupReplica) round(ctx context.Context, l *leadership) {
 		do   func(context.Context, *leadership) error
 	}{
 		{"partitions", h.regroup}, {"definitions", h.define}, {"expiry", h.expire}, {"time of day", h.syncWallClock}, {"rights", h.reviewWaiters},
-		{"waiters", h.parkAbsent}, {"trim", h.trimLogs}, {"memory", h.archive}, {"members", h.align}, {"refill", h.refill},
+		{"waiters", h.parkAbsent}, {"trim", h.trimLogs}, {"memory", h.archiver.evict}, {"members", h.align},
+		{"refill", func(ctx context.Context, l *leadership) error { return h.archiver.refill(ctx, l, l.rounds) }},
 	} {
 		if err := duty.do(ctx, l); err != nil && h.lead.Load() == l && h.ctx.Err() == nil {
 			h.log.Debug("a duty of the leader is put off", "duty", duty.what, "err", err)

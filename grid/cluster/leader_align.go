@@ -9,7 +9,6 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
 const (
@@ -73,15 +72,6 @@ func outlived(s *State, g *Group, members map[replica.ServerID]bool) (replica.Se
 func superseded(r Replica, s *State) bool {
 	m, ok := s.Member(r.Member)
 	return ok && m.Incarnation > r.Incarnation
-}
-
-// members returns who belongs to the group, and whether each votes.
-func (h *groupReplica) members() map[replica.ServerID]bool {
-	members := map[replica.ServerID]bool{}
-	for _, m := range h.group.Status().Members {
-		members[m.ID] = m.Voter
-	}
-	return members
 }
 
 // complete adds the next replica that the table names and the group lacks, or
@@ -182,7 +172,7 @@ func (h *groupReplica) move(ctx context.Context, l *leadership, s *State, g *Gro
 		if step.Kind == Promote && !h.group.CaughtUp(serverID(g, step.Replica)) {
 			return true, nil
 		}
-		if h.needed(s, &step) && !h.allStoresHaveArchive(ctx, l, step.Replicas) {
+		if h.needed(s, &step) && !h.archiver.allStoresHaveArchive(ctx, step.Replicas) {
 			// One that is dead need not wait, and its successor can come.
 			dead := slices.IndexFunc(m.Remove, func(r Replica) bool { return !h.n.seemsAlive(r.Member) })
 			if dead < 0 {
@@ -239,30 +229,4 @@ func (n *Node) staying(m MemberID) bool {
 		}
 	}
 	return false
-}
-
-// transfer hands the leadership over.
-func (h *groupReplica) transfer(ctx context.Context, to replica.ServerID) error {
-	h.log.Info("hands over", "to", to.String())
-	return h.group.Transfer(ctx, to)
-}
-
-// handOverTime makes some other replica lead. It waits for one that is up to date,
-// while there is one that seems to be alive, and reports whether another one leads or is
-// about to.
-func (h *groupReplica) handOver(ctx context.Context) bool {
-	for hope := true; hope && h.term.Load() != 0; {
-		hope = false
-		for _, m := range h.group.Status().Members {
-			if !m.Voter || m.ID == h.self || !h.n.staying(MemberID(m.ID.Member)) {
-				continue
-			}
-			if h.group.CaughtUp(m.ID) && h.transfer(ctx, m.ID) == nil {
-				return true
-			}
-			hope = true
-		}
-		hope = hope && backoff.Pause(ctx, handOverAgain)
-	}
-	return h.term.Load() == 0
 }

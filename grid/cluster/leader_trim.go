@@ -146,7 +146,7 @@ func (h *groupReplica) durable(ctx context.Context) map[space.PartitionID]space.
 		voters++
 		wg.Go(func() {
 			// One that is silent counts for nothing in this round.
-			if marks, _, err := h.reportOf(ctx, MemberID(m.ID.Member)); err == nil {
+			if marks, _, err := h.archiver.reportOf(ctx, MemberID(m.ID.Member)); err == nil {
 				note(marks)
 			}
 		})

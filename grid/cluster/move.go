@@ -128,7 +128,7 @@ func (h *groupReplica) regroup(ctx context.Context, l *leadership) error {
 	}
 	return h.group.Inspect(ctx, func() {
 		l.partitions, l.applied.known = h.fsm.partitions.Load(), false
-		clear(l.stocked)
+		clear(h.archiver.stocked)
 		for id, p := range *l.partitions {
 			if _, has := (*l.bases.Load())[id]; !has { // it arrived through a step proposed in an earlier term
 				l.setClock(id, p.Clock(), time.Now())

@@ -156,7 +156,7 @@ func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission
 		return err
 	}
 	if p.Archives() {
-		return h.memory(ctx, p, c, until)
+		return h.archiver.awaitMemory(ctx, p, c, until)
 	}
 	return nil
 }
@@ -206,7 +206,7 @@ func (n *Node) readLocal(ctx context.Context, g GroupID, gets []Get) ([]Found, e
 			return &NotLeaderError{Group: g}
 		}
 		if found.Entry, found.Code = p.Get(get.Space, get.Key); found.Code == space.CodeArchived {
-			return h.readArchived(ctx, p, get, found)
+			return h.archiver.readArchived(ctx, p, get, found)
 		}
 		return nil
 	})
@@ -277,11 +277,11 @@ func (h *groupReplica) read(ctx context.Context, l *leadership, get *Get, found 
 	}
 	switch {
 	case found.Code == space.CodeArchived:
-		if err := h.readArchived(ctx, p, get, found); err != nil {
+		if err := h.archiver.readArchived(ctx, p, get, found); err != nil {
 			return err
 		}
 	case p.Archives():
-		h.recency.hit(get)
+		h.archiver.recency.hit(get)
 	}
 	// An entry without a lease does not need a clock reading.
 	for found.Code == space.OK && found.Entry.Deadline != space.Never && past(&found.Entry, l.now(get.Partition)) {

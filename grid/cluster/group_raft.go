@@ -1,0 +1,213 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
+)
+
+// raftGroup is the bottom layer of a groupReplica: the raft group, its state machine and the replica's
+// role, with the methods that propose commands. The other parts of the replica share it.
+type raftGroup struct {
+	id      GroupID
+	self    replica.ServerID
+	attempt uint64 // the bootstrap attempt that created the replica's state
+	log     *slog.Logger
+	ctx     context.Context     // ends when the replica closes
+	control *Control            // the member's copy of the control state
+	staying func(MemberID) bool // see Node.staying
+
+	fsm    *groupFSM
+	group  *replica.Group
+	opened atomic.Bool // group is set; raft may call back before that
+	// quarantined means that this replica's state differs from the others' or is lost, and must not be
+	// read any more. It is never cleared: a new replica replaces this one.
+	quarantined atomic.Bool
+
+	term atomic.Uint64              // the raft term in which this replica leads; 0 if it does not
+	lead atomic.Pointer[leadership] // set while this replica serves as leader
+}
+
+// serving returns the leadership under which this replica may serve, or nil.
+func (h *raftGroup) serving() *leadership { return h.lead.Load() }
+
+// notLeader is the refusal of what only the leader may do, with a hint at who it
+// is.
+func (h *raftGroup) notLeader() error {
+	e := &NotLeaderError{Group: h.id}
+	if leader, _, ok := h.group.Leader(); ok && leader.Member != h.self.Member {
+		e.Leader = MemberID(leader.Member)
+	}
+	return e
+}
+
+// translate turns an error of the group into one of a Service.
+func (h *raftGroup) translate(err error) error {
+	if err == nil {
+		return nil
+	}
+	var notLeader *replica.NotLeaderError
+	switch {
+	case errors.As(err, &notLeader):
+		e := &NotLeaderError{Group: h.id}
+		if notLeader.Leader.Member != h.self.Member {
+			e.Leader = MemberID(notLeader.Leader.Member)
+		}
+		return e
+	case errors.Is(err, replica.ErrOverloaded):
+		return ErrOverloaded
+	case errors.Is(err, replica.ErrCommandTooLarge):
+		return &space.Error{Code: space.CodeTooLarge, Detail: "command", Hint: "split it"}
+	case errors.Is(err, replica.ErrNotLeader), errors.Is(err, replica.ErrGroupClosed):
+		return &NotLeaderError{Group: h.id}
+	}
+	return rpc.Indeterminate(err)
+}
+
+// approved reports whether the group's state is the one that the control group
+// has agreed on. Until then another bootstrap may take the place of the one that
+// made it, and nobody may rely on what it answers.
+func (h *raftGroup) approved() bool {
+	g, ok := h.control.State().Group(h.id)
+	return ok && g.Stage == Serving && g.Bootstrap.Attempt == h.attempt
+}
+
+// members returns who belongs to the group, and whether each votes.
+func (h *raftGroup) members() map[replica.ServerID]bool {
+	members := map[replica.ServerID]bool{}
+	for _, m := range h.group.Status().Members {
+		members[m.ID] = m.Voter
+	}
+	return members
+}
+
+// transfer hands the leadership over.
+func (h *raftGroup) transfer(ctx context.Context, to replica.ServerID) error {
+	h.log.Info("hands over", "to", to.String())
+	return h.group.Transfer(ctx, to)
+}
+
+// handOverTime makes some other replica lead. It waits for one that is up to date,
+// while there is one that seems to be alive, and reports whether another one leads or is
+// about to.
+func (h *raftGroup) handOver(ctx context.Context) bool {
+	for hope := true; hope && h.term.Load() != 0; {
+		hope = false
+		for _, m := range h.group.Status().Members {
+			if !m.Voter || m.ID == h.self || !h.staying(MemberID(m.ID.Member)) {
+				continue
+			}
+			if h.group.CaughtUp(m.ID) && h.transfer(ctx, m.ID) == nil {
+				return true
+			}
+			hope = true
+		}
+		hope = hope && backoff.Pause(ctx, handOverAgain)
+	}
+	return h.term.Load() == 0
+}
+
+// stampBytes bounds what appendCommand puts before a command.
+const stampBytes = 3 + 10
+
+// stampBuffers are where commands wait with their stamps, up to maxStampBuffer bytes of them.
+var stampBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+const maxStampBuffer = 2 * hotkey.MaxBatchBytes
+
+// propose proposes encoded commands in order, stamped with the leader's time, and
+// returns their outcomes.
+func (h *raftGroup) propose(ctx context.Context, l *leadership, subs []Submission) []Outcome {
+	if len(subs) == 0 {
+		return nil
+	}
+	size := 0
+	for i := range subs {
+		size += len(subs[i].Command) + stampBytes
+	}
+	room := stampBuffers.Get().(*[]byte)
+	buf := slices.Grow((*room)[:0], size)
+	w := &outcomeCollector{outs: make([]Outcome, len(subs)), left: len(subs), done: make(chan struct{})}
+	now := time.Now()
+	for i := range subs {
+		at := len(buf)
+		buf = appendCommand(buf, subs[i].Partition, l.at(subs[i].Partition, now), subs[i].Command)
+		h.group.Submit(buf[at:len(buf):len(buf)], func(reply []byte, err error) {
+			err = h.translate(err)
+			if err == nil && len(reply) == 0 {
+				err = &NotLeaderError{Group: h.id} // the partition is not here
+			}
+			w.finish(i, reply, err)
+		})
+	}
+	outs := w.wait(ctx)
+	if *room = buf; ctx.Err() == nil && cap(buf) <= maxStampBuffer { // otherwise the group may still read it
+		stampBuffers.Put(room)
+	}
+	return outs
+}
+
+type systemCommand struct {
+	partition space.PartitionID
+	command   space.Command
+}
+
+// proposeSystem proposes commands of the grid itself and returns the first failure.
+func (h *raftGroup) proposeSystem(ctx context.Context, l *leadership, commands []systemCommand) error {
+	subs := make([]Submission, len(commands))
+	for i := range commands {
+		subs[i] = Submission{Partition: commands[i].partition, Command: commands[i].command.Append(nil)}
+	}
+	for _, out := range h.propose(ctx, l, subs) {
+		if out.Err != nil {
+			return out.Err
+		}
+	}
+	return nil
+}
+
+// outcomeCollector collects the outcomes of commands that were submitted together.
+type outcomeCollector struct {
+	mu   sync.Mutex
+	outs []Outcome
+	left int
+	done chan struct{}
+}
+
+func (w *outcomeCollector) finish(i int, reply []byte, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.outs[i] = Outcome{Reply: reply, Err: err}
+	if w.left--; w.left == 0 {
+		close(w.done)
+	}
+}
+
+// wait returns the outcomes when all are known or ctx has ended. What is not
+// known then may still happen.
+func (w *outcomeCollector) wait(ctx context.Context) []Outcome {
+	select {
+	case <-w.done:
+		return w.outs
+	case <-ctx.Done():
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	outs := append([]Outcome(nil), w.outs...)
+	for i := range outs {
+		if outs[i].Reply == nil && outs[i].Err == nil {
+			outs[i].Err = rpc.Indeterminate(context.Cause(ctx))
+		}
+	}
+	return outs
+}
