@@ -63,14 +63,14 @@ func (d *digestWorker) init() {
 
 // marked is told of a mark in the log. Nobody asks a learner for its digest, and for a move only
 // the leaders of the two groups compare.
-func (h *groupReplica) marked(p *space.Partition) {
-	mv, moving := control.ScaleOf(h.n.control.State()).MoveOf(h.id)
+func (c *replicaVerifier) marked(p *space.Partition) {
+	mv, moving := control.ScaleOf(c.control.State()).MoveOf(c.id)
 	moving = moving && !mv.Decided && mv.Partition == p.ID()
-	if h.serving() == nil && (moving || h.opened.Load() && !h.members()[h.self]) {
-		h.digests.note(p.ID(), digestAt{mark: p.Marked(), state: digestSkipped})
+	if c.serving() == nil && (moving || c.opened.Load() && !c.members()[c.self]) {
+		c.digests.note(p.ID(), digestAt{mark: p.Marked(), state: digestSkipped})
 		return
 	}
-	h.digests.cut(p)
+	c.digests.cut(p)
 }
 
 // cut cuts a partition that has just been marked. It runs on the applying

@@ -82,7 +82,7 @@ func (n *Node) answerDigest(ctx context.Context, body []byte) ([]byte, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, verifyTime)
 	defer cancel()
-	d, known := h.digests.wait(ctx, q.partition, q.mark)
+	d, known := h.verifier.digests.wait(ctx, q.partition, q.mark)
 	return encodeDigest(d, known), nil
 }
 

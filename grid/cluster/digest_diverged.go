@@ -17,38 +17,38 @@ import (
 // differing returns the group's partitions whose replicas are known to differ, by the
 // control state or by a comparison of this leader.
 func (c *replicaVerifier) differing() []space.PartitionID {
-	ps := append(c.foundDiffering(), control.Diverged(c.h.n.control.State())...)
-	ps = slices.DeleteFunc(ps, func(p space.PartitionID) bool { return c.h.fsm.partition(p) == nil })
+	ps := append(c.foundDiffering(), control.Diverged(c.control.State())...)
+	ps = slices.DeleteFunc(ps, func(p space.PartitionID) bool { return c.fsm.partition(p) == nil })
 	slices.Sort(ps)
 	return slices.Compact(ps)
 }
 
 // recordDivergence brings the control state in line with this leader's verdict on a
 // partition, if it has one. After a failure reviewDiverged tries again.
-func (h *groupReplica) recordDivergence(ctx context.Context, p space.PartitionID) {
-	s := h.n.control.State()
-	differs, known := h.verifier.verdict(p)
+func (c *replicaVerifier) recordDivergence(ctx context.Context, p space.PartitionID) {
+	s := c.control.State()
+	differs, known := c.verdict(p)
 	if !known || s.Level < space.LevelAtomic || differs == slices.Contains(control.Diverged(s), p) {
 		return
 	}
-	if err := h.n.decideOrFail(ctx, &control.SetDiverged{Partition: p, Diverged: differs}); err != nil && h.ctx.Err() == nil {
-		h.log.Warn("the result of a comparison of replicas is not recorded yet", "partition", p, "differ", differs, "err", err)
+	if err := c.member.decideOrFail(ctx, &control.SetDiverged{Partition: p, Diverged: differs}); err != nil && c.ctx.Err() == nil {
+		c.log.Warn("the result of a comparison of replicas is not recorded yet", "partition", p, "differ", differs, "err", err)
 	}
 }
 
 // reviewDiverged compares diverged partitions again when other replicas can answer than
 // last time. An operator who has replaced one need not wait a round to see the effect.
-func (h *groupReplica) reviewDiverged(ctx context.Context, l *leadership) {
-	voters, reason := h.comparable()
-	voters = slices.DeleteFunc(voters, func(id replica.ServerID) bool { return id != h.self && !h.n.seemsAlive(MemberID(id.Member)) })
-	for _, p := range h.verifier.differing() {
+func (c *replicaVerifier) reviewDiverged(ctx context.Context, l *leadership) {
+	voters, reason := c.comparable()
+	voters = slices.DeleteFunc(voters, func(id replica.ServerID) bool { return id != c.self && !c.member.seemsAlive(MemberID(id.Member)) })
+	for _, p := range c.differing() {
 		switch {
-		case h.singleVoter():
-			h.verifier.setVerdict(p, false) // no replica is left to differ from
-		case reason == "" && !h.verifier.comparedAmong(p, voters):
-			h.verify(ctx, l, p)
+		case c.singleVoter():
+			c.setVerdict(p, false) // no replica is left to differ from
+		case reason == "" && !c.comparedAmong(p, voters):
+			c.verify(ctx, l, p)
 			continue
 		}
-		h.recordDivergence(ctx, p)
+		c.recordDivergence(ctx, p)
 	}
 }

@@ -13,7 +13,7 @@ type voterDigest struct {
 	state [16]byte
 }
 
-// digestVerdict is what the opinions of all voters of a group come to.
+// digestVerdict is what the digests of all voters of a group come to.
 type digestVerdict struct {
 	// odd are the replicas against which a majority of the voters agrees.
 	odd []replica.ServerID
@@ -23,13 +23,13 @@ type digestVerdict struct {
 	compared int
 }
 
-// judge compares the states of replicas at one place of the log. opinions has one
+// judge compares the states of replicas at one place of the log. digests has one
 // element for every voter: who says nothing counts as a vote for no state, so that
 // a minority that can be reached never decides.
-func judge(opinions []voterDigest) digestVerdict {
+func judge(digests []voterDigest) digestVerdict {
 	var v digestVerdict
 	votes := map[[16]byte]int{}
-	for _, o := range opinions {
+	for _, o := range digests {
 		if o.known {
 			votes[o.state]++
 			v.compared++
@@ -39,8 +39,8 @@ func judge(opinions []voterDigest) digestVerdict {
 		return v
 	}
 	for state, n := range votes {
-		if n > len(opinions)/2 {
-			for _, o := range opinions {
+		if n > len(digests)/2 {
+			for _, o := range digests {
 				if o.known && o.state != state {
 					v.odd = append(v.odd, o.voter)
 				}

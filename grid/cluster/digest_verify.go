@@ -61,9 +61,15 @@ type checkedReplica struct {
 
 // replicaVerifier are what is known of how the replicas of a group compare.
 type replicaVerifier struct {
-	h    *groupReplica
-	slot chan struct{} // holds a value while a partition is compared
-	told wake.Bell     // this replica is quarantined, or replicas differ
+	*raftGroup
+	member      verifierMember
+	every       time.Duration   // NodeConfig.VerifyEvery
+	singleVoter func() bool     // see groupReplica.singleVoter
+	quarantine  func(why error) // see groupReplica.quarantine
+
+	digests digestWorker
+	slot    chan struct{} // holds a value while a partition is compared
+	changed wake.Bell     // this replica is quarantined, or replicas differ
 
 	mu sync.Mutex
 	// Both are of this replica's current leadership. differs has the last conclusive
@@ -72,15 +78,24 @@ type replicaVerifier struct {
 	answered map[space.PartitionID][]replica.ServerID
 }
 
-func (c *replicaVerifier) init(h *groupReplica) {
-	c.h, c.slot = h, make(chan struct{}, 1)
+// verifierMember is what a replicaVerifier needs from its member.
+type verifierMember interface {
+	call(ctx context.Context, to MemberID, kind uint8, body []byte) ([]byte, error)
+	decideOrFail(ctx context.Context, c Command) error
+	seemsAlive(m MemberID) bool
+	sleep(d time.Duration, a, b <-chan struct{})
+}
+
+func (c *replicaVerifier) init() {
+	c.digests.init()
+	c.slot = make(chan struct{}, 1)
 	c.differs, c.answered = map[space.PartitionID]bool{}, map[space.PartitionID][]replica.ServerID{}
 }
 
 // note keeps who has answered the comparison of a partition.
-func (c *replicaVerifier) note(p space.PartitionID, opinions []voterDigest) {
+func (c *replicaVerifier) note(p space.PartitionID, digests []voterDigest) {
 	var answered []replica.ServerID
-	for _, o := range opinions {
+	for _, o := range digests {
 		if o.known {
 			answered = append(answered, o.voter)
 		}
@@ -130,39 +145,39 @@ func (c *replicaVerifier) forget() {
 	clear(c.differs)
 	clear(c.answered)
 	c.mu.Unlock()
-	c.told.Ring()
+	c.changed.Ring()
 }
 
 // verifyAll compares the replicas of one partition after the other while this one
 // leads, and asks for a replica in its own place once it is quarantined, until the
 // group is closed.
-func (h *groupReplica) verifyAll() {
+func (c *replicaVerifier) verifyAll() {
 	last, rested := -1, time.Now()
 	for {
-		told := h.verifier.told.Heard()
-		pause := h.n.cfg.VerifyEvery / time.Duration(max(len(h.fsm.all()), 1))
+		changed := c.changed.Heard()
+		pause := c.every / time.Duration(max(len(c.fsm.all()), 1))
 		wait := pause - time.Since(rested)
 		switch {
-		case h.quarantined.Load(), len(h.verifier.differing()) > 0:
+		case c.quarantined.Load(), len(c.differing()) > 0:
 			wait = mendAgain
-		case h.n.cfg.VerifyEvery < 0:
+		case c.every < 0:
 			wait = time.Hour
 		}
-		h.n.sleep(wait, told, h.ctx.Done())
-		if h.ctx.Err() != nil {
+		c.member.sleep(wait, changed, c.ctx.Done())
+		if c.ctx.Err() != nil {
 			return
 		}
-		ctx, cancel := context.WithTimeout(h.ctx, verifyTime)
-		l, due := h.serving(), h.n.cfg.VerifyEvery > 0 && time.Since(rested) >= pause
+		ctx, cancel := context.WithTimeout(c.ctx, verifyTime)
+		l, due := c.serving(), c.every > 0 && time.Since(rested) >= pause
 		switch {
-		case h.quarantined.Load():
-			if err := h.replaceReplica(ctx, h.self); err != nil && h.ctx.Err() == nil {
-				h.log.Warn("this replica must not be used and is not replaced yet", "err", err)
+		case c.quarantined.Load():
+			if err := c.replaceReplica(ctx, c.self); err != nil && c.ctx.Err() == nil {
+				c.log.Warn("this replica must not be used and is not replaced yet", "err", err)
 			}
 		case l != nil && due:
-			last = h.verifyNext(ctx, l, last)
+			last = c.verifyNext(ctx, l, last)
 		case l != nil:
-			h.reviewDiverged(ctx, l)
+			c.reviewDiverged(ctx, l)
 		}
 		cancel()
 		if due {
@@ -172,42 +187,42 @@ func (h *groupReplica) verifyAll() {
 }
 
 // verifyNext compares the partition that follows last in the round, and returns it.
-func (h *groupReplica) verifyNext(ctx context.Context, l *leadership, last int) int {
-	ps := sortedPartitions(h.fsm.all())
+func (c *replicaVerifier) verifyNext(ctx context.Context, l *leadership, last int) int {
+	ps := sortedPartitions(c.fsm.all())
 	if len(ps) == 0 {
 		return last
 	}
 	next := ps[max(0, slices.IndexFunc(ps, func(p *hostedPartition) bool { return int(p.ID()) > last }))].ID()
-	h.verify(ctx, l, next)
+	c.verify(ctx, l, next)
 	return int(next)
 }
 
 // verify compares the replicas of one partition and acts upon it: replicas against
 // which a majority agrees are taken out. It returns what it has found.
-func (h *groupReplica) verify(ctx context.Context, l *leadership, p space.PartitionID) checkView {
-	v := checkView{Partition: p, Group: h.id, Result: notCompared}
+func (c *replicaVerifier) verify(ctx context.Context, l *leadership, p space.PartitionID) checkView {
+	v := checkView{Partition: p, Group: c.id, Result: notCompared}
 	select {
-	case h.verifier.slot <- struct{}{}:
-		defer func() { <-h.verifier.slot }()
+	case c.slot <- struct{}{}:
+		defer func() { <-c.slot }()
 	case <-ctx.Done():
 		v.Reason = "others are being compared"
 		return v
 	}
-	voters, reason := h.comparable()
+	voters, reason := c.comparable()
 	if reason != "" {
 		v.Reason = reason
 		return v
 	}
 	mark := rand.Uint64() | 1
-	if err := h.proposeSystem(ctx, l, []systemCommand{{p, space.DigestCommand(mark)}}); err != nil {
+	if err := c.proposeSystem(ctx, l, []systemCommand{{p, space.DigestCommand(mark)}}); err != nil {
 		v.Reason = err.Error()
 		return v
 	}
-	opinions, seq := h.collectDigests(ctx, voters, p, mark)
+	digests, seq := c.collectDigests(ctx, voters, p, mark)
 	v.Seq = seq
-	found := judge(opinions)
-	before, complete := slices.Contains(h.verifier.differing(), p), found.compared == len(voters)
-	for _, o := range opinions {
+	found := judge(digests)
+	before, complete := slices.Contains(c.differing(), p), found.compared == len(voters)
+	for _, o := range digests {
 		r := checkedReplica{Member: MemberID(o.voter.Member), Odd: slices.Contains(found.odd, o.voter)}
 		if o.known {
 			r.State = hex.EncodeToString(o.state[:])
@@ -226,31 +241,31 @@ func (h *groupReplica) verify(ctx context.Context, l *leadership, p space.Partit
 	default:
 		v.Result = replicasEqual
 	}
-	h.verifier.note(p, opinions)
+	c.note(p, digests)
 	if found.torn || complete {
-		h.verifier.setVerdict(p, found.torn)
+		c.setVerdict(p, found.torn)
 	}
 	switch {
 	case v.Result == replicaMended:
-		h.log.Error("replicas differ: those against which a majority agrees are replaced", "partition", p, "seq", seq, "odd", found.odd, "replicas", v.Replicas)
-		h.expel(ctx, found.odd)
+		c.log.Error("replicas differ: those against which a majority agrees are replaced", "partition", p, "seq", seq, "odd", found.odd, "replicas", v.Replicas)
+		c.expel(ctx, found.odd)
 	case v.Result == replicasDiffer && !before:
-		h.log.Error("replicas differ, and no majority says which is right: the leader serves on; start a member that is wrong with an empty data directory, and it takes the leader's state",
+		c.log.Error("replicas differ, and no majority says which is right: the leader serves on; start a member that is wrong with an empty data directory, and it takes the leader's state",
 			"partition", p, "seq", seq, "replicas", v.Replicas)
-		h.verifier.told.Ring()
+		c.changed.Ring()
 	}
-	h.recordDivergence(ctx, p)
+	c.recordDivergence(ctx, p)
 	return v
 }
 
 // comparable returns the voters whose states are to be compared, or why that has
 // to wait.
-func (h *groupReplica) comparable() ([]replica.ServerID, string) {
-	g, ok := h.n.control.State().Group(h.id)
-	if !ok || !h.approved() {
+func (c *replicaVerifier) comparable() ([]replica.ServerID, string) {
+	g, ok := c.control.State().Group(c.id)
+	if !ok || !c.approved() {
 		return nil, "the group does not serve yet"
 	}
-	members := h.members()
+	members := c.members()
 	voters := make([]replica.ServerID, 0, len(g.Replicas))
 	for _, r := range g.Replicas {
 		if id := serverID(g, r); r.Role == Voter && members[id] {
@@ -273,50 +288,50 @@ func compareServers(a, b replica.ServerID) int {
 
 // collectDigests asks every voter for its digest at a mark, and returns the Seq at which
 // this one stood there.
-func (h *groupReplica) collectDigests(ctx context.Context, voters []replica.ServerID, p space.PartitionID, mark uint64) ([]voterDigest, space.Seq) {
-	opinions := make([]voterDigest, len(voters))
+func (c *replicaVerifier) collectDigests(ctx context.Context, voters []replica.ServerID, p space.PartitionID, mark uint64) ([]voterDigest, space.Seq) {
+	digests := make([]voterDigest, len(voters))
 	var seq space.Seq
 	var wg sync.WaitGroup
 	for i, id := range voters {
-		opinions[i].voter = id
+		digests[i].voter = id
 		wg.Go(func() {
-			if id == h.self {
-				d, known := h.digests.wait(ctx, p, mark)
-				opinions[i].known, opinions[i].state, seq = known, d.State, d.Seq
+			if id == c.self {
+				d, known := c.digests.wait(ctx, p, mark)
+				digests[i].known, digests[i].state, seq = known, d.State, d.Seq
 				return
 			}
-			q := digestRequest{group: h.id, incarnation: id.Incarnation, partition: p, mark: mark}
-			b, err := h.n.call(ctx, MemberID(id.Member), rpc.CallDigest, q.encode())
+			q := digestRequest{group: c.id, incarnation: id.Incarnation, partition: p, mark: mark}
+			b, err := c.member.call(ctx, MemberID(id.Member), rpc.CallDigest, q.encode())
 			if err == nil {
-				opinions[i].state, opinions[i].known, err = decodeDigest(b)
+				digests[i].state, digests[i].known, err = decodeDigest(b)
 			}
-			if err != nil && h.ctx.Err() == nil {
-				h.log.Debug("a replica does not tell its digest", "replica", id.String(), "err", err)
+			if err != nil && c.ctx.Err() == nil {
+				c.log.Debug("a replica does not tell its digest", "replica", id.String(), "err", err)
 			}
 		})
 	}
 	wg.Wait()
-	return opinions, seq
+	return digests, seq
 }
 
 // expel makes replicas go: others are told that they are quarantined, and what the
 // table says of them changes; this one first lets somebody else lead.
-func (h *groupReplica) expel(ctx context.Context, odd []replica.ServerID) {
+func (c *replicaVerifier) expel(ctx context.Context, odd []replica.ServerID) {
 	for _, id := range odd {
-		if id == h.self {
+		if id == c.self {
 			continue
 		}
-		q := digestRequest{group: h.id, incarnation: id.Incarnation}
-		if _, err := h.n.call(ctx, MemberID(id.Member), rpc.CallQuarantine, q.encode()); err != nil {
-			h.log.Warn("a replica that differs is not told so, and will see it in the table", "replica", id.String(), "err", err)
+		q := digestRequest{group: c.id, incarnation: id.Incarnation}
+		if _, err := c.member.call(ctx, MemberID(id.Member), rpc.CallQuarantine, q.encode()); err != nil {
+			c.log.Warn("a replica that differs is not told so, and will see it in the table", "replica", id.String(), "err", err)
 		}
-		if err := h.replaceReplica(ctx, id); err != nil {
-			h.log.Warn("a replica that differs is not replaced yet", "replica", id.String(), "err", err)
+		if err := c.replaceReplica(ctx, id); err != nil {
+			c.log.Warn("a replica that differs is not replaced yet", "replica", id.String(), "err", err)
 		}
 	}
-	if slices.Contains(odd, h.self) {
-		h.quarantine(errDiffers)
-		h.handOver(ctx)
+	if slices.Contains(odd, c.self) {
+		c.quarantine(errDiffers)
+		c.handOver(ctx)
 	}
 }
 
@@ -334,15 +349,15 @@ func (h *groupReplica) quarantine(why error) {
 	if h.ctx.Err() == nil { // a replica that ends while it still loads has not been replaced
 		h.log.Error("this replica is not used any more, and another one takes its place", "err", why)
 	}
-	h.verifier.told.Ring()
+	h.verifier.changed.Ring()
 	h.n.roles.Ring()
 	wake.Signal(h.wake)
 }
 
 // replaceReplica begins another replica in the place of one that must not be used, unless
 // that has been done.
-func (h *groupReplica) replaceReplica(ctx context.Context, id replica.ServerID) error {
-	g, ok := h.n.control.State().Group(h.id)
+func (c *replicaVerifier) replaceReplica(ctx context.Context, id replica.ServerID) error {
+	g, ok := c.control.State().Group(c.id)
 	if !ok {
 		return nil
 	}
@@ -350,13 +365,13 @@ func (h *groupReplica) replaceReplica(ctx context.Context, id replica.ServerID) 
 		if serverID(g, r) != id {
 			continue
 		}
-		err := h.n.decideOrFail(ctx, &MendReplica{
+		err := c.member.decideOrFail(ctx, &MendReplica{
 			Group: g.ID, Member: r.Member, Incarnation: r.Incarnation, Times: g.MendedTimes(r.Member) + 1,
 		})
 		if err != nil {
 			return fmt.Errorf("mend replica %v of group %d: %w", id, g.ID, err)
 		}
-		h.log.Warn("a replica is begun anew", "replica", id.String())
+		c.log.Warn("a replica is begun anew", "replica", id.String())
 	}
 	return nil
 }

@@ -29,7 +29,6 @@ type groupReplica struct {
 	hotKeys  *hotkey.Scheduler
 	mover    partitionMover
 	archiver archiver
-	digests  digestWorker
 	verifier replicaVerifier
 	// suspectStores are the partitions whose store on this member is to be replaced whole: it
 	// could not be read, or was fed by a replica that differed from the others.
@@ -67,10 +66,10 @@ func (n *Node) openReplica(g *Group) (*groupReplica, error) {
 	h.ctx, h.cancel = context.WithCancel(n.ctx)
 	h.hotKeys = newHotKeyScheduler(h)
 	h.archiver = archiver{raftGroup: &h.raftGroup, member: n, name: n.name, hasStore: n.cfg.Store != nil}
-	h.digests.init()
-	h.verifier.init(h)
+	h.verifier = replicaVerifier{raftGroup: &h.raftGroup, member: n, every: n.cfg.VerifyEvery, singleVoter: h.singleVoter, quarantine: h.quarantine}
+	h.verifier.init()
 	h.fsm = newGroupFSM(id, h.applied, h.restored, h.callers.granted)
-	h.fsm.marked, h.fsm.settled, h.fsm.spill = h.marked, h.attach, n.spillRestored
+	h.fsm.marked, h.fsm.settled, h.fsm.spill = h.verifier.marked, h.attach, n.spillRestored
 	h.mover.h, h.mover.wake, h.fsm.moves.changed = h, make(chan struct{}, 1), h.regrouped
 	n.copyThrottle.snapshots[id].begin(0)
 	n.copyThrottle.begun[id].Store(false)
@@ -107,8 +106,8 @@ func (n *Node) openReplica(g *Group) (*groupReplica, error) {
 	h.attach()
 	h.wg.Go(h.run)
 	h.wg.Go(h.mover.run)
-	h.wg.Go(func() { h.digests.run(h.ctx, &n.hashing) })
-	h.wg.Go(h.verifyAll)
+	h.wg.Go(func() { h.verifier.digests.run(h.ctx, &n.hashing) })
+	h.wg.Go(h.verifier.verifyAll)
 	h.wg.Go(h.snapshotAfterColdStart)
 	return h, nil
 }

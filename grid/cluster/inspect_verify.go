@@ -61,7 +61,7 @@ func (in inspector) verifyViews(ctx context.Context) ([]verifyView, error) {
 				break
 			}
 			one, cancel := context.WithTimeout(ctx, verifyTime)
-			view := verifyView{checkView: h.verify(one, l, p.ID())}
+			view := verifyView{checkView: h.verifier.verify(one, l, p.ID())}
 			cancel()
 			var err error
 			if view.Misplaced, err = h.countMisplaced(ctx, p.ID()); err != nil {

@@ -23,7 +23,7 @@ func (h *groupReplica) dismissStale(ctx context.Context, members map[replica.Ser
 		if id == h.self || !h.group.RolledBack(id) {
 			continue
 		}
-		mended := h.replaceReplica(ctx, id)
+		mended := h.verifier.replaceReplica(ctx, id)
 		return true, errors.Join(mended, h.group.Remove(ctx, id))
 	}
 	return false, nil

@@ -231,7 +231,7 @@ func (d *outgoingMove) compare() error {
 		if err := h.proposeSystem(ctx, d.l, []systemCommand{{p, space.DigestCommand(mark)}}); err != nil {
 			return err
 		}
-		ours, known := h.digests.wait(ctx, p, mark)
+		ours, known := h.verifier.digests.wait(ctx, p, mark)
 		if err := d.catchUp(); err != nil {
 			return err
 		}

@@ -71,7 +71,7 @@ func (m *partitionMover) answer(ctx context.Context, l *leadership, q *arrivalRe
 	case q.mark != 0:
 		ctx, cancel := context.WithTimeout(ctx, verifyTime/2)
 		defer cancel()
-		if digest, known := h.digests.wait(ctx, mv.Partition, q.mark); known {
+		if digest, known := h.verifier.digests.wait(ctx, mv.Partition, q.mark); known {
 			a.Digest = digest.State[:]
 		}
 	case q.kept:
