@@ -220,20 +220,11 @@ type leadership struct {
 	loadMeter loadMeter
 	hotKeys   hotKeyLeader
 
-	// What follows belongs to the goroutine of the duties.
-	partitions *map[space.PartitionID]*hostedPartition // as regroup has seen them last
-	exchange   replicaExchange
-	applied    appliedConfig
-	reviewed   rightsReview
-	expected   *map[space.PartitionID]*hostedPartition // the partitions whose waiters parkAbsent has looked at
-	trim       changelogTrimmer
-	defined    uint64    // version of the control state that the sinks have heard of
-	offered    time.Time // when the preferred replica was last offered to lead
-	extra      struct {  // a replica that the table does not name
-		id    replica.ServerID
-		since time.Time
-	}
-	rounds uint64
+	// The remaining fields belong to the leader's goroutine.
+	loop       *leaderLoop
+	partitions *map[space.PartitionID]*hostedPartition // as regroup last saw them
+	expected   *map[space.PartitionID]*hostedPartition // the partitions whose waiters parkAbsent has seen
+	defined    uint64                                  // the version of the control state that feedSinks last passed on
 }
 
 // now returns the time on a partition's clock. It only grows.

@@ -77,10 +77,9 @@ func (h *groupReplica) runOnce() {
 			return
 		}
 	}
-	l.rounds++
 	ctx, cancel := context.WithTimeout(h.ctx, takeOverTime)
 	defer cancel()
-	h.round(ctx, l)
+	l.loop.round(ctx)
 }
 
 // epochStart says that the epochs have risen for a leadership that has not begun to serve.
@@ -124,7 +123,7 @@ func (h *groupReplica) takeOver(term uint64) (*leadership, error) {
 	l := &leadership{term: term}
 	h.archiver.beginTerm()
 	l.hotKeys = hotKeyLeader{h, l}
-	l.exchange.h, l.exchange.l = h, l
+	l.loop = h.newLeaderLoop(l)
 	bases := map[space.PartitionID]space.Time{}
 	l.bases.Store(&bases)
 	err := h.group.Inspect(ctx, func() {
@@ -148,7 +147,7 @@ func (h *groupReplica) takeOver(term uint64) (*leadership, error) {
 	if err := h.skipOutage(ctx, l); err != nil {
 		return nil, err
 	}
-	if err := h.define(ctx, l); err != nil {
+	if err := l.loop.define(ctx); err != nil {
 		return nil, err
 	}
 	h.verifier.forget()
@@ -160,39 +159,4 @@ func (h *groupReplica) takeOver(term uint64) (*leadership, error) {
 	h.n.roles.Ring()
 	h.log.Info("leads", "term", term, "partitions", len(bases))
 	return l, nil
-}
-
-// round looks after the partitions once. What fails is done in the next round.
-func (h *groupReplica) round(ctx context.Context, l *leadership) {
-	for _, duty := range []struct {
-		what string
-		do   func(context.Context, *leadership) error
-	}{
-		{"partitions", h.regroup}, {"definitions", h.define}, {"expiry", h.expire}, {"time of day", h.syncWallClock}, {"rights", h.reviewWaiters},
-		{"waiters", h.parkAbsent}, {"trim", h.trimLogs}, {"memory", h.archiver.evict}, {"members", h.align},
-		{"refill", func(ctx context.Context, l *leadership) error { return h.archiver.refill(ctx, l, l.rounds) }},
-	} {
-		if err := duty.do(ctx, l); err != nil && h.lead.Load() == l && h.ctx.Err() == nil {
-			h.log.Debug("a duty of the leader is put off", "duty", duty.what, "err", err)
-		}
-	}
-}
-
-// expire removes entries whose lease has ended and answers that nobody may ask
-// for any more, and takes indexes further that are being built.
-func (h *groupReplica) expire(ctx context.Context, l *leadership) error {
-	var due []systemCommand
-	err := h.group.Inspect(ctx, func() {
-		for id, p := range h.fsm.all() {
-			d := p.NextDeadline()
-			leased := d != space.Never
-			if p.Building() || leased && d <= l.now(id) || l.rounds%clockEvery == 0 && (leased || p.Status().Answers > 0) {
-				due = append(due, systemCommand{id, space.TickCommand()})
-			}
-		}
-	})
-	if err != nil {
-		return err
-	}
-	return h.proposeSystem(ctx, l, due)
 }

@@ -28,30 +28,30 @@ const (
 // align brings the group's members to what the table says, one change at a time:
 // first goes who is outlived or stale, then comes who is missing, then goes who is too
 // many; then the next step of a move, and last the leadership to the preferred replica.
-func (h *groupReplica) align(ctx context.Context, l *leadership) error {
-	s := h.n.control.State()
-	g, ok := s.Group(h.id)
+func (lp *leaderLoop) align(ctx context.Context) error {
+	s := lp.control.State()
+	g, ok := s.Group(lp.id)
 	if !ok || g.Stage != Serving {
 		return nil
 	}
-	members := h.members()
-	if former, ok := outlived(s, g, members); ok && former != h.self {
-		return h.group.Remove(ctx, former)
+	members := lp.members()
+	if former, ok := outlived(s, g, members); ok && former != lp.self {
+		return lp.group.Remove(ctx, former)
 	}
-	if done, err := h.dismissStale(ctx, members); done || err != nil {
+	if done, err := lp.dismissStale(ctx, members); done || err != nil {
 		return err
 	}
-	settled, err := h.complete(ctx, s, g, members)
+	settled, err := lp.complete(ctx, s, g, members)
 	if err != nil || !settled {
 		return err
 	}
-	if done, err := h.removeExtra(ctx, l, g, members); done || err != nil {
+	if done, err := lp.removeExtra(ctx, g, members); done || err != nil {
 		return err
 	}
-	if done, err := h.move(ctx, l, s, g); done || err != nil {
+	if done, err := lp.move(ctx, s, g); done || err != nil {
 		return err
 	}
-	return h.prefer(ctx, l, g, members)
+	return lp.prefer(ctx, g, members)
 }
 
 // outlived returns a replica of the group of which a later life is known. It goes before
@@ -76,7 +76,7 @@ func superseded(r Replica, s *State) bool {
 
 // complete adds the next replica that the table names and the group lacks, or
 // gives it its vote. It reports whether there was none.
-func (h *groupReplica) complete(ctx context.Context, s *State, g *Group, members map[replica.ServerID]bool) (settled bool, err error) {
+func (h *raftGroup) complete(ctx context.Context, s *State, g *Group, members map[replica.ServerID]bool) (settled bool, err error) {
 	settled = true
 	for _, r := range g.Replicas {
 		if m, ok := s.Member(r.Member); ok && m.State == Lost || superseded(r, s) {
@@ -131,7 +131,7 @@ func serverID(g *Group, r Replica) replica.ServerID {
 }
 
 // removeExtra removes a replica that the table does not name.
-func (h *groupReplica) removeExtra(ctx context.Context, l *leadership, g *Group, members map[replica.ServerID]bool) (done bool, err error) {
+func (lp *leaderLoop) removeExtra(ctx context.Context, g *Group, members map[replica.ServerID]bool) (done bool, err error) {
 	wanted := map[replica.ServerID]bool{}
 	for _, r := range g.Replicas {
 		wanted[serverID(g, r)] = true
@@ -140,48 +140,48 @@ func (h *groupReplica) removeExtra(ctx context.Context, l *leadership, g *Group,
 		if wanted[id] {
 			continue
 		}
-		if l.extra.id != id {
-			l.extra.id, l.extra.since = id, time.Now()
+		if lp.extra.id != id {
+			lp.extra.id, lp.extra.since = id, time.Now()
 			return true, nil
 		}
 		switch {
-		case time.Since(l.extra.since) < extraTime:
+		case time.Since(lp.extra.since) < extraTime:
 			return true, nil
-		case id == h.self:
-			h.handOver(ctx)
+		case id == lp.self:
+			lp.handOver(ctx)
 			return true, nil
 		}
-		return true, h.group.Remove(ctx, id)
+		return true, lp.group.Remove(ctx, id)
 	}
-	l.extra.id = replica.ServerID{}
+	lp.extra.id = replica.ServerID{}
 	return false, nil
 }
 
 // move takes the next step of the group's move, if placement has one. The table
 // changes first and the group follows. A living replica stays until the stores of the
 // others have what is archived.
-func (h *groupReplica) move(ctx context.Context, l *leadership, s *State, g *Group) (done bool, err error) {
+func (lp *leaderLoop) move(ctx context.Context, s *State, g *Group) (done bool, err error) {
 	if s.Level >= space.LevelManaged {
-		return l.exchange.step(ctx, s, g)
+		return lp.exchange.step(ctx, s, g)
 	}
 	for _, m := range Desired(s) {
-		if m.Group != h.id {
+		if m.Group != lp.id {
 			continue
 		}
 		step := m.Next(g)
-		if step.Kind == Promote && !h.group.CaughtUp(serverID(g, step.Replica)) {
+		if step.Kind == Promote && !lp.group.CaughtUp(serverID(g, step.Replica)) {
 			return true, nil
 		}
-		if h.needed(s, &step) && !h.archiver.allStoresHaveArchive(ctx, step.Replicas) {
+		if lp.needed(s, &step) && !lp.archiver.allStoresHaveArchive(ctx, step.Replicas) {
 			// One that is dead need not wait, and its successor can come.
-			dead := slices.IndexFunc(m.Remove, func(r Replica) bool { return !h.n.seemsAlive(r.Member) })
+			dead := slices.IndexFunc(m.Remove, func(r Replica) bool { return !lp.member.seemsAlive(r.Member) })
 			if dead < 0 {
 				return false, nil
 			}
 			step.Replica = m.Remove[dead]
 			step.Replicas = slices.DeleteFunc(slices.Clone(g.Replicas), func(r Replica) bool { return r == step.Replica })
 		}
-		reply, err := h.n.decide(ctx, &SetReplicas{Group: g.ID, Version: g.Version, Replicas: step.Replicas})
+		reply, err := lp.member.decide(ctx, &SetReplicas{Group: g.ID, Version: g.Version, Replicas: step.Replicas})
 		if err == nil {
 			err = reply.Err()
 		}
@@ -194,25 +194,25 @@ func (h *groupReplica) move(ctx context.Context, l *leadership, s *State, g *Gro
 }
 
 // needed reports whether a step removes a replica whose store others may need.
-func (h *groupReplica) needed(s *State, step *Step) bool {
+func (lp *leaderLoop) needed(s *State, step *Step) bool {
 	r := step.Replica
-	return step.Kind == Remove && r.Role == Voter && !superseded(r, s) && h.n.seemsAlive(r.Member)
+	return step.Kind == Remove && r.Role == Voter && !superseded(r, s) && lp.member.seemsAlive(r.Member)
 }
 
 // prefer hands the leadership to the preferred replica, so that leaders are spread
 // as placement wants them. Not while replicas differ: operators replace those that are
 // wrong by the leader's state, and another leader would serve other values.
-func (h *groupReplica) prefer(ctx context.Context, l *leadership, g *Group, members map[replica.ServerID]bool) error {
+func (lp *leaderLoop) prefer(ctx context.Context, g *Group, members map[replica.ServerID]bool) error {
 	r, ok := g.Preferred()
 	to := serverID(g, r)
-	if !ok || to == h.self || !members[to] || !h.group.CaughtUp(to) || !h.n.staying(r.Member) {
+	if !ok || to == lp.self || !members[to] || !lp.group.CaughtUp(to) || !lp.staying(r.Member) {
 		return nil
 	}
-	if time.Since(l.started) < preferAfter || time.Since(l.offered) < preferAgain || len(h.verifier.differing()) > 0 {
+	if time.Since(lp.l.started) < preferAfter || time.Since(lp.offered) < preferAgain || len(lp.verifier.differing()) > 0 {
 		return nil
 	}
-	l.offered = time.Now()
-	return h.transfer(ctx, to)
+	lp.offered = time.Now()
+	return lp.transfer(ctx, to)
 }
 
 // seemsAlive reports whether gossip does not take a member for dead.

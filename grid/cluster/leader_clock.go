@@ -87,17 +87,17 @@ func (h *groupReplica) lacksReading(ctx context.Context) bool {
 
 // syncWallClock tells partitions the time of day anew after this member's clock was set, so that
 // the next leader does not take the difference for an outage. No lease changes by it.
-func (h *groupReplica) syncWallClock(ctx context.Context, l *leadership) error {
-	if l.rounds%clockEvery != 0 {
+func (lp *leaderLoop) syncWallClock(ctx context.Context) error {
+	if lp.rounds%clockEvery != 0 {
 		return nil
 	}
-	now, wall := time.Now(), h.n.cfg.Wall().UnixNano()
+	now, wall := time.Now(), lp.cfg.Wall().UnixNano()
 	var commands []systemCommand
-	for _, p := range sortedPartitions(h.fsm.all()) {
-		zero := wall - int64(l.at(p.ID(), now))
+	for _, p := range sortedPartitions(lp.fsm.all()) {
+		zero := wall - int64(lp.l.at(p.ID(), now))
 		if p.Level() >= space.LevelExact && time.Duration(zero-p.epochInfo.Load().wall).Abs() > clockSlack {
 			commands = append(commands, systemCommand{p.ID(), space.ClockCommand(0, zero)})
 		}
 	}
-	return h.proposeSystem(ctx, l, commands)
+	return lp.proposeSystem(ctx, lp.l, commands)
 }

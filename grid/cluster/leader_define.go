@@ -30,16 +30,16 @@ func sameList[T any](a, b []T) bool {
 
 // define brings the definitions and sinks of the control state to the partitions
 // that lack them, if there is anything new.
-func (h *groupReplica) define(ctx context.Context, l *leadership) error {
-	s := h.n.control.State()
-	if l.applied.known && l.applied.level == s.Level && sameList(l.applied.spaces, s.Spaces) && sameList(l.applied.sinks, s.Sinks) {
+func (lp *leaderLoop) define(ctx context.Context) error {
+	s := lp.control.State()
+	if lp.applied.known && lp.applied.level == s.Level && sameList(lp.applied.spaces, s.Spaces) && sameList(lp.applied.sinks, s.Sinks) {
 		return nil
 	}
 	var commands []systemCommand
-	err := h.group.Inspect(ctx, func() {
+	err := lp.group.Inspect(ctx, func() {
 		// While this waited for its turn, a write may have brought what is newer.
-		s = h.n.control.State()
-		for _, p := range sortedPartitions(h.fsm.all()) {
+		s = lp.control.State()
+		for _, p := range sortedPartitions(lp.fsm.all()) {
 			for _, c := range lacking(p.Partition, s) {
 				commands = append(commands, systemCommand{p.ID(), c})
 			}
@@ -48,10 +48,10 @@ func (h *groupReplica) define(ctx context.Context, l *leadership) error {
 	if err != nil {
 		return err
 	}
-	if err := h.proposeSystem(ctx, l, commands); err != nil {
+	if err := lp.proposeSystem(ctx, lp.l, commands); err != nil {
 		return err
 	}
-	l.applied = appliedConfig{spaces: s.Spaces, sinks: s.Sinks, level: s.Level, known: true}
+	lp.applied = appliedConfig{spaces: s.Spaces, sinks: s.Sinks, level: s.Level, known: true}
 	return nil
 }
 

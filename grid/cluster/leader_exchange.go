@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/replica"
 )
 
@@ -26,8 +25,7 @@ const (
 // replicaExchange is a leader's work on the replicas of its group, from space.LevelManaged on. It
 // belongs to the goroutine of the duties, but for waits.
 type replicaExchange struct {
-	h     *groupReplica
-	l     *leadership
+	loop  *leaderLoop
 	waits atomic.Pointer[string] // why the next step is not taken
 
 	learner       Replica
@@ -39,10 +37,10 @@ type replicaExchange struct {
 // step takes the next step towards what placement wants, and reports whether there was one to
 // take. A replica comes into the table first, and goes from it last.
 func (x *replicaExchange) step(ctx context.Context, s *State, g *Group) (done bool, err error) {
-	h, moves := x.h, Desired(s)
+	lp, moves := x.loop, Desired(s)
 	why := ""
 	defer func() { x.waits.Store(&why) }()
-	i := slices.IndexFunc(moves, func(m Move) bool { return m.Group == h.id })
+	i := slices.IndexFunc(moves, func(m Move) bool { return m.Group == lp.id })
 	if i < 0 {
 		return false, nil
 	}
@@ -69,21 +67,21 @@ func (x *replicaExchange) step(ctx context.Context, s *State, g *Group) (done bo
 		if why, err = x.refusalReason(ctx, step.Replica); why != "" {
 			return false, err
 		}
-	case step.Kind == Promote && !h.group.CaughtUp(id):
+	case step.Kind == Promote && !lp.group.CaughtUp(id):
 		return true, x.watch(ctx, step.Replica, id)
 	case step.Kind == Remove:
 		if why = x.removalBlocker(ctx, s, g, &step); why != "" {
 			return false, nil
 		}
-		if id == h.self {
-			h.handOver(ctx)
+		if id == lp.self {
+			lp.handOver(ctx)
 			return true, nil
 		}
 		if err := x.remove(ctx, g, id); err != nil {
 			return true, err
 		}
 	}
-	if err := h.n.decideOrFail(ctx, change); err != nil {
+	if err := lp.member.decideOrFail(ctx, change); err != nil {
 		return true, fmt.Errorf("move group %d: %w", g.ID, err)
 	}
 	return true, nil
@@ -91,16 +89,16 @@ func (x *replicaExchange) step(ctx context.Context, s *State, g *Group) (done bo
 
 // removalBlocker says why a voter that answers cannot be spared yet, or nothing.
 func (x *replicaExchange) removalBlocker(ctx context.Context, s *State, g *Group, step *Step) string {
-	h := x.h
-	if !h.needed(s, step) || isLost(s, step.Replica.Member) {
+	lp := x.loop
+	if !lp.needed(s, step) || isLost(s, step.Replica.Member) {
 		return ""
 	}
 	for _, r := range step.Replicas {
-		if id := serverID(g, r); r.Role == Voter && id != h.self && !superseded(r, s) && !h.group.CaughtUp(id) {
+		if id := serverID(g, r); r.Role == Voter && id != lp.self && !superseded(r, s) && !lp.group.CaughtUp(id) {
 			return fmt.Sprintf("member %s stays until %s is up to date", step.Replica.Member, r.Member)
 		}
 	}
-	if !h.archiver.allStoresHaveArchive(ctx, step.Replicas) {
+	if !lp.archiver.allStoresHaveArchive(ctx, step.Replicas) {
 		return fmt.Sprintf("member %s stays until the stores of the others have everything", step.Replica.Member)
 	}
 	return ""
@@ -110,17 +108,17 @@ func (x *replicaExchange) removalBlocker(ctx context.Context, s *State, g *Group
 // as soon as the table does not: were it a voter then, one more loss would stop the group. If the
 // table does not follow, the replica is added again with what it has.
 func (x *replicaExchange) remove(ctx context.Context, g *Group, id replica.ServerID) error {
-	h := x.h
-	if _, there := h.members()[id]; !there {
+	lp := x.loop
+	if _, there := lp.members()[id]; !there {
 		return nil
 	}
-	if err := h.n.agree(ctx); err != nil {
+	if err := lp.member.agree(ctx); err != nil {
 		return err
 	}
-	if now, ok := h.n.control.State().Group(g.ID); !ok || now.Version != g.Version {
+	if now, ok := lp.control.State().Group(g.ID); !ok || now.Version != g.Version {
 		return errOpen
 	}
-	return h.group.Remove(ctx, id)
+	return lp.group.Remove(ctx, id)
 }
 
 // without returns the step that removes a replica.
@@ -131,10 +129,10 @@ func without(g *Group, r Replica) Step {
 // refusalReason says why a member cannot take a replica of the group, or nothing.
 func (x *replicaExchange) refusalReason(ctx context.Context, r Replica) (string, error) {
 	need := capacityRequest{Bytes: 1}
-	for _, w := range x.l.loadMeter.weigh(ctx, x.h) {
+	for _, w := range x.loop.replica.weights(ctx, x.loop.l) {
 		need.Bytes += w.Bytes
 	}
-	lack, err := askMember[string](ctx, x.h.n, r.Member, rpc.CallRoom, need)
+	lack, err := x.loop.replica.askCapacity(ctx, r.Member, need)
 	switch {
 	case err != nil:
 		return fmt.Sprintf("member %s does not answer", r.Member), err
@@ -146,7 +144,7 @@ func (x *replicaExchange) refusalReason(ctx context.Context, r Replica) (string,
 
 // watch passes over a learner that gets no nearer.
 func (x *replicaExchange) watch(ctx context.Context, r Replica, id replica.ServerID) error {
-	h, now := x.h, time.Now()
+	lp, now := x.loop, time.Now()
 	if x.learner != r {
 		x.learner, x.asked, x.nearer, x.done, x.lag = r, now, now, 0, math.MaxUint64
 	}
@@ -154,10 +152,10 @@ func (x *replicaExchange) watch(ctx context.Context, r Replica, id replica.Serve
 		return nil
 	}
 	x.asked = now
-	if its, err := askMember[memberSurvey](ctx, h.n, r.Member, rpc.CallSurvey, nil); err == nil && its.Snapshots[h.id].Done > x.done {
-		x.done, x.nearer = its.Snapshots[h.id].Done, now
+	if its, err := lp.replica.askSurvey(ctx, r.Member); err == nil && its.Snapshots[lp.id].Done > x.done {
+		x.done, x.nearer = its.Snapshots[lp.id].Done, now
 	}
-	for _, m := range h.group.Status().Members {
+	for _, m := range lp.group.Status().Members {
 		if m.ID == id && m.Heard >= 0 {
 			if m.Lag < x.lag {
 				x.nearer = now
@@ -169,11 +167,10 @@ func (x *replicaExchange) watch(ctx context.Context, r Replica, id replica.Serve
 		return nil
 	}
 	x.learner = Replica{}
-	return x.passOver(ctx, r, fmt.Sprintf("its copy of group %d got no nearer for %v", h.id, stallTime))
+	return x.passOver(ctx, r, fmt.Sprintf("its copy of group %d got no nearer for %v", lp.id, stallTime))
 }
 
 func (x *replicaExchange) passOver(ctx context.Context, r Replica, problem string) error {
-	n := x.h.n
-	x.h.log.Warn("a member gets no copies for a while", "peer", r.Member, "reason", problem)
-	return n.decideOrFail(ctx, &control.SetAbsence{Absence: control.Absence{Member: r.Member, Incarnation: r.Incarnation, Since: n.cfg.Wall().Unix(), Problem: problem}})
+	x.loop.log.Warn("a member gets no copies for a while", "peer", r.Member, "reason", problem)
+	return x.loop.member.decideOrFail(ctx, &control.SetAbsence{Absence: control.Absence{Member: r.Member, Incarnation: r.Incarnation, Since: x.loop.cfg.Wall().Unix(), Problem: problem}})
 }

@@ -24,33 +24,33 @@ type rightsReview struct {
 }
 
 // reviewWaiters ends the waits whose right has gone, in a closed grid.
-func (h *groupReplica) reviewWaiters(ctx context.Context, l *leadership) error {
-	gate := h.n.security.gate
+func (lp *leaderLoop) reviewWaiters(ctx context.Context) error {
+	gate := lp.security.gate
 	if gate == nil {
 		return nil
 	}
-	if edition := gate.Edition(); edition != l.reviewed.edition || l.partitions != l.reviewed.carries {
-		l.reviewed = rightsReview{edition, l.partitions, time.Now()}
-	} else if l.rounds%reviewEvery != 0 || time.Since(l.reviewed.since) > reviewTime {
+	if edition := gate.Edition(); edition != lp.reviewed.edition || lp.l.partitions != lp.reviewed.carries {
+		lp.reviewed = rightsReview{edition, lp.l.partitions, time.Now()}
+	} else if lp.rounds%reviewEvery != 0 || time.Since(lp.reviewed.since) > reviewTime {
 		return nil
 	}
-	err := h.dismissRefused(ctx, l)
+	err := lp.dismissRefused(ctx)
 	if err != nil {
-		l.reviewed.since = time.Now()
+		lp.reviewed.since = time.Now()
 	}
 	return err
 }
 
-func (h *groupReplica) dismissRefused(ctx context.Context, l *leadership) error {
+func (lp *leaderLoop) dismissRefused(ctx context.Context) error {
 	waiters := map[space.PartitionID]iter.Seq[space.Waiter]{}
-	err := h.inspect(ctx, func() {
-		for id, p := range h.fsm.all() {
+	err := lp.replica.inspect(ctx, func() {
+		for id, p := range lp.fsm.all() {
 			waiters[id] = p.Waiters()
 		}
 	})
 	dismissals := func() (commands []systemCommand) {
 		for id, all := range waiters {
-			if places := h.n.security.guard.Refused(all); len(places) > 0 {
+			if places := lp.security.guard.Refused(all); len(places) > 0 {
 				commands = append(commands, systemCommand{id, space.DismissCommand(places)})
 			}
 		}
@@ -60,9 +60,9 @@ func (h *groupReplica) dismissRefused(ctx context.Context, l *leadership) error 
 		return err
 	}
 	// The leader before this one may have known of a right that this one does not yet.
-	if err := h.n.agree(ctx); err != nil {
+	if err := lp.member.agree(ctx); err != nil {
 		return err
 	}
-	h.n.security.gate.Sync()
-	return h.proposeSystem(ctx, l, dismissals())
+	lp.security.gate.Sync()
+	return lp.proposeSystem(ctx, lp.l, dismissals())
 }

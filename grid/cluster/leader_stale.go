@@ -18,13 +18,13 @@ import (
 // moment, the same replica is added again, as one that has no vote and is brought up
 // to date like any other; that is safe as well, and only leaves what else its disk
 // may have lost to the comparison of the states.
-func (h *groupReplica) dismissStale(ctx context.Context, members map[replica.ServerID]bool) (done bool, err error) {
+func (lp *leaderLoop) dismissStale(ctx context.Context, members map[replica.ServerID]bool) (done bool, err error) {
 	for id := range members {
-		if id == h.self || !h.group.RolledBack(id) {
+		if id == lp.self || !lp.group.RolledBack(id) {
 			continue
 		}
-		mended := h.verifier.replaceReplica(ctx, id)
-		return true, errors.Join(mended, h.group.Remove(ctx, id))
+		mended := lp.verifier.replaceReplica(ctx, id)
+		return true, errors.Join(mended, lp.group.Remove(ctx, id))
 	}
 	return false, nil
 }

@@ -38,10 +38,10 @@ type ageMark struct {
 
 // trimLogs tells the partitions how far the sinks have come, and drops changes
 // that nobody needs any more.
-func (h *groupReplica) trimLogs(ctx context.Context, l *leadership) error {
-	h.feedSinks(l)
+func (lp *leaderLoop) trimLogs(ctx context.Context) error {
+	lp.replica.feedSinks(lp.l)
 	now := time.Now()
-	t := &l.trim
+	t := &lp.trim
 	if now.Sub(t.last) < trimEvery {
 		return nil
 	}
@@ -50,16 +50,16 @@ func (h *groupReplica) trimLogs(ctx context.Context, l *leadership) error {
 		t.marks = map[space.PartitionID][]ageMark{}
 		t.told = map[space.PartitionID]space.Trim{}
 	}
-	durable := h.durable(ctx)
-	share := h.n.logShare()
+	durable := lp.durable(ctx)
+	share := lp.member.logShare()
 	var external map[space.SinkID]map[space.PartitionID]space.Seq
-	if h.n.cfg.Sinks != nil {
-		external = h.n.cfg.Sinks.Watermarks()
+	if lp.cfg.Sinks != nil {
+		external = lp.cfg.Sinks.Watermarks()
 	}
 	order := slices.Sorted(maps.Keys(external))
 	var commands []systemCommand
-	for _, p := range sortedPartitions(h.fsm.all()) {
-		trim := space.Trim{Floor: t.floor(p, now, h.n.cfg.Retention, share)}
+	for _, p := range sortedPartitions(lp.fsm.all()) {
+		trim := space.Trim{Floor: t.floor(p, now, lp.cfg.Retention, share)}
 		if seq, ok := durable[p.ID()]; ok {
 			trim.Watermarks = []space.Watermark{{Sink: space.StoreSink, Seq: seq}}
 		}
@@ -75,8 +75,8 @@ func (h *groupReplica) trimLogs(ctx context.Context, l *leadership) error {
 		t.told[p.ID()] = trim
 		commands = append(commands, systemCommand{p.ID(), space.TrimCommand(trim)})
 	}
-	h.updateBackpressure(t, t.requiredSinks(h.n.control.State()))
-	if err := h.proposeSystem(ctx, l, commands); err != nil {
+	lp.replica.updateBackpressure(t, t.requiredSinks(lp.control.State()))
+	if err := lp.proposeSystem(ctx, lp.l, commands); err != nil {
 		t.told = map[space.PartitionID]space.Trim{}
 		return err
 	}
@@ -122,8 +122,8 @@ func (n *Node) logShare() int64 {
 
 // durable returns the changes that the stores of a majority of the replicas hold,
 // as far as they answer.
-func (h *groupReplica) durable(ctx context.Context) map[space.PartitionID]space.Seq {
-	if h.n.cfg.Store == nil {
+func (lp *leaderLoop) durable(ctx context.Context) map[space.PartitionID]space.Seq {
+	if lp.cfg.Store == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
@@ -139,14 +139,14 @@ func (h *groupReplica) durable(ctx context.Context) map[space.PartitionID]space.
 		}
 	}
 	voters := 0
-	for _, m := range h.group.Status().Members {
+	for _, m := range lp.group.Status().Members {
 		if !m.Voter {
 			continue
 		}
 		voters++
 		wg.Go(func() {
 			// One that is silent counts for nothing in this round.
-			if marks, _, err := h.archiver.reportOf(ctx, MemberID(m.ID.Member)); err == nil {
+			if marks, _, err := lp.archiver.reportOf(ctx, MemberID(m.ID.Member)); err == nil {
 				note(marks)
 			}
 		})

@@ -127,8 +127,7 @@ func (h *groupReplica) regroup(ctx context.Context, l *leadership) error {
 		return nil
 	}
 	return h.group.Inspect(ctx, func() {
-		l.partitions, l.applied.known = h.fsm.partitions.Load(), false
-		clear(h.archiver.stocked)
+		l.partitions = h.fsm.partitions.Load()
 		for id, p := range *l.partitions {
 			if _, has := (*l.bases.Load())[id]; !has { // it arrived through a step proposed in an earlier term
 				l.setClock(id, p.Clock(), time.Now())

@@ -82,7 +82,7 @@ func (sv surveyCollector) own(ctx context.Context) *memberSurvey {
 			}
 		}
 		slices.Sort(led.Voters)
-		if why := l.exchange.waits.Load(); why != nil {
+		if why := l.loop.exchange.waits.Load(); why != nil {
 			led.Waits = *why
 		}
 		own.Leads[g.ID] = led

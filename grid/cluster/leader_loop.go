@@ -1,0 +1,132 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// leaderLoop does the periodic work of a group's leader during one term. Only the replica's leader
+// goroutine uses it (see groupReplica.run), so it needs no lock. The exception is exchange.waits.
+type leaderLoop struct {
+	*raftGroup
+	l        *leadership
+	cfg      *NodeConfig
+	security *memberSecurity
+	member   leaderMember
+	replica  leaderReplica
+	archiver *archiver
+	verifier *replicaVerifier
+
+	rounds   uint64 // rounds begun in this term
+	exchange replicaExchange
+	applied  appliedConfig
+	reviewed rightsReview
+	trim     changelogTrimmer
+	offered  time.Time // the last attempt to transfer leadership to the preferred replica
+	extra    struct {  // a replica that is in the raft group but not in the table
+		id    replica.ServerID
+		since time.Time
+	}
+}
+
+// leaderMember is what a leaderLoop needs from its member.
+type leaderMember interface {
+	decide(ctx context.Context, c Command) (Reply, error)
+	decideOrFail(ctx context.Context, c Command) error
+	agree(ctx context.Context) error
+	seemsAlive(m MemberID) bool
+	logShare() int64
+}
+
+// leaderReplica is the work that a leaderLoop leaves to its groupReplica, which owns the state for it.
+type leaderReplica interface {
+	regroup(ctx context.Context, l *leadership) error
+	parkAbsent(ctx context.Context, l *leadership) error
+	feedSinks(l *leadership)
+	updateBackpressure(t *changelogTrimmer, sinks map[space.PartitionID][]sinkProgress)
+	inspect(ctx context.Context, fn func()) error
+	weights(ctx context.Context, l *leadership) map[space.PartitionID]control.Weight
+	askCapacity(ctx context.Context, m MemberID, need capacityRequest) (refusal string, err error)
+	askSurvey(ctx context.Context, m MemberID) (memberSurvey, error)
+}
+
+// newLeaderLoop returns the loop for a new term.
+func (h *groupReplica) newLeaderLoop(l *leadership) *leaderLoop {
+	lp := &leaderLoop{
+		raftGroup: &h.raftGroup, l: l, cfg: &h.n.cfg, security: &h.n.security, member: h.n, replica: h,
+		archiver: &h.archiver, verifier: &h.verifier,
+	}
+	lp.exchange.loop = lp
+	return lp
+}
+
+func (h *groupReplica) weights(ctx context.Context, l *leadership) map[space.PartitionID]control.Weight {
+	return l.loadMeter.weigh(ctx, h)
+}
+
+func (h *groupReplica) askCapacity(ctx context.Context, m MemberID, need capacityRequest) (refusal string, err error) {
+	return askMember[string](ctx, h.n, m, rpc.CallRoom, need)
+}
+
+func (h *groupReplica) askSurvey(ctx context.Context, m MemberID) (memberSurvey, error) {
+	return askMember[memberSurvey](ctx, h.n, m, rpc.CallSurvey, nil)
+}
+
+// round looks after the partitions once. What fails is done in the next round.
+func (lp *leaderLoop) round(ctx context.Context) {
+	lp.rounds++
+	for _, duty := range []struct {
+		what string
+		do   func(context.Context) error
+	}{
+		{"partitions", lp.regroup}, {"definitions", lp.define}, {"expiry", lp.expire}, {"time of day", lp.syncWallClock}, {"rights", lp.reviewWaiters},
+		{"waiters", lp.parkAbsent}, {"trim", lp.trimLogs}, {"memory", lp.evict}, {"members", lp.align}, {"refill", lp.refill},
+	} {
+		if err := duty.do(ctx); err != nil && lp.lead.Load() == lp.l && lp.ctx.Err() == nil {
+			lp.log.Debug("a duty of the leader is put off", "duty", duty.what, "err", err)
+		}
+	}
+}
+
+// expire removes entries whose lease has ended and answers that nobody may ask
+// for any more, and takes indexes further that are being built.
+func (lp *leaderLoop) expire(ctx context.Context) error {
+	var due []systemCommand
+	err := lp.group.Inspect(ctx, func() {
+		for id, p := range lp.fsm.all() {
+			d := p.NextDeadline()
+			leased := d != space.Never
+			if p.Building() || leased && d <= lp.l.now(id) || lp.rounds%clockEvery == 0 && (leased || p.Status().Answers > 0) {
+				due = append(due, systemCommand{id, space.TickCommand()})
+			}
+		}
+	})
+	if err != nil {
+		return err
+	}
+	return lp.proposeSystem(ctx, lp.l, due)
+}
+
+// regroup picks up partitions that have come or gone, and drops what was cached about the previous set.
+func (lp *leaderLoop) regroup(ctx context.Context) error {
+	before := lp.l.partitions
+	err := lp.replica.regroup(ctx, lp.l)
+	if lp.l.partitions != before {
+		lp.applied.known = false
+		clear(lp.archiver.stocked)
+	}
+	return err
+}
+
+func (lp *leaderLoop) parkAbsent(ctx context.Context) error { return lp.replica.parkAbsent(ctx, lp.l) }
+
+func (lp *leaderLoop) evict(ctx context.Context) error { return lp.archiver.evict(ctx, lp.l) }
+
+func (lp *leaderLoop) refill(ctx context.Context) error {
+	return lp.archiver.refill(ctx, lp.l, lp.rounds)
+}
