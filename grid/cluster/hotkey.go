@@ -67,7 +67,21 @@ func (x *hotKeyLeader) Tick(ctx context.Context, id space.PartitionID) error {
 	return x.h.tick(ctx, x.l, id)
 }
 
-func (x *hotKeyLeader) Inspect(ctx context.Context, p hotkey.Partition, fn func()) error {
+func (x *hotKeyLeader) Validate(ctx context.Context, p hotkey.Partition, set hotkey.ReadSet) (hotkey.ReadSet, error) {
+	err := x.inspect(ctx, p, func() { set.Validate(p) })
+	return set, err
+}
+
+func (x *hotKeyLeader) ValidateAll(ctx context.Context, p hotkey.Partition, sets []hotkey.ReadSet) error {
+	return x.inspect(ctx, p, func() {
+		for i := range sets {
+			sets[i].Validate(p)
+		}
+	})
+}
+
+// inspect runs fn while no command is being applied, unless p has left this replica.
+func (x *hotKeyLeader) inspect(ctx context.Context, p hotkey.Partition, fn func()) error {
 	here := false
 	err := x.h.inspect(ctx, func() {
 		if here = x.Partition(p.ID()) == p; here {
@@ -89,6 +103,7 @@ func (x *hotKeyLeader) EnsureDefined(ctx context.Context, p hotkey.Partition, id
 	return x.h.ensureDefined(ctx, x.l, p.(*hostedPartition), id)
 }
 
-func (x *hotKeyLeader) Match(ctx context.Context, id space.PartitionID, q *Match, m *Matched) (more bool, err error) {
-	return x.h.match(ctx, x.l, q, id, maxFoundBytes, m)
+func (x *hotKeyLeader) Match(ctx context.Context, id space.PartitionID, q Match, m Matched) (_ Matched, more bool, err error) {
+	more, err = x.h.match(ctx, x.l, &q, id, maxFoundBytes, &m)
+	return m, more, err
 }

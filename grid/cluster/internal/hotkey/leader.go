@@ -48,16 +48,20 @@ type Leader interface {
 	Tick(ctx context.Context, id space.PartitionID) error
 }
 
-// Reader is the part of a [Leader] that reads partitions.
+// Reader is the part of a [Leader] that reads partitions. Arguments and results are values, because a
+// pointer or closure that is passed through an interface escapes to the heap.
 type Reader interface {
-	// Inspect runs fn while no command is being applied. It fails if p has left the replica.
-	Inspect(ctx context.Context, p Partition, fn func()) error
+	// Validate calls [ReadSet.Validate] while no command is being applied, and returns the updated set.
+	// It fails if p has left the replica.
+	Validate(ctx context.Context, p Partition, set ReadSet) (ReadSet, error)
+	// ValidateAll does the same for several sets, in place and against one state of p.
+	ValidateAll(ctx context.Context, p Partition, sets []ReadSet) error
 	// ReadArchived looks up an entry that is not in memory.
 	ReadArchived(ctx context.Context, p Partition, id space.ID, key []byte) (rpc.Found, error)
 	// EnsureDefined gives p the definition of a space if it lacks it.
 	EnsureDefined(ctx context.Context, p Partition, id space.ID) error
-	// Match appends one page of matches to m and reports whether there are more.
-	Match(ctx context.Context, id space.PartitionID, q *rpc.Match, m *rpc.Matched) (more bool, err error)
+	// Match returns m with one more page of matches, and reports whether there are more.
+	Match(ctx context.Context, id space.PartitionID, q rpc.Match, m rpc.Matched) (_ rpc.Matched, more bool, err error)
 }
 
 // Partition is the part of [space.Partition] that this package reads. Values are compared to detect

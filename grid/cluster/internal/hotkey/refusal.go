@@ -21,15 +21,22 @@ type pendingRefusal struct {
 	since  space.Seq // the last change of the partition before the handler began
 }
 
-// validate returns what is to become of the call. Nothing may be applied meanwhile.
-func (r *pendingRefusal) validate(p Partition) retryDecision {
+// ReadSet is what a handler read before it returned an error.
+type ReadSet struct {
+	since    space.Seq
+	checks   []space.Op
+	decision retryDecision // set by Validate
+}
+
+// Validate checks the reads against p and records the result. No command may be applied meanwhile.
+func (r *ReadSet) Validate(p Partition) {
 	switch failed, code := p.Recheck(r.since, r.checks); code {
 	case space.OK:
-		return retryDecision{final: true}
+		r.decision = retryDecision{final: true}
 	case space.CodeLocked:
-		return retryDecision{locked: true}
+		r.decision = retryDecision{locked: true}
 	default:
-		return retryDecision{conflictKey: r.checks[failed].Key}
+		r.decision = retryDecision{conflictKey: r.checks[failed].Key}
 	}
 }
 
@@ -52,7 +59,10 @@ func (sc *Scheduler) refuseAlone(ctx context.Context, l Leader, p Partition, r *
 	v := retryDecision{final: true}
 	var err error
 	if len(r.checks) > 0 {
-		err = l.Inspect(ctx, p, func() { v = r.validate(p) })
+		var set ReadSet
+		if set, err = l.Validate(ctx, p, ReadSet{since: r.since, checks: r.checks}); err == nil {
+			v = set.decision
+		}
 	}
 	if err == nil && v.final {
 		if err = l.Confirm(ctx); err == nil {
@@ -80,23 +90,22 @@ func (r *callBatch) validateRefusals(refused []executedCall) (valid []executedCa
 	if len(refused) == 0 {
 		return nil, 0
 	}
-	verdicts := make([]retryDecision, len(refused))
-	err := r.queue.l.Inspect(r.sc.ctx, r.p, func() {
-		for i, s := range refused {
-			verdicts[i] = s.refused.validate(r.p)
-		}
-	})
+	sets := make([]ReadSet, len(refused))
+	for i, s := range refused {
+		sets[i] = ReadSet{since: s.refused.since, checks: s.refused.checks}
+	}
+	err := r.queue.l.ValidateAll(r.sc.ctx, r.p, sets)
 	valid = refused[:0]
 	for i, s := range refused {
 		switch {
 		case err != nil:
 			s.q.finish(rpc.Outcome{Err: err})
-		case verdicts[i].final:
+		case sets[i].decision.final:
 			valid = append(valid, s)
 		case s.q.ctx.Err() != nil:
 			s.q.finish(rpc.Outcome{Err: leftQueueError(s.q)})
 		default:
-			r.retry(s.q, verdicts[i])
+			r.retry(s.q, sets[i].decision)
 			retried++
 		}
 	}

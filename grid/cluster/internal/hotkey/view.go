@@ -104,7 +104,7 @@ func (v *View) Search(id space.ID, template, condition []byte, limit int) (found
 	var m rpc.Matched
 	touched := false
 	for more := true; more; m.Entries = nil {
-		if more, err = v.l.Match(v.ctx, v.p.ID(), &q, &m); err == nil {
+		if m, more, err = v.l.Match(v.ctx, v.p.ID(), q, m); err == nil {
 			err = m.Code.Err()
 		}
 		if err != nil {
