@@ -15,33 +15,32 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// Archive is a Store that can be asked for single entries. It holds those that a space
-// with a memory limit has no room for. The methods may be called concurrently.
+// Archive is a Store that can look up single entries. It holds the entries that spaces with a memory
+// limit have evicted. Its methods may be called concurrently.
 type Archive interface {
-	// Lookup returns what the store has under keys of one partition, in their order,
-	// and how far it had come. It answers the first of them, at least one, and no more
-	// after about maxBytes.
+	// Lookup returns what the store has for keys of one partition, in order, and the store's
+	// position. It answers a prefix of gets: at least one, and no more after about maxBytes.
 	Lookup(ctx context.Context, gets []Get, maxBytes int) ([]Found, space.Position, error)
-	// Browse calls fn for the entries of a space of a partition behind a key, in the order
-	// of keys, until it returns false, and returns how far the store had come. If that is
-	// below least it looks at nothing. An entry is valid during the call only.
+	// Browse calls fn, in key order, for the entries of a space in partition p whose keys come after
+	// behind, until fn returns false. It returns the store's position, and visits nothing if that is
+	// below least. An entry is valid only during the call of fn.
 	Browse(ctx context.Context, p space.PartitionID, id space.ID, behind []byte, least space.Seq, fn func(*space.Entry) bool) (space.Position, error)
-	// ReadEntries reads a member's Export: it calls begin with the position that the
-	// store had, then fn for every entry, until one of them fails.
+	// ReadEntries decodes a member's Export. It calls begin with the store's position and then fn for
+	// every entry, and stops at the first error.
 	ReadEntries(r io.Reader, begin func(space.Position) error, fn func(space.ID, *space.Entry) error) error
 }
 
 const (
-	// archiveTime is how long a request waits for a store that can answer it.
+	// archiveTime is how long a request waits for a store that has caught up enough to answer it.
 	archiveTime = 2 * time.Second
-	// archiveEvery is how often the stores are asked meanwhile: they follow their
-	// partitions within milliseconds.
+	// archiveEvery is the polling interval during that wait. Stores normally lag their partitions by
+	// milliseconds.
 	archiveEvery = 2 * time.Millisecond
-	// storedTime is how long an image waits for a store that has all entries of its
-	// partition, and storedEvery how often the stores are asked.
+	// storedTime is how long a partition snapshot waits for a store that has all of its entries.
+	// storedEvery is the polling interval.
 	storedTime  = 500 * time.Millisecond
 	storedEvery = 20 * time.Millisecond
-	// maxLookupBytes bounds the entries of one answer, but for the last one.
+	// maxLookupBytes limits the entries of one response. The last entry may exceed it.
 	maxLookupBytes = 1 << 20
 )
 
@@ -75,7 +74,7 @@ func (a *archiver) beginTerm() {
 	a.clockHands, a.refills, a.stocked = map[clockHand]uint64{}, map[clockHand]refillScan{}, map[replicaPartition]struct{}{}
 }
 
-// lookup asks a member's store.
+// lookup reads entries from a member's store.
 func (n *Node) lookup(ctx context.Context, m MemberID, gets []Get) ([]Found, space.Position, error) {
 	if m == n.name {
 		archive, ok := n.cfg.Store.(Archive)
@@ -94,7 +93,7 @@ func (n *Node) lookup(ctx context.Context, m MemberID, gets []Get) ([]Found, spa
 	return found, at, rpc.Damaged(err)
 }
 
-// answerLookup answers another member.
+// answerLookup serves another member's lookup.
 func (n *Node) answerLookup(ctx context.Context, body []byte) ([]byte, error) {
 	_, _, gets, err := rpc.ParseRead(body)
 	if err == nil && len(gets) == 0 {
@@ -110,14 +109,14 @@ func (n *Node) answerLookup(ctx context.Context, body []byte) ([]byte, error) {
 	return rpc.AppendFound(rpc.AppendPosition(nil, at), found), nil
 }
 
-// errBehind is why no store has answered that could be reached.
+// errBehind means that all reachable stores lag too far behind the partition.
 var errBehind = errors.New("those that answer are not as far as the partition")
 
-// errAlone is why a store cannot be replaced.
+// errAlone means that there is no other store to copy from.
 var errAlone = errors.New("there is no other store")
 
-// stores returns the members whose stores follow the group, this one first, and last those of
-// the group that a partition has just come from.
+// stores returns the members whose stores may hold a partition: this member, the group's other
+// members, and during a move of the partition the members of the source group.
 func (a *archiver) stores(p space.PartitionID) []MemberID {
 	all := []MemberID{a.name}
 	for _, m := range a.group.Status().Members {
@@ -136,15 +135,14 @@ func (a *archiver) stores(p space.PartitionID) []MemberID {
 	return all
 }
 
-// covers returns up to which change of a partition a store has come that stands at a
-// position; false if it stands in another history.
+// covers returns the last change of the partition that a store at the given position holds. It
+// returns false if the position belongs to another history.
 func (c *hostedPartition) covers(at space.Position) (space.Seq, bool) {
 	return at.Seq, at.History == c.History() || at == c.epochInfo.Load().origin
 }
 
-// fetch asks the stores for entries of one space of a partition, until one answers that
-// has come as far as the partition asks, and returns how far that is. The answer may be
-// to the first gets only.
+// fetch looks up entries of one space in the first store that has caught up with the partition's
+// archive, and returns that store's position. The result may cover only a prefix of gets.
 func (a *archiver) fetch(ctx context.Context, p *hostedPartition, gets []Get) (found []Found, at space.Seq, err error) {
 	at, err = a.askStores(ctx, p, func() space.Seq { return p.ArchivedAt(gets[0].Space) }, func(ctx context.Context, m MemberID) (at space.Position, err error) {
 		found, at, err = a.member.lookup(ctx, m, gets)
@@ -153,8 +151,9 @@ func (a *archiver) fetch(ctx context.Context, p *hostedPartition, gets []Get) (f
 	return found, at, err
 }
 
-// askStores asks one store after the other, until one answers that has come as far as
-// need says, which runs while nothing is applied, and returns how far that one is.
+// askStores tries the stores in turn until one answers that has reached the change returned by need,
+// and returns that store's position. need runs while no command is being applied. askStores fails
+// with ErrUnavailable after archiveTime.
 func (a *archiver) askStores(ctx context.Context, p *hostedPartition, need func() space.Seq, ask func(context.Context, MemberID) (space.Position, error)) (space.Seq, error) {
 	ctx, cancel := context.WithTimeout(ctx, archiveTime)
 	defer cancel()
@@ -178,7 +177,7 @@ func (a *archiver) askStores(ctx context.Context, p *hostedPartition, need func(
 	}
 }
 
-// readArchived finds an entry that is not in memory.
+// readArchived reads an entry that is not in memory.
 func (a *archiver) readArchived(ctx context.Context, p *hostedPartition, get *Get, found *Found) error {
 	archived := false
 	err := a.group.Inspect(ctx, func() {
@@ -204,7 +203,7 @@ func (a *archiver) readArchived(ctx context.Context, p *hostedPartition, get *Ge
 	return nil
 }
 
-// unknown returns the keys of operations that a partition does not know, by space.
+// unknown returns, by space, the keys of ops that are not in memory and may be archived.
 func (c *hostedPartition) unknown(ops []space.Op) map[space.ID][]Get {
 	var by map[space.ID][]Get
 	for i := range ops {
@@ -223,9 +222,9 @@ func (c *hostedPartition) unknown(ops []space.Op) map[space.ID][]Get {
 	return by
 }
 
-// loads returns the commands that bring back what others need, as far as this member's
-// store has it now. Whether that is far enough Apply decides: where it is not, the commands
-// that need it are refused, and it is waited for.
+// loads returns the commands that load the archived entries needed by subs from this member's store.
+// It is optimistic and does not wait for the store. If the store lags, Apply rejects the commands
+// that need the entries, and submitLoaded retries them.
 func (a *archiver) loads(ctx context.Context, subs []Submission) []Submission {
 	var loads []Submission
 	var c space.Command
@@ -248,17 +247,17 @@ func (a *archiver) loads(ctx context.Context, subs []Submission) []Submission {
 	return loads
 }
 
-// loadCommand returns the command that brings back what a store has found.
+// loadCommand returns the command that loads the results of a lookup into memory.
 func (a *archiver) loadCommand(id space.ID, at space.Seq, gets []Get, found []Found) space.Command {
 	stored := make([]space.Stored, len(found))
 	for i := range found {
 		stored[i] = space.Stored{Key: gets[i].Key, Found: found[i].Code == space.OK, Entry: found[i].Entry}
 	}
-	a.recency.used(gets[:len(found)]) // they are not to go before they are needed
+	a.recency.used(gets[:len(found)]) // so that they are not evicted before they are used
 	return space.LoadCommand(id, at, stored)
 }
 
-// loadFrom brings what the stores have under keys of one space back into memory.
+// loadFrom loads keys of one space from the stores into memory.
 func (a *archiver) loadFrom(ctx context.Context, l *leadership, p *hostedPartition, gets []Get) error {
 	for len(gets) > 0 {
 		load, left, err := a.fetchLoad(ctx, p, gets)
@@ -267,7 +266,7 @@ func (a *archiver) loadFrom(ctx context.Context, l *leadership, p *hostedPartiti
 		}
 		out := a.propose(ctx, l, []Submission{load})[0]
 		if out.Err != nil {
-			// Loading is no effect of the command that needs it.
+			// The command that needs the entries has had no effect, whatever happened to the load.
 			return fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(out.Err))
 		}
 		r, err := space.DecodeReply(out.Reply)
@@ -275,7 +274,7 @@ func (a *archiver) loadFrom(ctx context.Context, l *leadership, p *hostedPartiti
 		case err != nil:
 			return err
 		case r.Code == space.CodeTrimmed:
-			continue // the replicas have agreed meanwhile that the stores are further
+			continue // the partition has come to require a newer store position
 		case r.Code != space.OK:
 			return fmt.Errorf("%w: entries from the archive are refused: %w", ErrUnavailable, r.Code.Err())
 		}
@@ -284,8 +283,7 @@ func (a *archiver) loadFrom(ctx context.Context, l *leadership, p *hostedPartiti
 	return nil
 }
 
-// fetchLoad returns the command that brings back what the stores have under the first
-// keys, and the keys that are left.
+// fetchLoad returns the command that loads a prefix of gets from the stores, and the remaining gets.
 func (a *archiver) fetchLoad(ctx context.Context, p *hostedPartition, gets []Get) (load Submission, left []Get, err error) {
 	found, at, err := a.fetch(ctx, p, gets)
 	if err != nil {
@@ -295,8 +293,8 @@ func (a *archiver) fetchLoad(ctx context.Context, p *hostedPartition, gets []Get
 	return Submission{Partition: p.ID(), Command: c.Append(nil)}, gets[len(found):], nil
 }
 
-// submitLoaded proposes a command again that was refused because entries had gone to
-// the archive, together with what brings them back, until they stay long enough.
+// submitLoaded retries a command that was rejected because it needs archived entries. It proposes the
+// command together with their loads, until the command finds them in memory or ctx ends.
 func (a *archiver) submitLoaded(ctx context.Context, l *leadership, sub Submission) Outcome {
 	var c space.Command
 	if err := space.DecodeCommand(&c, sub.Command); err != nil {
@@ -314,7 +312,7 @@ func (a *archiver) submitLoaded(ctx context.Context, l *leadership, sub Submissi
 				lot, gets = append(lot, load), left
 			}
 		}
-		// Apart from each other the entries might be gone again before the command comes.
+		// Proposed separately, the entries might be evicted again before the command is applied.
 		out := a.propose(ctx, l, append(lot, sub))[len(lot)]
 		if out.Err != nil || !space.Needs(out.Reply) {
 			return out
@@ -323,7 +321,7 @@ func (a *archiver) submitLoaded(ctx context.Context, l *leadership, sub Submissi
 	return Outcome{Err: fmt.Errorf("%w: entries go to the archive faster than they are used", ErrUnavailable)}
 }
 
-// Stored implements StoreSource. It waits for a store that has come as far as at.
+// Stored implements StoreSource. It waits up to storedTime for a store that has reached at.
 func (s *storeSource) Stored(ctx context.Context, at space.Seq, fn func(space.ID, *space.Entry) error) error {
 	n, p := s.h.n, s.h.fsm.partitionOrFrozen(s.id)
 	archive, ok := n.cfg.Store.(Archive)
@@ -343,8 +341,8 @@ func (s *storeSource) Stored(ctx context.Context, at space.Seq, fn func(space.ID
 	}
 }
 
-// readAny reads the entries of the first store that is as far as at, and reports whether
-// fn has had some. A store that is being replaced, or is to be, is not asked.
+// readAny streams the entries of the first store that has reached at, and reports whether streaming
+// began. It skips this member's store if that is the destination or is suspect.
 func (s *storeSource) readAny(ctx context.Context, archive Archive, p *hostedPartition, at space.Seq, fn func(space.ID, *space.Entry) error) (begun bool, err error) {
 	n := s.h.n
 	_, doubted := s.h.suspectStores.Load(s.id)
@@ -372,24 +370,24 @@ func (s *storeSource) readAny(ctx context.Context, archive Archive, p *hostedPar
 	return false, reason
 }
 
-// readStore has read go through a member's export of a partition.
+// readStore passes a member's export of a partition to read.
 func (n *Node) readStore(ctx context.Context, m MemberID, p space.PartitionID, read func(io.Reader) error) error {
 	if m != n.name {
 		stream, err := n.exportOf(ctx, m, p)
 		if err != nil {
 			return err
 		}
-		defer func() { _ = stream.stream.Close() }() // what is left is of no interest
+		defer func() { _ = stream.stream.Close() }() // discards the unread rest
 		return read(stream)
 	}
 	in, out := io.Pipe()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_ = out.CloseWithError(n.cfg.Store.Export(ctx, p, out)) // it returns nil
+		_ = out.CloseWithError(n.cfg.Store.Export(ctx, p, out)) // always nil
 	}()
 	err := read(in)
-	_ = in.Close() // it returns nil, and ends the export
+	_ = in.Close() // always nil; stops the export
 	<-done
 	return err
 }

@@ -11,15 +11,14 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// A store has every entry of its partitions, wherever else they are. So whoever wants to
-// see the archive too goes through a store alone, in the order of keys: what is archived
-// or brought back meanwhile is neither missed nor met twice. The store must have come as
-// far as the partition had when the first page was asked for, and what it gives is
-// compared with what is in memory.
+// A store has every entry of its partitions, whether archived or in memory. A query that includes the
+// archive therefore scans only a store, in key order, so an entry that is evicted or loaded meanwhile
+// is neither missed nor returned twice. The store must have reached the partition's position at the
+// time of the first page. Each page is then checked against the entries in memory.
 
 const (
-	// browseLook and browseBytes bound what one page looks at, in entries and in bytes
-	// of keys and values: some tens of milliseconds.
+	// browseLook and browseBytes limit what one page scans, in entries and in bytes of keys and
+	// values. That takes some tens of milliseconds.
 	browseLook  = 1 << 16
 	browseBytes = 16 << 20
 )
@@ -44,7 +43,7 @@ func (n *Node) Browse(ctx context.Context, g GroupID, level Level, q Browse) (Br
 		}
 	}
 	if level == Local {
-		l = nil // what is applied here, whatever the leader's clock says
+		l = nil // read the locally applied state and ignore the leader's clock
 	}
 	f, err := space.NewFilter(q.Template, q.Predicate)
 	if err != nil {
@@ -52,7 +51,7 @@ func (n *Node) Browse(ctx context.Context, g GroupID, level Level, q Browse) (Br
 	}
 	first := q.Since == 0
 	if last := p.lastLogged(); first || q.Since > last {
-		q.Since = p.storeSeq(last) // the latter after a start from stores that lacked the end
+		q.Since = p.storeSeq(last) // Since exceeds last after a cold start from stores that lacked the latest changes
 	}
 	b := Browsed{}
 	if first {
@@ -76,8 +75,8 @@ func (n *Node) Browse(ctx context.Context, g GroupID, level Level, q Browse) (Br
 	return b, nil
 }
 
-// storeless reports whether nothing of a partition can be in the archive: this member has
-// no store, and nobody else's has ever had a change of it.
+// storeless reports whether a partition cannot have archived entries: this member has no store, and
+// no other store has acknowledged a change of the partition.
 func (h *groupReplica) storeless(ctx context.Context, p *hostedPartition) (none bool, err error) {
 	if h.n.cfg.Store != nil {
 		return false, nil
@@ -91,7 +90,7 @@ func (h *groupReplica) storeless(ctx context.Context, p *hostedPartition) (none 
 	return none, nil
 }
 
-// browse has a page from the first store that has come far enough.
+// browse fetches a page from the first store that has reached q.Since.
 func (a *archiver) browse(ctx context.Context, p *hostedPartition, q *Browse) (Browsed, error) {
 	var b Browsed
 	_, err := a.askStores(ctx, p, func() space.Seq { return q.Since }, func(ctx context.Context, m MemberID) (at space.Position, err error) {
@@ -102,9 +101,8 @@ func (a *archiver) browse(ctx context.Context, p *hostedPartition, q *Browse) (B
 	return b, err
 }
 
-// refresh compares what a store had with what is in memory. An entry that is there
-// though its lease has ended by the clock of leadership l, if there is one, is removed
-// first, as in read.
+// refresh updates a page from a store with the entries in memory. If l is not nil, entries that have
+// expired by its clock are removed through the log first, as in read.
 func (h *groupReplica) refresh(ctx context.Context, l *leadership, p *hostedPartition, q *Browse, f *space.Filter, b *Browsed) error {
 	for ticked := false; ; ticked = true {
 		err := h.group.Inspect(ctx, func() { b.Entries, b.Code = p.Refresh(b.Entries, q.Space, f) })
@@ -120,11 +118,11 @@ func (h *groupReplica) refresh(ctx context.Context, l *leadership, p *hostedPart
 	}
 }
 
-// browse looks through a member's store.
+// browse scans one page of a member's store.
 func (n *Node) browse(ctx context.Context, m MemberID, q *Browse) (Browsed, space.Position, error) {
 	if m != n.name {
 		bare := *q
-		bare.Spec = nil // whoever asks has to compare the entries first
+		bare.Spec = nil // the requester must refresh the entries before it aggregates them
 		b, err := n.call(ctx, m, rpc.CallBrowseStore, rpc.EncodeBrowse(0, Local, &bare))
 		if err != nil {
 			return Browsed{}, space.Position{}, err
@@ -147,7 +145,7 @@ func (n *Node) browse(ctx context.Context, m MemberID, q *Browse) (Browsed, spac
 	return page.Browsed, at, err
 }
 
-// answerBrowse answers another member.
+// answerBrowse serves another member's browse request.
 func (n *Node) answerBrowse(ctx context.Context, body []byte) ([]byte, error) {
 	_, _, q, err := rpc.ParseBrowse(body)
 	if err != nil {
@@ -160,18 +158,18 @@ func (n *Node) answerBrowse(ctx context.Context, body []byte) ([]byte, error) {
 	return rpc.AppendBrowsed(rpc.AppendPosition(nil, at), &b), nil
 }
 
-// browsePage gathers what passes a filter, within the bounds of one answer.
+// browsePage collects the entries that pass a filter, up to the limits of one response.
 type browsePage struct {
 	Browsed
 	filter *space.Filter
 	limit  int
 
-	last              []byte // key
-	looked            int    // entries
+	last              []byte // the last key scanned
+	looked            int    // entries scanned
 	lookedBytes, size int
 }
 
-// take takes in one entry, false if the page was full before.
+// take scans one entry. It returns false if the page was already full.
 func (b *browsePage) take(e *space.Entry) bool {
 	if len(b.Entries) >= b.limit || b.size >= maxFoundBytes || b.looked >= browseLook || b.lookedBytes >= browseBytes {
 		b.Next = b.last
@@ -190,7 +188,7 @@ func (b *browsePage) take(e *space.Entry) bool {
 	return true
 }
 
-// sumPage puts what the entries amount to in their place.
+// sumPage replaces the entries of a page with their partial aggregate.
 func sumPage(b *Browsed, s *aggregate.Spec) error {
 	part, err := aggregate.New(s)
 	if err != nil {

@@ -42,8 +42,8 @@ func (n *Node) resident(id space.ID) (bytes int64) {
 	return bytes
 }
 
-// TestAColdStartLeavesNoEntryBehind: a partition may begin from the store of a member that
-// is not to hold it. Nobody asks that store afterwards, so nothing may be left in it.
+// TestAColdStartLeavesNoEntryBehind: a partition may be loaded from the store of a member that will
+// not host it. That store is never read again, so no entry may remain only there.
 func TestAColdStartLeavesNoEntryBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 2, NodeConfig{Copies: 1, Partitions: 4, Groups: 2, HoldBackWait: time.Minute})

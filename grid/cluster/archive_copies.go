@@ -8,13 +8,13 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Of an archived entry there are as many copies as there are stores that have it. So a
-// replica whose store is still being filled counts for less than it seems: raft knows of
-// the log alone, which is there in seconds. Until its store has what is archived its member
-// is not ready, and no other replica leaves the group for it.
+// An archived entry has only as many copies as there are stores that hold it. Raft tracks only the
+// log, which a new replica has within seconds, so a replica whose store is still filling adds less
+// redundancy than it appears to. Until its store holds the archived entries, its member is not ready
+// and the replica that it replaces stays in the group.
 
-// archiveSeq returns up to which change a store must have come to have every archived
-// entry of a partition, 0 if there is none. Only the goroutine that applies may call it.
+// archiveSeq returns the change that a store must have reached to hold every archived entry of the
+// partition, or 0 if nothing is archived. Only the apply goroutine may call it.
 func (c *hostedPartition) archiveSeq() (least space.Seq) {
 	for _, def := range c.Definitions() {
 		if c.ArchivedCount(def.ID) > 0 {
@@ -24,11 +24,11 @@ func (c *hostedPartition) archiveSeq() (least space.Seq) {
 	return least
 }
 
-// storeHasArchive reports whether this member's store, which stands at these marks, has had what is
-// archived of a partition. Once it has, it may fall behind for a moment like any other. Only
-// the goroutine that applies may call it.
+// storeHasArchive reports whether this member's store, whose watermarks are marks, has caught up with
+// the partition's archived entries. Once it has, the result stays true, since any store lags briefly.
+// Only the apply goroutine may call it.
 func (c *hostedPartition) storeHasArchive(marks map[space.PartitionID]space.Seq, doubted bool) bool {
-	if c.storeBacked.Load() && !doubted { // what the group began with is in the store
+	if c.storeBacked.Load() && !doubted { // the partition was loaded from this store
 		c.archiveStored.Store(true)
 	}
 	if c.archiveStored.Load() {
@@ -41,20 +41,21 @@ func (c *hostedPartition) storeHasArchive(marks map[space.PartitionID]space.Seq,
 	return marks[c.ID()] >= least
 }
 
-// replicaPartition is a replica's store that has had what is archived of a partition.
+// replicaPartition identifies one partition in the store of one replica.
 type replicaPartition struct {
 	replica   Replica
 	partition space.PartitionID
 }
 
-// allStoresHaveArchive reports whether the stores of all these replicas have had what is archived, as
-// far as their members keep one and seem to be alive: for one that is gone nobody can wait.
+// allStoresHaveArchive reports whether the stores of all these replicas have caught up with the
+// archived entries. It ignores members that have no store, and members that appear dead, since
+// waiting for them would never end.
 func (a *archiver) allStoresHaveArchive(ctx context.Context, replicas []Replica) bool {
 	need := map[space.PartitionID]space.Seq{}
 	err := a.group.Inspect(ctx, func() {
 		for id, p := range a.fsm.all() {
 			least := p.archiveSeq()
-			if p.Level() >= space.LevelManaged { // the folder of who leaves may be deleted
+			if p.Level() >= space.LevelManaged { // a leaving member's directory may be deleted
 				for _, w := range p.Status().Watermarks {
 					if w.Sink == space.StoreSink {
 						least = max(least, w.Seq)
@@ -77,8 +78,8 @@ func (a *archiver) allStoresHaveArchive(ctx context.Context, replicas []Replica)
 	return true
 }
 
-// storeHas asks a member for its store. What that has had once it need not have again: it may
-// always be a little behind.
+// storeHas reports whether a replica's store has reached the changes in need. A partition counts for
+// good once it has caught up, because a store may always lag a little.
 func (a *archiver) storeHas(ctx context.Context, r Replica, need map[space.PartitionID]space.Seq) bool {
 	marks, keeps, err := a.reportOf(ctx, r.Member)
 	if err != nil {
@@ -97,8 +98,8 @@ func (a *archiver) storeHas(ctx context.Context, r Replica, need map[space.Parti
 	return true
 }
 
-// reportOf asks a member how far its store has come with the partitions of the group, and
-// whether it keeps one.
+// reportOf asks a member for its store's watermarks for the group's partitions, and whether it has a
+// store at all.
 func (a *archiver) reportOf(ctx context.Context, m MemberID) (marks []space.Watermark, keeps bool, err error) {
 	if m == a.name {
 		return a.member.report(a.id), a.hasStore, nil

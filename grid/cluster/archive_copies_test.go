@@ -9,8 +9,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// TestAReplicaCountsWhenItsStoreDoes: while the store of a new replica lacks what is
-// archived, its member is not ready, and the one that it takes the place of stays.
+// TestAReplicaCountsWhenItsStoreDoes: while the store of a new replica lacks archived entries, its
+// member is not ready and the replica that it replaces stays.
 func TestAReplicaCountsWhenItsStoreDoes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := startWithStores(t, NodeConfig{Partitions: 4, HoldBackWait: time.Minute})
@@ -47,7 +47,7 @@ func TestAReplicaCountsWhenItsStoreDoes(t *testing.T) {
 			t.Error("a is not ready, whose store has everything")
 		}
 
-		// Whoever is gone for good does not wait.
+		// A replica whose member is gone for good is removed without waiting.
 		c, _ := g.nodes["a"].control.State().Member("c")
 		g.crash("c")
 		if _, err := r.Control(t.Context(), &DeclareLost{Member: c.ID, Incarnation: c.Incarnation}); err != nil {
@@ -62,7 +62,7 @@ func TestAReplicaCountsWhenItsStoreDoes(t *testing.T) {
 	})
 }
 
-// saysReady reports what a member says of itself.
+// saysReady reports whether a member considers itself ready.
 func (g *rig) saysReady(name string) bool {
 	g.t.Helper()
 	b, err := g.nodes[name].Inspect(g.t.Context(), "status")
@@ -87,8 +87,8 @@ func (s *memoryStore) goOn() {
 	}
 }
 
-// A partition comes from the store of a replica, if that is as far as any other: what does
-// not fit into memory can stay there.
+// A cold start prefers the store of a replica if no other store is ahead of it, so that entries that
+// do not fit in memory can stay there.
 func TestSourcesAreReplicas(t *testing.T) {
 	at := func(seq space.Seq) StoredGrid {
 		return StoredGrid{Partitions: []StoredPartition{{ID: 1, Position: space.Position{History: space.History{1}, Seq: seq}}}}

@@ -14,27 +14,28 @@ import (
 )
 
 const (
-	// Entries begin to go to the archive when a space has used so many percent of its
-	// share of memory, and go until it is back at the lower mark. What lies between is
-	// written in one round of the duties, or waits for the stores to have it. Writes wait
-	// from archiveHold on: what is under way by then has room below the limit.
+	// Thresholds in percent of a space's memory share in one partition. Eviction starts at
+	// archiveFrom and continues down to archiveTo. The margin above archiveFrom absorbs the writes of
+	// one leader round and entries that the stores do not have yet. Writes wait from archiveHold on,
+	// which leaves room below the limit for those in flight.
 	archiveFrom = 80
 	archiveTo   = space.ArchivedTo
 	archiveHold = 92
-	// archiveLook is how many entries of a partition one round looks at, all of them
-	// while nothing is applied: a fraction of a millisecond.
+	// archiveLook is how many entries of a partition one round scans. The scan blocks Apply for a
+	// fraction of a millisecond.
 	archiveLook = 2048
 )
 
-// clockHand is a place in the order of a space's entries that goes round and round.
+// clockHand identifies a scan over one space in one partition, such as the hand of the CLOCK
+// algorithm in evict.
 type clockHand struct {
 	partition space.PartitionID
 	space     space.ID
 }
 
-// evict lets entries of spaces with a memory limit rest in the stores alone, and
-// brings those back that were asked for again. It goes round: an entry that was used
-// since the last time is let off once.
+// evict reloads archived entries that have become hot, and then evicts entries of spaces that are
+// near their memory limit. It uses the CLOCK (second chance) algorithm: the scan cycles through a
+// space and skips an entry once if it was used since the last pass.
 func (a *archiver) evict(ctx context.Context, l *leadership) error {
 	if err := a.reloadHot(ctx, l); err != nil {
 		return err
@@ -71,7 +72,8 @@ func (a *archiver) victims(ctx context.Context, p *hostedPartition, id space.ID,
 	return space.ArchiveCommand(id, orders), err
 }
 
-// awaitMemory waits until the spaces that a command adds to have room, no longer than until.
+// awaitMemory blocks until the spaces that a command adds to are below archiveHold. It fails with
+// space.CodeFull at until, or when ctx ends.
 func (a *archiver) awaitMemory(ctx context.Context, p *hostedPartition, c *space.Command, until time.Time) error {
 	if demandOf(c) != demandsRoom {
 		return nil
@@ -92,7 +94,7 @@ func (a *archiver) awaitMemory(ctx context.Context, p *hostedPartition, c *space
 	return nil
 }
 
-// noMemory refuses a write to a space that has no room left.
+// noMemory returns the error for a write to a space that is at its memory limit.
 func (a *archiver) noMemory(id space.ID) error {
 	name := fmt.Sprint(id)
 	if def, ok := a.control.State().SpaceByID(id); ok {
@@ -104,18 +106,18 @@ func (a *archiver) noMemory(id space.ID) error {
 	}
 }
 
-// accessTracker remembers which entries of spaces with a memory limit were used lately: a
-// place for each hash, in which the last one stands. Two entries that share a place
-// cost each other nothing but their time in memory.
+// accessTracker records which entries of spaces with a memory limit were used recently. It is a
+// direct-mapped table of key hashes in which the latest use wins. A collision can only make an entry
+// leave memory earlier.
 type accessTracker struct {
 	once  sync.Once
 	seed  maphash.Seed
 	marks []atomic.Uint32
 
-	reads sync.Map // by space.ID, *reads
+	reads sync.Map // space.ID to *readCounters
 
 	mu     sync.Mutex
-	wanted []Get // archived, and asked for more than once
+	wanted []Get // archived entries that were read more than once
 }
 
 // readCounters counts the reads by key of one space.
@@ -131,7 +133,7 @@ func (r *accessTracker) readsOf(id space.ID) *readCounters {
 
 const (
 	recencyMarks = 1 << 18 // 1 MiB for each group that has such spaces
-	maxWanted    = 4096    // more are left where they are
+	maxWanted    = 4096    // further entries stay archived
 )
 
 func (r *accessTracker) at(id space.ID, key []byte) (*atomic.Uint32, uint32) {
@@ -140,7 +142,7 @@ func (r *accessTracker) at(id space.ID, key []byte) (*atomic.Uint32, uint32) {
 	return &r.marks[v%recencyMarks], uint32(v>>32) | 1
 }
 
-// used notes that entries were used.
+// used marks entries as recently used.
 func (r *accessTracker) used(gets []Get) {
 	for i := range gets {
 		if mark, v := r.at(gets[i].Space, gets[i].Key); mark.Load() != v {
@@ -149,14 +151,14 @@ func (r *accessTracker) used(gets []Get) {
 	}
 }
 
-// hit notes that an entry was read in memory.
+// hit records a read that was served from memory.
 func (r *accessTracker) hit(get *Get) {
 	r.readsOf(get.Space).hits.Add(1)
 	r.used([]Get{*get})
 }
 
-// missed notes that the archive was asked for an entry. One that is there comes back
-// the second time.
+// missed records a read that went to the archive. An entry that is found there for the second time is
+// queued for reloadHot.
 func (r *accessTracker) missed(get *Get, found bool) {
 	r.readsOf(get.Space).misses.Add(1)
 	if !found {
@@ -173,7 +175,7 @@ func (r *accessTracker) missed(get *Get, found bool) {
 	}
 }
 
-// testAndClear reports whether an entry was used since it was last asked.
+// testAndClear reports whether an entry is marked as used, and clears the mark.
 func (r *accessTracker) testAndClear(id space.ID, key []byte) bool {
 	mark, v := r.at(id, key)
 	return mark.CompareAndSwap(v, 0)
@@ -187,7 +189,7 @@ func (r *accessTracker) take() []Get {
 	return wanted
 }
 
-// reloadHot loads the entries that were read more than once lately.
+// reloadHot loads the archived entries that were recently read more than once.
 func (a *archiver) reloadHot(ctx context.Context, l *leadership) error {
 	by := map[clockHand][]Get{}
 	for _, g := range a.recency.take() {

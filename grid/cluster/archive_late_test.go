@@ -10,9 +10,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Commands find what they need of the archive however long members take to agree: what
-// is known of it is forgotten again between one entry of the log and the next. And those
-// of one request do not wait for each other.
+// Commands get their archived entries however slow replication is, although loaded entries are
+// evicted again between two log entries. The commands of one request do not wait for each other.
 func TestWritesBesideAnArchiveOverSlowLinks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := startWithStores(t, NodeConfig{HoldBackWait: time.Minute})

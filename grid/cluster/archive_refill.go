@@ -7,33 +7,34 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// When the memory limit of a space is lifted or raised, what it had sent to the archive
-// comes back by itself. The leader walks through a store, in the order of keys, and loads
-// what is not in memory, a little in each round of its duties. Until everything is back,
-// queries and aggregates of a space without a limit go through the stores: see Match.Whole.
+// When a space's memory limit is raised or removed, its archived entries are loaded back in the
+// background. The leader scans a store in key order and loads the entries that are not in memory, a
+// few in each round. Until all are back, queries and aggregates on a space without a limit use the
+// stores; see Match.Whole.
 
 const (
-	// refillTo is the percentage of its share of memory up to which a space with a limit
-	// is filled. It lies well below archiveTo, so that no entry comes back just to go.
+	// refillTo is the percentage of its memory share up to which a space with a limit is refilled. It
+	// is well below archiveTo, so that entries are not loaded only to be evicted again.
 	refillTo = 50
-	// refillTime is how long one round begins to load more: other duties wait for it.
+	// refillTime is the time after which a round starts no more loads, since they delay the leader's
+	// other work.
 	refillTime = 20 * time.Millisecond
-	// refillPage bounds the entries that one command loads.
+	// refillPage limits the entries that one command loads.
 	refillPage = 1000
-	// refillRest is for how many rounds a space of a partition is left alone, ten seconds,
-	// when no store has answered, or a walk has met nothing though there should be something.
+	// refillRest is the backoff of a scan in rounds (ten seconds). It applies after no store
+	// answered, or after a full pass found none of the archived entries.
 	refillRest = 100
 )
 
-// refillScan is a walk through the entries that a store has of one space of a partition.
+// refillScan is the cursor of a scan over one space of one partition in a store.
 type refillScan struct {
-	behind []byte // the last key that was looked at
-	loaded bool   // this time round
-	rest   uint64 // the round of the duties before which it does not go on
+	behind []byte // the last key scanned
+	loaded bool   // this pass has loaded an entry
+	rest   uint64 // the scan pauses until this round
 }
 
-// refill brings archived entries back of spaces that have room for them. It is the last of
-// the duties: a store that does not answer holds it up.
+// refill loads archived entries of spaces that have room for them. round is the number of the
+// leader's current round. refill runs last in a round, because an unresponsive store blocks it.
 func (a *archiver) refill(ctx context.Context, l *leadership, round uint64) error {
 	s := a.control.State()
 	begun := time.Now()
@@ -57,13 +58,13 @@ func (a *archiver) refill(ctx context.Context, l *leadership, round uint64) erro
 	return nil
 }
 
-// hasRoom reports whether a space has entries in the archive that fit into memory.
+// hasRoom reports whether a space has archived entries and memory to load them into.
 func hasRoom(p *space.Partition, id space.ID, partitions int) bool {
 	limit := p.MemoryLimit(id)
 	return p.ArchivedCount(id) > 0 && (limit == 0 || p.Resident(id) < limit/int64(partitions)*refillTo/100)
 }
 
-// refillSome takes one step of a walk.
+// refillSome advances a scan by one page.
 func (a *archiver) refillSome(ctx context.Context, l *leadership, round uint64, p *hostedPartition, id space.ID) error {
 	at := clockHand{p.ID(), id}
 	walk := a.refills[at]
@@ -93,8 +94,8 @@ func (a *archiver) refillSome(ctx context.Context, l *leadership, round uint64, 
 	return nil
 }
 
-// missingOf returns the entries of a page that are not in memory, as many as one command
-// takes, and the last key that was looked at, nil after the last page.
+// missingOf returns the entries of a page that are not in memory, as many as fit in one command. It
+// also returns the last key scanned, which is nil after the last page.
 func missingOf(p *space.Partition, id space.ID, b *Browsed) (stored []space.Stored, behind []byte) {
 	size := 0
 	for _, e := range b.Entries {

@@ -11,21 +11,22 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
-// maxCuts bounds the images that wait to be hashed, beside the one that is: each
-// keeps the memory of its moment. A mark that finds no room has no digest here.
+// maxCuts limits the partition snapshots that wait to be hashed, not counting the one in progress,
+// because each pins memory. A mark that finds the queue full gets no digest on this replica.
 const maxCuts = 1
 
-// A digest rests for at most as long as its group has had none to make, within these bounds.
-// The wait for other groups' digests counts. Whoever has all partitions compared waits for the
-// rests of all, and gets the lower one.
+// Hashing is throttled. The total pause of one digest is at most the time for which the group's
+// worker was idle before it, clamped to these bounds. Time spent waiting for other groups' digests
+// counts as pause. When all partitions are verified back to back, the pauses add up, and each gets
+// the lower bound.
 const (
 	digestPatience = 200 * time.Millisecond
 	digestLeisure  = 8 * time.Second
 )
 
-// digestWorker computes what the replicas of a group compare. The command that marks a
-// point of the log lets the applying goroutine cut an image, which copies page
-// tables and no entry; another goroutine hashes it beside everything else.
+// digestWorker computes the state digests that the replicas of a group compare. At a digest mark in
+// the log, the apply goroutine takes a copy-on-write snapshot of the partition, which copies page
+// tables but no entries. A background goroutine hashes it.
 type digestWorker struct {
 	cuts chan digestJob
 	done wake.Bell
@@ -34,14 +35,14 @@ type digestWorker struct {
 	latest map[space.PartitionID]digestAt
 }
 
-// digestJob is an image at a mark.
+// digestJob is a partition snapshot taken at a mark.
 type digestJob struct {
 	partition space.PartitionID
 	mark      uint64
 	image     *space.Image
 }
 
-// digestAt is what is known of the newest mark of a partition.
+// digestAt is the digest of a partition's latest mark, and its progress.
 type digestAt struct {
 	mark   uint64
 	state  digestState
@@ -51,7 +52,7 @@ type digestAt struct {
 type digestState uint8
 
 const (
-	digestSkipped digestState = iota + 1 // too many at a time, or not needed
+	digestSkipped digestState = iota + 1 // the queue was full, or the digest is not needed
 	digestBegun
 	digestDone
 )
@@ -61,8 +62,8 @@ func (d *digestWorker) init() {
 	d.latest = map[space.PartitionID]digestAt{}
 }
 
-// marked is told of a mark in the log. Nobody asks a learner for its digest, and for a move only
-// the leaders of the two groups compare.
+// marked handles a digest mark. It skips digests that will not be requested: those of a learner, and
+// those of a follower during a move, where only the leaders of the two groups compare.
 func (c *replicaVerifier) marked(p *space.Partition) {
 	mv, moving := control.ScaleOf(c.control.State()).MoveOf(c.id)
 	moving = moving && !mv.Decided && mv.Partition == p.ID()
@@ -73,8 +74,8 @@ func (c *replicaVerifier) marked(p *space.Partition) {
 	c.digests.cut(p)
 }
 
-// cut cuts a partition that has just been marked. It runs on the applying
-// goroutine, the only one that adds cuts.
+// cut snapshots a partition that has just been marked and queues it for hashing. Only the apply
+// goroutine sends on cuts, so the send cannot block.
 func (d *digestWorker) cut(p *space.Partition) {
 	mark := p.Marked()
 	if len(d.cuts) == cap(d.cuts) {
@@ -85,7 +86,7 @@ func (d *digestWorker) cut(p *space.Partition) {
 	d.cuts <- digestJob{p.ID(), mark, p.Image()}
 }
 
-// note keeps what is known of a mark, unless a newer one has come.
+// note records the progress of a digest. It drops a finished digest if a newer mark has arrived.
 func (d *digestWorker) note(p space.PartitionID, at digestAt) {
 	d.mu.Lock()
 	if old := d.latest[p]; at.state != digestDone || old.mark == at.mark {
@@ -95,7 +96,8 @@ func (d *digestWorker) note(p space.PartitionID, at digestAt) {
 	d.done.Ring()
 }
 
-// run hashes what is cut until ctx ends. turn is held meanwhile.
+// run hashes the queued snapshots until ctx ends. It holds turn while it hashes, so that a member
+// computes one digest at a time.
 func (d *digestWorker) run(ctx context.Context, turn *sync.Mutex) {
 	for last := time.Now(); ; last = time.Now() {
 		select {
@@ -112,8 +114,8 @@ func (d *digestWorker) run(ctx context.Context, turn *sync.Mutex) {
 	}
 }
 
-// wait returns the digest of a partition at a mark, once it is computed. known is
-// false if this replica has none, or had none when ctx ended.
+// wait blocks until the digest of a partition at a mark is computed. known is false if this replica
+// skipped it or ctx ended first.
 func (d *digestWorker) wait(ctx context.Context, p space.PartitionID, mark uint64) (digest space.Digest, known bool) {
 	for {
 		done := d.done.Heard()

@@ -9,11 +9,11 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// digestRequest asks a replica for its digest of a partition at a mark, or,
-// without them, tells it that it is quarantined.
+// digestRequest asks a replica for its digest of a partition at a mark. Without partition and mark it
+// is also the request that quarantines a replica.
 type digestRequest struct {
 	group       GroupID
-	incarnation uint64 // of the replica that is meant
+	incarnation uint64 // of the addressed replica
 	partition   space.PartitionID
 	mark        uint64
 }
@@ -36,8 +36,8 @@ func decodeDigestRequest(b []byte) (digestRequest, error) {
 	return q, d.Done()
 }
 
-// An answer is how the digest is computed, which differs between versions of the
-// program that cannot be compared; whether there is one; and the digest.
+// A response has the digest format, a flag that says whether there is a digest, and the digest.
+// Releases with different formats cannot compare their digests.
 
 func encodeDigest(d space.Digest, known bool) []byte {
 	e := &codec.Encoder{}
@@ -61,7 +61,7 @@ func decodeDigest(b []byte) (state [16]byte, known bool, err error) {
 	return state, known, nil
 }
 
-// replicaForRequest returns the replica that a question means.
+// replicaForRequest decodes a digestRequest and returns the replica that it addresses.
 func (n *Node) replicaForRequest(body []byte) (*groupReplica, digestRequest, error) {
 	q, err := decodeDigestRequest(body)
 	if err != nil {
@@ -74,7 +74,7 @@ func (n *Node) replicaForRequest(body []byte) (*groupReplica, digestRequest, err
 	return h, q, nil
 }
 
-// answerDigest waits until the digest that is asked for is computed.
+// answerDigest serves a digest request. It waits up to verifyTime for the digest.
 func (n *Node) answerDigest(ctx context.Context, body []byte) ([]byte, error) {
 	h, q, err := n.replicaForRequest(body)
 	if err != nil {
@@ -86,7 +86,7 @@ func (n *Node) answerDigest(ctx context.Context, body []byte) ([]byte, error) {
 	return encodeDigest(d, known), nil
 }
 
-// answerQuarantine takes this member's replica of a group out of use.
+// answerQuarantine quarantines this member's replica of a group.
 func (n *Node) answerQuarantine(body []byte) error {
 	h, _, err := n.replicaForRequest(body)
 	if err == nil {

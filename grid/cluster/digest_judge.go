@@ -6,26 +6,25 @@ import (
 	"github.com/spacegrid/spacegrid/grid/replica"
 )
 
-// voterDigest is what one voter says of the state of a partition at a mark.
+// voterDigest is one voter's digest of a partition at a mark.
 type voterDigest struct {
 	voter replica.ServerID
-	known bool // it has said something that can be compared
+	known bool // the voter returned a comparable digest
 	state [16]byte
 }
 
-// digestVerdict is what the digests of all voters of a group come to.
+// digestVerdict is the result of comparing the digests of all voters.
 type digestVerdict struct {
-	// odd are the replicas against which a majority of the voters agrees.
+	// odd are the replicas that differ from a majority of the voters.
 	odd []replica.ServerID
-	// torn says that there are two states at least and no majority for any.
+	// torn means that the digests differ and none has a majority.
 	torn bool
-	// compared is how many replicas said something.
+	// compared is the number of replicas that returned a digest.
 	compared int
 }
 
-// judge compares the states of replicas at one place of the log. digests has one
-// element for every voter: who says nothing counts as a vote for no state, so that
-// a minority that can be reached never decides.
+// judge compares the digests of one log position. digests has one element for every voter. Silent
+// voters count towards the size of the quorum, so a reachable minority never decides.
 func judge(digests []voterDigest) digestVerdict {
 	var v digestVerdict
 	votes := map[[16]byte]int{}

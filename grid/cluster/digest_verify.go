@@ -18,31 +18,30 @@ import (
 )
 
 const (
-	// DefaultVerifyEvery is how long the leaders take to compare the replicas of
-	// all partitions once. It is what a damaged replica may stay unseen for, and
-	// it sets the price: every replica hashes all that it holds once in that time,
-	// a second or two of one core for each gigabyte, and a fifth of a percent of the
-	// core at the default. The goroutine that applies stands still for the cut of an
-	// image, some microseconds, and copies a page or part when it first writes to it
-	// afterwards.
+	// DefaultVerifyEvery is the default of [NodeConfig.VerifyEvery]: the period in which the leaders
+	// compare the replicas of every partition once. A corrupt replica can go undetected for that
+	// long. The period also sets the cost, because every replica hashes all of its data once per
+	// period. That takes one or two seconds of one core per gigabyte, which is about 0.2% of a core
+	// at the default. The apply goroutine pauses for some microseconds to take a snapshot, and
+	// afterwards copies each page or part when it first writes to it.
 	DefaultVerifyEvery = 10 * time.Minute
-	// verifyTime bounds the comparison of one partition: the slowest replica has to
-	// apply the command and to hash its state.
+	// verifyTime is the timeout for comparing one partition. The slowest replica must apply the mark
+	// and hash its state in that time.
 	verifyTime = 30 * time.Second
-	// mendAgain is how soon a replica that must go asks again to be let go, and how soon
-	// a leader sees that replicas which differed have been replaced.
+	// mendAgain is the interval at which a quarantined replica retries its own replacement, and at
+	// which a leader checks whether diverged replicas have been replaced.
 	mendAgain = time.Second
 )
 
-// What a comparison has come to.
+// Results of a comparison.
 const (
 	replicasEqual  = "equal"
-	replicasDiffer = "replicas differ" // with no majority for one state: for a person to decide
-	replicaMended  = "mended"          // one or more differed from a majority and were taken out
+	replicasDiffer = "replicas differ" // no state has a majority; an operator must decide
+	replicaMended  = "mended"          // replicas that differed from a majority were quarantined
 	notCompared    = "not compared"
 )
 
-// checkView is how the replicas of one partition compared.
+// checkView is the result of comparing the replicas of one partition.
 type checkView struct {
 	Partition space.PartitionID `json:"partition"`
 	Group     GroupID           `json:"group"`
@@ -54,12 +53,15 @@ type checkView struct {
 
 type checkedReplica struct {
 	Member MemberID `json:"member"`
-	// State is the digest, empty if the replica gave none in time.
+	// State is the digest. It is empty if the replica did not return one in time.
 	State string `json:"state,omitempty"`
 	Odd   bool   `json:"odd,omitempty"`
 }
 
-// replicaVerifier are what is known of how the replicas of a group compare.
+// replicaVerifier detects diverged replicas by comparing digests of their state (anti-entropy). The
+// leader writes a mark to a partition's log, every voter hashes the partition at that mark, and the
+// leader compares the results. Replicas that differ from a majority are quarantined and replaced.
+// Without a majority the divergence is only reported; see digest_diverged.go.
 type replicaVerifier struct {
 	*raftGroup
 	member      verifierMember
@@ -68,12 +70,12 @@ type replicaVerifier struct {
 	quarantine  func(why error) // see groupReplica.quarantine
 
 	digests digestWorker
-	slot    chan struct{} // holds a value while a partition is compared
+	slot    chan struct{} // a semaphore: one comparison at a time
 	changed wake.Bell     // this replica is quarantined, or replicas differ
 
 	mu sync.Mutex
-	// Both are of this replica's current leadership. differs has the last conclusive
-	// verdict, answered the voters that took part in the last comparison.
+	// Both maps cover the current leadership. differs has the last conclusive verdict, and answered
+	// has the voters that took part in the last comparison.
 	differs  map[space.PartitionID]bool
 	answered map[space.PartitionID][]replica.ServerID
 }
@@ -92,7 +94,7 @@ func (c *replicaVerifier) init() {
 	c.differs, c.answered = map[space.PartitionID]bool{}, map[space.PartitionID][]replica.ServerID{}
 }
 
-// note keeps who has answered the comparison of a partition.
+// note records which voters answered the comparison of a partition.
 func (c *replicaVerifier) note(p space.PartitionID, digests []voterDigest) {
 	var answered []replica.ServerID
 	for _, o := range digests {
@@ -138,8 +140,8 @@ func (c *replicaVerifier) comparedAmong(p space.PartitionID, voters []replica.Se
 	return slices.Equal(c.answered[p], voters)
 }
 
-// forget begins anew, with a leadership. It wakes verifyAll for what earlier leaders
-// have recorded in the control state.
+// forget clears the results at the start of a leadership. It wakes verifyAll to review the
+// divergences that earlier leaders recorded in the control state.
 func (c *replicaVerifier) forget() {
 	c.mu.Lock()
 	clear(c.differs)
@@ -148,9 +150,8 @@ func (c *replicaVerifier) forget() {
 	c.changed.Ring()
 }
 
-// verifyAll compares the replicas of one partition after the other while this one
-// leads, and asks for a replica in its own place once it is quarantined, until the
-// group is closed.
+// verifyAll is the verifier's goroutine and runs until the group closes. While this replica leads, it
+// verifies the partitions round-robin. Once this replica is quarantined, it requests a replacement.
 func (c *replicaVerifier) verifyAll() {
 	last, rested := -1, time.Now()
 	for {
@@ -186,7 +187,7 @@ func (c *replicaVerifier) verifyAll() {
 	}
 }
 
-// verifyNext compares the partition that follows last in the round, and returns it.
+// verifyNext verifies the next partition after last, wrapping around, and returns its number.
 func (c *replicaVerifier) verifyNext(ctx context.Context, l *leadership, last int) int {
 	ps := sortedPartitions(c.fsm.all())
 	if len(ps) == 0 {
@@ -197,8 +198,8 @@ func (c *replicaVerifier) verifyNext(ctx context.Context, l *leadership, last in
 	return int(next)
 }
 
-// verify compares the replicas of one partition and acts upon it: replicas against
-// which a majority agrees are taken out. It returns what it has found.
+// verify compares the replicas of one partition, expels those that differ from a majority, and
+// returns the result.
 func (c *replicaVerifier) verify(ctx context.Context, l *leadership, p space.PartitionID) checkView {
 	v := checkView{Partition: p, Group: c.id, Result: notCompared}
 	select {
@@ -258,8 +259,7 @@ func (c *replicaVerifier) verify(ctx context.Context, l *leadership, p space.Par
 	return v
 }
 
-// comparable returns the voters whose states are to be compared, or why that has
-// to wait.
+// comparable returns the voters to compare, or the reason why the group cannot be verified now.
 func (c *replicaVerifier) comparable() ([]replica.ServerID, string) {
 	g, ok := c.control.State().Group(c.id)
 	if !ok || !c.approved() {
@@ -286,8 +286,8 @@ func compareServers(a, b replica.ServerID) int {
 	return cmp.Or(cmp.Compare(a.Member, b.Member), cmp.Compare(a.Incarnation, b.Incarnation))
 }
 
-// collectDigests asks every voter for its digest at a mark, and returns the Seq at which
-// this one stood there.
+// collectDigests asks every voter for its digest at a mark. It also returns this replica's Seq at
+// that mark.
 func (c *replicaVerifier) collectDigests(ctx context.Context, voters []replica.ServerID, p space.PartitionID, mark uint64) ([]voterDigest, space.Seq) {
 	digests := make([]voterDigest, len(voters))
 	var seq space.Seq
@@ -314,8 +314,8 @@ func (c *replicaVerifier) collectDigests(ctx context.Context, voters []replica.S
 	return digests, seq
 }
 
-// expel makes replicas go: others are told that they are quarantined, and what the
-// table says of them changes; this one first lets somebody else lead.
+// expel quarantines diverged replicas and has the control group replace them. If this replica is one
+// of them, it hands over leadership; verifyAll then requests its replacement.
 func (c *replicaVerifier) expel(ctx context.Context, odd []replica.ServerID) {
 	for _, id := range odd {
 		if id == c.self {
@@ -335,10 +335,10 @@ func (c *replicaVerifier) expel(ctx context.Context, odd []replica.ServerID) {
 	}
 }
 
-// errDiffers says why a replica goes.
+// errDiffers is the reason for quarantining a diverged replica.
 var errDiffers = errors.New("its state differs from that of a majority")
 
-// quarantine ends all use of this replica's state at once.
+// quarantine immediately stops all use of this replica's state.
 func (h *groupReplica) quarantine(why error) {
 	if h.quarantined.Swap(true) {
 		return
@@ -346,7 +346,7 @@ func (h *groupReplica) quarantine(why error) {
 	h.lead.Store(nil)
 	h.callers.release()
 	h.hub.close()
-	if h.ctx.Err() == nil { // a replica that ends while it still loads has not been replaced
+	if h.ctx.Err() == nil { // a replica that is closed while it loads is not being replaced
 		h.log.Error("this replica is not used any more, and another one takes its place", "err", why)
 	}
 	h.verifier.changed.Ring()
@@ -354,8 +354,8 @@ func (h *groupReplica) quarantine(why error) {
 	wake.Signal(h.wake)
 }
 
-// replaceReplica begins another replica in the place of one that must not be used, unless
-// that has been done.
+// replaceReplica asks the control group to replace a quarantined or stale replica with a new one on
+// the same member. It does nothing if that has already happened.
 func (c *replicaVerifier) replaceReplica(ctx context.Context, id replica.ServerID) error {
 	g, ok := c.control.State().Group(c.id)
 	if !ok {
@@ -376,8 +376,8 @@ func (c *replicaVerifier) replaceReplica(ctx context.Context, id replica.ServerI
 	return nil
 }
 
-// markStoresSuspect notes, when a replica begins in the place of one that differed, that the
-// store here may hold what that one has made of its changes.
+// markStoresSuspect marks the group's partitions as suspect in this member's store if this replica is
+// a fresh replacement. Its predecessor may have written wrong changes to the store.
 func (h *groupReplica) markStoresSuspect(g *Group) error {
 	empty, err := h.group.Empty()
 	if err != nil || !empty || g.MendedTimes(h.n.name) == 0 {

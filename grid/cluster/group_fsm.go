@@ -14,36 +14,36 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// groupFSM is the state machine of one group that carries partitions: it takes the
-// commands of a log entry apart and applies each to its partition. Everything
-// but the partitions themselves follows from the log.
+// groupFSM is the raft state machine of a group of partitions. It applies each command of a log entry
+// to its partition. Apart from the partitions themselves, all of its state is derived from the log.
 //
-// The group calls Apply, Image and Restore from one goroutine at a time. The
-// partitions may be read by any goroutine, as space.Partition allows.
+// The group calls Apply, Image and Restore from one goroutine at a time. Any goroutine may read the
+// partitions, as far as space.Partition allows.
 type groupFSM struct {
 	group GroupID
-	// partitions is replaced as a whole when a snapshot is restored, or one comes or goes.
+	// partitions is replaced as a whole when a snapshot is restored, or a partition arrives or
+	// leaves.
 	partitions atomic.Pointer[map[space.PartitionID]*hostedPartition]
-	// applied is called after a log entry with the partitions that it touched.
-	// It runs on the applying goroutine and must not block.
+	// applied is called after a log entry with the partitions that it touched. It runs on the apply
+	// goroutine and must not block.
 	applied func([]space.PartitionID)
-	// granted is called with what became of commands that had been waiting, right
-	// after the command that decided it. It must not block.
+	// granted is called with the results of blocked commands, directly after the command that decided
+	// them. It must not block.
 	granted func(space.PartitionID, []space.Grant)
 	// restored is called after a snapshot has replaced all partitions.
 	restored func()
-	// marked is called right after a command that marks its place in the log for
-	// digests, with the partition as it is there. nil: nobody wants them.
+	// marked, if not nil, is called directly after a digest mark is applied, with the partition in
+	// its state at that log position.
 	marked func(*space.Partition)
-	// settled is called when there is a snapshot with partitions of which there was only
-	// the place in the store.
+	// settled is called when a snapshot has been saved with the content of partitions that were only
+	// store references before.
 	settled func()
-	// spill is called with the changes of a partition while they are read from a snapshot:
-	// they may be more than memory has room for.
+	// spill is called with a partition's changelog while it is read from a snapshot, because it may
+	// not fit in memory.
 	spill func(*space.Changelog)
-	// store is where the partitions of places are read from. nil: there is no store.
+	// store resolves the store references of a snapshot. It is nil if the member has no store.
 	store storeRefReader
-	// loading says that the partitions of the newest snapshot are still being read.
+	// loading is set while the partitions of the latest snapshot are being read from the store.
 	loading atomic.Bool
 
 	moves   fsmMoves
@@ -54,40 +54,42 @@ type groupFSM struct {
 
 var _ replica.StateMachine = (*groupFSM)(nil)
 
-// storeRefReader is this member's store, as a group reads partitions from it.
+// storeRefReader reads the partitions that a snapshot refers to from this member's store.
 type storeRefReader interface {
-	// pin fails with ErrStoreMoved if the store is not at one of the places. From then
-	// on it stands still there.
+	// pin keeps the store at the referenced positions. It fails with ErrStoreMoved if the store is
+	// not at one of them.
 	pin(places []storeRef) error
-	// read returns the partitions in the order of places, until there is an error.
+	// read yields the partitions in the order of places, and stops at the first error.
 	read(places []storeRef) iter.Seq2[*space.Partition, error]
 }
 
-// hostedPartition is one partition of a group.
+// hostedPartition is a partition together with what this replica tracks about it.
 type hostedPartition struct {
 	*space.Partition
 	epochInfo atomic.Pointer[epochInfo]
-	// arrived is the epoch that it had when it was loaded or restored here.
+	// arrived is the partition's epoch when it was loaded or restored here.
 	arrived space.Epoch
-	// storeBacked says that the newest snapshot here has no more of the partition than its
-	// place in this member's store; see storeRef.
+	// storeBacked means that the latest local snapshot holds only a reference to the partition in
+	// this member's store; see storeRef.
 	storeBacked atomic.Bool
-	// archiveStored says that this member's store has had all that is in the archive.
+	// archiveStored means that this member's store has caught up with the archived entries at least
+	// once.
 	archiveStored atomic.Bool
-	// unlogged is the seq of the first change that the log may not have yet, 0 if it has all: see
+	// unlogged is the seq of the first change that may not be in the log yet, or 0 if all are. See
 	// unlogged.go.
 	unlogged atomic.Uint64
-	// commands were applied since a weigher has looked. It belongs to the goroutine that applies.
+	// commands counts the commands applied since the loadMeter last read it. It belongs to the apply
+	// goroutine.
 	commands uint64
 }
 
-// epochInfo are what any goroutine may know of a partition beside Apply. They change
-// with its epoch, and when it is told the time of day.
+// epochInfo is an immutable copy of partition state that any goroutine may read concurrently with
+// Apply. It is replaced when the epoch or the wall-clock offset changes.
 type epochInfo struct {
 	origin space.Position
 	epoch  space.Epoch
-	// wall is the wall clock, in nanoseconds since 1970, at zero on the
-	// partition's clock, as the leader of the epoch estimated it; 0: unknown.
+	// wall is the wall-clock time at which the partition's clock was zero, in Unix nanoseconds, as
+	// estimated by the epoch's leader. 0 means unknown.
 	wall int64
 }
 
@@ -97,7 +99,7 @@ func newHostedPartition(p *space.Partition) *hostedPartition {
 	return c
 }
 
-// refreshEpochInfo takes note of a new epoch. Only the goroutine that applies may call it.
+// refreshEpochInfo publishes the current epochInfo. Only the apply goroutine may call it.
 func (c *hostedPartition) refreshEpochInfo() {
 	st := c.Status()
 	c.epochInfo.Store(&epochInfo{origin: st.Origin, epoch: st.Epoch, wall: c.Zero()})
@@ -109,28 +111,28 @@ func newGroupFSM(g GroupID, applied func([]space.PartitionID), restored func(), 
 	return h
 }
 
-// partition returns a partition that the group carries, or nil.
+// partition returns a partition of the group, or nil.
 func (h *groupFSM) partition(p space.PartitionID) *hostedPartition { return (*h.partitions.Load())[p] }
 
 // all returns the partitions by number. The map must not be changed.
 func (h *groupFSM) all() map[space.PartitionID]*hostedPartition { return *h.partitions.Load() }
 
-// appendCommand appends what the group's log holds of one command: the
-// partition, the leader's stamp on its clock, the command.
+// appendCommand appends a command in its log format: the partition, the leader's timestamp on the
+// partition's clock, and the encoded command.
 func appendCommand(dst []byte, p space.PartitionID, stamp space.Time, command []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(p))
 	dst = binary.AppendVarint(dst, int64(stamp))
 	return append(dst, command...)
 }
 
-// Apply implements replica.StateMachine. A command for a partition that the group
-// does not carry has an empty reply.
+// Apply implements replica.StateMachine. A command for a partition that is not in the group gets an
+// empty reply.
 func (h *groupFSM) Apply(_ uint64, commands [][]byte) [][]byte {
 	replies := make([][]byte, len(commands))
 	h.touched = h.touched[:0]
 	partitions := h.all()
 	defer h.ahead.forget()
-	from, to := 0, 0 // the commands that have been looked at
+	from, to := 0, 0 // the range of commands that has been prefetched
 	for i, b := range commands {
 		if h.err != nil {
 			return replies
@@ -161,7 +163,7 @@ func (h *groupFSM) Apply(_ uint64, commands [][]byte) [][]byte {
 	return replies
 }
 
-// applyDone does what follows every command of a partition.
+// applyDone does the bookkeeping after each command of a partition.
 func (h *groupFSM) applyDone(p *hostedPartition, stamp space.Time, command []byte) {
 	id := p.ID()
 	p.commands++
@@ -185,20 +187,19 @@ func (h *groupFSM) applyDone(p *hostedPartition, stamp space.Time, command []byt
 	}
 }
 
-// Format of a group's image: the format byte, then for each partition a marker and its
-// export, or the place in the stores that it is to be read from, then the end marker. The
-// exports carry their own checksums.
+// Format of a group's snapshot: the format byte, then for each partition a marker followed by its
+// export or its store reference, then the end marker. Exports have their own checksums.
 const (
 	hostFormat     = 2
 	hostEnd        = 0
 	hostPartition  = 1
-	hostPlace      = 2 // not in format 1
+	hostPlace      = 2 // a store reference; not in format 1
 	hostMoving     = 3 // from space.LevelManaged on; see movesHead
-	hostBasedPlace = 4 // a place with a base; from space.LevelAtomic on
+	hostBasedPlace = 4 // a store reference with a base; from space.LevelAtomic on
 	maxHostSection = MaxPartitions
 )
 
-// fsmSnapshot is the images of all partitions of a group.
+// fsmSnapshot holds the snapshots of all partitions of a group.
 type fsmSnapshot struct {
 	fsm    *groupFSM
 	images []*space.Image
@@ -206,8 +207,8 @@ type fsmSnapshot struct {
 	moves  *movesImage
 }
 
-// Image implements replica.StateMachine. Partitions are cut one after the other,
-// between two log entries, so they belong to one log position.
+// Image implements replica.StateMachine. All partitions are captured between the same two log
+// entries, so they belong to one log position.
 func (h *groupFSM) Image() (replica.Image, error) {
 	if h.err != nil {
 		return nil, h.err
@@ -242,7 +243,8 @@ func exportPartition(w io.Writer, img *space.Image) error {
 	return img.Export(w)
 }
 
-// Kept implements replica.KeptImage: the group does not lean on the store any more.
+// Kept implements replica.KeptImage. Once the snapshot is saved, the group does not depend on the
+// store's content.
 func (i *fsmSnapshot) Kept() {
 	leant := false
 	for _, p := range i.of {
@@ -279,7 +281,8 @@ func (h *groupFSM) Restore(r io.Reader) (rest func() error, err error) {
 	return h.fill(m, places), nil
 }
 
-// fill returns what reads the partitions of places, to carry them beside those of m.
+// fill returns a function that loads the referenced partitions from the store and installs them
+// together with those of m.
 func (h *groupFSM) fill(m map[space.PartitionID]*hostedPartition, places []storeRef) (rest func() error) {
 	h.loading.Store(true)
 	return func() error {
@@ -298,7 +301,8 @@ func (h *groupFSM) fill(m map[space.PartitionID]*hostedPartition, places []store
 	}
 }
 
-// readImage reads the partitions that an image holds, and the places of the others.
+// readImage reads a snapshot. It returns the partitions that it contains and the store references of
+// the others.
 func (h *groupFSM) readImage(r io.Reader, moves *fsmMoves) (m map[space.PartitionID]*hostedPartition, places []storeRef, err error) {
 	var b [1]byte
 	next := func() (byte, error) {

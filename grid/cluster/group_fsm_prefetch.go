@@ -8,28 +8,29 @@ import (
 )
 
 const (
-	// aheadCommands is how many commands of a log entry have their entries fetched together.
+	// aheadCommands is how many commands of a log entry are prefetched together.
 	aheadCommands = 32
-	// aheadOps is how many operations of them there is room for without an allocation.
+	// aheadOps is how many of their operations fit in the scratch buffer.
 	aheadOps = 512
-	// A command of more than aheadBytes is passed over: its first entries would leave the cache again.
+	// Commands larger than aheadBytes are skipped: their first entries would be evicted from the
+	// cache before use.
 	aheadBytes = 16 << 10
-	// aheadLeast is the fewest commands that are worth it.
+	// aheadLeast is the smallest number of commands for which prefetching pays.
 	aheadLeast = 4
 )
 
-// commandPrefetcher reads commands and fetches their entries before they are applied. Most of the time of
-// applying a small write is otherwise spent waiting for memory.
+// commandPrefetcher decodes commands and prefetches their entries into the processor's cache before
+// they are applied. Without it, applying a small write mostly waits for cache misses.
 type commandPrefetcher struct {
 	space.Lookahead
-	commands [aheadCommands]space.Command // without Ops: not read
-	looked   int                          // how many of them are in use
-	ops      []space.Op                   // of commands
+	commands [aheadCommands]space.Command // one without Ops was not decoded
+	looked   int                          // how many of commands are in use
+	ops      []space.Op                   // backing array for the Ops of commands
 	scratch  space.Scratch
 }
 
-// scan looks at the first commands of what is left of a log entry, and returns at how many. What
-// does not decode is for the partition to refuse.
+// scan prefetches for the first of the remaining commands of a log entry, and returns how many it
+// covered. A command that does not decode is left for the partition to reject.
 func (l *commandPrefetcher) scan(partitions map[space.PartitionID]*hostedPartition, commands [][]byte) (n int) {
 	l.forget()
 	if len(commands) < aheadLeast {
@@ -38,7 +39,7 @@ func (l *commandPrefetcher) scan(partitions map[space.PartitionID]*hostedPartiti
 	if l.ops == nil {
 		l.ops = make([]space.Op, 0, aheadOps)
 	}
-	var first *space.Op // of the command before: those of a row all begin with the same entry
+	var first *space.Op // of the previous command; those of a hot-key batch all start with the same entry
 	for ; n < min(len(commands), aheadCommands) && len(l.ops) < aheadOps/2; n++ {
 		b, c := commands[n], &l.commands[n]
 		parser := wire.NewParser(b)
@@ -66,7 +67,7 @@ func (l *commandPrefetcher) scan(partitions map[space.PartitionID]*hostedPartiti
 	return n
 }
 
-// apply applies the command that was the nth for over.
+// apply applies the nth command of the last scan.
 func (l *commandPrefetcher) apply(n int, p *hostedPartition, stamp space.Time, command []byte) []byte {
 	if c := &l.commands[n]; len(c.Ops) > 0 {
 		return p.ApplyWith(&l.scratch, stamp, c)
@@ -74,7 +75,7 @@ func (l *commandPrefetcher) apply(n int, p *hostedPartition, stamp space.Time, c
 	return p.ApplyBytes(stamp, command)
 }
 
-// forget lets go of the commands, which point into a log entry.
+// forget drops the decoded commands, which would keep the log entry alive.
 func (l *commandPrefetcher) forget() {
 	for i := range l.looked {
 		l.commands[i].Ops = nil
@@ -83,7 +84,8 @@ func (l *commandPrefetcher) forget() {
 	l.ops, l.looked = l.ops[:0], 0
 }
 
-// fetch brings the entries of the first reads into the processor's cache. Any goroutine may call it.
+// fetch prefetches the entries of the first reads into the processor's cache. Any goroutine may call
+// it.
 func (h *groupFSM) fetch(gets []Get) {
 	var ahead space.Lookahead
 	partitions := h.all()

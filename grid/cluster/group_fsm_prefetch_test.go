@@ -9,8 +9,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// The commands of a log entry, which are read ahead and share their scratch, come to the same as each
-// by itself: short and long ones, damaged ones, and those for partitions that are elsewhere.
+// Commands that are prefetched and share scratch buffers give the same results as commands applied
+// one by one: short, long and corrupt ones, and those for partitions of other groups.
 func TestLookingAheadChangesNothing(t *testing.T) {
 	draw := rand.New(rand.NewPCG(3, 4))
 	h := quietHost(t)

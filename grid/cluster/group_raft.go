@@ -41,8 +41,7 @@ type raftGroup struct {
 // serving returns the leadership under which this replica may serve, or nil.
 func (h *raftGroup) serving() *leadership { return h.lead.Load() }
 
-// notLeader is the refusal of what only the leader may do, with a hint at who it
-// is.
+// notLeader returns a NotLeaderError that names the current leader, if it is known.
 func (h *raftGroup) notLeader() error {
 	e := &NotLeaderError{Group: h.id}
 	if leader, _, ok := h.group.Leader(); ok && leader.Member != h.self.Member {
@@ -51,7 +50,7 @@ func (h *raftGroup) notLeader() error {
 	return e
 }
 
-// translate turns an error of the group into one of a Service.
+// translate converts an error of the raft group to an error of Service.
 func (h *raftGroup) translate(err error) error {
 	if err == nil {
 		return nil
@@ -74,15 +73,14 @@ func (h *raftGroup) translate(err error) error {
 	return rpc.Indeterminate(err)
 }
 
-// approved reports whether the group's state is the one that the control group
-// has agreed on. Until then another bootstrap may take the place of the one that
-// made it, and nobody may rely on what it answers.
+// approved reports whether the control group has accepted the bootstrap attempt that created this
+// replica's state. Until then another attempt may replace it, so the replica must not serve.
 func (h *raftGroup) approved() bool {
 	g, ok := h.control.State().Group(h.id)
 	return ok && g.Stage == Serving && g.Bootstrap.Attempt == h.attempt
 }
 
-// members returns who belongs to the group, and whether each votes.
+// members returns the replicas of the raft group, and for each whether it is a voter.
 func (h *raftGroup) members() map[replica.ServerID]bool {
 	members := map[replica.ServerID]bool{}
 	for _, m := range h.group.Status().Members {
@@ -91,15 +89,14 @@ func (h *raftGroup) members() map[replica.ServerID]bool {
 	return members
 }
 
-// transfer hands the leadership over.
+// transfer transfers leadership to another replica.
 func (h *raftGroup) transfer(ctx context.Context, to replica.ServerID) error {
 	h.log.Info("hands over", "to", to.String())
 	return h.group.Transfer(ctx, to)
 }
 
-// handOverTime makes some other replica lead. It waits for one that is up to date,
-// while there is one that seems to be alive, and reports whether another one leads or is
-// about to.
+// handOver transfers leadership to any other voter. It waits for one to catch up as long as some
+// voter is alive and not leaving. It reports whether another replica leads or is about to.
 func (h *raftGroup) handOver(ctx context.Context) bool {
 	for hope := true; hope && h.term.Load() != 0; {
 		hope = false
@@ -117,10 +114,11 @@ func (h *raftGroup) handOver(ctx context.Context) bool {
 	return h.term.Load() == 0
 }
 
-// stampBytes bounds what appendCommand puts before a command.
+// stampBytes is the maximum size of the header that appendCommand writes.
 const stampBytes = 3 + 10
 
-// stampBuffers are where commands wait with their stamps, up to maxStampBuffer bytes of them.
+// stampBuffers pools the buffers that hold stamped commands during a proposal. Buffers larger than
+// maxStampBuffer are not reused.
 var stampBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 const maxStampBuffer = 2 * hotkey.MaxBatchBytes
@@ -162,7 +160,7 @@ type systemCommand struct {
 	command   space.Command
 }
 
-// proposeSystem proposes commands of the grid itself and returns the first failure.
+// proposeSystem proposes the grid's own commands and returns the first error.
 func (h *raftGroup) proposeSystem(ctx context.Context, l *leadership, commands []systemCommand) error {
 	subs := make([]Submission, len(commands))
 	for i := range commands {
@@ -193,8 +191,8 @@ func (w *outcomeCollector) finish(i int, reply []byte, err error) {
 	}
 }
 
-// wait returns the outcomes when all are known or ctx has ended. What is not
-// known then may still happen.
+// wait blocks until all outcomes are known or ctx ends. Commands without an outcome by then may still
+// take effect, and get an indeterminate error.
 func (w *outcomeCollector) wait(ctx context.Context) []Outcome {
 	select {
 	case <-w.done:

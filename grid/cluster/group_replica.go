@@ -16,9 +16,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
-// groupReplica is a group of partitions that this member holds a replica of: the state
-// machine, the raft group around it, and what this member does for them while it
-// leads. Its goroutine owns the duties of a leader; see leader.go.
+// groupReplica is this member's replica of one group of partitions. It ties together the raft group
+// and the parts that work on it: the hot-key scheduler, the mover, the archiver, the verifier and,
+// while the replica leads, a leaderLoop. Its leader goroutine is in leader.go.
 type groupReplica struct {
 	raftGroup
 	n        *Node
@@ -30,21 +30,21 @@ type groupReplica struct {
 	mover    partitionMover
 	archiver archiver
 	verifier replicaVerifier
-	// suspectStores are the partitions whose store on this member is to be replaced whole: it
-	// could not be read, or was fed by a replica that differed from the others.
-	suspectStores sync.Map  // of space.PartitionID
-	founded       time.Time // when this replica founded the group; of the goroutine that holds replicas
+	// suspectStores are the partitions whose copy in this member's store must be replaced completely,
+	// because it could not be read or was fed by a diverged replica.
+	suspectStores sync.Map  // keyed by space.PartitionID
+	founded       time.Time // when this replica bootstrapped the group; owned by the goroutine that opens replicas
 
-	epochStart atomic.Pointer[epochStart] // nil: the epochs rise when this replica takes over
-	wake       chan struct{}              // term has changed; one slot
-	durableLog bool                       // the log outlives this process
+	epochStart atomic.Pointer[epochStart] // nil: takeOver raises the epochs
+	wake       chan struct{}              // wakes the leader goroutine; capacity 1
+	durableLog bool                       // the log survives this process
 
-	fromStore chan struct{} // the group may have begun with what the store holds; one slot
+	fromStore chan struct{} // the group may have been loaded from the store; capacity 1
 
-	backpressure atomic.Pointer[backpressureState] // nil: nothing
-	feeding      struct {                          // of external sinks; see feedSinks
+	backpressure atomic.Pointer[backpressureState] // nil: no backpressure
+	feeding      struct {                          // what feeds the external sinks; see feedSinks
 		sync.Mutex
-		term uint64 // of the leadership that feeds; 0: none
+		term uint64 // the term that feeds them; 0 if none does
 		of   *map[space.PartitionID]*hostedPartition
 	}
 
@@ -52,7 +52,7 @@ type groupReplica struct {
 	wg     sync.WaitGroup
 }
 
-// openReplica opens the replica over its storage, empty or not, and starts its duties.
+// openReplica opens the replica on its storage, which may be empty, and starts its goroutines.
 func (n *Node) openReplica(g *Group) (*groupReplica, error) {
 	id := g.ID
 	h := &groupReplica{
@@ -112,16 +112,16 @@ func (n *Node) openReplica(g *Group) (*groupReplica, error) {
 	return h, nil
 }
 
-// close stops the duties and the replica, and no longer feeds the store. Requests in
-// flight end as unknown.
+// close stops the replica and detaches it from the store. Requests in flight end with an unknown
+// outcome.
 func (h *groupReplica) close() error {
 	err := h.end()
 	h.detach()
 	return err
 }
 
-// end stops the duties and the replica. Afterwards nothing is applied and nothing is
-// answered, and the store may still be fed.
+// end stops the goroutines and the raft group. Afterwards nothing is applied or answered, but the
+// replica may still feed the store.
 func (h *groupReplica) end() error {
 	h.cancel()
 	h.lead.Store(nil)
@@ -134,7 +134,7 @@ func (h *groupReplica) end() error {
 	return err
 }
 
-// detach no longer feeds the store.
+// detach stops feeding the store.
 func (h *groupReplica) detach() { h.n.feeds.store.offer(h, false, nil) }
 
 // Leading implements replica.Observer.
@@ -155,7 +155,8 @@ func (h *groupReplica) Following(replica.ServerID, uint64) {
 	h.n.roles.Ring()
 }
 
-// applied runs on the applying goroutine after every log entry.
+// applied runs on the apply goroutine after every log entry. It notifies the store, the sinks and the
+// subscribers.
 func (h *groupReplica) applied(touched []space.PartitionID) {
 	if st := h.n.cfg.Store; st != nil {
 		for _, p := range touched {
@@ -170,8 +171,7 @@ func (h *groupReplica) applied(touched []space.PartitionID) {
 	h.hub.changed(touched)
 }
 
-// restored runs on the applying goroutine after a snapshot has replaced the
-// partitions.
+// restored runs on the apply goroutine after a snapshot has replaced the partitions.
 func (h *groupReplica) restored() {
 	if !h.opened.Load() {
 		return // openReplica attaches
@@ -180,8 +180,8 @@ func (h *groupReplica) restored() {
 	h.hub.replaced()
 }
 
-// attach feeds the store from the partitions as they are now, but for those whose log
-// goes on from what it holds.
+// attach starts feeding the store from the current partitions, except those whose log continues from
+// the store's content.
 func (h *groupReplica) attach() {
 	wake.Signal(h.fromStore)
 	h.offerToStore(true)
@@ -201,7 +201,7 @@ func (h *groupReplica) storable() map[space.PartitionID]*hostedPartition {
 		if c.storeBacked.Load() && h.durableLog {
 			continue
 		}
-		// A log that is read again has partitions that left long ago.
+		// Replaying the log brings back partitions that moved away long ago.
 		if !control.ScaleOf(s).HasMoved(p) || s.Table[p] == h.id || moving && mv.Partition == p {
 			all[p] = c
 		}
@@ -209,11 +209,11 @@ func (h *groupReplica) storable() map[space.PartitionID]*hostedPartition {
 	return all
 }
 
-// leadership is one term of this replica as leader.
+// leadership is one term in which this replica serves as leader.
 type leadership struct {
 	term uint64
-	// The partition clocks stood at bases when the leader's own clock, which is
-	// monotonic, stood at started. The map is replaced when a partition arrives.
+	// A partition's clock is its base plus the monotonic time since started. The bases map is copied
+	// on write when a partition arrives.
 	started   time.Time
 	bases     atomic.Pointer[map[space.PartitionID]space.Time]
 	direct    atomic.Pointer[directState] // for callers in this process
@@ -227,19 +227,19 @@ type leadership struct {
 	defined    uint64                                  // the version of the control state that feedSinks last passed on
 }
 
-// now returns the time on a partition's clock. It only grows.
+// now returns the current time on a partition's clock, which is monotonic.
 func (l *leadership) now(p space.PartitionID) space.Time { return l.at(p, time.Now()) }
 
-// at returns the time on a partition's clock at a moment of the leader's own.
+// at converts a local time to a partition's clock.
 func (l *leadership) at(p space.PartitionID, now time.Time) space.Time {
 	base, ok := (*l.bases.Load())[p]
 	if !ok {
-		return 0 // a stamp that leaves the clock where it is
+		return 0 // this stamp does not advance the clock
 	}
 	return base.Add(now.Sub(l.started))
 }
 
-// setClock lets a partition's clock go on from a time that it had at a moment.
+// setClock makes a partition's clock continue from clock, its reading at the local time at.
 func (l *leadership) setClock(p space.PartitionID, clock space.Time, at time.Time) {
 	for {
 		old := l.bases.Load()
@@ -251,9 +251,9 @@ func (l *leadership) setClock(p space.PartitionID, clock space.Time, at time.Tim
 	}
 }
 
-// submit proposes clients' commands in order and returns their outcomes. What they need
-// of the archive is loaded right before them. Those that need more are proposed once
-// again, those of different partitions at the same time.
+// submit proposes client commands in order and returns their outcomes. Commands that load the
+// archived entries they need go directly before them. A command that still lacks an entry is retried;
+// retries for different partitions run concurrently.
 func (h *groupReplica) submit(ctx context.Context, l *leadership, subs []Submission) []Outcome {
 	loads := h.archiver.loads(ctx, subs)
 	outs := h.propose(ctx, l, append(loads, subs...))[len(loads):]
@@ -278,8 +278,8 @@ func (h *groupReplica) submit(ctx context.Context, l *leadership, subs []Submiss
 	return outs
 }
 
-// storeSource is a partition as the store reads it. It follows the partition
-// through restored snapshots.
+// storeSource is the StoreSource of one partition. It looks the partition up on every call, so it
+// stays valid when a snapshot is restored.
 type storeSource struct {
 	h        *groupReplica
 	id       space.PartitionID
@@ -302,8 +302,8 @@ func (s *storeSource) Describe() StoreDescription {
 	}
 }
 
-// Read implements StoreSource. A store of this member that is to be replaced whole is
-// told that it has missed something.
+// Read implements StoreSource. If this member's store is suspect, Read returns space.ErrTrimmed to
+// it, which forces a full copy.
 func (s *storeSource) Read(dst []space.Change, after space.Seq, maxBytes int) ([]space.Change, error) {
 	if _, doubted := s.h.suspectStores.Load(s.id); doubted && !s.external {
 		return dst, space.ErrTrimmed

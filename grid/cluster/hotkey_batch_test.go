@@ -12,8 +12,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// A long line is served in the order of coming and without a pause, while each row takes its time to be
-// applied. What gets in between, at any place of it, costs nobody his turn.
+// A long queue is served in arrival order and without a pause, although each batch takes time to be
+// applied. A write or failure at any position does not change the order.
 func TestRowsFollowEachOther(t *testing.T) {
 	const callers, each, applying = 60, time.Millisecond, 4 * time.Millisecond
 	for _, between := range []string{"nothing", "a write", "a failure"} {
@@ -56,7 +56,7 @@ func TestRowsFollowEachOther(t *testing.T) {
 	}
 }
 
-// Who comes while a long row is on its way is run meanwhile, though the line was empty.
+// A call that arrives while a long batch is in flight is run at once, although the queue was empty.
 func TestLatecomersAreRunBehindALongRow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const way = 5 * time.Millisecond
@@ -72,7 +72,7 @@ func TestLatecomersAreRunBehindALongRow(t *testing.T) {
 		for range hotkey.LongBatch {
 			x.come(t.Context(), "", answered)
 		}
-		time.Sleep(held50 + 3*way) // the first row is back, and theirs has reached the followers
+		time.Sleep(held50 + 3*way) // the first batch is done, and theirs has reached the followers
 		before := c.runs.Load()
 		x.come(t.Context(), "", answered)
 		got.mu.Lock()
@@ -86,7 +86,8 @@ func TestLatecomersAreRunBehindALongRow(t *testing.T) {
 	})
 }
 
-// queueingAmongThree is newQueueing at the leader of three members, whose messages take a while from then on.
+// queueingAmongThree is newQueueing at the leader of three members, with a network delay of way from
+// then on.
 func queueingAmongThree(t *testing.T, c *turnstile, way time.Duration) (x *queueing) {
 	t.Helper()
 	g := newRig(t, 3, NodeConfig{Partitions: 1, Handlers: c})

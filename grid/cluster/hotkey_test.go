@@ -17,11 +17,11 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// turnstile is an Invoker whose calls count: each answers with the number that it has made of the
-// entry of its key. Runs are what handlers were run.
+// turnstile is an Invoker that increments the entry at the call's key and responds with the new
+// value. runs counts the handler runs.
 type turnstile struct {
 	runs atomic.Int64
-	// refuse, if it is set, refuses calls by the number that they have read.
+	// refuse, if set, refuses calls based on the value that they read.
 	refuse func(call *Invocation, was int) error
 	// during runs inside of every handler.
 	during func(ctx context.Context, call *Invocation)
@@ -31,7 +31,7 @@ func (c *turnstile) Invoke(ctx context.Context, call *Invocation, v View) ([]spa
 	c.runs.Add(1)
 	id := v.Definition(DefaultSpace).ID
 	e, _ := v.Get(id, call.Key)
-	was, _ := strconv.Atoi(string(e.Value)) // nothing counts as 0
+	was, _ := strconv.Atoi(string(e.Value)) // a missing entry counts as 0
 	ops := []space.Op{{Code: space.OpCheck, Space: id, Key: call.Key, Match: e.Version}}
 	if c.during != nil {
 		c.during(ctx, call)
@@ -49,10 +49,10 @@ func (c *turnstile) Invoke(ctx context.Context, call *Invocation, v View) ([]spa
 	return append(ops, space.Op{Code: space.OpWrite, Space: id, Key: call.Key, Value: value}, space.Op{Code: space.OpRespond, Value: value}), nil
 }
 
-// spoilt is the body of a call whose transaction is refused when it is to be carried out.
+// spoilt is the body of a call whose transaction fails at Apply.
 const spoilt = "spoilt"
 
-// pass asks for one more and returns the number that it was.
+// pass increments a key and returns the new value.
 func pass(ctx context.Context, r *Router, key string) (int, error) {
 	reply, err := r.Invoke(ctx, "unit", "pass", at(r, key), []byte(key), nil)
 	if err == nil {
@@ -64,7 +64,7 @@ func pass(ctx context.Context, r *Router, key string) (int, error) {
 	return strconv.Atoi(string(reply.Results[2].Entries[0].Value))
 }
 
-// numbers are what callers were answered.
+// numbers collects the values that callers received.
 type numbers struct {
 	mu  sync.Mutex
 	got []int
@@ -76,7 +76,7 @@ func (n *numbers) add(i int) {
 	n.got = append(n.got, i)
 }
 
-// once fails the test unless the numbers are those from 1 on, each of them once.
+// once fails the test unless the numbers are 1 to n, each exactly once.
 func (n *numbers) once(t *testing.T) {
 	t.Helper()
 	slices.Sort(n.got)
@@ -87,9 +87,9 @@ func (n *numbers) once(t *testing.T) {
 	}
 }
 
-// A thousand callers of one entry are all served, each of them once, though the leader changes
-// all the while and dies: the entry is the number of the answers, and no two are the same. On a
-// cluster of an early level it takes longer.
+// A thousand callers of one entry are each served exactly once while the leader keeps changing and
+// crashing: the entry equals the number of responses, and no two responses are equal. A cluster at an
+// early level is slower.
 func TestEveryCallerOfAHotEntryCountsOnce(t *testing.T) {
 	for level, callers := range map[space.Level]int{space.NewestLevel: 1000, space.LevelFirst: 60} {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
@@ -158,8 +158,8 @@ func TestEveryCallerOfAHotEntryCountsOnce(t *testing.T) {
 	}
 }
 
-// queueing is a line on a member that is the whole grid: whoever has come while its first call
-// was held is in it, in the order in which they came.
+// queueing is a fixture with a queue whose first call is blocked. Calls that arrive meanwhile queue
+// up in order.
 type queueing struct {
 	t  *testing.T
 	n  *Node
@@ -169,12 +169,12 @@ type queueing struct {
 }
 
 const (
-	opener = "opener" // the body of the call that a line begins with
+	opener = "opener" // the body of the call that opens the queue
 	held50 = 50 * time.Millisecond
 )
 
-// newQueueing opens the member and lets a line begin behind the entry "hot", which counts from 1 on
-// then. The first row runs for held50.
+// newQueueing opens a single member and a queue at the key "hot", whose first call returns 1. The
+// first batch runs for held50.
 func newQueueing(t *testing.T, c *turnstile) *queueing {
 	t.Helper()
 	return queueingAt(t, alone(t, NodeConfig{Partitions: 1, Handlers: c}), c)
@@ -209,7 +209,7 @@ func queueingAt(t *testing.T, leader *Node, c *turnstile) *queueing {
 	return x
 }
 
-// come starts a call and returns when it stands in line.
+// come starts a call and returns when it is queued.
 func (x *queueing) come(ctx context.Context, body string, done func(int, error)) {
 	x.wg.Go(func() {
 		reply, err := x.r.Invoke(ctx, "unit", "pass", 0, []byte("hot"), []byte(body))
@@ -228,8 +228,8 @@ func (x *queueing) come(ctx context.Context, body string, done func(int, error))
 	synctest.Wait()
 }
 
-// A call is not refused because of something that has never happened: here all that come before
-// it in its row seem to take what it wants, and none of them does.
+// A call is not refused because of a write that never commits. All earlier calls in its batch appear
+// to take what it wants, but none of them commits.
 func TestNobodyIsRefusedForWhatNeverHappened(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &turnstile{refuse: func(call *Invocation, was int) error {
@@ -260,7 +260,7 @@ func TestNobodyIsRefusedForWhatNeverHappened(t *testing.T) {
 	})
 }
 
-// Who leaves the line is not served, and nobody waits for him.
+// A call that leaves the queue is not run and delays no other call.
 func TestACallerLeavesTheLine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var ran atomic.Int32
@@ -286,7 +286,7 @@ func TestACallerLeavesTheLine(t *testing.T) {
 	})
 }
 
-// Who stands in line when the leader steps down does not wait for the handler before him.
+// When the leader steps down, a queued call does not wait for the handler before it.
 func TestWhoStandsInLineIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newQueueing(t, &turnstile{})
@@ -304,7 +304,7 @@ func TestWhoStandsInLineIsReleased(t *testing.T) {
 	})
 }
 
-// A line has room for so many. Whoever comes then is told so at once, and can come back.
+// A full queue rejects a call at once, and a later retry succeeds.
 func TestAFullLineRefusesAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newQueueing(t, &turnstile{})
@@ -340,7 +340,7 @@ func TestAFullLineRefusesAtOnce(t *testing.T) {
 	})
 }
 
-// A handler that takes long holds its line up for a moment only, and is served all the same.
+// A slow handler blocks its queue only briefly, and its call still completes.
 func TestASlowHandlerIsPassedOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &turnstile{during: func(_ context.Context, call *Invocation) {
@@ -371,7 +371,7 @@ func TestASlowHandlerIsPassedOver(t *testing.T) {
 	})
 }
 
-// As many calls in line as a connection has room for do not keep those who use it from reading.
+// Queued calls do not block reads on the same connection, even if they reach its request limit.
 func TestALineLeavesRoomForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &turnstile{during: func(context.Context, *Invocation) { time.Sleep(held50) }}
@@ -381,12 +381,12 @@ func TestALineLeavesRoomForOthers(t *testing.T) {
 		g.eventually("the cluster is whole", g.whole)
 		r := g.nodes["a"].Router()
 		if g.nodes["a"].replicaOf(1).serving() != nil {
-			r = g.nodes["b"].Router() // it has to ask the other one
+			r = g.nodes["b"].Router() // use the member that is not the leader
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		for range 2000 {
-			wg.Go(func() { _, _ = pass(ctx, r, "hot") }) // few of them have their turn
+			wg.Go(func() { _, _ = pass(ctx, r, "hot") }) // few of them get to run
 		}
 		synctest.Wait()
 		start := time.Now()
@@ -398,7 +398,7 @@ func TestALineLeavesRoomForOthers(t *testing.T) {
 	})
 }
 
-// A line holds nobody up who uses other entries, also of the same partition.
+// A queue does not delay calls to other entries, even in the same partition.
 func TestOtherEntriesDoNotWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newQueueing(t, &turnstile{})
@@ -410,7 +410,7 @@ func TestOtherEntriesDoNotWait(t *testing.T) {
 	})
 }
 
-// Others who are quicker than a whole row leave the entry alone for the next one.
+// Writers that abort a whole batch yield the entry to the next one.
 func TestOthersGiveWayToALine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r *Router
@@ -436,8 +436,7 @@ func TestOthersGiveWayToALine(t *testing.T) {
 	})
 }
 
-// Whoever does not go through handlers changes the entry all the while, and the calls are served
-// all the same.
+// Handler calls complete although plain writes keep changing the entry.
 func TestOthersWriteToAHotEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t, 3, NodeConfig{Partitions: 1, Handlers: &turnstile{}})

@@ -8,19 +8,18 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// verifyAllTime bounds the comparison of all partitions that a member leads, when
-// somebody asks for it. What is left then is told as not compared.
+// verifyAllTime is the timeout for verifying, on request, all partitions that a member leads.
+// Partitions that are left by then are reported as not compared.
 const verifyAllTime = 10 * time.Minute
 
-// States of a replica in a listing; empty is what all should be.
+// States of a replica in a listing. A healthy replica has the empty state.
 const (
-	stateDiffers     = replicasDiffer // of some partition, as the leader has found; nobody knows which is right
-	stateQuarantined = "taken out"    // this replica differed from a majority, or its store cannot be read, and is being replaced
-	stateLoading     = "loading"      // it takes part, and still reads what it holds from its member's store
+	stateDiffers     = replicasDiffer // the leader found a diverged partition, and no majority says which state is right
+	stateQuarantined = "taken out"    // being replaced: it differed from a majority, or its store cannot be read
+	stateLoading     = "loading"      // in the group, but still loading its partitions from the member's store
 )
 
-// state tells what is not as it should be with the states of a group's replicas,
-// and of which partitions.
+// state returns the replica's state for a listing, and the diverged partitions if there are any.
 func (h *groupReplica) state() (string, []space.PartitionID) {
 	if h.quarantined.Load() {
 		return stateQuarantined, nil
@@ -43,8 +42,7 @@ type verifyView struct {
 	Misplaced int `json:"misplaced,omitempty"`
 }
 
-// verifyViews compares the replicas of all partitions that this member leads, now, and counts
-// their misplaced entries.
+// verifyViews verifies every partition that this member leads and counts its misplaced entries.
 func (in inspector) verifyViews(ctx context.Context) ([]verifyView, error) {
 	if _, leads := in.n.cgroup.Leading(); leads {
 		in.n.compareControl(ctx)

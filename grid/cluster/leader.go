@@ -10,20 +10,20 @@ import (
 )
 
 const (
-	// dutyEvery is how often a leader looks after its partitions: how late an
-	// entry whose lease has ended is removed when nobody asks for it.
+	// dutyEvery is the interval between the leader's rounds. It determines how late an expired entry
+	// is removed if nothing reads it.
 	dutyEvery = 100 * time.Millisecond
-	// takeOverTime bounds one attempt to take over, so that a lost answer is asked
-	// for again.
+	// takeOverTime is the timeout of one takeover attempt or round, so that a lost response leads to
+	// a retry.
 	takeOverTime = 5 * time.Second
-	// clockEvery is how many rounds lie between two ticks of a partition that has
-	// leases or kept answers and nothing else to do. A tick writes the clock down:
-	// what passes after the last one is added to the claims when the leader dies.
+	// clockEvery is the number of rounds between ticks of an idle partition that has leases or
+	// deduplication records. A tick records the clock in the log. If the leader dies, claims are
+	// extended by the time since the last tick.
 	clockEvery = 50
 )
 
-// run does what the leader of a group has to do, while this replica leads, until
-// the group is closed.
+// run is the replica's leader goroutine. It runs until the group closes, and is idle while the
+// replica neither leads nor bootstraps the group.
 func (h *groupReplica) run() {
 	timer := time.NewTimer(dutyEvery)
 	defer timer.Stop()
@@ -35,7 +35,7 @@ func (h *groupReplica) run() {
 		}
 		wait := wake.OnBeat(dutyEvery)
 		if h.term.Load() == 0 && !h.founding() {
-			wait = time.Hour // the wake channel ends it
+			wait = time.Hour // h.wake ends the wait
 		}
 		timer.Reset(wait)
 		select {
@@ -48,12 +48,12 @@ func (h *groupReplica) run() {
 	}
 }
 
-// runOnce takes over if this replica has come to lead, and carries out one round.
+// runOnce takes over if this replica has just been elected, and runs one round of the leaderLoop.
 func (h *groupReplica) runOnce() {
 	term := h.term.Load()
 	if term == 0 {
 		if h.founding() {
-			h.promoteVoters() // raft may lead already, while the state is still being read
+			h.promoteVoters() // raft may lead already while the state is still loading
 		}
 		return
 	}
@@ -82,18 +82,18 @@ func (h *groupReplica) runOnce() {
 	l.loop.round(ctx)
 }
 
-// epochStart says that the epochs have risen for a leadership that has not begun to serve.
+// epochStart records that opening has proposed new epochs for a term that does not serve yet.
 type epochStart struct {
 	term uint64
 	at   time.Time                              // when the wall clock was read
-	of   map[space.PartitionID]*hostedPartition // the log before may yet bring others
+	of   map[space.PartitionID]*hostedPartition // the partitions covered; earlier log entries may still add others
 }
 
-// opening implements replica.GroupConfig: the epochs rise with the entry by which a new
-// leader finds out that it leads, so that nobody waits for another one.
+// opening implements replica.GroupConfig.Opening. It puts the epoch commands into a new leader's
+// first log entry, which saves a round trip during failover.
 func (h *groupReplica) opening(term uint64) [][]byte {
 	if !h.approved() {
-		return nil // it may take long until this replica may serve
+		return nil // it may be a long time until this replica can serve
 	}
 	all := h.fsm.all()
 	h.epochStart.Store(&epochStart{term, time.Now(), all})
@@ -104,7 +104,7 @@ func (h *groupReplica) opening(term uint64) [][]byte {
 	return commands
 }
 
-// epochs returns the commands by which the epochs of partitions rise.
+// epochs returns the commands that raise the epochs of partitions.
 func (h *groupReplica) epochs(of map[space.PartitionID]*hostedPartition) []systemCommand {
 	wall := h.n.cfg.Wall().UnixNano()
 	var commands []systemCommand
@@ -114,9 +114,9 @@ func (h *groupReplica) epochs(of map[space.PartitionID]*hostedPartition) []syste
 	return commands
 }
 
-// takeOver begins a leadership: the partition clocks go on from where they
-// stand, the epochs rise if they have not yet, leases catch up, definitions that partitions
-// lack are brought to them, and then this replica serves.
+// takeOver prepares a new term and then starts serving. It resumes the partition clocks, raises the
+// epochs that opening has not raised, advances the clocks past the outage, and applies missing
+// definitions.
 func (h *groupReplica) takeOver(term uint64) (*leadership, error) {
 	ctx, cancel := context.WithTimeout(h.ctx, takeOverTime)
 	defer cancel()

@@ -12,22 +12,21 @@ import (
 )
 
 const (
-	// extraTime is how long a replica must have been missing from the table
-	// before it is removed from the group: the leader's own copy of the table may
-	// be behind.
+	// extraTime is how long a replica must be absent from the table before it is removed from the
+	// group. The leader's copy of the table may be stale.
 	extraTime = 2 * time.Second
-	// preferAfter is how long a leader that is not the preferred one waits before
-	// it hands over, and before it tries again.
+	// preferAfter is how long a leader that is not the preferred replica waits before it transfers
+	// leadership. preferAgain is the retry interval.
 	preferAfter = time.Second
 	preferAgain = 5 * time.Second
-	// handOverAgain is how soon a leader that wants to go looks again for
-	// somebody who is up to date.
+	// handOverAgain is how often a leader that wants to step down polls for a voter that has caught
+	// up.
 	handOverAgain = 20 * time.Millisecond
 )
 
-// align brings the group's members to what the table says, one change at a time:
-// first goes who is outlived or stale, then comes who is missing, then goes who is too
-// many; then the next step of a move, and last the leadership to the preferred replica.
+// align reconciles the raft membership with the table, one change per round. In order of priority it
+// removes outlived and stale replicas, adds missing ones, removes extra ones, takes the next
+// placement step, and transfers leadership to the preferred replica.
 func (lp *leaderLoop) align(ctx context.Context) error {
 	s := lp.control.State()
 	g, ok := s.Group(lp.id)
@@ -54,10 +53,9 @@ func (lp *leaderLoop) align(ctx context.Context) error {
 	return lp.prefer(ctx, g, members)
 }
 
-// outlived returns a replica of the group of which a later life is known. It goes before
-// the later one votes: it will never answer again, and beside it the later one would
-// make a group of four of which three have to be there, so that the loss of the same
-// member once more would stop the group for good.
+// outlived returns a replica of the group for which a later incarnation is known. It must be removed
+// before its successor votes. It will never respond again, and with both in the group a quorum would
+// be three of four, so losing the same member once more would stop the group for good.
 func outlived(s *State, g *Group, members map[replica.ServerID]bool) (replica.ServerID, bool) {
 	for id := range members {
 		if m, ok := s.Member(MemberID(id.Member)); ok && id.Incarnation < m.Incarnation+control.ReplicaLife(g, m.ID)-1 {
@@ -67,15 +65,15 @@ func outlived(s *State, g *Group, members map[replica.ServerID]bool) (replica.Se
 	return replica.ServerID{}, false
 }
 
-// superseded reports whether a replica of the table is of an earlier life of its member: the
-// table names it until the later one votes.
+// superseded reports whether a replica in the table belongs to an earlier incarnation of its member.
+// The table lists it until its successor votes.
 func superseded(r Replica, s *State) bool {
 	m, ok := s.Member(r.Member)
 	return ok && m.Incarnation > r.Incarnation
 }
 
-// complete adds the next replica that the table names and the group lacks, or
-// gives it its vote. It reports whether there was none.
+// complete adds the next replica that is in the table but not in the group, or promotes it to voter.
+// It reports whether no replica is left to add or wait for.
 func (h *raftGroup) complete(ctx context.Context, s *State, g *Group, members map[replica.ServerID]bool) (settled bool, err error) {
 	settled = true
 	for _, r := range g.Replicas {
@@ -96,8 +94,8 @@ func (h *raftGroup) complete(ctx context.Context, s *State, g *Group, members ma
 	return settled, nil
 }
 
-// promoteVoters lets others vote in a group that this replica has founded and that does
-// not serve yet.
+// promoteVoters adds the other voters to a group that this replica has bootstrapped and that does not
+// serve yet.
 func (h *groupReplica) promoteVoters() {
 	s := h.n.control.State()
 	g, ok := s.Group(h.id)
@@ -111,8 +109,8 @@ func (h *groupReplica) promoteVoters() {
 	}
 }
 
-// votersPromoted reports whether all replicas that the table names and that seem to be
-// alive vote. Fewer might not survive the loss of one.
+// votersPromoted reports whether all voters of the table that are alive and not leaving have been
+// promoted. With fewer, the group might not survive the loss of one.
 func (h *groupReplica) votersPromoted(g *Group) bool {
 	members := h.members()
 	for _, r := range g.Replicas {
@@ -123,14 +121,14 @@ func (h *groupReplica) votersPromoted(g *Group) bool {
 	return members[h.self]
 }
 
-// serverID returns a replica's identity among the group's. It is another one for
-// each life of the replica, so that what is left of an earlier one, which may
-// have the same places in its log, is never taken for a part of this one.
+// serverID returns a replica's raft identity. Each incarnation of a replica gets a new one, so that
+// the remains of an earlier incarnation, whose log may have the same positions, are never mistaken
+// for the current one.
 func serverID(g *Group, r Replica) replica.ServerID {
 	return replica.ServerID{Member: string(r.Member), Incarnation: r.Incarnation + control.ReplicaLife(g, r.Member) - 1}
 }
 
-// removeExtra removes a replica that the table does not name.
+// removeExtra removes a replica that has been absent from the table for extraTime.
 func (lp *leaderLoop) removeExtra(ctx context.Context, g *Group, members map[replica.ServerID]bool) (done bool, err error) {
 	wanted := map[replica.ServerID]bool{}
 	for _, r := range g.Replicas {
@@ -157,9 +155,9 @@ func (lp *leaderLoop) removeExtra(ctx context.Context, g *Group, members map[rep
 	return false, nil
 }
 
-// move takes the next step of the group's move, if placement has one. The table
-// changes first and the group follows. A living replica stays until the stores of the
-// others have what is archived.
+// move takes the next step towards the desired placement, if there is one. Below space.LevelManaged
+// the table changes first and the group follows. A live replica stays until the other stores hold the
+// archived entries.
 func (lp *leaderLoop) move(ctx context.Context, s *State, g *Group) (done bool, err error) {
 	if s.Level >= space.LevelManaged {
 		return lp.exchange.step(ctx, s, g)
@@ -173,7 +171,7 @@ func (lp *leaderLoop) move(ctx context.Context, s *State, g *Group) (done bool, 
 			return true, nil
 		}
 		if lp.needed(s, &step) && !lp.archiver.allStoresHaveArchive(ctx, step.Replicas) {
-			// One that is dead need not wait, and its successor can come.
+			// A dead replica can be removed at once, which makes way for its successor.
 			dead := slices.IndexFunc(m.Remove, func(r Replica) bool { return !lp.member.seemsAlive(r.Member) })
 			if dead < 0 {
 				return false, nil
@@ -193,15 +191,15 @@ func (lp *leaderLoop) move(ctx context.Context, s *State, g *Group) (done bool, 
 	return false, nil
 }
 
-// needed reports whether a step removes a replica whose store others may need.
+// needed reports whether a step removes a live voter, whose store the others may still need.
 func (lp *leaderLoop) needed(s *State, step *Step) bool {
 	r := step.Replica
 	return step.Kind == Remove && r.Role == Voter && !superseded(r, s) && lp.member.seemsAlive(r.Member)
 }
 
-// prefer hands the leadership to the preferred replica, so that leaders are spread
-// as placement wants them. Not while replicas differ: operators replace those that are
-// wrong by the leader's state, and another leader would serve other values.
+// prefer transfers leadership to the preferred replica, so that leaders are spread as placement
+// intends. It does nothing while replicas have diverged: operators repair them from the leader's
+// state, and another leader would serve different values.
 func (lp *leaderLoop) prefer(ctx context.Context, g *Group, members map[replica.ServerID]bool) error {
 	r, ok := g.Preferred()
 	to := serverID(g, r)
@@ -215,13 +213,12 @@ func (lp *leaderLoop) prefer(ctx context.Context, g *Group, members map[replica.
 	return lp.transfer(ctx, to)
 }
 
-// seemsAlive reports whether gossip does not take a member for dead.
+// seemsAlive reports whether gossip has not declared a member dead.
 func (n *Node) seemsAlive(m MemberID) bool {
 	return slices.ContainsFunc(n.peers(), func(p Peer) bool { return p.Member == m })
 }
 
-// staying reports whether a member seems to be alive and has not said that it
-// goes.
+// staying reports whether gossip sees a member as alive and neither draining nor leaving.
 func (n *Node) staying(m MemberID) bool {
 	for _, p := range n.peers() {
 		if p.Member == m {

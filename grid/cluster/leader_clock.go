@@ -7,23 +7,23 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Leases end at their time of day, although a partition's clock stands still without a
-// leader: before it serves, a new one skips the time that was missed. It has two measures
-// of that and believes the shorter, since an entry that ends early is lost.
+// A partition's clock stops while there is no leader, but leases should still expire on time. A new
+// leader therefore advances the clock by the length of the outage before it serves. It has two
+// estimates and uses the shorter one, because an entry that expires early is lost:
 //
-//   - The time of day, against the zero that the last leader has left in the partition, or
-//     after a cold start in this member's store. It outlasts every process, and is as good
-//     as the members' clocks.
-//   - The monotonic time since this member last asked a leader for the clock. No wrong clock
-//     touches it, and a member that has just started asks the others for theirs. There is
-//     none after all of them were down.
+//   - The wall clock, relative to the zero point that the last leader recorded in the partition or,
+//     after a cold start, in this member's store. It survives restarts, but is only as accurate as
+//     the members' clocks.
+//   - The monotonic time since this member last read the clock from a leader. A wrong wall clock does
+//     not affect it. A member that has just started asks the others for their readings, so it is
+//     unavailable only after all members were down.
 
-// clockSlack is how far a partition's idea of the time of day may be from its leader's
-// before it is told anew.
+// clockSlack is how far a partition's wall-clock offset may drift from the leader's before it is
+// corrected.
 const clockSlack = time.Second
 
-// skipOutage skips the time that partitions with leases were without a leader. It is part of
-// taking over, after the epochs have risen, and costs nothing where there are no leases.
+// skipOutage advances the clocks of partitions with leases by the time they were without a leader. It
+// runs during takeover, after the epochs are raised, and proposes nothing if there are no leases.
 func (h *groupReplica) skipOutage(ctx context.Context, l *leadership) error {
 	s := h.n.control.State()
 	if h.lacksReading(ctx) {
@@ -38,10 +38,10 @@ func (h *groupReplica) skipOutage(ctx context.Context, l *leadership) error {
 				continue
 			}
 			id, zero := p.ID(), p.Zero()
-			if p.Level() < space.LevelExact { // as it is when it has been loaded
+			if p.Level() < space.LevelExact { // the level of a partition that has just been loaded
 				stored, ok := h.n.clocks.stored[id]
 				if !ok || stored.Epoch+space.EpochGap < p.arrived {
-					continue // entries may be of a leader that this member knows nothing of
+					continue // entries may come from a leader that this member never saw
 				}
 				zero = stored.Zero
 				commands = append(commands, systemCommand{id, space.LevelCommand(s.Level)})
@@ -58,14 +58,15 @@ func (h *groupReplica) skipOutage(ctx context.Context, l *leadership) error {
 	if err != nil {
 		return err
 	}
-	bases := *l.bases.Load() // nobody else has them yet
+	bases := *l.bases.Load() // not shared yet, so it can be changed in place
 	for id, skip := range skips {
 		bases[id] = bases[id].Add(skip)
 	}
 	return nil
 }
 
-// due returns where a clock that has stood still should be now, if the time of day says byWall.
+// due returns the time to which a clock that stopped at stands should advance. byWall is the wall
+// clock's estimate.
 func (c *partitionClocks) due(p *space.Partition, stands, byWall space.Time, now time.Time) space.Time {
 	if r, ok := c.reading(p.ID()); ok && r.history == p.History() {
 		byWall = min(byWall, r.clock.Add(now.Sub(r.at)))
@@ -73,7 +74,8 @@ func (c *partitionClocks) due(p *space.Partition, stands, byWall space.Time, now
 	return max(byWall, stands)
 }
 
-// lacksReading reports whether leases here would depend on the time of day alone.
+// lacksReading reports whether a partition with leases has no monotonic reading, and so would depend
+// on the wall clock alone.
 func (h *groupReplica) lacksReading(ctx context.Context) bool {
 	lacks := false
 	err := h.group.Inspect(ctx, func() {
@@ -85,8 +87,8 @@ func (h *groupReplica) lacksReading(ctx context.Context) bool {
 	return err == nil && lacks
 }
 
-// syncWallClock tells partitions the time of day anew after this member's clock was set, so that
-// the next leader does not take the difference for an outage. No lease changes by it.
+// syncWallClock updates the partitions' wall-clock offset after this member's clock was set, so that
+// the next leader does not mistake the jump for an outage. It changes no lease.
 func (lp *leaderLoop) syncWallClock(ctx context.Context) error {
 	if lp.rounds%clockEvery != 0 {
 		return nil

@@ -36,8 +36,8 @@ func TestSettingTheClockEndsNoLease(t *testing.T) {
 	})
 }
 
-// A member that comes to lead with a wrong clock before it has read any, as just after its
-// start, goes by what the others have read.
+// A new leader with a wrong wall clock and no clock reading of its own, as just after a start, uses
+// the readings of the others.
 func TestNewLeaderWithAWrongClockEndsNoLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var offset atomic.Int64

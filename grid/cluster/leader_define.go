@@ -10,11 +10,11 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// definitionWait is how long a command for a space that nobody here has heard
-// of waits for the definition to arrive.
+// definitionWait is how long a command for an unknown space waits for the definition to reach this
+// member.
 const definitionWait = time.Second
 
-// appliedConfig is what the partitions of a group have been told of the control state.
+// appliedConfig is the part of the control state that was last applied to the group's partitions.
 type appliedConfig struct {
 	spaces []space.Definition
 	sinks  []Sink
@@ -22,14 +22,14 @@ type appliedConfig struct {
 	known  bool
 }
 
-// sameList reports whether two lists of the control state are the same one:
-// commands that change a list replace it.
+// sameList reports whether two lists of the control state are the same slice. That is enough to
+// detect a change, because commands replace a list instead of editing it.
 func sameList[T any](a, b []T) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0])
 }
 
-// define brings the definitions and sinks of the control state to the partitions
-// that lack them, if there is anything new.
+// define applies the level, spaces and sinks of the control state to the partitions that lack them.
+// It does nothing if they have not changed.
 func (lp *leaderLoop) define(ctx context.Context) error {
 	s := lp.control.State()
 	if lp.applied.known && lp.applied.level == s.Level && sameList(lp.applied.spaces, s.Spaces) && sameList(lp.applied.sinks, s.Sinks) {
@@ -37,7 +37,7 @@ func (lp *leaderLoop) define(ctx context.Context) error {
 	}
 	var commands []systemCommand
 	err := lp.group.Inspect(ctx, func() {
-		// While this waited for its turn, a write may have brought what is newer.
+		// Read the state again: a write may have applied a newer one while Inspect was waiting.
 		s = lp.control.State()
 		for _, p := range sortedPartitions(lp.fsm.all()) {
 			for _, c := range lacking(p.Partition, s) {
@@ -55,8 +55,8 @@ func (lp *leaderLoop) define(ctx context.Context) error {
 	return nil
 }
 
-// lacking returns the commands that bring a partition's level, definitions and sinks to
-// what the control state says. Only the goroutine that applies may call it.
+// lacking returns the commands that bring a partition's level, definitions and sinks in line with the
+// control state. Only the apply goroutine may call it.
 func lacking(p *space.Partition, s *State) []space.Command {
 	defs := p.Definitions()
 	have := map[space.ID][]byte{}
@@ -84,8 +84,8 @@ func lacking(p *space.Partition, s *State) []space.Command {
 	return commands
 }
 
-// raising returns the command that a partition's level lacks. It goes first: definitions may
-// need it.
+// raising returns the command that raises a partition's level, if it is behind. It must come first,
+// because definitions may depend on the level.
 func raising(p *space.Partition, s *State) []space.Command {
 	if p.Level() >= s.Level {
 		return nil
@@ -93,9 +93,9 @@ func raising(p *space.Partition, s *State) []space.Command {
 	return []space.Command{space.LevelCommand(s.Level)}
 }
 
-// dropping returns the commands that drop what a partition still knows of spaces that
-// are gone. It may know one that this member has not heard of yet: a space is dropped
-// only if its number was given out and is no longer in use.
+// dropping returns the commands that drop deleted spaces from a partition. The partition may know a
+// space that this member has not seen yet, so a space counts as deleted only if its ID has been
+// assigned and is not in use.
 func dropping(defs []space.Definition, s *State) (commands []space.Command) {
 	for i := range defs {
 		if _, ok := s.SpaceByID(defs[i].ID); !ok && defs[i].ID <= s.LastSpace {
@@ -105,33 +105,32 @@ func dropping(defs []space.Definition, s *State) (commands []space.Command) {
 	return commands
 }
 
-// replaced reports whether a partition knows a later space of the name: then this
-// member has not heard yet that the space is gone. Were it defined once more, its end
-// would come after what was written to the later one.
+// replaced reports whether a partition has a newer space of the same name, which means that this
+// member has not seen the old one's deletion yet. Defining the old space again would put its drop
+// after writes to the new one.
 func replaced(defs []space.Definition, def *space.Definition) bool {
 	return slices.ContainsFunc(defs, func(d space.Definition) bool { return d.Name == def.Name && d.ID > def.ID })
 }
 
 func definitionBytes(d *space.Definition) []byte { return space.DefineCommand(d).Ops[0].Value }
 
-// ensureDefined makes a space known to a partition before a command that names it is
-// proposed. It does nothing if the partition knows it, and returns when it is
-// plain that there is no such space. If this member has not heard of the space
-// yet, though somebody has, it fails with ErrUnavailable: the request may be
-// repeated.
+// ensureDefined applies the definition of a space to a partition before a command that uses the space
+// is proposed. It does nothing if the partition has the space or the space was deleted. If the
+// definition does not reach this member within definitionWait, it fails with ErrUnavailable and the
+// request can be retried.
 func (h *groupReplica) ensureDefined(ctx context.Context, l *leadership, p *hostedPartition, id space.ID) error {
 	if id == 0 || p.Has(id) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, definitionWait)
 	defer cancel()
-	// Numbers are given out in order: a higher one means that this one has been
-	// dropped, or that its definition is here.
+	// IDs are assigned in order. If LastSpace has reached id, the space is either in the state or
+	// deleted.
 	for {
 		changed := h.n.states.Heard()
 		s := h.n.control.State()
 		if def, ok := s.SpaceByID(id); ok {
-			// A failure shows in the command that follows: it finds no space.
+			// If this fails, the command that follows reports the missing space.
 			_ = h.proposeSystem(ctx, l, defining(p.Partition, s, def))
 			return nil
 		}
@@ -146,11 +145,12 @@ func (h *groupReplica) ensureDefined(ctx context.Context, l *leadership, p *host
 	}
 }
 
-// defining returns the commands that make a space known to a partition. Before it goes
-// the space that its dead letters go to: an entry whose last attempt fails would not
-// find it otherwise, and stay. Before both go the ends of spaces that are gone: one may
-// have had the same name, and a sink that keeps rows by name would remove what was
-// written since.
+// defining returns the commands that define a space in a partition. The order matters:
+//
+//   - Deleted spaces are dropped first. One may have had the same name, and a sink that stores rows
+//     by name would otherwise delete the new rows.
+//   - The dead-letter space comes next. Otherwise an entry whose last attempt fails would not find it
+//     and would stay where it is.
 func defining(p *space.Partition, s *State, def *space.Definition) (commands []systemCommand) {
 	defs := p.Definitions()
 	if replaced(defs, def) {
@@ -167,7 +167,7 @@ func defining(p *space.Partition, s *State, def *space.Definition) (commands []s
 	return append(commands, systemCommand{p.ID(), space.DefineCommand(def)})
 }
 
-// ensureAllDefined does so for every space that the operations name.
+// ensureAllDefined calls ensureDefined for every space that ops use.
 func (h *groupReplica) ensureAllDefined(ctx context.Context, l *leadership, p *hostedPartition, ops []space.Op) error {
 	last := space.ID(0)
 	for i := range ops {

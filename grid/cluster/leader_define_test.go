@@ -9,10 +9,10 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// A space that was dropped and created again ends in a partition before the new one
-// begins there, whoever brings the news, a write or the duties of the leader: sinks that
-// keep rows by the name of their space would remove those of the new one. A leader that
-// has not heard of the end yet does not bring the old one back.
+// When a space is dropped and created again, a partition drops the old one before it defines the new
+// one, whether a write or the leader's round triggers that. Otherwise sinks that store rows by space
+// name would delete the new rows. A leader that has not seen the drop yet does not define the old
+// space again.
 func TestASpaceEndsBeforeTheNextOfItsName(t *testing.T) {
 	orders := func(id space.ID) space.Definition { return space.Definition{ID: id, Name: "orders"} }
 	before := &State{Spaces: []space.Definition{orders(5)}, LastSpace: 5}
@@ -59,8 +59,8 @@ func TestASpaceEndsBeforeTheNextOfItsName(t *testing.T) {
 	}
 }
 
-// A leader that had to wait for its turn brings what the control state says then: a space
-// that came and went meanwhile is not defined, for its end would come late.
+// A leader that had to wait for Inspect applies the control state as it is afterwards. A space that
+// was created and dropped meanwhile is not defined, because its drop would come too late.
 func TestDefinitionsAreNotOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, NodeConfig{})
@@ -83,7 +83,7 @@ func TestDefinitionsAreNotOld(t *testing.T) {
 		}()
 		<-standing
 		gone := create()
-		synctest.Wait() // the leader has seen it and waits for its turn
+		synctest.Wait() // the leader has seen it and waits for Inspect
 		if _, err := r.Control(t.Context(), &DropSpace{Space: gone}); err != nil {
 			t.Fatal(err)
 		}

@@ -13,29 +13,31 @@ import (
 )
 
 const (
-	// stallTime is how long a learner may get no nearer before its copy is planned anew, and
-	// how long its member is passed over then.
+	// stallTime is how long a learner may make no progress before its copy is planned again, and how
+	// long its member is skipped afterwards.
 	stallTime = time.Minute
-	// learnerEvery is how often a learner is asked how far it is.
+	// learnerEvery is how often a learner's progress is polled.
 	learnerEvery = 5 * time.Second
-	// restoreRate is the least that a learner is taken to restore of a snapshot in a second.
+	// restoreRate is the minimum rate at which a learner is assumed to restore a snapshot, in bytes
+	// per second.
 	restoreRate = 8 << 20
 )
 
-// replicaExchange is a leader's work on the replicas of its group, from space.LevelManaged on. It
-// belongs to the goroutine of the duties, but for waits.
+// replicaExchange adds, promotes and removes the replicas of a group as placement requires, from
+// space.LevelManaged on. It belongs to the leader's goroutine, except for waits.
 type replicaExchange struct {
 	loop  *leaderLoop
-	waits atomic.Pointer[string] // why the next step is not taken
+	waits atomic.Pointer[string] // why the next step is blocked
 
 	learner       Replica
-	asked, nearer time.Time // when it was asked last, and had got nearer
-	done          int64     // the most that it had of a snapshot
-	lag           uint64    // entries that it was behind then
+	asked, nearer time.Time // the last poll, and the last progress
+	done          int64     // the most snapshot bytes that the learner has reported
+	lag           uint64    // its lag in log entries at the last poll
 }
 
-// step takes the next step towards what placement wants, and reports whether there was one to
-// take. A replica comes into the table first, and goes from it last.
+// step takes the next step towards the desired placement, and reports whether there was one. A
+// replica is added to the table before it joins the group, and removed from the table after it has
+// left.
 func (x *replicaExchange) step(ctx context.Context, s *State, g *Group) (done bool, err error) {
 	lp, moves := x.loop, Desired(s)
 	why := ""
@@ -45,7 +47,7 @@ func (x *replicaExchange) step(ctx context.Context, s *State, g *Group) (done bo
 		return false, nil
 	}
 	step := moves[i].Next(g)
-	// A voter that is gone goes first: beside its successor it would make three of four necessary.
+	// Remove a dead voter first. Together with its successor it would make the quorum three of four.
 	if dead := slices.IndexFunc(moves[i].Remove, func(r Replica) bool {
 		return isLost(s, r.Member) || step.Kind == Remove && control.IsAway(s, r.Member)
 	}); dead >= 0 {
@@ -87,7 +89,7 @@ func (x *replicaExchange) step(ctx context.Context, s *State, g *Group) (done bo
 	return true, nil
 }
 
-// removalBlocker says why a voter that answers cannot be spared yet, or nothing.
+// removalBlocker returns why a live voter cannot be removed yet, or "" if it can.
 func (x *replicaExchange) removalBlocker(ctx context.Context, s *State, g *Group, step *Step) string {
 	lp := x.loop
 	if !lp.needed(s, step) || isLost(s, step.Replica.Member) {
@@ -104,9 +106,9 @@ func (x *replicaExchange) removalBlocker(ctx context.Context, s *State, g *Group
 	return ""
 }
 
-// remove takes a replica out of the group while the table still names it. Its member deletes it
-// as soon as the table does not: were it a voter then, one more loss would stop the group. If the
-// table does not follow, the replica is added again with what it has.
+// remove takes a replica out of the raft group while it is still in the table. Its member deletes the
+// replica as soon as it leaves the table; if it were still a voter then, one more failure would stop
+// the group. If the table update fails, the replica is added again with its data.
 func (x *replicaExchange) remove(ctx context.Context, g *Group, id replica.ServerID) error {
 	lp := x.loop
 	if _, there := lp.members()[id]; !there {
@@ -126,7 +128,7 @@ func without(g *Group, r Replica) Step {
 	return Step{Kind: Remove, Replica: r, Replicas: slices.DeleteFunc(slices.Clone(g.Replicas), func(o Replica) bool { return o == r })}
 }
 
-// refusalReason says why a member cannot take a replica of the group, or nothing.
+// refusalReason returns why a member cannot take a replica of the group, or "" if it can.
 func (x *replicaExchange) refusalReason(ctx context.Context, r Replica) (string, error) {
 	need := capacityRequest{Bytes: 1}
 	for _, w := range x.loop.replica.weights(ctx, x.loop.l) {
@@ -142,7 +144,7 @@ func (x *replicaExchange) refusalReason(ctx context.Context, r Replica) (string,
 	return "", nil
 }
 
-// watch passes over a learner that gets no nearer.
+// watch polls a learner's progress and calls passOver if it has stalled.
 func (x *replicaExchange) watch(ctx context.Context, r Replica, id replica.ServerID) error {
 	lp, now := x.loop, time.Now()
 	if x.learner != r {

@@ -77,7 +77,8 @@ func (h *groupReplica) askSurvey(ctx context.Context, m MemberID) (memberSurvey,
 	return askMember[memberSurvey](ctx, h.n, m, rpc.CallSurvey, nil)
 }
 
-// round looks after the partitions once. What fails is done in the next round.
+// round runs each of the leader's periodic tasks once. A task that fails is retried in the next
+// round.
 func (lp *leaderLoop) round(ctx context.Context) {
 	lp.rounds++
 	for _, duty := range []struct {
@@ -93,8 +94,8 @@ func (lp *leaderLoop) round(ctx context.Context) {
 	}
 }
 
-// expire removes entries whose lease has ended and answers that nobody may ask
-// for any more, and takes indexes further that are being built.
+// expire ticks the partitions that need it. A tick removes expired entries and deduplication records,
+// and advances index builds.
 func (lp *leaderLoop) expire(ctx context.Context) error {
 	var due []systemCommand
 	err := lp.group.Inspect(ctx, func() {

@@ -9,21 +9,23 @@ import (
 )
 
 const (
-	// reviewTime is for how long after a change of rights a leader looks at its waiters again and
-	// again: commands that were checked before it may still be on their way into the log.
+	// reviewTime is how long a leader keeps rechecking its waiters after rights have changed.
+	// Commands that were authorized before the change may still be on their way into the log.
 	reviewTime = 10 * time.Second
-	// reviewEvery is how many rounds lie between two such looks.
+	// reviewEvery is the number of rounds between those checks.
 	reviewEvery = 3
 )
 
-// rightsReview is what a leader has held its waiters against, and since when.
+// rightsReview records the edition of the rights and the partitions for which the waiters are being
+// checked, and since when.
 type rightsReview struct {
 	edition uint64
 	carries *map[space.PartitionID]*hostedPartition
 	since   time.Time
 }
 
-// reviewWaiters ends the waits whose right has gone, in a closed grid.
+// reviewWaiters cancels the blocked commands whose user has lost the right to them, in a secured
+// grid.
 func (lp *leaderLoop) reviewWaiters(ctx context.Context) error {
 	gate := lp.security.gate
 	if gate == nil {
@@ -59,7 +61,7 @@ func (lp *leaderLoop) dismissRefused(ctx context.Context) error {
 	if err != nil || len(dismissals()) == 0 {
 		return err
 	}
-	// The leader before this one may have known of a right that this one does not yet.
+	// Catch up first: the previous leader may have known of a grant that this member has not seen.
 	if err := lp.member.agree(ctx); err != nil {
 		return err
 	}

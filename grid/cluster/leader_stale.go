@@ -7,17 +7,14 @@ import (
 	"github.com/spacegrid/spacegrid/grid/replica"
 )
 
-// dismissStale takes a replica out of the group that has lost entries which it had
-// acknowledged: its member's disk was rolled back. Another one is begun in its place
-// on the same member, as for one whose state differs from the others', and gets its
-// vote when it has caught up.
+// dismissStale removes a replica that has lost acknowledged log entries because its member's disk was
+// rolled back. As for a diverged replica, a new one is created on the same member and votes once it
+// has caught up.
 //
-// It goes before anything else changes in the group, because what it says does not
-// count: two replicas of which one is stale agree on nothing but that it goes.
-// Should the table not change, because the control group has no majority for the
-// moment, the same replica is added again, as one that has no vote and is brought up
-// to date like any other; that is safe as well, and only leaves what else its disk
-// may have lost to the comparison of the states.
+// This comes before other membership changes, because a stale replica's acknowledgments do not count:
+// two replicas of which one is stale can commit nothing but its removal. If the table cannot be
+// updated because the control group has no quorum, the same replica is added again as a learner and
+// catches up normally. That is safe too; any other loss on its disk is left for the verifier to find.
 func (lp *leaderLoop) dismissStale(ctx context.Context, members map[replica.ServerID]bool) (done bool, err error) {
 	for id := range members {
 		if id == lp.self || !lp.group.RolledBack(id) {
@@ -29,15 +26,13 @@ func (lp *leaderLoop) dismissStale(ctx context.Context, members map[replica.Serv
 	return false, nil
 }
 
-// dismissStale takes a member out of the control group whose replica of that has
-// lost what it had acknowledged. It is still a member, and so it is added again, as
-// one without a vote, and votes once it has caught up.
+// dismissStale removes a replica from the control group if it has lost acknowledged log entries. Its
+// member is still in the cluster, so it is added again as a learner and votes once it has caught up.
 //
-// The control group has no table of lives to begin another one with: it is what
-// keeps the table. It needs none. What a stale replica could do harm with is its
-// vote, and the agreement of the others that it has none ends that; when it has
-// one again its log has all of the term in which it was found out, and refuses
-// whoever it might have given its vote to before.
+// The control group stores the table of replica incarnations and has none for itself, nor does it
+// need one. A stale replica can do harm only by voting, which ends when the others commit its
+// removal. By the time it votes again, its log has the whole term in which it was detected, so it
+// rejects any candidate that it might have voted for before.
 func (g *controlReconciler) dismissStale(ctx context.Context, in map[replica.ServerID]bool) (done bool, err error) {
 	for id := range in {
 		if id != g.identity.controlID && g.plane.cgroup.RolledBack(id) {

@@ -11,33 +11,33 @@ import (
 )
 
 const (
-	// trimEvery is the least time between two trims of a group.
+	// trimEvery is the minimum interval between two trims of a group.
 	trimEvery = 250 * time.Millisecond
-	// DefaultRetention is for how long changes are kept for subscribers and stores
-	// that were away.
+	// DefaultRetention is how long changes are kept by default, so that subscribers and stores can
+	// resume after a disconnect.
 	DefaultRetention = 10 * time.Minute
-	// DefaultRetentionBytes is how many bytes of such changes a member keeps.
+	// DefaultRetentionBytes is the default limit on the bytes of such changes per member.
 	DefaultRetentionBytes = 256 << 20
-	// retentionSteps is how exactly the age of changes is known.
+	// retentionSteps is the number of age marks per retention period, which sets how precisely the
+	// age of a change is known.
 	retentionSteps = 60
 )
 
-// changelogTrimmer decides how much of the changelogs of a group may go. It belongs to
-// one leadership.
+// changelogTrimmer decides how far the changelogs of a group can be trimmed. It lasts for one term.
 type changelogTrimmer struct {
 	last  time.Time
 	marks map[space.PartitionID][]ageMark
 	told  map[space.PartitionID]space.Trim
 }
 
-// ageMark says that changes up to Seq were made before a time.
+// ageMark records that the changes up to seq were made before at.
 type ageMark struct {
 	at  time.Time
 	seq space.Seq
 }
 
-// trimLogs tells the partitions how far the sinks have come, and drops changes
-// that nobody needs any more.
+// trimLogs proposes the sinks' watermarks and the retention floor to each partition, which then drops
+// the changes that are not needed any more. It also keeps the sinks fed and updates the backpressure.
 func (lp *leaderLoop) trimLogs(ctx context.Context) error {
 	lp.replica.feedSinks(lp.l)
 	now := time.Now()
@@ -83,8 +83,8 @@ func (lp *leaderLoop) trimLogs(ctx context.Context) error {
 	return nil
 }
 
-// floor returns how far retention lets a partition's changelog go. The sinks are
-// for Apply to look after.
+// floor returns the change up to which retention allows a changelog to be trimmed. It ignores sinks;
+// Apply protects the changes that they still need.
 func (t *changelogTrimmer) floor(p *hostedPartition, now time.Time, keep time.Duration, share int64) space.Seq {
 	log := p.Changelog()
 	last := log.Last()
@@ -100,16 +100,15 @@ func (t *changelogTrimmer) floor(p *hostedPartition, now time.Time, keep time.Du
 	t.marks[p.ID()] = marks
 	floor = max(floor, t.told[p.ID()].Floor)
 	if kept := log.Bytes(); kept > share {
-		// Changes are about as long as each other, so the share of bytes is the
-		// share of changes. Of those that are kept: for a sink that is behind there
-		// may be more than retention asks for.
+		// Assume that changes are of similar size, and convert the byte share to a count. Use the
+		// changes that are actually kept: a lagging sink may hold more than retention asks for.
 		count := float64(log.Len()) * float64(share) / float64(kept)
 		floor = max(floor, last-space.Seq(count))
 	}
 	return floor
 }
 
-// logShare is how many bytes of changelog each partition on this member may keep.
+// logShare returns how many bytes of changelog each partition on this member may keep.
 func (n *Node) logShare() int64 {
 	count := 0
 	for i := range n.groups {
@@ -120,8 +119,8 @@ func (n *Node) logShare() int64 {
 	return n.cfg.RetentionBytes / int64(max(count, 1))
 }
 
-// durable returns the changes that the stores of a majority of the replicas hold,
-// as far as they answer.
+// durable returns, for each partition, the last change that the stores of a majority of the voters
+// hold.
 func (lp *leaderLoop) durable(ctx context.Context) map[space.PartitionID]space.Seq {
 	if lp.cfg.Store == nil {
 		return nil
@@ -145,7 +144,7 @@ func (lp *leaderLoop) durable(ctx context.Context) map[space.PartitionID]space.S
 		}
 		voters++
 		wg.Go(func() {
-			// One that is silent counts for nothing in this round.
+			// A voter that does not respond is not counted in this round.
 			if marks, _, err := lp.archiver.reportOf(ctx, MemberID(m.ID.Member)); err == nil {
 				note(marks)
 			}

@@ -12,62 +12,66 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
-// A line is served in rows. The handlers of a row run one after the other, each over what
-// those before it leave, and their commands are proposed together, in that order. A command
-// checks what it has read, also of those before it: so it takes effect only over what its
-// handler has seen, whatever became of them, and whoever else has come in between. What fails
-// is in the next row, in its old order.
+// A queue is served in batches, like group commit. The handlers of a batch run one after another,
+// each on the uncommitted writes of those before it, and their commands are proposed together in that
+// order. Every command checks what its handler read, including those uncommitted writes. It therefore
+// takes effect only on the state that the handler saw, even if an earlier command aborts or another
+// writer gets in between. Calls that abort go into the next batch, in their original order.
 //
-// That one begins when this one is applied; or at once, over what this one leaves, while calls are
-// left in line and rows go through whole. It is proposed only if this one does, so that nobody
-// overtakes. Otherwise its calls go back into the line too.
+// The next batch normally starts when this one is applied. While batches are long and commit without
+// aborts, they are pipelined: the next one runs at once, on the writes of the batch in flight. To
+// keep the order, it is proposed only after the batch in flight has committed completely. Otherwise
+// its calls are requeued too.
 
 const (
-	// maxBatchCalls and MaxBatchBytes bound the calls of a row and their commands, and batchTime how
-	// long its handlers may take until it is proposed. More would not raise the throughput,
-	// only the time that the first one waits for its answer.
+	// maxBatchCalls and MaxBatchBytes limit the calls of a batch and the size of their commands.
+	// batchTime limits how long its handlers run before it is proposed. Higher limits would not raise
+	// the throughput, only the latency of the first call.
 	maxBatchCalls = 1024
 	MaxBatchBytes = 1 << 20
 	batchTime     = 5 * time.Millisecond
-	// LongBatch is from how many calls on the next row is run while this one is on its way, though
-	// nobody waits in line yet. Shorter ones gain more by sharing a round of the log.
+	// LongBatch is the number of calls from which the next batch is pipelined behind this one, even
+	// if the queue is empty for now. Shorter batches gain more from sharing one raft round trip.
 	LongBatch = 128
-	// pipelinedBatchTime is batchTime while the row ahead is on its way, and this one has to wait anyway.
+	// pipelinedBatchTime replaces batchTime while another batch is in flight, since this one has to
+	// wait anyway.
 	pipelinedBatchTime = HandlerTime / 4
-	// HandlerTime is how long a line waits for one handler. Then it goes on without it.
+	// HandlerTime is how long a queue waits for the handlers of a batch. After that it continues
+	// without the handler that is still running.
 	HandlerTime = 100 * time.Millisecond
 )
 
-// callBatch is the calls of a line that are served together.
+// callBatch is a group of calls from one queue that are run and proposed together.
 type callBatch struct {
 	sc      *Scheduler
 	queue   *keyQueue
 	p       Partition
 	begun   time.Time
-	until   time.Time // commands wait no longer for room
+	until   time.Time // the deadline for waiting under backpressure
 	overlay writeOverlay
 	bytes   int
-	full    bool // nobody can be run over what it leaves
+	full    bool // no further call can run on the overlay
 	timer   *time.Timer
-	// cut says that it ended at one of its bounds, and searched that a handler has searched: the
-	// next one would have to look past all that this one leaves.
+	// cut means that the batch ended at one of its limits. searched means that a handler searched,
+	// which rules out pipelining: searches in the next batch would have to skip all the writes of
+	// this one.
 	cut, searched bool
-	inFlight      *batchResult // of the row that it is run over; nil: that one is applied
-	// ops and encoded are scratch of the goroutine that runs the handlers.
+	inFlight      *batchResult // the batch that this one runs on top of; nil if that is applied
+	// ops and encoded are scratch buffers of the goroutine that runs the handlers.
 	ops     []space.Op
 	encoded []byte
 
 	mu struct {
 		sync.Mutex
-		sealed bool // no more calls come into it
+		sealed bool // no more calls can be added
 		served []executedCall
 	}
 }
 
-// batchResult is what comes of a row that is on its way.
+// batchResult is the future result of a batch in flight.
 type batchResult struct {
 	done  chan struct{}
-	whole bool // all of its calls did what they were run to do; valid once done
+	whole bool // no call aborted or was retried; valid once done is closed
 }
 
 func (e *batchResult) pending() bool {
@@ -82,20 +86,20 @@ func (e *batchResult) pending() bool {
 	}
 }
 
-// executedCall is a call of a row that has been run.
+// executedCall is a call whose handler has run in a batch.
 type executedCall struct {
 	q       *queuedCall
 	command []byte
-	refused *pendingRefusal // instead of a command
+	refused *pendingRefusal // set instead of command
 }
 
-// serveQueue serves a line until it is over, or until another goroutine has taken over because
-// a handler takes long.
+// serveQueue runs the batches of a queue until the queue closes, or until another goroutine takes
+// over because a handler is slow.
 func (sc *Scheduler) serveQueue(kq *keyQueue) {
 	var ahead *batchResult
 	var left writeOverlay
-	steady := false // the last row that has ended went through whole
-	calls := 0      // of the last row
+	steady := false // the last finished batch committed completely
+	calls := 0      // size of the last batch
 	for ahead != nil || sc.await(kq) {
 		p := kq.l.Partition(kq.partition)
 		if p == nil {
@@ -103,8 +107,9 @@ func (sc *Scheduler) serveQueue(kq *keyQueue) {
 			return
 		}
 		if ahead == nil && sc.prioritize(kq) {
-			// What is on its way already is applied before the row begins.
-			_ = kq.l.Tick(sc.ctx, kq.partition) // if it fails, so will the row
+			// The tick is a barrier: writes that are already proposed are applied before the batch
+			// starts.
+			_ = kq.l.Tick(sc.ctx, kq.partition) // if it fails, so will the batch
 		}
 		r := &callBatch{sc: sc, queue: kq, p: p, begun: time.Now(), until: sc.cfg.AdmitDeadline(), inFlight: ahead, overlay: left}
 		r.mu.served = make([]executedCall, 0, calls+calls/4)
@@ -124,7 +129,7 @@ func (sc *Scheduler) serveQueue(kq *keyQueue) {
 	}
 }
 
-// start finishes the row on another goroutine.
+// start runs finish on a new goroutine, so that the next batch can run meanwhile.
 func (r *callBatch) start() *batchResult {
 	e := &batchResult{done: make(chan struct{})}
 	go func() {
@@ -134,8 +139,8 @@ func (r *callBatch) start() *batchResult {
 	return e
 }
 
-// awaitInFlight waits for the row ahead, and reports whether that went through whole. If not, the calls of
-// this one are in line again.
+// awaitInFlight waits for the batch in flight and reports whether it committed completely. If not, it
+// requeues the calls of this batch.
 func (r *callBatch) awaitInFlight() bool {
 	if r.inFlight == nil {
 		return true
@@ -151,7 +156,8 @@ func (r *callBatch) awaitInFlight() bool {
 	return false
 }
 
-// takeOver takes the line over from a goroutine whose handler takes long.
+// takeOver runs on a timer when a handler is slow. It proposes the calls that have run so far and
+// serves the queue from then on.
 func (r *callBatch) takeOver() {
 	if !r.seal() {
 		return
@@ -162,7 +168,7 @@ func (r *callBatch) takeOver() {
 	r.sc.serveQueue(r.queue)
 }
 
-// seal ends the row, and reports whether it was the caller who did.
+// seal closes the batch to further calls. It returns false if the batch was already sealed.
 func (r *callBatch) seal() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -173,8 +179,8 @@ func (r *callBatch) seal() bool {
 	return true
 }
 
-// add puts a call into the row, with the operations of its command and the time at which it was
-// run; false if the row is sealed.
+// add appends a call to the batch and records its writes in the overlay. now is the time at which the
+// call ran. add returns false if the batch is sealed.
 func (r *callBatch) add(s executedCall, ops []space.Op, now space.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -187,7 +193,7 @@ func (r *callBatch) add(s executedCall, ops []space.Op, now space.Time) bool {
 	return true
 }
 
-// run runs the handlers of the row. It returns false if the line is another goroutine's by now.
+// run runs the handlers of the batch. It returns false if another goroutine has taken over the queue.
 func (r *callBatch) run() bool {
 	var c space.Command
 	at := r.begun
@@ -211,9 +217,9 @@ func (r *callBatch) run() bool {
 		case !some, r.add(s, c.Ops, now):
 			at = time.Now()
 		case s.refused == nil && !q.reopen():
-			return false // its caller has gone
+			return false // the caller has given up
 		case time.Since(at) < HandlerTime/2:
-			r.sc.requeue(r.queue, q, nil) // it was not this one that took long
+			r.sc.requeue(r.queue, q, nil) // earlier handlers used up the time
 			return false
 		default:
 			r.sc.cfg.Logger.Warn("a handler takes long: the others do not wait for it", "unit", q.call.Unit, "handler", q.call.Handler, "time", time.Since(at))
@@ -225,7 +231,8 @@ func (r *callBatch) run() bool {
 	return r.seal()
 }
 
-// awaitCall waits while the row ahead is on its way, and reports whether somebody may have come.
+// awaitCall waits for a new call as long as the previous batch is in flight. It reports whether a
+// call may have arrived.
 func (r *callBatch) awaitCall(now time.Time) bool {
 	if !r.inFlight.pending() {
 		return false
@@ -241,18 +248,18 @@ func (r *callBatch) awaitCall(now time.Time) bool {
 	return false
 }
 
-// late reports whether the handlers of the row have had their time.
+// late reports whether the batch has used up its time for running handlers.
 func (r *callBatch) late(now time.Time) bool {
 	took := now.Sub(r.begun)
 	return took >= pipelinedBatchTime || took >= batchTime && !r.inFlight.pending()
 }
 
-// serve runs a call over what those before it leave. It returns false if the call has its
-// answer, or comes again. now is the time on the partition's clock. c becomes the command of the
-// call, which has no operations if it needs none.
+// serve runs one call on the overlay. It returns false if the call stays out of the batch because it
+// was answered, requeued or abandoned. now is the time on the partition's clock. c.Ops receives the
+// operations of the call's command, and is empty if the call needs no command.
 func (r *callBatch) serve(q *queuedCall, now space.Time, c *space.Command) (s executedCall, some bool) {
 	c.Ops = c.Ops[:0]
-	if q.callback != nil && q.ctx.Err() != nil { // nobody is there to take it out of the line
+	if q.callback != nil && q.ctx.Err() != nil { // an enqueued call has no goroutine that removes it
 		q.finish(rpc.Outcome{Err: leftQueueError(q)})
 		return s, false
 	}
@@ -261,7 +268,8 @@ func (r *callBatch) serve(q *queuedCall, now space.Time, c *space.Command) (s ex
 	v := &View{ctx: q.ctx, sc: sc, l: l, q: q, p: r.p, now: now, overlay: &r.overlay, scratch: r.ops[:0]}
 	ops, err := sc.cfg.Invoke(q.ctx, q.call, v)
 	if errors.Is(err, errNextBatch) || v.sawOverlayValue.Load() && r.p.Level() < space.LevelRows && !errors.Is(err, rpc.ErrUnavailable) {
-		// There is no check yet for what has no version.
+		// The call runs in the next batch: its search needs this batch applied, or it read an
+		// uncommitted value, for which there is no check below space.LevelRows.
 		sc.requeue(r.queue, q, nil)
 		r.full = true
 		return s, false
@@ -278,7 +286,8 @@ func (r *callBatch) serve(q *queuedCall, now space.Time, c *space.Command) (s ex
 			q.finish(rpc.Outcome{Err: err})
 			return s, false
 		}
-		// What it was refused for may never happen, or be its own earlier effect: the log says.
+		// The refusal may rest on a write that never commits, or on the call's own earlier effect.
+		// Propose it, so that Apply decides.
 		ops = respondRefusal(ops, handler)
 	}
 	command := q.command(ops)
@@ -295,16 +304,16 @@ func (r *callBatch) serve(q *queuedCall, now space.Time, c *space.Command) (s ex
 	return executedCall{q: q, command: sub.Command}, q.propose()
 }
 
-// leaseOf returns the lease that a space grants by itself.
+// leaseOf returns the default lease of a space.
 func (sc *Scheduler) leaseOf(id space.ID) time.Duration {
 	if def, ok := sc.cfg.State().SpaceByID(id); ok {
 		return def.Lease
 	}
-	return shortLease - 1 // whoever knows no space cannot tell
+	return shortLease - 1 // the space is unknown, so stop speculating
 }
 
-// finish proposes the row and answers its calls. What fails because something else has come
-// in between goes back into the line. It reports whether no command failed.
+// finish proposes the batch and answers its calls. Calls that lose a conflict or meet a lock are
+// requeued. It reports whether the batch committed completely.
 func (r *callBatch) finish() (whole bool) {
 	sc, l := r.sc, r.queue.l
 	sc.recordWrites(r.queue, &r.overlay, len(r.mu.served))
@@ -323,7 +332,7 @@ func (r *callBatch) finish() (whole bool) {
 		wg.Go(func() {
 			unsure := l.Confirm(sc.ctx)
 			if l.Partition(r.p.ID()) != r.p {
-				unsure = l.NotLeader() // calls may have joined the row after the partition had left
+				unsure = l.NotLeader() // calls may have joined the batch after the partition moved away
 			}
 			for _, s := range refused {
 				s.q.finish(rpc.Outcome{Err: cmp.Or(unsure, s.refused.err)})
@@ -351,7 +360,7 @@ func (r *callBatch) finish() (whole bool) {
 	return whole
 }
 
-// retry puts a call that has lost a conflict, or met a lock, back into the queue.
+// retry requeues a call that lost a conflict or met a lock.
 func (r *callBatch) retry(q *queuedCall, v retryDecision) {
 	if v.locked {
 		q.ready = time.Now().Add(backoff.Jittered(lockWait))

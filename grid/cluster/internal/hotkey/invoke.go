@@ -12,12 +12,14 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
-// invoke runs a handler until its transaction is applied over what it has read,
-// and returns the reply of that command. Every run proposes another attempt of
-// one command, of which only one ever takes effect.
+// Invoke runs a handler until its transaction commits on the state that it read, and returns the
+// reply of that command. Each run proposes another attempt of the same command, and at most one
+// attempt takes effect.
 //
-// It runs at once, unless others wait for the entry that the call is routed by. When it
-// has met another call it waits in line behind it: see lines.
+// The call runs at once unless its routing key has a queue. After a conflict it waits in the queue of
+// the contended key. Invoke blocks until the call is answered, ctx ends or the leadership ends. It
+// fails with [rpc.ErrLineFull] if the queue is full. If ctx ends after the command was proposed, the
+// error says that the outcome is unknown.
 func (sc *Scheduler) Invoke(ctx context.Context, l Leader, p Partition, call *rpc.Invocation) ([]byte, error) {
 	q := sc.newCall(ctx, call)
 	behind := call.Key
@@ -27,7 +29,9 @@ func (sc *Scheduler) Invoke(ctx context.Context, l Leader, p Partition, call *rp
 	return sc.runCall(l, p, q, behind, false)
 }
 
-// enqueueCall is invoke without a goroutine that waits, for a call that finds a line: see rpc.Usher.
+// Enqueue is the non-blocking form of [Scheduler.Invoke], for [rpc.Usher]. If the call's routing key
+// has a queue, it returns true and calls answer at most once, possibly before it returns. Otherwise
+// it returns false and does nothing.
 func (sc *Scheduler) Enqueue(ctx context.Context, l Leader, call *rpc.Invocation, answer func(rpc.Outcome)) bool {
 	p := l.Partition(call.Partition)
 	if p == nil || !sc.exists(l, p.ID(), call.Key) {
@@ -51,8 +55,8 @@ func (sc *Scheduler) Enqueue(ctx context.Context, l Leader, call *rpc.Invocation
 	return true
 }
 
-// runCall lets a call stand in line behind a key, or without one runs it alone, until it has its answer.
-// passed says that a line has gone on without it.
+// runCall drives a call until it is answered. The call waits in the queue of the key behind, or runs
+// alone if behind is nil. passed means that a queue has evicted the call.
 func (sc *Scheduler) runCall(l Leader, p Partition, q *queuedCall, behind []byte, passed bool) ([]byte, error) {
 	for ; ; passed = true {
 		if behind == nil {
@@ -70,8 +74,8 @@ func (sc *Scheduler) runCall(l Leader, p Partition, q *queuedCall, behind []byte
 	}
 }
 
-// invokeAlone runs a call by itself. If it meets another one it returns the key to wait
-// behind, but if its line has passed it over it tries again until its time is up.
+// invokeAlone runs a call outside any queue. After a conflict it returns the key to queue at. An
+// evicted call (passed) is not queued again: it is retried until its context ends.
 func (sc *Scheduler) invokeAlone(l Leader, p Partition, q *queuedCall, passed bool) (reply, behind []byte, err error) {
 	ctx := q.ctx
 	for {
@@ -87,7 +91,7 @@ func (sc *Scheduler) invokeAlone(l Leader, p Partition, q *queuedCall, passed bo
 			return nil, nil, fmt.Errorf("%w: others change what the handler reads before it is done: %w", rpc.ErrUnavailable, context.Cause(ctx))
 		case !v.locked && !passed:
 			if len(v.conflictKey) == 0 || q.searches.Load() {
-				// What a search finds is another entry each time.
+				// A search finds a different entry each time, so queue at the routing key.
 				v.conflictKey = q.call.Key
 			}
 			return nil, v.conflictKey, nil
@@ -95,11 +99,13 @@ func (sc *Scheduler) invokeAlone(l Leader, p Partition, q *queuedCall, passed bo
 	}
 }
 
-// runAlone runs the handler and proposes its command. The outcome counts if the aftermath is final.
+// runAlone runs the handler once and proposes its command. The outcome is valid only if the decision
+// is final.
 //
-// A refusal on the call's first sending needs no command: see pendingRefusal. But when an
-// earlier sending may have taken effect, the handler sees that effect and may refuse because of
-// it. Then the refusal is proposed like a transaction, and the earlier answer wins if there is one.
+// A refusal needs no command the first time a call is sent; see pendingRefusal. On a retry, an
+// earlier attempt may have taken effect, and the handler may refuse because it sees that effect. The
+// refusal is then proposed like a transaction, so that the deduplication record of the earlier
+// attempt wins if there is one.
 func (sc *Scheduler) runAlone(l Leader, p Partition, q *queuedCall, passed bool) (rpc.Outcome, retryDecision) {
 	ctx, call, since := q.ctx, q.call, p.Changelog().Last()
 	ops, err := sc.handleAsync(l, p, q)
@@ -138,7 +144,8 @@ func (sc *Scheduler) runAlone(l Leader, p Partition, q *queuedCall, passed bool)
 	return out, v
 }
 
-// respondRefusal returns what says in the log that a handler refuses, over what it has read.
+// respondRefusal returns the operations that record a refusal in the log: the checks of the handler's
+// reads, then its error.
 func respondRefusal(ops []space.Op, refused *rpc.HandlerError) []space.Op {
 	ops = checks(ops)
 	if refused.Code != "" {
@@ -147,16 +154,17 @@ func respondRefusal(ops []space.Op, refused *rpc.HandlerError) []space.Op {
 	return append(ops, space.Op{Code: space.OpRespond, Value: []byte(refused.Message), Limit: rpc.Refused})
 }
 
-// retryDecision is what an outcome means for a call.
+// retryDecision says what to do with a call after one attempt.
 type retryDecision struct {
-	final        bool   // it is the call's answer; otherwise the command had no effect
-	locked       bool   // a transaction over several partitions holds an entry
-	conflictKey  []byte // the key of an entry that has changed since it was read
-	deduplicated bool   // the answer is that of an earlier proposal
+	final        bool   // the outcome is the call's answer; otherwise the attempt had no effect
+	locked       bool   // a cross-partition transaction has locked an entry
+	conflictKey  []byte // the key of an entry that changed after it was read
+	deduplicated bool   // the reply is the recorded one of an earlier proposal
 	queue        []byte // nothing was proposed, because calls that use the same entries are queued at this key
 }
 
-// decideRetry looks at what became of a command that was proposed at a time of the partition's clock.
+// decideRetry classifies the outcome of a command. stamp is the time on the partition's clock before
+// the command was proposed.
 func decideRetry(out rpc.Outcome, command []byte, stamp space.Time) retryDecision {
 	if out.Err != nil || !space.Aborted(out.Reply) {
 		return retryDecision{final: true}
@@ -180,15 +188,15 @@ func decideRetry(out rpc.Outcome, command []byte, stamp space.Time) retryDecisio
 	return v
 }
 
-// spentReply is the answer to a call that has run out of attempts. Its last one has closed
-// its identity for good; whoever has sent it goes on with another.
+// spentReply is the reply to a call that has run out of attempts. The last attempt has closed the
+// call's identity for good, so the sender retries with a new one.
 func spentReply() []byte {
 	r := space.Reply{Code: space.CodeForgotten, Failed: -1}
 	return r.Append(nil)
 }
 
-// handleAsync is handle on another goroutine: a handler that does not return keeps neither
-// its caller nor the member from going on.
+// handleAsync runs handle on its own goroutine, so that a handler that hangs blocks neither its
+// caller nor the member.
 func (sc *Scheduler) handleAsync(l Leader, p Partition, q *queuedCall) ([]space.Op, error) {
 	var ops []space.Op
 	go func() {
@@ -209,13 +217,13 @@ func (sc *Scheduler) handleAsync(l Leader, p Partition, q *queuedCall) ([]space.
 	}
 }
 
-// abandonedError holds the answer to a call whose handler still runs.
+// abandonedError wraps the answer to a call whose handler is still running; see [View.Abandon].
 type abandonedError struct{ error }
 
-// handle runs the handler once, or twice: a refusal because of what was hidden
-// from the handler counts only when the log says so too, and the entry may have
-// had its lease renewed on the way there. A transaction needs no such care: it
-// is stamped later than the handler's view.
+// handle runs the handler. If the handler fails after the view hid an expired entry from it, handle
+// ticks the partition and runs the handler again: the expiry counts only once it is in the log, and
+// the lease may be renewed before that. A transaction needs no second run, because its command is
+// stamped later than the handler's view.
 func (sc *Scheduler) handle(l Leader, p Partition, q *queuedCall) ([]space.Op, error) {
 	ctx, call := q.ctx, q.call
 	v := &View{ctx: ctx, sc: sc, l: l, q: q, p: p, now: l.Clock(p.ID(), time.Now())}
@@ -232,18 +240,18 @@ func (sc *Scheduler) handle(l Leader, p Partition, q *queuedCall) ([]space.Op, e
 	return ops, nil
 }
 
-// checks keeps the operations that say what a transaction depends on.
+// checks filters ops in place, keeping only the checks of what a transaction read.
 func checks(ops []space.Op) []space.Op {
 	return slices.DeleteFunc(ops, func(o space.Op) bool {
 		return o.Code != space.OpCheck && o.Code != space.OpCheckValue && o.Code != space.OpCheckMatch
 	})
 }
 
-// lockWait is how long a handler waits for a transaction over several partitions
-// that has locked an entry, before it is run again.
+// lockWait is how long a call waits before it is retried when a cross-partition transaction has
+// locked one of its entries.
 const lockWait = 20 * time.Millisecond
 
-// refusal turns an error of an Invoker into one of a Service.
+// refusal converts an error of Config.Invoke to an error of [rpc.Service].
 func refusal(err error) error {
 	var handler *rpc.HandlerError
 	var refused *space.Error

@@ -6,17 +6,18 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// writeOverlay are the entries that the calls of a row leave behind them, in the order in which
-// they are proposed, over the partition as it is. Nil are none.
+// writeOverlay holds the uncommitted writes of a batch. Each handler reads through it, so it runs
+// speculatively on the results of the handlers before it. Its command checks what it read, so a wrong
+// guess aborts at Apply and is retried. A nil overlay reads as empty.
 type writeOverlay struct {
 	entries map[entryKey]*overlayEntry
-	counts  map[space.ID]int // of entries
-	// under is what the row ahead leaves, which is not applied yet; nil: there is none. It does
-	// not change any more, and has nothing under it.
+	counts  map[space.ID]int // entries per space
+	// under holds the writes of the batch in flight, or is nil. It is immutable and has no further
+	// layer under it.
 	under *writeOverlay
 }
 
-// successor returns leavings that begin with what x has itself.
+// successor returns an empty overlay on top of x's own writes, for the next batch.
 func (x *writeOverlay) successor() writeOverlay {
 	return writeOverlay{
 		entries: make(map[entryKey]*overlayEntry, len(x.entries)), counts: map[space.ID]int{},
@@ -29,18 +30,18 @@ type entryKey struct {
 	key   string
 }
 
-// overlayEntry is an entry that was written or deleted.
+// overlayEntry is an uncommitted write or deletion.
 type overlayEntry struct {
-	entry       space.Entry // its Version is 0: the change that makes it has no number yet
+	entry       space.Entry // Version is 0: the change has no sequence number yet
 	present     bool
-	fingerprint []byte // of the content; nil: nobody has relied on it
+	fingerprint []byte // of the value; nil until a check needs it
 }
 
-// shortLease is a lease that may end before a row is applied: over an entry that has one
-// nobody is run.
+// shortLease is the threshold below which a lease may expire before its batch is applied. A write
+// with a shorter lease ends the batch.
 const shortLease = time.Second
 
-// get returns an entry if the row, or the one ahead, has written or deleted it.
+// get returns the write or deletion of a key by this batch or the one in flight, or nil.
 func (x *writeOverlay) get(id space.ID, key []byte) *overlayEntry {
 	if x == nil {
 		return nil
@@ -53,7 +54,7 @@ func (x *writeOverlay) get(id space.ID, key []byte) *overlayEntry {
 
 func (x *writeOverlay) has(id space.ID, key []byte) bool { return x.get(id, key) != nil }
 
-// count returns how many entries of a space get knows of, at most.
+// count returns an upper bound on the entries of a space in the overlay.
 func (x *writeOverlay) count(id space.ID) int {
 	if x == nil {
 		return 0
@@ -61,7 +62,8 @@ func (x *writeOverlay) count(id space.ID) int {
 	return x.counts[id] + x.under.count(id)
 }
 
-// matches reports whether the row, or the one ahead, leaves an entry in a space that passes a filter.
+// matches reports whether this batch or the one in flight writes an entry of a space that passes a
+// filter.
 func (x *writeOverlay) matches(id space.ID, f *space.Filter) bool {
 	if x.count(id) == 0 {
 		return false
@@ -78,9 +80,9 @@ func (at *overlayEntry) matches(f *space.Filter) bool {
 	return at.present && f.Matches(at.entry.Kind, at.entry.Value)
 }
 
-// add puts what a command leaves over what is there. now is the time on the partition's
-// clock, lease what a space grants unless a write says otherwise. It returns false if nobody
-// can be run over the command, because it cannot be told what it leaves.
+// add records the writes of a command. now is the time on the partition's clock, and lease returns
+// the default lease of a space. add returns false if the command's result cannot be predicted; no
+// further call may run on the overlay then.
 func (x *writeOverlay) add(ops []space.Op, now space.Time, lease func(space.ID) time.Duration) bool {
 	told := true
 	for i := range ops {
@@ -99,7 +101,7 @@ func (x *writeOverlay) add(ops []space.Op, now space.Time, lease func(space.ID) 
 			if asked > 0 {
 				deadline = now.Add(asked)
 			}
-			// A write that keeps the lease may say what is left of it.
+			// A write that keeps the lease is predictable only if it states the remaining time.
 			told = told && (o.Flags&space.FlagKeepLease == 0 || o.Lease != 0) && (asked <= 0 || asked >= shortLease)
 			at.entry = space.Entry{Key: o.Key, Value: o.Value, Kind: o.Kind, Deadline: deadline}
 			at.present = true
@@ -112,7 +114,7 @@ func (x *writeOverlay) add(ops []space.Op, now space.Time, lease func(space.ID) 
 	return told
 }
 
-// slot returns where x keeps an entry.
+// slot returns the overlay's entry for a key, creating it if needed.
 func (x *writeOverlay) slot(id space.ID, key []byte) *overlayEntry {
 	at := x.entries[entryKey{id, string(key)}]
 	if at == nil {
@@ -126,8 +128,8 @@ func (x *writeOverlay) slot(id space.ID, key []byte) *overlayEntry {
 	return at
 }
 
-// bind makes the checks of a call that was run over x ask for what x has: content has no
-// version before it is applied.
+// bind rewrites the version checks of a call for the entries that it read from the overlay. An
+// uncommitted write has no version yet, so its value is checked by fingerprint instead.
 func (x *writeOverlay) bind(ops []space.Op) {
 	for i := range ops {
 		o := &ops[i]

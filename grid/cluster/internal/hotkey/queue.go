@@ -12,40 +12,42 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// queuedCall is a call of a handler, which stands in line once it has met others at an entry.
+// queuedCall is the state of one handler call. The call joins a queue when it contends for a key.
 type queuedCall struct {
 	ctx     context.Context //nolint:containedctx // of the one call
 	call    *rpc.Invocation
-	number  uint64    // it goes before all who came after it
-	attempt uint8     // of its next command
-	ready   time.Time // it is not run before; zero: at any time
+	number  uint64    // arrival order, which is also the order in a queue
+	attempt uint8     // of the next proposal
+	ready   time.Time // the earliest time for the next run; zero means at once
 	state   atomic.Uint32
-	answer  chan rpc.Outcome // one slot
-	// callback takes the place of answer where no goroutine waits for the call; told says that it was called.
+	answer  chan rpc.Outcome // capacity 1
+	// callback replaces answer when no goroutine waits for the call. calledBack ensures that it runs
+	// only once.
 	callback   func(rpc.Outcome)
 	calledBack atomic.Bool
-	// searches says that its handler finds entries by a filter.
+	// searches is set once the handler has searched with a filter.
 	searches atomic.Bool
 }
 
-// Fates of a call in line. From calledOn on its command may take effect.
+// States of a queuedCall.
 const (
-	callOpen      = 0 // it had no effect so far
+	callOpen      = 0 // no attempt has taken effect or is in flight
 	callProposed  = 1
-	callAbandoned = 2 // nobody wants the answer
+	callAbandoned = 2 // the caller has given up
 )
 
-// propose notes that the call's command may take effect from now on; false if its caller
-// has gone.
+// propose records that the call's command may take effect from now on. It returns false if the caller
+// has given up.
 func (q *queuedCall) propose() bool { return q.state.CompareAndSwap(callOpen, callProposed) }
 
-// reopen notes that the command had no effect and never will; false if the caller has gone.
+// reopen records that the proposed attempt had no effect and never will. It returns false if the
+// caller has given up.
 func (q *queuedCall) reopen() bool { return q.state.CompareAndSwap(callProposed, callOpen) }
 
-// abandon notes that the caller has gone, and reports whether the call may take effect.
+// abandon records that the caller has given up, and reports whether the call may still take effect.
 func (q *queuedCall) abandon() (maybe bool) { return q.state.Swap(callAbandoned) == callProposed }
 
-// finish answers the call, and waits for nobody.
+// finish delivers the call's outcome without waiting for the caller to receive it.
 func (q *queuedCall) finish(out rpc.Outcome) {
 	if q.callback != nil {
 		if !q.calledBack.Swap(true) {
@@ -55,12 +57,12 @@ func (q *queuedCall) finish(out rpc.Outcome) {
 	}
 	select {
 	case q.answer <- out:
-	default: // it has an answer
+	default: // already answered
 	}
 }
 
-// command returns the next proposal of the call's one command. Only one of them ever takes
-// effect.
+// command returns the next attempt of the call's command. All attempts share one identity, so at most
+// one takes effect.
 func (q *queuedCall) command(ops []space.Op) space.Command {
 	return space.Command{
 		History: q.call.History, Session: q.call.Session, Sequence: q.call.Sequence, Acked: q.call.Acked,
@@ -68,9 +70,9 @@ func (q *queuedCall) command(ops []space.Op) space.Command {
 	}
 }
 
-// nextAttempt makes ready for another proposal after one was aborted; false if there can be none.
-// kept says that the answer was that of an earlier sending of the call, whose attempts went
-// further: it is caught up with quickly.
+// nextAttempt advances the attempt number after an abort. It returns false if no attempts are left.
+// kept means that the reply was recorded for an earlier sending of the call, which reached a higher
+// attempt. The number is then doubled to catch up quickly.
 func (q *queuedCall) nextAttempt(kept bool) bool {
 	if q.attempt == space.FinalAttempt {
 		return false
@@ -83,31 +85,31 @@ func (q *queuedCall) nextAttempt(kept bool) bool {
 	return true
 }
 
-// keyQueue is the calls that wait for an entry, in the order of their coming. It decides and
-// does not act: its owner is lines.
+// keyQueue holds the calls that wait for one key, in arrival order. It is a passive data structure,
+// guarded by the mutex of the Scheduler.
 type keyQueue struct {
 	partition space.PartitionID
-	keys      [][]byte // of the entry, in whichever space; several once lines have met
+	keys      [][]byte // in any space; several after queues have merged
 	calls     []*queuedCall
-	// last is what the row before has written, or the one that is on its way: whoever uses
-	// that stands in line too.
+	// last holds the writes of the latest proposed batch. A call that uses one of those entries joins
+	// this queue too.
 	last *writeOverlay
-	// lingers says that several calls were served together: more are likely to come.
+	// lingers means that the last batch had several calls, so more are likely to arrive.
 	lingers bool
-	// lostConflict says that somebody who does not stand in line was quicker than the whole last row.
-	// The next one is urgent: others leave the entry alone until it is applied.
+	// lostConflict means that a writer outside the queue made every call of the last batch abort. The
+	// next batch is then urgent: other writers yield the key until it is applied.
 	lostConflict, urgent bool
-	// mergedInto is the line that this one has become part of.
+	// mergedInto is the queue that has absorbed this one.
 	mergedInto *keyQueue
-	closed     bool // it serves nobody any more
+	closed     bool // the queue accepts no more calls
 
 	l    Leader
-	wake chan struct{} // somebody has come, or it is over; one slot
+	wake chan struct{} // a call has arrived or the queue has closed; capacity 1
 }
 
 func byNumber(a, b *queuedCall) int { return cmp.Compare(a.number, b.number) }
 
-// join puts a call where its number belongs.
+// join inserts a call in arrival order.
 func (kq *keyQueue) join(q *queuedCall) {
 	n := len(kq.calls)
 	if n > 0 && kq.calls[n-1].number > q.number {
@@ -116,7 +118,7 @@ func (kq *keyQueue) join(q *queuedCall) {
 	kq.calls = slices.Insert(kq.calls, n, q)
 }
 
-// leave takes a call out; false if it does not stand here.
+// leave removes a call. It returns false if the call is not in this queue.
 func (kq *keyQueue) leave(q *queuedCall) bool {
 	n, found := slices.BinarySearchFunc(kq.calls, q, byNumber)
 	if found {
@@ -134,7 +136,7 @@ func (kq *keyQueue) drop(n int) {
 	kq.calls = slices.Delete(kq.calls, n, n+1)
 }
 
-// next takes out the first call that may be run by now, or returns nil.
+// next removes and returns the first call that is ready at now, or nil.
 func (kq *keyQueue) next(now time.Time) *queuedCall {
 	for n, q := range kq.calls {
 		if !q.ready.After(now) {
@@ -145,7 +147,7 @@ func (kq *keyQueue) next(now time.Time) *queuedCall {
 	return nil
 }
 
-// soonest returns how long it is until a call may be run; false if none stands in line.
+// soonest returns the time until a call is ready, or false if the queue is empty.
 func (kq *keyQueue) soonest(now time.Time) (time.Duration, bool) {
 	wait, some := time.Duration(0), false
 	for _, q := range kq.calls {
@@ -160,17 +162,17 @@ func (kq *keyQueue) soonest(now time.Time) (time.Duration, bool) {
 	return wait, some
 }
 
-// hasKey reports whether the line is that of a key.
+// hasKey reports whether key is one of the queue's keys.
 func (kq *keyQueue) hasKey(key []byte) bool {
 	return slices.ContainsFunc(kq.keys, func(k []byte) bool { return bytes.Equal(k, key) })
 }
 
-// concerns reports whether somebody who uses an entry has to stand here.
+// concerns reports whether a call that uses an entry must join this queue.
 func (kq *keyQueue) concerns(id space.ID, key []byte) bool {
 	return kq.hasKey(key) || kq.last.has(id, key)
 }
 
-// disturbs reports whether operations would undo the work of a row of the line.
+// disturbs reports whether ops write one of the queue's keys, which would abort its batch.
 func (kq *keyQueue) disturbs(ops []space.Op) bool {
 	return slices.ContainsFunc(ops, func(o space.Op) bool {
 		switch o.Code {
@@ -182,8 +184,8 @@ func (kq *keyQueue) disturbs(ops []space.Op) bool {
 	})
 }
 
-// absorb takes over the calls of a line whose calls use the same entries: beside each other
-// they would only undo each other's work.
+// absorb merges another queue into this one. Queues whose calls use the same entries would abort each
+// other's batches if they ran side by side.
 func (kq *keyQueue) absorb(other *keyQueue) {
 	for _, key := range other.keys {
 		if !kq.hasKey(key) {

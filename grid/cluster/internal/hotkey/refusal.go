@@ -14,7 +14,7 @@ import (
 // has no command, so the leader validates its read set in memory, without a log entry, and then
 // confirms its leadership as for any read. If validation fails the handler is run again.
 
-// pendingRefusal is an error for the caller that counts only if the reads behind it are valid.
+// pendingRefusal is an error that goes to the caller only if the reads behind it are still valid.
 type pendingRefusal struct {
 	err    error
 	checks []space.Op
@@ -40,8 +40,8 @@ func (r *ReadSet) Validate(p Partition) {
 	}
 }
 
-// dependsOnReads reports whether an error of an Invoker is an answer to the call, and so may have
-// come of what the handler read. Other errors say that the handler could not be run.
+// dependsOnReads reports whether an error of Config.Invoke is an answer to the call, and so may
+// result from what the handler read. Other errors mean that the handler could not be run.
 func dependsOnReads(err error) bool {
 	_, own := errors.AsType[*rpc.HandlerError](err)
 	_, refused := errors.AsType[*space.Error](err)
@@ -72,9 +72,9 @@ func (sc *Scheduler) refuseAlone(ctx context.Context, l Leader, p Partition, r *
 	return rpc.Outcome{Err: err}, v
 }
 
-// deferRefusal returns what row.serve does for a refusal, whose checks are still the row's scratch.
-// A speculative one has read writes that are not applied yet. It cannot be validated in memory, so
-// its call is run again outside of the queue.
+// deferRefusal returns the result of callBatch.serve for a refusal. It copies the checks, which are
+// still in the batch's scratch buffer. A speculative refusal has read state that is not applied yet.
+// It cannot be validated in memory, so its call is evicted and runs again alone.
 func deferRefusal(q *queuedCall, r *pendingRefusal, speculative bool) (s executedCall, some bool) {
 	if speculative {
 		q.finish(rpc.Outcome{Err: errEvicted})
@@ -84,8 +84,8 @@ func deferRefusal(q *queuedCall, r *pendingRefusal, speculative bool) (s execute
 	return executedCall{q: q, refused: r}, true
 }
 
-// validateRefusals validates the refusals of a row, before its commands change what they have
-// read. It returns those that hold, and how many calls have gone back into the queue.
+// validateRefusals validates the refusals of a batch, before the batch's commands change what they
+// read. It returns the valid ones and the number of calls that it requeued.
 func (r *callBatch) validateRefusals(refused []executedCall) (valid []executedCall, retried int) {
 	if len(refused) == 0 {
 		return nil, 0

@@ -15,36 +15,34 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
-// Calls of handlers that use one entry would undo each other's work: of those that have read
-// it, the log lets one through and the others run again. So whoever has met another call at an
-// entry waits in line behind it, on the leader, and the line is served in rows: see row_serve.go.
-
 const (
-	// queueLinger is how long a line of several stays when it is empty: those who have just
-	// been answered tend to come back.
+	// queueLinger is how long an empty queue stays open after a batch of several calls. Callers that
+	// were just answered tend to call again.
 	queueLinger = 100 * time.Millisecond
-	// maxYield is how long others leave an entry alone at most, for a line that they have been
-	// quicker than. A row is applied in a fraction of it.
+	// maxYield limits how long other writers wait for an urgent queue. A batch is normally applied in
+	// a fraction of this time.
 	maxYield = HandlerTime
 )
 
-// errEvicted tells a call that its line has gone on without it.
+// errEvicted tells a call that its queue has continued without it, so it must run alone.
 var errEvicted = errors.New("cluster: the line has gone on")
 
-// Scheduler are the lines of the partitions that a replica leads.
+// Scheduler runs the handler calls of one replica and owns the queues of the partitions that the
+// replica leads. It is safe for concurrent use.
 type Scheduler struct {
 	ctx context.Context //nolint:containedctx // ends when the replica closes
 	cfg Config
 
 	arrivals atomic.Uint64 // calls so far
-	count    atomic.Int32  // lines: where there are none, calls pass by without the lock
-	// urgent counts the lines for which others have to wait; calm is rung when one has been served.
+	count    atomic.Int32  // open queues; at 0, calls skip the mutex
+	// urgent counts the queues that other writers must yield to. urgentDone is signaled when one of
+	// them stops being urgent.
 	urgent     atomic.Int32
 	urgentDone wake.Bell
 
 	mu struct {
 		sync.Mutex
-		by map[space.PartitionID][]*keyQueue // the oldest first
+		by map[space.PartitionID][]*keyQueue // oldest first
 	}
 }
 
@@ -77,13 +75,13 @@ func (sc *Scheduler) Queues(p space.PartitionID) []QueueStats {
 	return stats
 }
 
-// newCall returns a call that has just come.
+// newCall assigns the next arrival number to a call.
 func (sc *Scheduler) newCall(ctx context.Context, call *rpc.Invocation) *queuedCall {
 	return &queuedCall{ctx: ctx, call: call, number: sc.arrivals.Add(1), answer: make(chan rpc.Outcome, 1)}
 }
 
-// queueKeyFor returns the key behind which a call has to wait that uses some entries: nil if
-// nobody else does.
+// queueKeyFor returns the key of the queue that a call with these operations must join, or nil if no
+// queue uses its entries.
 func (sc *Scheduler) queueKeyFor(l Leader, p space.PartitionID, ops []space.Op) []byte {
 	if sc.count.Load() == 0 {
 		return nil
@@ -100,7 +98,7 @@ func (sc *Scheduler) queueKeyFor(l Leader, p space.PartitionID, ops []space.Op) 
 	return nil
 }
 
-// exists reports whether there is a line behind a key.
+// exists reports whether a key has a queue.
 func (sc *Scheduler) exists(l Leader, p space.PartitionID, key []byte) bool {
 	if sc.count.Load() == 0 {
 		return false
@@ -119,8 +117,8 @@ func (sc *Scheduler) findLocked(l Leader, p space.PartitionID, is func(*keyQueue
 	return nil
 }
 
-// waitInQueue lets a call wait behind a key until it has its answer, its caller has gone, or this
-// replica leads no more. It fails with errEvicted if the call has to see for itself.
+// waitInQueue queues a call at a key and blocks until it is answered, its context ends or the
+// leadership ends. It fails with errEvicted if the call must run alone.
 func (sc *Scheduler) waitInQueue(l Leader, p space.PartitionID, key []byte, q *queuedCall) ([]byte, error) {
 	if err := sc.join(l, p, key, q); err != nil {
 		return nil, err
@@ -145,17 +143,17 @@ func (sc *Scheduler) waitInQueue(l Leader, p space.PartitionID, key []byte, q *q
 	return nil, leftQueueError(q)
 }
 
-// leftQueueError is the error of a call whose caller has gone before it could take effect.
+// leftQueueError is the error of a call whose context ended before it could take effect.
 func leftQueueError(q *queuedCall) error {
 	return fmt.Errorf("%w: the caller has left the line: %w", rpc.ErrUnavailable, context.Cause(q.ctx))
 }
 
-// join puts a call into the line behind a key. If there is none, there is one now.
+// join adds a call to the queue of a key. It creates the queue and its goroutine if needed.
 func (sc *Scheduler) join(l Leader, p space.PartitionID, key []byte, q *queuedCall) error {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	if !l.Serving() {
-		return &rpc.NotLeaderError{Group: sc.cfg.Group} // nobody would release it
+		return &rpc.NotLeaderError{Group: sc.cfg.Group} // Release may have run already and would miss the call
 	}
 	kq := sc.findLocked(l, p, func(kq *keyQueue) bool { return kq.hasKey(key) })
 	if kq == nil {
@@ -175,7 +173,7 @@ func (sc *Scheduler) join(l Leader, p space.PartitionID, key []byte, q *queuedCa
 	return nil
 }
 
-// leave takes a call out of the line that it stands in, if it does.
+// leave removes a call from its queue, if it is in one.
 func (sc *Scheduler) leave(p space.PartitionID, q *queuedCall) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
@@ -186,15 +184,16 @@ func (sc *Scheduler) leave(p space.PartitionID, q *queuedCall) {
 	}
 }
 
-// next calls the first one in line; nil if nobody can be run now.
+// next removes and returns the first call of a queue that is ready, or nil.
 func (sc *Scheduler) next(kq *keyQueue, now time.Time) *queuedCall {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	return kq.next(now)
 }
 
-// requeue puts a call that had no effect into its line again, at its old place. met is the key of the
-// entry that it has met somebody at: if that has another line, the two become one.
+// requeue returns a call that had no effect to its original position in the queue. met is the key at
+// which it lost a conflict. If that key has a queue of its own, the younger queue is merged into the
+// older one.
 func (sc *Scheduler) requeue(kq *keyQueue, q *queuedCall, met []byte) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
@@ -202,7 +201,7 @@ func (sc *Scheduler) requeue(kq *keyQueue, q *queuedCall, met []byte) {
 		kq = kq.mergedInto
 	}
 	if kq.closed {
-		q.finish(rpc.Outcome{Err: errEvicted}) // it finds out who leads
+		q.finish(rpc.Outcome{Err: errEvicted}) // running alone, the call finds out whether this replica still leads
 		return
 	}
 	if len(met) > 0 && !kq.hasKey(met) {
@@ -235,8 +234,8 @@ func (sc *Scheduler) removeLocked(kq *keyQueue) {
 	wake.Signal(kq.wake)
 }
 
-// prioritize makes others leave the entry of a line alone if they were quicker than its last row, and
-// reports whether it did.
+// prioritize marks a queue as urgent if other writers aborted its whole last batch, and reports
+// whether it did.
 func (sc *Scheduler) prioritize(kq *keyQueue) bool {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
@@ -248,7 +247,8 @@ func (sc *Scheduler) prioritize(kq *keyQueue) bool {
 	return true
 }
 
-// served notes what came of a row: some calls were answered, or others were quicker than all.
+// served ends a queue's urgency after a batch. beaten means that every call of the batch had to be
+// retried.
 func (sc *Scheduler) served(kq *keyQueue, beaten bool) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
@@ -264,8 +264,8 @@ func (sc *Scheduler) clearUrgentLocked(kq *keyQueue) {
 	}
 }
 
-// yield waits before a command that would once more undo the work of a line, until that is
-// served, or for maxYield.
+// Yield blocks while ops would write the key of an urgent queue, so that plain writes cannot starve
+// queued calls. It returns when that queue's batch is done, when ctx ends, or after maxYield.
 func (sc *Scheduler) Yield(ctx context.Context, p space.PartitionID, ops []space.Op) {
 	if sc.urgent.Load() == 0 {
 		return
@@ -290,7 +290,7 @@ func (sc *Scheduler) Yield(ctx context.Context, p space.PartitionID, ops []space
 	}
 }
 
-// recordWrites notes what a row has written, before it is proposed.
+// recordWrites stores the writes of a batch in its queue, before the batch is proposed.
 func (sc *Scheduler) recordWrites(kq *keyQueue, x *writeOverlay, calls int) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
@@ -300,8 +300,8 @@ func (sc *Scheduler) recordWrites(kq *keyQueue, x *writeOverlay, calls int) {
 	kq.last, kq.lingers = x, calls > 1
 }
 
-// await waits until a call can be run, and reports whether there is one: otherwise the line
-// is over.
+// await blocks until a call of the queue is ready. It returns false if the queue has closed, and
+// closes a queue that stays empty.
 func (sc *Scheduler) await(kq *keyQueue) bool {
 	idle := time.Now().Add(queueLinger)
 	for {
@@ -326,7 +326,7 @@ func (sc *Scheduler) await(kq *keyQueue) bool {
 		timer := time.NewTimer(wait)
 		select {
 		case <-kq.wake:
-			// Let those come who are about to: the first one would else be served alone.
+			// Let other runnable callers enqueue first. Otherwise the batch would have only one call.
 			runtime.Gosched()
 		case <-timer.C:
 		}
@@ -334,7 +334,8 @@ func (sc *Scheduler) await(kq *keyQueue) bool {
 	}
 }
 
-// release sends everybody who stands in line away: this replica leads no more.
+// Release answers all queued calls with err and closes the queues. Call it when the replica stops
+// leading.
 func (sc *Scheduler) Release(err error) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()

@@ -9,37 +9,42 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// View is a partition as one run of a handler sees it.
+// View is a partition as one run of a handler sees it: the applied state, under the uncommitted
+// writes of the batch if the call is in one.
 type View struct {
 	ctx context.Context //nolint:containedctx // of the one run that the view is for
 	sc  *Scheduler
 	l   Leader
 	q   *queuedCall
 	p   Partition
-	// now is the leader's time on the partition's clock. Entries whose lease has
-	// ended by then are hidden, and hid says that the handler has asked for one.
+	// now is the leader's time on the partition's clock. Entries that have expired by then are
+	// hidden, and hid records that the handler asked for one.
 	now space.Time
 	hid atomic.Bool
-	// overlay is what the calls before this one in its row leave; nil: it is in none. over says
-	// that the handler has seen something of it, and sawOverlayValue that it was content.
+	// overlay holds the writes of earlier calls in the batch; it is nil for a call that runs alone.
+	// sawOverlay records that the handler read from it, and sawOverlayValue that it read a value
+	// rather than a deletion.
 	overlay                     *writeOverlay
 	sawOverlay, sawOverlayValue atomic.Bool
 	scratch                     []space.Op
 }
 
+// Partitions returns the number of partitions in the grid.
 func (v *View) Partitions() int { return len(v.sc.cfg.State().Table) }
 
+// Definition returns the definition of a space by name, or nil if there is none. For an unknown name it
+// blocks until the member has refreshed its control state.
 func (v *View) Definition(name string) *space.Definition {
 	if def, ok := v.sc.cfg.State().Space(name); ok {
 		return def
 	}
-	// The partition may know a space that this member has not heard of yet.
+	// The partition may know a space that is not yet in this member's control state.
 	for _, def := range v.p.Definitions() {
 		if def.Name == name {
 			return &def
 		}
 	}
-	// A call must not be refused for what this member is the last to hear of.
+	// Do not fail the call only because this member's control state is stale.
 	if v.sc.cfg.Refresh(v.ctx) == nil {
 		if def, ok := v.sc.cfg.State().Space(name); ok {
 			return def
@@ -48,6 +53,8 @@ func (v *View) Definition(name string) *space.Definition {
 	return nil
 }
 
+// Get returns an entry from the overlay, memory or the archive. An expired entry is not found. If the
+// archive cannot be read, the code is [space.CodeArchived].
 func (v *View) Get(id space.ID, key []byte) (space.Entry, space.Code) {
 	if at := v.overlay.get(id, key); at != nil {
 		v.sawOverlay.Store(true)
@@ -75,22 +82,23 @@ func (v *View) Get(id space.ID, key []byte) (space.Entry, space.Code) {
 // Now returns the time of the run on the partition's clock.
 func (v *View) Now() space.Time { return v.now }
 
-// Room returns an empty slice to which the operations of the run may be appended.
+// Room returns an empty scratch slice to which the run may append its operations.
 func (v *View) Room() []space.Op { return v.scratch }
 
-// Abandon answers the call while its handler still runs. The Invoker then has to fail with
-// ErrUnavailable, so that nothing is proposed.
+// Abandon answers the call while its handler is still running. Config.Invoke must then fail with
+// [rpc.ErrUnavailable], so that nothing is proposed.
 func (v *View) Abandon(err error) { v.q.finish(rpc.Outcome{Err: err}) }
 
-// errNextBatch ends a run that is repeated in the next row.
+// errNextBatch aborts a run that must be retried in the next batch.
 var errNextBatch = fmt.Errorf("%w: a search has to wait for the calls before it", rpc.ErrUnavailable)
 
-// Search returns at most limit matches, the oldest first. If they are fewer, they were all as
-// of the change seq.
+// Search returns at most limit matches, oldest first. If it returns fewer, they were all the matches
+// as of the change seq.
 //
-// In a row, everybody who wants some match gets one that those before have left. That there
-// are no more than those found cannot be checked over changes that have no number yet: if
-// the row has a bearing on it, the call begins the next one.
+// In a batch, the search skips entries that earlier calls have taken or changed to no longer match.
+// But the claim that there are no further matches cannot be checked against uncommitted writes, which
+// have no sequence number. If the overlay affects such a result, Search fails and the call starts the
+// next batch.
 func (v *View) Search(id space.ID, template, condition []byte, limit int) (found []space.Entry, seq space.Seq, err error) {
 	v.q.searches.Store(true)
 	filter, err := space.NewFilter(template, condition)
