@@ -10,12 +10,13 @@
 //   - [Store] persists a member's partitions, so that a cluster can restart after all its logs are
 //     lost (a cold start).
 //
-// Five internal packages hold the rest, and aliases.go re-exports their names:
+// Six internal packages hold the rest, and aliases.go re-exports their released names:
 //
 //   - control: [State], the replicated cluster state, and [Desired], the target placement of replicas.
 //   - gossip: [Gossip], the failure detector. It provides hints and never makes decisions.
 //   - rpc: [Service], a member's API for clients, and [Remote], the same API over a connection.
 //   - router: [Router], which finds leaders and retries commands until their outcome is known.
+//   - hotkey: runs handler calls on a leader, and queues those that contend for one key.
 //   - guard: authorization of users' requests in a secured grid.
 //
 // # Parts of a Node

@@ -34,8 +34,9 @@ func Rules() []Rule {
 	return []Rule{
 		{"layers", "Imports within the module point towards grid/space; only cmd joins everything.", checkLayers},
 		{"owners", "A third-party library is imported only by the packages that own it.", checkOwners},
-		{"test-support", "What is made to test the house is not built into it.", checkTestSupport},
+		{"test-support", "Test support is not linked into the product.", checkTestSupport},
 		{"pure", "The core has no goroutine, clock, randomness, I/O, log or lock.", checkPure},
+		{"partition-readers", "Only listed files of grid/cluster read a partition, because they must wait for its log.", checkPartitionReaders},
 		{"init", "No package runs code by being imported.", checkInit},
 		{"file-length", "A file can be read in a sitting.", checkFileLength},
 		{"package-comment", "Every package says what it is.", checkPackageComment},
@@ -71,11 +72,11 @@ type layer struct {
 }
 
 // layers is the import table. The first row that matches a package decides; a
-// package that no row matches is a finding, so that a new corner of the house
-// gets its place by decision and not by accident. Test files are free: what may
+// package that no row matches is a finding, so that a new package
+// gets its layer by decision and not by accident. Test files are free: what may
 // not be built upon may still be tested against.
 var layers = []layer{
-	// The noun. Everything points here, it points nowhere.
+	// The core. It imports no other layer.
 	{pkg: "grid/space/predicate/...", may: []string{"internal/msgp"}, stdOnly: true},
 	{pkg: "grid/space/...", may: []string{"grid/space/...", "internal/msgp", "internal/prefetch"}, stdOnly: true},
 	{pkg: "internal/msgp/...", stdOnly: true},
@@ -108,7 +109,7 @@ var layers = []layer{
 	{pkg: "writer/...", may: []string{"grid/space/...", "datapump/...", "internal/..."}},
 	{pkg: "reader/...", may: []string{"grid/space/...", "internal/..."}},
 
-	// What serves people and programs stands on the grid's public face.
+	// What serves people and programs uses the grid's public API.
 	{pkg: "processingunit/...", may: []string{"grid", "grid/space/...", "internal/..."}},
 	{pkg: "gateway/console", stdOnly: true},
 	{pkg: "gateway/web", may: []string{"grid", "grid/space/...", "gateway/form", "gateway/console", "internal/..."}},
@@ -162,9 +163,9 @@ var owners = []owner{
 	{"github.com/tidwall/redcon", nil, false,
 		"small hostile inputs stop it; gateway/resp has its own bounded scanner"},
 	{"github.com/gorilla/websocket", []string{"gateway/web/...", "internal/proof/chaos/workload", "bench/...", "examples/...", "cmd/..."}, true,
-		"WebSocket is spoken by the web door and its clients"},
+		"WebSocket is spoken by the HTTP port and its clients"},
 	{"github.com/gobwas/ws", []string{"gateway/web/..."}, false,
-		"it reads and writes single frames, for a door whose connections rest without a goroutine"},
+		"it reads and writes single frames, for a port whose idle connections have no goroutine"},
 	{"github.com/redis/go-redis", []string{"bench/...", "examples/..."}, true,
 		"a Redis client is a peer to measure and to test with, not a part"},
 	{"github.com/spf13/cobra", []string{"cmd/...", "member", "internal/serve"}, false,
@@ -179,8 +180,8 @@ var owners = []owner{
 		"properties are drawn by tests"},
 }
 
-// proving lists the packages that try the house out: they drive or judge its
-// parts and are no part of it. Besides tests, bench and cmd may start them.
+// proving lists the packages that test the product: they drive or check its
+// parts and are not part of it. Besides tests, bench and cmd may start them.
 var proving = []string{"internal/proof/sim/...", "internal/proof/chaos/...", "internal/proof/check/...", "internal/proof/lint/..."}
 
 // peers lists the support of tests that starts servers of others. Measurements need
@@ -214,6 +215,13 @@ var impureCalls = map[string][]string{
 	"time":    {"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "Tick", "NewTimer", "NewTicker"},
 	"context": {"WithTimeout", "WithTimeoutCause", "WithDeadline", "WithDeadlineCause", "AfterFunc"},
 	"runtime": {"GC", "Gosched", "LockOSThread", "NumCPU", "NumGoroutine", "ReadMemStats", "GOMAXPROCS"},
+}
+
+// partitionReaders lists the files of grid/cluster that may read entries or changes from a
+// partition. A single member's memory can be ahead of its log (see unlogged.go there), so each of
+// these either waits for the log or returns nothing that it read to a client.
+var partitionReaders = []string{
+	"aggregate.go", "archive.go", "archive_refill.go", "direct.go", "node_service.go", "placement.go", "unlogged.go",
 }
 
 // fileLinesMax is the length of the longest file. Most should be a third of it.

@@ -73,6 +73,45 @@ func importNames(syntax *ast.File) map[string]string {
 	return names
 }
 
+func checkPartitionReaders(t *Tree) []Finding {
+	var found []Finding
+	for _, pkg := range t.Packages {
+		if pkg.Dir != "grid/cluster" {
+			continue
+		}
+		for _, file := range pkg.Files {
+			if file.Test || slices.Contains(partitionReaders, path.Base(file.Path)) {
+				continue
+			}
+			ast.Inspect(file.Syntax, func(n ast.Node) bool {
+				if call, ok := n.(*ast.CallExpr); ok && readsPartition(call) {
+					found = append(found, Finding{Path: file.Path, Line: t.line(call.Pos()),
+						Text: "reads a partition, which may be ahead of its log: wait for the log as unlogged.go describes, then list the file in partitionReaders"})
+				}
+				return true
+			})
+		}
+	}
+	return found
+}
+
+// readsPartition recognizes x.Get(space, key) and x.Changelog().Read(...) by their syntax.
+func readsPartition(call *ast.CallExpr) bool {
+	method, ok := call.Fun.(*ast.SelectorExpr)
+	if !ok {
+		return false
+	}
+	if method.Sel.Name == "Get" {
+		return len(call.Args) == 2
+	}
+	receiver, ok := method.X.(*ast.CallExpr)
+	if !ok || method.Sel.Name != "Read" {
+		return false
+	}
+	accessor, ok := receiver.Fun.(*ast.SelectorExpr)
+	return ok && accessor.Sel.Name == "Changelog"
+}
+
 func checkInit(t *Tree) []Finding {
 	var found []Finding
 	for _, pkg := range t.Packages {
