@@ -55,11 +55,11 @@ func (c *ColdStartConfig) keep(p plan, name string, fill func(dir string) error)
 	return dir, nil
 }
 
-// memberDir is the data folder of a member, from 0, and storeOf that of its store.
+// memberDir is the data directory of a member, from 0, and storeOf that of its store.
 func memberDir(dir string, i int) string { return filepath.Join(dir, fmt.Sprintf("member-%d", i+1)) }
 func storeOf(dir string, i int) string   { return filepath.Join(memberDir(dir, i), "store") }
 
-// planKept plans members that have their data folders in dir.
+// planKept plans members that have their data directorys in dir.
 func planKept(ctx context.Context, dir string, n int) ([]Member, error) {
 	plans, err := planMembers(ctx, n)
 	for i := range plans {

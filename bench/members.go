@@ -27,7 +27,7 @@ const (
 // loopback.
 type Member struct {
 	Name string
-	// Dir is its data folder; without one it keeps everything in memory.
+	// Dir is its data directory; without one it keeps everything in memory.
 	Dir string
 	// Listen is for other members and remote clients, Gossip for membership,
 	// RESP and HTTP for the doors.

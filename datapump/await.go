@@ -33,7 +33,7 @@ const (
 // such changes that follow each other.
 //
 // If those it waits for wait too, the changes came in an order in which the sink can never
-// take them, as when all that refer to others were written first. Then they get images,
+// take them, as when all that refer to others were written first. Then they are resynced from snapshots,
 // where the order is no matter: see InParts.
 type awaiting struct {
 	seq    space.Seq                       // of the change
@@ -95,7 +95,7 @@ func (p *Pump) awaitsLocked(f *feed, s *Section, e *RefusedError) bool {
 		f.state, f.err = Resyncing, e
 		if now.Sub(p.imaged) > imageEvery { // it befalls many partitions at once
 			p.imaged = now
-			p.cfg.Logger.Warn("datapump: partitions wait for rows of each other; they get images", "sink", p.cfg.Name,
+			p.cfg.Logger.Warn("datapump: partitions wait for rows of each other; they are resynced from snapshots", "sink", p.cfg.Name,
 				"partition", f.id, "epoch", f.epoch, "seq", e.Seq, "error", e)
 		}
 		return true

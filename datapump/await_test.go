@@ -102,7 +102,7 @@ func (s *mutual) Apply(ctx context.Context, b *datapump.Batch) error {
 }
 
 // Partitions that wait for what is behind the changes that they wait with would do so for
-// good: they get images. That holds too if one comes to the pump when the other waits already.
+// good: they are resynced from snapshots. That holds too if one comes to the pump when the other waits already.
 func TestPartitionsThatWaitForEachOtherGetImages(t *testing.T) {
 	for _, gap := range []time.Duration{0, time.Millisecond, 5 * time.Second} {
 		t.Run(gap.String(), func(t *testing.T) { waitForEachOther(t, gap) })

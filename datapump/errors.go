@@ -13,7 +13,7 @@ var (
 	ErrFenced = errors.New("datapump: a newer leader feeds this sink (stop feeding it, or fence again with a higher epoch)")
 	// ErrNoResync is the trouble of a partition whose sink needs a resync and
 	// cannot do one.
-	ErrNoResync = errors.New("datapump: the sink lacks changes that are no longer kept, and cannot be resynced (set it up anew)")
+	ErrNoResync = errors.New("datapump: the sink lacks changes that are no longer kept, and cannot be resynced (define it again)")
 	// ErrClosed is returned by calls on a closed Pump.
 	ErrClosed = errors.New("datapump: closed")
 	// ErrRemoved is returned by Flush when a partition is removed before its
@@ -21,11 +21,11 @@ var (
 	ErrRemoved = errors.New("datapump: the partition was removed before its changes were durable")
 	// ErrUnknownSpace is why the changes of a space wait: its name decides what becomes
 	// of them, and this member has not heard of the space yet.
-	ErrUnknownSpace = errors.New("datapump: this member has not heard of the space yet (it is tried again)")
+	ErrUnknownSpace = errors.New("datapump: this member does not know the space yet (it will be retried)")
 	// ErrNewSpace is returned by sinks, inside a *PartitionError, for a change of a space
 	// that was kept from them until now: what the space had before is still missing, and
 	// the partition is resynced.
-	ErrNewSpace = errors.New("datapump: the sink has not had this space until now (it gets the partition anew)")
+	ErrNewSpace = errors.New("datapump: the sink has not had this space until now (the partition is resynced)")
 	// ErrDroppedSpace says that a space was dropped, and its name with it.
 	ErrDroppedSpace = errors.New("datapump: the space was dropped")
 )
@@ -57,7 +57,7 @@ type OutdatedError struct {
 
 // Error says why the partition is replaced.
 func (e *OutdatedError) Error() string {
-	return fmt.Sprintf("datapump: the rows of partition %d were written under other settings, or into tables that are gone (it is being brought up again from an image)", e.Partition)
+	return fmt.Sprintf("datapump: the rows of partition %d were written under other settings, or into tables that are gone (it is being resynced from a snapshot)", e.Partition)
 }
 
 // Unwrap returns what the pump acts upon.

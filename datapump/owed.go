@@ -38,7 +38,7 @@ func (o *owed) tries(now time.Time) bool { return o.due && o.retry.wait(now) == 
 // failed records that a try has failed.
 func (o *owed) failed(err error, now time.Time, chance float64) {
 	if o.due {
-		o.err = fmt.Errorf("the image that it is to get is tried again: %w", err)
+		o.err = fmt.Errorf("its snapshot will be retried: %w", err)
 		o.retry.fail(now, chance)
 	}
 }

@@ -136,7 +136,7 @@ type archivedEntries struct {
 	resident map[uint64]struct{}
 }
 
-var errStopped = errors.New("datapump: nobody wants more")
+var errStopped = errors.New("datapump: the reader has stopped")
 
 // archivedSteps hands on the entries that rest in a store alone. The store may be further
 // than the image: what has changed since is left out, for the changes themselves follow.
@@ -187,7 +187,7 @@ func (p *Pump) trimmed(f *feed) {
 	f.owed.due, f.owed.doubtful = able, able
 	log := p.cfg.Logger.With("sink", p.cfg.Name, "partition", f.id, "epoch", f.epoch, "watermark", f.watermark, "seq", f.last)
 	if able && f.watermark == 0 { // as the store of a member that has joined
-		log.Info("datapump: filling a sink that has nothing of the partition from an image")
+		log.Info("datapump: filling an empty sink from a snapshot of the partition")
 		return
 	}
 	log.Warn("datapump: " + f.state.String() + ": the changelog has been trimmed")

@@ -40,7 +40,7 @@ func advertisedIP(ctx context.Context, host string) (netip.Addr, error) {
 	}
 	ip := ips[max(0, slices.IndexFunc(ips, func(ip netip.Addr) bool { return ip.Unmap().Is4() }))].Unmap()
 	if ip.IsUnspecified() {
-		return netip.Addr{}, fmt.Errorf("nobody can connect to %s: name the address at which others reach this member", ip)
+		return netip.Addr{}, fmt.Errorf("%s is not a connectable address: give the address at which others reach this member", ip)
 	}
 	return ip, nil
 }

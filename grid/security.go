@@ -50,7 +50,7 @@ func (l Login) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		roots = x509.NewCertPool()
 		text, err := os.ReadFile(l.CAFile)
 		if err == nil && !roots.AppendCertsFromPEM(text) {
-			err = fmt.Errorf("%s has no certificate in PEM form (copy certs/ca.crt from the data folder of a member)", l.CAFile)
+			err = fmt.Errorf("%s has no certificate in PEM form (copy certs/ca.crt from the data directory of a member)", l.CAFile)
 		}
 		if err != nil {
 			return nil, &wire.RejectedError{Addr: addr, Reason: err}

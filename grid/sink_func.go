@@ -62,7 +62,7 @@ func (f *funcSink) Fence(ctx context.Context, x datapump.Fence) (datapump.Standi
 		p = &funcPartition{fence: x, seq: max(kept, x.Origin.Seq)}
 		f.parts[x.Partition] = p
 		if kept <= x.Origin.Seq && !x.Origin.History.IsZero() {
-			f.settings.Logger.Warn("grid: the partition has begun anew from a store; changes from before that the sink had not got do not come",
+			f.settings.Logger.Warn("grid: the partition was reloaded from a store; earlier changes that the sink had not received are not delivered",
 				"partition", x.Partition, "seq", x.Origin.Seq)
 		}
 	case p.fence.Epoch > x.Epoch:

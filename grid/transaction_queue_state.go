@@ -48,7 +48,7 @@ func (p *txQueueState) endTurn() {
 }
 
 func errQueueTimeout(ctx context.Context) error {
-	return fmt.Errorf("%w: the transaction has waited in line until its time was up: %w", ErrUnavailable, context.Cause(ctx))
+	return fmt.Errorf("%w: the transaction timed out in the queue of a contended key: %w", ErrUnavailable, context.Cause(ctx))
 }
 
 // fetchQueued waits for the transaction's turn if the entry has a queue, and reports whether the

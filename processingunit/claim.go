@@ -50,7 +50,7 @@ func prepareJobs(ctx context.Context, g *grid.Grid, name string, attempts int) e
 	case def.Group != "" && def.Routing == "":
 		return &space.Error{
 			Code: space.CodeInvalid, Detail: fmt.Sprintf("space %q cannot keep jobs with the same %s in order", name, def.Group),
-			Hint: fmt.Sprintf("tag the field `grid:\"%s,group,routing\"`, and create the space anew", def.Group),
+			Hint: fmt.Sprintf("tag the field `grid:\"%s,group,routing\"`, and recreate the space", def.Group),
 		}
 	case def.MaxAttempts == attempts:
 		return nil

@@ -187,7 +187,7 @@ func (w *watchWorker) deliver(ctx, reading context.Context, e *grid.Event) error
 	switch e.Kind {
 	case grid.Snapshot, grid.Written, grid.Updated, grid.Removed:
 	case grid.Reset:
-		w.task.Log(hosting.Overloaded, "a watch cannot go on where it was, and begins anew with the entries that are there", "partition", e.Partition, "cause", e.Cause)
+		w.task.Log(hosting.Overloaded, "a watch cannot resume from its cursor, and restarts with a snapshot", "partition", e.Partition, "cause", e.Cause)
 		return nil
 	default:
 		return nil

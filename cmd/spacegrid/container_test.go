@@ -30,7 +30,7 @@ func TestMemberInAContainer(t *testing.T) {
 	}
 	for mistake, advice := range map[string]string{
 		"":                           "--advertise HOST",
-		"--advertise 0.0.0.0":        "nobody can connect",
+		"--advertise 0.0.0.0":        "not a connectable address",
 		"--advertise localhost:7381": "say only localhost",
 		"--allow-origin shop":        "https://host",
 	} {

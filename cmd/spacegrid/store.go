@@ -54,7 +54,7 @@ pump resync resets it to the grid's contents.`,
 	return c
 }
 
-// storeIn returns the store of a data folder, whoever's it is, and any other folder as it
+// storeIn returns the store of a data directory, whoever's it is, and any other folder as it
 // is: that should be a store or a copy.
 func storeIn(dir string) string {
 	in := filepath.Join(dir, writerStoreDir)

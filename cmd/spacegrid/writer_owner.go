@@ -13,7 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/store"
 )
 
-// checkWriterFolder refuses a member's data folder before anything in it is touched: the
+// checkWriterFolder refuses a member's data directory before anything in it is touched: the
 // sink that comes first would replace what the member's store holds.
 func checkWriterFolder(dir string) error {
 	_, err := os.Stat(filepath.Join(dir, memberLogsDir))

@@ -27,7 +27,7 @@ func (e *AwayError) Error() string {
 	if op, ok := errors.AsType[*net.OpError](e.Err); ok {
 		why = op.Err.Error()
 	}
-	return fmt.Sprintf("remote: no writer answers at %s: %s (start it there, with the folder it had: spacegrid writer --listen %s --dir …)", e.Addr, why, e.Addr)
+	return fmt.Sprintf("remote: no writer answers at %s: %s (start it there, with its previous directory: spacegrid writer --listen %s --dir …)", e.Addr, why, e.Addr)
 }
 
 // Unwrap gives access to the cause.

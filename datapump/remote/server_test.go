@@ -209,7 +209,7 @@ func TestWrongPeers(t *testing.T) {
 			t.Fatal(err)
 		}
 		member := wire.NewMux(l, wire.MuxConfig{}) // as a member has it, which serves no sinks
-		says("whoever listens there is none")
+		says("is not a writer")
 		member.Close()
 		serve(t, n, remote.ServerConfig{Sink: func(g remote.Greeting) (remote.FullSink, error) {
 			return nil, fmt.Errorf("it keeps another one than %s of %s", g.Sink, g.Cluster)

@@ -118,7 +118,7 @@ func (s *Sink) connect(ctx context.Context) (*wire.Conn, error) {
 		if refused, ok := errors.AsType[*wire.Error](err); ok {
 			return nil, fmt.Errorf("remote: the writer at %s does not take this sink: %w", s.cfg.Addr, fromWire(refused))
 		}
-		return nil, &AwayError{Addr: s.cfg.Addr, Err: fmt.Errorf("whoever listens there is none, or is busy: %w", err)}
+		return nil, &AwayError{Addr: s.cfg.Addr, Err: fmt.Errorf("the process at that address is not a writer, or is busy: %w", err)}
 	}
 	if s.conn != nil {
 		_ = s.conn.Close() // broken: this waits for its goroutines

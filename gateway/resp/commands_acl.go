@@ -92,7 +92,7 @@ func parseSetUser(args [][]byte, database string) (access.Request, error) {
 		}
 	}
 	if (len(patterns) > 0) != reads || writes && !reads {
-		return q, errors.New("ACL SETUSER takes keys and commands together, and who may write may read: say ~prefix* with +@read or +@all")
+		return q, errors.New("ACL SETUSER takes keys and commands together, and write access includes read access: use ~prefix* with +@read or +@all")
 	}
 	for _, pattern := range patterns {
 		mode, keys, _ := strings.Cut(pattern, "~")

@@ -22,7 +22,7 @@ const (
 	textCrossSlot     = "CROSSSLOT Keys in request don't hash to the same slot"
 	textTooLarge      = "ERR string exceeds maximum allowed size (proto-max-bulk-len)"
 	textIndeterminate = "INDETERMINATE The outcome is unknown: the command may have taken effect. Read to find out."
-	textUnavailable   = "CLUSTERDOWN The cluster is down: nobody could take the command up in time. It had no effect."
+	textUnavailable   = "CLUSTERDOWN The cluster is down: no leader accepted the command in time. It had no effect."
 	textTryAgain      = "TRYAGAIN Others kept changing the same keys. The command had no effect."
 )
 
@@ -57,7 +57,7 @@ func errorText(err error) string {
 var refusalTexts = map[space.Code]string{
 	space.CodeUnmet:      "UNMET The condition on the entry does not hold. Nothing was changed.",
 	space.CodeRange:      "OUTOFRANGE A number would leave its bounds, or an array has no such position. Nothing was changed.",
-	space.CodeFenced:     "FENCED The claim of this token has ended. Somebody else may have the entry: drop the work.",
+	space.CodeFenced:     "FENCED The claim of this token has ended. Another worker may have the entry: abandon the work.",
 	space.CodeClaimed:    "CLAIMED A claim hides the entry. Wait for its holder, or for the claim to end.",
 	space.CodeCancelled:  "CANCELLED The wait was ended.",
 	space.CodeLocked:     "TRYAGAIN A transaction that is being decided holds the entry. The command had no effect.",

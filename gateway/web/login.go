@@ -99,7 +99,7 @@ func (c *socket) logIn(hello *clientFrame) (err error) {
 		user, secret = hello.User, said
 	}
 	if secret == "" {
-		return breachf(closeLogin, "the grid is closed: say user and password, or token, in hello")
+		return breachf(closeLogin, "the grid is secured: send user and password, or token, in hello")
 	}
 	switch c.who, err = gate.Login(c.server.ctx, user, secret, access.Origin{Door: "websocket", Addr: c.remote}); {
 	case access.Refused(err):

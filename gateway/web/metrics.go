@@ -77,7 +77,7 @@ var (
 	descFailures     = prometheus.NewDesc("spacegrid_pump_failures_total", "Failed calls of a sink.", []string{"sink"}, nil)
 	descParked       = prometheus.NewDesc("spacegrid_pump_parked_changes", "Changes that wait for dead letters of a sink.", []string{"sink"}, nil)
 	descBroken       = prometheus.NewDesc("spacegrid_pump_breaker_open", "1 if a sink has failed repeatedly and is tried now and then only.", []string{"sink"}, nil)
-	descResyncs      = prometheus.NewDesc("spacegrid_pump_resyncs_total", "Partitions of a sink that were brought up again from an image.", []string{"sink"}, nil)
+	descResyncs      = prometheus.NewDesc("spacegrid_pump_resyncs_total", "Partitions of a sink that were resynced from a snapshot.", []string{"sink"}, nil)
 	descLag          = prometheus.NewDesc("spacegrid_pump_lag_seconds", "Age of the oldest change not yet durable in a sink.", []string{"sink"}, nil)
 )
 

@@ -13,8 +13,8 @@ import (
 
 // Descriptions of what the member's monitor knows.
 var (
-	descOps       = prometheus.NewDesc("spacegrid_ops_total", "Requests by operation, door and result.", []string{"op", "door", "result"}, nil)
-	descOpSeconds = prometheus.NewDesc("spacegrid_op_seconds", "Time that requests took at the door.", []string{"op", "door"}, nil)
+	descOps       = prometheus.NewDesc("spacegrid_ops_total", "Requests by operation, port (door) and result.", []string{"op", "door", "result"}, nil)
+	descOpSeconds = prometheus.NewDesc("spacegrid_op_seconds", "Latency of requests at the port.", []string{"op", "door"}, nil)
 	descCommits   = prometheus.NewDesc("spacegrid_commit_seconds", "Time from proposing a log entry to having applied it, on its leader.", nil, nil)
 	descSyncs     = prometheus.NewDesc("spacegrid_sync_seconds", "Time that writing to the log on disk and syncing it took.", nil, nil)
 
@@ -24,8 +24,8 @@ var (
 	descQueued      = prometheus.NewDesc("spacegrid_group_queue_commands", "Commands that wait to be proposed to a group.", []string{"group"}, nil)
 	descMemory      = prometheus.NewDesc("spacegrid_memory_live_bytes", "Memory that the last garbage collection has left.", nil, nil)
 	descMemoryLimit = prometheus.NewDesc("spacegrid_memory_limit_bytes", "Memory limit of the garbage collector, or else the memory of the machine.", nil, nil)
-	descDiskFree    = prometheus.NewDesc("spacegrid_disk_free_bytes", "Room on the file system of the data folder.", nil, nil)
-	descDiskSize    = prometheus.NewDesc("spacegrid_disk_size_bytes", "Size of the file system of the data folder.", nil, nil)
+	descDiskFree    = prometheus.NewDesc("spacegrid_disk_free_bytes", "Free space on the file system of the data directory.", nil, nil)
+	descDiskSize    = prometheus.NewDesc("spacegrid_disk_size_bytes", "Size of the file system of the data directory.", nil, nil)
 	descCopied      = prometheus.NewDesc("spacegrid_store_copied_time_seconds", "When this member's store was last copied, since 1970; 0 if never.", nil, nil)
 )
 

@@ -83,7 +83,7 @@ var (
 	descUnitRuns      = prometheus.NewDesc("spacegrid_unit_runs_total", "Runs of a unit's function in this process, by result.", []string{"unit", "kind", "name", "result"}, nil)
 	descUnitSeconds   = prometheus.NewDesc("spacegrid_unit_run_seconds_total", "Time that the runs of a unit's function have taken.", unitLabels, nil)
 	descUnitRunning   = prometheus.NewDesc("spacegrid_unit_running", "Runs of a unit's function that have not returned.", unitLabels, nil)
-	descUnitAbandoned = prometheus.NewDesc("spacegrid_unit_abandoned", "Runs of a unit's function that go on though nobody waits for them.", unitLabels, nil)
+	descUnitAbandoned = prometheus.NewDesc("spacegrid_unit_abandoned", "Runs of a unit's function that continue after their caller has left.", unitLabels, nil)
 )
 
 // collectUnits publishes what listUnits says.

@@ -159,7 +159,7 @@ func (s ownStore) load(ctx context.Context, at *storeRef) (*space.Partition, err
 		p, failed := n.importFrom(ctx, r.Member, at.Partition, begins)
 		if p, failed = at.check(r.Member, p, failed); failed == nil {
 			s.h.suspectStores.Store(at.Partition, struct{}{})
-			s.h.log.Error("a partition cannot be read from this member's store and was taken from another one's; the store is to have it anew", "from", r.Member, "err", err)
+			s.h.log.Error("a partition cannot be read from this member's store and was taken from another one's; this store will be refilled", "from", r.Member, "err", err)
 			return p, nil
 		}
 		err = errors.Join(err, failed)
@@ -280,7 +280,7 @@ func (h *groupReplica) snapshotAfterColdStart() {
 				continue
 			}
 			if err := h.snapshotLoaded(h.ctx); err != nil && h.ctx.Err() == nil {
-				h.log.Warn("the store is not fed yet: no snapshot could be taken, which is tried again", "err", err)
+				h.log.Warn("the store is not fed yet: taking a snapshot failed, and will be retried", "err", err)
 			}
 		}
 	}

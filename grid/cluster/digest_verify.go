@@ -371,7 +371,7 @@ func (c *replicaVerifier) replaceReplica(ctx context.Context, id replica.ServerI
 		if err != nil {
 			return fmt.Errorf("mend replica %v of group %d: %w", id, g.ID, err)
 		}
-		c.log.Warn("a replica is begun anew", "replica", id.String())
+		c.log.Warn("rebuilding a replica", "replica", id.String())
 	}
 	return nil
 }

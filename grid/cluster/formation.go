@@ -187,7 +187,7 @@ func (f bootstrapper) bootstrap(ctx context.Context) error {
 		return err
 	}
 	if absent := roll.absent(); len(absent) > 0 {
-		f.log.Warn("forming the cluster anew without some of its members; what only they hold is lost", "absent", absent)
+		f.log.Warn("forming the cluster again without some of its members; data that only they hold is lost", "absent", absent)
 	}
 	// The votes may have expired while the stores were read.
 	again, err := f.collectVotes(ctx, peers)

@@ -40,5 +40,5 @@ func (n *Node) awaitStepDown(ctx context.Context, g GroupID, taken bool, ended f
 			taken = false
 		}
 	}
-	return fmt.Errorf("%w: nobody could take group %d over", ErrUnavailable, g)
+	return fmt.Errorf("%w: no other member could lead group %d", ErrUnavailable, g)
 }

@@ -72,7 +72,7 @@ func (h *groupReplica) runOnce() {
 		var err error
 		if l, err = h.takeOver(term); err != nil {
 			if h.ctx.Err() == nil && h.term.Load() == term {
-				h.log.Warn("taking over has failed and is tried again", "term", term, "err", err)
+				h.log.Warn("taking over as leader failed, and will be retried", "term", term, "err", err)
 			}
 			return
 		}

@@ -61,7 +61,7 @@ func (v *upgradeView) reasons() string {
 	for _, m := range v.Members {
 		switch m.State {
 		case upgradeAway:
-			why = append(why, fmt.Sprintf("member %s does not answer (start it, with an empty folder if what it had is gone)", m.Name))
+			why = append(why, fmt.Sprintf("member %s does not answer (start it, with an empty directory if its data is lost)", m.Name))
 		case upgradeOlder:
 			why = append(why, fmt.Sprintf("the program of member %s knows levels up to %d (start it with the newer release)", m.Name, m.Level))
 		}

@@ -122,7 +122,7 @@ func (st *membershipController) declareLost(ctx context.Context) error {
 			if _, led := (surveyCollector{st.n}).all(ctx, s).weights(s); !led {
 				return errOpen // a group without a leader may need the member, whatever the table says
 			}
-			st.n.log.Warn("a member is declared lost, and its copies are made anew", "peer", a.Member, "away", time.Since(since).Round(time.Second))
+			st.n.log.Warn("a member is declared lost, and its replicas are being rebuilt", "peer", a.Member, "away", time.Since(since).Round(time.Second))
 			return st.n.decideOrFail(ctx, &control.GiveUpMember{Member: a.Member})
 		}
 	}

@@ -60,7 +60,7 @@ func (m *memberStorage) openLogs() (err error) {
 // to recover from, or AcceptLoss allows losing what neither they nor the store have.
 func (m *memberStorage) resetDamaged(damage error) error {
 	if !m.hasPeers() && !m.cfg.AcceptLoss {
-		return fmt.Errorf("%w: %s: %w: nobody is known to take its content from: restore the folder from a backup, or name other members to join, "+
+		return fmt.Errorf("%w: %s: %w: no other member is known to copy its data from: restore the directory from a backup, or name other members to join, "+
 			"or accept the loss of what the store has not got (AcceptLoss, --accept-loss)", ErrDamaged, m.cfg.Dir, damage)
 	}
 	aside, err := replica.SetAside(m.logs(), m.cfg.Dir)

@@ -55,7 +55,7 @@ func (id *memberIdentity) identify() error {
 			id.name = MemberID(kept)
 		}
 		if len(kept) > 0 && string(kept) != string(id.name) {
-			return fmt.Errorf("cluster: the folder %s belongs to member %q, not %q (give it its name, or another folder)", id.cfg.Dir, kept, id.name)
+			return fmt.Errorf("cluster: the directory %s belongs to member %q, not %q (use that name, or another directory)", id.cfg.Dir, kept, id.name)
 		}
 		if control, err = id.disk.keptNumber(metaIncarnation, fresh); err != nil {
 			return err
@@ -202,5 +202,5 @@ func (id *memberIdentity) checkLostLogs() error {
 		return nil
 	}
 	return fmt.Errorf("%w: the logs of this member were damaged and are in %s: it waits for a majority of its cluster "+
-		"(start the others, or restore that folder, or accept the loss of what the stores have not got: AcceptLoss, --accept-loss)", ErrDamaged, id.aside)
+		"(start the others, or restore that directory, or accept the loss of what the stores lack: AcceptLoss, --accept-loss)", ErrDamaged, id.aside)
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // ErrRemoved is the reason why a member stops after it has been removed from its cluster.
-var ErrRemoved = errors.New("cluster: this member was removed from its cluster (its data folder can be deleted; with an empty one it joins anew)")
+var ErrRemoved = errors.New("cluster: this member was removed from its cluster (its data directory can be deleted; with an empty one it can join again)")
 
 // removalNotice tells a process that it has ceased to be a member.
 type removalNotice struct {

@@ -137,7 +137,7 @@ func (k *replicaReconciler) bindStore(s *State) error {
 			return fmt.Errorf("cluster: look into the store: %w", err)
 		}
 		if !has.Cluster.IsZero() && has.Cluster != s.Cluster {
-			return fmt.Errorf("cluster: the store belongs to cluster %s, this member to %s (move the store's folder away)", has.Cluster, s.Cluster)
+			return fmt.Errorf("cluster: the store belongs to cluster %s, this member to %s (move the store's directory away)", has.Cluster, s.Cluster)
 		}
 		if has.Version > s.Version {
 			// The store is ahead of this member's control state, which is replayed only once the control

@@ -78,7 +78,7 @@ func (ms *memberSecurity) securePort(ctx context.Context, l net.Listener) (net.L
 		return l, nil
 	}
 	if s.Certs == "" {
-		return nil, errors.New("cluster: a member of a closed grid needs a folder for its certificates (set Dir, or Security.Certs)")
+		return nil, errors.New("cluster: a member of a secured grid needs a directory for its certificates (set Dir, or Security.Certs)")
 	}
 	certs, err := cert.Open(ctx, cert.Config{
 		Dir: s.Certs, Self: cert.Identity{Role: cert.Member, Cluster: cmp.Or(ms.cfg.ClusterName, "spacegrid"), Name: string(ms.identity.name)},

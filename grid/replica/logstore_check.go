@@ -66,7 +66,7 @@ func (s *LogStorage) Check(root SnapshotStoreConfig, known bool) error {
 	for _, id := range kept {
 		switch {
 		case !known:
-			return &CorruptError{Group: id, Record: "log folder", Reason: "it is new, and there are snapshots of a group"}
+			return &CorruptError{Group: id, Record: "log directory", Reason: "it is new, and there are snapshots of a group"}
 		case !slices.Contains(logged, id):
 			if err := RemoveSnapshots(root.of(id)); err != nil {
 				return err

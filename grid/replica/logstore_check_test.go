@@ -103,7 +103,7 @@ func TestCheckOfALogFolderThatIsGone(t *testing.T) {
 	// removed.
 	fsys, s := checked(t)
 	defer mustClose(t, s)
-	if err := s.Check(checkedSnapshots(fsys), false); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "log folder") {
+	if err := s.Check(checkedSnapshots(fsys), false); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "log directory") {
 		t.Errorf("a new log folder beside old snapshots: %v", err)
 	}
 	if err := s.DropGroup(1); err != nil {

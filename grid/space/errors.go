@@ -139,7 +139,7 @@ func (c Code) Err() error {
 	case CodeBusy:
 		return &Error{Code: c, Hint: "wait for outstanding commands of this client before sending more"}
 	case CodeFenced:
-		return &Error{Code: c, Hint: "the claim ended before this; somebody else may have the entry: drop the work"}
+		return &Error{Code: c, Hint: "the claim ended before this; another worker may have the entry: abandon the work"}
 	case CodeClaimed:
 		return &Error{Code: c, Hint: "wait for the holder to acknowledge it, or for the claim's lease to end"}
 	case CodeLocked, CodeTrimmed:

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// AdminFolder is the folder, in a member's data folder, of the operator's socket.
+	// AdminFolder is the folder, in a member's data directory, of the operator's socket.
 	AdminFolder = "admin"
 	socketFile  = "admin.sock"
 	// maxSocketPath is the longest path of a socket that every system takes.
@@ -25,7 +25,7 @@ const (
 )
 
 // ListenAdmin opens the operator's socket in a folder that only its owner can enter. The caller
-// has the lock of the data folder: a socket that is there is one that was left behind.
+// has the lock of the data directory: a socket that is there is one that was left behind.
 func ListenAdmin(ctx context.Context, dir string) (l net.Listener, err error) {
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.Chmod(dir, 0o700), os.RemoveAll(filepath.Join(dir, socketFile))); err != nil {
 		return nil, err
@@ -52,7 +52,7 @@ func atSocket(dir string, use func(path string) error) error {
 	return use(fmt.Sprintf("/proc/self/fd/%d/%s", folder.Fd(), socketFile))
 }
 
-// AdminDialer reaches every member as the operator, through the one that has a data folder. A
+// AdminDialer reaches every member as the operator, through the one that has a data directory. A
 // connection begins with the address that is meant, behind its length in one byte.
 func AdminDialer(data string) wire.Dialer {
 	return func(ctx context.Context, addr string) (net.Conn, error) {

@@ -35,7 +35,7 @@ type Pass struct {
 	of  *edition
 }
 
-// operatorName stands for whoever has a member's data folder. No user has such a name.
+// operatorName stands for whoever has a member's data directory. No user has such a name.
 const operatorName = "(operator)"
 
 var operatorPass = &Pass{Rules: adminRules}
@@ -43,7 +43,7 @@ var operatorPass = &Pass{Rules: adminRules}
 // Nobody returns somebody who has not logged in.
 func (g *Gate) Nobody(from Origin) *Who { return &Who{gate: g, from: from} }
 
-// Operator returns the owner of the data folder, who has all rights whatever the roster says.
+// Operator returns the owner of the data directory, who has all rights whatever the roster says.
 func (g *Gate) Operator() *Who { return &Who{gate: g, from: Origin{Door: "admin"}, user: operatorName} }
 
 type whoKey struct{}

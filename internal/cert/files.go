@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 )
 
-// Folder is where a data folder has its certificates unless they are elsewhere.
+// Folder is where a data directory has its certificates unless they are elsewhere.
 const Folder = "certs"
 
 // AuthorityFile has the authorities that are trusted. It is all that clients need, and no secret.

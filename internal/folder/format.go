@@ -244,7 +244,7 @@ func (m Format) finish(fsys vfs.FS, dir string) error {
 // Make creates dir with its missing parents, and makes their names durable.
 func Make(fsys vfs.FS, dir string) error { return makeWith(fsys, dir, 0o755) }
 
-// MakePrivate is Make for a data folder: only the owner may enter what it creates. A nil
+// MakePrivate is Make for a data directory: only the owner may enter what it creates. A nil
 // fsys is the operating system's.
 func MakePrivate(fsys vfs.FS, dir string) error {
 	if fsys == nil {

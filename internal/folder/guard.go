@@ -130,7 +130,7 @@ func (d *guardedDir) Sync() error {
 	if d.fs.ledger != nil {
 		names = d.fs.ledger.unnamed()
 	}
-	d.fs.park("sync folder", d.name, d.File.Sync())
+	d.fs.park("sync directory", d.name, d.File.Sync())
 	if d.fs.ledger != nil {
 		d.fs.park("keep account of", d.name, d.fs.ledger.named(names))
 	}

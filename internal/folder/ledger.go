@@ -290,7 +290,7 @@ func renewManifests(fsys vfs.FS, dir string, claims map[string]claim) error {
 			continue
 		}
 		if err := renew(fsys, path); err != nil {
-			return fmt.Errorf("write %s anew: %w", name, err)
+			return fmt.Errorf("rewrite %s: %w", name, err)
 		}
 	}
 	return Sync(fsys, dir)

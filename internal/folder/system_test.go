@@ -39,7 +39,7 @@ func TestOneFolderByTwoPaths(t *testing.T) {
 	}
 }
 
-// A new data folder is its owner's alone, and is still there after a loss of power.
+// A new data directory is its owner's alone, and is still there after a loss of power.
 func TestNewDataFolder(t *testing.T) {
 	fsys := vfs.NewCrashableMem()
 	if err := MakePrivate(fsys, "/new/data/m1"); err != nil {

@@ -83,7 +83,7 @@ type Status struct {
 	Runs      map[string]uint64 `json:"runs"`      // by result
 	Seconds   float64           `json:"seconds"`   // of all runs that have returned
 	Running   int64             `json:"running"`   // abandoned ones included
-	Abandoned int64             `json:"abandoned"` // runs that go on though nobody waits for them
+	Abandoned int64             `json:"abandoned"` // runs that continue after their caller has left
 }
 
 func (t *Task) status() Status {

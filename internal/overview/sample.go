@@ -25,7 +25,7 @@ type Sample struct {
 	Stopping bool              `json:"stopping,omitempty"`
 	Twins    map[string]string `json:"twins,omitempty"` // gossip addresses of second processes, by the name that they use
 	Process  *Process          `json:"process,omitempty"`
-	Disk     *Disk             `json:"disk,omitempty"` // nil without a data folder
+	Disk     *Disk             `json:"disk,omitempty"` // nil without a data directory
 	// Certificate is nil in an open grid.
 	Certificate *Certificate `json:"certificate,omitempty"`
 }
@@ -100,7 +100,7 @@ type Memory struct {
 	Limit uint64 `json:"limit,omitempty"` // of the garbage collector, or else of the machine
 }
 
-// Disk is the file system of a member's data folder.
+// Disk is the file system of a member's data directory.
 type Disk struct {
 	Dir   string `json:"dir"`
 	Free  uint64 `json:"free"`  // bytes

@@ -127,7 +127,7 @@ func (v *View) sumSinks() {
 			sink.State = cmp.Or(sink.State, stateStarting)
 		}
 	}
-	// Members without a data folder have no store.
+	// Members without a data directory have no store.
 	v.Sinks = slices.DeleteFunc(v.Sinks, func(s Sink) bool { return s.State == "" })
 }
 

@@ -10,7 +10,7 @@ import (
 
 // Joining are the flags by which a member or a writer gets its certificates.
 type Joining struct {
-	Certs     string // the folder; set by Closed unless there is no data folder either
+	Certs     string // the folder; set by Closed unless there is no data directory either
 	Token     string // set by Closed
 	tokenFile string
 }
@@ -21,7 +21,7 @@ func (j *Joining) Register(p *pflag.FlagSet) {
 	p.StringVar(&j.tokenFile, "join-token-file", "", "file that contains the token for the first start in a secured grid; or set $"+JoinVariable)
 }
 
-// Closed reports whether the process with a data folder has certificates, or is to get them.
+// Closed reports whether the process with a data directory has certificates, or is to get them.
 func (j *Joining) Closed(dir string, insecure bool) (closed bool, err error) {
 	closed = j.Certs != ""
 	if !closed && dir != "" {

@@ -20,7 +20,7 @@ func Closed(cluster, secrets string, dial func(context.Context, string) (net.Con
 		Postgres: {EveryChange: true, Open: func(ctx context.Context, from grid.SinkSettings) (datapump.Sink, error) {
 			if s, err := parsePostgres(from.Config); err == nil {
 				if path, isFile := strings.CutPrefix(s.DSN, "file:"); isFile && !below(secrets, path) {
-					return nil, fmt.Errorf("a closed grid reads connection strings only from files below %s (put it there, or start member %s with --secrets-dir)", secrets, from.Member)
+					return nil, fmt.Errorf("a secured grid reads connection strings only from files below %s (put it there, or start member %s with --secrets-dir)", secrets, from.Member)
 				}
 			}
 			return openPostgres(ctx, from)

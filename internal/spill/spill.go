@@ -67,7 +67,7 @@ func Open(cfg Config) (*Folder, error) {
 		return nil, err
 	}
 	if err := cfg.FS.MkdirAll(cfg.Dir, 0o700); err != nil {
-		return nil, fmt.Errorf("spill: make folder: %w", err)
+		return nil, fmt.Errorf("spill: create directory: %w", err)
 	}
 	return f, nil
 }
@@ -75,7 +75,7 @@ func Open(cfg Config) (*Folder, error) {
 // Close removes the folder. No block can be read afterwards.
 func (f *Folder) Close() error {
 	if err := f.cfg.FS.RemoveAll(f.cfg.Dir); err != nil {
-		return fmt.Errorf("spill: clear folder: %w", err)
+		return fmt.Errorf("spill: clear directory: %w", err)
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ const (
 var ErrNoMeta = errors.New("store: no such record")
 
 // ErrPartitions is returned when a store was made for another partition count.
-var ErrPartitions = errors.New("store: made for another number of partitions (start the grid with that number, or give it an empty data folder)")
+var ErrPartitions = errors.New("store: made for another number of partitions (start the grid with that number, or give it an empty data directory)")
 
 // Meta returns a copy of the record called name.
 func (s *Store) Meta(name string) ([]byte, error) {

@@ -24,11 +24,11 @@ var (
 	// ErrOfWriter is why no member starts from a writer's store. It knows neither the
 	// sinks nor the members of the grid, nor what a filter kept from it.
 	ErrOfWriter = errors.New("store: it belongs to a spacegrid writer, and no member can start from it " +
-		"(go on with it by spacegrid writer; for the member restore a copy of a member's store, see spacegrid store --help, or name an empty data folder)")
+		"(go on with it by spacegrid writer; for the member restore a copy of a member's store, see spacegrid store --help, or name an empty data directory)")
 	// ErrNoAccount is why no member starts from partitions alone: the entries of spaces
 	// that the grid does not know are dropped, and their numbers given away again.
 	ErrNoAccount = errors.New("store: it has entries, and no record of the spaces of their grid, so that no member can start from it " +
-		"(restore a copy of a member's store, see spacegrid store --help, or name an empty data folder)")
+		"(restore a copy of a member's store, see spacegrid store --help, or name an empty data directory)")
 )
 
 // Startable returns why no member may start from a store of this owner, nil if one may.

@@ -56,7 +56,7 @@ func (e *RejectedError) Error() string { return e.Addr + ": " + e.Reason.Error()
 func (e *RejectedError) Unwrap() error { return e.Reason }
 
 // ErrOnlyTLS is the reason why a closed grid rejects a client that speaks plain text.
-var ErrOnlyTLS = errors.New("the grid is closed, and takes a login over TLS")
+var ErrOnlyTLS = errors.New("the grid is secured, and requires a login over TLS")
 
 var errTLS = fmt.Errorf("%w: TLS at an open port", ErrProtocol)
 

@@ -85,7 +85,7 @@ func (c *Conn) item(f Frame) error {
 	case in == nil:
 		return nil
 	case !in.stream || len(in.outcomes) >= streamWindow:
-		return fmt.Errorf("%w: item that nobody asked for", ErrProtocol)
+		return fmt.Errorf("%w: unrequested item", ErrProtocol)
 	}
 	in.outcomes <- outcome{body: f.Body}
 	return nil

@@ -250,7 +250,7 @@ func (m *mark) check(x *datapump.Section) error {
 // move writes the new watermarks. They are locked and have been checked; that the
 // statement checks again keeps a mistake here from becoming one in the data. It also
 // looks whether the rows of the partitions are still those of the present settings:
-// another member may have others already, or a table was made anew.
+// another member may have others already, or a table was recreated.
 func (s *session) move(sections []dueSection) error {
 	var a [5]array
 	for i, oid := range []uint32{pgtype.Int2OID, pgtype.ByteaOID, pgtype.Int8OID, pgtype.Int8OID, pgtype.Int8OID} {

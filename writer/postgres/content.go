@@ -92,7 +92,7 @@ func (w *Writer) tellOutdated(ctx context.Context, tx pgx.Tx, c *catalog) error 
 	var n int
 	err := tx.QueryRow(ctx, c.sql.contentOther, c.digest).Scan(&n)
 	if err == nil && n > 0 {
-		w.log.Warn("postgres: the sink's spaces, filter, mappings or tables have changed since its rows were written: its partitions are brought up again from images",
+		w.log.Warn("postgres: the sink's spaces, filter, mappings or tables have changed since its rows were written: its partitions are resynced from snapshots",
 			"sink", w.cfg.Name, "partitions", n)
 	}
 	return err

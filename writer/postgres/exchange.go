@@ -97,7 +97,7 @@ func (w *Writer) exchange(ctx context.Context) time.Duration {
 	}
 	switch {
 	case err != nil && r.unfinished && ctx.Err() == nil:
-		w.log.Warn("postgres: dead letters that wait for unique values are tried again later", "sink", w.cfg.Name, "error", err)
+		w.log.Warn("postgres: dead letters that wait for unique values will be retried", "sink", w.cfg.Name, "error", err)
 	case err == nil && r.settled > 0:
 		w.log.Info("postgres: dead letters were written, as their unique values are free now", "sink", w.cfg.Name, "changes", r.settled)
 		if w.cfg.OnSetBack != nil {

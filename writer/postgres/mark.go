@@ -77,7 +77,7 @@ func (s *session) lockOne(p space.PartitionID) (*mark, error) {
 	}
 	marks, err = s.lock(one)
 	if err == nil && marks[p] == nil {
-		err = fmt.Errorf("postgres: the watermark of partition %d was removed by somebody (leave the tables to the writer)", p)
+		err = fmt.Errorf("postgres: the watermark of partition %d was removed by another client (only the sink may modify its tables)", p)
 	}
 	return marks[p], err
 }

@@ -32,7 +32,7 @@ func (w *Writer) met(ctx context.Context, conn *pgx.Conn) error {
 		w.pooled.Store(true)
 	}
 	if before := w.server.Swap(&server); before != nil && *before != server {
-		w.setBack("another server answers than before, or it was started anew")
+		w.setBack("a different server is answering, or the server has restarted")
 	}
 	return nil
 }

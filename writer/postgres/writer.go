@@ -138,7 +138,7 @@ func (w *Writer) checked() *catalog {
 func (w *Writer) catalog(ctx context.Context) (*catalog, error) {
 	c, anew, err := w.check(ctx)
 	if anew {
-		w.setBack("a table was made anew")
+		w.setBack("a table was recreated")
 	}
 	return c, err
 }

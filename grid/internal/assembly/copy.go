@@ -20,7 +20,7 @@ const copyAgain = 50 * time.Millisecond
 func (s *sinks) copyStore(ctx context.Context, dir string) error {
 	switch {
 	case s.record == nil:
-		return &space.Error{Code: space.CodeInvalid, Detail: "this member keeps nothing on disk", Hint: "a member with a data folder has a store: serve --dir"}
+		return &space.Error{Code: space.CodeInvalid, Detail: "this member keeps nothing on disk", Hint: "a member with a data directory has a store: serve --dir"}
 	case !filepath.IsAbs(dir):
 		return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%q is not an absolute path on the member's machine", dir)}
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/store"
 )
 
-// Folders of a member inside of its data folder.
+// Folders of a member inside of its data directory.
 const (
 	LogDir   = "raft"  // logs, votes, snapshots: gone with them is what the store has not got
 	storeDir = "store" // the member's record of its partitions
@@ -47,10 +47,10 @@ func Open(ctx context.Context, c Config, node cluster.NodeConfig) (*Member, erro
 		disk := store.Config{Dir: filepath.Join(c.Dir, storeDir), FS: node.Logs.FS, Logger: c.Logger, OnFatal: c.OnFatal}
 		if disk.FS == nil {
 			if err = checkFolder(disk, node.Dir); err != nil {
-				return nil, fmt.Errorf("data folder: %w", err)
+				return nil, fmt.Errorf("data directory: %w", err)
 			}
 			if err = folder.MakePrivate(nil, c.Dir); err != nil {
-				return nil, fmt.Errorf("data folder: %w", err)
+				return nil, fmt.Errorf("data directory: %w", err)
 			}
 		}
 		if m.record, err = openRecord(disk, c.AcceptLoss, c.Alarms); err != nil {

@@ -197,7 +197,7 @@ type boundSink struct {
 
 // ErrForeignStore is returned when a member's store belongs to another cluster
 // than the one the member is in. Nothing in it has been changed.
-var ErrForeignStore = errors.New("grid: the store in the data folder belongs to another cluster (start the member with that cluster, or with an empty data folder)")
+var ErrForeignStore = errors.New("grid: the store in the data directory belongs to another cluster (start the member with that cluster, or with an empty data directory)")
 
 // Bind implements cluster.Store. A store stays with the cluster that it was bound
 // to first: what it holds may be all that is left of that one.

@@ -14,7 +14,7 @@ import (
 // metaCopied is the record of the store that says when it was last copied, in RFC 3339.
 const metaCopied = "copied"
 
-// extendSamples has the member's samples tell of its sinks, and of its data folder dir.
+// extendSamples has the member's samples tell of its sinks, and of its data directory dir.
 func (m *Member) extendSamples(dir string, node *cluster.NodeConfig) {
 	m.Node.Monitor().Extend(m.sinks.sample)
 	if m.record == nil {

@@ -32,7 +32,7 @@ type Flags struct {
 
 	given *pflag.FlagSet
 	login serve.Credentials
-	admin string // the data folder whose socket is used
+	admin string // the data directory whose socket is used
 }
 
 // What Flags.Output may be.

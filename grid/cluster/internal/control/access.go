@@ -57,7 +57,7 @@ func decodeSetAccess(d *codec.Decoder) *SetAccess {
 func (c *SetAccess) apply(d *draft) Reply {
 	switch {
 	case c.Text == "":
-		return refuse(CodeInvalid, "a closed grid stays closed")
+		return refuse(CodeInvalid, "a secured grid cannot be made open again")
 	case c.Text == d.access:
 	case c.Before != sha256.Sum256([]byte(d.access)):
 		return refuse(CodeConflict, "the users")

@@ -57,7 +57,7 @@ var codeHints = [...]string{
 	CodeNotFormed:        "form it, or join one that is",
 	CodeFormed:           "join it instead",
 	CodeStaleIncarnation: "start the member with a new incarnation",
-	CodeConflict:         "read the state again and decide anew",
+	CodeConflict:         "read the state again before you retry",
 	CodeSpaceConflict:    "choose another name, or alter the space",
 	CodeHasState:         "wait for that replica, or declare its member lost",
 	CodeInUse:            "drain it first",

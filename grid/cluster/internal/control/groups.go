@@ -87,7 +87,7 @@ func (c *MendReplica) apply(d *draft) Reply {
 	next.Replicas = slices.Clone(g.Replicas)
 	next.Replicas[at].Role = Learner
 	if !slices.ContainsFunc(next.Replicas, func(r Replica) bool { return r.Role == Voter }) {
-		return refuse(CodeInvalid, "nobody else votes in group %d", g.ID)
+		return refuse(CodeInvalid, "there is no other voter in group %d", g.ID)
 	}
 	next.Mended = slices.Clone(g.Mended)
 	i, known := g.mendedAt(c.Member)
@@ -124,7 +124,7 @@ func (c *BeginBootstrap) apply(d *draft) Reply {
 		}
 	}
 	if m, moving := d.scale.MoveOf(g.ID); moving && !m.Decided {
-		(&AbortMove{ID: m.ID, Reason: fmt.Sprintf("group %d has begun anew", g.ID)}).apply(d)
+		(&AbortMove{ID: m.ID, Reason: fmt.Sprintf("group %d was bootstrapped again", g.ID)}).apply(d)
 	}
 	next := *g
 	next.Stage = Bootstrapping

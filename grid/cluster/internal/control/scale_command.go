@@ -26,7 +26,7 @@ type SetScale struct {
 	Groups int
 	// Manual keeps the cluster from moving partitions and changing the groups by itself.
 	Manual *bool
-	// LostAfter is how long a member may be away before its copies are made anew elsewhere;
+	// LostAfter is how long a member may be away before its replicas are being rebuilt elsewhere;
 	// negative: for ever. At first 5 minutes.
 	LostAfter time.Duration
 	// GrowAfter and ShrinkAfter are how long the number of members must be steady before that

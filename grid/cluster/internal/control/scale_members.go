@@ -20,7 +20,7 @@ func Dismissal(s *State, c *DismissMember) (Command, Reply) {
 	case !ok:
 		return nil, refuse(CodeNoMember, "%q", c.Member)
 	case m.Incarnation != c.Incarnation:
-		return nil, refuse(CodeConflict, "member %s was started anew", m.ID)
+		return nil, refuse(CodeConflict, "member %s has a new incarnation", m.ID)
 	case m.State == Lost, m.State == Leaving && !c.Lost:
 		return plain, Reply{}
 	}

@@ -157,7 +157,7 @@ func (g *Gossip) joinOnce() bool {
 		if _, err := g.list.Join([]string{a.String()}); err != nil {
 			g.log.Debug("not reached", "address", a, "err", err)
 			if strings.Contains(err.Error(), "crypt") { // the library has no type for it
-				g.log.Warn("a seed has another gossip key, or only one of the two is closed: a closed grid takes a member that starts with its join token, without --insecure", "address", a)
+				g.log.Warn("a seed has another gossip key, or only one of the two is secured: to join a secured grid, start the member with a join token, without --insecure", "address", a)
 			}
 			continue
 		}

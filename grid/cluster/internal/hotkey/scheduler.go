@@ -25,7 +25,7 @@ const (
 )
 
 // errEvicted tells a call that its queue has continued without it, so it must run alone.
-var errEvicted = errors.New("cluster: the line has gone on")
+var errEvicted = errors.New("cluster: the call was evicted from its queue")
 
 // Scheduler runs the handler calls of one replica and owns the queues of the partitions that the
 // replica leads. It is safe for concurrent use.
@@ -145,7 +145,7 @@ func (sc *Scheduler) waitInQueue(l Leader, p space.PartitionID, key []byte, q *q
 
 // leftQueueError is the error of a call whose context ended before it could take effect.
 func leftQueueError(q *queuedCall) error {
-	return fmt.Errorf("%w: the caller has left the line: %w", rpc.ErrUnavailable, context.Cause(q.ctx))
+	return fmt.Errorf("%w: the caller gave up while it was queued: %w", rpc.ErrUnavailable, context.Cause(q.ctx))
 }
 
 // join adds a call to the queue of a key. It creates the queue and its goroutine if needed.

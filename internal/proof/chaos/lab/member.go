@@ -70,7 +70,7 @@ func (m *Member) IP() string { return m.ip }
 // place is where its disk is mounted, and a folder if it has none.
 func (m *Member) place() string { return filepath.Join(m.lab.config.Folder, m.name) }
 
-// Dir returns its data folder. Nothing else is in it.
+// Dir returns its data directory. Nothing else is in it.
 func (m *Member) Dir() string { return filepath.Join(m.place(), "data") }
 
 // LogDir returns the folder in which its agreement rests.

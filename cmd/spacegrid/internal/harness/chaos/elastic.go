@@ -24,7 +24,7 @@ func elasticCommand(a *cli.App) *cobra.Command {
 		Long: `Start member processes, let clients work, and play a scene:
 
   grow        from 3 members to 5, 4 and 3, and a cold start of those
-  loss        one of four dies for good; when its copies are made anew, a second one
+  loss        one of four dies for good; when its replicas are being rebuilt, a second one
   strikes     a leader is killed at each step of a partition's move
   restarts    one of three restarts ten times, and nothing may be copied
   released    clients of an older program work while partitions move

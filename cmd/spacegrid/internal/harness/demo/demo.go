@@ -69,7 +69,7 @@ data in a temporary folder that is removed.`,
 	p.IntVar(&f.members, "members", 3, "member processes, 3 to 5")
 	p.IntVar(&f.seconds, "seconds", 12, "length of the burst")
 	p.Uint64Var(&f.seed, "seed", 0, "seed of the buyers' arrivals and choices (default: drawn)")
-	p.BoolVar(&f.keep, "keep", false, "leave the data folder, with the members' logs")
+	p.BoolVar(&f.keep, "keep", false, "leave the data directory, with the members' logs")
 	f.released.Register(c)
 	c.AddCommand(memberCommand(a, serve))
 	return c

@@ -95,7 +95,7 @@ func Command(a *cli.App) *cobra.Command {
 	c.AddCommand(takesCommand(a), claimsCommand(a), archiveCommand(a))
 	c.Flags().StringVar(&data, "data", "", "JSON lines to import, .gz too")
 	c.Flags().StringVar(&key, "key", "id", "the member of each line that is its key")
-	c.Flags().BoolVar(&keep, "keep", false, "leave the data folder, with the members' logs")
+	c.Flags().BoolVar(&keep, "keep", false, "leave the data directory, with the members' logs")
 	released.Register(c)
 	return c
 }

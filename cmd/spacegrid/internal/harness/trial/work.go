@@ -61,7 +61,7 @@ func (f *workFlags) register(c *cobra.Command) {
 	p.DurationVar(&f.duration, "duration", 2*time.Minute, "how long the load lasts")
 	p.DurationVar(&f.killEvery, "kill-every", 6*time.Second, "pause between the kills of leaders, or the time that one takes to come back if that is longer")
 	p.Float64Var(&f.minRate, "min-rate", 100, "how much a second has to be done for the run to count")
-	p.BoolVar(&f.keep, "keep", false, "leave the data folder, with the histories and the members' logs")
+	p.BoolVar(&f.keep, "keep", false, "leave the data directory, with the histories and the members' logs")
 }
 
 func (f *workFlags) check() error {
