@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -167,11 +168,11 @@ func equalsAny(path []string, values [][]byte) (_ *predicate.Predicate, err erro
 			return nil, err
 		}
 	}
-	name := quoted(path[0])
-	for _, step := range path[1:] {
-		name += "." + quoted(step)
+	steps := make([]string, len(path))
+	for i, step := range path {
+		steps[i] = quoted(step)
 	}
-	return predicate.In(name, members...)
+	return predicate.In(strings.Join(steps, "."), members...)
 }
 
 // hasArguments reports whether a filter may have values that need the stored form of their field.

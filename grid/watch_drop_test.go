@@ -134,9 +134,10 @@ func TestAWatchOfSeveralFollowsARecreatedSpace(t *testing.T) {
 		drops, written := 0, ""
 		for e, err := range w.Events(limited) {
 			must(t, err)
-			if e.Kind == grid.Dropped {
+			switch e.Kind {
+			case grid.Dropped:
 				drops++
-			} else if e.Kind == grid.Written {
+			case grid.Written:
 				written += e.Space + "/" + string(e.Entry.Key)
 			}
 			if drops == g.Partitions() && written != "" {

@@ -20,7 +20,7 @@ import (
 //	begin     control  the move gets its ID
 //	copy      target   a snapshot of the partition arrives in parts
 //	catch-up  target   the commands that the source has applied since arrive, with their timestamps
-//	compare   both     both compute a digest at the same command
+//	compare   both     the groups compute a digest at the same command
 //	freeze    source   the partition stops accepting commands and serving reads
 //	seal      target   the last commands arrive, and the copy is complete
 //	decide    control  the table switches to the target

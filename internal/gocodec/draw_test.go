@@ -47,7 +47,7 @@ type (
 	withHelpers struct {
 		sync.Mutex
 		N     int
-		cache map[int]int
+		cache map[int]int //nolint:unused // the codec must skip it
 	}
 	inlined struct {
 		A int `grid:"a,omitempty"`
@@ -61,7 +61,7 @@ type (
 		inlined
 	}
 	positional struct {
-		_msgpack struct{} `msgpack:",as_array"`
+		_msgpack struct{} `msgpack:",as_array"` //nolint:unused // only its tag is read
 		X, Y     int
 	}
 )

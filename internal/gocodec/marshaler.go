@@ -186,10 +186,10 @@ func (p *Plan) appendMarshaled(dst []byte, v reflect.Value, depth int) ([]byte, 
 func (p *Plan) marshaled(v reflect.Value) ([]byte, *fieldFailure) {
 	var b []byte
 	var err error
-	switch {
-	case p.form == Number, p.form == JSON:
+	switch p.form {
+	case Number, JSON:
 		return p.marshaledExactly(v)
-	case p.form == Text:
+	case Text:
 		b, err = TextOf(v)
 		b = msgp.AppendString(nil, b)
 	default:

@@ -1,6 +1,7 @@
 package gocodec
 
 import (
+	"bytes"
 	"iter"
 	"reflect"
 
@@ -24,7 +25,7 @@ func (p *Plan) Merge(stored, fresh []byte) ([]byte, error) {
 // returns what follows the value.
 func (p *Plan) hasExtra(b []byte) (rest []byte, extra bool) {
 	p = p.direct()
-	n := 0
+	var n int
 	switch {
 	case p.mergesAs(msgp.Array, b):
 		n, rest, _ = msgp.ReadArrayHeader(b)
@@ -112,7 +113,7 @@ func (p *Plan) appendMergedMap(dst, stored, fresh []byte) []byte {
 // as an alias.
 func (p *Plan) stores(key []byte) bool {
 	for _, f := range p.listed {
-		if string(f.key) == string(key) {
+		if bytes.Equal(f.key, key) {
 			return true
 		}
 	}

@@ -1,6 +1,7 @@
 package gocodec_test
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -208,7 +209,7 @@ func TestValuesComeBackOnEveryPath(t *testing.T) {
 
 		entry := "/v1/spaces/samples/entries/" + in.ID.String()
 		text := r.request(t, http.MethodGet, entry, "", "")
-		text = r.request(t, http.MethodPost, "/v1/units/paths/echo", fmt.Sprintf(`{"key":"%s","request":%s}`, in.ID, text), "response")
+		text = r.request(t, http.MethodPost, "/v1/units/paths/echo", fmt.Sprintf(`{"key":%q,"request":%s}`, in.ID, text), "response")
 		r.request(t, http.MethodPut, entry, text, "")
 		stored("JSON", nil)
 
@@ -330,7 +331,7 @@ func checkDrawn(t *rapid.T, in reflect.Value) {
 		t.Fatalf("%#v is read as %#v, %v", in, out.Elem(), err)
 	}
 	newer, _ := msgp.SetField(nil, written, "extra", msgp.AppendBool(nil, true))
-	if merged, err := plan.Merge(newer, written); string(merged) != string(newer) {
+	if merged, err := plan.Merge(newer, written); !bytes.Equal(merged, newer) {
 		t.Fatalf("%#v is merged into % x, %v; want % x", in, merged, err, newer)
 	}
 	field, _ := msgp.Field(written, "v")
@@ -342,12 +343,12 @@ func checkDrawn(t *rapid.T, in reflect.Value) {
 	if err == nil {
 		_, err = plan.Check(&m, a)
 	}
-	if err != nil || string(m.Arg) != string(field) {
+	if err != nil || !bytes.Equal(m.Arg, field) {
 		t.Fatalf("%#v is set as % x, %v; written as % x", in, m.Arg, err, field)
 	}
 	if values, err := plan.Compared([]string{"v"}, "=", a); err != nil {
 		mustName(t, err, "v")
-	} else if string(values[0]) != string(field) {
+	} else if !bytes.Equal(values[0], field) {
 		t.Fatalf("%#v is looked for as % x; written as % x", in, values, field)
 	}
 }

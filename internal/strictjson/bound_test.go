@@ -16,7 +16,7 @@ var boundCases = map[string]string{
 	`{"list":[1,2]}`:                    "",
 	`{"list":[1,2,3]}`:                  "list has more than 2 elements",
 	`{"list":[1,2,3`:                    "list has more than 2 elements",
-	` { "LI\u017ft" : [ {} , [] , 0 ]}`: "list has more than 2 elements",
+	`{  "LI\u017ft" : [ {} , [] , 0 ]}`: "list has more than 2 elements",
 	`{"list":["],[,\"",",\\"]}`:         "",
 	`{"list":[],"list":[{},{},{}]}`:     "list has more than 2 elements",
 	`{"other":{"list":[1,2,3]}}`:        "",

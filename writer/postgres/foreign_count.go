@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -138,11 +139,11 @@ func (c *rowCensus) heldRows(s *session) (int64, error) {
 	if fresh {
 		return n, err
 	}
-	sql := "SELECT (" + s.shared.count("t.sink = "+s.sql.sink) + ")"
+	counts := []string{s.shared.count("t.sink = " + s.sql.sink)}
 	for _, l := range s.mapped {
-		sql += " + (" + l.count(l.stamped()) + ")"
+		counts = append(counts, l.count(l.stamped()))
 	}
-	err = s.tx.QueryRow(s.ctx, sql).Scan(&n)
+	err = s.tx.QueryRow(s.ctx, "SELECT ("+strings.Join(counts, ") + (")+")").Scan(&n)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.held, c.mu.heldErr, c.mu.heldAt = n, err, time.Now()

@@ -61,7 +61,7 @@ func objectOf(columns []layoutColumn, depth int) string {
 func (c *layoutColumn) jsonTerm() string {
 	column := "t." + quote(c.name)
 	tagged := func(tag, term string) string {
-		return fmt.Sprintf(`(SELECT to_jsonb(v.*) FROM (SELECT %s AS "%s") v WHERE %s IS NOT NULL)`, term, tag, column)
+		return fmt.Sprintf(`(SELECT to_jsonb(v.*) FROM (SELECT %s AS %s) v WHERE %s IS NOT NULL)`, term, quote(tag), column)
 	}
 	switch c.typ.name {
 	case "bytea":

@@ -98,7 +98,7 @@ func Atomicity(requests []Request) AtomicityVerdict {
 	if a.v.OK() {
 		a.checkCycles()
 	}
-	a.v.Complaints = append(a.said, a.lists.said[:min(len(a.lists.said), maxComplaints-len(a.said))]...)
+	a.v.Complaints = slices.Concat(a.said, a.lists.said[:min(len(a.lists.said), maxComplaints-len(a.said))])
 	return a.v
 }
 

@@ -24,11 +24,11 @@ import (
 // its calls are requeued too.
 
 const (
-	// maxBatchCalls and MaxBatchBytes limit the calls of a batch and the size of their commands.
-	// batchTime limits how long its handlers run before it is proposed. Higher limits would not raise
-	// the throughput, only the latency of the first call.
-	maxBatchCalls = 1024
+	// MaxBatchBytes limits the size of a batch's commands, maxBatchCalls the number of its calls, and
+	// batchTime how long its handlers run before it is proposed. Higher limits would not raise the
+	// throughput, only the latency of the first call.
 	MaxBatchBytes = 1 << 20
+	maxBatchCalls = 1024
 	batchTime     = 5 * time.Millisecond
 	// LongBatch is the number of calls from which the next batch is pipelined behind this one, even
 	// if the queue is empty for now. Shorter batches gain more from sharing one raft round trip.
