@@ -11,17 +11,17 @@ import (
 
 // Kinds of requests. The numbers are part of the protocol: never reused.
 const (
-	callGreet  uint8 = 1
-	callPiece  uint8 = 2 // the beginning of a request that is too large for one frame
-	callFence  uint8 = 3
-	callApply  uint8 = 4
-	callBegin  uint8 = 5 // a resync, which the answer gives a number
-	callWrite  uint8 = 6
-	callFinish uint8 = 7
-	callAbort  uint8 = 8
-	callList   uint8 = 9 // a stream of letters
-	callReplay uint8 = 10
-	callDrop   uint8 = 11
+	callHandshake uint8 = 1
+	callPiece     uint8 = 2 // the beginning of a request that is too large for one frame
+	callFence     uint8 = 3
+	callApply     uint8 = 4
+	callBegin     uint8 = 5 // a resync, which the answer gives a number
+	callWrite     uint8 = 6
+	callFinish    uint8 = 7
+	callAbort     uint8 = 8
+	callList      uint8 = 9 // a stream of letters
+	callReplay    uint8 = 10
+	callDrop      uint8 = 11
 )
 
 const (

@@ -18,7 +18,7 @@ func (s *Sink) List(ctx context.Context, after datapump.LetterID, limit int) ([]
 	}
 	items, err := conn.Stream(ctx, callList, binary.AppendUvarint(appendLetterID(nil, after), uint64(max(limit, 0))))
 	if err != nil {
-		return nil, s.outcome(err)
+		return nil, s.classifyError(err)
 	}
 	defer func() { _ = items.Close() }() // it has ended, or nobody wants the rest
 	var letters []datapump.Letter
@@ -28,7 +28,7 @@ func (s *Sink) List(ctx context.Context, after datapump.LetterID, limit int) ([]
 			return letters, nil
 		}
 		if err != nil {
-			return nil, s.outcome(err)
+			return nil, s.classifyError(err)
 		}
 		l, err := parseItem(item)
 		if err != nil {
@@ -53,7 +53,7 @@ func (s *Sink) settle(ctx context.Context, kind uint8, id datapump.LetterID) err
 	if err != nil {
 		return err
 	}
-	_, err = s.ask(ctx, conn, kind, appendLetterID(nil, id))
+	_, err = s.roundTrip(ctx, conn, kind, appendLetterID(nil, id))
 	return err
 }
 

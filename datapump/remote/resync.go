@@ -35,7 +35,7 @@ func (r *resync) call(ctx context.Context, kind uint8, body wire.Body) error {
 
 // Write implements datapump.Resync.
 func (r *resync) Write(ctx context.Context, def *space.Definition, entries []space.Entry) error {
-	if r.s.early.Load() && len(def.Extra) > 0 {
+	if r.s.legacy.Load() && len(def.Extra) > 0 {
 		bare := *def
 		bare.Extra = nil
 		def = &bare
@@ -45,8 +45,8 @@ func (r *resync) Write(ctx context.Context, def *space.Definition, entries []spa
 
 // Finish implements datapump.Resync.
 func (r *resync) Finish(ctx context.Context, dead []datapump.DeadLetter) error {
-	if r.s.early.Load() {
-		dead = earlyLetters(dead)
+	if r.s.legacy.Load() {
+		dead = legacyLetters(dead)
 	}
 	return r.call(ctx, callFinish, func(dst []byte) []byte { return appendLetters(dst, dead) })
 }

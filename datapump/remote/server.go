@@ -19,7 +19,7 @@ const (
 	// at a time, people list and settle dead letters beside it.
 	maxCalls = 64
 	// idleTimeout ends connections whose other end has vanished; living ones ping.
-	idleTimeout = 4 * silentTime
+	idleTimeout = 4 * pingTimeout
 )
 
 // FullSink is a sink with everything that a sink may have.
@@ -78,34 +78,34 @@ func (s *Server) serve(nc net.Conn) {
 	x := &session{server: s, nc: nc, ended: make(chan struct{}), resyncs: map[uint64]datapump.Resync{}}
 	defer close(x.ended)
 	wire.NewServer(wire.ServerConfig{Handle: x.call, Stream: x.stream, MaxConcurrent: maxCalls, IdleTimeout: idleTimeout}).Serve(nc)
-	x.abandon()
-	s.leave(x)
+	x.abortResyncs()
+	s.unregister(x)
 }
 
-// enter makes x the session of its member. The one before is ended; enter returns
+// register makes x the session of its member. The one before is ended; enter returns
 // when nothing that it was asked for is under way any more.
-func (s *Server) enter(ctx context.Context, x *session) error {
+func (s *Server) register(ctx context.Context, x *session) error {
 	s.mu.Lock()
-	x.before = s.members[x.from.Member]
+	x.previous = s.members[x.from.Member]
 	s.members[x.from.Member] = x
 	s.mu.Unlock()
-	if x.before == nil {
+	if x.previous == nil {
 		return nil
 	}
-	x.before.nc.Close()
+	x.previous.nc.Close()
 	select {
-	case <-x.before.ended:
+	case <-x.previous.ended:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
-// leave forgets a session, after the one before it has ended: whoever waits for this
+// unregister forgets a session, after the one before it has ended: whoever waits for this
 // one waits for both.
-func (s *Server) leave(x *session) {
-	if x.before != nil {
-		<-x.before.ended
+func (s *Server) unregister(x *session) {
+	if x.previous != nil {
+		<-x.previous.ended
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -17,20 +17,20 @@ import (
 // partition.
 const maxResyncs = space.MaxPartitions
 
-var errStranger = errors.New("remote: a connection begins with one greeting")
+var errBadHandshake = errors.New("remote: a connection begins with one greeting")
 
 // session is one connection as its server sees it.
 type session struct {
-	server *Server
-	nc     net.Conn
-	before *session      // of the same member; set by the greeting
-	ended  chan struct{} // closed when nothing it was asked for is under way
+	server   *Server
+	nc       net.Conn
+	previous *session      // of the same member; set by the greeting
+	ended    chan struct{} // closed when nothing it was asked for is under way
 
-	mu      sync.Mutex
-	greeted bool
-	from    Greeting
-	sink    FullSink // what it feeds; set by the greeting
-	pieces  []byte   // of the request that is on its way
+	mu            sync.Mutex
+	handshakeDone bool
+	from          Greeting
+	sink          FullSink // what it feeds; set by the greeting
+	pieces        []byte   // of the request that is on its way
 	// resyncs are those under way, but for the one that is being worked on.
 	resyncs map[uint64]datapump.Resync
 	last    uint64 // the number of the latest resync
@@ -38,10 +38,10 @@ type session struct {
 
 // call answers one request.
 func (x *session) call(ctx context.Context, kind uint8, body []byte) ([]byte, error) {
-	if kind == callGreet {
-		return nil, x.greet(ctx, body)
+	if kind == callHandshake {
+		return nil, x.handshake(ctx, body)
 	}
-	body, err := x.whole(kind, body)
+	body, err := x.reassemble(kind, body)
 	if err != nil || kind == callPiece {
 		return nil, err
 	}
@@ -52,8 +52,8 @@ func (x *session) call(ctx context.Context, kind uint8, body []byte) ([]byte, er
 	return reply, nil
 }
 
-// greet admits whoever opens the connection, or says why not.
-func (x *session) greet(ctx context.Context, body []byte) error {
+// handshake admits whoever opens the connection, or says why not.
+func (x *session) handshake(ctx context.Context, body []byte) error {
 	from, err := parseGreeting(body)
 	if err != nil {
 		return toWire(err)
@@ -72,26 +72,26 @@ func (x *session) greet(ctx context.Context, body []byte) error {
 	}
 	x.mu.Unlock()
 	if twice {
-		return errStranger
+		return errBadHandshake
 	}
-	if err := x.server.enter(ctx, x); err != nil {
+	if err := x.server.register(ctx, x); err != nil {
 		return err
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.greeted = true
+	x.handshakeDone = true
 	x.server.cfg.Logger.Info("remote: a member feeds", "member", from.Member, "sink", from.Sink, "from", x.nc.RemoteAddr().String())
 	return nil
 }
 
-// whole adds body to the pieces before it. It returns a request when it has all of
+// reassemble adds body to the pieces before it. It returns a request when it has all of
 // it, and fails before the greeting.
-func (x *session) whole(kind uint8, body []byte) ([]byte, error) {
+func (x *session) reassemble(kind uint8, body []byte) ([]byte, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	switch {
-	case !x.greeted:
-		return nil, errStranger
+	case !x.handshakeDone:
+		return nil, errBadHandshake
 	case kind == callReplay, kind == callDrop:
 		return body, nil // they come between the pieces of others
 	case len(x.pieces)+len(body) > x.server.cfg.RequestBytes:
@@ -131,7 +131,7 @@ func (x *session) do(ctx context.Context, kind uint8, body []byte) ([]byte, erro
 	case callBegin:
 		return x.begin(ctx, p)
 	case callWrite, callFinish, callAbort:
-		return nil, x.goOn(ctx, kind, p)
+		return nil, x.continueResync(ctx, kind, p)
 	case callReplay, callDrop:
 		id := parseLetterID(p)
 		if err := p.End(); err != nil {
@@ -148,13 +148,13 @@ func (x *session) do(ctx context.Context, kind uint8, body []byte) ([]byte, erro
 // stream answers a request with the letters that it asks for.
 func (x *session) stream(ctx context.Context, kind uint8, body []byte, send func([]byte) error) error {
 	x.mu.Lock()
-	greeted := x.greeted
+	handshakeDone := x.handshakeDone
 	x.mu.Unlock()
 	p := wire.NewParser(body)
 	after, limit := parseLetterID(p), p.Uvarint()
 	switch err := p.End(); {
-	case !greeted:
-		return errStranger
+	case !handshakeDone:
+		return errBadHandshake
 	case err != nil:
 		return err
 	case kind != callList:
@@ -191,9 +191,9 @@ func (x *session) begin(ctx context.Context, p *wire.Parser) ([]byte, error) {
 	return binary.AppendUvarint(nil, id), nil
 }
 
-// goOn does the next step of a resync. One that is over was given up, or has come to
+// continueResync does the next step of a resync. One that is over was given up, or has come to
 // its end: whoever goes on with it is told as if another had come between.
-func (x *session) goOn(ctx context.Context, kind uint8, p *wire.Parser) error {
+func (x *session) continueResync(ctx context.Context, kind uint8, p *wire.Parser) error {
 	id := p.Uvarint()
 	x.mu.Lock()
 	r := x.resyncs[id]
@@ -205,7 +205,7 @@ func (x *session) goOn(ctx context.Context, kind uint8, p *wire.Parser) error {
 		}
 		return fmt.Errorf("%w: this resync is over", datapump.ErrFenced)
 	}
-	over, err := step(ctx, r, kind, p)
+	over, err := resyncStep(ctx, r, kind, p)
 	if !over {
 		x.mu.Lock()
 		x.resyncs[id] = r
@@ -214,9 +214,9 @@ func (x *session) goOn(ctx context.Context, kind uint8, p *wire.Parser) error {
 	return err
 }
 
-// step reports whether a resync is over with it. One that could not be finished is
+// resyncStep reports whether a resync is over with it. One that could not be finished is
 // still to be given up.
-func step(ctx context.Context, r datapump.Resync, kind uint8, p *wire.Parser) (over bool, err error) {
+func resyncStep(ctx context.Context, r datapump.Resync, kind uint8, p *wire.Parser) (over bool, err error) {
 	switch kind {
 	case callWrite:
 		def, entries, err := parseStep(p)
@@ -236,8 +236,8 @@ func step(ctx context.Context, r datapump.Resync, kind uint8, p *wire.Parser) (o
 	return true, nil
 }
 
-// abandon gives up the resyncs that a connection has left under way.
-func (x *session) abandon() {
+// abortResyncs gives up the resyncs that a connection has left under way.
+func (x *session) abortResyncs() {
 	for _, r := range x.resyncs {
 		r.Abort()
 	}

@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	// greetTimeout bounds the opening of a connection. The answer may have to wait
+	// handshakeTimeout bounds the opening of a connection. The answer may have to wait
 	// for a transaction that the last connection has left under way.
-	greetTimeout = 10 * time.Second
-	// silentTime is how long the other end may take to answer a ping before the
+	handshakeTimeout = 10 * time.Second
+	// pingTimeout is how long the other end may take to answer a ping before the
 	// connection is given up: a host that has vanished sends no reset. Pings stand
 	// behind a piece of a request on a slow link.
-	silentTime = 10 * time.Second
+	pingTimeout = 10 * time.Second
 	// abortTimeout bounds the polite end of a resync; after it the connection is
 	// closed, which ends it too.
 	abortTimeout = 5 * time.Second
@@ -49,10 +49,10 @@ type Sink struct {
 
 	feeding sync.Mutex
 	request []byte      // of the call that feeds; guarded by feeding
-	early   atomic.Bool // the writer speaks oldestVersion
+	legacy  atomic.Bool // the writer speaks oldestVersion
 
-	// turn is held, as a token, by whoever looks at conn or dials.
-	turn     chan struct{}
+	// connLock is held, as a token, by whoever looks at conn or dials.
+	connLock chan struct{}
 	conn     *wire.Conn
 	lost     func() // calls OnLost for conn, at most once
 	watchers sync.WaitGroup
@@ -75,7 +75,7 @@ func Open(cfg Config) (*Sink, error) {
 			return nil, err
 		}
 	}
-	s := &Sink{cfg: cfg, turn: make(chan struct{}, 1)}
+	s := &Sink{cfg: cfg, connLock: make(chan struct{}, 1)}
 	s.life, s.end = context.WithCancel(context.Background())
 	return s, nil
 }
@@ -83,8 +83,8 @@ func Open(cfg Config) (*Sink, error) {
 // Close ends the connection, and with it what is under way. It may be called twice.
 func (s *Sink) Close() error {
 	s.end()
-	s.turn <- struct{}{}
-	defer func() { <-s.turn }()
+	s.connLock <- struct{}{}
+	defer func() { <-s.connLock }()
 	if s.conn != nil {
 		_ = s.conn.Close() // the other end sees the end of it, whatever this returns
 	}
@@ -95,25 +95,25 @@ func (s *Sink) Close() error {
 // connect returns a connection that was alive a moment ago and has been greeted.
 func (s *Sink) connect(ctx context.Context) (*wire.Conn, error) {
 	select {
-	case s.turn <- struct{}{}:
+	case s.connLock <- struct{}{}:
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	defer func() { <-s.turn }()
+	defer func() { <-s.connLock }()
 	switch {
 	case s.life.Err() != nil:
 		return nil, ErrClosed
 	case s.conn != nil && s.conn.Err() == nil:
 		return s.conn, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, greetTimeout)
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	defer context.AfterFunc(s.life, cancel)()
 	conn, err := wire.Connect(ctx, s.cfg.Dial, s.cfg.Addr, wire.PurposeSink, 0)
 	if err != nil {
 		return nil, &AwayError{Addr: s.cfg.Addr, Err: err}
 	}
-	if err := s.greet(ctx, conn); err != nil {
+	if err := s.handshake(ctx, conn); err != nil {
 		_ = conn.Close() // nothing was begun on it
 		if refused, ok := errors.AsType[*wire.Error](err); ok {
 			return nil, fmt.Errorf("remote: the writer at %s does not take this sink: %w", s.cfg.Addr, fromWire(refused))
@@ -131,32 +131,32 @@ func (s *Sink) connect(ctx context.Context) (*wire.Conn, error) {
 	})
 	s.conn, s.lost = conn, lost
 	s.watchers.Go(func() {
-		if conn.Watch(s.life, silentTime) != nil {
+		if conn.Watch(s.life, pingTimeout) != nil {
 			lost()
 		}
 	})
 	return conn, nil
 }
 
-// greet introduces the member, in the newest version that the writer takes.
-func (s *Sink) greet(ctx context.Context, conn *wire.Conn) error {
+// handshake introduces the member, in the newest version that the writer takes.
+func (s *Sink) handshake(ctx context.Context, conn *wire.Conn) error {
 	for v := uint64(version); ; v-- {
-		_, err := conn.Call(ctx, callGreet, encodeGreeting(v, &s.cfg.Greeting))
+		_, err := conn.Call(ctx, callHandshake, encodeGreeting(v, &s.cfg.Greeting))
 		if _, refused := errors.AsType[*wire.Error](err); !refused || v == oldestVersion {
-			s.early.Store(v == oldestVersion)
+			s.legacy.Store(v == oldestVersion)
 			return err
 		}
 	}
 }
 
-// ask sends a request over a connection and returns the answer.
-func (s *Sink) ask(ctx context.Context, conn *wire.Conn, kind uint8, body []byte) ([]byte, error) {
+// roundTrip sends a request over a connection and returns the answer.
+func (s *Sink) roundTrip(ctx context.Context, conn *wire.Conn, kind uint8, body []byte) ([]byte, error) {
 	reply, err := conn.Call(ctx, kind, body)
-	return reply, s.outcome(err)
+	return reply, s.classifyError(err)
 }
 
-// outcome classes an error by what is known.
-func (s *Sink) outcome(err error) error {
+// classifyError classes an error by what is known.
+func (s *Sink) classifyError(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -184,11 +184,11 @@ func (s *Sink) feed(ctx context.Context, conn *wire.Conn, kind uint8, body wire.
 	var err error
 	rest := s.request
 	for len(rest) > pieceBytes && err == nil {
-		_, err = s.ask(ctx, conn, callPiece, rest[:pieceBytes])
+		_, err = s.roundTrip(ctx, conn, callPiece, rest[:pieceBytes])
 		rest = rest[pieceBytes:]
 	}
 	if err == nil {
-		reply, err = s.ask(ctx, conn, kind, rest)
+		reply, err = s.roundTrip(ctx, conn, kind, rest)
 	}
 	if cap(s.request) > keepBytes {
 		s.request = nil
@@ -216,14 +216,14 @@ func (s *Sink) VerifyWatermarks(ctx context.Context, _ []datapump.Watermark) err
 	if err != nil {
 		return err
 	}
-	return s.outcome(conn.Ping(ctx))
+	return s.classifyError(conn.Ping(ctx))
 }
 
 // Apply implements datapump.Sink.
 func (s *Sink) Apply(ctx context.Context, b *datapump.Batch) error {
 	reply, _, err := s.feed(ctx, nil, callApply, func(dst []byte) []byte {
-		if s.early.Load() {
-			return appendBatch(dst, earlyBatch(b))
+		if s.legacy.Load() {
+			return appendBatch(dst, legacyBatch(b))
 		}
 		return appendBatch(dst, b)
 	})

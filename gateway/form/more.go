@@ -7,14 +7,14 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// morePatience is how long an answer that is complete waits to be told whether there is more.
-const morePatience = 2 * time.Second
+// moreTimeout is how long an answer that is complete waits to be told whether there is more.
+const moreTimeout = 2 * time.Second
 
 // More reports whether entries of a space pass a filter after a take, claim or change by
 // it, other than those that it has changed. It blocks for a query, at most two seconds, and
 // is true if that fails: the caller is to ask again.
 func More(ctx context.Context, g *grid.Grid, spaceName string, f grid.Filter, allowScan bool, changed []grid.Entry) bool {
-	ctx, cancel := context.WithTimeout(ctx, morePatience)
+	ctx, cancel := context.WithTimeout(ctx, moreTimeout)
 	defer cancel()
 	known := make(map[string]bool, len(changed))
 	for i := range changed {

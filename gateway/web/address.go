@@ -10,7 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/gateway/console"
 )
 
-// place is what the beginning of an address leads to. The door tells its addresses
+// routeNode is what the beginning of an address leads to. The door tells its addresses
 // apart itself, because http.ServeMux sends a client that says .. or // elsewhere:
 // repeated there, a DELETE of the entry .. drops its space.
 //
@@ -18,23 +18,23 @@ import (
 // are compared by parts, each decoded by itself, so that an encoded slash is a part
 // of a name. A name is never empty: an address from which a client has removed .. ends
 // in a slash, and means nothing.
-type place struct {
-	words  map[string]*place
-	chosen *place // what follows the part that the client chooses
-	name   string // of that part
-	whole  bool   // that part is all the rest, slashes included
+type routeNode struct {
+	literals map[string]*routeNode
+	param    *routeNode // what follows the part that the client chooses
+	name     string     // of that part
+	catchAll bool       // that part is all the rest, slashes included
 
 	pattern string           // as the routes have it
 	methods map[string]route // nil where nothing is served
 	allow   string
 }
 
-// wholeNames are the parts at the end of an address that may have slashes in them.
-var wholeNames = []string{"key", "handler"}
+// catchAllParams are the parts at the end of an address that may have slashes in them.
+var catchAllParams = []string{"key", "handler"}
 
-// newPlaces returns the root of the places that routes name.
-func newPlaces(routes []route) *place {
-	root := &place{}
+// newRouteTree returns the root of the places that routes name.
+func newRouteTree(routes []route) *routeNode {
+	root := &routeNode{}
 	for _, rt := range routes {
 		at := root
 		for part := range strings.SplitSeq(rt.path[1:], "/") {
@@ -50,33 +50,33 @@ func newPlaces(routes []route) *place {
 }
 
 // add returns the place after a part of a route's path.
-func (p *place) add(part string) *place {
+func (p *routeNode) add(part string) *routeNode {
 	if name, ok := strings.CutPrefix(part, "{"); ok {
-		if p.chosen == nil {
-			p.chosen, p.name = &place{}, strings.TrimSuffix(name, "}")
-			p.whole = slices.Contains(wholeNames, p.name)
+		if p.param == nil {
+			p.param, p.name = &routeNode{}, strings.TrimSuffix(name, "}")
+			p.catchAll = slices.Contains(catchAllParams, p.name)
 		}
-		return p.chosen
+		return p.param
 	}
-	if p.words[part] == nil {
-		if p.words == nil {
-			p.words = map[string]*place{}
+	if p.literals[part] == nil {
+		if p.literals == nil {
+			p.literals = map[string]*routeNode{}
 		}
-		p.words[part] = &place{}
+		p.literals[part] = &routeNode{}
 	}
-	return p.words[part]
+	return p.literals[part]
 }
 
 // find returns the place that a request is for, nil if there is none, and notes in the
 // request what the client has chosen.
-func (p *place) find(r *http.Request) *place {
+func (p *routeNode) find(r *http.Request) *routeNode {
 	rest := r.URL.EscapedPath()
 	for rest != "" {
 		if rest[0] != '/' {
 			return nil
 		}
 		part, after := rest[1:], ""
-		if i := strings.IndexByte(part, '/'); i >= 0 && !p.whole {
+		if i := strings.IndexByte(part, '/'); i >= 0 && !p.catchAll {
 			part, after = part[:i], part[i:]
 		}
 		rest = after
@@ -84,12 +84,12 @@ func (p *place) find(r *http.Request) *place {
 		switch {
 		case err != nil:
 			return nil
-		case p.chosen != nil && part != "":
+		case p.param != nil && part != "":
 			r.SetPathValue(p.name, part)
-			p = p.chosen
-		case p.words[part] != nil:
-			p = p.words[part]
-		case p.words != nil && part == "" && rest != "":
+			p = p.param
+		case p.literals[part] != nil:
+			p = p.literals[part]
+		case p.literals != nil && part == "" && rest != "":
 			// No word is empty: a base address that ends in a slash was put before a
 			// path that begins with one.
 		default:
@@ -102,8 +102,8 @@ func (p *place) find(r *http.Request) *place {
 	return p
 }
 
-// nowhere is the problem of an address under which nothing is served.
-func nowhere(r *http.Request) *Problem {
+// noRouteProblem is the problem of an address under which nothing is served.
+func noRouteProblem(r *http.Request) *Problem {
 	p := problem(codeNoRoute, "nothing is served under "+r.URL.Path)
 	if strings.HasPrefix(r.URL.Path, "/v1/spaces/") && strings.HasSuffix(r.URL.Path, "/") {
 		p.Hint = "Many clients remove . and .. from an address: name such a key as /v1/spaces/SPACE/entries?key=.."
@@ -111,10 +111,10 @@ func nowhere(r *http.Request) *Problem {
 	return p
 }
 
-// elsewhere serves what is no place of this package: the console, or a fallback. That gets clean
+// fallbackHandler serves what is no place of this package: the console, or a fallback. That gets clean
 // paths, as from any http.ServeMux, which sends clients there; but none to or from the API.
-func elsewhere(fallback http.Handler) http.Handler {
-	nothing := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { nowhere(r).write(w) })
+func fallbackHandler(fallback http.Handler) http.Handler {
+	nothing := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { noRouteProblem(r).write(w) })
 	if fallback == nil {
 		return console.Handler(nothing)
 	}

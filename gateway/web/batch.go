@@ -110,8 +110,8 @@ func keyedFields(def *space.Definition, text []byte) (key, value []byte, err err
 	return declared.Route(def, key, value), value, nil
 }
 
-// written is what became of one entry of a batch.
-type written struct {
+// writeResult is what became of one entry of a batch.
+type writeResult struct {
 	Key     json.RawMessage `json:"key,omitempty"`
 	Version grid.Version    `json:"version,omitempty"`
 	Error   *Problem        `json:"error,omitempty"`
@@ -130,7 +130,7 @@ func (s *Server) writeOne(w http.ResponseWriter, r *http.Request, op space.Op) e
 	h := w.Header()
 	h.Set("ETag", etag(res.Version))
 	h.Set("Location", entryAddress(r.PathValue("space"), op.Key))
-	return writeJSON(w, http.StatusCreated, written{Key: appendKey(nil, op.Key), Version: res.Version})
+	return writeJSON(w, http.StatusCreated, writeResult{Key: appendKey(nil, op.Key), Version: res.Version})
 }
 
 // writeMany answers with what became of each entry, in their order; the status
@@ -151,19 +151,19 @@ func (s *Server) writeMany(w http.ResponseWriter, r *http.Request, def *space.De
 		return err
 	}
 	answer := struct {
-		Written int       `json:"written"`
-		Failed  int       `json:"failed"`
-		Results []written `json:"results"`
-	}{Results: make([]written, len(texts))}
+		Written int           `json:"written"`
+		Failed  int           `json:"failed"`
+		Results []writeResult `json:"results"`
+	}{Results: make([]writeResult, len(texts))}
 	for i := range texts {
 		res, err := b.Result(i)
 		if err != nil {
 			answer.Failed++
-			answer.Results[i] = written{Key: keys[i], Error: problemOf(err)}
+			answer.Results[i] = writeResult{Key: keys[i], Error: problemOf(err)}
 			continue
 		}
 		answer.Written++
-		answer.Results[i] = written{Key: keys[i], Version: res.Version}
+		answer.Results[i] = writeResult{Key: keys[i], Version: res.Version}
 	}
 	status := http.StatusOK
 	if answer.Failed > 0 {

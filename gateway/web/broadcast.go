@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// roundsInQueue is how many rounds of a broadcast fit into the queue of a subscription.
-	roundsInQueue = 16
-	// breathEach is how long a broadcast waits after a round, for each listener, while most of them
+	// batchesPerQueue is how many rounds of a broadcast fit into the queue of a subscription.
+	batchesPerQueue = 16
+	// throttlePerListener is how long a broadcast waits after a round, for each listener, while most of them
 	// are behind: about what it takes to write a round to one.
-	breathEach = 50 * time.Microsecond
+	throttlePerListener = 50 * time.Microsecond
 )
 
 // broadcast is one watch for all subscriptions to a topic that keep up. It reads and encodes
@@ -45,8 +45,8 @@ type broadcast struct {
 	}
 }
 
-// round is what all listeners get at a time: whole commands, and the cursor behind them.
-type round struct {
+// broadcastBatch is what all listeners get at a time: whole commands, and the cursor behind them.
+type broadcastBatch struct {
 	first  uint64 // number of the first item
 	items  []item
 	bytes  int
@@ -57,7 +57,7 @@ type round struct {
 func startBroadcast(ctx context.Context, t topic, limits *SocketLimits, watch func(context.Context) (*grid.Watcher, error)) *broadcast {
 	b := &broadcast{topic: t, limits: limits, done: make(chan struct{}), more: make(chan struct{}, 1), room: make(chan struct{}, 1)}
 	b.mu.listeners = map[*subscription]struct{}{}
-	b.mu.next = queue{maxEvents: limits.QueueEvents / roundsInQueue, maxBytes: limits.QueueBytes / roundsInQueue}
+	b.mu.next = queue{maxEvents: limits.QueueEvents / batchesPerQueue, maxBytes: limits.QueueBytes / batchesPerQueue}
 	ctx, b.stop = context.WithCancel(ctx)
 	go func() {
 		defer close(b.done)
@@ -72,12 +72,12 @@ func startBroadcast(ctx context.Context, t topic, limits *SocketLimits, watch fu
 			b.send(ctx)
 		}
 		wg.Wait()
-		b.dismiss()
+		b.detachAll()
 	}()
 	return b
 }
 
-func (b *broadcast) over() bool {
+func (b *broadcast) finished() bool {
 	select {
 	case <-b.done:
 		return true
@@ -96,7 +96,7 @@ func (b *broadcast) collect(ctx context.Context, w *grid.Watcher) {
 		case err != nil, e.Kind == grid.Reset:
 			return
 		case e.Kind == grid.Mark, e.Kind == grid.SnapshotEnd:
-			b.pass(&e)
+			b.noteProgress(&e)
 			continue
 		}
 		body, err := appendEvent(nil, &e, b.topic.before)
@@ -121,11 +121,11 @@ func (b *broadcast) add(it item, of *grid.Event) bool {
 	next := &b.mu.next
 	if !next.fits(&it) {
 		next.since = time.Time{}
-		poke(b.more)
+		notify(b.more)
 		return false
 	}
 	if next.sealed == 0 {
-		poke(b.more)
+		notify(b.more)
 	}
 	if next.push(it, time.Now()); !it.more {
 		b.mu.watcher.Settle(of)
@@ -133,13 +133,13 @@ func (b *broadcast) add(it item, of *grid.Event) bool {
 	return true
 }
 
-// pass notes that the watch has moved on without an event.
-func (b *broadcast) pass(of *grid.Event) {
+// noteProgress notes that the watch has moved on without an event.
+func (b *broadcast) noteProgress(of *grid.Event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.mu.watcher.Settle(of); b.mu.passed.IsZero() {
 		b.mu.passed = time.Now()
-		poke(b.more)
+		notify(b.more)
 	}
 }
 
@@ -179,30 +179,30 @@ func (b *broadcast) send(ctx context.Context) {
 	r, listeners := b.take()
 	behind := 0
 	for _, s := range listeners {
-		if s.hear(b, &r) {
+		if s.deliver(b, &r) {
 			behind++
 		}
 	}
 	if 2*behind > len(listeners) {
-		backoff.Pause(ctx, time.Duration(len(listeners))*breathEach)
+		backoff.Pause(ctx, time.Duration(len(listeners))*throttlePerListener)
 	}
 }
 
 // take cuts the next round, and returns whom it is for.
-func (b *broadcast) take() (round, []*subscription) {
+func (b *broadcast) take() (broadcastBatch, []*subscription) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	next := &b.mu.next
-	r := round{first: b.mu.first, items: slices.Clone(next.items[:next.sealed]), bytes: next.bytes, since: next.since, cursor: []byte(b.mu.watcher.Settled())}
+	r := broadcastBatch{first: b.mu.first, items: slices.Clone(next.items[:next.sealed]), bytes: next.bytes, since: next.since, cursor: []byte(b.mu.watcher.Settled())}
 	next.remove(len(r.items), time.Now())
 	r.bytes -= next.bytes
 	b.mu.first, b.mu.passed = r.first+uint64(len(r.items)), time.Time{}
-	poke(b.room)
+	notify(b.room)
 	return r, slices.Collect(maps.Keys(b.mu.listeners))
 }
 
-// dismiss leaves all listeners behind.
-func (b *broadcast) dismiss() {
+// detachAll leaves all listeners behind.
+func (b *broadcast) detachAll() {
 	b.mu.Lock()
 	listeners := slices.Collect(maps.Keys(b.mu.listeners))
 	b.mu.watcher = nil
@@ -216,17 +216,17 @@ func (b *broadcast) dismiss() {
 
 // join lets a subscription listen if its watcher is abreast, and returns its part. The caller
 // holds the socket's mu.
-func (b *broadcast) join(s *subscription) (_ listening, ok bool) {
+func (b *broadcast) join(s *subscription) (_ listenerState, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.mu.watcher == nil || !s.watcher.Abreast(b.mu.watcher) {
-		return listening{}, false
+		return listenerState{}, false
 	}
 	b.mu.listeners[s] = struct{}{}
 	if at := s.watcher.Settled(); string(at) != string(b.mu.joinedAt) {
 		b.mu.joinedAt = []byte(at)
 	}
-	return listening{to: b, next: b.mu.first + uint64(b.mu.next.sealed), at: b.mu.joinedAt}, true
+	return listenerState{to: b, next: b.mu.first + uint64(b.mu.next.sealed), at: b.mu.joinedAt}, true
 }
 
 func (b *broadcast) leave(s *subscription) {

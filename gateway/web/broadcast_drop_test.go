@@ -11,18 +11,18 @@ import (
 
 // Subscriptions that share a watch are each told when their space is dropped.
 func TestListenersHearOfADrop(t *testing.T) {
-	h := openHall(t, openGrid(t), SocketLimits{Batch: time.Millisecond, CursorEvery: time.Millisecond})
+	h := newBroadcastFixture(t, openGrid(t), SocketLimits{Batch: time.Millisecond, CursorEvery: time.Millisecond})
 	def, err := h.g.CreateSpace(t.Context(), space.Definition{Name: "w"})
 	accesstest.Must(t, err)
-	var guests []*guest
-	for range crowd {
+	var guests []*testSubscriber
+	for range minBroadcastSubscribers {
 		x := h.enter("", `"credit":100000,"space":"w"`) // the last name counts
 		for x.read().T != "snapshot_end" {
 			continue
 		}
 		guests = append(guests, x)
 	}
-	for i := 0; h.listeners() != crowd; i++ {
+	for i := 0; h.listeners() != minBroadcastSubscribers; i++ {
 		key, err := grid.Key(i)
 		accesstest.Must(t, err)
 		b := h.g.NewBatch()

@@ -19,8 +19,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access/accesstest"
 )
 
-// hall is a door with subscribers, and what has been written for them.
-type hall struct {
+// broadcastFixture is a door with subscribers, and what has been written for them.
+type broadcastFixture struct {
 	*testing.T
 	g      *grid.Grid
 	server *Server
@@ -29,7 +29,7 @@ type hall struct {
 	rounds int
 }
 
-func openHall(t *testing.T, g *grid.Grid, limits SocketLimits) *hall {
+func newBroadcastFixture(t *testing.T, g *grid.Grid, limits SocketLimits) *broadcastFixture {
 	server, err := New(Config{Grid: g, Self: g.Node().Name(), Logger: slog.New(slog.DiscardHandler), Limits: Limits{Sockets: limits}})
 	accesstest.Must(t, err)
 	front := httptest.NewServer(server)
@@ -39,7 +39,7 @@ func openHall(t *testing.T, g *grid.Grid, limits SocketLimits) *hall {
 	})
 	other, err := g.CreateSpace(t.Context(), space.Definition{Name: "other"})
 	accesstest.Must(t, err)
-	return &hall{T: t, g: g, server: server, url: "ws" + front.URL[4:] + "/v1/ws", other: other.ID}
+	return &broadcastFixture{T: t, g: g, server: server, url: "ws" + front.URL[4:] + "/v1/ws", other: other.ID}
 }
 
 func openGrid(t *testing.T) *grid.Grid {
@@ -50,7 +50,7 @@ func openGrid(t *testing.T) *grid.Grid {
 }
 
 // write writes new entries, several to a command, and returns their keys.
-func (h *hall) write(n int) (keys []string) {
+func (h *broadcastFixture) write(n int) (keys []string) {
 	def, err := h.g.Describe(h.Context(), grid.DefaultSpace)
 	accesstest.Must(h, err)
 	h.rounds++
@@ -68,7 +68,7 @@ func (h *hall) write(n int) (keys []string) {
 }
 
 // listeners counts the subscriptions that listen to a broadcast.
-func (h *hall) listeners() (n int) {
+func (h *broadcastFixture) listeners() (n int) {
 	for _, c := range h.server.sockets.all() {
 		c.mu.Lock()
 		for _, s := range c.mu.subs {
@@ -82,7 +82,7 @@ func (h *hall) listeners() (n int) {
 }
 
 // writeUntil writes, and lets guests read all of it, until so many subscriptions listen.
-func (h *hall) writeUntil(listeners int, guests ...*guest) (keys []string) {
+func (h *broadcastFixture) writeUntil(listeners int, guests ...*testSubscriber) (keys []string) {
 	for end := time.Now().Add(time.Minute); h.listeners() != listeners; {
 		if time.Now().After(end) {
 			h.Fatalf("%d subscriptions listen, want %d", h.listeners(), listeners)
@@ -96,9 +96,9 @@ func (h *hall) writeUntil(listeners int, guests ...*guest) (keys []string) {
 	return keys
 }
 
-// guest is a subscriber who notes each key, which may come only once.
-type guest struct {
-	h      *hall
+// testSubscriber is a subscriber who notes each key, which may come only once.
+type testSubscriber struct {
+	h      *broadcastFixture
 	ws     *websocket.Conn
 	wants  string // prefix of the keys
 	keys   map[string]bool
@@ -107,36 +107,36 @@ type guest struct {
 	before map[string]bool // keys when that came
 }
 
-type guestMessage struct {
-	T       string       `json:"t"`
-	Cursor  string       `json:"cursor"`
-	Code    string       `json:"code"`
-	Entries []guestEvent `json:"entries"`
-	Events  []guestEvent `json:"events"`
+type subscriberMessage struct {
+	T       string            `json:"t"`
+	Cursor  string            `json:"cursor"`
+	Code    string            `json:"code"`
+	Entries []subscriberEvent `json:"entries"`
+	Events  []subscriberEvent `json:"events"`
 }
 
-type guestEvent struct {
+type subscriberEvent struct {
 	Key       string `json:"key"`
 	Partition int    `json:"partition"`
 	Seq       int    `json:"seq"`
 }
 
-func (h *hall) enter(token, watch string) *guest {
+func (h *broadcastFixture) enter(token, watch string) *testSubscriber {
 	ws, resp, err := (&websocket.Dialer{Subprotocols: []string{subprotocol}}).DialContext(h.Context(), h.url, nil)
 	accesstest.Must(h, err)
 	resp.Body.Close()
 	h.Cleanup(func() { ws.Close() })
-	x := &guest{h: h, ws: ws, keys: map[string]bool{}, seqs: map[int]int{}}
+	x := &testSubscriber{h: h, ws: ws, keys: map[string]bool{}, seqs: map[int]int{}}
 	x.sendf(`{"t":"hello","token":%q}`, token)
 	x.sendf(`{"t":"watch","id":1,"space":"default",%s}`, watch)
 	return x
 }
 
-func (x *guest) sendf(format string, args ...any) {
+func (x *testSubscriber) sendf(format string, args ...any) {
 	accesstest.Must(x.h, x.ws.WriteMessage(websocket.TextMessage, fmt.Appendf(nil, format, args...)))
 }
 
-func (x *guest) read() (m guestMessage) {
+func (x *testSubscriber) read() (m subscriberMessage) {
 	x.h.Helper()
 	accesstest.Must(x.h, x.ws.SetReadDeadline(time.Now().Add(time.Minute)))
 	_, b, err := x.ws.ReadMessage()
@@ -161,7 +161,7 @@ func (x *guest) read() (m guestMessage) {
 }
 
 // await reads until those of some keys have come that are for the guest.
-func (x *guest) await(keys []string) {
+func (x *testSubscriber) await(keys []string) {
 	x.h.Helper()
 	for _, key := range keys {
 		for strings.HasPrefix(key, x.wants) && !x.keys[key] {
@@ -175,10 +175,10 @@ func (x *guest) await(keys []string) {
 // Subscribers come while changes do, and go on by the cursors that a broadcast has given them.
 // Each gets every change once.
 func TestBroadcastHasNoGapAndNoRepetition(t *testing.T) {
-	h := openHall(t, openGrid(t), SocketLimits{Batch: time.Millisecond, CursorEvery: time.Millisecond})
+	h := newBroadcastFixture(t, openGrid(t), SocketLimits{Batch: time.Millisecond, CursorEvery: time.Millisecond})
 	draw, all := rand.New(rand.NewPCG(1, 2)), h.write(8)
-	var guests []*guest
-	for range 2 * crowd {
+	var guests []*testSubscriber
+	for range 2 * minBroadcastSubscribers {
 		guests, all = append(guests, h.enter("", `"credit":100000`)), append(all, h.write(1+draw.IntN(12))...)
 	}
 	for range 10 {
@@ -203,33 +203,33 @@ func TestBroadcastHasNoGapAndNoRepetition(t *testing.T) {
 // A listener without credit holds up nobody. It is left behind, misses nothing, and listens again.
 func TestBroadcastLeavesBehindWhoHasNoRoom(t *testing.T) {
 	const credit = 4000
-	h := openHall(t, openGrid(t), SocketLimits{QueueEvents: 256, Slow: time.Hour, Batch: time.Millisecond})
+	h := newBroadcastFixture(t, openGrid(t), SocketLimits{QueueEvents: 256, Slow: time.Hour, Batch: time.Millisecond})
 	slow := h.enter("", fmt.Sprintf(`"credit":%d`, credit))
-	var guests []*guest
-	for range crowd {
+	var guests []*testSubscriber
+	for range minBroadcastSubscribers {
 		guests = append(guests, h.enter("", `"credit":100000`))
 	}
-	all := h.writeUntil(crowd+1, guests...)
+	all := h.writeUntil(minBroadcastSubscribers+1, guests...)
 	for len(all) < credit+1000 {
 		all = append(all, h.write(64)...)
 		for _, x := range guests {
 			x.await(all[len(all)-64:])
 		}
 	}
-	all = append(all, h.writeUntil(crowd, guests...)...)
+	all = append(all, h.writeUntil(minBroadcastSubscribers, guests...)...)
 	slow.sendf(`{"t":"credit","id":1,"n":100000}`)
 	slow.await(all)
-	h.writeUntil(crowd+1, append(guests, slow)...)
+	h.writeUntil(minBroadcastSubscribers+1, append(guests, slow)...)
 }
 
 // Only those share a broadcast who have one filter and one user, and a right that is taken away
 // ends it.
 func TestBroadcastsKeepFiltersAndRightsApart(t *testing.T) {
 	g, _ := accesstest.Open(t, grid.Config{})
-	h := openHall(t, g, SocketLimits{Batch: time.Millisecond})
+	h := newBroadcastFixture(t, g, SocketLimits{Batch: time.Millisecond})
 	ann, bob := accesstest.Add(t, g, "ann", "read:default"), accesstest.Add(t, g, "bob", "read:default:mine:*")
-	var guests []*guest
-	for range crowd {
+	var guests []*testSubscriber
+	for range minBroadcastSubscribers {
 		filtered, limited := h.enter(ann, `"where":"n = ?","args":[1],"credit":100000`), h.enter(bob, `"credit":100000`)
 		filtered.wants, limited.wants = "theirs", "mine"
 		guests = append(guests, h.enter(ann, `"credit":100000`), filtered, limited)

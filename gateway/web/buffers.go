@@ -18,10 +18,10 @@ var (
 	buffers = sync.Pool{New: func() any { return new([]byte) }}
 )
 
-// borrow returns an empty buffer, which is the caller's until giveBack.
-func borrow() *[]byte { return buffers.Get().(*[]byte) }
+// getBuffer returns an empty buffer, which is the caller's until putBuffer.
+func getBuffer() *[]byte { return buffers.Get().(*[]byte) }
 
-func giveBack(b *[]byte) {
+func putBuffer(b *[]byte) {
 	if *b = (*b)[:0]; cap(*b) <= keptBytes {
 		buffers.Put(b)
 	}

@@ -39,7 +39,7 @@ func (s *Server) claimEntries(w http.ResponseWriter, r *http.Request) error {
 	if o.Lease, err = claimLease(q.Lease); err != nil {
 		return err
 	}
-	wait, ctx, end, err := s.patience(w, r, q.WaitMS)
+	wait, ctx, end, err := s.waitContext(w, r, q.WaitMS)
 	if err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (s *Server) claimEntries(w http.ResponseWriter, r *http.Request) error {
 	} else {
 		claims, err = s.grid.ClaimMatch(ctx, r.PathValue("space"), f, o)
 	}
-	a := answer{cut: end(err)}
+	a := matchResponse{cut: end(err)}
 	switch {
 	case len(q.Key) > 0 && a.cut != nil:
 		return a.cut
@@ -72,13 +72,13 @@ func (s *Server) claimEntries(w http.ResponseWriter, r *http.Request) error {
 	return a.send(w)
 }
 
-// heldRequest is what the holder of a claim says.
-type heldRequest struct {
+// claimHolderRequest is what the holder of a claim says.
+type claimHolderRequest struct {
 	Key   json.RawMessage `json:"key"`
 	Token string          `json:"token"`
 }
 
-func (q *heldRequest) parse() (key []byte, t grid.Token, err error) {
+func (q *claimHolderRequest) parse() (key []byte, t grid.Token, err error) {
 	if key, err = parseKey(q.Key); err != nil {
 		return nil, t, err
 	}
@@ -108,7 +108,7 @@ func claimLease(text string) (time.Duration, error) {
 }
 
 // settle carries out what the holder of a claim asks for.
-func settle(w http.ResponseWriter, r *http.Request, q any, held *heldRequest, do func(key []byte, t grid.Token) error) error {
+func settle(w http.ResponseWriter, r *http.Request, q any, held *claimHolderRequest, do func(key []byte, t grid.Token) error) error {
 	if err := readJSON(r, q); err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func settle(w http.ResponseWriter, r *http.Request, q any, held *heldRequest, do
 
 // ack removes an entry that was claimed.
 func (s *Server) ack(w http.ResponseWriter, r *http.Request) error {
-	var q heldRequest
+	var q claimHolderRequest
 	return settle(w, r, &q, &q, func(key []byte, t grid.Token) error {
 		return s.grid.Ack(r.Context(), r.PathValue("space"), key, t)
 	})
@@ -134,12 +134,12 @@ func (s *Server) ack(w http.ResponseWriter, r *http.Request) error {
 // nack shows an entry that was claimed again, changed if there are mutations.
 func (s *Server) nack(w http.ResponseWriter, r *http.Request) error {
 	var q struct {
-		heldRequest
+		claimHolderRequest
 		DelayMS   int             `json:"delay_ms"`
 		Uncounted bool            `json:"uncounted"`
 		Mutations json.RawMessage `json:"mutations"`
 	}
-	return settle(w, r, &q, &q.heldRequest, func(key []byte, t grid.Token) error {
+	return settle(w, r, &q, &q.claimHolderRequest, func(key []byte, t grid.Token) error {
 		if q.DelayMS < 0 {
 			return invalid("delay_ms is negative", "")
 		}
@@ -159,10 +159,10 @@ func (s *Server) nack(w http.ResponseWriter, r *http.Request) error {
 // extend makes a claim last from now on.
 func (s *Server) extend(w http.ResponseWriter, r *http.Request) error {
 	var q struct {
-		heldRequest
+		claimHolderRequest
 		Lease string `json:"lease"`
 	}
-	return settle(w, r, &q, &q.heldRequest, func(key []byte, t grid.Token) error {
+	return settle(w, r, &q, &q.claimHolderRequest, func(key []byte, t grid.Token) error {
 		lease, err := claimLease(q.Lease)
 		if err != nil {
 			return err

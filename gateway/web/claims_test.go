@@ -125,7 +125,7 @@ func TestWaits(t *testing.T) {
 
 // nobodyWaits returns when no command waits in any partition: the server has
 // noticed whose clients have gone.
-func (d *doorTo) nobodyWaits() {
+func (d *testServer) nobodyWaits() {
 	d.t.Helper()
 	for end := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
 		var partitions []struct {

@@ -27,7 +27,7 @@ func TestConforms(t *testing.T) {
 }
 
 // front is the door as the suite uses it: JSON over real connections.
-type front struct{ d *doorTo }
+type front struct{ d *testServer }
 
 func (f front) Define(ctx context.Context, def space.Definition, deadLetter string) error {
 	body := map[string]any{"name": def.Name, "shape": def.Shape.String(), "scan_limit": def.ScanLimit}

@@ -24,13 +24,13 @@ type feed struct {
 
 	mu struct {
 		sync.Mutex
-		lines []byte
-		taken int  // bytes that next has returned last, and that are being written
-		whole bool // the lines so far end with a whole command
-		told  bool // a cursor was among them
-		full  bool // the next line waits for room
-		over  bool // nothing more is added: there is enough, or err
-		err   error
+		lines      []byte
+		taken      int  // bytes that next has returned last, and that are being written
+		whole      bool // the lines so far end with a whole command
+		cursorSent bool // a cursor was among them
+		full       bool // the next line waits for room
+		over       bool // nothing more is added: there is enough, or err
+		err        error
 		feedEnd
 	}
 
@@ -45,7 +45,7 @@ func newFeed(w *grid.Watcher, limits FeedLimits, req *feedRequest, now time.Time
 		more: make(chan struct{}, 1), room: make(chan struct{}, 1), marked: now,
 	}
 	f.mu.whole, f.mu.feedEnd = true, req.end(now, limits.Quiet)
-	f.mu.told = req.wait != nil || req.Limit > 0 // the end tells it
+	f.mu.cursorSent = req.wait != nil || req.Limit > 0 // the end tells it
 	return f
 }
 
@@ -65,7 +65,7 @@ func (f *feed) fill(ctx context.Context) {
 			f.mu.Lock()
 			f.mu.over, f.mu.err = true, err
 			f.mu.Unlock()
-			poke(f.more)
+			notify(f.more)
 			return
 		}
 	}
@@ -126,10 +126,10 @@ func (f *feed) add(e *grid.Event, line []byte) bool {
 	if e.Kind == grid.Mark {
 		return true
 	}
-	f.mu.told = f.mu.told || e.Kind == grid.SnapshotEnd && len(line) > 0
+	f.mu.cursorSent = f.mu.cursorSent || e.Kind == grid.SnapshotEnd && len(line) > 0
 	f.mu.saw(e.Kind, time.Now())
 	f.mu.over = f.mu.whole && f.mu.enough()
-	poke(f.more)
+	notify(f.more)
 	return !f.mu.over
 }
 
@@ -144,7 +144,7 @@ func (f *feed) next(spare []byte, now time.Time, leaving bool) (lines []byte, ag
 		f.mu.lines, spare = nil, nil // a client that rests holds no memory
 	}
 	lines, f.mu.lines = f.mu.lines, spare[:0]
-	poke(f.room)
+	notify(f.room)
 	if f.mu.full {
 		f.mu.last = now // it was the client that kept us waiting
 	}
@@ -165,7 +165,7 @@ func (f *feed) next(spare []byte, now time.Time, leaving bool) (lines []byte, ag
 	}
 	pause := f.limits.Mark
 	switch {
-	case f.mu.complete && !f.mu.told:
+	case f.mu.complete && !f.mu.cursorSent:
 		pause = 0
 	case f.since >= f.limits.QueueBytes:
 		pause = 0
@@ -179,7 +179,7 @@ func (f *feed) next(spare []byte, now time.Time, leaving bool) (lines []byte, ag
 	if cursor != "" || f.since == 0 {
 		lines = append(lines, feedCursor("mark", cursor, "")...)
 	}
-	f.marked, f.since, f.mu.told = now, 0, f.mu.told || cursor != ""
+	f.marked, f.since, f.mu.cursorSent = now, 0, f.mu.cursorSent || cursor != ""
 	return lines, sooner(again, now.Add(f.limits.Mark)), false, nil
 }
 
@@ -190,8 +190,8 @@ func (f *feed) waiting() int {
 	return len(f.mu.lines) + f.mu.taken
 }
 
-// poke leaves a token, unless there is one.
-func poke(c chan struct{}) {
+// notify leaves a token, unless there is one.
+func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:

@@ -27,7 +27,7 @@ type change struct {
 }
 
 // changes asks for changes and reads the answer to its end.
-func (d *doorTo) changes(query string) (all []change) {
+func (d *testServer) changes(query string) (all []change) {
 	d.t.Helper()
 	r := d.want(200, "GET", "/v1/changes?"+query, "")
 	for line := range strings.Lines(r.body) {
@@ -111,7 +111,7 @@ type stream struct {
 }
 
 // follow opens a stream and returns it with its first line read, which is a cursor.
-func (d *doorTo) follow(query string) (*stream, change) {
+func (d *testServer) follow(query string) (*stream, change) {
 	d.t.Helper()
 	req, err := http.NewRequestWithContext(d.t.Context(), http.MethodGet, "http://"+d.addr+"/v1/changes?"+query, http.NoBody)
 	if err != nil {
@@ -243,7 +243,7 @@ func TestChangesToASlowReader(t *testing.T) {
 
 // inOrder checks that changes follow each other, partition by partition, and those that
 // were seen before. It returns how many there have been.
-func (d *doorTo) inOrder(seen map[int]uint64, more []change) (all uint64) {
+func (d *testServer) inOrder(seen map[int]uint64, more []change) (all uint64) {
 	d.t.Helper()
 	const first = 1 // the change that defined the space
 	for _, c := range more {
@@ -262,7 +262,7 @@ func (d *doorTo) inOrder(seen map[int]uint64, more []change) (all uint64) {
 }
 
 // metric returns the value of a metric, 0 if there is none.
-func (d *doorTo) metric(name string) int {
+func (d *testServer) metric(name string) int {
 	d.t.Helper()
 	for line := range strings.Lines(d.want(200, "GET", "/metrics", "").body) {
 		if text, ok := strings.CutPrefix(line, name+" "); ok {

@@ -61,7 +61,7 @@ func (s *Server) changes(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	out := feedWriter{ResponseWriter: w, rc: http.NewResponseController(w), patience: s.limits.Feeds.Write}
+	out := feedWriter{ResponseWriter: w, rc: http.NewResponseController(w), writeTimeout: s.limits.Feeds.Write}
 	// The body is here. From now on reading only finds out that the client has gone.
 	// A recorder in a test has no deadlines.
 	_ = out.rc.SetReadDeadline(time.Time{})
@@ -155,9 +155,9 @@ func (s *Server) sendFeed(ctx context.Context, f *feed, out *feedWriter) (why st
 // feedWriter sends lines to a client that has some time to accept each part.
 type feedWriter struct {
 	http.ResponseWriter
-	rc       *http.ResponseController
-	patience time.Duration
-	begun    bool
+	rc           *http.ResponseController
+	writeTimeout time.Duration
+	begun        bool
 }
 
 // send returns why the client can have nothing more, or "".
@@ -166,7 +166,7 @@ func (w *feedWriter) send(lines []byte) (lost string) {
 		return ""
 	}
 	w.begun = true
-	_ = w.rc.SetWriteDeadline(time.Now().Add(w.patience))
+	_ = w.rc.SetWriteDeadline(time.Now().Add(w.writeTimeout))
 	_, err := w.Write(lines)
 	if err == nil {
 		err = w.rc.Flush()

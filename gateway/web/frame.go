@@ -31,18 +31,18 @@ const (
 	closeDrain     closeCode = 4503 // the member is about to stop
 )
 
-// breach is a breach of the protocol, which ends the connection.
-type breach struct {
+// closeError is a breach of the protocol, which ends the connection.
+type closeError struct {
 	code   closeCode
 	reason string // at most 123 bytes, the most a close message holds
 }
 
 // Error returns the reason.
-func (b *breach) Error() string { return b.reason }
+func (b *closeError) Error() string { return b.reason }
 
-func breachf(code closeCode, format string, args ...any) *breach {
+func closeErrorf(code closeCode, format string, args ...any) *closeError {
 	const most = 123
-	return &breach{code, shorten(fmt.Sprintf(format, args...), most)}
+	return &closeError{code, shorten(fmt.Sprintf(format, args...), most)}
 }
 
 // shorten cuts a text to at most so many bytes of valid UTF-8.
@@ -81,9 +81,9 @@ const (
 func parseClientFrame(b []byte) (clientFrame, error) {
 	var f clientFrame
 	if err := decodeStrict(b, &f); err != nil {
-		return f, breachf(closeBadFrame, "%v", problemOf(err).Message)
+		return f, closeErrorf(closeBadFrame, "%v", problemOf(err).Message)
 	}
-	bad := func(what string) (clientFrame, error) { return f, breachf(closeBadFrame, "%s: %s", f.T, what) }
+	bad := func(what string) (clientFrame, error) { return f, closeErrorf(closeBadFrame, "%s: %s", f.T, what) }
 	switch f.T {
 	case "hello":
 		f.Client = shorten(f.Client, maxClientName)
@@ -105,7 +105,7 @@ func parseClientFrame(b []byte) (clientFrame, error) {
 		}
 	case "ack", "unwatch":
 	default:
-		return f, breachf(closeBadFrame, "unknown message %q", f.T)
+		return f, closeErrorf(closeBadFrame, "unknown message %q", f.T)
 	}
 	if f.ID == 0 {
 		return bad("id is missing")
@@ -225,7 +225,7 @@ func appendCursor(dst, cursor []byte) []byte {
 // appendSnapshotEntry appends one entry of a snapshot. Its version is the number
 // of the change that made it.
 func appendSnapshotEntry(dst []byte, e *grid.Event) ([]byte, error) {
-	dst = appendPlace(append(dst, '{'), e)
+	dst = appendPosition(append(dst, '{'), e)
 	dst = appendKey(append(dst, `,"key":`...), e.Entry.Key)
 	dst, err := appendEntryValue(append(dst, `,"value":`...), &e.Entry)
 	return append(dst, '}'), err
@@ -242,7 +242,7 @@ var eventWords = map[grid.EventKind]string{
 func appendEvent(dst []byte, e *grid.Event, before bool) ([]byte, error) {
 	dst = slices.Grow(dst, 2*frameMargin+len(e.Entry.Key)+len(e.Entry.Value)*4/3)
 	dst = append(append(append(dst, `{"op":"`...), eventWords[e.Kind]...), `",`...)
-	dst = appendPlace(dst, e)
+	dst = appendPosition(dst, e)
 	if e.Kind == grid.Dropped {
 		return append(dst, '}'), nil
 	}
@@ -267,8 +267,8 @@ func appendEvent(dst []byte, e *grid.Event, before bool) ([]byte, error) {
 	return append(dst, '}'), err
 }
 
-// appendPlace says where something is: of an event that names its space, that too.
-func appendPlace(dst []byte, e *grid.Event) []byte {
+// appendPosition says where something is: of an event that names its space, that too.
+func appendPosition(dst []byte, e *grid.Event) []byte {
 	if e.Space != "" {
 		dst = append(strconv.AppendQuote(append(dst, `"space":`...), e.Space), ',')
 	}

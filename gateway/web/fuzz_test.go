@@ -23,7 +23,7 @@ func FuzzClientFrame(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		frame, err := parseClientFrame(b)
 		if err != nil {
-			var breach *breach
+			var breach *closeError
 			if !errors.As(err, &breach) || breach.code != closeBadFrame || len(breach.reason) == 0 || len(breach.reason) > 123 {
 				t.Fatalf("%v", err)
 			}

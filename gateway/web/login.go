@@ -23,7 +23,7 @@ func (s *Server) anonymous(r *http.Request) *http.Request {
 	if gate == nil {
 		return r
 	}
-	return r.WithContext(access.With(r.Context(), gate.Nobody(access.Origin{Door: door, Addr: r.RemoteAddr})))
+	return r.WithContext(access.With(r.Context(), gate.Nobody(access.Origin{Door: portName, Addr: r.RemoteAddr})))
 }
 
 // authorize returns a request as that of who has sent it, and whether the route is open to them.
@@ -39,7 +39,7 @@ func (s *Server) authorize(rt *route, r *http.Request) (*http.Request, error) {
 		return r, nil
 	}
 	if user, secret := credentialsOf(r); secret != "" {
-		who, err := gate.Login(r.Context(), user, secret, access.Origin{Door: door, Addr: r.RemoteAddr})
+		who, err := gate.Login(r.Context(), user, secret, access.Origin{Door: portName, Addr: r.RemoteAddr})
 		if err != nil {
 			return r, err
 		}
@@ -99,19 +99,19 @@ func (c *socket) logIn(hello *clientFrame) (err error) {
 		user, secret = hello.User, said
 	}
 	if secret == "" {
-		return breachf(closeLogin, "the grid is secured: send user and password, or token, in hello")
+		return closeErrorf(closeLogin, "the grid is secured: send user and password, or token, in hello")
 	}
 	switch c.who, err = gate.Login(c.server.ctx, user, secret, access.Origin{Door: "websocket", Addr: c.remote}); {
 	case access.Refused(err):
-		return breachf(closeLogin, "%v", err)
+		return closeErrorf(closeLogin, "%v", err)
 	case err != nil:
-		return breachf(closeDrain, "this member cannot check a login now: use another one")
+		return closeErrorf(closeDrain, "this member cannot check a login now: use another one")
 	}
 	_, c.in.logOut = c.who.While(context.Background(), func() error {
 		if err := c.who.Ended(); err != nil {
-			c.finish(breachf(closeLogin, "%v", err))
+			c.finish(closeErrorf(closeLogin, "%v", err))
 		} else if c.who.Pass().Err != nil {
-			c.finish(breachf(closeDrain, "this member is cut off from the others: use another one"))
+			c.finish(closeErrorf(closeDrain, "this member is cut off from the others: use another one"))
 		}
 		return nil
 	})

@@ -63,7 +63,7 @@ func TestChangesShowWhatWasAcknowledged(t *testing.T) {
 // Subscribers are sent on to addresses that can be reached, though members listen on all.
 func TestByeNamesReachableMembers(t *testing.T) {
 	gridtest.Run(t, 2, func(t *testing.T, c *gridtest.Cluster) {
-		if got := serverOf(t, c, 0).otherDoors(); !slices.Equal(got, []string{c.Name(1) + ":7380"}) {
+		if got := serverOf(t, c, 0).otherHTTPAddrs(); !slices.Equal(got, []string{c.Name(1) + ":7380"}) {
 			t.Errorf("the others are %v", got)
 		}
 	}, gridtest.WithConfig(func(c *grid.Config) { c.HTTP = "0.0.0.0:7380" }))

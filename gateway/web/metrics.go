@@ -166,7 +166,7 @@ func (c *memberCollector) Collect(out chan<- prometheus.Metric) {
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, scrapeTimeout)
 	defer cancel()
-	said, err := s.scraped.Get(ctx, overview.Fresh, func() scraped { return s.scrape(ctx) })
+	said, err := s.scraped.Get(ctx, overview.Fresh, func() scrapeResult { return s.scrape(ctx) })
 	if err != nil {
 		return
 	}
@@ -181,14 +181,14 @@ func (c *memberCollector) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// scraped is what the member has said for a scrape. What it has not said is nil.
-type scraped struct {
+// scrapeResult is what the member has said for a scrape. What it has not said is nil.
+type scrapeResult struct {
 	status *memberStatus
 	spaces []spaceStatus
 	sinks  []grid.SinkStatus
 }
 
-func (s *Server) scrape(ctx context.Context) (said scraped) {
+func (s *Server) scrape(ctx context.Context) (said scrapeResult) {
 	err := errors.Join(s.ask(ctx, "spaces", &said.spaces), s.ask(ctx, "sinks", &said.sinks), s.ask(ctx, "status", &said.status))
 	if err != nil {
 		s.log.Debug("some metrics are left out", "err", err)
@@ -207,7 +207,7 @@ func collectSink(pump *grid.SinkStatus, out chan<- prometheus.Metric) {
 	gauge(descLag, (time.Duration(pump.LagMillis) * time.Millisecond).Seconds())
 	gauge(descDead, float64(pump.DeadLetters))
 	gauge(descParked, float64(pump.Parked))
-	gauge(descBroken, broken(pump.Breaker))
+	gauge(descBroken, breakerGauge(pump.Breaker))
 	gauge(descRetries, float64(pump.Retries))
 	for _, alarm := range grid.SinkAlarms() {
 		gauge(descAlarm, oneIf(slices.Contains(pump.Alarms, alarm)), alarm)
@@ -222,8 +222,8 @@ func collectSink(pump *grid.SinkStatus, out chan<- prometheus.Metric) {
 	count(descResyncs, pump.Resyncs)
 }
 
-// broken is 1 for a breaker that does not let everything through.
-func broken(breaker string) float64 {
+// breakerGauge is 1 for a breaker that does not let everything through.
+func breakerGauge(breaker string) float64 {
 	if breaker == "closed" {
 		return 0
 	}

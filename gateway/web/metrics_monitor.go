@@ -34,7 +34,7 @@ func (m *Metrics) collectRequests(s *Server, out chan<- prometheus.Metric) {
 	all := m.requests.Read()
 	if s != nil && s.monitor != nil {
 		for key, r := range s.monitor.Requests.Read() {
-			if key.Door == door {
+			if key.Door == portName {
 				continue // of all web doors of the member; this one's are there
 			}
 			for result, n := range all[key].Results {

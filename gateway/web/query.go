@@ -79,7 +79,7 @@ func (s *Server) readMatch(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	wait, ctx, end, err := s.patience(w, r, m.WaitMS)
+	wait, ctx, end, err := s.waitContext(w, r, m.WaitMS)
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (s *Server) readMatch(w http.ResponseWriter, r *http.Request) error {
 		es, err := s.grid.ReadMatch(ctx, r.PathValue("space"), f, grid.ReadOptions{Limit: min(max(m.Limit, 1), s.limits.QueryEntries), Wait: wait, AllowScan: m.AllowScan})
 		return s.sendMatches(w, r, &m, f, es, es, end(err))
 	}
-	a, err := s.gather(r.WithContext(ctx), m, f)
+	a, err := s.collectMatches(r.WithContext(ctx), m, f)
 	if err = end(err); err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (s *Server) takeMatch(w http.ResponseWriter, r *http.Request) error {
 	case m.Limit == 0 || m.Limit > maxTake:
 		return invalid(fmt.Sprintf("a take removes 1 to %d entries", maxTake), "repeat it for more")
 	}
-	wait, ctx, end, err := s.patience(w, r, m.WaitMS)
+	wait, ctx, end, err := s.waitContext(w, r, m.WaitMS)
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (s *Server) sendMatches(w http.ResponseWriter, r *http.Request, m *matchReq
 	if len(es) == 0 {
 		return nothingMatches(err)
 	}
-	a := answer{cut: err}
+	a := matchResponse{cut: err}
 	if s.memoryLimited(r) {
 		// Only a read gets here. Ruling out further matches would take a pass over the archive.
 		a.more = len(es) >= min(m.Limit, s.limits.QueryEntries)
@@ -170,17 +170,17 @@ func (s *Server) query(w http.ResponseWriter, r *http.Request) error {
 	if r.URL.Query().Get("stream") == "1" || strings.Contains(r.Header.Get("Accept"), typeLines) {
 		return s.streamQuery(w, r, m, f)
 	}
-	ctx, cancel := s.bounded(r.Context(), s.limits.RequestTimeout)
+	ctx, cancel := s.withTimeout(r.Context(), s.limits.RequestTimeout)
 	defer cancel()
-	a, err := s.gather(r.WithContext(ctx), m, f)
+	a, err := s.collectMatches(r.WithContext(ctx), m, f)
 	if err != nil {
 		return err
 	}
 	return a.send(w)
 }
 
-// answer is an object of entries in the making.
-type answer struct {
+// matchResponse is an object of entries in the making.
+type matchResponse struct {
 	body  []byte
 	count int
 	more  bool  // there are more than the limits allow
@@ -189,7 +189,7 @@ type answer struct {
 	memoryOnly bool // the archive was not searched
 }
 
-func (a *answer) add(e *grid.Entry) (err error) {
+func (a *matchResponse) add(e *grid.Entry) (err error) {
 	if a.count == 0 {
 		a.body = append(a.body, `{"entries":[`...)
 	} else {
@@ -200,7 +200,7 @@ func (a *answer) add(e *grid.Entry) (err error) {
 	return err
 }
 
-func (a *answer) send(w http.ResponseWriter) error {
+func (a *matchResponse) send(w http.ResponseWriter) error {
 	if a.count == 0 {
 		a.body = append(a.body, `{"entries":[`...)
 	}
@@ -218,9 +218,9 @@ func (a *answer) send(w http.ResponseWriter) error {
 	return writeBody(w, http.StatusMultiStatus, typeJSON, fmt.Appendf(a.body, `,"error":%s}`+"\n", text))
 }
 
-// gather collects the entries that match, up to the limits of one object.
-func (s *Server) gather(r *http.Request, m matchRequest, f grid.Filter) (*answer, error) {
-	a := &answer{memoryOnly: !m.Archive && s.memoryLimited(r)}
+// collectMatches collects the entries that match, up to the limits of one object.
+func (s *Server) collectMatches(r *http.Request, m matchRequest, f grid.Filter) (*matchResponse, error) {
+	a := &matchResponse{memoryOnly: !m.Archive && s.memoryLimited(r)}
 	most := s.limits.QueryEntries
 	if m.Limit > 0 {
 		most = min(most, m.Limit)

@@ -23,12 +23,12 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access/accesstest"
 )
 
-type closedDoor struct {
+type securedServer struct {
 	*testing.T
 	*Server
 }
 
-func openClosedDoor(t *testing.T, g *grid.Grid) closedDoor {
+func openSecuredServer(t *testing.T, g *grid.Grid) securedServer {
 	c := Config{Grid: g, Logger: slog.New(slog.DiscardHandler)}
 	if g.Node() != nil {
 		c.Self = g.Node().Name()
@@ -36,10 +36,10 @@ func openClosedDoor(t *testing.T, g *grid.Grid) closedDoor {
 	s, err := New(c)
 	accesstest.Must(t, err)
 	t.Cleanup(func() { s.Close() })
-	return closedDoor{t, s}
+	return securedServer{t, s}
 }
 
-func (d closedDoor) send(token, method, url, body string) *httptest.ResponseRecorder {
+func (d securedServer) send(token, method, url, body string) *httptest.ResponseRecorder {
 	r, w := httptest.NewRequest(method, url, strings.NewReader(body)), httptest.NewRecorder()
 	r.Header.Set("Content-Type", typeJSON)
 	r.Header.Set("Authorization", "Bearer "+token)
@@ -48,7 +48,7 @@ func (d closedDoor) send(token, method, url, body string) *httptest.ResponseReco
 }
 
 // try sends a request that reaches the data of a route.
-func (d closedDoor) try(token string, rt *route, name, key string) *httptest.ResponseRecorder {
+func (d securedServer) try(token string, rt *route, name, key string) *httptest.ResponseRecorder {
 	path := strings.NewReplacer("{space}", name, "{key}", url.PathEscape(key), "{unit}", accesstest.Unit, "{", "", "}", "").Replace(rt.path)
 	const mutations, filter = `[{"op":"set","path":"n","value":1}]`, `{"where":"n >= 1","limit":2}`
 	claim := fmt.Sprintf(`{"key":%q,"token":%q}`, key, space.Token{Epoch: 1, Number: 1})
@@ -74,7 +74,7 @@ func drawsKey(rt route) bool { return rt.op == "write" && rt.method == http.Meth
 func TestSweepOfRoutes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, _ := accesstest.Open(t, grid.Config{})
-		d, tally := openClosedDoor(t, g), accesstest.Tally(t)
+		d, tally := openSecuredServer(t, g), accesstest.Tally(t)
 		for _, role := range accesstest.Roles() {
 			var token string
 			role.Enter(t, g, func(s string) { token = s })
@@ -107,7 +107,7 @@ func TestSweepOfRoutes(t *testing.T) {
 // No message of a WebSocket is answered before a login or after its end, and a watch takes the right to read.
 func TestSweepOfFrames(t *testing.T) {
 	g, _ := accesstest.Open(t, grid.Config{})
-	server, tally := httptest.NewServer(openClosedDoor(t, g).Server), accesstest.Tally(t)
+	server, tally := httptest.NewServer(openSecuredServer(t, g).Server), accesstest.Tally(t)
 	defer server.Close()
 	frames := []string{`{"t":"ping"}`, `{"t":"ack","id":1}`, `{"t":"credit","id":1,"n":1}`, `{"t":"unwatch","id":1}`, `{"t":"watch","id":1,"space":"default","credit":9}`}
 	for _, role := range accesstest.Roles() {
@@ -145,7 +145,7 @@ func TestTwoWorldsOfRoutes(t *testing.T) {
 	run := func(world int) (answers []string) {
 		g, _ := accesstest.Open(t, grid.Config{})
 		accesstest.Hide(t, g, world)
-		d, token, draw := openClosedDoor(t, g), accesstest.Add(t, g, "u", "write:default:mine:*"), rand.New(rand.NewPCG(1, 1))
+		d, token, draw := openSecuredServer(t, g), accesstest.Add(t, g, "u", "write:default:mine:*"), rand.New(rand.NewPCG(1, 1))
 		for range 1000 {
 			key := fmt.Sprintf([]string{"mine:%d", "theirs:{%d}0"}[draw.IntN(2)], draw.IntN(8))
 			w := d.try(token, &all[draw.IntN(len(all))], []string{"default", "default", "secret1"}[draw.IntN(3)], key)
@@ -165,7 +165,7 @@ func TestTwoWorldsOfRoutes(t *testing.T) {
 // The Go client of the WebSocket logs in over TLS, and gives up when it is refused.
 func TestSocketClientLogsIn(t *testing.T) {
 	g, _ := accesstest.Open(t, grid.Config{})
-	server := httptest.NewTLSServer(openClosedDoor(t, g).Server)
+	server := httptest.NewTLSServer(openSecuredServer(t, g).Server)
 	defer server.Close()
 	c := wsclient.Config{Addresses: []string{"ws" + server.URL[4:]}, Space: accesstest.Space, TLS: server.Client().Transport.(*http.Transport).TLSClientConfig}
 	for _, c.Token = range []string{"", accesstest.Add(t, g, "ann", "read:*")} {
@@ -185,12 +185,12 @@ func TestClosedDoors(t *testing.T) {
 	remote, err := grid.DialWith(t.Context(), grid.Login{Token: token, CAFile: ca}.Dial, g.Node().Addr())
 	accesstest.Must(t, err)
 	defer remote.Close()
-	member, worker := openClosedDoor(t, g), openClosedDoor(t, remote)
+	member, worker := openSecuredServer(t, g), openSecuredServer(t, remote)
 	if m := member.send(token, "GET", "http://localhost/metrics", "").Body.String(); !strings.Contains(m, "spacegrid_tls_expiry_seconds 7.7") {
 		t.Error("the metrics lack the 90 days of the certificate")
 	}
 	for _, x := range []struct {
-		door       closedDoor
+		server     securedServer
 		token, url string
 		want       int
 	}{
@@ -201,7 +201,7 @@ func TestClosedDoors(t *testing.T) {
 		{worker, token, "http://localhost/v1/spaces", 401},
 		{worker, "", "http://localhost/metrics", 200},
 	} {
-		if w := x.door.send(x.token, "GET", x.url, ""); w.Code != x.want {
+		if w := x.server.send(x.token, "GET", x.url, ""); w.Code != x.want {
 			t.Errorf("%s: %d %s, want %d", x.url, w.Code, w.Body, x.want)
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/meter"
 )
 
-// door is the name of this door in metrics.
-const door = meter.HTTP
+// portName is the name of this door in metrics.
+const portName = meter.HTTP
 
 // route is one method of one path. The table below and the OpenAPI document
 // name the same ones, which a test checks.
@@ -48,10 +48,10 @@ func routes() []route {
 		{"GET", "/v1/history", "inspect", since("history", "points"), false},
 		{"GET", "/v1/events", "inspect", since("events", "events"), false},
 
-		{"POST", "/v1/sinks", "sink", byOperator((*Server).addSink), false},
-		{"PATCH", "/v1/sinks/{sink}", "sink", byOperator((*Server).alterSink), false},
-		{"DELETE", "/v1/sinks/{sink}", "sink", byOperator(onSink((*grid.Grid).RemoveSink)), false},
-		{"POST", "/v1/sinks/{sink}/resync", "sink", byOperator(onSink((*grid.Grid).ResyncSink)), false},
+		{"POST", "/v1/sinks", "sink", requireSecuredGrid((*Server).addSink), false},
+		{"PATCH", "/v1/sinks/{sink}", "sink", requireSecuredGrid((*Server).alterSink), false},
+		{"DELETE", "/v1/sinks/{sink}", "sink", requireSecuredGrid(onSink((*grid.Grid).RemoveSink)), false},
+		{"POST", "/v1/sinks/{sink}/resync", "sink", requireSecuredGrid(onSink((*grid.Grid).ResyncSink)), false},
 		{"POST", "/v1/sinks/{sink}/pause", "sink", setPaused(true), false},
 		{"POST", "/v1/sinks/{sink}/resume", "sink", setPaused(false), false},
 		{"POST", "/v1/sinks/{sink}/flush", "sink", onSink((*grid.Grid).FlushSink), false},
@@ -76,10 +76,10 @@ func routes() []route {
 		{"DELETE", "/v1/spaces/{space}", "space_drop", (*Server).dropSpace, false},
 
 		{"POST", "/v1/spaces/{space}/entries", "write", (*Server).writeEntries, false},
-		{"GET", "/v1/spaces/{space}/entries", "read", named((*Server).readEntry), false},
-		{"PUT", "/v1/spaces/{space}/entries", "write", named((*Server).writeEntry), false},
-		{"PATCH", "/v1/spaces/{space}/entries", "change", named((*Server).changeEntry), false},
-		{"DELETE", "/v1/spaces/{space}/entries", "take", named((*Server).deleteEntry), false},
+		{"GET", "/v1/spaces/{space}/entries", "read", withKeyQuery((*Server).readEntry), false},
+		{"PUT", "/v1/spaces/{space}/entries", "write", withKeyQuery((*Server).writeEntry), false},
+		{"PATCH", "/v1/spaces/{space}/entries", "change", withKeyQuery((*Server).changeEntry), false},
+		{"DELETE", "/v1/spaces/{space}/entries", "take", withKeyQuery((*Server).deleteEntry), false},
 		{"GET", "/v1/spaces/{space}/entries/{key}", "read", (*Server).readEntry, false},
 		{"PUT", "/v1/spaces/{space}/entries/{key}", "write", (*Server).writeEntry, false},
 		{"PATCH", "/v1/spaces/{space}/entries/{key}", "change", (*Server).changeEntry, false},
@@ -108,8 +108,8 @@ func routes() []route {
 // routed builds the handler of all routes. Methods are told apart after addresses, so
 // that refusals are problems like any other.
 func (s *Server) routed() http.Handler {
-	places := newPlaces(routes())
-	others := elsewhere(s.config.Fallback)
+	places := newRouteTree(routes())
+	others := fallbackHandler(s.config.Fallback)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		at := places.find(r)
 		if at == nil {
@@ -151,7 +151,7 @@ func allowHeader(methods map[string]route) string {
 func (s *Server) run(rt route, w http.ResponseWriter, r *http.Request) {
 	began := time.Now()
 	if !rt.stream {
-		ctx, cancel := s.bounded(r.Context(), s.limits.RequestTimeout)
+		ctx, cancel := s.withTimeout(r.Context(), s.limits.RequestTimeout)
 		defer cancel()
 		r = r.WithContext(ctx)
 		// A recorder in a test has no deadlines; a connection always has.
@@ -176,9 +176,9 @@ func (s *Server) run(rt route, w http.ResponseWriter, r *http.Request) {
 		p.write(w)
 	}
 	took := time.Since(began)
-	s.metrics.Observe(Observation{Door: door, Op: rt.op, Result: result, Took: took})
+	s.metrics.Observe(Observation{Door: portName, Op: rt.op, Result: result, Took: took})
 	if s.monitor != nil {
-		s.monitor.Requests.Op(door, rt.op).Add(1, result, took)
+		s.monitor.Requests.Op(portName, rt.op).Add(1, result, took)
 	}
 }
 

@@ -55,11 +55,11 @@ type Server struct {
 	log     *slog.Logger
 	metrics *Metrics
 	monitor *overview.Monitor // of the member in this process; nil without one
-	scraped *overview.Rationed[scraped]
+	scraped *overview.Rationed[scrapeResult]
 	guard   guard
 	handler http.Handler
 	sockets sockets
-	topics  topics
+	topics  topicRegistry
 
 	// ctx ends when Close cuts what is still running.
 	ctx    context.Context
@@ -96,7 +96,7 @@ func New(config Config) (*Server, error) {
 	}
 	s := &Server{
 		config: config, grid: config.Grid, limits: config.Limits.withDefaults(),
-		log: config.Logger, metrics: config.Metrics, scraped: overview.NewRationed[scraped](),
+		log: config.Logger, metrics: config.Metrics, scraped: overview.NewRationed[scrapeResult](),
 	}
 	if node := config.Grid.Node(); node != nil {
 		s.monitor = node.Monitor()
@@ -111,7 +111,7 @@ func New(config Config) (*Server, error) {
 	s.ctx, s.cancel = context.WithCancel(hosting.WithZeroCopy(context.Background()))
 	s.leaving, s.leave = context.WithCancel(s.ctx)
 	s.mu.servers = map[*http.Server]struct{}{}
-	s.topics.by = map[topic]*audience{}
+	s.topics.by = map[topic]*topicSubscribers{}
 	s.sockets.open = map[*socket]struct{}{}
 	s.feeds.open = map[*feed]struct{}{}
 	s.handler = s.routed()
@@ -201,7 +201,7 @@ func (s *Server) Drain(ctx context.Context) error {
 	clear(s.mu.servers)
 	s.mu.Unlock()
 
-	s.sockets.bye(s.otherDoors())
+	s.sockets.bye(s.otherHTTPAddrs())
 	var wg sync.WaitGroup
 	errs := make([]error, len(servers)+1)
 	for i, hs := range servers {
@@ -212,7 +212,7 @@ func (s *Server) Drain(ctx context.Context) error {
 
 	s.cancel()
 	s.metrics.unwatch(s)
-	s.sockets.cut()
+	s.sockets.closeAll()
 	for _, hs := range servers {
 		// What Shutdown could not finish; after a finished one there is nothing.
 		_ = hs.Close()
@@ -233,9 +233,9 @@ func (s *Server) Close() error {
 	return nil
 }
 
-// bounded gives a request its time. Requests of a server that is being cut end
+// withTimeout gives a request its time. Requests of a server that is being cut end
 // as well.
-func (s *Server) bounded(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+func (s *Server) withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	stop := context.AfterFunc(s.ctx, cancel)
 	return ctx, func() { stop(); cancel() }

@@ -39,8 +39,8 @@ func newGrid(t *testing.T) *grid.Grid {
 	return g
 }
 
-// doorTo is a server that listens, and how to talk to it.
-type doorTo struct {
+// testServer is a server that listens, and how to talk to it.
+type testServer struct {
 	t      *testing.T
 	server *web.Server
 	addr   string
@@ -48,7 +48,7 @@ type doorTo struct {
 }
 
 // open serves a grid on a loopback address.
-func open(t *testing.T, config web.Config) *doorTo {
+func open(t *testing.T, config web.Config) *testServer {
 	t.Helper()
 	if config.Grid == nil {
 		config.Grid = newGrid(t)
@@ -65,7 +65,7 @@ func open(t *testing.T, config web.Config) *doorTo {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := &doorTo{t: t, server: s, addr: l.Addr().String(), served: make(chan error, 1)}
+	d := &testServer{t: t, server: s, addr: l.Addr().String(), served: make(chan error, 1)}
 	go func() { d.served <- s.Serve(l) }()
 	t.Cleanup(func() {
 		http.DefaultClient.CloseIdleConnections()
@@ -94,7 +94,7 @@ func (r reply) decode(t *testing.T, v any) {
 }
 
 // do sends a request; headers are pairs.
-func (d *doorTo) do(method, path, body string, headers ...string) reply {
+func (d *testServer) do(method, path, body string, headers ...string) reply {
 	d.t.Helper()
 	req, err := http.NewRequestWithContext(d.t.Context(), method, "http://"+d.addr+path, strings.NewReader(body))
 	if err != nil {
@@ -120,7 +120,7 @@ func (d *doorTo) do(method, path, body string, headers ...string) reply {
 }
 
 // want sends a request and checks the status.
-func (d *doorTo) want(status int, method, path, body string, headers ...string) reply {
+func (d *testServer) want(status int, method, path, body string, headers ...string) reply {
 	d.t.Helper()
 	r := d.do(method, path, body, headers...)
 	if r.StatusCode != status {
@@ -130,7 +130,7 @@ func (d *doorTo) want(status int, method, path, body string, headers ...string) 
 }
 
 // refused sends a request that must be refused with a code.
-func (d *doorTo) refused(code string, method, path, body string, headers ...string) web.Problem {
+func (d *testServer) refused(code string, method, path, body string, headers ...string) web.Problem {
 	d.t.Helper()
 	r := d.do(method, path, body, headers...)
 	var p web.Problem

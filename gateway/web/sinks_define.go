@@ -7,10 +7,10 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access"
 )
 
-// byOperator keeps a route from open grids; in closed ones its right decides. Whoever defines a
+// requireSecuredGrid keeps a route from open grids; in closed ones its right decides. Whoever defines a
 // sink has members connect to an address and read a file of their choice, and whoever resyncs or
 // removes one harms a database outside of the grid: more than reaching this port should allow.
-func byOperator(serve func(*Server, http.ResponseWriter, *http.Request) error) func(*Server, http.ResponseWriter, *http.Request) error {
+func requireSecuredGrid(serve func(*Server, http.ResponseWriter, *http.Request) error) func(*Server, http.ResponseWriter, *http.Request) error {
 	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
 		if access.From(r.Context()) == nil {
 			p := problem(codeDenied, "this takes an operator's login, and the grid is open")

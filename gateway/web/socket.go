@@ -34,10 +34,10 @@ type socket struct {
 	// in is the reader's.
 	in struct {
 		user, secret string // of the handshake, until hello
-		greeted      bool
+		helloDone    bool
 		logOut       func()    // nil without a login
-		silent       time.Time // when the client has been so for too long
-		allowance    allowance
+		idleDeadline time.Time // when the client has been so for too long
+		limiter      rateLimiter
 	}
 	// out is the writer's.
 	out struct {
@@ -54,23 +54,23 @@ type socket struct {
 		pong      []byte   // payload of the last ping that was not answered yet
 		pinged    bool
 		abandoned bool     // nothing is to be written but a goodbye
-		rest      tcp.Rest // the reader's last
+		parked    tcp.Rest // the reader's last
 		subs      map[uint32]*subscription
-		closing   *breach   // what to say when all answers are written
-		endBy     time.Time // once the writer has ended: until when the reader waits for the client
+		closing   *closeError // what to say when all answers are written
+		endBy     time.Time   // once the writer has ended: until when the reader waits for the client
 	}
 }
 
 func newSocket(s *Server, nc net.Conn) *socket {
 	c := &socket{server: s, nc: nc, since: time.Now(), session: strings.ToLower(rand.Text()[:16]), remote: nc.RemoteAddr().String()}
-	c.in.silent, c.out.ping = c.since.Add(s.limits.Sockets.Hello), c.since.Add(jitter(s.limits.Sockets.Ping))
+	c.in.idleDeadline, c.out.ping = c.since.Add(s.limits.Sockets.Hello), c.since.Add(jitter(s.limits.Sockets.Ping))
 	c.out.ended.Add(1)
 	c.mu.subs = map[uint32]*subscription{}
 	return c
 }
 
 // finish has the writer say goodbye after the answers that wait, and end.
-func (c *socket) finish(b *breach) {
+func (c *socket) finish(b *closeError) {
 	c.mu.Lock()
 	if c.mu.closing == nil {
 		c.mu.closing = b
@@ -87,8 +87,8 @@ func (c *socket) abandon() {
 	c.wakeWriter()
 }
 
-// over reports whether the connection is being closed from this side.
-func (c *socket) over() bool {
+// isClosing reports whether the connection is being closed from this side.
+func (c *socket) isClosing() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.mu.closing != nil || !c.mu.endBy.IsZero()
@@ -99,7 +99,7 @@ func (c *socket) hello(f clientFrame) error {
 	if err := c.logIn(&f); err != nil {
 		return err
 	}
-	c.in.greeted = true
+	c.in.helloDone = true
 	c.mu.Lock()
 	c.mu.client = f.Client
 	c.mu.Unlock()
@@ -120,7 +120,7 @@ func (c *socket) answer(frame []byte) error {
 	}
 	c.mu.Unlock()
 	if full {
-		b := breachf(closeRate, "%d answers are waiting to be read", maxControl)
+		b := closeErrorf(closeRate, "%d answers are waiting to be read", maxControl)
 		c.finish(b)
 		return b
 	}
@@ -132,7 +132,7 @@ func (c *socket) answer(frame []byte) error {
 func (c *socket) handle(f clientFrame) error {
 	switch f.T {
 	case "hello":
-		return breachf(closeBadFrame, "a second hello")
+		return closeErrorf(closeBadFrame, "a second hello")
 	case "ping":
 		return c.answer([]byte(`{"t":"pong"}`))
 	case "watch":
@@ -144,7 +144,7 @@ func (c *socket) handle(f clientFrame) error {
 		switch f.T {
 		case "credit":
 			s.queue.credit += min(f.N, c.server.limits.Sockets.Credit-s.queue.credit)
-			poke(s.room)
+			notify(s.room)
 			c.wakeWriter()
 		case "ack":
 			s.acked = time.Now()
@@ -187,7 +187,7 @@ func (c *socket) watch(f clientFrame) error {
 	c.mu.Unlock()
 	switch {
 	case taken:
-		return breachf(closeDuplicate, "subscription %d exists", f.ID)
+		return closeErrorf(closeDuplicate, "subscription %d exists", f.ID)
 	case full:
 		return c.answer(newErrorFrame(f.ID, problem(codeSubsLimit, "")))
 	}

@@ -20,7 +20,7 @@ func TestWhatAnIdleSubscriberTakes(t *testing.T) {
 	g, err := grid.Open(t.Context(), grid.Config{Name: "m1"}) // a cursor grows with the partitions
 	accesstest.Must(t, err)
 	t.Cleanup(func() { accesstest.Must(t, g.Close()) })
-	h := openHall(t, g, SocketLimits{CursorEvery: time.Millisecond})
+	h := newBroadcastFixture(t, g, SocketLimits{CursorEvery: time.Millisecond})
 	h.write(1000)
 	var all []bare
 	enter := func(n int) (goroutines int, heap uint64) {
@@ -38,7 +38,7 @@ func TestWhatAnIdleSubscriberTakes(t *testing.T) {
 		h.until("all listen", func() bool { return h.listeners() == len(all) })
 		h.until("all rest", func() bool {
 			goroutines = runtime.NumGoroutine()
-			time.Sleep(5 * restAfter)
+			time.Sleep(5 * parkAfter)
 			return runtime.NumGoroutine() == goroutines
 		})
 		var m runtime.MemStats
@@ -47,7 +47,7 @@ func TestWhatAnIdleSubscriberTakes(t *testing.T) {
 		runtime.ReadMemStats(&m)
 		return goroutines, m.HeapAlloc
 	}
-	few, little := enter(2 * crowd)
+	few, little := enter(2 * minBroadcastSubscribers)
 	many, much := enter(subscribers)
 	each := (int64(much) - int64(little)) / subscribers
 	if t.Logf("%d bytes of heap each", each); many-few > subscribers/10 || each > mostBytes {
@@ -70,9 +70,9 @@ func TestWhatAnIdleSubscriberTakes(t *testing.T) {
 
 // until waits for something that needs no more than time. Writers are woken meanwhile, as they
 // would be for their next mark.
-func (h *hall) until(what string, is func() bool) {
+func (h *broadcastFixture) until(what string, is func() bool) {
 	h.Helper()
-	for end := time.Now().Add(time.Minute); !is(); time.Sleep(restAfter) {
+	for end := time.Now().Add(time.Minute); !is(); time.Sleep(parkAfter) {
 		if time.Now().After(end) {
 			h.Fatalf("still not: %s", what)
 		}

@@ -50,7 +50,7 @@ type event struct {
 }
 
 // dial connects without a hello.
-func (d *doorTo) dial() *socket {
+func (d *testServer) dial() *socket {
 	d.t.Helper()
 	dialer := websocket.Dialer{Subprotocols: []string{"grid.v1"}}
 	ws, resp, err := dialer.DialContext(d.t.Context(), "ws://"+d.addr+"/v1/ws", nil)
@@ -66,7 +66,7 @@ func (d *doorTo) dial() *socket {
 }
 
 // connect connects and says hello.
-func (d *doorTo) connect() *socket {
+func (d *testServer) connect() *socket {
 	d.t.Helper()
 	s := d.dial()
 	s.send(`{"t":"hello","client":"test"}`)
@@ -137,7 +137,7 @@ func (s *socket) closed() int {
 	}
 }
 
-func (d *doorTo) put(key, value string) {
+func (d *testServer) put(key, value string) {
 	d.t.Helper()
 	d.want(204, "PUT", "/v1/spaces/default/entries/"+key, value)
 }

@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	// restAfter is for how long a reader waits for more before it gives up its goroutine.
-	restAfter = 20 * time.Millisecond
+	// parkAfter is for how long a reader waits for more before it gives up its goroutine.
+	parkAfter = 20 * time.Millisecond
 	// closeWait is how long a client may take to answer a close message.
 	closeWait = time.Second
 )
 
-// errRests ends a reader's goroutine, and not its connection.
-var errRests = errors.New("web: the connection rests")
+// errParked ends a reader's goroutine, and not its connection.
+var errParked = errors.New("web: the connection rests")
 
 // read is the reader's goroutine. It handles messages until the connection rests, or has ended
 // with all that belongs to it.
@@ -34,8 +34,8 @@ func (c *socket) read() {
 		}
 	}
 	r.Reset(nil)
-	if readers.Put(r); !errors.Is(err, errRests) {
-		c.end(c.breachOf(err))
+	if readers.Put(r); !errors.Is(err, errParked) {
+		c.end(c.closeErrorOf(err))
 	}
 }
 
@@ -44,10 +44,10 @@ func (c *socket) next(r *bufio.Reader) ([]byte, error) {
 	var message bytes.Buffer
 	most := c.server.limits.Sockets.FrameBytes
 	for state := ws.StateServerSide; ; {
-		if !state.Fragmented() && c.rests(r) {
-			return nil, errRests
+		if !state.Fragmented() && c.tryPark(r) {
+			return nil, errParked
 		}
-		c.patience(c.in.silent)
+		c.setReadDeadline(c.in.idleDeadline)
 		h, err := ws.ReadHeader(r)
 		if err == nil {
 			err = ws.CheckHeader(h, state)
@@ -57,9 +57,9 @@ func (c *socket) next(r *bufio.Reader) ([]byte, error) {
 		case h.OpCode.IsControl():
 			err = c.control(r, h)
 		case h.OpCode == ws.OpBinary:
-			err = breachf(closeBadFrame, "%s is JSON in text messages", subprotocol)
+			err = closeErrorf(closeBadFrame, "%s is JSON in text messages", subprotocol)
 		case h.Length > int64(most-message.Len()):
-			err = breachf(closeTooBig, "a message has at most %d bytes", most)
+			err = closeErrorf(closeTooBig, "a message has at most %d bytes", most)
 		case h.Fin:
 			err = readPayload(&message, r, h)
 			return message.Bytes(), err
@@ -97,22 +97,22 @@ func (c *socket) control(r io.Reader, h ws.Header) error {
 		if err := ws.CheckCloseFrameData(code, reason); err != nil && !code.Empty() {
 			return err
 		}
-		c.finish(&breach{code: closeCode(code)})
+		c.finish(&closeError{code: closeCode(code)})
 		return io.EOF
-	case c.in.greeted: // pongs must not put the hello off
-		c.heard()
+	case c.in.helloDone: // pongs must not put the hello off
+		c.extendIdleDeadline()
 	}
 	return nil
 }
 
-// rests waits a moment for the next frame. If none comes, it reports whether the poller has taken
+// tryPark waits a moment for the next frame. If none comes, it reports whether the poller has taken
 // over, which reads on in another goroutine.
-func (c *socket) rests(r *bufio.Reader) bool {
-	soon := time.Now().Add(restAfter)
-	if r.Buffered() > 0 || soon.After(c.in.silent) {
+func (c *socket) tryPark(r *bufio.Reader) bool {
+	soon := time.Now().Add(parkAfter)
+	if r.Buffered() > 0 || soon.After(c.in.idleDeadline) {
 		return false
 	}
-	c.patience(soon)
+	c.setReadDeadline(soon)
 	if _, err := r.Peek(1); !errors.Is(err, os.ErrDeadlineExceeded) {
 		return false
 	}
@@ -121,13 +121,13 @@ func (c *socket) rests(r *bufio.Reader) bool {
 	if !c.mu.endBy.IsZero() {
 		return false
 	}
-	c.mu.rest = c.server.sockets.poller.Rest(c.nc, c.in.silent, c.read)
-	return c.mu.rest != 0
+	c.mu.parked = c.server.sockets.poller.Rest(c.nc, c.in.idleDeadline, c.read)
+	return c.mu.parked != 0
 }
 
-// patience sets until when a read may take, which is not beyond the connection's end. One that
+// setReadDeadline sets until when a read may take, which is not beyond the connection's end. One that
 // cannot have a deadline any more is closed, and the read finds that out.
-func (c *socket) patience(until time.Time) {
+func (c *socket) setReadDeadline(until time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.mu.endBy.IsZero() && c.mu.endBy.Before(until) {
@@ -136,48 +136,50 @@ func (c *socket) patience(until time.Time) {
 	_ = c.nc.SetReadDeadline(until)
 }
 
-// heard notes that the client is alive.
-func (c *socket) heard() { c.in.silent = time.Now().Add(c.server.limits.Sockets.Ping * 5 / 2) }
+// extendIdleDeadline notes that the client is alive.
+func (c *socket) extendIdleDeadline() {
+	c.in.idleDeadline = time.Now().Add(c.server.limits.Sockets.Ping * 5 / 2)
+}
 
 // receive carries out one message. Its errors are breaches.
 func (c *socket) receive(message []byte) error {
-	if most := c.server.limits.Sockets.FramesPerSecond; c.in.greeted && !c.in.allowance.take(most, time.Now()) {
-		return breachf(closeRate, "more than %d messages a second", most)
+	if most := c.server.limits.Sockets.FramesPerSecond; c.in.helloDone && !c.in.limiter.allow(most, time.Now()) {
+		return closeErrorf(closeRate, "more than %d messages a second", most)
 	}
-	if c.over() {
+	if c.isClosing() {
 		return nil // only the client's close message is still of interest
 	}
 	f, err := parseClientFrame(message)
 	switch {
 	case err != nil:
-	case c.in.greeted:
+	case c.in.helloDone:
 		err = c.handle(f)
 	case f.T == "hello":
 		err = c.hello(f)
 	default:
-		err = breachf(closeBadFrame, "%s before hello", f.T)
+		err = closeErrorf(closeBadFrame, "%s before hello", f.T)
 	}
-	c.heard()
+	c.extendIdleDeadline()
 	return err
 }
 
-// breachOf sorts out why reading has ended: nil if the client or the connection is gone.
-func (c *socket) breachOf(err error) *breach {
-	if b, ok := errors.AsType[*breach](err); ok {
+// closeErrorOf sorts out why reading has ended: nil if the client or the connection is gone.
+func (c *socket) closeErrorOf(err error) *closeError {
+	if b, ok := errors.AsType[*closeError](err); ok {
 		return b
 	}
 	if _, ok := errors.AsType[ws.ProtocolError](err); ok || errors.Is(err, ws.ErrHeaderLengthMSB) {
-		return breachf(closeNoWebSocket, "%v", err)
+		return closeErrorf(closeNoWebSocket, "%v", err)
 	}
-	if errors.Is(err, os.ErrDeadlineExceeded) && !c.in.greeted && !c.over() {
-		return breachf(closeNoHello, "no hello within %v", c.server.limits.Sockets.Hello)
+	if errors.Is(err, os.ErrDeadlineExceeded) && !c.in.helloDone && !c.isClosing() {
+		return closeErrorf(closeNoHello, "no hello within %v", c.server.limits.Sockets.Hello)
 	}
 	return nil
 }
 
 // end closes the connection, after the writer has told the client of its breach, if there is one.
 // Releasing the place is the last thing that is done for a socket, and what Close waits for.
-func (c *socket) end(b *breach) {
+func (c *socket) end(b *closeError) {
 	defer c.server.sockets.release(c)
 	if c.in.logOut != nil {
 		c.in.logOut()
@@ -196,14 +198,14 @@ func (c *socket) end(b *breach) {
 	c.subs.Wait()
 }
 
-// allowance is how many messages a client may send now: a second's worth at
+// rateLimiter is how many messages a client may send now: a second's worth at
 // most, refilled steadily. The zero value is full.
-type allowance struct {
+type rateLimiter struct {
 	used float64
 	at   time.Time
 }
 
-func (a *allowance) take(perSecond int, now time.Time) bool {
+func (a *rateLimiter) allow(perSecond int, now time.Time) bool {
 	a.used, a.at = max(0, a.used-now.Sub(a.at).Seconds()*float64(perSecond)), now
 	if a.used+1 > float64(perSecond) {
 		return false

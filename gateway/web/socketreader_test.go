@@ -89,7 +89,7 @@ func TestFrames(t *testing.T) {
 		{"a message within a message", [][]byte{masked(ws.OpText, false, "{"), ping}, ws.OpClose, code(1002)},
 		{"a continuation of nothing", [][]byte{masked(ws.OpContinuation, true, "}")}, ws.OpClose, code(1002)},
 	}
-	h := openHall(t, openGrid(t), SocketLimits{FrameBytes: 1000})
+	h := newBroadcastFixture(t, openGrid(t), SocketLimits{FrameBytes: 1000})
 	secured := httptest.NewTLSServer(h.server)
 	t.Cleanup(secured.Close)
 	for _, url := range []string{h.url, "ws" + secured.URL[4:] + "/v1/ws"} {
@@ -101,7 +101,7 @@ func TestFrames(t *testing.T) {
 				b.send(text(`{"t":"hello"}`))
 				b.await(ws.OpText, "welcome")
 				for _, burst := range x.bursts {
-					time.Sleep(2 * restAfter)
+					time.Sleep(2 * parkAfter)
 					b.send(burst)
 				}
 				if got := b.await(x.op, ""); !strings.HasPrefix(got, x.answer) || x.answer == "" && got != "" {
@@ -129,7 +129,7 @@ func FuzzFrames(f *testing.F) {
 			case len(message) > most:
 				t.Fatalf("a message of %d bytes", len(message))
 			case err == nil:
-			case c.breachOf(err) != nil, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+			case c.closeErrorOf(err) != nil, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 				return
 			default:
 				t.Fatal(err)

@@ -24,8 +24,8 @@ const (
 
 // sockets are the open WebSocket connections of a server.
 type sockets struct {
-	poller tcp.Poller // of the readers that rest
-	crew   crew       // of the writers
+	poller  tcp.Poller // of the readers that rest
+	writers workerPool // of the writers
 
 	mu     sync.Mutex
 	taken  int // places, bounded by SocketLimits.Connections
@@ -66,8 +66,8 @@ func (s *Server) websocket(w http.ResponseWriter, r *http.Request) error {
 	}
 	c := newSocket(s, hijacked.nc)
 	c.in.user, c.in.secret = credentialsOf(r)
-	if !s.sockets.enter(c) {
-		c.finish(breachf(closeDrain, "drain"))
+	if !s.sockets.register(c) {
+		c.finish(closeErrorf(closeDrain, "drain"))
 	}
 	go c.read()
 	return nil
@@ -96,9 +96,9 @@ func (x *sockets) reserve(most int) bool {
 	return true
 }
 
-// enter makes a connection known; false if the server has meanwhile said bye to
+// register makes a connection known; false if the server has meanwhile said bye to
 // all of them.
-func (x *sockets) enter(c *socket) bool {
+func (x *sockets) register(c *socket) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.closed {
@@ -136,12 +136,12 @@ func (x *sockets) bye(others []string) {
 	for _, c := range x.all() {
 		// A client with too many unread answers is not told, only closed.
 		_ = c.answer(frame)
-		c.finish(breachf(closeDrain, "drain"))
+		c.finish(closeErrorf(closeDrain, "drain"))
 	}
 }
 
-// cut closes every connection without a word.
-func (x *sockets) cut() {
+// closeAll closes every connection without a word.
+func (x *sockets) closeAll() {
 	for _, c := range x.all() {
 		c.abandon()
 		_ = c.nc.Close()
@@ -152,7 +152,7 @@ func (x *sockets) cut() {
 func (x *sockets) close() {
 	_ = x.wait(context.Background())
 	x.poller.Close()
-	x.crew.wait()
+	x.writers.wait()
 }
 
 // wait returns when there is no connection left, or ctx ends.
@@ -175,9 +175,9 @@ func (x *sockets) wait(ctx context.Context) error {
 	}
 }
 
-// otherDoors returns the HTTP addresses of the members that clients of this one
+// otherHTTPAddrs returns the HTTP addresses of the members that clients of this one
 // may turn to.
-func (s *Server) otherDoors() []string {
+func (s *Server) otherHTTPAddrs() []string {
 	others := []string{}
 	for _, m := range s.grid.Members() {
 		if m.ID != s.config.Self && m.HTTP != "" && m.State == grid.MemberActive {

@@ -11,13 +11,13 @@ import (
 // writeBudget is about how much one pass of the writer gathers before it goes to the network.
 const writeBudget = 256 << 10
 
-// outgoing is what one pass of the writer sends.
-type outgoing struct {
+// writeBatch is what one pass of the writer sends.
+type writeBatch struct {
 	frames  [][]byte
 	pong    []byte
 	pinged  bool // pong is to be sent, even if it is empty
 	ping    bool
-	closing *breach
+	closing *closeError
 	last    bool      // the writer ends after it
 	next    time.Time // when something becomes due
 }
@@ -25,17 +25,17 @@ type outgoing struct {
 // wakeWriter says that there may be something to write. It does not block.
 func (c *socket) wakeWriter() {
 	if c.out.wakes.Add(1) == 1 {
-		c.server.sockets.crew.add(c.write)
+		c.server.sockets.writers.add(c.write)
 	}
 }
 
 // write sends what is queued, until nothing is due or the writer has ended.
 func (c *socket) write() {
 	for {
-		wakes, room := c.out.wakes.Load(), borrow()
-		out := c.gather(room, time.Now())
+		wakes, room := c.out.wakes.Load(), getBuffer()
+		out := c.collectBatch(room, time.Now())
 		err := c.send(&out)
-		if giveBack(room); err != nil || out.last {
+		if putBuffer(room); err != nil || out.last {
 			c.endWriter() // with wakes left, so that nobody starts it again
 			return
 		}
@@ -67,21 +67,21 @@ func (c *socket) endWriter() {
 	}
 	c.mu.endBy = time.Now().Add(closeWait)
 	_ = c.nc.SetReadDeadline(c.mu.endBy)
-	c.server.sockets.poller.Wake(c.mu.rest)
+	c.server.sockets.poller.Wake(c.mu.parked)
 }
 
 // jitter spreads pings of connections that were opened together.
 func jitter(d time.Duration) time.Duration { return d*9/10 + rand.N(d/5+1) }
 
-// gather takes answers and what is due of each subscription. The subscriptions
+// collectBatch takes answers and what is due of each subscription. The subscriptions
 // take turns: the order of a map is drawn anew each time. Messages are put together in room.
-func (c *socket) gather(room *[]byte, now time.Time) outgoing {
+func (c *socket) collectBatch(room *[]byte, now time.Time) writeBatch {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.abandoned && c.mu.closing == nil {
-		return outgoing{last: true}
+		return writeBatch{last: true}
 	}
-	out := outgoing{frames: c.mu.control, pong: c.mu.pong, pinged: c.mu.pinged, closing: c.mu.closing, last: c.mu.closing != nil}
+	out := writeBatch{frames: c.mu.control, pong: c.mu.pong, pinged: c.mu.pinged, closing: c.mu.closing, last: c.mu.closing != nil}
 	c.mu.control, c.mu.pong, c.mu.pinged = nil, nil, false
 	if out.last {
 		return out
@@ -120,16 +120,16 @@ func (c *socket) gather(room *[]byte, now time.Time) outgoing {
 		s.sent += uint64(len(frames))
 		s.moved, s.open = now, true
 		out.frames = append(out.frames, frames...)
-		poke(s.room)
+		notify(s.room)
 	}
 	return out
 }
 
 // send writes everything of one pass in one go. It blocks until the client has accepted it or the
 // time is up.
-func (c *socket) send(out *outgoing) error {
-	room := borrow()
-	defer giveBack(room)
+func (c *socket) send(out *writeBatch) error {
+	room := getBuffer()
+	defer putBuffer(room)
 	if *room = out.appendTo(*room); len(*room) == 0 {
 		return nil
 	}
@@ -141,7 +141,7 @@ func (c *socket) send(out *outgoing) error {
 }
 
 // appendTo appends the frames of WebSocket.
-func (out *outgoing) appendTo(dst []byte) []byte {
+func (out *writeBatch) appendTo(dst []byte) []byte {
 	if out.pinged {
 		dst = appendFrame(dst, ws.NewPongFrame(out.pong))
 	}

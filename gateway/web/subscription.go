@@ -46,7 +46,7 @@ type subscription struct {
 	watcher *grid.Watcher // nil while there is none
 	// unwatch ends the watch of watcher.
 	unwatch   context.CancelFunc
-	listening listening
+	listening listenerState
 	marked    time.Time // when a cursor was last asked for
 	open      bool      // events were sent, or passed over, since then
 	acked     time.Time // when the client last acknowledged
@@ -114,7 +114,7 @@ func (s *subscription) run(ctx context.Context, opts grid.WatchOptions) (listens
 			}
 			reason = "slow"
 		}
-		if s.startOver(ctx, reason) != nil {
+		if s.resetStream(ctx, reason) != nil {
 			return false
 		}
 		opts.From, opts.Now = "", false
@@ -164,8 +164,8 @@ func (s *subscription) fail(ctx context.Context, err error) {
 	}
 }
 
-// startOver drops what waits, says why, and returns when the client has credit.
-func (s *subscription) startOver(ctx context.Context, reason string) error {
+// resetStream drops what waits, says why, and returns when the client has credit.
+func (s *subscription) resetStream(ctx context.Context, reason string) error {
 	s.c.mu.Lock()
 	s.queue.drop()
 	s.resets++
@@ -221,7 +221,7 @@ func (s *subscription) follow(ctx context.Context, w *grid.Watcher, snapshot boo
 			snapshot = true
 			s.c.server.metrics.resets.WithLabelValues(e.Cause).Inc()
 		case grid.Mark:
-			s.passed(&e)
+			s.noteProgress(&e)
 			continue
 		default:
 			it.body, err = appendEvent(nil, &e, s.topic.before)
@@ -264,10 +264,10 @@ func (s *subscription) cursorDueLocked() bool {
 // under one lock, so that the cursor which mark asks for is behind all that was sent. It
 // waits while the queue is full, but not for long.
 func (s *subscription) push(ctx context.Context, it item, of *grid.Event) error {
-	var patience *time.Timer // made by the first wait
+	var slowTimer *time.Timer // made by the first wait
 	defer func() {
-		if patience != nil {
-			patience.Stop()
+		if slowTimer != nil {
+			slowTimer.Stop()
 		}
 	}()
 	for {
@@ -298,22 +298,22 @@ func (s *subscription) push(ctx context.Context, it item, of *grid.Event) error 
 		if left <= 0 {
 			return errSlow
 		}
-		if patience == nil {
-			patience = time.NewTimer(left)
+		if slowTimer == nil {
+			slowTimer = time.NewTimer(left)
 		} else {
-			patience.Reset(left)
+			slowTimer.Reset(left)
 		}
 		select {
 		case <-s.room:
-		case <-patience.C:
+		case <-slowTimer.C:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// passed notes that the watch has moved on without an event, to where of is.
-func (s *subscription) passed(of *grid.Event) {
+// noteProgress notes that the watch has moved on without an event, to where of is.
+func (s *subscription) noteProgress(of *grid.Event) {
 	s.c.mu.Lock()
 	if s.open = true; s.watcher != nil {
 		s.watcher.Settle(of)

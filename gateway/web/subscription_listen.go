@@ -11,8 +11,8 @@ import (
 // errListens ends the watch of a subscription that has come to listen to a broadcast.
 var errListens = errors.New("web: the subscription listens to a broadcast")
 
-// listening is a subscription's part in a broadcast. The socket's mu guards it.
-type listening struct {
+// listenerState is a subscription's part in a broadcast. The socket's mu guards it.
+type listenerState struct {
 	to   *broadcast // nil: it does not listen
 	next uint64     // number of the first item that it has not had
 	at   []byte     // the cursor behind what was queued; shared with other listeners
@@ -63,9 +63,9 @@ func (s *subscription) stopListening(b *broadcast) {
 	}
 }
 
-// hear queues what a round has for the subscription, and reports whether the queue is filling up.
+// deliver queues what a round has for the subscription, and reports whether the queue is filling up.
 // It never waits: without room the subscription is left behind.
-func (s *subscription) hear(b *broadcast, r *round) (behind bool) {
+func (s *subscription) deliver(b *broadcast, r *broadcastBatch) (behind bool) {
 	s.c.mu.Lock()
 	defer s.c.mu.Unlock()
 	l, q := &s.listening, &s.queue

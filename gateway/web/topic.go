@@ -10,8 +10,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access"
 )
 
-// crowd is how many subscriptions to one topic make a broadcast worth its two goroutines.
-const crowd = 4
+// minBroadcastSubscribers is how many subscriptions to one topic make a broadcast worth its two goroutines.
+const minBroadcastSubscribers = 4
 
 // topic is all that decides which events a subscription gets, what they look like, and when.
 type topic struct {
@@ -23,26 +23,26 @@ type topic struct {
 	pass *access.Pass
 }
 
-// topics knows who subscribes to what.
-type topics struct {
+// topicRegistry knows who subscribes to what.
+type topicRegistry struct {
 	mu sync.Mutex
-	by map[topic]*audience
+	by map[topic]*topicSubscribers
 }
 
-// audience is the subscriptions to one topic. The lock of topics guards it.
-type audience struct {
+// topicSubscribers is the subscriptions to one topic. The lock of topics guards it.
+type topicSubscribers struct {
 	size      int
 	broadcast *broadcast // nil, or the one that was begun last
 }
 
 // enter counts a subscription until leave is called. For the last one that waits for the end of
 // the broadcast.
-func (x *topics) enter(t topic) (leave func()) {
+func (x *topicRegistry) enter(t topic) (leave func()) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	a := x.by[t]
 	if a == nil {
-		a = &audience{}
+		a = &topicSubscribers{}
 		x.by[t] = a
 	}
 	a.size++
@@ -64,16 +64,16 @@ func (x *topics) enter(t topic) (leave func()) {
 // broadcastFor returns the broadcast of a subscription's topic, and begins one where the
 // subscription stands if there is none; nil if too few would listen. It does not block. The
 // caller holds the socket's mu.
-func (x *topics) broadcastFor(s *subscription) *broadcast {
+func (x *topicRegistry) broadcastFor(s *subscription) *broadcast {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	a := x.by[s.topic]
 	// A watch sees what its rights allowed when it began. With the topic's pass still in force,
 	// the subscription's own watch and the broadcast's have begun under the same.
-	if a == nil || a.size < crowd || s.c.who.Pass() != s.topic.pass {
+	if a == nil || a.size < minBroadcastSubscribers || s.c.who.Pass() != s.topic.pass {
 		return nil
 	}
-	if a.broadcast != nil && !a.broadcast.over() {
+	if a.broadcast != nil && !a.broadcast.finished() {
 		return a.broadcast
 	}
 	opts := s.from

@@ -10,16 +10,16 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// patience gives a request that may wait for entries its time, which ends with the
+// waitContext gives a request that may wait for entries its time, which ends with the
 // request's connection or when the server begins to drain. end must be called with
 // what came of it, and returns the error to answer with.
-func (s *Server) patience(w http.ResponseWriter, r *http.Request, waitMS int) (wait time.Duration, ctx context.Context, end func(error) error, err error) {
+func (s *Server) waitContext(w http.ResponseWriter, r *http.Request, waitMS int) (wait time.Duration, ctx context.Context, end func(error) error, err error) {
 	most := int(s.limits.Wait / time.Millisecond)
 	if waitMS < 0 || waitMS > most {
 		return 0, nil, nil, invalid(fmt.Sprintf("wait_ms is 0 to %d", most), "ask again for more")
 	}
 	wait = time.Duration(waitMS) * time.Millisecond
-	ctx, cancel := s.bounded(r.Context(), wait+s.limits.RequestTimeout)
+	ctx, cancel := s.withTimeout(r.Context(), wait+s.limits.RequestTimeout)
 	stop := context.AfterFunc(s.leaving, func() {
 		if wait > 0 {
 			cancel()

@@ -94,8 +94,8 @@ func New(config Config) *Watch {
 // Cursor returns the last cursor that was yielded.
 func (w *Watch) Cursor() string { return w.cursor }
 
-// errLeft ends a connection whose reader has left the loop.
-var errLeft = errors.New("wsclient: the loop was left")
+// errStopped ends a connection whose reader has left the loop.
+var errStopped = errors.New("wsclient: the loop was left")
 
 // Events yields events until ctx ends, the loop is left, or a member refuses the
 // watch for good; the refusal is yielded as the last error. Lost connections are
@@ -107,7 +107,7 @@ func (w *Watch) Events(ctx context.Context) iter.Seq2[Event, error] {
 			err := w.connection(ctx, address, func(e Event) bool { return yield(e, nil) })
 			var refused *Error
 			switch {
-			case errors.Is(err, errLeft):
+			case errors.Is(err, errStopped):
 				return
 			case ctx.Err() != nil:
 			case errors.As(err, &refused):
@@ -118,7 +118,7 @@ func (w *Watch) Events(ctx context.Context) iter.Seq2[Event, error] {
 					w.config.Lost(address, err)
 				}
 				w.next++
-				w.rest(ctx)
+				w.backOff(ctx)
 				continue
 			}
 		}
@@ -126,9 +126,9 @@ func (w *Watch) Events(ctx context.Context) iter.Seq2[Event, error] {
 	}
 }
 
-// rest waits before the next attempt. The first one after a good connection is
+// backOff waits before the next attempt. The first one after a good connection is
 // made at once if there is another member.
-func (w *Watch) rest(ctx context.Context) {
+func (w *Watch) backOff(ctx context.Context) {
 	d, least := w.pause, w.least
 	w.least = 0
 	if w.pause = min(max(2*w.pause, pauseMin), pauseMax); len(w.config.Addresses) == 1 {
@@ -233,7 +233,7 @@ func send(ws *websocket.Conn, v any) error {
 func (w *Watch) handle(ws *websocket.Conn, f *frame, yield func(Event) bool) error {
 	give := func(e Event) error {
 		if !yield(e) {
-			return errLeft
+			return errStopped
 		}
 		return nil
 	}
@@ -258,7 +258,7 @@ func (w *Watch) handle(ws *websocket.Conn, f *frame, yield func(Event) bool) err
 				return err
 			}
 		}
-		return w.taken(ws, len(f.Entries))
+		return w.returnCredit(ws, len(f.Entries))
 	case "snapshot_end":
 		w.cursor = f.Cursor
 		return give(Event{Op: SnapshotEnd, Partition: -1, Cursor: f.Cursor})
@@ -309,11 +309,11 @@ func (w *Watch) events(ws *websocket.Conn, f *frame, give func(Event) error) err
 			return err
 		}
 	}
-	return w.taken(ws, len(f.Events))
+	return w.returnCredit(ws, len(f.Events))
 }
 
-// taken gives credit back once half of it is used.
-func (w *Watch) taken(ws *websocket.Conn, n int) error {
+// returnCredit gives credit back once half of it is used.
+func (w *Watch) returnCredit(ws *websocket.Conn, n int) error {
 	if w.credit += n; w.credit < w.config.Credit/2 || w.credit == 0 {
 		return nil
 	}

@@ -42,7 +42,7 @@ func newGrid(t *testing.T) *grid.Grid {
 }
 
 // door is a web server on a fixed address whose connections can be cut.
-type door struct {
+type testServer struct {
 	t      *testing.T
 	server *web.Server
 	addr   string
@@ -51,8 +51,8 @@ type door struct {
 	closed chan struct{}
 }
 
-// newDoor serves a grid.
-func newDoor(t *testing.T, g *grid.Grid, limits web.Limits) *door {
+// newTestServer serves a grid.
+func newTestServer(t *testing.T, g *grid.Grid, limits web.Limits) *testServer {
 	t.Helper()
 	s, err := web.New(web.Config{Grid: g, Self: "m1", Logger: slog.New(slog.DiscardHandler), Limits: limits})
 	if err != nil {
@@ -62,7 +62,7 @@ func newDoor(t *testing.T, g *grid.Grid, limits web.Limits) *door {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := &door{t: t, server: s, addr: l.Addr().String(), conns: map[net.Conn]struct{}{}, closed: make(chan struct{})}
+	d := &testServer{t: t, server: s, addr: l.Addr().String(), conns: map[net.Conn]struct{}{}, closed: make(chan struct{})}
 	go func() {
 		defer close(d.closed)
 		if err := s.Serve(&cutting{l, d}); err != nil {
@@ -81,7 +81,7 @@ func newDoor(t *testing.T, g *grid.Grid, limits web.Limits) *door {
 // cutting is a listener that remembers its connections.
 type cutting struct {
 	net.Listener
-	d *door
+	d *testServer
 }
 
 func (c *cutting) Accept() (net.Conn, error) {
@@ -95,7 +95,7 @@ func (c *cutting) Accept() (net.Conn, error) {
 }
 
 // cut closes every connection, as the end of the process would.
-func (d *door) cut() {
+func (d *testServer) cut() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for nc := range d.conns {
@@ -219,7 +219,7 @@ func TestResume(t *testing.T) {
 		t.Fatal(err)
 	}
 	limits := web.Limits{Sockets: web.SocketLimits{CursorEvery: 20 * time.Millisecond}}
-	doors := []*door{newDoor(t, g, limits), newDoor(t, g, limits)}
+	servers := []*testServer{newTestServer(t, g, limits), newTestServer(t, g, limits)}
 	writing, stop := context.WithCancel(t.Context())
 	defer stop()
 	written := make(chan map[string]string, 1)
@@ -230,7 +230,7 @@ func TestResume(t *testing.T) {
 	lost, v, seen, cutAt := 0, newView(), 0, 0
 	draw := rand.New(rand.NewPCG(3, 4))
 	w := wsclient.New(wsclient.Config{
-		Addresses: []string{doors[0].addr, doors[1].addr}, Space: "log", Credit: 50,
+		Addresses: []string{servers[0].addr, servers[1].addr}, Space: "log", Credit: 50,
 		Lost: func(string, error) {
 			if lost++; lost < cuts {
 				cutAt = seen + 1 + draw.IntN(200)
@@ -247,8 +247,8 @@ func TestResume(t *testing.T) {
 		v.see(t, e)
 		// Before the end of its snapshot a subscriber has no cursor.
 		if seen++; e.Op == wsclient.SnapshotEnd && lost == 0 || seen == cutAt {
-			doors[0].cut()
-			doors[1].cut()
+			servers[0].cut()
+			servers[1].cut()
 		}
 		if content == nil {
 			select {
@@ -277,7 +277,7 @@ func TestContinueElsewhere(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	write(ctx, t, g)
-	d := newDoor(t, g, web.Limits{})
+	d := newTestServer(t, g, web.Limits{})
 	first := wsclient.New(wsclient.Config{Addresses: []string{d.addr}, Space: "log"})
 	for e, err := range first.Events(t.Context()) {
 		if err != nil {
@@ -312,7 +312,7 @@ func TestContinueElsewhere(t *testing.T) {
 
 // TestRefused: a watch of a space that is not there ends with the reason.
 func TestRefused(t *testing.T) {
-	d := newDoor(t, newGrid(t), web.Limits{})
+	d := newTestServer(t, newGrid(t), web.Limits{})
 	w := wsclient.New(wsclient.Config{Addresses: []string{d.addr}, Space: "none"})
 	for e, err := range w.Events(t.Context()) {
 		var refused *wsclient.Error
@@ -326,7 +326,7 @@ func TestRefused(t *testing.T) {
 // misses nothing.
 func TestDrainMovesOn(t *testing.T) {
 	g := newGrid(t)
-	a, b := newDoor(t, g, web.Limits{}), newDoor(t, g, web.Limits{})
+	a, b := newTestServer(t, g, web.Limits{}), newTestServer(t, g, web.Limits{})
 	put := func(key string) {
 		def, err := g.Describe(t.Context(), "default")
 		if err != nil {

@@ -34,7 +34,7 @@ func TestMembersAndWritersOfTwoReleases(t *testing.T) {
 		greeted := 0
 		handle := func(_ context.Context, kind uint8, body []byte) ([]byte, error) {
 			switch kind {
-			case callGreet:
+			case callHandshake:
 				greeted++
 				if v := wire.NewParser(body).Uvarint(); v > newest {
 					return nil, toWire(errors.New("the member speaks another version"))

@@ -58,21 +58,21 @@ func parseGreeting(b []byte) (Greeting, error) {
 	return g, p.End()
 }
 
-// earlyBatch returns a batch as a writer of version 0.1.0-dev reads it.
-func earlyBatch(b *datapump.Batch) *datapump.Batch {
-	early := &datapump.Batch{Sections: slices.Clone(b.Sections)}
-	for i := range early.Sections {
-		s := &early.Sections[i]
-		s.Changes, s.Dead = slices.Clone(s.Changes), earlyLetters(s.Dead)
+// legacyBatch returns a batch as a writer of version 0.1.0-dev reads it.
+func legacyBatch(b *datapump.Batch) *datapump.Batch {
+	legacy := &datapump.Batch{Sections: slices.Clone(b.Sections)}
+	for i := range legacy.Sections {
+		s := &legacy.Sections[i]
+		s.Changes, s.Dead = slices.Clone(s.Changes), legacyLetters(s.Dead)
 		for j := range s.Changes {
 			s.Changes[j] = s.Changes[j].Bare()
 		}
 	}
-	return early
+	return legacy
 }
 
-// earlyLetters does so with dead letters.
-func earlyLetters(letters []datapump.DeadLetter) []datapump.DeadLetter {
+// legacyLetters does so with dead letters.
+func legacyLetters(letters []datapump.DeadLetter) []datapump.DeadLetter {
 	letters = slices.Clone(letters)
 	for i := range letters {
 		if c, _, err := space.DecodeChange(letters[i].Change); err == nil {

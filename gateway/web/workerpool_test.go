@@ -9,7 +9,7 @@ import (
 // Writers to clients that do not read hold up nobody, however many they are.
 func TestJobsThatBlockHoldUpNoOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var w crew
+		var w workerPool
 		var done atomic.Int64
 		stuck := make(chan struct{})
 		for range 100 {
