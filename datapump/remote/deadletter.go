@@ -20,7 +20,7 @@ func (s *Sink) List(ctx context.Context, after datapump.LetterID, limit int) ([]
 	if err != nil {
 		return nil, s.classifyError(err)
 	}
-	defer func() { _ = items.Close() }() // it has ended, or nobody wants the rest
+	defer func() { _ = items.Close() }() // the stream has ended, or the remaining items are not needed
 	var letters []datapump.Letter
 	for {
 		item, err := items.Recv(ctx)

@@ -1,29 +1,30 @@
-// Package remote puts a network between a data pump and its sink.
+// Package remote connects a data pump to a sink that runs in another process, the writer.
 //
-// A reader meets three things:
+// # Main types
 //
-//   - [Sink]: the pump's end. It is a sink like any other, and everything that
-//     happens to it happens in another process.
-//   - [Server]: the other end, which serves one sink to the pumps of many members
-//     at once.
-//   - [Greeting]: who feeds what. It opens every connection, so that a sink that is
-//     somebody else's says so before anything is written.
+//   - [Sink] is the client, on the pump's side. It implements datapump.Sink and forwards each
+//     call to the writer.
+//   - [Server] runs in the writer and serves one sink to the pumps of many members concurrently.
+//   - [Greeting] is the handshake message that opens every connection. It identifies the
+//     cluster, member and sink, so that a writer can reject the wrong client before anything is
+//     written.
 //
-// # Promises
+// # Guarantees
 //
-// The contract of datapump.Sink holds on both ends: the errors that a pump
-// branches on arrive as what they are, and a batch is one transaction of the far
-// sink, however many frames it took. When a connection breaks before the answer,
-// the outcome is unknown, and the pump fences to find out; nothing that was on its
-// way can take effect after that fence, because a member's next connection is
-// answered only when all that its last one had asked for has ended.
+// The contract of datapump.Sink holds at both ends. Errors that a pump branches on keep their
+// identity across the connection, and a batch is one transaction of the remote sink, however many
+// frames it takes.
 //
-// An entry or change is in memory on either side only as part of the one request
-// that carries it. Nothing is allocated from a declared length.
+// If a connection breaks before the response arrives, the outcome is unknown, and the pump fences
+// the sink to find out. No earlier request can take effect after that fence, because the server
+// completes a member's handshake only after all requests of its previous connection have finished.
 //
-// # What it does not do
+// On both sides, an entry or change is held in memory only as part of the request that carries it.
+// No allocation is sized by a length that the peer declares.
 //
-// It keeps nothing, neither here nor there: how far the sink has come is the sink's
-// to say. It does not encrypt, and it believes whoever greets it: the network has to
-// be one's own.
+// # Limitations
+//
+// Neither side stores anything: the sink tracks its own progress. The package does not encrypt
+// connections itself. Unless the caller supplies a dialer and a listener with TLS, the server
+// trusts the identity in the handshake, so use it only on a trusted network.
 package remote

@@ -15,13 +15,14 @@ import (
 // ErrClosed is returned by calls on a closed Sink.
 var ErrClosed = errors.New("remote: closed")
 
-// AwayError says that nobody serves the sink where it should be. Nothing was sent.
+// AwayError reports that no writer could be reached at the sink's address. The request was not
+// sent.
 type AwayError struct {
 	Addr string
 	Err  error
 }
 
-// Error names the place and what to do there.
+// Error gives the address and what to do about it.
 func (e *AwayError) Error() string {
 	why := e.Err.Error()
 	if op, ok := errors.AsType[*net.OpError](e.Err); ok {
@@ -33,8 +34,7 @@ func (e *AwayError) Error() string {
 // Unwrap gives access to the cause.
 func (e *AwayError) Unwrap() error { return e.Err }
 
-// LostError says that a call was not answered. What it asked for may have been done
-// or not.
+// LostError reports that a call got no response. It may or may not have taken effect.
 type LostError struct {
 	Addr string
 	Err  error
@@ -58,8 +58,8 @@ const (
 	codeSentinel uint16 = 16 // plus the index in sentinels
 )
 
-// sentinels are the errors without fields that somebody branches on, in the order
-// of the protocol.
+// sentinels are the errors without fields that callers branch on. Their order is part of the
+// protocol.
 var sentinels = [...]error{
 	datapump.ErrFenced, datapump.ErrSettled, datapump.ErrNoLetter, datapump.ErrParked, datapump.ErrNoResync,
 	datapump.ErrNoDeadLetters, datapump.ErrNewSpace,

@@ -86,7 +86,7 @@ var answers = []form{
 	},
 }
 
-// A member of another release is told so, whatever the rest of its greeting looks like.
+// A member of another release is told so, whatever the rest of its handshake looks like.
 func TestOtherVersion(t *testing.T) {
 	if _, err := parseGreeting([]byte{version + 1, 0xff}); err == nil || !strings.Contains(err.Error(), "run the same release") {
 		t.Errorf("it is told %v", err)

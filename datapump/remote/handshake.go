@@ -10,9 +10,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// Versions of the protocol, the first field of every greeting. A writer takes all of them. A
-// member begins with the newest and, if the writer refuses that, tries the one before, so that
-// members and writers can be upgraded in any order.
+// Protocol versions. The version is the first field of the handshake, and a writer accepts all of
+// them. A member tries the newest first and falls back to the previous one if the writer rejects
+// it, so members and writers can be upgraded in any order.
 const (
 	oldestVersion = 3 // of release 0.1.0-dev
 	version       = 4 // changes and definitions may have numbered fields
@@ -23,14 +23,15 @@ const (
 	maxContentBytes = 1 << 20 // as the definition of a sink, with which it comes
 )
 
-// Greeting says who feeds a sink with what.
+// Greeting is the handshake message. It identifies the member that feeds a sink, and the data that
+// it sends.
 type Greeting struct {
 	Cluster    string // the name that keeps clusters apart
-	Member     string // whose pump it is; a cluster has one of that name
+	Member     string // the member that runs the pump; unique in its cluster
 	Sink       string // as the cluster has defined it
 	Partitions int    // of the grid
-	// Content says what determines what the sink is given of the grid, such as some spaces
-	// or a filter, in any form of at most maxContentBytes; empty: everything.
+	// Content describes which part of the grid the sink receives, such as a list of spaces or a
+	// filter. It may have any format, up to maxContentBytes. Empty means everything.
 	Content string
 }
 
@@ -58,7 +59,7 @@ func parseGreeting(b []byte) (Greeting, error) {
 	return g, p.End()
 }
 
-// legacyBatch returns a batch as a writer of version 0.1.0-dev reads it.
+// legacyBatch converts a batch to the form that a writer of version 0.1.0-dev reads.
 func legacyBatch(b *datapump.Batch) *datapump.Batch {
 	legacy := &datapump.Batch{Sections: slices.Clone(b.Sections)}
 	for i := range legacy.Sections {
@@ -71,7 +72,7 @@ func legacyBatch(b *datapump.Batch) *datapump.Batch {
 	return legacy
 }
 
-// legacyLetters does so with dead letters.
+// legacyLetters does the same for dead letters.
 func legacyLetters(letters []datapump.DeadLetter) []datapump.DeadLetter {
 	letters = slices.Clone(letters)
 	for i := range letters {

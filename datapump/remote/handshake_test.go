@@ -10,8 +10,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// A writer takes the greetings of version 0.1.0, and a member speaks to one of that version as
-// it understands: a greeting that is refused is repeated in the older form, and what it could
+// A writer takes the handshakes of version 0.1.0, and a member speaks to one of that version as
+// it understands: a handshake that is refused is repeated in the older form, and what it could
 // not read is left out.
 func TestMembersAndWritersOfTwoReleases(t *testing.T) {
 	greeting := Greeting{Cluster: "c", Member: "m1", Sink: "archive", Partitions: 64}

@@ -15,8 +15,8 @@ const (
 	// maxConns bounds the connections of a server: one for each member of the
 	// largest cluster, and as many that are about to end.
 	maxConns = 1024
-	// maxCalls bounds what one connection may ask for at once: a pump does one thing
-	// at a time, people list and settle dead letters beside it.
+	// maxCalls limits the concurrent requests of one connection. A pump sends one at a time, but
+	// operators may list, replay and drop dead letters alongside it.
 	maxCalls = 64
 	// idleTimeout ends connections whose other end has vanished; living ones ping.
 	idleTimeout = 4 * pingTimeout
@@ -29,16 +29,16 @@ type FullSink interface {
 	datapump.DeadLetters
 }
 
-// ServerConfig says what is served to whom.
+// ServerConfig configures a Server.
 type ServerConfig struct {
-	// Sink returns what a member feeds that comes with a greeting, or refuses those whose
-	// sink this is not. Its error is shown where the sink is fed. What it returns for
-	// several members is called concurrently.
+	// Sink returns the sink for the member that sent the handshake, or an error to reject the
+	// connection. The error is reported on the member. The sinks returned for different members are
+	// called concurrently.
 	Sink func(Greeting) (FullSink, error)
 	// RequestBytes bounds what one request may have: a batch is decoded when all of it
 	// has arrived. Larger ones are refused; default DefaultRequestBytes.
 	RequestBytes int
-	// Logger gets a line for each member that comes; nil discards them.
+	// Logger gets a line for each member that connects; nil discards them.
 	Logger *slog.Logger
 }
 
@@ -82,8 +82,8 @@ func (s *Server) serve(nc net.Conn) {
 	s.unregister(x)
 }
 
-// register makes x the session of its member. The one before is ended; enter returns
-// when nothing that it was asked for is under way any more.
+// register makes x the current session of its member. It closes the previous session and blocks
+// until all requests of that session have finished.
 func (s *Server) register(ctx context.Context, x *session) error {
 	s.mu.Lock()
 	x.previous = s.members[x.from.Member]
@@ -101,8 +101,8 @@ func (s *Server) register(ctx context.Context, x *session) error {
 	}
 }
 
-// unregister forgets a session, after the one before it has ended: whoever waits for this
-// one waits for both.
+// unregister removes a session once its predecessor has ended, so waiting for this session also
+// waits for the predecessor.
 func (s *Server) unregister(x *session) {
 	if x.previous != nil {
 		<-x.previous.ended

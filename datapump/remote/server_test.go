@@ -33,7 +33,7 @@ func (s *stub) Apply(ctx context.Context, b *datapump.Batch) error {
 	return s.Memory.Apply(ctx, b)
 }
 
-// only is the sink of everybody who comes.
+// only serves one sink to every member.
 func only(sink remote.FullSink) func(remote.Greeting) (remote.FullSink, error) {
 	return func(remote.Greeting) (remote.FullSink, error) { return sink, nil }
 }
@@ -192,7 +192,7 @@ func TestPartlyRefusedCrosses(t *testing.T) {
 	})
 }
 
-// Who is not served is told why, and what to do.
+// A rejected member is told why, and what to do.
 func TestWrongPeers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := wire.NewNetwork()

@@ -19,18 +19,18 @@ const maxResyncs = space.MaxPartitions
 
 var errBadHandshake = errors.New("remote: a connection begins with one greeting")
 
-// session is one connection as its server sees it.
+// session is the server side of one connection.
 type session struct {
 	server   *Server
 	nc       net.Conn
-	previous *session      // of the same member; set by the greeting
-	ended    chan struct{} // closed when nothing it was asked for is under way
+	previous *session      // the member's previous session; set by the handshake
+	ended    chan struct{} // closed when all its requests have finished
 
 	mu            sync.Mutex
 	handshakeDone bool
 	from          Greeting
-	sink          FullSink // what it feeds; set by the greeting
-	pieces        []byte   // of the request that is on its way
+	sink          FullSink // set by the handshake
+	pieces        []byte   // of the request that is being received
 	// resyncs are those under way, but for the one that is being worked on.
 	resyncs map[uint64]datapump.Resync
 	last    uint64 // the number of the latest resync
@@ -52,7 +52,8 @@ func (x *session) call(ctx context.Context, kind uint8, body []byte) ([]byte, er
 	return reply, nil
 }
 
-// handshake admits whoever opens the connection, or says why not.
+// handshake validates the Greeting and accepts the connection, or returns the reason for rejecting
+// it.
 func (x *session) handshake(ctx context.Context, body []byte) error {
 	from, err := parseGreeting(body)
 	if err != nil {
@@ -84,8 +85,8 @@ func (x *session) handshake(ctx context.Context, body []byte) error {
 	return nil
 }
 
-// reassemble adds body to the pieces before it. It returns a request when it has all of
-// it, and fails before the greeting.
+// reassemble appends body to the pieces received so far, and returns the full request once its last
+// piece has arrived. It fails before the handshake.
 func (x *session) reassemble(kind uint8, body []byte) ([]byte, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -93,7 +94,7 @@ func (x *session) reassemble(kind uint8, body []byte) ([]byte, error) {
 	case !x.handshakeDone:
 		return nil, errBadHandshake
 	case kind == callReplay, kind == callDrop:
-		return body, nil // they come between the pieces of others
+		return body, nil // these may arrive between the pieces of another request
 	case len(x.pieces)+len(body) > x.server.cfg.RequestBytes:
 		x.pieces = nil
 		return nil, fmt.Errorf("remote: one command has more than the %d bytes that a writer takes", x.server.cfg.RequestBytes)
@@ -107,7 +108,7 @@ func (x *session) reassemble(kind uint8, body []byte) ([]byte, error) {
 	return body, nil
 }
 
-// do carries out a request that is whole.
+// do executes a complete request.
 func (x *session) do(ctx context.Context, kind uint8, body []byte) ([]byte, error) {
 	p := wire.NewParser(body)
 	switch kind {
@@ -191,8 +192,8 @@ func (x *session) begin(ctx context.Context, p *wire.Parser) ([]byte, error) {
 	return binary.AppendUvarint(nil, id), nil
 }
 
-// continueResync does the next step of a resync. One that is over was given up, or has come to
-// its end: whoever goes on with it is told as if another had come between.
+// continueResync runs the next step of a resync. If the resync has already finished or been
+// aborted, the step fails with datapump.ErrFenced, except for an abort, which succeeds.
 func (x *session) continueResync(ctx context.Context, kind uint8, p *wire.Parser) error {
 	id := p.Uvarint()
 	x.mu.Lock()
@@ -214,8 +215,8 @@ func (x *session) continueResync(ctx context.Context, kind uint8, p *wire.Parser
 	return err
 }
 
-// resyncStep reports whether a resync is over with it. One that could not be finished is
-// still to be given up.
+// resyncStep runs one step and reports whether it ended the resync. A resync whose Finish failed
+// must still be aborted.
 func resyncStep(ctx context.Context, r datapump.Resync, kind uint8, p *wire.Parser) (over bool, err error) {
 	switch kind {
 	case callWrite:
@@ -236,7 +237,7 @@ func resyncStep(ctx context.Context, r datapump.Resync, kind uint8, p *wire.Pars
 	return true, nil
 }
 
-// abortResyncs gives up the resyncs that a connection has left under way.
+// abortResyncs aborts the resyncs that a closed connection left unfinished.
 func (x *session) abortResyncs() {
 	for _, r := range x.resyncs {
 		r.Abort()

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// handshakeTimeout bounds the opening of a connection. The answer may have to wait
-	// for a transaction that the last connection has left under way.
+	// handshakeTimeout limits dialing and the handshake. The response may have to wait for a
+	// transaction that the previous connection left in flight.
 	handshakeTimeout = 10 * time.Second
 	// pingTimeout is how long the other end may take to answer a ping before the
 	// connection is given up: a host that has vanished sends no reset. Pings stand
@@ -27,21 +27,21 @@ const (
 	keepBytes = 2 * datapump.DefaultBatchBytes
 )
 
-// Config says where a sink is, and who feeds it.
+// Config holds the writer's address and the member's identity.
 type Config struct {
 	Addr     string
 	Greeting Greeting
 	// Dial opens connections; nil is TCP.
 	Dial wire.Dialer
-	// OnLost is called, once for each, when a connection has broken: the sink may come
-	// back with less than it had, which the pump learns by fencing. Nil is no call.
+	// OnLost is called once for each broken connection. The sink may come back with less data than
+	// it had, which the pump detects by fencing. It may be nil.
 	OnLost func()
 }
 
-// Sink is the pump's end of a sink in another process. It connects when it is first
-// called, and again when its connection has broken; a call that was under way then
-// fails with a *LostError, and one that reaches nobody with an *AwayError. All
-// methods may be called concurrently; calls that feed the sink take turns.
+// Sink is the pump's client for a sink in another process. It connects on first use, and reconnects
+// after a connection breaks. A call in flight on a broken connection fails with a *LostError; a
+// call that cannot reach a writer fails with an *AwayError. All methods may be called concurrently;
+// calls that feed the sink are serialized.
 type Sink struct {
 	cfg  Config
 	life context.Context // ends with Close
@@ -51,7 +51,7 @@ type Sink struct {
 	request []byte      // of the call that feeds; guarded by feeding
 	legacy  atomic.Bool // the writer speaks oldestVersion
 
-	// connLock is held, as a token, by whoever looks at conn or dials.
+	// connLock guards conn and dialing. It is a channel so that waiting for it can be cancelled.
 	connLock chan struct{}
 	conn     *wire.Conn
 	lost     func() // calls OnLost for conn, at most once
@@ -92,7 +92,7 @@ func (s *Sink) Close() error {
 	return nil
 }
 
-// connect returns a connection that was alive a moment ago and has been greeted.
+// connect returns a connection that has completed the handshake and is not known to be broken.
 func (s *Sink) connect(ctx context.Context) (*wire.Conn, error) {
 	select {
 	case s.connLock <- struct{}{}:
@@ -138,7 +138,7 @@ func (s *Sink) connect(ctx context.Context) (*wire.Conn, error) {
 	return conn, nil
 }
 
-// handshake introduces the member, in the newest version that the writer takes.
+// handshake sends the Greeting, in the newest protocol version that the writer accepts.
 func (s *Sink) handshake(ctx context.Context, conn *wire.Conn) error {
 	for v := uint64(version); ; v-- {
 		_, err := conn.Call(ctx, callHandshake, encodeGreeting(v, &s.cfg.Greeting))
@@ -155,7 +155,7 @@ func (s *Sink) roundTrip(ctx context.Context, conn *wire.Conn, kind uint8, body 
 	return reply, s.classifyError(err)
 }
 
-// classifyError classes an error by what is known.
+// classifyError returns the writer's error if it sent one, and otherwise a *LostError.
 func (s *Sink) classifyError(err error) error {
 	if err == nil {
 		return nil
@@ -166,10 +166,10 @@ func (s *Sink) classifyError(err error) error {
 	return &LostError{Addr: s.cfg.Addr, Err: err}
 }
 
-// feed carries out a request that is part of feeding the sink: one after the other,
-// over the given connection or, if that is nil, over the present one. A connection
-// that owes an answer is closed. The next one is greeted when what this one has
-// asked for has ended, so that nothing overtakes a fence.
+// feed sends a request that feeds the sink, one at a time, over conn or, if conn is nil, over the
+// current connection. If no response arrives, it closes the connection. The next handshake
+// completes only after this connection's requests have finished, so none of them can take effect
+// after a fence.
 func (s *Sink) feed(ctx context.Context, conn *wire.Conn, kind uint8, body wire.Body) ([]byte, *wire.Conn, error) {
 	s.feeding.Lock()
 	defer s.feeding.Unlock()

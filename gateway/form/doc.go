@@ -1,8 +1,7 @@
-// Package form holds the forms in which the doors and the command line take and
-// show what the grid has types for: definitions of spaces, conditions with their
-// arguments, mutations, aggregates, explanations. Whatever can be said through one
-// door is said in the same words through the others.
+// Package form defines the JSON and text representations of grid types: space definitions,
+// conditions and their arguments, mutations, aggregates and query explanations. The gateways and
+// the command line share them, so all accept and print the same syntax.
 //
-// Everything here is pure. What is wrong with a text is a *space.Error of
-// CodeInvalid, or a *ConditionError that knows the place.
+// The package keeps no state. Invalid input is reported as a *space.Error with CodeInvalid, or as
+// a *ConditionError, which includes the position of the mistake.
 package form

@@ -7,7 +7,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// moreTimeout is how long an answer that is complete waits to be told whether there is more.
+// moreTimeout is how long a complete response may be delayed to find out whether more entries
+// match.
 const moreTimeout = 2 * time.Second
 
 // More reports whether entries of a space pass a filter after a take, claim or change by

@@ -10,9 +10,14 @@ import (
 	"github.com/spacegrid/spacegrid/gateway/console"
 )
 
-// routeNode is what the beginning of an address leads to. The door tells its addresses
-// apart itself, because http.ServeMux sends a client that says .. or // elsewhere:
-// repeated there, a DELETE of the entry .. drops its space.
+// routeNode is a node of the routing tree, and stands for a path prefix. The server does its own
+// routing because http.ServeMux redirects paths that contain .. or //. If the client followed the
+// redirect, a DELETE of the entry .. would drop its space.
+//
+// A node's children are either literal segments or one parameter. Paths are matched segment by
+// segment, and each segment is decoded separately, so an encoded slash is part of a name. A
+// parameter is never empty: a path from which a client has removed .. ends in a slash and matches
+// nothing.
 //
 // After a place comes either one of some words or what the client chooses. Addresses
 // are compared by parts, each decoded by itself, so that an encoded slash is a part
@@ -20,19 +25,19 @@ import (
 // in a slash, and means nothing.
 type routeNode struct {
 	literals map[string]*routeNode
-	param    *routeNode // what follows the part that the client chooses
-	name     string     // of that part
-	catchAll bool       // that part is all the rest, slashes included
+	param    *routeNode // the child for a path parameter
+	name     string     // of the parameter
+	catchAll bool       // the parameter takes the rest of the path, slashes included
 
 	pattern string           // as the routes have it
 	methods map[string]route // nil where nothing is served
 	allow   string
 }
 
-// catchAllParams are the parts at the end of an address that may have slashes in them.
+// catchAllParams are the trailing path parameters that may contain slashes.
 var catchAllParams = []string{"key", "handler"}
 
-// newRouteTree returns the root of the places that routes name.
+// newRouteTree builds the routing tree and returns its root.
 func newRouteTree(routes []route) *routeNode {
 	root := &routeNode{}
 	for _, rt := range routes {
@@ -49,7 +54,7 @@ func newRouteTree(routes []route) *routeNode {
 	return root
 }
 
-// add returns the place after a part of a route's path.
+// add returns the child for a segment of a route's path, and creates it if needed.
 func (p *routeNode) add(part string) *routeNode {
 	if name, ok := strings.CutPrefix(part, "{"); ok {
 		if p.param == nil {
@@ -67,8 +72,7 @@ func (p *routeNode) add(part string) *routeNode {
 	return p.literals[part]
 }
 
-// find returns the place that a request is for, nil if there is none, and notes in the
-// request what the client has chosen.
+// find returns the node that matches a request, or nil, and sets the request's path values.
 func (p *routeNode) find(r *http.Request) *routeNode {
 	rest := r.URL.EscapedPath()
 	for rest != "" {
@@ -90,7 +94,7 @@ func (p *routeNode) find(r *http.Request) *routeNode {
 		case p.literals[part] != nil:
 			p = p.literals[part]
 		case p.literals != nil && part == "" && rest != "":
-			// No word is empty: a base address that ends in a slash was put before a
+			// Skip an empty segment. It comes from joining a base URL that ends in a slash with a
 			// path that begins with one.
 		default:
 			return nil
@@ -102,7 +106,7 @@ func (p *routeNode) find(r *http.Request) *routeNode {
 	return p
 }
 
-// noRouteProblem is the problem of an address under which nothing is served.
+// noRouteProblem is the problem for a path that matches no route.
 func noRouteProblem(r *http.Request) *Problem {
 	p := problem(codeNoRoute, "nothing is served under "+r.URL.Path)
 	if strings.HasPrefix(r.URL.Path, "/v1/spaces/") && strings.HasSuffix(r.URL.Path, "/") {
@@ -111,8 +115,9 @@ func noRouteProblem(r *http.Request) *Problem {
 	return p
 }
 
-// fallbackHandler serves what is no place of this package: the console, or a fallback. That gets clean
-// paths, as from any http.ServeMux, which sends clients there; but none to or from the API.
+// fallbackHandler serves paths that match no route, with the console or with fallback. As behind
+// any http.ServeMux, fallback sees only clean paths, and other paths are redirected. There is never
+// a redirect to or from an API path.
 func fallbackHandler(fallback http.Handler) http.Handler {
 	nothing := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { noRouteProblem(r).write(w) })
 	if fallback == nil {

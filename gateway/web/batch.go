@@ -110,7 +110,7 @@ func keyedFields(def *space.Definition, text []byte) (key, value []byte, err err
 	return declared.Route(def, key, value), value, nil
 }
 
-// writeResult is what became of one entry of a batch.
+// writeResult is the outcome for one entry of a batch.
 type writeResult struct {
 	Key     json.RawMessage `json:"key,omitempty"`
 	Version grid.Version    `json:"version,omitempty"`

@@ -131,9 +131,8 @@ func writeBody(w http.ResponseWriter, status int, contentType string, b []byte) 
 	return nil
 }
 
-// withKeyQuery lets ?key= name the entry that serve is about. Every client sends a query as
-// it is, while many shorten paths with dots in them. Without a key there are only
-// entries to be added here.
+// withKeyQuery lets ?key= name the entry that serve handles. Clients send a query unchanged, but
+// many remove dot segments from a path. Without a key, this path only accepts new entries.
 func withKeyQuery(serve func(*Server, http.ResponseWriter, *http.Request) error) func(*Server, http.ResponseWriter, *http.Request) error {
 	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
 		query, err := url.ParseQuery(r.URL.RawQuery)

@@ -12,15 +12,21 @@ import (
 )
 
 const (
-	// batchesPerQueue is how many rounds of a broadcast fit into the queue of a subscription.
+	// batchesPerQueue is how many broadcast batches fit into a subscription's queue.
 	batchesPerQueue = 16
-	// throttlePerListener is how long a broadcast waits after a round, for each listener, while most of them
-	// are behind: about what it takes to write a round to one.
+	// throttlePerListener is the pause after a batch, per listener, while most listeners are
+	// behind. It is about the time needed to write a batch to one listener.
 	throttlePerListener = 50 * time.Microsecond
 )
 
-// broadcast is one watch for all subscriptions to a topic that keep up. It reads and encodes
-// each change once, and hands the items to its listeners in rounds.
+// broadcast fans one watch out to all subscriptions of a topic that keep up. It reads and encodes
+// each change once, and delivers the items to its listeners in batches.
+//
+// Every subscription starts with its own watch. Once that watch is at the same position as the
+// broadcast's, the subscription drops it and becomes a listener. A listener whose queue has no room
+// for a batch is detached, and resumes from its cursor with its own watch. All listeners are
+// detached if the broadcast's watch fails or is reset. A broadcast therefore never handles
+// snapshots, resets or slow clients.
 //
 // Every subscription begins with a watch of its own. When that is abreast of the broadcast's, the
 // subscription gives it up and listens. One whose queue has no room for a round is left behind
@@ -31,26 +37,26 @@ type broadcast struct {
 	limits *SocketLimits
 	stop   context.CancelFunc
 	done   chan struct{} // closed when it has no goroutine and no listener any more
-	more   chan struct{} // one token: the next round has become due sooner
-	room   chan struct{} // one token: a round was taken
+	more   chan struct{} // capacity 1: the next batch is due earlier
+	room   chan struct{} // capacity 1: a batch was taken
 
 	mu struct {
 		sync.Mutex               // taken after a socket's
 		watcher    *grid.Watcher // nil at first and at the end
 		listeners  map[*subscription]struct{}
-		next       queue     // the next round
-		first      uint64    // how many items were in rounds before
-		passed     time.Time // since when the watch has moved on without an event; zero: it has not
-		joinedAt   []byte    // the cursor of who has joined last; all who join there share it
+		next       queue     // the next batch
+		first      uint64    // number of items in all earlier batches
+		passed     time.Time // when the watch first advanced without an event; zero if it has not
+		joinedAt   []byte    // cursor of the latest joiner, shared by listeners that join there
 	}
 }
 
-// broadcastBatch is what all listeners get at a time: whole commands, and the cursor behind them.
+// broadcastBatch is the unit of delivery to listeners: whole commands, and the cursor after them.
 type broadcastBatch struct {
 	first  uint64 // number of the first item
 	items  []item
 	bytes  int
-	since  time.Time // when that came
+	since  time.Time // when the first item arrived
 	cursor []byte
 }
 
@@ -64,7 +70,7 @@ func startBroadcast(ctx context.Context, t topic, limits *SocketLimits, watch fu
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			defer b.stop()
-			if w, err := watch(ctx); err == nil { // else the subscriptions find out for themselves
+			if w, err := watch(ctx); err == nil { // otherwise the subscriptions keep their own watches
 				b.collect(ctx, w)
 			}
 		})
@@ -86,7 +92,7 @@ func (b *broadcast) finished() bool {
 	}
 }
 
-// collect turns what the watcher sees into items, for as long as that is changes.
+// collect encodes the watcher's changes as items. It returns on an error or a reset.
 func (b *broadcast) collect(ctx context.Context, w *grid.Watcher) {
 	b.mu.Lock()
 	b.mu.watcher = w
@@ -113,8 +119,9 @@ func (b *broadcast) collect(ctx context.Context, w *grid.Watcher) {
 	}
 }
 
-// add puts an item into the next round, unless that is full. Its event is settled under the same
-// lock, so that the watcher always stands behind the whole commands of the round.
+// add appends an item to the next batch, and returns false if that is full. The event is settled
+// under the same lock, so the watcher's settled position is always just after the batch's last
+// whole command.
 func (b *broadcast) add(it item, of *grid.Event) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -133,7 +140,7 @@ func (b *broadcast) add(it item, of *grid.Event) bool {
 	return true
 }
 
-// noteProgress notes that the watch has moved on without an event.
+// noteProgress records that the watch has advanced without an event.
 func (b *broadcast) noteProgress(of *grid.Event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -143,7 +150,7 @@ func (b *broadcast) noteProgress(of *grid.Event) {
 	}
 }
 
-// await returns when a round is due; false if ctx has ended first.
+// await blocks until a batch is due. It returns false if ctx ends first.
 func (b *broadcast) await(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		var due <-chan time.Time
@@ -162,8 +169,8 @@ func (b *broadcast) await(ctx context.Context) bool {
 	return false
 }
 
-// due returns when the next round is to be sent. Events wait for company here, and not again in
-// each queue.
+// due returns when to send the next batch. The batching delay is applied here, and not again in
+// each listener's queue.
 func (b *broadcast) due() (at time.Time, some bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -173,8 +180,8 @@ func (b *broadcast) due() (at time.Time, some bool) {
 	return b.mu.passed.Add(b.limits.CursorEvery), !b.mu.passed.IsZero()
 }
 
-// send hands the next round to all who listen. It waits for none of them, but slows down if most
-// are behind: else a burst would send them all off to watches of their own.
+// send delivers the next batch to all listeners without waiting for any of them. It throttles the
+// broadcast if most are behind; otherwise a burst would detach them all, each to its own watch.
 func (b *broadcast) send(ctx context.Context) {
 	r, listeners := b.take()
 	behind := 0
@@ -188,7 +195,7 @@ func (b *broadcast) send(ctx context.Context) {
 	}
 }
 
-// take cuts the next round, and returns whom it is for.
+// take removes the next batch and returns it with the current listeners.
 func (b *broadcast) take() (broadcastBatch, []*subscription) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -201,7 +208,7 @@ func (b *broadcast) take() (broadcastBatch, []*subscription) {
 	return r, slices.Collect(maps.Keys(b.mu.listeners))
 }
 
-// detachAll leaves all listeners behind.
+// detachAll detaches all listeners, which resume with their own watches.
 func (b *broadcast) detachAll() {
 	b.mu.Lock()
 	listeners := slices.Collect(maps.Keys(b.mu.listeners))
@@ -214,8 +221,8 @@ func (b *broadcast) detachAll() {
 	}
 }
 
-// join lets a subscription listen if its watcher is abreast, and returns its part. The caller
-// holds the socket's mu.
+// join adds a subscription as a listener if its watcher is at the broadcast's position, and returns
+// its listener state. The caller holds the socket's mu.
 func (b *broadcast) join(s *subscription) (_ listenerState, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -19,13 +19,13 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access/accesstest"
 )
 
-// broadcastFixture is a door with subscribers, and what has been written for them.
+// broadcastFixture is a server with subscribers, and the entries written for them.
 type broadcastFixture struct {
 	*testing.T
 	g      *grid.Grid
 	server *Server
 	url    string
-	other  space.ID // a space that nobody watches
+	other  space.ID // an unwatched space
 	rounds int
 }
 
@@ -96,7 +96,7 @@ func (h *broadcastFixture) writeUntil(listeners int, guests ...*testSubscriber) 
 	return keys
 }
 
-// testSubscriber is a subscriber who notes each key, which may come only once.
+// testSubscriber records each key that it receives; a key may arrive only once.
 type testSubscriber struct {
 	h      *broadcastFixture
 	ws     *websocket.Conn
@@ -200,7 +200,7 @@ func TestBroadcastHasNoGapAndNoRepetition(t *testing.T) {
 	}
 }
 
-// A listener without credit holds up nobody. It is left behind, misses nothing, and listens again.
+// A listener without credit does not block the others. It is detached, misses nothing, and rejoins.
 func TestBroadcastLeavesBehindWhoHasNoRoom(t *testing.T) {
 	const credit = 4000
 	h := newBroadcastFixture(t, openGrid(t), SocketLimits{QueueEvents: 256, Slow: time.Hour, Batch: time.Millisecond})

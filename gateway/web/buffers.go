@@ -12,7 +12,7 @@ const (
 	keptBytes = 2 * writeBudget
 )
 
-// These are shared by the connections that are being read or written: one that rests has none.
+// Buffer pools for connections that are being read or written. A parked connection holds no buffer.
 var (
 	readers = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, readBytes) }}
 	buffers = sync.Pool{New: func() any { return new([]byte) }}

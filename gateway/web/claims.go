@@ -72,7 +72,7 @@ func (s *Server) claimEntries(w http.ResponseWriter, r *http.Request) error {
 	return a.send(w)
 }
 
-// claimHolderRequest is what the holder of a claim says.
+// claimHolderRequest is the body of a request from the holder of a claim.
 type claimHolderRequest struct {
 	Key   json.RawMessage `json:"key"`
 	Token string          `json:"token"`

@@ -2,8 +2,7 @@ package web
 
 import "net/http"
 
-// Code is one of the reasons for which this door refuses something. Codes are
-// never reused.
+// Code is an error code of the HTTP gateway. Codes are never reused.
 type Code struct {
 	ID     string // stays the same over releases: E2004
 	Name   string // for programs that read better than numbers: SPACE_NOT_FOUND

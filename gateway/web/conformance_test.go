@@ -26,7 +26,7 @@ func TestConforms(t *testing.T) {
 	spacetest.Run(t, front{d}, "entries/a request that is repeated takes effect once", "waits/so is one that waits for a key")
 }
 
-// front is the door as the suite uses it: JSON over real connections.
+// front is the server as the suite uses it: JSON over real connections.
 type front struct{ d *testServer }
 
 func (f front) Define(ctx context.Context, def space.Definition, deadLetter string) error {
@@ -198,7 +198,7 @@ func mutations(ms []spacetest.Mutation) []any {
 }
 
 // encoded returns a value as JSON of the grid's dialect; what is no number is
-// written all the same, for the door to refuse.
+// written all the same, for the server to refuse.
 func encoded(v any) []byte {
 	value, err := msgp.AppendValue(nil, v)
 	if err == nil {

@@ -1,45 +1,45 @@
-// Package web is the door for everything that speaks HTTP: entries and spaces as
-// resources, subscriptions over WebSocket, health, metrics, and the description
-// of all of it as OpenAPI.
+// Package web is the HTTP gateway. It serves entries and spaces as resources, subscriptions over
+// WebSocket, health checks, metrics, and an OpenAPI description of these routes.
 //
-// A [Server] is an http.Handler, to be mounted in an application's own mux, and
-// can serve a listener by itself. [Metrics] holds what is published under
-// /metrics; other doors of the process report into it. [Problem] is what every
-// error looks like, over HTTP and over WebSocket alike.
+// [Server] is an http.Handler that you can mount in your own mux; it can also serve a listener
+// itself. [Metrics] holds what /metrics publishes, and the other ports of the process report to
+// it. [Problem] is the format of every error, over both HTTP and WebSocket.
 //
 // # Entries
 //
-// An entry of fields is a JSON object; integers stay integers, and what JSON has
-// no word for is said by the reserved objects of internal/msgp. An entry of
-// opaque bytes is application/octet-stream, and {"$bytes": "…"} inside JSON. An
-// entry's version is its ETag, so If-Match and If-None-Match make a write
-// conditional. A key is the rest of the path, percent-encoded, or ?key= of the entries:
-// clients that shorten a path with dots in it leave a query alone. So does an
-// http.ServeMux around the server, which redirects such paths before they get here.
+// An entry with fields is a JSON object. Integers stay integers, and values that JSON cannot
+// represent use the reserved objects of internal/msgp. An entry of opaque bytes is
+// application/octet-stream, or {"$bytes": "…"} inside JSON. An entry's version is its ETag, so
+// If-Match and If-None-Match make a write conditional.
+//
+// The key is the percent-encoded remainder of the path, or the ?key= parameter of the entries
+// resource. Use the parameter for keys with dot segments: many clients normalize the path but
+// leave the query unchanged. So does an http.ServeMux in front of the server, which redirects such
+// paths before they reach this package.
 //
 // # Subscriptions
 //
-// The protocol is grid.v1: a hello, a snapshot, then changes without a gap. The
-// client grants credit and the server never sends more, a command aside, which
-// is not split. A cursor continues on any member. A client that does not keep
-// up is told so by a reset and starts from a snapshot again; what it holds of
-// the server's memory is bounded all the while, and the grid never waits for it.
+// The WebSocket protocol is grid.v1: a hello message, a snapshot, then changes without gaps. Flow
+// control is credit-based. The server exceeds the client's credit only to complete a command,
+// whose events are never split. A cursor can be resumed on any member. A client that falls behind
+// receives a reset and restarts from a snapshot. The server's memory for each client is bounded,
+// and the grid never waits for a client.
 //
 // # Changes
 //
-// Who does not speak WebSocket follows spaces by /v1/changes: a line for each change,
-// as a stream or, from cursor to cursor, in answers that end. What waits for such a
-// client is bounded too, and one that does not read is cut off.
+// Clients without WebSocket support can follow spaces through /v1/changes, which sends one line
+// per change, either as a stream or as finite responses that the client chains by cursor. The
+// queue for such a client is also bounded, and a client that stops reading is disconnected.
 //
-// # Promises
+// # Guarantees
 //
-// Nothing is allocated from a declared length. Every limit is a field of
-// [Limits]. A request from a page of a foreign origin is refused, and so is one
-// that reaches a loopback address under a foreign name. What became of a request
-// is one of three: done, not done, or, with indeterminate set, unknown.
+// No allocation is sized by a length that the client declares. Every limit is a field of [Limits].
+// The server rejects requests from pages of a foreign origin, and requests that reach a loopback
+// address under a foreign host name (DNS rebinding). A request has one of three outcomes: applied,
+// not applied, or unknown, in which case the problem has indeterminate set.
 //
-// # What it does not do
+// # Limitations
 //
-// It does not speak TLS by itself: Serve takes a listener that does. It has no users of its
-// own: before a closed grid it asks for a login of that grid.
+// The server does not terminate TLS itself: pass Serve a TLS listener. It has no users of its own:
+// if the grid is secured, clients log in as users of that grid.
 package web

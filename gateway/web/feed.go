@@ -9,10 +9,10 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// feed is what one client gets of a watch, as lines. The goroutine of fill follows
-// the grid and adds lines; that of the request takes them with next and writes. While
-// there are as many as there may be, fill waits, and with it the stream from the
-// member, whose memory is the changelog that it keeps anyway.
+// feed turns a watch into lines for one client. The goroutine of fill reads from the grid and
+// queues lines; the request's goroutine takes them with next and writes them. A full queue applies
+// backpressure: it blocks fill, and with it the stream from the member. The backlog stays in the
+// member's changelog.
 type feed struct {
 	watcher  *grid.Watcher
 	limits   FeedLimits
@@ -141,7 +141,7 @@ func (f *feed) next(spare []byte, now time.Time, leaving bool) (lines []byte, ag
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.mu.lines) == 0 {
-		f.mu.lines, spare = nil, nil // a client that rests holds no memory
+		f.mu.lines, spare = nil, nil // an idle client holds no memory
 	}
 	lines, f.mu.lines = f.mu.lines, spare[:0]
 	notify(f.room)
@@ -190,7 +190,7 @@ func (f *feed) waiting() int {
 	return len(f.mu.lines) + f.mu.taken
 }
 
-// notify leaves a token, unless there is one.
+// notify does a non-blocking send on a signal channel.
 func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -198,8 +198,8 @@ func notify(c chan struct{}) {
 	}
 }
 
-// feedReset voids what the client has: of one partition, or of all of them if
-// partition is negative.
+// feedReset tells the client to discard its data for one partition, or for all if partition is
+// negative.
 func feedReset(reason string, partition int) []byte {
 	b := fmt.Appendf(nil, `{"op":"reset","reason":%q`, reason)
 	if partition >= 0 {

@@ -10,7 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// fromNow is said instead of a cursor by who does not want what is there already.
+// fromNow is passed instead of a cursor to skip the snapshot.
 const fromNow = "now"
 
 // feedRequest says which changes a client wants, and for how long: in the query, or

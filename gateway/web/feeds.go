@@ -11,7 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// feeds are the open answers of changes of a server.
+// feeds tracks a server's open responses of /v1/changes.
 type feeds struct {
 	mu   sync.Mutex
 	open map[*feed]struct{}

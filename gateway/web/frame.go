@@ -31,7 +31,8 @@ const (
 	closeDrain     closeCode = 4503 // the member is about to stop
 )
 
-// closeError is a breach of the protocol, which ends the connection.
+// closeError is an error that ends the connection, such as a protocol violation. It holds the code
+// and reason of the close frame.
 type closeError struct {
 	code   closeCode
 	reason string // at most 123 bytes, the most a close message holds
@@ -50,7 +51,7 @@ func shorten(text string, most int) string {
 	return strings.ToValidUTF8(text[:min(len(text), most)], "")
 }
 
-// clientFrame is a message of a client. Which members count follows from T.
+// clientFrame is a message from a client. T determines which fields apply.
 type clientFrame struct {
 	T      string `json:"t"`
 	ID     uint32 `json:"id"`
@@ -65,7 +66,7 @@ type clientFrame struct {
 	Cursor  string `json:"cursor"`
 	N       int    `json:"n"`
 
-	// hello, to a closed grid: user and password, or a token.
+	// hello, on a secured grid: user and password, or a token.
 	User     string `json:"user"`
 	Password string `json:"password"`
 	Token    string `json:"token"`
@@ -198,8 +199,8 @@ func watchingFrame(id uint32, resumed bool, credit int) []byte {
 	return append(b, '}')
 }
 
-// resetFrame voids what the client has: of one partition, or of all of them if
-// partition is negative.
+// resetFrame tells the client to discard its data for one partition, or for all if partition is
+// negative.
 func resetFrame(id uint32, reason string, partition int) []byte {
 	b := fmt.Appendf(nil, `{"t":"reset","id":%d,"reason":%q`, id, reason)
 	if partition >= 0 {
@@ -231,14 +232,14 @@ func appendSnapshotEntry(dst []byte, e *grid.Event) ([]byte, error) {
 	return append(dst, '}'), err
 }
 
-// eventWords are the words for changes, also of clients that choose among them.
+// eventWords are the protocol's names for kinds of change. Clients also use them to select kinds.
 var eventWords = map[grid.EventKind]string{
 	grid.Written: "written", grid.Updated: "updated", grid.Removed: "removed", grid.Matched: "matched",
 	grid.Unmatched: "unmatched", grid.Claimed: "claimed", grid.Released: "released", grid.Dropped: "dropped",
 }
 
-// appendEvent appends one change. Of an entry that is gone or hidden, or has
-// ceased to match, the new value is not said; what it was before is if asked for.
+// appendEvent appends one change. It omits the new value if the entry was removed or hidden, or has
+// stopped matching. It includes the old value if before is set.
 func appendEvent(dst []byte, e *grid.Event, before bool) ([]byte, error) {
 	dst = slices.Grow(dst, 2*frameMargin+len(e.Entry.Key)+len(e.Entry.Value)*4/3)
 	dst = append(append(append(dst, `{"op":"`...), eventWords[e.Kind]...), `",`...)
@@ -267,7 +268,7 @@ func appendEvent(dst []byte, e *grid.Event, before bool) ([]byte, error) {
 	return append(dst, '}'), err
 }
 
-// appendPosition says where something is: of an event that names its space, that too.
+// appendPosition appends an event's position, including the space if the event names one.
 func appendPosition(dst []byte, e *grid.Event) []byte {
 	if e.Space != "" {
 		dst = append(strconv.AppendQuote(append(dst, `"space":`...), e.Space), ',')

@@ -12,7 +12,7 @@ import (
 )
 
 // FuzzClientFrame: whatever a client sends is a message with all its members in
-// range, or a breach with a reason that fits into a close message.
+// range, or a closeError with a reason that fits into a close message.
 func FuzzClientFrame(f *testing.F) {
 	for _, seed := range []string{
 		`{"t":"hello","client":"x"}`, `{"t":"watch","id":1,"space":"a","template":{"b":1},"from":"now","credit":5,"batch_ms":20}`,

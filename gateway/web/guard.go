@@ -10,10 +10,9 @@ import (
 	"strings"
 )
 
-// guard refuses what a browser was tricked into sending: requests under a name
-// that somebody has pointed at a loopback address, and requests that a foreign
-// page makes on behalf of its visitor. Programs that are no browsers send no
-// Origin and are not affected.
+// guard protects against DNS rebinding and cross-site request forgery. It rejects requests under a
+// foreign host name that resolves to a loopback address, and requests that a foreign page makes on
+// behalf of its visitor. Clients other than browsers send no Origin and are not affected.
 type guard struct {
 	hosts   []string // lower case; empty: see allowsHost
 	origins []string
@@ -46,15 +45,15 @@ func (g *guard) check(r *http.Request) *Problem {
 	return nil
 }
 
-// allowsHost compares the name that the client used with those allowed. Without
-// any, every name will do, except on a loopback address: there only names that
-// cannot be anybody else's.
+// allowsHost checks the request's host against the allowed names. If none are configured, any name
+// is accepted, except on a loopback address, where only names that a third party cannot control
+// are.
 func (g *guard) allowsHost(r *http.Request) bool {
 	host := strings.ToLower(hostOnly(r.Host))
 	if slices.Contains(g.hosts, host) {
 		return true
 	}
-	if g.certified != nil { // nobody can point an address elsewhere
+	if g.certified != nil { // an IP address cannot be rebound
 		return net.ParseIP(host) != nil || g.certified(host)
 	}
 	local, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr)

@@ -2,8 +2,8 @@ package web
 
 import "time"
 
-// Limits bounds what clients can make the door hold or wait for. A zero field
-// means its default.
+// Limits bounds the resources and time that clients can make the server spend. A zero field means
+// its default.
 type Limits struct {
 	// HeaderBytes bounds the headers of a request. Default 16 KiB.
 	HeaderBytes int
@@ -16,11 +16,10 @@ type Limits struct {
 	// BodyTimeout is how long a request may take to arrive, and the time a
 	// response has for each part that is written. Default 30 s.
 	BodyTimeout time.Duration
-	// IdleTimeout is how long a connection may rest between requests. Default
-	// 2 min.
+	// IdleTimeout is how long a connection may be idle between requests. Default 2 min.
 	IdleTimeout time.Duration
-	// RequestTimeout bounds what one request waits for the grid, streams
-	// aside. Default 10 s.
+	// RequestTimeout is how long a request may wait for the grid. It does not apply to streams.
+	// Default 10 s.
 	RequestTimeout time.Duration
 	// Wait bounds how long a request may ask to wait for an entry. Default 1 min:
 	// below what proxies in between allow.
@@ -47,19 +46,19 @@ type Limits struct {
 type FeedLimits struct {
 	// Connections bounds the answers of changes that are open at a time. Default 1,000.
 	Connections int
-	// QueueBytes bounds what waits for one client, one line aside. Default 256 KiB.
+	// QueueBytes limits the data queued for one client. A single line may exceed it. Default 256
+	// KiB.
 	QueueBytes int
 	// Write is how long a client may take to accept one write, which is of
 	// QueueBytes at most; then it is cut off. Default 10 s.
 	Write time.Duration
-	// Mark is the time between two cursors of a client for which there is nothing
-	// else. Default 5 s.
+	// Mark is the interval between cursors sent to an idle client. Default 5 s.
 	Mark time.Duration
 	// CursorEvery is the time between two cursors of a busy client, unless QueueBytes
 	// went to it earlier. Default 250 ms.
 	CursorEvery time.Duration
-	// Quiet is for how long nothing must have come before a client that does not
-	// want to wait has its answer. Default 20 ms.
+	// Quiet is how long no change must arrive before the response ends, for a client that asked not
+	// to wait. Default 20 ms.
 	Quiet time.Duration
 }
 
@@ -67,32 +66,32 @@ type FeedLimits struct {
 type SocketLimits struct {
 	// Connections bounds the open WebSocket connections. Default 10,000.
 	Connections int
-	// Hello is how long a client may take to say hello. Default 5 s.
+	// Hello is how long a client may take to send its hello message. Default 5 s.
 	Hello time.Duration
 	// FrameBytes bounds a message of a client. Default 64 KiB.
 	FrameBytes int
 	// FramesPerSecond is the rate of a client's messages, with a burst of one
 	// second's worth. Default 2,000.
 	FramesPerSecond int
-	// Ping is the time between pings, give or take a tenth. A client that has
-	// sent nothing for two and a half of it is gone. Default 20 s.
+	// Ping is the interval between pings, with 10% jitter. A client that sends nothing for 2.5
+	// intervals is disconnected. Default 20 s.
 	Ping time.Duration
 	// Write is how long a client may take to accept one write. Default 10 s.
 	Write time.Duration
 	// Subscriptions of one connection. Default 64.
 	Subscriptions int
-	// QueueEvents and QueueBytes bound what waits for one subscription, one
-	// command aside: a command is never split. Defaults 4,096 and 1 MiB.
+	// QueueEvents and QueueBytes limit the queue of one subscription. One command may exceed them,
+	// because a command is never split. Defaults 4,096 and 1 MiB.
 	QueueEvents int
 	QueueBytes  int
-	// Slow is how long a full queue may rest before its subscription is reset.
-	// Default 5 s: long enough for a collector pause at the client, far below
-	// what the changelog retains.
+	// Slow is how long a queue may stay full without progress before its subscription is reset.
+	// Default 5 s: long enough for a garbage collection pause in the client, and far below the
+	// changelog's retention.
 	Slow time.Duration
-	// Credit is the most that a client can be granted ahead. Default 100,000.
+	// Credit is the most credit that a subscription can have outstanding. Default 100,000.
 	Credit int
-	// Batch is how long an event waits for company when the client does not
-	// say. Default 10 ms.
+	// Batch is how long an event may be delayed to batch it with later ones, unless the client sets
+	// batch_ms. Default 10 ms.
 	Batch time.Duration
 	// CursorEvery is the shortest time between two cursors of a busy
 	// subscription. A cursor names every partition, so it is not put into every

@@ -16,8 +16,8 @@ import (
 // closeLogin ends a WebSocket whose login is refused, or has ended.
 const closeLogin closeCode = 4401
 
-// anonymous returns a request as that of nobody, if the grid is closed: without a name in its
-// context it would be the program's own.
+// anonymous marks a request as unauthenticated if the grid is secured. Without an identity in its
+// context, the request would run with the rights of the process itself.
 func (s *Server) anonymous(r *http.Request) *http.Request {
 	gate := s.grid.Gate()
 	if gate == nil {
@@ -26,7 +26,8 @@ func (s *Server) anonymous(r *http.Request) *http.Request {
 	return r.WithContext(access.With(r.Context(), gate.Nobody(access.Origin{Door: portName, Addr: r.RemoteAddr})))
 }
 
-// authorize returns a request as that of who has sent it, and whether the route is open to them.
+// authorize authenticates a request and returns it with the user in its context. It returns an
+// error if the login fails or the user lacks the route's right.
 func (s *Server) authorize(rt *route, r *http.Request) (*http.Request, error) {
 	gate := s.grid.Gate()
 	if gate == nil {
@@ -48,7 +49,8 @@ func (s *Server) authorize(rt *route, r *http.Request) (*http.Request, error) {
 	return r, access.From(r.Context()).Check(access.Need{Right: right, Name: r.PathValue("space") + r.PathValue("unit"), Some: right.IsLevel(), For: name})
 }
 
-// audit notes what an operator has changed: not all of that passes the guard.
+// audit records an operator's change in the audit log, because not all such changes pass through
+// the grid's guard.
 func (s *Server) audit(rt *route, r *http.Request, err error) {
 	if s.grid.Gate() != nil && rt.method != http.MethodGet && routeRights[rt.method+" "+rt.path] == access.Operate {
 		access.From(r.Context()).Audit(fmt.Sprintf("%s %.256s", rt.method, r.URL.Path), err)
@@ -67,8 +69,8 @@ func (s *Server) collectSecurity(out chan<- prometheus.Metric) {
 	}
 }
 
-// credentialsOf reads the header Authorization. There are no cookies, so a foreign page has
-// nothing to borrow.
+// credentialsOf reads the Authorization header. The server uses no cookies, so a cross-site request
+// has no ambient credentials.
 func credentialsOf(r *http.Request) (user, secret string) {
 	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
 		return "", strings.TrimSpace(token)
@@ -86,8 +88,8 @@ func (s *Server) whoami(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, answer)
 }
 
-// logIn makes the connection that of the user in its hello, or else in its handshake. From then
-// on the connection ends with the login. Its errors are breaches.
+// logIn authenticates the connection with the credentials in hello, or else those of the HTTP
+// handshake. The connection is closed when the login ends. Errors are of type *closeError.
 func (c *socket) logIn(hello *clientFrame) (err error) {
 	user, secret := c.in.user, c.in.secret
 	c.in.user, c.in.secret = "", ""

@@ -13,7 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 )
 
-// serverOf returns the door of a member, without a listener.
+// serverOf returns the server of a member, without a listener.
 func serverOf(t *testing.T, c *gridtest.Cluster, member int) *Server {
 	s, err := New(Config{Grid: c.Member(member), Self: grid.MemberID(c.Name(member)), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {

@@ -33,9 +33,9 @@ const scrapeTimeout = 2 * time.Second
 // thousands, a monitoring system should not get them all.
 const maxSpaceSeries = overview.MaxSpaces
 
-// Metrics is what /metrics publishes. Labels have few values: operations, doors,
-// results, groups, sinks and spaces, never keys or clients. All methods may be
-// called concurrently.
+// Metrics is what /metrics publishes. Labels have low cardinality: operations, ports (the label
+// "door"), results, groups, sinks and spaces, never keys or clients. All methods may be called
+// concurrently.
 type Metrics struct {
 	registry *prometheus.Registry
 	requests meter.Requests
@@ -108,9 +108,9 @@ func NewMetrics() *Metrics {
 // Registry returns the registry, for further collectors of the process.
 func (m *Metrics) Registry() *prometheus.Registry { return m.registry }
 
-// Observation is one request that a door has answered.
+// Observation is one request that a port has answered.
 type Observation struct {
-	Door   string // http, resp, …
+	Door   string // the port: http, resp, …
 	Op     string // what was asked for: read, write, take, …
 	Result string // ok, or the lower-case name of a code
 	Took   time.Duration
@@ -181,7 +181,7 @@ func (c *memberCollector) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// scrapeResult is what the member has said for a scrape. What it has not said is nil.
+// scrapeResult holds the member's responses for one scrape. Missing parts are nil.
 type scrapeResult struct {
 	status *memberStatus
 	spaces []spaceStatus
@@ -222,7 +222,7 @@ func collectSink(pump *grid.SinkStatus, out chan<- prometheus.Metric) {
 	count(descResyncs, pump.Resyncs)
 }
 
-// breakerGauge is 1 for a breaker that does not let everything through.
+// breakerGauge is 0 for a closed circuit breaker and 1 otherwise.
 func breakerGauge(breaker string) float64 {
 	if breaker == "closed" {
 		return 0

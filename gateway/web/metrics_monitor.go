@@ -29,13 +29,14 @@ var (
 	descCopied      = prometheus.NewDesc("spacegrid_store_copied_time_seconds", "When this member's store was last copied, since 1970; 0 if never.", nil, nil)
 )
 
-// collectRequests publishes what Observe has counted, and the member's other doors. s may be nil.
+// collectRequests publishes the requests counted by Observe and by the member's other ports. s may
+// be nil.
 func (m *Metrics) collectRequests(s *Server, out chan<- prometheus.Metric) {
 	all := m.requests.Read()
 	if s != nil && s.monitor != nil {
 		for key, r := range s.monitor.Requests.Read() {
 			if key.Door == portName {
-				continue // of all web doors of the member; this one's are there
+				continue // sums all HTTP servers of the member; this server's are already included
 			}
 			for result, n := range all[key].Results {
 				r.Results[result] += n

@@ -14,8 +14,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
-// Problem is a refusal as clients see it: a problem document of RFC 9457 with
-// the members that a program needs to decide what to do.
+// Problem is an error as clients see it: an RFC 9457 problem document, with extra members that let
+// a program decide what to do.
 //
 //nolint:errname // it is a document first, and an error inside of this package
 type Problem struct {

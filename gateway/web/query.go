@@ -179,7 +179,7 @@ func (s *Server) query(w http.ResponseWriter, r *http.Request) error {
 	return a.send(w)
 }
 
-// matchResponse is an object of entries in the making.
+// matchResponse builds a JSON response that lists entries.
 type matchResponse struct {
 	body  []byte
 	count int

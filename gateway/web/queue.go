@@ -11,11 +11,11 @@ const (
 	// to make the cost of a message small, small enough for clients that parse
 	// it in one go.
 	frameBytes = 32 << 10
-	// bulkBytes waiting are sent without waiting for company.
+	// bulkBytes is the queue size at which items are sent without the batching delay.
 	bulkBytes = 16 << 10
 	// frameMargin is room for the names and numbers around what a message carries.
 	frameMargin = 56
-	// keptItems is for how many items an empty queue keeps room.
+	// keptItems is the largest capacity, in items, that an empty queue retains.
 	keptItems = 32
 )
 
@@ -29,15 +29,18 @@ const (
 	itemCursor                 // the cursor of the events before it
 )
 
-// item is one thing that waits to be sent, encoded already.
+// item is one encoded element of a queue.
 type item struct {
 	kind itemKind
 	body []byte
 	more bool // itemEvent: further events of the same command follow
 }
 
-// queue is what waits for one subscription, in order. It is a value without
-// lock, clock or goroutine; the socket owns it.
+// queue is the send queue of one subscription. It has no lock, clock or goroutine; the socket owns
+// it.
+//
+// The events of one command are a unit: they are popped together regardless of credit, and a
+// command that is partly queued may exceed the limits. Everything else counts against them.
 //
 // Events of one command are one unit: they are popped together or not at all,
 // whatever credit says, and a command that has begun may be completed above the
@@ -46,7 +49,7 @@ type queue struct {
 	id        uint32
 	maxEvents int
 	maxBytes  int
-	// credit is how many entries and events the client still takes.
+	// credit is how many more entries and events the client accepts.
 	credit int
 
 	items  []item
@@ -82,7 +85,7 @@ func (q *queue) push(it item, now time.Time) {
 	}
 }
 
-// pushAll appends events, which end with a whole command, and the first of which came at a time.
+// pushAll appends events that end with a whole command. since is when the first of them arrived.
 func (q *queue) pushAll(items []item, since time.Time) {
 	if len(q.items) == 0 {
 		q.since, q.items = since, slices.Grow(q.items, len(items)+1) // a cursor may follow
@@ -94,7 +97,7 @@ func (q *queue) pushAll(items []item, since time.Time) {
 	}
 }
 
-// drop forgets everything that waits.
+// drop discards all items.
 func (q *queue) drop() { q.items, q.sealed, q.bytes = nil, 0, 0 }
 
 // due returns when there is something to send; ok is false if there is nothing,
@@ -172,7 +175,7 @@ func (q *queue) list(dst []byte, at int) (n int, frame []byte) {
 	return n, append(frame, '}')
 }
 
-// remove forgets the first n items, and the memory of a burst with the last one.
+// remove discards the first n items. If that empties the queue, it frees capacity left by a burst.
 func (q *queue) remove(n int, now time.Time) {
 	if n == 0 {
 		return

@@ -2,8 +2,9 @@ package web
 
 import "github.com/spacegrid/spacegrid/internal/access"
 
-// routeRights has what a route takes in a closed grid; one without a row is refused. A level is
-// that on some keys of the space in the path: which keys is for the guard behind the grid.
+// routeRights lists the right that each route requires on a secured grid. A route without a row is
+// rejected. An access level is required on at least some keys of the space in the path; the grid's
+// guard checks the actual keys.
 var routeRights = map[string]access.Right{
 	"GET /healthz": access.Anyone, "GET /readyz": access.Anyone, "GET /openapi.json": access.Anyone,
 	"GET /v1/errors": access.Anyone, "GET /v1/errors/{code}": access.Anyone,

@@ -178,7 +178,8 @@ func TestSocketClientLogsIn(t *testing.T) {
 	}
 }
 
-// A closed member answers under no foreign name, and a door beside it lends its login to nobody.
+// A secured member rejects foreign host names, and a server beside it does not share its login with
+// clients.
 func TestClosedDoors(t *testing.T) {
 	g, ca := accesstest.Open(t, grid.Config{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0"})
 	token := accesstest.Add(t, g, "root", "admin")

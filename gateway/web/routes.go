@@ -12,7 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/meter"
 )
 
-// portName is the name of this door in metrics.
+// portName is this port's value for the metric label "door".
 const portName = meter.HTTP
 
 // route is one method of one path. The table below and the OpenAPI document

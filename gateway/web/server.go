@@ -18,22 +18,22 @@ import (
 
 // Config of a Server. A zero optional field means its default.
 type Config struct {
-	// Grid is what the door leads to. Required; the caller closes it, after the
-	// server. If it is closed, requests need a login, and TLS is the listener's to speak.
+	// Grid is the grid to serve. Required; close it after the server. If the grid is secured,
+	// requests need a login, and the listener must provide TLS.
 	Grid *grid.Grid
-	// Self is the member that answers questions about itself, and the one whose
-	// state /readyz and /metrics show. Empty if this process is no member: then
-	// those say only what the handle knows.
+	// Self is the member that answers status requests, and whose state /readyz and /metrics show.
+	// Leave it empty if this process is not a member; they then show only what the Grid handle
+	// knows.
 	Self grid.MemberID
 	// Logger takes one line per state change and none per request. Default:
 	// slog.Default().
 	Logger *slog.Logger
 	// Limits bounds requests and connections.
 	Limits Limits
-	// AllowedHosts are the names, without port, under which this member is
-	// reached. Default: any, but on a loopback address only localhost and
-	// loopback addresses, so that no foreign name can be pointed there. A closed
-	// grid answers under these, the names in its certificate and any IP address.
+	// AllowedHosts are the host names, without port, under which clients reach this member.
+	// Default: any name, but on a loopback address only localhost and loopback addresses, to
+	// prevent DNS rebinding. A secured grid accepts these names, the names in its certificate, and
+	// any IP address.
 	AllowedHosts []string
 	// AllowedOrigins are the origins, such as https://console.example, whose
 	// pages may read, change and subscribe (CORS), besides those of the same host.
@@ -46,8 +46,7 @@ type Config struct {
 	Fallback http.Handler
 }
 
-// Server is the web door. It is an http.Handler; all methods may be called
-// concurrently.
+// Server is the HTTP gateway. It is an http.Handler; all methods may be called concurrently.
 type Server struct {
 	config  Config
 	grid    *grid.Grid
@@ -61,10 +60,10 @@ type Server struct {
 	sockets sockets
 	topics  topicRegistry
 
-	// ctx ends when Close cuts what is still running.
+	// ctx ends when Close aborts what is still running.
 	ctx    context.Context
 	cancel context.CancelFunc
-	// leaving ends when Drain begins: nobody waits for entries any more.
+	// leaving ends when Drain begins, which cancels all waits for entries.
 	leaving  context.Context
 	leave    context.CancelFunc
 	draining atomic.Bool
@@ -184,10 +183,10 @@ func (s *Server) count(_ net.Conn, state http.ConnState) {
 // notice. It does not block and cannot be undone.
 func (s *Server) AnnounceDrain() { s.unready.Store(true) }
 
-// Drain departs politely: /readyz says no from now on, subscribers are told
-// where else to go, waits for entries end, no connection is accepted, and requests
-// under way are finished. It waits for them until ctx ends, then cuts the rest as Close does
-// and returns ctx's error in that case.
+// Drain shuts the server down gracefully. It makes /readyz fail, sends subscribers the addresses of
+// other members, ends waits for entries, stops accepting connections, and lets requests in flight
+// finish. If ctx ends first, it aborts the remaining requests as Close does and returns ctx's
+// error.
 func (s *Server) Drain(ctx context.Context) error {
 	s.AnnounceDrain()
 	s.draining.Store(true)
@@ -218,11 +217,11 @@ func (s *Server) Drain(ctx context.Context) error {
 		_ = hs.Close()
 	}
 	s.serving.Wait()
-	s.sockets.close() // cut sockets end at once, so this is short
+	s.sockets.close() // closed sockets end at once, so this is short
 	return errors.Join(errs...)
 }
 
-// Close drains for at most Limits.DrainTimeout, cuts the rest, and waits until
+// Close drains for at most Limits.DrainTimeout, aborts the remaining requests, and waits until
 // everything that the server started has ended. It is safe to call twice.
 func (s *Server) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), s.limits.DrainTimeout)
@@ -233,8 +232,7 @@ func (s *Server) Close() error {
 	return nil
 }
 
-// withTimeout gives a request its time. Requests of a server that is being cut end
-// as well.
+// withTimeout returns a request context that ends after d, or when the server aborts its requests.
 func (s *Server) withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	stop := context.AfterFunc(s.ctx, cancel)

@@ -7,9 +7,10 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access"
 )
 
-// requireSecuredGrid keeps a route from open grids; in closed ones its right decides. Whoever defines a
-// sink has members connect to an address and read a file of their choice, and whoever resyncs or
-// removes one harms a database outside of the grid: more than reaching this port should allow.
+// requireSecuredGrid rejects a route on an open grid; on a secured grid the route's right applies.
+// Defining a sink makes members connect to an address and read a file that the client chooses, and
+// resyncing or removing one damages a database outside the grid. Network access to this port must
+// not be enough for that.
 func requireSecuredGrid(serve func(*Server, http.ResponseWriter, *http.Request) error) func(*Server, http.ResponseWriter, *http.Request) error {
 	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
 		if access.From(r.Context()) == nil {

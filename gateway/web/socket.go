@@ -12,12 +12,16 @@ import (
 	"github.com/spacegrid/spacegrid/internal/tcp"
 )
 
-// maxControl bounds the answers that wait for a client which asks but does not read.
+// maxControl limits the replies queued for a client that sends requests but does not read.
 const maxControl = 256
 
-// socket is one WebSocket connection. It has a reader, a writer and its subscriptions, and each
-// of them has a goroutine only while there is something to do: the poller resumes the reader, the
-// crew runs the writer, and a broadcast does the work of a subscription that listens to it.
+// socket is one WebSocket connection. It has a reader, a writer and subscriptions, each of which
+// uses a goroutine only while it has work. The poller resumes a parked reader, a workerPool runs
+// the writer, and a broadcast does the work of the subscriptions that listen to it.
+//
+// Shutdown has two steps. First the writer ends, after sending the close frame or failing to, and
+// stops the subscriptions. Then the reader, which may have requested the shutdown, closes the
+// connection.
 //
 // It ends in this order. The writer ends, when it has said goodbye or cannot, and stops the
 // subscriptions. The reader, which may have asked for that, then closes the connection.
@@ -27,37 +31,37 @@ type socket struct {
 	session string
 	remote  string
 	since   time.Time
-	who     *access.Who // from hello on; nil: the grid is open
+	who     *access.Who // set by hello; nil on an open grid
 
 	subs sync.WaitGroup // goroutines of subscriptions
 
-	// in is the reader's.
+	// in is owned by the reader.
 	in struct {
-		user, secret string // of the handshake, until hello
+		user, secret string // from the HTTP handshake; cleared by hello
 		helloDone    bool
 		logOut       func()    // nil without a login
-		idleDeadline time.Time // when the client has been so for too long
+		idleDeadline time.Time // when a silent client times out
 		limiter      rateLimiter
 	}
-	// out is the writer's.
+	// out is owned by the writer.
 	out struct {
-		wakes atomic.Int64 // since the writer last had nothing to do; whoever counts the first starts it
+		wakes atomic.Int64 // wake-ups since the writer was last idle; the first schedules it
 		ping  time.Time    // when the next one is due
-		timer *time.Timer  // wakes it for that, or for a subscription; nil at first
+		timer *time.Timer  // wakes the writer for a ping or a subscription; nil at first
 		ended sync.WaitGroup
 	}
 
 	mu struct {
 		sync.Mutex
 		client    string
-		control   [][]byte // answers, in order
+		control   [][]byte // queued replies, in order
 		pong      []byte   // payload of the last ping that was not answered yet
 		pinged    bool
-		abandoned bool     // nothing is to be written but a goodbye
-		parked    tcp.Rest // the reader's last
+		abandoned bool     // write nothing more except a close frame
+		parked    tcp.Rest // the poller's handle from when the reader last parked
 		subs      map[uint32]*subscription
-		closing   *closeError // what to say when all answers are written
-		endBy     time.Time   // once the writer has ended: until when the reader waits for the client
+		closing   *closeError // close frame to send after the queued replies
+		endBy     time.Time   // set when the writer ends: the reader's final deadline
 	}
 }
 
@@ -69,7 +73,7 @@ func newSocket(s *Server, nc net.Conn) *socket {
 	return c
 }
 
-// finish has the writer say goodbye after the answers that wait, and end.
+// finish tells the writer to send the queued replies and then the close frame b, and to end.
 func (c *socket) finish(b *closeError) {
 	c.mu.Lock()
 	if c.mu.closing == nil {
@@ -79,7 +83,7 @@ func (c *socket) finish(b *closeError) {
 	c.wakeWriter()
 }
 
-// abandon has the writer end, without a word unless finish has come before.
+// abandon tells the writer to end. It sends a close frame only if finish was called first.
 func (c *socket) abandon() {
 	c.mu.Lock()
 	c.mu.abandoned = true
@@ -94,7 +98,7 @@ func (c *socket) isClosing() bool {
 	return c.mu.closing != nil || !c.mu.endBy.IsZero()
 }
 
-// hello logs the client in and welcomes it.
+// hello logs the client in and sends the welcome message.
 func (c *socket) hello(f clientFrame) error {
 	if err := c.logIn(&f); err != nil {
 		return err
@@ -110,8 +114,8 @@ func (c *socket) hello(f clientFrame) error {
 	}))
 }
 
-// answer queues a message that belongs to no subscription's stream. If too many wait, it ends the
-// connection instead and returns the breach.
+// answer queues a reply, which is a message outside any subscription's stream. If too many replies
+// are queued, it closes the connection instead and returns the *closeError.
 func (c *socket) answer(frame []byte) error {
 	c.mu.Lock()
 	full := len(c.mu.control) >= maxControl
@@ -128,7 +132,7 @@ func (c *socket) answer(frame []byte) error {
 	return nil
 }
 
-// handle carries out one message after the hello.
+// handle dispatches a message that follows the hello.
 func (c *socket) handle(f clientFrame) error {
 	switch f.T {
 	case "hello":
@@ -155,7 +159,7 @@ func (c *socket) handle(f clientFrame) error {
 	}
 	c.mu.Unlock()
 	if s == nil {
-		// It may just have ended by itself, so this is no breach.
+		// The subscription may have just ended by itself, so this is not a protocol violation.
 		return c.answer(newErrorFrame(f.ID, problem(codeNoSub, "")))
 	}
 	return nil
@@ -194,7 +198,7 @@ func (c *socket) watch(f clientFrame) error {
 	return nil
 }
 
-// ended takes a subscription that has failed out and says why.
+// ended removes a failed subscription and sends its error frame.
 func (c *socket) ended(s *subscription, frame []byte) {
 	c.mu.Lock()
 	if c.mu.subs[s.id] == s {

@@ -177,7 +177,7 @@ func TestWatch(t *testing.T) {
 	if e := s.want("events").Events[0]; e.Op != "removed" || e.Cause != "taken" || e.Value != nil {
 		t.Fatalf("%+v", e)
 	}
-	// A watch at rest still says where it is.
+	// An idle watch still sends its cursor.
 	if m, _ := s.read(); m.T != "mark" || m.Cursor == "" {
 		t.Fatalf("%+v", m)
 	}

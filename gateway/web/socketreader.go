@@ -12,17 +12,18 @@ import (
 )
 
 const (
-	// parkAfter is for how long a reader waits for more before it gives up its goroutine.
+	// parkAfter is how long a reader waits for more input before it parks the connection in the
+	// poller and ends its goroutine.
 	parkAfter = 20 * time.Millisecond
 	// closeWait is how long a client may take to answer a close message.
 	closeWait = time.Second
 )
 
-// errParked ends a reader's goroutine, and not its connection.
+// errParked ends the reader's goroutine but leaves the connection open.
 var errParked = errors.New("web: the connection rests")
 
-// read is the reader's goroutine. It handles messages until the connection rests, or has ended
-// with all that belongs to it.
+// read is the reader's goroutine. It handles messages until the connection is parked or ends. In
+// the second case it also tears the connection down.
 func (c *socket) read() {
 	r := readers.Get().(*bufio.Reader)
 	r.Reset(c.nc)
@@ -39,7 +40,8 @@ func (c *socket) read() {
 	}
 }
 
-// next reads one message, not more than the limit of it, and heeds the control frames on the way.
+// next reads one message of at most SocketLimits.FrameBytes, and handles any control frames that
+// arrive meanwhile.
 func (c *socket) next(r *bufio.Reader) ([]byte, error) {
 	var message bytes.Buffer
 	most := c.server.limits.Sockets.FrameBytes
@@ -72,7 +74,7 @@ func (c *socket) next(r *bufio.Reader) ([]byte, error) {
 	}
 }
 
-// readPayload appends what follows a header.
+// readPayload appends the unmasked payload of the frame with header h.
 func readPayload(to *bytes.Buffer, r io.Reader, h ws.Header) error {
 	begin := to.Len()
 	_, err := io.CopyN(to, r, h.Length)
@@ -80,7 +82,7 @@ func readPayload(to *bytes.Buffer, r io.Reader, h ws.Header) error {
 	return err
 }
 
-// control heeds a ping, a pong or a close message. After the last it returns io.EOF.
+// control handles a ping, pong or close frame. It returns io.EOF after a close frame.
 func (c *socket) control(r io.Reader, h ws.Header) error {
 	var payload bytes.Buffer
 	if err := readPayload(&payload, r, h); err != nil {
@@ -99,14 +101,14 @@ func (c *socket) control(r io.Reader, h ws.Header) error {
 		}
 		c.finish(&closeError{code: closeCode(code)})
 		return io.EOF
-	case c.in.helloDone: // pongs must not put the hello off
+	case c.in.helloDone: // pongs must not extend the deadline for hello
 		c.extendIdleDeadline()
 	}
 	return nil
 }
 
-// tryPark waits a moment for the next frame. If none comes, it reports whether the poller has taken
-// over, which reads on in another goroutine.
+// tryPark waits up to parkAfter for the next frame. If none arrives, it tries to park the
+// connection and reports whether it did. The poller later resumes reading in a new goroutine.
 func (c *socket) tryPark(r *bufio.Reader) bool {
 	soon := time.Now().Add(parkAfter)
 	if r.Buffered() > 0 || soon.After(c.in.idleDeadline) {
@@ -125,8 +127,8 @@ func (c *socket) tryPark(r *bufio.Reader) bool {
 	return c.mu.parked != 0
 }
 
-// setReadDeadline sets until when a read may take, which is not beyond the connection's end. One that
-// cannot have a deadline any more is closed, and the read finds that out.
+// setReadDeadline sets the read deadline, capped at endBy. The error is ignored: it means that the
+// connection is closed, which the next read reports.
 func (c *socket) setReadDeadline(until time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -136,12 +138,12 @@ func (c *socket) setReadDeadline(until time.Time) {
 	_ = c.nc.SetReadDeadline(until)
 }
 
-// extendIdleDeadline notes that the client is alive.
+// extendIdleDeadline records that the client is alive.
 func (c *socket) extendIdleDeadline() {
 	c.in.idleDeadline = time.Now().Add(c.server.limits.Sockets.Ping * 5 / 2)
 }
 
-// receive carries out one message. Its errors are breaches.
+// receive handles one message. Its errors are of type *closeError.
 func (c *socket) receive(message []byte) error {
 	if most := c.server.limits.Sockets.FramesPerSecond; c.in.helloDone && !c.in.limiter.allow(most, time.Now()) {
 		return closeErrorf(closeRate, "more than %d messages a second", most)
@@ -163,7 +165,8 @@ func (c *socket) receive(message []byte) error {
 	return err
 }
 
-// closeErrorOf sorts out why reading has ended: nil if the client or the connection is gone.
+// closeErrorOf maps a read error to the close frame to send. It returns nil if the client or the
+// connection is gone.
 func (c *socket) closeErrorOf(err error) *closeError {
 	if b, ok := errors.AsType[*closeError](err); ok {
 		return b
@@ -177,8 +180,8 @@ func (c *socket) closeErrorOf(err error) *closeError {
 	return nil
 }
 
-// end closes the connection, after the writer has told the client of its breach, if there is one.
-// Releasing the place is the last thing that is done for a socket, and what Close waits for.
+// end closes the connection. If b is not nil, the writer first sends it as the close frame.
+// Releasing the connection slot is the last step for a socket, and Server.Close waits for it.
 func (c *socket) end(b *closeError) {
 	defer c.server.sockets.release(c)
 	if c.in.logOut != nil {
@@ -190,7 +193,7 @@ func (c *socket) end(b *closeError) {
 	}
 	c.abandon()
 	c.out.ended.Wait()
-	// Closing a connection with unread bytes would cut off the reason on its way out.
+	// Drain the input first: closing with unread bytes could discard the close frame in transit.
 	if b != nil && c.nc.SetReadDeadline(time.Now().Add(closeWait)) == nil {
 		_, _ = io.Copy(io.Discard, c.nc)
 	}
@@ -198,8 +201,8 @@ func (c *socket) end(b *closeError) {
 	c.subs.Wait()
 }
 
-// rateLimiter is how many messages a client may send now: a second's worth at
-// most, refilled steadily. The zero value is full.
+// rateLimiter is a token bucket for a client's messages. It refills continuously and allows a burst
+// of one second's worth. The zero value is a full bucket.
 type rateLimiter struct {
 	used float64
 	at   time.Time

@@ -66,7 +66,7 @@ func (b bare) await(op ws.OpCode, part string) string {
 }
 
 // Frames are heeded as RFC 6455 says, with and without TLS, and wherever a client pauses for so
-// long that its reader rests.
+// long that its reader parks.
 func TestFrames(t *testing.T) {
 	code := func(c ws.StatusCode) string { return string(ws.NewCloseFrameBody(c, "")) }
 	ping, long := text(`{"t":"ping"}`), `{"t":"ping"`+strings.Repeat(" ", 900)
@@ -113,7 +113,7 @@ func TestFrames(t *testing.T) {
 }
 
 // FuzzFrames: whatever a client sends, no message is longer than the limit, and reading ends with
-// the bytes or with a breach.
+// the bytes or with a closeError.
 func FuzzFrames(f *testing.F) {
 	f.Add(slices.Concat(masked(ws.OpText, false, "a"), masked(ws.OpPing, true, "b"), masked(ws.OpContinuation, true, "c"), masked(ws.OpClose, true, "")))
 	f.Add(text(strings.Repeat("x", 200)))

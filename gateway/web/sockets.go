@@ -15,26 +15,26 @@ import (
 	"github.com/spacegrid/spacegrid/internal/tcp"
 )
 
-// Clients that are sent away come back after a pause drawn from this range, in
-// milliseconds, so that they do not all arrive at once.
+// Clients disconnected by a drain wait a random time in this range, in milliseconds, so that they
+// do not all reconnect at once.
 const (
 	retryMinMS = 500
 	retryMaxMS = 3000
 )
 
-// sockets are the open WebSocket connections of a server.
+// sockets tracks the open WebSocket connections of a server.
 type sockets struct {
-	poller  tcp.Poller // of the readers that rest
-	writers workerPool // of the writers
+	poller  tcp.Poller // watches parked connections
+	writers workerPool // runs the connections' writers
 
 	mu     sync.Mutex
-	taken  int // places, bounded by SocketLimits.Connections
+	taken  int // slots in use, at most SocketLimits.Connections
 	open   map[*socket]struct{}
 	closed bool
-	empty  chan struct{} // closed when the last one goes; nil: nobody waits
+	empty  chan struct{} // closed when the last slot is released; nil if wait is not pending
 }
 
-// websocket turns the request into a connection that speaks grid.v1.
+// websocket upgrades the request to a grid.v1 connection.
 func (s *Server) websocket(w http.ResponseWriter, r *http.Request) error {
 	switch {
 	case !s.guard.allowsOrigin(r):
@@ -56,7 +56,8 @@ func (s *Server) websocket(w http.ResponseWriter, r *http.Request) error {
 		CheckOrigin:      func(*http.Request) bool { return true }, // decided above
 		Error:            func(http.ResponseWriter, *http.Request, int, error) {},
 	}
-	// Only the handshake is this library's: its reader cannot stop between two frames.
+	// gorilla/websocket does only the handshake, because its reader cannot be parked between
+	// frames.
 	if _, err := upgrader.Upgrade(hijacked, r, nil); err != nil {
 		s.sockets.release(nil)
 		if hijacked.nc != nil {
@@ -73,7 +74,7 @@ func (s *Server) websocket(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// hijacker remembers the connection that is taken from a response.
+// hijacker records the connection that is hijacked from a response.
 type hijacker struct {
 	http.ResponseWriter
 	nc net.Conn
@@ -85,7 +86,7 @@ func (w *hijacker) Hijack() (_ net.Conn, rw *bufio.ReadWriter, err error) {
 	return w.nc, rw, err
 }
 
-// reserve takes a place for a connection that is about to be made.
+// reserve takes a slot for a connection that is about to be upgraded.
 func (x *sockets) reserve(most int) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -96,8 +97,7 @@ func (x *sockets) reserve(most int) bool {
 	return true
 }
 
-// register makes a connection known; false if the server has meanwhile said bye to
-// all of them.
+// register adds a connection. It returns false if bye has been called in the meantime.
 func (x *sockets) register(c *socket) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -108,7 +108,7 @@ func (x *sockets) register(c *socket) bool {
 	return true
 }
 
-// release gives the place back, and forgets the connection if there was one.
+// release frees a slot and removes the connection, if c is not nil.
 func (x *sockets) release(c *socket) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -126,21 +126,21 @@ func (x *sockets) all() []*socket {
 	return slices.Collect(maps.Keys(x.open))
 }
 
-// bye sends every client away, with the addresses of other members, and lets no
-// new one in.
+// bye sends every client the addresses of other members and disconnects it. New connections are
+// rejected from then on.
 func (x *sockets) bye(others []string) {
 	x.mu.Lock()
 	x.closed = true
 	x.mu.Unlock()
 	frame := mustJSON(byeFrame{T: "bye", Reason: "drain", RetryMS: [2]int{retryMinMS, retryMaxMS}, Other: others})
 	for _, c := range x.all() {
-		// A client with too many unread answers is not told, only closed.
+		// A client with too many unread replies gets only the close frame.
 		_ = c.answer(frame)
 		c.finish(closeErrorf(closeDrain, "drain"))
 	}
 }
 
-// closeAll closes every connection without a word.
+// closeAll closes every connection immediately, without a closing handshake.
 func (x *sockets) closeAll() {
 	for _, c := range x.all() {
 		c.abandon()
@@ -148,7 +148,8 @@ func (x *sockets) closeAll() {
 	}
 }
 
-// close waits for the connections that were cut, and ends what has served them.
+// close waits for the connections that closeAll has closed, then stops the poller and waits for the
+// worker pool.
 func (x *sockets) close() {
 	_ = x.wait(context.Background())
 	x.poller.Close()
@@ -175,8 +176,8 @@ func (x *sockets) wait(ctx context.Context) error {
 	}
 }
 
-// otherHTTPAddrs returns the HTTP addresses of the members that clients of this one
-// may turn to.
+// otherHTTPAddrs returns the HTTP addresses of the other active members, for clients to fail over
+// to.
 func (s *Server) otherHTTPAddrs() []string {
 	others := []string{}
 	for _, m := range s.grid.Members() {
@@ -187,8 +188,8 @@ func (s *Server) otherHTTPAddrs() []string {
 	return others
 }
 
-// reachable returns a member's HTTP address. One that listens on all of its addresses is
-// reached where the other members reach it.
+// reachable returns a member's HTTP address. If the member listens on all interfaces, it uses the
+// host of the member's peer address.
 func reachable(m *grid.Member) string {
 	host, port, err := net.SplitHostPort(m.HTTP)
 	if err == nil && (host == "" || net.ParseIP(host).IsUnspecified()) {

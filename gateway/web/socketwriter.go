@@ -8,7 +8,7 @@ import (
 	"github.com/gobwas/ws"
 )
 
-// writeBudget is about how much one pass of the writer gathers before it goes to the network.
+// writeBudget is the approximate number of bytes that the writer collects for one network write.
 const writeBudget = 256 << 10
 
 // writeBatch is what one pass of the writer sends.
@@ -22,7 +22,7 @@ type writeBatch struct {
 	next    time.Time // when something becomes due
 }
 
-// wakeWriter says that there may be something to write. It does not block.
+// wakeWriter schedules the writer, because there may be something to write. It does not block.
 func (c *socket) wakeWriter() {
 	if c.out.wakes.Add(1) == 1 {
 		c.server.sockets.writers.add(c.write)
@@ -36,7 +36,7 @@ func (c *socket) write() {
 		out := c.collectBatch(room, time.Now())
 		err := c.send(&out)
 		if putBuffer(room); err != nil || out.last {
-			c.endWriter() // with wakes left, so that nobody starts it again
+			c.endWriter() // wakes stays above zero, so the writer is never scheduled again
 			return
 		}
 		if len(out.frames) > 0 {
@@ -53,8 +53,8 @@ func (c *socket) write() {
 	}
 }
 
-// endWriter stops the subscriptions. The reader may still wait for the client's close message,
-// not longer.
+// endWriter stops the subscriptions, and limits the reader's wait for the client's close frame to
+// closeWait.
 func (c *socket) endWriter() {
 	defer c.out.ended.Done()
 	if c.out.timer != nil {
@@ -73,8 +73,8 @@ func (c *socket) endWriter() {
 // jitter spreads pings of connections that were opened together.
 func jitter(d time.Duration) time.Duration { return d*9/10 + rand.N(d/5+1) }
 
-// collectBatch takes answers and what is due of each subscription. The subscriptions
-// take turns: the order of a map is drawn anew each time. Messages are put together in room.
+// collectBatch collects the queued replies and the messages that are due for each subscription.
+// Random map iteration order keeps this fair among subscriptions. Messages are assembled in room.
 func (c *socket) collectBatch(room *[]byte, now time.Time) writeBatch {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -125,8 +125,8 @@ func (c *socket) collectBatch(room *[]byte, now time.Time) writeBatch {
 	return out
 }
 
-// send writes everything of one pass in one go. It blocks until the client has accepted it or the
-// time is up.
+// send writes a batch with a single Write. It blocks until the client accepts the data or the write
+// deadline passes.
 func (c *socket) send(out *writeBatch) error {
 	room := getBuffer()
 	defer putBuffer(room)
@@ -140,7 +140,7 @@ func (c *socket) send(out *writeBatch) error {
 	return err
 }
 
-// appendTo appends the frames of WebSocket.
+// appendTo appends the batch as WebSocket frames.
 func (out *writeBatch) appendTo(dst []byte) []byte {
 	if out.pinged {
 		dst = appendFrame(dst, ws.NewPongFrame(out.pong))
@@ -153,7 +153,7 @@ func (out *writeBatch) appendTo(dst []byte) []byte {
 	}
 	switch b := out.closing; {
 	case b == nil:
-	case b.code == 0: // the answer to a client that has named none
+	case b.code == 0: // the reply to a close frame without a code
 		dst = appendFrame(dst, ws.NewCloseFrame(nil))
 	default:
 		dst = appendFrame(dst, ws.NewCloseFrame(ws.NewCloseFrameBody(ws.StatusCode(b.code), b.reason)))
@@ -163,6 +163,6 @@ func (out *writeBatch) appendTo(dst []byte) []byte {
 
 func appendFrame(dst []byte, f ws.Frame) []byte {
 	b := bytes.NewBuffer(dst)
-	_ = ws.WriteFrame(b, f) // a buffer takes everything
+	_ = ws.WriteFrame(b, f) // writing to a buffer cannot fail
 	return b.Bytes()
 }

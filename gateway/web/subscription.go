@@ -9,33 +9,34 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access"
 )
 
-// errSlow ends a watch whose subscriber has not taken anything for too long.
+// errSlow ends a watch whose queue has been full for too long.
 var errSlow = errors.New("web: the subscriber does not keep up")
 
-// markEvery is the time between two cursors of a subscription in which nothing
-// happens. They tell the client that the stream is alive.
+// markEvery is the interval between cursors on an idle subscription. They act as heartbeats.
 const markEvery = 5 * time.Second
 
-// subscription is one watch of a connection. Its goroutine follows the grid and
-// fills the queue, the connection's writer empties it. A full queue makes the
-// goroutine wait, and with it the stream from the member, whose memory is the
-// changelog that it keeps anyway: nothing piles up. A queue that stays full for
-// Limits.Slow is dropped, the client told, and the watch begins again with a
-// snapshot once there is credit. Among many of one topic, there is no goroutine
-// while a broadcast fills the queue.
+// subscription is one watch on a connection. Its goroutine reads from the grid and fills the queue,
+// and the connection's writer drains it.
+//
+// A full queue applies backpressure: it blocks the goroutine, and with it the stream from the
+// member. The backlog stays in the member's changelog, so it needs no extra memory. If the queue
+// stays full for SocketLimits.Slow, it is dropped, the client receives a reset, and the watch
+// restarts with a snapshot once there is credit.
+//
+// A subscription that listens to a broadcast has no goroutine; the broadcast fills its queue.
 type subscription struct {
 	c     *socket
 	id    uint32
 	space string
 	topic topic // complete before there is a watcher
 
-	// These belong to the goroutine, and then to the next.
-	confirmed bool   // the client has its answer
-	leave     func() // the topic; nil before the first goroutine
+	// These are owned by the current goroutine, and pass to its successor.
+	confirmed bool   // the watching frame has been queued
+	leave     func() // leaves the topic; nil before the first goroutine
 
 	// These are set for each goroutine before it starts, with the socket's mu, and are nil without one.
 	cancel context.CancelFunc
-	room   chan struct{} // one token: the queue may have room, or credit came
+	room   chan struct{} // capacity 1: the queue may have room, or credit arrived
 
 	// The rest is guarded by the socket's mu.
 	from    grid.WatchOptions // where the last goroutine began
@@ -68,18 +69,18 @@ func (s *subscription) start() {
 	})
 }
 
-// stop ends the subscription. One that listens gets a goroutine for that, since leaving the topic
-// may wait. The caller holds the socket's mu.
+// stop ends the subscription. A listener first gets a goroutine, because leaving the topic may
+// block. The caller holds the socket's mu.
 func (s *subscription) stop() {
 	s.stopListening(s.listening.to)
 	s.cancel()
 }
 
-// enter completes the topic, and counts the subscription among those to it.
+// enter fills in the remaining fields of the topic and registers the subscription with it.
 func (s *subscription) enter(ctx context.Context) (leave func()) {
 	def, err := s.c.server.grid.Describe(ctx, s.space)
 	if err != nil {
-		return func() {} // Watch says why
+		return func() {} // Watch reports the error
 	}
 	s.topic.space, s.topic.pass = def.ID, s.c.who.Pass()
 	return s.c.server.topics.enter(s.topic)
@@ -91,7 +92,8 @@ func (s *subscription) run(ctx context.Context, opts grid.WatchOptions) (listens
 		w, err := s.c.server.grid.Watch(ctx, s.space, opts)
 		reason := ""
 		if opts.From != "" && errors.Is(err, grid.ErrInvalid) {
-			// Not of this space as it is now: dropped and created again, say.
+			// The cursor does not belong to the current space, which may have been dropped and
+			// recreated.
 			reason = "changed"
 		} else if err != nil {
 			s.fail(ctx, err)
@@ -122,25 +124,25 @@ func (s *subscription) run(ctx context.Context, opts grid.WatchOptions) (listens
 	return false
 }
 
-// confirm tells the client, once, that the watch has begun; false if that has ended the connection.
+// confirm sends the watching frame, once. It returns false if that closed the connection.
 func (s *subscription) confirm(resumed bool) bool {
 	if s.confirmed {
 		return true
 	}
-	// Answers go before what is queued, and nothing is queued yet.
+	// Replies are sent before queued items, and nothing is queued yet.
 	s.confirmed = s.c.answer(watchingFrame(s.id, resumed, s.credit())) == nil
 	return s.confirmed
 }
 
-// credit returns how many entries and events the client still takes.
+// credit returns how many more entries and events the client accepts.
 func (s *subscription) credit() int {
 	s.c.mu.Lock()
 	defer s.c.mu.Unlock()
 	return s.queue.credit
 }
 
-// watch is follow while the writer may ask the watcher where it stands, and may end it with
-// errListens.
+// watch runs follow with s.watcher set, so that the writer can read the watcher's position or
+// switch the subscription to a broadcast. After such a switch it returns errListens.
 func (s *subscription) watch(ctx context.Context, w *grid.Watcher, snapshot bool) error {
 	ctx, unwatch := context.WithCancel(ctx)
 	defer unwatch()
@@ -164,7 +166,8 @@ func (s *subscription) fail(ctx context.Context, err error) {
 	}
 }
 
-// resetStream drops what waits, says why, and returns when the client has credit.
+// resetStream drops the queue, queues a reset with the reason, and blocks until the writer has
+// taken it and the client has credit.
 func (s *subscription) resetStream(ctx context.Context, reason string) error {
 	s.c.mu.Lock()
 	s.queue.drop()
@@ -189,15 +192,16 @@ func (s *subscription) resetStream(ctx context.Context, reason string) error {
 	}
 }
 
-// follow turns what the watcher sees into items. It returns what ended the watch,
+// follow encodes the watcher's events and queues them. It returns the error that ended the watch,
 // or errSlow.
 func (s *subscription) follow(ctx context.Context, w *grid.Watcher, snapshot bool) error {
 	for e, err := range w.Events(ctx) {
 		if err != nil {
 			return err
 		}
-		// A watch from now is confirmed when every partition has its position: a write that follows
-		// the answer could be missed otherwise. What comes before that is before its "now".
+		// A watch from now is confirmed only once every partition has a position. Otherwise it
+		// could miss a write made after the confirmation. Earlier events precede its "now" and are
+		// skipped.
 		if !s.confirmed && e.Kind != grid.SnapshotEnd && e.Kind != grid.Reset {
 			continue
 		}
@@ -230,8 +234,7 @@ func (s *subscription) follow(ctx context.Context, w *grid.Watcher, snapshot boo
 		if err == nil {
 			err = s.push(ctx, it, &e)
 		}
-		// A busy subscription says where it is now and then; one that rests is
-		// asked by the writer.
+		// A busy subscription queues a cursor periodically. For an idle one, the writer calls mark.
 		if err == nil && it.kind == itemEvent && !it.more && s.cursorDue() {
 			if cursor := w.Cursor(); cursor != "" {
 				err = s.push(ctx, item{kind: itemCursor, body: []byte(cursor)}, nil)
@@ -244,8 +247,8 @@ func (s *subscription) follow(ctx context.Context, w *grid.Watcher, snapshot boo
 	return ctx.Err()
 }
 
-// cursorDue reports whether it is time for a cursor behind the event that was queued last, and
-// takes it that there will be one.
+// cursorDue reports whether a cursor should follow the last queued event. If so, it assumes that
+// the caller queues one.
 func (s *subscription) cursorDue() bool {
 	s.c.mu.Lock()
 	defer s.c.mu.Unlock()
@@ -260,9 +263,9 @@ func (s *subscription) cursorDueLocked() bool {
 	return due
 }
 
-// push queues an item, and settles the event that it was made of, if any. Both happen
-// under one lock, so that the cursor which mark asks for is behind all that was sent. It
-// waits while the queue is full, but not for long.
+// push queues an item and settles its event, if any. Both happen under one lock, so the cursor that
+// mark reads covers everything that was sent. While the queue is full, push blocks; it returns
+// errSlow once the queue has not moved for SocketLimits.Slow.
 func (s *subscription) push(ctx context.Context, it item, of *grid.Event) error {
 	var slowTimer *time.Timer // made by the first wait
 	defer func() {
@@ -312,7 +315,7 @@ func (s *subscription) push(ctx context.Context, it item, of *grid.Event) error 
 	}
 }
 
-// noteProgress notes that the watch has moved on without an event, to where of is.
+// noteProgress records that the watch has advanced to the position of the mark event of.
 func (s *subscription) noteProgress(of *grid.Event) {
 	s.c.mu.Lock()
 	if s.open = true; s.watcher != nil {
@@ -322,9 +325,9 @@ func (s *subscription) noteProgress(of *grid.Event) {
 	s.c.wakeWriter()
 }
 
-// mark returns the cursor of a subscription that rests, if it is time for one,
-// or when it will be. What the watcher has settled is what was queued, so with an
-// empty queue it has been sent, and nothing else has. The caller holds the socket's mu.
+// mark returns a cursor frame for an idle subscription if one is due, and the time of the next one.
+// The watcher settles exactly what is queued, so with an empty queue the settled position is what
+// has been sent. The caller holds the socket's mu.
 func (s *subscription) mark(now time.Time) (frame []byte, next time.Time) {
 	if s.watcher == nil && s.listening.to == nil || len(s.queue.items) > 0 {
 		return nil, time.Time{}
@@ -337,7 +340,7 @@ func (s *subscription) mark(now time.Time) (frame []byte, next time.Time) {
 		return nil, next
 	}
 	if !s.open {
-		s.queue.drop() // of an empty one the memory
+		s.queue.drop() // frees the empty queue's memory
 	}
 	s.marked, s.open = now, false
 	cursor := s.settled()

@@ -8,18 +8,18 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// errListens ends the watch of a subscription that has come to listen to a broadcast.
+// errListens ends the watch of a subscription that has switched to a broadcast.
 var errListens = errors.New("web: the subscription listens to a broadcast")
 
-// listenerState is a subscription's part in a broadcast. The socket's mu guards it.
+// listenerState is a subscription's position in a broadcast. The socket's mu guards it.
 type listenerState struct {
-	to   *broadcast // nil: it does not listen
-	next uint64     // number of the first item that it has not had
-	at   []byte     // the cursor behind what was queued; shared with other listeners
+	to   *broadcast // nil if not listening
+	next uint64     // number of the next item to deliver
+	at   []byte     // the cursor after the queued items; shared with other listeners
 }
 
-// tryListening gives up the subscription's own watch if a broadcast can go on for it. The writer
-// calls it, with the socket's mu, when everything has been sent.
+// tryListening replaces the subscription's own watch with a broadcast, if it can join one. The
+// writer calls it, holding the socket's mu, once everything has been sent.
 func (s *subscription) tryListening() {
 	if s.watcher == nil || len(s.queue.items) > 0 {
 		return
@@ -31,12 +31,12 @@ func (s *subscription) tryListening() {
 	if part, ok := b.join(s); ok {
 		s.listening, s.watcher = part, nil
 		s.unwatch()
-		s.queue.drop() // of an empty one the memory
+		s.queue.drop() // frees the empty queue's memory
 	}
 }
 
-// listen reports whether the subscription goes on without its goroutine. If not, its broadcast has
-// left it behind already, at a cursor, or ctx has ended.
+// listen reports whether the subscription continues as a listener, without its goroutine. If not,
+// either ctx has ended or the broadcast has already detached it at the returned cursor.
 func (s *subscription) listen(ctx context.Context) (at grid.Cursor, listens bool) {
 	s.c.mu.Lock()
 	defer s.c.mu.Unlock()
@@ -50,8 +50,8 @@ func (s *subscription) listen(ctx context.Context) (at grid.Cursor, listens bool
 	return "", true
 }
 
-// stopListening ends the subscription's part in b, if it has one; it then has a goroutine. The
-// caller holds the socket's mu.
+// stopListening detaches the subscription from b, if it listens to b, and makes sure that it has a
+// goroutine. The caller holds the socket's mu.
 func (s *subscription) stopListening(b *broadcast) {
 	if b == nil || s.listening.to != b {
 		return
@@ -63,8 +63,9 @@ func (s *subscription) stopListening(b *broadcast) {
 	}
 }
 
-// deliver queues what a round has for the subscription, and reports whether the queue is filling up.
-// It never waits: without room the subscription is left behind.
+// deliver queues the items of a batch that the subscription does not have yet, and reports whether
+// the queue is more than a quarter full. It never waits for room: if the batch does not fit, the
+// subscription is detached.
 func (s *subscription) deliver(b *broadcast, r *broadcastBatch) (behind bool) {
 	s.c.mu.Lock()
 	defer s.c.mu.Unlock()
@@ -91,8 +92,8 @@ func (s *subscription) deliver(b *broadcast, r *broadcastBatch) (behind bool) {
 	return 4*len(q.items) > q.maxEvents || 4*q.bytes > q.maxBytes
 }
 
-// settled returns the cursor behind what was queued, if that can be said. The caller holds the
-// socket's mu.
+// settled returns the cursor after the queued items, or an empty one if there is none yet. The
+// caller holds the socket's mu.
 func (s *subscription) settled() []byte {
 	if s.listening.to != nil {
 		return s.listening.at

@@ -10,7 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// TestMarkIsBehindWhatWasSent: the cursor that a subscription says while it rests is
+// TestMarkIsBehindWhatWasSent: the cursor that a subscription sends while idle is
 // behind the last event that was sent, however soon after it the writer asks. Who
 // continues there would be told that event twice otherwise.
 func TestMarkIsBehindWhatWasSent(t *testing.T) {

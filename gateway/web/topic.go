@@ -10,33 +10,35 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access"
 )
 
-// minBroadcastSubscribers is how many subscriptions to one topic make a broadcast worth its two goroutines.
+// minBroadcastSubscribers is the number of subscriptions to a topic at which a broadcast is worth
+// its two goroutines.
 const minBroadcastSubscribers = 4
 
-// topic is all that decides which events a subscription gets, what they look like, and when.
+// topic holds everything that determines which events a subscription receives, how they are
+// encoded, and when they are sent.
 type topic struct {
 	space                 space.ID
 	template, where, args string // as the client has written them
 	before, claims        bool
 	batch                 time.Duration
-	// pass is the same for all who have shown one password or token, until any user or rule changes.
+	// pass is shared by all logins with the same password or token, until any user or rule changes.
 	pass *access.Pass
 }
 
-// topicRegistry knows who subscribes to what.
+// topicRegistry tracks the subscribers and the broadcast of each topic.
 type topicRegistry struct {
 	mu sync.Mutex
 	by map[topic]*topicSubscribers
 }
 
-// topicSubscribers is the subscriptions to one topic. The lock of topics guards it.
+// topicSubscribers is the state of one topic. topicRegistry.mu guards it.
 type topicSubscribers struct {
 	size      int
-	broadcast *broadcast // nil, or the one that was begun last
+	broadcast *broadcast // the most recently started one, or nil
 }
 
-// enter counts a subscription until leave is called. For the last one that waits for the end of
-// the broadcast.
+// enter counts a subscription until leave is called. The last subscription's leave stops the
+// broadcast and waits for it to end.
 func (x *topicRegistry) enter(t topic) (leave func()) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -61,15 +63,15 @@ func (x *topicRegistry) enter(t topic) (leave func()) {
 	}
 }
 
-// broadcastFor returns the broadcast of a subscription's topic, and begins one where the
-// subscription stands if there is none; nil if too few would listen. It does not block. The
-// caller holds the socket's mu.
+// broadcastFor returns the running broadcast for a subscription's topic. It returns nil if the
+// topic has too few subscribers, or if no broadcast is running; in the second case it starts one at
+// the subscription's position. It does not block. The caller holds the socket's mu.
 func (x *topicRegistry) broadcastFor(s *subscription) *broadcast {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	a := x.by[s.topic]
-	// A watch sees what its rights allowed when it began. With the topic's pass still in force,
-	// the subscription's own watch and the broadcast's have begun under the same.
+	// A watch keeps the rights that it started with. If the topic's pass is still current, the
+	// subscription's watch and the broadcast's started with the same rights.
 	if a == nil || a.size < minBroadcastSubscribers || s.c.who.Pass() != s.topic.pass {
 		return nil
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// waitContext gives a request that may wait for entries its time, which ends with the
-// request's connection or when the server begins to drain. end must be called with
-// what came of it, and returns the error to answer with.
+// waitContext sets up a request that may wait for entries (long polling). The context ends on
+// timeout, when the client disconnects, or, if waitMS is positive, when the server starts to drain.
+// The caller must pass the operation's error to end, which returns the error for the response.
 func (s *Server) waitContext(w http.ResponseWriter, r *http.Request, waitMS int) (wait time.Duration, ctx context.Context, end func(error) error, err error) {
 	most := int(s.limits.Wait / time.Millisecond)
 	if waitMS < 0 || waitMS > most {
@@ -25,8 +25,8 @@ func (s *Server) waitContext(w http.ResponseWriter, r *http.Request, waitMS int)
 			cancel()
 		}
 	})
-	// A recorder in a test has no deadlines; a connection always has. That for
-	// reading is of the body, which is here, and of noticing that the client left.
+	// A test recorder has no deadlines, so errors are ignored. The body has been read, but the read
+	// deadline also governs the read that detects a disconnect.
 	rc, by := http.NewResponseController(w), time.Now().Add(wait+s.limits.RequestTimeout+s.limits.BodyTimeout)
 	_ = rc.SetWriteDeadline(by)
 	_ = rc.SetReadDeadline(by)

@@ -2,9 +2,13 @@ package web
 
 import "sync"
 
-// workerPool does jobs in the order of coming, on about as many goroutines as there are processors and
-// jobs that block. A goroutine for each would take ten thousand stacks whenever one change is due
-// for ten thousand subscribers.
+// workerPool runs jobs in FIFO order, on about one goroutine per processor plus one per blocked
+// job. A goroutine per job would need ten thousand stacks whenever one change goes to ten thousand
+// subscribers.
+//
+// While jobs are queued, exactly one worker has been started but is not running yet. It runs when a
+// processor is free, for example because all other workers are blocked, and then starts the next
+// worker. The zero value is ready to use.
 //
 // While a job waits, one goroutine has been called and has not begun. That begins when a processor
 // is free, as when all others block, and calls the next. The zero value is ready.
@@ -15,7 +19,7 @@ type workerPool struct {
 	workers  sync.WaitGroup
 }
 
-// add does not block.
+// add queues a job. It does not block.
 func (w *workerPool) add(job func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -23,7 +27,8 @@ func (w *workerPool) add(job func()) {
 	w.startWorker()
 }
 
-// startWorker sees to it that a goroutine comes for what waits. The caller holds mu.
+// startWorker starts a worker if jobs are queued and no worker is already starting. The caller
+// holds mu.
 func (w *workerPool) startWorker() {
 	if len(w.jobs) > 0 && !w.starting {
 		w.starting = true
@@ -43,5 +48,5 @@ func (w *workerPool) work() {
 	}
 }
 
-// wait returns when all jobs are done. None may be added meanwhile.
+// wait blocks until all jobs have finished. Do not add jobs concurrently.
 func (w *workerPool) wait() { w.workers.Wait() }

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 )
 
-// Writers to clients that do not read hold up nobody, however many they are.
+// Writers blocked on clients that do not read never block other jobs, however many there are.
 func TestJobsThatBlockHoldUpNoOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var w workerPool

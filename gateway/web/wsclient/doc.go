@@ -1,14 +1,14 @@
-// Package wsclient follows a space over the WebSocket protocol grid.v1.
+// Package wsclient watches a space over the WebSocket protocol grid.v1.
 //
-// A [Watch] connects to one of several members and goes on with another when
-// the connection is lost, from the cursor that it had reached. What it yields is
-// the content of the space and then every change of it, in the order of each
-// partition, exactly once as long as one Watch lives: changes that a member
-// repeats after a reconnection are recognised by their number and passed over. A
-// caller that stores [Event.Cursor] together with what it made of the events
-// continues there after a restart of its own; events between the stored cursor
-// and the end are then yielded again.
+// A [Watch] connects to one of several members. If the connection is lost, it fails over to
+// another member and resumes from its last cursor. It yields a snapshot of the space and then
+// every change, in order within each partition.
 //
-// Where the stream cannot be continued, a Reset says which content is void, and
-// a snapshot follows. The package does not decode values: they are JSON.
+// Each change is yielded exactly once during the life of a Watch: changes that a member resends
+// after a reconnect are deduplicated by sequence number. To resume after your own process
+// restarts, store [Event.Cursor] together with the results of processing the events. Events after
+// the stored cursor are then yielded again.
+//
+// If the stream cannot be resumed, a Reset event says which data to discard, and a snapshot
+// follows. The package does not decode values; it returns them as JSON.
 package wsclient

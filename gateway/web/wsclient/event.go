@@ -22,8 +22,8 @@ const (
 	// only if asked for.
 	Claimed  Op = "claimed"
 	Released Op = "released"
-	// Reset: what was yielded of Partition, or of all partitions if it is
-	// negative, is void; Cause says why. A snapshot follows.
+	// Reset: discard what was yielded for Partition, or for all partitions if it is negative. Cause
+	// gives the reason. A snapshot follows.
 	Reset Op = "reset"
 	// Mark: nothing but the cursor has moved.
 	Mark Op = "mark"

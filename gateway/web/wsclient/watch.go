@@ -26,8 +26,8 @@ const (
 	// have not come.
 	defaultPing = 20 * time.Second
 
-	// Pauses between attempts grow from the first to the last and are drawn from
-	// zero up, so that many clients do not come back together.
+	// Reconnects use exponential backoff between these bounds, with full jitter so that clients do
+	// not all reconnect at once.
 	pauseMin = 100 * time.Millisecond
 	pauseMax = 5 * time.Second
 
@@ -57,11 +57,11 @@ type Config struct {
 	Batch time.Duration
 	// Client names the program in listings. Default: wsclient.
 	Client string
-	// Token logs in to a closed grid; use it with wss:// addresses.
+	// Token logs in to a secured grid; use it with wss:// addresses.
 	Token string
-	// TLS is for those addresses. Default: the authorities of the system.
+	// TLS configures wss:// connections. Default: the system's root CAs.
 	TLS *tls.Config
-	// Lost is told of every connection that is lost or refused, and why. Optional.
+	// Lost is called with the reason for every connection that is lost or refused. Optional.
 	Lost func(address string, err error)
 }
 
@@ -94,12 +94,12 @@ func New(config Config) *Watch {
 // Cursor returns the last cursor that was yielded.
 func (w *Watch) Cursor() string { return w.cursor }
 
-// errStopped ends a connection whose reader has left the loop.
+// errStopped ends a connection when the caller breaks out of the Events loop.
 var errStopped = errors.New("wsclient: the loop was left")
 
-// Events yields events until ctx ends, the loop is left, or a member refuses the
-// watch for good; the refusal is yielded as the last error. Lost connections are
-// made again, elsewhere if there is an elsewhere, for as long as it takes.
+// Events yields events until ctx ends, the caller leaves the loop, or a member rejects the watch
+// permanently; the rejection is yielded as the last error. After a lost connection it reconnects,
+// to another member if there is one, and retries indefinitely.
 func (w *Watch) Events(ctx context.Context) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		for ctx.Err() == nil {
@@ -126,8 +126,8 @@ func (w *Watch) Events(ctx context.Context) iter.Seq2[Event, error] {
 	}
 }
 
-// backOff waits before the next attempt. The first one after a good connection is
-// made at once if there is another member.
+// backOff waits before the next connection attempt. The first attempt after a good connection is
+// immediate if there is another member.
 func (w *Watch) backOff(ctx context.Context) {
 	d, least := w.pause, w.least
 	w.least = 0
@@ -199,7 +199,7 @@ func (w *Watch) connection(ctx context.Context, address string, yield func(Event
 	}
 }
 
-// begin says hello and what to watch.
+// begin sends the hello and watch messages.
 func (w *Watch) begin(ws *websocket.Conn) error {
 	from := w.cursor
 	switch {
@@ -322,7 +322,7 @@ func (w *Watch) returnCredit(ws *websocket.Conn, n int) error {
 	return send(ws, map[string]any{"t": "credit", "id": subscription, "n": credit})
 }
 
-// refusal sorts out close codes that another attempt would meet again.
+// refusal recognises the close codes that a retry would get again.
 func refusal(err error) error {
 	const first, rate, last = 4400, 4429, 4499
 	var closed *websocket.CloseError

@@ -41,7 +41,7 @@ func newGrid(t *testing.T) *grid.Grid {
 	return g
 }
 
-// door is a web server on a fixed address whose connections can be cut.
+// testServer is a web server on a fixed address whose connections can be cut.
 type testServer struct {
 	t      *testing.T
 	server *web.Server
@@ -211,7 +211,7 @@ func write(ctx context.Context, t *testing.T, g *grid.Grid) map[string]string {
 }
 
 // TestResume: a subscriber whose connections are cut again and again, and who
-// goes on at another door each time, sees every change once and in order, and
+// goes on at another server each time, sees every change once and in order, and
 // ends with the content of the space.
 func TestResume(t *testing.T) {
 	g := newGrid(t)
@@ -322,7 +322,7 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestDrainMovesOn: a subscriber of a door that drains goes to another one and
+// TestDrainMovesOn: a subscriber of a server that drains goes to another one and
 // misses nothing.
 func TestDrainMovesOn(t *testing.T) {
 	g := newGrid(t)
