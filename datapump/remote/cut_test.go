@@ -252,7 +252,7 @@ func TestContractWhileConnectionsBreak(t *testing.T) {
 	}
 }
 
-// Members whose connections break, who take partitions from each other, whose
+// Members whose connections break, that take partitions from each other, whose
 // changelogs are trimmed too early, and a writer that is stopped meanwhile: in the
 // end the store holds what the partitions hold.
 func TestPumpsThroughTrouble(t *testing.T) {

@@ -25,6 +25,7 @@
 // # Limitations
 //
 // Neither side stores anything: the sink tracks its own progress. The package does not encrypt
-// connections itself. Unless the caller supplies a dialer and a listener with TLS, the server
-// trusts the identity in the handshake, so use it only on a trusted network.
+// connections itself. If the listener has authenticated the peer, the member name in the handshake
+// must match its certificate. Otherwise the server trusts the handshake, so use it only on a
+// trusted network.
 package remote

@@ -16,9 +16,9 @@ const (
 	// handshakeTimeout limits dialing and the handshake. The response may have to wait for a
 	// transaction that the previous connection left in flight.
 	handshakeTimeout = 10 * time.Second
-	// pingTimeout is how long the other end may take to answer a ping before the
-	// connection is given up: a host that has vanished sends no reset. Pings stand
-	// behind a piece of a request on a slow link.
+	// pingTimeout is how long the writer may take to answer a ping before the connection is closed;
+	// a host that has vanished sends no TCP reset. On a slow link, a ping may be queued behind one
+	// piece of a request.
 	pingTimeout = 10 * time.Second
 	// abortTimeout bounds the polite end of a resync; after it the connection is
 	// closed, which ends it too.

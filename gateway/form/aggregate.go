@@ -10,17 +10,17 @@ import (
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
-// Aggregate is what an aggregate computes, as JSON says it.
+// Aggregate is the JSON representation of an aggregation request.
 type Aggregate struct {
 	// Columns are written as by ParseColumn; none counts.
 	Columns []string `json:"columns"`
 	GroupBy []string `json:"group_by"`
 	Having  string   `json:"having"`   // a condition on the columns
-	OrderBy []string `json:"order_by"` // columns and groups; a minus turns the order round
+	OrderBy []string `json:"order_by"` // columns and groups; a minus reverses the order
 	Limit   int      `json:"limit"`    // rows
-	// Local reads what the nearest replica has, which may be old.
+	// Local reads from the nearest replica, which may be stale.
 	Local bool `json:"local"`
-	// Archive takes in what is not in memory too.
+	// Archive includes entries that are not in memory.
 	Archive bool `json:"archive"`
 }
 

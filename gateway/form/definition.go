@@ -11,7 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/declared"
 )
 
-// Definition is a space's definition as JSON says it.
+// Definition is the JSON representation of a space's definition.
 type Definition struct {
 	Name      string  `json:"name"`
 	Shape     string  `json:"shape,omitempty"`      // any, fields or bytes; default any
@@ -26,8 +26,8 @@ type Definition struct {
 	ClaimLease  string `json:"claim_lease,omitempty"`
 	MaxAttempts int    `json:"max_attempts,omitempty"`
 	DeadLetter  string `json:"dead_letter,omitempty"` // the name of a space of the same shape
-	// MemoryLimit is how many bytes the entries may take in memory; the others rest in
-	// the stores. 0 is no limit.
+	// MemoryLimit is how many bytes the entries may take in memory; the others are kept in the
+	// stores. 0 is no limit.
 	MemoryLimit int64 `json:"memory_limit,omitempty"`
 	// Consistency is what this kind of space promises; it cannot be chosen.
 	Consistency string `json:"consistency,omitempty"`
@@ -36,7 +36,7 @@ type Definition struct {
 	Warning string `json:"warning,omitempty"`
 }
 
-// Index is an index as JSON says it.
+// Index is the JSON representation of an index.
 type Index struct {
 	Name    string   `json:"name,omitempty"` // default: the fields, joined by a point
 	Fields  []string `json:"fields"`
@@ -46,7 +46,7 @@ type Index struct {
 	Building *float64 `json:"building,omitempty"`
 }
 
-// Field is a declared field as JSON says it.
+// Field is the JSON representation of a declared field.
 type Field struct {
 	Path string `json:"path"`
 	Type string `json:"type,omitempty"` // default any
@@ -55,8 +55,8 @@ type Field struct {
 // consistency is what every space of a grid promises.
 const consistency = "linearizable"
 
-// DefinitionOf returns the form of a definition. Progress of indexes that are
-// being built is added by Describe.
+// DefinitionOf converts a definition to its JSON representation. Describe also adds the progress of
+// indexes that are being built.
 func DefinitionOf(g *grid.Grid, d *space.Definition) Definition {
 	out := Definition{
 		Name: d.Name, Shape: d.Shape.String(), Key: d.Key, ScanLimit: d.ScanLimit, Group: d.Group, Routing: d.Routing,
@@ -75,7 +75,7 @@ func DefinitionOf(g *grid.Grid, d *space.Definition) Definition {
 	return out
 }
 
-// Describe returns the form of a definition with the progress of its indexes.
+// Describe is like DefinitionOf, but includes the build progress of indexes.
 func Describe(ctx context.Context, g *grid.Grid, d *space.Definition) (Definition, error) {
 	out := DefinitionOf(g, d)
 	out.Warning = declared.Warning(d, g.Partitions())
@@ -100,7 +100,7 @@ func leaseText(d time.Duration) string {
 	return d.String()
 }
 
-// Parse returns the definition, checked, its dead-letter space looked up.
+// Parse validates and returns the definition, and resolves its dead-letter space.
 func (d *Definition) Parse(ctx context.Context, g *grid.Grid) (space.Definition, error) {
 	out := space.Definition{Name: d.Name, Key: d.Key, ScanLimit: d.ScanLimit, Group: d.Group, Routing: d.Routing, MaxAttempts: d.MaxAttempts, MemoryLimit: d.MemoryLimit}
 	if d.Consistency != "" && d.Consistency != consistency {
@@ -182,8 +182,8 @@ func parseLease(text string) (time.Duration, error) {
 	return d, nil
 }
 
-// Alteration is what is to change of a space, as JSON says it. What is left out
-// stays.
+// Alteration is the JSON representation of a change to a space's definition. Omitted fields stay
+// unchanged.
 type Alteration struct {
 	AddIndexes  []Index  `json:"add_indexes"`
 	DropIndexes []string `json:"drop_indexes"`

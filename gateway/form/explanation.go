@@ -2,7 +2,7 @@ package form
 
 import "github.com/spacegrid/spacegrid/grid"
 
-// Explanation is how a filter is answered, as JSON says it.
+// Explanation is the JSON representation of a filter's query plan.
 type Explanation struct {
 	Space      string   `json:"space"`
 	Partitions int      `json:"partitions"`
@@ -11,7 +11,7 @@ type Explanation struct {
 	Text       string   `json:"text"`             // the same for people
 }
 
-// Way is how some partitions find what matches.
+// Way is the access path that some partitions use to find matching entries.
 type Way struct {
 	Index      string `json:"index,omitempty"` // absent: every entry is looked at
 	Conditions string `json:"conditions,omitempty"`
@@ -25,14 +25,14 @@ type Way struct {
 	Matched    int    `json:"matched"`
 }
 
-// Unused is an index that was not taken.
+// Unused is an index that the plan does not use.
 type Unused struct {
 	Index      string `json:"index"`
 	Why        string `json:"why"`
 	Partitions int    `json:"partitions"`
 }
 
-// ExplanationOf returns the form of an explanation.
+// ExplanationOf converts an explanation to its JSON representation.
 func ExplanationOf(e *grid.Explanation) Explanation {
 	out := Explanation{Space: e.Space, Partitions: e.Partitions, Ways: []Way{}, Text: e.String()}
 	for _, w := range e.Ways {

@@ -11,9 +11,9 @@ import (
 // match.
 const moreTimeout = 2 * time.Second
 
-// More reports whether entries of a space pass a filter after a take, claim or change by
-// it, other than those that it has changed. It blocks for a query, at most two seconds, and
-// is true if that fails: the caller is to ask again.
+// More reports whether entries other than those in changed still match a filter after a take, claim
+// or change with that filter. It runs a query and blocks for at most two seconds. If the query
+// fails it returns true, so that the caller asks again.
 func More(ctx context.Context, g *grid.Grid, spaceName string, f grid.Filter, allowScan bool, changed []grid.Entry) bool {
 	ctx, cancel := context.WithTimeout(ctx, moreTimeout)
 	defer cancel()

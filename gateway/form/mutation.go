@@ -14,9 +14,9 @@ import (
 // not thousands, and each mutation rewrites it.
 const MaxMutations = 256
 
-// mutation is one change of an entry as JSON says it. It is about a field, whose
-// name stands as it is, or about what a path leads to, as grid.Mutation has it.
-// Without either it is about the whole value of an entry of bytes.
+// mutation is the JSON representation of one change to an entry. It targets either a field, whose
+// name is taken literally, or a path, as in grid.Mutation. With neither, it targets the whole value
+// of a bytes entry.
 type mutation struct {
 	Op     string          `json:"op"`
 	Field  string          `json:"field"`

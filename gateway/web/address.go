@@ -18,11 +18,6 @@ import (
 // segment, and each segment is decoded separately, so an encoded slash is part of a name. A
 // parameter is never empty: a path from which a client has removed .. ends in a slash and matches
 // nothing.
-//
-// After a place comes either one of some words or what the client chooses. Addresses
-// are compared by parts, each decoded by itself, so that an encoded slash is a part
-// of a name. A name is never empty: an address from which a client has removed .. ends
-// in a slash, and means nothing.
 type routeNode struct {
 	literals map[string]*routeNode
 	param    *routeNode // the child for a path parameter

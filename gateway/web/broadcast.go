@@ -27,11 +27,6 @@ const (
 // for a batch is detached, and resumes from its cursor with its own watch. All listeners are
 // detached if the broadcast's watch fails or is reset. A broadcast therefore never handles
 // snapshots, resets or slow clients.
-//
-// Every subscription begins with a watch of its own. When that is abreast of the broadcast's, the
-// subscription gives it up and listens. One whose queue has no room for a round is left behind
-// with a cursor, and goes on from there by itself; so are all when the broadcast's watch fails or
-// is reset. Therefore a broadcast knows nothing of snapshots, resets and slow clients.
 type broadcast struct {
 	topic  topic
 	limits *SocketLimits

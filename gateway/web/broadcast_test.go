@@ -81,7 +81,8 @@ func (h *broadcastFixture) listeners() (n int) {
 	return n
 }
 
-// writeUntil writes, and lets guests read all of it, until so many subscriptions listen.
+// writeUntil writes entries, and lets the subscribers read them all, until the given number of
+// subscriptions listen to a broadcast.
 func (h *broadcastFixture) writeUntil(listeners int, guests ...*testSubscriber) (keys []string) {
 	for end := time.Now().Add(time.Minute); h.listeners() != listeners; {
 		if time.Now().After(end) {
@@ -160,7 +161,7 @@ func (x *testSubscriber) read() (m subscriberMessage) {
 	return m
 }
 
-// await reads until those of some keys have come that are for the guest.
+// await reads until all of the keys that are meant for this subscriber have arrived.
 func (x *testSubscriber) await(keys []string) {
 	x.h.Helper()
 	for _, key := range keys {
@@ -222,8 +223,8 @@ func TestBroadcastLeavesBehindWhoHasNoRoom(t *testing.T) {
 	h.writeUntil(minBroadcastSubscribers+1, append(guests, slow)...)
 }
 
-// Only those share a broadcast who have one filter and one user, and a right that is taken away
-// ends it.
+// Subscriptions share a broadcast only if they have the same filter and user. Revoking a right ends
+// the broadcast.
 func TestBroadcastsKeepFiltersAndRightsApart(t *testing.T) {
 	g, _ := accesstest.Open(t, grid.Config{})
 	h := newBroadcastFixture(t, g, SocketLimits{Batch: time.Millisecond})

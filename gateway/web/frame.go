@@ -232,7 +232,7 @@ func appendSnapshotEntry(dst []byte, e *grid.Event) ([]byte, error) {
 	return append(dst, '}'), err
 }
 
-// eventWords are the protocol's names for kinds of change. Clients also use them to select kinds.
+// eventWords are the protocol's names for the kinds of change.
 var eventWords = map[grid.EventKind]string{
 	grid.Written: "written", grid.Updated: "updated", grid.Removed: "removed", grid.Matched: "matched",
 	grid.Unmatched: "unmatched", grid.Claimed: "claimed", grid.Released: "released", grid.Dropped: "dropped",

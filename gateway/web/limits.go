@@ -44,18 +44,18 @@ type Limits struct {
 // FeedLimits bounds the clients that follow changes over plain HTTP. A zero field
 // means its default.
 type FeedLimits struct {
-	// Connections bounds the answers of changes that are open at a time. Default 1,000.
+	// Connections limits the concurrent responses of /v1/changes. Default 1,000.
 	Connections int
 	// QueueBytes limits the data queued for one client. A single line may exceed it. Default 256
 	// KiB.
 	QueueBytes int
-	// Write is how long a client may take to accept one write, which is of
-	// QueueBytes at most; then it is cut off. Default 10 s.
+	// Write is how long a client may take to accept one write of at most QueueBytes before it is
+	// disconnected. Default 10 s.
 	Write time.Duration
 	// Mark is the interval between cursors sent to an idle client. Default 5 s.
 	Mark time.Duration
-	// CursorEvery is the time between two cursors of a busy client, unless QueueBytes
-	// went to it earlier. Default 250 ms.
+	// CursorEvery is the interval between cursors sent to a busy client. A cursor is sent earlier
+	// once QueueBytes have been sent. Default 250 ms.
 	CursorEvery time.Duration
 	// Quiet is how long no change must arrive before the response ends, for a client that asked not
 	// to wait. Default 20 ms.

@@ -25,9 +25,9 @@ type matchRequest struct {
 	filterRequest
 	Limit     int  `json:"limit"`
 	AllowScan bool `json:"allow_scan"`
-	// Local reads what the nearest replica has, which may be old.
+	// Local reads from the nearest replica, which may be stale.
 	Local bool `json:"local"`
-	// Archive looks at what is not in memory too.
+	// Archive also searches entries that are not in memory.
 	Archive bool `json:"archive"`
 	// WaitMS is how long to wait for an entry, if there is none.
 	WaitMS int `json:"wait_ms"`

@@ -41,10 +41,6 @@ type item struct {
 //
 // The events of one command are a unit: they are popped together regardless of credit, and a
 // command that is partly queued may exceed the limits. Everything else counts against them.
-//
-// Events of one command are one unit: they are popped together or not at all,
-// whatever credit says, and a command that has begun may be completed above the
-// limits. All else is counted.
 type queue struct {
 	id        uint32
 	maxEvents int

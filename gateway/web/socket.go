@@ -22,9 +22,6 @@ const maxControl = 256
 // Shutdown has two steps. First the writer ends, after sending the close frame or failing to, and
 // stops the subscriptions. Then the reader, which may have requested the shutdown, closes the
 // connection.
-//
-// It ends in this order. The writer ends, when it has said goodbye or cannot, and stops the
-// subscriptions. The reader, which may have asked for that, then closes the connection.
 type socket struct {
 	server  *Server
 	nc      net.Conn

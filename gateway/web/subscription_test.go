@@ -11,8 +11,8 @@ import (
 )
 
 // TestMarkIsBehindWhatWasSent: the cursor that a subscription sends while idle is
-// behind the last event that was sent, however soon after it the writer asks. Who
-// continues there would be told that event twice otherwise.
+// behind the last event that was sent, however soon after it the writer asks. Otherwise a
+// client that resumes there would receive that event twice.
 func TestMarkIsBehindWhatWasSent(t *testing.T) {
 	g, err := grid.Open(t.Context(), grid.Config{Name: "m1", Partitions: 4})
 	if err != nil {

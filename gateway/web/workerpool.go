@@ -9,9 +9,6 @@ import "sync"
 // While jobs are queued, exactly one worker has been started but is not running yet. It runs when a
 // processor is free, for example because all other workers are blocked, and then starts the next
 // worker. The zero value is ready to use.
-//
-// While a job waits, one goroutine has been called and has not begun. That begins when a processor
-// is free, as when all others block, and calls the next. The zero value is ready.
 type workerPool struct {
 	mu       sync.Mutex
 	jobs     []func()

@@ -73,7 +73,7 @@ type frame struct {
 	RetryMS   [2]int  `json:"retry_ms"`
 }
 
-// Error is a refusal by the server that repeating does not cure.
+// Error is a rejection by the server that a retry cannot fix.
 type Error struct {
 	Code, Name, Message, Hint string
 }

@@ -210,8 +210,8 @@ func write(ctx context.Context, t *testing.T, g *grid.Grid) map[string]string {
 	return content
 }
 
-// TestResume: a subscriber whose connections are cut again and again, and who
-// goes on at another server each time, sees every change once and in order, and
+// TestResume: a subscriber whose connections are cut again and again, and that
+// resumes at another server each time, sees every change once and in order, and
 // ends with the content of the space.
 func TestResume(t *testing.T) {
 	g := newGrid(t)
