@@ -15,7 +15,7 @@ func requireSecuredGrid(serve func(*Server, http.ResponseWriter, *http.Request) 
 	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
 		if access.From(r.Context()) == nil {
 			p := problem(codeDenied, "this takes an operator's login, and the grid is open")
-			p.Hint = "Use spacegrid sink and spacegrid pump, or close the grid."
+			p.Hint = "Use spacegrid sink and spacegrid pump, or secure the grid."
 			return p
 		}
 		return serve(s, w, r)

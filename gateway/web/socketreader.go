@@ -20,7 +20,7 @@ const (
 )
 
 // errParked ends the reader's goroutine but leaves the connection open.
-var errParked = errors.New("web: the connection rests")
+var errParked = errors.New("web: the connection is parked")
 
 // read is the reader's goroutine. It handles messages until the connection is parked or ends. In
 // the second case it also tears the connection down.
