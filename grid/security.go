@@ -78,8 +78,8 @@ func securityOf(c *Config) *Security {
 	}
 	s := *c.Security
 	if c.Dir != "" {
-		s.Certs = cmp.Or(s.Certs, filepath.Join(c.Dir, cert.Folder))
-		s.AdminDir = cmp.Or(s.AdminDir, filepath.Join(c.Dir, access.AdminFolder))
+		s.Certs = cmp.Or(s.Certs, filepath.Join(c.Dir, cert.DefaultDir))
+		s.AdminDir = cmp.Or(s.AdminDir, filepath.Join(c.Dir, access.AdminDir))
 	}
 	return &s
 }

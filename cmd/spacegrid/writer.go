@@ -45,7 +45,7 @@ receives the changes it missed, or a snapshot if they are no longer kept.`,
   spacegrid sink add archive --kind writer --config 'address: 127.0.0.1:7390' --space orders`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
-			if f.closed, err = f.joining.Closed(f.dir, f.insecure); err != nil {
+			if f.closed, err = f.joining.Secured(f.dir, f.insecure); err != nil {
 				return asUsage(err)
 			}
 			if err := serve.CheckExposure(f.listen, f.insecure || f.closed, "start it with a token from spacegrid join-token --for writer"); err != nil {

@@ -189,7 +189,7 @@ func (h *groupReplica) awaitOthers(latest time.Duration) {
 	ctx, cancel := context.WithTimeout(h.ctx, latest)
 	defer cancel()
 	for {
-		changed := h.n.states.Heard()
+		changed := h.n.states.Changed()
 		if allBegun(h.n.control.State()) {
 			return
 		}

@@ -26,12 +26,12 @@ type controlPlane struct {
 	identity    *memberIdentity
 	disk        *memberStorage
 	network     *peerServer
-	roleChanged *wake.Bell // Node.roles
+	roleChanged *wake.Notifier // Node.roles
 
 	control  *Control
 	cgroup   *replica.Group
 	cmachine *controlMachine
-	states   wake.Bell // signals a change of the control state
+	states   wake.Notifier // signals a change of the control state
 	consent  bootstrapVote
 	caughtUp atomic.Bool // the state has been up to date at least once since the start
 
@@ -47,7 +47,7 @@ func (cp *controlPlane) openGroup(storage replica.GroupStorage, transport *repli
 	cp.cgroup, err = replica.OpenGroup(replica.GroupConfig{
 		ID: uint32(ControlGroup), Self: cp.identity.controlID, Storage: storage, Transport: transport,
 		StateMachine: cp.cmachine, Timing: cp.cfg.Timing,
-		Observer: controlObserver{cp.roleChanged}, OnRolledBack: cp.roleChanged.Ring, OnUnread: cp.cmachine.halt,
+		Observer: controlObserver{cp.roleChanged}, OnRolledBack: cp.roleChanged.Notify, OnUnread: cp.cmachine.halt,
 		Logger: cp.log.With("group", uint32(ControlGroup)),
 	})
 	return err
@@ -108,13 +108,13 @@ func (i controlImage) Export(w io.Writer) error { return i.state.Snapshot(w) }
 func (controlImage) Close()                     {}
 
 // controlObserver signals changes of the control group's leader.
-type controlObserver struct{ roles *wake.Bell }
+type controlObserver struct{ roles *wake.Notifier }
 
 // Leading implements replica.Observer.
-func (o controlObserver) Leading(uint64) { o.roles.Ring() }
+func (o controlObserver) Leading(uint64) { o.roles.Notify() }
 
 // Following implements replica.Observer.
-func (o controlObserver) Following(replica.ServerID, uint64) { o.roles.Ring() }
+func (o controlObserver) Following(replica.ServerID, uint64) { o.roles.Notify() }
 
 // Control implements Service. It rejects the internal commands that members use to manage
 // membership and placement.
@@ -209,7 +209,7 @@ func (cp *controlPlane) controlNotLeader() error {
 // reach blocks until this member's control state has at least the given version.
 func (cp *controlPlane) reach(ctx context.Context, version uint64) error {
 	for {
-		changed := cp.states.Heard()
+		changed := cp.states.Changed()
 		if cp.control.State().Version >= version {
 			return nil
 		}

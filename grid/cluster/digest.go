@@ -29,7 +29,7 @@ const (
 // tables but no entries. A background goroutine hashes it.
 type digestWorker struct {
 	cuts chan digestJob
-	done wake.Bell
+	done wake.Notifier
 
 	mu     sync.Mutex
 	latest map[space.PartitionID]digestAt
@@ -93,7 +93,7 @@ func (d *digestWorker) note(p space.PartitionID, at digestAt) {
 		d.latest[p] = at
 	}
 	d.mu.Unlock()
-	d.done.Ring()
+	d.done.Notify()
 }
 
 // run hashes the queued snapshots until ctx ends. It holds turn while it hashes, so that a member
@@ -118,7 +118,7 @@ func (d *digestWorker) run(ctx context.Context, turn *sync.Mutex) {
 // skipped it or ctx ended first.
 func (d *digestWorker) wait(ctx context.Context, p space.PartitionID, mark uint64) (digest space.Digest, known bool) {
 	for {
-		done := d.done.Heard()
+		done := d.done.Changed()
 		d.mu.Lock()
 		at := d.latest[p]
 		d.mu.Unlock()

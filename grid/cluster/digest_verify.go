@@ -71,7 +71,7 @@ type replicaVerifier struct {
 
 	digests digestWorker
 	slot    chan struct{} // a semaphore: one comparison at a time
-	changed wake.Bell     // this replica is quarantined, or replicas differ
+	changed wake.Notifier // this replica is quarantined, or replicas differ
 
 	mu sync.Mutex
 	// Both maps cover the current leadership. differs has the last conclusive verdict, and answered
@@ -147,7 +147,7 @@ func (c *replicaVerifier) forget() {
 	clear(c.differs)
 	clear(c.answered)
 	c.mu.Unlock()
-	c.changed.Ring()
+	c.changed.Notify()
 }
 
 // verifyAll is the verifier's goroutine and runs until the group closes. While this replica leads, it
@@ -155,7 +155,7 @@ func (c *replicaVerifier) forget() {
 func (c *replicaVerifier) verifyAll() {
 	last, rested := -1, time.Now()
 	for {
-		changed := c.changed.Heard()
+		changed := c.changed.Changed()
 		pause := c.every / time.Duration(max(len(c.fsm.all()), 1))
 		wait := pause - time.Since(rested)
 		switch {
@@ -253,7 +253,7 @@ func (c *replicaVerifier) verify(ctx context.Context, l *leadership, p space.Par
 	case v.Result == replicasDiffer && !before:
 		c.log.Error("replicas differ, and no majority says which is right: the leader serves on; start a member that is wrong with an empty data directory, and it takes the leader's state",
 			"partition", p, "seq", seq, "replicas", v.Replicas)
-		c.changed.Ring()
+		c.changed.Notify()
 	}
 	c.recordDivergence(ctx, p)
 	return v
@@ -349,8 +349,8 @@ func (h *groupReplica) quarantine(why error) {
 	if h.ctx.Err() == nil { // a replica that is closed while it loads is not being replaced
 		h.log.Error("this replica is not used any more, and another one takes its place", "err", why)
 	}
-	h.verifier.changed.Ring()
-	h.n.roles.Ring()
+	h.verifier.changed.Notify()
+	h.n.roles.Notify()
 	wake.Signal(h.wake)
 }
 

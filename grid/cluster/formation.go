@@ -95,7 +95,7 @@ func newBootstrapper(cp *controlPlane) bootstrapper {
 func (f bootstrapper) run() {
 	var why logThrottle
 	for f.ctx.Err() == nil && !f.plane.control.State().Formed() {
-		states, peering := f.plane.states.Heard(), f.network.peering.Heard()
+		states, peering := f.plane.states.Changed(), f.network.peering.Changed()
 		wait := foundEvery
 		if f.plane.blank() {
 			ctx, cancel := context.WithTimeout(f.ctx, foundTime)
@@ -117,7 +117,7 @@ func (f bootstrapper) run() {
 	}
 	// The metadata includes the cluster id once the level allows it.
 	for told := (Meta{}); told.Cluster.IsZero() && f.ctx.Err() == nil; {
-		states := f.plane.states.Heard()
+		states := f.plane.states.Changed()
 		meta := f.network.describe()
 		if meta == told {
 			f.sleep(time.Hour, states, nil)
@@ -323,7 +323,7 @@ func (f bootstrapper) bootstrapWith(ctx context.Context, form *Form, level space
 		control.SwapState(f.plane.control, first, &State{})
 		return fmt.Errorf("cluster: found the control group: %w", err)
 	}
-	f.plane.states.Ring()
+	f.plane.states.Notify()
 	f.log.Info("has formed the cluster", "cluster", form.Cluster.String(), "members", len(form.Members))
 	return nil
 }

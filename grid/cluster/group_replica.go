@@ -141,7 +141,7 @@ func (h *groupReplica) detach() { h.n.feeds.store.offer(h, false, nil) }
 func (h *groupReplica) Leading(term uint64) {
 	h.term.Store(term)
 	wake.Signal(h.wake)
-	h.n.roles.Ring()
+	h.n.roles.Notify()
 }
 
 // Following implements replica.Observer.
@@ -152,7 +152,7 @@ func (h *groupReplica) Following(replica.ServerID, uint64) {
 	h.callers.release()
 	h.hotKeys.Release(&NotLeaderError{Group: h.id})
 	wake.Signal(h.wake)
-	h.n.roles.Ring()
+	h.n.roles.Notify()
 }
 
 // applied runs on the apply goroutine after every log entry. It notifies the store, the sinks and the

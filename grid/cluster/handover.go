@@ -30,7 +30,7 @@ func (n *Node) HandOver(ctx context.Context, g GroupID) error {
 // happens slightly after raft reports the transfer.
 func (n *Node) awaitStepDown(ctx context.Context, g GroupID, taken bool, ended func() bool) error {
 	for taken {
-		changed := n.roles.Heard()
+		changed := n.roles.Changed()
 		if ended() {
 			return nil
 		}

@@ -28,7 +28,7 @@ func (h *groupReplica) run() {
 	timer := time.NewTimer(dutyEvery)
 	defer timer.Stop()
 	for {
-		changed := h.n.states.Heard()
+		changed := h.n.states.Changed()
 		h.runOnce()
 		if h.ctx.Err() != nil {
 			return
@@ -156,7 +156,7 @@ func (h *groupReplica) takeOver(term uint64) (*leadership, error) {
 	if h.term.Load() != term || h.quarantined.Load() {
 		h.lead.CompareAndSwap(l, nil)
 	}
-	h.n.roles.Ring()
+	h.n.roles.Notify()
 	h.log.Info("leads", "term", term, "partitions", len(bases))
 	return l, nil
 }

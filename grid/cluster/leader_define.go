@@ -127,7 +127,7 @@ func (h *groupReplica) ensureDefined(ctx context.Context, l *leadership, p *host
 	// IDs are assigned in order. If LastSpace has reached id, the space is either in the state or
 	// deleted.
 	for {
-		changed := h.n.states.Heard()
+		changed := h.n.states.Changed()
 		s := h.n.control.State()
 		if def, ok := s.SpaceByID(id); ok {
 			// If this fails, the command that follows reports the missing space.

@@ -187,7 +187,7 @@ func (u levelUpgrader) persistLevel(ctx context.Context, level space.Level) erro
 		return nil
 	}
 	for {
-		changed := u.plane.states.Heard()
+		changed := u.plane.states.Changed()
 		if u.plane.control.State().Level >= level {
 			return u.plane.cgroup.Snapshot(ctx)
 		}
@@ -281,7 +281,7 @@ func (u levelUpgrader) persistLevelOnAll(ctx context.Context, v *upgradeView, re
 // program.
 func (u levelUpgrader) awaitGossip(ctx context.Context, id MemberID) {
 	for {
-		peering := u.network.peering.Heard()
+		peering := u.network.peering.Changed()
 		if !slices.ContainsFunc(u.network.peers(), func(p Peer) bool { return p.Member == id && u.network.tooOld(&p) != nil }) {
 			return
 		}
@@ -315,7 +315,7 @@ type memberBoot struct {
 func (ps *peerServer) logExcluded() {
 	var told []memberBoot
 	for ps.ctx.Err() == nil {
-		peering := ps.peering.Heard()
+		peering := ps.peering.Changed()
 		var now []memberBoot
 		for _, p := range ps.peers() {
 			if err := ps.tooOld(&p); err != nil {

@@ -38,7 +38,7 @@ type membershipController struct {
 func runMembershipController(n *Node) {
 	var st *membershipController
 	for n.ctx.Err() == nil {
-		states, roles := n.states.Heard(), n.roles.Heard()
+		states, roles := n.states.Changed(), n.roles.Changed()
 		if _, leads := n.cgroup.Leading(); !leads || n.control.State().Level < space.LevelManaged {
 			st = nil
 			n.sleep(time.Hour, states, roles)

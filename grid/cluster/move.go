@@ -53,7 +53,7 @@ type partitionMover struct {
 func (m *partitionMover) run() {
 	h := m.h
 	for wait := moveAgain; h.ctx.Err() == nil; {
-		states, roles := h.n.states.Heard(), h.n.roles.Heard()
+		states, roles := h.n.states.Changed(), h.n.roles.Changed()
 		if h.fsm.moves.frozen.Load() != nil {
 			h.hub.replaced() // its subscribers leave once the table names the target
 		}

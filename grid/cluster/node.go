@@ -165,7 +165,7 @@ type Node struct {
 	transport *replica.Transport
 	router    *Router
 
-	roles    wake.Bell // signals that this member gained or lost the leadership of a group
+	roles    wake.Notifier // signals that this member gained or lost the leadership of a group
 	security memberSecurity
 	clocks   partitionClocks
 

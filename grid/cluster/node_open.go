@@ -90,5 +90,5 @@ func (n *Node) openControl() error {
 // stateChanged runs after every change of the control state, and wakes the goroutines that wait for one.
 func (n *Node) stateChanged() {
 	n.security.checkSecured(n.control.State())
-	n.states.Ring()
+	n.states.Notify()
 }

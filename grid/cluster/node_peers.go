@@ -34,7 +34,7 @@ type peerServer struct {
 	dial    wire.Dialer
 	links   rpc.Links
 	gossip  *Gossip                     // nil without a listener
-	peering wake.Bell                   // signals a change in gossip's view of the members
+	peering wake.Notifier               // signals a change in gossip's view of the members
 	twin    atomic.Pointer[logThrottle] // where and when another process last used this member's name
 }
 
@@ -87,7 +87,7 @@ func (ps *peerServer) openGossip() error {
 		Meta: ps.describe(), Cluster: ps.cfg.ClusterName, Bind: ps.cfg.GossipAddr, Advertise: ps.cfg.GossipAdvertise,
 		Seeds: ps.cfg.Seeds, Key: ps.cfg.GossipKey, Source: ps.cfg.Source, Transport: ps.cfg.Network.Gossip,
 		Logger:   ps.cfg.Logger, // gossip adds the member's name itself
-		OnChange: ps.peering.Ring,
+		OnChange: ps.peering.Notify,
 		OnConflict: func(c *ConflictError) {
 			ps.twin.Store(&logThrottle{c.Other.String(), time.Now()})
 			ps.log.Error("another process uses this member's name", "err", c)

@@ -73,7 +73,7 @@ func (n *Node) Await(ctx context.Context, g GroupID) error {
 	timer := time.NewTimer(rpc.WaitSlice)
 	defer timer.Stop()
 	for {
-		changed := n.roles.Heard()
+		changed := n.roles.Changed()
 		h := n.replicaOf(g)
 		switch {
 		case h == nil:

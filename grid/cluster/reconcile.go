@@ -60,7 +60,7 @@ func newControlReconciler(cp *controlPlane, alive func(MemberID) bool) *controlR
 func (g *controlReconciler) run() {
 	g.forget()
 	for g.ctx.Err() == nil {
-		states, roles, peering := g.plane.states.Heard(), g.plane.roleChanged.Heard(), g.network.peering.Heard()
+		states, roles, peering := g.plane.states.Changed(), g.plane.roleChanged.Changed(), g.network.peering.Changed()
 		wait := governIdle
 		if _, leads := g.plane.cgroup.Leading(); leads && g.plane.control.State().Formed() {
 			ctx, cancel := context.WithTimeout(g.ctx, governTime)

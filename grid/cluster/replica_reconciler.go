@@ -44,7 +44,7 @@ type replicaReconciler struct {
 func (k *replicaReconciler) run() {
 	again := keepAgain
 	for k.n.ctx.Err() == nil {
-		states := k.n.states.Heard()
+		states := k.n.states.Changed()
 		wait := keepEvery
 		if err := k.n.outlived(); err != nil {
 			k.n.dismissal.end(err)

@@ -182,6 +182,6 @@ func (ms *memberSecurity) serveOperator(nc net.Conn, svc Service) {
 // checkSecured stops a member that has no security configuration if s belongs to a secured grid.
 func (ms *memberSecurity) checkSecured(s *State) {
 	if ms.cfg.Security == nil && control.Access(s) != "" {
-		ms.missing.Do(func() { ms.failStop(access.ErrClosedGrid) })
+		ms.missing.Do(func() { ms.failStop(access.ErrSecuredGrid) })
 	}
 }

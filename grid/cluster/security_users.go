@@ -29,7 +29,7 @@ type userRegistry struct {
 var _ access.Register = userRegistry{}
 
 func (r userRegistry) Roster() string                    { return control.Access(r.plane.control.State()) }
-func (r userRegistry) Changed() <-chan struct{}          { return r.plane.states.Heard() }
+func (r userRegistry) Changed() <-chan struct{}          { return r.plane.states.Changed() }
 func (r userRegistry) Confirm(ctx context.Context) error { return r.plane.agree(ctx) }
 
 func (r userRegistry) Swap(ctx context.Context, old, next string) error {

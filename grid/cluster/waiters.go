@@ -43,9 +43,9 @@ type waitingCommand struct {
 type openRequest struct {
 	command waitingCommand
 	// answer has capacity 1. A nil reply means that this replica will not deliver one.
-	answer chan []byte
-	bell   chan struct{} // signalled on delivery; capacity 1, shared by the commands of a request
-	next   *openRequest  // an older request for the same command, which this one retries
+	answer    chan []byte
+	delivered chan struct{} // signalled on delivery; capacity 1, shared by the commands of a request
+	next      *openRequest  // an older request for the same command, which this one retries
 }
 
 func (c *openRequest) deliver(reply []byte) {
@@ -53,12 +53,12 @@ func (c *openRequest) deliver(reply []byte) {
 	case c.answer <- reply:
 	default: // it already has a reply
 	}
-	wake.Signal(c.bell)
+	wake.Signal(c.delivered)
 }
 
 // join registers a request, or returns nil if there are too many. Call it before proposing the
 // command, so that no reply is missed, and call leave afterwards.
-func (cs *waiterRegistry) join(id waitingCommand, bell chan struct{}) *openRequest {
+func (cs *waiterRegistry) join(id waitingCommand, delivered chan struct{}) *openRequest {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if cs.mu.count >= maxCallers {
@@ -67,7 +67,7 @@ func (cs *waiterRegistry) join(id waitingCommand, bell chan struct{}) *openReque
 	if cs.mu.by == nil {
 		cs.mu.by = map[waitingCommand]*openRequest{}
 	}
-	c := &openRequest{command: id, answer: make(chan []byte, 1), bell: bell, next: cs.mu.by[id]}
+	c := &openRequest{command: id, answer: make(chan []byte, 1), delivered: delivered, next: cs.mu.by[id]}
 	cs.mu.by[id] = c
 	cs.mu.count++
 	delete(cs.mu.absent, id)
@@ -189,10 +189,10 @@ func (h *groupReplica) withConfirmation(subs []Submission) (_ []Submission, adde
 // awaitAnswers proposes the commands once and holds the request open. repeat is true if a partition
 // has asked for one of them to be resent.
 func (h *groupReplica) awaitAnswers(ctx context.Context, l *leadership, subs []Submission, ids []waitingCommand) (outs []Outcome, repeat bool) {
-	bell := make(chan struct{}, 1)
+	delivered := make(chan struct{}, 1)
 	cs := make([]*openRequest, 0, len(ids))
 	for _, id := range ids {
-		c := h.callers.join(id, bell)
+		c := h.callers.join(id, delivered)
 		if c == nil {
 			break
 		}
@@ -204,7 +204,7 @@ func (h *groupReplica) awaitAnswers(ctx context.Context, l *leadership, subs []S
 		timer := time.NewTimer(rpc.WaitSlice)
 		defer timer.Stop()
 		select {
-		case <-bell:
+		case <-delivered:
 		case <-timer.C:
 		case <-ctx.Done():
 		case <-h.ctx.Done():

@@ -71,7 +71,7 @@ func (t *raftTransport) takeCatchUp(id raft.ServerID, term uint64) *learnerCatch
 	l, ok := known.(*learnerCatchUp)
 	if !ok || l.term != term {
 		l = &learnerCatchUp{term, pace.Begin(learnerThrottleBudget)}
-		if job := pace.Spare(learnerLoadThrottleBudget, nil); job.Patient() {
+		if job := pace.Spare(learnerLoadThrottleBudget, nil); job.HasBudget() {
 			l.job = job
 		}
 	}

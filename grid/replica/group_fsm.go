@@ -473,9 +473,9 @@ type restoreReader struct {
 }
 
 func (r *restoreReader) Read(p []byte) (int, error) {
-	if rest := r.job.Due(); rest > 0 {
+	if delay := r.job.Due(); delay > 0 {
 		<-r.machine.stateSem
-		r.job.Rest(rest)
+		r.job.Throttle(delay)
 		r.machine.stateSem <- struct{}{}
 	}
 	n, err := r.from.Read(p)

@@ -35,7 +35,7 @@ type instance struct {
 	leads   chan bool
 	changed chan struct{}
 	// appended is signaled when the log has grown.
-	appended wake.Bell
+	appended wake.Notifier
 	// ready is closed once raft is set. Raft's goroutines start before NewRaft returns.
 	ready chan struct{}
 

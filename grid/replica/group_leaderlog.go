@@ -30,7 +30,7 @@ type leaderLog struct {
 // StoreLogs appends to the log. It waits for the fsync, unless the followers' acknowledgements will
 // wait for it instead.
 func (l leaderLog) StoreLogs(logs []*raft.Log) error {
-	defer l.in.appended.Ring()
+	defer l.in.appended.Notify()
 	if len(logs) > 0 && logs[0].Type == raft.LogCommand && l.in.needsFollowers() {
 		return l.storeAsync(logs) // raft appends a membership change in a call of its own
 	}

@@ -61,7 +61,7 @@ func (t *raftTransport) awaitResend(ctx context.Context, id raft.ServerID, args 
 	if in == nil {
 		return false
 	}
-	appended := in.appended.Heard()
+	appended := in.appended.Changed()
 	if last, err := in.log.LastIndex(); err != nil || last > args.PrevLogEntry {
 		return false
 	}
@@ -85,6 +85,6 @@ type memoryLog struct {
 
 // StoreLogs appends to the log.
 func (l memoryLog) StoreLogs(logs []*raft.Log) error {
-	defer l.in.appended.Ring()
+	defer l.in.appended.Notify()
 	return l.Ring.StoreLogs(logs)
 }

@@ -113,7 +113,7 @@ func (w *Who) Administer(ctx context.Context, q Request) (a Answer, err error) {
 	g := w.gate
 	switch q.Verb {
 	case WhoAmI:
-		u := g.edition.Load().roster.Users[w.user]
+		u := g.edition.Load().table.Users[w.user]
 		return Answer{Users: []User{{Name: w.user, Rules: w.Pass().Rules, HasPassword: u != nil && u.Password != ""}}}, nil
 	case CertStatus:
 		return Answer{Cert: new(g.Certs().Status())}, nil
@@ -121,7 +121,7 @@ func (w *Who) Administer(ctx context.Context, q Request) (a Answer, err error) {
 		if err := g.catchUp(ctx); err != nil {
 			return a, err
 		}
-		return g.edition.Load().roster.list(), nil
+		return g.edition.Load().table.list(), nil
 	case Invite:
 		a.Cert, a.Gossip = new(g.Certs().Status()), g.cfg.Gossip()
 		if a.Secret, err = g.Certs().Invite(cert.Role(q.Name), q.Uses, q.Life); err != nil {
@@ -142,7 +142,7 @@ func (w *Who) edit(ctx context.Context, q *Request) (a Answer, err error) {
 		}
 	}
 	var takes bool
-	err = w.gate.change(ctx, func(r *roster) (err error) {
+	err = w.gate.change(ctx, func(r *userTable) (err error) {
 		// The right may have gone with the very roster that is being changed.
 		w.gate.Sync()
 		if err := w.May(Need{Right: Grant}); err != nil {
@@ -170,7 +170,7 @@ func (w *Who) edit(ctx context.Context, q *Request) (a Answer, err error) {
 }
 
 // takesAway reports whether somebody may be able to do less after a request.
-func (q *Request) takesAway(r *roster) bool {
+func (q *Request) takesAway(r *userTable) bool {
 	less := q.RevokeAll || len(q.Revoke) > 0 || q.Password != nil || q.Disabled != nil && *q.Disabled
 	return q.Verb == RemoveUser || q.Verb == RemoveToken || less && r.Users[q.Name] != nil
 }
@@ -202,7 +202,7 @@ func (g *Gate) catchUp(ctx context.Context) error {
 }
 
 // change has the members agree on an edit, which runs again if another one came first.
-func (g *Gate) change(ctx context.Context, edit func(*roster) error) error {
+func (g *Gate) change(ctx context.Context, edit func(*userTable) error) error {
 	ctx, cancel := context.WithTimeout(ctx, adminTime)
 	defer cancel()
 	if err := g.catchUp(ctx); err != nil {
@@ -210,7 +210,7 @@ func (g *Gate) change(ctx context.Context, edit func(*roster) error) error {
 	}
 	for name := rand.Text()[:12]; ; {
 		old := g.Roster()
-		r, err := parseRoster(old)
+		r, err := parseUserTable(old)
 		if err != nil {
 			return err
 		}
@@ -226,7 +226,7 @@ func (g *Gate) change(ctx context.Context, edit func(*roster) error) error {
 		if err != nil {
 			return err
 		}
-		if len(next) > maxRosterBytes && len(next) > len(old) {
+		if len(next) > maxUserTableBytes && len(next) > len(old) {
 			return &space.Error{Code: space.CodeTooLarge, Detail: "there is no room for more users, rules or tokens", Hint: "remove some"}
 		}
 		if err := g.cfg.Register.Swap(ctx, old, string(next)); err != nil {

@@ -15,8 +15,8 @@ const (
 	refusalBurst = 200
 	refusalEvery = 50 * time.Millisecond
 
-	keptRefusals = 128     // in memory, for ACL LOG
-	maxWelcomed  = 1 << 14 // pairs of user and host that are known to have logged in
+	keptRefusals  = 128     // in memory, for ACL LOG
+	maxSeenLogins = 1 << 14 // pairs of user and host that are known to have logged in
 )
 
 // Refusal is a line of the audit log.
@@ -26,17 +26,17 @@ type Refusal struct {
 	User, What string
 }
 
-type audit struct {
+type auditLog struct {
 	log     *slog.Logger
 	refused atomic.Uint64
 
 	mu struct {
 		sync.Mutex
 		// Strangers and users have an allowance each: wrong passwords do not hide what a user tries.
-		logins, denials allowance
+		logins, denials rateLimiter
 		omitted         int
 		recent          []Refusal
-		welcomed        map[[2]string]bool
+		seenLogins      map[[2]string]bool
 	}
 }
 
@@ -61,14 +61,14 @@ func (w *Who) Audit(what string, err error) {
 	}
 }
 
-func (a *audit) keep(r Refusal, err error) (omitted int, due bool) {
+func (a *auditLog) keep(r Refusal, err error) (omitted int, due bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	lines := &a.mu.logins
 	if errors.Is(err, ErrDenied) {
 		lines = &a.mu.denials
 	}
-	if lines.spent(refusalBurst, refusalEvery) {
+	if lines.exhausted(refusalBurst, refusalEvery) {
 		a.mu.omitted++
 		return 0, false
 	}
@@ -78,15 +78,15 @@ func (a *audit) keep(r Refusal, err error) (omitted int, due bool) {
 	return omitted, true
 }
 
-// welcome notes the first login of a user from a host.
-func (a *audit) welcome(w *Who) {
+// logFirstLogin notes the first login of a user from a host.
+func (a *auditLog) logFirstLogin(w *Who) {
 	key := [2]string{w.user, w.from.host()}
 	a.mu.Lock()
-	known := a.mu.welcomed[key]
-	if a.mu.welcomed == nil || len(a.mu.welcomed) == maxWelcomed {
-		a.mu.welcomed = map[[2]string]bool{}
+	known := a.mu.seenLogins[key]
+	if a.mu.seenLogins == nil || len(a.mu.seenLogins) == maxSeenLogins {
+		a.mu.seenLogins = map[[2]string]bool{}
 	}
-	a.mu.welcomed[key] = true
+	a.mu.seenLogins[key] = true
 	a.mu.Unlock()
 	if !known {
 		w.Audit("login", nil)

@@ -12,8 +12,8 @@ var (
 	ErrDenied = errors.New("grid: permission denied")
 )
 
-// ErrClosedGrid is why a member without certificates does not start on the data of a closed grid.
-var ErrClosedGrid = errors.New("the data belongs to a secured grid, but this member has no certificates (start it with a join token or with --certs; after a restore, start the first one with --secure)")
+// ErrSecuredGrid is why a member without certificates does not start on the data of a closed grid.
+var ErrSecuredGrid = errors.New("the data belongs to a secured grid, but this member has no certificates (start it with a join token or with --certs; after a restore, start the first one with --secure)")
 
 // Error is a refusal with its reason.
 type Error struct {

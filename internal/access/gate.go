@@ -55,8 +55,8 @@ type Gate struct {
 	cfg       Config
 	edition   atomic.Pointer[edition]
 	confirmed chan struct{} // closed when the roster has been the newest for the first time
-	passwords passwords
-	audit     audit
+	passwords passwordVerifier
+	audit     auditLog
 
 	mu struct {
 		sync.Mutex
@@ -69,7 +69,7 @@ type Gate struct {
 type edition struct {
 	number uint64
 	text   string
-	roster *roster
+	table  *userTable
 	stale  bool
 	until  time.Time // when the next token expires; zero: none does
 	// passes are by credential: the hash of a password or of a token. Each has random bytes in
@@ -84,7 +84,7 @@ func NewGate(cfg Config) *Gate {
 	g := &Gate{cfg: cfg, confirmed: make(chan struct{})}
 	g.passwords.prepare()
 	g.audit.log = cmp.Or(cfg.Audit, slog.New(slog.DiscardHandler))
-	g.edition.Store(&edition{roster: &roster{}, stale: true})
+	g.edition.Store(&edition{table: &userTable{}, stale: true})
 	return g
 }
 
@@ -112,7 +112,7 @@ func (g *Gate) Run(ctx context.Context) {
 			if pause = confirmEvery; g.Roster() == "" {
 				// A roster, also one without users, is what makes a grid closed for good. If it
 				// cannot have one yet, whoever adds a user is told why.
-				_ = g.change(ctx, firstRoster)
+				_ = g.change(ctx, initUserTable)
 			}
 		}
 	})
@@ -130,9 +130,9 @@ func (g *Gate) Run(ctx context.Context) {
 	}
 }
 
-// firstRoster is the edit that makes a roster where there is none. It gives way to one that has come
+// initUserTable is the edit that makes a roster where there is none. It gives way to one that has come
 // meanwhile: a change, even of nothing, begins an edition, and subscribers of two editions share no watch.
-func firstRoster(r *roster) error {
+func initUserTable(r *userTable) error {
 	if len(r.Changes) > 0 {
 		return errors.New("access: a user table already exists")
 	}
@@ -166,15 +166,15 @@ func (g *Gate) Sync() {
 		return
 	}
 	var err error
-	if e.roster, err = parseRoster(e.text); err != nil {
+	if e.table, err = parseUserTable(e.text); err != nil {
 		g.cfg.Logger.Error("all logins are rejected", "err", err)
-		e.roster = &roster{}
+		e.table = &userTable{}
 	}
-	var doubt error
+	var staleErr error
 	if e.stale {
-		doubt = g.errStale()
+		staleErr = g.errStale()
 	}
-	e.fill(now, doubt)
+	e.fill(now, staleErr)
 	g.edition.Store(e)
 	g.passwords.keepOnly(e)
 	for _, a := range g.mu.activities {
@@ -182,19 +182,19 @@ func (g *Gate) Sync() {
 	}
 }
 
-func (e *edition) fill(now time.Time, doubt error) {
+func (e *edition) fill(now time.Time, staleErr error) {
 	e.passes = map[string]*Pass{}
-	for _, u := range e.roster.Users {
+	for _, u := range e.table.Users {
 		if !u.Disabled && u.Password != "" {
-			e.passes[u.Password] = &Pass{Rules: u.Rules, Err: doubt, of: e}
+			e.passes[u.Password] = &Pass{Rules: u.Rules, Err: staleErr, of: e}
 		}
 	}
-	for _, t := range e.roster.Tokens {
-		u := e.roster.Users[t.User]
+	for _, t := range e.table.Tokens {
+		u := e.table.Users[t.User]
 		if u == nil || u.Disabled || t.expired(now) {
 			continue
 		}
-		e.passes[t.Hash] = &Pass{Rules: u.Rules, Err: doubt, of: e}
+		e.passes[t.Hash] = &Pass{Rules: u.Rules, Err: staleErr, of: e}
 		if !t.Expires.IsZero() && (e.until.IsZero() || t.Expires.Before(e.until)) {
 			e.until = t.Expires
 		}

@@ -38,7 +38,7 @@ func (g *Gate) Login(ctx context.Context, name, secret string, from Origin) (*Wh
 	err := g.identify(ctx, e, w, name, secret)
 	switch {
 	case err == nil:
-		g.audit.welcome(w)
+		g.audit.logFirstLogin(w)
 		return w, nil
 	case errors.Is(err, errBusy):
 		return nil, fmt.Errorf("%w: %w", g.cfg.Unavailable, err)
@@ -59,7 +59,7 @@ func (g *Gate) Login(ctx context.Context, name, secret string, from Origin) (*Wh
 func (g *Gate) identify(ctx context.Context, e *edition, w *Who, name, secret string) error {
 	if rest, ok := strings.CutPrefix(secret, tokenPrefix); ok {
 		id, _, _ := strings.Cut(rest, "_")
-		t := e.roster.Tokens[id]
+		t := e.table.Tokens[id]
 		if t == nil || !hmac.Equal([]byte(t.Hash), []byte(hashToken(secret))) {
 			return errors.New("no such token")
 		}
@@ -69,7 +69,7 @@ func (g *Gate) identify(ctx context.Context, e *edition, w *Who, name, secret st
 		}
 		return nil
 	}
-	u := e.roster.Users[name]
+	u := e.table.Users[name]
 	if u == nil {
 		return errors.New("no such user")
 	}
@@ -81,9 +81,9 @@ func (g *Gate) identify(ctx context.Context, e *edition, w *Who, name, secret st
 }
 
 // Desk returns how the port for members uses the gate.
-func (g *Gate) Desk() cert.Desk {
+func (g *Gate) Desk() cert.Hooks {
 	origin := func(from net.Addr) Origin { return Origin{Door: "member", Addr: from.String()} }
-	return cert.Desk{
+	return cert.Hooks{
 		Login: func(ctx context.Context, user, secret string, from net.Addr) (any, error) {
 			who, err := g.Login(ctx, user, secret, origin(from))
 			if err != nil && !Refused(err) {

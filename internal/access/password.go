@@ -35,9 +35,9 @@ const (
 	// guessers is how many such counts are kept. Those that share one are held back together.
 	guessers = 1 << 12
 
-	// restFactor is how many times as long as a wrong password took no other one is hashed.
-	restFactor = 20
-	maxRest    = time.Second
+	// throttleFactor is how many times as long as a wrong password took no other one is hashed.
+	throttleFactor = 20
+	maxThrottle    = time.Second
 )
 
 var (
@@ -46,9 +46,9 @@ var (
 	errBusy     = errors.New("too many passwords are being checked")
 )
 
-// passwords checks passwords at a bounded cost. One slow hash is computed at a time, and only
+// passwordVerifier checks passwords at a bounded cost. One slow hash is computed at a time, and only
 // until the right password has been seen once: from then on a keyed digest in memory decides.
-type passwords struct {
+type passwordVerifier struct {
 	key  [32]byte
 	seed maphash.Seed
 	turn chan time.Time // holds when the next hash may begin, unless one is being computed
@@ -56,34 +56,34 @@ type passwords struct {
 	mu struct {
 		sync.Mutex
 		known   map[string][]byte // digests by hash
-		guesses [guessers]guesses
+		guesses [guessers]guessLimiter
 	}
 }
 
-// guesses are the wrong passwords of one host for one user. The same one again is no new guess: a
+// guessLimiter are the wrong passwords of one host for one user. The same one again is no new guess: a
 // program that was left with an old password does not lock its neighbours out.
-type guesses struct {
-	allowance
+type guessLimiter struct {
+	rateLimiter
 	last []byte // its digest
 }
 
-func (g *guesses) add(digest []byte, cost time.Duration) {
+func (g *guessLimiter) add(digest []byte, cost time.Duration) {
 	g.spend(cost)
 	g.last = digest
 }
 
-// allowance is a leaky bucket, as the time at which it is empty.
-type allowance struct{ empty time.Time }
+// rateLimiter is a leaky bucket, as the time at which it is empty.
+type rateLimiter struct{ empty time.Time }
 
-func (a *allowance) spent(burst int, every time.Duration) bool {
+func (a *rateLimiter) exhausted(burst int, every time.Duration) bool {
 	return time.Until(a.empty) > time.Duration(burst-1)*every
 }
 
-func (a *allowance) spend(every time.Duration) {
+func (a *rateLimiter) spend(every time.Duration) {
 	a.empty = time.Now().Add(max(time.Until(a.empty), 0) + every)
 }
 
-func (p *passwords) prepare() {
+func (p *passwordVerifier) prepare() {
 	rand.Read(p.key[:])
 	p.seed, p.turn, p.mu.known = maphash.MakeSeed(), make(chan time.Time, 1), map[string][]byte{}
 	p.turn <- time.Time{}
@@ -110,7 +110,7 @@ func matches(hash, password string) bool {
 	return err == nil && hmac.Equal([]byte(hash), []byte(hashWith(password, salt)))
 }
 
-func (p *passwords) verify(ctx context.Context, hash, password, host string) error {
+func (p *passwordVerifier) verify(ctx context.Context, hash, password, host string) error {
 	mac := hmac.New(sha256.New, p.key[:])
 	mac.Write([]byte(hash + password))
 	digest, guesser := mac.Sum(nil), maphash.String(p.seed, hash+host)%guessers
@@ -134,7 +134,7 @@ func (p *passwords) verify(ctx context.Context, hash, password, host string) err
 	defer p.mu.Unlock()
 	if !right {
 		p.mu.guesses[guesser].add(digest, slowGuess*guessEvery)
-		next = time.Now().Add(min(restFactor*time.Since(began), maxRest))
+		next = time.Now().Add(min(throttleFactor*time.Since(began), maxThrottle))
 		return errPassword
 	}
 	p.mu.known[hash] = digest
@@ -143,12 +143,12 @@ func (p *passwords) verify(ctx context.Context, hash, password, host string) err
 
 // recall decides without the slow hash, if it can. A host that has used up its guesses is not
 // told that one was right.
-func (p *passwords) recall(hash string, digest []byte, guesser uint64) (decided bool, err error) {
+func (p *passwordVerifier) recall(hash string, digest []byte, guesser uint64) (decided bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	known, guesses := p.mu.known[hash], &p.mu.guesses[guesser]
 	switch {
-	case guesses.spent(guessBurst, guessEvery):
+	case guesses.exhausted(guessBurst, guessEvery):
 		return true, errGuessing
 	case hmac.Equal(guesses.last, digest):
 		return true, errPassword
@@ -162,7 +162,7 @@ func (p *passwords) recall(hash string, digest []byte, guesser uint64) (decided 
 }
 
 // keepOnly forgets the passwords that no longer hold.
-func (p *passwords) keepOnly(e *edition) {
+func (p *passwordVerifier) keepOnly(e *edition) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.mu.known, func(hash string, _ []byte) bool { return e.passes[hash] == nil })

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// AdminFolder is the folder, in a member's data directory, of the operator's socket.
-	AdminFolder = "admin"
-	socketFile  = "admin.sock"
+	// AdminDir is the folder, in a member's data directory, of the operator's socket.
+	AdminDir   = "admin"
+	socketFile = "admin.sock"
 	// maxSocketPath is the longest path of a socket that every system takes.
 	maxSocketPath = 100
 
@@ -44,12 +44,12 @@ func atSocket(dir string, use func(path string) error) error {
 	if path := filepath.Join(dir, socketFile); len(path) <= maxSocketPath || runtime.GOOS != "linux" {
 		return use(path)
 	}
-	folder, err := os.Open(dir)
+	dirFile, err := os.Open(dir)
 	if err != nil {
 		return err
 	}
-	defer folder.Close()
-	return use(fmt.Sprintf("/proc/self/fd/%d/%s", folder.Fd(), socketFile))
+	defer dirFile.Close()
+	return use(fmt.Sprintf("/proc/self/fd/%d/%s", dirFile.Fd(), socketFile))
 }
 
 // AdminDialer reaches every member as the operator, through the one that has a data directory. A
@@ -57,7 +57,7 @@ func atSocket(dir string, use func(path string) error) error {
 func AdminDialer(data string) wire.Dialer {
 	return func(ctx context.Context, addr string) (net.Conn, error) {
 		var nc net.Conn
-		err := atSocket(filepath.Join(data, AdminFolder), func(path string) (err error) {
+		err := atSocket(filepath.Join(data, AdminDir), func(path string) (err error) {
 			nc, err = new(net.Dialer).DialContext(ctx, "unix", path)
 			return err
 		})

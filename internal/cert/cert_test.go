@@ -58,7 +58,7 @@ func (s *site) open(role Role, name string, c Config) (*Keeper, error) {
 	}
 	l, err := s.net.Listen(name + ":1")
 	s.says(err, "")
-	mux := wire.NewMux(k.Listener(l, Desk{Note: func(string, net.Addr, error) {}}), wire.MuxConfig{})
+	mux := wire.NewMux(k.Listener(l, Hooks{Note: func(string, net.Addr, error) {}}), wire.MuxConfig{})
 	s.Cleanup(func() { mux.Close() })
 	return k, nil
 }
@@ -80,7 +80,7 @@ func (s *site) reach(dial wire.Dialer, name string) error {
 // issue returns the files of a member whose certificate somebody else has signed at a time.
 func (s *site) issue(by *Keeper, id Identity, at time.Time) files {
 	key, keyPEM, _ := newKey()
-	h := by.held.Load()
+	h := by.state.Load()
 	leaf, err := h.signer.sign(id, nil, key.Public(), at)
 	s.says(err, "")
 	return files{AuthorityFile: h.files[AuthorityFile], gossipFile: h.files[gossipFile], leafFile: leaf, leafKeyFile: keyPEM}
@@ -138,7 +138,7 @@ func TestWhoIsAdmitted(t *testing.T) {
 			{nil, "no certificate"},
 		} {
 			for addr, role := range map[string]Role{"m1:1": Member, "w:1": Writer} {
-				c := s.first.held.Load().callOf(forMember, role)
+				c := s.first.state.Load().handshakeFor(forMember, role)
 				c.pair, _ = tls.X509KeyPair([]byte(x.files[leafFile]), []byte(x.files[leafKeyFile]))
 				_, err := s.first.ask(s.Context(), c, addr)
 				s.says(err, x.words)
@@ -147,7 +147,7 @@ func TestWhoIsAdmitted(t *testing.T) {
 		// Nor does anybody say a word to the wrong one.
 		s.says(s.reach(s.first.Dialer(Member), "w"), "is for spacegrid://writer")
 		s.says(s.reach(s.first.Dialer(Writer), "other"), "same grid")
-		s.says(s.reach(LoginDialer(s.net.Dialer("client"), s.first.held.Load().pool, "", "secret"), "w"), "not valid for any names")
+		s.says(s.reach(LoginDialer(s.net.Dialer("client"), s.first.state.Load().pool, "", "secret"), "w"), "not valid for any names")
 	})
 }
 
@@ -180,9 +180,9 @@ func TestRenewal(t *testing.T) {
 		s.says(err, "")
 		for range 18 {
 			time.Sleep(20 * day)
-			s.first.look()
+			s.first.reload()
 			w.renew(s.Context())
-			w.look()
+			w.reload()
 			s.says(s.reach(s.first.Dialer(Writer), "w"), "")
 			if alarm := w.Status().Alarm + s.first.Status().Alarm; alarm != "" {
 				s.Fatal(alarm)
@@ -214,7 +214,7 @@ func TestFilesAreTriedFirst(t *testing.T) {
 			{s.issue(s.first, id, now), ""},
 		} {
 			s.says(x.write(dir), "")
-			time.Sleep(2*lookEvery + time.Millisecond)
+			time.Sleep(2*reloadInterval + time.Millisecond)
 			if alarm := k.Status().Alarm; !strings.Contains(alarm, x.alarm) || x.alarm == "" && alarm != "" {
 				s.Errorf("the alarm is %q, want %q", alarm, x.alarm)
 			}
@@ -226,21 +226,21 @@ func TestFilesAreTriedFirst(t *testing.T) {
 // From beyond loopback a door takes TLS, and no plain text.
 func TestDoorBeyondLoopback(t *testing.T) {
 	withSite(t, func(s *site) {
-		doors := NewDoors("", "")
-		s.says(doors.Use(s.first), "")
+		portTLS := NewPortTLS("", "")
+		s.says(portTLS.Use(s.first), "")
 		l, err := s.net.Listen("m1:2")
 		s.says(err, "")
 		defer l.Close()
 		for _, want := range []string{"use TLS", "PING"} {
 			go func() {
-				nc, _ := doors.Listener(l, "use TLS").Accept()
+				nc, _ := portTLS.Listener(l, "use TLS").Accept()
 				io.CopyN(nc, nc, 4)
 				nc.Close()
 			}()
 			nc, err := s.net.Dialer("client")(s.Context(), "m1:2")
 			s.says(err, "")
 			if want == "PING" {
-				nc = tls.Client(nc, &tls.Config{RootCAs: s.first.held.Load().pool, ServerName: "m1"})
+				nc = tls.Client(nc, &tls.Config{RootCAs: s.first.state.Load().pool, ServerName: "m1"})
 			}
 			io.WriteString(nc, "PING")
 			if got, err := io.ReadAll(nc); string(got) != want {
@@ -257,7 +257,7 @@ func FuzzStrangers(f *testing.F) {
 	f.Add("spacegrid://member/c/m1")
 	f.Add("\x00\x00\x00\x02{}")
 	f.Fuzz(func(t *testing.T, text string) {
-		hear(strings.NewReader(text), new(Opening), maxOpeningBytes)
+		readMessage(strings.NewReader(text), new(Opening), maxOpeningBytes)
 		if u, err := url.Parse(text); err == nil {
 			if id, err := identityOf(&x509.Certificate{URIs: []*url.URL{u}}); err == nil && (id.Name == "" || id.Cluster == "") {
 				t.Fatalf("%q names %v", text, id)

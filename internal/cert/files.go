@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 )
 
-// Folder is where a data directory has its certificates unless they are elsewhere.
-const Folder = "certs"
+// DefaultDir is where a data directory has its certificates unless they are elsewhere.
+const DefaultDir = "certs"
 
 // AuthorityFile has the authorities that are trusted. It is all that clients need, and no secret.
 const AuthorityFile = "ca.crt"
@@ -50,16 +50,16 @@ func (f files) write(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	folder, err := os.Open(dir)
+	dirFile, err := os.Open(dir)
 	if err != nil {
 		return err
 	}
-	defer folder.Close()
+	defer dirFile.Close()
 	for _, name := range fileNames {
 		if f[name] == "" {
 			continue
 		}
-		if err := errors.Join(replaceFile(dir, name, f[name]), folder.Sync()); err != nil {
+		if err := errors.Join(replaceFile(dir, name, f[name]), dirFile.Sync()); err != nil {
 			return err
 		}
 	}

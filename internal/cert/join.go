@@ -73,7 +73,7 @@ type invitation struct {
 
 // Invite returns a token with which so many processes of a role can join through this member.
 func (k *Keeper) Invite(role Role, uses int, life time.Duration) (string, error) {
-	h := k.held.Load()
+	h := k.state.Load()
 	switch {
 	case h.signer == nil:
 		return "", errors.New("the certificates of this grid are issued externally: get one from that authority and start the new process with --certs")
@@ -116,9 +116,9 @@ func (all *invitations) use(o *Opening, cluster string) error {
 	return nil
 }
 
-// welcome returns the folder of a newcomer. A member gets the authority's key: it is about to
+// admitJoiner returns the folder of a newcomer. A member gets the authority's key: it is about to
 // get all data, and so it depends on nobody for its next certificate.
-func (k *Keeper) welcome(h *holding, o *Opening) (files, error) {
+func (k *Keeper) admitJoiner(h *certState, o *Opening) (files, error) {
 	key, err := x509.ParsePKIXPublicKey(o.Key)
 	if err != nil {
 		return nil, errors.New("the request has no public key")
@@ -136,7 +136,7 @@ func (k *Keeper) welcome(h *holding, o *Opening) (files, error) {
 }
 
 // forWriter signs a certificate without hosts: no client is to take a writer for a member.
-func (k *Keeper) forWriter(h *holding, name string, key crypto.PublicKey) (files, error) {
+func (k *Keeper) forWriter(h *certState, name string, key crypto.PublicKey) (files, error) {
 	leaf, err := h.signer.sign(Identity{Role: Writer, Cluster: h.self.Cluster, Name: name}, nil, key, time.Now())
 	return files{AuthorityFile: h.files[AuthorityFile], leafFile: leaf, membersFile: strings.Join(k.cfg.Members(), "\n") + "\n"}, err
 }
@@ -151,7 +151,7 @@ func (k *Keeper) join(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c := &call{Opening: Opening{For: forJoin, Secret: hex.EncodeToString(t.secret[:]), As: k.cfg.Self}, trust: t.trust}
+	c := &clientHandshake{Opening: Opening{For: forJoin, Secret: hex.EncodeToString(t.secret[:]), As: k.cfg.Self}, trust: t.trust}
 	if c.Key, err = x509.MarshalPKIXPublicKey(key.Public()); err != nil {
 		return err
 	}
@@ -185,7 +185,7 @@ func (t *joinToken) trust(chain []*x509.Certificate) error {
 	return err
 }
 
-func (k *Keeper) ask(ctx context.Context, c *call, addr string) (files, error) {
+func (k *Keeper) ask(ctx context.Context, c *clientHandshake, addr string) (files, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
 	nc, given, err := c.open(ctx, k.cfg.Dial, addr)
@@ -198,12 +198,12 @@ func (k *Keeper) ask(ctx context.Context, c *call, addr string) (files, error) {
 // renew gets a writer that has joined its next certificate, if that is due. The key stays, so
 // that the folder has a pair whenever the process ends.
 func (k *Keeper) renew(ctx context.Context) {
-	h := k.held.Load()
+	h := k.state.Load()
 	if !h.due() {
 		return
 	}
 	for addr := range strings.FieldsSeq(h.files[membersFile]) {
-		given, err := k.ask(ctx, h.callOf(forRenew, Member), addr)
+		given, err := k.ask(ctx, h.handshakeFor(forRenew, Member), addr)
 		if err == nil {
 			err = given.write(k.cfg.Dir)
 		}

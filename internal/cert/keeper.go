@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// lookEvery is how often the files are read again.
-	lookEvery = 2 * time.Second
+	// reloadInterval is how often the files are read again.
+	reloadInterval = 2 * time.Second
 	// warnEvery is how often the log hears of rejected connections, and a writer asks for a certificate.
 	warnEvery = 30 * time.Second
 )
@@ -45,17 +45,17 @@ type Config struct {
 
 // Keeper has the certificates of one process. All methods may be called concurrently.
 type Keeper struct {
-	cfg     Config
-	gossip  []byte
-	held    atomic.Pointer[holding]
-	door    atomic.Pointer[doorPair] // nil: the doors show the member's certificate
-	trouble atomic.Pointer[string]   // why the files were refused when they were read last
-	warned  atomic.Int64             // when a rejection was logged last, in seconds since 1970
-	invited invitations
+	cfg      Config
+	gossip   []byte
+	state    atomic.Pointer[certState]
+	portPair atomic.Pointer[portKeyPair] // nil: the doors show the member's certificate
+	trouble  atomic.Pointer[string]      // why the files were refused when they were read last
+	warned   atomic.Int64                // when a rejection was logged last, in seconds since 1970
+	invited  invitations
 }
 
-// holding is the content of a folder that has passed every check. It does not change.
-type holding struct {
+// certState is the content of a folder that has passed every check. It does not change.
+type certState struct {
 	files  files
 	roots  []*x509.Certificate
 	pool   *x509.CertPool // of roots
@@ -95,7 +95,7 @@ func (k *Keeper) load() error {
 	if err != nil {
 		return err
 	}
-	old := k.held.Load()
+	old := k.state.Load()
 	if old == nil || !maps.Equal(old.files, f) {
 		if err = k.take(f, old); err == nil || old == nil {
 			return err
@@ -107,7 +107,7 @@ func (k *Keeper) load() error {
 	return err
 }
 
-func (k *Keeper) take(f files, old *holding) error {
+func (k *Keeper) take(f files, old *certState) error {
 	h, err := k.try(f)
 	switch {
 	case err != nil:
@@ -123,13 +123,13 @@ func (k *Keeper) take(f files, old *holding) error {
 	default:
 		k.cfg.Logger.Info("a new certificate is in use", "expires", h.pair.Leaf.NotAfter)
 	}
-	k.held.Store(h)
+	k.state.Store(h)
 	return nil
 }
 
 // try checks files as the other end of a connection would.
-func (k *Keeper) try(f files) (h *holding, err error) {
-	h = &holding{files: f}
+func (k *Keeper) try(f files) (h *certState, err error) {
+	h = &certState{files: f}
 	if h.roots, err = parseCerts(f[AuthorityFile]); err != nil {
 		return nil, fmt.Errorf("%s: %w", AuthorityFile, err)
 	}
@@ -162,18 +162,18 @@ func (k *Keeper) try(f files) (h *holding, err error) {
 	return h, nil
 }
 
-func (h *holding) options(usage x509.ExtKeyUsage) x509.VerifyOptions {
+func (h *certState) options(usage x509.ExtKeyUsage) x509.VerifyOptions {
 	return x509.VerifyOptions{Roots: h.pool, KeyUsages: []x509.ExtKeyUsage{usage}}
 }
 
 // due reports whether it is time for the next certificate, also because the clock was set back.
-func (h *holding) due() bool {
+func (h *certState) due() bool {
 	return time.Until(h.pair.Leaf.NotAfter) < renewBefore || time.Now().Before(h.pair.Leaf.NotBefore)
 }
 
 // Run watches the files and renews the certificate until ctx ends.
 func (k *Keeper) Run(ctx context.Context) {
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(reloadInterval)
 	defer tick.Stop()
 	var asked time.Time
 	for said := ""; ; {
@@ -186,7 +186,7 @@ func (k *Keeper) Run(ctx context.Context) {
 			asked = time.Now()
 			k.renew(ctx)
 		}
-		k.look()
+		k.reload()
 		if alarm := k.Status().Alarm; alarm != said {
 			if said = alarm; alarm != "" {
 				k.cfg.Logger.Error("certificate alarm", "alarm", alarm)
@@ -195,10 +195,10 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
-func (k *Keeper) look() {
+func (k *Keeper) reload() {
 	err := k.load()
-	if d := k.door.Load(); d != nil {
-		err = errors.Join(err, k.loadDoor(d.certFile, d.keyFile))
+	if d := k.portPair.Load(); d != nil {
+		err = errors.Join(err, k.loadPortPair(d.certFile, d.keyFile))
 	}
 	if err != nil {
 		k.trouble.Store(new("new certificate files are refused, and the old ones stay in use: " + err.Error()))
@@ -219,13 +219,13 @@ type Status struct {
 
 // Status does not block.
 func (k *Keeper) Status() Status {
-	h := k.held.Load()
+	h := k.state.Load()
 	leaf := h.pair.Leaf
 	s := Status{Identity: h.self, Hosts: slices.Clone(leaf.DNSNames), Issuer: leaf.Issuer.CommonName, Renews: h.signer != nil}
 	for _, ip := range leaf.IPAddresses {
 		s.Hosts = append(s.Hosts, ip.String())
 	}
-	used := []*x509.Certificate{leaf, k.atDoors().Leaf}
+	used := []*x509.Certificate{leaf, k.portCertificate().Leaf}
 	for _, root := range h.roots {
 		if bytes.Equal(root.RawSubject, leaf.RawIssuer) {
 			used = append(used, root)

@@ -55,7 +55,7 @@ type answer struct {
 	Files   files  `json:"files,omitempty"`
 }
 
-func say(w io.Writer, v any) error {
+func writeMessage(w io.Writer, v any) error {
 	b, err := json.Marshal(v)
 	if err == nil {
 		_, err = w.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(b))), b...))
@@ -63,7 +63,7 @@ func say(w io.Writer, v any) error {
 	return err
 }
 
-func hear(r io.Reader, v any, limit uint32) error {
+func readMessage(r io.Reader, v any, limit uint32) error {
 	var n uint32
 	if err := binary.Read(r, binary.BigEndian, &n); err != nil {
 		return err
@@ -78,14 +78,14 @@ func hear(r io.Reader, v any, limit uint32) error {
 	return json.Unmarshal(b, v)
 }
 
-// abrupt is a TLS connection that closes without a farewell, which could wait for seconds on a
+// abruptConn is a TLS connection that closes without a farewell, which could wait for seconds on a
 // peer that does not read. Frames tell by themselves whether they are whole.
-type abrupt struct{ *tls.Conn }
+type abruptConn struct{ *tls.Conn }
 
-func (c abrupt) Close() error { return c.NetConn().Close() }
+func (c abruptConn) Close() error { return c.NetConn().Close() }
 
-// Desk is what a port does beside admitting members.
-type Desk struct {
+// Hooks is what a port does beside admitting members.
+type Hooks struct {
 	// Login returns who a client is.
 	Login func(ctx context.Context, user, secret string, from net.Addr) (any, error)
 	// Note hears of every certificate that is asked for, and of those that are refused.
@@ -93,9 +93,9 @@ type Desk struct {
 }
 
 // Listener closes a listener to all but the members of this grid and those whom desk lets in.
-func (k *Keeper) Listener(l net.Listener, desk Desk) wire.ClosedListener {
+func (k *Keeper) Listener(l net.Listener, hooks Hooks) wire.ClosedListener {
 	return wire.ClosedListener{Listener: l, Admit: func(ctx context.Context, nc net.Conn) (*wire.Peer, error) {
-		h := k.held.Load()
+		h := k.state.Load()
 		tc := tls.Server(nc, &tls.Config{
 			MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{h.pair},
 			// The handshake proves that the other end has the key. Its chain is verified with
@@ -103,43 +103,43 @@ func (k *Keeper) Listener(l net.Listener, desk Desk) wire.ClosedListener {
 			ClientAuth: tls.RequestClientCert, SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true,
 		})
 		var o Opening
-		if err := hear(tc, &o, maxOpeningBytes); err != nil {
+		if err := readMessage(tc, &o, maxOpeningBytes); err != nil {
 			if plain, ok := errors.AsType[tls.RecordHeaderError](err); ok && plain.Conn != nil {
 				_, _ = io.WriteString(nc, wire.OnlyTLS) // a courtesy
 			}
 			return nil, err
 		}
-		peer, given, err := k.receive(ctx, h, tc, &o, desk)
+		peer, given, err := k.receive(ctx, h, tc, &o, hooks)
 		switch {
 		case err != nil:
-			return nil, errors.Join(err, say(tc, answer{Refusal: err.Error(), Later: errors.Is(err, ErrLater)}))
+			return nil, errors.Join(err, writeMessage(tc, answer{Refusal: err.Error(), Later: errors.Is(err, ErrLater)}))
 		case peer == nil:
-			return nil, errors.Join(errServed, say(tc, answer{Files: given}))
+			return nil, errors.Join(errServed, writeMessage(tc, answer{Files: given}))
 		}
-		return peer, say(tc, answer{})
+		return peer, writeMessage(tc, answer{})
 	}}
 }
 
 // receive returns who is at the other end, or the files that it has come for.
-func (k *Keeper) receive(ctx context.Context, h *holding, tc *tls.Conn, o *Opening, desk Desk) (*wire.Peer, files, error) {
+func (k *Keeper) receive(ctx context.Context, h *certState, tc *tls.Conn, o *Opening, hooks Hooks) (*wire.Peer, files, error) {
 	from, chain := tc.RemoteAddr(), tc.ConnectionState().PeerCertificates
 	shown := func(role Role) (Identity, error) {
 		id, err := verify(chain, h.options(x509.ExtKeyUsageClientAuth), Identity{Role: role, Cluster: h.self.Cluster})
 		if err != nil {
-			desk.Note("connect as a "+string(role), from, err)
+			hooks.Note("connect as a "+string(role), from, err)
 		}
 		return id, err
 	}
 	switch {
 	case o.For == forMember:
 		id, err := shown(Member)
-		return &wire.Peer{Conn: abrupt{tc}, Member: id.Name}, nil, err
+		return &wire.Peer{Conn: abruptConn{tc}, Member: id.Name}, nil, err
 	case o.For == forLogin:
-		who, err := desk.Login(ctx, o.User, o.Secret, from)
-		return &wire.Peer{Conn: abrupt{tc}, Client: who}, nil, err
+		who, err := hooks.Login(ctx, o.User, o.Secret, from)
+		return &wire.Peer{Conn: abruptConn{tc}, Client: who}, nil, err
 	case o.For == forJoin && h.signer != nil:
-		given, err := k.welcome(h, o)
-		desk.Note(fmt.Sprintf("join as %.8s %.64s", o.As.Role, o.As.Name), from, err)
+		given, err := k.admitJoiner(h, o)
+		hooks.Note(fmt.Sprintf("join as %.8s %.64s", o.As.Role, o.As.Name), from, err)
 		return nil, given, err
 	case o.For == forRenew && h.signer != nil:
 		id, err := shown(Writer)
@@ -147,21 +147,21 @@ func (k *Keeper) receive(ctx context.Context, h *holding, tc *tls.Conn, o *Openi
 			return nil, nil, err
 		}
 		given, err := k.forWriter(h, id.Name, chain[0].PublicKey)
-		desk.Note("renew the certificate of writer "+id.Name, from, err)
+		hooks.Note("renew the certificate of writer "+id.Name, from, err)
 		return nil, given, err
 	}
 	return nil, nil, fmt.Errorf("this %s does not answer %.16q", h.self.Role, o.For)
 }
 
-// call is the dialing end of an Opening.
-type call struct {
+// clientHandshake is the dialing end of an Opening.
+type clientHandshake struct {
 	Opening
 	pair  tls.Certificate // zero: none is shown
 	trust func(chain []*x509.Certificate) error
 }
 
 // open fails with a *wire.RejectedError if one end does not accept the other.
-func (c *call) open(ctx context.Context, dial wire.Dialer, addr string) (net.Conn, files, error) {
+func (c *clientHandshake) open(ctx context.Context, dial wire.Dialer, addr string) (net.Conn, files, error) {
 	nc, err := dial(ctx, addr)
 	if err != nil {
 		return nil, nil, err
@@ -181,8 +181,8 @@ func (c *call) open(ctx context.Context, dial wire.Dialer, addr string) (net.Con
 	})
 	stop := context.AfterFunc(ctx, func() { nc.Close() })
 	var a answer
-	if err = say(tc, c.Opening); err == nil {
-		err = hear(tc, &a, maxAnswerBytes)
+	if err = writeMessage(tc, c.Opening); err == nil {
+		err = readMessage(tc, &a, maxAnswerBytes)
 	}
 	_, plain := errors.AsType[tls.RecordHeaderError](err)
 	switch {
@@ -196,15 +196,15 @@ func (c *call) open(ctx context.Context, dial wire.Dialer, addr string) (net.Con
 	case a.Refusal != "":
 		err = rejected(fmt.Errorf("%w: %s", ErrRefused, a.Refusal))
 	default:
-		return &wire.Peer{Conn: abrupt{tc}}, a.Files, nil
+		return &wire.Peer{Conn: abruptConn{tc}}, a.Files, nil
 	}
 	nc.Close()
 	return nil, nil, err
 }
 
-// callOf returns a call with the certificate of this process, to one of its grid that has a role.
-func (h *holding) callOf(purpose string, role Role) *call {
-	return &call{Opening: Opening{For: purpose}, pair: h.pair, trust: func(chain []*x509.Certificate) error {
+// handshakeFor returns a call with the certificate of this process, to one of its grid that has a role.
+func (h *certState) handshakeFor(purpose string, role Role) *clientHandshake {
+	return &clientHandshake{Opening: Opening{For: purpose}, pair: h.pair, trust: func(chain []*x509.Certificate) error {
 		_, err := verify(chain, h.options(x509.ExtKeyUsageServerAuth), Identity{Role: role, Cluster: h.self.Cluster})
 		return err
 	}}
@@ -213,7 +213,7 @@ func (h *holding) callOf(purpose string, role Role) *call {
 // Dialer returns how this member reaches the processes of its grid that have a role.
 func (k *Keeper) Dialer(role Role) wire.Dialer {
 	return func(ctx context.Context, addr string) (net.Conn, error) {
-		nc, _, err := k.held.Load().callOf(forMember, role).open(ctx, k.cfg.Dial, addr)
+		nc, _, err := k.state.Load().handshakeFor(forMember, role).open(ctx, k.cfg.Dial, addr)
 		if _, ok := errors.AsType[*wire.RejectedError](err); ok && time.Since(time.Unix(k.warned.Load(), 0)) >= warnEvery {
 			k.warned.Store(time.Now().Unix())
 			k.cfg.Logger.Warn("a connection within the grid is rejected", "err", err)
@@ -231,7 +231,7 @@ func LoginDialer(dial wire.Dialer, roots *x509.CertPool, user, secret string) wi
 		if err != nil {
 			return nil, err
 		}
-		c := call{Opening: Opening{For: forLogin, User: user, Secret: secret}, trust: func(chain []*x509.Certificate) error {
+		c := clientHandshake{Opening: Opening{For: forLogin, User: user, Secret: secret}, trust: func(chain []*x509.Certificate) error {
 			_, err := verify(chain, x509.VerifyOptions{Roots: roots, DNSName: cmp.Or(host, "localhost")}, Identity{Role: Member})
 			return err
 		}}

@@ -24,7 +24,7 @@ const (
 func Tune(ctx context.Context, log *slog.Logger) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(mostPercent)
-		go steer(ctx)
+		go adjustGC(ctx)
 	}
 	limit(memlimit.FromCgroup, log)
 }

@@ -20,18 +20,18 @@ const (
 	growthBytes  = 48 << 20
 	mostPercent  = 50
 
-	// A process rests when it allocates less than restBytes in paceEvery. After restLooks of
+	// A process rests when it allocates less than idleBytes in paceEvery. After idleSamples of
 	// those, by when resting groups have dropped their logs, it hands back what a load of
 	// loadBytes or more has left behind. Go would keep that for minutes.
-	restBytes = 4 << 20
-	restLooks = 16
-	loadBytes = 64 << 20
+	idleBytes   = 4 << 20
+	idleSamples = 16
+	loadBytes   = 64 << 20
 )
 
-// steer sets the collector by what the heap holds.
-func steer(ctx context.Context) {
+// adjustGC sets the collector by what the heap holds.
+func adjustGC(ctx context.Context) {
 	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/total:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
-	var l load
+	var l loadTracker
 	set, over := mostPercent, false
 	for tick := time.Tick(paceEvery); ; {
 		select {
@@ -46,7 +46,7 @@ func steer(ctx context.Context) {
 			set = want
 		}
 		// Handing back holds requests up for a tenth of a second where they lack processors.
-		if over = l.over(heap[2].Value.Uint64()) || over && l.rested > 0; over && !pace.Crowded() {
+		if over = l.over(heap[2].Value.Uint64()) || over && l.idle > 0; over && !pace.CPUBusy() {
 			over = false
 			runtime.GC() // pools are emptied by two collections
 			debug.FreeOSMemory()
@@ -61,21 +61,21 @@ func growth(live, pointers uint64) int {
 	return int(min(room*100/max(live, 1), mostPercent))
 }
 
-// load follows what a process allocates.
-type load struct {
+// loadTracker follows what a process allocates.
+type loadTracker struct {
 	allocated uint64 // in all, at the last look
 	busy      uint64 // while it did not rest, since memory was handed back
-	rested    int    // looks in a row
+	idle      int    // looks in a row
 }
 
 // over takes one look, and reports once that a load is over.
-func (l *load) over(allocated uint64) bool {
+func (l *loadTracker) over(allocated uint64) bool {
 	grown := allocated - l.allocated
 	l.allocated = allocated
-	if l.rested++; grown >= restBytes {
-		l.busy, l.rested = l.busy+grown, 0
+	if l.idle++; grown >= idleBytes {
+		l.busy, l.idle = l.busy+grown, 0
 	}
-	if l.rested < restLooks || l.busy < loadBytes {
+	if l.idle < idleSamples || l.busy < loadBytes {
 		return false
 	}
 	l.busy = 0

@@ -17,7 +17,7 @@ func TestGrowthFollowsPointers(t *testing.T) {
 }
 
 func TestMemoryIsHandedBackOnceAfterALoad(t *testing.T) {
-	var l load
+	var l loadTracker
 	var allocated uint64
 	var at []int
 	for look := range 1000 {
@@ -29,7 +29,7 @@ func TestMemoryIsHandedBackOnceAfterALoad(t *testing.T) {
 			at = append(at, look)
 		}
 	}
-	if !slices.Equal(at, []int{200 + restLooks}) {
+	if !slices.Equal(at, []int{200 + idleSamples}) {
 		t.Errorf("handed back at looks %v", at)
 	}
 }

@@ -21,7 +21,7 @@ const (
 func Remove(fsys vfs.FS, name string) error {
 	job := pace.Spare(removalPatience, nil)
 	release, err := unlink(fsys, name, &job)
-	if job.Patient() {
+	if job.HasBudget() {
 		go release() // it has nothing but the file, which the end of the process frees as well
 	}
 	return err
@@ -30,7 +30,7 @@ func Remove(fsys vfs.FS, name string) error {
 // unlink removes the name of a file, and returns what gives its room back at the pace of job.
 func unlink(fsys vfs.FS, name string, job *pace.Job) (release func(), err error) {
 	var f vfs.File
-	if job.Patient() {
+	if job.HasBudget() {
 		if _, err := fsys.Stat(name); err == nil { // opening would create it
 			f, _ = fsys.OpenReadWrite(name, vfs.WriteCategoryUnspecified) // without it, all goes at once
 		}

@@ -29,7 +29,7 @@ func shrink(f vfs.File, job *pace.Job) {
 	if fd == vfs.InvalidFd || syscall.Fstat(int(fd), &info) != nil || info.Nlink > 0 {
 		return
 	}
-	for size := info.Size; size > 0 && job.Patient(); job.Step() {
+	for size := info.Size; size > 0 && job.HasBudget(); job.Step() {
 		if size = max(0, size-releaseBytes); syscall.Ftruncate(int(fd), size) != nil {
 			return
 		}

@@ -33,7 +33,7 @@ type Requests struct {
 }
 
 // Op returns the counters of an operation at a door.
-func (r *Requests) Op(door, op string) *Op { return made[Op](&r.ops, Key{door, op}) }
+func (r *Requests) Op(port, op string) *Op { return made[Op](&r.ops, Key{port, op}) }
 
 // Op counts the requests for one operation at one door.
 type Op struct {

@@ -12,42 +12,42 @@ package pace
 import "time"
 
 const (
-	// stint is how long a job works before it rests.
-	stint = time.Millisecond
-	// longStint is the most that one stint counts: a longer one was mostly spent waiting.
-	longStint = 5 * time.Millisecond
-	// restShare is how many times as long as its stint a job of Begin rests at least.
-	restShare = 4
+	// timeSlice is how long a job works before it rests.
+	timeSlice = time.Millisecond
+	// maxTimeSlice is the most that one stint counts: a longer one was mostly spent waiting.
+	maxTimeSlice = 5 * time.Millisecond
+	// throttleFactor is how many times as long as its stint a job of Begin rests at least.
+	throttleFactor = 4
 )
 
 // Job is one piece of bulk work, done by one goroutine at a time. Its zero value never rests.
 type Job struct {
-	machine  *machine // nil: nobody looks at it
-	share    int      // how many times its stint it rests on any machine
-	hurry    func() bool
-	patience time.Duration
-	worked   time.Duration
-	since    time.Time
+	monitor *cpuMonitor // nil: nobody looks at it
+	factor  int         // how many times its stint it rests on any machine
+	hurry   func() bool
+	budget  time.Duration
+	worked  time.Duration
+	since   time.Time
 }
 
 // Begin returns a job that rests for at most patience in all. After that it goes at full speed,
 // so whoever waits for it waits that much longer at worst.
-func Begin(patience time.Duration) Job {
-	return Job{machine: heeded.Load(), share: restShare, patience: patience, since: time.Now()}
+func Begin(budget time.Duration) Job {
+	return Job{monitor: activeMonitor.Load(), factor: throttleFactor, budget: budget, since: time.Now()}
 }
 
 // Spare is Begin for a job that rests only while the machine is crowded, and so never without
 // [Heed]. hurry is asked before each rest, and cancels it; it may be nil.
-func Spare(patience time.Duration, hurry func() bool) Job {
-	m := heeded.Load()
+func Spare(budget time.Duration, hurry func() bool) Job {
+	m := activeMonitor.Load()
 	if m == nil {
 		return Job{}
 	}
-	return Job{machine: m, hurry: hurry, patience: patience, since: time.Now()}
+	return Job{monitor: m, hurry: hurry, budget: budget, since: time.Now()}
 }
 
-// Patient reports whether the job may still rest.
-func (j *Job) Patient() bool { return j.patience > 0 }
+// HasBudget reports whether the job may still rest.
+func (j *Job) HasBudget() bool { return j.budget > 0 }
 
 // Resume says that the time since the last Step was not the job's.
 func (j *Job) Resume() { j.since = time.Now() }
@@ -55,37 +55,37 @@ func (j *Job) Resume() { j.since = time.Now() }
 // Step is called between two pieces of the work, and sleeps if a stint is over: for a quarter of
 // a second at most.
 func (j *Job) Step() {
-	if rest := j.Due(); rest > 0 {
-		j.Rest(rest)
+	if delay := j.Due(); delay > 0 {
+		j.Throttle(delay)
 	}
 }
 
 // Due is the first half of Step, for those who have something to give up before they rest. It
 // returns what to pass to Rest, or 0.
 func (j *Job) Due() time.Duration {
-	if !j.Patient() {
+	if !j.HasBudget() {
 		return 0
 	}
 	now := time.Now()
 	j.worked, j.since = j.worked+now.Sub(j.since), now
-	if j.worked < stint {
+	if j.worked < timeSlice {
 		return 0
 	}
-	worked := min(j.worked, longStint)
+	worked := min(j.worked, maxTimeSlice)
 	j.worked = 0
 	if j.hurry != nil && j.hurry() {
 		return 0
 	}
-	rest := time.Duration(j.share) * worked
-	if j.machine != nil {
-		rest = max(rest, j.machine.turn(now, worked))
+	delay := time.Duration(j.factor) * worked
+	if j.monitor != nil {
+		delay = max(delay, j.monitor.reserve(now, worked))
 	}
-	return min(rest, j.patience)
+	return min(delay, j.budget)
 }
 
-// Rest is the second half of Step.
-func (j *Job) Rest(d time.Duration) {
+// Throttle is the second half of Step.
+func (j *Job) Throttle(d time.Duration) {
 	time.Sleep(d)
 	now := time.Now()
-	j.patience, j.since = j.patience-now.Sub(j.since), now
+	j.budget, j.since = j.budget-now.Sub(j.since), now
 }

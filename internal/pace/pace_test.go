@@ -25,7 +25,7 @@ func TestRests(t *testing.T) {
 	}{
 		"not within a stint":      {time.Hour, ms / 10, 9, 0},
 		"four times as long":      {time.Hour, ms / 10, 100, 40 * ms},
-		"briefly after a wait":    {time.Hour, time.Second, 1, restShare * longStint},
+		"briefly after a wait":    {time.Hour, time.Second, 1, throttleFactor * maxTimeSlice},
 		"until patience is spent": {10 * ms, ms, 100, 10 * ms},
 		"never without patience":  {0, ms, 100, 0},
 	} {
@@ -41,7 +41,7 @@ func TestTimeBeforeResumeIsNotTheJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := Begin(time.Hour)
 		time.Sleep(time.Minute)
-		if j.Resume(); rested(j, 1, stint/2) != 0 {
+		if j.Resume(); rested(j, 1, timeSlice/2) != 0 {
 			t.Error("it rests for a time in which it did not work")
 		}
 	})

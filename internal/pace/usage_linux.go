@@ -11,8 +11,8 @@ import (
 // tick is the unit of /proc/stat, on every architecture that Go runs on.
 const tick = 10 * time.Millisecond
 
-func readUsage() usage {
-	u := usage{idle: -1}
+func readUsage() cpuUsage {
+	u := cpuUsage{idle: -1}
 	var own syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &own) == nil {
 		u.own = time.Duration(own.Utime.Nano() + own.Stime.Nano())

@@ -3,4 +3,4 @@
 package pace
 
 // readUsage knows nothing here, so all processors count as idle.
-func readUsage() usage { return usage{idle: -1} }
+func readUsage() cpuUsage { return cpuUsage{idle: -1} }

@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// offClock returns a wall clock that is off by what a file says, in the form of
+// offsetClock returns a wall clock that is off by what a file says, in the form of
 // [time.ParseDuration]. The file is read whenever somebody asks for the time, so
 // that the clock can be made to jump; while it cannot be read or says nothing that
 // makes sense, the last offset stays. It is there to try out what a member does
 // whose clock is wrong.
-func offClock(path string) (func() time.Time, error) {
+func offsetClock(path string) (func() time.Time, error) {
 	first, err := clockOffset(path)
 	if err != nil {
 		return nil, err

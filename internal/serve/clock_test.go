@@ -11,7 +11,7 @@ import (
 // it says nothing that makes sense.
 func TestOffClock(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "clock")
-	if _, err := offClock(path); err == nil {
+	if _, err := offsetClock(path); err == nil {
 		t.Error("a clock without a file")
 	}
 	say := func(s string) {
@@ -21,7 +21,7 @@ func TestOffClock(t *testing.T) {
 		}
 	}
 	say("1h\n")
-	wall, err := offClock(path)
+	wall, err := offsetClock(path)
 	if err != nil {
 		t.Fatal(err)
 	}

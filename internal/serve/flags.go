@@ -106,7 +106,7 @@ func (f *Flags) complete(addresses func() error) error {
 	}
 	if f.clock != "" {
 		var err error
-		if f.Config.Wall, err = offClock(f.clock); err != nil {
+		if f.Config.Wall, err = offsetClock(f.clock); err != nil {
 			return usagef("--clock: %v", err)
 		}
 	}

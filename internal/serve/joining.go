@@ -21,19 +21,19 @@ func (j *Joining) Register(p *pflag.FlagSet) {
 	p.StringVar(&j.tokenFile, "join-token-file", "", "file that contains the token for the first start in a secured grid; or set $"+JoinVariable)
 }
 
-// Closed reports whether the process with a data directory has certificates, or is to get them.
-func (j *Joining) Closed(dir string, insecure bool) (closed bool, err error) {
-	closed = j.Certs != ""
-	if !closed && dir != "" {
-		j.Certs = filepath.Join(dir, cert.Folder)
+// Secured reports whether the process with a data directory has certificates, or is to get them.
+func (j *Joining) Secured(dir string, insecure bool) (secured bool, err error) {
+	secured = j.Certs != ""
+	if !secured && dir != "" {
+		j.Certs = filepath.Join(dir, cert.DefaultDir)
 	}
 	joined := j.Certs != "" && cert.Present(j.Certs)
 	// Once it has joined, the file may go though the command line stays.
 	if j.Token, err = Secret(j.tokenFile, JoinVariable); err != nil && !joined {
 		return false, err
 	}
-	if closed = closed || joined || j.Token != ""; closed && insecure {
+	if secured = secured || joined || j.Token != ""; secured && insecure {
 		return false, usagef("this process has the certificates or a join token of a secured grid, and --insecure cannot turn that off: remove the flag")
 	}
-	return closed, nil
+	return secured, nil
 }

@@ -47,11 +47,11 @@ func (p *Process) RunMember(ctx context.Context) error {
 	}
 	return p.run(ctx, func(log *slog.Logger) (*grid.Grid, error) {
 		collector.Tune(ctx, log)
-		pace.Heed()
+		pace.MonitorCPU()
 		c := p.Config
 		c.Logger, c.Sinks, c.OnFatal, c.Early, c.Version = log, sinkkinds.All(c.Cluster), p.fatal, true, version.Program
 		if c.Security != nil {
-			return p.openClosed(ctx, c)
+			return p.openSecured(ctx, c)
 		}
 		return grid.Open(ctx, c)
 	})
@@ -61,7 +61,7 @@ func (p *Process) RunMember(ctx context.Context) error {
 // does not know: nothing more may be acknowledged, so nothing more is done.
 func (p *Process) fatal(err error) {
 	p.notef("error: %v", err)
-	if !errors.Is(err, cluster.ErrTooNew) && !errors.Is(err, access.ErrClosedGrid) { // which say themselves what to do
+	if !errors.Is(err, cluster.ErrTooNew) && !errors.Is(err, access.ErrSecuredGrid) { // which say themselves what to do
 		p.notef("  free or replace the disk and start the member again: acknowledged writes are on the other members")
 	}
 	os.Exit(1) //nolint:revive // see above
@@ -104,20 +104,20 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 	if err != nil {
 		return err
 	}
-	doors, err := listenDoors(p.Config.RESP, p.Config.HTTP)
+	ports, err := listenPorts(p.Config.RESP, p.Config.HTTP)
 	if err != nil {
 		return err
 	}
 	log = overview.Record(log)
 	logFileLimit(log)
-	doors.secure(p.security.doors)
-	doors.answerProbes(log)
+	ports.secure(p.security.portTLS)
+	ports.answerProbes(log)
 	g, err := open(log)
 	if err != nil {
 		if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 			err = nil // stopped while it was opening
 		}
-		return errors.Join(err, doors.closeListeners())
+		return errors.Join(err, ports.closeListeners())
 	}
 	var stopping sync.WaitGroup
 	defer func() {
@@ -129,16 +129,16 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 	defer p.monitor(ctx, g)()
 	if p.Opened != nil {
 		if err := p.Opened(ctx, g); err != nil {
-			return errors.Join(err, doors.closeListeners())
+			return errors.Join(err, ports.closeListeners())
 		}
 	}
-	if err := doors.serve(g, &p.Flags, log); err != nil {
-		return errors.Join(err, doors.closeListeners())
+	if err := ports.serve(g, &p.Flags, log); err != nil {
+		return errors.Join(err, ports.closeListeners())
 	}
 	defer func() {
 		closing, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
-		doors.close(closing)
+		ports.close(closing)
 	}()
 	p.introduce(g)
 	if err = g.Ready(ctx); err == nil && p.Ready != nil {
@@ -157,9 +157,9 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 	case <-ctx.Done():
 		p.notef("stopping")
 		stopping.Go(func() { g.Host().Stop(context.WithoutCancel(ctx)) }) // jobs end while the doors do
-		doors.announceClose(*p.DrainDelay, log)
+		ports.announceClose(*p.DrainDelay, log)
 		return nil
-	case err := <-doors.failed:
+	case err := <-ports.failed:
 		return err
 	}
 }
@@ -193,7 +193,7 @@ func (p *Process) introduce(g *grid.Grid) {
 	}
 	p.notef("member %s  redis %s  http %s  members %s  gossip %s", g.Node().Name(), orNone(c.RESP), orNone(c.HTTP), c.Listen, c.Gossip)
 	if g.Gate() != nil {
-		p.introduceClosed(g)
+		p.introduceSecured(g)
 	}
 }
 
@@ -222,11 +222,11 @@ func Logger(out io.Writer, level string) (*slog.Logger, error) {
 
 // Listen opens a listener and explains the usual failure. flag is the one that chooses
 // another port.
-func Listen(addr, door, flag string) (net.Listener, error) {
+func Listen(addr, name, flag string) (net.Listener, error) {
 	var lc net.ListenConfig
 	l, err := lc.Listen(context.Background(), "tcp", addr)
 	if err != nil {
-		return nil, fmt.Errorf("%s port: %w (is another member or writer running? choose another port with %s)", door, err, flag)
+		return nil, fmt.Errorf("%s port: %w (is another member or writer running? choose another port with %s)", name, err, flag)
 	}
 	return tcp.Listener(l), nil
 }

@@ -35,8 +35,8 @@ type security struct {
 	auditFile           string
 	copyDir, secretsDir string
 
-	founds bool        // this start makes the authority
-	doors  *cert.Doors // nil: the grid is open
+	createsCA bool          // this start makes the authority
+	portTLS   *cert.PortTLS // nil: the grid is open
 }
 
 func (s *security) register(p *pflag.FlagSet) {
@@ -52,18 +52,18 @@ func (s *security) register(p *pflag.FlagSet) {
 // completeSecurity decides whether the member is closed. exposed is why it cannot be open.
 func (f *Flags) completeSecurity(exposed error) error {
 	s, c := &f.security, &f.Config
-	closed, err := s.Closed(c.Dir, f.insecure)
+	secured, err := s.Secured(c.Dir, f.insecure)
 	if err != nil {
 		return err
 	}
 	// Closing is for good, so it happens by itself only to what has just begun.
 	_, stored := os.Stat(filepath.Join(c.Dir, "store"))
 	first := c.Dir != "" && len(c.Join) == 0 && errors.Is(stored, fs.ErrNotExist)
-	create := s.secure || !closed && exposed != nil && first
-	switch closed = closed || create; {
-	case !closed && exposed == nil && s.tlsCert+s.tlsKey+s.auditFile+s.copyDir+s.secretsDir != "":
+	create := s.secure || !secured && exposed != nil && first
+	switch secured = secured || create; {
+	case !secured && exposed == nil && s.tlsCert+s.tlsKey+s.auditFile+s.copyDir+s.secretsDir != "":
 		return usagef("--tls-cert, --audit, --copy-dir and --secrets-dir need a secured grid: add --secure")
-	case !closed:
+	case !secured:
 		return exposed
 	case f.insecure:
 		return usagef("--secure and --insecure exclude each other")
@@ -72,23 +72,23 @@ func (f *Flags) completeSecurity(exposed error) error {
 	case (s.tlsCert == "") != (s.tlsKey == ""):
 		return usagef("--tls-cert and --tls-key go together")
 	}
-	s.founds, s.doors = create && s.Token == "" && !cert.Present(s.Certs), cert.NewDoors(s.tlsCert, s.tlsKey)
+	s.createsCA, s.portTLS = create && s.Token == "" && !cert.Present(s.Certs), cert.NewPortTLS(s.tlsCert, s.tlsKey)
 	c.Security = &grid.Security{Certs: s.Certs, JoinToken: s.Token, NewAuthority: create, Hosts: f.hosts, CopyDir: s.copyDir}
 	return nil
 }
 
 // secure puts TLS before the doors of a closed member.
-func (d *doors) secure(certs *cert.Doors) {
-	if certs != nil && d.respListener != nil {
-		d.respListener = certs.Listener(d.respListener, respNeedsTLS)
+func (p *clientPorts) secure(certs *cert.PortTLS) {
+	if certs != nil && p.respListener != nil {
+		p.respListener = certs.Listener(p.respListener, respNeedsTLS)
 	}
-	if certs != nil && d.webListener != nil {
-		d.webListener = certs.Listener(d.webListener, httpNeedsTLS)
+	if certs != nil && p.webListener != nil {
+		p.webListener = certs.Listener(p.webListener, httpNeedsTLS)
 	}
 }
 
-// openClosed opens a member of a closed grid.
-func (p *Process) openClosed(ctx context.Context, c grid.Config) (*grid.Grid, error) {
+// openSecured opens a member of a closed grid.
+func (p *Process) openSecured(ctx context.Context, c grid.Config) (*grid.Grid, error) {
 	s := &p.security
 	if s.auditFile != "" {
 		file := auditFile{s.auditFile, c.Logger}
@@ -102,12 +102,12 @@ func (p *Process) openClosed(ctx context.Context, c grid.Config) (*grid.Grid, er
 		Dir: s.Certs, Self: cert.Identity{Role: cert.Member, Cluster: cmp.Or(c.Cluster, "spacegrid"), Name: cmp.Or(c.Name, "starting")},
 		Hosts: cert.Hosts(p.hosts, c.HTTP, net.JoinHostPort(c.Advertise, "0")), Logger: c.Logger,
 	}); err == nil {
-		if err := s.doors.Use(early); err != nil {
+		if err := s.portTLS.Use(early); err != nil {
 			return nil, err
 		}
 	}
 	var certs atomic.Pointer[cert.Keeper]
-	c.Sinks = sinkkinds.Closed(c.Cluster, cmp.Or(s.secretsDir, filepath.Join(c.Dir, "secrets")), func(ctx context.Context, addr string) (net.Conn, error) {
+	c.Sinks = sinkkinds.Secured(c.Cluster, cmp.Or(s.secretsDir, filepath.Join(c.Dir, "secrets")), func(ctx context.Context, addr string) (net.Conn, error) {
 		if k := certs.Load(); k != nil {
 			return k.Dialer(cert.Writer)(ctx, addr)
 		}
@@ -118,17 +118,17 @@ func (p *Process) openClosed(ctx context.Context, c grid.Config) (*grid.Grid, er
 		return nil, err
 	}
 	certs.Store(g.Gate().Certs())
-	if err := s.doors.Use(certs.Load()); err != nil {
+	if err := s.portTLS.Use(certs.Load()); err != nil {
 		return nil, errors.Join(err, g.Close())
 	}
 	return g, nil
 }
 
-// introduceClosed tells the operator of a closed member what to do next.
-func (p *Process) introduceClosed(g *grid.Grid) {
+// introduceSecured tells the operator of a closed member what to do next.
+func (p *Process) introduceSecured(g *grid.Grid) {
 	c := &p.Config
 	p.notef("secured: clients need %s and a user: spacegrid user add NAME RULE... --admin %s", filepath.Join(p.security.Certs, cert.AuthorityFile), c.Dir)
-	if !p.security.founds {
+	if !p.security.createsCA {
 		return
 	}
 	// No token is printed that nobody has asked for: it would lie in a log.

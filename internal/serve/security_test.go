@@ -44,7 +44,7 @@ func TestWhichMembersAreClosed(t *testing.T) {
 			got = err.Error()
 		case f.Config.Security == nil:
 			got = "is open"
-		case f.security.founds:
+		case f.security.createsCA:
 			got = "founds"
 		}
 		if !strings.Contains(got, want) {

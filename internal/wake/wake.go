@@ -8,30 +8,30 @@ import (
 	"time"
 )
 
-// Bell wakes everybody who waits for something to change. Take the channel
+// Notifier wakes everybody who waits for something to change. Take the channel
 // first, look at the state, then wait.
-type Bell struct {
+type Notifier struct {
 	mu sync.Mutex
 	ch chan struct{}
 }
 
-// Heard returns a channel that the next Ring closes.
-func (b *Bell) Heard() <-chan struct{} {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.ch == nil {
-		b.ch = make(chan struct{})
+// Changed returns a channel that the next Ring closes.
+func (n *Notifier) Changed() <-chan struct{} {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.ch == nil {
+		n.ch = make(chan struct{})
 	}
-	return b.ch
+	return n.ch
 }
 
-// Ring closes the channel that Heard has returned.
-func (b *Bell) Ring() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.ch != nil {
-		close(b.ch)
-		b.ch = nil
+// Notify closes the channel that Heard has returned.
+func (n *Notifier) Notify() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.ch != nil {
+		close(n.ch)
+		n.ch = nil
 	}
 }
 

@@ -248,7 +248,7 @@ func (r *record) Stored(context.Context) (cluster.StoredGrid, error) {
 func (r *record) checkOpen() error {
 	if b, err := r.store.Meta(store.MetaCluster); err == nil {
 		if g, err := DecodeAccount(b); err == nil && g.Access != "" {
-			return access.ErrClosedGrid
+			return access.ErrSecuredGrid
 		}
 	}
 	return nil

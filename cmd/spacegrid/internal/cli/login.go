@@ -38,7 +38,7 @@ func (f *Flags) completeAdmin(addrGiven bool) error {
 // the operator's socket.
 func (a *App) Dialer() (wire.Dialer, error) {
 	if dir := a.Flags.admin; dir != "" {
-		if _, err := os.ReadDir(filepath.Join(dir, access.AdminFolder)); err != nil {
+		if _, err := os.ReadDir(filepath.Join(dir, access.AdminDir)); err != nil {
 			return nil, Usagef("--admin needs the data directory of a member of a secured grid, and must be run by that directory's owner: %w", err)
 		}
 		return access.AdminDialer(dir), nil

@@ -38,7 +38,7 @@ type Scheduler struct {
 	// urgent counts the queues that other writers must yield to. urgentDone is signaled when one of
 	// them stops being urgent.
 	urgent     atomic.Int32
-	urgentDone wake.Bell
+	urgentDone wake.Notifier
 
 	mu struct {
 		sync.Mutex
@@ -260,7 +260,7 @@ func (sc *Scheduler) clearUrgentLocked(kq *keyQueue) {
 	if kq.urgent {
 		kq.urgent = false
 		sc.urgent.Add(-1)
-		sc.urgentDone.Ring()
+		sc.urgentDone.Notify()
 	}
 }
 
@@ -273,7 +273,7 @@ func (sc *Scheduler) Yield(ctx context.Context, p space.PartitionID, ops []space
 	timer := time.NewTimer(maxYield)
 	defer timer.Stop()
 	for {
-		calm := sc.urgentDone.Heard()
+		calm := sc.urgentDone.Changed()
 		sc.mu.Lock()
 		waits := slices.ContainsFunc(sc.mu.by[p], func(kq *keyQueue) bool { return kq.urgent && kq.disturbs(ops) })
 		sc.mu.Unlock()

@@ -31,7 +31,7 @@ const (
 // A batch waits no longer than its group's previous request took. Then it ends the round, and
 // requests that are still in flight stop blocking others.
 type flushBarrier struct {
-	roundEnded wake.Bell
+	roundEnded wake.Notifier
 
 	mu struct {
 		sync.Mutex
@@ -49,7 +49,7 @@ func (v *flushBarrier) await(ctx context.Context, took time.Duration) {
 		v.mu.Unlock()
 		return
 	}
-	number, over := v.mu.number, v.roundEnded.Heard()
+	number, over := v.mu.number, v.roundEnded.Changed()
 	v.mu.Unlock()
 	timeout := time.NewTimer(min(took, maxBarrierWait))
 	defer timeout.Stop()
@@ -89,5 +89,5 @@ func (v *flushBarrier) exit(number uint64) {
 
 func (v *flushBarrier) endLocked() {
 	v.mu.number, v.mu.inFlight = v.mu.number+1, 0
-	v.roundEnded.Ring()
+	v.roundEnded.Notify()
 }

@@ -14,20 +14,20 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// farewellTime bounds the wait for a client that does not read the end of its connection.
-const farewellTime = 100 * time.Millisecond
+// closeTimeout bounds the wait for a client that does not read the end of its connection.
+const closeTimeout = 100 * time.Millisecond
 
 var errPlain = errors.New("cert: plain text from beyond loopback")
 
-// doorPair is a certificate that the ports for Redis and HTTP have of their own.
-type doorPair struct {
+// portKeyPair is a certificate that the ports for Redis and HTTP have of their own.
+type portKeyPair struct {
 	certFile, keyFile string
 	pair              tls.Certificate
 }
 
-// loadDoor makes the doors show the certificate in two PEM files, which are watched from then
+// loadPortPair makes the doors show the certificate in two PEM files, which are watched from then
 // on. After an error they show what they did.
-func (k *Keeper) loadDoor(certFile, keyFile string) error {
+func (k *Keeper) loadPortPair(certFile, keyFile string) error {
 	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
 	if err != nil {
 		return fmt.Errorf("%s and %s are not a key pair: %w", certFile, keyFile, err)
@@ -35,20 +35,20 @@ func (k *Keeper) loadDoor(certFile, keyFile string) error {
 	if now := time.Now(); now.Before(pair.Leaf.NotBefore) || now.After(pair.Leaf.NotAfter) {
 		return fmt.Errorf("%s is valid from %v to %v (replace it, or set the clock)", certFile, pair.Leaf.NotBefore, pair.Leaf.NotAfter)
 	}
-	k.door.Store(&doorPair{certFile, keyFile, pair})
+	k.portPair.Store(&portKeyPair{certFile, keyFile, pair})
 	return nil
 }
 
-func (k *Keeper) atDoors() *tls.Certificate {
-	if d := k.door.Load(); d != nil {
+func (k *Keeper) portCertificate() *tls.Certificate {
+	if d := k.portPair.Load(); d != nil {
 		return &d.pair
 	}
-	return &k.held.Load().pair
+	return &k.state.Load().pair
 }
 
 // Names reports whether a host is one of this member's.
 func (k *Keeper) Names(host string) bool {
-	return slices.Contains(k.cfg.Hosts, host) || k.atDoors().Leaf.VerifyHostname(host) == nil
+	return slices.Contains(k.cfg.Hosts, host) || k.portCertificate().Leaf.VerifyHostname(host) == nil
 }
 
 // Hosts returns the names for the certificate of a member that listens on some addresses.
@@ -66,22 +66,22 @@ func Hosts(names []string, addrs ...string) []string {
 	return slices.Compact(hosts)
 }
 
-// Doors is TLS for the ports of Redis and HTTP, which listen before there are certificates.
-type Doors struct {
+// PortTLS is TLS for the ports of Redis and HTTP, which listen before there are certificates.
+type PortTLS struct {
 	certFile, keyFile string
 	keeper            atomic.Pointer[Keeper]
 	ready             chan struct{} // closed when there is a keeper
 }
 
-// NewDoors returns doors that show the certificate in two PEM files, or without them the member's.
-func NewDoors(certFile, keyFile string) *Doors {
-	return &Doors{certFile: certFile, keyFile: keyFile, ready: make(chan struct{})}
+// NewPortTLS returns doors that show the certificate in two PEM files, or without them the member's.
+func NewPortTLS(certFile, keyFile string) *PortTLS {
+	return &PortTLS{certFile: certFile, keyFile: keyFile, ready: make(chan struct{})}
 }
 
 // Use lets k keep the certificate of the doors from now on.
-func (d *Doors) Use(k *Keeper) error {
+func (d *PortTLS) Use(k *Keeper) error {
 	if d.certFile != "" {
-		if err := k.loadDoor(d.certFile, d.keyFile); err != nil {
+		if err := k.loadPortPair(d.certFile, d.keyFile); err != nil {
 			return err
 		}
 	}
@@ -93,43 +93,43 @@ func (d *Doors) Use(k *Keeper) error {
 
 // Listener returns one that speaks TLS, and plain text with clients on loopback. Others who
 // speak plain text are sent refusal, and cut off.
-func (d *Doors) Listener(l net.Listener, refusal string) net.Listener {
-	return &door{Listener: l, refusal: refusal, config: &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: d.certificate}}
+func (d *PortTLS) Listener(l net.Listener, refusal string) net.Listener {
+	return &sniffingListener{Listener: l, refusal: refusal, config: &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: d.certificate}}
 }
 
-func (d *Doors) certificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+func (d *PortTLS) certificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	select {
 	case <-d.ready:
-		return d.keeper.Load().atDoors(), nil
+		return d.keeper.Load().portCertificate(), nil
 	case <-time.After(askTime):
 		return nil, errors.New("cert: the member has not joined yet")
 	}
 }
 
-type door struct {
+type sniffingListener struct {
 	net.Listener
 	config  *tls.Config
 	refusal string
 }
 
-func (d *door) Accept() (net.Conn, error) {
+func (d *sniffingListener) Accept() (net.Conn, error) {
 	nc, err := d.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	return &doorConn{Conn: nc, door: d}, nil
+	return &sniffingConn{Conn: nc, listener: d}, nil
 }
 
-// doorConn finds out at its first Read what the client speaks, so within whatever time its server
+// sniffingConn finds out at its first Read what the client speaks, so within whatever time its server
 // gives to a first request.
-type doorConn struct {
+type sniffingConn struct {
 	net.Conn
-	door   *door
-	spoken atomic.Pointer[net.Conn] // nil until then
+	listener *sniffingListener
+	detected atomic.Pointer[net.Conn] // nil until then
 }
 
-func (c *doorConn) Read(b []byte) (int, error) {
-	if nc := c.spoken.Load(); nc != nil {
+func (c *sniffingConn) Read(b []byte) (int, error) {
+	if nc := c.detected.Load(); nc != nil {
 		return (*nc).Read(b)
 	}
 	n, err := c.Conn.Read(b)
@@ -137,31 +137,31 @@ func (c *doorConn) Read(b []byte) (int, error) {
 		return 0, err
 	}
 	if b[0] == wire.TLSRecord {
-		var nc net.Conn = tls.Server(&replayed{c.Conn, slices.Clone(b[:n])}, c.door.config)
-		c.spoken.Store(&nc)
+		var nc net.Conn = tls.Server(&replayConn{c.Conn, slices.Clone(b[:n])}, c.listener.config)
+		c.detected.Store(&nc)
 		return nc.Read(b)
 	}
 	if from, ok := c.RemoteAddr().(*net.TCPAddr); !ok || !from.IP.IsLoopback() {
-		_, err := io.WriteString(c.Conn, c.door.refusal)
+		_, err := io.WriteString(c.Conn, c.listener.refusal)
 		return 0, errors.Join(errPlain, err, c.Conn.Close())
 	}
-	c.spoken.Store(&c.Conn)
+	c.detected.Store(&c.Conn)
 	return n, err
 }
 
-func (c *doorConn) Write(b []byte) (int, error) {
-	if nc := c.spoken.Load(); nc != nil {
+func (c *sniffingConn) Write(b []byte) (int, error) {
+	if nc := c.detected.Load(); nc != nil {
 		return (*nc).Write(b)
 	}
 	return 0, net.ErrClosed // in both protocols the client speaks first
 }
 
 // NetConn returns the socket, as tls.Conn does.
-func (c *doorConn) NetConn() net.Conn { return c.Conn }
+func (c *sniffingConn) NetConn() net.Conn { return c.Conn }
 
 // CloseWrite lets a last answer arrive though not all of its request was read.
-func (c *doorConn) CloseWrite() error {
-	if nc := c.spoken.Load(); nc != nil {
+func (c *sniffingConn) CloseWrite() error {
+	if nc := c.detected.Load(); nc != nil {
 		if half, ok := (*nc).(interface{ CloseWrite() error }); ok {
 			return half.CloseWrite()
 		}
@@ -169,22 +169,22 @@ func (c *doorConn) CloseWrite() error {
 	return errors.ErrUnsupported
 }
 
-func (c *doorConn) Close() error {
-	nc := c.spoken.Load()
+func (c *sniffingConn) Close() error {
+	nc := c.detected.Load()
 	if nc == nil {
 		return c.Conn.Close()
 	}
-	defer time.AfterFunc(farewellTime, func() { c.Conn.Close() }).Stop()
+	defer time.AfterFunc(closeTimeout, func() { c.Conn.Close() }).Stop()
 	return (*nc).Close()
 }
 
-// replayed is a connection of which the beginning has been read already.
-type replayed struct {
+// replayConn is a connection of which the beginning has been read already.
+type replayConn struct {
 	net.Conn
 	read []byte
 }
 
-func (c *replayed) Read(b []byte) (int, error) {
+func (c *replayConn) Read(b []byte) (int, error) {
 	if len(c.read) == 0 {
 		return c.Conn.Read(b)
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// Closed is All for a member of a closed grid. It reaches writers by dial, and whoever defines a
+// Secured is All for a member of a closed grid. It reaches writers by dial, and whoever defines a
 // sink has it read no file but those below secrets.
-func Closed(cluster, secrets string, dial func(context.Context, string) (net.Conn, error)) map[string]grid.SinkKind {
+func Secured(cluster, secrets string, dial func(context.Context, string) (net.Conn, error)) map[string]grid.SinkKind {
 	return map[string]grid.SinkKind{
 		kindWriter: {Open: openWriter(cluster, dial)},
 		Postgres: {EveryChange: true, Open: func(ctx context.Context, from grid.SinkSettings) (datapump.Sink, error) {

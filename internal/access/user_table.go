@@ -18,18 +18,18 @@ import (
 
 // Bounds of the roster, which is agreed on and stored as a whole.
 const (
-	maxRosterBytes = 1 << 20 // some 4,000 users and tokens
-	maxRules       = 64      // of one user
-	maxNoteBytes   = 128
-	keptChanges    = 64
+	maxUserTableBytes = 1 << 20 // some 4,000 users and tokens
+	maxRules          = 64      // of one user
+	maxNoteBytes      = 128
+	keptChanges       = 64
 )
 
 const tokenPrefix = "sgt_"
 
 var userName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.@-]{0,63}$`)
 
-// roster is who belongs to a grid. Its text is JSON, and has no secret but as a hash.
-type roster struct {
+// userTable is who belongs to a grid. Its text is JSON, and has no secret but as a hash.
+type userTable struct {
 	Users  map[string]*user  `json:"users"`
 	Tokens map[string]*token `json:"tokens"` // by id
 	// Changes name the last ones, so that whoever made one can tell that it went through.
@@ -73,8 +73,8 @@ func hashToken(secret string) string {
 	return base64.RawStdEncoding.EncodeToString(sum[:])
 }
 
-func parseRoster(text string) (*roster, error) {
-	r := &roster{Users: map[string]*user{}, Tokens: map[string]*token{}}
+func parseUserTable(text string) (*userTable, error) {
+	r := &userTable{Users: map[string]*user{}, Tokens: map[string]*token{}}
 	if err := json.Unmarshal([]byte(cmp.Or(text, "{}")), r); err != nil {
 		return nil, fmt.Errorf("access: cannot decode the users of this grid: %w", err)
 	}
@@ -86,7 +86,7 @@ func noUser(name string) error {
 }
 
 // setUser carries out a request that adds or changes a user. hash is that of its password.
-func (r *roster) setUser(q *Request, hash string) error {
+func (r *userTable) setUser(q *Request, hash string) error {
 	u := r.Users[q.Name]
 	switch {
 	case u != nil && q.Verb == AddUser:
@@ -123,7 +123,7 @@ func (r *roster) setUser(q *Request, hash string) error {
 	return nil
 }
 
-func (r *roster) removeUser(name string) error {
+func (r *userTable) removeUser(name string) error {
 	if r.Users[name] == nil {
 		return noUser(name)
 	}
@@ -133,7 +133,7 @@ func (r *roster) removeUser(name string) error {
 }
 
 // addToken returns the secret of a new token. Those that have expired make room.
-func (r *roster) addToken(q *Request, by string, now time.Time) (string, error) {
+func (r *userTable) addToken(q *Request, by string, now time.Time) (string, error) {
 	switch {
 	case r.Users[q.Name] == nil:
 		return "", noUser(q.Name)
@@ -150,7 +150,7 @@ func (r *roster) addToken(q *Request, by string, now time.Time) (string, error) 
 	return secret, nil
 }
 
-func (r *roster) removeToken(id string) error {
+func (r *userTable) removeToken(id string) error {
 	if r.Tokens[id] == nil {
 		return &space.Error{Code: space.CodeNotFound, Detail: "there is no token with this id", Hint: "spacegrid token list shows the existing tokens"}
 	}
@@ -159,7 +159,7 @@ func (r *roster) removeToken(id string) error {
 }
 
 // list returns users and tokens in the order of their names.
-func (r *roster) list() (a Answer) {
+func (r *userTable) list() (a Answer) {
 	for _, name := range slices.Sorted(maps.Keys(r.Users)) {
 		u := r.Users[name]
 		a.Users = append(a.Users, User{Name: name, Rules: append(Rules{}, u.Rules...), HasPassword: u.Password != "", Disabled: u.Disabled})

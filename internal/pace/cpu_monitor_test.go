@@ -9,18 +9,18 @@ import (
 )
 
 // busy returns a machine on which so many processors are idle, and so many are this process's.
-func busy(idle, own float64) *machine {
+func busy(idle, own float64) *cpuMonitor {
 	began := time.Now()
-	m := newMachine(func() usage {
+	m := newCPUMonitor(func() cpuUsage {
 		passed := float64(time.Since(began))
-		return usage{idle: time.Duration(idle * passed), own: time.Duration(own * passed)}
+		return cpuUsage{idle: time.Duration(idle * passed), own: time.Duration(own * passed)}
 	})
-	time.Sleep(memory)
+	time.Sleep(smoothingWindow)
 	return m
 }
 
-func spare(m *machine, hurry func() bool) Job {
-	return Job{machine: m, hurry: hurry, patience: time.Hour, since: time.Now()}
+func spare(m *cpuMonitor, hurry func() bool) Job {
+	return Job{monitor: m, hurry: hurry, budget: time.Hour, since: time.Now()}
 }
 
 // The fuller the machine, the longer a job rests, and it always gets on.
@@ -34,8 +34,8 @@ func TestRestsFollowTheMachine(t *testing.T) {
 	}{
 		"room enough":              {idle: 3},
 		"the machine does not say": {idle: -1},
-		"a little crowded":         {idle: roomy - halving, times: 1},
-		"crowded":                  {idle: roomy - 3*halving, times: 7},
+		"a little crowded":         {idle: ampleIdle - halvingStep, times: 1},
+		"crowded":                  {idle: ampleIdle - 3*halvingStep, times: 7},
 		"full":                     {idle: 0, times: 31},
 		"a container at its limit": {idle: 60, own: processors, times: 31},
 		"full, and in a hurry":     {idle: 0, hurry: true},
@@ -44,8 +44,8 @@ func TestRestsFollowTheMachine(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			m := busy(c.idle, c.own)
 			m.urgent.Store(new(func() bool { return c.urgent }))
-			got := rested(spare(m, func() bool { return c.hurry }), 100, stint)
-			if want := time.Duration(100*c.times) * stint; (got - want).Abs() > stint {
+			got := rested(spare(m, func() bool { return c.hurry }), 100, timeSlice)
+			if want := time.Duration(100*c.times) * timeSlice; (got - want).Abs() > timeSlice {
 				t.Errorf("%s: it has rested for %v, want %v", name, got, want)
 			}
 		})
@@ -59,17 +59,17 @@ func TestJobsShareTheirTime(t *testing.T) {
 		began := time.Now()
 		var wg sync.WaitGroup
 		for range 4 {
-			wg.Go(func() { rested(spare(m, nil), 100, stint) })
+			wg.Go(func() { rested(spare(m, nil), 100, timeSlice) })
 		}
 		wg.Wait()
-		if took := time.Since(began); took < 31*400*stint || took > 32*400*stint {
+		if took := time.Since(began); took < 31*400*timeSlice || took > 32*400*timeSlice {
 			t.Errorf("400 stints have taken %v", took)
 		}
 	})
 }
 
 func TestNothingIsSparedUnlessHeeded(t *testing.T) {
-	if j := Spare(time.Hour, nil); j.Patient() {
+	if j := Spare(time.Hour, nil); j.HasBudget() {
 		t.Error("a job may rest in a program that has not asked for it")
 	}
 }

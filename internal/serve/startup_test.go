@@ -16,7 +16,7 @@ func TestLobbyAnswersProbesAndKeepsTheRest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	y := openLobby(l, slog.New(slog.DiscardHandler))
+	y := newStartupHandler(l, slog.New(slog.DiscardHandler))
 	ask := func(path string) net.Conn {
 		c, err := net.Dial("tcp", l.Addr().String())
 		if err != nil {
@@ -37,13 +37,13 @@ func TestLobbyAnswersProbesAndKeepsTheRest(t *testing.T) {
 	hear(ask("/readyz"), "503 Service Unavailable")
 	hear(ask("/metrics"), "spacegrid_member_ready 0")
 
-	door := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "the door") })}
-	y.handOver(door.Handler)
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "the door") })}
+	y.handOver(server.Handler)
 	served := make(chan error)
-	go func() { served <- door.Serve(y) }()
+	go func() { served <- server.Serve(y) }()
 	hear(early, "the door")
 	hear(ask("/readyz"), "the door")
-	door.Close()
+	server.Close()
 	<-served
 	y.shutDown(t.Context())
 	if l.Close() == nil {
