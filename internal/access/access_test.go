@@ -67,7 +67,7 @@ func FuzzRule(f *testing.F) {
 	})
 }
 
-// Guessing is slow, holds up nobody else, and leaves no secret in the log or in the roster.
+// Guessing is slow, delays no other client, and leaves no secret in the log or in the user table.
 func TestLogins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer

@@ -2,8 +2,8 @@ package access
 
 import "context"
 
-// activity is something that goes on for as long as its check passes. Every pipeline of writes is
-// one, so the next of the same connection uses it again, with its context.
+// activity is an operation that continues as long as its permission check passes. Every pipeline of
+// writes is one, so the next pipeline on the connection reuses the activity and its context.
 type activity struct {
 	parent, ctx context.Context
 	cancel      context.CancelCauseFunc

@@ -14,7 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/cert"
 )
 
-// adminTime bounds reading or changing the roster.
+// adminTime bounds reading or changing the user table.
 const adminTime = 10 * time.Second
 
 // Verb says what a Request asks for.
@@ -43,7 +43,7 @@ var VerbRights = map[Verb]Right{
 // Request is what an administrator asks of a member.
 type Request struct {
 	Verb Verb   `json:"verb"`
-	Name string `json:"name,omitempty"` // of a user, the id of a token, or the role of who is invited
+	Name string `json:"name,omitempty"` // a user name, a token id, or the role for a join token
 
 	Grant     Rules   `json:"grant,omitempty"`
 	Revoke    Rules   `json:"revoke,omitempty"`
@@ -72,9 +72,9 @@ var ErrOpen = invalid("this grid is open: it has no users and no certificates", 
 type Answer struct {
 	Users  []User       `json:"users,omitempty"`
 	Tokens []Token      `json:"tokens,omitempty"`
-	Secret string       `json:"token,omitempty"` // which is never told again
+	Secret string       `json:"token,omitempty"` // returned only this once
 	Cert   *cert.Status `json:"cert,omitempty"`
-	Gossip string       `json:"join,omitempty"` // where who is invited joins
+	Gossip string       `json:"join,omitempty"` // the address at which the new process joins
 	// Unreached are the members that have not confirmed a change.
 	Unreached []string `json:"unreached,omitempty"`
 }
@@ -100,9 +100,9 @@ func (q *Request) String() string {
 	return text
 }
 
-// Administer carries out a request if w may. When it returns, a change is in force on every
-// member that can be reached, and what it has taken away is of no use on the others either.
-// It blocks for ten seconds at most, and for twelve more if it has to wait for those.
+// Administer executes a request if w is authorized. When it returns, a change is in force on every
+// reachable member, and revoked permissions no longer work on the others either. It blocks for at
+// most ten seconds, plus twelve if it has to wait for unreachable members.
 func (w *Who) Administer(ctx context.Context, q Request) (a Answer, err error) {
 	if err := w.Check(Need{Right: VerbRights[q.Verb], For: string(q.Verb)}); err != nil {
 		return a, err
@@ -143,7 +143,7 @@ func (w *Who) edit(ctx context.Context, q *Request) (a Answer, err error) {
 	}
 	var takes bool
 	err = w.gate.change(ctx, func(r *userTable) (err error) {
-		// The right may have gone with the very roster that is being changed.
+		// Check again: the version of the table being edited may have revoked the permission.
 		w.gate.Sync()
 		if err := w.May(Need{Right: Grant}); err != nil {
 			return err
@@ -169,15 +169,15 @@ func (w *Who) edit(ctx context.Context, q *Request) (a Answer, err error) {
 	return a, err
 }
 
-// takesAway reports whether somebody may be able to do less after a request.
+// takesAway reports whether the request may reduce a user's access.
 func (q *Request) takesAway(r *userTable) bool {
 	less := q.RevokeAll || len(q.Revoke) > 0 || q.Password != nil || q.Disabled != nil && *q.Disabled
 	return q.Verb == RemoveUser || q.Verb == RemoveToken || less && r.Users[q.Name] != nil
 }
 
-// spread brings a change to all members, and returns those that have not confirmed it. A
-// member's trust in its roster is a lease: if the change takes something away, spread waits
-// until theirs has run out.
+// spread propagates a change to all members, and returns those that have not confirmed it. A member
+// trusts its user table under a lease. If the change revokes access, spread waits until the leases
+// of those members have expired.
 func (g *Gate) spread(ctx context.Context, takes bool) ([]string, error) {
 	for end := time.Now().Add(trustTime + reviewEvery); ; {
 		unreached := g.cfg.Register.Spread(ctx, takes)
@@ -190,7 +190,7 @@ func (g *Gate) spread(ctx context.Context, takes bool) ([]string, error) {
 	}
 }
 
-// catchUp is confirm with patience for an election.
+// catchUp retries confirm with backoff, long enough for an election.
 func (g *Gate) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, adminTime)
 	defer cancel()
@@ -201,7 +201,7 @@ func (g *Gate) catchUp(ctx context.Context) error {
 	}
 }
 
-// change has the members agree on an edit, which runs again if another one came first.
+// change commits an edit by compare-and-swap, and runs it again if another edit came first.
 func (g *Gate) change(ctx context.Context, edit func(*userTable) error) error {
 	ctx, cancel := context.WithTimeout(ctx, adminTime)
 	defer cancel()

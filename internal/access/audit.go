@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// Refusals are written refusalBurst at once, and then one every refusalEvery. The next line
-	// counts those that were left out.
+	// Logging of refusals is rate limited: a burst of refusalBurst, then one per refusalEvery. The
+	// next line reports how many were omitted.
 	refusalBurst = 200
 	refusalEvery = 50 * time.Millisecond
 
@@ -32,7 +32,8 @@ type auditLog struct {
 
 	mu struct {
 		sync.Mutex
-		// Strangers and users have an allowance each: wrong passwords do not hide what a user tries.
+		// Failed logins and denials have separate limits, so that wrong passwords cannot hide what
+		// a logged-in user attempts.
 		logins, denials rateLimiter
 		omitted         int
 		recent          []Refusal
@@ -40,8 +41,8 @@ type auditLog struct {
 	}
 }
 
-// Audit notes what w has done or tried, and what came of it. Neither may have a secret or a
-// value in it. Only refusals are ever left out.
+// Audit logs an action of w and its result. Neither may contain a secret or a value. Only refusals
+// are rate limited.
 func (w *Who) Audit(what string, err error) {
 	if w == nil {
 		return
@@ -78,7 +79,7 @@ func (a *auditLog) keep(r Refusal, err error) (omitted int, due bool) {
 	return omitted, true
 }
 
-// logFirstLogin notes the first login of a user from a host.
+// logFirstLogin logs the first login of a user from a host.
 func (a *auditLog) logFirstLogin(w *Who) {
 	key := [2]string{w.user, w.from.host()}
 	a.mu.Lock()

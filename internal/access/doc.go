@@ -1,11 +1,12 @@
-// Package access decides who may do what in a closed grid.
+// Package access authenticates users and authorizes requests in a secured grid.
 //
-// The control group agrees on the roster: users, their [Rules] and their tokens. Each member has a
-// [Gate] that follows it. A door hands the Gate a name and a secret and gets a [Who], which it puts
-// into the context of every request. A Who holds no rights: it looks them up each time, so a
-// change takes effect on open connections. What lasts, as a watch does, runs under [Who.While].
+// The control group replicates the user table: users, their [Rules] and their tokens. Each member
+// has a [Gate] that follows it. A port passes a user name and a secret to the Gate and gets a
+// [Who], the principal, which it puts into the context of every request. A Who looks up its
+// permissions on each check, so a change takes effect on open connections. Long-running operations,
+// such as watches, run under [Who.While].
 //
-// The member through which a request enters decides, before anything is proposed. Replicas never
-// do, so they cannot disagree. A context without a Who is that of the program itself, which has
-// the data in its memory and may do everything. An open grid has no Gate.
+// The member that receives a request authorizes it before anything is proposed. Replicas never
+// authorize, so they cannot disagree. A context without a Who belongs to the program itself, which
+// has the data in its memory and has full access. An open grid has no Gate.
 package access

@@ -12,7 +12,8 @@ var (
 	ErrDenied = errors.New("grid: permission denied")
 )
 
-// ErrSecuredGrid is why a member without certificates does not start on the data of a closed grid.
+// ErrSecuredGrid means that a member without certificates was started on the data of a secured
+// grid.
 var ErrSecuredGrid = errors.New("the data belongs to a secured grid, but this member has no certificates (start it with a join token or with --certs; after a restore, start the first one with --secure)")
 
 // Error is a refusal with its reason.
@@ -30,7 +31,7 @@ func Refused(err error) bool { return errors.Is(err, ErrLogin) || errors.Is(err,
 var (
 	errNoLogin = &Error{ErrLogin, "the grid is secured: log in with a user and password, or with a token"}
 	errEnded   = &Error{ErrLogin, "the login has ended: the user was disabled or removed, or its password or token is no longer valid"}
-	// errWrong is the same whatever was wrong, so that it tells nobody which users there are.
+	// errWrong is the same for every cause, so that it does not reveal which users exist.
 	errWrong    = &Error{ErrLogin, "wrong user, password or token, or too many wrong ones just now (spacegrid user passwd sets a new password)"}
 	errNoRow    = &Error{ErrDenied, "no user may do this: it is for members, or this member does not know the request"}
 	errNoMember = &Error{ErrLogin, "this process is not a member and has no users: send the request to a member"}

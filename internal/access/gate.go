@@ -15,23 +15,24 @@ import (
 )
 
 const (
-	// confirmEvery is how often a member makes sure that it has the newest roster, and trustTime
-	// for how long it goes on without: long enough for any election.
+	// confirmEvery is how often a member confirms that its user table is current. trustTime is how
+	// long it uses the table without confirmation: long enough for any election.
 	confirmEvery = time.Second
 	trustTime    = 10 * time.Second
-	// reviewEvery is how often tokens and trust are held against the clock.
+	// reviewEvery is how often tokens and trustTime are checked for expiry.
 	reviewEvery = 250 * time.Millisecond
 )
 
-// Register is where the members agree on the roster, which is text to them.
+// Register is the replicated storage of the user table, which it treats as opaque text.
 type Register interface {
-	// Roster returns it as this member knows it, "" if there is none yet. It does not block.
+	// Roster returns this member's copy of the user table, or "" if there is none yet. It does not
+	// block.
 	Roster() string
 	// Changed returns a channel that is closed when Roster may return another one.
 	Changed() <-chan struct{}
 	// Confirm returns when Roster is at least what was agreed on when it was called.
 	Confirm(ctx context.Context) error
-	// Swap replaces it unless it has changed meanwhile. Either way Roster is newer afterwards.
+	// Swap is a compare-and-swap of the user table. Either way Roster is newer afterwards.
 	Swap(ctx context.Context, old, next string) error
 	// Spread waits until it is in force on all members, and returns those that do not say so
 	// soon. With drain that includes the end of the transactions that they have prepared.
@@ -50,11 +51,11 @@ type Config struct {
 	Audit       *slog.Logger
 }
 
-// Gate lets users into one member. All methods may be called concurrently.
+// Gate authenticates and authorizes users on one member. It is safe for concurrent use.
 type Gate struct {
 	cfg       Config
 	edition   atomic.Pointer[edition]
-	confirmed chan struct{} // closed when the roster has been the newest for the first time
+	confirmed chan struct{} // closed when the user table is first confirmed as current
 	passwords passwordVerifier
 	audit     auditLog
 
@@ -65,7 +66,7 @@ type Gate struct {
 	}
 }
 
-// edition is a roster as it is in force. It does not change.
+// edition is an immutable version of the user table, with the permissions derived from it.
 type edition struct {
 	number uint64
 	text   string
@@ -78,8 +79,8 @@ type edition struct {
 	owners map[uint64]Rules // the same, by Who.Owner
 }
 
-// NewGate returns a gate that lets the operator in, and users once it runs. Without a Register
-// it is that of a process beside the grid, and lets nobody in.
+// NewGate returns a gate that admits the operator, and admits users once [Gate.Run] is running.
+// Without a Register, as in a process that is not a member, it rejects every login.
 func NewGate(cfg Config) *Gate {
 	g := &Gate{cfg: cfg, confirmed: make(chan struct{})}
 	g.passwords.prepare()
@@ -91,16 +92,16 @@ func NewGate(cfg Config) *Gate {
 // Certs returns the certificates of the member, nil if the process is none.
 func (g *Gate) Certs() *cert.Keeper { return g.cfg.Certs }
 
-// Roster returns the text that a store has to keep, "" if there is none yet.
+// Roster returns the encoded user table for a store to persist, or "" if there is none yet.
 func (g *Gate) Roster() string { return g.cfg.Register.Roster() }
 
-// Edition returns a number that changes whenever anybody's rights may have.
+// Edition returns a version number that changes whenever any user's permissions may have changed.
 func (g *Gate) Edition() uint64 { return g.edition.Load().number }
 
 // RulesOf returns the rules of a [Who.Owner], none if that login has ended.
 func (g *Gate) RulesOf(owner uint64) Rules { return g.edition.Load().owners[owner] }
 
-// Run follows the roster until ctx ends.
+// Run keeps the user table up to date until ctx ends.
 func (g *Gate) Run(ctx context.Context) {
 	var confirming sync.WaitGroup
 	defer confirming.Wait()
@@ -110,8 +111,8 @@ func (g *Gate) Run(ctx context.Context) {
 				continue
 			}
 			if pause = confirmEvery; g.Roster() == "" {
-				// A roster, also one without users, is what makes a grid closed for good. If it
-				// cannot have one yet, whoever adds a user is told why.
+				// A user table, even an empty one, marks the grid as permanently secured. If it
+				// cannot be created yet, a request to add a user reports the reason.
 				_ = g.change(ctx, initUserTable)
 			}
 		}
@@ -130,8 +131,9 @@ func (g *Gate) Run(ctx context.Context) {
 	}
 }
 
-// initUserTable is the edit that makes a roster where there is none. It gives way to one that has come
-// meanwhile: a change, even of nothing, begins an edition, and subscribers of two editions share no watch.
+// initUserTable is the edit that creates an empty user table. It fails if one was created
+// meanwhile: even an empty change starts a new edition, and subscribers of different editions
+// cannot share a watch.
 func initUserTable(r *userTable) error {
 	if len(r.Changes) > 0 {
 		return errors.New("access: a user table already exists")
@@ -156,7 +158,8 @@ func (g *Gate) confirm(ctx context.Context) error {
 	return nil
 }
 
-// Sync puts the roster that this member knows into force, and ends what it does not allow.
+// Sync puts this member's copy of the user table into force, and cancels the activities that it no
+// longer allows.
 func (g *Gate) Sync() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -13,15 +13,16 @@ import (
 )
 
 const (
-	// loginTime bounds the wait of a login for its turn, or for a member that has just started.
+	// loginTime bounds how long a login waits for the password hasher, or for a member that has
+	// just started.
 	loginTime = 4 * time.Second
-	// refusalTime is how long every refusal takes, so that its time says nothing of its reason.
+	// refusalTime is how long every failed login takes, so that timing does not reveal the cause.
 	refusalTime = 250 * time.Millisecond
 )
 
-// Login returns who has a secret: the password of a user, or a token. Beside a token the user
-// may be empty or "default". It blocks for a few seconds at most, and fails with ErrLogin, or as
-// unavailable.
+// Login authenticates a secret, which is a user's password or a token. With a token, the name may
+// be empty or "default". It blocks for at most a few seconds, and fails with ErrLogin or with
+// Config.Unavailable.
 func (g *Gate) Login(ctx context.Context, name, secret string, from Origin) (*Who, error) {
 	if g.cfg.Register == nil {
 		return nil, errNoMember
@@ -54,8 +55,8 @@ func (g *Gate) Login(ctx context.Context, name, secret string, from Origin) (*Wh
 	return nil, errWrong
 }
 
-// identify fills w in. Its errors are for the audit log. A name that is no user's is left out
-// there: it may be a password in the wrong place.
+// identify verifies the secret and fills in w. Its errors are for the audit log. An unknown user
+// name is not logged, because it may be a password typed in the wrong place.
 func (g *Gate) identify(ctx context.Context, e *edition, w *Who, name, secret string) error {
 	if rest, ok := strings.CutPrefix(secret, tokenPrefix); ok {
 		id, _, _ := strings.Cut(rest, "_")
@@ -80,7 +81,7 @@ func (g *Gate) identify(ctx context.Context, e *edition, w *Who, name, secret st
 	return g.passwords.verify(ctx, u.Password, secret, w.from.host())
 }
 
-// Desk returns how the port for members uses the gate.
+// Desk returns the login and audit hooks for the member port.
 func (g *Gate) Desk() cert.Hooks {
 	origin := func(from net.Addr) Origin { return Origin{Door: "member", Addr: from.String()} }
 	return cert.Hooks{

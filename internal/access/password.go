@@ -27,15 +27,17 @@ const (
 	hashBytes  = 32
 	hashPrefix = "$argon2id$v=19$m=19456,t=2,p=1$"
 
-	// A host has guessBurst wrong passwords for a user, and one more every guessEvery.
+	// A host may try guessBurst wrong passwords for a user, and then one per guessEvery.
 	guessBurst = 10
 	guessEvery = time.Second
-	// slowGuess is for how many of them one counts that has cost a slow hash.
+	// slowGuess is how many guesses a wrong password counts for if it needed a slow hash.
 	slowGuess = 5
-	// guessers is how many such counts are kept. Those that share one are held back together.
+	// guessers is the number of rate limiters. Pairs of host and user that hash to the same one
+	// share its limit.
 	guessers = 1 << 12
 
-	// throttleFactor is how many times as long as a wrong password took no other one is hashed.
+	// After a wrong password, hashing pauses for throttleFactor times as long as that hash took, up
+	// to maxThrottle.
 	throttleFactor = 20
 	maxThrottle    = time.Second
 )
@@ -46,8 +48,9 @@ var (
 	errBusy     = errors.New("too many passwords are being checked")
 )
 
-// passwordVerifier checks passwords at a bounded cost. One slow hash is computed at a time, and only
-// until the right password has been seen once: from then on a keyed digest in memory decides.
+// passwordVerifier checks passwords at a bounded CPU cost. It computes one slow hash at a time, and
+// only until it has seen the correct password once. After that it compares a keyed digest cached in
+// memory.
 type passwordVerifier struct {
 	key  [32]byte
 	seed maphash.Seed
@@ -60,8 +63,9 @@ type passwordVerifier struct {
 	}
 }
 
-// guessLimiter are the wrong passwords of one host for one user. The same one again is no new guess: a
-// program that was left with an old password does not lock its neighbours out.
+// guessLimiter limits the wrong passwords of one host for one user. Repeating the last wrong
+// password does not count, so a program with an outdated password does not lock out others on its
+// host.
 type guessLimiter struct {
 	rateLimiter
 	last []byte // its digest
@@ -72,7 +76,7 @@ func (g *guessLimiter) add(digest []byte, cost time.Duration) {
 	g.last = digest
 }
 
-// rateLimiter is a leaky bucket, as the time at which it is empty.
+// rateLimiter is a leaky bucket, represented by the time at which it will be empty.
 type rateLimiter struct{ empty time.Time }
 
 func (a *rateLimiter) exhausted(burst int, every time.Duration) bool {
@@ -124,7 +128,7 @@ func (p *passwordVerifier) verify(ctx context.Context, hash, password, host stri
 	case <-ctx.Done():
 		return errBusy
 	}
-	if decided, err := p.recall(hash, digest, guesser); decided { // by those who were ahead
+	if decided, err := p.recall(hash, digest, guesser); decided { // an earlier login may have settled it
 		return err
 	}
 	time.Sleep(time.Until(next))
@@ -141,8 +145,8 @@ func (p *passwordVerifier) verify(ctx context.Context, hash, password, host stri
 	return nil
 }
 
-// recall decides without the slow hash, if it can. A host that has used up its guesses is not
-// told that one was right.
+// recall decides from the cache, without the slow hash, if it can. A host over its limit is
+// rejected even if the password is correct.
 func (p *passwordVerifier) recall(hash string, digest []byte, guesser uint64) (decided bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -161,7 +165,7 @@ func (p *passwordVerifier) recall(hash string, digest []byte, guesser uint64) (d
 	return true, errPassword
 }
 
-// keepOnly forgets the passwords that no longer hold.
+// keepOnly evicts the cached passwords that are not valid in e.
 func (p *passwordVerifier) keepOnly(e *edition) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

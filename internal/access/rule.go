@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// Right is something that one may do. Nobody has the zero Right, so what a table has no row
-// for is refused.
+// Right is a permission. No user has the zero Right, so a request without a row in a permission
+// table is denied.
 type Right uint8
 
 // The rights. Read to Own are levels on a space, of which each includes those before it.

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// AdminDir is the folder, in a member's data directory, of the operator's socket.
+	// AdminDir is the subdirectory of a member's data directory that holds the operator's socket.
 	AdminDir   = "admin"
 	socketFile = "admin.sock"
 	// maxSocketPath is the longest path of a socket that every system takes.
@@ -24,8 +24,8 @@ const (
 	ThisMember = "admin.sock:0"
 )
 
-// ListenAdmin opens the operator's socket in a folder that only its owner can enter. The caller
-// has the lock of the data directory: a socket that is there is one that was left behind.
+// ListenAdmin opens the operator's socket in a directory that only its owner can access. The caller
+// must hold the lock on the data directory, so an existing socket is stale and is removed.
 func ListenAdmin(ctx context.Context, dir string) (l net.Listener, err error) {
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.Chmod(dir, 0o700), os.RemoveAll(filepath.Join(dir, socketFile))); err != nil {
 		return nil, err

@@ -16,7 +16,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Bounds of the roster, which is agreed on and stored as a whole.
+// Limits of the user table, which is replicated and stored as a whole.
 const (
 	maxUserTableBytes = 1 << 20 // some 4,000 users and tokens
 	maxRules          = 64      // of one user
@@ -28,11 +28,13 @@ const tokenPrefix = "sgt_"
 
 var userName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.@-]{0,63}$`)
 
-// userTable is who belongs to a grid. Its text is JSON, and has no secret but as a hash.
+// userTable holds the users and tokens of a grid. It is encoded as JSON, and contains secrets only
+// as hashes.
 type userTable struct {
 	Users  map[string]*user  `json:"users"`
 	Tokens map[string]*token `json:"tokens"` // by id
-	// Changes name the last ones, so that whoever made one can tell that it went through.
+	// Changes holds the ids of the latest edits, so that the author of an edit can tell that it was
+	// committed.
 	Changes []string `json:"changes"`
 }
 
@@ -55,7 +57,7 @@ type User struct {
 	Disabled    bool   `json:"disabled"`
 }
 
-// Token is what they see of a token. It has the rights of its user.
+// Token is what administrators see of a token. A token has the permissions of its user.
 type Token struct {
 	ID      string    `json:"id"`
 	User    string    `json:"user"`

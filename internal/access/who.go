@@ -11,23 +11,23 @@ import (
 
 // Origin is where a request comes from.
 type Origin struct {
-	Door string // resp, http, websocket, member or admin
+	Door string // the port: resp, http, websocket, member or admin
 	Addr string // of the client
 }
 
-// Who is somebody at a door. The methods that check take a nil Who for the program itself.
-// All methods may be called concurrently.
+// Who is the principal of a request: a client on a port, logged in or not. The methods that check
+// permissions treat a nil Who as the program itself. It is safe for concurrent use.
 type Who struct {
 	gate       *Gate
 	from       Origin
-	user       string // empty: nobody has logged in
-	credential string // what was shown; see edition.passes
+	user       string // empty if not logged in
+	credential string // hash of the password or token; see edition.passes
 	last       atomic.Pointer[Pass]
 	spare      atomic.Pointer[activity] // that has stopped
 }
 
-// Pass is what a login is worth at one time. It does not change: as long as a Who returns the
-// same one, what was allowed is allowed.
+// Pass is an immutable snapshot of a login's permissions. As long as a Who returns the same Pass,
+// earlier checks remain valid.
 type Pass struct {
 	Rules Rules
 	// Err says why the rules do not count now, if they do not.
@@ -35,15 +35,17 @@ type Pass struct {
 	of  *edition
 }
 
-// operatorName stands for whoever has a member's data directory. No user has such a name.
+// operatorName is the user name for the owner of a member's data directory. It is not a valid name
+// for a user.
 const operatorName = "(operator)"
 
 var operatorPass = &Pass{Rules: adminRules}
 
-// Nobody returns somebody who has not logged in.
+// Nobody returns an anonymous principal: a client that has not logged in.
 func (g *Gate) Nobody(from Origin) *Who { return &Who{gate: g, from: from} }
 
-// Operator returns the owner of the data directory, who has all rights whatever the roster says.
+// Operator returns the principal for the owner of the data directory. It has all permissions,
+// regardless of the user table.
 func (g *Gate) Operator() *Who { return &Who{gate: g, from: Origin{Door: "admin"}, user: operatorName} }
 
 type whoKey struct{}
@@ -51,13 +53,13 @@ type whoKey struct{}
 // With returns a context whose requests are those of w; of the program itself if w is nil.
 func With(ctx context.Context, w *Who) context.Context { return context.WithValue(ctx, whoKey{}, w) }
 
-// From returns whose requests those of a context are.
+// From returns the principal of a context, or nil for the program itself.
 func From(ctx context.Context) *Who {
 	w, _ := ctx.Value(whoKey{}).(*Who)
 	return w
 }
 
-// User returns the name of the user, "" for nobody.
+// User returns the user name, or "" if w has not logged in.
 func (w *Who) User() string { return w.user }
 
 // IsOperator reports whether w has the member's files anyway.

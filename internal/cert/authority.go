@@ -35,8 +35,8 @@ type authority struct {
 	key  crypto.PrivateKey
 }
 
-// NewAuthority fills a folder with all that the members of a new closed grid need. It fails
-// if there is an authority in it already.
+// NewAuthority creates a certificate authority and a gossip key for a new secured grid in dir. It
+// fails if dir already has an authority.
 func NewAuthority(dir string) error {
 	if Present(dir) {
 		return fmt.Errorf("cert: %s has an authority already (name another directory)", dir)

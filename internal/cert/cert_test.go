@@ -77,7 +77,7 @@ func (s *site) reach(dial wire.Dialer, name string) error {
 	return err
 }
 
-// issue returns the files of a member whose certificate somebody else has signed at a time.
+// issue returns the files of a member whose certificate was signed externally at a given time.
 func (s *site) issue(by *Keeper, id Identity, at time.Time) files {
 	key, keyPEM, _ := newKey()
 	h := by.state.Load()
@@ -144,14 +144,14 @@ func TestWhoIsAdmitted(t *testing.T) {
 				s.says(err, x.words)
 			}
 		}
-		// Nor does anybody say a word to the wrong one.
+		// A dialer also sends nothing to a peer with the wrong identity.
 		s.says(s.reach(s.first.Dialer(Member), "w"), "is for spacegrid://writer")
 		s.says(s.reach(s.first.Dialer(Writer), "other"), "same grid")
 		s.says(s.reach(LoginDialer(s.net.Dialer("client"), s.first.state.Load().pool, "", "secret"), "w"), "not valid for any names")
 	})
 }
 
-// Connections that say nothing keep nobody out, and are closed in time.
+// Silent connections do not block others, and time out.
 func TestSlowHandshakes(t *testing.T) {
 	withSite(t, func(s *site) {
 		began := time.Now()
@@ -223,7 +223,7 @@ func TestFilesAreTriedFirst(t *testing.T) {
 	})
 }
 
-// From beyond loopback a door takes TLS, and no plain text.
+// From beyond loopback a client port accepts TLS and rejects plaintext.
 func TestDoorBeyondLoopback(t *testing.T) {
 	withSite(t, func(s *site) {
 		portTLS := NewPortTLS("", "")

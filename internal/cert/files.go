@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 )
 
-// DefaultDir is where a data directory has its certificates unless they are elsewhere.
+// DefaultDir is the default subdirectory for certificates in a data directory.
 const DefaultDir = "certs"
 
 // AuthorityFile has the authorities that are trusted. It is all that clients need, and no secret.
@@ -21,13 +21,13 @@ const (
 	membersFile      = "members" // addresses at which a writer asks for its next certificate
 )
 
-// fileNames are in the order of writing: a folder counts once it has the last.
+// fileNames is in write order: a directory counts as initialized once it has the last file.
 var fileNames = []string{authorityKeyFile, gossipFile, leafKeyFile, leafFile, membersFile, AuthorityFile}
 
-// files is the content of a folder, by name.
+// files maps the file names in a certificate directory to their contents.
 type files map[string]string
 
-// Present reports whether a folder is that of a closed grid.
+// Present reports whether dir has the CA certificate of a secured grid.
 func Present(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, AuthorityFile))
 	return err == nil

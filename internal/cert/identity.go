@@ -21,7 +21,7 @@ const (
 
 const scheme = "spacegrid"
 
-// Identity is who holds a certificate.
+// Identity names the holder of a certificate.
 type Identity struct {
 	Role    Role   `json:"role"`
 	Cluster string `json:"cluster"`
@@ -44,8 +44,8 @@ func identityOf(c *x509.Certificate) (Identity, error) {
 	return Identity{}, errors.New("the certificate has no role in a grid (it needs one URI such as spacegrid://member/CLUSTER/NAME; clients log in with a password or a token)")
 }
 
-// verify returns who holds a chain of certificates, if that is who is wanted. An empty cluster
-// or name stands for any.
+// verify validates a certificate chain and returns its identity, which must match want. An empty
+// cluster or name in want matches any.
 func verify(chain []*x509.Certificate, o x509.VerifyOptions, want Identity) (Identity, error) {
 	if len(chain) == 0 {
 		return Identity{}, fmt.Errorf("no certificate was shown (a %s gets one with a join token)", want.Role)

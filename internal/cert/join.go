@@ -34,7 +34,8 @@ const (
 	askPause = time.Second
 )
 
-// joinToken is all that a newcomer needs: whom to ask, how to know it, and what to tell it.
+// joinToken has what a new process needs to join: a member's address, the hash that identifies its
+// authority, and the secret to present.
 type joinToken struct {
 	authority [sha256.Size]byte // the hash of its certificate
 	secret    [secretBytes]byte
@@ -68,7 +69,7 @@ type invitation struct {
 	role  Role
 	until time.Time
 	uses  int
-	keys  []string // of those who have come: one whose answer was lost may ask again
+	keys  []string // public keys that have used the token; each may retry after a lost reply
 }
 
 // Invite returns a token with which so many processes of a role can join through this member.
@@ -116,8 +117,8 @@ func (all *invitations) use(o *Opening, cluster string) error {
 	return nil
 }
 
-// admitJoiner returns the folder of a newcomer. A member gets the authority's key: it is about to
-// get all data, and so it depends on nobody for its next certificate.
+// admitJoiner returns the certificate files for a joining process. A member gets the authority's
+// key: it is about to receive all the data anyway, and can then renew its certificate on its own.
 func (k *Keeper) admitJoiner(h *certState, o *Opening) (files, error) {
 	key, err := x509.ParsePKIXPublicKey(o.Key)
 	if err != nil {
@@ -141,7 +142,7 @@ func (k *Keeper) forWriter(h *certState, name string, key crypto.PublicKey) (fil
 	return files{AuthorityFile: h.files[AuthorityFile], leafFile: leaf, membersFile: strings.Join(k.cfg.Members(), "\n") + "\n"}, err
 }
 
-// join fills the folder with what the token is good for.
+// join redeems the token and writes the files that it receives to the directory.
 func (k *Keeper) join(ctx context.Context) error {
 	t, err := parseToken(k.cfg.Token)
 	if err != nil {
@@ -195,8 +196,8 @@ func (k *Keeper) ask(ctx context.Context, c *clientHandshake, addr string) (file
 	return given, err
 }
 
-// renew gets a writer that has joined its next certificate, if that is due. The key stays, so
-// that the folder has a pair whenever the process ends.
+// renew fetches the next certificate of a writer that has joined, if renewal is due. The key stays
+// the same, so the directory has a matching pair even if the process exits midway.
 func (k *Keeper) renew(ctx context.Context) {
 	h := k.state.Load()
 	if !h.due() {

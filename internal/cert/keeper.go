@@ -22,19 +22,21 @@ import (
 const (
 	// reloadInterval is how often the files are read again.
 	reloadInterval = 2 * time.Second
-	// warnEvery is how often the log hears of rejected connections, and a writer asks for a certificate.
+	// warnEvery is the minimum interval between warnings about rejected connections, and between a
+	// writer's renewal attempts.
 	warnEvery = 30 * time.Second
 )
 
 // Config says whose certificates are kept, and where they come from.
 type Config struct {
 	Dir string
-	// Self is who this process is. A writer leaves cluster and name to its certificate.
+	// Self is the identity of this process. A writer takes its cluster and name from its
+	// certificate.
 	Self Identity
 	// Hosts are the names and addresses in a certificate that a member signs for itself.
 	Hosts []string
-	// Token fills a folder that is empty or of no use, over Dial. Without one, Create makes a
-	// new authority in an empty folder.
+	// Token is a join token. It is redeemed over Dial if the directory is empty or unusable.
+	// Without a token, Create makes a new authority in an empty directory.
 	Token  string
 	Create bool
 	Dial   wire.Dialer
@@ -48,24 +50,24 @@ type Keeper struct {
 	cfg      Config
 	gossip   []byte
 	state    atomic.Pointer[certState]
-	portPair atomic.Pointer[portKeyPair] // nil: the doors show the member's certificate
+	portPair atomic.Pointer[portKeyPair] // nil: the client ports present the member's certificate
 	trouble  atomic.Pointer[string]      // why the files were refused when they were read last
 	warned   atomic.Int64                // when a rejection was logged last, in seconds since 1970
 	invited  invitations
 }
 
-// certState is the content of a folder that has passed every check. It does not change.
+// certState is the validated content of a certificate directory. It is immutable.
 type certState struct {
 	files  files
 	roots  []*x509.Certificate
 	pool   *x509.CertPool // of roots
-	signer *authority     // nil: somebody else signs
+	signer *authority     // nil: this process does not sign certificates
 	self   Identity
 	pair   tls.Certificate
 }
 
-// Open reads the folder, after filling it if it has to. With a token it waits for the member
-// that has made it, until ctx ends.
+// Open loads the certificate directory, and populates it first if necessary. With a token, it waits
+// until ctx ends for the member that issued the token.
 func Open(ctx context.Context, cfg Config) (*Keeper, error) {
 	k := &Keeper{cfg: cfg}
 	err := k.load()
@@ -89,7 +91,7 @@ func Open(ctx context.Context, cfg Config) (*Keeper, error) {
 	return k, nil
 }
 
-// load takes the folder into use if it has changed or a certificate is due, and if it is good.
+// load validates and activates the files if they have changed or a renewal is due.
 func (k *Keeper) load() error {
 	f, err := readFiles(k.cfg.Dir)
 	if err != nil {
@@ -213,7 +215,7 @@ type Status struct {
 	Hosts   []string  `json:"hosts"`
 	Issuer  string    `json:"issuer"`
 	Renews  bool      `json:"renews"`  // it signs its own
-	Expires time.Time `json:"expires"` // the first of its own, its authority's and that of the doors
+	Expires time.Time `json:"expires"` // the earliest expiry of its own, its authority's and the client ports' certificates
 	Alarm   string    `json:"alarm,omitempty"`
 }
 
@@ -243,5 +245,5 @@ func (k *Keeper) Status() Status {
 	return s
 }
 
-// GossipKey returns the key that the folder had when it was opened. It must not be changed.
+// GossipKey returns the key that was in the directory at Open. The caller must not modify it.
 func (k *Keeper) GossipKey() []byte { return k.gossip }

@@ -39,12 +39,13 @@ var (
 	errServed = errors.New("cert: the connection has served its purpose")
 )
 
-// Opening is the first message on a connection: its length in four bytes, and JSON.
+// Opening is the handshake request, the first message on a connection: a four-byte length, then
+// JSON.
 type Opening struct {
 	For    string   `json:"for"`
 	User   string   `json:"user,omitempty"`
 	Secret string   `json:"secret,omitempty"`
-	As     Identity `json:"as,omitzero"`   // who wants to join
+	As     Identity `json:"as,omitzero"`   // the identity of a joining process
 	Key    []byte   `json:"key,omitempty"` // its public key, in PKIX form
 }
 
@@ -78,21 +79,21 @@ func readMessage(r io.Reader, v any, limit uint32) error {
 	return json.Unmarshal(b, v)
 }
 
-// abruptConn is a TLS connection that closes without a farewell, which could wait for seconds on a
-// peer that does not read. Frames tell by themselves whether they are whole.
+// abruptConn is a TLS connection that closes without a close_notify alert, which could block for
+// seconds on a peer that is not reading. The framing detects truncation by itself.
 type abruptConn struct{ *tls.Conn }
 
 func (c abruptConn) Close() error { return c.NetConn().Close() }
 
-// Hooks is what a port does beside admitting members.
+// Hooks are the callbacks of a member port for client logins and auditing.
 type Hooks struct {
-	// Login returns who a client is.
+	// Login authenticates a client and returns its principal.
 	Login func(ctx context.Context, user, secret string, from net.Addr) (any, error)
-	// Note hears of every certificate that is asked for, and of those that are refused.
+	// Note is called for every request for a certificate, and for every rejected certificate.
 	Note func(what string, from net.Addr, err error)
 }
 
-// Listener closes a listener to all but the members of this grid and those whom desk lets in.
+// Listener wraps l to admit only the members of this grid and the clients that hooks.Login accepts.
 func (k *Keeper) Listener(l net.Listener, hooks Hooks) wire.ClosedListener {
 	return wire.ClosedListener{Listener: l, Admit: func(ctx context.Context, nc net.Conn) (*wire.Peer, error) {
 		h := k.state.Load()
@@ -120,7 +121,7 @@ func (k *Keeper) Listener(l net.Listener, hooks Hooks) wire.ClosedListener {
 	}}
 }
 
-// receive returns who is at the other end, or the files that it has come for.
+// receive returns the authenticated peer, or the files that it requested.
 func (k *Keeper) receive(ctx context.Context, h *certState, tc *tls.Conn, o *Opening, hooks Hooks) (*wire.Peer, files, error) {
 	from, chain := tc.RemoteAddr(), tc.ConnectionState().PeerCertificates
 	shown := func(role Role) (Identity, error) {
@@ -153,7 +154,7 @@ func (k *Keeper) receive(ctx context.Context, h *certState, tc *tls.Conn, o *Ope
 	return nil, nil, fmt.Errorf("this %s does not answer %.16q", h.self.Role, o.For)
 }
 
-// clientHandshake is the dialing end of an Opening.
+// clientHandshake is the dialing side of the handshake.
 type clientHandshake struct {
 	Opening
 	pair  tls.Certificate // zero: none is shown
@@ -202,7 +203,8 @@ func (c *clientHandshake) open(ctx context.Context, dial wire.Dialer, addr strin
 	return nil, nil, err
 }
 
-// handshakeFor returns a call with the certificate of this process, to one of its grid that has a role.
+// handshakeFor returns a handshake that presents this process's certificate, and accepts only a
+// peer of the same grid with the given role.
 func (h *certState) handshakeFor(purpose string, role Role) *clientHandshake {
 	return &clientHandshake{Opening: Opening{For: purpose}, pair: h.pair, trust: func(chain []*x509.Certificate) error {
 		_, err := verify(chain, h.options(x509.ExtKeyUsageServerAuth), Identity{Role: role, Cluster: h.self.Cluster})

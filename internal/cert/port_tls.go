@@ -14,19 +14,19 @@ import (
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
-// closeTimeout bounds the wait for a client that does not read the end of its connection.
+// closeTimeout bounds the TLS shutdown with a client that is not reading.
 const closeTimeout = 100 * time.Millisecond
 
 var errPlain = errors.New("cert: plain text from beyond loopback")
 
-// portKeyPair is a certificate that the ports for Redis and HTTP have of their own.
+// portKeyPair is a separate certificate for the Redis and HTTP ports.
 type portKeyPair struct {
 	certFile, keyFile string
 	pair              tls.Certificate
 }
 
-// loadPortPair makes the doors show the certificate in two PEM files, which are watched from then
-// on. After an error they show what they did.
+// loadPortPair makes the client ports present the certificate in two PEM files, which are then
+// watched for changes. After an error the previous certificate stays in use.
 func (k *Keeper) loadPortPair(certFile, keyFile string) error {
 	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
 	if err != nil {
@@ -66,19 +66,21 @@ func Hosts(names []string, addrs ...string) []string {
 	return slices.Compact(hosts)
 }
 
-// PortTLS is TLS for the ports of Redis and HTTP, which listen before there are certificates.
+// PortTLS provides TLS for the Redis and HTTP ports, which listen before the certificates are
+// available.
 type PortTLS struct {
 	certFile, keyFile string
 	keeper            atomic.Pointer[Keeper]
 	ready             chan struct{} // closed when there is a keeper
 }
 
-// NewPortTLS returns doors that show the certificate in two PEM files, or without them the member's.
+// NewPortTLS returns a PortTLS that presents the certificate in two PEM files, or the member's
+// certificate if the names are empty.
 func NewPortTLS(certFile, keyFile string) *PortTLS {
 	return &PortTLS{certFile: certFile, keyFile: keyFile, ready: make(chan struct{})}
 }
 
-// Use lets k keep the certificate of the doors from now on.
+// Use makes k the source of the ports' certificate.
 func (d *PortTLS) Use(k *Keeper) error {
 	if d.certFile != "" {
 		if err := k.loadPortPair(d.certFile, d.keyFile); err != nil {
@@ -91,8 +93,8 @@ func (d *PortTLS) Use(k *Keeper) error {
 	return nil
 }
 
-// Listener returns one that speaks TLS, and plain text with clients on loopback. Others who
-// speak plain text are sent refusal, and cut off.
+// Listener wraps l to accept TLS, and plaintext from loopback clients. Any other plaintext client
+// is sent refusal and disconnected.
 func (d *PortTLS) Listener(l net.Listener, refusal string) net.Listener {
 	return &sniffingListener{Listener: l, refusal: refusal, config: &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: d.certificate}}
 }
@@ -120,8 +122,8 @@ func (d *sniffingListener) Accept() (net.Conn, error) {
 	return &sniffingConn{Conn: nc, listener: d}, nil
 }
 
-// sniffingConn finds out at its first Read what the client speaks, so within whatever time its server
-// gives to a first request.
+// sniffingConn detects TLS or plaintext on its first Read, so the server's timeout for the first
+// request covers the detection.
 type sniffingConn struct {
 	net.Conn
 	listener *sniffingListener
@@ -178,7 +180,7 @@ func (c *sniffingConn) Close() error {
 	return (*nc).Close()
 }
 
-// replayConn is a connection of which the beginning has been read already.
+// replayConn replays the bytes that were already read from a connection.
 type replayConn struct {
 	net.Conn
 	read []byte

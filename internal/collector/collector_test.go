@@ -10,7 +10,7 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
-// The collector gets nine tenths of the container's memory, unless somebody has decided.
+// The collector gets nine tenths of the container's memory, unless a limit is already set.
 func TestLimitOfTheContainer(t *testing.T) {
 	const none = math.MaxInt64
 	was := debug.SetMemoryLimit(-1)

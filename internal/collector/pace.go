@@ -20,15 +20,16 @@ const (
 	growthBytes  = 48 << 20
 	mostPercent  = 50
 
-	// A process rests when it allocates less than idleBytes in paceEvery. After idleSamples of
-	// those, by when resting groups have dropped their logs, it hands back what a load of
-	// loadBytes or more has left behind. Go would keep that for minutes.
+	// A process is idle when it allocates less than idleBytes in paceEvery. After idleSamples such
+	// intervals in a row, idle groups have dropped their logs. If the preceding load allocated at
+	// least loadBytes, the process then returns its free memory to the OS. Go would keep it for
+	// minutes.
 	idleBytes   = 4 << 20
 	idleSamples = 16
 	loadBytes   = 64 << 20
 )
 
-// adjustGC sets the collector by what the heap holds.
+// adjustGC adapts the GC percentage to the contents of the heap until ctx ends.
 func adjustGC(ctx context.Context) {
 	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/total:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
 	var l loadTracker
@@ -40,12 +41,12 @@ func adjustGC(ctx context.Context) {
 		case <-tick:
 		}
 		metrics.Read(heap)
-		// Setting it stops the world, so small differences are let be.
+		// Setting it stops the world, so small differences are ignored.
 		if want := growth(heap[0].Value.Uint64(), heap[1].Value.Uint64()); want < set-2 || want > set+2 {
 			debug.SetGCPercent(want)
 			set = want
 		}
-		// Handing back holds requests up for a tenth of a second where they lack processors.
+		// Releasing memory delays requests by a tenth of a second when processors are scarce.
 		if over = l.over(heap[2].Value.Uint64()) || over && l.idle > 0; over && !pace.CPUBusy() {
 			over = false
 			runtime.GC() // pools are emptied by two collections
@@ -61,14 +62,14 @@ func growth(live, pointers uint64) int {
 	return int(min(room*100/max(live, 1), mostPercent))
 }
 
-// loadTracker follows what a process allocates.
+// loadTracker detects the end of a burst of allocations.
 type loadTracker struct {
-	allocated uint64 // in all, at the last look
-	busy      uint64 // while it did not rest, since memory was handed back
-	idle      int    // looks in a row
+	allocated uint64 // total at the last sample
+	busy      uint64 // bytes allocated while not idle, since memory was last released
+	idle      int    // consecutive idle samples
 }
 
-// over takes one look, and reports once that a load is over.
+// over records a sample. It returns true once for each burst that has ended.
 func (l *loadTracker) over(allocated uint64) bool {
 	grown := allocated - l.allocated
 	l.allocated = allocated

@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// The doors through which requests come.
+// The ports on which requests arrive: the values of the metric label "door".
 const (
 	HTTP   = "http"
 	RESP   = "resp"
 	Member = "member" // the port for Go programs and the command line
 )
 
-// Results that say how the grid is, and not how the request was. All results are the names of
-// the web door's codes in lower case.
+// Results that describe the health of the grid rather than the request. Every result is the name of
+// an error code of the HTTP port, in lower case.
 const (
 	OK            = "ok"
 	Unavailable   = "unavailable"
@@ -23,19 +23,19 @@ const (
 	Internal      = "internal"
 )
 
-// Key names an operation at a door. Both are words of the program, never of a client: nothing
-// else bounds how many there are.
+// Key identifies an operation on a port (Door). Both strings must come from the program, never from
+// a client, because nothing else bounds their cardinality.
 type Key struct{ Door, Op string }
 
-// Requests counts requests by door, operation and result.
+// Requests counts requests by port, operation and result.
 type Requests struct {
 	ops sync.Map // of Key to *Op
 }
 
-// Op returns the counters of an operation at a door.
+// Op returns the counters of an operation on a port.
 func (r *Requests) Op(port, op string) *Op { return made[Op](&r.ops, Key{port, op}) }
 
-// Op counts the requests for one operation at one door.
+// Op counts the requests for one operation on one port.
 type Op struct {
 	Times    Histogram
 	ok       atomic.Uint64

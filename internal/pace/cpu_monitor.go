@@ -9,39 +9,41 @@ import (
 )
 
 const (
-	// With roomy processors idle nothing has to rest. The share of the time that jobs get halves
-	// with each halving of a processor less, down to one part in 32 when only full are left. What
-	// counts is whether a request finds a processor free, so these are no shares of the machine.
+	// With ampleIdle processors idle, no job is throttled. The jobs' share of the time halves for
+	// every halvingStep fewer idle processors, down to 1/32 at minIdle. These are numbers of
+	// processors, not fractions of the machine, because what matters is whether a request finds one
+	// free.
 	ampleIdle   = 1.5
 	halvingStep = 0.2
 	minIdle     = 0.5
-	// maxThrottle bounds one rest, however many jobs are in line.
+	// maxThrottle bounds one sleep, however many jobs are queued.
 	maxThrottle = 250 * time.Millisecond
 
-	// sampleInterval is how often the machine is looked at while jobs run, and memory about how long a
-	// look counts.
+	// sampleInterval is how often CPU usage is sampled while jobs run. smoothingWindow is roughly
+	// how long a sample affects the moving average.
 	sampleInterval  = 100 * time.Millisecond
 	smoothingWindow = 500 * time.Millisecond
 )
 
-// activeMonitor is the machine, once Heed has been called. Like the collector it belongs to the process.
+// activeMonitor is set by MonitorCPU. Like the garbage collector, it is global to the process.
 var activeMonitor atomic.Pointer[cpuMonitor]
 
-// MonitorCPU has all jobs that begin from now on rest by how busy the processors are. It is for the
-// program that owns the process, and costs nothing while no job runs.
+// MonitorCPU throttles all jobs that begin afterwards according to CPU load. Only the program that
+// owns the process should call it. It costs nothing while no job runs.
 func MonitorCPU() {
 	activeMonitor.CompareAndSwap(nil, newCPUMonitor(readUsage))
 }
 
-// Hurry names what says that work cannot wait now, however full the machine is. urgent must not
-// block. It takes the place of an earlier one, and does nothing without [Heed].
+// Hurry registers a function that suspends load-based throttling while it returns true. urgent must
+// not block. It replaces any earlier function, and has no effect without [MonitorCPU].
 func Hurry(urgent func() bool) {
 	if m := activeMonitor.Load(); m != nil {
 		m.urgent.Store(&urgent)
 	}
 }
 
-// CPUBusy reports whether work that cannot rest had better be put off.
+// CPUBusy reports whether the load is so high that work which cannot be throttled should be
+// postponed.
 func CPUBusy() bool {
 	m := activeMonitor.Load()
 	if m == nil {
@@ -53,14 +55,15 @@ func CPUBusy() bool {
 	return throttleRatio(m.idle) >= 1
 }
 
-// cpuUsage is processor time since some moment.
+// cpuUsage is cumulative processor time since an arbitrary starting point.
 type cpuUsage struct {
 	idle time.Duration // of all processors of the machine together; negative: not known
 	own  time.Duration // that this process has used
 }
 
-// cpuMonitor lines the stints of a process up, with rests between them by how many processors are
-// idle. The jobs themselves take some, so they settle at a pace that leaves room for requests.
+// cpuMonitor schedules the time slices of all jobs in a process, with delays between them that
+// depend on the number of idle processors. The jobs add to the load themselves, so this feedback
+// settles at a rate that leaves room for requests.
 type cpuMonitor struct {
 	read   func() cpuUsage
 	urgent atomic.Pointer[func() bool]
@@ -68,15 +71,15 @@ type cpuMonitor struct {
 	mu      sync.Mutex
 	sampled time.Time
 	last    cpuUsage
-	idle    float64   // processors, lately
-	free    time.Time // when the stints so far have had their rest
+	idle    float64   // moving average of idle processors
+	free    time.Time // when the delays reserved so far end
 }
 
 func newCPUMonitor(read func() cpuUsage) *cpuMonitor {
 	return &cpuMonitor{read: read, sampled: time.Now(), last: read(), idle: ampleIdle}
 }
 
-// reserve returns how long to wait after a stint that has just ended.
+// reserve returns how long to sleep after a time slice that has just ended.
 func (m *cpuMonitor) reserve(now time.Time, worked time.Duration) time.Duration {
 	if urgent := m.urgent.Load(); urgent != nil && (*urgent)() {
 		return 0
@@ -101,13 +104,13 @@ func (m *cpuMonitor) sample(now time.Time) {
 		idle = min(idle, float64(u.idle-m.last.idle)/float64(passed))
 	}
 	if runtime.GOMAXPROCS(0) == 1 {
-		idle *= 2 // or it would never be roomy
+		idle *= 2 // otherwise it could never reach ampleIdle
 	}
 	m.idle += (idle - m.idle) * min(1, float64(passed)/float64(smoothingWindow))
 	m.sampled, m.last = now, u
 }
 
-// throttleRatio returns how many times as long as a stint the rest is, with so many processors idle.
+// throttleRatio returns the ratio of sleep to work for a number of idle processors.
 func throttleRatio(idle float64) float64 {
 	return math.Exp2((ampleIdle-min(max(minIdle, idle), ampleIdle))/halvingStep) - 1
 }

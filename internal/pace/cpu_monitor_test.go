@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// busy returns a machine on which so many processors are idle, and so many are this process's.
+// busy returns a monitor that sees the given numbers of processors idle and in use by this process.
 func busy(idle, own float64) *cpuMonitor {
 	began := time.Now()
 	m := newCPUMonitor(func() cpuUsage {
@@ -23,7 +23,7 @@ func spare(m *cpuMonitor, hurry func() bool) Job {
 	return Job{monitor: m, hurry: hurry, budget: time.Hour, since: time.Now()}
 }
 
-// The fuller the machine, the longer a job rests, and it always gets on.
+// The higher the load, the longer a job is throttled, but it always makes progress.
 func TestRestsFollowTheMachine(t *testing.T) {
 	const processors = 4
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(processors))

@@ -1,43 +1,43 @@
-// Package pace lets bulk work give way to requests.
+// Package pace throttles background work so that it does not delay requests.
 //
-// Go's scheduler lets a goroutine run for ten milliseconds, and does not look at the network while
-// every processor is busy. The replicas of a group write their snapshots, hash their partitions
-// and fill their stores at the same moment, so no majority is free meanwhile. A [Job] therefore
-// rests between short stints.
+// Go's scheduler lets a goroutine run for ten milliseconds, and does not poll the network while
+// every processor is busy. The replicas of a group write their snapshots, hash their partitions and
+// fill their stores at the same moment, so no quorum is free to respond meanwhile. A [Job]
+// therefore works in short time slices and sleeps between them.
 //
-// A fixed rest is too long for a machine with processors to spare, and too short for one without:
-// there the jobs of a process together get a share that shrinks as the machine fills. See [Heed].
+// A fixed delay is too long on a machine with idle processors and too short on a saturated one.
+// With [MonitorCPU], the jobs of a process share a CPU allocation that shrinks as the load grows.
 package pace
 
 import "time"
 
 const (
-	// timeSlice is how long a job works before it rests.
+	// timeSlice is how long a job works before it is throttled.
 	timeSlice = time.Millisecond
-	// maxTimeSlice is the most that one stint counts: a longer one was mostly spent waiting.
+	// maxTimeSlice caps the work counted for one time slice: a longer one was mostly spent waiting.
 	maxTimeSlice = 5 * time.Millisecond
-	// throttleFactor is how many times as long as its stint a job of Begin rests at least.
+	// throttleFactor is the minimum ratio of sleep to work for a job from Begin.
 	throttleFactor = 4
 )
 
-// Job is one piece of bulk work, done by one goroutine at a time. Its zero value never rests.
+// Job is a background task, run by one goroutine at a time. Its zero value is never throttled.
 type Job struct {
-	monitor *cpuMonitor // nil: nobody looks at it
-	factor  int         // how many times its stint it rests on any machine
+	monitor *cpuMonitor // nil: CPU load is ignored
+	factor  int         // minimum ratio of sleep to work, at any load
 	hurry   func() bool
 	budget  time.Duration
 	worked  time.Duration
 	since   time.Time
 }
 
-// Begin returns a job that rests for at most patience in all. After that it goes at full speed,
-// so whoever waits for it waits that much longer at worst.
+// Begin returns a job that sleeps for at most budget in total, and then runs at full speed.
+// Throttling therefore delays its completion by at most budget.
 func Begin(budget time.Duration) Job {
 	return Job{monitor: activeMonitor.Load(), factor: throttleFactor, budget: budget, since: time.Now()}
 }
 
-// Spare is Begin for a job that rests only while the machine is crowded, and so never without
-// [Heed]. hurry is asked before each rest, and cancels it; it may be nil.
+// Spare is like Begin, but the job is throttled only while the CPUs are busy, and so never without
+// [MonitorCPU]. hurry is called before each sleep and skips it by returning true. It may be nil.
 func Spare(budget time.Duration, hurry func() bool) Job {
 	m := activeMonitor.Load()
 	if m == nil {
@@ -46,22 +46,22 @@ func Spare(budget time.Duration, hurry func() bool) Job {
 	return Job{monitor: m, hurry: hurry, budget: budget, since: time.Now()}
 }
 
-// HasBudget reports whether the job may still rest.
+// HasBudget reports whether the job may still be throttled.
 func (j *Job) HasBudget() bool { return j.budget > 0 }
 
-// Resume says that the time since the last Step was not the job's.
+// Resume excludes the time since the last Step from the job's work.
 func (j *Job) Resume() { j.since = time.Now() }
 
-// Step is called between two pieces of the work, and sleeps if a stint is over: for a quarter of
-// a second at most.
+// Step is called between two units of work. If the time slice is used up, it sleeps for at most 250
+// ms.
 func (j *Job) Step() {
 	if delay := j.Due(); delay > 0 {
 		j.Throttle(delay)
 	}
 }
 
-// Due is the first half of Step, for those who have something to give up before they rest. It
-// returns what to pass to Rest, or 0.
+// Due is the first half of Step, for callers that must release something before they sleep. It
+// returns the delay to pass to Throttle, or 0.
 func (j *Job) Due() time.Duration {
 	if !j.HasBudget() {
 		return 0
@@ -83,7 +83,7 @@ func (j *Job) Due() time.Duration {
 	return min(delay, j.budget)
 }
 
-// Throttle is the second half of Step.
+// Throttle is the second half of Step. It sleeps for d and charges that to the budget.
 func (j *Job) Throttle(d time.Duration) {
 	time.Sleep(d)
 	now := time.Now()

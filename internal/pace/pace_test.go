@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// rested returns for how long a job rests that works so many times for a while.
+// rested returns how long a job is throttled over a number of steps of the given length.
 func rested(j Job, times int, work time.Duration) time.Duration {
 	began := time.Now()
 	for range times {

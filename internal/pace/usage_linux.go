@@ -24,9 +24,8 @@ func readUsage() cpuUsage {
 	return u
 }
 
-// idleOf returns the time that was there for the taking, by the first line of /proc/stat: that of
-// processes which have lowered their priority, and of processors that wait. It is negative if the
-// line tells nothing, as in some sandboxes.
+// idleOf returns the available processor time from the first line of /proc/stat: the sum of nice,
+// idle and iowait. It is negative if the line has no usable data, as in some sandboxes.
 func idleOf(stat io.Reader) time.Duration {
 	var line [128]byte
 	n, _ := stat.Read(line[:]) // too little does not parse

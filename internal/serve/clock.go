@@ -8,11 +8,10 @@ import (
 	"time"
 )
 
-// offsetClock returns a wall clock that is off by what a file says, in the form of
-// [time.ParseDuration]. The file is read whenever somebody asks for the time, so
-// that the clock can be made to jump; while it cannot be read or says nothing that
-// makes sense, the last offset stays. It is there to try out what a member does
-// whose clock is wrong.
+// offsetClock returns a wall clock that is skewed by the offset in a file, in the format of
+// [time.ParseDuration]. It is for testing a member with a wrong clock. Every call reads the file,
+// so a test can make the clock jump. While the file is unreadable or invalid, the last offset
+// applies.
 func offsetClock(path string) (func() time.Time, error) {
 	first, err := clockOffset(path)
 	if err != nil {

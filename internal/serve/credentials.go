@@ -15,13 +15,13 @@ import (
 // JoinVariable is the environment variable with a join token.
 const JoinVariable = "SPACEGRID_JOIN_TOKEN"
 
-// Credentials are the flags with which a client logs in. No secret is ever an argument, which
-// any user of the machine could read.
+// Credentials holds the login flags of a client. A secret is never passed as an argument, because
+// any user of the machine could read it.
 type Credentials struct {
 	user, passwordFile, tokenFile, ca string
 }
 
-// CredentialFlags are their names.
+// CredentialFlags lists the names of the flags in [Credentials].
 var CredentialFlags = []string{"user", "password-file", "token-file", "ca"}
 
 // Register adds the flags.
@@ -32,7 +32,7 @@ func (c *Credentials) Register(p *pflag.FlagSet) {
 	p.StringVar(&c.ca, "ca", "", "the grid's ca.crt; also from $SPACEGRID_CA")
 }
 
-// Named reports whether the command line itself says who logs in.
+// Named reports whether the command line, rather than the environment, specifies a login.
 func (c *Credentials) Named() bool { return c.user+c.passwordFile+c.tokenFile != "" }
 
 // Dialer returns how to reach members, and whether that is with a login. Flags win over the

@@ -8,8 +8,9 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 )
 
-// untilDismissed returns a context that also ends when the cluster goes on without this member.
-// end ends it too, and returns why the process must not end well: to have left is no failure.
+// untilDismissed returns a context that also ends when the cluster dismisses this member. end
+// cancels it and returns the error that the process must exit with. An orderly removal is not an
+// error.
 func (p *Process) untilDismissed(ctx context.Context, g *grid.Grid) (_ context.Context, end func() error) {
 	var dismissed <-chan error
 	if g.Node() != nil {

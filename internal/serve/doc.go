@@ -1,3 +1,3 @@
-// Package serve runs a member, or a worker, as a process: its flags, its doors, its log and
-// the order in which they begin and end. spacegrid serve and package member are both this.
+// Package serve runs a member or a worker as a process. It handles the flags, the client ports and
+// the log, and the order of startup and shutdown. Both spacegrid serve and package member use it.
 package serve

@@ -173,8 +173,8 @@ func (f *Flags) completeAddresses() error {
 
 func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
 
-// CheckExposure refuses to listen where strangers are while there is neither TLS
-// nor a user to be. remedy says how to have them.
+// CheckExposure rejects a non-loopback address unless insecure is set, because the port would have
+// neither TLS nor logins. remedy tells the operator how to enable them.
 func CheckExposure(addr string, insecure bool, remedy string) error {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {

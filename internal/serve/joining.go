@@ -10,8 +10,8 @@ import (
 
 // Joining are the flags by which a member or a writer gets its certificates.
 type Joining struct {
-	Certs     string // the folder; set by Closed unless there is no data directory either
-	Token     string // set by Closed
+	Certs     string // the directory; Secured sets the default if there is a data directory
+	Token     string // set by Secured
 	tokenFile string
 }
 
@@ -21,14 +21,14 @@ func (j *Joining) Register(p *pflag.FlagSet) {
 	p.StringVar(&j.tokenFile, "join-token-file", "", "file that contains the token for the first start in a secured grid; or set $"+JoinVariable)
 }
 
-// Secured reports whether the process with a data directory has certificates, or is to get them.
+// Secured reports whether the process with data directory dir has certificates or must obtain them.
 func (j *Joining) Secured(dir string, insecure bool) (secured bool, err error) {
 	secured = j.Certs != ""
 	if !secured && dir != "" {
 		j.Certs = filepath.Join(dir, cert.DefaultDir)
 	}
 	joined := j.Certs != "" && cert.Present(j.Certs)
-	// Once it has joined, the file may go though the command line stays.
+	// After the join, the token file may be deleted while the flag remains.
 	if j.Token, err = Secret(j.tokenFile, JoinVariable); err != nil && !joined {
 		return false, err
 	}

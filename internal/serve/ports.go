@@ -20,16 +20,15 @@ import (
 // authTime is how long a Redis client has for TLS and AUTH: enough to type it.
 const authTime = 10 * time.Second
 
-// clientPorts are the listeners through which clients reach a member. They listen
-// before the member opens, so that a taken port is found at once, and are served
-// when it is there.
+// clientPorts holds the Redis and HTTP listeners. They are bound before the member opens, so that a
+// port conflict is reported at once, and are served once it is open.
 type clientPorts struct {
 	respListener, webListener net.Listener
 	resp                      *resp.Server
 	web                       *web.Server
 	startup                   *startupHandler // webListener, once answerProbes has been called
 	serving                   sync.WaitGroup
-	failed                    chan error // one slot for each door
+	failed                    chan error // buffered: one error per port
 }
 
 func listenPorts(respAddr, httpAddr string) (*clientPorts, error) {
@@ -48,7 +47,7 @@ func listenPorts(respAddr, httpAddr string) (*clientPorts, error) {
 	return p, nil
 }
 
-// answerProbes answers /healthz, /readyz and /metrics until the doors are served.
+// answerProbes answers /healthz, /readyz and /metrics until serve is called.
 func (p *clientPorts) answerProbes(log *slog.Logger) {
 	if p.webListener != nil {
 		p.startup = newStartupHandler(p.webListener, log)
@@ -91,7 +90,7 @@ func (p *clientPorts) serve(g *grid.Grid, f *Flags, log *slog.Logger) error {
 	return nil
 }
 
-// run serves a door until it is closed; any other end is reported.
+// run serves a port in a new goroutine until it is closed. Any other exit is reported on failed.
 func (p *clientPorts) run(serve func() error) {
 	p.serving.Go(func() {
 		if err := serve(); err != nil {
@@ -100,10 +99,10 @@ func (p *clientPorts) run(serve func() error) {
 	})
 }
 
-// announceClose fails /readyz and lets the doors serve on for delay, so that load balancers
-// turn away before connections are refused. Another signal ends the wait.
+// announceClose fails /readyz and keeps serving for delay, so that load balancers drain this member
+// before it refuses connections. Another signal ends the wait.
 func (p *clientPorts) announceClose(delay time.Duration, log *slog.Logger) {
-	// Before the announcement: whoever sees it may send the next signal at once.
+	// Register first: the next signal may follow the announcement immediately.
 	again, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if p.web != nil {
@@ -119,10 +118,9 @@ func (p *clientPorts) announceClose(delay time.Duration, log *slog.Logger) {
 	}
 }
 
-// close lets the requests in progress finish, until ctx ends, and closes the
-// doors.
+// close waits for requests in progress until ctx ends, and closes the ports.
 func (p *clientPorts) close(ctx context.Context) {
-	// Whoever is still connected at the end of ctx is cut off; that is no error.
+	// Connections that are still open when ctx ends are closed. That is not an error.
 	if p.web != nil {
 		_ = p.web.Drain(ctx)
 		p.startup.shutDown(ctx)

@@ -24,19 +24,19 @@ import (
 	"github.com/spacegrid/spacegrid/internal/version"
 )
 
-// closeTimeout bounds the polite part of stopping: handing leaderships over and
-// letting the doors finish.
+// closeTimeout bounds the graceful part of shutdown: transferring leaderships and draining the
+// ports.
 const closeTimeout = 10 * time.Second
 
-// Process is a member or a worker with its doors.
+// Process is a member or a worker, with its client ports.
 type Process struct {
 	Flags
-	// Login is how a worker gets into a closed grid.
+	// Login is the worker's login for a secured grid.
 	Login Credentials
-	// Out gets the log, and lines for people.
+	// Out receives the log and the messages for the operator.
 	Out io.Writer
-	// Opened is called when the grid is open and before its doors are, Ready when it can serve.
-	// Either may be nil.
+	// Opened is called after the grid opens and before its ports are served. Ready is called when
+	// the grid can serve requests. Either may be nil.
 	Opened, Ready func(context.Context, *grid.Grid) error
 }
 
@@ -57,18 +57,19 @@ func (p *Process) RunMember(ctx context.Context) error {
 	})
 }
 
-// fatal ends the process. The disk has failed, or the others have agreed on what this program
-// does not know: nothing more may be acknowledged, so nothing more is done.
+// fatal exits the process after a disk failure, or when the cluster has committed something that
+// this version does not understand. Nothing more may be acknowledged, so there is no graceful
+// shutdown.
 func (p *Process) fatal(err error) {
 	p.notef("error: %v", err)
-	if !errors.Is(err, cluster.ErrTooNew) && !errors.Is(err, access.ErrSecuredGrid) { // which say themselves what to do
+	if !errors.Is(err, cluster.ErrTooNew) && !errors.Is(err, access.ErrSecuredGrid) { // these errors include their own remedy
 		p.notef("  free or replace the disk and start the member again: acknowledged writes are on the other members")
 	}
 	os.Exit(1) //nolint:revive // see above
 }
 
-// RunWorker runs a process without data until ctx ends. It waits for a member at one of addrs,
-// and opens the door for HTTP if it is given an address for it.
+// RunWorker runs a process without data until ctx ends. It waits for a member at one of addrs, and
+// serves HTTP if it has an HTTP address.
 func (p *Process) RunWorker(ctx context.Context, addrs []string) error {
 	dial, logsIn, err := p.Login.Dialer()
 	if err != nil {
@@ -156,7 +157,7 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 	select {
 	case <-ctx.Done():
 		p.notef("stopping")
-		stopping.Go(func() { g.Host().Stop(context.WithoutCancel(ctx)) }) // jobs end while the doors do
+		stopping.Go(func() { g.Host().Stop(context.WithoutCancel(ctx)) }) // jobs stop while the ports drain
 		ports.announceClose(*p.DrainDelay, log)
 		return nil
 	case err := <-ports.failed:
@@ -206,9 +207,9 @@ func orNone(s string) string {
 	return s
 }
 
-// OutliveReaders lets the process go on when whoever read its output or its log has
-// gone: those writes fail from now on. Without it Go ends the process at the first one,
-// which suits commands that are there to print.
+// OutliveReaders keeps the process running after the reader of its output or log has exited. Such
+// writes then fail. By default Go exits on the first one (SIGPIPE), which suits only commands whose
+// job is to print.
 func OutliveReaders() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) }
 
 // Logger returns the log of a process, at a level that is given by its name.

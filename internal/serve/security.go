@@ -21,13 +21,13 @@ import (
 	"github.com/spacegrid/spacegrid/internal/sinkkinds"
 )
 
-// What the doors answer to plain text from beyond loopback.
+// The replies to plaintext connections from non-loopback addresses.
 const (
 	respNeedsTLS = "-ERR this port takes TLS: use rediss://, or redis-cli --tls --cacert ca.crt\r\n"
 	httpNeedsTLS = "HTTP/1.0 400 Bad Request\r\n\r\nthis port takes TLS: use https://\n"
 )
 
-// security is the flags of a member of a closed grid, and what follows from them.
+// security holds the flags of a secured member and the state derived from them.
 type security struct {
 	Joining
 	secure              bool
@@ -35,7 +35,7 @@ type security struct {
 	auditFile           string
 	copyDir, secretsDir string
 
-	createsCA bool          // this start makes the authority
+	createsCA bool          // this start creates the certificate authority
 	portTLS   *cert.PortTLS // nil: the grid is open
 }
 
@@ -49,14 +49,15 @@ func (s *security) register(p *pflag.FlagSet) {
 	p.StringVar(&s.secretsDir, "secrets-dir", "", "directory with the files that sinks of a secured grid may read (default: secrets in --dir)")
 }
 
-// completeSecurity decides whether the member is closed. exposed is why it cannot be open.
+// completeSecurity decides whether the member is secured. exposed, if not nil, is the reason why it
+// cannot run as an open member.
 func (f *Flags) completeSecurity(exposed error) error {
 	s, c := &f.security, &f.Config
 	secured, err := s.Secured(c.Dir, f.insecure)
 	if err != nil {
 		return err
 	}
-	// Closing is for good, so it happens by itself only to what has just begun.
+	// Securing a grid is permanent, so it is automatic only for the first member of a new grid.
 	_, stored := os.Stat(filepath.Join(c.Dir, "store"))
 	first := c.Dir != "" && len(c.Join) == 0 && errors.Is(stored, fs.ErrNotExist)
 	create := s.secure || !secured && exposed != nil && first
@@ -77,7 +78,7 @@ func (f *Flags) completeSecurity(exposed error) error {
 	return nil
 }
 
-// secure puts TLS before the doors of a closed member.
+// secure wraps the listeners in TLS. It does nothing if certs is nil.
 func (p *clientPorts) secure(certs *cert.PortTLS) {
 	if certs != nil && p.respListener != nil {
 		p.respListener = certs.Listener(p.respListener, respNeedsTLS)
@@ -87,7 +88,7 @@ func (p *clientPorts) secure(certs *cert.PortTLS) {
 	}
 }
 
-// openSecured opens a member of a closed grid.
+// openSecured opens a member of a secured grid.
 func (p *Process) openSecured(ctx context.Context, c grid.Config) (*grid.Grid, error) {
 	s := &p.security
 	if s.auditFile != "" {
@@ -97,7 +98,8 @@ func (p *Process) openSecured(ctx context.Context, c grid.Config) (*grid.Grid, e
 		}
 		c.Security.Audit = slog.New(slog.NewJSONHandler(file, nil))
 	}
-	// Probes are answered while the logs are read. What is wrong with the folder, the member tells.
+	// Load the certificates early, so that probes over TLS work while the logs are read. An error
+	// is ignored here: grid.Open reports problems with the directory.
 	if early, err := cert.Open(ctx, cert.Config{
 		Dir: s.Certs, Self: cert.Identity{Role: cert.Member, Cluster: cmp.Or(c.Cluster, "spacegrid"), Name: cmp.Or(c.Name, "starting")},
 		Hosts: cert.Hosts(p.hosts, c.HTTP, net.JoinHostPort(c.Advertise, "0")), Logger: c.Logger,
@@ -124,14 +126,14 @@ func (p *Process) openSecured(ctx context.Context, c grid.Config) (*grid.Grid, e
 	return g, nil
 }
 
-// introduceSecured tells the operator of a closed member what to do next.
+// introduceSecured prints the next steps for the operator of a secured member.
 func (p *Process) introduceSecured(g *grid.Grid) {
 	c := &p.Config
 	p.notef("secured: clients need %s and a user: spacegrid user add NAME RULE... --admin %s", filepath.Join(p.security.Certs, cert.AuthorityFile), c.Dir)
 	if !p.security.createsCA {
 		return
 	}
-	// No token is printed that nobody has asked for: it would lie in a log.
+	// Print a token only if --expect asks for more members, because it would end up in a log.
 	token, err := g.Gate().Certs().Invite(cert.Member, c.Expect-1, cert.JoinTime)
 	if err != nil {
 		p.notef("made a certificate authority; for more members: spacegrid join-token --admin %s", c.Dir)

@@ -11,7 +11,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/cert"
 )
 
-// A member is closed by itself only if it is new, first and beyond loopback, and never open there unasked.
+// A member is secured automatically only if it is new, first and beyond loopback. There it is never
+// open by default.
 func TestWhichMembersAreClosed(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if err := errors.Join(os.MkdirAll("old/store", 0o700), cert.NewAuthority("joined/certs"), os.WriteFile("token", []byte("sgj_\n"), 0o600)); err != nil {

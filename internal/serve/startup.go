@@ -13,19 +13,19 @@ import (
 	"github.com/spacegrid/spacegrid/internal/version"
 )
 
-// startupHeaderTimeout is how long a client of the lobby may take to say what it wants.
+// startupHeaderTimeout bounds reading the request headers during startup.
 const startupHeaderTimeout = 10 * time.Second
 
-// startupHandler answers at the HTTP port while the grid is being opened, which takes long with large
-// logs: a liveness probe would kill a member that says nothing. Requests other than probes wait
-// for the door, as they would in the queue of the listener.
+// startupHandler serves the HTTP port while the grid opens. That takes long with large logs, and a
+// liveness probe would kill a member that does not respond. Requests other than probes wait for the
+// main HTTP server, as they would in the listener's backlog.
 //
-// It is also the listener that the door takes over: a listener cannot be taken away from a server
-// without closing it, so one goroutine accepts, and hands each connection to whose turn it is.
+// It is also the listener of the main server. A listener cannot be taken from a server without
+// closing it, so one goroutine accepts connections and passes each to the server that is active.
 type startupHandler struct {
-	*listenerView               // the door's
-	early         *listenerView // the lobby's own
-	server        *http.Server  // of first
+	*listenerView               // for the main server
+	early         *listenerView // for the startup server
+	server        *http.Server  // serves early
 	handler       http.Handler  // set before opened is closed
 	opened        chan struct{}
 	running       sync.WaitGroup
@@ -36,7 +36,7 @@ func newStartupHandler(l net.Listener, log *slog.Logger) *startupHandler {
 	h := &startupHandler{listenerView: newListenerView(l, conns), early: newListenerView(l, conns), opened: make(chan struct{})}
 	h.server = &http.Server{Handler: h, ReadHeaderTimeout: startupHeaderTimeout, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug)}
 	h.server.SetKeepAlivesEnabled(false)
-	h.running.Go(func() { _ = h.server.Serve(limitStartup(h.early)) }) // if the listener fails, it does for the door too
+	h.running.Go(func() { _ = h.server.Serve(limitStartup(h.early)) }) // a listener failure also reaches the main server
 	h.running.Go(func() {
 		for {
 			conn, err := l.Accept()
@@ -91,14 +91,14 @@ func answerProbe(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-// handOver lets the door answer those who wait, and leaves further connections to Accept.
+// handOver passes the waiting requests to handler, and leaves new connections to Accept.
 func (h *startupHandler) handOver(handler http.Handler) {
 	h.handler = handler
 	close(h.opened)
 	h.early.end()
 }
 
-// Close closes the port. Requests that are under way go on until shutDown.
+// Close closes the port. Requests in flight continue until shutDown.
 func (h *startupHandler) Close() error {
 	h.end()
 	h.early.end()
@@ -107,7 +107,8 @@ func (h *startupHandler) Close() error {
 	return err
 }
 
-// shutDown lets the requests that came early finish until ctx ends, and cuts the rest.
+// shutDown waits until ctx ends for the requests that arrived during startup, then closes their
+// connections.
 func (h *startupHandler) shutDown(ctx context.Context) {
 	if h.server.Shutdown(ctx) != nil {
 		_ = h.server.Close() // its listener has nothing to report
@@ -119,7 +120,7 @@ type acceptResult struct {
 	err  error
 }
 
-// listenerView is one server's time with a listener. Closing it leaves the listener open.
+// listenerView is one server's view of a shared listener. Closing it leaves the listener open.
 type listenerView struct {
 	net.Listener
 	conns  <-chan acceptResult

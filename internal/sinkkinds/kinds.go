@@ -79,7 +79,7 @@ func decodeSettings(text string, into any) error {
 // postgresSettings are what a sink of kind postgres is defined with, as YAML or
 // JSON:
 //
-//	dsn: env:ORDERS_DSN        # or file:/path; of the members, who read it
+//	dsn: env:ORDERS_DSN        # or file:/path; resolved on each member
 //	schema: spacegrid          # of the writer's own tables
 //	mappings:                  # spaces with tables of their own
 //	  - space: orders
@@ -114,8 +114,7 @@ func parsePostgres(text string) (*postgresSettings, error) {
 	return s, nil
 }
 
-// writer returns the configuration of the writer, but for whom it is and where it
-// connects to.
+// writer returns the configuration of the writer, without its identity and connection string.
 func (s *postgresSettings) writer() postgres.Config {
 	return postgres.Config{Schema: s.Schema, Mappings: s.Mappings, Journal: s.Journal, CheckOnly: s.CheckOnly}
 }

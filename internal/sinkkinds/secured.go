@@ -12,8 +12,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// Secured is All for a member of a closed grid. It reaches writers by dial, and whoever defines a
-// sink has it read no file but those below secrets.
+// Secured is [All] for a member of a secured grid. It connects to writers with dial, and a sink
+// definition may refer only to files under the directory secrets.
 func Secured(cluster, secrets string, dial func(context.Context, string) (net.Conn, error)) map[string]grid.SinkKind {
 	return map[string]grid.SinkKind{
 		kindWriter: {Open: openWriter(cluster, dial)},
@@ -28,7 +28,8 @@ func Secured(cluster, secrets string, dial func(context.Context, string) (net.Co
 	}
 }
 
-// below looks at the names alone, so that the answer tells nothing of the files that there are.
+// below reports whether path is under root. It compares only the names, so the result does not
+// reveal which files exist.
 func below(root, path string) bool {
 	const slash = string(filepath.Separator)
 	root, rootErr := filepath.Abs(root)

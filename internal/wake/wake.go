@@ -1,6 +1,6 @@
-// Package wake tells goroutines that something has changed: all of them by a [Bell], one by
-// [Signal]. Neither blocks, and neither says what has changed. Loops that look by themselves do so
-// together: [OnBeat].
+// Package wake notifies goroutines of a change: [Notifier] wakes all waiters, and [Signal] wakes
+// one. Neither blocks or carries data. [OnBeat] aligns the timers of polling loops, so that they
+// wake up together.
 package wake
 
 import (
@@ -8,14 +8,15 @@ import (
 	"time"
 )
 
-// Notifier wakes everybody who waits for something to change. Take the channel
-// first, look at the state, then wait.
+// Notifier broadcasts a change to all waiting goroutines, like a condition variable that works in a
+// select. To avoid a lost wakeup, call Changed first, then check the state, then wait on the
+// channel. The zero value is ready for use.
 type Notifier struct {
 	mu sync.Mutex
 	ch chan struct{}
 }
 
-// Changed returns a channel that the next Ring closes.
+// Changed returns a channel that the next Notify closes.
 func (n *Notifier) Changed() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -25,7 +26,7 @@ func (n *Notifier) Changed() <-chan struct{} {
 	return n.ch
 }
 
-// Notify closes the channel that Heard has returned.
+// Notify wakes all waiters by closing the channel that Changed returned.
 func (n *Notifier) Notify() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -35,7 +36,7 @@ func (n *Notifier) Notify() {
 	}
 }
 
-// Signal fills a channel of one slot, unless it is full.
+// Signal sends on a channel of capacity 1 without blocking. It does nothing if a signal is pending.
 func Signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -43,11 +44,12 @@ func Signal(c chan<- struct{}) {
 	}
 }
 
-// beat is the time between two moments at which loops wake up that have nothing to do.
+// beat is the interval to which the wakeups of idle loops are aligned.
 const beat = 100 * time.Millisecond
 
-// OnBeat returns a pause of up to d, less than a tenth of a second shorter, that ends when other such
-// pauses do. What an idle process spends is spent on waking up, however many loops then run.
+// OnBeat shortens the delay d by less than 100 ms, so that it ends together with other such delays
+// (timer coalescing). A delay under 100 ms is unchanged. The CPU cost of an idle process depends on
+// how often it wakes up, not on how many loops then run.
 func OnBeat(d time.Duration) time.Duration {
 	if d < beat {
 		return d

@@ -1,5 +1,5 @@
-// Package accesstest has what the tests of every door of a closed grid share: a member, users
-// of every kind, and the count of what they were allowed.
+// Package accesstest has the fixtures that the authorization tests of all ports share: a secured
+// member, users of every kind, and a tally of what they were allowed to do.
 package accesstest
 
 import (
@@ -61,8 +61,8 @@ func (r *Role) May(right, level access.Right) bool {
 	return right == access.Anyone || slices.Contains(r.Has, right) || right.IsLevel() && level >= right
 }
 
-// Open returns a closed grid of one member in memory, which carries batches out in place, and
-// the file of its authority. It ends with the test.
+// Open returns a secured in-memory grid of one member, which applies batches in place, and the path
+// of its CA certificate. The grid closes when the test ends.
 func Open(t testing.TB, c grid.Config) (g *grid.Grid, ca string) {
 	t.Helper()
 	c.Partitions, c.Security = 4, &grid.Security{Certs: t.TempDir(), NewAuthority: true}
@@ -108,7 +108,7 @@ func Revoke(t testing.TB, g *grid.Grid, name, rules string) {
 	Do(t, g, access.Request{Verb: access.AlterUser, Name: name, Revoke: Rules(t, rules)})
 }
 
-// Enter adds the role's user and calls logIn with its token, unless it is nobody.
+// Enter adds the role's user and calls logIn with its token, unless the role is anonymous.
 func (r *Role) Enter(t testing.TB, g *grid.Grid, logIn func(token string)) {
 	t.Helper()
 	if r.Name != "nobody" {
