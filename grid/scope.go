@@ -33,7 +33,7 @@ type watchScope struct {
 type watchedSpace struct {
 	name  string // "" if events do not carry it
 	shape space.Shape
-	gone  int // partitions that have seen it dropped
+	gone  map[space.PartitionID]bool // partitions that have dropped it, or will never have it
 }
 
 // WatchSpaces creates a watcher for several spaces. With no names it watches all spaces, including
@@ -44,8 +44,9 @@ type watchedSpace struct {
 // one of them is dropped.
 //
 // Dropping a space yields one Dropped event per partition. A watch of several or all spaces then
-// continues, and follows a new space of the same name from its creation. A watch of one space ends
-// with ErrNoSpace.
+// continues, and follows a new space of the same name from its creation. It gets no event from a
+// partition that the space never reached, because it was dropped right after its creation. A watch of
+// one space ends with ErrNoSpace.
 func (g *Grid) WatchSpaces(ctx context.Context, names []string, o WatchOptions) (*Watcher, error) {
 	if o.Template != nil || o.Where.p != nil || o.Where.err != nil {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: "a watch of several spaces has no filter", Hint: "watch them one by one"}
@@ -172,21 +173,42 @@ func (s *watchScope) learn(c *space.Change) {
 	}
 }
 
-// dropped records that one more partition has dropped a space. It reports whether that was the last
-// one, in which case the space has left the scope.
-func (s *watchScope) dropped(id space.ID, partitions int) bool {
+// dropped records that a partition has dropped a space. It reports whether that was the last one, in
+// which case the space has left the scope.
+func (s *watchScope) dropped(id space.ID, p space.PartitionID, partitions int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.droppedLocked(id, p, partitions)
+}
+
+func (s *watchScope) droppedLocked(id space.ID, p space.PartitionID, partitions int) bool {
 	x, known := s.mu.spaces[id]
 	if !known {
 		return false
 	}
-	if x.gone++; x.gone == partitions {
+	if x.gone == nil {
+		x.gone = map[space.PartitionID]bool{}
+	}
+	if x.gone[p] = true; len(x.gone) == partitions {
 		delete(s.mu.spaces, id)
 		return true
 	}
 	s.mu.spaces[id] = x
 	return false
+}
+
+// defined records that a partition has a space, and therefore no older space of the same name. A
+// partition that never had the older one reports no drop, which would keep it in the scope, and in
+// every cursor, forever.
+func (s *watchScope) defined(id space.ID, p space.PartitionID, partitions int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	name := s.mu.spaces[id].name
+	for older, x := range s.mu.spaces {
+		if name != "" && x.name == name && older < id {
+			s.droppedLocked(older, p, partitions)
+		}
+	}
 }
 
 // spaceInfo returns the name and shape of a space, or false if the watch does not cover it.

@@ -96,6 +96,7 @@ func TestWatchSpaces(t *testing.T) {
 		t.Errorf("written: %v", count)
 	}
 
+	reachEveryPartition(t, g, "new")
 	before := again.Cursor()
 	follows, err := g.WatchSpaces(ctx, nil, grid.WatchOptions{From: before})
 	must(t, err)

@@ -225,6 +225,9 @@ func (w *Watcher) changes(ctx context.Context, it cluster.FollowItem, yield func
 		if !e.More {
 			x.at = space.Position{History: it.Position.History, Seq: c.Seq + space.Seq(c.More)}
 		}
+		if c.Op == space.Defined {
+			w.scope.defined(c.Space, it.Partition, len(w.req.From))
+		}
 		if e.Kind == Mark || e.Kind == Dropped && (!w.noteDrop(it.Partition, c.Space) || !w.scope.named) {
 			continue
 		}

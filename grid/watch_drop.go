@@ -24,7 +24,7 @@ func (w *Watcher) noteDrop(p space.PartitionID, id space.ID) bool {
 	}
 	w.settled.mu.Lock()
 	defer w.settled.mu.Unlock()
-	if w.scope.dropped(id, len(w.req.From)) {
+	if w.scope.dropped(id, p, len(w.req.From)) {
 		w.settled.retired = id
 	}
 	return true

@@ -26,6 +26,13 @@ func createAndWrite(t *testing.T, g *grid.Grid, name string, keys ...string) {
 	must(t, g.Run(t.Context(), b))
 }
 
+// reachEveryPartition returns once every partition has the definition of a space.
+func reachEveryPartition(t *testing.T, g *grid.Grid, name string) {
+	t.Helper()
+	_, err := g.Count(t.Context(), name, nil)
+	must(t, err)
+}
+
 // readToEnd returns the keys that a watch yields, sorted, its Dropped events, and its error.
 func readToEnd(t *testing.T, w *grid.Watcher, each func(grid.Event)) (keys []string, drops int, err error) {
 	t.Helper()
@@ -120,6 +127,7 @@ func TestAWatchOfSeveralFollowsARecreatedSpace(t *testing.T) {
 	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		ctx, admin, g, names := t.Context(), c.Member(0), c.Dial(), []string{"w", grid.DefaultSpace}
 		createAndWrite(t, admin, "w", "old")
+		reachEveryPartition(t, admin, "w")
 		first, err := g.WatchSpaces(ctx, names, grid.WatchOptions{})
 		must(t, err)
 		until(t, first, grid.SnapshotEnd, 1)
