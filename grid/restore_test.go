@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid"
@@ -59,6 +60,8 @@ func TestRestoreReusesNoVersion(t *testing.T) {
 	second := site.backUp()
 	ledger.advance(t, site.g, "after the second copy")
 	ledger.advance(t, site.restore(second, grid.Config{}), "after a restore of the second copy")
+	// Two cold starts within a second leave the epoch ahead of the clock: see docs/internals/recovery.md.
+	time.Sleep(min(time.Until(time.UnixMicro(int64(ledger.token.Epoch))), time.Duration(space.EpochGap)*time.Microsecond))
 	ledger.advance(t, site.restore(first, grid.Config{}), "after the first copy was restored again")
 	if _, version, err := openSeats(t, site.g, "a").ReadVersion(t.Context(), "kept"); version != kept || err != nil {
 		t.Errorf("an unchanged entry has version %d, want %d: %v", version, kept, err)
