@@ -59,7 +59,7 @@ func (c *ColdStartConfig) keep(p plan, name string, fill func(dir string) error)
 func memberDir(dir string, i int) string { return filepath.Join(dir, fmt.Sprintf("member-%d", i+1)) }
 func storeOf(dir string, i int) string   { return filepath.Join(memberDir(dir, i), "store") }
 
-// planKept plans members that have their data directorys in dir.
+// planKept plans members that have their data directories in dir.
 func planKept(ctx context.Context, dir string, n int) ([]Member, error) {
 	plans, err := planMembers(ctx, n)
 	for i := range plans {
