@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -194,9 +195,28 @@ func TestWaiterIsDismissedByTheNextLeader(t *testing.T) {
 		<-left
 		c.cluster.Kill(c.cluster.Leader(key))
 		accesstest.Revoke(c, c.root, "ann", "take:default")
+		// A waiter without a caller takes nothing anyway, so count the waiters to see the dismissal.
+		time.Sleep(5 * time.Second)
+		if n := c.waiters(); n != 1 {
+			c.Errorf("%d commands wait, want only bob's", n)
+		}
 		must(c, write(c.Context(), c.root, "default", key))
 		must(c, <-next)
 	})
+}
+
+// waiters returns the number of blocked commands in all partitions.
+func (c *closed) waiters() (n int) {
+	b, err := c.root.Node().Inspect(c.Context(), "partitions")
+	must(c, err)
+	var partitions []struct {
+		Waiting int `json:"waiting"`
+	}
+	must(c, json.Unmarshal(b, &partitions))
+	for _, p := range partitions {
+		n += p.Waiting
+	}
+	return n
 }
 
 // What a client has prepared and holds back cannot be committed once a revocation has returned.
