@@ -35,9 +35,8 @@ func (r *resync) call(ctx context.Context, kind uint8, body wire.Body) error {
 
 // Write implements datapump.Resync.
 func (r *resync) Write(ctx context.Context, def *space.Definition, entries []space.Entry) error {
-	if r.s.legacy.Load() && len(def.Extra) > 0 {
-		bare := *def
-		bare.Extra = nil
+	if r.s.legacy.Load() {
+		bare := def.Bare()
 		def = &bare
 	}
 	return r.call(ctx, callWrite, func(dst []byte) []byte { return appendStep(dst, def, entries) })

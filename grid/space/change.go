@@ -168,8 +168,8 @@ func (c *Change) Bare() Change {
 	bare := *c
 	bare.Extra = nil
 	if c.Op == Defined {
-		if def, err := DecodeDefinition(c.Value); err == nil && len(def.Extra) > 0 {
-			def.Extra = nil
+		if def, err := DecodeDefinition(c.Value); err == nil {
+			def = def.Bare()
 			bare.Value = appendDefinition(nil, &def)
 		}
 	}

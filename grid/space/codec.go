@@ -2,7 +2,6 @@ package space
 
 import (
 	"encoding/binary"
-	"slices"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
@@ -122,9 +121,10 @@ const (
 
 // appendDefinition appends the form that decoder.definition reads.
 func appendDefinition(dst []byte, d *Definition) []byte {
+	numbered := d.numberedFields()
 	dst = binary.AppendUvarint(dst, uint64(d.ID))
 	dst = appendString(dst, d.Name)
-	dst = append(dst, byte(d.Shape)|boolByte(d.MemoryLimit != 0)*hasMemoryLimit|boolByte(len(d.Extra) > 0)*hasExtra)
+	dst = append(dst, byte(d.Shape)|boolByte(d.MemoryLimit != 0)*hasMemoryLimit|boolByte(len(numbered) > 0)*hasExtra)
 	dst = appendString(dst, d.Key)
 	dst = binary.AppendVarint(dst, int64(d.Lease))
 	dst = binary.AppendVarint(dst, int64(d.ScanLimit))
@@ -149,8 +149,8 @@ func appendDefinition(dst []byte, d *Definition) []byte {
 	if d.MemoryLimit != 0 {
 		dst = binary.AppendVarint(dst, d.MemoryLimit)
 	}
-	if len(d.Extra) > 0 {
-		dst = appendBytes(dst, d.Extra)
+	if len(numbered) > 0 {
+		dst = appendBytes(dst, numbered)
 	}
 	return dst
 }
@@ -183,8 +183,8 @@ func (d *decoder) definition() (v Definition) {
 			d.fail()
 		}
 	}
-	if shape&hasExtra != 0 {
-		v.Extra = slices.Clone(d.extra())
+	if shape&hasExtra != 0 && !v.readNumberedFields(d.extra()) {
+		d.fail()
 	}
 	return v
 }

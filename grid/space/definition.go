@@ -119,6 +119,19 @@ type Definition struct {
 	// memory: a space that is full of them takes no writes until some end. 0 is no limit; otherwise a grid refuses less
 	// than LeastMemoryLimit.
 	MemoryLimit int64
+	// Mode says which processes hold the entries. It is fixed when the space is created. Any mode
+	// but Partitioned needs LevelOrigins.
+	Mode Distribution
+	// MaxSize bounds the bytes that a replicated or eventual space takes in a view. Beyond it,
+	// writes that would grow the space are refused. 0 is DefaultMaxSize.
+	MaxSize int64
+	// OfflineFor is how long a member of a secured grid that has lost the control group keeps
+	// serving an eventual space, by the last permissions that it knows. 0 is DefaultOfflineFor. If
+	// negative, the member refuses users after ten seconds, as it does for other spaces.
+	OfflineFor time.Duration
+	// Collisions and Origins are set by the grid when it creates an eventual space. They name the
+	// space that journals the writes that lost, and the one that records which writes are committed.
+	Collisions, Origins ID
 	// Extra are numbered fields that later programs know. They are kept as they are, from
 	// LevelFields on.
 	Extra []byte
@@ -183,6 +196,8 @@ func (d *Definition) Validate() error {
 		return bad("a limit on attempts needs another space for what exceeds it")
 	case len(d.Extra) > 0 && !extraOK(d.Extra):
 		return bad("its numbered fields do not read, or have more than %d bytes", MaxExtraBytes)
+	case d.distributionProblem() != "":
+		return bad("%s", d.distributionProblem())
 	case d.MemoryLimit < 0:
 		return bad("a memory limit must not be negative")
 	case d.MemoryLimit > 0 && d.Group != "":

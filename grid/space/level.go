@@ -40,6 +40,10 @@ const (
 	// LevelAtomic lets a command be Isolated.
 	LevelAtomic Level = 7
 
+	// LevelOrigins lets a space be replicated or eventual, and lets a partition commit writes that
+	// began outside its log, each exactly once.
+	LevelOrigins Level = 8
+
 	// NewestLevel is the highest one that this program knows.
-	NewestLevel = LevelAtomic
+	NewestLevel = LevelOrigins
 )

@@ -102,7 +102,7 @@ func (p *Partition) applyTrim(o *Op) Code {
 func (p *Partition) applyDefine(o *Op) Code {
 	d := decoder{b: o.Value}
 	def := d.definition()
-	if !d.done() || def.ID == 0 || def.ID != o.Space || def.Validate() != nil || len(def.Extra) > 0 && p.Level() < LevelFields {
+	if !d.done() || def.ID == 0 || def.ID != o.Space || def.Validate() != nil || def.Level() > p.Level() {
 		return CodeInvalid
 	}
 	sp := p.space(def.ID)

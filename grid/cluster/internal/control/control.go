@@ -96,8 +96,8 @@ func (s *State) allows(command Command) Reply {
 	if command.kind() == kindSetDiverged && s.Level < space.LevelAtomic {
 		return Reply{Code: CodeLevel, Version: s.Version, Detail: fmt.Sprintf("this needs level %d, and the grid is at %d", space.LevelAtomic, s.Level)}
 	}
-	if c, ok := command.(*CreateSpace); ok && len(c.Definition.Extra) > 0 && s.Level < space.LevelFields {
-		reply := refuse(CodeLevel, "definitions have numbered fields from level %d on, and the grid is at %d", space.LevelFields, s.Level)
+	if c, ok := command.(*CreateSpace); ok && c.Definition.Level() > s.Level {
+		reply := refuse(CodeLevel, "the settings of space %q need level %d, and the grid is at %d", c.Definition.Name, c.Definition.Level(), s.Level)
 		reply.Version = s.Version
 		return reply
 	}

@@ -125,7 +125,7 @@ func AtLevel(s *State, level space.Level) *State {
 	if level < space.LevelFields {
 		seen.Spaces = slices.Clone(s.Spaces)
 		for i := range seen.Spaces {
-			seen.Spaces[i].Extra = nil
+			seen.Spaces[i] = seen.Spaces[i].Bare()
 		}
 	}
 	return &seen

@@ -1,0 +1,82 @@
+package space
+
+import (
+	"encoding/binary"
+	"time"
+)
+
+// The numbered fields of a definition that this release knows. A field with the value zero is
+// not written, so a definition that uses none of them is encoded as earlier releases encode it.
+const (
+	fieldMode       = 16
+	fieldMaxSize    = 17
+	fieldOfflineFor = 18
+	fieldCollisions = 19
+	fieldOrigins    = 20
+)
+
+// numberedFields returns the numbered fields of d: the known ones, followed by d.Extra.
+func (d *Definition) numberedFields() []byte {
+	b := appendIntField(nil, fieldMode, int64(d.Mode))
+	b = appendIntField(b, fieldMaxSize, d.MaxSize)
+	b = appendIntField(b, fieldOfflineFor, int64(d.OfflineFor))
+	b = appendIntField(b, fieldCollisions, int64(d.Collisions))
+	b = appendIntField(b, fieldOrigins, int64(d.Origins))
+	return append(b, d.Extra...)
+}
+
+// readNumberedFields sets the known fields of d from b, and keeps the others in d.Extra. It
+// reports whether b was well formed.
+func (d *Definition) readNumberedFields(b []byte) bool {
+	fields := decoder{b: b}
+	for len(fields.b) > 0 {
+		start := fields.b
+		number, value := fields.uvarint(), decoder{b: fields.bytes()}
+		switch number {
+		case fieldMode:
+			d.Mode = Distribution(value.varint())
+		case fieldMaxSize:
+			d.MaxSize = value.varint()
+		case fieldOfflineFor:
+			d.OfflineFor = time.Duration(value.varint())
+		case fieldCollisions:
+			d.Collisions = ID(value.varint())
+		case fieldOrigins:
+			d.Origins = ID(value.varint())
+		default:
+			d.Extra = append(d.Extra, start[:len(start)-len(fields.b)]...)
+			continue
+		}
+		if !value.done() {
+			return false
+		}
+	}
+	return !fields.failed
+}
+
+// Level returns the lowest level at which a grid accepts the definition.
+func (d *Definition) Level() Level {
+	switch {
+	case len(d.numberedFields()) > len(d.Extra):
+		return LevelOrigins
+	case len(d.Extra) > 0:
+		return LevelFields
+	}
+	return LevelFirst
+}
+
+// Bare returns a copy of d without numbered fields, as a program of version 0.1.0-dev reads it.
+// The copy shares its indexes and declared fields with d.
+func (d *Definition) Bare() Definition {
+	bare := *d
+	bare.Mode, bare.MaxSize, bare.OfflineFor, bare.Collisions, bare.Origins, bare.Extra = Partitioned, 0, 0, 0, 0, nil
+	return bare
+}
+
+func appendIntField(dst []byte, number uint64, v int64) []byte {
+	if v == 0 {
+		return dst
+	}
+	var value [binary.MaxVarintLen64]byte
+	return appendBytes(binary.AppendUvarint(dst, number), binary.AppendVarint(value[:0], v))
+}
