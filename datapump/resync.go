@@ -259,7 +259,7 @@ func (p *Pump) writeStep(ctx context.Context, f *feed, def *space.Definition, en
 func (p *Pump) refuseEntry(f *feed, id space.ID, e *space.Entry, refused *RefusedError) error {
 	c := space.Change{
 		Seq: e.Version, Op: space.Written, Space: id, Kind: e.Kind, Key: e.Key, Value: e.Value, Order: e.Order,
-		Deadline: e.Deadline, Attempts: e.Attempts,
+		Deadline: e.Deadline, Attempts: e.Attempts, Stamp: e.Stamp,
 	}
 	l := DeadLetter{
 		Seq: e.Version, Space: id, Key: slices.Clone(e.Key), Change: c.Append(nil), Reason: cutReason(refused.Err), At: p.cfg.Now(),

@@ -301,7 +301,8 @@ func (w *sectionWriter) write(c *space.Change, replaced bool) error {
 			return nil
 		}
 		return w.tx.Put(w.partition, w.generation, c.Space, c.Key, &store.Row{
-			Kind: c.Kind, Version: c.Seq, Order: c.Order, Deadline: c.Deadline, Attempts: uint64(c.Attempts), Value: c.Value,
+			Kind: c.Kind, Version: c.Seq, Order: c.Order, Deadline: c.Deadline, Value: c.Value,
+			Attempts: max(uint64(c.Attempts), uint64(c.Stamp)),
 		})
 	case space.Removed:
 		// A removal without a version before it is of an entry that was written

@@ -154,6 +154,6 @@ func (p *Pipe) change(name string, c *space.Change, folded bool) (outcome, error
 	}
 	// An earlier version may have passed: it has to leave. Removing what is not
 	// there does no harm.
-	c.Op, c.Cause, c.Value, c.Deadline, c.Attempts = space.Removed, space.NoCause, nil, 0, 0
+	c.Op, c.Cause, c.Value, c.Deadline, c.Attempts, c.Stamp = space.Removed, space.NoCause, nil, 0, 0, 0
 	return pass, nil
 }

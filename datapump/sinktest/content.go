@@ -56,7 +56,7 @@ func (c Content) Fold(x *space.Change) {
 	case space.Written, space.Updated, space.Released:
 		c.Put(x.Space, space.Entry{
 			Key: x.Key, Value: x.Value, Kind: x.Kind, Version: x.Seq, Order: x.Order, Deadline: x.Deadline,
-			Attempts: x.Attempts,
+			Attempts: x.Attempts, Stamp: x.Stamp,
 		})
 	case space.Removed:
 		delete(c[x.Space].ByKey, string(x.Key))

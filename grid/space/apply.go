@@ -223,6 +223,9 @@ func (p *Partition) prepareOp(o *Op, i int) Code {
 	if o.Code == OpRespond {
 		p.prep.results[i].Entries = p.prep.respond(o.Value)
 		p.prep.results[i].Count = o.Limit
+		if o.Match != 0 && p.Level() >= LevelOrigins {
+			p.prep.results[i].Version = o.Match &^ unnumbered
+		}
 		return OK
 	}
 	if o.Code == OpAck || o.Code == OpNack || o.Code == OpExtend {
@@ -545,8 +548,13 @@ func (p *Partition) prepareClear(sp *entries, o *Op, i int) Code {
 
 // grant returns the deadline that a requested lease gets.
 func (p *Partition) grant(sp *entries, lease time.Duration) (Time, Code) {
+	return sp.def.leaseEnd(lease, p.clock)
+}
+
+// leaseEnd returns the deadline of a lease that is requested at now.
+func (d *Definition) leaseEnd(lease time.Duration, now Time) (Time, Code) {
 	if lease == 0 {
-		lease = sp.def.Lease
+		lease = d.Lease
 	}
 	switch {
 	case lease == Forever || lease == 0:
@@ -554,7 +562,7 @@ func (p *Partition) grant(sp *entries, lease time.Duration) (Time, Code) {
 	case lease < 0:
 		return 0, CodeInvalid
 	}
-	return p.clock.Add(lease), OK
+	return now.Add(lease), OK
 }
 
 // install puts everything prepared in force, one change for each entry that
@@ -601,6 +609,9 @@ func (p *Partition) installEffect(x *effect, left int) {
 		return
 	}
 	x.entry.Version = p.seq
+	if x.space.def.Mode == Eventual {
+		p.stampEffect(x)
+	}
 	switch {
 	case !x.existed:
 		ch.Op = Written
@@ -612,7 +623,7 @@ func (p *Partition) installEffect(x *effect, left int) {
 		ch.Op = Updated
 	}
 	ch.Order, ch.Kind, ch.Value, ch.Deadline = x.entry.Order, x.entry.Kind, x.entry.Value, x.entry.Deadline
-	ch.Attempts = x.entry.Attempts
+	ch.Attempts, ch.Stamp = x.entry.Attempts, x.entry.Stamp
 	// The change comes first: put may write over the old record, which it tells of. Also the
 	// processor then waits once for the memory of both.
 	p.log.append(&ch)

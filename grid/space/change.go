@@ -96,6 +96,7 @@ type Change struct {
 	// was none, or if the space is of another shape.
 	Before   []byte
 	Attempts int   // claims of the entry that ended without an ack, after the change
+	Stamp    Stamp // of the entry, after the change
 	Txn      TxnID // the transaction over several partitions that the change is part of, or zero
 	// Extra are numbered fields that later programs know. They are passed on as they are.
 	Extra []byte
@@ -121,7 +122,7 @@ func (c *Change) appendThroughValue(dst []byte) []byte {
 	if c.Before != nil {
 		flags |= changeBefore
 	}
-	if c.Attempts != 0 {
+	if c.Attempts != 0 || c.Stamp != 0 {
 		flags |= changeAttempts
 	}
 	if c.Txn != (TxnID{}) {
@@ -151,8 +152,8 @@ func (c *Change) appendRest(dst, before []byte) []byte {
 	if c.Before != nil {
 		dst = appendBytes(dst, before)
 	}
-	if c.Attempts != 0 {
-		dst = binary.AppendUvarint(dst, uint64(c.Attempts))
+	if attempts := attemptsOrStamp(c.Attempts, c.Stamp); attempts != 0 {
+		dst = binary.AppendUvarint(dst, attempts)
 	}
 	if c.Txn != (TxnID{}) {
 		dst = appendTxnID(dst, c.Txn)
@@ -211,7 +212,7 @@ func (d *decoder) change(c *Change) {
 		c.Before = d.bytes()
 	}
 	if flags&changeAttempts != 0 {
-		c.Attempts = int(min(d.uvarint(), MaxAttempts))
+		c.Attempts, c.Stamp = splitAttempts(d.uvarint())
 	}
 	if flags&changeTxn != 0 {
 		c.Txn = d.txnID()

@@ -69,7 +69,7 @@ const (
 	OpRead      OpCode = 7  // return the entry under Key
 	OpReadMatch OpCode = 8  // return the first Limit entries that match Template
 	OpClear     OpCode = 9  // remove up to Limit entries, those that match if there is a filter
-	OpRespond   OpCode = 10 // return Value and Limit: the response of a handler, kept with the answer
+	OpRespond   OpCode = 10 // return Value, Limit and Match: the response of a handler, kept with the answer
 
 	OpClaim       OpCode = 11 // hide the entry under Key for Lease and return it
 	OpClaimMatch  OpCode = 12 // hide the first Limit entries that match for Lease and return them
@@ -104,6 +104,8 @@ const (
 	OpClock OpCode = 138 // skip Lease on the clock; Value: the time of day at its zero; from LevelExact on
 
 	OpDismiss OpCode = 139 // end waiting commands; Value: their places; from LevelManaged on; see also [ParkCommand]
+
+	OpMerge OpCode = 140 // commit updates to an eventual space; see [MergeCommand]
 )
 
 // Mode narrows a write.

@@ -7,7 +7,7 @@ import "bytes"
 // encoded answer. It does what Apply does with an independent command of these operations,
 // and reports whether it did: if not, nothing has changed but what has ended by now, and they
 // have to go the ordinary way. That is so if one of them waits, claims or searches, is for a
-// space that is not known here or has an archive, meets the lock of a transaction, or finds a budget
+// space that is not known here, has an archive or is not partitioned, meets the lock of a transaction, or finds a budget
 // of the command used up (see Command.Isolated).
 //
 // results has a place for each operation, and so many are at most MaxOps. Entries in them are
@@ -24,7 +24,7 @@ func (p *Partition) takesDirectly(ops []Op) bool {
 	}
 	for i := range ops {
 		// What is not valid is refused with its reason where everybody's commands are.
-		if sp := p.space(ops[i].Space); sp == nil || sp.archives() || !ops[i].direct() || ops[i].validate(p.predicates.decode) != nil {
+		if sp := p.space(ops[i].Space); sp == nil || sp.archives() || sp.def.Mode != Partitioned || !ops[i].direct() || ops[i].validate(p.predicates.decode) != nil {
 			return false
 		}
 	}

@@ -49,7 +49,7 @@ func (sp *entries) put(e *Entry, old arena.Record, existed bool, standIn *arena.
 	}
 	sp.table.PutWith(standIn, e.Key, &arena.Meta{
 		Version: uint64(e.Version), Order: e.Order, Deadline: int64(e.Deadline),
-		Kind: uint8(e.Kind) | boolByte(e.Claimed)*hiddenMark, Extra: uint64(e.Attempts),
+		Kind: uint8(e.Kind) | boolByte(e.Claimed)*hiddenMark, Extra: attemptsOrStamp(e.Attempts, e.Stamp),
 	}, e.Value)
 	if e.Order >= sp.nextOrder { // a store of the same would take the line from other cores
 		sp.nextOrder = e.Order + 1

@@ -324,10 +324,11 @@ func (p *Partition) setSpace(id ID, sp *entries) {
 }
 
 func entryOf(r arena.Record) Entry {
+	attempts, stamp := splitAttempts(r.Extra())
 	return Entry{
 		Key: r.Key(), Value: r.Value(), Kind: kindOf(r),
 		Version: Seq(r.Version()), Order: r.Order(), Deadline: Time(r.Deadline()),
-		Attempts: int(r.Extra()), Claimed: isHidden(r),
+		Attempts: attempts, Stamp: stamp, Claimed: isHidden(r),
 	}
 }
 

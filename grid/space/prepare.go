@@ -41,6 +41,8 @@ type prepared struct {
 	peeks bool
 	// isolated is Command.Isolated.
 	isolated bool
+	// merging is set while an OpMerge is installed, whose entries have their stamps already.
+	merging bool
 }
 
 // effect is one entry as the command leaves it.
@@ -114,7 +116,7 @@ func (e *effect) write(kind Kind, value []byte) {
 
 func (e *effect) remove(cause Cause) {
 	e.exists, e.dirty, e.cause = false, true, cause
-	e.entry.Value, e.entry.Deadline, e.entry.Version, e.entry.Attempts = nil, Never, 0, 0
+	e.entry.Value, e.entry.Deadline, e.entry.Version, e.entry.Attempts, e.entry.Stamp = nil, Never, 0, 0, 0
 }
 
 // touch returns the effect for a key, as reach does, unless a claim hides the
@@ -338,6 +340,7 @@ func (pr *prepared) reset() {
 	clear(pr.responses)
 	pr.granted, pr.held, pr.responses = pr.granted[:0], pr.held[:0], pr.responses[:0]
 	pr.preparing, pr.txn, pr.apart, pr.peeks, pr.isolated = false, TxnID{}, false, false, false
+	pr.merging = false
 	pr.effects, pr.results, pr.made, pr.byKey, pr.returned = pr.effects[:0], pr.results[:0], pr.made[:0], nil, 0
 	pr.hashes, pr.mutated, pr.searches, pr.checked = pr.hashes[:0], 0, 0, 0
 	if cap(pr.edits) > maxScratchEdits {
@@ -365,7 +368,7 @@ func emptyValue(kind Kind) []byte {
 // checkValue reports whether a space takes values of a kind and size.
 func checkValue(def *Definition, kind Kind, size int) Code {
 	switch {
-	case size > MaxValueBytes:
+	case size > MaxValueBytes, size > MaxEventualBytes && def.Mode == Eventual:
 		return CodeTooLarge
 	case def.Shape == ShapeFields && kind != KindFields, def.Shape == ShapeBytes && kind != KindBytes:
 		return CodeWrongKind

@@ -12,6 +12,7 @@ type Entry struct {
 	Order    uint64 // position by first write in its space and partition
 	Deadline Time   // end of its lease on the partition clock; Never is forever
 	Attempts int    // claims of it that ended without an ack
+	Stamp    Stamp  // in an eventual space, of the last write that overwrote something
 	Claimed  bool   // a claim hides it: only those who mirror a space see such entries
 	Token    Token  // of the claim, in the answer to one
 }
@@ -26,7 +27,7 @@ const (
 // Result is what came of one operation.
 type Result struct {
 	Code    Code
-	Version Seq // OpWrite, OpChange, OpRenew: the version made; OpCheck, OpRead: the version found
+	Version Seq // OpWrite, OpChange, OpRenew: the version made; OpCheck, OpRead: the version found; OpRespond: its Match, from LevelOrigins on
 	// Count is, of OpClear, the entries removed; of OpChangeMatch, the entries
 	// changed; of OpRespond, its Limit. Of OpChange it is the fields and elements
 	// that the mutations added or removed, one by one and in total: a field set
@@ -88,7 +89,8 @@ func AppendEntry(dst []byte, e *Entry) []byte {
 	if e.Claimed {
 		kind |= entryClaimed
 	}
-	if e.Attempts != 0 {
+	attempts := attemptsOrStamp(e.Attempts, e.Stamp)
+	if attempts != 0 {
 		kind |= entryAttempts
 	}
 	if e.Token != (Token{}) {
@@ -100,8 +102,8 @@ func AppendEntry(dst []byte, e *Entry) []byte {
 	dst = binary.AppendUvarint(dst, uint64(e.Deadline))
 	dst = appendBytes(dst, e.Key)
 	dst = appendBytes(dst, e.Value)
-	if e.Attempts != 0 {
-		dst = binary.AppendUvarint(dst, uint64(e.Attempts))
+	if attempts != 0 {
+		dst = binary.AppendUvarint(dst, attempts)
 	}
 	if kind&entryToken != 0 {
 		dst = appendToken(dst, e.Token)
@@ -129,7 +131,7 @@ func (d *decoder) entry() (e Entry) {
 	e.Key = d.bytes()
 	e.Value = d.bytes()
 	if kind&entryAttempts != 0 {
-		e.Attempts = int(min(d.uvarint(), MaxAttempts))
+		e.Attempts, e.Stamp = splitAttempts(d.uvarint())
 	}
 	if kind&entryToken != 0 {
 		e.Token = d.token()

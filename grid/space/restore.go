@@ -396,7 +396,7 @@ func (l *Loader) Add(id ID, e Entry) error {
 	}
 	// No hidden mark: a claim does not outlive its grid.
 	sp.records.Add(e.Key, arena.Meta{
-		Version: uint64(e.Version), Order: e.Order, Deadline: int64(e.Deadline), Kind: uint8(e.Kind), Extra: uint64(e.Attempts),
+		Version: uint64(e.Version), Order: e.Order, Deadline: int64(e.Deadline), Kind: uint8(e.Kind), Extra: attemptsOrStamp(e.Attempts, e.Stamp),
 	}, e.Value)
 	sp.index(&e)
 	return nil

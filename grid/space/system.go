@@ -37,6 +37,10 @@ func (p *Partition) applySystem(c *Command) Reply {
 			code = p.applyClock(o)
 		case OpDismiss:
 			code = p.applyDismiss(o)
+		case OpMerge:
+			if p.Level() >= LevelOrigins {
+				return p.applyMerge(o)
+			}
 		}
 	}
 	return p.reply(code)

@@ -43,7 +43,7 @@ type Row struct {
 	Version  space.Seq
 	Order    uint64
 	Deadline space.Time
-	Attempts uint64 // claims of the entry that ended without an ack
+	Attempts uint64 // claims of the entry that ended without an ack; above space.MaxAttempts, its stamp
 	Value    []byte
 }
 
@@ -101,10 +101,13 @@ func decodeRow(b []byte) (r Row, ok bool) {
 
 // Entry returns the row as an entry under key. Both alias what they were made of.
 func (r *Row) Entry(key []byte) space.Entry {
-	return space.Entry{
-		Key: key, Value: r.Value, Kind: r.Kind, Version: r.Version, Order: r.Order, Deadline: r.Deadline,
-		Attempts: int(min(r.Attempts, space.MaxAttempts)),
+	e := space.Entry{Key: key, Value: r.Value, Kind: r.Kind, Version: r.Version, Order: r.Order, Deadline: r.Deadline}
+	if r.Attempts > space.MaxAttempts {
+		e.Stamp = space.Stamp(r.Attempts)
+	} else {
+		e.Attempts = int(r.Attempts)
 	}
+	return e
 }
 
 // RowOf returns the row of an entry; the value is shared. That a claim hides the
@@ -112,7 +115,7 @@ func (r *Row) Entry(key []byte) space.Entry {
 func RowOf(e *space.Entry) Row {
 	return Row{
 		Kind: e.Kind, Version: e.Version, Order: e.Order, Deadline: e.Deadline,
-		Attempts: uint64(e.Attempts), Value: e.Value,
+		Attempts: max(uint64(e.Attempts), uint64(e.Stamp)), Value: e.Value,
 	}
 }
 
