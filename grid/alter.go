@@ -30,6 +30,10 @@ type Alteration struct {
 	// MemoryLimit is in bytes; 0 means no limit. Raising it gradually loads archived entries back, as
 	// far as they fit. Removing it loads all of them, so the members need enough memory.
 	MemoryLimit *int64
+	// MaxSize (bytes) and OfflineFor apply to replicated and eventual spaces; 0 selects the default.
+	// See space.Definition.
+	MaxSize    *int64
+	OfflineFor *time.Duration
 }
 
 // AlterSpace atomically changes the definition of a space and returns the new definition.
@@ -45,7 +49,7 @@ func (g *Grid) AlterSpace(ctx context.Context, name string, a Alteration) (space
 	}
 	c := &cluster.AlterSpace{
 		Space: def.ID, AddIndexes: a.AddIndexes, DropIndexes: a.DropIndexes, AddFields: a.AddFields, DropFields: a.DropFields,
-		ClaimLease: a.ClaimLease, MaxAttempts: a.MaxAttempts, MemoryLimit: a.MemoryLimit,
+		ClaimLease: a.ClaimLease, MaxAttempts: a.MaxAttempts, MemoryLimit: a.MemoryLimit, MaxSize: a.MaxSize, OfflineFor: a.OfflineFor,
 	}
 	if a.DeadLetter != nil {
 		c.DeadLetter = new(space.ID)

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backoff"
 	"github.com/spacegrid/spacegrid/internal/cert"
 )
@@ -45,6 +47,8 @@ type Config struct {
 	Certs    *cert.Keeper
 	// Gossip returns the address that a new member joins at.
 	Gossip func() string
+	// Spaces returns the definitions that this member knows, without blocking. It may be nil.
+	Spaces func() []space.Definition
 	// Unavailable is what errors wrap when another member, or another time, may do better.
 	Unavailable error
 	Logger      *slog.Logger
@@ -72,7 +76,9 @@ type edition struct {
 	text   string
 	table  *userTable
 	stale  bool
-	until  time.Time // when the next token expires; zero: none does
+	// offline names the eventual spaces that a stale table still counts for, in sorted order.
+	offline []string
+	until   time.Time // when the next token expires; zero: none does
 	// passes are by credential: the hash of a password or of a token. Each has random bytes in
 	// it, so a login does not pass to a later user of the same name.
 	passes map[string]*Pass
@@ -165,7 +171,10 @@ func (g *Gate) Sync() {
 	defer g.mu.Unlock()
 	old, now := g.edition.Load(), time.Now()
 	e := &edition{number: old.number + 1, text: g.Roster(), stale: now.Sub(g.mu.confirmed) > trustTime}
-	if e.text == old.text && e.stale == old.stale && (old.until.IsZero() || now.Before(old.until)) {
+	if e.stale {
+		e.offline = g.offlineSpaces(now.Sub(g.mu.confirmed))
+	}
+	if e.text == old.text && e.stale == old.stale && slices.Equal(e.offline, old.offline) && (old.until.IsZero() || now.Before(old.until)) {
 		return
 	}
 	var err error
@@ -183,6 +192,21 @@ func (g *Gate) Sync() {
 	for _, a := range g.mu.activities {
 		a.review()
 	}
+}
+
+// offlineSpaces returns the eventual spaces that a member may still serve after it has been cut off
+// for so long. Without this, no secured grid would accept their writes on both sides of a split.
+func (g *Gate) offlineSpaces(cutOff time.Duration) (names []string) {
+	if g.cfg.Spaces == nil {
+		return nil
+	}
+	for _, def := range g.cfg.Spaces() {
+		if def.Mode == space.Eventual && cutOff <= cmp.Or(def.OfflineFor, space.DefaultOfflineFor) {
+			names = append(names, def.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 func (e *edition) fill(now time.Time, staleErr error) {

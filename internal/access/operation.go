@@ -90,7 +90,7 @@ func (c *Checker) Key(level Right, id space.ID, key []byte) error {
 func (c *Checker) Space(id space.ID) (string, error) {
 	def, ok := c.spaces.SpaceByID(id)
 	switch {
-	case c.pass.Err != nil:
+	case c.pass.Err != nil && (!ok || !c.pass.Offline(def.Name)):
 		return "", c.pass.Err
 	case !ok:
 		return "", space.ErrNoSpace
@@ -100,6 +100,9 @@ func (c *Checker) Space(id space.ID) (string, error) {
 		err := c.who.lacks("the use of this space")
 		c.who.Audit("use "+def.Name, err)
 		return "", err
+	}
+	if c.pass.Err != nil {
+		whole = min(whole, Write)
 	}
 	c.id, c.name, c.whole = id, def.Name, whole
 	return def.Name, nil

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"sync/atomic"
 )
 
@@ -33,6 +34,16 @@ type Pass struct {
 	// Err says why the rules do not count now, if they do not.
 	Err error
 	of  *edition
+}
+
+// Offline reports whether the rules count for the entries of a space although this member is cut off
+// and Err is set. That holds for an eventual space, for a limited time.
+func (p *Pass) Offline(space string) bool {
+	if p.Err == nil || Refused(p.Err) {
+		return false
+	}
+	_, ok := slices.BinarySearch(p.of.offline, space)
+	return ok
 }
 
 // operatorName is the user name for the owner of a member's data directory. It is not a valid name
@@ -113,7 +124,9 @@ func (w *Who) May(n Need) error {
 	p := w.Pass()
 	// A member that is cut off is the one that people want to look at.
 	if p.Err != nil && (Refused(p.Err) || n.Right != LoggedIn && n.Right != Monitor) {
-		return p.Err
+		if n.Right < Read || n.Right > Write || !p.Offline(n.Name) {
+			return p.Err
+		}
 	}
 	if n.Right == 0 {
 		return errNoRow

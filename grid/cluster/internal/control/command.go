@@ -116,7 +116,7 @@ type CreateSpace struct{ Definition space.Definition }
 type DropSpace struct{ Space space.ID }
 
 // AlterSpace changes what may change of a definition while there are entries.
-// Name, shape, key, group and routing stay for a space's life.
+// Name, shape, mode, key, group and routing stay for a space's life.
 type AlterSpace struct {
 	Space       space.ID
 	AddIndexes  []space.Index
@@ -128,6 +128,9 @@ type AlterSpace struct {
 	MaxAttempts *int
 	DeadLetter  *space.ID // 0: none
 	MemoryLimit *int64    // 0: none
+	// MaxSize and OfflineFor need space.LevelOrigins.
+	MaxSize    *int64
+	OfflineFor *time.Duration
 }
 
 // SetSink adds the sink of that name, the embedded store, or changes whether it
@@ -277,6 +280,10 @@ func decodeFields(d *codec.Decoder, kind commandKind) Command {
 		if len(d.B) > 0 { // not in logs from before there were limits
 			c.MemoryLimit = codec.Optional(d, (*codec.Decoder).Int)
 		}
+		if len(d.B) > 0 {
+			c.MaxSize = codec.Optional(d, (*codec.Decoder).Int)
+			c.OfflineFor = codec.Optional(d, func(d *codec.Decoder) time.Duration { return time.Duration(d.Int()) })
+		}
 		return c
 	case kindSetSink:
 		return &SetSink{Name: d.String(space.MaxNameBytes), Required: d.Bool()}
@@ -364,8 +371,12 @@ func (c *AlterSpace) encode(e *codec.Encoder) {
 	codec.PutOptional(e, c.ClaimLease, func(e *codec.Encoder, v *time.Duration) { e.Int(int64(*v)) })
 	codec.PutOptional(e, c.MaxAttempts, func(e *codec.Encoder, v *int) { e.Int(int64(*v)) })
 	codec.PutOptional(e, c.DeadLetter, func(e *codec.Encoder, v *space.ID) { e.Uint(uint64(*v)) })
-	if c.MemoryLimit != nil {
+	if c.MemoryLimit != nil || c.altersDistribution() {
 		codec.PutOptional(e, c.MemoryLimit, func(e *codec.Encoder, v *int64) { e.Int(*v) })
+	}
+	if c.altersDistribution() {
+		codec.PutOptional(e, c.MaxSize, func(e *codec.Encoder, v *int64) { e.Int(*v) })
+		codec.PutOptional(e, c.OfflineFor, func(e *codec.Encoder, v *time.Duration) { e.Int(int64(*v)) })
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 
 func (c *CreateSpace) apply(d *draft) Reply {
 	def := cloneDefinition(&c.Definition)
-	def.ID = 0
+	def.ID, def.Collisions, def.Origins = 0, 0, 0
 	if err := def.Validate(); err != nil {
 		return Reply{Code: CodeInvalid, Detail: err.Error()}
 	}
@@ -24,17 +24,33 @@ func (c *CreateSpace) apply(d *draft) Reply {
 	if r := d.checkDeadLetter(&def); r.Code != OK {
 		return r
 	}
-	if len(d.Spaces) == space.MaxSpaces {
+	if def.Mode == space.Eventual {
+		return d.addEventual(&def)
+	}
+	if r := d.checkSpaceCount(1); r.Code != OK {
+		return r
+	}
+	return Reply{Space: d.addSpace(&def)}
+}
+
+// checkSpaceCount refuses n more spaces if that would exceed a limit.
+func (d *draft) checkSpaceCount(n int) Reply {
+	if len(d.Spaces)+n > space.MaxSpaces {
 		return refuse(CodeLimit, "%d spaces", space.MaxSpaces)
 	}
-	if d.LastSpace == ^space.ID(0) {
+	if d.LastSpace > ^space.ID(0)-space.ID(n) {
 		return refuse(CodeLimit, "all identities of spaces have been given out")
 	}
+	return Reply{}
+}
+
+// addSpace gives a definition the next ID and adds it.
+func (d *draft) addSpace(def *space.Definition) space.ID {
 	d.LastSpace++
 	def.ID = d.LastSpace
-	d.setSpaces(append(slices.Clone(d.Spaces), def)) // IDs only grow, so the end is its place
+	d.setSpaces(append(slices.Clone(d.Spaces), *def)) // IDs only grow, so the end is its place
 	d.changed = true
-	return Reply{Space: def.ID}
+	return def.ID
 }
 
 // cloneDefinition copies a definition; one without indexes or declared fields has
@@ -50,10 +66,11 @@ func cloneDefinition(d *space.Definition) space.Definition {
 	return def
 }
 
-// sameDefinition compares all but the identity.
+// sameDefinition compares all but the IDs that the grid assigns.
 func sameDefinition(a, b *space.Definition) bool {
 	x, y := *a, *b
-	x.ID, y.ID = 0, 0
+	x.ID, x.Collisions, x.Origins = 0, 0, 0
+	y.ID, y.Collisions, y.Origins = 0, 0, 0
 	return bytes.Equal(space.AppendDefinition(nil, &x), space.AppendDefinition(nil, &y))
 }
 
@@ -73,6 +90,9 @@ func (c *DropSpace) apply(d *draft) Reply {
 		if d.Spaces[j].DeadLetter == c.Space {
 			return refuse(CodeSpaceConflict, "the dead letters of space %q go to space %q: alter that first", d.Spaces[j].Name, d.Spaces[i].Name)
 		}
+	}
+	if user, ok := d.eventualUsing(c.Space); ok {
+		return refuse(CodeSpaceConflict, "the eventual space %q needs space %q: drop that first", user.Name, d.Spaces[i].Name)
 	}
 	d.setSpaces(slices.Delete(slices.Clone(d.Spaces), i, i+1))
 	d.changed = true
@@ -104,6 +124,12 @@ func (c *AlterSpace) apply(d *draft) Reply {
 		if r := d.checkLimit(&def); r.Code != OK {
 			return r
 		}
+	}
+	if c.MaxSize != nil {
+		def.MaxSize = *c.MaxSize
+	}
+	if c.OfflineFor != nil {
+		def.OfflineFor = *c.OfflineFor
 	}
 	if err := def.Validate(); err != nil {
 		return Reply{Code: CodeInvalid, Detail: err.Error()}
@@ -160,6 +186,9 @@ func (d *draft) checkDeadLetter(def *space.Definition) Reply {
 	if dead.ID == def.ID || dead.Shape != def.Shape {
 		return refuse(CodeInvalid, "space %q: dead letters go to another space, of the same shape; %q is of shape %s", def.Name, dead.Name, dead.Shape)
 	}
+	if dead.Mode == space.Eventual {
+		return refuse(CodeInvalid, "space %q: dead letters cannot go to the eventual space %q, from which nothing can be taken", def.Name, dead.Name)
+	}
 	if dead.MemoryLimit > 0 {
 		return refuse(CodeInvalid, "space %q: dead letters go to a space without a memory limit: lift that of %q, or name another space", def.Name, dead.Name)
 	}
@@ -170,6 +199,9 @@ func (d *draft) checkDeadLetter(def *space.Definition) Reply {
 // An entry moves when its last claim ends, which cannot wait for a store to say whether
 // its key is free there.
 func (d *draft) checkLimit(def *space.Definition) Reply {
+	if user, ok := d.eventualUsing(def.ID); ok && def.MemoryLimit > 0 {
+		return refuse(CodeSpaceConflict, "the eventual space %q needs all of space %q in memory, so that can have no memory limit", user.Name, def.Name)
+	}
 	i := slices.IndexFunc(d.Spaces, func(x space.Definition) bool { return x.DeadLetter == def.ID })
 	if def.MemoryLimit == 0 || i < 0 {
 		return Reply{}
