@@ -47,6 +47,9 @@ func (g *Grid) acquire(ctx context.Context, def *space.Definition, op space.Op) 
 	if err != nil {
 		return nil, err
 	}
+	if err := def.CheckMode(&op); err != nil {
+		return nil, err
+	}
 	if g.gate != nil { // check rights up front, not only once there is a match
 		check := access.From(ctx).Checker(g.router.State())
 		if err := check.Ops([]space.Op{op}); access.Refused(err) {

@@ -1,11 +1,13 @@
 package grid
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/view"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
@@ -144,17 +146,16 @@ func (g *Grid) aggregate(ctx context.Context, def *space.Definition, f Filter, s
 	if err != nil {
 		return nil, err
 	}
-	// Clip the slices so that the parts do not append into the caller's arrays.
-	spec.GroupBy, spec.Columns, spec.OrderBy = slices.Clip(spec.GroupBy), slices.Clip(spec.Columns), slices.Clip(spec.OrderBy)
-	q := aggregateQuery{spec: spec}
-	for _, p := range parts {
-		p.addTo(&q)
-	}
-	if q.err != nil {
-		return nil, q.err
-	}
-	if err := checkPaths(def, &q.spec); err != nil {
+	q, err := newAggregateQuery(def, spec, parts)
+	if err != nil {
 		return nil, err
+	}
+	if v := g.localView(def.ID, q.level == cluster.Local); v != nil {
+		filter, err := space.NewFilter(template, condition)
+		if err := cmp.Or(g.mayReadAll(ctx, v.Name()), err); err != nil {
+			return nil, err
+		}
+		return aggregateView(ctx, v, &filter, &q.spec, view.Consistency{})
 	}
 	countsAll := q.spec.CountsOnly() && len(template) == 0 && len(condition) == 0
 	memoryOnly := !q.archive && !countsAll && !g.complete(def.ID)
@@ -171,6 +172,20 @@ func (g *Grid) aggregate(ctx context.Context, def *space.Definition, f Filter, s
 	}
 	result.MemoryOnly = memoryOnly
 	return result, nil
+}
+
+// newAggregateQuery adds parts to a spec, and checks the result against a space.
+func newAggregateQuery(def *space.Definition, spec AggregateSpec, parts []Aggregation) (*aggregateQuery, error) {
+	// Clip the slices so that the parts do not append into the caller's arrays.
+	spec.GroupBy, spec.Columns, spec.OrderBy = slices.Clip(spec.GroupBy), slices.Clip(spec.Columns), slices.Clip(spec.OrderBy)
+	q := &aggregateQuery{spec: spec}
+	for _, p := range parts {
+		p.addTo(q)
+	}
+	if q.err != nil {
+		return nil, q.err
+	}
+	return q, checkPaths(def, &q.spec)
 }
 
 // checkPaths rejects paths to undeclared fields, if the space declares its fields.

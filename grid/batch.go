@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/view"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/access"
 )
@@ -18,7 +19,8 @@ const (
 
 // Batch is a list of operations that are sent together: one command per partition, in parallel.
 // Operations in the same partition take effect in the order in which they were added. There is no
-// ordering between partitions.
+// ordering between partitions. Operations on an eventual space that is open in this process run
+// locally, before the others: see [OpenEventual].
 //
 // A Batch is not safe for concurrent use. It can be reused after Reset.
 type Batch struct {
@@ -37,6 +39,10 @@ type Batch struct {
 	firsts  []int          // each partition's first op, 1-based, in order of addition
 	lasts   []int          // by partition: its last op, 1-based; 0: none
 
+	local      []localOp
+	views      *view.Table // valid if viewsKnown
+	viewsKnown bool
+
 	// borrowed marks a batch from this package's pool. copies means that results must be copied.
 	borrowed, copies bool
 
@@ -50,8 +56,9 @@ type Batch struct {
 
 // batchStep is an operation as the caller indexes it.
 type batchStep struct {
-	op     int // index in ops, 1-based; 0: a lookup, or rejected
+	op     int // index in ops, 1-based; 0: a lookup, local, or rejected
 	lookup int
+	local  int // index in local, 1-based
 	refuse error
 }
 
@@ -126,6 +133,8 @@ func (b *Batch) Reset() {
 	clear(b.ops)
 	clear(b.links)
 	clear(b.results)
+	clear(b.local)
+	b.local, b.views, b.viewsKnown = b.local[:0], nil, false
 	b.steps, b.lookups, b.ops, b.links = b.steps[:0], b.lookups[:0], b.ops[:0], b.links[:0]
 	b.results, b.firsts, b.staged = b.results[:0], b.firsts[:0], false
 	b.unfit, b.syncErr.read, b.syncErr.write = false, nil, nil
@@ -150,6 +159,9 @@ func (b *Batch) Do(op space.Op) int {
 	if !b.formed() {
 		return b.refuseUnfit(errUnformed)
 	}
+	if v := b.eventualView(op.Space); v != nil && len(op.Key) > 0 {
+		return b.addLocal(v, &op)
+	}
 	*b.add(space.PartitionOf(op.Key, b.partitions)) = op
 	return len(b.steps) - 1
 }
@@ -166,6 +178,9 @@ func (b *Batch) DoIn(p space.PartitionID, op space.Op) int {
 			return b.refuseUnfit(err)
 		}
 	}
+	if v := b.eventualView(op.Space); v != nil && len(op.Key) > 0 {
+		return b.addLocal(v, &op)
+	}
 	*b.add(p) = op
 	return len(b.steps) - 1
 }
@@ -176,6 +191,9 @@ func (b *Batch) DoIn(p space.PartitionID, op space.Op) int {
 func (b *Batch) Set(id space.ID, key, value []byte) int {
 	if !b.formed() {
 		return b.refuseUnfit(errUnformed)
+	}
+	if v := b.eventualView(id); v != nil {
+		return b.addLocal(v, &space.Op{Code: space.OpWrite, Space: id, Key: key, Value: value})
 	}
 	op := b.add(space.PartitionOf(key, b.partitions))
 	op.Code, op.Space, op.Key, op.Kind, op.Value = space.OpWrite, id, key, space.KindBytes, value
@@ -204,6 +222,9 @@ func (b *Batch) add(p space.PartitionID) *space.Op {
 func (b *Batch) Get(id space.ID, key []byte) int {
 	if !b.formed() {
 		return b.refuseUnfit(errUnformed)
+	}
+	if v := b.eventualView(id); v != nil {
+		return b.addLocal(v, &space.Op{Code: space.OpRead, Space: id, Key: key})
 	}
 	p := space.PartitionOf(key, b.partitions)
 	if b.atomic || b.lasts[p] > 0 {
@@ -241,7 +262,10 @@ func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 		if g.gate != nil && !b.permitted(access.From(ctx)) {
 			return nil
 		}
-		if b.atomic || g.node == nil || ctx.Err() != nil || !b.runDirectly(ctx, g.node) {
+		if len(b.local) > 0 && (!b.runLocalOps(ctx, joint) || len(b.local) == len(b.steps)) {
+			return nil
+		}
+		if b.atomic || g.node == nil || ctx.Err() != nil || b.writesToView() || !b.runDirectly(ctx, g.node) {
 			b.stage(joint)
 		}
 	}
@@ -252,8 +276,14 @@ func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 
 // runLocal is Run for a batch of reads that may be stale.
 func (g *Grid) runLocal(ctx context.Context, b *Batch) error {
+	if g.gate != nil && !b.permitted(access.From(ctx)) {
+		return nil
+	}
+	b.runLocalOps(ctx, false)
 	b.stage(false)
-	g.router.Read(ctx, cluster.Local, b.outbox.lookups)
+	if rest := g.readViews(ctx, b.outbox.lookups); len(rest) > 0 {
+		g.router.Read(ctx, cluster.Local, rest)
+	}
 	return nil
 }
 

@@ -44,6 +44,9 @@ func (b *Batch) sharedResult(at int) (space.Result, error) {
 			r.Code = refused.Code
 		}
 		return r, s.refuse
+	case s.local > 0:
+		l := &b.local[s.local-1]
+		return l.result, cmp.Or(l.err, l.result.Code.Err())
 	case s.op == 0:
 		l := &b.lookups[s.lookup]
 		if err := cmp.Or(l.Err, b.syncErr.read); err != nil {
@@ -71,7 +74,7 @@ func (b *Batch) sharedResult(at int) (space.Result, error) {
 
 // sharedEntry is Entry without the copy.
 func (b *Batch) sharedEntry(at int) (space.Entry, error) {
-	if s := &b.steps[at]; s.refuse == nil && s.op == 0 {
+	if s := &b.steps[at]; s.refuse == nil && s.op == 0 && s.local == 0 {
 		l := &b.lookups[s.lookup]
 		if err := cmp.Or(l.Err, b.syncErr.read); err != nil {
 			return space.Entry{}, err

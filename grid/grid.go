@@ -13,6 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/assembly"
+	"github.com/spacegrid/spacegrid/grid/internal/view"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/access"
 	"github.com/spacegrid/spacegrid/internal/declared"
@@ -33,6 +34,7 @@ type Grid struct {
 	handlers  *handlerRegistry
 	host      hosting.Host
 	member    *assembly.Member // node with its store and sinks; nil: remote
+	views     *view.Set
 	hints     partitionHints
 	keyQueues txKeyQueues
 	batches   sync.Pool        // of *Batch, for single operations
@@ -82,7 +84,8 @@ func DialWith(ctx context.Context, dial func(ctx context.Context, addr string) (
 	if err := awaitMembers(ctx, router.Ready, dial, addrs); err != nil {
 		return nil, errors.Join(err, router.Close(), topology.Close())
 	}
-	g := &Grid{router: handlerGuard{remoteRoutes{router, topology}}, unguarded: router, topology: topology}
+	g := &Grid{unguarded: router, topology: topology, views: cluster.NewViews(router)}
+	g.router = handlerGuard{viewRoutes{remoteRoutes{router, topology}, g.views}}
 	if loggedIn.Load() {
 		g.gate = access.NewGate(access.Config{}) // a gateway on this handle must not lend its rights to its clients
 	}
@@ -105,7 +108,9 @@ func (g *Grid) Wall() time.Time {
 }
 
 // Close closes the handle. The workers of processing units finish their jobs first. An embedded
-// member stops once all acknowledged writes are in its store. It is safe to call Close twice.
+// member stops once all acknowledged writes are in its store. Close waits up to 5 seconds for
+// pending writes to eventual spaces, and its error counts those that may be lost. It is safe to call
+// Close twice.
 func (g *Grid) Close() error {
 	g.host.Stop(context.Background())
 	if g.closed.Swap(true) {
@@ -113,8 +118,9 @@ func (g *Grid) Close() error {
 	}
 	g.keyQueues.close()
 	if g.node == nil {
+		unsynced := g.views.Close()
 		g.refresher.close()
-		return errors.Join(g.unguarded.Close(), g.topology.Close())
+		return errors.Join(unsynced, g.unguarded.Close(), g.topology.Close())
 	}
 	return g.member.Close()
 }

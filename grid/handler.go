@@ -103,7 +103,9 @@ func (h *handlerRegistry) Invoke(ctx context.Context, call *cluster.Invocation, 
 		h.host.Task("", hosting.Handler, "", nil).Report(hosting.Unknown, "a handler is called that this member does not have", "called", call.Unit+"/"+call.Handler)
 		return nil, ErrUnknownHandler
 	}
-	return handler.invoke(ctx, call, v.(leaderView))
+	ops, err := handler.invoke(ctx, call, v.(leaderView))
+	markWritten(ops)
+	return ops, err
 }
 
 func (h *handlerRegistry) find(call *cluster.Invocation) *hostedHandler {

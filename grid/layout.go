@@ -98,6 +98,9 @@ func parseTag(f reflect.StructField) (name string, options []string) {
 	return name, parts[1:]
 }
 
+// entryHolder is a struct whose nested structs are entries of another space. Their tags do not apply to it.
+type entryHolder interface{ holdsEntries() }
+
 // walk reads the fields of a struct whose own path is prefix.
 func (l *structLayout) walk(t reflect.Type, prefix string, depth int) error {
 	for i := range t.NumField() {
@@ -135,7 +138,7 @@ func (l *structLayout) walk(t reflect.Type, prefix string, depth int) error {
 		if name == "-" {
 			continue
 		}
-		if inner == nil || depth == maxLayoutDepth || strings.ContainsAny(name, `."`) {
+		if inner == nil || depth == maxLayoutDepth || t.Implements(reflect.TypeFor[entryHolder]()) || strings.ContainsAny(name, `."`) {
 			l.addField(prefix+quoted(name), stored, form)
 			continue
 		}

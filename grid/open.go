@@ -50,7 +50,8 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 	if guard := m.Node.Guard(); guard != nil {
 		g.router, g.gate = guard, guard.Gate()
 	}
-	g.router = handlerGuard{g.router}
+	g.views = m.Node.Views()
+	g.router = handlerGuard{viewRoutes{g.router, g.views}}
 	if c.Expect <= 1 && len(c.Join) == 0 && !c.Early {
 		if err := g.Ready(ctx); err != nil {
 			return nil, errors.Join(err, g.Close())

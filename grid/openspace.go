@@ -23,6 +23,11 @@ import (
 // not create a space for such a T: it returns ErrInvalid and names the field. It does open an
 // existing space, whose entries stay readable; writes are then ErrInvalid unless the field is zero.
 func OpenSpace[T any](ctx context.Context, g *Grid, name string) (*Space[T], error) {
+	return openSpace[T](ctx, g, name, space.Partitioned)
+}
+
+// openSpace is OpenSpace with the mode for a space that has to be created.
+func openSpace[T any](ctx context.Context, g *Grid, name string, mode space.Distribution) (*Space[T], error) {
 	c, err := newCodec[T]()
 	if err != nil {
 		return nil, err
@@ -36,6 +41,7 @@ func OpenSpace[T any](ctx context.Context, g *Grid, name string) (*Space[T], err
 		if err := c.plan.Storable(); err != nil {
 			return nil, err
 		}
+		wanted.Mode = mode
 		def, err = g.CreateSpace(ctx, wanted)
 		if errors.Is(err, ErrSpaceConflict) { // created concurrently
 			def, err = g.Describe(ctx, name)

@@ -72,6 +72,9 @@ func (g *Grid) readMatch(ctx context.Context, def *space.Definition, f Filter, o
 		return nil, ErrNotFound
 	}
 	err = g.eachArrival(ctx, def, f, wait, func() (bool, error) {
+		if v := g.localView(def.ID, false); v != nil {
+			_ = v.Sync(ctx) // the watch may be ahead of the view; if that stays behind, the next event retries
+		}
 		es, err = look()
 		return len(es) > 0, err
 	})

@@ -101,7 +101,7 @@ func (b *Batch) permitted(who *access.Who) bool {
 		return true
 	}
 	check := who.Checker(b.g.unguarded.State())
-	err := check.Ops(b.ops)
+	err := cmp.Or(check.Ops(b.ops), b.checkLocalOps(&check))
 	for i := 0; i < len(b.lookups) && err == nil; i++ {
 		err = check.Key(access.Read, b.lookups[i].Space, b.lookups[i].Key)
 	}

@@ -169,6 +169,11 @@ func (s *Space[T]) updateOnce(ctx context.Context, key any, change func(*T) erro
 	if e.Value, err = s.codec.plan.Merge(stored.Value, e.Value); err != nil {
 		return err
 	}
+	if v := s.g.localView(s.def.ID, false); v != nil { // pending writes have no versions
+		op, _ := leaseOptions("UpdateWith", e.Lease, options)
+		op.Code, op.Space, op.Key, op.Value, op.Kind = space.OpWrite, s.def.ID, e.Key, e.Value, e.Kind
+		return s.g.swapLocal(ctx, v, &op, stored.Value)
+	}
 	_, err = s.write(ctx, e, append([]WriteOption{IfVersion(stored.Version)}, options...))
 	return err
 }
@@ -268,6 +273,10 @@ func (g *Grid) query(ctx context.Context, def *space.Definition, f Filter, o Que
 		template, condition, err := filterFor(def, f)
 		if err != nil {
 			yield(Entry{}, err)
+			return
+		}
+		if v := g.localView(def.ID, o.Local); v != nil {
+			g.queryView(ctx, v, template, condition, o.Limit, yield)
 			return
 		}
 		if o.Archive {

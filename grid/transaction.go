@@ -61,6 +61,8 @@ type Tx struct {
 	partial []string
 	// queueState is the per-key queue state of Transact.
 	queueState txQueueState
+	// retried says that an earlier attempt has failed, and readView that this one has read from a view.
+	retried, readView bool
 
 	seen    map[txnKey]*txEntry // filled once there are many
 	order   []*txEntry          // in order of first access
@@ -161,7 +163,7 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 	}
 	var before error // why the previous attempt failed
 	for wait, state := transactionWait, g.newQueueState(ctx); ; {
-		tx := &Tx{g: g, ctx: ctx, queueState: state}
+		tx := &Tx{g: g, ctx: ctx, queueState: state, retried: before != nil}
 		err := tx.run(f)
 		switch {
 		case isRetryable(err):
@@ -347,6 +349,9 @@ func (tx *Tx) touch(spaceName string, key []byte) (*txEntry, error) {
 	def, err := tx.definition(spaceName)
 	if err != nil {
 		return nil, err
+	}
+	if def.Mode == space.Eventual {
+		return nil, def.CheckMode(&space.Op{Code: space.OpCheck})
 	}
 	if tx.local() {
 		if space.PartitionOf(key, tx.view.Partitions()) != tx.call.Partition {

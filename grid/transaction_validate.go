@@ -81,7 +81,8 @@ func (tx *Tx) validateByPartition() error {
 	return nil
 }
 
-// readOnce reports whether the run has read at most one key, which is always a consistent state.
+// readOnce reports whether the run has read at most one key from its leader, which is always a
+// consistent state.
 func (tx *Tx) readOnce() bool {
 	reads := 0
 	for _, x := range tx.order {
@@ -89,7 +90,7 @@ func (tx *Tx) readOnce() bool {
 			reads++
 		}
 	}
-	return reads <= 1 && len(tx.queries) == 0
+	return reads <= 1 && len(tx.queries) == 0 && !tx.readView
 }
 
 // interruptedBy reports whether an error says that the run was cut short, and nothing about entries.

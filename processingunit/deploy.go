@@ -40,6 +40,7 @@ func (u *Unit) deploy(ctx context.Context, g *grid.Grid, handles bool) error {
 	}
 	if err != nil {
 		u.mu.deploying = false
+		u.closeViews()
 		return err
 	}
 	u.mu.g, u.mu.state, u.mu.handles, u.mu.crew = g, Ready, handles, startWorkerPool(u, g)
@@ -120,4 +121,15 @@ func (u *Unit) Drain() {
 	case <-done:
 	case <-abandoned:
 	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.closeViews()
+}
+
+// closeViews closes the views that the unit has opened. The caller holds u.mu.
+func (u *Unit) closeViews() {
+	for _, v := range u.mu.views {
+		_ = v.Close() // only the last user of an eventual space can get an error, which is logged
+	}
+	u.mu.views = nil
 }

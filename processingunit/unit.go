@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"sync"
 	"time"
@@ -90,6 +91,7 @@ type Unit struct {
 		g         *grid.Grid
 		crew      *workerPool
 		running   sync.WaitGroup
+		views     []io.Closer
 	}
 }
 
@@ -156,6 +158,48 @@ func Space[T any](u *Unit, name string) *grid.Space[T] {
 		})
 	})
 	return s
+}
+
+// View declares a view that the unit's code can read from memory, in handlers too. It is opened as by
+// grid.OpenView when the unit is deployed, so the unit is ready only once the view is loaded. Do not use
+// the result before that, or after [Unit.Drain], which closes it.
+//
+// A handler's reads from a view are not part of its transaction. They may be stale, and the handler is
+// not run again if they change.
+func View[T any](u *Unit, name string, o grid.ViewOptions) *grid.View[T] {
+	v := new(grid.View[T])
+	u.add("view", name, func() {
+		u.setups = append(u.setups, func(ctx context.Context, g *grid.Grid) error {
+			opened, err := grid.OpenView[T](ctx, g, name, o)
+			if err == nil {
+				*v = *opened
+				u.mu.Lock()
+				defer u.mu.Unlock()
+				u.mu.views = append(u.mu.views, opened)
+			}
+			return err
+		})
+	})
+	return v
+}
+
+// Eventual declares an eventual space of the unit. It is opened as by grid.OpenEventual when the unit
+// is deployed, and stays open until the grid is closed. Do not use the result before that.
+//
+// Write to it from jobs, schedules and other workers. A handler may be run several times for one
+// request, and would repeat the write each time.
+func Eventual[T any](u *Unit, name string) *grid.Eventual[T] {
+	e := new(grid.Eventual[T])
+	u.add("view", name, func() {
+		u.setups = append(u.setups, func(ctx context.Context, g *grid.Grid) error {
+			opened, err := grid.OpenEventual[T](ctx, g, name)
+			if err == nil {
+				*e = *opened
+			}
+			return err
+		})
+	})
+	return e
 }
 
 // spaceName returns the name of a space that Space has declared.

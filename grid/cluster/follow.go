@@ -89,6 +89,7 @@ type followStream struct {
 	space       space.ID
 	skipArchive []space.ID // see FollowRequest
 	control     func() *State
+	view        *viewFilter // nil unless the subscriber is a view
 
 	send func(FollowItem) error
 	at   map[space.PartitionID]*followCursor
@@ -161,6 +162,12 @@ func (n *Node) Follow(ctx context.Context, req FollowRequest, send func(FollowIt
 		send: send, at: make(map[space.PartitionID]*followCursor, len(req.From)), wake: make(chan struct{}, 1),
 	}
 	s.mu.dirty = map[space.PartitionID]struct{}{}
+	if req.View != nil {
+		var err error
+		if s.view, err = newViewFilter(req.Space, req.View); err != nil {
+			return err
+		}
+	}
 	groups := map[*groupReplica]struct{}{}
 	table := n.control.State().Table
 	for _, f := range req.From {
@@ -201,6 +208,12 @@ func (n *Node) Follow(ctx context.Context, req FollowRequest, send func(FollowIt
 func (s *followStream) run(ctx context.Context) error {
 	marks := time.NewTicker(followMark)
 	defer marks.Stop()
+	var viewMark, leaderCheck <-chan time.Time
+	if s.view != nil && s.view.remote {
+		checks := time.NewTicker(viewLeaderCheck)
+		defer checks.Stop()
+		leaderCheck = checks.C
+	}
 	for {
 		again := false
 		for _, p := range s.take() {
@@ -219,12 +232,24 @@ func (s *followStream) run(ctx context.Context) error {
 			}
 			continue
 		}
+		if s.view != nil && s.view.unreported && viewMark == nil {
+			viewMark = time.After(s.view.markAfter())
+		}
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-s.wake:
+		case <-leaderCheck:
+			if err := s.checkLeader(); err != nil {
+				return err
+			}
+		case <-viewMark:
+			viewMark, s.view.unreported = nil, false
+			if err := s.mark(0); err != nil {
+				return err
+			}
 		case <-marks.C:
-			if err := s.mark(); err != nil {
+			if err := s.mark(followMark); err != nil {
 				return err
 			}
 			if s.spaceDropped() {
@@ -234,10 +259,11 @@ func (s *followStream) run(ctx context.Context) error {
 	}
 }
 
-// mark sends a progress mark for each position that has advanced without anything being sent.
-func (s *followStream) mark() error {
+// mark sends a progress mark for each position that has advanced without anything being sent, if
+// that was at least so long ago.
+func (s *followStream) mark(silence time.Duration) error {
 	for _, pl := range s.at {
-		if !pl.begun || pl.told == pl.at.Seq || time.Since(pl.since) < followMark {
+		if !pl.begun || pl.told == pl.at.Seq || time.Since(pl.since) < silence {
 			continue
 		}
 		if err := s.changes(pl, nil, pl.h.current(pl.id)); err != nil {
@@ -282,20 +308,28 @@ func (s *followStream) advance(ctx context.Context, pl *followCursor) (ahead boo
 			return false, s.reportMissedDrop(pl, p)
 		}
 		pl.at.Seq = s.buf[len(s.buf)-1].Seq
-		var wanted []space.Change
-		for i := range s.buf {
-			if s.space == 0 || s.buf[i].Space == s.space {
-				wanted = append(wanted, s.buf[i])
-				pl.dropped = pl.dropped || s.buf[i].Op == space.Dropped
-			}
-		}
+		wanted, concerned := s.pick(pl, s.buf)
 		clear(s.buf)
-		if len(wanted) > 0 {
+		if concerned {
 			if err := s.changes(pl, wanted, p); err != nil {
 				return false, err
 			}
 		}
 	}
+}
+
+// pick returns the changes that the subscriber asked for, and whether it must be told of them now.
+func (s *followStream) pick(pl *followCursor, changes []space.Change) (wanted []space.Change, concerned bool) {
+	if s.view != nil {
+		return s.view.pick(changes)
+	}
+	for i := range changes {
+		if s.space == 0 || changes[i].Space == s.space {
+			wanted = append(wanted, changes[i])
+			pl.dropped = pl.dropped || changes[i].Op == space.Dropped
+		}
+	}
+	return wanted, len(wanted) > 0
 }
 
 // changes sends a possibly empty list of changes, and the position after them.
@@ -376,6 +410,9 @@ func (s *followStream) snapshot(ctx context.Context, pl *followCursor) error {
 
 // spacesOf returns the spaces of a partition snapshot that the stream subscribes to.
 func (s *followStream) spacesOf(img *space.Image) []space.ID {
+	if s.view != nil && s.view.def.Origins != 0 {
+		return []space.ID{s.space, s.view.def.Origins}
+	}
 	if s.space != 0 {
 		return []space.ID{s.space}
 	}
@@ -400,6 +437,9 @@ func (s *followStream) entries(ctx context.Context, pl *followCursor, id space.I
 		return failed == nil && ctx.Err() == nil
 	}
 	all(func(e space.Entry) bool {
+		if s.view != nil && !s.view.wants(id, &e) {
+			return true
+		}
 		page = append(page, e)
 		size += len(e.Key) + len(e.Value)
 		return size < followBytes || flush()

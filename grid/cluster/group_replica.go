@@ -219,6 +219,7 @@ type leadership struct {
 	direct    atomic.Pointer[directState] // for callers in this process
 	loadMeter loadMeter
 	hotKeys   hotKeyLeader
+	flushed   atomic.Uint64 // the sum of the partitions' seqs at the last flush: see view_member.go
 
 	// The remaining fields belong to the leader's goroutine.
 	loop       *leaderLoop

@@ -154,6 +154,8 @@ func (n *Node) Inspect(ctx context.Context, what string) ([]byte, error) {
 		}
 	case "spaces":
 		view = in.spaceViews()
+	case "views":
+		view = n.views.Stats()
 	case "scale":
 		view, err = surveyCollector{n}.status(ctx)
 	case "upgrade":
@@ -163,7 +165,7 @@ func (n *Node) Inspect(ctx context.Context, what string) ([]byte, error) {
 			break
 		}
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("nothing is known as %q", what),
-			Hint: "ask for status, members, partitions, table, digest, verify, pump, sinks, spaces, upgrade, overview, history or events"}
+			Hint: "ask for status, members, partitions, table, digest, verify, pump, sinks, spaces, views, upgrade, overview, history or events"}
 	}
 	if err != nil {
 		return nil, err

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
+	"github.com/spacegrid/spacegrid/grid/internal/view"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backoff"
@@ -164,6 +165,7 @@ type Node struct {
 
 	transport *replica.Transport
 	router    *Router
+	views     *view.Set
 
 	roles    wake.Notifier // signals that this member gained or lost the leadership of a group
 	security memberSecurity
@@ -260,6 +262,7 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	n.router = NewRouter(RouterConfig{Topology: topology{&n.controlPlane}, Self: n.name, Local: &n.front, Peek: n.peek, Dial: n.dial})
 	n.front = router.Forwarder{Service: n, Router: n.router}
+	n.views = newMemberViews(n)
 	if err := n.security.openGuard(n.router, &n.wg); err != nil {
 		return err
 	}
@@ -270,6 +273,7 @@ func (n *Node) open(ctx context.Context) error {
 	n.wg.Go(newControlReconciler(&n.controlPlane, n.seemsAlive).run)
 	n.wg.Go(func() { runMembershipController(n) })
 	n.wg.Go((&storeSweeper{n: n}).run)
+	n.wg.Go(n.views.Run)
 	n.wg.Go(n.resolve)
 	n.wg.Go(n.watchClocks)
 	if n.spill != nil {
@@ -346,19 +350,22 @@ const (
 	leaveTime    = time.Second
 )
 
-// Close shuts the member down gracefully. It transfers its leaderships, announces its departure and
-// flushes its store, each with a timeout, and then stops. It is safe to call more than once.
+// Close shuts the member down gracefully. It waits for its writes to eventual spaces, transfers its
+// leaderships, announces its departure and flushes its store, each with a timeout, and then stops.
+// It is safe to call more than once.
 func (n *Node) Close() error {
 	n.closing <- struct{}{}
 	defer func() { <-n.closing }()
 	n.closed.Do(func() {
+		var unsynced error
 		if n.router != nil && n.ctx.Err() == nil {
+			unsynced = n.views.Close()
 			n.handOver()
 			n.feedStoreInTime()
 		}
 		// Flush most of the backlog while the member still serves the others.
 		flushed := n.flush()
-		n.failed = errors.Join(flushed, n.stop(n.leave))
+		n.failed = errors.Join(unsynced, flushed, n.stop(n.leave))
 	})
 	return n.failed
 }
@@ -452,6 +459,9 @@ func (n *Node) stop(leave func([]*groupReplica) error) error {
 	var failed error
 	note := func(err error) { failed = errors.Join(failed, err) }
 	n.cancel()
+	if n.views != nil {
+		n.views.Stop()
+	}
 	if n.gossip != nil {
 		note(n.gossip.Close())
 	}

@@ -98,6 +98,8 @@ func (n *Node) memberCall(ctx context.Context, kind uint8, body []byte) ([]byte,
 			return nil, rpc.Malformed(err)
 		}
 		return encodeReport(n.report(g), n.cfg.Store != nil), nil
+	case rpc.CallPositions:
+		return memberViews{n}.answerPositions(ctx, body)
 	case rpc.CallStored:
 		grid, err := n.stored(ctx)
 		return encodeStored(&grid), err

@@ -21,10 +21,10 @@ const (
 // serve starts answering requests. The control group and the router must be open.
 func (n *Node) serve() {
 	n.opened.Store(true)
-	s := &rpc.Server{Service: newMeteredService(n), MemberCall: n.memberCall, Export: n.exportTo}
+	s := &rpc.Server{Service: newMeteredService(n), MemberCall: n.memberCall, Export: n.exportTo, Views: n.views}
 	n.mux.Handle(wire.PurposeRequests, n.security.serveRequests(s))
 	if n.security.admin != nil {
-		n.security.admin.Handle(wire.PurposeRequests, func(nc net.Conn) { n.security.serveOperator(nc, s.Service) })
+		n.security.admin.Handle(wire.PurposeRequests, func(nc net.Conn) { n.security.serveOperator(nc, s.Service, s.Views) })
 	}
 	n.wg.Go(n.logExcluded)
 }

@@ -149,6 +149,11 @@ func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission
 	if err := checkPlacement(p, len(h.n.control.State().Table), c.Ops); err != nil {
 		return err
 	}
+	if views := h.n.views.Table(); views != nil {
+		if err := views.Admit(c.Ops); err != nil {
+			return err
+		}
+	}
 	if err := h.awaitCapacity(ctx, sub.Partition, c, len(sub.Command), until); err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/guard"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/access"
 	"github.com/spacegrid/spacegrid/internal/cert"
 	"github.com/spacegrid/spacegrid/internal/wire"
@@ -92,7 +93,10 @@ func (ms *memberSecurity) securePort(ctx context.Context, l net.Listener) (net.L
 	if s.Audit != nil {
 		audit = s.Audit.With("member", string(ms.identity.name))
 	}
-	gate := access.NewGate(access.Config{Register: ms.users, Certs: certs, Gossip: ms.network.gossipAddr, Unavailable: ErrUnavailable, Logger: ms.log, Audit: audit})
+	gate := access.NewGate(access.Config{
+		Register: ms.users, Certs: certs, Gossip: ms.network.gossipAddr, Unavailable: ErrUnavailable, Logger: ms.log, Audit: audit,
+		Spaces: func() []space.Definition { return ms.network.state().Spaces },
+	})
 	ms.gate, ms.network.dial, ms.cfg.GossipKey = gate, certs.Dialer(cert.Member), certs.GossipKey()
 	return certs.Listener(l, gate.Desk()), nil
 }
@@ -141,7 +145,7 @@ func (ms *memberSecurity) serveRequests(s *rpc.Server) func(net.Conn) {
 		login, stop := who.While(context.Background(), who.Ended)
 		defer stop()
 		defer context.AfterFunc(login, func() { _ = nc.SetReadDeadline(time.Now().Add(lingerTime)) })()
-		answerOn(nc, ms.guard.Server(who, s.Service))
+		answerOn(nc, ms.guard.Server(who, s.Service, s.Views))
 	}
 }
 
@@ -161,9 +165,10 @@ func (ms *memberSecurity) admitOperator(ctx context.Context, nc net.Conn) (*wire
 	})
 }
 
-func (ms *memberSecurity) serveOperator(nc net.Conn, svc Service) {
+func (ms *memberSecurity) serveOperator(nc net.Conn, svc Service, views rpc.Views) {
 	if conn, other := nc.(*wire.Peer).Client.(*wire.Conn); other {
-		svc = rpc.NewRemote(conn)
+		remote := rpc.NewRemote(conn)
+		svc, views = remote, remote.Views(0)
 		served := make(chan struct{})
 		var watching sync.WaitGroup
 		defer watching.Wait()
@@ -176,7 +181,7 @@ func (ms *memberSecurity) serveOperator(nc net.Conn, svc Service) {
 			}
 		})
 	}
-	answerOn(nc, ms.guard.Server(ms.gate.Operator(), svc))
+	answerOn(nc, ms.guard.Server(ms.gate.Operator(), svc, views))
 }
 
 // checkSecured stops a member that has no security configuration if s belongs to a secured grid.

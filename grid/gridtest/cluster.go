@@ -137,15 +137,30 @@ func (c *Cluster) Member(member int) *grid.Grid {
 // Dial returns a remote handle, which is closed when the test ends.
 func (c *Cluster) Dial() *grid.Grid {
 	c.t.Helper()
+	return c.dialFrom(clientHost, 0)
+}
+
+// DialBeside is Dial for a process in the same place as a member, such as a worker. It is cut off from
+// whatever that member is cut off from, and survives the member's death.
+func (c *Cluster) DialBeside(member int) *grid.Grid {
+	c.t.Helper()
+	return c.dialFrom(c.beside(member), member)
+}
+
+// beside returns the host of the handles that DialBeside returns.
+func (c *Cluster) beside(member int) string { return "beside-" + c.Name(member) }
+
+func (c *Cluster) dialFrom(host string, first int) *grid.Grid {
+	c.t.Helper()
 	var addrs []string
 	for i := range c.members {
-		addrs = append(addrs, c.addr(i))
+		addrs = append(addrs, c.addr((first+i)%len(c.members)))
 	}
 	g, err := grid.DialWith(c.t.Context(), func(ctx context.Context, addr string) (net.Conn, error) {
-		return c.net.Dialer(clientHost)(ctx, addr)
+		return c.net.Dialer(host)(ctx, addr)
 	}, addrs...)
 	c.check(err)
-	c.t.Cleanup(func() { _ = g.Close() }) // a remote handle: nothing is lost with it
+	c.t.Cleanup(func() { _ = g.Close() }) // a test that cares about pending writes closes it itself
 	return g
 }
 
@@ -202,10 +217,25 @@ func (c *Cluster) Cut(a, b int) {
 // CutOneWay cuts the link from one member to another, in that direction only.
 func (c *Cluster) CutOneWay(from, to int) {
 	c.net.CutOneWay(c.Name(from), c.Name(to))
+	c.net.CutOneWay(c.beside(from), c.Name(to))
+	c.net.CutOneWay(c.Name(from), c.beside(to))
 	c.gossip.Cut(c.Name(from), c.Name(to))
 }
 
-// Isolate cuts a member off from all others, and from remote handles.
+// Split cuts the given members off from all others. Handles from [Cluster.DialBeside] stay with their
+// member's side, and those from [Cluster.Dial] reach both.
+func (c *Cluster) Split(side ...int) {
+	for other := range c.members {
+		if slices.Contains(side, other) {
+			continue
+		}
+		for _, member := range side {
+			c.Cut(member, other)
+		}
+	}
+}
+
+// Isolate cuts a member off from all others, and from the handles of [Cluster.Dial].
 func (c *Cluster) Isolate(member int) {
 	for i := range c.members {
 		if i != member {
@@ -228,6 +258,7 @@ func (c *Cluster) Heal() {
 		for j := range c.members {
 			if i != j {
 				c.net.Heal(c.Name(i), c.Name(j))
+				c.net.Heal(c.beside(i), c.Name(j))
 				c.gossip.Heal(c.Name(i), c.Name(j))
 			}
 		}

@@ -98,7 +98,9 @@ var layers = []layer{
 	{pkg: "grid/replica/...", may: []string{"grid/space/...", "internal/..."}},
 	{pkg: "grid/cluster/internal/control", may: []string{"grid/space/...", "grid/cluster/internal/codec"}, stdOnly: true},
 	{pkg: "grid/cluster/internal/...", may: []string{"grid/space/...", "grid/cluster/internal/...", "internal/..."}},
-	{pkg: "grid/cluster/...", may: []string{"grid/space/...", "grid/replica/...", "internal/..."}},
+	{pkg: "grid/internal/pending", may: []string{"grid/space"}, stdOnly: true},
+	{pkg: "grid/internal/view", may: []string{"grid/space", "grid/internal/pending", "internal/..."}},
+	{pkg: "grid/cluster/...", may: []string{"grid/space/...", "grid/replica/...", "grid/internal/view", "grid/internal/pending", "internal/..."}},
 	{pkg: "grid/gridtest", may: []string{"grid/...", "processingunit", "internal/..."}},
 	{pkg: "grid/...", may: []string{"grid/...", "datapump/...", "writer/...", "reader/...", "internal/..."}},
 
@@ -146,7 +148,7 @@ var owners = []owner{
 		"logs are written with log/slog; only the libraries that speak hclog get an adapter"},
 	{"github.com/hashicorp/go-metrics", []string{"grid/replica/...", "grid/cluster/..."}, true,
 		"metrics are published through one registry; only the libraries that need this one get a sink"},
-	{"github.com/cockroachdb/pebble", []string{"internal/folder", "internal/spill", "internal/store/...", "grid/replica/...", "writer/...", "reader/...", "internal/proof/sim/...", "bench/..."}, true,
+	{"github.com/cockroachdb/pebble", []string{"internal/folder", "internal/spill", "internal/recordfile", "internal/store/...", "grid/replica/...", "writer/...", "reader/...", "internal/proof/sim/...", "bench/..."}, true,
 		"folders belong to internal/folder, keys and formats on disk to internal/store, the group logs to grid/replica"},
 	{"github.com/klauspost/compress", []string{"grid/replica"}, false,
 		"entries of a group's log are packed where they are made"},
@@ -190,7 +192,7 @@ var peers = []string{"writer/postgres/pgtest"}
 
 // core lists the packages that must give the same answer for the same input on
 // every replica, today and on replay.
-var core = []string{"grid/space/...", "internal/msgp/...", "internal/prefetch"}
+var core = []string{"grid/space/...", "internal/msgp/...", "internal/prefetch", "grid/internal/pending"}
 
 // impureImports may not be imported by the core. sync/atomic may: reads run
 // beside the one writer.
@@ -221,7 +223,7 @@ var impureCalls = map[string][]string{
 // partition. A single member's memory can be ahead of its log (see unlogged.go there), so each of
 // these either waits for the log or returns nothing that it read to a client.
 var partitionReaders = []string{
-	"aggregate.go", "archive.go", "archive_refill.go", "direct.go", "node_service.go", "placement.go", "unlogged.go",
+	"aggregate.go", "archive.go", "archive_refill.go", "direct.go", "node_service.go", "placement.go", "unlogged.go", "view_member.go",
 }
 
 // fileLinesMax is the length of the longest file. Most should be a third of it.

@@ -102,6 +102,11 @@ func (c caller) mayControl(ctx context.Context, cmd control.Command) error {
 		if isAnswerSpace(&cmd.Definition) { // which the first call with an id makes
 			return c.Check(access.Need{Right: access.Call, Some: true})
 		}
+		if cmd.Definition.Mode == space.Eventual { // its journal gets the values that lose
+			if err := c.Check(access.Need{Right: right, Name: control.JournalName(cmd.Definition.Name)}); err != nil {
+				return err
+			}
+		}
 		return cmp.Or(c.Check(access.Need{Right: right, Name: cmd.Definition.Name}), deadLetters(&cmd.Definition.DeadLetter))
 	case *control.AlterSpace:
 		return cmp.Or(c.whole(ctx, right, cmd.Space), deadLetters(cmd.DeadLetter))

@@ -28,10 +28,11 @@ func (g *Guard) Service(who *access.Who, inner rpc.Service) rpc.Service {
 }
 
 // Server returns what answers on the connection of a client. It refuses what members ask each other.
-func (g *Guard) Server(who *access.Who, inner rpc.Service) *rpc.Server {
+func (g *Guard) Server(who *access.Who, inner rpc.Service, views rpc.Views) *rpc.Server {
 	c := caller{who, g}
 	return &rpc.Server{
 		Service: g.Service(who, inner),
+		Views:   userViews{who, views},
 		MemberCall: func(context.Context, uint8, []byte) ([]byte, error) {
 			return nil, c.has(membersOnly, "request of a member")
 		},
@@ -39,6 +40,20 @@ func (g *Guard) Server(who *access.Who, inner rpc.Service) *rpc.Server {
 			return rpc.ToWire(c.has(membersOnly, "export"))
 		},
 	}
+}
+
+// userViews names the caller to the member's views, which check the rights on their spaces.
+type userViews struct {
+	who   *access.Who
+	inner rpc.Views
+}
+
+func (v userViews) Call(ctx context.Context, request []byte) ([]byte, error) {
+	return v.inner.Call(access.With(ctx, v.who), request)
+}
+
+func (v userViews) Stream(ctx context.Context, request []byte, send func([]byte) error) error {
+	return v.inner.Stream(access.With(ctx, v.who), request, send)
 }
 
 func (s *service) State(ctx context.Context) (*control.State, error) {

@@ -6,7 +6,7 @@ import "github.com/spacegrid/spacegrid/internal/access"
 var inspectRights = map[string]access.Right{
 	"status": access.Monitor, "members": access.Monitor, "partitions": access.Monitor, "table": access.Monitor,
 	"pump": access.Monitor, "sinks": access.Monitor, "spaces": access.Monitor, "upgrade": access.Monitor,
-	"overview": access.Monitor, "sample": access.Monitor, "history": access.Monitor, "scale": access.Monitor,
+	"overview": access.Monitor, "sample": access.Monitor, "history": access.Monitor, "scale": access.Monitor, "views": access.Monitor,
 	// Lines of the log may name keys.
 	"events": access.Operate, "log": access.Operate,
 	// These go through all data.

@@ -53,7 +53,7 @@ func (r *Router) followEach(ctx context.Context, req rpc.FollowRequest, send fun
 			return
 		}
 		f := newFollower(req.Space, of, send)
-		f.skipArchive = req.SkipArchive
+		f.skipArchive, f.view = req.SkipArchive, req.View
 		for together := true; together; together = f.allIn(r.State(), g) {
 			if err := r.followGroup(ctx, g, f); !errors.Is(err, errMoved) {
 				end(err)
@@ -68,8 +68,11 @@ func (r *Router) followEach(ctx context.Context, req rpc.FollowRequest, send fun
 // followGroup keeps one stream open for the partitions of a group, reconnecting as needed. It
 // returns when ctx ends or send fails, or with errMoved when a partition has left the group.
 func (r *Router) followGroup(ctx context.Context, g control.GroupID, f *followState) error {
-	wait := backoff.Min
-	for tried := 0; ; tried++ {
+	wait, tried := backoff.Min, 0
+	if f.view != nil {
+		tried = f.view.FirstReplica
+	}
+	for ; ; tried++ {
 		svc, err := r.replica(ctx, g, tried)
 		if err == nil {
 			progress := f.items
@@ -126,6 +129,7 @@ type followState struct {
 	failed error // the error from send
 
 	skipArchive []space.ID // see rpc.FollowRequest
+	view        *rpc.ViewOptions
 }
 
 type followPosition struct {
@@ -148,7 +152,7 @@ func (f *followState) allIn(s *control.State, g control.GroupID) bool {
 
 // request returns a request that resumes every partition from its current position.
 func (f *followState) request() rpc.FollowRequest {
-	req := rpc.FollowRequest{Space: f.space, SkipArchive: f.skipArchive}
+	req := rpc.FollowRequest{Space: f.space, SkipArchive: f.skipArchive, View: f.view}
 	for _, p := range f.order {
 		req.From = append(req.From, f.at[p].from)
 	}

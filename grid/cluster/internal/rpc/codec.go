@@ -27,6 +27,8 @@ const (
 	CallHandOver  uint8 = 12
 	CallAwait     uint8 = 13
 	CallBrowse    uint8 = 14
+	CallView      uint8 = 15 // a request of a view; from LevelOrigins on
+	CallViewFeed  uint8 = 16 // a stream for a view
 	CallOperate   uint8 = 24
 	CallAgreed    uint8 = 25
 	CallParty     uint8 = 26 // a stream: a call batch; from LevelParties on
@@ -48,6 +50,7 @@ const (
 	CallControlDigest uint8 = 43
 	CallClocks        uint8 = 44 // the current clocks of the member's partitions; from LevelExact on
 	CallEnforce       uint8 = 50 // puts the users of this control state into effect; in a secured grid
+	CallPositions     uint8 = 51 // the ends of the changelogs of a group, from its leader; from LevelOrigins on
 )
 
 // Limits of a request and of its answer. A client splits larger requests.
@@ -370,11 +373,14 @@ func appendFollow(dst []byte, r *FollowRequest) []byte {
 		dst = AppendPosition(dst, f.After)
 		dst = wire.AppendBool(dst, f.Now)
 	}
-	if len(r.SkipArchive) > 0 {
+	if len(r.SkipArchive) > 0 || r.View != nil {
 		dst = binary.AppendUvarint(dst, uint64(len(r.SkipArchive)))
 		for _, id := range r.SkipArchive {
 			dst = binary.AppendUvarint(dst, uint64(id))
 		}
+	}
+	if r.View != nil {
+		dst = appendViewOptions(dst, r.View)
 	}
 	return dst
 }
@@ -389,6 +395,9 @@ func parseFollow(b []byte) (FollowRequest, error) {
 		for range parseCount(p, space.MaxSpaces, 1) {
 			r.SkipArchive = append(r.SkipArchive, space.ID(p.Uvarint()))
 		}
+	}
+	if p.Len() > 0 {
+		r.View = parseViewOptions(p)
 	}
 	return r, p.End()
 }

@@ -18,6 +18,8 @@ type Server struct {
 	// MemberCall and Export handle requests between members. If nil, such requests are rejected.
 	MemberCall wire.Handler
 	Export     func(ctx context.Context, body []byte, send func([]byte) error) error
+	// Views handles the requests of views. If nil, they are rejected.
+	Views Views
 }
 
 func parseGroup(body []byte) (control.GroupID, error) {
@@ -150,6 +152,9 @@ func (s *Server) answer(ctx context.Context, kind uint8, body []byte) ([]byte, e
 		}
 		return s.Service.Inspect(ctx, what)
 	}
+	if kind == CallView && s.Views != nil {
+		return s.Views.Call(ctx, body)
+	}
 	if kind >= CallMember && s.MemberCall != nil {
 		return s.MemberCall(ctx, kind, body)
 	}
@@ -163,6 +168,12 @@ func (s *Server) Stream(ctx context.Context, kind uint8, body []byte, send func(
 	}
 	if kind == CallParty {
 		return s.serveCallBatch(ctx, body, send)
+	}
+	if kind == CallViewFeed && s.Views != nil {
+		if err := s.Views.Stream(ctx, body, send); err != nil {
+			return ToWire(err)
+		}
+		return nil
 	}
 	if kind != CallFollow {
 		return &wire.Error{Code: CodeInvalid, Message: fmt.Sprintf("unknown stream %d (is the other member newer?)", kind)}

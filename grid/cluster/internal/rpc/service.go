@@ -171,6 +171,8 @@ type FollowRequest struct {
 	// SkipArchive lists spaces whose archived entries the caller would discard, so that a
 	// snapshot need not read them from disk. It must be empty below space.LevelAtomic.
 	SkipArchive []space.ID
+	// View makes the stream one for a view of Space. It must be nil below space.LevelOrigins.
+	View *ViewOptions
 }
 
 // FollowFrom is the starting position in one partition.
