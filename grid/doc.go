@@ -20,7 +20,8 @@
 //
 // Start with [Grid], [Space] and [Entry]. Then see [Mutation] and [If] for atomic server-side
 // updates, [Batch] for sending many operations at once, [Watcher] for subscribing to changes, and
-// [Handler] for code that runs next to the data.
+// [Handler] for code that runs next to the data. [View] and [Eventual] keep a whole space in the
+// memory of this process.
 //
 // # Structs
 //
