@@ -89,7 +89,7 @@ var layers = []layer{
 	{pkg: "internal/serve", may: []string{"grid", "grid/cluster", "datapump", "gateway/...", "internal/..."}},
 	{pkg: "internal/access/accesstest", may: []string{"grid", "grid/space", "internal/..."}},
 	{pkg: "internal/manage", may: []string{"grid", "grid/space", "grid/cluster", "internal/scale"}},
-	{pkg: "internal/sinkkinds", may: []string{"grid", "datapump/...", "writer/postgres"}},
+	{pkg: "internal/sinkkinds", may: []string{"grid", "internal/source", "reader/postgres", "datapump/...", "writer/postgres"}},
 	{pkg: "internal/...", may: []string{"grid/space/...", "internal/..."}},
 
 	// The cluster, from the inside out. The root wires the parts together, and
