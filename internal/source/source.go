@@ -16,8 +16,12 @@ import (
 )
 
 // ErrPositionLost means that the source can no longer deliver every change after a position: its
-// replication slot is gone, was invalidated, or has been confirmed further. The grid loads again.
+// replication slot is gone, for example, or the server is another one. The grid loads again, and
+// shows the error as the reason, so wrap it with one.
 var ErrPositionLost = errors.New("the database no longer has the changes after the reader's position")
+
+// MaxStateBytes limits Snapshot.State.
+const MaxStateBytes = 64 << 10
 
 // Kind is a kind of source that a member's program knows.
 type Kind struct {
@@ -84,13 +88,10 @@ type Row struct {
 // Op says what an Event does.
 type Op uint8
 
-// The operations of an event. A changed key is a Delete followed by a Put or a Patch.
+// The operations of an event. A changed key is a Delete followed by a Put.
 const (
 	// Put inserts or replaces a row.
 	Put Op = iota + 1
-	// Patch is a Put whose value lacks the fields in Event.Unchanged. The grid takes them from the
-	// entry, or calls Lookup if there is none.
-	Patch
 	// Delete removes the row with Row.Key, which need not exist.
 	Delete
 	// Truncate removes all rows of the table.
@@ -100,13 +101,11 @@ const (
 	Commit
 )
 
-// Event is one step of the database's log. A transaction that is delivered again has the same
-// events in the same order.
+// Event is one step of the database's log.
 type Event struct {
 	Op    Op
 	Table int
 	Row
-	Unchanged []string
 	// At is the same for all events of a transaction before its Commit, and is greater than the At of
 	// every earlier Commit. The At of its own Commit is at least as great.
 	At Position
@@ -123,8 +122,9 @@ type Log struct {
 // operators as they are, so they name the table and say what to do.
 type Source interface {
 	// Check reports everything that would keep the reader from working, and creates nothing. It
-	// returns a description of each table.
-	Check(ctx context.Context) ([]Description, error)
+	// returns a description of each table, and the settings with their defaults resolved against the
+	// database. Those are what the grid stores.
+	Check(ctx context.Context) (config string, tables []Description, err error)
 	// Snapshot opens a consistent view of all tables. With restart, it first creates what following
 	// needs, replacing what an earlier call created, so that Follow can start at the snapshot's
 	// position. Without restart it changes nothing in the database.
@@ -134,9 +134,12 @@ type Source interface {
 	// fails, with ErrPositionLost if it would have to skip changes. The event is valid only during
 	// the call. fn may block for long; the source keeps its connection alive meanwhile.
 	//
+	// state is the State of the snapshot that was loaded. After any other error the grid shows it,
+	// and calls Follow again with backoff. The reader as a whole waits meanwhile.
+	//
 	// The source calls confirmed about once a second, from any goroutine, and lets the database
 	// discard its log up to that position and no further. 0 confirms nothing.
-	Follow(ctx context.Context, from Position, confirmed func() Position, fn func(*Event) error) error
+	Follow(ctx context.Context, from Position, state []byte, confirmed func() Position, fn func(*Event) error) error
 	// Lookup returns the current rows with the given keys, in any order, by one query. It leaves out
 	// keys without a row, including those that cannot be a key of the table. The rows are the caller's.
 	Lookup(ctx context.Context, table int, keys [][]byte) ([]Row, error)
@@ -154,6 +157,8 @@ type Source interface {
 type Snapshot interface {
 	// Position is where Follow continues. It is 0 for a snapshot that was opened without restart.
 	Position() Position
+	// State is what Follow needs to know of this snapshot, at most MaxStateBytes. The grid stores it.
+	State() []byte
 	// Scan calls fn for every row of a table, in any order and in constant memory. The row is valid
 	// only during the call. Scan stops at the first error.
 	Scan(ctx context.Context, table int, fn func(*Row) error) error
