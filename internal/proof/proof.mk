@@ -161,3 +161,5 @@ $(BROWSER_TOOLS): $(dir $(BROWSER_TOOLS))package.json
 # Always rebuilt: go build tracks what has changed.
 bin/chaos:
 	$(GO) build -o bin/chaos ./cmd/spacegrid
+
+include internal/proof/connectors.mk
