@@ -150,7 +150,7 @@ var owners = []owner{
 		"folders belong to internal/folder, keys and formats on disk to internal/store, the group logs to grid/replica"},
 	{"github.com/klauspost/compress", []string{"grid/replica"}, false,
 		"entries of a group's log are packed where they are made"},
-	{"github.com/jackc/pgx", []string{"writer/postgres/...", "bench/..."}, true,
+	{"github.com/jackc/pgx", []string{"writer/postgres/...", "internal/pgtable", "bench/..."}, true,
 		"PostgreSQL is written and read by writer/postgres"},
 	{"go.yaml.in/yaml", []string{"datapump/filter", "internal/sinkkinds", "cmd/..."}, true,
 		"configuration is read where it comes in"},
