@@ -125,7 +125,8 @@ func (n *Node) Control(ctx context.Context, c Command) (Reply, error) {
 		return n.dismissal.dismiss(ctx, c)
 	case *RaiseLevel:
 		return newLevelUpgrader(&n.controlPlane).raiseLevel(ctx, c)
-	case *Form, *AdmitMember, *SetVoters, *SetReplicas, *BeginBootstrap, *EndBootstrap, *MendReplica, *control.SetAccess, *control.SetDiverged:
+	case *Form, *AdmitMember, *SetVoters, *SetReplicas, *BeginBootstrap, *EndBootstrap, *MendReplica, *control.SetAccess, *control.SetDiverged,
+		*control.ClaimHost, *control.ReleaseHost:
 		own = true
 	}
 	if own {

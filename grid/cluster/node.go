@@ -172,6 +172,7 @@ type Node struct {
 	feeds        memberFeeds
 	copyThrottle copyThrottle
 	dismissal    removalHandler
+	connectors   connectorPlane
 	front        router.Forwarder // the entry point for callers
 
 	groups [control.GroupLimit + 1]atomic.Pointer[groupReplica]
@@ -264,6 +265,7 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	n.loadZeros()
+	n.connectors.start(n)
 	n.serve()
 	n.wg.Go(newBootstrapper(&n.controlPlane).run)
 	n.wg.Go((&replicaReconciler{n: n}).run)
@@ -353,6 +355,7 @@ func (n *Node) Close() error {
 	defer func() { <-n.closing }()
 	n.closed.Do(func() {
 		if n.router != nil && n.ctx.Err() == nil {
+			n.connectors.stop()
 			n.handOver()
 			n.feedStoreInTime()
 		}

@@ -119,6 +119,8 @@ func (n *Node) memberCall(ctx context.Context, kind uint8, body []byte) ([]byte,
 		}
 	case rpc.CallArrival, rpc.CallRoom, rpc.CallSurvey, rpc.CallReach, rpc.CallFarewell, rpc.CallKept:
 		return scaleCalls{n}.answer(ctx, kind, body)
+	case rpc.CallConnector:
+		return n.connectors.answer(ctx, body)
 	case rpc.CallClocks:
 		return n.answerClocks(), nil
 	case rpc.CallLevel:

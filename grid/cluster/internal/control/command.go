@@ -290,6 +290,10 @@ func decodeFields(d *codec.Decoder, kind commandKind) Command {
 		return decodeSetAccess(d)
 	case kindSetDiverged:
 		return &SetDiverged{Partition: readPartition(d), Diverged: d.Bool()}
+	case kindClaimHost:
+		return &ClaimHost{Host: readHost(d), Before: d.Uint(maxTerm)}
+	case kindReleaseHost:
+		return &ReleaseHost{Connector: d.String(MaxConnectorBytes), Term: d.Uint(maxTerm)}
 	case kindAddSink:
 		return decodeAddSink(d)
 	case kindAlterSink:

@@ -96,6 +96,9 @@ func (s *State) allows(command Command) Reply {
 	if command.kind() == kindSetDiverged && s.Level < space.LevelAtomic {
 		return Reply{Code: CodeLevel, Version: s.Version, Detail: fmt.Sprintf("this needs level %d, and the grid is at %d", space.LevelAtomic, s.Level)}
 	}
+	if k := command.kind(); (k == kindClaimHost || k == kindReleaseHost) && s.Level < space.LevelOrigins {
+		return Reply{Code: CodeLevel, Version: s.Version, Detail: fmt.Sprintf("connectors need level %d, and the grid is at %d", space.LevelOrigins, s.Level)}
+	}
 	if c, ok := command.(*CreateSpace); ok && c.Definition.Level() > s.Level {
 		reply := refuse(CodeLevel, "the settings of space %q need level %d, and the grid is at %d", c.Definition.Name, c.Definition.Level(), s.Level)
 		reply.Version = s.Version

@@ -116,6 +116,9 @@ func AtLevel(s *State, level space.Level) *State {
 	}
 	seen := *s
 	seen.Level = level
+	if level < space.LevelOrigins {
+		seen.hosting = hostTable{}
+	}
 	if level < space.LevelAtomic {
 		seen.diverged = nil
 	}
@@ -158,6 +161,9 @@ func PutState(e *codec.Encoder, s *State) {
 	if len(s.diverged) > 0 {
 		e.Field(fieldDiverged, s.encodeDiverged)
 	}
+	if s.hosting.lastTerm > 0 {
+		e.Field(fieldHosts, s.hosting.encode)
+	}
 }
 
 // Numbers of the fields behind all others: never reused.
@@ -176,6 +182,9 @@ func (s *State) decodeNumbered(d *codec.Decoder) {
 			d.Err = value.Err
 		case fieldDiverged:
 			s.diverged = codec.List(value, MaxPartitions, readPartition)
+			d.Err = value.Err
+		case fieldHosts:
+			s.hosting = readHostTable(value)
 			d.Err = value.Err
 		case fieldAccess:
 			s.access = string(value.B)
@@ -313,5 +322,5 @@ func (s *State) check() error {
 			return fmt.Errorf("partition %d belongs to group %d, which does not exist", p, g)
 		}
 	}
-	return errors.Join(s.checkScale(), s.checkDiverged())
+	return errors.Join(s.checkScale(), s.checkDiverged(), s.hosting.check())
 }

@@ -328,6 +328,7 @@ type State struct {
 	access   string // see Access
 	scale    Scale
 	diverged []space.PartitionID // see Diverged
+	hosting  hostTable           // see Hosts
 }
 
 // Formed reports whether the cluster has been formed.

@@ -36,5 +36,5 @@ var controlRights = map[string]access.Right{
 	"MendReplica": membersOnly, "BeginBootstrap": membersOnly, "EndBootstrap": membersOnly, "SetAccess": membersOnly,
 	"DecideMove": membersOnly, "AbortMove": membersOnly, "FinishMove": membersOnly, "SetAbsence": membersOnly,
 	"GiveUpMember": membersOnly, "AddGroup": membersOnly, "RetireGroup": membersOnly, "SetUneven": membersOnly,
-	"SetDiverged": membersOnly,
+	"SetDiverged": membersOnly, "ClaimHost": membersOnly, "ReleaseHost": membersOnly,
 }

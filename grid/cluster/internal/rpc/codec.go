@@ -48,6 +48,7 @@ const (
 	CallControlDigest uint8 = 43
 	CallClocks        uint8 = 44 // the current clocks of the member's partitions; from LevelExact on
 	CallEnforce       uint8 = 50 // puts the users of this control state into effect; in a secured grid
+	CallConnector     uint8 = 69 // a request to a connector that the member hosts; from LevelOrigins on
 )
 
 // Limits of a request and of its answer. A client splits larger requests.

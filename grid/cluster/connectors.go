@@ -1,0 +1,94 @@
+package cluster
+
+import (
+	"context"
+	"sync"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/codec"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connector"
+	"github.com/spacegrid/spacegrid/internal/wire"
+)
+
+// Connectors returns the part of the member that hosts readers and the producers of brokers.
+// Applications do not need it.
+func (n *Node) Connectors() *connector.Host { return n.connectors.host }
+
+// connectorPlane runs a member's connector.Host, and is its access to the control group.
+type connectorPlane struct {
+	n    *Node
+	host *connector.Host
+	stop func() // stops the connectors, releases them and waits; nil until start
+}
+
+func (c *connectorPlane) start(n *Node) {
+	c.n, c.host = n, connector.NewHost(c, n.log)
+	ctx, cancel := context.WithCancel(n.ctx)
+	var running sync.WaitGroup
+	running.Go(func() { c.host.Run(ctx) })
+	n.wg.Go(running.Wait)
+	c.stop = func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// View implements connector.Cluster.
+func (c *connectorPlane) View() (connector.View, <-chan struct{}) {
+	changed := c.n.states.Changed()
+	s, self := c.n.control.State(), c.n.self()
+	var v connector.View
+	for _, m := range s.Members {
+		if m.ID == self.ID && m.Incarnation == self.Incarnation && m.Boot == self.Boot && s.Level >= space.LevelOrigins {
+			v.Self = string(m.ID)
+		}
+		if m.State != Active {
+			v.Leaving = append(v.Leaving, string(m.ID))
+		} else if c.n.staying(m.ID) {
+			v.Candidates = append(v.Candidates, string(m.ID))
+		}
+	}
+	for _, h := range control.Hosts(s) {
+		v.Assignments = append(v.Assignments, connector.Assignment{Name: h.Connector, Member: string(h.Member), Term: h.Term})
+	}
+	return v, changed
+}
+
+// Claim implements connector.Cluster.
+func (c *connectorPlane) Claim(ctx context.Context, name string, before, above uint64) error {
+	self := c.n.self()
+	return c.n.decideOrFail(ctx, &control.ClaimHost{Before: before, Host: control.Host{
+		Connector: name, Member: self.ID, Incarnation: self.Incarnation, Boot: self.Boot,
+		Term: max(above+1, uint64(max(0, c.n.cfg.Wall().UnixMicro()))),
+	}})
+}
+
+// Release implements connector.Cluster.
+func (c *connectorPlane) Release(ctx context.Context, name string, term uint64) error {
+	return c.n.decideOrFail(ctx, &control.ReleaseHost{Connector: name, Term: term})
+}
+
+// Confirm implements connector.Cluster.
+func (c *connectorPlane) Confirm(ctx context.Context) error { return c.n.refresh(ctx) }
+
+// Probe implements connector.Cluster.
+func (c *connectorPlane) Probe(ctx context.Context, member string) bool {
+	return answers(ctx, c.n, MemberID(member))
+}
+
+// Send implements connector.Cluster.
+func (c *connectorPlane) Send(ctx context.Context, member, name string, request []byte) ([]byte, error) {
+	return c.n.call(ctx, MemberID(member), rpc.CallConnector, append(wire.AppendString(nil, name), request...))
+}
+
+// answer handles the request that Send sends.
+func (c *connectorPlane) answer(ctx context.Context, body []byte) ([]byte, error) {
+	d := &codec.Decoder{B: body}
+	name := d.String(control.MaxConnectorBytes)
+	if d.Err != nil {
+		return nil, rpc.Malformed(d.Err)
+	}
+	return c.host.Answer(ctx, name, d.B)
+}
