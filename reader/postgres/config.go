@@ -1,0 +1,179 @@
+package postgres
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	yaml "go.yaml.in/yaml/v3"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/source"
+)
+
+const (
+	loadAll    = "all"
+	loadOnMiss = "on-miss"
+	// maxTables limits the tables of one reader, whose catalog entries are polled.
+	maxTables = 256
+	// maxNameBytes is the longest identifier that PostgreSQL does not truncate.
+	maxNameBytes = 63
+)
+
+// config is a reader's YAML.
+type config struct {
+	// DSN says where members find the connection string: env:NAME or file:path.
+	DSN string `yaml:"dsn"`
+	// Publication names one that exists, which the reader neither creates nor drops.
+	Publication string        `yaml:"publication,omitempty"`
+	Tables      []tableConfig `yaml:"tables"`
+}
+
+// tableConfig maps a table to a space. Check fills in Key, Columns and Indexes from the catalog,
+// and the grid stores the result, so that a column added later is ignored and a new type is noticed.
+type tableConfig struct {
+	Table   string         `yaml:"table"`
+	Space   string         `yaml:"space"`
+	Owner   source.Owner   `yaml:"owner"`
+	Load    string         `yaml:"load,omitempty"`
+	Lease   time.Duration  `yaml:"lease,omitempty"`
+	Where   string         `yaml:"where,omitempty"`
+	Key     []string       `yaml:"key,flow"`
+	Columns []columnConfig `yaml:"columns"`
+	Indexes []indexConfig  `yaml:"indexes"` // nil takes the table's; an empty list is none
+}
+
+type columnConfig struct {
+	Name string `yaml:"name"`
+	Type string `yaml:"type"`
+}
+
+type indexConfig struct {
+	Name    string   `yaml:"name"`
+	Fields  []string `yaml:"fields"`
+	Ordered bool     `yaml:"ordered,omitempty"`
+}
+
+// parseConfig reads settings and fills in the defaults that need no database. Its error lists
+// every problem.
+func parseConfig(text string) (*config, error) {
+	c := new(config)
+	d := yaml.NewDecoder(strings.NewReader(text))
+	d.KnownFields(true)
+	if err := d.Decode(c); err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	if err := d.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
+		return nil, errors.New("there is more than one document")
+	}
+	var p problems
+	if from, name, _ := strings.Cut(c.DSN, ":"); from != "env" && from != "file" || name == "" {
+		p.addf("dsn says where the members find the connection string: env:NAME or file:path")
+	}
+	if len(c.Publication) > maxNameBytes {
+		p.addf("the name of a publication has at most %d bytes", maxNameBytes)
+	}
+	if len(c.Tables) == 0 || len(c.Tables) > maxTables {
+		p.addf("tables lists 1 to %d tables", maxTables)
+	}
+	for i := range c.Tables {
+		t := &c.Tables[i]
+		if t.Table == "" {
+			p.addf("item %d of tables has no table", i+1)
+			continue
+		}
+		t.Space, t.Owner = cmp.Or(t.Space, defaultSpace(t.Table)), cmp.Or(t.Owner, source.OwnerDatabase)
+		t.validate(&p)
+		if slices.ContainsFunc(c.Tables[:i], func(u tableConfig) bool { return u.Space == t.Space }) {
+			p.addf("table %s: space %s is used twice; give each table its own", t.Table, t.Space)
+		}
+	}
+	return c, p.err()
+}
+
+// defaultSpace returns a table's name without its schema, with _ for what a space's name cannot have.
+func defaultSpace(table string) string {
+	return strings.Trim(identifier(table[strings.LastIndexByte(table, '.')+1:]), "_")
+}
+
+// identifier replaces everything but ASCII letters and digits by _.
+func identifier(name string) string {
+	return strings.Map(func(r rune) rune {
+		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' {
+			return r
+		}
+		return '_'
+	}, name)
+}
+
+func (t *tableConfig) validate(p *problems) {
+	if t.Owner != source.OwnerDatabase && t.Owner != source.OwnerGrid {
+		p.addf("table %s: owner is database or grid, not %q", t.Table, t.Owner)
+	}
+	if t.Load != "" && t.Load != loadAll && t.Load != loadOnMiss {
+		p.addf("table %s: load is all or on-miss, not %q", t.Table, t.Load)
+	}
+	if t.Lease < 0 || t.Lease > 0 && t.Load != loadOnMiss {
+		p.addf("table %s: lease is a positive duration, and needs load: on-miss", t.Table)
+	}
+	def := space.Definition{Name: t.Space, Shape: space.ShapeFields, Indexes: t.spaceIndexes()}
+	if err := def.Validate(); err != nil {
+		p.addf("table %s: %w", t.Table, err)
+	}
+}
+
+func (t *tableConfig) followed() bool { return t.Owner == source.OwnerDatabase }
+
+func (t *tableConfig) spaceIndexes() []space.Index {
+	var indexes []space.Index
+	for _, x := range t.Indexes {
+		indexes = append(indexes, space.Index{Name: cmp.Or(x.Name, strings.Join(x.Fields, "_")), Fields: x.Fields, Ordered: x.Ordered})
+	}
+	return indexes
+}
+
+// follows reports whether the reader needs logical replication.
+func (c *config) follows() bool {
+	return slices.ContainsFunc(c.Tables, func(t tableConfig) bool { return t.followed() })
+}
+
+// format returns the settings as YAML, with one line for each column and index.
+func (c *config) format() (string, error) {
+	var root yaml.Node
+	if err := root.Encode(c); err != nil {
+		return "", err
+	}
+	const itemDepth = 4 // tables, a table, its columns or indexes, one of them
+	setFlowStyle(&root, itemDepth)
+	var out strings.Builder
+	e := yaml.NewEncoder(&out)
+	e.SetIndent(2)
+	err := errors.Join(e.Encode(&root), e.Close())
+	return out.String(), err
+}
+
+func setFlowStyle(n *yaml.Node, depth int) {
+	if depth == 0 && n.Kind == yaml.MappingNode {
+		n.Style = yaml.FlowStyle
+	}
+	for _, child := range n.Content {
+		setFlowStyle(child, depth-1)
+	}
+}
+
+// problems collects errors, so that a user sees all of them at once, one a line.
+type problems []error
+
+func (p *problems) addf(format string, args ...any) { *p = append(*p, fmt.Errorf(format, args...)) }
+
+func (p *problems) add(err error) {
+	if err != nil {
+		*p = append(*p, err)
+	}
+}
+
+func (p *problems) err() error { return errors.Join(*p...) }

@@ -1,0 +1,122 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"unicode"
+
+	"github.com/spacegrid/spacegrid/internal/pgtable"
+	"github.com/spacegrid/spacegrid/internal/source"
+)
+
+// plannedPublication is the name that a plan suggests if the role cannot create a publication.
+const plannedPublication = "spacegrid"
+
+// Plan returns a reader's settings for tables of the database at dsn, as YAML with keys, types and
+// indexes. Its comments give the rights that the reader needs, and what is still missing. from is
+// where members will find the connection string: env:NAME or file:path. Plan reads only the catalog.
+// It fails for tables that do not exist or have no key, and names all of them.
+func Plan(ctx context.Context, dsn, from string, names []string, owner source.Owner) (string, error) {
+	draft := config{DSN: from}
+	for _, name := range names {
+		draft.Tables = append(draft.Tables, tableConfig{Table: name, Owner: owner})
+	}
+	text, err := draft.format()
+	if err != nil {
+		return "", err
+	}
+	c, err := parseConfig(text)
+	if err != nil {
+		return "", err
+	}
+	db, err := open(dsn, c, source.Settings{Name: "plan"})
+	if err != nil {
+		return "", err
+	}
+	defer db.pool.Close()
+	return db.plan(ctx)
+}
+
+func (db *database) plan(ctx context.Context) (string, error) {
+	s, err := db.describeServer(ctx)
+	if err != nil {
+		return "", err
+	}
+	var (
+		fatal, missing problems
+		notes          []string
+		tables         []*table
+	)
+	canPublish := s.canCreate
+	for i := range db.config.Tables {
+		c := &db.config.Tables[i]
+		described, err := pgtable.Describe(ctx, db.pool, c.Table)
+		if fatal.add(err); err != nil {
+			continue
+		}
+		c.Indexes = nil
+		for _, column := range described.Columns {
+			if column.Type.Supported() {
+				c.Columns = append(c.Columns, columnConfig{Name: column.Name})
+			} else {
+				notes = append(notes, fmt.Sprintf("Column %s of %s is left out: the type %s has no mapping.", column.Name, described, column.Type.Name))
+			}
+		}
+		t, err := describeTable(ctx, db.pool, c)
+		if t == nil {
+			fatal.add(err)
+			continue
+		}
+		missing.add(err)
+		rights, err := db.rightsOn(ctx, t)
+		fatal.add(err)
+		*c, tables, canPublish = t.resolved(), append(tables, t), canPublish && rights.owns
+	}
+	if len(fatal) > 0 {
+		return "", fatal.err()
+	}
+	if db.config.follows() && !canPublish {
+		db.config.Publication = plannedPublication
+	}
+	notes = append(append(notes, "The reader needs:"), db.grants(s, tables)...)
+	if missing.add(db.checkPrerequisites(ctx, s, tables)); len(missing) > 0 {
+		notes = append(notes, "Still missing:")
+		for line := range strings.Lines(missing.err().Error()) {
+			notes = append(notes, "  "+strings.TrimSpace(line))
+		}
+	}
+	text, err := db.config.format()
+	return comment(notes) + text, err
+}
+
+// grants returns the statements that give the role what the reader needs.
+func (db *database) grants(s *server, tables []*table) []string {
+	var names []string
+	for _, t := range tables {
+		names = append(names, t.codec.Table.SQL())
+	}
+	on := fmt.Sprintf(" ON %s TO %s;", strings.Join(names, ", "), s.role)
+	if !db.config.follows() {
+		return []string{"  GRANT SELECT, INSERT, UPDATE, DELETE" + on, "  CREATE SCHEMA IF NOT EXISTS spacegrid AUTHORIZATION " + s.role + ";"}
+	}
+	publish := fmt.Sprintf("  GRANT CREATE ON DATABASE %s TO %s; -- and to own the tables, for its publication", s.database, s.role)
+	if db.config.Publication != "" {
+		publish = "  " + createPublication(db.config.Publication, tables) + ";"
+	}
+	return []string{"  ALTER ROLE " + s.role + " REPLICATION;", "  GRANT SELECT" + on, publish}
+}
+
+// comment returns lines as a YAML comment. A line break in a name from the catalog cannot end it.
+func comment(lines []string) string {
+	var out strings.Builder
+	for _, line := range lines {
+		out.WriteString("# " + strings.Map(func(r rune) rune {
+			if unicode.IsGraphic(r) {
+				return r
+			}
+			return '?'
+		}, line) + "\n")
+	}
+	return out.String()
+}

@@ -1,0 +1,180 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/spacegrid/spacegrid/internal/source"
+)
+
+// SQLSTATEs and their classes.
+const (
+	dataException         = "22"
+	insufficientPrivilege = "42501"
+)
+
+// releasePoll is the pause between looks at a slot whose session has been told to end.
+const releasePoll = 20 * time.Millisecond
+
+const slotQuery = `
+SELECT coalesce(database = current_database(), false), coalesce(active_pid, 0), wal_status IS NOT DISTINCT FROM 'lost',
+	coalesce(confirmed_flush_lsn - '0/0', 0)::bigint, coalesce(pg_current_wal_lsn() - restart_lsn, 0)::bigint
+FROM pg_replication_slots WHERE slot_name = $1`
+
+// publishedQuery reports whether publication $1 has every change to table $2.$3, with the columns $4.
+// Row filters and column lists are read through jsonb, because they do not exist before version 15.
+const publishedQuery = `
+SELECT EXISTS (SELECT FROM pg_publication p JOIN pg_publication_tables t USING (pubname)
+	WHERE pubname = $1 AND schemaname = $2 AND tablename = $3 AND pubinsert AND pubupdate AND pubdelete AND pubtruncate
+	AND to_jsonb(t)->>'rowfilter' IS NULL AND coalesce(to_jsonb(t)->'attnames' ?& $4::text[], true))`
+
+// slotState is a row of pg_replication_slots.
+type slotState struct {
+	local       bool // it belongs to this database; names are shared by the whole server
+	pid         int  // of the session that uses it, or 0
+	invalidated bool
+	confirmed   source.Position
+	retained    int64
+}
+
+// readSlot returns nil if the slot does not exist.
+func (db *database) readSlot(ctx context.Context) (*slotState, error) {
+	s := new(slotState)
+	switch err := db.pool.QueryRow(ctx, slotQuery, db.slot).Scan(&s.local, &s.pid, &s.invalidated, &s.confirmed, &s.retained); {
+	case errors.Is(err, pgx.ErrNoRows):
+		return nil, nil
+	case err != nil:
+		return nil, fmt.Errorf("read replication slot %s: %w", db.slot, err)
+	case !s.local:
+		return nil, fmt.Errorf("replication slot %s belongs to another database of this server; give the reader another name", db.slot)
+	}
+	return s, nil
+}
+
+// checkSlotUnused refuses a slot that another grid follows. An idle one is left over from a grid
+// that lost its data, and the load replaces it.
+func (db *database) checkSlotUnused(ctx context.Context) error {
+	if !db.config.follows() {
+		return nil
+	}
+	s, err := db.readSlot(ctx)
+	if s != nil && s.pid != 0 {
+		return fmt.Errorf("replication slot %s is in use, probably by a reader of the same name in another grid; give this reader another name", db.slot)
+	}
+	return err
+}
+
+// checkSlotHas fails with source.ErrPositionLost unless the slot has every change after from.
+// START_REPLICATION would silently start at the slot's position instead.
+func (db *database) checkSlotHas(ctx context.Context, from source.Position) error {
+	switch s, err := db.readSlot(ctx); {
+	case err != nil:
+		return err
+	case s == nil:
+		return positionLost("replication slot %s is gone", db.slot)
+	case s.invalidated:
+		return positionLost("replication slot %s fell behind by more than max_slot_wal_keep_size", db.slot)
+	case s.confirmed > from:
+		return positionLost("replication slot %s is at %s, ahead of the grid at %s", db.slot, pglogrepl.LSN(s.confirmed), pglogrepl.LSN(from))
+	}
+	return nil
+}
+
+// releaseSlot ends the session that uses the slot, and waits for that. The session is that of an
+// earlier host, which would hold the slot until its timeout if it is frozen or cut off.
+func (db *database) releaseSlot(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	for {
+		s, err := db.readSlot(ctx)
+		if s == nil || s.pid == 0 {
+			return err
+		}
+		if _, err := db.pool.Exec(ctx, "SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = $1", db.slot); err != nil {
+			return fmt.Errorf("end process %d, which uses replication slot %s: %w", s.pid, db.slot, err)
+		}
+		time.Sleep(releasePoll)
+	}
+}
+
+// Remove implements source.Source. A publication that the settings name stays.
+func (db *database) Remove(ctx context.Context) error {
+	if !db.config.follows() {
+		return nil
+	}
+	if err := db.releaseSlot(ctx); err != nil {
+		return err
+	}
+	if _, err := db.pool.Exec(ctx, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = $1", db.slot); err != nil {
+		return fmt.Errorf("drop replication slot %s: %w", db.slot, err)
+	}
+	if db.config.Publication != "" {
+		return nil
+	}
+	if _, err := db.pool.Exec(ctx, "DROP PUBLICATION IF EXISTS "+db.slot); err != nil {
+		return fmt.Errorf("drop publication %s: %w", db.slot, err)
+	}
+	return nil
+}
+
+// Log implements source.Source.
+func (db *database) Log(ctx context.Context) (log source.Log, err error) {
+	s, err := db.readSlot(ctx)
+	if err != nil {
+		return log, err
+	}
+	if s != nil {
+		log.Retained = s.retained
+	}
+	err = db.pool.QueryRow(ctx, "SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint").Scan(&log.Head)
+	return log, err
+}
+
+// createPublication returns the statement that publishes the followed tables. It has no row filter
+// and no column list, because with those PostgreSQL can refuse the application's updates.
+func createPublication(name string, tables []*table) string {
+	var names []string
+	for _, t := range tables {
+		if t != nil && t.followed() {
+			names = append(names, t.codec.Table.SQL())
+		}
+	}
+	return fmt.Sprintf("CREATE PUBLICATION %s FOR TABLE %s WITH (publish_via_partition_root = true)", quote(name), strings.Join(names, ", "))
+}
+
+// checkPublication verifies a publication that the settings name. Tables may be nil.
+func (db *database) checkPublication(ctx context.Context, tables []*table) error {
+	if db.config.Publication == "" {
+		return nil
+	}
+	var missing []string
+	for _, t := range tables {
+		if t == nil || !t.followed() {
+			continue
+		}
+		var columns []string
+		for _, c := range t.codec.Columns {
+			if !c.Generated {
+				columns = append(columns, c.Name)
+			}
+		}
+		var published bool
+		if err := db.pool.QueryRow(ctx, publishedQuery, db.config.Publication, t.codec.Table.Schema, t.codec.Table.Name, columns).Scan(&published); err != nil {
+			return fmt.Errorf("read publication %s: %w", db.config.Publication, err)
+		}
+		if !published {
+			missing = append(missing, t.String())
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	return fmt.Errorf("publication %s does not exist, or lacks changes to %s; the owner of the tables defines it with: %s",
+		db.config.Publication, strings.Join(missing, " and "), createPublication(db.config.Publication, tables))
+}

@@ -1,0 +1,180 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/spacegrid/spacegrid/internal/pgtable"
+	"github.com/spacegrid/spacegrid/internal/source"
+)
+
+// treeQuery selects the table $1 with its partitions or children. Unlike pg_partition_tree, it
+// takes no lock and reads the transaction's snapshot.
+const treeQuery = `
+WITH RECURSIVE tree(oid) AS (SELECT $1::oid UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = tree.oid)`
+
+// storageQuery describes each table that stores rows of $1. $2 are the key columns.
+const storageQuery = treeQuery + `
+SELECT c.oid::regclass::text, c.oid <> $1 AND NOT relispartition, relkind = 'r' AND relpersistence = 'p',
+	relreplident = 'f' OR EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisvalid AND indimmediate
+		AND CASE relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END
+		AND $2::text[] <@ ARRAY(SELECT attname::text FROM pg_attribute
+			WHERE attrelid = c.oid AND attnum = ANY (indkey[0:indnkeyatts - 1]))),
+	EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisunique AND indimmediate AND indexprs IS NULL AND indpred IS NULL
+		AND $2::text[] @> ARRAY(SELECT attname::text FROM pg_attribute
+			WHERE attrelid = c.oid AND attnum = ANY (indkey[0:indnkeyatts - 1])))
+FROM tree JOIN pg_class c USING (oid) WHERE relkind <> 'p' ORDER BY 1`
+
+// table joins a table's settings with what the catalog said at one time. It is immutable.
+type table struct {
+	*tableConfig
+	codec       *pgtable.Codec
+	describedAt time.Time
+}
+
+// describeTable reads a table from the catalog, and lists what does not match its settings. The
+// result is not nil if rows can be converted, even with an error.
+func describeTable(ctx context.Context, q pgtable.Querier, c *tableConfig) (*table, error) {
+	described, err := pgtable.Describe(ctx, q, c.Table)
+	if err != nil {
+		return nil, err
+	}
+	var p problems
+	if described.Kind != 'r' && described.Kind != 'p' {
+		p.addf("%s is a view or a foreign table; a reader needs a table, but `spacegrid import --from` can copy it once", c.Table)
+		return nil, p.err()
+	}
+	options := pgtable.Options{Key: c.Key}
+	for _, want := range c.Columns {
+		switch got := described.Column(want.Name); {
+		case got == nil:
+			p.addf("%s has no column %s; restore the column, or add the reader again without it", described, want.Name)
+			continue
+		case want.Type != "" && want.Type != got.Type.Name:
+			p.addf("column %s of %s has the type %s, but the reader's settings say %s; restore the type, or add the reader again with the new one",
+				want.Name, described, got.Type.Name, want.Type)
+		}
+		options.Columns = append(options.Columns, want.Name)
+	}
+	codec, err := pgtable.NewCodec(described, options)
+	if p.add(err); err != nil {
+		return nil, p.err()
+	}
+	t := &table{tableConfig: c, codec: codec, describedAt: time.Now()}
+	switch key := t.keyColumns(); {
+	case !described.Unique(key):
+		p.addf("%s has no unique index on its key (%s), so rows could overwrite each other; create one", described, strings.Join(key, ", "))
+	case c.followed():
+		p.add(t.checkReplicable(ctx, q))
+	}
+	return t, p.err()
+}
+
+// checkReplicable lists what keeps the log from identifying every changed row.
+func (t *table) checkReplicable(ctx context.Context, q pgtable.Querier) error {
+	var p problems
+	for _, i := range t.codec.Key {
+		if c := t.codec.Columns[i]; c.Generated {
+			p.addf("key column %s of %s is generated, and PostgreSQL does not replicate such columns; choose another key", c.Name, t)
+		}
+	}
+	rows, err := q.Query(ctx, storageQuery, t.codec.Table.OID, t.keyColumns())
+	if err != nil {
+		return err
+	}
+	var (
+		name                                 string
+		child, logged, identified, immediate bool
+	)
+	_, err = pgx.ForEachRow(rows, []any{&name, &child, &logged, &identified, &immediate}, func() error {
+		switch {
+		case child:
+			p.addf("table %s inherits from %s, and PostgreSQL replicates it separately; only declarative partitions can be followed", name, t)
+		case !logged:
+			p.addf("table %s is unlogged or foreign, so its changes are not replicated; for an unlogged table run: ALTER TABLE %[1]s SET LOGGED", name)
+		case !immediate:
+			p.addf("the key of table %s is deferrable, so two rows can share it within a transaction; it needs a unique index that is not", name)
+		case !identified:
+			p.addf("table %s has no replica identity that includes its key, and without one a publication makes UPDATE and DELETE fail; run: ALTER TABLE %[1]s REPLICA IDENTITY FULL", name)
+		}
+		return nil
+	})
+	p.add(err)
+	return p.err()
+}
+
+// describeTables describes the tables for which use is true, and leaves the others nil.
+func (db *database) describeTables(ctx context.Context, q pgtable.Querier, use func(*tableConfig) bool) ([]*table, error) {
+	var p problems
+	tables := make([]*table, len(db.config.Tables))
+	for i := range tables {
+		if c := &db.config.Tables[i]; use(c) {
+			var err error
+			tables[i], err = describeTable(ctx, q, c)
+			if _, unreachable := errors.AsType[*pgconn.ConnectError](err); unreachable {
+				return tables, err
+			}
+			p.add(err)
+		}
+	}
+	return tables, p.err()
+}
+
+func anyTable(*tableConfig) bool { return true }
+
+// String names the table for messages.
+func (t *table) String() string { return t.codec.Table.String() }
+
+func (t *table) keyColumns() []string {
+	var names []string
+	for _, i := range t.codec.Key {
+		names = append(names, t.codec.Columns[i].Name)
+	}
+	return names
+}
+
+// selectAll returns a query for the mapped columns of every row, whatever the table's where says.
+func (t *table) selectAll() string {
+	return "SELECT " + t.codec.SelectList() + " FROM " + t.codec.Table.SQL()
+}
+
+// selectRows returns a query for the rows that belong in the space. It ends in a WHERE clause.
+func (t *table) selectRows() string {
+	if t.Where == "" {
+		return t.selectAll() + " WHERE true"
+	}
+	return fmt.Sprintf("%s WHERE (%s\n)", t.selectAll(), t.Where) // the line break ends a comment
+}
+
+// convert fills row from the text forms of the mapped columns, reusing its buffers.
+func (t *table) convert(row *source.Row, columns [][]byte) {
+	row.Value = row.Value[:0]
+	if row.Key, row.Err = t.codec.AppendKey(row.Key[:0], columns); row.Err == nil {
+		row.Value, row.Err = t.codec.AppendValue(row.Value, columns)
+	}
+}
+
+// resolved returns the table's settings with the key, the types and the indexes filled in.
+func (t *table) resolved() tableConfig {
+	c := *t.tableConfig
+	c.Key, c.Columns = t.keyColumns(), nil
+	for _, column := range t.codec.Columns {
+		c.Columns = append(c.Columns, columnConfig{column.Name, column.Type.Name})
+	}
+	indexes := c.spaceIndexes()
+	if c.Indexes == nil {
+		indexes = t.codec.Definition(c.Space).Indexes
+	}
+	c.Indexes = nil
+	for _, x := range indexes {
+		c.Indexes = append(c.Indexes, indexConfig{x.Name, slices.Clone(x.Fields), x.Ordered})
+	}
+	return c
+}
