@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -14,7 +15,25 @@ import (
 // large is a value that PostgreSQL stores outside its row.
 const large = "(SELECT string_agg(md5(n::text), '') FROM generate_series(1, 400) n)"
 
-// Every transaction is in the load or in the stream, and never in both, also after a resume.
+// A row that is inserted around the start of a load is in the load or in the stream, and never in both.
+func TestLoadDuringWrites(t *testing.T) {
+	f := newFixture(t, "CREATE TABLE a (id serial PRIMARY KEY)")
+	db, writer := f.add("tables: [{table: a}]"), connect(t, f.dsn)
+	done := make(chan error)
+	go func() {
+		_, err := writer.conn.Exec(t.Context(), "DO 'BEGIN FOR i IN 1..1000000 LOOP INSERT INTO a DEFAULT VALUES; COMMIT; END LOOP; END'")
+		done <- err
+	}()
+	f.eventually("inserts", func() bool { return f.number("SELECT count(*) FROM a") > 0 })
+	m := f.load(db, fmt.Sprintf("SELECT pg_cancel_backend(%d)", writer.conn.PgConn().PID()))
+	<-done
+	loaded := len(m.rows)
+	if streamed, rows := strings.Count(m.follow().catchUp(), "put"), f.number("SELECT count(*) FROM a"); int64(loaded+streamed) != rows {
+		t.Errorf("%d rows were loaded and %d streamed, but the table has %d", loaded, streamed, rows)
+	}
+}
+
+// Each kind of change arrives as its events, in order and once, also after a resume.
 func TestLoadThenFollow(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, `CREATE TABLE a (id int PRIMARY KEY, v text); INSERT INTO a VALUES (1, 'one'), (2, NULL);

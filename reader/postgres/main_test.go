@@ -205,10 +205,8 @@ func (m *mirror) apply(e *source.Event) error {
 // catchUp waits for the head of the log, and returns the events since the last call.
 func (m *mirror) catchUp() string {
 	m.Helper()
-	// Another test's open transaction can leave the head inside a record, until a commit flushes the rest.
 	log, err := m.db.Log(m.Context())
 	m.must(err)
-	m.exec("SELECT pg_logical_emit_message(true, 'flush', '')")
 	m.eventually("the head of the log", func() bool {
 		select {
 		case err := <-m.ended:

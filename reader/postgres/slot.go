@@ -19,8 +19,11 @@ const (
 	insufficientPrivilege = "42501"
 )
 
-// releasePoll is the pause between looks at a slot whose session has been told to end.
-const releasePoll = 20 * time.Millisecond
+const (
+	// releasePoll is the pause between looks at a slot whose session has been told to end.
+	releasePoll  = 20 * time.Millisecond
+	walPageBytes = 8192
+)
 
 const slotQuery = `
 SELECT coalesce(database = current_database(), false), coalesce(active_pid, 0), wal_status IS NOT DISTINCT FROM 'lost',
@@ -133,6 +136,11 @@ func (db *database) Log(ctx context.Context) (log source.Log, err error) {
 		log.Retained = s.retained
 	}
 	err = db.pool.QueryRow(ctx, "SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint").Scan(&log.Head)
+	if err == nil && log.Head%walPageBytes == 0 {
+		// The server flushes uncommitted work by whole pages, so the head may be inside a record. An
+		// empty transaction makes it flush the rest, which an idle server would leave for 15 seconds.
+		_, err = db.pool.Exec(ctx, "SELECT pg_current_xact_id()")
+	}
 	return log, err
 }
 
