@@ -78,6 +78,7 @@ var (
 	descParked       = prometheus.NewDesc("spacegrid_pump_parked_changes", "Changes that wait for dead letters of a sink.", []string{"sink"}, nil)
 	descBroken       = prometheus.NewDesc("spacegrid_pump_breaker_open", "1 if a sink has failed repeatedly and is tried now and then only.", []string{"sink"}, nil)
 	descResyncs      = prometheus.NewDesc("spacegrid_pump_resyncs_total", "Partitions of a sink that were resynced from a snapshot.", []string{"sink"}, nil)
+	descHostTerm     = prometheus.NewDesc("spacegrid_pump_host_term", "Term of the member that hosts the producer of a broker sink; it grows when the host changes.", []string{"sink", "host"}, nil)
 	descLag          = prometheus.NewDesc("spacegrid_pump_lag_seconds", "Age of the oldest change not yet durable in a sink.", []string{"sink"}, nil)
 )
 
@@ -209,6 +210,9 @@ func collectSink(pump *grid.SinkStatus, out chan<- prometheus.Metric) {
 	gauge(descParked, float64(pump.Parked))
 	gauge(descBroken, breakerGauge(pump.Breaker))
 	gauge(descRetries, float64(pump.Retries))
+	if pump.Host != "" {
+		gauge(descHostTerm, float64(pump.HostTerm), pump.Host)
+	}
 	for _, alarm := range grid.SinkAlarms() {
 		gauge(descAlarm, oneIf(slices.Contains(pump.Alarms, alarm)), alarm)
 	}

@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"context"
+	"net"
+	"slices"
 	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/codec"
@@ -26,6 +28,7 @@ type connectorPlane struct {
 func (c *connectorPlane) start(n *Node) {
 	c.n, c.host = n, connector.NewHost(c, n.log)
 	ctx, cancel := context.WithCancel(n.ctx)
+	n.mux.Handle(wire.PurposeConnector, func(nc net.Conn) { c.host.Serve(ctx, nc) })
 	var running sync.WaitGroup
 	running.Go(func() { c.host.Run(ctx) })
 	n.wg.Go(running.Wait)
@@ -91,4 +94,43 @@ func (c *connectorPlane) answer(ctx context.Context, body []byte) ([]byte, error
 		return nil, rpc.Malformed(d.Err)
 	}
 	return c.host.Answer(ctx, name, d.B)
+}
+
+// Dial implements connector.Cluster.
+func (c *connectorPlane) Dial(ctx context.Context, member string) (net.Conn, error) {
+	addr, err := c.n.peerAddr(member)
+	if err != nil {
+		return nil, err
+	}
+	return wire.Open(ctx, c.n.dial, addr, wire.PurposeConnector)
+}
+
+// sinkChecker is a Sinks that can refuse the definition of a sink before it is proposed.
+type sinkChecker interface {
+	CheckSink(ctx context.Context, def Sink) error
+}
+
+// checkSink returns the refusal of a command that defines a sink or changes its settings, and the zero
+// Reply for all others.
+func (c *connectorPlane) checkSink(ctx context.Context, command Command) Reply {
+	s := c.n.control.State()
+	named := func(name string) int { return slices.IndexFunc(s.Sinks, func(x Sink) bool { return x.Name == name }) }
+	var def Sink
+	switch command := command.(type) {
+	case *AddSink:
+		if named(command.Sink.Name) < 0 { // otherwise it is a repeat or a conflict
+			def = command.Sink
+		}
+	case *AlterSink:
+		if i := named(command.Name); i >= 0 && command.Config != nil && *command.Config != s.Sinks[i].Config {
+			def = s.Sinks[i]
+			def.Config = *command.Config
+		}
+	}
+	if checker, ok := c.n.cfg.Sinks.(sinkChecker); ok && def.Kind != "" {
+		if err := checker.CheckSink(ctx, def); err != nil {
+			return Reply{Code: CodeInvalid, Version: s.Version, Detail: err.Error()}
+		}
+	}
+	return Reply{}
 }

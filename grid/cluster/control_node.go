@@ -132,6 +132,9 @@ func (n *Node) Control(ctx context.Context, c Command) (Reply, error) {
 	if own {
 		return Reply{Code: CodeInvalid, Version: n.control.State().Version, Detail: "members settle this among themselves"}, nil
 	}
+	if refusal := n.connectors.checkSink(ctx, c); refusal.Code != OK {
+		return refusal, nil
+	}
 	return n.decide(ctx, c)
 }
 

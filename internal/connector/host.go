@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -61,6 +62,8 @@ type Cluster interface {
 	Probe(ctx context.Context, member string) bool
 	// Send passes a request to Host.Answer on another member.
 	Send(ctx context.Context, member, name string, request []byte) ([]byte, error)
+	// Dial opens a connection to Host.Serve on a member, which may be this one.
+	Dial(ctx context.Context, member string) (net.Conn, error)
 }
 
 // Host runs the connectors that are assigned to one member. Its methods may be called concurrently.
@@ -69,7 +72,9 @@ type Host struct {
 	log     *slog.Logger
 	changed wake.Notifier // signals a new source, or the end of a run
 
-	handlers sync.Map // a Handler for each connector that takes requests
+	handlers  sync.Map      // a Handler for each connector that takes requests
+	listeners sync.Map      // a *Listener for each connector that takes connections
+	listening wake.Notifier // signals a new listener
 
 	mu      sync.Mutex // guards sources
 	sources []func() []Connector

@@ -52,9 +52,13 @@ func sinkAway(v *View, s *Sink) Alarm {
 	if s.Required {
 		means = "none is lost"
 	}
+	name := s.Name
+	if s.Host != "" {
+		name += ", hosted by " + s.Host + ","
+	}
 	return Alarm{
 		Says: fmt.Sprintf("Sink %s is failing on %s: %s. It is behind by %s; %s.",
-			s.Name, list(s.alarms["away"]), cmp.Or(s.Trouble, "it does not answer"), some(s.BacklogChanges, "change"), means),
+			name, list(s.alarms["away"]), cmp.Or(s.Trouble, "it does not answer"), some(s.BacklogChanges, "change"), means),
 		Do:      "Bring it back; delivery is retried automatically. Then wait until it has caught up:",
 		Command: v.command("pump flush " + shellWord(s.Name)),
 	}
@@ -72,6 +76,12 @@ func sinkRefused(v *View, s *Sink) Alarm {
 		return Alarm{
 			Says:    fmt.Sprintf("Sink %s refuses whole partitions and receives none of their changes: %s.", s.Name, s.Trouble),
 			Do:      "Fix the cause. To list the affected partitions:",
+			Command: v.command("pump status " + shellWord(s.Name)),
+		}
+	case s.warning != "" && s.Host != "":
+		return Alarm{
+			Says:    fmt.Sprintf("Sink %s, hosted by %s, needs attention: %s", s.Name, s.Host, s.warning),
+			Do:      "Delivery continues. To see all of its warnings:",
 			Command: v.command("pump status " + shellWord(s.Name)),
 		}
 	case s.warning != "":

@@ -65,12 +65,14 @@ type Size struct {
 
 // SinkSample is how a member feeds a sink, under the names that its status of sinks has.
 type SinkSample struct {
-	Sink    string   `json:"sink"`
-	State   string   `json:"state"`
-	Alarm   string   `json:"alarm"`
-	Alarms  []string `json:"alarms,omitempty"`
-	Trouble string   `json:"trouble,omitempty"`
-	Warning string   `json:"warning,omitempty"` // the first of the status
+	Sink     string   `json:"sink"`
+	State    string   `json:"state"`
+	Alarm    string   `json:"alarm"`
+	Alarms   []string `json:"alarms,omitempty"`
+	Trouble  string   `json:"trouble,omitempty"`
+	Warning  string   `json:"warning,omitempty"` // the first of the status
+	Host     string   `json:"host,omitempty"`
+	HostTerm uint64   `json:"host_term,omitempty"`
 	Flow
 }
 

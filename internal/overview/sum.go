@@ -135,6 +135,9 @@ func (sink *Sink) add(member string, s *SinkSample) {
 	sink.State = WorseSinkState(sink.State, SinkState(s.State, s.Alarm))
 	sink.Trouble = cmp.Or(sink.Trouble, s.Trouble)
 	sink.warning = cmp.Or(sink.warning, s.Warning)
+	if s.HostTerm > sink.hostTerm {
+		sink.Host, sink.hostTerm = s.Host, s.HostTerm
+	}
 	sink.BacklogChanges += s.BacklogChanges
 	sink.BacklogBytes += s.BacklogBytes
 	sink.LagMillis = max(sink.LagMillis, s.LagMillis)

@@ -116,10 +116,12 @@ type Sink struct {
 
 	State   string `json:"state"`
 	Trouble string `json:"trouble,omitempty"`
+	Host    string `json:"host,omitempty"` // the member that runs the producer of a broker
 	Flow
 
-	alarms  map[string][]string // the pumps' alarms, and the members that have each
-	warning string              // of the first member that has one
+	hostTerm uint64              // of Host; members that are behind name an earlier one
+	alarms   map[string][]string // the pumps' alarms, and the members that have each
+	warning  string              // of the first member that has one
 }
 
 // sampleOf returns what a member has said, nil if nothing.

@@ -29,6 +29,8 @@ const (
 	PurposeRequests Purpose = 4
 	// PurposeSink carries what a data pump says to a sink in another process.
 	PurposeSink Purpose = 5
+	// PurposeConnector carries a connection to a connector that the member hosts.
+	PurposeConnector Purpose = 6
 )
 
 // prefaceSize is magic, version, purpose and two bytes that must be zero.

@@ -23,6 +23,14 @@ type SinkKind struct {
 	// EveryChange hands every single change to the sink; otherwise those of one
 	// entry within a batch are folded into the last.
 	EveryChange bool
+	// Hosted is for sinks that need one producer for the whole grid, such as a broker's. Open is then
+	// called on one member only, the sink's host, and the leaders of all partitions feed that sink
+	// concurrently. The host moves when its member fails; see SinkSettings.Term. It implies
+	// EveryChange, and needs space.LevelOrigins.
+	Hosted bool
+	// Check, if not nil, is called on one member before a sink is added or gets new settings, and an
+	// error refuses that. ctx ends after 5 seconds. s has no Refence and no Superseded.
+	Check func(ctx context.Context, s SinkSettings) error
 }
 
 // MemberID names a member.
@@ -48,6 +56,13 @@ type SinkSettings struct {
 	// Refence has the sink asked again how far it has come: for sinks that notice by
 	// themselves that what they stand for went away, and may come back with less.
 	Refence func()
+	// Term is the fencing token of a hosted sink, and 0 for others. It is higher each time that the
+	// sink is opened anew. A former host may still be running, so the sink must store the term with
+	// its data, and must not write once a higher one is stored.
+	Term uint64
+	// Superseded is called by a hosted sink that finds a higher term. The sink is then closed. If this
+	// member is still the host, it opens the sink again with a term above that one.
+	Superseded func(term uint64)
 }
 
 // openSink is a sink that is opened when the pump first needs it: a failure to

@@ -69,6 +69,7 @@ func Open(ctx context.Context, c Config, node cluster.NodeConfig) (*Member, erro
 		return nil, errors.Join(err, m.closePumps())
 	}
 	m.sinks.node.Store(m.Node)
+	m.Node.Connectors().Register(m.sinks.connectors)
 	if m.record != nil {
 		m.record.node.Store(m.Node)
 	}

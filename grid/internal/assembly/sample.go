@@ -44,6 +44,7 @@ func (s *sinks) sample(into *overview.Sample) {
 	for _, x := range s.Inspect().([]SinkStatus) {
 		into.Sinks = append(into.Sinks, overview.SinkSample{
 			Sink: x.Sink, State: x.State, Alarm: x.Alarm, Alarms: x.Alarms, Trouble: x.Trouble, Warning: cmp.Or(x.Warnings...),
+			Host: x.Host, HostTerm: x.HostTerm,
 			Flow: overview.Flow{
 				BacklogChanges: x.BacklogChanges, BacklogBytes: x.BacklogBytes, LagMillis: x.LagMillis,
 				Rate: x.Rate, DeadLetters: x.DeadLetters, Parked: x.Parked,

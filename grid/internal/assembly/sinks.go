@@ -29,6 +29,8 @@ type sinks struct {
 	// fed are the pumps, for those who come by after every command. The slice is
 	// replaced, never changed.
 	fed atomic.Pointer[[]*sinkPump]
+	// hosted has an *openSink for the space.SinkID of each sink that this member hosts.
+	hosted sync.Map
 
 	mu struct {
 		sync.Mutex
@@ -139,21 +141,7 @@ func pauseSoon(p *datapump.Pump) {
 
 // open starts the pump of a sink and gives it the partitions that are led.
 func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
-	log := s.log.With("sink", def.Name)
 	var pump *datapump.Pump // it opens the sink when it first has something for it
-	settings := SinkSettings{
-		Name: def.Name, Config: def.Config, Logger: log, SpaceName: s.knownSpace, Refence: func() { pump.Refence() },
-		Watermark: func(ctx context.Context, p space.PartitionID) (space.Seq, error) {
-			node := s.node.Load()
-			if node == nil {
-				return 0, cluster.ErrUnavailable
-			}
-			return node.Watermark(ctx, p, def.ID)
-		},
-	}
-	if def.Spaces != "" {
-		settings.Spaces = strings.Split(def.Spaces, ",")
-	}
 	kind, known := s.kinds[def.Kind]
 	sink := &openSink{open: func(ctx context.Context) (datapump.Sink, error) {
 		node := s.node.Load()
@@ -162,12 +150,15 @@ func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 			return nil, fmt.Errorf("grid: this member's program does not know sinks of kind %q (start it with one that does, or remove the sink)", def.Kind)
 		case node == nil:
 			return nil, cluster.ErrUnavailable
+		case kind.Hosted:
+			return openHostClient(node, def, func() { pump.Refence() })
 		}
-		settings.Member, settings.Partitions = node.Name(), len(node.Router().State().Table)
+		settings := s.settings(node, def)
+		settings.Refence = func() { pump.Refence() }
 		return kind.Open(ctx, settings)
 	}}
 	cfg := datapump.Config{
-		Name: def.Name, Sink: sink, EveryChange: kind.EveryChange, Logger: s.log, Alarms: s.alarms,
+		Name: def.Name, Sink: sink, EveryChange: kind.EveryChange || kind.Hosted, Logger: s.log, Alarms: s.alarms,
 		HeldBack: func() bool { return holdsBack(s.node.Load(), def.Name) },
 	}
 	if def.Spaces != "" {
@@ -192,6 +183,22 @@ func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 		}
 	}
 	return &sinkPump{def: def, sink: sink, pump: pump}, nil
+}
+
+// settings returns what a kind is told about a sink, without the callbacks that depend on its pump or
+// its host.
+func (s *sinks) settings(node *cluster.Node, def cluster.Sink) SinkSettings {
+	settings := SinkSettings{
+		Name: def.Name, Config: def.Config, Member: node.Name(), Partitions: len(node.Router().State().Table),
+		Logger: s.log.With("sink", def.Name), SpaceName: s.knownSpace,
+		Watermark: func(ctx context.Context, p space.PartitionID) (space.Seq, error) {
+			return node.Watermark(ctx, p, def.ID)
+		},
+	}
+	if def.Spaces != "" {
+		settings.Spaces = strings.Split(def.Spaces, ",")
+	}
+	return settings
 }
 
 // spaceName returns the name of a space, or its number if it is gone.

@@ -79,6 +79,10 @@ type SinkStatus struct {
 	// Warnings are conditions that do not stop the sink, such as rows in its tables that it
 	// did not write.
 	Warnings []string `json:"warnings,omitempty"`
+	// Host is the member that runs a hosted sink, and HostTerm its fencing token. They are zero for
+	// other sinks, and while no member is the host.
+	Host     string `json:"host,omitempty"`
+	HostTerm uint64 `json:"host_term,omitempty"`
 }
 
 // SinkPartitionStatus is how far a sink is with one partition.
@@ -109,6 +113,7 @@ func (s *sinks) Inspect() any {
 		if c, ok := x.sink.opened().(foreignRowCounter); ok {
 			status.Warnings = c.ForeignRowWarnings()
 		}
+		s.describeHost(x.def, &status)
 		all = append(all, status)
 	}
 	return all

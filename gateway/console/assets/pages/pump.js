@@ -68,7 +68,7 @@ export function Pump({ view, query, who, theme, reload }) {
     ${view.sinks.length > 0 && html`<${Table} label="Sinks" rows=${view.sinks} id=${(s) => s.name} columns=${[
       ['Sink', (s) => (s.dead_letters ? html`<a href=${link('pump', { sink: s.name })}>${s.name}</a>` : html`<b>${s.name}</b>`)],
       ['State', (s) => html`<span title=${s.trouble}><${State} is=${s.state} /></span>`],
-      ['Kind', (s) => `${s.kind}, ${s.required ? 'required' : 'optional'}`, 'dim roomy'],
+      ['Kind', (s) => `${s.kind}, ${s.required ? 'required' : 'optional'}${s.host ? `, hosted by ${s.host}` : ''}`, 'dim roomy'],
       ['Backlog', (s) => count(s.backlog_changes), 'number'],
       ['Lag', (s) => millis(s.lag_ms), 'number'],
       ['Rate', (s) => `${short(Math.round(s.rate))}/s`, 'number'],
@@ -93,6 +93,7 @@ export function Pump({ view, query, who, theme, reload }) {
     ${resyncing && html`
       <${Confirm} verb="Resync the sink" name=${resyncing.name} action=${() => order(resyncing, 'resync', 'is being rebuilt')} onClose=${() => setResyncing()}>
         The sink's contents will be replaced with the grid's entries, and its dead letters will be discarded.
+        ${resyncing.host && 'A broker keeps its messages, and gets a reset followed by the entries.'}
       <//>`}
     <${Same} view=${view} args="pump status" route="GET /v1/overview" />`;
 }
