@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -52,7 +54,8 @@ data written by another grid, and the sink's dead letters. Afterwards the sink r
 changes as usual. The resync starts immediately; use spacegrid pump flush to wait for it
 to finish.
 
-Rows that no sink wrote stay in a mapped table, unless it has foreign_rows: delete.`,
+Rows that no sink wrote stay in a mapped table, unless it has foreign_rows: delete. A broker
+keeps its messages, and gets a reset for each partition, followed by its entries.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !yes {
@@ -137,13 +140,21 @@ func (a *app) showPumps(ctx context.Context, g *grid.Grid) error {
 	}
 	lines := sumSinks(all, g.Sinks())
 	t := &cli.Table{Header: []string{"SINK", "KIND", "NEED", "STATE", "BACKLOG", "BYTES", "LAG", "RATE/S", "BATCH", "RETRIES", "BREAKER", "DEAD", "PARKED"}}
+	hosted := slices.ContainsFunc(lines, func(l sinkLine) bool { return l.host != "" })
+	if hosted {
+		t.Header = append(t.Header, "HOST")
+	}
 	for i := range lines {
 		l := &lines[i]
 		need := "optional"
 		if l.required {
 			need = "required"
 		}
-		t.Add(l.name, l.kind, need, l.state, l.backlog, sizeText(l.bytes), lagText(l.lag), int(l.rate), int(l.batch), l.retries, l.breaker, l.dead, l.parked)
+		row := []any{l.name, l.kind, need, l.state, l.backlog, sizeText(l.bytes), lagText(l.lag), int(l.rate), int(l.batch), l.retries, l.breaker, l.dead, l.parked}
+		if hosted {
+			row = append(row, cmp.Or(l.host, "-"))
+		}
+		t.Add(row...)
 	}
 	err := a.Show(nil, t)
 	for i := range lines {

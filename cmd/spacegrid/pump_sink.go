@@ -107,16 +107,26 @@ A sink of kind writer is a spacegrid writer process:
 
   address: 10.0.0.9:7390
 
+A sink of kind nats publishes to a stream of NATS JetStream. It is refused unless a member
+can reach the stream:
+
+  url: nats://nats-1:4222
+  stream: SHOP
+  subject: shop              # changes go to shop.SPACE.PARTITION
+
 Existing rows in a table are not deleted. The command waits up to 3 seconds for a sink
 of these kinds to start, and warns about such rows and about anything that blocks the
 sink.
 
-See docs/postgres.md and docs/writers.md for all settings.`,
+See docs/postgres.md, docs/writers.md and docs/nats.md for all settings.`,
 		Example: `  spacegrid sink add pg --kind postgres --required --config @pg.yaml
   spacegrid sink add orders --kind postgres --space orders --space customers --config @orders.yaml`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			d.Name = args[0]
+			if !c.Flags().Changed("required") {
+				d.Required = sinkkinds.Hosted(d.Kind)
+			}
 			var err error
 			if d.Config, err = readConfig(config); err != nil {
 				return err
@@ -137,7 +147,7 @@ See docs/postgres.md and docs/writers.md for all settings.`,
 		},
 	}
 	c.Flags().StringVar(&d.Kind, "kind", "", "kind of sink; the members must support it")
-	c.Flags().BoolVar(&d.Required, "required", false, "keep every change until the sink has it")
+	c.Flags().BoolVar(&d.Required, "required", false, "keep every change until the sink has it; on by default for kafka and nats")
 	c.Flags().StringArrayVar(&d.Spaces, "space", nil, "deliver only the changes of this space (repeatable)")
 	c.Flags().StringVar(&config, "config", "", "the sink's settings, or @FILE; keep secrets in the members' environment")
 	_ = c.MarkFlagRequired("kind") // fails for unknown flags only
@@ -231,6 +241,9 @@ func checkSink(kind, config string) error {
 
 // checkSinkLevel refuses settings that older members of the cluster could not read.
 func checkSinkLevel(g *grid.Grid, kind, config string) error {
+	if g.Router().State().Level < space.LevelOrigins && sinkkinds.Hosted(kind) {
+		return cli.Usagef("sinks of kind %s need level %d, since older members cannot feed them; nothing is changed (finish the upgrade first: spacegrid upgrade finish)", kind, space.LevelOrigins)
+	}
 	if g.Router().State().Level < space.LevelAtomic && sinkkinds.SetsForeignRows(kind, config) {
 		return cli.Usagef("foreign_rows needs level %d, since older members cannot read it; nothing is changed (finish the upgrade first: spacegrid upgrade finish)", space.LevelAtomic)
 	}

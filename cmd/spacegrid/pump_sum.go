@@ -30,6 +30,9 @@ type sinkLine struct {
 	stopped int
 	// warnings are those of the first member that has any: all count the same tables.
 	warnings []string
+	// host is the member that runs a broker's producer, according to the highest term.
+	host     string
+	hostTerm uint64
 }
 
 // sinkHeldBack is the state of a sink that writes wait for.
@@ -106,6 +109,9 @@ func (l *sinkLine) add(member string, s *grid.SinkStatus) {
 	l.retries = max(l.retries, s.Retries)
 	l.retryIn = max(l.retryIn, time.Duration(s.RetryMS)*time.Millisecond)
 	l.partitions += len(s.Partitions)
+	if s.HostTerm > l.hostTerm {
+		l.host, l.hostTerm = s.Host, s.HostTerm
+	}
 	if len(l.warnings) == 0 {
 		l.warnings = s.Warnings
 	}

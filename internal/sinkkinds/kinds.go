@@ -27,10 +27,10 @@ const Postgres = "postgres"
 // gets every change: the writer folds those of an entry by itself, and its journal is
 // of all of them.
 func All(cluster string) map[string]grid.SinkKind {
-	return map[string]grid.SinkKind{
+	return withBrokers(map[string]grid.SinkKind{
 		Postgres:   {EveryChange: true, Open: openPostgres},
 		kindWriter: {Open: openWriter(cluster, nil)},
-	}
+	}, cluster, nil)
 }
 
 // Check reports what is wrong with the settings of a sink before the cluster is
@@ -42,6 +42,10 @@ func Check(kind, config string) error {
 		err = checkPostgres(config)
 	case kindWriter:
 		_, _, err = parseWriter(config)
+	default:
+		if Hosted(kind) {
+			_, _, err = parseBroker(kind, config)
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("settings of kind %s: %w", kind, err)
@@ -50,7 +54,7 @@ func Check(kind, config string) error {
 }
 
 // Known reports whether a kind is one of All.
-func Known(kind string) bool { return kind == Postgres || kind == kindWriter }
+func Known(kind string) bool { return kind == Postgres || kind == kindWriter || Hosted(kind) }
 
 // SetsForeignRows reports whether settings use foreign_rows, which members of release 0.4.6
 // and older refuse to read.

@@ -15,7 +15,7 @@ import (
 // Secured is [All] for a member of a secured grid. It connects to writers with dial, and a sink
 // definition may refer only to files under the directory secrets.
 func Secured(cluster, secrets string, dial func(context.Context, string) (net.Conn, error)) map[string]grid.SinkKind {
-	return map[string]grid.SinkKind{
+	return withBrokers(map[string]grid.SinkKind{
 		kindWriter: {Open: openWriter(cluster, dial)},
 		Postgres: {EveryChange: true, Open: func(ctx context.Context, from grid.SinkSettings) (datapump.Sink, error) {
 			if s, err := parsePostgres(from.Config); err == nil {
@@ -25,7 +25,12 @@ func Secured(cluster, secrets string, dial func(context.Context, string) (net.Co
 			}
 			return openPostgres(ctx, from)
 		}},
-	}
+	}, cluster, func(path string) error {
+		if !below(secrets, path) {
+			return fmt.Errorf("a secured grid reads secrets only from files below %s (put it there, or start the members with --secrets-dir)", secrets)
+		}
+		return nil
+	})
 }
 
 // below reports whether path is under root. It compares only the names, so the result does not
