@@ -22,7 +22,8 @@ import (
 // patience limits every wait for the server.
 const patience = time.Minute
 
-var program = sync.OnceValues(func() (string, error) {
+// Build builds the server unless it is cached, and returns its path. Start calls it too.
+var Build = sync.OnceValues(func() (string, error) {
 	run := func(dir string, args ...string) (string, error) {
 		cmd := exec.CommandContext(context.Background(), "go", args...) //nolint:gosec // the arguments are constants
 		cmd.Dir, cmd.Stderr = dir, os.Stderr
@@ -78,7 +79,7 @@ func (s *Server) Kill() {
 // Restart starts a server that was killed, with its data, and waits until it accepts connections.
 func (s *Server) Restart() {
 	s.t.Helper()
-	path, err := program()
+	path, err := Build()
 	if err != nil {
 		s.t.Fatalf("build nats-server: %v", err)
 	}
