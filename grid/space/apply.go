@@ -113,7 +113,7 @@ func (p *Partition) run(c *Command) []byte {
 		reply = p.applySystem(c)
 	case len(c.Ops) == 1 && c.Ops[0].Code == OpCancel:
 		reply = p.applyCancel(c)
-	case p.unknown(c):
+	case p.unknown(c), p.missesRows(c):
 		return p.refuse(CodeArchived)
 	default:
 		reply = p.applyOps(c)
@@ -237,6 +237,11 @@ func (p *Partition) prepareOp(o *Op, i int) Code {
 	}
 	if code := p.locked(o); code != OK {
 		return code
+	}
+	if sp.def.Source.bound() {
+		if code, done := p.prepareSourced(sp, o, i); done {
+			return code
+		}
 	}
 	switch o.Code {
 	case OpWrite:
@@ -591,6 +596,9 @@ func (p *Partition) installEffect(x *effect, left int) {
 	ch.At, ch.More, ch.Apart, ch.Order, ch.Txn = p.clock, left, p.prep.apart, x.entry.Order, p.prep.txn
 	if x.existed && x.space.def.Shape == ShapeFields {
 		ch.Before = x.old.Value()
+	}
+	if source := &x.space.def.Source; source.Number != 0 && !x.byReader {
+		ch.Extra = source.appendWriteBack(nil)
 	}
 	if !x.exists {
 		ch.Op, ch.Cause = Removed, x.cause

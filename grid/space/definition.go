@@ -132,6 +132,8 @@ type Definition struct {
 	// Collisions and Origins are set by the grid when it creates an eventual space. They name the
 	// space that journals the writes that lost, and the one that records which writes are committed.
 	Collisions, Origins ID
+	// Source is set by the grid while a reader fills the space.
+	Source Source
 	// Extra are numbered fields that later programs know. They are kept as they are, from
 	// LevelFields on.
 	Extra []byte

@@ -13,6 +13,7 @@ const (
 	fieldOfflineFor = 18
 	fieldCollisions = 19
 	fieldOrigins    = 20
+	fieldSource     = 32
 )
 
 // numberedFields returns the numbered fields of d: the known ones, followed by d.Extra.
@@ -22,7 +23,7 @@ func (d *Definition) numberedFields() []byte {
 	b = appendIntField(b, fieldOfflineFor, int64(d.OfflineFor))
 	b = appendIntField(b, fieldCollisions, int64(d.Collisions))
 	b = appendIntField(b, fieldOrigins, int64(d.Origins))
-	return append(b, d.Extra...)
+	return append(d.Source.appendField(b), d.Extra...)
 }
 
 // readNumberedFields sets the known fields of d from b, and keeps the others in d.Extra. It
@@ -43,6 +44,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 			d.Collisions = ID(value.varint())
 		case fieldOrigins:
 			d.Origins = ID(value.varint())
+		case fieldSource:
+			d.Source = value.source()
 		default:
 			d.Extra = append(d.Extra, start[:len(start)-len(fields.b)]...)
 			continue
@@ -70,6 +73,7 @@ func (d *Definition) Level() Level {
 func (d *Definition) Bare() Definition {
 	bare := *d
 	bare.Mode, bare.MaxSize, bare.OfflineFor, bare.Collisions, bare.Origins, bare.Extra = Partitioned, 0, 0, 0, 0, nil
+	bare.Source = Source{}
 	return bare
 }
 

@@ -48,11 +48,12 @@ var codeWords = [...]string{
 	CodeUnmet: "condition not met", CodeFenced: "fenced", CodeClaimed: "claimed", CodeWaiting: "waiting",
 	CodeCancelled: "cancelled", CodeLocked: "locked", CodeTrimmed: "trimmed", CodeFull: "full",
 	CodeUnprepared: "not prepared", CodeArchived: "in the archive",
+	CodeLoading: "loading", CodeReadOnly: "read-only", CodeUnreachable: "unavailable",
 }
 
 // String returns the code in words.
 func (c Code) String() string {
-	if int(c) < len(codeWords) {
+	if int(c) < len(codeWords) && codeWords[c] != "" {
 		return codeWords[c]
 	}
 	return fmt.Sprintf("code %d", uint8(c))
@@ -83,8 +84,11 @@ func (e *Error) Error() string {
 	return b.String()
 }
 
-// Is makes errors.Is compare by code.
+// Is makes errors.Is compare by code. A target of another type may cover some codes.
 func (e *Error) Is(target error) bool {
+	if t, ok := target.(interface{ Covers(c Code) bool }); ok {
+		return t.Covers(e.Code)
+	}
 	t, ok := target.(*Error)
 	return ok && t.Code == e.Code
 }
@@ -146,6 +150,12 @@ func (c Code) Err() error {
 		return &Error{Code: c, Hint: "run the transaction again"}
 	case CodeArchived:
 		return &Error{Code: c, Hint: "take, claim and change entries of a space with a memory limit by their keys; after the limit was lifted, try again once they are back in memory"}
+	case CodeLoading:
+		return &Error{Code: c, Hint: "a reader is still loading the space; nothing was changed: retry, or use spacegrid reader wait"}
+	case CodeReadOnly:
+		return &Error{Code: c, Hint: "a reader fills the space from a table that the database owns: write to the database instead"}
+	case CodeUnreachable:
+		return &Error{Code: c, Hint: "the row is not in memory and could not be looked up in time; nothing was changed: retry, or see spacegrid reader status"}
 	case CodeFull:
 		return &Error{Code: c, Hint: "slow down; fewer commands may wait or hold claims at once"}
 	}

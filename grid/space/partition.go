@@ -72,7 +72,8 @@ type spaces struct {
 	byID map[ID]*entries
 	all  []*entries // ascending by id: every command looks through them
 	// near has most of byID once more, each at its id modulo the length, to be found without a search.
-	near [8]nearSpace
+	near   [8]nearSpace
+	onMiss bool // one of them loads rows on a miss
 }
 
 type nearSpace struct {
@@ -206,6 +207,8 @@ func (p *Partition) Get(id ID, key []byte) (Entry, Code) {
 	switch {
 	case !ok && sp.archived.count.Load() > 0:
 		return Entry{}, CodeArchived
+	case !ok && sp.def.Source.Number != 0:
+		return p.getSourced(sp, key)
 	case !ok || isHidden(r):
 		return Entry{}, CodeNotFound
 	}
@@ -265,6 +268,9 @@ func (p *Partition) Match(dst []Entry, id ID, template, predicate []byte, from u
 	if sp == nil {
 		return dst, false, CodeNoSpace
 	}
+	if p.loading(sp) {
+		return dst, false, CodeLoading
+	}
 	f, code := p.filter(template, predicate)
 	if code != OK {
 		return dst, false, code
@@ -317,6 +323,7 @@ func (p *Partition) setSpace(id ID, sp *entries) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.byID)) {
 		s.all = append(s.all, s.byID[id])
+		s.onMiss = s.onMiss || s.byID[id].def.Source.OnMiss
 		s.near[int(id%ID(len(s.near)))] = nearSpace{id, s.byID[id]}
 	}
 	p.spaces.Store(s)

@@ -50,7 +50,7 @@ func (o *Op) plain() bool {
 // that fails, or finds its entry claimed or ended.
 func (p *Partition) preparePlain(o *Op, x *effect) bool {
 	sp := p.space(o.Space)
-	if sp == nil || sp.archives() || checkValue(&sp.def, o.Kind, len(o.Value)) != OK || !sp.def.routed(o.Key, o.Kind, o.Value) {
+	if sp == nil || sp.archives() || sp.def.Source.bound() || checkValue(&sp.def, o.Kind, len(o.Value)) != OK || !sp.def.routed(o.Key, o.Kind, o.Value) {
 		return false
 	}
 	deadline, code := p.grant(sp, o.Lease)

@@ -34,6 +34,8 @@ func (p *Partition) recheckVersion(since Seq, o *Op, only bool) Code {
 	switch {
 	case p.AboutToChange(o.Space, o.Key):
 		return CodeLocked
+	case p.NeedsRow(o):
+		return CodeConflict
 	case p.Archived(o.Space, o.Key):
 		// The version is not in memory, but every change of it is in the changelog.
 		return p.unchangedSince(since, o, only)

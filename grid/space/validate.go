@@ -44,7 +44,7 @@ func (o *Op) validate(decode decodePredicate) *Error {
 	if o.Code == OpCancel {
 		return nil // see validateWait
 	}
-	if o.Code < OpWrite || o.Code > OpCheckValue {
+	if o.Code < OpWrite || o.Code > OpCheckValue && !o.ofReader() {
 		return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("unknown operation %d", o.Code)}
 	}
 	unkeyed := o.Code == OpTakeMatch || o.Code >= OpReadMatch && o.Code != OpClaim && o.Code != OpCheckValue
@@ -61,7 +61,7 @@ func (o *Op) validate(decode decodePredicate) *Error {
 		if o.Lease < 0 || o.Lease > MaxClaimLease {
 			return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("a claim or delay of %v", o.Lease), Hint: fmt.Sprintf("at most %v: extend a claim that takes longer", MaxClaimLease)}
 		}
-	case o.Code == OpWrite && o.Kind == KindFields:
+	case (o.Code == OpWrite || o.Code == OpPutRow) && o.Kind == KindFields:
 		if err := checkFields(o.Value); err != nil {
 			return &Error{Code: CodeInvalid, Detail: "value: " + err.Error(), Hint: "write a canonical msgpack map with string keys"}
 		}
