@@ -169,7 +169,7 @@ func (g *Grid) aggregate(ctx context.Context, def *space.Definition, f Filter, s
 	if err != nil {
 		return nil, err
 	}
-	result.MemoryOnly = memoryOnly
+	result.MemoryOnly = memoryOnly || def.Source.OnMiss
 	return result, nil
 }
 

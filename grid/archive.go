@@ -16,7 +16,7 @@ const browsePage = 1024
 // older. If it returns false the search omits entries, and it logs a warning.
 func (g *Grid) complete(id space.ID) bool {
 	def, ok := g.router.State().SpaceByID(id)
-	if !ok || def.MemoryLimit == 0 {
+	if !ok || def.MemoryLimit == 0 && !def.Source.OnMiss {
 		return true
 	}
 	g.warnMemoryOnly(def)

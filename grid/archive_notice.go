@@ -14,6 +14,10 @@ import (
 func (g *Grid) warnMemoryOnly(def *space.Definition) {
 	if _, warned := g.hints.memoryOnlyWarned.LoadOrStore(def.ID, struct{}{}); !warned {
 		log := cmp.Or(g.log, g.host.Logger(), slog.Default())
+		if def.Source.OnMiss {
+			log.Warn("a search leaves out the rows that are not in memory", "space", def.Name, "hint", declared.OnMiss)
+			return
+		}
 		log.Warn("a search leaves out the entries on disk", "space", def.Name, "hint", declared.MemoryOnly)
 	}
 }

@@ -66,6 +66,9 @@ func (b *Batch) sharedResult(at int) (space.Result, error) {
 	default:
 		r.Code = x.call.Reply.Code
 	}
+	if r.Code == space.CodeReadOnly {
+		return r, b.g.readOnlyError(&b.ops[s.op-1])
+	}
 	return r, r.Code.Err()
 }
 

@@ -76,6 +76,9 @@ type Config struct {
 	// Sinks are the kinds of external sinks that this program supports, by name. Sinks themselves are
 	// defined grid-wide: see [Grid.AddSink].
 	Sinks map[string]SinkKind
+	// Readers are the kinds of readers that this program supports, by name. Every member needs the kinds
+	// of readers that load on a miss. Readers themselves are defined grid-wide: see [Grid.AddReader].
+	Readers map[string]ReaderKind
 	// Units names the processing units that the program will deploy. The member may become a leader
 	// before they are deployed. Calls to these units then wait instead of failing with
 	// ErrUnknownHandler.

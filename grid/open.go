@@ -1,6 +1,7 @@
 package grid
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/assembly"
+	"github.com/spacegrid/spacegrid/grid/internal/readers"
 	"github.com/spacegrid/spacegrid/grid/replica"
 )
 
@@ -51,6 +53,7 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 		g.router, g.gate = guard, guard.Gate()
 	}
 	g.router = handlerGuard{g.router}
+	m.StartReaders(readers.Config{Grid: g, Kinds: c.Readers, Cluster: cmp.Or(c.Cluster, "spacegrid"), Logger: c.Logger})
 	if c.Expect <= 1 && len(c.Join) == 0 && !c.Early {
 		if err := g.Ready(ctx); err != nil {
 			return nil, errors.Join(err, g.Close())

@@ -61,6 +61,10 @@ func (tx *Tx) fetchLocal(x *txEntry) error {
 		tx.broken = fmt.Errorf("%w: an entry does not come back from the archive", ErrUnavailable)
 		return tx.broken
 	}
+	if code != space.OK && code != space.CodeNotFound && code != space.CodeNoSpace {
+		tx.broken = code.Err() // a reader's space cannot tell whether there is a row
+		return tx.broken
+	}
 	x.found(&e, code == space.OK)
 	return nil
 }

@@ -48,7 +48,7 @@ func (n *Node) Aggregate(ctx context.Context, g GroupID, level Level, q Aggregat
 				return Aggregated{}, err
 			}
 		}
-		if _, code := p.Get(q.Space, nil); code == space.CodeNoSpace {
+		if _, code := p.Get(q.Space, nil); code == space.CodeNoSpace || code == space.CodeLoading {
 			return Aggregated{Code: code}, nil
 		}
 		if q.Whole && !rpc.CountsAll(&q) && p.ArchivesSpace(q.Space) {

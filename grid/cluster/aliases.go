@@ -39,6 +39,9 @@ type (
 	AddSink        = control.AddSink
 	AlterSink      = control.AlterSink
 	RemoveSink     = control.RemoveSink
+	Reader         = control.Reader
+	AddReader      = control.AddReader
+	RemoveReader   = control.RemoveReader
 	MemberID       = control.MemberID
 	GroupID        = control.GroupID
 	ClusterID      = control.ClusterID

@@ -53,6 +53,7 @@ type archiver struct {
 	name     MemberID // of this member
 	hasStore bool     // this member has a store
 	recency  accessTracker
+	misses   missLoader // loads from the databases of readers instead
 
 	// The remaining fields belong to the leader's goroutine and last for one term; see beginTerm.
 	clockHands map[clockHand]uint64 // where the next eviction scan starts
@@ -179,6 +180,9 @@ func (a *archiver) askStores(ctx context.Context, p *hostedPartition, need func(
 
 // readArchived reads an entry that is not in memory.
 func (a *archiver) readArchived(ctx context.Context, p *hostedPartition, get *Get, found *Found) error {
+	if p.Source(get.Space).OnMiss {
+		return a.misses.read(ctx, p, get, found)
+	}
 	archived := false
 	err := a.group.Inspect(ctx, func() {
 		if archived = p.Archived(get.Space, get.Key); !archived {
@@ -211,7 +215,7 @@ func (c *hostedPartition) unknown(ops []space.Op) map[space.ID][]Get {
 		if len(o.Key) == 0 {
 			continue
 		}
-		if _, code := c.Get(o.Space, o.Key); code != space.CodeArchived {
+		if _, code := c.Get(o.Space, o.Key); code != space.CodeArchived || c.Source(o.Space).OnMiss {
 			continue
 		}
 		if by == nil {
@@ -302,6 +306,7 @@ func (a *archiver) submitLoaded(ctx context.Context, l *leadership, sub Submissi
 	}
 	p := a.fsm.partition(sub.Partition)
 	for ctx.Err() == nil && p != nil {
+		a.misses.loadFor(ctx, l, []Submission{sub})
 		var lot []Submission
 		for _, gets := range p.unknown(c.Ops) {
 			for len(gets) > 0 {

@@ -45,6 +45,9 @@ func (n *Node) Browse(ctx context.Context, g GroupID, level Level, q Browse) (Br
 	if level == Local {
 		l = nil // read the locally applied state and ignore the leader's clock
 	}
+	if _, code := p.Get(q.Space, nil); code == space.CodeLoading {
+		return Browsed{Code: code}, nil
+	}
 	f, err := space.NewFilter(q.Template, q.Predicate)
 	if err != nil {
 		return Browsed{}, err

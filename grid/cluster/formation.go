@@ -202,7 +202,7 @@ func (f bootstrapper) bootstrap(ctx context.Context) error {
 		level = newestOfAll(peers)
 	}
 	form.Partitions = cmp.Or(form.Partitions, PartitionsFor(len(form.Members)))
-	return f.bootstrapWith(ctx, form, level, roll.access)
+	return f.bootstrapWith(ctx, form, level, &roll)
 }
 
 // newestOfAll returns the highest level that all peers support. A new cluster starts at that level,
@@ -256,6 +256,7 @@ type knownMembers struct {
 	version uint64
 	members []MemberID
 	access  string // the users of a secured grid
+	readers []Reader
 	there   map[MemberID]bool
 }
 
@@ -268,7 +269,7 @@ func (r *knownMembers) markPresent(m MemberID, g *StoredGrid) {
 	}
 	r.there[g.Owner] = true
 	if len(r.members) == 0 || g.Version > r.version {
-		r.version, r.members, r.access = g.Version, g.Members, g.Access
+		r.version, r.members, r.access, r.readers = g.Version, g.Members, g.Access, g.Readers
 	}
 }
 
@@ -294,7 +295,7 @@ func (r *knownMembers) complete(acceptLoss bool) error {
 }
 
 // bootstrapWith builds the initial control state and bootstraps the control group with it.
-func (f bootstrapper) bootstrapWith(ctx context.Context, form *Form, level space.Level, access string) error {
+func (f bootstrapper) bootstrapWith(ctx context.Context, form *Form, level space.Level, roll *knownMembers) error {
 	commands := []Command{form}
 	if len(form.Spaces) == 0 {
 		commands = append(commands, &CreateSpace{Definition: space.Definition{Name: DefaultSpace, Shape: space.ShapeAny}})
@@ -304,7 +305,7 @@ func (f bootstrapper) bootstrapWith(ctx context.Context, form *Form, level space
 	if err != nil {
 		return err
 	}
-	first = control.WithAccess(first, access)
+	first = control.WithReaders(control.WithAccess(first, roll.access), roll.readers)
 	// Another member may have formed a cluster first. State that its control group has applied here
 	// must not be overwritten, either now or by the rollback below.
 	var put bool

@@ -66,6 +66,8 @@ func (n *Node) openReplica(g *Group) (*groupReplica, error) {
 	h.ctx, h.cancel = context.WithCancel(n.ctx)
 	h.hotKeys = newHotKeyScheduler(h)
 	h.archiver = archiver{raftGroup: &h.raftGroup, member: n, name: n.name, hasStore: n.cfg.Store != nil}
+	rows, _ := n.cfg.Sinks.(rowFinder)
+	h.archiver.misses = missLoader{raftGroup: &h.raftGroup, rows: rows, queues: map[space.ID]*missQueue{}}
 	h.verifier = replicaVerifier{raftGroup: &h.raftGroup, member: n, every: n.cfg.VerifyEvery, singleVoter: h.singleVoter, quarantine: h.quarantine}
 	h.verifier.init()
 	h.fsm = newGroupFSM(id, h.applied, h.restored, h.callers.granted)
@@ -127,6 +129,7 @@ func (h *groupReplica) end() error {
 	h.lead.Store(nil)
 	h.hotKeys.Release(&NotLeaderError{Group: h.id})
 	h.wg.Wait()
+	h.archiver.misses.close()
 	h.stopFeedingSinks()
 	err := h.group.Close()
 	h.fsm.moves.copy.Load().close()
@@ -255,6 +258,9 @@ func (l *leadership) setClock(p space.PartitionID, clock space.Time, at time.Tim
 // archived entries they need go directly before them. A command that still lacks an entry is retried;
 // retries for different partitions run concurrently.
 func (h *groupReplica) submit(ctx context.Context, l *leadership, subs []Submission) []Outcome {
+	if len(h.control.State().Readers) > 0 {
+		h.archiver.misses.loadFor(ctx, l, subs)
+	}
 	loads := h.archiver.loads(ctx, subs)
 	outs := h.propose(ctx, l, append(loads, subs...))[len(loads):]
 	var again map[space.PartitionID][]int

@@ -154,6 +154,9 @@ func (in inspector) Agreed() *overview.View {
 	for i := range s.Spaces {
 		v.Spaces = append(v.Spaces, overview.Space{Name: s.Spaces[i].Name, MemoryLimit: s.Spaces[i].MemoryLimit})
 	}
+	for _, r := range s.Readers {
+		v.Readers = append(v.Readers, overview.NewReader(r.Name, r.Kind))
+	}
 	for _, k := range s.Sinks {
 		v.Sinks = append(v.Sinks, overview.Sink{Name: k.Name, Kind: k.Kind, Required: k.Required, Paused: k.Paused})
 	}

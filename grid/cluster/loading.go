@@ -37,7 +37,7 @@ func (n *Node) readLoading(ctx context.Context, id GroupID, gets []Get) ([]Found
 	}
 	// Only the partition's clock can tell whether a lease has expired.
 	leased := slices.ContainsFunc(found, func(f Found) bool { return f.Entry.Deadline != space.Never })
-	if leased || stands != (space.Position{History: src.History, Seq: src.Seq}) {
+	if leased || n.missesRow(gets, found) || stands != (space.Position{History: src.History, Seq: src.Seq}) {
 		return nil, &NotLeaderError{Group: id}
 	}
 	if err := n.agree(ctx); err != nil {
@@ -56,4 +56,15 @@ func (n *Node) loading(id GroupID) (g *Group, attempt uint64, ok bool) {
 		return nil, 0, false
 	}
 	return g, g.Bootstrap.Attempt, true
+}
+
+// missesRow reports whether a store lacks a key of a reader's space. Only the partition can tell
+// whether that means "not found".
+func (n *Node) missesRow(gets []Get, found []Found) bool {
+	for i := range found {
+		if def, ok := n.control.State().SpaceByID(gets[i].Space); ok && def.Source.Number != 0 && found[i].Code != space.OK {
+			return true
+		}
+	}
+	return false
 }

@@ -34,6 +34,7 @@ var codeWords = [256]string{
 	space.CodeNoSpace: "space_not_found", space.CodeScanRefused: "scan_refused", space.CodeRange: "out_of_range",
 	space.CodeUnmet: "unmet", space.CodeFenced: "fenced", space.CodeClaimed: "claimed", space.CodeCancelled: "cancelled",
 	space.CodeLocked: "locked", space.CodeTrimmed: "trimmed", space.CodeFull: meter.Full, space.CodeBusy: meter.Full,
+	space.CodeLoading: "loading", space.CodeReadOnly: "read_only", space.CodeUnreachable: meter.Unavailable,
 	space.CodeUnprepared: "unprepared", space.CodeArchived: "archived", space.CodeForgotten: meter.Indeterminate,
 }
 

@@ -197,8 +197,11 @@ func encodeStored(g *StoredGrid) []byte {
 	if g.Level > space.LevelFirst {
 		e.Uint(uint64(g.Level)) // a program without levels rejects this, and so forms no cluster from it
 	}
-	if g.Access != "" {
+	if g.Access != "" || len(g.Readers) > 0 {
 		e.String(g.Access)
+	}
+	if len(g.Readers) > 0 {
+		control.PutReaders(e, g.Readers)
 	}
 	return e.B
 }
@@ -232,6 +235,9 @@ func decodeStored(b []byte) (StoredGrid, error) {
 	}
 	if d.More() {
 		g.Access = d.String(control.MaxAccessBytes)
+	}
+	if d.More() {
+		g.Readers = control.ReadReaders(d)
 	}
 	return g, rpc.Damaged(d.Done())
 }

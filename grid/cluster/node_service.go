@@ -155,6 +155,9 @@ func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission
 	if err := h.ensureAllDefined(ctx, l, p, c.Ops); err != nil {
 		return err
 	}
+	if err := admitSourced(h.n.control.State(), p, c); err != nil {
+		return err
+	}
 	if p.Archives() {
 		return h.archiver.awaitMemory(ctx, p, c, until)
 	}
@@ -181,6 +184,11 @@ func (n *Node) readAt(ctx context.Context, g GroupID, level Level, gets []Get) (
 	}
 	if len(gets) >= aheadLeast {
 		h.fsm.fetch(gets)
+	}
+	if len(gets) > 1 && len(n.control.State().Readers) > 0 { // so that their misses share a query
+		if err := h.archiver.misses.load(ctx, l, gets); err != nil {
+			return nil, err
+		}
 	}
 	found, err := readSome(gets, func(get *Get, found *Found) error { return h.read(ctx, l, get, found) })
 	if err != nil {
@@ -289,6 +297,11 @@ func (h *groupReplica) read(ctx context.Context, l *leadership, get *Get, found 
 			return err
 		}
 		found.Entry, found.Code = p.Get(get.Space, get.Key)
+		if found.Code == space.CodeArchived {
+			if err := h.archiver.readArchived(ctx, p, get, found); err != nil {
+				return err
+			}
+		}
 		if found.Code == space.OK && past(&found.Entry, l.now(get.Partition)) {
 			locked := false
 			if err := h.inspect(ctx, func() { locked = p.Locked(get.Space, get.Key) }); err != nil {

@@ -81,6 +81,8 @@ type StoredGrid struct {
 	Partitions []StoredPartition
 	// Access holds the users of a secured grid, as opaque text. It is empty for an open grid.
 	Access string
+	// Readers are the readers that fill spaces from databases.
+	Readers []Reader
 }
 
 // StoredPartition is a store's progress on one partition.

@@ -53,7 +53,7 @@ func demandOf(c *space.Command) changelogDemand {
 	d := demandsNothing
 	for i := range c.Ops {
 		switch c.Ops[i].Code {
-		case space.OpWrite, space.OpChange, space.OpChangeMatch, space.OpRenew:
+		case space.OpWrite, space.OpChange, space.OpChangeMatch, space.OpRenew, space.OpPutRow:
 			return demandsRoom
 		case space.OpCheck, space.OpCheckMatch, space.OpCheckValue, space.OpRead, space.OpReadMatch, space.OpRespond,
 			space.OpCancel, space.OpDecide, space.OpFinish, space.OpPrepare:

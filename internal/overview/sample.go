@@ -22,6 +22,7 @@ type Sample struct {
 	Groups  []GroupSample `json:"groups"`
 
 	Sinks    []SinkSample      `json:"sinks,omitempty"`
+	Readers  []Reader          `json:"readers,omitempty"`
 	Stopping bool              `json:"stopping,omitempty"`
 	Twins    map[string]string `json:"twins,omitempty"` // gossip addresses of second processes, by the name that they use
 	Process  *Process          `json:"process,omitempty"`

@@ -33,6 +33,7 @@ func (v *View) sum(ends map[int]uint64) {
 		v.Members[i].sum(leads[v.Members[i].Name])
 	}
 	v.sumSinks()
+	v.sumReaders()
 }
 
 // sumGroup returns what the group holds, by its leader's account or else by that of a replica

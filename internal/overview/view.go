@@ -23,6 +23,7 @@ type View struct {
 	Partitions []Partition `json:"partitions"` // by number
 	Spaces     []Space     `json:"spaces"`
 	Sinks      []Sink      `json:"sinks"`
+	Readers    []Reader    `json:"readers,omitempty"`
 }
 
 // States of a member, and of its replicas.

@@ -20,6 +20,9 @@ import (
 // shows the error as the reason, so wrap it with one.
 var ErrPositionLost = errors.New("the database no longer has the changes after the reader's position")
 
+// StateSpace is the space in which the grid keeps the positions and dead letters of readers.
+const StateSpace = "spacegrid.readers"
+
 // MaxStateBytes limits Snapshot.State.
 const MaxStateBytes = 64 << 10
 
@@ -30,7 +33,7 @@ type Kind struct {
 	// Open returns a source. It resolves secrets, but does not connect.
 	Open func(Settings) (Source, error)
 	// WriteBack returns the kind and the settings of the sink that writes the tables with
-	// OwnerGrid, without I/O. It is called only if there are such tables.
+	// OwnerGrid, without I/O. It is called only if there are such tables. The kind must have EveryChange.
 	WriteBack func(config string) (sinkKind, sinkConfig string, err error)
 }
 

@@ -72,6 +72,8 @@ type openSink struct {
 
 	mu   sync.Mutex // held while it is opened
 	sink datapump.Sink
+	// writeBack is set by open if the sink writes the tables of a reader.
+	writeBack *space.Source
 	// ready points to sink once that is open, for callers that must not wait for mu.
 	ready atomic.Pointer[datapump.Sink]
 }
@@ -127,6 +129,9 @@ func (o *openSink) Apply(ctx context.Context, b *datapump.Batch) error {
 	s, err := o.get(ctx)
 	if err != nil {
 		return err
+	}
+	if o.writeBack != nil {
+		b = onlyWriteBacks(b, o.writeBack)
 	}
 	return s.Apply(ctx, b)
 }

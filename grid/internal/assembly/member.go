@@ -81,6 +81,9 @@ func Open(ctx context.Context, c Config, node cluster.NodeConfig) (*Member, erro
 func (m *Member) Close() error { return errors.Join(m.Node.Close(), m.closePumps()) }
 
 func (m *Member) closePumps() error {
+	if r := m.sinks.readers.Load(); r != nil {
+		r.Close()
+	}
 	err := m.sinks.close()
 	if m.record != nil {
 		err = errors.Join(err, m.record.close())

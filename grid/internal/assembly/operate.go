@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/readers"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/access"
 )
@@ -62,6 +63,8 @@ func (s *sinks) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		return s.durable(ctx, r.ID, r.Version)
 	case access.Do: // which the guard of a closed grid answers
 		return nil, access.ErrOpen
+	case readers.DoCheck, readers.DoStatus, readers.DoVerify:
+		return s.operateReaders(ctx, request)
 	case DoCopy:
 		return nil, s.copyStore(ctx, r.Dir)
 	}

@@ -183,6 +183,7 @@ type boundGrid struct {
 	Spaces    [][]byte           `json:"spaces"` // encoded definitions
 	Sinks     []boundSink        `json:"sinks"`
 	Access    string             `json:"access,omitempty"`
+	Readers   []cluster.Reader   `json:"readers,omitempty"`
 }
 
 type boundSink struct {
@@ -211,7 +212,7 @@ func (r *record) Bind(_ context.Context, g cluster.StoredGrid) error {
 	}
 	bound := boundGrid{
 		Cluster: g.Cluster, Version: g.Version, Level: g.Level, Owner: g.Owner, Members: g.Members,
-		Count: g.Count, Begun: g.Begun, LastSpace: g.LastSpace, Access: g.Access,
+		Count: g.Count, Begun: g.Begun, LastSpace: g.LastSpace, Access: g.Access, Readers: g.Readers,
 	}
 	for i := range g.Spaces {
 		bound.Spaces = append(bound.Spaces, space.AppendDefinition(nil, &g.Spaces[i]))
@@ -288,7 +289,7 @@ func DecodeAccount(b []byte) (cluster.StoredGrid, error) {
 	}
 	g := cluster.StoredGrid{
 		Cluster: bound.Cluster, Version: bound.Version, Level: bound.Level, Owner: bound.Owner, Members: bound.Members,
-		Count: bound.Count, Begun: bound.Begun, LastSpace: bound.LastSpace, Access: bound.Access,
+		Count: bound.Count, Begun: bound.Begun, LastSpace: bound.LastSpace, Access: bound.Access, Readers: bound.Readers,
 	}
 	for _, b := range bound.Spaces {
 		def, err := space.DecodeDefinition(b)

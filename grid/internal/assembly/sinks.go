@@ -14,18 +14,20 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/readers"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
 // sinks feeds the external sinks of the grid from the partitions that this member
 // leads: one pump for each sink.
 type sinks struct {
-	kinds  map[string]SinkKind
-	alarms datapump.AlarmLimits
-	log    *slog.Logger
-	record *record // the embedded store, for status; may be nil
-	node   atomic.Pointer[cluster.Node]
-	copied atomic.Pointer[time.Time] // when the store was last copied
+	kinds   map[string]SinkKind
+	alarms  datapump.AlarmLimits
+	log     *slog.Logger
+	record  *record // the embedded store, for status; may be nil
+	node    atomic.Pointer[cluster.Node]
+	readers atomic.Pointer[readers.Manager] // nil until the member is open
+	copied  atomic.Pointer[time.Time]       // when the store was last copied
 	// fed are the pumps, for those who come by after every command. The slice is
 	// replaced, never changed.
 	fed atomic.Pointer[[]*sinkPump]
@@ -143,7 +145,8 @@ func pauseSoon(p *datapump.Pump) {
 func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 	var pump *datapump.Pump // it opens the sink when it first has something for it
 	kind, known := s.kinds[def.Kind]
-	sink := &openSink{open: func(ctx context.Context) (datapump.Sink, error) {
+	sink := &openSink{}
+	sink.open = func(ctx context.Context) (datapump.Sink, error) {
 		node := s.node.Load()
 		switch {
 		case !known:
@@ -155,10 +158,15 @@ func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 		}
 		settings := s.settings(node, def)
 		settings.Refence = func() { pump.Refence() }
+		var err error
+		if sink.writeBack, err = writeBackOf(node.Router().State(), def.ID); err != nil {
+			return nil, err
+		}
 		return kind.Open(ctx, settings)
-	}}
+	}
 	cfg := datapump.Config{
 		Name: def.Name, Sink: sink, EveryChange: kind.EveryChange || kind.Hosted, Logger: s.log, Alarms: s.alarms,
+		Wants:    s.notReaderState,
 		HeldBack: func() bool { return holdsBack(s.node.Load(), def.Name) },
 	}
 	if def.Spaces != "" {

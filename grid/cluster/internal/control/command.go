@@ -294,6 +294,10 @@ func decodeFields(d *codec.Decoder, kind commandKind) Command {
 		return &ClaimHost{Host: readHost(d), Before: d.Uint(maxTerm)}
 	case kindReleaseHost:
 		return &ReleaseHost{Connector: d.String(MaxConnectorBytes), Term: d.Uint(maxTerm)}
+	case kindAddReader:
+		return decodeAddReader(d)
+	case kindRemoveReader:
+		return &RemoveReader{Number: d.Uint(codec.NoLimit), Finish: d.Bool()}
 	case kindAddSink:
 		return decodeAddSink(d)
 	case kindAlterSink:

@@ -104,6 +104,10 @@ func (s *State) allows(command Command) Reply {
 		reply.Version = s.Version
 		return reply
 	}
+	if reply := s.protectsReaders(command); reply.Code != OK {
+		reply.Version = s.Version
+		return reply
+	}
 	return Reply{}
 }
 

@@ -164,6 +164,9 @@ func PutState(e *codec.Encoder, s *State) {
 	if s.hosting.lastTerm > 0 {
 		e.Field(fieldHosts, s.hosting.encode)
 	}
+	if len(s.Readers) > 0 {
+		e.Field(fieldReaders, func(e *codec.Encoder) { PutReaders(e, s.Readers) })
+	}
 }
 
 // Numbers of the fields behind all others: never reused.
@@ -185,6 +188,9 @@ func (s *State) decodeNumbered(d *codec.Decoder) {
 			d.Err = value.Err
 		case fieldHosts:
 			s.hosting = readHostTable(value)
+			d.Err = value.Err
+		case fieldReaders:
+			s.Readers = ReadReaders(value)
 			d.Err = value.Err
 		case fieldAccess:
 			s.access = string(value.B)

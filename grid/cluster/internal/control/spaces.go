@@ -9,7 +9,7 @@ import (
 
 func (c *CreateSpace) apply(d *draft) Reply {
 	def := cloneDefinition(&c.Definition)
-	def.ID = 0
+	def.ID, def.Source = 0, space.Source{}
 	if err := def.Validate(); err != nil {
 		return Reply{Code: CodeInvalid, Detail: err.Error()}
 	}
@@ -50,10 +50,10 @@ func cloneDefinition(d *space.Definition) space.Definition {
 	return def
 }
 
-// sameDefinition compares all but the identity.
+// sameDefinition compares all but the identity and the reader.
 func sameDefinition(a, b *space.Definition) bool {
 	x, y := *a, *b
-	x.ID, y.ID = 0, 0
+	x.ID, y.ID, x.Source = 0, 0, y.Source
 	return bytes.Equal(space.AppendDefinition(nil, &x), space.AppendDefinition(nil, &y))
 }
 
@@ -159,6 +159,9 @@ func (d *draft) checkDeadLetter(def *space.Definition) Reply {
 	}
 	if dead.ID == def.ID || dead.Shape != def.Shape {
 		return refuse(CodeInvalid, "space %q: dead letters go to another space, of the same shape; %q is of shape %s", def.Name, dead.Name, dead.Shape)
+	}
+	if dead.Source != (space.Source{}) {
+		return refuse(CodeInvalid, "space %q: dead letters cannot go to %q, which a reader fills", def.Name, dead.Name)
 	}
 	if dead.MemoryLimit > 0 {
 		return refuse(CodeInvalid, "space %q: dead letters go to a space without a memory limit: lift that of %q, or name another space", def.Name, dead.Name)

@@ -319,6 +319,8 @@ type State struct {
 	// Sinks are sorted by ID. LastSink is the greatest ID ever given.
 	Sinks    []Sink
 	LastSink space.SinkID
+	// Readers are in the order in which they were added.
+	Readers []Reader
 	// Groups are in order: the group n is Groups[n-1].
 	Groups []Group
 	// Table names the group of each partition; its length is the partition

@@ -103,6 +103,12 @@ func (c caller) mayControl(ctx context.Context, cmd control.Command) error {
 			return c.Check(access.Need{Right: access.Call, Some: true})
 		}
 		return cmp.Or(c.Check(access.Need{Right: right, Name: cmd.Definition.Name}), deadLetters(&cmd.Definition.DeadLetter))
+	case *control.AddReader:
+		for i := range cmd.Spaces {
+			if err := c.Check(access.Need{Right: access.Own, Name: cmd.Spaces[i].Name}); err != nil {
+				return err
+			}
+		}
 	case *control.AlterSpace:
 		return cmp.Or(c.whole(ctx, right, cmd.Space), deadLetters(cmd.DeadLetter))
 	case *control.DropSpace:
@@ -146,6 +152,8 @@ func (g *Guard) describe(cmd control.Command) string {
 		about = nameOf(cmd.Space)
 	case *control.AddSink:
 		about = cmd.Sink.Name
+	case *control.AddReader:
+		about = cmd.Name
 	case *control.AlterSink:
 		about = cmd.Name
 	}

@@ -65,8 +65,12 @@ func (s *service) known(state *control.State, err error) (*control.State, error)
 		for i := range state.Sinks {
 			state.Sinks[i].Config = ""
 		}
+		state.Readers = slices.Clone(state.Readers)
+		for i := range state.Readers {
+			state.Readers[i].Config = ""
+		}
 	default:
-		state.Sinks = nil
+		state.Sinks, state.Readers = nil, nil
 	}
 	return state, nil
 }
@@ -194,6 +198,8 @@ func (s *service) Operate(ctx context.Context, request []byte) ([]byte, error) {
 			return nil, err
 		}
 		return json.Marshal(a) //nolint:gosec // a new token is what was asked for
+	case "reader-status": // it changes nothing, and is polled
+		return s.inner.Operate(ctx, request)
 	case "durable":
 		return s.withoutReason(s.inner.Operate(ctx, request))
 	}

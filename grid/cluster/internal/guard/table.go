@@ -16,7 +16,8 @@ var inspectRights = map[string]access.Right{
 // operateRights has what the verbs of Service.Operate take.
 var operateRights = map[string]access.Right{
 	"flush": access.Operate, "resync": access.Operate, "dead": access.Operate, "replay": access.Operate, "drop": access.Operate,
-	"copy":    access.Operate,
+	"copy":          access.Operate,
+	"reader-status": access.Monitor, "reader-check": access.Operate, "reader-verify": access.Operate,
 	"durable": access.LoggedIn,
 	access.Do: access.LoggedIn, // and what access.VerbRights says
 }
@@ -30,6 +31,7 @@ var controlRights = map[string]access.Right{
 
 	"DrainMember": access.Operate, "RemoveMember": access.Operate, "DeclareLost": access.Operate, "RaiseLevel": access.Operate,
 	"SetSink": access.Operate, "AddSink": access.Operate, "AlterSink": access.Operate, "RemoveSink": access.Operate,
+	"AddReader": access.Operate, "RemoveReader": access.Operate, // adding also takes Own on its spaces
 	"DismissMember": access.Operate, "SetScale": access.Operate, "MovePartition": access.Operate, "CancelMove": access.Operate,
 
 	"Form": membersOnly, "AdmitMember": membersOnly, "SetVoters": membersOnly, "SetReplicas": membersOnly,

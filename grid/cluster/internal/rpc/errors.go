@@ -13,7 +13,16 @@ import (
 
 // ErrUnavailable is returned when no member could accept a request in time. The request had no
 // effect and can be retried.
-var ErrUnavailable = errors.New("cluster: no member could take the request up (wait for a leader, or check that a majority of the members is running)")
+var ErrUnavailable error = unavailableError{}
+
+type unavailableError struct{}
+
+func (unavailableError) Error() string {
+	return "cluster: no member could take the request up (wait for a leader, or check that a majority of the members is running)"
+}
+
+// Covers makes a failed look-up in a reader's database match ErrUnavailable: see space.Error.Is.
+func (unavailableError) Covers(c space.Code) bool { return c == space.CodeUnreachable }
 
 // ErrIndeterminate is returned when a request may or may not have taken effect: its reply was lost
 // and could not be recovered in time. Read to find out. A retry with the same identity before its

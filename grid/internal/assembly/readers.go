@@ -1,0 +1,80 @@
+package assembly
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/spacegrid/spacegrid/datapump"
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/readers"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/source"
+)
+
+// StartReaders lets the member host readers and answer requests about them. It sets c.Node.
+func (m *Member) StartReaders(c readers.Config) {
+	c.Node = m.Node
+	m.sinks.readers.Store(readers.Start(c))
+}
+
+// FindRows looks up rows for the leader of a partition that misses them.
+func (s *sinks) FindRows(ctx context.Context, id space.ID, keys [][]byte) ([]source.Row, time.Duration, error) {
+	if m := s.readers.Load(); m != nil {
+		return m.FindRows(ctx, id, keys)
+	}
+	return nil, 0, cluster.ErrUnavailable
+}
+
+func (s *sinks) operateReaders(ctx context.Context, request []byte) ([]byte, error) {
+	if m := s.readers.Load(); m != nil {
+		return m.Operate(ctx, request)
+	}
+	return nil, cluster.ErrUnavailable
+}
+
+// notReaderState is datapump.Config.Wants for a sink of all spaces. The positions of readers mean
+// nothing outside the grid, and change all the time.
+func (s *sinks) notReaderState(id space.ID) (bool, error) {
+	node := s.node.Load()
+	if node == nil {
+		return false, datapump.ErrUnknownSpace
+	}
+	def, ok := node.Router().State().Space(source.StateSpace)
+	return !ok || def.ID != id, nil
+}
+
+// writeBackOf returns the reader whose tables a sink writes, as a Source, or nil for an ordinary sink.
+// It fails if the sink has been removed, because then that cannot be told.
+func writeBackOf(state *cluster.State, sink space.SinkID) (*space.Source, error) {
+	if !slices.ContainsFunc(state.Sinks, func(s cluster.Sink) bool { return s.ID == sink }) {
+		return nil, cluster.ErrNoSink
+	}
+	for _, r := range state.Readers {
+		if r.Sink == sink {
+			return &space.Source{Number: r.Number}, nil
+		}
+	}
+	return nil, nil
+}
+
+// onlyWriteBacks returns a copy of a batch without the changes of entries that do not belong in the
+// reader's tables. The changes must not have been folded.
+func onlyWriteBacks(b *datapump.Batch, reader *space.Source) *datapump.Batch {
+	kept := &datapump.Batch{Sections: slices.Clone(b.Sections)}
+	for i := range kept.Sections {
+		var changes []space.Change
+		first := 0 // of the current command, in changes
+		for j := range kept.Sections[i].Changes {
+			c := &kept.Sections[i].Changes[j]
+			if c.Op == space.Defined || c.Op == space.Dropped || reader.WritesBack(c) {
+				changes = append(changes, *c)
+			}
+			for ; c.More == 0 && first < len(changes); first++ {
+				changes[first].More = len(changes) - 1 - first
+			}
+		}
+		kept.Sections[i].Changes = changes
+	}
+	return kept
+}

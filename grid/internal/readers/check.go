@@ -1,0 +1,151 @@
+package readers
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/overview"
+	"github.com/spacegrid/spacegrid/internal/source"
+)
+
+const (
+	// entryOverhead and indexOverhead estimate the bytes of memory that an entry takes beyond its key
+	// and value, and in each index.
+	entryOverhead = 64
+	indexOverhead = 32
+	// A reader is refused if its tables would fill more than fitPercent of a member's memory, and a load
+	// pauses at pausePercent, in case the estimate was too low.
+	fitPercent   = 75
+	pausePercent = 90
+	// sampleTimeout limits the request for one member's memory.
+	sampleTimeout = 2 * time.Second
+)
+
+// Checked is a reader that is ready to be added.
+type Checked struct {
+	Config     string   `json:"config"` // resolved by the source
+	Spaces     [][]byte `json:"spaces"` // encoded definitions
+	SinkKind   string   `json:"sink_kind,omitempty"`
+	SinkConfig string   `json:"sink_config,omitempty"`
+}
+
+// check finds everything that would keep a new reader from working. It creates nothing.
+func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
+	db, err := m.open(q.Reader, q.Kind, q.Config)
+	if err != nil {
+		return nil, invalid(err)
+	}
+	defer m.close(db)
+	config, described, err := db.Check(ctx)
+	if err == nil {
+		err = errors.Join(m.checkSpaces(ctx, db.tables), m.checkFit(ctx, db.tables, described))
+	}
+	if err != nil {
+		return nil, invalid(errors.New(err.Error())) // all problems, not only the first that has a code
+	}
+	c := &Checked{Config: config}
+	for i, t := range db.tables {
+		d := &described[i]
+		def := space.Definition{
+			Name: t.Space, Shape: space.ShapeFields, Key: d.Key, Fields: d.Fields, Indexes: d.Indexes, Lease: t.Lease,
+			Source: space.Source{ReadOnly: t.Owner == source.OwnerDatabase, OnMiss: t.OnMiss},
+		}
+		if err := def.Validate(); err != nil {
+			return nil, err
+		}
+		c.Spaces = append(c.Spaces, space.AppendDefinition(nil, &def))
+	}
+	if slices.ContainsFunc(db.tables, func(t source.Table) bool { return t.Owner == source.OwnerGrid }) {
+		if c.SinkKind, c.SinkConfig, err = m.Kinds[q.Kind].WriteBack(config); err != nil {
+			return nil, invalid(err)
+		}
+	}
+	return c, nil
+}
+
+// checkSpaces refuses spaces that have entries, which a load would remove.
+func (m *Manager) checkSpaces(ctx context.Context, tables []source.Table) (problems error) {
+	if err := m.router.Agree(ctx); err != nil {
+		return err
+	}
+	for _, t := range tables {
+		switch def, exists := m.router.State().Space(t.Space); {
+		case !exists:
+		case def.Source != space.Source{}:
+			problems = errors.Join(problems, fmt.Errorf("space %q belongs to reader %q", t.Space, def.Source.Reader))
+		default:
+			problems = errors.Join(problems, scan(ctx, m.router, def.ID, nil, func([]space.Entry) error {
+				return fmt.Errorf("space %q has entries, which the load of table %s would remove: clear or drop the space, or name another one", t.Space, t.Name)
+			}))
+		}
+	}
+	return problems
+}
+
+// checkFit refuses tables that would not fit into the members' memory.
+func (m *Manager) checkFit(ctx context.Context, tables []source.Table, described []source.Description) error {
+	var total, largest int64
+	var name string
+	for i, t := range tables {
+		d := &described[i]
+		size := d.Bytes + d.Rows*int64(entryOverhead+indexOverhead*len(d.Indexes))
+		if t.OnMiss {
+			continue
+		}
+		if total += size; size > largest {
+			largest, name = size, t.Name
+		}
+	}
+	state := m.router.State()
+	members := int64(0)
+	for i := range state.Members {
+		if state.Members[i].State == cluster.Active {
+			members++
+		}
+	}
+	need := total / max(members, 1) * min(int64(state.Copies), members)
+	if member, room, ok := m.leastRoom(ctx, fitPercent); ok && need > max(room, 0) {
+		return fmt.Errorf("the tables need about %s of memory on each member, and member %s has room for %s; the largest is %s: give it load: on-miss or a where, or add memory",
+			humanize.IBytes(uint64(need)), member, humanize.IBytes(uint64(max(room, 0))), name)
+	}
+	return nil
+}
+
+// leastRoom returns the member that has the fewest bytes left below a percentage of its memory limit.
+// It leaves out members that do not answer or know no limit.
+func (m *Manager) leastRoom(ctx context.Context, percent uint64) (member cluster.MemberID, room int64, ok bool) {
+	members := m.router.State().Members
+	for i := range members {
+		if members[i].State != cluster.Active {
+			continue
+		}
+		memory := m.memoryOf(ctx, members[i].ID)
+		if left := int64(memory.Limit/100*percent) - int64(memory.Live); memory.Limit > 0 && (!ok || left < room) {
+			member, room, ok = members[i].ID, left, true
+		}
+	}
+	return member, room, ok
+}
+
+// memoryOf returns a member's memory, which is zero if the member does not answer.
+func (m *Manager) memoryOf(ctx context.Context, member cluster.MemberID) overview.Memory {
+	ctx, cancel := context.WithTimeout(ctx, sampleTimeout)
+	defer cancel()
+	svc, err := m.router.Member(ctx, member)
+	if err != nil {
+		return overview.Memory{}
+	}
+	var s overview.Sample
+	if b, err := svc.Inspect(ctx, "sample"); err != nil || json.Unmarshal(b, &s) != nil || s.Process == nil {
+		return overview.Memory{}
+	}
+	return s.Process.Memory
+}

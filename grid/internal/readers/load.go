@@ -1,0 +1,181 @@
+package readers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/overview"
+	"github.com/spacegrid/spacegrid/internal/source"
+)
+
+const (
+	// A load sends a batch when it has loadBytes, or loadOps for one partition. Larger ones would delay
+	// the writes of clients, which share the log.
+	loadBytes = 1 << 20
+	loadOps   = 2048
+	// memoryEvery is how often a load looks at the members' memory.
+	memoryEvery = 2 * time.Second
+)
+
+// load brings the tables that partitions lack. If the reader cannot resume, those are all that the
+// database owns.
+func (r *run) load(ctx context.Context, db *database, w *writer) error {
+	restart := db.followed() && (r.lost != nil || w.resumable() == 0)
+	todo := make([][]bool, len(db.tables)) // for each table, the partitions to load
+	pending := false
+	for i, t := range db.tables {
+		if todo[i] = w.unloaded(i); restart && t.Owner == source.OwnerDatabase {
+			todo[i] = w.partitions(func(*position) bool { return true })
+		}
+		loaded := !slices.Contains(todo[i], true)
+		pending = pending || !loaded
+		r.progress.setLoaded(i, loaded)
+	}
+	if r.progress.setDead(len(w.dead)); !pending {
+		return nil
+	}
+	r.progress.update(func(s *overview.Reader) { s.State = overview.ReaderLoading })
+	if _, described, err := db.Check(ctx); err == nil { // only for the progress; the snapshot reports what is wrong
+		r.progress.setEstimates(described)
+	}
+	if err := r.prepareSink(ctx, db, w, todo); err != nil {
+		return err
+	}
+	snapshot, err := db.Snapshot(ctx, restart)
+	if err != nil {
+		return err
+	}
+	if r.lost != nil {
+		r.progress.reloaded(r.lost)
+	}
+	err = r.loadSnapshot(ctx, db, w, snapshot, todo, restart)
+	return errors.Join(err, snapshot.Close())
+}
+
+// prepareSink readies the sink for the load of tables that the grid owns. The resync makes it accept
+// partitions that have lost their data, and writes nothing of them, because they are emptied first.
+// The flush ensures that the load reads everything that the grid has written before.
+func (r *run) prepareSink(ctx context.Context, db *database, w *writer, todo [][]bool) error {
+	needed := false
+	for i, t := range db.tables {
+		if t.Owner == source.OwnerGrid && slices.Contains(todo[i], true) {
+			if err := w.empty(ctx, i, todo[i]); err != nil {
+				return err
+			}
+			needed = true
+		}
+	}
+	if !needed {
+		return nil
+	}
+	return r.flushSink(ctx, true)
+}
+
+// loadSnapshot loads tables from a snapshot. With restart, the partitions then continue at its position.
+func (r *run) loadSnapshot(ctx context.Context, db *database, w *writer, snapshot source.Snapshot, todo [][]bool, restart bool) error {
+	if restart {
+		if _, err := w.commit(ctx, w.newBatch(), func(_ int, at *position) bool { at.load, at.at = 0, 0; return true }); err != nil {
+			return err
+		}
+		r.lost = nil
+	}
+	for i, t := range db.tables {
+		if !slices.Contains(todo[i], true) {
+			continue
+		}
+		versions, err := w.begin(ctx, i, todo[i])
+		if err == nil && !t.OnMiss {
+			err = r.copyRows(ctx, w, snapshot, i, todo[i])
+		}
+		if err == nil {
+			err = w.sweep(ctx, i, versions)
+		}
+		if err == nil {
+			err = w.finish(ctx, i, todo[i])
+		}
+		if err != nil {
+			return fmt.Errorf("load of table %s: %w", t.Name, err)
+		}
+		r.progress.setLoaded(i, true)
+		r.progress.setDead(len(w.dead))
+		r.log.Info("a table is loaded", "table", t.Name, "space", t.Space)
+	}
+	if !restart {
+		return nil
+	}
+	w.snapshot.load, w.snapshot.state = uint64(rand.Uint32())+1, slices.Clone(snapshot.State())
+	b := w.newBatch()
+	b.add(0, space.Op{
+		Code: space.OpPutRow, Space: w.state, Kind: space.KindFields, Key: w.stateKey(0, "/"+kindSnapshot),
+		Value: w.encode(map[string]any{"kind": kindSnapshot, "load": w.snapshot.load, "state": append([]byte{}, w.snapshot.state...)}),
+	})
+	_, err := w.commit(ctx, b, func(_ int, at *position) bool { at.load, at.at = w.snapshot.load, snapshot.Position(); return true })
+	return err
+}
+
+// copyRows writes a table's rows to some partitions. It uses double buffering: the scan fills one batch
+// while the other is in flight, so memory does not grow with the table.
+func (r *run) copyRows(ctx context.Context, w *writer, snapshot source.Snapshot, table int, in []bool) error {
+	filling, sending := w.newBatch(), w.newBatch()
+	sent := make(chan error, 1) // holds the result of the last batch, unless that is in flight
+	sent <- nil
+	rows, checked := int64(0), time.Now()
+	flush := func() error {
+		err := <-sent
+		if err == nil && time.Since(checked) > memoryEvery {
+			err, checked = r.awaitMemory(ctx), time.Now()
+		}
+		if err != nil {
+			sent <- err
+			return err
+		}
+		filling, sending = sending, filling
+		filling.reset()
+		go func(b *batch, rows int64) {
+			_, err := w.commit(ctx, b, unchanged)
+			if err == nil {
+				r.progress.update(func(s *overview.Reader) { s.Tables[table].Rows, s.Trouble = rows, "" })
+			}
+			sent <- err
+		}(sending, rows)
+		return nil
+	}
+	err := snapshot.Scan(ctx, table, func(row *source.Row) error {
+		if p := w.partitionOf(row.Key); in[p] {
+			if err := w.put(filling, p, table, row); err != nil {
+				return err
+			}
+		}
+		if rows++; len(filling.data) < loadBytes && filling.most < loadOps {
+			return nil
+		}
+		return flush()
+	})
+	if err == nil {
+		err = flush()
+	}
+	if last := <-sent; last != nil {
+		return last
+	}
+	return err
+}
+
+// awaitMemory blocks while a member's memory is nearly full.
+func (r *run) awaitMemory(ctx context.Context) error {
+	for {
+		member, room, ok := r.leastRoom(ctx, pausePercent)
+		if !ok || room > 0 {
+			return nil
+		}
+		r.progress.fail(fmt.Errorf("the load is paused, because member %s uses more than %d%% of its memory: free or add memory, or remove the reader", member, pausePercent))
+		if !backoff.Pause(ctx, memoryEvery) {
+			return ctx.Err()
+		}
+	}
+}

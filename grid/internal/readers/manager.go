@@ -1,0 +1,286 @@
+package readers
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connector"
+	"github.com/spacegrid/spacegrid/internal/overview"
+	"github.com/spacegrid/spacegrid/internal/source"
+)
+
+// The verbs of a Request.
+const (
+	DoCheck  = "reader-check"  // answers with a Checked
+	DoStatus = "reader-status" // answers with this member's part of each overview.Reader
+	DoVerify = "reader-verify" // answers with a Comparison for each table
+)
+
+// lookupTroubleTime is how long a failed look-up is reported, unless a later one succeeds.
+const lookupTroubleTime = time.Minute
+
+// Request is a request to one member, in the JSON of Service.Operate.
+type Request struct {
+	Do     string `json:"do"`
+	Reader string `json:"reader,omitempty"`
+	Kind   string `json:"kind,omitempty"`
+	Config string `json:"config,omitempty"`
+}
+
+// Grid is the part of the grid's API that readers use.
+type Grid interface {
+	FlushSink(ctx context.Context, name string) error
+	ResyncSink(ctx context.Context, name string) error
+	WaitReader(ctx context.Context, name string) error
+}
+
+// Config is what a Manager works with.
+type Config struct {
+	Node    *cluster.Node
+	Grid    Grid
+	Kinds   map[string]source.Kind
+	Cluster string // its name
+	Logger  *slog.Logger
+}
+
+// Manager is a member's part in all readers. Its methods may be called concurrently.
+type Manager struct {
+	Config
+	router  *cluster.Router
+	closing sync.WaitGroup // sources of removed readers
+
+	mu      sync.Mutex
+	runs    map[uint64]*run       // by the reader's number
+	finders map[uint64]*rowFinder // by the reader's number
+}
+
+// rowFinder is a member's connection for the look-ups of one reader.
+type rowFinder struct {
+	*database
+	// The Manager's lock guards these.
+	queries uint64
+	failure error
+	failed  time.Time
+}
+
+// database is an open source with the tables of its reader.
+type database struct {
+	source.Source
+	tables []source.Table
+}
+
+// Start returns a Manager, and offers the member as a host of readers.
+func Start(c Config) *Manager {
+	m := &Manager{Config: c, router: c.Node.Router(), runs: map[uint64]*run{}, finders: map[uint64]*rowFinder{}}
+	c.Node.Connectors().Register(m.connectors)
+	c.Node.Monitor().Extend(func(s *overview.Sample) { s.Readers = m.statuses() })
+	return m
+}
+
+// Close releases the connections. The node must have been closed.
+func (m *Manager) Close() {
+	m.closeFinders(nil)
+	m.closing.Wait()
+}
+
+// connectors lists the readers that this member can host.
+func (m *Manager) connectors() (list []connector.Connector) {
+	readers := m.router.State().Readers
+	m.closeFinders(readers)
+	for _, r := range readers {
+		if _, known := m.Kinds[r.Kind]; known {
+			list = append(list, connector.Connector{
+				Name: "reader/" + r.Name, Revision: fmt.Sprint(r.Number, r.Removing),
+				Run: func(ctx context.Context, term uint64) error { return m.host(ctx, r, term) },
+			})
+		}
+	}
+	return list
+}
+
+// closeFinders closes the connections of all readers but the given ones, in the background.
+func (m *Manager) closeFinders(keep []cluster.Reader) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for number, f := range m.finders {
+		if !slices.ContainsFunc(keep, func(r cluster.Reader) bool { return r.Number == number }) {
+			delete(m.finders, number)
+			if f.database != nil {
+				m.closing.Go(func() { m.close(f.database) })
+			}
+		}
+	}
+}
+
+// host runs a reader until ctx ends.
+func (m *Manager) host(ctx context.Context, reader cluster.Reader, term uint64) error {
+	r := newRun(m, reader, term)
+	m.mu.Lock()
+	m.runs[reader.Number] = r
+	m.mu.Unlock()
+	defer func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		delete(m.runs, reader.Number)
+	}()
+	return r.loop(ctx)
+}
+
+// open opens the source of a reader. It does not connect.
+func (m *Manager) open(name, kindName, config string) (*database, error) {
+	kind, known := m.Kinds[kindName]
+	if !known {
+		return nil, fmt.Errorf("the program of member %s does not know readers of kind %q", m.Node.Name(), kindName)
+	}
+	tables, err := kind.Tables(config)
+	if err != nil {
+		return nil, err
+	}
+	src, err := kind.Open(source.Settings{Cluster: m.Cluster, Name: name, Config: config, Logger: m.Logger.With("reader", name)})
+	if err != nil {
+		return nil, fmt.Errorf("member %s: %w", m.Node.Name(), err)
+	}
+	return &database{src, tables}, nil
+}
+
+func (m *Manager) close(db *database) {
+	if err := db.Close(); err != nil {
+		m.Logger.Warn("closing a reader's database failed", "err", err)
+	}
+}
+
+// followed reports whether the database owns any of the tables.
+func (db *database) followed() bool {
+	return slices.ContainsFunc(db.tables, func(t source.Table) bool { return t.Owner == source.OwnerDatabase })
+}
+
+// FindRows looks up keys of a reader's space, and returns the rows with the lease that they get.
+func (m *Manager) FindRows(ctx context.Context, id space.ID, keys [][]byte) ([]source.Row, time.Duration, error) {
+	state := m.router.State()
+	def, ok := state.SpaceByID(id)
+	at := slices.IndexFunc(state.Readers, func(r cluster.Reader) bool { return ok && r.Number == def.Source.Number })
+	if at < 0 {
+		return nil, 0, fmt.Errorf("space %d has no reader", id)
+	}
+	f, db, err := m.finder(&state.Readers[at])
+	var rows []source.Row
+	var lease time.Duration
+	if err == nil {
+		table := slices.IndexFunc(db.tables, func(t source.Table) bool { return t.Space == def.Name })
+		lease = db.tables[table].Lease
+		rows, err = db.Lookup(ctx, table, keys)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	f.queries, f.failure, f.failed = f.queries+1, err, time.Now()
+	return rows, lease, err
+}
+
+// finder returns a reader's rowFinder, and its database unless that cannot be opened.
+func (m *Manager) finder(r *cluster.Reader) (f *rowFinder, db *database, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if f = m.finders[r.Number]; f == nil {
+		f = &rowFinder{}
+		m.finders[r.Number] = f
+	}
+	if f.database == nil {
+		f.database, err = m.open(r.Name, r.Kind, r.Config)
+	}
+	return f, f.database, err
+}
+
+// Operate answers a Request.
+func (m *Manager) Operate(ctx context.Context, request []byte) ([]byte, error) {
+	var q Request
+	if err := json.Unmarshal(request, &q); err != nil {
+		return nil, invalid(err)
+	}
+	switch q.Do {
+	case DoStatus:
+		if r := m.runOf(q.Reader); r != nil {
+			r.probe(ctx)
+		}
+		return json.Marshal(m.statuses())
+	case DoCheck:
+		return marshal(m.check(ctx, &q))
+	case DoVerify:
+		return marshal(m.verify(ctx, q.Reader))
+	}
+	return nil, invalid(fmt.Errorf("readers cannot %q", q.Do))
+}
+
+func marshal[T any](answer T, err error) ([]byte, error) {
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(answer)
+}
+
+// invalid returns a refusal that keeps its text over a connection.
+func invalid(err error) error {
+	if _, ok := errors.AsType[*space.Error](err); ok {
+		return err
+	}
+	return &space.Error{Code: space.CodeInvalid, Detail: err.Error(), Hint: "nothing was created; correct this and try again"}
+}
+
+// runOf returns the run of a reader if this member hosts it.
+func (m *Manager) runOf(name string) *run {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, r := range m.runs {
+		if r.reader.Name == name {
+			return r
+		}
+	}
+	return nil
+}
+
+// statuses returns what this member knows of each reader: its look-ups, and the rest if it is the host.
+func (m *Manager) statuses() (all []overview.Reader) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, reader := range m.router.State().Readers {
+		s := overview.Reader{Name: reader.Name}
+		if r := m.runs[reader.Number]; r != nil {
+			s = r.progress.read()
+		}
+		if f := m.finders[reader.Number]; f != nil {
+			if s.Lookups = f.queries; f.failure != nil && time.Since(f.failed) < lookupTroubleTime {
+				s.LookupTrouble = f.failure.Error()
+			}
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+// scan calls fn for pages of the entries of a space that match a template, until fn fails.
+func scan(ctx context.Context, router *cluster.Router, id space.ID, template []byte, fn func([]space.Entry) error) error {
+	for _, partitions := range router.Groups() {
+		q := cluster.Match{Space: id, Partitions: partitions, Template: template, Limit: pageEntries, AllowScan: true, Whole: true}
+		for len(q.Partitions) > 0 {
+			page, err := router.Match(ctx, cluster.Linearizable, q)
+			if err == nil {
+				err = page.Code.Err()
+			}
+			if err == nil && len(page.Entries) > 0 {
+				err = fn(page.Entries)
+			}
+			if err != nil {
+				return err
+			}
+			q.Partitions, q.From = q.Partitions[page.Done:], page.Next
+		}
+	}
+	return nil
+}

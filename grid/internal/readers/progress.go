@@ -1,0 +1,112 @@
+package readers
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/overview"
+	"github.com/spacegrid/spacegrid/internal/source"
+)
+
+const (
+	// maxHeads limits the measurements that a lagging reader keeps. Later ones are skipped, which
+	// understates the lag until it has caught up with those.
+	maxHeads = 4096
+	// reloadNotice is how long a status tells of a load that a lost position has forced.
+	reloadNotice = time.Hour
+)
+
+// progress is the status of a run. Its methods may be called concurrently.
+type progress struct {
+	mu         sync.Mutex
+	status     overview.Reader
+	heads      []measuredHead // those that the reader has not reached, oldest first
+	reloadedAt time.Time
+}
+
+// measuredHead is the end of the database's log at some time.
+type measuredHead struct {
+	head uint64
+	at   time.Time
+}
+
+// read returns a copy of the status. The lag is the age of the oldest head that has not been reached.
+func (p *progress) read() overview.Reader {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s := p.status
+	s.Tables = slices.Clone(s.Tables)
+	if p.dropReachedLocked(); len(p.heads) > 0 && s.State == overview.ReaderFollowing {
+		s.LagMillis = time.Since(p.heads[0].at).Milliseconds()
+	}
+	if time.Since(p.reloadedAt) > reloadNotice {
+		s.Reloaded = ""
+	}
+	if s.Trouble != "" {
+		s.State = overview.ReaderWaiting
+	}
+	return s
+}
+
+func (p *progress) dropReachedLocked() {
+	p.heads = slices.DeleteFunc(p.heads, func(h measuredHead) bool { return h.head <= p.status.Position })
+}
+
+func (p *progress) update(change func(*overview.Reader)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	change(&p.status)
+}
+
+// measured records the state of the database's log. After an error the head is unknown.
+func (p *progress) measured(log source.Log, err error, now time.Time) {
+	p.update(func(s *overview.Reader) {
+		if s.Head = uint64(log.Head); err != nil {
+			return
+		}
+		s.RetainedBytes = log.Retained
+		if p.dropReachedLocked(); len(p.heads) < maxHeads {
+			p.heads = append(p.heads, measuredHead{s.Head, now})
+		}
+	})
+}
+
+// fail records why the reader waits. That stands until it makes progress.
+func (p *progress) fail(err error) {
+	p.update(func(s *overview.Reader) { s.Trouble = err.Error() })
+}
+
+// reloaded records why the tables are loaded again. Earlier heads may be of another server.
+func (p *progress) reloaded(reason error) {
+	p.update(func(s *overview.Reader) { s.Reloaded, p.reloadedAt, p.heads = reason.Error(), time.Now(), nil })
+}
+
+func (p *progress) setTables(tables []source.Table) {
+	p.update(func(s *overview.Reader) {
+		for _, t := range tables {
+			s.Tables = append(s.Tables, overview.ReaderTable{Table: t.Name, Space: t.Space, Owner: string(t.Owner), OnMiss: t.OnMiss})
+		}
+	})
+}
+
+func (p *progress) setEstimates(tables []source.Description) {
+	p.update(func(s *overview.Reader) {
+		for i := range tables {
+			s.Tables[i].Estimate = tables[i].Rows
+		}
+	})
+}
+
+// setLoaded records whether a table is complete. One that is not starts from no rows.
+func (p *progress) setLoaded(table int, loaded bool) {
+	p.update(func(s *overview.Reader) {
+		if s.Tables[table].Loaded = loaded; !loaded {
+			s.Tables[table].Rows = 0
+		}
+	})
+}
+
+func (p *progress) setDead(letters int) {
+	p.update(func(s *overview.Reader) { s.DeadLetters = letters })
+}

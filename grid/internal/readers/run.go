@@ -1,0 +1,231 @@
+package readers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/connector"
+	"github.com/spacegrid/spacegrid/internal/overview"
+	"github.com/spacegrid/spacegrid/internal/source"
+)
+
+const (
+	// The pause after a failed attempt doubles from minRetry to maxRetry.
+	minRetry = 100 * time.Millisecond
+	maxRetry = 10 * time.Second
+	// probeEvery is the interval at which a host measures its lag and looks for restored partitions.
+	// probeTimeout limits one measurement.
+	probeEvery   = time.Second
+	probeTimeout = 2 * time.Second
+	// flushTimeout is how long a reader waits for a sink before it reports that as trouble.
+	flushTimeout = 15 * time.Second
+)
+
+// errRestored ends an attempt whose partitions may have gone back in time.
+var errRestored = errors.New("a group of partitions has been started again from the stores")
+
+// run is one term of a member as a reader's host. It is a sequence of attempts, each of which starts
+// from what the partitions have, so nothing but the progress is carried over a failure.
+type run struct {
+	*Manager
+	reader   cluster.Reader
+	term     uint64
+	log      *slog.Logger
+	progress progress
+	db       atomic.Pointer[database] // nil until it is open
+	// lost is why the database cannot continue from the positions. It forces a load.
+	lost error
+}
+
+func newRun(m *Manager, reader cluster.Reader, term uint64) *run {
+	r := &run{Manager: m, reader: reader, term: term, log: m.Logger.With("reader", reader.Name)}
+	r.progress.status = overview.Reader{Name: reader.Name, Host: string(m.Node.Name()), Term: term, State: overview.ReaderStarting}
+	return r
+}
+
+// loop makes attempts until ctx ends, or a later host is found.
+func (r *run) loop(ctx context.Context) error {
+	var probing sync.WaitGroup
+	ctx, cancel := context.WithCancel(ctx)
+	defer func() {
+		cancel()
+		probing.Wait()
+		if db := r.db.Load(); db != nil {
+			r.close(db)
+		}
+	}()
+	probing.Go(func() {
+		for backoff.Pause(ctx, probeEvery) {
+			r.probe(ctx)
+		}
+	})
+	for pause, logged := minRetry, ""; ; pause = min(2*pause, maxRetry) {
+		began := time.Now()
+		err := r.attempt(ctx)
+		if _, superseded := errors.AsType[*connector.SupersededError](err); superseded || ctx.Err() != nil {
+			return err
+		}
+		if errors.Is(err, source.ErrPositionLost) {
+			r.lost = err
+		}
+		if r.progress.fail(err); err.Error() != logged {
+			logged = err.Error()
+			r.log.Warn("a reader has failed, and is retried", "err", err)
+		}
+		if time.Since(began) > maxRetry {
+			pause = minRetry
+		}
+		if !backoff.Pause(ctx, pause) {
+			return ctx.Err()
+		}
+	}
+}
+
+// probe measures how far the reader is behind the database.
+func (r *run) probe(ctx context.Context) {
+	db := r.db.Load()
+	if db == nil || !db.followed() || r.reader.Removing {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	log, err := db.Log(ctx)
+	r.progress.measured(log, err, time.Now())
+}
+
+// attempt loads what is missing, and then follows. It always ends with an error.
+func (r *run) attempt(ctx context.Context) error {
+	db := r.db.Load()
+	if db == nil {
+		var err error
+		if db, err = r.open(r.reader.Name, r.reader.Kind, r.reader.Config); err != nil {
+			return err
+		}
+		r.db.Store(db)
+		r.progress.setTables(db.tables)
+	}
+	if r.reader.Removing {
+		return r.remove(ctx, db)
+	}
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	bootstraps := r.bootstraps()
+	watching.Go(func() {
+		// An idle reader writes nothing, so its compare-and-set would not notice a restored partition.
+		for backoff.Pause(ctx, probeEvery) {
+			if r.bootstraps() != bootstraps {
+				cancel(errRestored)
+			}
+		}
+	})
+	err := r.work(ctx, db)
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+// bootstraps counts how often groups have been given a first state.
+func (r *run) bootstraps() (n uint64) {
+	groups := r.router.State().Groups
+	for i := range groups {
+		n += groups[i].Bootstrap.Attempt
+	}
+	return n
+}
+
+func (r *run) work(ctx context.Context, db *database) error {
+	w, err := r.takeOver(ctx, db.tables)
+	if err != nil {
+		return err
+	}
+	if err := r.load(ctx, db, w); err != nil {
+		return err
+	}
+	if db.followed() {
+		return r.follow(ctx, db, w)
+	}
+	r.progress.update(func(s *overview.Reader) { s.State, s.Trouble = overview.ReaderLoaded, "" })
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+// flushSink waits until the reader's sink has written everything.
+func (r *run) flushSink(ctx context.Context, resync bool) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+	defer cancel()
+	if resync {
+		err = r.Grid.ResyncSink(ctx, r.reader.Name)
+	}
+	if err == nil {
+		err = r.Grid.FlushSink(ctx, r.reader.Name)
+	}
+	if err != nil {
+		return fmt.Errorf("the reader waits for its sink (spacegrid pump status %s shows why): %w", r.reader.Name, err)
+	}
+	return nil
+}
+
+// remove writes what the tables lack, releases the database, and has the reader forgotten.
+func (r *run) remove(ctx context.Context, db *database) error {
+	r.progress.update(func(s *overview.Reader) { s.State = overview.ReaderRemoving })
+	if r.reader.Sink != 0 {
+		if err := r.flushSink(ctx, false); err != nil {
+			return err
+		}
+	}
+	if db.followed() {
+		if err := db.Remove(ctx); err != nil {
+			return err
+		}
+	}
+	// The command ends ctx. The state goes afterwards, or the spaces would be loading meanwhile.
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout)
+	defer cancel()
+	if _, err := r.router.Control(last, &cluster.RemoveReader{Number: r.reader.Number, Finish: true}); err != nil {
+		return err
+	}
+	if err := r.purge(last); err != nil {
+		r.log.Warn("the state of a removed reader stays until the next one is removed", "err", err)
+	}
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+// purge deletes the entries of all readers that have been removed.
+func (r *run) purge(ctx context.Context) error {
+	state := r.router.State()
+	def, ok := state.Space(source.StateSpace)
+	if !ok {
+		return nil
+	}
+	return scan(ctx, r.router, def.ID, nil, func(entries []space.Entry) (err error) {
+		var calls []*cluster.Call
+		for _, e := range entries {
+			number := uintField(e.Value, "reader")
+			if e.Kind == space.KindFields && number <= state.Version && !slices.ContainsFunc(state.Readers, func(x cluster.Reader) bool { return x.Number == number }) {
+				calls = append(calls, &cluster.Call{
+					Partition: space.PartitionOf(e.Key, len(state.Table)), Ops: []space.Op{{Code: space.OpDeleteRow, Space: def.ID, Key: e.Key}},
+				})
+			}
+		}
+		r.router.Do(ctx, slices.Clone(calls))
+		for _, c := range calls {
+			if c.Err != nil {
+				return c.Err
+			}
+		}
+		return nil
+	})
+}

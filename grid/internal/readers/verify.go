@@ -1,0 +1,281 @@
+package readers
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/source"
+)
+
+const (
+	// verifyKeys is how many keys a comparison reads at a time from either side.
+	verifyKeys = 256
+	// maxSuspects is how many keys that differ are collected before they are read again.
+	maxSuspects = 16384
+	// maxExamples limits the keys that a Comparison quotes.
+	maxExamples = 10
+)
+
+// Comparison is the result of comparing a table with its space.
+type Comparison struct {
+	Table string `json:"table"`
+	Space string `json:"space"`
+	// Compared counts the table's rows, or the entries in memory if the table is loaded on a miss.
+	Compared int64 `json:"compared"`
+	// Missing counts rows without an entry, Extra entries without a row, and Different the keys whose
+	// values differ. Rows that are dead letters are missing.
+	Missing   int64 `json:"missing"`
+	Extra     int64 `json:"extra"`
+	Different int64 `json:"different"`
+	// Changing counts the keys that were written during the comparison, and could not be judged.
+	Changing int64 `json:"changing"`
+	// Examples are up to ten of the keys that are missing, extra or different.
+	Examples []string `json:"examples,omitempty"`
+}
+
+// verifier compares one table with its space while both are in use. A key that differs in the first
+// pass is only a suspect. It counts if it still differs after the reader and its sink have caught up,
+// and neither side has changed meanwhile.
+type verifier struct {
+	*Manager
+	Comparison
+	reader   *cluster.Reader
+	db       *database
+	table    int
+	id       space.ID
+	suspects [][]byte
+}
+
+// keyState is what both sides have for a key.
+type keyState struct {
+	version space.Seq // of the entry; 0 if there is none
+	row     string    // the fingerprint of the row; empty if there is none
+	equal   bool
+}
+
+// verify compares the tables of a reader with their spaces.
+func (m *Manager) verify(ctx context.Context, name string) (all []Comparison, err error) {
+	if err := m.Grid.WaitReader(ctx, name); err != nil {
+		return nil, err
+	}
+	state := m.router.State()
+	at := slices.IndexFunc(state.Readers, func(r cluster.Reader) bool { return r.Name == name })
+	if at < 0 {
+		return nil, NoReader(name)
+	}
+	reader := &state.Readers[at]
+	db, err := m.open(name, reader.Kind, reader.Config)
+	if err != nil {
+		return nil, err
+	}
+	defer m.close(db)
+	for i, t := range db.tables {
+		def, _ := state.Space(t.Space)
+		v := verifier{Manager: m, Comparison: Comparison{Table: t.Name, Space: t.Space}, reader: reader, db: db, table: i, id: def.ID}
+		if !t.OnMiss {
+			err = v.findMissing(ctx)
+		}
+		if err == nil {
+			err = v.findExtra(ctx)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("verify table %s: %w", t.Name, err)
+		}
+		all = append(all, v.Comparison)
+	}
+	return all, nil
+}
+
+// NoReader returns the error for a name that no reader has.
+func NoReader(name string) error {
+	return &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("there is no reader %q", name), Hint: "spacegrid reader status lists the readers"}
+}
+
+// findMissing goes through the rows, for those whose entry is absent or differs.
+func (v *verifier) findMissing(ctx context.Context) (err error) {
+	snapshot, err := v.db.Snapshot(ctx, false)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, snapshot.Close()) }()
+	var keys, values [][]byte
+	flush := func() error {
+		entries, err := v.read(ctx, keys)
+		for i := 0; err == nil && i < len(keys); i++ {
+			if !v.equal(&entries[i], values[i]) {
+				err = v.suspect(ctx, keys[i])
+			}
+		}
+		keys, values = keys[:0], values[:0]
+		return err
+	}
+	err = snapshot.Scan(ctx, v.table, func(row *source.Row) error {
+		if v.Compared++; problemOf(row) != nil {
+			v.count(&v.Missing, row.Key)
+			return nil
+		}
+		if keys, values = append(keys, bytes.Clone(row.Key)), append(values, bytes.Clone(row.Value)); len(keys) < verifyKeys {
+			return nil
+		}
+		return flush()
+	})
+	if err == nil {
+		err = flush()
+	}
+	if err != nil {
+		return err
+	}
+	return v.judge(ctx)
+}
+
+// findExtra goes through the entries, for those without a row. For a table that is loaded on a miss, it
+// also compares the values.
+func (v *verifier) findExtra(ctx context.Context) error {
+	onMiss := v.db.tables[v.table].OnMiss
+	err := scan(ctx, v.router, v.id, nil, func(entries []space.Entry) error {
+		keys := make([][]byte, len(entries))
+		for i := range entries {
+			keys[i] = entries[i].Key
+		}
+		rows, err := v.lookUp(ctx, keys)
+		for i := 0; err == nil && i < len(keys); i++ {
+			row, ok := rows[string(keys[i])]
+			if onMiss {
+				v.Compared++
+			}
+			if !ok || onMiss && !v.equal(&entries[i], row) {
+				err = v.suspect(ctx, bytes.Clone(keys[i]))
+			}
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return v.judge(ctx)
+}
+
+func (v *verifier) suspect(ctx context.Context, key []byte) error {
+	if v.suspects = append(v.suspects, key); len(v.suspects) < maxSuspects {
+		return nil
+	}
+	return v.judge(ctx)
+}
+
+// judge decides about the suspects.
+func (v *verifier) judge(ctx context.Context) error {
+	keys := v.suspects
+	if v.suspects = nil; len(keys) == 0 {
+		return nil
+	}
+	before, err := v.states(ctx, keys)
+	if err != nil {
+		return err
+	}
+	if v.db.tables[v.table].Owner == source.OwnerGrid {
+		err = v.Grid.FlushSink(ctx, v.reader.Name)
+	} else {
+		err = v.Grid.WaitReader(ctx, v.reader.Name)
+	}
+	if err != nil {
+		return err
+	}
+	after, err := v.states(ctx, keys)
+	for i, s := range after {
+		switch {
+		case s.equal || before[i].equal:
+		case s != before[i]:
+			v.Changing++
+		case s.version == 0:
+			v.count(&v.Missing, keys[i])
+		case s.row == "":
+			v.count(&v.Extra, keys[i])
+		default:
+			v.count(&v.Different, keys[i])
+		}
+	}
+	return err
+}
+
+func (v *verifier) count(counter *int64, key []byte) {
+	if *counter++; len(v.Examples) < maxExamples {
+		v.Examples = append(v.Examples, clip(string(key)))
+	}
+}
+
+// states reads keys from both sides.
+func (v *verifier) states(ctx context.Context, keys [][]byte) (states []keyState, err error) {
+	for keys := range slices.Chunk(keys, verifyKeys) {
+		entries, err := v.read(ctx, keys)
+		if err != nil {
+			return nil, err
+		}
+		rows, err := v.lookUp(ctx, keys)
+		if err != nil {
+			return nil, err
+		}
+		for i, key := range keys {
+			s := keyState{version: entries[i].Version, equal: entries[i].Version == 0}
+			if row, ok := rows[string(key)]; ok {
+				s.row, s.equal = string(space.Fingerprint(row)), v.equal(&entries[i], row)
+			}
+			states = append(states, s)
+		}
+	}
+	return states, nil
+}
+
+// read returns the entry for each key, which is zero if there is none.
+func (v *verifier) read(ctx context.Context, keys [][]byte) ([]space.Entry, error) {
+	lookups, count := make([]*cluster.Lookup, len(keys)), len(v.router.State().Table)
+	for i, key := range keys {
+		lookups[i] = &cluster.Lookup{Get: cluster.Get{Partition: space.PartitionOf(key, count), Space: v.id, Key: key}}
+	}
+	if len(keys) > 0 {
+		v.router.Read(ctx, cluster.Linearizable, slices.Clone(lookups))
+	}
+	entries := make([]space.Entry, len(keys))
+	for i, l := range lookups {
+		if l.Err == nil && l.Found.Code != space.CodeNotFound {
+			entries[i], l.Err = l.Found.Entry, l.Found.Code.Err()
+		}
+		if l.Err != nil {
+			return nil, l.Err
+		}
+	}
+	return entries, nil
+}
+
+// lookUp returns the values of the rows that exist, by key.
+func (v *verifier) lookUp(ctx context.Context, keys [][]byte) (map[string][]byte, error) {
+	rows, err := v.db.Lookup(ctx, v.table, keys)
+	values := make(map[string][]byte, len(rows))
+	for _, row := range rows {
+		values[string(row.Key)] = row.Value
+	}
+	return values, err
+}
+
+// equal reports whether an entry matches a row. If the grid owns the table, only the entry's fields
+// are compared, because the database fills in the columns that it lacks.
+func (v *verifier) equal(e *space.Entry, row []byte) bool {
+	if same := bytes.Equal(e.Value, row); e.Version == 0 || same || v.db.tables[v.table].Owner != source.OwnerGrid {
+		return e.Version != 0 && same
+	}
+	for name, value := range msgp.EachField(e.Value) {
+		column, ok := msgp.Field(row, string(name))
+		if !ok {
+			column = msgp.AppendNil(nil)
+		}
+		if msgp.Compare(value, column) != 0 {
+			return false
+		}
+	}
+	return true
+}

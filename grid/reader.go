@@ -1,0 +1,230 @@
+package grid
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/readers"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/overview"
+	"github.com/spacegrid/spacegrid/internal/source"
+)
+
+// readerStatusTimeout is how long Readers waits for one member.
+const readerStatusTimeout = 3 * time.Second
+
+type (
+	// ReaderKind is a kind of database that readers take rows from: see Config.Readers. Package
+	// reader/postgres has the one for PostgreSQL.
+	ReaderKind = source.Kind
+	// ReaderStatus is the progress of a reader.
+	ReaderStatus = overview.Reader
+	// ReaderComparison is the result of comparing a table with its space.
+	ReaderComparison = readers.Comparison
+)
+
+// Errors about the spaces of readers, for errors.Is. The request had no effect.
+var (
+	// ErrLoading means that a reader is still loading the space, so what was asked for may not have
+	// arrived. Retry, or use [Grid.WaitReader].
+	ErrLoading error = &space.Error{Code: space.CodeLoading}
+	// ErrReadOnly means that a database owns the space's entries.
+	ErrReadOnly error = &space.Error{Code: space.CodeReadOnly}
+)
+
+// AddReader defines a reader, which fills spaces from the tables of a database. config holds the
+// settings for the kind. A member first checks the database, its own memory, and that the spaces are
+// empty or absent; if that fails, AddReader returns ErrInvalid and nothing is created. It returns before
+// the tables are loaded. Adding a reader again with the same settings is not an error.
+func (g *Grid) AddReader(ctx context.Context, name, kind, config string) error {
+	if err := cmp.Or(g.needLevel(ctx, space.LevelOrigins, "a reader"), g.router.Agree(ctx)); err != nil {
+		return err
+	}
+	add := &cluster.AddReader{Name: name, Kind: kind, Digest: hex.EncodeToString(space.Fingerprint([]byte(config)))}
+	if g.knownReader(name) == nil { // otherwise the control group compares the digests
+		var checked readers.Checked
+		if err := g.askAboutReader(ctx, &readers.Request{Do: readers.DoCheck, Reader: name, Kind: kind, Config: config}, &checked); err != nil {
+			return err
+		}
+		add.Config, add.SinkKind, add.SinkConfig = checked.Config, checked.SinkKind, checked.SinkConfig
+		for _, b := range checked.Spaces {
+			def, err := space.DecodeDefinition(b)
+			if err != nil {
+				return err
+			}
+			add.Spaces = append(add.Spaces, def)
+		}
+	}
+	_, err := g.router.Control(ctx, add)
+	return asRefusal(err)
+}
+
+// Readers returns the status of every reader, in the order in which they were added. It asks all
+// members, and blocks for up to three seconds if one does not answer.
+func (g *Grid) Readers(ctx context.Context) ([]ReaderStatus, error) { return g.readerStatuses(ctx, "") }
+
+// WaitReader blocks until a reader has loaded its tables, and has applied everything that the database
+// had committed before the call. It also waits while the reader is failing. If ctx ends first, the
+// error says what the reader is doing. It returns ErrNotFound if there is no such reader.
+func (g *Grid) WaitReader(ctx context.Context, name string) error {
+	var target, term uint64
+	last := ReaderStatus{State: overview.ReaderStarting}
+	for {
+		all, err := g.readerStatuses(ctx, name)
+		at := slices.IndexFunc(all, func(s ReaderStatus) bool { return s.Name == name })
+		switch {
+		case ctx.Err() != nil || errors.Is(err, ErrUnavailable):
+		case err != nil:
+			return err
+		case at < 0:
+			return readers.NoReader(name)
+		default:
+			last = all[at]
+			if last.State != overview.ReaderFollowing || last.Term != term || target == 0 {
+				target, term = last.Head, last.Term // a new load may be of another server
+			}
+			if last.State == overview.ReaderLoaded || last.State == overview.ReaderFollowing && target != 0 && last.Position >= target {
+				return nil
+			}
+		}
+		if !sleepFor(ctx, operateRetryInterval) {
+			return fmt.Errorf("grid: reader %s is still %s: %w", name, last.Describe(), ctx.Err())
+		}
+	}
+}
+
+// VerifyReader compares every table of a reader with its space, row by row, while both stay in use.
+// It waits for the reader as WaitReader does, and reads each table in full.
+func (g *Grid) VerifyReader(ctx context.Context, name string) ([]ReaderComparison, error) {
+	if err := g.needLevel(ctx, space.LevelOrigins, "a reader"); err != nil {
+		return nil, err
+	}
+	var all []ReaderComparison
+	err := g.askAboutReader(ctx, &readers.Request{Do: readers.DoVerify, Reader: name}, &all)
+	return all, err
+}
+
+// RemoveReader stops a reader. Its spaces keep their entries and become ordinary spaces. It blocks until
+// the tables that the grid owns have all earlier writes, and the database has dropped what the reader
+// created there. If ctx ends first, the removal goes on by itself.
+//
+// With force it waits for neither. Writes that the tables lack then never reach them, and a replication
+// slot stays in the database and retains its log. It returns ErrNotFound if there is no such reader.
+func (g *Grid) RemoveReader(ctx context.Context, name string, force bool) error {
+	if err := g.router.Agree(ctx); err != nil {
+		return err
+	}
+	r := g.knownReader(name)
+	if r == nil {
+		return readers.NoReader(name)
+	}
+	if _, err := g.router.Control(ctx, &cluster.RemoveReader{Number: r.Number, Finish: force}); err != nil {
+		return asRefusal(err)
+	}
+	last := ReaderStatus{State: overview.ReaderRemoving}
+	for {
+		if all, err := g.readerStatuses(ctx, ""); err == nil && ctx.Err() == nil {
+			if now := g.knownReader(name); now == nil || now.Number != r.Number {
+				return nil
+			}
+			if at := slices.IndexFunc(all, func(s ReaderStatus) bool { return s.Name == name }); at >= 0 {
+				last = all[at]
+			}
+		}
+		if !sleepFor(ctx, operateRetryInterval) {
+			return fmt.Errorf("grid: reader %s has stopped, and its removal goes on; it is %s: %w", name, last.Describe(), ctx.Err())
+		}
+	}
+}
+
+func (g *Grid) knownReader(name string) *cluster.Reader {
+	known := g.router.State().Readers
+	if at := slices.IndexFunc(known, func(r cluster.Reader) bool { return r.Name == name }); at >= 0 {
+		return &known[at]
+	}
+	return nil
+}
+
+// readerStatuses merges what the members know of the readers. The host of the reader fresh first
+// measures the database's log.
+func (g *Grid) readerStatuses(ctx context.Context, fresh string) ([]ReaderStatus, error) {
+	if err := g.router.Agree(ctx); err != nil {
+		return nil, err
+	}
+	state := g.router.State()
+	if state.Level < space.LevelOrigins {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, readerStatusTimeout)
+	defer cancel()
+	parts, errs := make([][]ReaderStatus, len(state.Members)), make([]error, len(state.Members))
+	var asking sync.WaitGroup
+	for i := range state.Members {
+		if state.Members[i].State != cluster.Lost {
+			asking.Go(func() {
+				errs[i] = g.askMember(ctx, state.Members[i].ID, &readers.Request{Do: readers.DoStatus, Reader: fresh}, &parts[i])
+			})
+		}
+	}
+	asking.Wait()
+	if at := slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, ErrDenied) || errors.Is(err, ErrLogin) }); at >= 0 {
+		return nil, errs[at]
+	}
+	var all []ReaderStatus
+	for _, r := range state.Readers {
+		s := overview.NewReader(r.Name, r.Kind)
+		s.Merge(slices.Concat(parts...))
+		all = append(all, s)
+	}
+	return all, nil
+}
+
+// askAboutReader sends a request to the first member that answers.
+func (g *Grid) askAboutReader(ctx context.Context, q *readers.Request, answer any) error {
+	err := errUnformed
+	for _, m := range g.Members() {
+		if m.State == cluster.Lost {
+			continue
+		}
+		if err = g.askMember(ctx, m.ID, q, answer); !errors.Is(err, ErrUnavailable) || ctx.Err() != nil {
+			break
+		}
+	}
+	return err
+}
+
+// askMember sends a request, which changes nothing, and decodes the answer.
+func (g *Grid) askMember(ctx context.Context, member MemberID, q *readers.Request, answer any) error {
+	request, err := json.Marshal(q)
+	if err != nil {
+		return fmt.Errorf("grid: ask about a reader: %w", err)
+	}
+	svc, err := g.router.Member(ctx, member)
+	if err != nil {
+		return err
+	}
+	b, err := svc.Operate(ctx, request)
+	if err != nil {
+		return asUnavailable(ctx, err)
+	}
+	if err := json.Unmarshal(b, answer); err != nil {
+		return fmt.Errorf("grid: the answer of member %s about a reader: %w", member, err)
+	}
+	return nil
+}
+
+// readOnlyError returns the error for an operation that has got CodeReadOnly, with the reader's name.
+func (g *Grid) readOnlyError(o *space.Op) (err error) {
+	if def, ok := g.router.State().SpaceByID(o.Space); ok {
+		err = def.Refusal(o)
+	}
+	return cmp.Or(err, space.CodeReadOnly.Err())
+}

@@ -1,0 +1,174 @@
+package overview
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/dustin/go-humanize"
+)
+
+// The states of a reader.
+const (
+	ReaderStarting  = "starting"  // no member has reported it yet
+	ReaderLoading   = "loading"   // it copies tables
+	ReaderFollowing = "following" // it applies the database's changes
+	ReaderLoaded    = "loaded"    // the grid owns all its tables, so there is nothing to follow
+	ReaderWaiting   = "waiting"   // it has failed, and is retried
+	ReaderRemoving  = "removing"
+)
+
+const (
+	// A reader is behind if its lag exceeds readerLag, or the database keeps more than readerRetained
+	// bytes of log for it.
+	readerLag      = time.Minute
+	readerRetained = 1 << 30
+	// readerPatience is how long a reader may fail or have no host before an alarm is raised.
+	readerPatience = 15 * time.Second
+)
+
+// DeadLettersCommand lists the dead letters of all readers.
+const DeadLettersCommand = `query spacegrid.readers --where "kind = 'dead'" --allow-scan`
+
+// Reader is the status of a reader. Counts begin at zero when its host changes.
+type Reader struct {
+	Name string `json:"name"`
+	Kind string `json:"kind,omitempty"`
+	// State is starting, loading, following, loaded, waiting or removing.
+	State string `json:"state,omitempty"`
+	// Host is the member that runs the reader, and Term tells its turns apart.
+	Host string `json:"host,omitempty"`
+	Term uint64 `json:"term,omitempty"`
+	// Trouble says why the reader is waiting.
+	Trouble string `json:"trouble,omitempty"`
+	// Reloaded says why the tables had to be loaded again, for an hour afterwards.
+	Reloaded string        `json:"reloaded,omitempty"`
+	Tables   []ReaderTable `json:"tables,omitempty"`
+	// Position is how far the database's log has been applied, and Head where that log ends, in bytes.
+	// Head is 0 while the database does not answer.
+	Position uint64 `json:"position"`
+	Head     uint64 `json:"head"`
+	// LagMillis is about how old the oldest change is that has not been applied.
+	LagMillis int64 `json:"lag_ms"`
+	// RetainedBytes is how much log the database keeps for the reader.
+	RetainedBytes int64 `json:"retained_bytes"`
+	// Changes counts the changes of rows that have been followed.
+	Changes uint64 `json:"changes"`
+	// DeadLetters counts the rows that cannot be entries.
+	DeadLetters int `json:"dead_letters"`
+	// Lookups counts the members' queries for rows that were missed. LookupTrouble says why one has
+	// failed within the last minute.
+	Lookups       uint64 `json:"lookups"`
+	LookupTrouble string `json:"lookup_trouble,omitempty"`
+}
+
+// ReaderTable is the status of one table of a reader.
+type ReaderTable struct {
+	Table  string `json:"table"`
+	Space  string `json:"space"`
+	Owner  string `json:"owner"`
+	OnMiss bool   `json:"on_miss,omitempty"`
+	Loaded bool   `json:"loaded"`
+	// Rows counts those that the host's last load has copied, of about Estimate.
+	Rows     int64 `json:"rows"`
+	Estimate int64 `json:"estimate"`
+}
+
+// NewReader returns the status of a reader that no member has reported on.
+func NewReader(name, kind string) Reader {
+	return Reader{Name: name, Kind: kind, State: ReaderStarting}
+}
+
+// Merge adds the members' reports about this reader. The host with the highest term counts.
+func (r *Reader) Merge(reports []Reader) {
+	for i := range reports {
+		report := &reports[i]
+		if report.Name != r.Name {
+			continue
+		}
+		kind, lookups, trouble := r.Kind, r.Lookups+report.Lookups, max(r.LookupTrouble, report.LookupTrouble)
+		if report.Term > r.Term {
+			*r = *report
+		}
+		r.Kind, r.Lookups, r.LookupTrouble = kind, lookups, trouble
+	}
+}
+
+// Describe returns the state, followed by the trouble if there is any.
+func (r *Reader) Describe() string {
+	if r.Trouble != "" {
+		return r.State + " (" + r.Trouble + ")"
+	}
+	return r.State
+}
+
+func (v *View) sumReaders() {
+	for i := range v.Readers {
+		for _, m := range v.Members {
+			if m.sample != nil {
+				v.Readers[i].Merge(m.sample.Readers)
+			}
+		}
+	}
+}
+
+// eachReader asks of every reader whether an alarm holds.
+func eachReader(find func(*View, *Reader) Alarm) func(*View, func(Alarm)) {
+	return func(v *View, raise func(Alarm)) {
+		for i := range v.Readers {
+			r := &v.Readers[i]
+			if a := find(v, r); a.Says != "" {
+				a.Where = "reader " + r.Name
+				raise(a)
+			}
+		}
+	}
+}
+
+func readerWaiting(v *View, r *Reader) Alarm {
+	a := Alarm{after: readerPatience, Do: "Fix the cause; the reader is retried automatically. Then wait until it has caught up:", Command: v.command("reader wait " + shellWord(r.Name))}
+	switch {
+	case r.Trouble != "":
+		a.Says = fmt.Sprintf("Reader %s is waiting: %s. Its spaces may be incomplete or out of date.", r.Name, r.Trouble)
+	case r.Host == "":
+		a.Says = fmt.Sprintf("No member runs reader %s. Its spaces may be incomplete or out of date.", r.Name)
+		a.Do = fmt.Sprintf("Start a member whose program knows readers of kind %s. Then wait until it has caught up:", r.Kind)
+	case r.LookupTrouble != "":
+		a.Says = fmt.Sprintf("Reader %s cannot look rows up: %s. Keys that are not in memory are unavailable.", r.Name, r.LookupTrouble)
+		a.Do, a.Command = "Bring the database back. Then check the reader:", v.command("reader status "+shellWord(r.Name))
+	}
+	return a
+}
+
+func readerBehind(v *View, r *Reader) Alarm {
+	lag := time.Duration(r.LagMillis) * time.Millisecond
+	if lag < readerLag && r.RetainedBytes < readerRetained {
+		return Alarm{}
+	}
+	return Alarm{
+		Says:    fmt.Sprintf("Reader %s has a lag of %s, and the database keeps %s of log for it. That log grows until the database's disk is full.", r.Name, rough(lag), humanize.IBytes(uint64(r.RetainedBytes))),
+		Do:      "Check the reader, the members' stores, and the database for long transactions. Removing the reader frees the log. To see its progress:",
+		Command: v.command("reader status " + shellWord(r.Name)),
+	}
+}
+
+func readerRefused(v *View, r *Reader) Alarm {
+	if r.DeadLetters == 0 {
+		return Alarm{}
+	}
+	return Alarm{
+		Says:    fmt.Sprintf("Reader %s has left out %s that cannot be entries. Their keys are not found.", r.Name, some(uint64(r.DeadLetters), "row")),
+		Do:      "Correct the rows in the database. To list them with the reasons:",
+		Command: v.command(DeadLettersCommand),
+	}
+}
+
+func readerReloaded(v *View, r *Reader) Alarm {
+	if r.Reloaded == "" {
+		return Alarm{}
+	}
+	return Alarm{
+		Says:    fmt.Sprintf("Reader %s had to load its tables again: %s. Watches and sinks did not see the single changes in between.", r.Name, r.Reloaded),
+		Do:      "Find out why, unless a failover or a restore explains it. The alarm ends after an hour. To compare tables and spaces:",
+		Command: v.command("reader verify " + shellWord(r.Name)),
+	}
+}
