@@ -41,7 +41,7 @@ optionally followed by "as name". With no columns, the command counts entries.`,
 					return err
 				}
 				if r.MemoryOnly {
-					defer a.noteMemoryOnly(args[0]) // below the rows
+					defer a.noteMemoryOnly(g, args[0]) // below the rows
 				}
 				return a.showRows(r)
 			})

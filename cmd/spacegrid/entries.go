@@ -284,8 +284,8 @@ func (a *app) queryCommand() *cobra.Command {
 				if more {
 					a.Notef("more entries match: --limit is %d, and 0 prints all", o.Limit)
 				}
-				if def, err := g.Describe(ctx, args[0]); err == nil && def.MemoryLimit > 0 && !o.Archive {
-					a.noteMemoryOnly(args[0])
+				if def, err := g.Describe(ctx, args[0]); err == nil && (def.MemoryLimit > 0 && !o.Archive || def.Source.OnMiss) {
+					a.noteMemoryOnly(g, args[0])
 				}
 				if len(es) == 0 && !o.Local {
 					if hint := (matches{g, args[0], &filter, o.Limit, o.AllowScan}).misspelt(ctx); hint != "" {

@@ -69,7 +69,7 @@ Try it:
 		a.statusCommand(), a.doctorCommand(), a.eventsCommand(), a.membersCommand(), a.spacesCommand(), a.spaceCommand(),
 		a.writeCommand(), a.readCommand(), a.takeCommand(), a.queryCommand(), a.watchCommand(),
 		a.changeCommand(), a.claimCommand(), a.ackCommand(), a.nackCommand(), a.extendCommand(), a.aggregateCommand(), a.explainCommand(), a.callCommand(),
-		a.importCommand(), a.exportCommand(), a.storeCommand(), a.pumpCommand(), a.sinkCommand(), a.writerCommand(), bench.Command(a.App), chaos.Command(a.App), a.upgradeCommand(), a.versionCommand(),
+		a.importCommand(), a.exportCommand(), a.storeCommand(), a.pumpCommand(), a.sinkCommand(), a.readerCommand(), a.writerCommand(), bench.Command(a.App), chaos.Command(a.App), a.upgradeCommand(), a.versionCommand(),
 		a.userCommand(), a.tokenCommand(), a.joinTokenCommand(), a.certCommand(),
 	)
 	root.AddCommand(a.memberCommand(), a.scaleCommand())

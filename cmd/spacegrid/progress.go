@@ -1,20 +1,32 @@
 package main
 
 import (
+	"fmt"
+	"strings"
 	"time"
+
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 )
 
-// progressEvery is how often a long command says how far it is; nothing is said
-// in the first second.
-const progressEvery = time.Second
+const (
+	// progressEvery is how often a long command says how far it is; nothing is said
+	// in the first second.
+	progressEvery = time.Second
+	// barWidth is the length of the progress bar, in characters.
+	barWidth = 24
+	// clearLine returns a terminal's cursor to the start of the line, and erases the line.
+	clearLine = "\r\x1b[K"
+)
 
-// progress reports how far an import or export is, on stderr.
+// progress reports how far an import or export is, on stderr: as a bar on a terminal, and as lines
+// elsewhere.
 type progress struct {
 	a     *app
-	total int64 // bytes of the input, 0 if unknown
+	total int64 // bytes or rows of the input, which may be an estimate; 0 or less if unknown
 	read  func() int64
 	start time.Time
 	last  time.Time
+	drawn bool // the bar is on the current line
 }
 
 func newProgress(a *app, total int64, read func() int64) *progress {
@@ -32,17 +44,24 @@ func (p *progress) at(rows int) {
 	}
 	p.last = now
 	elapsed := now.Sub(p.start)
-	rate := float64(rows) / elapsed.Seconds()
-	if done := p.read(); p.total > 0 && done > 0 {
+	text, bar := fmt.Sprintf("%d rows, %.0f rows/s", rows, float64(rows)/elapsed.Seconds()), ""
+	if done := p.read(); done > 0 && done <= p.total {
 		left := time.Duration(float64(elapsed) * float64(p.total-done) / float64(done))
-		p.a.Notef("%d rows, %.0f rows/s, %d %%, %s left", rows, rate, 100*done/p.total, left.Round(time.Second))
+		text += fmt.Sprintf(", %d %%, %s left", 100*done/p.total, left.Round(time.Second))
+		bar = fmt.Sprintf("[%-*s] ", barWidth, strings.Repeat("=", int(barWidth*done/p.total)))
+	}
+	if p.drawn = cli.IsTerminal(p.a.Err); p.drawn {
+		fmt.Fprint(p.a.Err, clearLine+bar+text)
 		return
 	}
-	p.a.Notef("%d rows, %.0f rows/s", rows, rate)
+	p.a.Notef("%s", text)
 }
 
 // end reports the sum.
 func (p *progress) end(rows int) {
+	if p.drawn {
+		fmt.Fprint(p.a.Err, clearLine)
+	}
 	s := p.seconds()
 	p.a.Notef("%d rows in %.1f s, %.0f rows/s", rows, s, float64(rows)/s)
 }

@@ -164,5 +164,5 @@ func (a *app) showPumps(ctx context.Context, g *grid.Grid) error {
 			}
 		}
 	}
-	return errors.Join(err, silent(a, all))
+	return errors.Join(err, a.showReadersAfterSinks(ctx, g), silent(a, all))
 }

@@ -7,8 +7,12 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// noteMemoryOnly warns that a search has left out the entries on disk.
-func (a *app) noteMemoryOnly(space string) {
+// noteMemoryOnly warns that a search has left out the entries on disk, or the rows in a database.
+func (a *app) noteMemoryOnly(g *grid.Grid, space string) {
+	if def, ok := g.Router().State().Space(space); ok && def.Source.OnMiss {
+		a.Notef("warning: only the entries in memory were searched, because space %q loads its rows on a miss: query the database for all", space)
+		return
+	}
 	a.Notef("warning: only the entries in memory were searched, because space %q has a memory limit: --archive searches all", space)
 }
 

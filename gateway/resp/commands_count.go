@@ -72,6 +72,7 @@ func opWord(spec *Spec) string {
 var resultWords = map[string]string{
 	"INDETERMINATE": meter.Indeterminate, "CLUSTERDOWN": meter.Unavailable, "OOM": meter.Full, "TRYAGAIN": "locked",
 	"WRONGTYPE": "wrong_kind", "UNMET": "unmet", "OUTOFRANGE": "out_of_range", "FENCED": "fenced", "CLAIMED": "claimed",
+	"LOADING": "loading", "UNAVAILABLE": meter.Unavailable,
 	"CANCELLED": "cancelled", "ARCHIVED": "archived", "CONFLICT": "conflict", "SCANREFUSED": "scan_refused",
 	"NOSPACE": "space_not_found", "REFUSED": "refused", "NOHANDLER": "unknown_handler",
 	"NOAUTH": "unauthenticated", "WRONGPASS": "unauthenticated", "NOPERM": "forbidden",

@@ -38,6 +38,8 @@ func errorText(err error) string {
 		return "NOAUTH " + err.Error()
 	case errors.Is(err, grid.ErrDenied):
 		return "NOPERM " + err.Error()
+	case errors.As(err, &refused) && refused.Code == space.CodeUnreachable:
+		return "UNAVAILABLE The row is not in memory, and its database does not answer. The command had no effect."
 	case errors.Is(err, grid.ErrUnavailable):
 		return textUnavailable
 	case errors.Is(err, grid.ErrCrossPartition):
@@ -64,6 +66,7 @@ var refusalTexts = map[space.Code]string{
 	space.CodeTrimmed:    "TRYAGAIN What happened since the read is not known any more. The command had no effect.",
 	space.CodeFull:       "TRYAGAIN A table of waiting commands, claims or transactions is full. The command had no effect.",
 	space.CodeArchived:   "ARCHIVED Entries of a space with a memory limit are taken, claimed, changed and cleared by their keys; after the limit was lifted, try again once they are back in memory.",
+	space.CodeLoading:    "LOADING A reader is still loading the space. The command had no effect.",
 	space.CodeUnprepared: "TRYAGAIN Nothing is prepared for the transaction. The command had no effect.",
 }
 
@@ -79,6 +82,8 @@ func refusalText(e *space.Error) string {
 		if e.Detail != "" { // the memory limit, not a full table
 			return "OOM " + e.Detail + " (" + e.Hint + ")"
 		}
+	case space.CodeReadOnly: // not READONLY, which makes clients look for another primary
+		return "ERR " + strings.TrimPrefix(e.Error(), "space: ")
 	case space.CodeBusy:
 		return "TRYAGAIN Too many commands of this member are not settled yet. The command had no effect."
 	case space.CodeConflict:

@@ -46,6 +46,8 @@ var (
 	codeUnprepared    = Code{"E2016", "UNPREPARED", http.StatusConflict, true, "Nothing is prepared for the transaction.", "Run the transaction again."}
 	codeArchived      = Code{"E2017", "ARCHIVED", http.StatusUnprocessableEntity, false, "Entries of a space with a memory limit cannot be handed out, changed or cleared by a filter.", "Name their keys, or lift the limit and try again once they are back in memory."}
 	codeCluster       = Code{"E2018", "CLUSTER_CONFLICT", http.StatusConflict, false, "The cluster does not make this change as things are.", "GET /v1/scale shows how it stands."}
+	codeLoading       = Code{"E2030", "LOADING", http.StatusServiceUnavailable, true, "A reader is still loading the space. The request had no effect.", "Repeat it after a pause."}
+	codeReadOnly      = Code{"E2031", "READ_ONLY", http.StatusConflict, false, "A reader fills the space from a table that the database owns.", "Write to the database instead."}
 	codeSubsLimit     = Code{"E3001", "TOO_MANY_SUBSCRIPTIONS", http.StatusTooManyRequests, false, "The connection has as many subscriptions as it may.", "End one, or open another connection."}
 	codeNoSub         = Code{"E3002", "NO_SUBSCRIPTION", http.StatusNotFound, false, "The connection has no subscription of this id.", "It may have ended meanwhile."}
 	codeUnavailable   = Code{"E4001", "UNAVAILABLE", http.StatusServiceUnavailable, true, "No leader accepted the request in time. It had no effect.", "Repeat it after a pause."}
@@ -62,6 +64,7 @@ func Codes() []Code {
 		codeInvalid, codeTooLarge, codeNoRoute, codeMethod, codeForeignHost, codeForeignPage, codeMediaType, codeUpgrade, codeTooMany, codeLogin, codeDenied,
 		codeNotFound, codeExists, codeConflict, codeNoSpace, codeWrongKind, codeScanRefused, codeRange, codeOtherSpace,
 		codeUnmet, codeFenced, codeClaimed, codeCancelled, codeLocked, codeTrimmed, codeFull, codeUnprepared, codeArchived, codeCluster,
+		codeLoading, codeReadOnly,
 		codeSubsLimit, codeNoSub,
 		codeUnavailable, codeIndeterminate, codeDraining, codeInternal,
 		codeNoHandler, codeRefused,

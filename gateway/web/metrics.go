@@ -163,7 +163,7 @@ func (c *memberCollector) Collect(out chan<- prometheus.Metric) {
 	if s.monitor != nil {
 		out <- histogram(descCommits, s.monitor.Commits.Read())
 		out <- histogram(descSyncs, s.monitor.Syncs.Read())
-		collectMonitor(s.ctx, s.monitor, gauge)
+		collectMonitor(s.ctx, s.monitor, gauge, out)
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, scrapeTimeout)
 	defer cancel()

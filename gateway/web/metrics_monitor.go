@@ -66,11 +66,12 @@ func histogram(d *prometheus.Desc, t meter.Times, labels ...string) prometheus.M
 }
 
 // collectMonitor publishes the member's sample and the alarms, as far as they come in time.
-func collectMonitor(ctx context.Context, m *overview.Monitor, gauge func(*prometheus.Desc, float64, ...string)) {
+func collectMonitor(ctx context.Context, m *overview.Monitor, gauge func(*prometheus.Desc, float64, ...string), out chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(ctx, scrapeTimeout)
 	defer cancel()
 	if s, err := m.Sample(ctx); err == nil {
 		collectSample(s, gauge)
+		collectReaders(s.Readers, out)
 	}
 	v, err := m.View(ctx)
 	if err != nil {

@@ -75,7 +75,7 @@ var spaceCodes = map[space.Code]Code{
 	space.CodeAborted: codeConflict, space.CodeUnmet: codeUnmet, space.CodeFenced: codeFenced,
 	space.CodeClaimed: codeClaimed, space.CodeCancelled: codeCancelled, space.CodeLocked: codeLocked,
 	space.CodeTrimmed: codeTrimmed, space.CodeFull: codeFull, space.CodeUnprepared: codeUnprepared,
-	space.CodeArchived: codeArchived,
+	space.CodeArchived: codeArchived, space.CodeLoading: codeLoading, space.CodeReadOnly: codeReadOnly,
 }
 
 // problemOf turns any error of the grid into a problem. What became of the

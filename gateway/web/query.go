@@ -99,7 +99,7 @@ func (s *Server) readMatch(w http.ResponseWriter, r *http.Request) error {
 	}
 	switch {
 	case a.count == 0 && a.memoryOnly:
-		return nothingInMemory()
+		return s.nothingInMemory(r)
 	case a.count == 0:
 		return problem(codeNotFound, "nothing matches")
 	}
@@ -220,7 +220,7 @@ func (a *matchResponse) send(w http.ResponseWriter) error {
 
 // collectMatches collects the entries that match, up to the limits of one object.
 func (s *Server) collectMatches(r *http.Request, m matchRequest, f grid.Filter) (*matchResponse, error) {
-	a := &matchResponse{memoryOnly: !m.Archive && s.memoryLimited(r)}
+	a := &matchResponse{memoryOnly: s.memoryOnly(r, m.Archive)}
 	most := s.limits.QueryEntries
 	if m.Limit > 0 {
 		most = min(most, m.Limit)
@@ -262,7 +262,7 @@ func (s *Server) streamQuery(w http.ResponseWriter, r *http.Request, m matchRequ
 		return nil
 	}
 	scope := ""
-	if !m.Archive && s.memoryLimited(r) {
+	if s.memoryOnly(r, m.Archive) {
 		scope = memoryOnlyField
 	}
 	w.Header().Set("Content-Type", typeLines)

@@ -98,6 +98,11 @@ func Signals() []Signal {
 		{"Sinks", "Changes delivered", "ops", "{{sink}}", `sum by (sink) (rate(spacegrid_pump_durable_total{JOB}[WINDOW]))`, nil},
 		{"Sinks", "Dead letters", "short", "{{sink}}", `sum by (sink) (spacegrid_pump_dead_letters{JOB})`, nil},
 
+		{"Readers", "Lag", "s", "{{reader}}", `max by (reader) (spacegrid_reader_lag_seconds{JOB})`, nil},
+		{"Readers", "Log kept by the database", "bytes", "{{reader}}", `max by (reader) (spacegrid_reader_retained_bytes{JOB})`, nil},
+		{"Readers", "Changes applied", "ops", "{{reader}}", `sum by (reader) (rate(spacegrid_reader_changes_total{JOB}[WINDOW]))`, nil},
+		{"Readers", "Look-ups on a miss", "ops", "{{reader}}", `sum by (reader) (rate(spacegrid_reader_lookups_total{JOB}[WINDOW]))`, nil},
+
 		{"Capacity", "Memory as a share of the limit", "percentunit", member, `spacegrid_memory_live_bytes{JOB} / spacegrid_memory_limit_bytes{JOB}`, nil},
 		{"Capacity", "Disk in use", "percentunit", member, `1 - spacegrid_disk_free_bytes{JOB} / spacegrid_disk_size_bytes{JOB}`, nil},
 		{"Capacity", "Entries of the largest spaces, all copies", "short", "{{space}}", `topk(10, sum by (space) (spacegrid_space_entries{JOB}))`, nil},

@@ -50,6 +50,7 @@ func (p *Process) RunMember(ctx context.Context) error {
 		pace.MonitorCPU()
 		c := p.Config
 		c.Logger, c.Sinks, c.OnFatal, c.Early, c.Version = log, sinkkinds.All(c.Cluster), p.fatal, true, version.Program
+		c.Readers = sinkkinds.Readers()
 		if c.Security != nil {
 			return p.openSecured(ctx, c)
 		}

@@ -109,7 +109,9 @@ func (p *Process) openSecured(ctx context.Context, c grid.Config) (*grid.Grid, e
 		}
 	}
 	var certs atomic.Pointer[cert.Keeper]
-	c.Sinks = sinkkinds.Secured(c.Cluster, cmp.Or(s.secretsDir, filepath.Join(c.Dir, "secrets")), func(ctx context.Context, addr string) (net.Conn, error) {
+	secrets := cmp.Or(s.secretsDir, filepath.Join(c.Dir, "secrets"))
+	c.Readers = sinkkinds.SecuredReaders(secrets)
+	c.Sinks = sinkkinds.Secured(c.Cluster, secrets, func(ctx context.Context, addr string) (net.Conn, error) {
 		if k := certs.Load(); k != nil {
 			return k.Dialer(cert.Writer)(ctx, addr)
 		}

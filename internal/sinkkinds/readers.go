@@ -2,7 +2,9 @@ package sinkkinds
 
 import (
 	"context"
+	"fmt"
 	"os"
+	"strings"
 
 	"github.com/spacegrid/spacegrid/internal/source"
 	pgreader "github.com/spacegrid/spacegrid/reader/postgres"
@@ -12,6 +14,17 @@ import (
 // Readers returns the kinds of readers that every member program knows.
 func Readers() map[string]source.Kind {
 	return map[string]source.Kind{Postgres: pgreader.Kind(loadDSN)}
+}
+
+// SecuredReaders is [Readers] for a member of a secured grid, where the settings of a reader may
+// refer only to files under the directory secrets.
+func SecuredReaders(secrets string) map[string]source.Kind {
+	return map[string]source.Kind{Postgres: pgreader.Kind(func(from string) (string, error) {
+		if path, isFile := strings.CutPrefix(from, "file:"); isFile && !below(secrets, path) {
+			return "", fmt.Errorf("a secured grid reads connection strings only from files below %s (put it there, or start the members with --secrets-dir)", secrets)
+		}
+		return loadDSN(from)
+	})}
 }
 
 // PlanReader returns the settings of a reader for tables of a PostgreSQL database, as YAML. from

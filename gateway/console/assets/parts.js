@@ -17,7 +17,7 @@ const ICONS = {
 export const Icon = ({ name }) => html`<svg class="icon" viewBox="0 0 24 24" aria-hidden="true"><path d=${ICONS[name]} /></svg>`;
 
 const TONES = {
-  good: ['ready', 'ok', 'written', 'live'],
+  good: ['ready', 'ok', 'written', 'live', 'following', 'loaded'],
   bad: ['no answer', 'no leader', 'differs', 'away', 'held back', 'taken out', 'error', 'removed', 'dropped'],
   plain: ['info', 'updated', 'parked', 'connecting'],
 };

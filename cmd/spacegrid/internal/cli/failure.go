@@ -67,12 +67,13 @@ func ExitCode(err error) int {
 	case errors.Is(err, grid.ErrNotFound), errors.Is(err, grid.ErrNoSpace), errors.Is(err, grid.ErrNoSink):
 		return ExitNotFound
 	case errors.Is(err, grid.ErrConflict), errors.Is(err, grid.ErrExists), errors.Is(err, cluster.ErrSpaceConflict), errors.Is(err, grid.ErrSinkConflict),
-		errors.Is(err, grid.ErrUnmet), errors.Is(err, grid.ErrRange), errors.Is(err, grid.ErrFenced), errors.Is(err, grid.ErrClaimed):
+		errors.Is(err, grid.ErrUnmet), errors.Is(err, grid.ErrRange), errors.Is(err, grid.ErrFenced), errors.Is(err, grid.ErrClaimed),
+		errors.Is(err, grid.ErrReadOnly):
 		return ExitConflict
 	case errors.Is(err, grid.ErrInvalid), errors.Is(err, grid.ErrTooLarge), errors.Is(err, grid.ErrWrongKind):
 		return ExitUsage
 	case errors.Is(err, grid.ErrUnavailable), errors.Is(err, grid.ErrHeldBack), errors.Is(err, space.ErrLocked), errors.Is(err, space.ErrFull),
-		errors.Is(err, space.CodeTrimmed.Err()), errors.Is(err, space.CodeUnprepared.Err()):
+		errors.Is(err, space.CodeTrimmed.Err()), errors.Is(err, space.CodeUnprepared.Err()), errors.Is(err, grid.ErrLoading):
 		return ExitUnavailable
 	case errors.Is(err, space.ErrCancelled):
 		return ExitTimeout

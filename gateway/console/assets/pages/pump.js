@@ -3,7 +3,7 @@
 import { html, useState } from '../third_party/htm-preact.js';
 import { Alarms } from '../alarms.js';
 import { change, path, read } from '../api.js';
-import { clip, command, count, keyText, millis, moment, short, valueText } from '../format.js';
+import { bytes, clip, command, count, keyText, millis, moment, short, valueText } from '../format.js';
 import { here, link, useLoad } from '../hooks.js';
 import { Command, Confirm, Empty, Failure, Heading, Same, State, Table, tell, useAction } from '../parts.js';
 import { Plot, useHistory } from '../plot.js';
@@ -47,6 +47,21 @@ function Letters({ sink, after = '', onChange }) {
       <//>`}`;
 }
 
+const loadOf = (t) => (t.loaded ? (t.on_miss ? 'on a miss' : 'loaded') : `${count(t.rows)} of about ${count(t.estimate)} rows`);
+
+function Readers({ readers }) {
+  return html`
+    <h2>Readers</h2>
+    <${Table} label="Readers" rows=${readers} id=${(r) => r.name} columns=${[
+      ['Reader', (r) => html`<b>${r.name}</b><small>${r.kind}${r.host && ` on ${r.host}`}</small>`],
+      ['State', (r) => html`<span title=${r.trouble ?? r.lookup_trouble}><${State} is=${r.state} /></span>`],
+      ['Spaces', (r) => (r.tables ?? []).map((t) => html`<small>${t.space}: ${loadOf(t)}, owned by the ${t.owner}</small>`), 'prose'],
+      ['Lag', (r) => millis(r.lag_ms), 'number'],
+      ['Log kept', (r) => bytes(r.retained_bytes), 'number'],
+      ['Dead letters', (r) => count(r.dead_letters), 'number'],
+    ]} />`;
+}
+
 export function Pump({ view, query, who, theme, reload }) {
   const points = useHistory();
   const [resyncing, setResyncing] = useState();
@@ -63,7 +78,7 @@ export function Pump({ view, query, who, theme, reload }) {
   const chosen = refusing.find((s) => s.name === query.sink) ?? refusing[0];
   return html`
     <${Heading} title="Pump">Every change is delivered to the sinks in order and takes effect once.<//>
-    <${Alarms} view=${view} alarms=${view.alarms.filter((a) => a.where.startsWith('sink '))} />
+    <${Alarms} view=${view} alarms=${view.alarms.filter((a) => /^(sink|reader) /.test(a.where))} />
     <${Failure} error=${error} />
     ${view.sinks.length > 0 && html`<${Table} label="Sinks" rows=${view.sinks} id=${(s) => s.name} columns=${[
       ['Sink', (s) => (s.dead_letters ? html`<a href=${link('pump', { sink: s.name })}>${s.name}</a>` : html`<b>${s.name}</b>`)],
@@ -79,6 +94,7 @@ export function Pump({ view, query, who, theme, reload }) {
         ${button(s, 'Flush', 'is up to date')}`, 'actions'],
     ]} />`}
     ${chosen && html`<${Letters} key=${chosen.name} sink=${chosen} after=${query.after} onChange=${reload} />`}
+    ${view.readers && html`<${Readers} readers=${view.readers} />`}
     ${view.sinks.length > 0 && html`
       <h2>All sinks, in the last hour</h2>
       <div class="plots">

@@ -1,0 +1,260 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/overview"
+	"github.com/spacegrid/spacegrid/internal/sinkkinds"
+	"github.com/spacegrid/spacegrid/internal/source"
+)
+
+func (a *app) readerCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "reader",
+		Short: "Fill spaces from the tables of an existing database",
+		Long: `A reader loads tables into spaces. Each table has an owner:
+
+  database   the reader follows the table's changes, and the space refuses writes
+  grid       the table is loaded once, and writes to the space are written behind
+
+With load: on-miss, a row is loaded when its key is first used.`,
+		Example: `  spacegrid reader plan --from env:SHOP_DSN customers orders >shop.yaml
+  spacegrid reader add shop --config @shop.yaml --wait
+  spacegrid read customers 42`,
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
+	}
+	c.AddCommand(a.readerPlanCommand(), a.readerAddCommand(), a.readerStatusCommand(), a.readerWaitCommand(), a.readerVerifyCommand(), a.readerRemoveCommand())
+	return c
+}
+
+func (a *app) readerPlanCommand() *cobra.Command {
+	var from, owner string
+	c := &cobra.Command{
+		Use:   "plan --from env:NAME TABLE...",
+		Short: "Print a reader's settings for tables of PostgreSQL",
+		Long: `Plan reads the database's catalog, and prints settings with the keys, columns and indexes of
+the tables, and the grants that the reader needs. It changes nothing, and needs no grid.`,
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(c *cobra.Command, tables []string) error {
+			if o := source.Owner(owner); o != source.OwnerDatabase && o != source.OwnerGrid {
+				return cli.Usagef("the owner is database or grid, not %q", owner)
+			}
+			if !strings.HasPrefix(from, "env:") && !strings.HasPrefix(from, "file:") {
+				return cli.Usagef("--from says where the connection string is: env:NAME or file:path")
+			}
+			ctx, cancel := context.WithTimeout(c.Context(), a.Flags.Timeout)
+			defer cancel()
+			plan, err := sinkkinds.PlanReader(ctx, from, tables, source.Owner(owner))
+			if err == nil {
+				_, err = io.WriteString(a.Out, plan)
+			}
+			return err
+		},
+	}
+	c.Flags().StringVar(&from, "from", "", "where this command and the members find the connection string: env:NAME or file:path")
+	c.Flags().StringVar(&owner, "owner", string(source.OwnerDatabase), "which side may change the rows: database or grid")
+	return c
+}
+
+func (a *app) readerAddCommand() *cobra.Command {
+	var kind, config string
+	var wait bool
+	c := &cobra.Command{
+		Use:   "add NAME --config @FILE",
+		Short: "Add a reader and start loading its tables",
+		Long: `Add first has a member check the database, the members' memory, and that the spaces are
+empty or absent. If anything is wrong, it lists all problems and creates nothing. Adding a
+reader again with the same settings changes nothing.`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			text, err := readConfig(config)
+			if err != nil || text == "" {
+				return cli.Usagef("--config takes the settings as YAML, or as @FILE: %w", cmp.Or(err, errors.New("spacegrid reader plan prints them")))
+			}
+			err = a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error { return g.AddReader(ctx, args[0], kind, text) })
+			if err != nil {
+				return err
+			}
+			if wait {
+				return a.waitForReader(c, args[0])
+			}
+			a.Notef("reader %s is added: spacegrid reader wait %[1]s shows its progress", args[0])
+			return nil
+		},
+	}
+	c.Flags().StringVar(&kind, "kind", sinkkinds.Postgres, "the kind of database")
+	c.Flags().StringVar(&config, "config", "", "the settings as YAML, or @FILE")
+	c.Flags().BoolVar(&wait, "wait", false, "then wait as spacegrid reader wait does")
+	return c
+}
+
+func (a *app) readerWaitCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "wait NAME",
+		Short: "Wait until a reader has loaded its tables and caught up",
+		Long: `Wait returns when the spaces have everything that the database had committed before the
+call. It shows the progress of a load, and why a reader is waiting. It has no time limit
+unless --timeout is given.`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error { return a.waitForReader(c, args[0]) },
+	}
+}
+
+// withReader runs fn, which may take as long as a load, and reports the reader's progress meanwhile.
+// The command's timeout applies only if it was given.
+func (a *app) withReader(c *cobra.Command, name string, fn func(context.Context, *grid.Grid) error) error {
+	g, err := a.Dial(c.Context())
+	if err != nil {
+		return err
+	}
+	defer func() { _ = g.Close() }() // a remote handle: nothing is lost with it
+	ctx := c.Context()
+	if c.Flags().Changed("timeout") {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, a.Flags.Timeout)
+		defer cancel()
+	}
+	done := make(chan error, 1)
+	go func() { done <- fn(ctx, g) }()
+	watch := loadWatch{a: a}
+	defer watch.end()
+	ticker := time.NewTicker(progressEvery / 2)
+	defer ticker.Stop()
+	for {
+		select {
+		case err := <-done:
+			return err
+		case <-ticker.C:
+			if all, err := readersNamed(ctx, g, name); err == nil { // fn reports what is wrong
+				watch.show(&all[0])
+			}
+		}
+	}
+}
+
+// loadWatch reports a reader's load and its trouble on stderr.
+type loadWatch struct {
+	a       *app
+	bar     *progress // nil while no load is shown
+	rows    int64
+	trouble string
+}
+
+func (w *loadWatch) show(s *grid.ReaderStatus) {
+	if s.Trouble != w.trouble && s.Trouble != "" {
+		w.end()
+		w.a.Notef("reader %s is waiting: %s", s.Name, cli.Printable(s.Trouble))
+	}
+	if w.trouble = s.Trouble; s.State != overview.ReaderLoading {
+		w.end()
+		return
+	}
+	if w.bar == nil {
+		w.bar = newProgress(w.a, 0, func() int64 { return w.rows })
+	}
+	w.rows, w.bar.total = 0, 0
+	for _, t := range s.Tables {
+		if w.rows += t.Rows; t.Loaded || t.OnMiss {
+			w.bar.total += t.Rows
+		} else {
+			w.bar.total += max(t.Rows, t.Estimate)
+		}
+	}
+	w.bar.at(int(w.rows))
+}
+
+func (w *loadWatch) end() {
+	if w.bar != nil && w.bar.drawn {
+		fmt.Fprint(w.a.Err, clearLine)
+	}
+	w.bar = nil
+}
+
+func (a *app) waitForReader(c *cobra.Command, name string) error {
+	var all []grid.ReaderStatus
+	err := a.withReader(c, name, func(ctx context.Context, g *grid.Grid) (err error) {
+		if err = g.WaitReader(ctx, name); err == nil {
+			all, err = readersNamed(ctx, g, name)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	a.Notef("reader %s is up to date", name)
+	for _, line := range readerAdvice(&all[0]) {
+		a.Notef("warning: %s", cli.Printable(line))
+	}
+	return nil
+}
+
+func (a *app) readerVerifyCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "verify NAME",
+		Short: "Compare a reader's tables with their spaces",
+		Long: `Verify reads every row and every entry, while both sides stay in use. It counts rows without
+an entry (missing), entries without a row (extra), and keys whose values differ. A key that
+is written during the comparison may only be counted as changing. The exit status is 5 if
+anything is missing, extra or different. It has no time limit unless --timeout is given.`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			var all []grid.ReaderComparison
+			err := a.withReader(c, args[0], func(ctx context.Context, g *grid.Grid) (err error) {
+				all, err = g.VerifyReader(ctx, args[0])
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			t := &cli.Table{Header: []string{"TABLE", "SPACE", "COMPARED", "MISSING", "EXTRA", "DIFFERENT", "CHANGING"}}
+			for _, x := range all {
+				t.Add(x.Table, x.Space, x.Compared, x.Missing, x.Extra, x.Different, x.Changing)
+			}
+			if err := a.Show(all, t); err != nil {
+				return err
+			}
+			for _, x := range all {
+				if len(x.Examples) > 0 {
+					a.Notef("table %s and space %s differ, for example at the keys %q", cli.Printable(x.Table), x.Space, x.Examples)
+					err = cli.Exit(cli.ExitConflict)
+				}
+			}
+			return err
+		},
+	}
+}
+
+func (a *app) readerRemoveCommand() *cobra.Command {
+	var force bool
+	c := &cobra.Command{
+		Use:   "remove NAME",
+		Short: "Remove a reader; its spaces and tables keep their data",
+		Long: `Remove stops a reader, writes what the tables of the grid still lack, and drops the reader's
+replication slot and publication. The spaces keep their entries and become ordinary spaces.
+If the database is away, the removal goes on by itself when it returns.
+
+With --force the reader is forgotten at once. Writes that the tables lack never reach them,
+and the slot stays. Drop it yourself, because it keeps the database's log for ever.`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			err := a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error { return g.RemoveReader(ctx, args[0], force) })
+			if err == nil && force {
+				a.Notef("warning: the database was not contacted: drop the reader's replication slot there, or it keeps the log for ever")
+			}
+			return err
+		},
+	}
+	c.Flags().BoolVar(&force, "force", false, "do not wait for the database")
+	return c
+}
