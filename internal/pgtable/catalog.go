@@ -210,7 +210,7 @@ func resolveType(ctx context.Context, db Querier, oid uint32, modifier int32) (*
 		if err != nil {
 			return nil, err
 		}
-		t.Cast, t.kind, t.element = b.Cast, b.kind, b.element
+		t.Cast, t.kind, t.length, t.element = b.Cast, b.kind, b.length, b.element
 	case element != 0:
 		if t.element, err = resolveType(ctx, db, element, modifier); err != nil {
 			return nil, err
@@ -221,7 +221,9 @@ func resolveType(ctx context.Context, db Querier, oid uint32, modifier int32) (*
 	case class == 'c', class == 'p':
 		// Composite and pseudo types have no mapping.
 	case builtin && class == 'b':
-		t.kind = builtinKind(name, modifier)
+		if t.kind = builtinKind(name, modifier); t.kind == kindText {
+			t.length = max(0, int(modifier)-4) // the modifier counts a header of four bytes
+		}
 	default:
 		t.kind = kindOther // enums, ranges and the types of extensions
 	}

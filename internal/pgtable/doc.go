@@ -30,6 +30,7 @@
 // # Keys
 //
 // The key of one column is its value as text: 17, ann, 2024-01-02T03:04:05Z. The values of several
-// columns are joined by commas, and the characters % , { } in them are percent-encoded. With a
-// routing column, the key begins with that column's value as its {tag}.
+// columns are joined by colons, with a backslash before each : and \ in them. With a routing column,
+// the key begins with that column's value as its {tag}. Without one, braces in a value are part of
+// the key like other characters: they choose the partition, and are never stripped.
 package pgtable

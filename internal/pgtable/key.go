@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"net/url"
 	"regexp"
+	"slices"
 	"strconv"
 	"time"
 
@@ -13,7 +13,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
-const keySeparator = ','
+// The separator and its escape are those of keys that are imported from files.
+const keySeparator, keyEscape = ':', '\\'
 
 var uuidPattern = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
@@ -43,11 +44,10 @@ func (c *Codec) AppendKey(dst []byte, row [][]byte) ([]byte, error) {
 			out = append(out, keySeparator)
 		}
 		for _, b := range part {
-			if b == '%' || b == keySeparator || b == '{' || b == '}' {
-				out = fmt.Appendf(out, "%%%02X", b)
-			} else {
-				out = append(out, b)
+			if b == keySeparator || b == keyEscape {
+				out = append(out, keyEscape)
 			}
+			out = append(out, b)
 		}
 	}
 	if n := len(out) - len(dst); n == 0 || n > space.MaxKeyBytes {
@@ -57,8 +57,8 @@ func (c *Codec) AppendKey(dst []byte, row [][]byte) ([]byte, error) {
 }
 
 // KeyRow is the inverse of AppendKey. It returns a row with the text forms of the columns in c.Key,
-// and nil elsewhere. It fails for a key that no row has, such as "007" for an integer. For types
-// that only the server parses, such as inet, the caller must compare with the key of the row found.
+// and nil elsewhere. It fails for a key that no row has, such as "007" for an integer. Unless
+// ExactKeys is true, the caller must also compare with the key of the row found.
 func (c *Codec) KeyRow(key []byte) ([][]byte, error) {
 	row, rest := make([][]byte, len(c.Columns)), key
 	if c.routing >= 0 {
@@ -70,12 +70,8 @@ func (c *Codec) KeyRow(key []byte) ([][]byte, error) {
 	}
 	parts := [][]byte{rest}
 	if len(c.parts) > 1 {
-		if parts = bytes.Split(rest, []byte{keySeparator}); len(parts) != len(c.parts) {
-			return nil, fmt.Errorf("the key does not have %d values separated by commas", len(c.parts))
-		}
-		for n, part := range parts {
-			plain, _ := url.PathUnescape(string(part)) // a bad escape fails the comparison below
-			parts[n] = []byte(plain)
+		if parts = splitKey(rest); len(parts) != len(c.parts) {
+			return nil, fmt.Errorf("the key does not have %d values separated by colons", len(c.parts))
 		}
 	}
 	for n, i := range c.parts {
@@ -91,6 +87,28 @@ func (c *Codec) KeyRow(key []byte) ([][]byte, error) {
 		return nil, errors.New("the key is not spelled as the key of its row would be")
 	}
 	return row, nil
+}
+
+func splitKey(key []byte) [][]byte {
+	parts := [][]byte{nil}
+	for i := 0; i < len(key); i++ {
+		if key[i] == keySeparator {
+			parts = append(parts, nil)
+			continue
+		}
+		if key[i] == keyEscape && i+1 < len(key) {
+			i++
+		}
+		parts[len(parts)-1] = append(parts[len(parts)-1], key[i])
+	}
+	return parts
+}
+
+// ExactKeys reports whether KeyRow by itself refuses every key that no row has.
+func (c *Codec) ExactKeys() bool {
+	return !slices.ContainsFunc(c.Key, func(i int) bool {
+		return !slices.Contains([]kind{kindBool, kindInteger, kindText, kindPadded, kindBytea, kindUUID}, c.Columns[i].Type.kind)
+	})
 }
 
 // keyPart returns how a text form is spelled in a key.

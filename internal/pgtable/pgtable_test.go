@@ -105,17 +105,17 @@ func TestRowsRoundTrip(t *testing.T) {
 func TestKeysAreReversible(t *testing.T) {
 	conn := connect(t, `
 		CREATE TABLE k (n int, s text, u uuid, at timestamp, b bytea, c char(4), f bool, day date);
-		INSERT INTO k VALUES (-7, '{a},5%', 'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11', '2024-01-02 03:04:05.5', 'raw', 'ab', true, '2024-01-02')`)
+		INSERT INTO k VALUES (-7, '{a}:5\', 'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11', '2024-01-02 03:04:05.5', 'raw', 'ab', true, '2024-01-02')`)
 	table := must(pgtable.Describe(t.Context(), conn, "public.k"))
 	for _, tt := range []struct{ key, routing, want, refused string }{
 		{"n", "", "-7", "007 +7 7.0 1e1 {a}7 x -0"},
-		{"s", "", "{a},5%", "\xff"},
+		{"s", "", `{a}:5\`, "\xff"},
 		{"u", "", "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11", "A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11"},
 		{"at", "", "2024-01-02T03:04:05.5Z", "now 2024-01-02T04:04:05.5+01:00 2024-01-02T03:04:05.5"},
-		{"s n", "", "%7Ba%7D%2C5%25,-7", "a a,1,2 {a},1 %61,1 %,1"},
-		{"b c f day", "", "raw,ab,true,2024-01-02", "raw,ab,t,2024-01-02 raw,ab,true,today"},
+		{"s n", "", `{a}\:5\\:-7`, `a a:1:2 \a:1 a\:1 a:`},
+		{"b c f day", "", "raw:ab:true:2024-01-02", "raw:ab:t:2024-01-02 raw:ab:true:today"},
 		{"n", "c", "{ab}-7", "-7 {}-7 ab}-7"},
-		{"c n", "c", "{ab}-7", "{ab}ab,-7"},
+		{"c n", "c", "{ab}-7", "{ab}ab:-7"},
 		{"n", "n", "{-7}-7", "{1}2"},
 	} {
 		c := must(pgtable.NewCodec(table, pgtable.Options{Key: strings.Fields(tt.key), Routing: tt.routing}))

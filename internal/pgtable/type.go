@@ -75,6 +75,7 @@ type Type struct {
 	Cast string
 
 	kind      kind
+	length    int   // of varchar(n), or 0
 	element   *Type // of an array
 	delimiter byte  // between values of this type in an array
 }
@@ -181,6 +182,10 @@ func (t *Type) AppendText(dst, value []byte) ([]byte, error) {
 	text, _, err := msgp.ReadString(value)
 	if err != nil {
 		return dst, t.mismatch(value)
+	}
+	// The server would cut off excess blanks silently.
+	if t.length > 0 && len(text) > t.length && utf8.RuneCount(text) > t.length {
+		return dst, fmt.Errorf("the text is longer than %d characters", t.length)
 	}
 	return appendValidText(dst, text)
 }

@@ -148,12 +148,12 @@ func TestLookup(t *testing.T) {
 		return found, err
 	}
 	f.exec("UPDATE a SET i = 4 WHERE i = 0")
-	found, err := lookup("angry,1,1 sad,1.00,1 happy,2,2 happy,2,2 happy,3,3 sad,1,99999999999 sad,1,x'); nonsense happy,4,4")
-	if f.must(err); !slices.Equal(found, []string{"happy,2,2", "happy,4,4"}) {
+	found, err := lookup("angry:1:1 sad:1.00:1 happy:2:2 happy:2:2 happy:3:3 sad:1:99999999999 sad:1:x'); nonsense happy:4:4")
+	if f.must(err); !slices.Equal(found, []string{"happy:2:2", "happy:4:4"}) {
 		t.Errorf("found %v", found)
 	}
 	f.exec("UPDATE a SET i = 0 WHERE i = 4")
-	_, err = lookup("happy,4,0")
+	_, err = lookup("happy:4:0")
 	f.wantError(err, "division by zero") // an error of where is not an absent row
 }
 

@@ -42,13 +42,13 @@ func TestLoadThenFollow(t *testing.T) {
 	if len(m.rows) != 2 || m.rows["0/1"] != `{"v":"one","id":1}` {
 		t.Fatalf("loaded %v", m.rows)
 	}
-	m.follow().expect("INSERT INTO b VALUES ('p,q', 1)", "put 0/3, put 1/p%2Cq,1")
+	m.follow().expect("INSERT INTO b VALUES ('p,q', 1)", "put 0/3, put 1/p,q:1")
 	m.expect("UPDATE a SET v = 'uno' WHERE id = 1; DELETE FROM a WHERE id = 2", "put 0/1, delete 0/2")
-	m.expect("UPDATE b SET y = 2", "delete 1/p%2Cq,1, put 1/p%2Cq,2")
+	m.expect("UPDATE b SET y = 2", "delete 1/p,q:1, put 1/p,q:2")
 	m.expect("BEGIN; DELETE FROM a; ROLLBACK", "")
 	m.stop()
 	f.exec("TRUNCATE b; INSERT INTO b VALUES ('', 0)", "VACUUM FULL a")
-	m.follow().expect("ALTER TABLE a ADD extra int DEFAULT 7; INSERT INTO a VALUES (4, 'four')", "truncate 1/, put 1/,0, put 0/4")
+	m.follow().expect("ALTER TABLE a ADD extra int DEFAULT 7; INSERT INTO a VALUES (4, 'four')", "truncate 1/, put 1/:0, put 0/4")
 	if m.rows["0/4"] != `{"v":"four","id":4}` {
 		t.Errorf("an added column is not ignored: %s", m.rows["0/4"])
 	}
