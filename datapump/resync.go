@@ -56,6 +56,7 @@ const maxResyncDead = 64 << 20
 type resyncStep struct {
 	def     *space.Definition
 	entries []space.Entry
+	skipped []space.Change // instead of entries: see skipWriter
 	err     error
 }
 
@@ -219,7 +220,13 @@ func (p *Pump) stepResync(ctx context.Context, f *feed) {
 		p.finishResync(ctx, f)
 		return
 	}
-	f.resync.entries += len(step.entries)
+	f.resync.entries += len(step.entries) + len(step.skipped)
+	if step.skipped != nil {
+		if err := f.resync.sink.(skipWriter).WriteSkipped(ctx, step.def, step.skipped); err != nil {
+			p.endResync(f, err)
+		}
+		return
+	}
 	if err := p.writeStep(ctx, f, step.def, step.entries); err != nil {
 		p.endResync(f, err)
 	}
@@ -286,7 +293,11 @@ func (p *Pump) beginResync(ctx context.Context, f *feed) error {
 	if err != nil {
 		return err
 	}
-	next, stop := iter.Pull(resyncSteps(&cut, p.cfg.Wants, p.cfg.BatchChanges, p.cfg.BatchBytes))
+	next, stop := iter.Pull(func(yield func(resyncStep) bool) {
+		if p.yieldSkipped(f, r, cut.Image, yield) {
+			resyncSteps(&cut, p.cfg.Wants, p.cfg.BatchChanges, p.cfg.BatchBytes)(yield)
+		}
+	})
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	f.resync = &resync{sink: r, target: target, next: next, stop: stop}

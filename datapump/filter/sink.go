@@ -125,6 +125,32 @@ type filteredResync struct {
 	partition space.PartitionID
 }
 
+// skipWriter is a Resync that wants the changes which its snapshot skips, as the pump defines it.
+type skipWriter interface {
+	SkipsAfter() (space.Seq, bool)
+	WriteSkipped(ctx context.Context, def *space.Definition, changes []space.Change) error
+}
+
+// SkipsAfter forwards to the sink.
+func (r *filteredResync) SkipsAfter() (space.Seq, bool) {
+	if w, ok := r.Resync.(skipWriter); ok {
+		return w.SkipsAfter()
+	}
+	return 0, false
+}
+
+// WriteSkipped forwards the changes that pass. One that a step fails on is left out: if its entry
+// is in the snapshot, Write makes the dead letter.
+func (r *filteredResync) WriteSkipped(ctx context.Context, def *space.Definition, changes []space.Change) error {
+	passed := make([]space.Change, 0, len(changes))
+	for _, c := range changes {
+		if what, err := r.f.pipe.change(def.Name, &c, false); err == nil && what == pass {
+			passed = append(passed, c)
+		}
+	}
+	return r.Resync.(skipWriter).WriteSkipped(ctx, def, passed)
+}
+
 // Write hands on the entries that pass.
 func (r *filteredResync) Write(ctx context.Context, def *space.Definition, entries []space.Entry) error {
 	r.f.mu.Lock()
