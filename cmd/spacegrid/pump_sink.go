@@ -124,12 +124,12 @@ See docs/postgres.md, docs/writers.md and docs/nats.md for all settings.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			d.Name = args[0]
-			if !c.Flags().Changed("required") {
-				d.Required = sinkkinds.Hosted(d.Kind)
-			}
 			var err error
 			if d.Config, err = readConfig(config); err != nil {
 				return err
+			}
+			if !c.Flags().Changed("required") {
+				d.Required = sinkkinds.Hosted(d.Kind) || sinkkinds.UsesExistingTables(d.Kind, d.Config)
 			}
 			if err := checkSink(d.Kind, d.Config); err != nil {
 				return err
@@ -147,7 +147,7 @@ See docs/postgres.md, docs/writers.md and docs/nats.md for all settings.`,
 		},
 	}
 	c.Flags().StringVar(&d.Kind, "kind", "", "kind of sink; the members must support it")
-	c.Flags().BoolVar(&d.Required, "required", false, "keep every change until the sink has it; on by default for kafka and nats")
+	c.Flags().BoolVar(&d.Required, "required", false, "keep every change until the sink has it; on by default for kafka, nats, and mappings with existing or delete_on")
 	c.Flags().StringArrayVar(&d.Spaces, "space", nil, "deliver only the changes of this space (repeatable)")
 	c.Flags().StringVar(&config, "config", "", "the sink's settings, or @FILE; keep secrets in the members' environment")
 	_ = c.MarkFlagRequired("kind") // fails for unknown flags only
@@ -243,6 +243,9 @@ func checkSink(kind, config string) error {
 func checkSinkLevel(g *grid.Grid, kind, config string) error {
 	if g.Router().State().Level < space.LevelOrigins && sinkkinds.Hosted(kind) {
 		return cli.Usagef("sinks of kind %s need level %d, since older members cannot feed them; nothing is changed (finish the upgrade first: spacegrid upgrade finish)", kind, space.LevelOrigins)
+	}
+	if g.Router().State().Level < space.LevelOrigins && sinkkinds.UsesExistingTables(kind, config) {
+		return cli.Usagef("existing and delete_on need level %d, since older members cannot read them; nothing is changed (finish the upgrade first: spacegrid upgrade finish)", space.LevelOrigins)
 	}
 	if g.Router().State().Level < space.LevelAtomic && sinkkinds.SetsForeignRows(kind, config) {
 		return cli.Usagef("foreign_rows needs level %d, since older members cannot read it; nothing is changed (finish the upgrade first: spacegrid upgrade finish)", space.LevelAtomic)

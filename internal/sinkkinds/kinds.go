@@ -66,6 +66,16 @@ func SetsForeignRows(kind, config string) bool {
 	return err == nil && slices.ContainsFunc(s.Mappings, func(m postgres.Mapping) bool { return m.ForeignRows != "" })
 }
 
+// UsesExistingTables reports whether settings use existing or delete_on, which members below
+// space.LevelOrigins refuse to read.
+func UsesExistingTables(kind, config string) bool {
+	if kind != Postgres {
+		return false
+	}
+	s, err := parsePostgres(config)
+	return err == nil && slices.ContainsFunc(s.Mappings, func(m postgres.Mapping) bool { return m.Existing || m.DeleteOn != nil })
+}
+
 // decodeSettings reads the one document of a sink's settings. A name that means
 // nothing is an error.
 func decodeSettings(text string, into any) error {
@@ -92,6 +102,10 @@ func decodeSettings(text string, into any) error {
 //	    columns:
 //	      - {name: id, type: text, from: $key}
 //	      - {name: total, type: "numeric(12,2)"}
+//	  - space: customers
+//	    table: customers
+//	    existing: true         # as it is defined, with its own key and types
+//	    delete_on: [delete]    # removals that delete the row
 //	journal: false             # keep every change ever written
 //	check_only: false          # never create a table
 //	filter:                    # what passes, and how

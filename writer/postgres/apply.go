@@ -227,6 +227,9 @@ func (s *session) admit(b *datapump.Batch) (due []dueSection, known places, err 
 	if len(due) > 0 {
 		known, err = s.places(partitions)
 	}
+	for i := 0; err == nil && i < len(due); i++ {
+		err = due[i].checkFolded(known)
+	}
 	return due, known, err
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/pgtable"
 )
 
 // columnType is a type that a column may have.
@@ -71,7 +72,7 @@ func parseType(text string) (t *columnType, modifier string, err error) {
 		for i := range columnTypes {
 			known[i] = columnTypes[i].name
 		}
-		return nil, "", fmt.Errorf("type %q is none of %s", text, strings.Join(known, ", "))
+		return nil, "", fmt.Errorf("type %q is none of %s (%s)", text, strings.Join(known, ", "), existingHint)
 	case modifier != "" && !modifierOK(name, modifier):
 		return nil, "", fmt.Errorf("type %q: only varchar(n), numeric(p) and numeric(p,s) have a modifier", text)
 	}
@@ -264,26 +265,17 @@ func appendNumeric(dst, value []byte) ([]byte, string) {
 	return dst, unlike(value, "number")
 }
 
-// maxDecimalExponent bounds the exponent of a decimal in binary form, as the pattern decimal does for text.
-const maxDecimalExponent = 999
-
 // appendMarshaledNumber appends a number that a Go program has stored as bytes: the text of a big.Int, or
 // the binary form of a shopspring decimal, which is a big-endian exponent and a gob-encoded big.Int. The
 // two cannot be confused, since such an exponent begins with 0x00 or 0xff.
 func appendMarshaledNumber(dst, b []byte) ([]byte, string) {
-	const why, exponentBytes = "the bytes are no number (in Go, give the field the tag option number)", 4
 	if decimal.Match(b) {
 		return append(dst, b...), ""
 	}
-	var digits big.Int
-	if len(b) < exponentBytes || digits.GobDecode(b[exponentBytes:]) != nil {
-		return dst, why
+	if out, ok := pgtable.AppendBinaryDecimal(dst, b); ok {
+		return out, ""
 	}
-	exponent := int64(int32(binary.BigEndian.Uint32(b)))
-	if max(exponent, -exponent) > maxDecimalExponent || len(b) == exponentBytes && exponent != 0 {
-		return dst, why
-	}
-	return strconv.AppendInt(append(digits.Append(dst, 10), 'e'), exponent, 10), ""
+	return dst, "the bytes are no number (in Go, give the field the tag option number)"
 }
 
 // postgresEpoch is the time that timestamps are counted from, in microseconds.
@@ -292,9 +284,9 @@ var postgresEpoch = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC).UnixMicro()
 func appendTimestamp(dst, value []byte) ([]byte, string) {
 	t, _, err := msgp.ReadTime(value)
 	if msgp.KindOf(value) == msgp.String {
-		var why string
-		if t, why = timeOfText(textOf(value)); why != "" {
-			return dst, why
+		var ok bool
+		if t, ok = pgtable.ParseZonedTime(textOf(value)); !ok {
+			return dst, "the text is no time with a zone, such as 2024-01-02T03:04:05Z"
 		}
 	} else if err != nil {
 		return dst, unlike(value, "timestamp")

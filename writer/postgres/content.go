@@ -34,6 +34,18 @@ func (c *catalog) contentDigest(given string) []byte {
 		if l.foreignRows == foreignDelete {
 			fmt.Fprintln(h, "\tno foreign rows")
 		}
+		if l.existing != nil {
+			// The mapping counts and not the catalog: altering the table sends no snapshots.
+			m := l.existing.mapping
+			fmt.Fprintf(h, "\texisting %q %q %t\n", m.Key, m.Routing, l.keeps)
+			for _, x := range m.Columns {
+				fmt.Fprintf(h, "\t%q %q\n", x.Name, x.From)
+			}
+			continue
+		}
+		if l.keeps {
+			fmt.Fprintln(h, "\tkeeps rows")
+		}
 		columns := slices.SortedFunc(slices.Values(l.columns), func(a, b layoutColumn) int { return cmp.Compare(a.name, b.name) })
 		for _, x := range columns {
 			fmt.Fprintf(h, "\t%q %s%s %d %q\n", x.name, x.typ.name, x.modifier, x.source, x.path)
@@ -73,8 +85,11 @@ func (s *session) startsRight(p space.PartitionID, m *mark) (bool, error) {
 	}
 	for _, l := range s.mapped {
 		var left bool
-		sql := fmt.Sprintf("SELECT EXISTS (SELECT FROM %s t WHERE t.%s = $1 OR %s)", l.table.quoted(), quote(l.columnOf(fromPartition).name), l.unstamped())
-		if err := s.tx.QueryRow(s.ctx, sql, int16(p)).Scan(&left); err != nil || left {
+		where := "true"
+		if l.existing == nil {
+			where = fmt.Sprintf("t.%s = %d OR %s", quote(l.columnOf(fromPartition).name), p, l.unstamped())
+		}
+		if err := s.tx.QueryRow(s.ctx, fmt.Sprintf("SELECT EXISTS (SELECT FROM %s t WHERE %s)", l.table.quoted(), where)).Scan(&left); err != nil || left {
 			return false, err
 		}
 	}
@@ -115,7 +130,11 @@ func (w *Writer) claimMapped(ctx context.Context, tx pgx.Tx, c *catalog) error {
 		if err := w.checkOwner(ctx, tx, c, l); err != nil {
 			return err
 		}
-		if _, err := tx.Exec(ctx, c.sql.mappedPut, l.oid, name, l.columnOf(fromPartition).name); err != nil {
+		partitionColumn := "" // without one, the table keeps its rows when it is no longer mapped
+		if l.existing == nil && !l.keeps {
+			partitionColumn = l.columnOf(fromPartition).name
+		}
+		if _, err := tx.Exec(ctx, c.sql.mappedPut, l.oid, name, partitionColumn); err != nil {
 			return err
 		}
 	}

@@ -44,6 +44,9 @@
 // Rows that the writer did not write stay in a mapped table, and are counted: see
 // [Mapping].ForeignRows.
 //
+// With [Mapping].Existing, the writer uses a table as its owner has defined it, and
+// [Mapping].DeleteOn says which removals delete a row.
+//
 // It works through a pooler of sessions or of transactions, such as PgBouncer.
 //
 // Passwords are in no log and no error.

@@ -92,6 +92,9 @@ func (w *Writer) exchange(ctx context.Context) time.Duration {
 	})
 	x.paid = began.Add(max(0, x.paid.Sub(began)) + exchangeShare*time.Since(began))
 	x.mu.Unlock()
+	if _, ok := errors.AsType[*SchemaError](err); ok {
+		w.forget()
+	}
 	if r.unfinished {
 		w.exchangeSoon()
 	}
@@ -261,11 +264,11 @@ func (r *round) writeAround(g group, items []item) (err error) {
 func (r *round) outcomes(bundles []*bundle) map[*layout]*outcome {
 	tables := map[*layout]*outcome{}
 	for _, b := range bundles {
-		superseded := r.superseded(b.items)
+		skip := superseded(b.items, r.known)
 		for i := range b.items {
 			x := &b.items[i]
 			l := r.known[place{x.partition, x.change.Space}]
-			if b.stuck || superseded[i] || x.change.Op == space.Claimed || l.shared {
+			if b.stuck || skip[i] || l.shared {
 				continue
 			}
 			if tables[l] == nil {

@@ -1,9 +1,9 @@
 package postgres
 
 import (
-	"encoding/binary"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -37,16 +37,19 @@ func (t *outcome) take(x *item, b *bundle) error {
 }
 
 // wanted returns a WITH clause that makes the rows a table grid_wanted, in which they have the
-// mapped columns and their number, from 1, as grid_row.
-func (t *outcome) wanted() string {
+// mapped columns, their number from 1 as grid_row, and for an existing table their grid_mask.
+func (l *layout) wanted() string {
 	var columns, arrays, terms []string
-	for i, c := range t.columns {
+	for i, c := range l.columns {
 		cast := c.typ.cast
 		if cast != "" {
 			cast += c.modifier // rounded as the table would
 		}
 		columns = append(columns, fmt.Sprintf("c%d%s AS %s", i, cast, quote(c.name)))
 		arrays, terms = append(arrays, fmt.Sprintf("$%d::%s", i+1, c.typ.array)), append(terms, fmt.Sprintf("c%d", i))
+	}
+	if l.existing != nil {
+		columns, arrays, terms = append(columns, "grid_mask"), append(arrays, fmt.Sprintf("$%d::text[]", len(arrays)+1)), append(terms, "grid_mask")
 	}
 	return fmt.Sprintf("WITH grid_wanted AS (SELECT grid_row, %s FROM unnest(%s) WITH ORDINALITY AS x(%s, grid_row)) ",
 		strings.Join(columns, ", "), strings.Join(arrays, ", "), strings.Join(terms, ", "))
@@ -73,22 +76,17 @@ func (t *outcome) findHolders(s *session) error {
 		return err
 	}
 	for _, index := range indexes {
-		var pairs [][][]byte
-		err := s.within(func() error {
-			result := s.tx.Conn().PgConn().ExecParams(s.ctx, t.holders(index), parameters(t.rows), nil, allBinary, allBinary).Read()
-			pairs = result.Rows
-			return result.Err
-		})
-		if err != nil && !forGood(err) {
-			return err
-		}
-		for _, pair := range pairs {
-			b := t.byRow[binary.BigEndian.Uint64(pair[0])-1]
-			if holder := t.byKey[string(pair[1])]; holder != nil {
+		err := s.selectText(t.holders(index), parameters(t.rows), func(row [][]byte) {
+			n, _ := strconv.Atoi(string(row[0]))
+			b := t.byRow[n-1]
+			if holder := t.byKey[string(t.keyOf(row[1:]))]; holder != nil {
 				b.needs = append(b.needs, holder)
 			} else {
 				b.stuck = true
 			}
+		})
+		if err != nil && !forGood(err) {
+			return err
 		}
 	}
 	return nil
@@ -103,10 +101,10 @@ func (t *outcome) holders(index uniqueIndex) string {
 		terms, equal = append(terms, fmt.Sprintf("(%s) AS v%d", term, i)), append(equal, fmt.Sprintf("(%s) = want.v%d", term, i))
 	}
 	//nolint:unqueryvet // the columns are those that wanted has just named
-	return t.wanted() + fmt.Sprintf(`SELECT w.grid_row, holder.key FROM grid_wanted w LEFT JOIN %[1]s there ON there.%[2]s = w.%[2]s,
+	return t.wanted() + fmt.Sprintf(`SELECT w.grid_row, holder.* FROM grid_wanted w LEFT JOIN %[1]s there ON %[2]s,
 		LATERAL (SELECT %[3]s FROM (SELECT w.*) x WHERE %[4]s) want,
-		LATERAL (SELECT %[5]s AS key FROM %[1]s t WHERE %[4]s AND %[6]s) holder`,
-		t.table.quoted(), quote(t.keyColumn().name), strings.Join(terms, ", "), index.Where, t.keyBytes(), strings.Join(equal, " AND "))
+		LATERAL (SELECT %[5]s FROM %[1]s t WHERE %[4]s AND %[6]s) holder`,
+		t.table.quoted(), t.sameKey("there"), strings.Join(terms, ", "), index.Where, t.keySelection(), strings.Join(equal, " AND "))
 }
 
 // uniqueColumn is a column that a unique index looks at.
@@ -137,7 +135,7 @@ func (t *outcome) vacate(s *session, null bool) error {
 	var set, changes []string
 	for _, u := range unique {
 		i := slices.IndexFunc(t.columns, func(c layoutColumn) bool { return c.name == u.Name })
-		if i < 0 || t.isKey(i) {
+		if i < 0 || t.isKey(i) || t.existing != nil && t.columns[i].catalog.AlwaysIdentity {
 			continue
 		}
 		spare := "NULL"
@@ -147,15 +145,15 @@ func (t *outcome) vacate(s *session, null bool) error {
 			}
 		}
 		name := quote(u.Name)
-		differs := fmt.Sprintf("t.%s IS DISTINCT FROM w.%[1]s", name)
+		differs := fmt.Sprintf("%s AND t.%s IS DISTINCT FROM w.%[2]s", t.sets(i), name)
 		set = append(set, fmt.Sprintf("%s = CASE WHEN %s THEN (%s)::%s ELSE t.%[1]s END", name, differs, spare, u.Type))
 		changes = append(changes, differs)
 	}
 	if len(set) == 0 {
 		return nil
 	}
-	return runArrays(s, t.wanted()+fmt.Sprintf("UPDATE %s t SET %s FROM grid_wanted w WHERE t.%s = w.%[3]s AND (%s)",
-		t.table.quoted(), strings.Join(set, ", "), quote(t.keyColumn().name), strings.Join(changes, " OR ")), t.rows)
+	return runArrays(s, t.wanted()+fmt.Sprintf("UPDATE %s t SET %s FROM grid_wanted w WHERE %s AND (%s)",
+		t.table.quoted(), strings.Join(set, ", "), t.sameKey("t"), strings.Join(changes, " OR ")), t.rows)
 }
 
 // spare returns an expression for a value that no row has or wants in a column, "" if its type has

@@ -80,7 +80,7 @@ func (s *session) checkStamps(p space.PartitionID) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.mapped)) {
 		l := s.mapped[name]
-		if inUse[l.oid] || l.foreignRows == foreignDelete {
+		if inUse[l.oid] || l.foreignRows == foreignDelete || l.existing != nil || l.keeps {
 			continue
 		}
 		var found bool
@@ -165,12 +165,17 @@ func (r *resync) deleteForeign(s *session, l *layout, id space.ID) error {
 // otherHistoryError adds to a *datapump.ForeignError what a resync would replace. Its text is
 // the same for all partitions, so that a status shows it once.
 type otherHistoryError struct {
-	sink  string
-	rows  int64
-	cause *datapump.ForeignError
+	sink     string
+	rows     int64 // outside existing tables
+	existing bool  // the sink has such tables
+	cause    *datapump.ForeignError
 }
 
 func (e *otherHistoryError) Error() string {
+	if e.existing && e.rows == 0 {
+		return fmt.Sprintf("postgres: the tables were written from another history: by another grid, or by this one before it lost changes; nothing is written "+
+			"(load the rows into the grid: spacegrid import SPACE --from env:DSN --table TABLE ; then let this grid take over: spacegrid pump resync %s --yes)", e.sink)
+	}
 	return fmt.Sprintf("postgres: the sink holds %s from another history: another grid wrote them, or this one before it lost changes; nothing is deleted "+
 		"(to keep them, load them into the grid: spacegrid sink load %s --config @FILE ; then resync the sink to replace them by what the grid has: spacegrid pump resync %[2]s --yes)",
 		rowsText(e.rows), e.sink)
@@ -189,5 +194,6 @@ func (s *session) otherHistory(f *datapump.Fence, m *mark) error {
 	if err != nil {
 		return cause // which is what matters; the count may time out
 	}
-	return &otherHistoryError{sink: s.w.cfg.Name, rows: rows, cause: cause}
+	existing := slices.ContainsFunc(s.w.cfg.Mappings, func(m Mapping) bool { return m.Existing })
+	return &otherHistoryError{sink: s.w.cfg.Name, rows: rows, existing: existing, cause: cause}
 }

@@ -141,7 +141,9 @@ func (c *rowCensus) heldRows(s *session) (int64, error) {
 	}
 	counts := []string{s.shared.count("t.sink = " + s.sql.sink)}
 	for _, l := range s.mapped {
-		counts = append(counts, l.count(l.stamped()))
+		if l.existing == nil {
+			counts = append(counts, l.count(l.stamped()))
+		}
 	}
 	err = s.tx.QueryRow(s.ctx, "SELECT ("+strings.Join(counts, ") + (")+")").Scan(&n)
 	c.mu.Lock()

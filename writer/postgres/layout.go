@@ -12,6 +12,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/pgtable"
 )
 
 // tableName names a table; an empty schema is found by the search_path.
@@ -56,6 +57,8 @@ type layout struct {
 	keys    []int // positions of the columns that make the unique key
 	// foreignRows is Mapping.ForeignRows with its default; empty if the table is shared.
 	foreignRows string
+	retention
+	existing *existingTable // nil unless the mapping has Existing; the statements below are then empty
 
 	upsert string // one array for each column
 	remove string // one array for each key column
@@ -70,7 +73,8 @@ type layoutColumn struct {
 	source   source
 	path     []string // of the field
 	notNull  bool
-	letters  alphabet // of the database
+	letters  alphabet        // of the database
+	catalog  *pgtable.Column // of an existing table
 }
 
 // sharedLayout returns the layout of the table entry.
@@ -170,7 +174,7 @@ func (l *layout) whole() bool {
 			return false
 		}
 	}
-	return true
+	return l.existing == nil
 }
 
 // row is one entry on its way into a table.

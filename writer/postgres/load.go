@@ -175,17 +175,24 @@ func (w *Writer) CheckWhole(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if l := c.layout(name); !l.whole() {
-		return &SchemaError{
-			Table: l.table.String(), Problem: fmt.Sprintf("it does not keep the entries of space %q whole, so they cannot be read back", name),
-			Hint: "set whole in its mapping while the grid is there, or name the spaces to load",
-		}
+	return c.layout(name).checkWhole(name)
+}
+
+func (l *layout) checkWhole(name string) error {
+	if l.whole() {
+		return nil
 	}
-	return nil
+	return &SchemaError{
+		Table: l.table.String(), Problem: fmt.Sprintf("it does not keep the entries of space %q whole, so they cannot be read back", name),
+		Hint: fmt.Sprintf("load its rows with spacegrid import %s --from env:DSN --table %s, and name the other spaces to load", name, l.table),
+	}
 }
 
 func (s *session) entries(p space.PartitionID, def *space.Definition, fn func(*space.Entry) error) error {
 	l := s.layout(def.Name)
+	if err := l.checkWhole(def.Name); err != nil {
+		return err
+	}
 	args := []any{int16(p)}
 	if l.shared {
 		args = append(args, int32(def.ID))

@@ -15,7 +15,7 @@ import (
 // entry's key, which has a column with a unique index of its own.
 //
 // Besides what Columns say, the table has the columns grid_partition and
-// grid_version, by which the writer finds its rows.
+// grid_version, by which the writer finds its rows, unless Existing is set.
 type Mapping struct {
 	Space string `json:"space" yaml:"space"` // name of the space
 	Table string `json:"table" yaml:"table"` // "table" or "schema.table"
@@ -33,6 +33,29 @@ type Mapping struct {
 	//
 	// An entry always overwrites the row with its key, which is the sink's from then on.
 	ForeignRows string `json:"foreign_rows,omitempty" yaml:"foreign_rows,omitempty"`
+
+	// Existing writes into a table as its owner has defined it. The table is neither created nor
+	// altered, and needs no columns of the writer. Types come from the catalog, so Column.Type and
+	// Column.NotNull are ignored. Generated columns are never written. Whole and ForeignRows do not apply.
+	//
+	// If Columns is empty, each field sets the column of its name, and other columns are left out.
+	// Otherwise a missing field is NULL, unless the column has a default and is therefore left out.
+	// A column that is left out gets its default in a new row, and keeps its value in an old one.
+	Existing bool `json:"existing,omitempty" yaml:"existing,omitempty"`
+	// Key lists the key columns of an existing table; the default is its primary key. An entry's key
+	// is their values as text, joined by colons.
+	Key []string `json:"key,omitempty" yaml:"key,omitempty"`
+	// Routing names the column of an existing table whose value is the {tag} that keys begin with.
+	Routing string `json:"routing,omitempty" yaml:"routing,omitempty"`
+
+	// DeleteOn lists the removals of an entry that delete its row: "delete", "take", "expire", "clear",
+	// "exhaust" (moved to a dead-letter space) and "filter" (no longer passes the sink's filter). It
+	// may instead be only "none", or only "all", with which dropping the space and a snapshot also
+	// delete the rows that have no entry. The default is "all", or "delete" and "take" with Existing.
+	//
+	// Unless it is "all", the pump must deliver every change (EveryChange) and should be required: a
+	// snapshot cannot replace deletes that the changelog no longer has.
+	DeleteOn []string `json:"delete_on,omitempty" yaml:"delete_on,omitempty"`
 }
 
 // Column is one column of a mapping.
@@ -87,6 +110,9 @@ var sources = map[string]struct {
 	"$fields":    {fromFields, []string{"jsonb"}},
 }
 
+// existingHint is the advice for a mapping that asks more than a table of the writer offers.
+const existingHint = "to write into a table of your own with any types and key, set existing: true in the mapping"
+
 // versionColumn holds an entry's version unless another column is made from $version.
 const versionColumn = "grid_version"
 
@@ -112,22 +138,36 @@ func (m *Mapping) Validate() error {
 	return err
 }
 
-// layout returns the table of a mapping.
+// layout returns the table of a mapping, or an error with all that is wrong. The layout of an
+// existing table is incomplete until bind.
 func (m *Mapping) layout(sink int16) (*layout, error) {
-	bad := func(format string, args ...any) error {
-		return fmt.Errorf("postgres: mapping of space %q: "+format, append([]any{m.Space}, args...)...)
-	}
+	var problems []string
+	bad := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
 	name := parseTable(m.Table)
 	if m.Space == "" || !nameOK(name.table) || strings.Contains(name.table, ".") || name.schema != "" && !nameOK(name.schema) {
-		return nil, bad("it needs the name of a space and of a table, not %q", m.Table)
+		bad("it needs the name of a space and of a table, not %q", m.Table)
 	}
 	l := &layout{table: name, sink: sink, foreignRows: cmp.Or(m.ForeignRows, foreignWarn)}
 	if !slices.Contains([]string{foreignWarn, foreignKeep, foreignDelete}, l.foreignRows) {
-		return nil, bad("foreign_rows is %s, %s or %s, not %q", foreignWarn, foreignKeep, foreignDelete, m.ForeignRows)
+		bad("foreign_rows is %s, %s or %s, not %q", foreignWarn, foreignKeep, foreignDelete, m.ForeignRows)
+	}
+	var err error
+	if l.retention, err = m.retention(); err != nil {
+		bad("%v", err)
 	}
 	columns := slices.Clone(m.Columns)
 	extra := bookkeeping
-	if m.Whole {
+	switch {
+	case m.Existing:
+		l.existing, l.foreignRows, extra = &existingTable{mapping: m}, foreignKeep, nil
+		if m.Whole || m.ForeignRows != "" {
+			bad("whole and foreign_rows do not apply to an existing table; remove them")
+		}
+	case len(m.Key) > 0 || m.Routing != "":
+		bad("key and routing need existing: true")
+	case l.keeps && l.foreignRows == foreignDelete:
+		bad("foreign_rows: delete needs delete_on: [all]")
+	case m.Whole:
 		extra = slices.Concat(bookkeeping, wholeEntry)
 	}
 	for _, c := range extra {
@@ -136,54 +176,72 @@ func (m *Mapping) layout(sink int16) (*layout, error) {
 		}
 	}
 	if len(columns) > MaxColumns {
-		return nil, bad("it has %d columns, at most %d are possible", len(columns), MaxColumns)
+		bad("it has %d columns, at most %d are possible", len(columns), MaxColumns)
+		columns = nil
 	}
+	keys := 0
 	for _, c := range columns {
-		made, err := c.made()
+		made, err := c.made(m.Existing)
 		if err != nil {
-			return nil, bad("column %q: %w", c.Name, err)
+			bad("column %q: %v", c.Name, err)
 		}
-		if slices.ContainsFunc(l.columns, func(x layoutColumn) bool { return x.name == made.name }) {
-			return nil, bad("column %q is there twice", c.Name)
+		if slices.ContainsFunc(l.columns, func(x layoutColumn) bool { return x.name == c.Name }) {
+			bad("column %q is there twice", c.Name)
 		}
-		if made.source == fromKey {
-			l.keys = append(l.keys, len(l.columns))
+		if cmp.Or(c.From, c.Name) == "$key" {
+			keys++
 		}
 		l.columns = append(l.columns, made)
 	}
-	if len(l.keys) != 1 {
-		return nil, bad("exactly one column is made from $key, not %d", len(l.keys))
+	switch {
+	case !m.Existing && keys != 1 && columns != nil:
+		bad("exactly one column is made from $key, not %d (%s)", keys, existingHint)
+	case m.Existing && keys+min(len(m.Key), 1) > 1:
+		bad("list the key columns in key, or make one column from $key")
+	case len(slices.Compact(slices.Sorted(slices.Values(m.Key)))) < len(m.Key):
+		bad("key names a column twice")
 	}
-	l.columns[l.keys[0]].notNull = true
-	l.compose()
+	if len(problems) > 0 {
+		text := strings.Join(problems, "; ")
+		if advice := " (" + existingHint + ")"; strings.Contains(text, advice) {
+			text = strings.ReplaceAll(text, advice, "") + advice // once is enough
+		}
+		return nil, fmt.Errorf("postgres: mapping of space %q: %s", m.Space, text)
+	}
+	if !m.Existing {
+		l.keys = []int{slices.IndexFunc(l.columns, func(c layoutColumn) bool { return c.source == fromKey })}
+		l.keyColumn().notNull = true
+		l.compose()
+	}
 	return l, nil
 }
 
-// made returns the column as the writer uses it.
-func (c *Column) made() (layoutColumn, error) {
+// made returns the column as the writer uses it. That of an existing table has no type yet.
+func (c *Column) made(existing bool) (made layoutColumn, err error) {
+	made = layoutColumn{name: c.Name, notNull: c.NotNull}
 	if !nameOK(c.Name) {
-		return layoutColumn{}, errors.New("that is no name of PostgreSQL")
+		return made, errors.New("that is no name of PostgreSQL")
 	}
-	t, modifier, err := parseType(c.Type)
-	if err != nil {
-		return layoutColumn{}, err
-	}
-	made := layoutColumn{name: c.Name, typ: t, modifier: modifier, notNull: c.NotNull}
-	if t.name == "character varying" && modifier != "" {
-		made.most, _ = strconv.Atoi(modifier[1 : len(modifier)-1]) // parseType has read it
+	if !existing {
+		if made.typ, made.modifier, err = parseType(c.Type); err != nil {
+			return made, err
+		}
+		if made.typ.name == "character varying" && made.modifier != "" {
+			made.most, _ = strconv.Atoi(made.modifier[1 : len(made.modifier)-1]) // parseType has read it
+		}
 	}
 	from := cmp.Or(c.From, c.Name)
-	if strings.HasPrefix(from, "$") {
-		s, ok := sources[from]
-		if !ok {
-			return made, fmt.Errorf("nothing is called %s", from)
-		}
-		if !slices.Contains(s.types, t.name) {
-			return made, fmt.Errorf("%s goes into a column of type %s, not %s", from, strings.Join(s.types, " or "), t.name)
-		}
+	switch s, ok := sources[from]; {
+	case existing && !ok && c.From == "":
+		made.path = []string{c.Name} // as a loaded row has it, even with a dot in the name
+	case !strings.HasPrefix(from, "$"):
+		made.path, err = predicate.SplitPath(from)
+	case !ok:
+		err = fmt.Errorf("nothing is called %s", from)
+	case !existing && !slices.Contains(s.types, made.typ.name):
+		err = fmt.Errorf("%s goes into a column of type %s, not %s (%s)", from, strings.Join(s.types, " or "), made.typ.name, existingHint)
+	default:
 		made.source = s.source
-		return made, nil
 	}
-	made.path, err = predicate.SplitPath(from)
 	return made, err
 }

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -40,7 +41,11 @@ func (w *Writer) newPool() (*pgxpool.Pool, error) {
 // a pooler refuses them as parameters of a connection and passes those of a session on to others.
 // By the second, a writer that is gone without a word does not keep its locks.
 func (w *Writer) begin(ctx context.Context, modes string, fn func(pgx.Tx) error) error {
-	return pgx.BeginTxFunc(ctx, w.pool, pgx.TxOptions{BeginQuery: fmt.Sprintf(
-		"BEGIN %s; SET LOCAL statement_timeout = %d; SET LOCAL idle_in_transaction_session_timeout = %[2]d",
-		modes, max(1, w.cfg.StatementTimeout.Milliseconds()))}, fn)
+	sql := fmt.Sprintf("BEGIN %s; SET LOCAL statement_timeout = %d; SET LOCAL idle_in_transaction_session_timeout = %[2]d",
+		modes, max(1, w.cfg.StatementTimeout.Milliseconds()))
+	if slices.ContainsFunc(w.cfg.Mappings, func(m Mapping) bool { return m.Existing }) {
+		// Existing tables get money in text form, and floats are compared in theirs.
+		sql += "; SET LOCAL lc_monetary = 'C'; SET LOCAL extra_float_digits = 3"
+	}
+	return pgx.BeginTxFunc(ctx, w.pool, pgx.TxOptions{BeginQuery: sql}, fn)
 }

@@ -80,7 +80,13 @@ func (r *resync) clear(s *session, x *pass, shared []int32, mapped map[*layout]s
 	}
 	x.cleared = true
 	for _, l := range s.mapped {
+		if l.keeps {
+			continue
+		}
 		err := s.within(func() error {
+			if l.existing != nil {
+				return r.clearExisting(s, l, mapped[l])
+			}
 			// No space has the number 0: the table of one that is gone loses all rows.
 			_, err := s.tx.Exec(s.ctx, l.absent(&s.sql), int16(p), r.build, int32(mapped[l]))
 			if err != nil || l.foreignRows != foreignDelete {
@@ -98,6 +104,20 @@ func (r *resync) clear(s *session, x *pass, shared []int32, mapped map[*layout]s
 	}
 	_, err := s.tx.Exec(s.ctx, "SET LOCAL enable_nestloop TO DEFAULT")
 	return err
+}
+
+// clearExisting deletes the rows of the partition from an existing table that are not staged.
+func (r *resync) clearExisting(s *session, l *layout, id space.ID) error {
+	rows, err := s.tx.Query(s.ctx, s.sql.stageKeys, int16(r.to.Partition), r.build, int32(id))
+	if err != nil {
+		return err
+	}
+	var key []byte
+	keep := map[string]bool{}
+	if _, err := pgx.ForEachRow(rows, []any{&key}, func() error { keep[string(key)] = true; return nil }); err != nil {
+		return err
+	}
+	return l.deleteAbsent(s, []int16{int16(r.to.Partition)}, keep)
 }
 
 // absent returns the statement that removes the stamped rows of a partition from a mapped
@@ -130,6 +150,10 @@ func (r *resync) write(s *session, x *pass, known places) error {
 			n := 1
 			for n < len(page) && page[n].change.Space == page[0].change.Space {
 				n++
+			}
+			if known[place{r.to.Partition, page[0].change.Space}] == nil {
+				page = page[n:] // dead letters of a space that is gone
+				continue
 			}
 			halvings := x.halvings
 			written, err := r.sift(s, page[:n], known, x, &halvings)
@@ -206,11 +230,8 @@ func (r *resync) page(s *session, at int32, key []byte) ([]staged, error) {
 		if err := row.Scan(&id, &key, &b, &x.at); err != nil {
 			return x, err
 		}
-		e, _, err := space.DecodeEntry(b)
-		x.item = item{r.to.Partition, &space.Change{
-			Seq: e.Version, Op: space.Written, Space: space.ID(id), Kind: e.Kind, Key: e.Key, Value: e.Value,
-			Order: e.Order, Deadline: e.Deadline, Attempts: e.Attempts,
-		}}
+		c, _, err := space.DecodeChange(b)
+		x.item = item{r.to.Partition, &c}
 		return x, err
 	})
 }

@@ -1,8 +1,11 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
+	"encoding/binary"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/jackc/pgx/v5/pgtype"
@@ -27,8 +30,16 @@ func (w *Writer) BeginResync(ctx context.Context, to datapump.Target) (datapump.
 		if _, err := s.tx.Exec(ctx, s.sql.stageDrop, int16(to.Partition)); err != nil {
 			return err
 		}
-		_, err = s.tx.Exec(ctx, s.sql.markBuild, int16(to.Partition), r.build, bytesOf(to.History), int64(to.Epoch))
-		return err
+		if _, err := s.tx.Exec(ctx, s.sql.markBuild, int16(to.Partition), r.build, bytesOf(to.History), int64(to.Epoch)); err != nil {
+			return err
+		}
+		// A history that began where the sink stands continues it.
+		continues := m.history == to.History || !m.history.IsZero() && m.position() == to.Origin
+		r.after, r.skips = m.seq, continues && slices.ContainsFunc(s.layouts(), func(l *layout) bool { return l.keeps })
+		if !r.skips {
+			return nil
+		}
+		return r.stageLetters(s)
 	})
 	if err != nil {
 		return nil, err
@@ -45,6 +56,9 @@ type resync struct {
 	// cleared says that an earlier pass has removed all rows that are not put aside, so
 	// that what is written may be removed from there.
 	cleared bool
+	// skips says that a table keeps rows, and needs the changes after the watermark.
+	skips bool
+	after space.Seq
 }
 
 // current locks the partition and returns its mark, or ErrFenced if the resync is
@@ -71,37 +85,93 @@ func (r *resync) Write(ctx context.Context, def *space.Definition, entries []spa
 		}
 		l := s.layout(def.Name)
 		trial := newRowSet(l)
-		var keys, whole array
-		keys.reset(pgtype.ByteaOID)
-		whole.reset(pgtype.ByteaOID)
-		for i := range entries {
-			e := entries[i]
-			e.Claimed = false // a claim does not outlive the grid
+		changes := make([]space.Change, len(entries))
+		for i, e := range entries {
+			changes[i] = space.Change{
+				Seq: e.Version, Op: space.Written, Space: def.ID, Kind: e.Kind, Key: e.Key, Value: e.Value,
+				Order: e.Order, Deadline: e.Deadline, Attempts: e.Attempts,
+			}
+			if l.keeps {
+				continue // it has to replace a skipped change of its key, so Finish refuses it
+			}
 			trial.reset()
 			if why := trial.addRow(&row{partition: r.to.Partition, space: def.ID, entry: e}); why != nil {
 				return &datapump.PartitionError{Partition: r.to.Partition, Err: &datapump.RefusedError{
 					Partition: r.to.Partition, Seq: e.Version, Err: why,
 				}}
 			}
-			keys.addBytes(e.Key)
-			whole.end(space.AppendEntry(whole.begin(), &e))
 		}
 		r.defs[def.ID] = def.Clone()
-		if len(entries) == 0 {
-			return nil
-		}
-		var at [3]array
-		for i, oid := range []uint32{pgtype.Int2OID, pgtype.Int8OID, pgtype.Int4OID} {
-			at[i].reset(oid)
-		}
-		at[0].addInt16(int16(r.to.Partition))
-		at[1].addInt64(r.build)
-		at[2].addInt32(int32(def.ID))
-		const firstElement = arrayHeader + 4
-		_, err := s.exec(s.sql.stagePut, at[0].bytes()[firstElement:], at[1].bytes()[firstElement:], at[2].bytes()[firstElement:],
-			keys.bytes(), whole.bytes())
-		return err
+		return r.stage(s, def.ID, changes)
 	})
+}
+
+// SkipsAfter tells the pump from where the tables that keep rows need the changes.
+func (r *resync) SkipsAfter() (space.Seq, bool) { return r.after, r.skips }
+
+// WriteSkipped stages changes between the watermark and the snapshot, if their table keeps rows. The
+// snapshot's entries then replace them, so what remains are deletes and the last writes of entries
+// that have ended.
+func (r *resync) WriteSkipped(ctx context.Context, def *space.Definition, changes []space.Change) error {
+	return r.w.transact(ctx, func(s *session) error {
+		if _, err := r.current(s); err != nil {
+			return err
+		}
+		return r.stageLast(s, s.layout(def.Name), def.ID, changes)
+	})
+}
+
+// stageLetters treats dead letters as skipped changes, since the resync discards the letters.
+func (r *resync) stageLetters(s *session) error {
+	known, err := s.places([]int16{int16(r.to.Partition)})
+	if err != nil {
+		return err
+	}
+	bySpace := map[space.ID][]space.Change{}
+	err = s.eachLetter(r.to.Partition, func(l *datapump.DeadLetter) {
+		if c, _, err := space.DecodeChange(l.Change); err == nil && len(c.Key) > 0 { // eachLetter has decoded it once
+			bySpace[c.Space] = append(bySpace[c.Space], c)
+		}
+	})
+	for at, l := range known {
+		if err == nil {
+			err = r.stageLast(s, l, at.space, bySpace[at.space])
+		}
+	}
+	return err
+}
+
+// stageLast stages the last change of each key that affects its row, if the table keeps rows.
+func (r *resync) stageLast(s *session, l *layout, id space.ID, changes []space.Change) error {
+	if !l.keeps {
+		return nil
+	}
+	last := map[string]space.Change{}
+	for _, c := range changes {
+		if !l.ignores(&c) {
+			c.More, c.Before, c.Txn = 0, nil, space.TxnID{} // it stands alone from here on
+			last[string(c.Key)] = c
+		}
+	}
+	return r.stage(s, id, slices.Collect(maps.Values(last)))
+}
+
+// stage puts changes with distinct keys into the table stage, in place of earlier ones.
+func (r *resync) stage(s *session, id space.ID, changes []space.Change) error {
+	if len(changes) == 0 {
+		return nil
+	}
+	var keys, encoded array
+	keys.reset(pgtype.ByteaOID)
+	encoded.reset(pgtype.ByteaOID)
+	for i := range changes {
+		keys.addBytes(changes[i].Key)
+		encoded.end(changes[i].Append(encoded.begin()))
+	}
+	be := binary.BigEndian
+	_, err := s.exec(s.sql.stagePut, be.AppendUint16(nil, uint16(r.to.Partition)), be.AppendUint64(nil, uint64(r.build)), be.AppendUint32(nil, uint32(id)),
+		keys.bytes(), encoded.bytes())
+	return err
 }
 
 // Finish makes the tables hold what was put aside, in one transaction: rows of the sink that
@@ -137,7 +207,7 @@ func (r *resync) finish(ctx context.Context, dead []datapump.DeadLetter, x *pass
 			_, err := s.tx.Exec(s.ctx, s.sql.contentPut, int16(r.to.Partition), []byte{})
 			return err
 		}
-		return r.conclude(s, m, slices.Concat(dead, x.dead), len(x.dead) > 0)
+		return r.conclude(s, m, distinctLetters(slices.Concat(dead, x.dead)), len(x.dead) > 0)
 	})
 	if forGood(err) {
 		// Something else in the database keeps a row that has to go.
@@ -164,6 +234,12 @@ func (r *resync) finish(ctx context.Context, dead []datapump.DeadLetter, x *pass
 			"%w: a resync has laid %d entries aside that the database refuses, the first with: %s", datapump.ErrSettled, len(x.dead), x.dead[0].Reason)}
 	}
 	return 0, nil
+}
+
+// distinctLetters drops repeated letters: a filter may refuse an entry that the table has refused before.
+func distinctLetters(letters []datapump.DeadLetter) []datapump.DeadLetter {
+	slices.SortStableFunc(letters, func(a, b datapump.DeadLetter) int { return cmp.Compare(a.Seq, b.Seq) })
+	return slices.CompactFunc(letters, func(a, b datapump.DeadLetter) bool { return a.Seq == b.Seq })
 }
 
 // conclude makes what was written the partition's state, with its letters. more says that

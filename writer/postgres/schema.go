@@ -106,11 +106,7 @@ func (l *layout) relation() relation {
 		// Whole partitions are replaced and dropped, and found by it.
 		r.index = l.columnOf(fromPartition).name
 	}
-	quoted := make([]string, len(r.unique))
-	for i, name := range r.unique {
-		quoted[i] = quote(name)
-	}
-	r.more = "PRIMARY KEY (" + strings.Join(quoted, ", ") + ")"
+	r.more = "PRIMARY KEY (" + quoteList(r.unique) + ")"
 	return r
 }
 
@@ -168,10 +164,15 @@ func (r *relation) ensure(ctx context.Context, tx pgx.Tx, create bool) error {
 	if err := r.checkKind(ctx, tx); err != nil {
 		return err
 	}
-	if err := r.compare(columns); err != nil {
+	var wrong problemList
+	r.compare(columns, &wrong)
+	if err := r.checkUnique(ctx, tx, &wrong); err != nil {
 		return err
 	}
-	return r.checkUnique(ctx, tx)
+	if r.index != "" && len(wrong.problems) > 0 { // only a mapped table has one
+		wrong.hints = append(wrong.hints, "or, "+existingHint)
+	}
+	return wrong.err(r.name)
 }
 
 // creation returns the statements that create the table, with its schema if that is missing.
@@ -188,7 +189,7 @@ func (r *relation) creation(ctx context.Context, tx pgx.Tx) (string, error) {
 func (r *relation) read(ctx context.Context, tx pgx.Tx) ([]found, error) {
 	rows, err := tx.Query(ctx, `
 		SELECT attname, format_type(atttypid, atttypmod), attnotnull, atthasdef OR attidentity <> ''
-		FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped`, r.name.quoted())
+		FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped ORDER BY attnum`, r.name.quoted())
 	if err != nil {
 		return nil, err
 	}
@@ -216,37 +217,34 @@ func (r *relation) checkKind(ctx context.Context, tx pgx.Tx) error {
 }
 
 // compare checks the columns of a table that is there.
-func (r *relation) compare(columns []found) error {
-	there := map[string]found{}
-	for _, f := range columns {
-		there[f.name] = f
-	}
+func (r *relation) compare(columns []found, wrong *problemList) {
+	var additions []string
 	for _, c := range r.columns {
-		f, ok := there[c.name]
-		if !ok {
-			return &SchemaError{
-				Table: r.name.String(), Problem: fmt.Sprintf("column %s is not there", c.name),
-				Hint: fmt.Sprintf("run: ALTER TABLE %s ADD COLUMN %s %s", r.name.quoted(), quote(c.name), c.typ),
-			}
+		i := slices.IndexFunc(columns, func(f found) bool { return f.name == c.name })
+		if i < 0 {
+			wrong.add(fmt.Sprintf("column %s is not there", c.name), "")
+			additions = append(additions, fmt.Sprintf("ADD COLUMN %s %s", quote(c.name), c.typ))
+			continue
 		}
 		// Of a key it has to be known how much the column keeps.
-		if !sameType(c.typ, f.typ) || slices.Contains(r.unique, c.name) && c.typ != f.typ {
-			return &SchemaError{
-				Table: r.name.String(), Problem: fmt.Sprintf("column %s is of type %s, not %s", c.name, f.typ, c.typ),
-				Hint: fmt.Sprintf("map it as %s, or run: ALTER TABLE %s ALTER COLUMN %s TYPE %s", f.typ, r.name.quoted(), quote(c.name), c.typ),
+		if is := columns[i].typ; !sameType(c.typ, is) || slices.Contains(r.unique, c.name) && c.typ != is {
+			hint := fmt.Sprintf("run: ALTER TABLE %s ALTER COLUMN %s TYPE %s", r.name.quoted(), quote(c.name), c.typ)
+			if t, _, err := parseType(is); err == nil && (!slices.Contains(r.unique, c.name) || slices.Contains(sources["$key"].types, t.name)) {
+				hint = fmt.Sprintf("map it as %s, or %s", is, hint)
 			}
+			wrong.add(fmt.Sprintf("column %s is of type %s, not %s", c.name, is, c.typ), hint)
 		}
-		delete(there, c.name)
+		columns = slices.Delete(columns, i, i+1)
 	}
-	for name, f := range there {
+	if len(additions) > 0 {
+		wrong.hints = append(wrong.hints, fmt.Sprintf("run: ALTER TABLE %s %s", r.name.quoted(), strings.Join(additions, ", ")))
+	}
+	for _, f := range columns {
 		if f.notNull && !f.filled {
-			return &SchemaError{
-				Table: r.name.String(), Problem: fmt.Sprintf("column %s must not be NULL, has no default, and nothing is mapped to it", name),
-				Hint: "map a field to it, give it a default or let it be NULL",
-			}
+			wrong.add(fmt.Sprintf("column %s must not be NULL, has no default, and nothing is mapped to it", f.name),
+				"map a field to it, give it a default or let it be NULL")
 		}
 	}
-	return nil
 }
 
 // sameType reports whether a column of type is serves where want is asked for: a
@@ -258,7 +256,7 @@ func sameType(want, is string) bool {
 
 // checkUnique checks that a unique index over the key is there, without which no
 // row could be found again.
-func (r *relation) checkUnique(ctx context.Context, tx pgx.Tx) error {
+func (r *relation) checkUnique(ctx context.Context, tx pgx.Tx, wrong *problemList) error {
 	if len(r.unique) == 0 {
 		return nil
 	}
@@ -274,9 +272,7 @@ func (r *relation) checkUnique(ctx context.Context, tx pgx.Tx) error {
 	if err != nil || there {
 		return err
 	}
-	names := strings.Join(r.unique, ", ")
-	return &SchemaError{
-		Table: r.name.String(), Problem: "there is no unique index on exactly " + names,
-		Hint: fmt.Sprintf("run: CREATE UNIQUE INDEX ON %s (%s)", r.name.quoted(), names),
-	}
+	wrong.add("there is no unique index on exactly "+strings.Join(r.unique, ", "),
+		fmt.Sprintf("run: CREATE UNIQUE INDEX ON %s (%s)", r.name.quoted(), quoteList(r.unique)))
+	return nil
 }

@@ -11,7 +11,7 @@ type statements struct {
 	sink                                                                                 string
 	places, placeUnknown, markNew, markRead, markFence, markMove, markBuild, markReplace string
 	spaces, spacePut, spaceDrop, spacesDrop, partitionsIn                                string
-	stagePut, stageDrop, stagePage, stageWritten                                         string
+	stagePut, stageKeys, stageDrop, stagePage, stageWritten                              string
 	letters, letterList, letterPut, letterTell, letterDrop, lettersDrop, settle          string
 	journal                                                                              string
 	absentShared                                                                         string
@@ -52,7 +52,9 @@ func newStatements(schema string, sink int16) statements {
 		spacesDrop:   fill(`DELETE FROM {schema}.space WHERE sink = {sink} AND partition = $1`),
 		partitionsIn: fill(`SELECT coalesce(string_agg(DISTINCT partition::text, ', '), '') FROM {schema}.space WHERE sink = {sink} AND relation = $1`),
 		stagePut: fill(`INSERT INTO {schema}.stage (sink, partition, build, space, key, entry)
-			SELECT {sink}, $1, $2, $3, x.* FROM unnest($4::bytea[], $5::bytea[]) AS x`),
+			SELECT {sink}, $1, $2, $3, x.* FROM unnest($4::bytea[], $5::bytea[]) AS x
+			ON CONFLICT (sink, partition, build, space, key) DO UPDATE SET entry = EXCLUDED.entry`),
+		stageKeys: fill(`SELECT key FROM {schema}.stage WHERE sink = {sink} AND partition = $1 AND build = $2 AND space = $3`),
 		stageDrop: fill(`DELETE FROM {schema}.stage WHERE sink = {sink} AND partition = $1`),
 		stagePage: fill(`SELECT space, key, entry, ctid::text FROM {schema}.stage WHERE sink = {sink} AND partition = $1 AND build = $2
 			AND (space, key) > ($3, $4) ORDER BY space, key LIMIT $5`),

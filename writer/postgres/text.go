@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"time"
 )
 
 // Redis clients write everything as text, and JSON has no times. Such text is read here and not
@@ -77,17 +76,4 @@ func boolOfText(text []byte) (bool, string) {
 		return false, ""
 	}
 	return false, "the value is no boolean such as true, f or 1"
-}
-
-// timeOfText reads a time of ISO 8601 that names its zone, also with a blank for the T.
-func timeOfText(text []byte) (time.Time, string) {
-	s := strings.Replace(strings.ToUpper(string(text)), " ", "T", 1)
-	for _, clock := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04"} {
-		for _, zone := range []string{"Z07:00", "Z07", "Z0700", "Z07:00:00", " Z0700", " Z07:00", " UTC"} {
-			if t, err := time.Parse(clock+zone, s); err == nil {
-				return t, ""
-			}
-		}
-	}
-	return time.Time{}, "the text is no time with a zone, such as 2024-01-02T03:04:05Z"
 }

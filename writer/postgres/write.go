@@ -81,6 +81,10 @@ func (s *session) writeSpaces(items []item, known places) error {
 			}
 			continue
 		}
+		// A later space of the same name may already have rows in an existing table.
+		if l.keeps || l.existing != nil && known.uses(at.partition, l) {
+			continue
+		}
 		if emptied[l] == nil {
 			order, emptied[l] = append(order, l), &drops{}
 		}
@@ -88,7 +92,13 @@ func (s *session) writeSpaces(items []item, known places) error {
 		d.partitions, d.seqs = append(d.partitions, int16(at.partition)), append(d.seqs, int64(x.change.Seq))
 	}
 	for _, l := range order {
-		if _, err := s.tx.Exec(s.ctx, l.clear, emptied[l].partitions, emptied[l].seqs); err != nil {
+		var err error
+		if l.existing != nil {
+			err = l.deleteAbsent(s, emptied[l].partitions, nil)
+		} else {
+			_, err = s.tx.Exec(s.ctx, l.clear, emptied[l].partitions, emptied[l].seqs)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -96,6 +106,16 @@ func (s *session) writeSpaces(items []item, known places) error {
 		return nil
 	}
 	return s.settleConstraints()
+}
+
+// uses reports whether a space of a partition rests in a table.
+func (known places) uses(p space.PartitionID, l *layout) bool {
+	for at, used := range known {
+		if at.partition == p && used == l {
+			return true
+		}
+	}
+	return false
 }
 
 // define defines a space.
@@ -132,13 +152,13 @@ func (s *session) writeEntries(items []item, known places) error {
 	if len(items) == 0 {
 		return nil
 	}
-	superseded := s.superseded(items)
+	skip := superseded(items, known)
 	sets := map[*layout]*rowSet{}
 	var order []*rowSet
 	for i := range items {
 		x := &items[i]
-		if x.change.Op == space.Claimed || superseded[i] {
-			continue // a claim does not outlive the grid: the row stays as it is
+		if skip[i] {
+			continue
 		}
 		l := known[place{x.partition, x.change.Space}]
 		if l == nil {
@@ -146,6 +166,9 @@ func (s *session) writeEntries(items []item, known places) error {
 		}
 		set := sets[l]
 		if set == nil {
+			if err := l.checkUnaltered(s); err != nil {
+				return err
+			}
 			set = newRowSet(l)
 			sets[l], order = set, append(order, set)
 		}
@@ -179,15 +202,18 @@ func (s *session) settleConstraints() error {
 	return err
 }
 
-// superseded tells which items are followed by another of the same entry.
-func (s *session) superseded(items []item) []bool {
+// superseded tells which items need not be written: those that leave their row as it is, and those
+// that a later one of the same entry overwrites.
+func superseded(items []item, known places) []bool {
 	old := make([]bool, len(items))
 	last := make(map[entryID]struct{}, len(items))
 	for i := len(items) - 1; i >= 0; i-- {
-		if items[i].change.Op == space.Claimed {
+		c := items[i].change
+		id := entryID{place{items[i].partition, c.Space}, string(c.Key)}
+		if c.Op == space.Claimed || c.Op == space.Removed && known[id.place] != nil && known[id.place].ignores(c) {
+			old[i] = true
 			continue
 		}
-		id := entryID{place{items[i].partition, items[i].change.Space}, string(items[i].change.Key)}
 		if _, later := last[id]; later {
 			old[i] = true
 			continue
@@ -202,18 +228,26 @@ type rowSet struct {
 	*layout
 	rows    []array // one for each column
 	removed []array // one for each key column
+	existingRows
 }
 
 func newRowSet(l *layout) *rowSet {
 	set := &rowSet{layout: l, rows: make([]array, len(l.columns)), removed: make([]array, len(l.keys))}
+	if l.existing != nil {
+		set.rows = append(set.rows, array{})
+	}
 	set.reset()
 	return set
 }
 
 // reset empties the set and keeps its memory.
 func (set *rowSet) reset() {
-	for i := range set.rows {
+	for i := range set.columns {
 		set.rows[i].reset(set.columns[i].typ.oid)
+	}
+	if set.existing != nil {
+		set.rows[len(set.columns)].reset(pgtype.TextOID)
+		set.existingRows = existingRows{patterns: map[string]struct{}{}}
 	}
 	for i, k := range set.keys {
 		set.removed[i].reset(set.columns[k].typ.oid)
@@ -228,6 +262,10 @@ func (set *rowSet) add(x *item) error {
 	}}
 	switch c.Op {
 	case space.Removed:
+		if set.existing != nil {
+			set.removedKeys = append(set.removedKeys, c.Key)
+			return nil
+		}
 		for i, k := range set.keys {
 			if why := set.columns[k].append(&set.removed[i], &r); why != nil {
 				return nil //nolint:nilerr // no row can have this key
@@ -245,6 +283,9 @@ func (set *rowSet) add(x *item) error {
 
 // addRow takes a row in, or says why no row can be; the set is then spoilt.
 func (set *rowSet) addRow(r *row) *fault {
+	if set.existing != nil {
+		return set.addExistingRow(r)
+	}
 	for i := range set.columns {
 		if why := set.columns[i].append(&set.rows[i], r); why != nil {
 			return why
@@ -254,10 +295,16 @@ func (set *rowSet) addRow(r *row) *fault {
 }
 
 func (set *rowSet) removeRows(s *session) error {
+	if set.existing != nil {
+		return set.deleteKeys(s, set.removedKeys)
+	}
 	return runArrays(s, set.remove, set.removed)
 }
 
 func (set *rowSet) upsertRows(s *session) error {
+	if set.existing != nil {
+		return set.upsertExisting(s)
+	}
 	if err := runArrays(s, set.upsert, set.rows); err != nil {
 		return err
 	}

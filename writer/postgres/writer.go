@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -71,8 +73,8 @@ func (c *catalog) layout(name string) *layout {
 // layouts returns every layout once.
 func (c *catalog) layouts() []*layout {
 	all := []*layout{c.shared}
-	for _, l := range c.mapped {
-		all = append(all, l)
+	for _, name := range slices.Sorted(maps.Keys(c.mapped)) {
+		all = append(all, c.mapped[name])
 	}
 	return all
 }
@@ -85,9 +87,10 @@ func Open(cfg Config) (*Writer, error) {
 		return nil, err
 	}
 	for i := range cfg.Mappings {
-		if err := cfg.Mappings[i].Validate(); err != nil {
-			return nil, err
-		}
+		err = errors.Join(err, cfg.Mappings[i].Validate())
+	}
+	if err != nil {
+		return nil, err
 	}
 	w := &Writer{cfg: cfg, log: cfg.Logger, exchanger: exchanger{asked: make(chan struct{}, 1)}}
 	w.census.counting = make(chan struct{}, 1)
@@ -216,17 +219,31 @@ func (w *Writer) prepare(ctx context.Context, tx pgx.Tx) (*catalog, error) {
 		}
 		c.mapped[m.Space] = l
 	}
+	var wrong error // with any of the tables
 	for _, l := range c.layouts() {
 		for i := range l.columns {
 			l.columns[i].letters = c.letters
 		}
-		r := l.relation()
-		if err := r.ensure(ctx, tx, !w.cfg.CheckOnly); err != nil {
+		var err error
+		if l.existing != nil {
+			err = l.bind(ctx, tx, w.cfg.ReadOnly)
+		} else {
+			r := l.relation()
+			err = r.ensure(ctx, tx, !w.cfg.CheckOnly)
+		}
+		if _, ok := errors.AsType[*SchemaError](err); ok {
+			wrong = joinErrors(wrong, err)
+			continue
+		}
+		if err != nil {
 			return nil, err
 		}
 		if err := tx.QueryRow(ctx, "SELECT to_regclass($1)::oid", l.table.quoted()).Scan(&l.oid); err != nil {
 			return nil, err
 		}
+	}
+	if wrong != nil {
+		return nil, wrong
 	}
 	c.sql, c.digest = newStatements(schema, c.sink), c.contentDigest(w.cfg.Content)
 	if w.cfg.ReadOnly {
