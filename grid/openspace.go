@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -23,6 +24,20 @@ import (
 // not create a space for such a T: it returns ErrInvalid and names the field. It does open an
 // existing space, whose entries stay readable; writes are then ErrInvalid unless the field is zero.
 func OpenSpace[T any](ctx context.Context, g *Grid, name string) (*Space[T], error) {
+	return OpenSpaceWith[T](ctx, g, name, SpaceOptions{})
+}
+
+// SpaceOptions are the settings of a space that struct tags cannot express. A zero field sets nothing.
+type SpaceOptions struct {
+	// Lease is the lease of entries that are written without one. It is fixed when the space is
+	// created, so an existing space with another lease is ErrSpaceConflict.
+	Lease time.Duration
+	// MemoryLimit is in bytes, as in space.Definition. An existing space is altered to it.
+	MemoryLimit int64
+}
+
+// OpenSpaceWith is [OpenSpace] with options.
+func OpenSpaceWith[T any](ctx context.Context, g *Grid, name string, o SpaceOptions) (*Space[T], error) {
 	c, err := newCodec[T]()
 	if err != nil {
 		return nil, err
@@ -31,6 +46,7 @@ func OpenSpace[T any](ctx context.Context, g *Grid, name string) (*Space[T], err
 	if err != nil {
 		return nil, err
 	}
+	wanted.Lease, wanted.MemoryLimit = o.Lease, o.MemoryLimit
 	def, err := g.Describe(ctx, name)
 	if errors.Is(err, ErrNoSpace) {
 		if err := c.plan.Storable(); err != nil {
@@ -51,8 +67,18 @@ func OpenSpace[T any](ctx context.Context, g *Grid, name string) (*Space[T], err
 	undeclared := slices.DeleteFunc(slices.Clone(wanted.Fields), func(f space.Field) bool {
 		return slices.ContainsFunc(def.Fields, func(has space.Field) bool { return has.Path == f.Path })
 	})
-	if len(missing) > 0 || len(undeclared) > 0 {
-		if def, err = g.AlterSpace(ctx, name, Alteration{AddIndexes: missing, AddFields: undeclared}); err != nil {
+	if o.Lease != 0 && o.Lease != def.Lease {
+		return nil, &cluster.Error{
+			Code:   cluster.CodeSpaceConflict,
+			Detail: fmt.Sprintf("the lease of space %q is %v, not %v, and cannot be changed; set the lease on each write, or use a new space", name, def.Lease, o.Lease),
+		}
+	}
+	alter := Alteration{AddIndexes: missing, AddFields: undeclared}
+	if o.MemoryLimit != 0 && o.MemoryLimit != def.MemoryLimit {
+		alter.MemoryLimit = &o.MemoryLimit
+	}
+	if len(missing) > 0 || len(undeclared) > 0 || alter.MemoryLimit != nil {
+		if def, err = g.AlterSpace(ctx, name, alter); err != nil {
 			return nil, err
 		}
 	}

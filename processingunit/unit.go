@@ -144,11 +144,16 @@ func (u *Unit) add(what, name string, add func()) {
 // before any of the unit's code runs. Until then, use the result only as an argument to [Claim] and
 // [Watch].
 func Space[T any](u *Unit, name string) *grid.Space[T] {
+	return SpaceWith[T](u, name, grid.SpaceOptions{})
+}
+
+// SpaceWith is [Space] with a lease for the entries or a memory limit, as in grid.OpenSpaceWith.
+func SpaceWith[T any](u *Unit, name string, o grid.SpaceOptions) *grid.Space[T] {
 	s := new(grid.Space[T])
 	u.add("space", name, func() {
 		u.spaces[s] = name
 		u.setups = append(u.setups, func(ctx context.Context, g *grid.Grid) error {
-			opened, err := grid.OpenSpace[T](ctx, g, name)
+			opened, err := grid.OpenSpaceWith[T](ctx, g, name, o)
 			if err == nil {
 				*s = *opened
 			}
