@@ -36,25 +36,26 @@ const (
 )
 
 type importFlags struct {
-	key        string
-	duplicates string
-	format     string
-	indexes    []string
-	types      []string
-	skipBad    bool
-	encoding   string
-	separator  string
-	decimal    string
-	dates      string
-	rows       string
-	layout     table.Options // what the three above say, and the header and the columns
+	key                string
+	duplicates         string
+	format             string
+	indexes            []string
+	types              []string
+	skipBad            bool
+	encoding           string
+	separator          string
+	decimal            string
+	dates              string
+	rows               string
+	from, table, query string
+	layout             table.Options // what the three above say, and the header and the columns
 }
 
 func (a *app) importCommand() *cobra.Command {
 	var f importFlags
 	c := &cobra.Command{
 		Use:   "import SPACE FILE",
-		Short: "Import the rows of a file as entries",
+		Short: "Import the rows of a file or a PostgreSQL table as entries",
 		Long: `Import the rows of a CSV or JSON file as entries. The file may be compressed (.gz), and
 - reads standard input. If the space does not exist, it is created when the first row is
 written.
@@ -83,13 +84,27 @@ nothing is written.
 wins and the others are counted on stderr; --duplicates refuse rejects the file instead.
 
 Write an index on several fields as a,b. With the suffix :ordered, the last field also
-supports comparisons, ranges and prefixes: section,price:ordered.`,
+supports comparisons, ranges and prefixes: section,price:ordered.
+
+With --from instead of FILE, the rows come from a PostgreSQL table (--table) or query
+(--query), in one read-only transaction. Types, the key and the indexes come from the
+database. A query, or a table without a primary key, needs --key.`,
 		Example: `  spacegrid import airports airports.csv --key iata
   spacegrid import cities cities.jsonl.gz --key id --index country
   spacegrid import strikes birdstrikes.csv --index 'Origin State,Flight Date:ordered'
-  spacegrid import sales umsatz.csv --dates dmy --decimal ,`,
-		Args: cobra.ExactArgs(2),
+  spacegrid import sales umsatz.csv --dates dmy --decimal ,
+  spacegrid import customers --from env:SHOP_DSN --table customers
+  spacegrid import open --from env:SHOP_DSN --query "SELECT * FROM orders WHERE NOT paid" --key id`,
+		Args: func(c *cobra.Command, args []string) error {
+			if f.fromDatabase() {
+				return cobra.ExactArgs(1)(c, args)
+			}
+			return cobra.ExactArgs(2)(c, args)
+		},
 		RunE: func(c *cobra.Command, args []string) error {
+			if f.fromDatabase() {
+				return a.importDatabase(c, args[0], &f)
+			}
 			return a.importFile(c.Context(), args[0], args[1], &f)
 		},
 	}
@@ -102,10 +117,13 @@ supports comparisons, ranges and prefixes: section,price:ordered.`,
 	c.Flags().StringVar(&f.encoding, "encoding", "", "encoding of the file if it is not UTF-8, such as windows-1252")
 	c.Flags().StringVar(&f.separator, "separator", "", "CSV separator: comma, semicolon, tab, pipe or another character")
 	c.Flags().IntVar(&f.layout.Header, "header", 0, "number of the CSV row that holds the column names")
-	c.Flags().StringSliceVar(&f.layout.Columns, "columns", nil, "column names for a CSV file without a header: id,name")
+	c.Flags().StringSliceVar(&f.layout.Columns, "columns", nil, "column names for a CSV file without a header, or the columns to import from --table: id,name")
 	c.Flags().StringVar(&f.rows, "rows", "", "range of CSV rows that hold data, counted from 1: 3-90, 3- or -90")
 	c.Flags().StringVar(&f.decimal, "decimal", "", "decimal mark of numbers in a CSV file: . or ,")
 	c.Flags().StringVar(&f.dates, "dates", "", "order of day and month in CSV dates such as 05/03/2024: dmy or mdy")
+	c.Flags().StringVar(&f.from, "from", "", "import from the PostgreSQL database whose connection string is in env:NAME or file:PATH")
+	c.Flags().StringVar(&f.table, "table", "", "with --from: the table or view to import, as name or schema.name")
+	c.Flags().StringVar(&f.query, "query", "", "with --from: the SELECT statement whose rows to import")
 	return c
 }
 
@@ -214,6 +232,11 @@ func (a *app) importFile(ctx context.Context, name, path string, f *importFlags)
 	if err == nil {
 		err = im.run(ctx)
 	}
+	return im.finish(ctx, a, err)
+}
+
+// finish reports the outcome of an import that has ended with err, and returns the command's error.
+func (im *importer) finish(ctx context.Context, a *app, err error) error {
 	if err != nil && im.created && im.written == 0 {
 		err = errors.Join(err, im.undo(ctx, err))
 	}
@@ -221,7 +244,7 @@ func (a *app) importFile(ctx context.Context, name, path string, f *importFlags)
 	duplicates := im.tellDuplicates(a)
 	im.tell(a, err)
 	if a.Flags.Output == cli.OutputJSON {
-		if e := a.JSON(map[string]any{"space": name, "rows": im.written, "skipped": im.skipped, "duplicates": duplicates, "seconds": im.progress.seconds()}); err == nil {
+		if e := a.JSON(map[string]any{"space": im.def.Name, "rows": im.written, "skipped": im.skipped, "duplicates": duplicates, "seconds": im.progress.seconds()}); err == nil {
 			err = e
 		}
 	}
@@ -302,6 +325,7 @@ type importer struct {
 	keySpec  *keySpec
 	keys     rowKeys
 	finder   *duplicateFinder // of the keys that were written
+	unique   bool             // the source guarantees distinct keys
 	timeout  time.Duration
 	progress *progress
 	written  int
@@ -325,7 +349,7 @@ func (im *importer) run(ctx context.Context) error {
 		l, generated, err := im.next()
 		bad, unread := errors.AsType[*table.RowError](err)
 		switch {
-		case errors.Is(err, io.EOF) && im.skipped > 0 && im.written+len(im.batch) == 0:
+		case errors.Is(err, io.EOF) && im.skipped > 0 && im.written+len(im.batch) == 0 && im.rows.database == nil:
 			return errors.New("no row can be read: is the file of another kind?")
 		case errors.Is(err, io.EOF):
 			return im.write(ctx)
@@ -460,7 +484,7 @@ func (im *importer) write(ctx context.Context) error {
 		// Rows go to many partitions: behind one that fails others are written.
 		if _, err := b.Result(i); err == nil {
 			im.written++
-			if r := &im.batch[i]; !r.generated && im.flags.duplicates != duplicatesRefuse {
+			if r := &im.batch[i]; !r.generated && !im.unique && im.flags.duplicates != duplicatesRefuse {
 				im.finder.add(r.key, r.row)
 			}
 		} else if failed == nil {
@@ -481,7 +505,9 @@ func (im *importer) tellDuplicates(a *app) *int {
 		a.Notef("warning: %v", err)
 		return nil
 	}
-	if report.rows > 0 {
+	if report.rows > 0 && im.rows.database != nil {
+		a.Notef("warning: %s; the last row of each key is kept (--key a,b makes a key of several columns)", report)
+	} else if report.rows > 0 {
 		a.Notef("warning: %s; the last row of each key is kept (--key a,b makes a key of several fields, --duplicates refuse refuses such a file)", report)
 	}
 	return &report.rows
@@ -511,6 +537,10 @@ func (im *importer) tell(a *app, err error) {
 	if im.skipped > 0 {
 		a.Notef("left out: %d rows that cannot be read, the first of them %v", im.skipped, im.firstBad)
 	}
+	source := "file"
+	if im.rows.database != nil {
+		source = "table or query"
+	}
 	switch {
 	case err == nil && im.loose:
 		a.Notef("the rows got generated keys: importing them again would duplicate them, unless --key names a unique field")
@@ -518,6 +548,6 @@ func (im *importer) tell(a *app, err error) {
 	case im.loose:
 		a.Notef("%d rows were written with generated keys: import only the missing rows, or you will get duplicates", im.written)
 	default:
-		a.Notef("%d rows were written: fix the cause and import the whole file again, which creates no duplicates", im.written)
+		a.Notef("%d rows were written: fix the cause and import the whole %s again, which creates no duplicates", im.written, source)
 	}
 }

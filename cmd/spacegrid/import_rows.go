@@ -25,16 +25,17 @@ const (
 
 // rowReader yields the rows of a file: those of a table, or values of JSON.
 type rowReader struct {
-	row     int // the last one that was read
-	values  *table.Values
-	keyed   bool   // the first value has a key
-	list    string // the field of the first value that holds a list of objects
-	table   *table.Table
-	columns []table.Column
-	kept    []keptRow     // read to guess the types, not yet yielded
-	absent  []absentCells // of each column
-	blank   int           // rows of a table that hold no value
-	rounded string        // says which number was the first to lose digits
+	row      int // the last one that was read
+	values   *table.Values
+	keyed    bool   // the first value has a key
+	list     string // the field of the first value that holds a list of objects
+	table    *table.Table
+	database *databaseRows
+	columns  []table.Column
+	kept     []keptRow     // read to guess the types, not yet yielded
+	absent   []absentCells // of each column
+	blank    int           // rows of a table that hold no value
+	rounded  string        // says which number was the first to lose digits
 }
 
 // absentCells counts the cells of a column that say that there is no value.
@@ -133,6 +134,9 @@ func (r *rowReader) bad(err error) error {
 func (r *rowReader) next() (entryLine, error) {
 	if r.table != nil {
 		return r.nextOfTable()
+	}
+	if r.database != nil {
+		return r.nextOfDatabase()
 	}
 	text, err := r.values.Next()
 	r.row = r.values.Row()

@@ -18,6 +18,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/spacegrid/spacegrid/internal/pgtable/pgtabletest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 )
 
@@ -83,6 +84,8 @@ func TestScripts(t *testing.T) {
 				return err
 			}
 			env.Setenv("RELEASED", released) // folders that the first release has written
+			env.Setenv("EVERY_TYPE", pgtabletest.EveryType)
+			env.Setenv("DIFFERENCES", pgtabletest.Differences)
 			addrs, err := lab.FreePorts(t.Context(), 2*portsPerMember)
 			if err != nil {
 				return err
