@@ -93,7 +93,7 @@ func TestFormats(t *testing.T) {
 func TestPlainJSON(t *testing.T) {
 	value := fields(t, `[{"$bytes":"aGk="},{"$time":"2026-01-02T03:04:05.6Z"},{"$float":"-Inf"},{"$string":"/w=="},{"$map":[[1,{}]]},
 		18446744073709551615,-3,2.0,null,true,"\"é\n",[]]`)
-	const want = `["aGk=","2026-01-02T03:04:05.6Z","-Infinity","/w==",{"1":{}},18446744073709551615,-3,2.0,null,true,"\"é\u000a",[]]`
+	const want = `["aGk=","2026-01-02T03:04:05.6Z","-Infinity","/w==",{"1":{}},"18446744073709551615",-3,2.0,null,true,"\"é\u000a",[]]`
 	if got := appendJSON(nil, value); string(got) != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"bytes"
 	"encoding/base64"
 	"math"
 	"strconv"
@@ -48,8 +49,8 @@ func appendNext(dst, src []byte) (out, rest []byte) {
 		if i, rest, err := msgp.ReadInt(src); err == nil {
 			return strconv.AppendInt(dst, i, 10), rest
 		}
-		u, rest, _ := msgp.ReadUint(src)
-		return strconv.AppendUint(dst, u, 10), rest
+		u, rest, _ := msgp.ReadUint(src) // as a number, Kafka Connect would read it as a negative one
+		return append(strconv.AppendUint(append(dst, '"'), u, 10), '"'), rest
 	}
 	rest, _ = msgp.Skip(src)
 	if t, ok := timeOf(src); ok {
@@ -92,7 +93,7 @@ func appendName(dst, src []byte) (out, rest []byte) {
 		return appendNext(dst, src)
 	}
 	name, rest := appendNext(nil, src)
-	return appendQuoted(dst, name), rest
+	return appendQuoted(dst, bytes.Trim(name, `"`)), rest
 }
 
 // separate appends a comma, unless dst ends with the opening of an object or array.

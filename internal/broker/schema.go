@@ -149,7 +149,7 @@ func typeOf(value []byte, declared connectType) connectType {
 	case msgp.Int:
 		switch i, _, err := msgp.ReadInt(value); {
 		case err != nil: // above the range of int64
-			return connectJSON
+			return connectString
 		case declared == connectDouble && -maxExactInt <= i && i <= maxExactInt:
 			return connectDouble
 		}
