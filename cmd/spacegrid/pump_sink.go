@@ -107,6 +107,12 @@ A sink of kind writer is a spacegrid writer process:
 
   address: 10.0.0.9:7390
 
+A sink of kind kafka writes to topics of Kafka, in transactions:
+
+  brokers: [kafka-1:9092]
+  topic: shop.{space}
+  format: debezium           # or cloudevents, value
+
 A sink of kind nats publishes to a stream of NATS JetStream. It is refused unless a member
 can reach the stream:
 
@@ -118,7 +124,7 @@ Existing rows in a table are not deleted. The command waits up to 3 seconds for 
 of these kinds to start, and warns about such rows and about anything that blocks the
 sink.
 
-See docs/postgres.md, docs/writers.md and docs/nats.md for all settings.`,
+See docs/postgres.md, docs/writers.md, docs/kafka.md and docs/nats.md for all settings.`,
 		Example: `  spacegrid sink add pg --kind postgres --required --config @pg.yaml
   spacegrid sink add orders --kind postgres --space orders --space customers --config @orders.yaml`,
 		Args: cobra.ExactArgs(1),

@@ -15,7 +15,8 @@ import (
 // brokers has the kinds of sinks that run on one host, each with the parser of its settings. A parser
 // reports all that is wrong without reading a secret or connecting.
 var brokers = map[string]func(text string) (brokerSettings, error){
-	"nats": parseNATS,
+	"kafka": parseKafka,
+	"nats":  parseNATS,
 }
 
 // brokerSettings are the parsed settings of a broker sink.

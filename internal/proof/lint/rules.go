@@ -89,7 +89,7 @@ var layers = []layer{
 	{pkg: "internal/serve", may: []string{"grid", "grid/cluster", "datapump", "gateway/...", "internal/..."}},
 	{pkg: "internal/access/accesstest", may: []string{"grid", "grid/space", "internal/..."}},
 	{pkg: "internal/manage", may: []string{"grid", "grid/space", "grid/cluster", "internal/scale"}},
-	{pkg: "internal/sinkkinds", may: []string{"grid", "internal/source", "reader/postgres", "datapump/...", "writer/postgres", "writer/nats", "internal/broker", "internal/producer"}},
+	{pkg: "internal/sinkkinds", may: []string{"grid", "internal/source", "reader/postgres", "datapump/...", "writer/postgres", "writer/kafka", "writer/nats", "internal/broker", "internal/producer"}},
 	{pkg: "internal/producer/...", may: []string{"grid/space/...", "datapump/...", "internal/..."}},
 	{pkg: "internal/...", may: []string{"grid/space/...", "internal/..."}},
 
@@ -155,6 +155,8 @@ var owners = []owner{
 		"PostgreSQL is written by writer/postgres and read by reader/postgres"},
 	{"github.com/jackc/pglogrepl", []string{"reader/postgres"}, false,
 		"logical replication is followed by reader/postgres"},
+	{"github.com/twmb/franz-go", []string{"writer/kafka"}, false,
+		"Kafka is written by writer/kafka, and tests check it with the Java client"},
 	{"github.com/nats-io/nats.go", []string{"writer/nats"}, false,
 		"NATS is written by writer/nats, and tests read it without this library"},
 	{"go.yaml.in/yaml", []string{"datapump/filter", "reader/postgres", "internal/sinkkinds", "cmd/..."}, true,

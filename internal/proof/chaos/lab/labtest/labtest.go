@@ -23,8 +23,8 @@ const (
 )
 
 // Main is the TestMain of a package: it builds the program, enters the namespaces,
-// runs the tests and ends the process.
-func Main(m *testing.M) {
+// runs the tests and ends the process. m is a *testing.M, or a wrapper that cleans up after it.
+func Main(m interface{ Run() int }) {
 	status, err := run(m)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -33,7 +33,7 @@ func Main(m *testing.M) {
 	os.Exit(status) //nolint:revive // as every TestMain
 }
 
-func run(m *testing.M) (status int, err error) {
+func run(m interface{ Run() int }) (status int, err error) {
 	ctx := context.Background() // go test ends the process when it has had its time
 	if os.Getenv(binaryEnv) == "" {
 		dir, err := os.MkdirTemp("", "spacegrid-lab-")
