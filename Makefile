@@ -37,7 +37,7 @@ proof: ## run the slow suites: the packages that have tests with the build tag p
 
 # These packages have no concurrency, or run the program in separate processes, which the race
 # detector does not see, or measure it.
-UNRACED := /(lint|surface|released|msgp|check|bugs|table|predicate|aggregate|pairtree|fault|lab|pumpfaults|bench)$$
+UNRACED := /(lint|surface|released|msgp|check|bugs|table|predicate|aggregate|pairtree|fault|lab|pumpfaults|bench|kafka)$$
 # These run whole clusters or programs, whose code the other packages already test for races.
 WHOLES  := /(cmd|examples|chaos)(/|$$)|/(sim|member|spacetest|failover|primarybackup)$$
 RACE    := -race -tags proof -gcflags=all=-dwarf=false
