@@ -14,8 +14,9 @@ import (
 const (
 	// connectTimeout limits the connection to one server of the URL.
 	connectTimeout = 3 * time.Second
-	// writeTimeout limits a write to a server that has stopped reading.
-	writeTimeout = 10 * time.Second
+	// requestTimeout limits a write, and the wait for a response. A stream whose leader has died
+	// answers nothing.
+	requestTimeout = 10 * time.Second
 	// minMessageBytes is the smallest limit on a message's size that leaves room for a mark.
 	minMessageBytes = 4 << 10
 )
@@ -113,7 +114,7 @@ func connect(cfg *Config) (*conn, error) {
 	c := &conn{}
 	c.failed, c.fail = context.WithCancelCause(context.Background())
 	options := []natsgo.Option{
-		natsgo.Name("spacegrid " + cfg.owner()), natsgo.NoReconnect(), natsgo.Timeout(connectTimeout), natsgo.FlusherTimeout(writeTimeout),
+		natsgo.Name("spacegrid " + cfg.owner()), natsgo.NoReconnect(), natsgo.Timeout(connectTimeout), natsgo.FlusherTimeout(requestTimeout),
 		natsgo.ErrorHandler(func(_ *natsgo.Conn, _ *natsgo.Subscription, err error) { c.fail(err) }),
 		natsgo.UserInfo(cfg.User, cfg.Password), natsgo.Token(cfg.Token),
 	}
@@ -143,7 +144,7 @@ func (c *conn) close() {
 
 // request sends a message and decodes the response, which may be empty.
 func (c *conn) request(ctx context.Context, m *natsgo.Msg) (*response, error) {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	defer context.AfterFunc(c.failed, cancel)()
 	reply, err := c.nc.RequestMsgWithContext(ctx, m)
