@@ -147,7 +147,7 @@ func TestAFounderThatIsLateChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, NodeConfig{})
 		before := n.control.State()
-		if err := newBootstrapper(&n.controlPlane).bootstrapWith(t.Context(), &Form{Cluster: ClusterID{9}, Durability: Memory, Members: []Member{n.self()}}, space.LevelFirst, ""); err == nil {
+		if err := newBootstrapper(&n.controlPlane).bootstrapWith(t.Context(), &Form{Cluster: ClusterID{9}, Durability: Memory, Members: []Member{n.self()}}, space.LevelFirst, &knownMembers{}); err == nil {
 			t.Error("a second cluster was founded")
 		}
 		if n.control.State() != before {
