@@ -36,7 +36,7 @@ type Eventual[T any] struct {
 // While it is open, all operations of the Grid on the space's entries are local, also those through
 // a [Space] or a [Batch]. On a member they always are.
 func OpenEventual[T any](ctx context.Context, g *Grid, name string) (*Eventual[T], error) {
-	s, err := openSpace[T](ctx, g, name, space.Eventual)
+	s, err := openSpace[T](ctx, g, name, SpaceOptions{}, space.Eventual)
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -23,11 +24,25 @@ import (
 // not create a space for such a T: it returns ErrInvalid and names the field. It does open an
 // existing space, whose entries stay readable; writes are then ErrInvalid unless the field is zero.
 func OpenSpace[T any](ctx context.Context, g *Grid, name string) (*Space[T], error) {
-	return openSpace[T](ctx, g, name, space.Partitioned)
+	return OpenSpaceWith[T](ctx, g, name, SpaceOptions{})
 }
 
-// openSpace is OpenSpace with the mode for a space that has to be created.
-func openSpace[T any](ctx context.Context, g *Grid, name string, mode space.Distribution) (*Space[T], error) {
+// SpaceOptions are the settings of a space that struct tags cannot express. A zero field sets nothing.
+type SpaceOptions struct {
+	// Lease is the lease of entries that are written without one. It is fixed when the space is
+	// created, so an existing space with another lease is ErrSpaceConflict.
+	Lease time.Duration
+	// MemoryLimit is in bytes, as in space.Definition. An existing space is altered to it.
+	MemoryLimit int64
+}
+
+// OpenSpaceWith is [OpenSpace] with options.
+func OpenSpaceWith[T any](ctx context.Context, g *Grid, name string, o SpaceOptions) (*Space[T], error) {
+	return openSpace[T](ctx, g, name, o, space.Partitioned)
+}
+
+// openSpace is OpenSpaceWith with the mode for a space that has to be created.
+func openSpace[T any](ctx context.Context, g *Grid, name string, o SpaceOptions, mode space.Distribution) (*Space[T], error) {
 	c, err := newCodec[T]()
 	if err != nil {
 		return nil, err
@@ -36,6 +51,7 @@ func openSpace[T any](ctx context.Context, g *Grid, name string, mode space.Dist
 	if err != nil {
 		return nil, err
 	}
+	wanted.Lease, wanted.MemoryLimit = o.Lease, o.MemoryLimit
 	def, err := g.Describe(ctx, name)
 	if errors.Is(err, ErrNoSpace) {
 		if err := c.plan.Storable(); err != nil {
@@ -57,8 +73,18 @@ func openSpace[T any](ctx context.Context, g *Grid, name string, mode space.Dist
 	undeclared := slices.DeleteFunc(slices.Clone(wanted.Fields), func(f space.Field) bool {
 		return slices.ContainsFunc(def.Fields, func(has space.Field) bool { return has.Path == f.Path })
 	})
-	if len(missing) > 0 || len(undeclared) > 0 {
-		if def, err = g.AlterSpace(ctx, name, Alteration{AddIndexes: missing, AddFields: undeclared}); err != nil {
+	if o.Lease != 0 && o.Lease != def.Lease {
+		return nil, &cluster.Error{
+			Code:   cluster.CodeSpaceConflict,
+			Detail: fmt.Sprintf("the lease of space %q is %v, not %v, and cannot be changed; set the lease on each write, or use a new space", name, def.Lease, o.Lease),
+		}
+	}
+	alter := Alteration{AddIndexes: missing, AddFields: undeclared}
+	if o.MemoryLimit != 0 && o.MemoryLimit != def.MemoryLimit {
+		alter.MemoryLimit = &o.MemoryLimit
+	}
+	if len(missing) > 0 || len(undeclared) > 0 || alter.MemoryLimit != nil {
+		if def, err = g.AlterSpace(ctx, name, alter); err != nil {
 			return nil, err
 		}
 	}

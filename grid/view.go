@@ -69,7 +69,7 @@ func OpenView[T any](ctx context.Context, g *Grid, name string, o ViewOptions) (
 	if o.MaxStale < Forever || o.MaxBytes < 0 {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: "MaxStale or MaxBytes of a view is negative"}
 	}
-	s, err := openSpace[T](ctx, g, name, space.Replicated)
+	s, err := openSpace[T](ctx, g, name, SpaceOptions{}, space.Replicated)
 	if err != nil {
 		return nil, err
 	}

@@ -125,11 +125,15 @@ func (n *Node) Control(ctx context.Context, c Command) (Reply, error) {
 		return n.dismissal.dismiss(ctx, c)
 	case *RaiseLevel:
 		return newLevelUpgrader(&n.controlPlane).raiseLevel(ctx, c)
-	case *Form, *AdmitMember, *SetVoters, *SetReplicas, *BeginBootstrap, *EndBootstrap, *MendReplica, *control.SetAccess, *control.SetDiverged:
+	case *Form, *AdmitMember, *SetVoters, *SetReplicas, *BeginBootstrap, *EndBootstrap, *MendReplica, *control.SetAccess, *control.SetDiverged,
+		*control.ClaimHost, *control.ReleaseHost:
 		own = true
 	}
 	if own {
 		return Reply{Code: CodeInvalid, Version: n.control.State().Version, Detail: "members settle this among themselves"}, nil
+	}
+	if refusal := n.connectors.checkSink(ctx, c); refusal.Code != OK {
+		return refusal, nil
 	}
 	return n.decide(ctx, c)
 }

@@ -174,6 +174,7 @@ type Node struct {
 	feeds        memberFeeds
 	copyThrottle copyThrottle
 	dismissal    removalHandler
+	connectors   connectorPlane
 	front        router.Forwarder // the entry point for callers
 
 	groups [control.GroupLimit + 1]atomic.Pointer[groupReplica]
@@ -267,6 +268,7 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	n.loadZeros()
+	n.connectors.start(n)
 	n.serve()
 	n.wg.Go(newBootstrapper(&n.controlPlane).run)
 	n.wg.Go((&replicaReconciler{n: n}).run)
@@ -359,6 +361,7 @@ func (n *Node) Close() error {
 	n.closed.Do(func() {
 		var unsynced error
 		if n.router != nil && n.ctx.Err() == nil {
+			n.connectors.stop()
 			unsynced = n.views.Close()
 			n.handOver()
 			n.feedStoreInTime()

@@ -121,6 +121,8 @@ func (n *Node) memberCall(ctx context.Context, kind uint8, body []byte) ([]byte,
 		}
 	case rpc.CallArrival, rpc.CallRoom, rpc.CallSurvey, rpc.CallReach, rpc.CallFarewell, rpc.CallKept:
 		return scaleCalls{n}.answer(ctx, kind, body)
+	case rpc.CallConnector:
+		return n.connectors.answer(ctx, body)
 	case rpc.CallClocks:
 		return n.answerClocks(), nil
 	case rpc.CallLevel:
@@ -197,8 +199,11 @@ func encodeStored(g *StoredGrid) []byte {
 	if g.Level > space.LevelFirst {
 		e.Uint(uint64(g.Level)) // a program without levels rejects this, and so forms no cluster from it
 	}
-	if g.Access != "" {
+	if g.Access != "" || len(g.Readers) > 0 {
 		e.String(g.Access)
+	}
+	if len(g.Readers) > 0 {
+		control.PutReaders(e, g.Readers)
 	}
 	return e.B
 }
@@ -232,6 +237,9 @@ func decodeStored(b []byte) (StoredGrid, error) {
 	}
 	if d.More() {
 		g.Access = d.String(control.MaxAccessBytes)
+	}
+	if d.More() {
+		g.Readers = control.ReadReaders(d)
 	}
 	return g, rpc.Damaged(d.Done())
 }

@@ -22,6 +22,7 @@ type Sample struct {
 	Groups  []GroupSample `json:"groups"`
 
 	Sinks    []SinkSample      `json:"sinks,omitempty"`
+	Readers  []Reader          `json:"readers,omitempty"`
 	Stopping bool              `json:"stopping,omitempty"`
 	Twins    map[string]string `json:"twins,omitempty"` // gossip addresses of second processes, by the name that they use
 	Process  *Process          `json:"process,omitempty"`
@@ -65,12 +66,14 @@ type Size struct {
 
 // SinkSample is how a member feeds a sink, under the names that its status of sinks has.
 type SinkSample struct {
-	Sink    string   `json:"sink"`
-	State   string   `json:"state"`
-	Alarm   string   `json:"alarm"`
-	Alarms  []string `json:"alarms,omitempty"`
-	Trouble string   `json:"trouble,omitempty"`
-	Warning string   `json:"warning,omitempty"` // the first of the status
+	Sink     string   `json:"sink"`
+	State    string   `json:"state"`
+	Alarm    string   `json:"alarm"`
+	Alarms   []string `json:"alarms,omitempty"`
+	Trouble  string   `json:"trouble,omitempty"`
+	Warning  string   `json:"warning,omitempty"` // the first of the status
+	Host     string   `json:"host,omitempty"`
+	HostTerm uint64   `json:"host_term,omitempty"`
 	Flow
 }
 

@@ -33,6 +33,7 @@ func (v *View) sum(ends map[int]uint64) {
 		v.Members[i].sum(leads[v.Members[i].Name])
 	}
 	v.sumSinks()
+	v.sumReaders()
 }
 
 // sumGroup returns what the group holds, by its leader's account or else by that of a replica
@@ -135,6 +136,9 @@ func (sink *Sink) add(member string, s *SinkSample) {
 	sink.State = WorseSinkState(sink.State, SinkState(s.State, s.Alarm))
 	sink.Trouble = cmp.Or(sink.Trouble, s.Trouble)
 	sink.warning = cmp.Or(sink.warning, s.Warning)
+	if s.HostTerm > sink.hostTerm {
+		sink.Host, sink.hostTerm = s.Host, s.HostTerm
+	}
 	sink.BacklogChanges += s.BacklogChanges
 	sink.BacklogBytes += s.BacklogBytes
 	sink.LagMillis = max(sink.LagMillis, s.LagMillis)

@@ -23,6 +23,7 @@ type View struct {
 	Partitions []Partition `json:"partitions"` // by number
 	Spaces     []Space     `json:"spaces"`
 	Sinks      []Sink      `json:"sinks"`
+	Readers    []Reader    `json:"readers,omitempty"`
 }
 
 // States of a member, and of its replicas.
@@ -116,10 +117,12 @@ type Sink struct {
 
 	State   string `json:"state"`
 	Trouble string `json:"trouble,omitempty"`
+	Host    string `json:"host,omitempty"` // the member that runs the producer of a broker
 	Flow
 
-	alarms  map[string][]string // the pumps' alarms, and the members that have each
-	warning string              // of the first member that has one
+	hostTerm uint64              // of Host; members that are behind name an earlier one
+	alarms   map[string][]string // the pumps' alarms, and the members that have each
+	warning  string              // of the first member that has one
 }
 
 // sampleOf returns what a member has said, nil if nothing.

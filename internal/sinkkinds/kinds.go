@@ -27,10 +27,10 @@ const Postgres = "postgres"
 // gets every change: the writer folds those of an entry by itself, and its journal is
 // of all of them.
 func All(cluster string) map[string]grid.SinkKind {
-	return map[string]grid.SinkKind{
+	return withBrokers(map[string]grid.SinkKind{
 		Postgres:   {EveryChange: true, Open: openPostgres},
 		kindWriter: {Open: openWriter(cluster, nil)},
-	}
+	}, cluster, nil)
 }
 
 // Check reports what is wrong with the settings of a sink before the cluster is
@@ -42,6 +42,10 @@ func Check(kind, config string) error {
 		err = checkPostgres(config)
 	case kindWriter:
 		_, _, err = parseWriter(config)
+	default:
+		if Hosted(kind) {
+			_, _, err = parseBroker(kind, config)
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("settings of kind %s: %w", kind, err)
@@ -50,7 +54,7 @@ func Check(kind, config string) error {
 }
 
 // Known reports whether a kind is one of All.
-func Known(kind string) bool { return kind == Postgres || kind == kindWriter }
+func Known(kind string) bool { return kind == Postgres || kind == kindWriter || Hosted(kind) }
 
 // SetsForeignRows reports whether settings use foreign_rows, which members of release 0.4.6
 // and older refuse to read.
@@ -60,6 +64,16 @@ func SetsForeignRows(kind, config string) bool {
 	}
 	s, err := parsePostgres(config)
 	return err == nil && slices.ContainsFunc(s.Mappings, func(m postgres.Mapping) bool { return m.ForeignRows != "" })
+}
+
+// UsesExistingTables reports whether settings use existing or delete_on, which members below
+// space.LevelOrigins refuse to read.
+func UsesExistingTables(kind, config string) bool {
+	if kind != Postgres {
+		return false
+	}
+	s, err := parsePostgres(config)
+	return err == nil && slices.ContainsFunc(s.Mappings, func(m postgres.Mapping) bool { return m.Existing || m.DeleteOn != nil })
 }
 
 // decodeSettings reads the one document of a sink's settings. A name that means
@@ -88,6 +102,10 @@ func decodeSettings(text string, into any) error {
 //	    columns:
 //	      - {name: id, type: text, from: $key}
 //	      - {name: total, type: "numeric(12,2)"}
+//	  - space: customers
+//	    table: customers
+//	    existing: true         # as it is defined, with its own key and types
+//	    delete_on: [delete]    # removals that delete the row
 //	journal: false             # keep every change ever written
 //	check_only: false          # never create a table
 //	filter:                    # what passes, and how

@@ -69,6 +69,7 @@ func Open(ctx context.Context, c Config, node cluster.NodeConfig) (*Member, erro
 		return nil, errors.Join(err, m.closePumps())
 	}
 	m.sinks.node.Store(m.Node)
+	m.Node.Connectors().Register(m.sinks.connectors)
 	if m.record != nil {
 		m.record.node.Store(m.Node)
 	}
@@ -80,6 +81,9 @@ func Open(ctx context.Context, c Config, node cluster.NodeConfig) (*Member, erro
 func (m *Member) Close() error { return errors.Join(m.Node.Close(), m.closePumps()) }
 
 func (m *Member) closePumps() error {
+	if r := m.sinks.readers.Load(); r != nil {
+		r.Close()
+	}
 	err := m.sinks.close()
 	if m.record != nil {
 		err = errors.Join(err, m.record.close())

@@ -89,7 +89,8 @@ var layers = []layer{
 	{pkg: "internal/serve", may: []string{"grid", "grid/cluster", "datapump", "gateway/...", "internal/..."}},
 	{pkg: "internal/access/accesstest", may: []string{"grid", "grid/space", "internal/..."}},
 	{pkg: "internal/manage", may: []string{"grid", "grid/space", "grid/cluster", "internal/scale"}},
-	{pkg: "internal/sinkkinds", may: []string{"grid", "datapump/...", "writer/postgres"}},
+	{pkg: "internal/sinkkinds", may: []string{"grid", "internal/source", "reader/postgres", "datapump/...", "writer/postgres", "writer/kafka", "writer/nats", "internal/broker", "internal/producer"}},
+	{pkg: "internal/producer/...", may: []string{"grid/space/...", "datapump/...", "internal/..."}},
 	{pkg: "internal/...", may: []string{"grid/space/...", "internal/..."}},
 
 	// The cluster, from the inside out. The root wires the parts together, and
@@ -152,9 +153,15 @@ var owners = []owner{
 		"folders belong to internal/folder, keys and formats on disk to internal/store, the group logs to grid/replica"},
 	{"github.com/klauspost/compress", []string{"grid/replica"}, false,
 		"entries of a group's log are packed where they are made"},
-	{"github.com/jackc/pgx", []string{"writer/postgres/...", "bench/..."}, true,
-		"PostgreSQL is written and read by writer/postgres"},
-	{"go.yaml.in/yaml", []string{"datapump/filter", "internal/sinkkinds", "cmd/..."}, true,
+	{"github.com/jackc/pgx", []string{"writer/postgres/...", "reader/postgres", "internal/pgtable", "bench/..."}, true,
+		"PostgreSQL is written by writer/postgres and read by reader/postgres"},
+	{"github.com/jackc/pglogrepl", []string{"reader/postgres"}, false,
+		"logical replication is followed by reader/postgres"},
+	{"github.com/twmb/franz-go", []string{"writer/kafka"}, false,
+		"Kafka is written by writer/kafka, and tests check it with the Java client"},
+	{"github.com/nats-io/nats.go", []string{"writer/nats"}, false,
+		"NATS is written by writer/nats, and tests read it without this library"},
+	{"go.yaml.in/yaml", []string{"datapump/filter", "reader/postgres", "internal/sinkkinds", "cmd/..."}, true,
 		"configuration is read where it comes in"},
 	{"golang.org/x/crypto", []string{"internal/access"}, false,
 		"passwords are hashed in one place, which bounds what that costs"},
@@ -223,7 +230,8 @@ var impureCalls = map[string][]string{
 // partition. A single member's memory can be ahead of its log (see unlogged.go there), so each of
 // these either waits for the log or returns nothing that it read to a client.
 var partitionReaders = []string{
-	"aggregate.go", "archive.go", "archive_refill.go", "direct.go", "node_service.go", "placement.go", "unlogged.go", "view_member.go",
+	"aggregate.go", "archive.go", "archive_browse.go", "archive_miss.go", "archive_refill.go", "direct.go", "node_service.go", "placement.go", "unlogged.go",
+	"view_member.go",
 }
 
 // fileLinesMax is the length of the longest file. Most should be a third of it.

@@ -9,7 +9,7 @@ import (
 
 func (c *CreateSpace) apply(d *draft) Reply {
 	def := cloneDefinition(&c.Definition)
-	def.ID, def.Collisions, def.Origins = 0, 0, 0
+	def.ID, def.Collisions, def.Origins, def.Source = 0, 0, 0, space.Source{}
 	if err := def.Validate(); err != nil {
 		return Reply{Code: CodeInvalid, Detail: err.Error()}
 	}
@@ -66,11 +66,12 @@ func cloneDefinition(d *space.Definition) space.Definition {
 	return def
 }
 
-// sameDefinition compares all but the IDs that the grid assigns.
+// sameDefinition compares all but the IDs that the grid assigns, and the reader.
 func sameDefinition(a, b *space.Definition) bool {
 	x, y := *a, *b
 	x.ID, x.Collisions, x.Origins = 0, 0, 0
 	y.ID, y.Collisions, y.Origins = 0, 0, 0
+	x.Source = y.Source
 	return bytes.Equal(space.AppendDefinition(nil, &x), space.AppendDefinition(nil, &y))
 }
 
@@ -188,6 +189,9 @@ func (d *draft) checkDeadLetter(def *space.Definition) Reply {
 	}
 	if dead.Mode == space.Eventual {
 		return refuse(CodeInvalid, "space %q: dead letters cannot go to the eventual space %q, from which nothing can be taken", def.Name, dead.Name)
+	}
+	if dead.Source != (space.Source{}) {
+		return refuse(CodeInvalid, "space %q: dead letters cannot go to %q, which a reader fills", def.Name, dead.Name)
 	}
 	if dead.MemoryLimit > 0 {
 		return refuse(CodeInvalid, "space %q: dead letters go to a space without a memory limit: lift that of %q, or name another space", def.Name, dead.Name)
