@@ -62,9 +62,9 @@ type View[T any] struct {
 // [OpenSpace] does, but creates a missing one as replicated. Close the view when it is no longer
 // needed; closing the Grid closes it too.
 //
-// Any space can have views, except one with a memory limit. In a secured grid, a view takes the
-// right to read the whole space, and closes with ErrDenied when that ends. The grid must be at
-// level 8.
+// Any space can have views, except one with a memory limit or with rows that are loaded on a miss. If
+// a reader is loading the space, OpenView waits for that too. In a secured grid, a view takes the right
+// to read the whole space, and closes with ErrDenied when that ends. The grid must be at level 8.
 func OpenView[T any](ctx context.Context, g *Grid, name string, o ViewOptions) (*View[T], error) {
 	if o.MaxStale < Forever || o.MaxBytes < 0 {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: "MaxStale or MaxBytes of a view is negative"}

@@ -49,6 +49,13 @@ func (c viewCluster) Members() []string {
 
 func (c viewCluster) Permanent(err error) bool { return errors.Is(err, ErrRouterClosed) }
 
+// Loading reads the empty key, which no entry has.
+func (c viewCluster) Loading(ctx context.Context, id space.ID, p space.PartitionID) (bool, error) {
+	lookup := Lookup{Get: rpc.Get{Partition: p, Space: id}}
+	c.r.Read(ctx, Linearizable, []*Lookup{&lookup})
+	return lookup.Found.Code == space.CodeLoading, lookup.Err
+}
+
 func (c viewCluster) Connect(ctx context.Context, member string, about space.ID) (view.Conn, error) {
 	svc, err := c.r.Member(ctx, MemberID(member))
 	if err != nil {

@@ -23,6 +23,8 @@ type Cluster interface {
 	// Follow streams a space from replicas of its partitions, until ctx ends or apply fails. It
 	// reconnects by itself. Calls of apply are serialized.
 	Follow(ctx context.Context, req *FollowRequest, apply func(*Item) error) error
+	// Loading asks a partition's leader whether a reader has yet to complete its first load of a space.
+	Loading(ctx context.Context, id space.ID, p space.PartitionID) (bool, error)
 	// Connect returns a connection to a member, for requests about a space.
 	Connect(ctx context.Context, member string, about space.ID) (Conn, error)
 	// Permanent reports whether an error will not go away by retrying, because the handle is closed.

@@ -202,10 +202,11 @@ func (f *follower) redefine(m *space.Mirror, encoded []byte) error {
 	if err != nil {
 		return err
 	}
-	if def.MemoryLimit > 0 {
-		f.v.fail(errMemoryLimit(def.Name))
+	if err := checkWhole(&def); err != nil {
+		f.v.fail(err)
 		return f.v.Err()
 	}
+	f.v.load.begin(&def)
 	f.indexes = &def
 	m.Redefine(&def)
 	return nil
@@ -227,6 +228,9 @@ func (f *follower) applyLoading(p *partition, l *loading, it *Item) error {
 	l.watermarks = append(l.watermarks, it.Watermarks...)
 	if it.Kind == Reset || it.Kind == Page {
 		return nil
+	}
+	if def, err := f.v.set.cfg.Cluster.Space(f.v.def.ID); err == nil {
+		f.v.load.begin(def) // a snapshot has no definition
 	}
 	l.at = it.Position
 	f.swap(p, l, it.Partition)

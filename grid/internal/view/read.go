@@ -35,6 +35,11 @@ func (v *View) begin(ctx context.Context, c Consistency) (time.Duration, error) 
 	if err := v.ready(ctx); err != nil {
 		return 0, err
 	}
+	if v.load.pending() {
+		if err := v.checkReaderLoad(ctx); err != nil {
+			return 0, err
+		}
+	}
 	now := v.set.clock.elapsed()
 	if age := v.fresh.age(now); c.MaxAge > 0 && age > c.MaxAge && v.ctx.Err() == nil {
 		return 0, &StaleError{v.def.Name, age, c.MaxAge}

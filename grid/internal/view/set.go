@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"log/slog"
 	"maps"
@@ -160,8 +159,8 @@ func (t *Table) Eventual(id space.ID) *View {
 // Open returns a view once it is loaded. It may be shared with others who opened the same space.
 // Call [View.Release] after use.
 func (s *Set) Open(ctx context.Context, def *space.Definition, o Options) (*View, error) {
-	if def.MemoryLimit > 0 {
-		return nil, errMemoryLimit(def.Name)
+	if err := checkWhole(def); err != nil {
+		return nil, err
 	}
 	v, err := s.acquire(def, o)
 	if err != nil {
@@ -177,6 +176,9 @@ func (s *Set) Open(ctx context.Context, def *space.Definition, o Options) (*View
 // A view that is cut off cannot get those, and is returned as it is.
 func (v *View) awaitUsable(ctx context.Context) error {
 	if err := v.awaitLoaded(ctx); err != nil {
+		return err
+	}
+	if err := v.awaitReaderLoad(ctx); err != nil {
 		return err
 	}
 	if e := v.eventual; e != nil && v.uplink != nil {
@@ -195,13 +197,6 @@ func (v *View) awaitUsable(ctx context.Context) error {
 	defer cancel()
 	_ = v.Sync(ctx) // the split may have begun just now
 	return v.Err()
-}
-
-func errMemoryLimit(name string) error {
-	return &space.Error{
-		Code: space.CodeInvalid, Detail: fmt.Sprintf("space %q has a memory limit, and a view holds a space whole", name),
-		Hint: "lift the limit, or read the space directly",
-	}
 }
 
 func (s *Set) acquire(def *space.Definition, o Options) (*View, error) {

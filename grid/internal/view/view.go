@@ -55,6 +55,7 @@ type View struct {
 	follower follower
 	fresh    freshness
 	own      ownWrites
+	load     readerLoad
 	users    int // guarded by set.mu
 }
 
@@ -79,6 +80,7 @@ func newView(s *Set, def *space.Definition, o Options) *View {
 	v.ctx, v.fail = context.WithCancelCause(s.ctx)
 	v.follower = follower{v: v, indexes: &v.def, loading: make([]*loading, len(v.parts)), sizes: make([]int64, len(v.parts))}
 	v.fresh.init()
+	v.load.begin(def)
 	whole := def.Mode != space.Partitioned && !o.filtered()
 	switch {
 	case s.cfg.Member == nil:

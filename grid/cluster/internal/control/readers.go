@@ -153,6 +153,10 @@ func (d *draft) bindSpace(def *space.Definition) Reply {
 		problem = "has a memory limit; lift it, and use load: on-miss for a table that is too large"
 	case old.Mode == space.Eventual:
 		problem = "is eventual"
+	case old.Mode == space.Replicated && def.Source.OnMiss:
+		problem = "is replicated, so it must hold the whole table; leave out load: on-miss"
+	case slices.ContainsFunc(d.Spaces, func(x space.Definition) bool { return x.Collisions == old.ID || x.Origins == old.ID }):
+		problem = "is written by an eventual space"
 	case slices.ContainsFunc(d.Spaces, func(x space.Definition) bool { return x.DeadLetter == old.ID }):
 		problem = "takes the dead letters of another space"
 	}
