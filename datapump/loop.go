@@ -451,7 +451,7 @@ func (p *Pump) wanted(changes []space.Change) ([]space.Change, error) {
 					return nil, err
 				}
 			}
-			if wants {
+			if wants && (p.cfg.Keeps == nil || p.cfg.Keeps(&command[j])) {
 				kept = append(kept, command[j])
 			}
 		}

@@ -38,6 +38,9 @@ type Config struct {
 	// is dropped; then it is no. An error has the partition wait: changes that were
 	// passed over do not come again.
 	Wants func(space.ID) (bool, error)
+	// Keeps reports whether the sink gets a change of a space that Wants has accepted; nil keeps all.
+	// It needs Wants. The pump calls it from its own goroutine, after the sink's first Fence.
+	Keeps func(*space.Change) bool
 	// EveryChange hands every single change to the sink, instead of folding those
 	// of one key within a batch.
 	EveryChange bool

@@ -33,7 +33,7 @@ type Kind struct {
 	// Open returns a source. It resolves secrets, but does not connect.
 	Open func(Settings) (Source, error)
 	// WriteBack returns the kind and the settings of the sink that writes the tables with
-	// OwnerGrid, without I/O. It is called only if there are such tables. The kind must have EveryChange.
+	// OwnerGrid, without I/O. It is called only if there are such tables.
 	WriteBack func(config string) (sinkKind, sinkConfig string, err error)
 }
 

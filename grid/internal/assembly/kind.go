@@ -130,9 +130,6 @@ func (o *openSink) Apply(ctx context.Context, b *datapump.Batch) error {
 	if err != nil {
 		return err
 	}
-	if o.writeBack != nil {
-		b = onlyWriteBacks(b, o.writeBack)
-	}
 	return s.Apply(ctx, b)
 }
 

@@ -58,23 +58,8 @@ func writeBackOf(state *cluster.State, sink space.SinkID) (*space.Source, error)
 	return nil, nil
 }
 
-// onlyWriteBacks returns a copy of a batch without the changes of entries that do not belong in the
-// reader's tables. The changes must not have been folded.
-func onlyWriteBacks(b *datapump.Batch, reader *space.Source) *datapump.Batch {
-	kept := &datapump.Batch{Sections: slices.Clone(b.Sections)}
-	for i := range kept.Sections {
-		var changes []space.Change
-		first := 0 // of the current command, in changes
-		for j := range kept.Sections[i].Changes {
-			c := &kept.Sections[i].Changes[j]
-			if c.Op == space.Defined || c.Op == space.Dropped || reader.WritesBack(c) {
-				changes = append(changes, *c)
-			}
-			for ; c.More == 0 && first < len(changes); first++ {
-				changes[first].More = len(changes) - 1 - first
-			}
-		}
-		kept.Sections[i].Changes = changes
-	}
-	return kept
+// keeps is datapump.Config.Keeps. A reader's sink gets only the changes of entries that belong in its
+// tables.
+func (o *openSink) keeps(c *space.Change) bool {
+	return o.writeBack == nil || c.Op == space.Defined || c.Op == space.Dropped || o.writeBack.WritesBack(c)
 }

@@ -166,7 +166,7 @@ func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 	}
 	cfg := datapump.Config{
 		Name: def.Name, Sink: sink, EveryChange: kind.EveryChange || kind.Hosted, Logger: s.log, Alarms: s.alarms,
-		Wants:    s.notReaderState,
+		Wants: s.notReaderState, Keeps: sink.keeps,
 		HeldBack: func() bool { return holdsBack(s.node.Load(), def.Name) },
 	}
 	if def.Spaces != "" {
