@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"path/filepath"
 
+	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/assembly"
 	"github.com/spacegrid/spacegrid/grid/internal/readers"
@@ -53,7 +54,9 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 		g.router, g.gate = guard, guard.Gate()
 	}
 	g.router = handlerGuard{g.router}
-	m.StartReaders(readers.Config{Grid: g, Kinds: c.Readers, Cluster: cmp.Or(c.Cluster, "spacegrid"), Logger: c.Logger})
+	m.StartReaders(readers.Config{
+		Grid: g, Kinds: c.Readers, Cluster: cmp.Or(c.Cluster, "spacegrid"), MaxLag: cmp.Or(c.Alarms.Lag, datapump.DefaultAlarmLag), Logger: c.Logger,
+	})
 	if c.Expect <= 1 && len(c.Join) == 0 && !c.Early {
 		if err := g.Ready(ctx); err != nil {
 			return nil, errors.Join(err, g.Close())

@@ -35,8 +35,8 @@ func scriptPostgres(ts *testscript.TestScript, neg bool, args []string) {
 	case args[0] == "database" && len(args) == 2:
 		at.dsn = postgresServer.Server(scriptTB{ts: ts}).NewDatabase(scriptTB{ts: ts})
 		ts.Setenv(args[1], at.dsn)
-	case args[0] == "start" && len(args) == 2:
-		s, err := pgtest.Start()
+	case args[0] == "start" && len(args) >= 2:
+		s, err := pgtest.Start(args[2:]...)
 		ts.Check(err)
 		ts.Defer(func() { ts.Check(s.Close()) })
 		at.alone, at.dsn = s, s.DSN("postgres")

@@ -65,7 +65,8 @@ const portsPerMember = 4
 //	disk FOLDER SIZE            mounts an empty file system in memory
 //	goredis                     uses $REDIS through go-redis
 //	postgres database NAME      puts the connection string of an empty database into $NAME
-//	postgres start NAME         the same on a server that no other script uses
+//	postgres start NAME [SETTING…]
+//	                            the same on a server that no other script uses
 //	postgres stop|restart       ends that server in good order, and brings it back
 //	postgres save|restore       copies the files of that server while it is stopped, and puts them back
 //	postgres query SQL          writes the first column of the rows to stdout

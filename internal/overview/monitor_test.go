@@ -20,6 +20,7 @@ func healthy() *View {
 	v := &View{
 		At: time.Now(), By: "m1", Addr: "10.0.0.1:7381", Formed: true, Level: 4, Copies: 3, Groups: []Group{{ID: 0}, {ID: 1}},
 		Partitions: []Partition{{Group: 1}}, Spaces: []Space{{Name: "orders"}}, Sinks: []Sink{{Name: "shop", Kind: "postgres"}},
+		Readers: []Reader{NewReader("stock", "postgres")},
 	}
 	for i, name := range []string{"m1", "m2", "m3"} {
 		s := &Sample{
@@ -30,6 +31,8 @@ func healthy() *View {
 			v.Groups[g].Replicas = append(v.Groups[g].Replicas, Replica{Member: name, Voter: true})
 			s.Groups = append(s.Groups, GroupSample{Group: g, Role: []string{"leader", "follower", "follower"}[i], Leader: "m1", Term: 2, Last: 100})
 		}
+		// m2 is the host. The others have been replaced, and do not know it yet.
+		s.Readers = []Reader{{Name: "stock", Host: name, Term: []uint64{1, 3, 2}[i]}}
 		v.Members = append(v.Members, Member{Name: name, Version: "0.2.0", Level: new(4), sample: s})
 	}
 	return v
@@ -60,6 +63,10 @@ func TestEachConditionRaisesItsAlarm(t *testing.T) {
 		"sink-away sink shop":           func(_ *View, m *Member) { m.sample.Sinks[0].Alarms = []string{"away", "behind"} },
 		"sink-behind sink shop":         func(_ *View, m *Member) { m.sample.Sinks[0].Alarms = []string{"behind"} },
 		"sink-refused sink shop":        func(_ *View, m *Member) { m.sample.Sinks[0].DeadLetters = 1 },
+		"reader-waiting reader stock":   func(_ *View, m *Member) { m.sample.Readers[0].Trouble = "it is away" },
+		"reader-behind reader stock":    func(_ *View, m *Member) { m.sample.Readers[0].RetainedBytes = readerRetained },
+		"reader-refused reader stock":   func(_ *View, m *Member) { m.sample.Readers[0].DeadLetters = 1 },
+		"reader-reloaded reader stock":  func(_ *View, m *Member) { m.sample.Readers[0].Reloaded = "the slot is gone" },
 		"sink-paused sink shop": func(v *View, m *Member) {
 			v.Sinks[0].Paused, m.sample.Sinks[0].Alarms = true, []string{"away", "behind"}
 		},

@@ -18,12 +18,10 @@ const (
 )
 
 const (
-	// A reader is behind if its lag exceeds readerLag, or the database keeps more than readerRetained
-	// bytes of log for it.
-	readerLag      = time.Minute
+	// readerRetained is how many bytes of log a database may keep for a reader without an alarm.
 	readerRetained = 1 << 30
 	// readerPatience is how long a reader may fail or have no host before an alarm is raised.
-	readerPatience = 15 * time.Second
+	readerPatience = 8 * time.Second
 )
 
 // DeadLettersCommand lists the dead letters of all readers.
@@ -40,15 +38,17 @@ type Reader struct {
 	Term uint64 `json:"term,omitempty"`
 	// Trouble says why the reader is waiting.
 	Trouble string `json:"trouble,omitempty"`
-	// Reloaded says why the tables had to be loaded again, for an hour afterwards.
+	// Reloaded says why the tables had to be loaded again, for an hour or until they are verified.
 	Reloaded string        `json:"reloaded,omitempty"`
 	Tables   []ReaderTable `json:"tables,omitempty"`
 	// Position is how far the database's log has been applied, and Head where that log ends, in bytes.
 	// Head is 0 while the database does not answer.
 	Position uint64 `json:"position"`
 	Head     uint64 `json:"head"`
-	// LagMillis is about how old the oldest change is that has not been applied.
+	// LagMillis is about how old the oldest change is that has not been applied. Behind says that it
+	// exceeds the host's limit for the lag of a sink.
 	LagMillis int64 `json:"lag_ms"`
+	Behind    bool  `json:"behind,omitempty"`
 	// RetainedBytes is how much log the database keeps for the reader.
 	RetainedBytes int64 `json:"retained_bytes"`
 	// Changes counts the changes of rows that have been followed.
@@ -141,7 +141,7 @@ func readerWaiting(v *View, r *Reader) Alarm {
 
 func readerBehind(v *View, r *Reader) Alarm {
 	lag := time.Duration(r.LagMillis) * time.Millisecond
-	if lag < readerLag && r.RetainedBytes < readerRetained {
+	if !r.Behind && r.RetainedBytes < readerRetained {
 		return Alarm{}
 	}
 	return Alarm{
@@ -168,7 +168,7 @@ func readerReloaded(v *View, r *Reader) Alarm {
 	}
 	return Alarm{
 		Says:    fmt.Sprintf("Reader %s had to load its tables again: %s. Watches and sinks did not see the single changes in between.", r.Name, r.Reloaded),
-		Do:      "Find out why, unless a failover or a restore explains it. The alarm ends after an hour. To compare tables and spaces:",
+		Do:      "Find out why, unless a failover or a restore explains it. The alarm ends after an hour, or when tables and spaces are found equal:",
 		Command: v.command("reader verify " + shellWord(r.Name)),
 	}
 }

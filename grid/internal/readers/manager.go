@@ -24,8 +24,12 @@ const (
 	DoVerify = "reader-verify" // answers with a Comparison for each table
 )
 
-// lookupTroubleTime is how long a failed look-up is reported, unless a later one succeeds.
-const lookupTroubleTime = time.Minute
+const (
+	// connectorPrefix and a reader's name form the name of its connector.
+	connectorPrefix = "reader/"
+	// lookupTroubleTime is how long a failed look-up is reported, unless a later one succeeds.
+	lookupTroubleTime = time.Minute
+)
 
 // Request is a request to one member, in the JSON of Service.Operate.
 type Request struct {
@@ -47,7 +51,8 @@ type Config struct {
 	Node    *cluster.Node
 	Grid    Grid
 	Kinds   map[string]source.Kind
-	Cluster string // its name
+	Cluster string        // its name
+	MaxLag  time.Duration // above it a reader is behind
 	Logger  *slog.Logger
 }
 
@@ -98,7 +103,7 @@ func (m *Manager) connectors() (list []connector.Connector) {
 	for _, r := range readers {
 		if _, known := m.Kinds[r.Kind]; known {
 			list = append(list, connector.Connector{
-				Name: "reader/" + r.Name, Revision: fmt.Sprint(r.Number, r.Removing),
+				Name: connectorPrefix + r.Name, Revision: fmt.Sprint(r.Number, r.Removing),
 				Run: func(ctx context.Context, term uint64) error { return m.host(ctx, r, term) },
 			})
 		}
@@ -131,6 +136,11 @@ func (m *Manager) host(ctx context.Context, reader cluster.Reader, term uint64) 
 		defer m.mu.Unlock()
 		delete(m.runs, reader.Number)
 	}()
+	// The only request to a host says that the tables have been verified.
+	defer m.Node.Connectors().Handle(connectorPrefix+reader.Name, func(context.Context, []byte) ([]byte, error) {
+		r.progress.update(func(s *overview.Reader) { s.Reloaded = "" })
+		return nil, nil
+	})()
 	return r.loop(ctx)
 }
 
@@ -253,6 +263,7 @@ func (m *Manager) statuses() (all []overview.Reader) {
 		s := overview.Reader{Name: reader.Name}
 		if r := m.runs[reader.Number]; r != nil {
 			s = r.progress.read()
+			s.Behind = s.LagMillis > m.MaxLag.Milliseconds()
 		}
 		if f := m.finders[reader.Number]; f != nil {
 			if s.Lookups = f.queries; f.failure != nil && time.Since(f.failed) < lookupTroubleTime {

@@ -18,6 +18,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/access/accesstest"
 	"github.com/spacegrid/spacegrid/internal/overview"
 	"github.com/spacegrid/spacegrid/internal/source"
 	"github.com/spacegrid/spacegrid/processingunit"
@@ -324,8 +326,11 @@ func TestFollowing(t *testing.T) {
 		d.with(func() { d.away, d.slot = false, 0; delete(d.rows, "7") })
 		awaitAlarm("reader-reloaded")
 		wantEqual(t, g, d)
+		if must(t, second(g.VerifyReader(t.Context(), "shop"))); status(t, g).Reloaded != "" {
+			t.Error("the notice stays after a verification")
+		}
 
-		d.with(func() { d.head += 2 << 30 }) // the log grows, and nothing arrives
+		d.with(func() { d.head++ }) // the log grows, and nothing arrives
 		awaitAlarm("reader-behind")
 	}, gridtest.WithConfig(d.configure))
 }
@@ -362,6 +367,46 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("wait for an unknown reader: %v", err)
 		}
 	}, gridtest.WithConfig(d.configure))
+}
+
+// In a secured grid, adding a reader takes operate and the ownership of its spaces, and its status takes
+// monitor. No user can send a reader's operations.
+func TestRights(t *testing.T) {
+	t.Parallel()
+	d, c := newDatabase(3), grid.Config{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0"}
+	d.configure(&c)
+	member, ca := accesstest.Open(t, c)
+	ctx := t.Context()
+	login := func(name, rules string) *grid.Grid {
+		g, err := grid.DialWith(ctx, grid.Login{Token: accesstest.Add(t, member, name, rules), CAFile: ca}.Dial, member.Node().Addr())
+		must(t, err)
+		t.Cleanup(func() { must(t, g.Close()) })
+		return g
+	}
+	owner, monitor, operator, both := login("a", "own:items"), login("b", "monitor"), login("c", "operate"), login("d", "operate own:items")
+	for i, g := range []*grid.Grid{owner, monitor, operator} {
+		if err := g.AddReader(ctx, "shop", "test", followed); !errors.Is(err, access.ErrDenied) {
+			t.Errorf("user %d adds a reader: %v", i, err)
+		}
+	}
+	items := add(t, both, followed)
+	wait(t, monitor)
+	wantRead(t, open(t, owner), "2", 2, nil)
+	b, def := both.NewBatch(), items.Definition()
+	b.Do(space.Op{Code: space.OpDeleteRow, Space: def.ID, Target: def.Source.Number, Key: []byte("1")})
+	must(t, both.Run(ctx, b))
+	for what, err := range map[string]error{
+		"status": second(owner.Readers(ctx)), "verify": second(monitor.VerifyReader(ctx, "shop")),
+		"remove": monitor.RemoveReader(ctx, "shop", true), "operation": second(b.Result(0)),
+	} {
+		if !errors.Is(err, access.ErrDenied) {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	if monitor.Router().State().Readers[0].Config != "" {
+		t.Error("a monitor sees the settings")
+	}
+	must(t, operator.RemoveReader(ctx, "shop", false))
 }
 
 // Verify finds every kind of difference, and none where there is none.

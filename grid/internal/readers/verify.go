@@ -89,6 +89,9 @@ func (m *Manager) verify(ctx context.Context, name string) (all []Comparison, er
 		}
 		all = append(all, v.Comparison)
 	}
+	if !slices.ContainsFunc(all, func(c Comparison) bool { return len(c.Examples) > 0 }) {
+		_, _ = m.Node.Connectors().Call(ctx, connectorPrefix+name, nil) // otherwise the notice of a reload ends by itself
+	}
 	return all, nil
 }
 

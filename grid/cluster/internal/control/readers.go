@@ -151,8 +151,8 @@ func (d *draft) bindSpace(def *space.Definition) Reply {
 		problem = "takes its keys from other fields than the table"
 	case old.MemoryLimit > 0:
 		problem = "has a memory limit; lift it, and use load: on-miss for a table that is too large"
-	case old.Mode == space.Eventual:
-		problem = "is eventual"
+	case old.Mode != space.Partitioned:
+		problem = "is not partitioned"
 	case slices.ContainsFunc(d.Spaces, func(x space.Definition) bool { return x.DeadLetter == old.ID }):
 		problem = "takes the dead letters of another space"
 	}

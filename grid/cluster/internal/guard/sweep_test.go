@@ -50,6 +50,7 @@ func TestSweepHasEveryRow(t *testing.T) {
 	}{
 		{"../control/*.go", `func \(\w* ?\*(\w+)\) kind\(\)`, guard.ControlRights},
 		{"../../../internal/assembly/operate.go", `\tDo\w+ += "(\w+)"`, guard.OperateRights},
+		{"../../../internal/readers/manager.go", `\tDo\w+ += "([\w-]+)"`, guard.OperateRights},
 		{"../../inspect*.go", `\n\tcase "(\w+)":`, guard.InspectRights},
 	} {
 		files, _ := filepath.Glob(x.files)
@@ -70,6 +71,9 @@ func TestSweepHasEveryRow(t *testing.T) {
 	}
 	for code, rule := range access.OpRules {
 		c := space.Command{Ops: []space.Op{{Code: space.OpCode(code)}}}
+		if op := c.Ops[0].Code; op >= space.OpPutRow && op <= space.OpSweepRows && rule.Right == 0 {
+			continue // only the host of a reader may send these
+		}
 		if known := !strings.Contains(fmt.Sprint(c.Validate()), "unknown operation"); known != (rule.Right != 0) {
 			t.Errorf("operation %d: clients may send it: %t; its row: %v", code, known, rule)
 		}

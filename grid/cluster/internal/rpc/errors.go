@@ -13,7 +13,7 @@ import (
 
 // ErrUnavailable is returned when no member could accept a request in time. The request had no
 // effect and can be retried.
-var ErrUnavailable error = unavailableError{}
+var ErrUnavailable = error(unavailableError{})
 
 type unavailableError struct{}
 

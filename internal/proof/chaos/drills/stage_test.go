@@ -207,6 +207,20 @@ func shop(t *testing.T, flags ...string) (*stage, *pgtest.Server) {
 	return s, db
 }
 
+// stock returns three members whose reader stock follows a table of that name. $SHOP_DSN leads there.
+func stock(t *testing.T, flags ...string) (*stage, *pgtest.Server) {
+	db, err := pgtest.Start("wal_level = logical")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { db.Close() })
+	t.Setenv("SHOP_DSN", db.DSN("postgres"))
+	s := start(t, 3, flags...)
+	s.run(`psql "$SHOP_DSN" -c "CREATE TABLE stock (id int PRIMARY KEY, note text); INSERT INTO stock VALUES (1, 'x')"
+		spacegrid reader add stock --config '{dsn: "env:SHOP_DSN", tables: [{table: stock}]}' --wait`)
+	return s, db
+}
+
 // Command lines for a shop.
 const (
 	anOrder     = `spacegrid write orders '{"id":"o-1","buyer":"ada","price":'$$'}'`

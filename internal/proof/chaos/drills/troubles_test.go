@@ -141,6 +141,26 @@ var troubles = map[string]func(*testing.T) trouble{
 		s.run(`spacegrid write orders '{"id":"o-2"}'`)
 		return trouble{s, "sink shop", func() { s.run(allowNobody) }}
 	},
+	"reader-waiting": func(t *testing.T) trouble {
+		s, db := stock(t)
+		s.must(db.Stop())
+		return trouble{s, "reader stock", func() { s.must(db.Restart()) }}
+	},
+	"reader-behind": func(t *testing.T) trouble {
+		s, _ := stock(t, "--alarm-lag", "2s")
+		s.run(`psql "$SHOP_DSN" -c 'ALTER TABLE stock RENAME note TO remark' -c 'INSERT INTO stock VALUES (2)'`)
+		return trouble{s, "reader stock", func() { s.run(`psql "$SHOP_DSN" -c 'ALTER TABLE stock RENAME remark TO note'`) }}
+	},
+	"reader-refused": func(t *testing.T) trouble {
+		s, _ := stock(t)
+		s.run(`psql "$SHOP_DSN" -c "UPDATE stock SET note = repeat('x', 2000000)"`)
+		return trouble{s, "reader stock", func() { s.run(`psql "$SHOP_DSN" -c "UPDATE stock SET note = 'x'"`) }}
+	},
+	"reader-reloaded": func(t *testing.T) trouble {
+		s, _ := stock(t)
+		s.run(`psql "$SHOP_DSN" -c 'ALTER TABLE stock ALTER note TYPE text USING upper(note)'`)
+		return trouble{s, "reader stock", nil}
+	},
 	"sink-paused": func(t *testing.T) trouble {
 		s, _ := shop(t)
 		s.run("spacegrid pump pause shop; sleep 1; " + anOrder)
