@@ -108,6 +108,34 @@ groups:
         annotations:
           summary: "A sink is lagging"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridReaderWaiting
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="reader-waiting"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A reader is failing, or no member runs it"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridReaderBehind
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="reader-behind"}) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A reader is lagging, or the database keeps much log for it"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridReaderRefused
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="reader-refused"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A reader has left out rows that cannot be entries"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridReaderReloaded
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="reader-reloaded"}) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A reader has lost its position and loaded its tables again"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridReplicaBehind
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="replica-behind"}) == 1
         for: 15m
