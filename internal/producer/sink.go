@@ -182,6 +182,7 @@ func (s *Sink) call(do func(context.Context) error) error {
 	err := do(ctx)
 	if _, rejected := errors.AsType[*RejectedError](err); err != nil && !rejected {
 		s.loaded = false
+		s.warnings.Store(nil) // the error says more, and they would be stale
 	}
 	if superseded, ok := errors.AsType[*connector.SupersededError](err); ok && s.cfg.Superseded != nil {
 		s.cfg.Superseded(superseded.Term)

@@ -49,11 +49,7 @@ type Config struct {
 	// TLS is nil for plain TCP.
 	TLS *broker.TLS `yaml:"tls"`
 	// SASL is nil for no login.
-	SASL *struct {
-		Mechanism string        `yaml:"mechanism"`
-		User      string        `yaml:"user"`
-		Password  broker.Secret `yaml:"password"`
-	} `yaml:"sasl"`
+	SASL *saslSettings `yaml:"sasl"`
 
 	// Cluster and Sink are the names of the grid and of the sink.
 	Cluster, Sink string `yaml:"-"`
@@ -63,6 +59,12 @@ type Config struct {
 	Term uint64 `yaml:"-"`
 	// Secrets resolves the secrets, anew for each takeover.
 	Secrets broker.Secrets `yaml:"-"`
+}
+
+type saslSettings struct {
+	Mechanism string        `yaml:"mechanism"`
+	User      string        `yaml:"user"`
+	Password  broker.Secret `yaml:"password"`
 }
 
 // Check reports what is wrong with the configuration, without reading a secret or connecting.

@@ -3,9 +3,11 @@
 package kafka_test
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/brokers"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
@@ -29,9 +31,25 @@ func TestMain(m *testing.M) { labtest.Main(withServer{m}) }
 func TestCountersUnderFaults(t *testing.T) {
 	server := kafka.SharedServer(t)
 	server.CreateTopic(t, brokers.Space, 4)
+	// Each time the broker is dead, a commit that has records in flight must end at its deadline.
+	probe, err := kafka.Open(&kafka.Config{Brokers: []string{server.Plain}, Topic: "unused", Term: 1})
+	kafka.Must(t, err)
+	defer probe.Close()
+	kill := func() {
+		kafka.Eventually(t, func() error {
+			_, err := probe.Load(t.Context())
+			return err
+		})
+		server.Kill()
+		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		defer cancel()
+		if probe.Commit(ctx, nil, map[string][]byte{"mark": {1}}) == nil {
+			t.Error("a commit has succeeded without a broker")
+		}
+	}
 	brokers.Run(t, brokers.Broker{
 		Kind: "kafka", Config: fmt.Sprintf("{brokers: [%q], topic: '{space}', format: value}", server.Plain),
-		Kill: server.Kill, Restart: func() { kafka.Must(t, server.Start()) },
+		Kill: kill, Restart: func() { kafka.Must(t, server.Start()) },
 		Consume: func() (bodies [][]byte) {
 			for _, r := range server.ConsumeInJava(t, brokers.Space, "value") {
 				bodies = append(bodies, []byte(r.Value))

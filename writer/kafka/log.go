@@ -323,7 +323,7 @@ func recreatedError(topic string) error {
 // transact commits records in one transaction. After an error the outcome is unknown, and the client
 // must not be used again.
 func (l *transactionalLog) transact(ctx context.Context, records []*kgo.Record) error {
-	// The client never gives up a record that is in flight, except when its own context ends.
+	// BeginTransaction may initialize the producer, and takes no context.
 	defer context.AfterFunc(ctx, l.cancel)()
 	err := l.client.BeginTransaction()
 	if err == nil {
@@ -343,15 +343,30 @@ func (l *transactionalLog) transact(ctx context.Context, records []*kgo.Record) 
 	return err
 }
 
-// produce sends records and waits for all acknowledgements.
+// produce sends records and waits for all acknowledgements. It does not use ProduceSync, which waits
+// for a record in flight even after ctx has ended.
 func (l *transactionalLog) produce(ctx context.Context, records []*kgo.Record) error {
-	for _, result := range l.client.ProduceSync(ctx, records...) {
-		if result.Err != nil {
+	results := make(chan error, len(records))
+	done := func(r *kgo.Record, err error) {
+		if err != nil {
+			err = topicError(r.Topic, err)
+		}
+		results <- err
+	}
+	for _, r := range records {
+		l.client.Produce(ctx, r, done)
+	}
+	if err := l.client.Flush(ctx); err != nil {
+		return err
+	}
+	// Flush does not wait for the result of a record that the client has refused to buffer.
+	for range records {
+		if err := <-results; err != nil {
 			// An open transaction holds consumers up until the next takeover, which may be a while.
 			abort, cancel := context.WithTimeout(ctx, abortTimeout)
 			_ = l.client.EndTransaction(abort, kgo.TryAbort)
 			cancel()
-			return topicError(result.Record.Topic, result.Err)
+			return err
 		}
 	}
 	return nil

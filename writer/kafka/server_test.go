@@ -249,7 +249,7 @@ func (s *Server) deleteTopic(tb testing.TB, name string) {
 	_, err := (&kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &name}}, TimeoutMillis: 60_000}).RequestWith(tb.Context(), s.admin)
 	Must(tb, err)
 	Eventually(tb, func() error {
-		if _, err := describeTopic(tb.Context(), s.admin, name); !errors.Is(err, kerr.UnknownTopicOrPartition) {
+		if _, err := describeTopic(tb.Context(), s.admin, name); !errors.Is(err, errNoTopic) {
 			return fmt.Errorf("topic %s is still there", name)
 		}
 		return nil

@@ -26,7 +26,10 @@ const (
 	minBatchBytes, maxBatchBytes = 512, 64 << 20
 )
 
-var errNotCompacted = errors.New("must have cleanup.policy=compact, or retention would delete the sink's watermarks and dead letters")
+var (
+	errNoTopic      = errors.New("does not exist (create it)")
+	errNotCompacted = errors.New("must have cleanup.policy=compact, or retention would delete the sink's watermarks and dead letters")
+)
 
 // topicInfo is what the brokers say about a topic.
 type topicInfo struct {
@@ -78,7 +81,7 @@ func (t topicInfo) checkMarks(name string) error {
 // ensureMarks describes the marks topic, after creating it if it is missing.
 func ensureMarks(ctx context.Context, client *kgo.Client, name string) (topicInfo, error) {
 	t, err := describeMarks(ctx, client, name)
-	if !errors.Is(err, kerr.UnknownTopicOrPartition) {
+	if !errors.Is(err, errNoTopic) {
 		return t, err
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
@@ -98,7 +101,7 @@ func ensureMarks(ctx context.Context, client *kgo.Client, name string) (topicInf
 	}
 	// The brokers learn of a new topic a moment after the controller.
 	for {
-		if t, err = describeMarks(ctx, client, name); !errors.Is(err, kerr.UnknownTopicOrPartition) {
+		if t, err = describeMarks(ctx, client, name); !errors.Is(err, errNoTopic) {
 			return t, err
 		}
 		time.Sleep(createPause)
@@ -172,9 +175,9 @@ func describeTopics(ctx context.Context, client *kgo.Client, names []string) (ma
 func topicError(name string, err error) error {
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
-		return fmt.Errorf("topic %s does not exist (create it): %w", name, err)
+		return fmt.Errorf("topic %s %w", name, errNoTopic)
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
-		return fmt.Errorf("topic %s: a right is missing (grant Write and DescribeConfigs, and on the marks topic also Read): %w", name, err)
+		return fmt.Errorf("topic %s: a right is missing (grant Write and DescribeConfigs, and on the marks topic also Read)", name)
 	}
 	return fmt.Errorf("topic %s: %w", name, err)
 }
