@@ -101,7 +101,7 @@ func (s *shop) awaitStatus(sink, what string, want func(grid.SinkStatus) bool) {
 
 // Kafka Connect's JsonConverter and the CloudEvents SDK decode every kind of message, with every type
 // of value, and find each record in the partition that Java would choose. A filter applies to changes
-// and to snapshots.
+// and to snapshots, and the grid's own spaces stay private.
 func TestJavaDecodesEveryFormat(t *testing.T) {
 	broker := kafka.SharedServer(t)
 	t.Parallel()
@@ -124,7 +124,9 @@ func TestJavaDecodesEveryFormat(t *testing.T) {
 	flush()
 	blobs, err := s.CreateSpace(ctx, space.Definition{Name: "blobs", Shape: space.ShapeBytes})
 	kafka.Must(t, err)
-	s.do(s.writeOp("o 1é", `{"total":1}`), s.writeOp("gone", `{"total":3}`))
+	system, err := s.CreateSpace(ctx, space.Definition{Name: "spacegrid.answers"})
+	kafka.Must(t, err)
+	s.do(space.Op{Code: space.OpWrite, Space: system.ID, Key: []byte("private")}, s.writeOp("o 1é", `{"total":1}`), s.writeOp("gone", `{"total":3}`))
 	s.do(s.writeOp("o 1é", `{"total":2.5}`),
 		s.writeOp("types", `{"total":9007199254740993,"all":[{"a":null}],"b":{"$bytes":"aGk="},"t":{"$time":"2026-01-02T03:04:05Z"},"u":18446744073709551615,"i":{"$float":"+Inf"},"y":true}`),
 		space.Op{Code: space.OpTake, Space: s.orders.ID, Key: []byte("gone")},
@@ -154,6 +156,7 @@ func TestJavaDecodesEveryFormat(t *testing.T) {
 	)
 	for key, want := range map[string]string{
 		"debezium o 1é":    `c{"total":1} u{"total":2.5} r{"total":2.5} `,
+		"debezium private": "",
 		"debezium gone":    `c{"total":3} d tombstone `,
 		"debezium types":   "c" + plain + " r" + plain + " ",
 		"debezium /w==":    `c{"encoding":"base64","value":"/g=="} `,

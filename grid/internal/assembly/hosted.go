@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spacegrid/spacegrid/datapump"
@@ -47,6 +48,16 @@ func (s *sinks) CheckSink(ctx context.Context, def cluster.Sink) error {
 		return fmt.Errorf("sink %s is refused, and nothing is changed: %w", def.Name, err)
 	}
 	return nil
+}
+
+// notSystemSpace is datapump.Config.Wants for a hosted sink of all spaces. The grid's own spaces hold
+// such things as the answers to every user's calls, which are not for a broker's consumers.
+func (s *sinks) notSystemSpace(id space.ID) (bool, error) {
+	name, err := s.knownSpace(id)
+	if errors.Is(err, datapump.ErrDroppedSpace) {
+		return true, nil // its last changes are still due
+	}
+	return err == nil && !strings.HasPrefix(name, "spacegrid."), err
 }
 
 // connectors lists the hosted sinks that this member's program can run.

@@ -169,6 +169,9 @@ func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 		Wants: s.notReaderState, Keeps: sink.keeps,
 		HeldBack: func() bool { return holdsBack(s.node.Load(), def.Name) },
 	}
+	if kind.Hosted {
+		cfg.Wants = s.notSystemSpace
+	}
 	if def.Spaces != "" {
 		cfg.Wants = func(id space.ID) (bool, error) {
 			name, err := s.knownSpace(id)
