@@ -104,7 +104,7 @@ func (f *fixture) open(dsn, settings string) *database {
 	if !strings.HasPrefix(settings, "dsn:") {
 		settings = "dsn: env:DSN\n" + settings
 	}
-	s, err := Kind(func(string) (string, error) { return dsn, nil }).Open(source.Settings{Cluster: f.conn.Config().Database, Name: "Shop-1", Config: settings})
+	s, err := Kind(func(string) (string, error) { return dsn, nil }).Open(source.Settings{Cluster: "test", Name: "Shop-1", Config: settings})
 	f.must(err)
 	f.Cleanup(func() { s.Close() })
 	db := s.(*database)

@@ -18,6 +18,9 @@ import (
 const rewrittenQuery = treeQuery + `
 SELECT EXISTS (SELECT FROM tree JOIN pg_class USING (oid) WHERE relkind = 'r' AND relfilenode IS DISTINCT FROM pg_relation_filenode(oid))`
 
+// limitLockWait turns a long wait for a lock into an error, which the reader's status then shows.
+const limitLockWait = "SET LOCAL lock_timeout = '30s'; "
+
 // snapshot is a repeatable-read transaction on a connection of its own.
 type snapshot struct {
 	conn     *pgx.Conn
@@ -67,8 +70,8 @@ func (s *snapshot) beginAtNewSlot(ctx context.Context, db *database) error {
 		return err
 	}
 	if db.config.Publication == "" {
-		if _, err := s.conn.Exec(ctx, createPublication(db.slot, tables)); err != nil {
-			return fmt.Errorf("create publication %s: %w", db.slot, err)
+		if _, err := s.conn.Exec(ctx, limitLockWait+createPublication(db.slot, tables)); err != nil {
+			return fmt.Errorf("create publication %s, which waits for DDL and VACUUM on its tables: %w", db.slot, err)
 		}
 	}
 	db.logger.InfoContext(ctx, "creating the replication slot, which waits for the database's open transactions", "slot", db.slot)
@@ -99,7 +102,7 @@ func (s *snapshot) begin(ctx context.Context, db *database, exported string) (er
 	if exported != "" {
 		sql += "SET TRANSACTION SNAPSHOT '" + exported + "'; "
 	}
-	if _, err := s.conn.Exec(ctx, sql+beginReading()); err != nil {
+	if _, err := s.conn.Exec(ctx, sql+limitLockWait+beginReading()); err != nil {
 		return fmt.Errorf("begin a snapshot: %w", err)
 	}
 	if s.tables, err = db.describeTables(ctx, s.conn, anyTable); err != nil {

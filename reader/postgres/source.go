@@ -96,15 +96,16 @@ func open(dsn string, c *config, s source.Settings) (*database, error) {
 		return nil, err
 	}
 	return &database{
-		config: c, slot: slotName(s.Cluster, s.Name), pool: pool, interval: statusInterval,
+		config: c, slot: slotName(s.Cluster, cmp.Or(cc.Database, cc.User), s.Name), pool: pool, interval: statusInterval,
 		logger: cmp.Or(s.Logger, slog.New(slog.DiscardHandler)), described: make([]atomic.Pointer[table], len(c.Tables)),
 	}, nil
 }
 
 // slotName returns a name that shows the reader's. Slots allow only lower-case letters, digits and
-// _, so a checksum tells apart clusters, and names that differ in other characters.
-func slotName(cluster, reader string) string {
-	return fmt.Sprintf("spacegrid_%.40s_%08x", strings.ToLower(identifier(reader)), crc32.ChecksumIEEE([]byte(cluster+"\x00"+reader)))
+// _, and their names are shared by all databases of a server, so a checksum tells the rest apart.
+func slotName(cluster, database, reader string) string {
+	sum := crc32.ChecksumIEEE([]byte(cluster + "\x00" + database + "\x00" + reader))
+	return fmt.Sprintf("spacegrid_%.40s_%08x", strings.ToLower(identifier(reader)), sum)
 }
 
 func (db *database) publication() string { return cmp.Or(db.config.Publication, db.slot) }
