@@ -21,3 +21,13 @@ bin/kafka: writer/kafka/testdata/pom.xml
 	rm -rf $@ $@.new
 	mvn --batch-mode --quiet --file $< dependency:copy-dependencies -DoutputDirectory="$(CURDIR)/$@.new"
 	mv $@.new $@
+
+.PHONY: connectors-postgres connectors-postgres-bench
+connectors: connectors-postgres
+connectors-postgres: ## load, follow and write behind pgbench's tables, with members and the database killed
+	$(GO) test -tags proof ./internal/proof/chaos/pgreaders -count=1 -timeout 0 -v -readers.rounds=2 -readers.scale=2 $(ARGS)
+
+connectors-postgres-bench: ## measure a reader's first load, the delay of a followed change, and the memory of a load
+	$(GO) test -tags proof ./internal/proof/chaos/pgreaders -timeout 0 -run '^$$' -bench FirstLoad -benchtime 1x -readers.scale=10 $(ARGS)
+	$(GO) test -tags proof ./internal/proof/chaos/pgreaders -timeout 0 -run '^$$' -bench FollowLatency -benchtime 2000x $(ARGS)
+	$(GO) test -tags proof ./internal/proof/chaos/pgreaders -timeout 0 -run '^$$' -bench LoadMemory -benchtime 1x $(ARGS)

@@ -1,0 +1,250 @@
+//go:build proof
+
+package pgreaders
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
+)
+
+const (
+	patience = 3 * time.Minute
+	dsnEnv   = "SHOP_DSN"
+	// accountsPerScale is how many rows pgbench_accounts has at scale 1.
+	accountsPerScale = 100_000
+)
+
+var (
+	rounds = flag.Int("readers.rounds", 0, "how often every fault is injected; 0 runs the short form")
+	only   = flag.String("readers.fault", "", "inject only the faults whose name contains this")
+	scale  = flag.Int("readers.scale", 1, "pgbench's scale factor")
+	binary = flag.String("readers.binary", "", "the program to test; by default it is built")
+
+	pgbenchTables = []string{"pgbench_accounts", "pgbench_branches", "pgbench_tellers"}
+	postgres      = pgtest.Shared{Settings: []string{"wal_level = logical", "shared_preload_libraries = pg_stat_statements"}}
+)
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	code, err := run(m)
+	if err = errors.Join(err, postgres.Close()); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		code = 1
+	}
+	os.Exit(code)
+}
+
+func run(m *testing.M) (int, error) {
+	if *binary == "" {
+		dir, err := os.MkdirTemp("", "pgreaders")
+		if err != nil {
+			return 1, err
+		}
+		defer os.RemoveAll(dir)
+		*binary = filepath.Join(dir, "spacegrid")
+		if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", *binary, "github.com/spacegrid/spacegrid/cmd/spacegrid").CombinedOutput(); err != nil {
+			return 1, fmt.Errorf("build the program: %w: %s", err, out)
+		}
+	}
+	return m.Run(), nil
+}
+
+// rig is a database of its own, and member processes that can reach it.
+type rig struct {
+	testing.TB
+	server  *pgtest.Server
+	dsn     string
+	members *lab.Lab
+}
+
+func newRig(tb testing.TB) *rig {
+	r := &rig{TB: tb, server: postgres.Server(tb)}
+	r.dsn = r.server.NewDatabase(tb)
+	return r
+}
+
+// startGrid starts new members, which end with the test.
+func (r *rig) startGrid(members int, env ...string) {
+	r.Helper()
+	l, err := lab.Open(r.Context(), lab.Config{
+		Folder: r.TempDir(), Binary: *binary, Members: members, Doors: true, DiskBytes: -1, Env: append(env, dsnEnv+"="+r.dsn),
+	})
+	r.must(err)
+	r.members = l
+	r.Cleanup(func() {
+		r.must(l.End())
+		for _, m := range l.All() {
+			if r.Failed() && m.Process() != nil {
+				r.Logf("%s: %s", m.Name(), m.Process().Tail())
+			}
+		}
+	})
+	r.startMembers()
+}
+
+// startMembers starts the members that do not run.
+func (r *rig) startMembers() {
+	r.Helper()
+	r.must(r.members.StartAll())
+	r.must(r.members.AwaitReady(r.Context()))
+}
+
+func (r *rig) must(err error) {
+	r.Helper()
+	if err != nil {
+		r.Fatal(err)
+	}
+}
+
+func (r *rig) eventually(what string, try func() error) {
+	r.Helper()
+	r.must(lab.Poll(r.Context(), patience, what, func(context.Context) error { return try() }))
+}
+
+func (r *rig) dial() *grid.Grid {
+	r.Helper()
+	g, err := grid.Dial(r.Context(), r.members.Addrs()...)
+	r.must(err)
+	r.Cleanup(func() { g.Close() })
+	return g
+}
+
+// execute runs a program with the addresses of the grid and the database, and returns its output.
+func (r *rig) execute(cmd *exec.Cmd) (string, error) {
+	var out, errs bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &errs
+	cmd.Env = append(os.Environ(), dsnEnv+"="+r.dsn, "SPACEGRID_ADDR="+strings.Join(r.members.Addrs(), ","),
+		"PATH="+filepath.Dir(*binary)+string(os.PathListSeparator)+os.Getenv("PATH"))
+	if err := cmd.Run(); err != nil {
+		return out.String(), fmt.Errorf("%.200s: %w: %.2000s%s", strings.Join(cmd.Args[1:], " "), err, &out, &errs)
+	}
+	return out.String(), nil
+}
+
+func (r *rig) try(args ...string) (string, error) {
+	return r.execute(exec.CommandContext(r.Context(), *binary, append(args, "--timeout", patience.String())...))
+}
+
+// cli runs a command of the program, which must succeed.
+func (r *rig) cli(args ...string) string {
+	r.Helper()
+	out, err := r.try(args...)
+	r.must(err)
+	return out
+}
+
+// addReader plans the reader shop for tables, and adds it.
+func (r *rig) addReader(owner string, tables ...string) {
+	r.Helper()
+	plan := r.cli(append([]string{"reader", "plan", "--from", "env:" + dsnEnv, "--owner", owner}, tables...)...)
+	r.cli("reader", "add", "shop", "--config", plan)
+}
+
+// host returns the member that runs the reader.
+func (r *rig) host() (host *lab.Member) {
+	r.Helper()
+	r.eventually("find the reader's host", func() error {
+		out, err := r.try("reader", "status", "shop", "-o", "json")
+		var status []struct {
+			Host string `json:"host"`
+		}
+		err = errors.Join(err, json.Unmarshal([]byte(out), &status))
+		for _, host = range r.members.All() {
+			if len(status) == 1 && host.Name() == status[0].Host && host.Running() {
+				return nil
+			}
+		}
+		return errors.Join(errors.New(out), err)
+	})
+	return host
+}
+
+// session calls fn with a new connection, because a fault may have cut any earlier one.
+func (r *rig) session(fn func(*pgx.Conn) error) {
+	r.Helper()
+	conn, err := pgx.Connect(r.Context(), r.dsn)
+	r.must(err)
+	defer conn.Close(r.Context())
+	r.must(fn(conn))
+}
+
+func (r *rig) exec(sql string) {
+	r.Helper()
+	r.session(func(conn *pgx.Conn) error {
+		_, err := conn.Exec(r.Context(), sql)
+		return err
+	})
+}
+
+func (r *rig) number(sql string) (n int64) {
+	r.Helper()
+	r.session(func(conn *pgx.Conn) error { return conn.QueryRow(r.Context(), sql).Scan(&n) })
+	return n
+}
+
+// pgbench returns the path of the server's own pgbench.
+func (r *rig) pgbench() (path string) {
+	r.session(func(conn *pgx.Conn) error {
+		return conn.QueryRow(r.Context(), "SELECT setting || '/pgbench' FROM pg_config WHERE name = 'BINDIR'").Scan(&path)
+	})
+	return path
+}
+
+func (r *rig) initPgbench(scale int) {
+	r.Helper()
+	if out, err := exec.CommandContext(r.Context(), r.pgbench(), "--initialize", "--quiet", "--scale", strconv.Itoa(scale), r.dsn).CombinedOutput(); err != nil {
+		r.Fatalf("pgbench: %v: %s", err, out)
+	}
+}
+
+// requireEqual has PostgreSQL compare each table with an export of the space of the same name.
+func (r *rig) requireEqual(tables ...string) {
+	r.Helper()
+	for _, table := range tables {
+		export := r.cli("export", table, "--values")
+		var missing, extra int64
+		r.session(func(conn *pgx.Conn) error {
+			if _, err := conn.Exec(r.Context(), "CREATE TEMPORARY TABLE export (entry jsonb)"); err != nil {
+				return err
+			}
+			if _, err := conn.PgConn().CopyFrom(r.Context(), strings.NewReader(export), `COPY export FROM STDIN (FORMAT csv, QUOTE e'\x01', DELIMITER e'\x02')`); err != nil {
+				return err
+			}
+			return conn.QueryRow(r.Context(), fmt.Sprintf(`WITH space AS (SELECT e.* FROM export, jsonb_populate_record(NULL::%s, entry) e)
+				SELECT (SELECT count(*) FROM (TABLE %[1]s EXCEPT ALL TABLE space) d), (SELECT count(*) FROM (TABLE space EXCEPT ALL TABLE %[1]s) d)`, table)).Scan(&missing, &extra)
+		})
+		if missing+extra > 0 {
+			r.Fatalf("%s: %d rows are only in the table, and %d only in the space", table, missing, extra)
+		}
+	}
+}
+
+// whileLocked calls fn while pgbench's transactions wait for a lock, so that its tables stand still.
+// The lock takes no transaction ID, for which the creation of a slot would wait.
+func (r *rig) whileLocked(fn func()) {
+	r.Helper()
+	r.session(func(conn *pgx.Conn) error {
+		_, err := conn.Exec(r.Context(), "BEGIN; LOCK pgbench_accounts IN SHARE MODE")
+		if err == nil {
+			fn()
+		}
+		return err
+	})
+}
