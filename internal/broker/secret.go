@@ -33,6 +33,9 @@ type Secrets struct {
 	LookupEnv func(name string) (string, bool)
 	// AllowFile returns an error for a path that settings may not refer to. If nil, all are allowed.
 	AllowFile func(path string) error
+	// EnvPrefix is how the names of variables must begin. Whoever may define a sink could otherwise
+	// have any of a member's secrets sent to a server of their choice.
+	EnvPrefix string
 }
 
 // Load returns the value of a secret, for a file without the white space around it. An empty value
@@ -48,6 +51,8 @@ func (r Secrets) Load(setting string, s Secret) ([]byte, error) {
 		if value, err = r.readFile(name); err != nil {
 			return nil, fmt.Errorf("%s: %w", setting, err)
 		}
+	} else if !strings.HasPrefix(name, r.EnvPrefix) {
+		return nil, fmt.Errorf("%s: a secured grid gives this sink only variables whose names begin with %s (rename it, or use file:PATH)", setting, r.EnvPrefix)
 	} else if r.LookupEnv != nil {
 		text, _ := r.LookupEnv(name)
 		value = []byte(text)

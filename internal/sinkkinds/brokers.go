@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/datapump/filter"
@@ -50,10 +51,14 @@ func parseBroker(kind, text string) (brokerSettings, *filter.Pipe, error) {
 	return s, pipe, err
 }
 
-// withBrokers adds the brokers to kinds. allowFile is broker.Secrets.AllowFile.
+// withBrokers adds the brokers to kinds. allowFile is broker.Secrets.AllowFile, and nil unless the grid
+// is secured.
 func withBrokers(kinds map[string]grid.SinkKind, cluster string, allowFile func(string) error) map[string]grid.SinkKind {
-	secrets := broker.Secrets{LookupEnv: os.LookupEnv, AllowFile: allowFile}
 	for kind := range brokers {
+		secrets := broker.Secrets{LookupEnv: os.LookupEnv, AllowFile: allowFile}
+		if allowFile != nil {
+			secrets.EnvPrefix = strings.ToUpper(kind) + "_"
+		}
 		kinds[kind] = grid.SinkKind{
 			Hosted: true,
 			Check: func(ctx context.Context, from grid.SinkSettings) error {

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump/filter"
 	"github.com/spacegrid/spacegrid/internal/broker"
+	"github.com/spacegrid/spacegrid/internal/kafka"
 	"github.com/spacegrid/spacegrid/internal/producer"
-	"github.com/spacegrid/spacegrid/writer/kafka"
 )
 
 // kafkaSettings are the settings of a sink of kind kafka; see docs/kafka.md.

@@ -60,14 +60,15 @@ func TestNATSFromASecuredGrid(t *testing.T) {
 		return g.AddSink(t.Context(), grid.SinkDefinition{Name: "events", Kind: "nats", Required: true, Config: config})
 	}
 	for settings, want := range map[string]string{
-		"tls: {}":                      "certificate",
-		"user: grid, password: secret": "env:NAME or file:path",
-		"user: grid, password: 'env:UNSET_PASSWORD'": "not set",
-		"user: grid, password: 'file:" + cert + "'":  "Authorization Violation",
-		"user: mute, password: 'env:NATS_PASSWORD'":  "Permissions Violation",
-		"credentials: 'file:" + cert + "'":           "nkey",
-		"token: 'file:" + t.TempDir() + "/token'":    "only from files below",
-		"topic: shop": "field topic not found",
+		"tls: {}":                                   "certificate",
+		"user: grid, password: secret":              "env:NAME or file:path",
+		"user: grid, password: 'env:NATS_UNSET'":    "not set",
+		"user: grid, password: 'env:PATH'":          "begin with NATS_",
+		"user: grid, password: 'file:" + cert + "'": "Authorization Violation",
+		"user: mute, password: 'env:NATS_PASSWORD'": "Permissions Violation",
+		"credentials: 'file:" + cert + "'":          "nkey",
+		"token: 'file:" + t.TempDir() + "/token'":   "only from files below",
+		"topic: shop":                               "field topic not found",
 	} {
 		if err := add(settings); err == nil || !strings.Contains(err.Error(), want) || len(g.Sinks()) != 1 {
 			t.Errorf("%s: got %v, want %q", settings, err, want)

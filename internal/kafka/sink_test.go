@@ -15,9 +15,9 @@ import (
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/kafka"
 	"github.com/spacegrid/spacegrid/internal/msgp"
 	"github.com/spacegrid/spacegrid/internal/sinkkinds"
-	"github.com/spacegrid/spacegrid/writer/kafka"
 )
 
 // shop is a grid of three members in this process, with a space "orders".

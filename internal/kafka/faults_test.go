@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/kafka"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/brokers"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
-	"github.com/spacegrid/spacegrid/writer/kafka"
 )
 
 var rounds = flag.Int("brokers.rounds", 0, "how often each fault is injected; 0 runs the short form")

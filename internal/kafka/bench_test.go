@@ -13,7 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/broker"
-	"github.com/spacegrid/spacegrid/writer/kafka"
+	"github.com/spacegrid/spacegrid/internal/kafka"
 )
 
 // BenchmarkSink measures how fast three members drain a backlog into Kafka: reading the changelogs,
