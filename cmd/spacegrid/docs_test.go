@@ -31,7 +31,14 @@ func TestEntriesPage(t *testing.T) { tryPage(t, "entries.md", 3) }
 
 // Those of docs/postgres.md do, with a server.
 func TestPostgresPage(t *testing.T) {
-	tryPage(t, "postgres.md", 2, "SHOP_DSN="+postgresServer.Server(t).NewDatabase(t))
+	dsn := postgresServer.Server(t).NewDatabase(t)
+	// The tables are pgbench's own, but with few rows.
+	setup := exec.CommandContext(t.Context(), "sh", "-ec", `pgbench --initialize --init-steps=tp "$0"
+		psql "$0" -c "INSERT INTO pgbench_accounts SELECT n, 1, 0, '' FROM generate_series(1, 100) n"`, dsn)
+	if out, err := setup.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	tryPage(t, "postgres.md", 5, "SHOP_DSN="+dsn)
 }
 
 // tryPage runs the marked commands of a page against one member, as one script, and
