@@ -293,3 +293,17 @@ func TestKeptRowsRefuseFolding(t *testing.T) {
 		t.Errorf("a folded section gives %v", err)
 	}
 }
+
+// Existing tables work through a pooler of transactions, and leave no setting to its other clients.
+func TestExistingThroughPgBouncer(t *testing.T) {
+	t.Parallel()
+	r := newExistingRig(t, "CREATE TABLE t (day date PRIMARY KEY)", postgres.Mapping{Existing: true})
+	pooled := pgBouncer(t, string(r.cfg.DSN), "transaction")
+	r.cfg.DSN = postgres.DSN(pooled)
+	r.resync(func() { r.write("2024-01-01", `{}`, "2024-01-02", `{}`) })
+	take(r.src, "2024-01-01")
+	r.holds("(2024-01-02)")
+	if got := one[string](look(t, pooled), "SELECT current_setting('IntervalStyle') || current_setting('extra_float_digits')"); got != "postgres1" {
+		t.Errorf("another client has the settings %s", got)
+	}
+}
