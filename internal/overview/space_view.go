@@ -30,6 +30,8 @@ type Eventual struct {
 	// started, and Dropped the old ones that made room for them. Add them up over the members.
 	Collisions int64 `json:"collisions"`
 	Dropped    int64 `json:"dropped"`
+	// Dropping says that Dropped has grown in the last five minutes.
+	Dropping bool `json:"dropping"`
 	// CollisionRate is Collisions per second, over the last seconds.
 	CollisionRate float64 `json:"collision_rate"`
 	// PredictedRate is the collisions per second to be expected in the whole space, from the writes

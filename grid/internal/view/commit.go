@@ -131,6 +131,9 @@ func (c *committer) commit() (progress bool) {
 		c.cursors[p.Partition].position, progress = c.batches[i].Position(result.Done), true
 		e.collisions, e.dropped = e.collisions+int64(result.Collisions), e.dropped+int64(result.Dropped)
 		e.estimator.Collided(result.Collisions, e.v.set.clock.now())
+		if result.Dropped > 0 {
+			e.droppedAt = e.v.set.clock.elapsed()
+		}
 	}
 	return progress
 }

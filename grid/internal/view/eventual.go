@@ -38,7 +38,8 @@ type eventual struct {
 	log                 *pending.Log
 	own                 []*pending.Write // this process's writes from the oldest pending one on
 	estimator           pending.Estimator
-	collisions, dropped int64 // reported by this member's commits
+	collisions, dropped int64         // reported by this member's commits
+	droppedAt           time.Duration // when dropped last grew, on the process clock
 }
 
 func newEventual(v *View) *eventual {

@@ -4,9 +4,14 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/spacegrid/spacegrid/internal/overview"
 )
+
+// droppingFor is how long a journal is reported as dropping after its last drop. It is long enough
+// for one burst, such as the end of a split, to fire an alert.
+const droppingFor = 5 * time.Minute
 
 // Stats describes the shared views, sorted by name.
 func (s *Set) Stats() []overview.SpaceView {
@@ -44,7 +49,7 @@ func (v *View) stats() overview.SpaceView {
 		rates := e.estimator.Rates(stamp)
 		st.Eventual = &overview.Eventual{
 			Pending: e.log.Len(), PendingBytes: e.log.Bytes(), PendingSeconds: e.log.Age(stamp).Seconds(), ClockAhead: e.holding(),
-			Collisions: e.collisions, Dropped: e.dropped,
+			Collisions: e.collisions, Dropped: e.dropped, Dropping: e.dropped > 0 && now-e.droppedAt < droppingFor,
 			CollisionRate: rates.Measured, PredictedRate: rates.Predicted, DelaySeconds: rates.Delay.Seconds(),
 		}
 	}
