@@ -129,6 +129,41 @@ groups:
         annotations:
           summary: "A member cannot accept a replica"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridWritesPending
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="writes-pending"}) == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Writes to an eventual space are not being committed"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridWritesHeld
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="writes-held"}) == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Writes to an eventual space are held back because a clock is ahead"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridCollisionsDropped
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="collisions-dropped"}) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The full journal of an eventual space drops collisions"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridViewStale
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="view-stale"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A member's view of a space is stale"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridSpaceFilling
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="space-filling"}) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A replicated or eventual space is near its maximum size"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridDiskFilling
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="disk-filling"}) == 1
         for: 15m

@@ -160,6 +160,7 @@ func (c *memberCollector) Collect(out chan<- prometheus.Metric) {
 		return
 	}
 	if s.monitor != nil {
+		collectViews(s.ctx, s.monitor, out)
 		out <- histogram(descCommits, s.monitor.Commits.Read())
 		out <- histogram(descSyncs, s.monitor.Syncs.Read())
 		collectMonitor(s.ctx, s.monitor, gauge)

@@ -79,6 +79,8 @@ func (in inspector) Sample() *overview.Sample {
 	if gate := in.n.security.gate; gate != nil {
 		s.Certificate = &overview.Certificate{Trouble: gate.Certs().Status().Alarm}
 	}
+	s.Views = in.n.views.Stats()
+	s.Views = s.Views[:min(len(s.Views), overview.MaxSpaces)]
 	var stalled time.Duration
 	for _, g := range status.Groups {
 		if g.content != nil {

@@ -102,5 +102,15 @@ func Signals() []Signal {
 		{"Capacity", "Disk in use", "percentunit", member, `1 - spacegrid_disk_free_bytes{JOB} / spacegrid_disk_size_bytes{JOB}`, nil},
 		{"Capacity", "Entries of the largest spaces, all copies", "short", "{{space}}", `topk(10, sum by (space) (spacegrid_space_entries{JOB}))`, nil},
 		{"Capacity", "Blocked takes and claims", "short", member, `spacegrid_waiting_commands{JOB}`, nil},
+
+		{"Views", "Age of the oldest view", "s", "{{space}}", `max by (space) (spacegrid_view_age_seconds{JOB})`, nil},
+		{"Views", "Size as a share of the maximum", "percentunit", "{{space}}", `max by (space) (spacegrid_view_bytes{JOB} / spacegrid_view_max_bytes{JOB})`, nil},
+		{"Views", "Clients with views", "short", member, `sum by (instance) (spacegrid_view_clients{JOB})`, nil},
+		{"Views", "Pending writes", "short", "{{space}}", `max by (space) (spacegrid_eventual_pending_writes{JOB})`, nil},
+
+		{"Eventual spaces", "Oldest pending write", "s", "{{space}}", `max by (space) (spacegrid_eventual_pending_seconds{JOB})`, nil},
+		{"Eventual spaces", "Replication delay", "s", "{{space}}", `max by (space) (spacegrid_eventual_delay_seconds{JOB})`, nil},
+		{"Eventual spaces", "Collisions, measured", "ops", "{{space}}", `sum by (space) (rate(spacegrid_eventual_collisions_total{JOB}[WINDOW]))`, nil},
+		{"Eventual spaces", "Collisions, predicted", "ops", "{{space}}", `avg by (space) (spacegrid_eventual_predicted_collision_rate{JOB})`, nil},
 	}
 }

@@ -11,7 +11,7 @@ import (
 type Alarm struct {
 	Name    string    `json:"name"`
 	Grave   bool      `json:"grave"`   // somebody has to act now
-	Where   string    `json:"where"`   // "cluster", "member m2", "group 3" or "sink shop"
+	Where   string    `json:"where"`   // "cluster", "member m2", "group 3", "sink shop" or "space carts"
 	Says    string    `json:"says"`    // what is, and what that means for the data
 	Do      string    `json:"do"`      // what to do; it leads up to the command
 	Command string    `json:"command"` // for a shell, as it stands
@@ -52,6 +52,11 @@ func Kinds() []Kind {
 		{"replica-behind", false, 15 * minute, "A member's replicas are out of sync", eachMember(replicaBehind)},
 		{"copies-short", false, 15 * minute, "There are fewer members than configured copies", copiesShort},
 		{"move-blocked", false, 2 * minute, "A member cannot accept a replica", eachMember(moveBlocked)},
+		{"writes-pending", false, 2 * minute, "Writes to an eventual space are not being committed", eachViewed(writesPending)},
+		{"writes-held", false, 2 * minute, "Writes to an eventual space are held back because a clock is ahead", eachViewed(writesHeld)},
+		{"collisions-dropped", false, minute, "The full journal of an eventual space drops collisions", eachViewed(collisionsDropped)},
+		{"view-stale", false, 5 * minute, "A member's view of a space is stale", eachViewed(viewStale)},
+		{"space-filling", false, 15 * minute, "A replicated or eventual space is near its maximum size", eachViewed(spaceFilling)},
 		{"disk-filling", false, 15 * minute, "Less than a tenth of a member's disk is free", eachMember(diskFilling)},
 		{"disk-slow", false, 5 * minute, "A member's disk is slow to sync", eachMember(diskSlow)},
 		{"clocks-apart", false, 10 * minute, "A member's clock differs from the others'", clocksApart},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -66,6 +67,7 @@ func TestEachConditionRaisesItsAlarm(t *testing.T) {
 		"member-unreachable member m2, member-away member m2": func(v *View, m *Member) { m.sample, m.Gossip, m.Heard = nil, "alive", v.At },
 		"no-leader group 1": leaderless,
 	}
+	maps.Copy(conditions, viewConditions)
 	tried := map[string]bool{}
 	for want, bring := range conditions {
 		var state alarms
@@ -77,7 +79,7 @@ func TestEachConditionRaisesItsAlarm(t *testing.T) {
 				t.Errorf("an alarm has a sentence, advice and a command: %+v", a)
 			}
 		}
-		if after := look(&state, 11*time.Second, conditions[""]); strings.Join(got, ", ") != want || len(after) > 0 {
+		if after := look(&state, 11*time.Second, withView(func(*SpaceView) {})); strings.Join(got, ", ") != want || len(after) > 0 {
 			t.Errorf("raised %q and left %v, want %q", got, after, want)
 		}
 	}

@@ -28,6 +28,8 @@ type Sample struct {
 	Disk     *Disk             `json:"disk,omitempty"` // nil without a data directory
 	// Certificate is nil in an open grid.
 	Certificate *Certificate `json:"certificate,omitempty"`
+	// Views are those of the first MaxSpaces replicated and eventual spaces, by name.
+	Views []SpaceView `json:"views,omitempty"`
 }
 
 // Certificate is how the certificates of a member are.

@@ -26,6 +26,7 @@ func (v *View) sum(ends map[int]uint64) {
 			p.Entries = &n
 		}
 	}
+	v.sumViews()
 	if counted {
 		v.sumSpaces(content)
 	}

@@ -105,6 +105,7 @@ type Space struct {
 	MemoryLimit int64  `json:"memory_limit,omitempty"`
 
 	*Size
+	Views *SpaceViews `json:"views,omitempty"` // nil for a partitioned space
 }
 
 // Sink is one sink, over all members that answer.
