@@ -7,6 +7,7 @@ import { link, useLoad } from '../hooks.js';
 import { Bar, Command, Empty, Failure, Heading, Same, Table, Tabs } from '../parts.js';
 import { Entries } from './entries.js';
 import { Live } from './live.js';
+import { Views } from './views.js';
 
 export const Spaces = (props) => (props.query.space ? html`<${Space} key=${props.query.space} ...${props} />` : html`<${List} ...${props} />`);
 
@@ -22,6 +23,7 @@ function List({ view }) {
       ['Space', (s) => html`<a href=${link('spaces', { space: s.name })}>${s.name}</a>`],
       ['Entries', (s) => count(s.entries), 'number'],
       ['Memory', (s) => html`<${Bar} share=${s.bytes / largest} />${bytes(s.bytes)}${s.memory_limit && ` of ${bytes(s.memory_limit)}`}`],
+      ['Mode', (s) => s.mode ?? 'partitioned', 'dim'],
       ['Shape', (s) => s.shape, 'dim'],
       ['Key', (s) => html`<code>${s.key}</code>`],
       ['Indexes', (s) => s.indexes?.map((index) => html`<code class="tag">${index.name}</code>`)],
@@ -39,7 +41,7 @@ function Definition({ view, space }) {
   return html`
     <dl class="card facts">
       ${Object.entries(settings).map(([setting, value]) => html`
-        <div><dt>${setting.replace('_', ' ')}</dt><dd>${setting === 'memory_limit' ? bytes(value) : String(value)}</dd></div>`)}
+        <div><dt>${setting.replace('_', ' ')}</dt><dd>${['memory_limit', 'max_size'].includes(setting) ? bytes(value) : String(value)}</dd></div>`)}
     </dl>
     ${indexes && html`<${Table} label="Indexes" rows=${indexes} id=${(x) => x.name} columns=${[
       ['Index', (x) => x.name],
@@ -57,13 +59,14 @@ function Space({ view, query }) {
   const name = query.space;
   const { data: space, error } = useLoad(name, () => read(path`spaces/${name}`));
   const size = view?.spaces.find((s) => s.name === name);
-  const [, chosen, Tab] = TABS.find(([, tab]) => tab === query.tab) ?? TABS[0];
+  const tabs = size?.views || query.tab === 'views' ? [...TABS, ['Views', 'views', Views]] : TABS;
+  const [, chosen, Tab] = tabs.find(([, tab]) => tab === query.tab) ?? TABS[0];
   return html`
     <div class="spread">
       <${Heading} title=${html`<a href=${link('spaces')}>Spaces</a><span class="slash">/</span>${name}`}>
         ${size?.entries >= 0 && `${some(size.entries, 'entry', 'entries')} · ${bytes(size.bytes)} in memory`}
       <//>
-      <${Tabs} label="Space" items=${TABS.map(([text, tab]) => [text, link('spaces', { space: name, tab }), tab === chosen])} />
+      <${Tabs} label="Space" items=${tabs.map(([text, tab]) => [text, link('spaces', { space: name, tab }), tab === chosen])} />
     </div>
     <${Failure} error=${error} />
     ${space && html`<${Tab} ...${{ view, space, query }} />`}`;
