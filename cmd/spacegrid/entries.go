@@ -182,15 +182,21 @@ func keyFrom(def *space.Definition, value []byte, kind grid.Kind) ([]byte, error
 }
 
 func (a *app) readCommand() *cobra.Command {
-	return &cobra.Command{
+	var local bool
+	c := &cobra.Command{
 		Use:     "read SPACE KEY...",
 		Short:   "Read entries by key",
 		Example: `  spacegrid read seats A1`,
 		Args:    cobra.MinimumNArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
+			if local {
+				return a.readLocal(c.Context(), args[0], args[1:])
+			}
 			return a.byKey(c.Context(), args[0], args[1:], func(b *grid.Batch, def *space.Definition, key []byte) int { return b.Get(def.ID, key) })
 		},
 	}
+	c.Flags().BoolVar(&local, "local", false, "read from the nearest replica, which may be stale but needs no majority")
+	return c
 }
 
 // byKey runs one operation for each key and prints the entries it returns.
@@ -207,25 +213,30 @@ func (a *app) byKey(ctx context.Context, name string, keys []string, add func(*g
 		if err := g.Run(ctx, b); err != nil {
 			return err
 		}
-		var found []grid.Entry
-		var failed error
-		for i, k := range keys {
-			r, err := b.Result(i)
-			if err != nil {
-				failed = keyError(name, k, err)
-				continue
-			}
-			for _, e := range r.Entries {
-				found = append(found, grid.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind, Version: e.Version})
-			}
-		}
-		if len(found) > 0 {
-			if err := a.showEntries(found); err != nil {
-				return err
-			}
-		}
-		return failed
+		return a.showResults(name, keys, b.Result)
 	})
+}
+
+// showResults prints the entries that were found for some keys, and returns the last error.
+func (a *app) showResults(name string, keys []string, result func(i int) (space.Result, error)) error {
+	var found []grid.Entry
+	var failed error
+	for i, k := range keys {
+		r, err := result(i)
+		if err != nil {
+			failed = keyError(name, k, err)
+			continue
+		}
+		for _, e := range r.Entries {
+			found = append(found, grid.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind, Version: e.Version})
+		}
+	}
+	if len(found) > 0 {
+		if err := a.showEntries(found); err != nil {
+			return err
+		}
+	}
+	return failed
 }
 
 // keyError says which key of a space an operation failed for.

@@ -69,6 +69,9 @@ func (a *app) exportFile(ctx context.Context, name, path string, values bool) er
 	if err := replaceFile(path, write); err != nil {
 		return err
 	}
+	if def.Mode != space.Partitioned {
+		a.Notef("the file does not keep the mode: create a new space with --mode %s before you import into it", def.Mode)
+	}
 	if def.Key != "" {
 		a.Notef("keys are in the field %s: to import the file into a new space give --key %q", def.Key, def.Key)
 	}

@@ -68,7 +68,8 @@ type loadedSpace struct {
 	Written int    `json:"written"`
 	Kept    int    `json:"kept"` // the grid had the key
 	stored  space.Definition
-	id      space.ID // in the grid
+	id      space.ID           // in the grid
+	mode    space.Distribution // in the grid
 }
 
 // loader writes what an origin has into a grid.
@@ -132,6 +133,7 @@ func (l *loader) survey(ctx context.Context, names []string) (err error) {
 			}
 		}
 	}
+	delete(there, originsSpace)
 	all := slices.Sorted(maps.Keys(there))
 	for _, name := range names {
 		if there[name] == nil {
@@ -166,8 +168,10 @@ func (l *loader) define(ctx context.Context) error {
 		case def.Shape != s.stored.Shape:
 			return cli.Usagef("the stored entries of space %q are of shape %s, those of the grid %s: load them into a grid without such a space", s.Name, s.stored.Shape, def.Shape)
 		}
-		s.id = def.ID
+		s.id, s.mode = def.ID, def.Mode
 	}
+	// Eventual spaces come last, because they would create their journals without the stored indexes.
+	slices.SortStableFunc(absent, func(a, b *loadedSpace) int { return cmp.Compare(a.stored.Mode, b.stored.Mode) })
 	for _, s := range absent {
 		def := s.stored.Clone()
 		def.ID, def.DeadLetter, def.MaxAttempts = 0, 0, 0
@@ -175,7 +179,7 @@ func (l *loader) define(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		s.id = def.ID
+		s.id, s.mode = def.ID, def.Mode
 	}
 	for _, s := range absent {
 		if err := l.limitAttempts(ctx, s); err != nil {
@@ -232,26 +236,27 @@ func (l *loader) run(ctx context.Context) error {
 
 // loadSpace writes the entries that a partition has of a space.
 func (l *loader) loadSpace(ctx context.Context, p *heldPart, def *space.Definition, s *loadedSpace) error {
-	b, size := l.g.NewBatch(), 0
+	var ops []space.Op
+	size := 0
 	err := l.entries(ctx, p, def, func(e *space.Entry) error {
 		lease := space.Forever
 		if e.Deadline != space.Never {
 			lease = max(time.Duration(e.Deadline-p.clock), 1) // 0 would be the space's default
 		}
-		// As it was stored, also where it is older than what its space declares.
-		b.DoIn(space.PartitionOf(e.Key, l.g.Partitions()), space.Op{
+		ops = append(ops, space.Op{
 			Code: space.OpWrite, Mode: l.mode, Space: s.id, Kind: e.Kind, Lease: lease, Key: slices.Clone(e.Key), Value: slices.Clone(e.Value),
 		})
-		if size += len(e.Value); b.Len() < loadBatch && size < loadBatchBytes {
+		if size += len(e.Value); len(ops) < loadBatch && size < loadBatchBytes {
 			return nil
 		}
-		size = 0
-		return l.write(ctx, s, b)
+		full := ops
+		ops, size = nil, 0
+		return l.write(ctx, s, full)
 	})
 	if err != nil {
 		return err
 	}
-	return l.write(ctx, s, b)
+	return l.write(ctx, s, ops)
 }
 
 // entries calls fn for the entries of a space as the grid had them last: what waits in a
@@ -304,14 +309,25 @@ func (l *loader) judge() error {
 	return nil
 }
 
-// write carries a batch out, counts what came of it, and empties it.
-func (l *loader) write(ctx context.Context, s *loadedSpace, b *grid.Batch) error {
+// write runs the writes of a space as one batch, and counts their results.
+func (l *loader) write(ctx context.Context, s *loadedSpace, ops []space.Op) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, l.a.Flags.Timeout)
 	defer cancel()
+	all := len(ops)
+	if s.mode == space.Eventual && l.mode == space.ModeInsert {
+		if ops, err = emulateInserts(ctx, l.g, ops); err != nil {
+			return err
+		}
+	}
+	b := l.g.NewBatch()
+	for _, op := range ops {
+		// As it was stored, also where it is older than what its space declares.
+		b.DoIn(space.PartitionOf(op.Key, l.g.Partitions()), op)
+	}
 	if err := l.g.Run(ctx, b); err != nil {
 		return err
 	}
-	written, kept := 0, 0
+	written, kept := 0, all-len(ops)
 	var failed error
 	for i := range b.Len() {
 		switch _, err := b.Result(i); {
@@ -323,7 +339,6 @@ func (l *loader) write(ctx context.Context, s *loadedSpace, b *grid.Batch) error
 			failed = err
 		}
 	}
-	b.Reset()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s.Written += written

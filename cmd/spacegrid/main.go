@@ -66,7 +66,7 @@ Try it:
 	a.Flags.Register(root)
 	root.AddCommand(
 		a.devCommand(), a.serveCommand(), demo.Command(a.App, a.member), trial.Command(a.App),
-		a.statusCommand(), a.doctorCommand(), a.eventsCommand(), a.membersCommand(), a.spacesCommand(), a.spaceCommand(),
+		a.statusCommand(), a.doctorCommand(), a.eventsCommand(), a.membersCommand(), a.spacesCommand(), a.spaceCommand(), a.collisionsCommand(),
 		a.writeCommand(), a.readCommand(), a.takeCommand(), a.queryCommand(), a.watchCommand(),
 		a.changeCommand(), a.claimCommand(), a.ackCommand(), a.nackCommand(), a.extendCommand(), a.aggregateCommand(), a.explainCommand(), a.callCommand(),
 		a.importCommand(), a.exportCommand(), a.storeCommand(), a.pumpCommand(), a.sinkCommand(), a.writerCommand(), bench.Command(a.App), chaos.Command(a.App), a.upgradeCommand(), a.versionCommand(),

@@ -16,12 +16,14 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/declared"
+	"github.com/spacegrid/spacegrid/internal/overview"
 )
 
 // spaceView is a definition as JSON shows it.
 type spaceView struct {
 	ID space.ID `json:"id"`
 	form.Definition
+	Views *overview.SpaceViews `json:"views,omitempty"` // only from describe
 }
 
 func viewOf(g *grid.Grid, d *space.Definition) spaceView {
@@ -60,13 +62,10 @@ func (a *app) spacesCommand() *cobra.Command {
 					return err
 				}
 				views := make([]spaceView, len(defs))
-				t := &cli.Table{Header: []string{"NAME", "SHAPE", "KEY", "LEASE", "INDEXES"}}
 				for i := range defs {
-					v := viewOf(g, &defs[i])
-					views[i] = v
-					t.Add(v.Name, v.Shape, v.Key, v.Lease, v.indexes())
+					views[i] = viewOf(g, &defs[i])
 				}
-				return a.Show(views, t)
+				return a.Show(views, spacesTable(g, defs...))
 			})
 		},
 	}
@@ -86,9 +85,11 @@ type termFlags struct {
 	maxAttempts              int
 	deadLetter               string
 	memoryLimit              cli.ByteSize
+	mode                     modeFlags
 }
 
 func (f *termFlags) register(c *cobra.Command) {
+	f.mode.register(c)
 	c.Flags().StringArrayVar(&f.indexes, "index", nil, "index on a field, or on several: a,b (repeatable)")
 	c.Flags().StringArrayVar(&f.ordered, "ordered", nil, "like --index, but the last field also supports comparisons and ranges")
 	c.Flags().StringArrayVar(&f.fields, "field", nil, "declare a field and its type as path:type (repeatable)")
@@ -124,7 +125,7 @@ func (f *termFlags) parse() (indexes []space.Index, fields []space.Field, err er
 }
 
 func (a *app) spaceCreateCommand() *cobra.Command {
-	var shape string
+	var shape, mode string
 	var def space.Definition
 	var terms termFlags
 	c := &cobra.Command{
@@ -132,12 +133,16 @@ func (a *app) spaceCreateCommand() *cobra.Command {
 		Short: "Create a space",
 		Example: `  spacegrid space create seats --key id --index section --ordered section,price
   spacegrid space create sessions --shape bytes --lease 30m
+  spacegrid space create prices --key id --mode replicated --max-size 1GiB
   spacegrid space create jobs --key id --group customer --routing customer --max-attempts 5 --dead-letter failed`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			def.Name, def.ClaimLease, def.MaxAttempts, def.MemoryLimit = args[0], terms.claimLease, terms.maxAttempts, int64(terms.memoryLimit)
 			var err error
 			if def.Shape, err = space.ParseShape(shape); err != nil {
+				return err
+			}
+			if err := terms.mode.define(c, mode, &def); err != nil {
 				return err
 			}
 			if def.Indexes, def.Fields, err = terms.parse(); err != nil {
@@ -158,13 +163,12 @@ func (a *app) spaceCreateCommand() *cobra.Command {
 					a.Notef("warning: %s (--routing %s)", v.Warning, made.Group)
 				}
 				v.Warning = declared.Warning(&made, g.Partitions())
-				t := &cli.Table{Header: []string{"NAME", "SHAPE", "KEY", "LEASE", "INDEXES"}}
-				t.Add(v.Name, v.Shape, v.Key, v.Lease, v.indexes())
-				return a.Show(v, t)
+				return a.Show(v, spacesTable(g, made))
 			})
 		},
 	}
 	c.Flags().StringVar(&shape, "shape", "fields", "any, fields or bytes")
+	c.Flags().StringVar(&mode, "mode", "partitioned", "partitioned; replicated (every member holds a copy for local reads); or eventual (writes are local too, and are merged later)")
 	c.Flags().StringVar(&def.Key, "key", "", "field that supplies an entry's key")
 	c.Flags().StringVar(&def.Group, "group", "", "FIFO group field: takes and claims return entries with the same value in order, one at a time; pass it as --routing too")
 	c.Flags().StringVar(&def.Routing, "routing", "", "field whose text is the {tag} of every key, so that equal values share a partition")
@@ -174,17 +178,17 @@ func (a *app) spaceCreateCommand() *cobra.Command {
 }
 
 // alterable are the flags that say what to alter.
-var alterable = []string{"index", "ordered", "field", "claim-lease", "max-attempts", "dead-letter", "memory-limit", "drop-index", "drop-field"}
+var alterable = []string{"index", "ordered", "field", "claim-lease", "max-attempts", "dead-letter", "memory-limit", "max-size", "offline-for", "drop-index", "drop-field"}
 
 func (a *app) spaceAlterCommand() *cobra.Command {
 	var terms termFlags
 	var change grid.Alteration
 	c := &cobra.Command{
 		Use:   "alter NAME",
-		Short: "Change the indexes, declared fields and claim settings of a space",
-		Long: `Change the indexes, declared fields and claim settings of a space. The changes are
-applied atomically. A new index is used once it covers every entry; describe shows its
-progress.`,
+		Short: "Change the indexes, declared fields, limits and claim settings of a space",
+		Long: `Change the indexes, declared fields, limits and claim settings of a space. The changes
+are applied atomically. A new index is used once it covers every entry; describe shows
+its progress. The mode of a space cannot be changed.`,
 		Example: `  spacegrid space alter seats --ordered price --drop-index section
   spacegrid space alter jobs --claim-lease 5m --max-attempts 3 --dead-letter failed`,
 		Args: cobra.ExactArgs(1),
@@ -194,6 +198,9 @@ progress.`,
 			}
 			var err error
 			if change.AddIndexes, change.AddFields, err = terms.parse(); err != nil {
+				return err
+			}
+			if err := terms.mode.alter(c, &change); err != nil {
 				return err
 			}
 			if c.Flags().Changed("claim-lease") {
@@ -256,13 +263,14 @@ func (a *app) describe(ctx context.Context, g *grid.Grid, d *space.Definition) e
 	for _, f := range v.Fields {
 		t.Add("field "+f.Path, f.Type)
 	}
+	v.Views = a.describeMode(ctx, t, d)
 	return a.Show(v, t)
 }
 
 func (a *app) spaceDescribeCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "describe NAME",
-		Short: "Show the definition of a space",
+		Short: "Show the definition of a space, and the state of its views",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {

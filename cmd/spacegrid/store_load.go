@@ -44,6 +44,7 @@ Missing spaces are created with their original definitions. Existing keys are le
 unchanged unless you pass --replace, so you can rerun an interrupted load. Entries keep
 their keys, their remaining leases and, if they were in the same partition, the order in
 which they are taken. They get new versions. Claims and attempt counts are dropped.
+In an eventual space, a key that is created while the load runs may be overwritten.
 
 A new grid counts versions from 1. If you load into one, clients must discard the
 versions, ETags and claim tokens of the old grid: they may match other values.`
