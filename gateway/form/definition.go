@@ -1,6 +1,7 @@
 package form
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -29,6 +30,13 @@ type Definition struct {
 	// MemoryLimit is how many bytes the entries may take in memory; the others are kept in the
 	// stores. 0 is no limit.
 	MemoryLimit int64 `json:"memory_limit,omitempty"`
+	// Mode is partitioned (the default, which descriptions leave out), replicated or eventual.
+	Mode string `json:"mode,omitempty"`
+	// MaxSize bounds a replicated or eventual space, in bytes; default 256 MiB.
+	MaxSize int64 `json:"max_size,omitempty"`
+	// OfflineFor is how long a member of a secured grid that is cut off keeps serving an eventual
+	// space; default 15m. With 0 it stops after ten seconds, as it does for other spaces.
+	OfflineFor string `json:"offline_for,omitempty"`
 	// Consistency is what this kind of space promises; it cannot be chosen.
 	Consistency string `json:"consistency,omitempty"`
 	// Warning says where the space does less than it seems to; only from Describe, and when
@@ -52,16 +60,27 @@ type Field struct {
 	Type string `json:"type,omitempty"` // default any
 }
 
-// consistency is what every space of a grid promises.
-const consistency = "linearizable"
+// consistencyOf returns what a space of the given mode promises.
+func consistencyOf(mode space.Distribution) string {
+	if mode == space.Eventual {
+		return "eventual"
+	}
+	return "linearizable"
+}
 
 // DefinitionOf converts a definition to its JSON representation. Describe also adds the progress of
 // indexes that are being built.
 func DefinitionOf(g *grid.Grid, d *space.Definition) Definition {
 	out := Definition{
 		Name: d.Name, Shape: d.Shape.String(), Key: d.Key, ScanLimit: d.ScanLimit, Group: d.Group, Routing: d.Routing,
-		Lease: leaseText(d.Lease), ClaimLease: leaseText(d.ClaimLease), MaxAttempts: d.MaxAttempts, Consistency: consistency,
-		MemoryLimit: d.MemoryLimit,
+		Lease: leaseText(d.Lease), ClaimLease: leaseText(d.ClaimLease), MaxAttempts: d.MaxAttempts, Consistency: consistencyOf(d.Mode),
+		MemoryLimit: d.MemoryLimit, MaxSize: d.SizeLimit(),
+	}
+	if d.Mode != space.Partitioned {
+		out.Mode = d.Mode.String()
+	}
+	if d.Mode == space.Eventual {
+		out.OfflineFor = max(0, cmp.Or(d.OfflineFor, space.DefaultOfflineFor)).String()
 	}
 	for _, x := range d.Indexes {
 		out.Indexes = append(out.Indexes, Index{Name: x.Name, Fields: x.Fields, Ordered: x.Ordered})
@@ -103,10 +122,10 @@ func leaseText(d time.Duration) string {
 // Parse validates and returns the definition, and resolves its dead-letter space.
 func (d *Definition) Parse(ctx context.Context, g *grid.Grid) (space.Definition, error) {
 	out := space.Definition{Name: d.Name, Key: d.Key, ScanLimit: d.ScanLimit, Group: d.Group, Routing: d.Routing, MaxAttempts: d.MaxAttempts, MemoryLimit: d.MemoryLimit}
-	if d.Consistency != "" && d.Consistency != consistency {
-		return out, refuse("leave it out: partitioned spaces are linearizable", "unknown consistency")
+	err := d.parseMode(&out)
+	if err != nil {
+		return out, err
 	}
-	var err error
 	if d.Shape != "" {
 		if out.Shape, err = space.ParseShape(d.Shape); err != nil {
 			return out, err
@@ -129,6 +148,40 @@ func (d *Definition) Parse(ctx context.Context, g *grid.Grid) (space.Definition,
 	}
 	err = out.Validate()
 	return out, err
+}
+
+// parseMode fills in the mode and its settings. A setting that equals its default is stored as the
+// default, so that a space can be created again from its description without a conflict.
+func (d *Definition) parseMode(out *space.Definition) (err error) {
+	if d.Mode != "" {
+		if out.Mode, err = space.ParseDistribution(d.Mode); err != nil {
+			return err
+		}
+	}
+	if want := consistencyOf(out.Mode); d.Consistency != "" && d.Consistency != want {
+		return refuse("leave it out: "+out.Mode.String()+" spaces are "+want, "unknown consistency")
+	}
+	if out.Mode == space.Partitioned || d.MaxSize != space.DefaultMaxSize {
+		out.MaxSize = d.MaxSize
+	}
+	out.OfflineFor, err = parseOfflineFor(d.OfflineFor)
+	if out.Mode == space.Eventual && out.OfflineFor == space.DefaultOfflineFor {
+		out.OfflineFor = 0
+	}
+	return err
+}
+
+// parseOfflineFor returns a value for space.Definition, in which 0 is the default and an explicit 0
+// is therefore negative.
+func parseOfflineFor(text string) (time.Duration, error) {
+	if text == "" {
+		return 0, nil
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil || d < 0 {
+		return 0, refuse("write 15m or 2h, or 0 for the ten seconds of other spaces", "the offline time %q is not a duration of 0 or more", text)
+	}
+	return cmp.Or(d, -1), nil
 }
 
 func indexes(list []Index) []space.Index {
@@ -193,11 +246,13 @@ type Alteration struct {
 	MaxAttempts *int     `json:"max_attempts"` // 0: no limit
 	DeadLetter  *string  `json:"dead_letter"`  // empty: none
 	MemoryLimit *int64   `json:"memory_limit"` // 0: no limit
+	MaxSize     *int64   `json:"max_size"`     // 0: the default
+	OfflineFor  *string  `json:"offline_for"`  // empty: the default; see Definition
 }
 
 // Parse returns the alteration.
 func (a *Alteration) Parse() (grid.Alteration, error) {
-	out := grid.Alteration{AddIndexes: indexes(a.AddIndexes), DropIndexes: a.DropIndexes, DropFields: a.DropFields, MaxAttempts: a.MaxAttempts, DeadLetter: a.DeadLetter, MemoryLimit: a.MemoryLimit}
+	out := grid.Alteration{AddIndexes: indexes(a.AddIndexes), DropIndexes: a.DropIndexes, DropFields: a.DropFields, MaxAttempts: a.MaxAttempts, DeadLetter: a.DeadLetter, MemoryLimit: a.MemoryLimit, MaxSize: a.MaxSize}
 	var err error
 	if out.AddFields, err = fields(a.AddFields); err != nil {
 		return out, err
@@ -208,6 +263,13 @@ func (a *Alteration) Parse() (grid.Alteration, error) {
 			return out, err
 		}
 		out.ClaimLease = &lease
+	}
+	if a.OfflineFor != nil {
+		offline, err := parseOfflineFor(*a.OfflineFor)
+		if err != nil {
+			return out, err
+		}
+		out.OfflineFor = &offline
 	}
 	return out, nil
 }
