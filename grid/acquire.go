@@ -103,6 +103,11 @@ func (g *Grid) acquireIn(ctx context.Context, p space.PartitionID, op space.Op) 
 	if g.closed.Load() {
 		return nil, ErrClosed
 	}
+	if def, ok := g.router.State().SpaceByID(op.Space); ok { // the leader would refuse too, but may be unreachable
+		if err := def.CheckMode(&op); err != nil {
+			return nil, err
+		}
+	}
 	c := &cluster.Call{Partition: p, Ops: []space.Op{op}}
 	if op.Wait > 0 {
 		g.router.Wait(ctx, c)
