@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/view"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
 // Size limits of the commands that a batch is split into. They are below the limits of a log entry,
@@ -259,6 +260,9 @@ func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 	// Running a batch again resends the same requests, which is harmless.
 	if !b.staged {
 		b.staged, b.copies = true, !b.borrowed && g.copiesFor(ctx)
+		if !b.borrowed && !b.atomic && len(b.lookups) > 0 && len(b.ops) == 0 && hosting.LocalReads(ctx) != 0 {
+			return g.runLocal(ctx, b)
+		}
 		if g.gate != nil && !b.permitted(access.From(ctx)) {
 			return nil
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
 // pageExchanges limits the requests per page, so that paging through mostly empty partitions still
@@ -72,5 +73,8 @@ func (g *Grid) Page(ctx context.Context, id space.ID, from Bookmark, limit int) 
 
 // Clock estimates the current time on a partition's clock, which Entry.Deadline refers to.
 func (g *Grid) Clock(ctx context.Context, p space.PartitionID) (space.Time, error) {
+	if v := g.localView(hosting.LocalReads(ctx), true); v != nil {
+		return v.Clock(p), nil
+	}
 	return g.router.Clock(ctx, p)
 }
