@@ -2,6 +2,7 @@ package guard_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -122,6 +123,59 @@ func TestSweepOfTheMemberPort(t *testing.T) {
 	}
 }
 
+// Every request of a view is served to those who have its right on the whole space, and refused to
+// all others. A new kind of request fails here until it has a row.
+func TestSweepOfViews(t *testing.T) {
+	g, ca := accesstest.Open(t, grid.Config{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0"})
+	must(t, g.DropSpace(t.Context(), accesstest.Space))
+	def, err := g.CreateSpace(t.Context(), space.Definition{Name: accesstest.Space, Mode: space.Eventual})
+	must(t, err)
+	id, start := byte(def.ID), append(wire.AppendBytes(nil, make([]byte, len(space.History{}))), 0)
+	requests := []struct {
+		name   string
+		right  access.Right
+		stream bool
+		body   []byte
+	}{
+		{"Probe of the leaders", access.Read, false, []byte{1, id, 0, 0}},
+		{"Probe of the member", access.Read, false, []byte{1, id, 1, 0}},
+		{"Relay", access.Read, true, append([]byte{2, id}, slices.Repeat(start, g.Partitions())...)},
+		{"Link", access.Read, true, []byte{3, id, 1, 0}},
+		{"Push", access.Write, false, []byte{4, id, 1}},
+		{"Wall", access.LoggedIn, false, []byte{5, id}},
+	}
+	tally, tried := accesstest.Tally(t), map[string]bool{}
+	for _, role := range accesstest.Roles() {
+		var conn *wire.Conn
+		role.Enter(t, g, func(token string) {
+			conn, err = wire.Connect(t.Context(), grid.Login{Token: token, CAFile: ca}.Dial, g.Node().Addr(), wire.PurposeRequests, 0)
+			must(t, err)
+		})
+		if conn == nil {
+			continue // see purposes
+		}
+		s, views := &sweep{t, role, tally, def.ID}, rpc.NewRemote(conn).Views(0)
+		for _, r := range requests {
+			if r.stream {
+				err = views.Stream(t.Context(), r.body, func([]byte) error { return io.EOF })
+			} else {
+				_, err = views.Call(t.Context(), r.body)
+			}
+			if err != nil && !errors.Is(err, io.EOF) && !access.Refused(err) {
+				t.Errorf("%s, %s: %v", role.Name, r.name, err)
+			}
+			tried[strings.Fields(r.name)[0]] = true
+			s.expect(r.name, r.right, role.OnAll, err)
+		}
+		conn.Close()
+	}
+	text, err := os.ReadFile("../../../internal/view/codec.go")
+	must(t, err)
+	if kinds := regexp.MustCompile(`request\w+ +requestKind = `).FindAll(text, -1); len(kinds) != len(tried) {
+		t.Errorf("%d kinds of requests are tried, of %q", len(tried), kinds)
+	}
+}
+
 func (s *sweep) purposes(dial wire.Dialer, addr string) {
 	for p := range wire.PurposeSink + 2 {
 		conn, err := wire.Connect(s.Context(), dial, addr, p, 0)
@@ -131,16 +185,17 @@ func (s *sweep) purposes(dial wire.Dialer, addr string) {
 	}
 }
 
-// kinds tries the requests and streams that are no method of a Service.
+// kinds tries the requests and streams that are no method of a Service. That includes CallPositions,
+// which is for members only. TestSweepOfViews has the requests of views.
 func (s *sweep) kinds(conn *wire.Conn) {
 	served := func(err error) bool {
 		return !access.Refused(rpc.FromWire(err)) && !strings.HasPrefix(fmt.Sprint(err), "unknown ")
 	}
 	for kind := uint8(1); kind <= wire.MaxKind; kind++ {
-		if kind > rpc.CallBrowse && kind != rpc.CallOperate && kind != rpc.CallAgreed {
+		if kind > rpc.CallBrowse && kind != rpc.CallOperate && kind != rpc.CallAgreed && kind != rpc.CallView {
 			s.tally(&s.role, fmt.Sprint("request ", kind), false, served(failure(conn.Call(s.Context(), kind, nil))))
 		}
-		if kind != rpc.CallFollow && kind != rpc.CallParty {
+		if kind != rpc.CallFollow && kind != rpc.CallParty && kind != rpc.CallViewFeed {
 			stream, err := conn.Stream(s.Context(), kind, []byte{0})
 			must(s, err)
 			s.tally(&s.role, fmt.Sprint("stream ", kind), false, served(failure(stream.Recv(s.Context()))))
@@ -168,6 +223,8 @@ func (s *sweep) methods(svc rpc.Service) {
 	try("Explain", access.Read, r.OnAll, failure(svc.Explain(ctx, 1, rpc.Match{Space: s.id, Partitions: first, Limit: 1})))
 	try("Invoke", access.Call, 0, failure(svc.Invoke(ctx, 1, rpc.Invocation{Unit: accesstest.Unit, Handler: "h", Session: 1, Sequence: 1})))
 	try("Follow", access.Read, r.OnSome, svc.Follow(ctx, rpc.FollowRequest{Space: s.id, From: []rpc.FollowFrom{{}}}, func(rpc.FollowItem) error { return io.EOF }))
+	forView := rpc.FollowRequest{Space: s.id, From: []rpc.FollowFrom{{}}, View: &rpc.ViewOptions{}}
+	try("Follow for a view", access.Read, r.OnSome, svc.Follow(ctx, forView, func(rpc.FollowItem) error { return io.EOF }))
 	try("HandOver", access.Operate, 0, svc.HandOver(ctx, 7))
 	for _, what := range append(slices.Collect(maps.Keys(guard.InspectRights)), "unknown") {
 		try("Inspect "+what, guard.InspectRights[what], 0, failure(svc.Inspect(ctx, what)))
