@@ -31,3 +31,8 @@ connectors-postgres-bench: ## measure a reader's first load, the delay of a foll
 	$(GO) test -tags proof ./internal/proof/chaos/pgreaders -timeout 0 -run '^$$' -bench FirstLoad -benchtime 1x -readers.scale=10 $(ARGS)
 	$(GO) test -tags proof ./internal/proof/chaos/pgreaders -timeout 0 -run '^$$' -bench FollowLatency -benchtime 2000x $(ARGS)
 	$(GO) test -tags proof ./internal/proof/chaos/pgreaders -timeout 0 -run '^$$' -bench LoadMemory -benchtime 1x $(ARGS)
+
+.PHONY: connectors-readers
+connectors: connectors-readers
+connectors-readers: ## trigger each alarm of readers with PostgreSQL, follow its advice, and check that it clears
+	@$(call drill,TestAlarms/reader-.*)
