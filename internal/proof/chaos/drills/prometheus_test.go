@@ -22,6 +22,7 @@ import (
 func TestAlerts(t *testing.T) {
 	all, s := figures(t), start(t, 3)
 	s.trickle()
+	s.run(createCarts)
 	p := s.prometheus("1s")
 	s.write("tests.yml", monitoring.RuleTests(s.published("alerts.yml")))
 	t.Log(s.run("promtool check rules " + s.published("alerts.yml") + "; promtool test rules tests.yml"))

@@ -113,6 +113,11 @@ var troubles = map[string]func(*testing.T) trouble{
 			s.up()
 		}}
 	},
+	"writes-pending":      withoutMajority,
+	"view-stale":          withoutMajority,
+	"space-filling":       spaceFilling,
+	"collisions-dropped":  collisionsDropped,
+	"writes-held":         writesHeld,
 	"certificate-trouble": expiring,
 	"move-blocked": func(t *testing.T) trouble {
 		s := plan(t, 2, "--groups", "1", "--copies", "1")
