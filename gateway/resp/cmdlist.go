@@ -52,7 +52,7 @@ func connectionCommands() []Spec {
 		{"hello", -1, door, noKeys, Connection, "6.0.0", "Chooses the protocol version, and may authenticate and name the connection.", nil},
 		{"ping", -1, Fast, noKeys, Connection, "1.0.0", "Answers, to show that the connection works.", nil},
 		{"quit", -1, door, noKeys, Connection, "1.0.0", "Ends the connection.", nil},
-		{"readonly", 1, anytime | Fast, noKeys, Connection, "3.0.0", "Lets the connection read from followers.", nil},
+		{"readonly", 1, anytime | Fast, noKeys, Connection, "3.0.0", "Lets the connection read keys of replicated spaces from the member's view.", nil},
 		{"readwrite", 1, anytime | Fast, noKeys, Connection, "3.0.0", "Takes READONLY back.", nil},
 		{"reset", 1, door, noKeys, Connection, "6.2.0", "Puts the connection back to its first state.", nil},
 		{"select", 2, anytime | Fast, noKeys, Connection, "1.0.0", "Chooses the database: the space that keys belong to.", nil},
@@ -126,7 +126,7 @@ func serverCommands() []Spec {
 			{"slowlog|reset", 2, Admin | anytime, noKeys, ServerGroup, "2.2.12", "Forgets the slow commands.", nil},
 		}},
 		{"time", 1, anytime | Fast, noKeys, ServerGroup, "2.6.0", "Returns the wall clock, in seconds and microseconds.", nil},
-		{"wait", 3, NoScript, noKeys, Connection, "3.0.0", "Waits until writes are held by a number of replicas.", nil},
+		{"wait", 3, NoScript, noKeys, Connection, "3.0.0", "Waits until writes to eventual spaces are committed, and returns the number of followers that have them.", nil},
 	}
 }
 

@@ -99,6 +99,8 @@ type commandAction struct {
 	onOverlay func(cs *connState, c Command)
 	// stepwise chooses between standalone (true) and stage (false) for a command that has both.
 	stepwise func(c Command) bool
+	// checkMode is called before standalone, if it is not nil.
+	checkMode modeCheck
 	// immediate marks a local command that runs at once inside MULTI instead of being queued.
 	immediate bool
 	// op is the operation under which the command appears in metrics.
@@ -127,7 +129,7 @@ func NewCommands(config CommandsConfig) *Commands {
 	h := &Commands{config: config, grid: config.Grid, table: NewTable(), started: time.Now(), runID: newRunID()}
 	h.meters = metersOf(config.Grid)
 	h.gate = config.Grid.Gate()
-	needs := needsByName()
+	needs, checks := needsByName(), modeChecks()
 	h.actions = map[*Spec]commandAction{}
 	for _, actions := range []map[string]commandAction{
 		stringActions(), keyActions(), expiryActions(), hashActions(), scanActions(),
@@ -138,7 +140,7 @@ func NewCommands(config CommandsConfig) *Commands {
 			if spec == nil {
 				panic("resp: " + name + " is not in the table")
 			}
-			a.op, a.need = opOf(spec), needs[name]
+			a.op, a.need, a.checkMode = opOf(spec), needs[name], checks[name]
 			h.actions[spec] = a
 		}
 	}

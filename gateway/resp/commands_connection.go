@@ -33,8 +33,8 @@ func connectionActions() map[string]commandAction {
 		"hello":               {local: hello},
 		"ping":                {local: ping},
 		"quit":                {local: func(cs *connState, _ Command) { cs.out.OK(); cs.session.Close() }, immediate: true},
-		"readonly":            {local: func(cs *connState, _ Command) { cs.out.OK() }},
-		"readwrite":           {local: func(cs *connState, _ Command) { cs.out.OK() }},
+		"readonly":            {local: func(cs *connState, _ Command) { cs.readOnly = true; cs.out.OK() }},
+		"readwrite":           {local: func(cs *connState, _ Command) { cs.readOnly = false; cs.out.OK() }},
 		"reset":               {local: reset, immediate: true},
 		"select":              {local: selectDB},
 		"command":             {local: func(cs *connState, _ Command) { cs.commands.table.WriteAll(cs.out) }},
@@ -165,7 +165,7 @@ func (cs *connState) pair(key, value string) {
 }
 
 func reset(cs *connState, _ Command) {
-	cs.session.Queue, cs.watched = nil, nil
+	cs.session.Queue, cs.watched, cs.readOnly = nil, nil, false
 	cs.session.Select(0)
 	cs.session.SetProto(2)
 	cs.session.Describe(func(x *Client) { x.Name = "" })

@@ -43,12 +43,15 @@ type connState struct {
 	pending []pendingReply
 	// emptied lists hashes that lost their last field and must be removed.
 	emptied []emptiedHash
-	// spaces caches the space ID of each database, for one version of the cluster state.
+	// spaces caches the space ID and mode of each database, for one version of the cluster state.
 	spaces struct {
 		version uint64
 		ids     [Databases]space.ID
+		modes   [Databases]space.Distribution
 	}
-	watched []watchedKey
+	// readOnly is set by READONLY: reads by key from a replicated space may be stale.
+	readOnly bool
+	watched  []watchedKey
 	// declined is non-nil while a transaction is being staged or is running on an overlay.
 	declined *declinedOps
 	// holdReplies defers every reply, including errors.
@@ -196,9 +199,7 @@ func (cs *connState) dispatch(c Command) {
 		cs.queue(c, spec, stepwise && a.onOverlay == nil)
 	case stepwise:
 		cs.flush()
-		cs.standalone = spec.Name
-		a.standalone(cs, c)
-		cs.standalone = ""
+		cs.runStandalone(spec, a, c)
 	case a.local != nil:
 		cs.flush()
 		a.local(cs, c)
@@ -209,6 +210,18 @@ func (cs *connState) dispatch(c Command) {
 		}
 		a.stage(cs, c)
 	}
+}
+
+func (cs *connState) runStandalone(spec *Spec, a *commandAction, c Command) {
+	if a.checkMode != nil {
+		if err := a.checkMode(cs); err != nil {
+			cs.fail(err)
+			return
+		}
+	}
+	cs.standalone = spec.Name
+	a.standalone(cs, c)
+	cs.standalone = ""
 }
 
 func (cs *connState) batchFull() bool {
@@ -231,10 +244,12 @@ func (cs *connState) flush() {
 	if len(cs.pending) == 0 {
 		return
 	}
+	ctx := cs.setContext(cs.databaseContext()) // SELECT flushes, so a batch has one database
 	if cs.batch != nil {
 		cs.run(cs.batch)
 	}
 	cs.writeReplies()
+	cs.setContext(ctx)
 	cs.removeEmptyHashes()
 }
 
@@ -459,6 +474,7 @@ func (cs *connState) spaceOf(db int) (space.ID, error) {
 	state := cs.commands.grid.Router().State()
 	if cs.spaces.version != state.Version {
 		cs.spaces.version, cs.spaces.ids = state.Version, [Databases]space.ID{}
+		clear(cs.spaces.modes[:])
 	}
 	if id := cs.spaces.ids[db]; id != 0 {
 		return id, nil
@@ -470,7 +486,7 @@ func (cs *connState) spaceOf(db int) (space.ID, error) {
 	case err != nil:
 		return 0, err
 	}
-	cs.spaces.ids[db] = def.ID
+	cs.spaces.ids[db], cs.spaces.modes[db] = def.ID, def.Mode
 	return def.ID, nil
 }
 

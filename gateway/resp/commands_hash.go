@@ -319,6 +319,10 @@ func stageHSetNX(cs *connState, c Command) {
 		cs.refuse(refusal)
 		return
 	}
+	if err := cs.checkMode(aCondition); err != nil { // several members would each reply 1
+		cs.addReply(c, cs.decline(err), 1, answerCount)
+		return
+	}
 	m := space.Mutation{Code: space.MutDefault, Field: string(c.Args[2]), Arg: fieldValue(c.Args[3])}
 	cs.addReply(c, cs.do(changeHash(c.Args[1], space.FlagCreate, []space.Mutation{m})), 1, answerCount)
 }
@@ -339,7 +343,8 @@ func stageHDel(cs *connState, c Command) {
 	cs.buf.returning++
 }
 
-// answerHDel replies to HDEL, and schedules the hash for removal if it has no fields left.
+// answerHDel replies to HDEL, and schedules the hash for removal if it has no fields left. In an
+// eventual database the empty hash stays: removing it would discard fields that others set meanwhile.
 func answerHDel(cs *connState, p *pendingReply) {
 	r, err := cs.result(p.at)
 	switch {
@@ -351,7 +356,7 @@ func answerHDel(cs *connState, p *pendingReply) {
 		return
 	}
 	if e := &r.Entries[0]; isEmptyHash(e) {
-		if id, err := cs.spaceOf(cs.session.DB()); err == nil {
+		if id, err := cs.spaceOf(cs.session.DB()); err == nil && !cs.inEventual() {
 			cs.emptied = append(cs.emptied, emptiedHash{space: id, key: append([]byte(nil), e.Key...)})
 		}
 	}

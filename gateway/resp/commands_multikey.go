@@ -38,7 +38,9 @@ func (cs *connState) inBatches(args [][]byte, stride int, add func([][]byte) int
 	cs.flush()
 	for part := range slices.Chunk(args, stride*pipelineMaxOps) {
 		p := pendingReply{at: add(part), n: len(part) / stride}
+		ctx := cs.setContext(cs.databaseContext())
 		cs.run(cs.batch)
+		cs.setContext(ctx)
 		n, err := count(&p)
 		cs.batch.Reset()
 		cs.buf.endBatch()
@@ -71,10 +73,14 @@ func bulkExists(cs *connState, c Command) bool {
 func unbatchedMSet(cs *connState, c Command) bool {
 	keys := len(c.Args) / 2
 	atomic := cs.commands.config.AtomicMSET && keys > 1
-	if !atomic && keys <= bulkKeys || checkPairs("mset", c) != "" {
+	if !atomic && keys <= bulkKeys || cs.checkPairs("mset", c) != "" {
 		return false
 	}
 	if atomic {
+		if err := cs.checkMode(aTransaction); err != nil {
+			cs.refuse(errorText(err))
+			return true
+		}
 		level := cs.commands.grid.Router().State().Level
 		if level >= space.LevelAtomic && c.Size() <= joinedBytes && cs.isOneCommand([]Command{c}, nil) {
 			return false

@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strconv"
@@ -198,7 +199,7 @@ func (ov *txnOverlay) define(id space.ID) error {
 	}
 	name := databaseName(db)
 	def, err := ov.cs.commands.grid.Describe(ov.cs.ctx, name)
-	if err != nil {
+	if err := cmp.Or(err, def.CheckMode(aTransaction)); err != nil {
 		return err
 	}
 	// Copy the settings that validate writes, and omit costly ones such as indexes.

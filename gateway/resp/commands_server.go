@@ -60,7 +60,8 @@ func role(cs *connState, _ Command) {
 
 // wait replies with the number of followers that are guaranteed to have earlier writes. A write is
 // on a quorum of the replicas when it is acknowledged. The state of the other replicas is unknown,
-// so WAIT does not block for them.
+// so WAIT does not block for them. It does block for writes to eventual spaces, which are
+// acknowledged earlier, and replies 0 if those are not committed in time.
 func wait(cs *connState, c Command) {
 	_, ok1 := integer(c.Args[1])
 	timeout, ok2 := integer(c.Args[2])
@@ -73,6 +74,9 @@ func wait(cs *connState, c Command) {
 		return
 	case timeout < 0:
 		cs.error("ERR timeout is negative")
+		return
+	case !cs.awaitCommitted(timeout):
+		cs.out.Int(0)
 		return
 	}
 	least := -1

@@ -131,6 +131,10 @@ func stageSet(cs *connState, c Command) {
 // have replaced. Even the shortest lease would leave the value visible to the next command in the
 // pipeline.
 func stageSetExpired(cs *connState, c Command, mode space.Mode) {
+	if err := cs.checkMode(&space.Op{Code: space.OpWrite, Mode: mode}); err != nil {
+		cs.addReply(c, cs.decline(err), 1, answerSet)
+		return
+	}
 	op := space.Op{Code: space.OpTake, Key: c.Args[1]}
 	if mode == space.ModeInsert {
 		op.Code = space.OpRead
@@ -310,12 +314,14 @@ func (cs *connState) exchange(key []byte, change func(old *space.Entry) (space.O
 }
 
 // runIfUnchanged is a compare-and-swap: it runs op only if the key still matches old, where nil
-// means absent. again is true if it does not match.
+// means absent. again is true if it does not match. An eventual database cannot compare, so op runs
+// regardless. Only GETEX and PERSIST get here then, and they do not depend on the old value.
 func (cs *connState) runIfUnchanged(op space.Op, old *space.Entry) (again bool, err error) {
-	if old != nil {
-		op.Match = old.Version
-	} else {
+	switch {
+	case old == nil:
 		op.Mode = space.ModeInsert
+	case !cs.inEventual():
+		op.Match = old.Version
 	}
 	_, err = cs.runOne(op)
 	again = errors.Is(err, space.ErrConflict) || errors.Is(err, space.ErrExists) || errors.Is(err, space.ErrNotFound)

@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/declared"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
@@ -31,6 +32,8 @@ import (
 // a number outside its bounds is OUTOFRANGE.
 //
 // ARCHIVE includes the entries that a space with a memory limit has evicted to disk.
+//
+// LOCAL accepts stale data, from the member's view of a replicated space or else the nearest replica.
 //
 // FIELDS values are text, and JSON values are typed. Without KEY, a space with a key field takes
 // the key from that field. WAIT blocks only this connection, and ends when the connection closes.
@@ -265,6 +268,14 @@ func (cs *connState) parseSpaceCommand(c Command, allowed ...string) (def space.
 	return def, a, true
 }
 
+// spaceContext is readContext for a SPACE command.
+func (cs *connState) spaceContext(def *space.Definition, a *spaceArgs) context.Context {
+	if a.local {
+		return hosting.WithLocalReads(cs.ctx, def.ID)
+	}
+	return cs.readContext(def.ID, def.Mode)
+}
+
 func spaceWrite(cs *connState, c Command) {
 	def, a, ok := cs.parseSpaceCommand(c, "KEY", "LEASE", "NX", "XX", "VERSION", "IF", "ARGS", "FIELDS", "JSON", "VALUE")
 	if !ok {
@@ -340,13 +351,16 @@ func (cs *connState) byKey(op space.Op) {
 }
 
 func spaceRead(cs *connState, c Command) {
-	def, a, ok := cs.parseSpaceCommand(c, "KEY", "MATCH", "WHERE", "ARGS", "LIMIT", "WAIT", "ALLOWSCAN")
+	def, a, ok := cs.parseSpaceCommand(c, "KEY", "MATCH", "WHERE", "ARGS", "LIMIT", "WAIT", "ALLOWSCAN", "LOCAL")
+	defer cs.setContext(cs.setContext(cs.spaceContext(&def, &a)))
 	switch {
 	case !ok:
 	case (a.key != nil) == a.matching:
 		cs.error(textSyntax)
 	case a.key != nil && a.wait > 0:
 		cs.error("ERR WAIT is for reads by MATCH or WHERE")
+	case a.local && a.wait > 0:
+		cs.error("ERR a read that waits is never local")
 	case a.key != nil:
 		cs.byKey(space.Op{Code: space.OpRead, Space: def.ID, Key: a.key})
 	case a.wait > 0, def.MemoryLimit > 0: // ReadMatch searches the archive too
@@ -418,10 +432,11 @@ func (cs *connState) replyBlocking(wait time.Duration, array bool, request func(
 }
 
 func spaceQuery(cs *connState, c Command) {
-	def, a, ok := cs.parseSpaceCommand(c, "MATCH", "WHERE", "ARGS", "LIMIT", "ALLOWSCAN", "ARCHIVE")
+	def, a, ok := cs.parseSpaceCommand(c, "MATCH", "WHERE", "ARGS", "LIMIT", "ALLOWSCAN", "LOCAL", "ARCHIVE")
 	if !ok {
 		return
 	}
+	defer cs.setContext(cs.setContext(cs.spaceContext(&def, &a)))
 	if a.limit == 0 {
 		a.limit = spaceLimit
 	}
@@ -430,7 +445,7 @@ func spaceQuery(cs *connState, c Command) {
 
 func (cs *connState) query(name string, a spaceArgs, limit int) {
 	var found []grid.Entry
-	for e, err := range cs.commands.grid.Query(cs.ctx, name, a.filter, grid.QueryOptions{Limit: limit, AllowScan: a.allowScan, Archive: a.archive}) {
+	for e, err := range cs.commands.grid.Query(cs.ctx, name, a.filter, grid.QueryOptions{Limit: limit, AllowScan: a.allowScan, Local: a.local, Archive: a.archive}) {
 		if err != nil {
 			cs.fail(err)
 			return

@@ -35,6 +35,7 @@ func spaceChange(cs *connState, c Command) {
 		cs.error(textSyntax)
 		return
 	}
+	defer cs.setContext(cs.setContext(cs.spaceContext(&def, &a))) // for the lease in the reply
 	parts := form.Changes(ms)
 	if a.condition != "" {
 		args := a.args

@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,7 +35,8 @@ func spaceDescribe(cs *connState, c Command) {
 }
 
 // describe replies with a space definition: durations in milliseconds, the fields of each index,
-// which indexes are ordered, and the progress of those that are still being built.
+// which indexes are ordered, and the progress of those that are still being built. The mode and its
+// settings follow for spaces that are not partitioned.
 func (cs *connState) describe(def *space.Definition) {
 	building, err := cs.commands.grid.Building(cs.ctx, def)
 	if err != nil {
@@ -42,6 +44,9 @@ func (cs *connState) describe(def *space.Definition) {
 		return
 	}
 	pairs := 15
+	if def.Mode != space.Partitioned {
+		pairs += 3
+	}
 	if warning := declared.Warning(def, cs.commands.grid.Partitions()); warning != "" {
 		pairs++
 		defer cs.pair("warning", warning) // last, so that the other fields keep their positions
@@ -81,6 +86,20 @@ func (cs *connState) describe(def *space.Definition) {
 		cs.out.BulkString(b.Index)
 		cs.out.Double(b.Done)
 	}
+	if def.Mode != space.Partitioned {
+		cs.describeMode(def)
+	}
+}
+
+// describeMode writes three pairs. The settings have their defaults applied.
+func (cs *connState) describeMode(def *space.Definition) {
+	var offline time.Duration
+	if def.Mode == space.Eventual {
+		offline = max(0, cmp.Or(def.OfflineFor, space.DefaultOfflineFor))
+	}
+	cs.pair("mode", def.Mode.String())
+	cs.number("maxsize", def.SizeLimit())
+	cs.number("offlinefor", offline.Milliseconds())
 }
 
 func (cs *connState) number(key string, n int64) {
@@ -123,6 +142,12 @@ func spaceCreate(cs *connState, c Command) {
 	if p.alter.MemoryLimit != nil {
 		p.def.MemoryLimit = *p.alter.MemoryLimit
 	}
+	if p.alter.MaxSize != nil {
+		p.def.MaxSize = *p.alter.MaxSize
+	}
+	if p.alter.OfflineFor != nil {
+		p.def.OfflineFor = *p.alter.OfflineFor
+	}
 	var err error
 	if dead := p.alter.DeadLetter; dead != nil && *dead != "" {
 		p.def.DeadLetter, err = cs.commands.grid.DeadLetterSpace(cs.ctx, *dead, p.def.Shape)
@@ -154,10 +179,10 @@ func spaceAlter(cs *connState, c Command) {
 }
 
 // The options of SPACE.CREATE and SPACE.ALTER. INDEX and ORDERED take a name and one or more
-// fields. Only the first field may have the same name as an option.
+// fields. Only the first field may have the same name as an option, but see isFieldName.
 var (
-	bothWords   = []string{"INDEX", "ORDERED", "FIELD", "CLAIMLEASE", "ATTEMPTS", "DEADLETTER", "MEMORYLIMIT"}
-	createWords = append([]string{"SHAPE", "KEY", "LEASE", "SCANLIMIT", "GROUP", "ROUTING"}, bothWords...)
+	bothWords   = []string{"INDEX", "ORDERED", "FIELD", "CLAIMLEASE", "ATTEMPTS", "DEADLETTER", "MEMORYLIMIT", "MAXSIZE", "OFFLINEFOR"}
+	createWords = append([]string{"SHAPE", "KEY", "LEASE", "SCANLIMIT", "GROUP", "ROUTING", "MODE"}, bothWords...)
 	alterWords  = append([]string{"DROPINDEX", "DROPFIELD"}, bothWords...)
 )
 
@@ -180,7 +205,7 @@ func (p *definitionParser) parse(args [][]byte, words []string) (refusal string)
 		switch word {
 		case "INDEX", "ORDERED":
 			index := space.Index{Name: arg, Ordered: word == "ORDERED"}
-			for len(args) > 0 && (len(index.Fields) == 0 || !is(args[0])) {
+			for len(args) > 0 && (len(index.Fields) == 0 || !is(args[0]) || isFieldName(args)) {
 				index.Fields = append(index.Fields, string(args[0]))
 				args = args[1:]
 			}
@@ -204,6 +229,21 @@ func (p *definitionParser) parse(args [][]byte, words []string) (refusal string)
 	return ""
 }
 
+// isFieldName reports whether args starts with MODE, MAXSIZE or OFFLINEFOR without a value for that
+// option. Earlier releases accept these words as fields of an index.
+func isFieldName(args [][]byte) bool {
+	var next []byte
+	if len(args) > 1 {
+		next = args[1]
+	}
+	if isWord(args[0], "MODE") {
+		_, err := space.ParseDistribution(strings.ToLower(string(next)))
+		return err != nil
+	}
+	_, isNumber := integer(next)
+	return !isNumber && (isWord(args[0], "MAXSIZE") || isWord(args[0], "OFFLINEFOR"))
+}
+
 func (p *definitionParser) option(word, arg string) (refusal string) {
 	switch word {
 	case "SHAPE":
@@ -212,6 +252,12 @@ func (p *definitionParser) option(word, arg string) (refusal string) {
 			return errorText(err)
 		}
 		p.def.Shape = shape
+	case "MODE":
+		mode, err := space.ParseDistribution(strings.ToLower(arg))
+		if err != nil {
+			return errorText(err)
+		}
+		p.def.Mode = mode
 	case "KEY":
 		p.def.Key = arg
 	case "GROUP":
@@ -240,6 +286,13 @@ func (p *definitionParser) option(word, arg string) (refusal string) {
 			p.alter.MaxAttempts = &n
 		case "MEMORYLIMIT":
 			p.alter.MemoryLimit = new(int64(n))
+		case "MAXSIZE":
+			p.alter.MaxSize = new(int64(n))
+		case "OFFLINEFOR":
+			if n < 0 {
+				return "ERR OFFLINEFOR is at least 0"
+			}
+			p.alter.OfflineFor = new(cmp.Or(milliseconds(int64(n)), -1)) // in a definition, 0 is the default
 		}
 	}
 	return ""

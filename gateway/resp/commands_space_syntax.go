@@ -6,7 +6,7 @@ const (
 	filterSyntax = "[MATCH object] [WHERE condition [ARGS array]]"
 	ifSyntax     = "[VERSION v] [IF condition [ARGS array]]"
 	// termsSyntax lists the space options that can also be changed after creation.
-	termsSyntax = "[INDEX name field ...] [ORDERED name field ...] [FIELD path type]\n[CLAIMLEASE ms] [ATTEMPTS n] [DEADLETTER space] [MEMORYLIMIT bytes]"
+	termsSyntax = "[INDEX name field ...] [ORDERED name field ...] [FIELD path type]\n[CLAIMLEASE ms] [ATTEMPTS n] [DEADLETTER space] [MEMORYLIMIT bytes]\n[MAXSIZE bytes] [OFFLINEFOR ms]"
 )
 
 // spaceSyntax holds the syntax of each SPACE command, as shown in errors, COMMAND DOCS and
@@ -19,15 +19,15 @@ var spaceSyntax = map[string][]string{
 	"space.change":    {"space KEY key [CREATE] " + ifSyntax + " mutation ...", "space " + filterSyntax + " [LIMIT n] [ALLOWSCAN]\nmutation ..."},
 	"space.claim":     {"space KEY key [LEASE ms] [WAIT ms]", "space " + filterSyntax + " [LIMIT n] [ALLOWSCAN]\n[LEASE ms] [WAIT ms]"},
 	"space.count":     {"space " + filterSyntax + " [ALLOWSCAN] [ARCHIVE]"},
-	"space.create":    {"space [SHAPE any|fields|bytes] [KEY field] [LEASE ms] [SCANLIMIT n] [GROUP field]\n[ROUTING field] " + termsSyntax},
+	"space.create":    {"space [SHAPE any|fields|bytes] [KEY field] [LEASE ms] [SCANLIMIT n] [GROUP field]\n[ROUTING field] [MODE partitioned|replicated|eventual]\n" + termsSyntax},
 	"space.describe":  {"space"},
 	"space.drop":      {"space YES"},
 	"space.explain":   {"space " + filterSyntax + " [LIMIT n] [ALLOWSCAN]"},
 	"space.extend":    {"space key token [LEASE ms]"},
 	"space.list":      {""},
 	"space.nack":      {"space key token [DELAY ms] [UNCOUNTED]"},
-	"space.query":     {"space " + filterSyntax + " [LIMIT n] [ALLOWSCAN] [ARCHIVE]"},
-	"space.read":      {"space KEY key", "space " + filterSyntax + " [LIMIT n] [ALLOWSCAN] [WAIT ms]"},
+	"space.query":     {"space " + filterSyntax + " [LIMIT n] [ALLOWSCAN] [ARCHIVE]\n[LOCAL]"},
+	"space.read":      {"space KEY key [LOCAL]", "space " + filterSyntax + " [LIMIT n] [ALLOWSCAN]\n[WAIT ms | LOCAL]"},
 	"space.take":      {"space KEY key " + ifSyntax, "space KEY key WAIT ms", "space " + filterSyntax + " [LIMIT n] [ALLOWSCAN] [WAIT ms]"},
 	"space.write":     {"space [KEY key] [LEASE ms] [NX|XX] " + ifSyntax + "\nFIELDS f v [f v ...] | JSON object | VALUE bytes"},
 }

@@ -138,7 +138,7 @@ func setOp(key, value []byte) space.Op {
 }
 
 func stageMSet(cs *connState, c Command) {
-	if refusal := checkPairs("mset", c); refusal != "" {
+	if refusal := cs.checkPairs("mset", c); refusal != "" {
 		cs.refuse(refusal)
 		return
 	}
@@ -149,7 +149,7 @@ func stageMSet(cs *connState, c Command) {
 
 // checkPairs validates the keys and values of MSET or MSETNX before any of them is written. It
 // returns the error reply, or "" if all are valid.
-func checkPairs(name string, c Command) (refusal string) {
+func (cs *connState) checkPairs(name string, c Command) (refusal string) {
 	if len(c.Args)%2 == 0 {
 		return "ERR wrong number of arguments for '" + name + "' command"
 	}
@@ -160,6 +160,9 @@ func checkPairs(name string, c Command) (refusal string) {
 		if len(c.Args[i+1]) > space.MaxValueBytes {
 			return textTooLarge
 		}
+	}
+	if err := cs.checkValues(c); err != nil {
+		return errorText(err)
 	}
 	return ""
 }
@@ -176,7 +179,7 @@ func (cs *connState) setAll(pairs [][]byte) int {
 // msetnxKeys returns the keys of MSETNX. If the command is invalid, it writes the error reply and
 // ok is false.
 func (cs *connState) msetnxKeys(c Command) (keys [][]byte, ok bool) {
-	if refusal := checkPairs("msetnx", c); refusal != "" {
+	if refusal := cs.checkPairs("msetnx", c); refusal != "" {
 		cs.error(refusal)
 		return nil, false
 	}

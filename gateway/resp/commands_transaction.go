@@ -95,7 +95,7 @@ func watch(cs *connState, c Command) {
 	if errors.Is(err, space.ErrNotFound) {
 		_, err = cs.createSpace(db)
 	}
-	if err != nil {
+	if err := cmp.Or(err, cs.checkKnownMode(aTransaction)); err != nil {
 		cs.fail(err)
 		return
 	}
@@ -199,7 +199,10 @@ func (cs *connState) transact(commands []Command, watches []watchedKey) bool {
 		b.Do(space.Op{Code: space.OpCheck, Space: id, Key: w.key, Match: w.version})
 	}
 	for _, c := range commands {
-		cs.stageQueued(c)
+		staged := b.Len()
+		if cs.stageQueued(c); b.Len() > staged {
+			cs.declined.outage = cmp.Or(cs.declined.outage, cs.checkKnownMode(aTransaction))
+		}
 	}
 	cs.session.Select(db) // writing the replies replays the SELECTs
 	switch failed, err := cs.runAtomically(b, len(watches) == 0); {
