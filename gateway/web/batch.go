@@ -2,6 +2,7 @@ package web
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
@@ -46,7 +47,7 @@ func (s *Server) writeEntries(w http.ResponseWriter, r *http.Request) error {
 	}
 	if contentType == typeBytes {
 		op.Kind, op.Key, op.Value = space.KindBytes, []byte(rand.Text()), body
-		return s.writeOne(w, r, op)
+		return s.writeOne(w, r, &def, op)
 	}
 	texts, single, err := splitEntries(contentType, body, s.limits.BatchEntries)
 	switch {
@@ -56,7 +57,7 @@ func (s *Server) writeEntries(w http.ResponseWriter, r *http.Request) error {
 		if op.Key, op.Value, err = keyedFields(&def, texts[0]); err != nil {
 			return err
 		}
-		return s.writeOne(w, r, op)
+		return s.writeOne(w, r, &def, op)
 	}
 	return s.writeMany(w, r, &def, op, texts)
 }
@@ -117,7 +118,7 @@ type writeResult struct {
 	Error   *Problem        `json:"error,omitempty"`
 }
 
-func (s *Server) writeOne(w http.ResponseWriter, r *http.Request, op space.Op) error {
+func (s *Server) writeOne(w http.ResponseWriter, r *http.Request, def *space.Definition, op space.Op) error {
 	b := s.grid.NewBatch()
 	at := b.Do(op)
 	if err := s.grid.Run(r.Context(), b); err != nil {
@@ -128,8 +129,11 @@ func (s *Server) writeOne(w http.ResponseWriter, r *http.Request, op space.Op) e
 		return err
 	}
 	h := w.Header()
-	h.Set("ETag", etag(res.Version))
+	setETag(h, res.Version)
 	h.Set("Location", entryAddress(r.PathValue("space"), op.Key))
+	if err := s.awaitSync(r, def); err != nil {
+		return err
+	}
 	return writeJSON(w, http.StatusCreated, writeResult{Key: appendKey(nil, op.Key), Version: res.Version})
 }
 
@@ -150,6 +154,7 @@ func (s *Server) writeMany(w http.ResponseWriter, r *http.Request, def *space.De
 	if err := s.grid.Run(r.Context(), b); err != nil {
 		return err
 	}
+	pending := s.awaitSync(r, def)
 	answer := struct {
 		Written int           `json:"written"`
 		Failed  int           `json:"failed"`
@@ -157,7 +162,7 @@ func (s *Server) writeMany(w http.ResponseWriter, r *http.Request, def *space.De
 	}{Results: make([]writeResult, len(texts))}
 	for i := range texts {
 		res, err := b.Result(i)
-		if err != nil {
+		if err := cmp.Or(err, pending); err != nil {
 			answer.Failed++
 			answer.Results[i] = writeResult{Key: keys[i], Error: problemOf(err)}
 			continue

@@ -52,6 +52,7 @@ var (
 	codeIndeterminate = Code{"E4002", "INDETERMINATE", http.StatusGatewayTimeout, false, "The request may or may not have taken effect.", "Read to find out before repeating it."}
 	codeDraining      = Code{"E4003", "DRAINING", http.StatusServiceUnavailable, true, "This member is about to stop.", "Use another member."}
 	codeInternal      = Code{"E4004", "INTERNAL", http.StatusInternalServerError, false, "The member has failed in a way that it has no name for.", "Its log says more."}
+	codePending       = Code{"E4005", "PENDING", http.StatusGatewayTimeout, false, "The write is pending: this member has it, but it was not committed in time.", "Do not repeat it. It is committed when the member reaches a quorum again."}
 	codeNoHandler     = Code{"E5001", "UNKNOWN_HANDLER", http.StatusNotFound, false, "No unit has such a handler.", "Deploy the unit on every member."}
 	codeRefused       = Code{"E5002", "REFUSED", http.StatusUnprocessableEntity, false, "The handler refused the request, without effect.", ""}
 )
@@ -63,7 +64,7 @@ func Codes() []Code {
 		codeNotFound, codeExists, codeConflict, codeNoSpace, codeWrongKind, codeScanRefused, codeRange, codeOtherSpace,
 		codeUnmet, codeFenced, codeClaimed, codeCancelled, codeLocked, codeTrimmed, codeFull, codeUnprepared, codeArchived, codeCluster,
 		codeSubsLimit, codeNoSub,
-		codeUnavailable, codeIndeterminate, codeDraining, codeInternal,
+		codeUnavailable, codeIndeterminate, codeDraining, codeInternal, codePending,
 		codeNoHandler, codeRefused,
 	}
 }

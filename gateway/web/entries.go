@@ -6,6 +6,7 @@ import (
 	"github.com/spacegrid/spacegrid/gateway/form"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
 // space returns the definition of the space that the path names.
@@ -40,19 +41,24 @@ func (s *Server) do(r *http.Request, op space.Op, complete func(*space.Definitio
 			return space.Result{}, err
 		}
 	}
-	b := s.grid.NewBatch()
+	b, ctx := s.grid.NewBatch(), r.Context()
 	var at int
 	if op.Code == space.OpRead {
-		at = b.Get(op.Space, op.Key)
+		if at = b.Get(op.Space, op.Key); queryFlag(r, "local") {
+			ctx = hosting.WithLocalReads(ctx, def.ID)
+		}
 	} else {
 		at = b.Do(op)
 	}
-	if err := s.grid.Run(r.Context(), b); err != nil {
+	if err := s.grid.Run(ctx, b); err != nil {
 		return space.Result{}, err
 	}
 	res, err := b.Result(at)
 	if conditional && err != nil {
 		err = failedPrecondition(err)
+	}
+	if err == nil && op.Code != space.OpRead {
+		err = s.awaitSync(r, &def)
 	}
 	return res, err
 }
@@ -63,7 +69,7 @@ func (s *Server) readEntry(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	e := &res.Entries[0]
-	if notModified(r, etag(e.Version)) {
+	if notModified(r, e.Version) {
 		setValidator(w.Header(), e.Version)
 		w.WriteHeader(http.StatusNotModified)
 		return nil
@@ -73,8 +79,16 @@ func (s *Server) readEntry(w http.ResponseWriter, r *http.Request) error {
 
 // setValidator lets caches keep an entry, if they ask about its version each time.
 func setValidator(h http.Header, v grid.Version) {
-	h.Set("ETag", etag(v))
+	setETag(h, v)
 	h.Set("Cache-Control", "no-cache")
+}
+
+// setETag sets the tag of a version. An entry with pending writes has version 0 whatever its value
+// is, so it gets no tag.
+func setETag(h http.Header, v grid.Version) {
+	if v != 0 {
+		h.Set("ETag", etag(v))
+	}
 }
 
 // writeEntryBody answers with an entry's value, its version as the ETag.
@@ -103,7 +117,7 @@ func (s *Server) writeEntry(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	w.Header().Set("ETag", etag(res.Version))
+	setETag(w.Header(), res.Version)
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }

@@ -99,10 +99,11 @@ func failedPrecondition(err error) error {
 }
 
 // notModified reports whether the client has this version already.
-func notModified(r *http.Request, tag string) bool {
+func notModified(r *http.Request, v grid.Version) bool {
+	tag := etag(v)
 	for candidate := range strings.SplitSeq(headerList(r, "If-None-Match"), ",") {
 		candidate = strings.TrimSpace(candidate)
-		if candidate == "*" || strings.TrimPrefix(candidate, "W/") == tag {
+		if candidate == "*" || v != 0 && strings.TrimPrefix(candidate, "W/") == tag {
 			return true
 		}
 	}

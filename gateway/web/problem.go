@@ -53,7 +53,7 @@ func problem(c Code, message string) *Problem {
 	}
 	return &Problem{
 		Type: "/v1/errors/" + c.ID, Title: c.Means, Status: c.Status, Code: c.ID, Name: c.Name,
-		Message: clipText(message), Hint: c.Hint, Retryable: c.Retryable, Indeterminate: c.ID == codeIndeterminate.ID,
+		Message: clipText(message), Hint: c.Hint, Retryable: c.Retryable, Indeterminate: c.ID == codeIndeterminate.ID || c.ID == codePending.ID,
 	}
 }
 
