@@ -37,7 +37,7 @@ type Definition struct {
 	// OfflineFor is how long a member of a secured grid that is cut off keeps serving an eventual
 	// space; default 15m. With 0 it stops after ten seconds, as it does for other spaces.
 	OfflineFor string `json:"offline_for,omitempty"`
-	// Consistency is what this kind of space promises; it cannot be chosen.
+	// Consistency is what this kind of space promises; it cannot be chosen. An eventual space has none.
 	Consistency string `json:"consistency,omitempty"`
 	// Warning says where the space does less than it seems to; only from Describe, and when
 	// it is created.
@@ -60,10 +60,11 @@ type Field struct {
 	Type string `json:"type,omitempty"` // default any
 }
 
-// consistencyOf returns what a space of the given mode promises.
+// consistencyOf returns the Consistency of a mode. The released schema allows only one value, so an
+// eventual space has none.
 func consistencyOf(mode space.Distribution) string {
 	if mode == space.Eventual {
-		return "eventual"
+		return ""
 	}
 	return "linearizable"
 }
@@ -158,8 +159,8 @@ func (d *Definition) parseMode(out *space.Definition) (err error) {
 			return err
 		}
 	}
-	if want := consistencyOf(out.Mode); d.Consistency != "" && d.Consistency != want {
-		return refuse("leave it out: "+out.Mode.String()+" spaces are "+want, "unknown consistency")
+	if d.Consistency != "" && d.Consistency != consistencyOf(out.Mode) {
+		return refuse("leave it out: spaces are linearizable unless their mode is eventual", "unknown consistency")
 	}
 	if out.Mode == space.Partitioned || d.MaxSize != space.DefaultMaxSize {
 		out.MaxSize = d.MaxSize

@@ -47,7 +47,7 @@ func (c portClient) expect(request, want string, headers ...string) *httptest.Re
 func TestModeOfADefinition(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
 		p := portClient{t: t, server: serverOf(t, c, 0)}
-		made := p.expect(`POST / {"name":"e","mode":"eventual"}`, `201 .*"mode":"eventual","max_size":268435456,"offline_for":"15m0s","consistency":"eventual"`)
+		made := p.expect(`POST / {"name":"e","mode":"eventual"}`, `201 .*"mode":"eventual","max_size":268435456,"offline_for":"15m0s"}$`)
 		p.expect("POST / "+made.Body.String(), "201")
 		p.expect(`PATCH /e {"max_size":5000,"offline_for":"0"}`, `200 .*"max_size":5000,"offline_for":"0s"`)
 		p.expect(`PATCH /e {"max_size":0,"offline_for":""}`, `200 .*"max_size":268435456,"offline_for":"15m0s"`)
