@@ -61,8 +61,12 @@ const fieldWriteBack = 32
 // WritesBack reports whether a change belongs in the reader's table: a client made it while the
 // space was tied to this reader. Loaded rows and ended leases do not.
 func (s *Source) WritesBack(c *Change) bool {
-	var field [2 * binary.MaxVarintLen64]byte
-	return bytes.Equal(c.Extra, s.appendWriteBack(field[:0]))
+	for fields := (decoder{b: c.Extra}); len(fields.b) > 0 && !fields.failed; {
+		if number, value := fields.uvarint(), (decoder{b: fields.bytes()}); number == fieldWriteBack {
+			return uint64(value.varint()) == s.Number
+		}
+	}
+	return false
 }
 
 func (s *Source) appendWriteBack(dst []byte) []byte {
