@@ -9,4 +9,7 @@
 // The rest proves that no seat was sold twice and no sale was lost. demo.go has the order
 // of events, ledger.go what buyers were told, store.go what the members' stores hold, and
 // verdict.go compares them. screen.go and report.go show it to people.
+//
+// split.go is a second demo, of an eventual space during a network split. Its members run in this
+// process (split_members.go).
 package demo
