@@ -10,7 +10,7 @@ DATA   ?=# the input file of queries and cities
 .PHONY: model sim sim-atomicity sim-alone security security-faults security-cost security-clients redis-diff bugs trial takes claims
 .PHONY: archive queries cities tickets mistakes auction chaos-smoke chaos power damage pump-faults soak upgrade upgrade-smoke elastic
 .PHONY: elastic-faults elastic-throughput sim-moves mixed failover compare alarms alarms-calm counts console console-shots console-cost
-.PHONY: console-large alerts bin/chaos
+.PHONY: replicated console-large alerts bin/chaos
 
 model: ## compare a partition with its model for TIME or ten million operations, from SEED
 	$(GO) test -C grid/space -count=1 -timeout 0 -run '^TestModelForLong$$' -model.time=$(TIME) -model.seed=$(SEED)
@@ -86,6 +86,9 @@ damage: bin/chaos ## every kind of damage to every kind of file of one member
 
 pump-faults: ## run eight fault scenarios against the data pump; prints a line of JSON for each store
 	$(GO) test -tags proof ./internal/proof/chaos/pumpfaults -count=1 -timeout 0 -v -run '^TestPumpFaults$$' -pump.rate=100 -pump.down=$(DOWN) -pump.burst=$(BURST) $(ARGS)
+
+replicated: ## views and eventual spaces: eight runs with real processes and in simulation (10 minutes); ends with a line of JSON
+	@GO=$(GO) scripts/replicated
 
 soak: bin/chaos ## run an hour of load without faults, and check for leaks
 	bin/chaos chaos soak --time 1h $(ARGS)

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
 const (
@@ -38,6 +40,8 @@ type Config struct {
 	Flags []string
 	// Env is added to the environment of every member, as name=value.
 	Env []string
+	// Login wraps the dialer of the lab's handles, for members of a secured grid. It may be nil.
+	Login func(wire.Dialer) wire.Dialer
 	// DiskBytes is the size of each member's own file system, where it can have
 	// one. 0: DefaultDiskBytes; negative: none.
 	DiskBytes int64

@@ -219,7 +219,7 @@ func (m *Member) service(ctx context.Context, do func(context.Context, cluster.S
 	m.asking.Lock()
 	defer m.asking.Unlock()
 	if m.grid == nil {
-		g, err := grid.DialWith(ctx, m.lab.dialer(ownSource), m.peer)
+		g, err := grid.DialWith(ctx, m.lab.gridDialer(ownSource), m.peer)
 		if err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
 const (
@@ -28,12 +29,23 @@ func (l *Lab) dialer(source string) func(context.Context, string) (net.Conn, err
 	return func(ctx context.Context, addr string) (net.Conn, error) { return d.DialContext(ctx, "tcp", addr) }
 }
 
+// gridDialer is dialer with the login, if there is one.
+func (l *Lab) gridDialer(source string) wire.Dialer {
+	if l.config.Login != nil {
+		return l.config.Login(l.dialer(source))
+	}
+	return l.dialer(source)
+}
+
+// ClientIP is the address of a client, counted from 0, in a private network.
+func ClientIP(client int) string { return "127.0.2." + strconv.Itoa(client+1) }
+
 // clientSource is the address of a client, counted from 0.
 func clientSource(client int) (string, error) {
 	if client < 0 || client >= maxClients {
 		return "", fmt.Errorf("lab: client %d has no address (there are %d)", client, maxClients)
 	}
-	return "127.0.2." + strconv.Itoa(client+1), nil
+	return ClientIP(client), nil
 }
 
 // Dial connects a client, from an address of its own in a private network, to one
@@ -53,13 +65,13 @@ func (l *Lab) Dial(ctx context.Context, client, member int) (*grid.Grid, error) 
 	for i := range l.members {
 		addrs = append(addrs, l.members[(first+i)%len(l.members)].peer)
 	}
-	return grid.DialWith(ctx, l.dialer(source), addrs...)
+	return grid.DialWith(ctx, l.gridDialer(source), addrs...)
 }
 
 // Connect connects the lab itself, from an address that no fault concerns. The
 // caller closes the Grid.
 func (l *Lab) Connect(ctx context.Context) (*grid.Grid, error) {
-	return grid.DialWith(ctx, l.dialer(ownSource), l.Addrs()...)
+	return grid.DialWith(ctx, l.gridDialer(ownSource), l.Addrs()...)
 }
 
 // Door returns the address of a member's door, "resp" or "http"; "" if there is

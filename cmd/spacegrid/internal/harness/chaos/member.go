@@ -7,6 +7,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
 	"github.com/spacegrid/spacegrid/internal/serve"
@@ -23,5 +24,7 @@ func memberCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	p.Register(c)
+	retention := c.Flags().Duration("retention", 0, "how long the changelog keeps changes (default 10m)")
+	p.Config.Tune = func(n *cluster.NodeConfig) { n.Retention = *retention }
 	return c
 }
