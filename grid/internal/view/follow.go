@@ -202,11 +202,9 @@ func (f *follower) redefine(m *space.Mirror, encoded []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := checkWhole(&def); err != nil {
-		f.v.fail(err)
-		return f.v.Err()
+	if err := f.v.noteDefinition(&def); err != nil {
+		return err
 	}
-	f.v.load.begin(&def)
 	f.indexes = &def
 	m.Redefine(&def)
 	return nil
@@ -228,9 +226,6 @@ func (f *follower) applyLoading(p *partition, l *loading, it *Item) error {
 	l.watermarks = append(l.watermarks, it.Watermarks...)
 	if it.Kind == Reset || it.Kind == Page {
 		return nil
-	}
-	if def, err := f.v.set.cfg.Cluster.Space(f.v.def.ID); err == nil {
-		f.v.load.begin(def) // a snapshot has no definition
 	}
 	l.at = it.Position
 	f.swap(p, l, it.Partition)

@@ -99,6 +99,10 @@ func (v *View) probe() {
 	defer timer.Stop()
 	var numbered uint64 // the last numbered probe that was answered
 	for v.ctx.Err() == nil {
+		// The stream has a new definition only with a partition's next write.
+		if def, err := v.set.cfg.Cluster.Space(v.def.ID); err == nil && v.noteDefinition(def) != nil {
+			return
+		}
 		flush := f.wanted.Load() > f.synced.Load()
 		number, asked := f.started.Add(1), clock.elapsed()
 		if answer, err := v.ask(flush); v.retryable(err) && err == nil && answer.positions != nil {

@@ -87,6 +87,17 @@ func (v *View) awaitReaderLoad(ctx context.Context) error {
 	}
 }
 
+// noteDefinition takes in a current definition of the space. It ends the view, and returns why, if the
+// space can no longer have one.
+func (v *View) noteDefinition(def *space.Definition) error {
+	if err := checkWhole(def); err != nil {
+		v.fail(err)
+		return v.Err()
+	}
+	v.load.begin(def)
+	return nil
+}
+
 // checkWhole refuses a space of which the partitions hold only a part in memory.
 func checkWhole(def *space.Definition) error {
 	switch {

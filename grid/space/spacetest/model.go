@@ -320,7 +320,11 @@ func (m *Model) fillVersions(o *space.Op, r *space.Result) {
 
 func (m *Model) op(o *space.Op, touched *[]place) space.Result {
 	if o.Code == space.OpRespond {
-		return space.Result{Entries: []space.Entry{{Value: o.Value}}, Count: o.Limit}
+		r := space.Result{Entries: []space.Entry{{Value: o.Value}}, Count: o.Limit}
+		if m.level >= space.LevelOrigins {
+			r.Version = o.Match
+		}
+		return r
 	}
 	if r, ok := m.claimOp(o, touched); ok {
 		return r

@@ -89,9 +89,6 @@ func (x *callBatch) leave() {
 	}
 }
 
-// answerSlots pools empty channels of capacity 1 that have no pending sender.
-var answerSlots = sync.Pool{New: func() any { return make(chan rpc.Outcome, 1) }}
-
 // invokeBatched sends a call in a batch if its key is hot. The outcome is rpc.ErrNoLine if the call
 // must be sent alone instead. With any other error, it also returns the member that was asked.
 func (r *Router) invokeBatched(ctx context.Context, x *pendingInvocation, d *keyLoad) (rpc.Outcome, control.MemberID) {
@@ -110,12 +107,15 @@ func (r *Router) invokeBatched(ctx context.Context, x *pendingInvocation, d *key
 	if ctx.Err() != nil || !x.begin(s.begin(now, budget(end.Sub(now)))) {
 		return alone, ""
 	}
-	answer := answerSlots.Get().(chan rpc.Outcome)
+	answer, ok := r.answers.Get().(chan rpc.Outcome)
+	if !ok {
+		answer = make(chan rpc.Outcome, 1)
+	}
 	batch := r.joinCallBatch(&s.callBatcher, x, answer)
 	defer batch.leave()
 	select {
 	case out := <-answer:
-		answerSlots.Put(answer)
+		r.answers.Put(answer)
 		if errors.Is(out.Err, rpc.ErrNoLine) {
 			d.paused.Store(int64(time.Since(r.keyLoads.began) + callBatchPause))
 		}

@@ -80,6 +80,9 @@ type Router struct {
 	readBatchers  [control.GroupLimit + 1]requestBatcher // for reads by key
 	barrier       flushBarrier                           // shared by writeBatchers
 	waiters       sync.Pool                              // of *batchWaiter
+	// answers pools empty channels for batched calls. Pools of channels are not global, because a
+	// channel belongs to the synctest bubble that made it.
+	answers sync.Pool
 
 	// sessions is indexed by partition. The slice is replaced under mu when it grows.
 	sessions atomic.Pointer[[]*session]
