@@ -235,22 +235,6 @@ func (a *app) importFile(ctx context.Context, name, path string, f *importFlags)
 	return im.finish(ctx, a, err)
 }
 
-// finish reports the outcome of an import that has ended with err, and returns the command's error.
-func (im *importer) finish(ctx context.Context, a *app, err error) error {
-	if err != nil && im.created && im.written == 0 {
-		err = errors.Join(err, im.undo(ctx, err))
-	}
-	im.progress.end(im.written)
-	duplicates := im.tellDuplicates(a)
-	im.tell(a, err)
-	if a.Flags.Output == cli.OutputJSON {
-		if e := a.JSON(map[string]any{"space": im.def.Name, "rows": im.written, "skipped": im.skipped, "duplicates": duplicates, "seconds": im.progress.seconds()}); err == nil {
-			err = e
-		}
-	}
-	return err
-}
-
 // chooseTypes settles how the columns of a table are read: with the types that were asked
 // for, that the space declares, or that fit the cells. A file is read once for it,
 // standard input or a pipe as far as the rows are kept.
@@ -375,6 +359,22 @@ func (im *importer) run(ctx context.Context) error {
 			}
 		}
 	}
+}
+
+// finish reports the outcome of an import that has ended with err, and returns the command's error.
+func (im *importer) finish(ctx context.Context, a *app, err error) error {
+	if err != nil && im.created && im.written == 0 {
+		err = errors.Join(err, im.undo(ctx, err))
+	}
+	im.progress.end(im.written)
+	duplicates := im.tellDuplicates(a)
+	im.tell(a, err)
+	if a.Flags.Output == cli.OutputJSON {
+		if e := a.JSON(map[string]any{"space": im.def.Name, "rows": im.written, "skipped": im.skipped, "duplicates": duplicates, "seconds": im.progress.seconds()}); err == nil {
+			err = e
+		}
+	}
+	return err
 }
 
 // create creates the space.

@@ -138,7 +138,7 @@ func (h *Host) Run(ctx context.Context) {
 	}
 	for _, s := range h.slots {
 		if s.cancel != nil {
-			<-s.result
+			<-s.result //nolint:errcheck // the run was canceled, so its error says nothing
 		}
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), proposeTimeout)

@@ -34,7 +34,7 @@ func (h *Host) Dial(ctx context.Context, name string) (net.Conn, error) {
 		for {
 			view, changed := h.cluster.View()
 			if now, _ := view.lookup(name); now != a {
-				c.Close()
+				_ = c.Close()
 			}
 			select {
 			case <-changed:

@@ -336,7 +336,7 @@ func TestLogins(t *testing.T) {
 		}
 		Eventually(t, func() error { // Verify accepts a broker that is too slow
 			if err := Verify(t.Context(), &c); err == nil || !strings.Contains(err.Error(), want) {
-				return fmt.Errorf("%s: got %v, want %q", settings, err, want)
+				return fmt.Errorf("%s: got %w, want %q", settings, err, want)
 			}
 			return nil
 		})

@@ -203,7 +203,7 @@ func TestSinkReportsItsProblems(t *testing.T) {
 		} else if strings.Contains(err.Error(), "cleanup.policy=compact") {
 			return nil
 		}
-		return fmt.Errorf("a marks topic that is not compacted gives %v", err)
+		return fmt.Errorf("a marks topic that is not compacted gives %w", err)
 	})
 
 	kafka.Must(t, s.addSink("events", "format: value", "orders"))

@@ -98,7 +98,7 @@ func (s *Server) connect() *client {
 	c.nc, err = new(net.Dialer).DialContext(s.t.Context(), "tcp", s.Addr)
 	c.must(err)
 	c.in = bufio.NewReader(c.nc)
-	c.write("CONNECT {\"verbose\":false,\"headers\":true,\"no_responders\":true}\r\nSUB %s 1\r\n", c.inbox)
+	c.writef("CONNECT {\"verbose\":false,\"headers\":true,\"no_responders\":true}\r\nSUB %s 1\r\n", c.inbox)
 	return c
 }
 
@@ -109,7 +109,7 @@ func (c *client) must(err error) {
 	}
 }
 
-func (c *client) write(format string, args ...any) {
+func (c *client) writef(format string, args ...any) {
 	c.must(c.nc.SetDeadline(time.Now().Add(patience)))
 	_, err := fmt.Fprintf(c.nc, format, args...)
 	c.must(err)
@@ -122,7 +122,7 @@ func (c *client) send(subject string, body Fields) {
 		data, err = json.Marshal(body)
 		c.must(err)
 	}
-	c.write("PUB %s %s %d\r\n%s\r\n", subject, c.inbox, len(data), data)
+	c.writef("PUB %s %s %d\r\n%s\r\n", subject, c.inbox, len(data), data)
 }
 
 func (c *client) api(operation string, body Fields) (answer Fields) {
@@ -142,7 +142,7 @@ func (c *client) receive() Message {
 		c.must(err)
 		switch words := strings.Fields(line); words[0] {
 		case "PING":
-			c.write("PONG\r\n")
+			c.writef("PONG\r\n")
 		case "-ERR":
 			c.s.t.Fatalf("NATS client: %s", line)
 		case "MSG", "HMSG":

@@ -154,7 +154,8 @@ func describe(ctx context.Context, db Querier, quoted string) (*Table, error) {
 	if t.Indexes, err = pgx.CollectRows(rows, pgx.RowToStructByPos[Index]); err != nil {
 		return nil, err
 	}
-	return t, t.resolveTypes(ctx, db)
+	err = t.resolveTypes(ctx, db)
+	return t, err
 }
 
 // DescribeQuery describes the result of a query, without running it, as a table that has no name
@@ -171,7 +172,8 @@ func DescribeQuery(ctx context.Context, conn *pgx.Conn, query string) (*Table, e
 		}
 		t.Columns = append(t.Columns, Column{Name: f.Name, Type: &Type{OID: f.DataTypeOID, Modifier: f.TypeModifier}, CanSelect: true})
 	}
-	return t, t.resolveTypes(ctx, conn)
+	err = t.resolveTypes(ctx, conn)
+	return t, err
 }
 
 // resolveTypes completes the types of the columns, of which only OID and Modifier are set.

@@ -113,7 +113,8 @@ func (d *database) configure(c *grid.Config) {
 	c.Partitions = 4
 	c.Readers = map[string]grid.ReaderKind{"test": {
 		Tables: func(config string) (tables []source.Table, err error) {
-			return tables, json.Unmarshal([]byte(config), &tables)
+			err = json.Unmarshal([]byte(config), &tables)
+			return tables, err
 		},
 		Open:      func(s source.Settings) (source.Source, error) { return connection{d, s.Config}, nil },
 		WriteBack: func(string) (string, string, error) { return "table", "", nil },

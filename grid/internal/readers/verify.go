@@ -121,7 +121,7 @@ func (v *verifier) findMissing(ctx context.Context) (err error) {
 	err = snapshot.Scan(ctx, v.table, func(row *source.Row) error {
 		if v.Compared++; problemOf(row) != nil {
 			v.count(&v.Missing, row.Key)
-			return nil
+			return nil //nolint:nilerr // a row that cannot be an entry is a difference, not a failure
 		}
 		if keys, values = append(keys, bytes.Clone(row.Key)), append(values, bytes.Clone(row.Value)); len(keys) < verifyKeys {
 			return nil

@@ -159,12 +159,13 @@ func (u *uplink) with(ctx context.Context, use func(context.Context, Conn) error
 		member, staying := u.member, u.ctx
 		u.mu.Unlock()
 		if member != "" {
-			defer context.AfterFunc(staying, cancel)()
+			stop := context.AfterFunc(staying, cancel)
 			conn, err := u.v.set.cfg.Cluster.Connect(ctx, member, u.v.def.ID)
-			if err != nil {
-				return err
+			if err == nil {
+				err = use(ctx, conn)
 			}
-			return use(ctx, conn)
+			stop()
+			return err
 		}
 		select {
 		case <-changed:

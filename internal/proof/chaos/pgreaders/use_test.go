@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/pgtable/pgtabletest"
@@ -87,6 +88,7 @@ func TestMisses(t *testing.T) {
 
 	products := open("products")
 	r.cli("pump", "pause", "shop")
+	time.Sleep(time.Second) // leaders notice a pause in their next round
 	for _, id := range []int{1, 2} {
 		if deleted, err := products.Delete(t.Context(), id); err != nil || !deleted {
 			t.Fatalf("delete %d: %v, %v", id, deleted, err)

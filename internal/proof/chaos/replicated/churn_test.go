@@ -44,7 +44,8 @@ func (s *stage) churn(t *testing.T) {
 		if err != nil {
 			return nil, err
 		}
-		return p, p.AwaitLine(t.Context(), syncedLine)
+		err = p.AwaitLine(t.Context(), syncedLine)
+		return p, err
 	}
 
 	frozen := value(start(sleeper))(t)

@@ -237,9 +237,15 @@ func (s *stage) converge(t *testing.T, workers []*grid.Eventual[entry]) map[stri
 // scan, which it returns. A member's view is read through a new client of that member alone.
 func (s *stage) compareCopies(t *testing.T, workers []*grid.Eventual[entry]) map[string]entry {
 	views := slices.Clone(workers)
+	var closers []func()
+	defer func() {
+		for _, end := range closers {
+			end()
+		}
+	}()
 	for _, m := range s.lab.All() {
 		c := s.dial(t, m)
-		defer c.Close()
+		closers = append(closers, func() { _ = c.Close() })
 		views = append(views, value(grid.OpenEventual[entry](within(t), c.Grid, "ledger"))(t))
 	}
 	want := s.converge(t, views)

@@ -186,7 +186,7 @@ func (d *splitDemo) write(ctx context.Context, duration time.Duration) ([][]note
 		})
 	}
 	wg.Wait()
-	return writes, errors.Join(append(errs, ctx.Err())...)
+	return writes, errors.Join(errors.Join(errs...), ctx.Err())
 }
 
 // byFormula returns the collisions to be expected of connected writers, from N·(N−1)·u²·RL/S per
