@@ -217,9 +217,12 @@ func TestSchemaChanges(t *testing.T) {
 		m.catchUp()
 		f.exec(c.ddl)
 		if c.waits != "" {
-			err := m.end()
-			if f.wantError(err, c.waits); errors.Is(err, source.ErrPositionLost) {
-				t.Errorf("%s: a new load would not help: %v", c.ddl, err)
+			// The catalog is read with several queries, so the first failure may describe a table that the DDL
+			// was just changing. The retry has the lasting reason.
+			first := m.end()
+			err := m.follow().end()
+			if f.wantError(err, c.waits); errors.Is(errors.Join(first, err), source.ErrPositionLost) {
+				t.Errorf("%s: a new load would not help: %v, then %v", c.ddl, first, err)
 			}
 			f.exec(c.repair)
 			m.follow()
