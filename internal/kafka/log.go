@@ -60,6 +60,8 @@ type transactionalLog struct {
 	cfg     Config
 	claimed bool // the marks topic has had this host's record
 
+	// topicNames memoizes Config.topicOf, which otherwise takes a third of the time for each message.
+	topicNames map[string]string
 	// Each Load sets the rest anew.
 	client *kgo.Client
 	cancel context.CancelFunc // ends the client's requests
@@ -75,7 +77,7 @@ func Open(c *Config) (producer.Log, error) {
 	if err := c.Check(); err != nil {
 		return nil, err
 	}
-	return &transactionalLog{cfg: *c}, nil
+	return &transactionalLog{cfg: *c, topicNames: map[string]string{}}, nil
 }
 
 // Load takes over, as the package comment describes.
@@ -227,11 +229,23 @@ func (*transactionalLog) MaxMessages() int { return maxMessages }
 // Check rejects a message without a valid topic, or one that is too large for its topic if that is
 // known already.
 func (l *transactionalLog) Check(m *producer.Message) error {
-	topic, err := l.cfg.topicOf(m.Space)
+	topic, err := l.topicOf(m.Space)
 	if err != nil {
 		return fmt.Errorf("kafka: %w", err)
 	}
 	return checkSize(m, topic, l.topics[topic].maxBytes)
+}
+
+// topicOf returns the topic of a space.
+func (l *transactionalLog) topicOf(name string) (string, error) {
+	if topic, ok := l.topicNames[name]; ok {
+		return topic, nil
+	}
+	topic, err := l.cfg.topicOf(name)
+	if err == nil {
+		l.topicNames[name] = topic
+	}
+	return topic, err
 }
 
 // checkSize compares the uncompressed size with a limit, where 0 is unknown. The outcome must not
@@ -254,7 +268,7 @@ func (l *transactionalLog) Commit(ctx context.Context, messages []producer.Messa
 	byKey := kgo.StickyKeyPartitioner(nil).ForTopic("") // murmur2, as in Java's producer
 	for i := range messages {
 		m := &messages[i]
-		topic, err := l.cfg.topicOf(m.Space)
+		topic, err := l.topicOf(m.Space)
 		if err != nil {
 			return &producer.RejectedError{Index: i, Err: err}
 		}

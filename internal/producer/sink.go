@@ -126,7 +126,11 @@ func (s *Sink) Apply(ctx context.Context, b *datapump.Batch) error {
 		return err
 	}
 	defer s.unlock()
-	plan := s.newPlan()
+	plan, changes := s.newPlan(), 0
+	for i := range b.Sections {
+		changes += len(b.Sections[i].Changes)
+	}
+	plan.open.messages = make([]Message, 0, min(changes, s.cfg.Log.MaxMessages()))
 	for i := range b.Sections {
 		if err := plan.addSection(&b.Sections[i]); err != nil {
 			return &datapump.PartitionError{Partition: b.Sections[i].Partition, Err: err}

@@ -113,7 +113,7 @@ func (d *database) configure(c *grid.Config) {
 	c.Partitions = 4
 	c.Readers = map[string]grid.ReaderKind{"test": {
 		Tables: func(config string) (tables []source.Table, err error) {
-			err = json.Unmarshal([]byte(config), &tables)
+			err = json.Unmarshal([]byte(config), &tables) //nolint:musttag // the settings use the names of the fields
 			return tables, err
 		},
 		Open:      func(s source.Settings) (source.Source, error) { return connection{d, s.Config}, nil },
