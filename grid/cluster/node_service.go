@@ -146,6 +146,10 @@ func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission
 	if p == nil {
 		return &NotLeaderError{Group: h.id}
 	}
+	if first := &c.Ops[0]; first.Code == space.OpPrepare && p.Level() < space.LevelSnapshots && (first.Flags&space.FlagCommit != 0 || slices.ContainsFunc(c.Ops, isStep)) {
+		// The partition would only prepare it, or refuse it. Its level follows the grid's shortly.
+		return fmt.Errorf("%w: this commit needs level %d", ErrUnavailable, space.LevelSnapshots)
+	}
 	if err := checkPlacement(p, len(h.n.control.State().Table), c.Ops); err != nil {
 		return err
 	}
@@ -168,6 +172,8 @@ func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission
 	}
 	return nil
 }
+
+func isStep(o space.Op) bool { return o.Code == space.OpStep }
 
 // Read implements Service.
 func (n *Node) Read(ctx context.Context, g GroupID, level Level, gets []Get) ([]Found, error) {

@@ -56,7 +56,7 @@ func demandOf(c *space.Command) changelogDemand {
 		case space.OpWrite, space.OpChange, space.OpChangeMatch, space.OpRenew, space.OpMerge, space.OpPutRow:
 			return demandsRoom
 		case space.OpCheck, space.OpCheckMatch, space.OpCheckValue, space.OpRead, space.OpReadMatch, space.OpRespond,
-			space.OpCancel, space.OpDecide, space.OpFinish, space.OpPrepare:
+			space.OpCancel, space.OpDecide, space.OpFinish, space.OpPrepare, space.OpStep:
 		default:
 			d = demandsReserve
 		}

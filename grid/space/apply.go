@@ -215,9 +215,12 @@ func (p *Partition) prepareOp(o *Op, i int) Code {
 		}
 	}
 	switch {
-	case o.Code == OpPrepare && i == 0 && p.prep.preparing:
+	case o.Code == OpPrepare && i == 0 && (p.prep.preparing || p.prep.committing):
 		return OK
-	case o.isStep(), p.prep.preparing && !o.preparable(p.Level()):
+	case o.Code == OpStep && (p.prep.preparing || p.prep.committing) && p.Level() >= LevelSnapshots:
+		p.prep.stepped = true
+		return OK
+	case o.isPhase(), p.prep.preparing && !o.preparable(p.Level()):
 		return CodeInvalid
 	}
 	if o.Code == OpRespond {
@@ -573,6 +576,13 @@ func (d *Definition) leaseEnd(lease time.Duration, now Time) (Time, Code) {
 // install puts everything prepared in force, one change for each entry that
 // differs from before and one for each claim.
 func (p *Partition) install() {
+	p.installEffects()
+	p.installClaims()
+	p.prep.fillVersions()
+}
+
+// installEffects is the part of install that changes entries.
+func (p *Partition) installEffects() {
 	left := 0
 	for j := range p.prep.effects {
 		left += p.prep.effects[j].changes()
@@ -591,8 +601,6 @@ func (p *Partition) install() {
 			p.hide(x, left)
 		}
 	}
-	p.installClaims()
-	p.prep.fillVersions()
 }
 
 // installEffect makes an entry what the command has made of it. left is how many

@@ -85,6 +85,8 @@ const (
 	OpFinish  OpCode = 21 // carry out or give up what was prepared for Txn
 
 	OpCheckValue OpCode = 22 // fail unless the entry under Key has the Kind and the content whose [Fingerprint] is Value; from LevelRows on
+
+	OpStep OpCode = 23 // behind OpPrepare: the writes before it are installed apart from those after it; from LevelSnapshots on
 )
 
 // Operations of the grid itself. They stand alone in commands without session.
@@ -128,7 +130,7 @@ const (
 	FlagAllowScan                     // OpTakeMatch, OpReadMatch, OpChangeMatch: no limit on entries examined
 	FlagCreate                        // OpChange: start from an empty value of kind Kind if the key is absent
 	FlagUncounted                     // OpNack: the claim does not count as an attempt
-	FlagCommit                        // OpDecide, OpFinish: the outcome is commit, otherwise abort
+	FlagCommit                        // OpDecide, OpFinish: the outcome is commit, otherwise abort; OpPrepare: commit at once, with the other participants in Value
 	FlagSettled                       // OpDecide: every participant has finished the commit; kept for Lease after its time
 	FlagConfirm                       // with Wait, from LevelAtomic on: an entry that comes later is only held, until the command is repeated
 )

@@ -44,6 +44,10 @@ const (
 	// began outside its log, each exactly once.
 	LevelOrigins Level = 8
 
+	// LevelSnapshots lets a transaction commit in its home partition with one command, and in steps.
+	// It also lets readers take a snapshot of all partitions at one moment.
+	LevelSnapshots Level = 9
+
 	// NewestLevel is the highest one that this program knows.
-	NewestLevel = LevelOrigins
+	NewestLevel = LevelSnapshots
 )

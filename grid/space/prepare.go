@@ -34,6 +34,10 @@ type prepared struct {
 	// txn tags the changes of the transaction that is being finished.
 	preparing bool
 	txn       TxnID
+	// committing is set instead of preparing if the OpPrepare commits at once. stepped records an OpStep.
+	committing, stepped bool
+	// validated is set while steps are installed: leases do not end, and absent keys are known to be absent.
+	validated bool
 	// apart marks the changes of the command: see Change.Apart.
 	apart bool
 	// peeks says that nothing of a stored entry is used once it is replaced, so that it may be
@@ -147,13 +151,13 @@ func (p *Partition) reach(sp *entries, key []byte) (*effect, int, Code) {
 	}
 	e := effect{space: sp, entry: Entry{Key: key}}
 	if r, ok := pr.stored(sp, key); ok {
-		if p.gone(sp, r) {
+		if p.gone(sp, r) && !pr.validated {
 			p.expireEntry(sp, r)
 		} else {
 			e.old, e.existed, e.exists, e.entry, e.hidden = r, true, true, entryOf(r), isHidden(r)
 			e.entry.Claimed = false // hidden says it
 		}
-	} else if !p.absentHere(sp, key) {
+	} else if !pr.validated && !p.absentHere(sp, key) {
 		return nil, -1, CodeArchived
 	}
 	i := len(pr.effects)
@@ -334,16 +338,22 @@ const (
 	maxScratchEdits = 256
 )
 
-func (pr *prepared) reset() {
+// dropEffects forgets the entries that were touched so far.
+func (pr *prepared) dropEffects() {
 	clear(pr.effects)
+	pr.effects, pr.hashes, pr.byKey = pr.effects[:0], pr.hashes[:0], nil
+}
+
+func (pr *prepared) reset() {
+	pr.dropEffects()
 	clear(pr.results)
 	clear(pr.held)
 	clear(pr.responses)
 	pr.granted, pr.held, pr.responses = pr.granted[:0], pr.held[:0], pr.responses[:0]
 	pr.preparing, pr.txn, pr.apart, pr.peeks, pr.isolated = false, TxnID{}, false, false, false
-	pr.merging = false
-	pr.effects, pr.results, pr.made, pr.byKey, pr.returned = pr.effects[:0], pr.results[:0], pr.made[:0], nil, 0
-	pr.hashes, pr.mutated, pr.searches, pr.checked = pr.hashes[:0], 0, 0, 0
+	pr.merging, pr.committing, pr.stepped, pr.validated = false, false, false, false
+	pr.results, pr.made, pr.returned = pr.results[:0], pr.made[:0], 0
+	pr.mutated, pr.searches, pr.checked = 0, 0, 0
 	if cap(pr.edits) > maxScratchEdits {
 		pr.edits = nil
 	}

@@ -1,6 +1,7 @@
 package space
 
 import (
+	"bytes"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
@@ -106,6 +107,7 @@ type preparedTxn struct {
 	asks   Time // on this clock: the leader asks home from then on
 	keys   []preparedKey
 	guards []guard
+	steps  []stepWrite // if there are any, they are installed instead of keys, which have their result
 	bytes  int
 }
 
@@ -159,14 +161,14 @@ func (t *transactions) has(id TxnID) bool {
 	return ok
 }
 
-// isStep reports whether an operation prepares, decides or finishes.
-func (o *Op) isStep() bool { return o.Code >= OpPrepare && o.Code <= OpFinish }
+// isPhase reports whether an operation prepares, decides or finishes.
+func (o *Op) isPhase() bool { return o.Code >= OpPrepare && o.Code <= OpFinish }
 
 // validateTxn checks that a step of a transaction stands where it has to.
 func (c *Command) validateTxn() *Error {
 	for i := range c.Ops {
 		o := &c.Ops[i]
-		if !o.isStep() {
+		if !o.isPhase() {
 			continue
 		}
 		switch {
@@ -181,7 +183,7 @@ func (c *Command) validateTxn() *Error {
 
 // isTxn reports whether a command is one of the three steps.
 func isTxn(c *Command) bool {
-	return len(c.Ops) > 0 && c.Ops[0].isStep()
+	return len(c.Ops) > 0 && c.Ops[0].isPhase()
 }
 
 // applyTxn runs a step of a transaction.
@@ -190,6 +192,8 @@ func (p *Partition) applyTxn(c *Command) Reply {
 	code, failed := CodeInvalid, 0
 	switch {
 	case o.Txn == (TxnID{}) || c.Independent:
+	case o.Code == OpPrepare && p.commitsAtOnce(o):
+		code, failed = p.commitTxn(c)
 	case o.Code == OpPrepare:
 		code, failed = p.prepareTxn(c)
 	case len(c.Ops) > 1:
@@ -239,7 +243,15 @@ func (p *Partition) prepareTxn(c *Command) (Code, int) {
 	if _, failed := p.prepare(c); failed >= 0 {
 		return p.prep.results[failed].Code, failed
 	}
+	steps, ok := p.stepsOf(c)
+	if !ok {
+		return CodeInvalid, 0
+	}
 	t := p.kept(c)
+	for _, k := range steps {
+		k.key, k.value = bytes.Clone(k.key), bytes.Clone(k.value)
+		t.steps, t.bytes = append(t.steps, k), t.bytes+len(k.key)+len(k.value)
+	}
 	if len(p.txns.locks)+len(t.keys) > MaxLockedKeys || p.txns.bytes+t.bytes > maxPreparedBytes || p.txns.guards+len(t.guards) > maxGuards {
 		return CodeFull, 0
 	}
@@ -271,7 +283,8 @@ func (p *Partition) kept(c *Command) *preparedTxn {
 	grants := p.grants(c)
 	for j := range p.prep.effects {
 		x := &p.prep.effects[j]
-		k := preparedKey{space: x.space.def.ID, key: append([]byte(nil), x.entry.Key...), version: x.before(), claim: x.ends, write: x.real()}
+		k := preparedKey{space: x.space.def.ID, key: append([]byte(nil), x.entry.Key...), version: x.before(), claim: x.ends}
+		k.write = x.real() || x.dirty && p.prep.stepped // a step may write what a later one removes
 		if k.write {
 			k.exists, k.kind, k.cause = x.exists, x.entry.Kind, x.cause
 		}
@@ -343,14 +356,17 @@ func (p *Partition) finish(o *Op, r *Result) Code {
 		return CodeUnprepared
 	}
 	commit := o.Flags&FlagCommit != 0
-	if commit {
+	if commit && t.steps == nil {
 		p.stage(t)
 	}
 	p.removeTxn(t)
 	if commit {
 		before := p.seq
-		p.prep.txn = t.id
-		p.install()
+		if p.prep.txn = t.id; t.steps == nil {
+			p.install()
+		} else {
+			p.installSteps(t.steps)
+		}
 		r.Count = int(p.seq - before)
 	}
 	p.offerUnlocked(t, commit)

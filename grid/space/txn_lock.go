@@ -40,7 +40,7 @@ func (p *Partition) locked(o *Op) Code {
 			return OK
 		}
 	case OpRead:
-		if !l.writer || !p.prep.preparing && !p.prep.isolated {
+		if !l.writer || !p.prep.preparing && !p.prep.committing && !p.prep.isolated {
 			return OK
 		}
 	}

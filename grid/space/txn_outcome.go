@@ -220,31 +220,40 @@ const (
 	keyExists  = 1 << 1
 	keyGranted = 1 << 2
 	keyAcked   = 1 << 3 // the number of the claim follows the value
+	keyOfStep  = 1 << 4 // it is a write of a step, and no lock
+	keyLast    = 1 << 5 // of its step
 )
 
 func (t *preparedTxn) append(dst []byte) []byte {
 	dst = appendTxnID(dst, t.id)
-	for _, v := range []uint64{uint64(t.home), uint64(t.until), uint64(t.asks), uint64(len(t.keys))} {
+	for _, v := range []uint64{uint64(t.home), uint64(t.until), uint64(t.asks), uint64(len(t.keys) + len(t.steps))} {
 		dst = binary.AppendUvarint(dst, v)
 	}
 	for i := range t.keys {
-		k := &t.keys[i]
-		flags := boolByte(k.write)*keyWritten | boolByte(k.exists)*keyExists | boolByte(k.granted)*keyGranted | boolByte(k.claim != 0)*keyAcked
-		dst = append(dst, flags, byte(k.kind), byte(k.cause))
-		for _, v := range []uint64{uint64(k.space), uint64(k.version), uint64(k.deadline)} {
-			dst = binary.AppendUvarint(dst, v)
-		}
-		dst = appendBytes(dst, k.key)
-		dst = appendBytes(dst, k.value)
-		if k.claim != 0 {
-			dst = binary.AppendUvarint(dst, uint64(k.claim))
-		}
+		dst = t.keys[i].append(dst, 0)
+	}
+	for i := range t.steps {
+		dst = t.steps[i].append(dst, keyOfStep|boolByte(t.steps[i].last)*keyLast)
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(t.guards)))
 	for i := range t.guards {
 		dst = binary.AppendUvarint(dst, uint64(t.guards[i].space))
 		dst = appendBytes(dst, t.guards[i].tmpl)
 		dst = appendBytes(dst, t.guards[i].pred)
+	}
+	return dst
+}
+
+func (k *preparedKey) append(dst []byte, flags byte) []byte {
+	flags |= boolByte(k.write)*keyWritten | boolByte(k.exists)*keyExists | boolByte(k.granted)*keyGranted | boolByte(k.claim != 0)*keyAcked
+	dst = append(dst, flags, byte(k.kind), byte(k.cause))
+	for _, v := range []uint64{uint64(k.space), uint64(k.version), uint64(k.deadline)} {
+		dst = binary.AppendUvarint(dst, v)
+	}
+	dst = appendBytes(dst, k.key)
+	dst = appendBytes(dst, k.value)
+	if k.claim != 0 {
+		dst = binary.AppendUvarint(dst, uint64(k.claim))
 	}
 	return dst
 }
@@ -266,7 +275,11 @@ func (d *decoder) preparedTxn() *preparedTxn {
 		if len(k.key) == 0 || len(k.key) > MaxKeyBytes || len(k.value) > MaxValueBytes || k.kind > KindFields || k.deadline < 0 {
 			d.fail()
 		}
-		t.keys = append(t.keys, k)
+		if flags&keyOfStep != 0 {
+			t.steps = append(t.steps, stepWrite{k, flags&keyLast != 0})
+		} else {
+			t.keys = append(t.keys, k)
+		}
 		t.bytes += len(k.key) + len(k.value)
 	}
 	for range d.count(MaxOps, guardMin) {

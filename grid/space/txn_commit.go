@@ -1,0 +1,154 @@
+package space
+
+import "time"
+
+// From LevelSnapshots on, two-phase commit has two additions.
+//
+// # Commit in the home partition
+//
+// An OpPrepare with FlagCommit validates its operations, records the outcome and installs the writes
+// in one Apply (the last-agent optimization). The coordinator sends it after all other participants
+// have prepared, so it is the moment at which the transaction holds all its locks. The home's keys
+// are never locked across a log round, which is why the coordinator chooses the partition of the
+// most contended key as the home. Without other participants there is no outcome to record.
+//
+// # Steps
+//
+// A client commits a batch of transactions that ran one after another as a single transaction. OpStep
+// separates their writes. The batch is validated and locked as a whole, but installed step by step, so
+// that watches and sinks see every write of a key, and not only the last one.
+
+// stepWrite is one write or removal of a transaction with steps.
+type stepWrite struct {
+	preparedKey      // deadline is a duration, which applies if granted is set or the entry is new
+	last        bool // of its step
+}
+
+// commitsAtOnce reports whether an OpPrepare is the commit in the home partition.
+func (p *Partition) commitsAtOnce(o *Op) bool {
+	return o.Flags&FlagCommit != 0 && p.Level() >= LevelSnapshots
+}
+
+// commitTxn applies an OpPrepare with FlagCommit. It returns OK, or why not and the operation that
+// failed. CodeUnprepared means that the transaction was aborted before its commit arrived.
+func (p *Partition) commitTxn(c *Command) (Code, int) {
+	o := &c.Ops[0]
+	d := decoder{b: o.Value}
+	var others []PartitionID
+	if len(o.Value) > 0 {
+		others = d.partitions()
+	}
+	if c.Session == 0 || !d.done() {
+		return CodeInvalid, 0
+	}
+	if len(others) > 0 {
+		if code := p.mayCommit(o); code != OK {
+			return code, 0
+		}
+	}
+	p.prep.committing = true
+	if _, failed := p.prepare(c); failed >= 0 {
+		return p.prep.results[failed].Code, failed
+	}
+	steps, ok := p.stepsOf(c)
+	if !ok {
+		return CodeInvalid, 0
+	}
+	if len(others) > 0 {
+		p.setOutcome(o.Txn, outcome{commit: true, open: true, until: Time(o.Target), participants: others})
+		p.prep.txn = o.Txn
+	}
+	if steps == nil {
+		p.install()
+	} else {
+		p.prep.clearVersions()
+		p.installSteps(steps)
+	}
+	return OK, -1
+}
+
+// mayCommit returns OK if the home partition can record a commit for the transaction of o.
+func (p *Partition) mayCommit(o *Op) Code {
+	x, decided := p.txns.outcomes.get(o.Txn)
+	switch until := Time(o.Target); {
+	case decided && x.commit:
+		return CodeExists
+	case o.Target == 0 || o.Target > 1<<62 || until > p.clock.Add(maxHorizon):
+		return CodeInvalid
+	case decided || until <= p.clock:
+		return CodeUnprepared
+	case p.txns.outcomes.len() >= maxOutcomes:
+		return CodeFull
+	}
+	return OK
+}
+
+// stepsOf returns the writes of a validated command, or nil if it has no OpStep. They alias the command.
+// ok is false if a command with steps has operations other than checks, writes and takes.
+func (p *Partition) stepsOf(c *Command) (steps []stepWrite, ok bool) {
+	if !p.prep.stepped {
+		return nil, true
+	}
+	steps = make([]stepWrite, 0, len(c.Ops))
+	endStep := func() {
+		if n := len(steps); n > 0 {
+			steps[n-1].last = true
+		}
+	}
+	for i := 1; i < len(c.Ops); i++ {
+		o := &c.Ops[i]
+		k := preparedKey{space: o.Space, key: o.Key, write: true}
+		switch o.Code {
+		case OpCheck:
+			continue
+		case OpStep:
+			endStep()
+			continue
+		case OpTake:
+			if k.cause = Deleted; o.Flags&FlagReturn != 0 {
+				k.cause = Taken
+			}
+		case OpWrite:
+			k.exists, k.kind, k.value, k.granted = true, o.Kind, o.Value, o.Flags&FlagKeepLease == 0
+			if k.deadline, _ = p.grant(p.space(o.Space), o.Lease); k.deadline != Never {
+				k.deadline -= p.clock
+			}
+		default:
+			return nil, false
+		}
+		steps = append(steps, stepWrite{preparedKey: k})
+	}
+	endStep()
+	return steps, true
+}
+
+// installSteps installs validated writes, each step as if it were a command of its own. No lease ends
+// in between, since the steps were validated together.
+func (p *Partition) installSteps(steps []stepWrite) {
+	p.prep.validated, p.prep.peeks = true, false
+	p.prep.dropEffects()
+	for i := range steps {
+		k := &steps[i]
+		if sp := p.space(k.space); sp != nil { // a dropped space takes its writes with it
+			e, _, _ := p.reach(sp, k.key)
+			p.stageStep(e, k)
+		}
+		if k.last {
+			p.installEffects()
+			p.prep.dropEffects()
+		}
+	}
+}
+
+func (p *Partition) stageStep(e *effect, k *stepWrite) {
+	if !k.exists {
+		e.remove(k.cause)
+		return
+	}
+	if k.granted || !e.exists {
+		if e.entry.Deadline = Never; k.deadline != Never {
+			e.entry.Deadline = p.clock.Add(time.Duration(k.deadline))
+		}
+	}
+	e.write(k.kind, k.value)
+}
