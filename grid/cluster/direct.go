@@ -227,6 +227,9 @@ func (d *Direct) Do(id space.PartitionID, ops []space.Op, results []space.Result
 			return false // the regular path's admission check decides, and reports why
 		}
 	}
+	if d.held.locks.blockedOp(space.TxnID{}, ops, false) >= 0 {
+		return false // the regular path waits for the lock
+	}
 	p.lock.Lock()
 	defer func() {
 		if broken := recover(); broken != nil {

@@ -27,6 +27,7 @@ type groupReplica struct {
 	callers  waiterRegistry
 	deferred deferredGrants
 	hotKeys  *hotkey.Scheduler
+	locks    keyLocks
 	mover    partitionMover
 	archiver archiver
 	verifier replicaVerifier

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/keylock"
 )
 
 var _ View = (*hotkey.View)(nil)
@@ -23,12 +24,15 @@ func newHotKeyScheduler(h *groupReplica) *hotkey.Scheduler {
 
 // invoke runs a handler call and returns the reply of its command. See [hotkey.Scheduler.Invoke].
 func (h *groupReplica) invoke(ctx context.Context, l *leadership, p *hostedPartition, call *Invocation) ([]byte, error) {
+	if invoker := h.n.across(call); invoker != nil {
+		return invokeAcross(ctx, invoker, l, p, call)
+	}
 	return h.hotKeys.Invoke(ctx, &l.hotKeys, p, call)
 }
 
 // enqueueCall queues a handler call without blocking. See [hotkey.Scheduler.Enqueue].
 func (h *groupReplica) enqueueCall(ctx context.Context, l *leadership, call *Invocation, answer func(Outcome)) bool {
-	return h.hotKeys.Enqueue(ctx, &l.hotKeys, call, answer)
+	return h.n.across(call) == nil && h.hotKeys.Enqueue(ctx, &l.hotKeys, call, answer)
 }
 
 // hotKeyLeader implements [hotkey.Leader] for one term of a replica. It is a field of the leadership,
@@ -59,6 +63,13 @@ func (x *hotKeyLeader) Admit(ctx context.Context, sub Submission, scratch []spac
 
 func (x *hotKeyLeader) Submit(ctx context.Context, subs []Submission) []Outcome {
 	return x.h.submit(ctx, x.l, subs)
+}
+
+func (x *hotKeyLeader) Locks() *keylock.Table { return &x.h.locks.Table }
+
+func (x *hotKeyLeader) Acquire(ctx context.Context, owner space.TxnID, keys map[keylock.Key]keylock.Mode) error {
+	_, err := x.h.acquire(ctx, x.l, owner, keys, false)
+	return err
 }
 
 func (x *hotKeyLeader) Confirm(ctx context.Context) error { return x.h.confirm(ctx, x.l) }

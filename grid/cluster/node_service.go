@@ -107,23 +107,33 @@ func (n *Node) Submit(ctx context.Context, g GroupID, subs []Submission) []Outco
 	good := make([]Submission, 0, len(subs))
 	places := make([]int, 0, len(subs))
 	var ids []waitingCommand // the blocking commands
-	until := n.backpressureDeadline()
-	for i := range subs {
-		if outs[i].Err = h.admit(ctx, l, &subs[i], &c, until); outs[i].Err != nil {
+	until, gate := n.backpressureDeadline(), lockGate{locks: &h.locks}
+	for i, sub := range subs {
+		if outs[i].Err = h.admit(ctx, l, &sub, &c, until); outs[i].Err != nil {
+			if i == 0 && isLockRequest(&c) { // it is no valid command, since it must never be proposed
+				return h.lockKeys(ctx, l, subs)
+			}
 			continue
 		}
-		h.hotKeys.Yield(ctx, subs[i].Partition, c.Ops)
-		good, places = append(good, subs[i]), append(places, i)
+		h.hotKeys.Yield(ctx, sub.Partition, c.Ops)
+		if outs[i].Reply = gate.pass(i, &sub, &c); outs[i].Reply != nil {
+			continue
+		}
+		good, places = append(good, sub), append(places, i)
 		if c.Ops[0].Wait > 0 {
-			ids = append(ids, waitingCommand{subs[i].Partition, c.Session, c.Sequence})
+			ids = append(ids, waitingCommand{sub.Partition, c.Session, c.Sequence})
 		}
 	}
 	if len(ids) > 0 && len(ids) == len(subs) {
 		return h.submitWaiting(ctx, l, subs, ids)
 	}
+	if err := gate.wait(ctx); err != nil {
+		return slices.Repeat([]Outcome{{Err: err}}, len(subs))
+	}
 	for i, out := range h.submit(ctx, l, good) {
 		outs[places[i]] = out
 	}
+	gate.done(outs)
 	return outs
 }
 
@@ -207,6 +217,9 @@ func (n *Node) readAt(ctx context.Context, g GroupID, level Level, gets []Get) (
 	}
 	if err := h.foundLogged(ctx, gets, found); err != nil {
 		return nil, err
+	}
+	if level == rpc.Tentative {
+		return found, nil
 	}
 	if err := h.confirmLead(ctx, l); err != nil {
 		return nil, err

@@ -443,7 +443,7 @@ func (d deaf) Submit(ctx context.Context, g GroupID, subs []Submission) []Outcom
 	outs := d.Service.Submit(ctx, g, subs)
 	for i := range subs {
 		var c space.Command
-		if space.DecodeCommand(&c, subs[i].Command) == nil && c.Ops[0].Code == space.OpDecide && time.Now().Before(d.until) {
+		if space.DecodeCommand(&c, subs[i].Command) == nil && (c.Ops[0].Code == space.OpDecide || c.Ops[0].Code == space.OpPrepare && c.Ops[0].Flags == space.FlagCommit) && time.Now().Before(d.until) {
 			outs[i] = Outcome{Err: ErrIndeterminate}
 		}
 	}

@@ -87,6 +87,10 @@ const (
 	OpCheckValue OpCode = 22 // fail unless the entry under Key has the Kind and the content whose [Fingerprint] is Value; from LevelRows on
 
 	OpStep OpCode = 23 // behind OpPrepare: the writes before it are installed apart from those after it; from LevelSnapshots on
+	// OpLock asks a leader for advisory locks for Txn, and for the entries: exclusive locks on the keys of
+	// the OpRead behind it, and shared ones on those of OpCheck. Alone, it releases them. With FlagConfirm the
+	// leader first waits for the writes in flight. It never reaches the log. From LevelSnapshots on.
+	OpLock OpCode = 24
 )
 
 // Operations of the grid itself. They stand alone in commands without session.

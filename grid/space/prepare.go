@@ -245,6 +245,8 @@ func (o *Op) peeks() bool {
 	switch o.Code {
 	case OpCheck, OpCheckValue, OpRespond:
 		return true
+	case OpPrepare:
+		return o.Flags&FlagCommit != 0
 	case OpWrite, OpTake:
 		return !o.returns()
 	}

@@ -24,7 +24,8 @@ var OpRules = [256]OpRule{
 
 	// These touch no entry. They name a session or a transaction by a number that is its owner's secret.
 	space.OpRespond: {Right: LoggedIn}, space.OpPrepare: {Right: LoggedIn}, space.OpDecide: {Right: LoggedIn},
-	space.OpFinish: {Right: LoggedIn}, space.OpStep: {Right: LoggedIn}, space.OpCancel: {Right: LoggedIn},
+	space.OpFinish: {Right: LoggedIn}, space.OpStep: {Right: LoggedIn}, space.OpLock: {Right: LoggedIn},
+	space.OpCancel: {Right: LoggedIn},
 }
 
 // Spaces knows the spaces by their numbers.

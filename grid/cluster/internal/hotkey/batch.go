@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/keylock"
 )
 
 // A queue is served in batches, like group commit. The handlers of a batch run one after another,
@@ -57,6 +58,9 @@ type callBatch struct {
 	// this one.
 	cut, searched bool
 	inFlight      *batchResult // the batch that this one runs on top of; nil if that is applied
+	// locked has the keys on which the batch holds advisory locks, as owner.
+	locked map[keylock.Key]keylock.Mode
+	owner  space.TxnID
 	// ops and encoded are scratch buffers of the goroutine that runs the handlers.
 	ops     []space.Op
 	encoded []byte
@@ -106,12 +110,16 @@ func (sc *Scheduler) serveQueue(kq *keyQueue) {
 			sc.Release(kq.l.NotLeader())
 			return
 		}
+		r := &callBatch{sc: sc, queue: kq, p: p, inFlight: ahead, overlay: left}
+		if ahead == nil {
+			r.owner, r.locked = sc.lock(kq)
+		}
 		if ahead == nil && sc.prioritize(kq) {
 			// The tick is a barrier: writes that are already proposed are applied before the batch
 			// starts.
 			_ = kq.l.Tick(sc.ctx, kq.partition) // if it fails, so will the batch
 		}
-		r := &callBatch{sc: sc, queue: kq, p: p, begun: time.Now(), until: sc.cfg.AdmitDeadline(), inFlight: ahead, overlay: left}
+		r.begun, r.until = time.Now(), sc.cfg.AdmitDeadline()
 		r.mu.served = make([]executedCall, 0, calls+calls/4)
 		r.timer = time.AfterFunc(HandlerTime, r.takeOver)
 		if !r.run() {
@@ -121,7 +129,7 @@ func (sc *Scheduler) serveQueue(kq *keyQueue) {
 		switch {
 		case !r.awaitInFlight():
 			steady = false
-		case steady && (r.cut || len(r.mu.served) >= LongBatch) && !r.searched && p.Level() >= space.LevelRows:
+		case steady && (r.cut || len(r.mu.served) >= LongBatch) && !r.searched && r.locked == nil && p.Level() >= space.LevelRows:
 			ahead, left = r.start(), r.overlay.successor()
 		case len(r.mu.served) > 0 || r.inFlight == nil:
 			steady = r.finish()
@@ -148,12 +156,17 @@ func (r *callBatch) awaitInFlight() bool {
 	if <-r.inFlight.done; r.inFlight.whole {
 		return true
 	}
+	r.requeueAll()
+	return false
+}
+
+// requeueAll returns the calls of a batch that is not proposed to the queue.
+func (r *callBatch) requeueAll() {
 	for _, s := range r.mu.served {
 		if s.refused != nil || s.q.reopen() {
 			r.sc.requeue(r.queue, s.q, nil)
 		}
 	}
-	return false
 }
 
 // takeOver runs on a timer when a handler is slow. It proposes the calls that have run so far and
@@ -316,7 +329,13 @@ func (sc *Scheduler) leaseOf(id space.ID) time.Duration {
 // requeued. It reports whether the batch committed completely.
 func (r *callBatch) finish() (whole bool) {
 	sc, l := r.sc, r.queue.l
+	defer r.unlock()
 	sc.recordWrites(r.queue, &r.overlay, len(r.mu.served))
+	if r.blocked() {
+		sc.served(r.queue, false)
+		r.requeueAll()
+		return false
+	}
 	subs, of := make([]rpc.Submission, 0, len(r.mu.served)), make([]executedCall, 0, len(r.mu.served))
 	var refused []executedCall
 	for _, s := range r.mu.served {
@@ -364,6 +383,9 @@ func (r *callBatch) finish() (whole bool) {
 func (r *callBatch) retry(q *queuedCall, v retryDecision) {
 	if v.locked {
 		q.ready = time.Now().Add(backoff.Jittered(lockWait))
+		if q.attempt >= lockedAttempts && v.lockedKey.Key != "" {
+			r.sc.contend(r.queue, v.lockedKey)
+		}
 	}
 	r.sc.requeue(r.queue, q, v.conflictKey)
 }

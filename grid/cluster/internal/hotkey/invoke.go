@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/keylock"
 )
 
 // Invoke runs a handler until its transaction commits on the state that it read, and returns the
@@ -89,6 +90,8 @@ func (sc *Scheduler) invokeAlone(l Leader, p Partition, q *queuedCall, passed bo
 			return nil, nil, fmt.Errorf("%w: %w", rpc.ErrUnavailable, space.CodeLocked.Err())
 		case ctx.Err() != nil:
 			return nil, nil, fmt.Errorf("%w: others change what the handler reads before it is done: %w", rpc.ErrUnavailable, context.Cause(ctx))
+		case v.locked && !passed && q.attempt >= lockedAttempts && v.lockedKey.Key != "":
+			return nil, []byte(v.lockedKey.Key), nil
 		case !v.locked && !passed:
 			if len(v.conflictKey) == 0 || q.searches.Load() {
 				// A search finds a different entry each time, so queue at the routing key.
@@ -126,6 +129,9 @@ func (sc *Scheduler) runAlone(l Leader, p Partition, q *queuedCall, passed bool)
 		if behind := sc.queueKeyFor(l, p.ID(), ops); behind != nil {
 			return rpc.Outcome{}, retryDecision{queue: behind}
 		}
+		if behind := blockedKey(l.Locks(), ops); behind != nil {
+			return rpc.Outcome{}, retryDecision{queue: slices.Clone(behind)}
+		}
 	}
 	c := q.command(ops)
 	sub := rpc.Submission{Partition: call.Partition, Command: c.Append(nil)}
@@ -156,11 +162,12 @@ func respondRefusal(ops []space.Op, refused *rpc.HandlerError) []space.Op {
 
 // retryDecision says what to do with a call after one attempt.
 type retryDecision struct {
-	final        bool   // the outcome is the call's answer; otherwise the attempt had no effect
-	locked       bool   // a cross-partition transaction has locked an entry
-	conflictKey  []byte // the key of an entry that changed after it was read
-	deduplicated bool   // the reply is the recorded one of an earlier proposal
-	queue        []byte // nothing was proposed, because calls that use the same entries are queued at this key
+	final        bool        // the outcome is the call's answer; otherwise the attempt had no effect
+	locked       bool        // a cross-partition transaction has locked an entry
+	lockedKey    keylock.Key // of that entry, if the command names it
+	conflictKey  []byte      // the key of an entry that changed after it was read
+	deduplicated bool        // the reply is the recorded one of an earlier proposal
+	queue        []byte      // nothing was proposed, because calls that use the same entries are queued at this key
 }
 
 // decideRetry classifies the outcome of a command. stamp is the time on the partition's clock before
@@ -174,16 +181,20 @@ func decideRetry(out rpc.Outcome, command []byte, stamp space.Time) retryDecisio
 		return retryDecision{final: true}
 	}
 	v := retryDecision{deduplicated: r.Clock < stamp}
-	switch r.Results[r.Failed].Code {
-	case space.CodeLocked:
-		v.locked = true
-	case space.CodeConflict, space.CodeTrimmed:
-		var c space.Command
-		if !v.deduplicated && space.DecodeCommand(&c, command) == nil && r.Failed < len(c.Ops) {
-			v.conflictKey = c.Ops[r.Failed].Key
-		}
-	default:
+	code := r.Results[r.Failed].Code
+	if code != space.CodeLocked && code != space.CodeConflict && code != space.CodeTrimmed {
 		v.final = true
+		return v
+	}
+	var c space.Command
+	var failed space.Op
+	if !v.deduplicated && space.DecodeCommand(&c, command) == nil && r.Failed < len(c.Ops) {
+		failed = c.Ops[r.Failed]
+	}
+	if v.locked = code == space.CodeLocked; v.locked {
+		v.lockedKey = keylock.Key{Space: failed.Space, Key: string(failed.Key)}
+	} else {
+		v.conflictKey = failed.Key
 	}
 	return v
 }
@@ -247,9 +258,14 @@ func checks(ops []space.Op) []space.Op {
 	})
 }
 
-// lockWait is how long a call waits before it is retried when a cross-partition transaction has
-// locked one of its entries.
-const lockWait = 20 * time.Millisecond
+const (
+	// lockWait is how long a call waits before it is retried when a prepared transaction has locked one
+	// of its entries.
+	lockWait = 20 * time.Millisecond
+	// lockedAttempts is the number of attempts after which such a call has its queue lock the entry, so
+	// that no further transaction is prepared on it.
+	lockedAttempts = 2
+)
 
 // refusal converts an error of Config.Invoke to an error of [rpc.Service].
 func refusal(err error) error {

@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/keylock"
 )
 
 // Config is what a [Scheduler] needs from its member. All fields are required.
@@ -42,6 +43,10 @@ type Leader interface {
 	Admit(ctx context.Context, sub rpc.Submission, scratch []space.Op, until time.Time) ([]space.Op, error)
 	// Submit proposes commands in order and waits for their outcomes.
 	Submit(ctx context.Context, subs []rpc.Submission) []rpc.Outcome
+	// Locks returns the advisory locks of the group.
+	Locks() *keylock.Table
+	// Acquire takes advisory locks, and waits until no prepared transaction has the keys.
+	Acquire(ctx context.Context, owner space.TxnID, keys map[keylock.Key]keylock.Mode) error
 	// Confirm checks that earlier reads are in the log and that a quorum still follows this leader.
 	Confirm(ctx context.Context) error
 	// Tick advances the partition's clock through the log and waits until that is applied.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/keylock"
 )
 
 // queuedCall is the state of one handler call. The call joins a queue when it contends for a key.
@@ -99,6 +100,8 @@ type keyQueue struct {
 	// lostConflict means that a writer outside the queue made every call of the last batch abort. The
 	// next batch is then urgent: other writers yield the key until it is applied.
 	lostConflict, urgent bool
+	// contended has the keys that the next batch locks, because transactions of clients use them too.
+	contended map[keylock.Key]keylock.Mode
 	// mergedInto is the queue that has absorbed this one.
 	mergedInto *keyQueue
 	closed     bool // the queue accepts no more calls

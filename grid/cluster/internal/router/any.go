@@ -62,7 +62,7 @@ func (r *Router) WaitAny(ctx context.Context, o space.Op) (space.Reply, error) {
 // that nothing was found.
 func (r *Router) waitRound(ctx context.Context, o space.Op) (space.Reply, error) {
 	if o.Code == space.OpTakeMatch {
-		o.Txn, o.Lease = space.TxnID{Session: r.mu.session, Number: r.txns.next()}, HoldTime
+		o.Txn, o.Lease = space.TxnID{Session: r.mu.session, Number: r.txns.number.Add(1)}, HoldTime
 	}
 	w, err := r.newAnyWait(r.withConfirm(o))
 	if err != nil {

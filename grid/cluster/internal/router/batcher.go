@@ -120,12 +120,19 @@ func (r *Router) submitBatched(ctx context.Context, g control.GroupID, calls []*
 	}
 	w, x := &r.writeBatchers[g], r.newWaiter()
 	x.end = end
-	if ctx.Err() != nil || !r.prepareWaiter(w, x, calls, start) {
+	var code space.OpCode
+	if ops := calls[0].Ops; len(ops) > 0 {
+		code = ops[0].Code
+	}
+	if code >= space.OpPrepare && code <= space.OpFinish {
+		w = &r.phaseBatchers[g]
+	}
+	if ctx.Err() != nil || code == space.OpLock || !r.prepareWaiter(w, x, calls, start) {
 		r.recycle(x)
-		r.submitAlone(ctx, g, calls, end)
+		r.submitAlone(ctx, w, g, calls, end)
 		return
 	}
-	if state := w.submit(ctx, x, func() { r.flushWrites(ctx, g, end) }); state != waiterDone {
+	if state := w.submit(ctx, x, func() { r.flushWrites(ctx, w, g, end) }); state != waiterDone {
 		w.coalescer.Lock()
 		r.releaseCoalesced(x)
 		w.coalescer.Unlock()
@@ -239,7 +246,7 @@ func (r *Router) encodeForBatch(calls []*Call, now, end time.Time) bool {
 func (c *Call) memoryOnly(state *control.State) bool {
 	last := space.ID(0)
 	for i := range c.Ops {
-		if id := c.Ops[i].Space; id != last {
+		if id := c.Ops[i].Space; id != last && id != 0 {
 			if def, ok := state.SpaceByID(id); !ok || def.MemoryLimit != 0 {
 				return false
 			}
@@ -251,12 +258,12 @@ func (c *Call) memoryOnly(state *control.State) bool {
 
 // submitAlone runs calls in requests of their own. If they complete in normal time, it clears the
 // slow mark of their partitions.
-func (r *Router) submitAlone(ctx context.Context, g control.GroupID, calls []*Call, end time.Time) {
+func (r *Router) submitAlone(ctx context.Context, w *requestBatcher, g control.GroupID, calls []*Call, end time.Time) {
 	ctx, cancel := until(ctx, end)
 	defer cancel()
 	start := time.Now()
 	r.submit(ctx, g, calls)
-	if r.writeBatchers[g].unusuallySlow(time.Since(start)) {
+	if w.unusuallySlow(time.Since(start)) {
 		return
 	}
 	for _, c := range calls {
@@ -405,8 +412,7 @@ func (w *requestBatcher) recordLatency(m control.MemberID, took time.Duration) {
 
 // flushWrites takes a batch, sends its commands in one request without retrying, and completes its
 // waiters.
-func (r *Router) flushWrites(ctx context.Context, g control.GroupID, end time.Time) {
-	w := &r.writeBatchers[g]
+func (r *Router) flushWrites(ctx context.Context, w *requestBatcher, g control.GroupID, end time.Time) {
 	w.coalescer.Lock()
 	batch := w.takeBatch()
 	commands := w.coalescer.coalesceLocked(r, batch)

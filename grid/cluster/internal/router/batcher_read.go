@@ -23,11 +23,11 @@ func deadline(ctx context.Context) time.Time {
 	return time.Now().Add(DefaultTimeout)
 }
 
-// readBatched is the fast path of linearizable reads. It makes a single attempt, in a request
+// readBatched is the fast path of reads from a leader. It makes a single attempt, in a request
 // shared with other callers (see requestBatcher), and returns the lookups that are still
 // unanswered. The request is sent after all of its callers have arrived, so each read sees every
 // write that was acknowledged before the read began.
-func (r *Router) readBatched(ctx context.Context, lookups []*Lookup, end time.Time) []*Lookup {
+func (r *Router) readBatched(ctx context.Context, level rpc.Level, lookups []*Lookup, end time.Time) []*Lookup {
 	state := r.State()
 	if ctx.Err() != nil || r.closed.Load() || !batchableReads(state, lookups) {
 		return lookups
@@ -36,10 +36,10 @@ func (r *Router) readBatched(ctx context.Context, lookups []*Lookup, end time.Ti
 		l.Err = errNotRead
 	}
 	if len(lookups) == 1 {
-		r.readOnce(ctx, state.Table[lookups[0].Partition], lookups, end)
+		r.readOnce(ctx, level, state.Table[lookups[0].Partition], lookups, end)
 	} else {
 		eachGroup(r, lookups, func(l *Lookup) space.PartitionID { return l.Partition }, func(g control.GroupID, of []*Lookup) {
-			r.readOnce(ctx, g, of, end)
+			r.readOnce(ctx, level, g, of, end)
 		})
 	}
 	var rest []*Lookup
@@ -56,7 +56,7 @@ func (r *Router) readBatched(ctx context.Context, lookups []*Lookup, end time.Ti
 func batchableReads(state *control.State, lookups []*Lookup) bool {
 	size, last := 0, space.ID(0)
 	for _, l := range lookups {
-		if l.Settled || len(l.Key) > space.MaxKeyBytes || int(l.Partition) >= len(state.Table) {
+		if len(l.Key) > space.MaxKeyBytes || int(l.Partition) >= len(state.Table) {
 			return false
 		}
 		if l.Space != last {
@@ -71,7 +71,7 @@ func batchableReads(state *control.State, lookups []*Lookup) bool {
 }
 
 // readOnce is readBatched for one group.
-func (r *Router) readOnce(ctx context.Context, g control.GroupID, lookups []*Lookup, end time.Time) {
+func (r *Router) readOnce(ctx context.Context, level rpc.Level, g control.GroupID, lookups []*Lookup, end time.Time) {
 	x := r.newWaiter()
 	for _, l := range lookups {
 		// Copy the keys: a caller that gives up may reuse them while the request is in flight.
@@ -81,7 +81,11 @@ func (r *Router) readOnce(ctx context.Context, g control.GroupID, lookups []*Loo
 		x.gets = append(x.gets, get)
 	}
 	x.size = len(x.keys)
-	if r.readBatchers[g].submit(ctx, x, func() { r.flushReads(ctx, g, end) }) != waiterDone {
+	w := &r.readBatchers[g]
+	if level == rpc.Tentative {
+		w = &r.tentativeBatchers[g]
+	}
+	if w.submit(ctx, x, func() { r.flushReads(ctx, w, level, g, end) }) != waiterDone {
 		return
 	}
 	for i, found := range x.found {
@@ -99,8 +103,8 @@ func (r *Router) readOnce(ctx context.Context, g control.GroupID, lookups []*Loo
 
 // flushReads takes a batch, sends its gets in one request without retrying, and completes its
 // waiters. Errors are dropped: unanswered lookups are retried alone, and get their error there.
-func (r *Router) flushReads(ctx context.Context, g control.GroupID, end time.Time) {
-	w, start := &r.readBatchers[g], time.Now()
+func (r *Router) flushReads(ctx context.Context, w *requestBatcher, level rpc.Level, g control.GroupID, end time.Time) {
+	start := time.Now()
 	batch := w.takeBatch()
 	gets := batch[0].gets
 	if len(batch) > 1 {
@@ -118,7 +122,7 @@ func (r *Router) flushReads(ctx context.Context, g control.GroupID, end time.Tim
 	loop.onSlow = sync.OnceFunc(w.releaseSlot)
 	var found []rpc.Found
 	if svc, err := loop.service(); err == nil {
-		if answers, err := svc.Read(loop.attemptCtx, g, rpc.Linearizable, gets); err == nil {
+		if answers, err := svc.Read(loop.attemptCtx, g, level, gets); err == nil {
 			found = answers
 			w.recordLatency(loop.member, time.Since(start))
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -19,7 +20,7 @@ const (
 	// other transactions by this long.
 	TxnDutyTime = 500 * time.Millisecond
 	// txnCleanupLifetime is how long a cleanup is retried. The leaders also clean up, but only after
-	// TxnTime, and the transaction's keys stay locked until then.
+	// the lease of the prepare, and the transaction's keys stay locked until then.
 	txnCleanupLifetime = time.Minute
 )
 
@@ -30,10 +31,11 @@ type Coordinator struct {
 	r      *Router
 	ctx    context.Context
 	cancel context.CancelFunc
+	number atomic.Uint64 // of the last transaction
+	recent atomic.Int64  // a decaying maximum of the time from prepare to decision, in nanoseconds
 
 	mu struct {
 		sync.Mutex
-		number   uint64
 		cleanups []txnCleanup
 		running  bool
 		closed   bool
@@ -66,13 +68,6 @@ func newCoordinator(r *Router) *Coordinator {
 	t := &Coordinator{r: r}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t
-}
-
-func (t *Coordinator) next() uint64 {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.mu.number++
-	return t.mu.number
 }
 
 // Later queues a step for the coordinator's background goroutine, which runs only while the queue

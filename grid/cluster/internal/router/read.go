@@ -29,7 +29,7 @@ func (r *Router) Read(ctx context.Context, level rpc.Level, lookups []*Lookup) {
 	}
 	end := deadline(ctx)
 	if level != rpc.Local {
-		if lookups = r.readBatched(ctx, lookups, end); len(lookups) == 0 {
+		if lookups = r.readBatched(ctx, level, lookups, end); len(lookups) == 0 {
 			return
 		}
 	}

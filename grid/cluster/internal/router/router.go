@@ -78,8 +78,11 @@ type Router struct {
 
 	writeBatchers [control.GroupLimit + 1]requestBatcher
 	readBatchers  [control.GroupLimit + 1]requestBatcher // for reads by key
-	barrier       flushBarrier                           // shared by writeBatchers
-	waiters       sync.Pool                              // of *batchWaiter
+	// The phases and reads of transactions have batchers of their own. A plain write may wait for a lock, and
+	// must not delay the commit that releases it. The reads need no quorum check.
+	phaseBatchers, tentativeBatchers [control.GroupLimit + 1]requestBatcher
+	barrier                          flushBarrier // shared by writeBatchers
+	waiters                          sync.Pool    // of *batchWaiter
 	// answers pools empty channels for batched calls. Pools of channels are not global, because a
 	// channel belongs to the synctest bubble that made it.
 	answers sync.Pool

@@ -14,9 +14,8 @@ import (
 
 const (
 	// TxnTime limits a transaction across partitions from its first prepare to its decision. After
-	// that, the participants ask the home partition for the outcome, and the home refuses to commit.
-	// It is therefore also how long keys stay locked after a coordinator dies. It is longer than a
-	// leader election.
+	// that, the home refuses to commit. It is longer than a leader election. Participants usually ask
+	// the home for the outcome much sooner: see minPrepareLease.
 	TxnTime = 5 * time.Second
 	// OutcomeStays is the minimum time for which an outcome can be queried after the leaders had to
 	// finish the transaction.
@@ -31,8 +30,8 @@ type TxnPart struct {
 	Partition space.PartitionID
 	Ops       []space.Op
 	// Results holds the results of Ops once the transaction has committed. The versions of written
-	// entries are included only for a transaction with a single part. If such a transaction aborts,
-	// Results also shows which operation failed.
+	// entries are included only for a transaction with a single part. If a transaction aborts,
+	// the Results of one part show which operation failed.
 	Results []space.Result
 }
 
@@ -88,10 +87,10 @@ var ErrTxnForgotten = errors.New("cluster: the outcome of the transaction is no 
 //   - ErrTxnTooSlow, or an error that wraps ErrUnavailable: nothing was changed.
 //   - A *[TxnUnknownError].
 //
-// A single part is one command. Several parts use two-phase commit: they are prepared concurrently,
-// the decision is recorded in the first part's partition (the home), and they are finished
-// concurrently. If the caller's process dies in between, the partition leaders commit or abort the
-// transaction.
+// A single part is one command. Several parts use two-phase commit, with the first part's partition
+// as the home: the others are prepared concurrently, the home commits its part together with the
+// decision, and the others are finished concurrently. If the caller's process dies in between, the
+// partition leaders commit or abort the transaction.
 func (r *Router) Transact(ctx context.Context, parts []*TxnPart) error {
 	ctx, cancel := Bounded(ctx)
 	defer cancel()
@@ -99,33 +98,32 @@ func (r *Router) Transact(ctx context.Context, parts []*TxnPart) error {
 	case n == 0:
 		return nil
 	case n == 1:
-		return r.transactOne(ctx, parts[0])
+		return r.txns.commitOne(ctx, parts[0])
 	case n > space.MaxParticipants:
 		return &space.Error{Code: space.CodeTooLarge, Detail: fmt.Sprintf("a transaction over %d partitions", n), Hint: fmt.Sprintf("at most %d: give keys that belong together a common {tag}", space.MaxParticipants)}
+	case !slices.ContainsFunc(parts, func(p *TxnPart) bool { return !onlyChecks(p) }):
+		return r.txns.validate(ctx, parts)
 	}
 	ref, err := r.txns.Begin(ctx, parts)
 	if err != nil {
 		return err
 	}
-	if err := r.txns.Prepare(ctx, ref, parts); err != nil {
-		// Only this coordinator could propose a commit, and it has not, so it is safe to abort without
-		// the home. Participants that the abort does not reach ask the home themselves.
-		r.txns.GiveUp(ctx, ref)
-		return err
+	decide := r.txns.decideLast
+	if r.State().Level < space.LevelSnapshots {
+		decide = r.txns.decideApart
 	}
-	commit, err := r.txns.Decide(ctx, ref)
+	prepared, err := decide(ctx, ref, parts)
 	switch {
 	case errors.Is(err, rpc.ErrIndeterminate):
 		r.txns.Later(ref, AskLeft)
 		return &TxnUnknownError{ref, err}
-	case err != nil || !commit:
-		r.txns.GiveUp(ctx, ref)
-		if err == nil {
-			err = ErrTxnTooSlow
-		}
+	case err != nil:
+		// Only this coordinator could commit, and it has not, so it is safe to abort without the home.
+		// Participants that the abort does not reach ask the home themselves.
+		r.txns.GiveUp(ctx, prepared)
 		return err
 	}
-	err = r.txns.Finish(ctx, ref, true)
+	err = r.txns.Finish(ctx, prepared, true)
 	if errors.Is(err, ErrBegunAnew) {
 		return &TxnUnknownError{ref, fmt.Errorf("it was committed, and may be lost where it was not in force yet: %w", err)}
 	}
@@ -145,13 +143,6 @@ func (t *Coordinator) GiveUp(ctx context.Context, ref TxnRef) {
 	}
 }
 
-func (r *Router) transactOne(ctx context.Context, p *TxnPart) error {
-	c := &Call{Partition: p.Partition, Ops: p.Ops, Once: true}
-	r.Do(ctx, []*Call{c})
-	p.Results = c.Reply.Results
-	return Failure(c)
-}
-
 // Failure returns a call's error: c.Err, or else the error in its reply.
 func Failure(c *Call) error {
 	if c.Err != nil {
@@ -162,13 +153,14 @@ func Failure(c *Call) error {
 
 // ReadSettled reads an entry for a transaction. It waits while a prepared transaction is about to
 // change the entry, because the old value would fail validation at commit. If ctx ends during that
-// wait, it returns space.ErrLocked.
+// wait, it returns space.ErrLocked. The leader makes no quorum check, so the caller must validate the
+// entry with [Router.Transact].
 func (r *Router) ReadSettled(ctx context.Context, get rpc.Get) (rpc.Found, error) {
 	get.Settled = true
 	l := &Lookup{Get: get}
 	met := false
 	for wait := backoff.Min; ; wait = min(2*wait, settledPause) {
-		r.Read(ctx, rpc.Linearizable, []*Lookup{l})
+		r.Read(ctx, rpc.Tentative, []*Lookup{l})
 		locked := l.Err == nil && l.Found.Code == space.CodeLocked
 		met = met || locked
 		switch {
@@ -190,9 +182,7 @@ func (t *Coordinator) Begin(ctx context.Context, parts []*TxnPart) (TxnRef, erro
 	if err != nil {
 		return TxnRef{}, err
 	}
-	ref := TxnRef{
-		ID: space.TxnID{Session: t.r.mu.session, Number: t.next()}, Home: home, Until: clock.Add(TxnTime),
-	}
+	ref := TxnRef{ID: t.newID(ctx), Home: home, Until: clock.Add(TxnTime)}
 	for _, p := range parts {
 		h, err := t.r.history(ctx, p.Partition)
 		if err != nil {
@@ -218,15 +208,23 @@ func (r *Router) history(ctx context.Context, p space.PartitionID) (space.Histor
 
 // Prepare prepares all parts concurrently, and returns nil if all succeed.
 func (t *Coordinator) Prepare(ctx context.Context, ref TxnRef, parts []*TxnPart) error {
-	ctx, cancel := context.WithTimeout(ctx, TxnTime)
+	return t.prepare(ctx, ref, parts, TxnTime)
+}
+
+// prepare is Prepare with the time after which the participants ask the home partition.
+func (t *Coordinator) prepare(ctx context.Context, ref TxnRef, parts []*TxnPart, lease time.Duration) error {
+	ctx, cancel := until(ctx, time.Now().Add(TxnTime))
 	defer cancel()
 	calls := make([]*Call, len(parts))
 	for i, p := range parts {
-		first := space.Op{Code: space.OpPrepare, Txn: ref.ID, Home: ref.Home, Target: uint64(ref.Until), Lease: TxnTime}
+		first := space.Op{Code: space.OpPrepare, Txn: ref.ID, Home: ref.Home, Target: uint64(ref.Until), Lease: lease}
 		calls[i] = &Call{Partition: p.Partition, in: ref.historyOf(p.Partition), Ops: append([]space.Op{first}, p.Ops...), Once: true}
 	}
 	t.r.Do(ctx, calls)
 	for i, c := range calls {
+		if c.Err == nil && len(c.Reply.Results) == len(c.Ops) {
+			parts[i].Results = c.Reply.Results[1:]
+		}
 		if err := Failure(c); err != nil {
 			if errors.Is(err, rpc.ErrIndeterminate) || errors.Is(err, ErrBegunAnew) {
 				// Whether or not the part was prepared, the transaction will not commit.
@@ -234,7 +232,6 @@ func (t *Coordinator) Prepare(ctx context.Context, ref TxnRef, parts []*TxnPart)
 			}
 			return err
 		}
-		parts[i].Results = c.Reply.Results[1:]
 	}
 	return nil
 }

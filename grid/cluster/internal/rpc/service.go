@@ -72,6 +72,9 @@ const (
 	Linearizable Level = 0
 	// Local reads see what the member has applied, which may be stale.
 	Local Level = 1
+	// Tentative reads by key are answered by the leader without a quorum check, for a caller that validates
+	// them at its commit. Earlier releases take them as Linearizable.
+	Tentative Level = 2
 )
 
 // Greeting is the handshake data that a client needs before it sends commands to a partition.

@@ -1,0 +1,47 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// acrossInvoker is an Invoker that also has handlers which may use any partition. Such a handler commits
+// its own transaction through the member's router, so the call needs no command here.
+type acrossInvoker interface {
+	// Across reports whether a call is for such a handler.
+	Across(call *Invocation) bool
+	// InvokeAcross runs the call and returns its OpRespond operations. left is the time until the caller's
+	// last retry.
+	InvokeAcross(ctx context.Context, call *Invocation, left time.Duration) ([]space.Op, error)
+}
+
+// across returns the invoker of a call whose handler may use any partition, and nil for other calls.
+func (n *Node) across(call *Invocation) acrossInvoker {
+	if invoker, ok := n.cfg.Handlers.(acrossInvoker); ok && invoker.Across(call) {
+		return invoker
+	}
+	return nil
+}
+
+// invokeAcross answers a call as Apply would: it refuses an identity whose earlier attempts cannot be
+// known any more, and turns the response into a reply. The reply has no Seq, since the writes may lie anywhere.
+func invokeAcross(ctx context.Context, invoker acrossInvoker, l *leadership, p *hostedPartition, call *Invocation) ([]byte, error) {
+	reply := space.Reply{Failed: -1, Clock: l.now(call.Partition)}
+	switch left := call.Deadline.Sub(reply.Clock); {
+	case call.History != p.History():
+		reply.Code = space.CodeHistory
+	case left <= 0:
+		reply.Code = space.CodeLate
+	default:
+		ops, err := invoker.InvokeAcross(ctx, call, left)
+		if err != nil {
+			return nil, err
+		}
+		for i := range ops {
+			reply.Results = append(reply.Results, space.Result{Version: ops[i].Match, Count: ops[i].Limit, Entries: []space.Entry{{Value: ops[i].Value}}})
+		}
+	}
+	return reply.Append(nil), nil
+}
