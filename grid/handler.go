@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -41,6 +42,9 @@ type handlerRegistry struct {
 	mu     sync.RWMutex
 	byName map[handlerName]*hostedHandler
 	host   *hosting.Host
+	// across counts the handlers that may use any partition, and grid is the handle for their transactions.
+	across atomic.Int32
+	grid   atomic.Pointer[Grid]
 }
 
 var _ cluster.Invoker = (*handlerRegistry)(nil)
@@ -75,6 +79,10 @@ func (g *Grid) Handle(unit, name string, h Handler) error {
 	if b, ok := h.(hosting.Bounded); ok {
 		bounds = b.Bounds()
 	}
+	if bounds.Across {
+		g.handlers.grid.Store(g)
+		g.handlers.across.Add(1)
+	}
 	g.handlers.byName[key] = &hostedHandler{h, bounds, g.host.Task(unit, hosting.Handler, name, nil)}
 	return nil
 }
@@ -86,6 +94,9 @@ func (g *Grid) Unhandle(unit, name string) {
 	}
 	g.handlers.mu.Lock()
 	defer g.handlers.mu.Unlock()
+	if h := g.handlers.byName[handlerName{unit, name}]; h != nil && h.Across {
+		g.handlers.across.Add(-1)
+	}
 	delete(g.handlers.byName, handlerName{unit, name})
 }
 
@@ -102,6 +113,9 @@ func (h *handlerRegistry) Invoke(ctx context.Context, call *cluster.Invocation, 
 		// Keep caller-supplied names out of metric labels.
 		h.host.Task("", hosting.Handler, "", nil).Report(hosting.Unknown, "a handler is called that this member does not have", "called", call.Unit+"/"+call.Handler)
 		return nil, ErrUnknownHandler
+	}
+	if handler.Across { // it was registered after the call arrived
+		return nil, fmt.Errorf("%w: unit %s is being deployed", ErrUnavailable, call.Unit)
 	}
 	ops, err := handler.invoke(ctx, call, v.(leaderView))
 	markWritten(ops)

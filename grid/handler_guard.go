@@ -35,7 +35,7 @@ func checkOutsideWrite(run *hosting.Run) error {
 // opWrites reports whether an operation may change anything.
 func opWrites(o space.Op) bool {
 	switch o.Code {
-	case space.OpRead, space.OpReadMatch, space.OpCheck, space.OpCheckValue, space.OpCheckMatch:
+	case space.OpRead, space.OpReadMatch, space.OpCheck, space.OpCheckValue, space.OpCheckMatch, space.OpLock:
 		return false
 	default:
 		return true

@@ -50,13 +50,19 @@ func (g *Grid) CallOnce(ctx context.Context, id, unit, handler string, key, requ
 	if err := g.needLevel(ctx, space.LevelExact, "a request id"); err != nil {
 		return nil, err
 	}
-	if _, ok := g.router.State().Space(answerSpace); !ok {
-		_, err := g.CreateSpace(ctx, space.Definition{Name: answerSpace, Shape: space.ShapeFields})
-		if err != nil {
-			return nil, err
-		}
+	if err := g.openAnswers(ctx); err != nil {
+		return nil, err
 	}
 	return responseOf(g.router.InvokeOnce(ctx, id, unit, handler, space.PartitionOf(key, g.Partitions()), key, request))
+}
+
+// openAnswers creates the space of the deduplication records, unless it exists.
+func (g *Grid) openAnswers(ctx context.Context) error {
+	if _, ok := g.router.State().Space(answerSpace); ok {
+		return nil
+	}
+	_, err := g.CreateSpace(ctx, space.Definition{Name: answerSpace, Shape: space.ShapeFields})
+	return err
 }
 
 // needLevel rejects a feature that some members may not support yet.
@@ -78,39 +84,55 @@ func (h *hostedHandler) invokeOnce(tx *Tx) ([]space.Op, error) {
 	if def == nil {
 		return nil, fmt.Errorf("%w: this member has not heard of space %s", ErrUnavailable, answerSpace)
 	}
-	key, a := dedupKey(tx.call, tx.view.Partitions()), dedupRecord{Request: space.Fingerprint(tx.call.Body)}
-	kept, err := tx.read(answerSpace, key, true)
-	if err == nil {
-		var first dedupRecord
-		if err := Unmarshal(kept.Value, &first); err != nil {
-			return nil, err
-		}
-		if !bytes.Equal(first.Request, a.Request) {
-			first = dedupRecord{Refused: true, Code: codeIDReused, Message: "another request had this id: give each request its own"}
-		}
-		h.task.Count(hosting.Repeated)
-		return first.appendTo(tx.command(false)), nil
-	}
-	if !errors.Is(err, ErrNotFound) {
+	key := dedupKey(tx.call, tx.view.Partitions())
+	a, known, err := h.recall(tx, key)
+	switch {
+	case err != nil:
 		return nil, err
+	case known:
+		return a.appendTo(tx.command(false)), nil
 	}
-	a.Response, err = h.run(tx)
+	a.Response, err = h.run(tx, tx.view.Abandon)
 	if tx.broken != nil {
 		return tx.command(false), tx.broken
 	}
 	ops := tx.command(err == nil)
-	if err != nil {
-		refusal := refusalOf(err)
-		a.Response, a.Refused, a.Code, a.Message = nil, true, refusal.Code, refusal.Message
-		if _, meant := errors.AsType[*HandlerError](err); !meant || refusal.Code == codePanic {
-			return a.appendTo(ops), nil
-		}
+	if err != nil && !a.refuse(err) {
+		return a.appendTo(ops), nil
 	}
 	value, err := Marshal(&a)
 	if err != nil {
 		return nil, err
 	}
 	return a.appendTo(append(ops, space.Op{Code: space.OpWrite, Space: def.ID, Key: key, Value: value, Kind: Fields, Lease: h.Remember})), nil
+}
+
+// recall reads the deduplication record of a call. If there is none, it returns the start of a new one.
+func (h *hostedHandler) recall(tx *Tx, key []byte) (a dedupRecord, known bool, err error) {
+	request := space.Fingerprint(tx.call.Body)
+	kept, err := tx.read(answerSpace, key, true)
+	if errors.Is(err, ErrNotFound) {
+		return dedupRecord{Request: request}, false, nil
+	}
+	if err == nil {
+		err = Unmarshal(kept.Value, &a)
+	}
+	if err != nil {
+		return a, false, err
+	}
+	if !bytes.Equal(a.Request, request) {
+		a = dedupRecord{Refused: true, Code: codeIDReused, Message: "another request had this id: give each request its own"}
+	}
+	h.task.Count(hosting.Repeated)
+	return a, true, nil
+}
+
+// refuse makes a handler's error the outcome. It reports whether the handler meant it, so that it is kept.
+func (a *dedupRecord) refuse(err error) (meant bool) {
+	refusal := refusalOf(err)
+	a.Response, a.Refused, a.Code, a.Message = nil, true, refusal.Code, refusal.Message
+	_, meant = errors.AsType[*HandlerError](err)
+	return meant && refusal.Code != codePanic
 }
 
 // appendTo appends the operations that return the outcome to the caller: see responseOf.

@@ -43,7 +43,7 @@ func (e *crossPartitionError) Unwrap() error { return ErrCrossPartition }
 func (tx *Tx) foreignKey(spaceName string, key []byte) error {
 	return &crossPartitionError{fmt.Sprintf(
 		"grid: key %.128q of space %q lies in another partition than the request's key %.128q, and %s can use only that one "+
-			"(give both the same routing value or {tag}, pass the value in the request, or use Transact in the caller or in a job)",
+			"(give both the same routing value or {tag}, pass the value in the request, add the method with HandleAcross, or use Transact in the caller or in a job)",
 		key, spaceName, tx.call.Key, tx.scope.Task)}
 }
 

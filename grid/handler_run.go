@@ -36,7 +36,7 @@ func (h *hostedHandler) invoke(ctx context.Context, call *cluster.Invocation, v 
 	if call.ID != "" {
 		return h.invokeOnce(tx)
 	}
-	response, err := h.run(tx)
+	response, err := h.run(tx, v.Abandon)
 	switch {
 	case tx.broken != nil:
 		return tx.command(false), tx.broken
@@ -66,8 +66,8 @@ func refusalOf(err error) *HandlerError {
 }
 
 // run runs the handler within its limits. If the result must be discarded, tx.broken gives the
-// reason.
-func (h *hostedHandler) run(tx *Tx) (response []byte, err error) {
+// reason. If the handler runs out of time, run calls abandon on another goroutine.
+func (h *hostedHandler) run(tx *Tx, abandon func(error)) (response []byte, err error) {
 	if !h.Slots.Acquire(tx.ctx) {
 		h.task.Report(hosting.Overloaded, "calls are sent back: the unit runs as many handlers as it may")
 		tx.broken = cluster.ErrOverloaded
@@ -76,13 +76,17 @@ func (h *hostedHandler) run(tx *Tx) (response []byte, err error) {
 	defer h.Slots.Release()
 	var limit *time.Timer
 	if h.Timeout > 0 {
+		outer := tx.ctx
 		var cancel context.CancelCauseFunc
-		tx.ctx, cancel = context.WithCancelCause(tx.ctx)
-		defer cancel(nil)
+		tx.ctx, cancel = context.WithCancelCause(outer)
+		defer func() {
+			cancel(nil)
+			tx.ctx = outer
+		}()
 		limit = time.AfterFunc(h.Timeout, func() {
 			h.task.Abandon()
 			h.task.Report(hosting.TimedOut, "a handler has run out of time and is abandoned", "timeout", h.Timeout)
-			tx.view.Abandon(&HandlerError{
+			abandon(&HandlerError{
 				Code: codeTimeout, Message: fmt.Sprintf("handler %s of unit %s took more than %v; nothing was done", tx.call.Handler, tx.call.Unit, h.Timeout),
 			})
 			cancel(context.DeadlineExceeded)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
@@ -53,7 +54,8 @@ var (
 type Tx struct {
 	ctx context.Context // a Tx does not outlive it
 	g   *Grid           // set in Transact
-	// call, view and scope are set in a handler. scope is the context that the handler receives.
+	// call and scope are set in a handler, and view unless it may use any partition. scope is the context
+	// that the handler receives.
 	call  *cluster.Invocation
 	view  leaderView
 	scope hosting.Run
@@ -63,6 +65,8 @@ type Tx struct {
 	queueState txQueueState
 	// retried says that an earlier attempt has failed, and readView that this one has read from a view.
 	retried, readView bool
+	// unversioned lets Read and Take return uncommitted entries, whose Version is 0, as in a handler.
+	unversioned bool
 
 	seen    map[txnKey]*txEntry // filled once there are many
 	order   []*txEntry          // in order of first access
@@ -91,10 +95,10 @@ type txEntry struct {
 	written bool          // the transaction wrote or removed it
 	lease   time.Duration // requested by the write
 
-	fetched bool // it was read by key
+	dropped bool // it was written, and the write was taken back: entry is not the stored one
 	// speculative means that the entry was read from the uncommitted writes of a preceding
-	// transaction. It has no version yet, so if it existed, the commit validates kind and the
-	// fingerprint in content instead.
+	// transaction. It has no version yet. If its batch is not merged, the commit validates kind
+	// and the fingerprint in content instead.
 	speculative bool
 	kind        space.Kind
 	content     []byte
@@ -132,12 +136,14 @@ type txQuery struct {
 // side effects except through tx. It may see an inconsistent set of entries; such a run is never
 // committed.
 //
-// When transactions of one handle conflict on an entry, they wait in a per-key queue, in arrival
-// order, inside the call that reads the entry by key. Single-partition transactions that read
-// through [Space.In] are then committed in batches, and each runs speculatively on the writes of
-// those before it. A run that saw a write that never commits is not committed, and its error is not
-// returned. The queue does not wait for a run that takes longer than 100 ms. If 16,384 transactions
-// are already queued, the read fails with ErrLineFull.
+// A transaction that has lost a conflict does not starve. Its retry waits in a per-key queue of the
+// handle, in arrival order, and so do later transactions, inside the call that reads the entry by key.
+// The queue locks its keys on their leaders, where other clients, handlers and plain writes wait for
+// their turn. Its transactions are committed in batches, and those that read through [Space.In] run
+// speculatively on the writes of those before them. A run that saw a write that never commits is not
+// committed, and its error is not returned. The queue does not wait for a run that takes longer than
+// 100 ms, or 800 ms in its retry. If 16,384 transactions are already queued, the read fails with
+// ErrLineFull.
 //
 // An error or a panic in f aborts the transaction and is passed on to the caller, unless f's reads
 // were stale, in which case f is retried. If f made several reads and they cannot be validated, for
@@ -150,8 +156,8 @@ type txQuery struct {
 //   - An *[UnknownTransactionError].
 //
 // A transaction in one partition commits with a single command. One that spans several uses
-// two-phase commit, which costs two extra round trips: it is prepared in each partition, decided in
-// the partition of its first write, and finished in each.
+// two-phase commit, which costs two extra round trips: it is prepared in the other partitions,
+// committed in the partition of its first write, and finished in the others.
 func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 	if g.closed.Load() {
 		return ErrClosed
@@ -163,7 +169,7 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 	}
 	var before error // why the previous attempt failed
 	for wait, state := transactionWait, g.newQueueState(ctx); ; {
-		tx := &Tx{g: g, ctx: ctx, queueState: state, retried: before != nil}
+		tx := &Tx{g: g, ctx: ctx, queueState: txQueueState{txRetryState: state}, retried: before != nil, unversioned: hosting.Unversioned(ctx)}
 		err := tx.run(f)
 		switch {
 		case isRetryable(err):
@@ -174,7 +180,7 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 		default:
 			return err
 		}
-		if state = tx.queueState.next(); !tx.queueState.queued {
+		if state = tx.queueState.txRetryState; !tx.queueState.queued {
 			backoff.Pause(ctx, wait)
 			wait = min(2*wait, transactionWaitMax)
 		}
@@ -216,17 +222,20 @@ func isRetryable(err error) bool {
 // markRetryable wraps a commit error in a retryableError if it is caused by contention or is
 // transient.
 func (tx *Tx) markRetryable(err error) error {
-	for _, other := range []error{
-		ErrConflict, ErrLocked, space.ErrFull, cluster.ErrTxnTooSlow, &space.Error{Code: space.CodeTrimmed},
-	} {
-		if errors.Is(err, other) {
-			return &retryableError{err}
-		}
+	if isContention(err) {
+		return &retryableError{err}
 	}
 	if errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrClosed) && tx.ctx.Err() == nil {
 		return &retryableError{err}
 	}
 	return err
+}
+
+// isContention reports whether a commit failed because of other transactions.
+func isContention(err error) bool {
+	return err != nil && slices.ContainsFunc([]error{
+		ErrConflict, ErrLocked, space.ErrFull, cluster.ErrTxnTooSlow, &space.Error{Code: space.CodeTrimmed},
+	}, func(other error) bool { return errors.Is(err, other) })
 }
 
 // TransactionStatus reports whether a transaction was committed. If so, it is applied in every
@@ -248,6 +257,7 @@ func (tx *Tx) Read(spaceName string, key []byte) (Entry, error) {
 
 // read is Read without the copy. Unless versioned is set, the caller uses only the content.
 func (tx *Tx) read(spaceName string, key []byte, versioned bool) (Entry, error) {
+	versioned = versioned && !tx.unversioned
 	x, err := tx.touch(spaceName, key)
 	if err == nil && !x.looked && !x.written {
 		err = tx.fetch(x, versioned)
@@ -425,6 +435,25 @@ func (tx *Tx) fetch(x *txEntry, versioned bool) error {
 	if tx.local() {
 		return tx.fetchLocal(x)
 	}
+	return tx.failed(tx.fetchRemote(x, versioned))
+}
+
+// failed returns the error of a read. If the grid and not the entry has caused it, the run of a handler is
+// discarded, whatever that makes of the error.
+func (tx *Tx) failed(err error) error {
+	if tx.call != nil && (tx.conflict != nil || errors.Is(err, ErrUnavailable) || errors.Is(err, ErrClosed) || errors.Is(err, ErrLineFull)) {
+		tx.broken = err
+	}
+	return err
+}
+
+// wrote reports whether the transaction has anything to commit.
+func (tx *Tx) wrote() bool {
+	return slices.ContainsFunc(tx.order, func(x *txEntry) bool { return x.written || x.acks() })
+}
+
+// fetchRemote is fetch in Transact.
+func (tx *Tx) fetchRemote(x *txEntry, versioned bool) error {
 	if known, err := tx.fetchQueued(x, versioned); known || err != nil {
 		return err
 	}

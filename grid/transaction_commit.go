@@ -29,7 +29,7 @@ func (tx *Tx) commit(writes bool) error {
 	for _, p := range slices.Sorted(maps.Keys(parts)) {
 		list = append(list, parts[p])
 	}
-	return tx.send(list)
+	return tx.send(list, writes)
 }
 
 // parts returns the operations of the commit by partition, and the partition of

@@ -65,7 +65,7 @@ func (tx *Tx) query(def *space.Definition, f Filter, one bool) ([]Entry, error) 
 	}
 	stored, queries, err := tx.search(def, txQuery{space: def.ID, template: tmpl, condition: condition}, tx.wanted(def.ID, one))
 	if err != nil {
-		return nil, err
+		return nil, tx.failed(err)
 	}
 	var found []Entry
 	matched := map[txnKey]bool{}
@@ -138,7 +138,7 @@ func (tx *Tx) note(k txnKey, e *space.Entry) (*txEntry, error) {
 // markConflict aborts the run because its read set is stale.
 func (tx *Tx) markConflict() error {
 	tx.conflict = ErrConflict
-	if tx.local() {
+	if tx.call != nil {
 		tx.broken = fmt.Errorf("%w: others change what the handler reads before it is done", ErrUnavailable)
 	}
 	return ErrConflict
@@ -150,8 +150,8 @@ func (tx *Tx) search(def *space.Definition, q txQuery, limit int) (entries []spa
 	if tx.local() {
 		return tx.searchLocal(def, q, limit)
 	}
-	if tx.queueState.speculative {
-		return nil, nil, tx.retryOnCommitted()
+	if err := tx.awaitTurn(); err != nil {
+		return nil, nil, err
 	}
 	if err := tx.awaitCommitted(); err != nil {
 		return nil, nil, err

@@ -3,14 +3,12 @@ package grid
 import (
 	"cmp"
 	"context"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/access"
 	"github.com/spacegrid/spacegrid/internal/wake"
 )
 
@@ -19,22 +17,21 @@ import (
 // Under optimistic concurrency control, only one of the transactions that read and write an entry
 // at the same time can commit. So after the first conflict, the transactions of a handle queue for
 // that entry, inside the read that asks for it. They are then committed in batches, as handler
-// calls are on a leader: see txBatch.
+// calls are on a leader: see txBatch. Keys that are used together share a queue, so a transaction never
+// waits in two of them.
 //
 // A queue affects only throughput and ordering, not correctness. Every commit still validates its
 // reads.
 
 const (
-	// maxTxQueue limits the transactions that wait for one entry. Handler calls have the same limit.
+	// maxTxQueue limits the transactions that wait in one queue. Handler calls have the same limit.
 	maxTxQueue = 16384
+	// maxQueueKeys limits the keys of a queue, which each of its batches locks. Further keys are validated
+	// without a lock.
+	maxQueueKeys = 256
 	// txQueueLinger is how long a contended queue is kept once it is empty, because callers that were
-	// just served tend to come back.
+	// just served tend to come back. It is also how long an unused key stays in its queue.
 	txQueueLinger = 100 * time.Millisecond
-	// txBatchWindow is how long a batch admits more transactions after its first one has run.
-	// txRunTimeout limits how long it waits for them to run; after that the queue continues without
-	// the running one.
-	txBatchWindow = 5 * time.Millisecond
-	txRunTimeout  = 100 * time.Millisecond
 )
 
 // txKeyQueues holds the per-key queues of a handle. The zero value is ready to use.
@@ -45,183 +42,232 @@ type txKeyQueues struct {
 
 	mu struct {
 		sync.Mutex
-		by     map[txnKey]*txKeyQueue
+		by     map[queueKey]*txKeyQueue
+		all    map[*txKeyQueue]struct{}
 		closed bool
 	}
 }
 
-// txKeyQueue is the queue of transactions that wait for one entry.
+// queueKey identifies a queue. Each user of a secured grid has queues of their own, because a batch shares
+// what it has read, and commits with one user's rights.
+type queueKey struct {
+	who *access.Who
+	key txnKey
+}
+
+// txKeyQueue is the queue of transactions that wait for a set of entries.
 type txKeyQueue struct {
-	key       txnKey
-	partition space.PartitionID
-	wake      chan struct{} // signals an arrival; capacity 1
-	cancel    context.CancelFunc
-	waiting   []*txWaiter // sorted by number; guarded by txKeyQueues.mu
+	who    *access.Who
+	wake   chan struct{} // signals an arrival; capacity 1
+	cancel context.CancelFunc
+
+	// txKeyQueues.mu guards the remaining fields.
+	keys    map[txnKey]*hotKey
+	waiting []*txWaiter // sorted by number
+}
+
+// hotKey is what a queue knows about one of its keys.
+type hotKey struct {
+	written bool      // a transaction of the queue writes it, so its lock is exclusive
+	used    time.Time // when it was last written or contended
+	wanted  uint64    // the highest number of a transaction that has lost a conflict on it
 }
 
 // txWaiter is a queued transaction.
 type txWaiter struct {
 	number   uint64 // arrival order; lower numbers go first
 	deadline time.Time
+	patience time.Duration // how long its batch waits for it to run; 0 is txRunTimeout
 	admitted chan *txBatch // capacity 1; nil means that the queue has ended
+	queue    *txKeyQueue   // guarded by txKeyQueues.mu
 }
 
 func waiterOrder(t *txWaiter, number uint64) int { return cmp.Compare(t.number, number) }
 
-// open creates the queue for an entry, unless it exists.
-func (qs *txKeyQueues) open(r routes, key txnKey, p space.PartitionID) {
+// enqueue puts a transaction into the queue of the first of keys that has one, and returns no waiter if
+// none has. If contended is not empty, it uses the queue of those keys instead, which it opens if needed. A
+// contended key maps to whether the transaction writes it. ctx must have a deadline.
+func (qs *txKeyQueues) enqueue(ctx context.Context, to routes, state *txQueueState, keys ...txnKey) (*txWaiter, error) {
+	if qs.count.Load() == 0 && len(state.contended) == 0 {
+		return nil, nil //nolint:nilnil // no queue
+	}
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	if qs.mu.closed || qs.mu.by[key] != nil {
-		return
+	var q *txKeyQueue
+	for k, written := range state.contended {
+		if q = cmp.Or(q, qs.mu.by[queueKey{state.who, k}]); q == nil {
+			q = qs.openLocked(to, state.who)
+		}
+		if hot := qs.addKeyLocked(q, k); hot != nil {
+			hot.written, hot.wanted = hot.written || written, max(hot.wanted, state.number)
+		}
+	}
+	for _, k := range keys {
+		q = cmp.Or(q, qs.mu.by[queueKey{state.who, k}])
+	}
+	if q == nil {
+		return nil, nil //nolint:nilnil // no queue
+	}
+	return state.waitIn(ctx, q)
+}
+
+// requeue puts a transaction whose turn has come back into its queue, unless that has ended.
+func (qs *txKeyQueues) requeue(ctx context.Context, q *txKeyQueue, state *txQueueState) (*txWaiter, error) {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	if _, open := qs.mu.all[q]; !open {
+		return nil, nil //nolint:nilnil // no queue
+	}
+	return state.waitIn(ctx, q)
+}
+
+// waitIn inserts a waiter for the transaction in number order. The caller holds txKeyQueues.mu.
+func (p *txQueueState) waitIn(ctx context.Context, q *txKeyQueue) (*txWaiter, error) {
+	if len(q.waiting) >= maxTxQueue {
+		return nil, ErrLineFull
+	}
+	t := &txWaiter{number: p.number, patience: p.patience, admitted: make(chan *txBatch, 1), queue: q}
+	t.deadline, _ = ctx.Deadline()
+	at, _ := slices.BinarySearchFunc(q.waiting, t.number, waiterOrder)
+	q.waiting = slices.Insert(q.waiting, at, t)
+	wake.Signal(q.wake)
+	return t, nil
+}
+
+// openLocked starts a queue without keys. It returns nil if the handle is closed.
+func (qs *txKeyQueues) openLocked(to routes, who *access.Who) *txKeyQueue {
+	if qs.mu.closed {
+		return nil
 	}
 	if qs.mu.by == nil {
-		qs.mu.by = map[txnKey]*txKeyQueue{}
+		qs.mu.by, qs.mu.all = map[queueKey]*txKeyQueue{}, map[*txKeyQueue]struct{}{}
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	q := &txKeyQueue{key: key, partition: p, wake: make(chan struct{}, 1), cancel: cancel}
-	qs.mu.by[key] = q
+	ctx, cancel := context.WithCancel(access.With(context.Background(), who))
+	q := &txKeyQueue{who: who, keys: map[txnKey]*hotKey{}, wake: make(chan struct{}, 1), cancel: cancel}
+	qs.mu.all[q] = struct{}{}
 	qs.count.Add(1)
 	qs.wg.Go(func() {
 		defer qs.end(q)
-		qs.serve(ctx, r, q)
+		qs.serve(ctx, to, q)
 	})
+	return q
 }
 
-// enqueueAndWait waits in an entry's queue and returns the batch that admitted the caller. It
-// returns nil if there is no such queue, or if the queue ends first. ctx must have a deadline.
-func (qs *txKeyQueues) enqueueAndWait(ctx context.Context, key txnKey, number uint64) (*txBatch, error) {
-	if qs.count.Load() == 0 {
-		return nil, nil //nolint:nilnil // no line
+// addKeyLocked marks a key of a queue as used now, and returns it. If the key has another queue, that one
+// is absorbed: its keys and waiters move over, and it ends. addKeyLocked returns nil if q is nil or has no
+// room.
+func (qs *txKeyQueues) addKeyLocked(q *txKeyQueue, k txnKey) *hotKey {
+	if q == nil {
+		return nil
 	}
-	q, t, err := qs.enqueue(ctx, key, number)
-	if t == nil {
-		return nil, err
+	switch other := qs.mu.by[queueKey{q.who, k}]; {
+	case other == q:
+	case other == nil && len(q.keys) < maxQueueKeys:
+		q.keys[k], qs.mu.by[queueKey{q.who, k}] = &hotKey{}, q
+	case other != nil && len(q.keys)+len(other.keys) <= maxQueueKeys:
+		for key, hot := range other.keys {
+			q.keys[key], qs.mu.by[queueKey{q.who, key}] = hot, q
+		}
+		for _, t := range other.waiting {
+			t.queue = q
+		}
+		q.waiting = append(q.waiting, other.waiting...)
+		slices.SortFunc(q.waiting, func(a, b *txWaiter) int { return waiterOrder(a, b.number) })
+		other.waiting = nil
+		clear(other.keys)
+		wake.Signal(other.wake)
+		wake.Signal(q.wake)
+	default:
+		return nil
 	}
-	return qs.await(ctx, q, t)
+	q.keys[k].used = time.Now()
+	return q.keys[k]
 }
 
-// await blocks until a queued transaction is admitted, the queue ends or ctx ends.
-func (qs *txKeyQueues) await(ctx context.Context, q *txKeyQueue, t *txWaiter) (*txBatch, error) {
+// await blocks until a queued transaction is admitted, the queue ends or ctx ends. It returns the batch
+// that admitted it, or nil.
+func (qs *txKeyQueues) await(ctx context.Context, t *txWaiter) (*txBatch, error) {
 	select {
 	case r := <-t.admitted:
 		return r, nil
 	case <-ctx.Done():
 	}
-	if !qs.remove(q, t) {
+	if !qs.remove(t) {
 		(<-t.admitted).endTurn()
 	}
 	return nil, errQueueTimeout(ctx)
 }
 
-// enqueue inserts a transaction in number order. It returns no waiter if the entry has no queue.
-func (qs *txKeyQueues) enqueue(ctx context.Context, key txnKey, number uint64) (*txKeyQueue, *txWaiter, error) {
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
-	q := qs.mu.by[key]
-	if q == nil {
-		return nil, nil, nil
-	}
-	if len(q.waiting) >= maxTxQueue {
-		return nil, nil, ErrLineFull
-	}
-	t := &txWaiter{number: number, admitted: make(chan *txBatch, 1)}
-	t.deadline, _ = ctx.Deadline()
-	at, _ := slices.BinarySearchFunc(q.waiting, number, waiterOrder)
-	q.waiting = slices.Insert(q.waiting, at, t)
-	wake.Signal(q.wake)
-	return q, t, nil
-}
-
 // remove takes a transaction out of its queue. It returns false if the transaction was already
 // dequeued.
-func (qs *txKeyQueues) remove(q *txKeyQueue, t *txWaiter) bool {
+func (qs *txKeyQueues) remove(t *txWaiter) bool {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	at, found := slices.BinarySearchFunc(q.waiting, t.number, waiterOrder)
+	at, found := slices.BinarySearchFunc(t.queue.waiting, t.number, waiterOrder)
 	if found {
-		q.waiting = slices.Delete(q.waiting, at, at+1)
+		t.queue.waiting = slices.Delete(t.queue.waiting, at, at+1)
 	}
 	return found
 }
 
-// admitNext admits the head of the queue to a batch. It returns false if the queue is empty or the
-// head's deadline does not suit the batch.
-func (qs *txKeyQueues) admitNext(q *txKeyQueue, r *txBatch) bool {
+// admitNext admits the head of the queue to a batch, and returns it. It returns nil if the queue is
+// empty, or the head's deadline does not suit the batch. A slow transaction is admitted only as the first.
+func (qs *txKeyQueues) admitNext(q *txKeyQueue, r *txBatch, first bool) *txWaiter {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	if len(q.waiting) == 0 || !r.admit(q.waiting[0].deadline) {
-		return false
+	if len(q.waiting) == 0 || !first && q.waiting[0].patience > 0 || !r.admit(q.waiting[0].deadline) {
+		return nil
 	}
-	q.waiting[0].admitted <- r
+	t := q.waiting[0]
+	t.admitted <- r
 	q.waiting[0], q.waiting = nil, q.waiting[1:]
-	return true
+	return t
 }
 
-// serve fills and commits batches until the queue is idle or the throttle ends it.
-func (qs *txKeyQueues) serve(ctx context.Context, r routes, q *txKeyQueue) {
-	throttle := newTxThrottle(time.Now())
-	for lingers := true; ; {
-		batch := newTxBatch(q)
-		if !qs.awaitFirst(ctx, q, batch, lingers) {
-			return
-		}
-		began := time.Now()
-		qs.fill(ctx, q, batch)
-		end := batch.commit(ctx, r)
-		pause, goesOn := throttle.after(end, began, time.Now())
-		if !goesOn {
-			return
-		}
-		if lingers = end.calls > 1 || end.conflicted; pause > 0 {
-			backoff.Pause(ctx, pause)
-		}
+// keysToLock returns the keys of a queue, each with whether it is written, and the number of waiters.
+func (qs *txKeyQueues) keysToLock(q *txKeyQueue) (keys map[txnKey]bool, waiting int) {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	keys = make(map[txnKey]bool, len(q.keys))
+	for k, hot := range q.keys {
+		keys[k] = hot.written
 	}
+	return keys, len(q.waiting)
 }
 
-// awaitFirst admits the first transaction of a batch, and reports whether one arrived.
-func (qs *txKeyQueues) awaitFirst(ctx context.Context, q *txKeyQueue, batch *txBatch, lingers bool) bool {
-	over := time.NewTimer(txQueueLinger)
-	defer over.Stop()
-	for ctx.Err() == nil {
-		if called := qs.admitNext(q, batch); called || !lingers {
-			return called
-		}
-		select {
-		case <-q.wake:
-		case <-over.C:
-			lingers = false
-		case <-ctx.Done():
-		}
+// learn updates the keys of a queue from a batch that is done. A key joins if the commit met another
+// writer there, if several members used it and one wrote it, or if it was written and has another queue.
+// A key leaves when it has been idle for txQueueLinger and no waiter has asked for it.
+func (qs *txKeyQueues) learn(q *txKeyQueue, r *txBatch) txBatchResult {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	result := txBatchResult{calls: len(r.members)}
+	if len(q.keys) == 0 {
+		return result // it was absorbed
 	}
-	return false
-}
-
-// fill waits for the admitted transaction to run, then admits the next ones, one at a time.
-func (qs *txKeyQueues) fill(ctx context.Context, q *txKeyQueue, batch *txBatch) {
-	timeout := time.NewTimer(txRunTimeout)
-	defer timeout.Stop()
-	var first time.Time // when the first transaction finished its turn
-	for {
-		select {
-		case <-batch.turnEnded:
-		case <-timeout.C:
-			return
-		case <-ctx.Done():
-			return
-		}
-		if first.IsZero() {
-			first = time.Now()
-		}
-		if batch.full() || time.Since(first) >= txBatchWindow {
-			return
-		}
-		if !qs.admitNext(q, batch) {
-			if runtime.Gosched(); !qs.admitNext(q, batch) { // let runnable callers enqueue
-				return
+	for k, e := range r.writeOverlay {
+		if e.speculative && (e.users > 1 || qs.mu.by[queueKey{q.who, k}] != nil) {
+			if hot := qs.addKeyLocked(q, k); hot != nil {
+				hot.written, result.wrote = true, true
 			}
 		}
 	}
+	for i, m := range r.members {
+		if m.met && (i == 0 || !r.merges) {
+			result.conflicted = true
+			if hot := qs.addKeyLocked(q, m.contended); hot != nil {
+				hot.written = hot.written || r.writeOverlay[m.contended].speculative
+			}
+		}
+	}
+	idle := time.Now().Add(-txQueueLinger)
+	for k, hot := range q.keys {
+		if len(q.keys) > 1 && hot.used.Before(idle) && (len(q.waiting) == 0 || q.waiting[0].number > hot.wanted) {
+			delete(q.keys, k)
+			delete(qs.mu.by, queueKey{q.who, k})
+		}
+	}
+	return result
 }
 
 // end removes a queue and lets its waiters proceed on their own.
@@ -233,7 +279,10 @@ func (qs *txKeyQueues) end(q *txKeyQueue) {
 		t.admitted <- nil
 	}
 	q.waiting = nil
-	delete(qs.mu.by, q.key)
+	for k := range q.keys {
+		delete(qs.mu.by, queueKey{q.who, k})
+	}
+	delete(qs.mu.all, q)
 	qs.count.Add(-1)
 }
 
@@ -241,7 +290,7 @@ func (qs *txKeyQueues) end(q *txKeyQueue) {
 func (qs *txKeyQueues) close() {
 	qs.mu.Lock()
 	qs.mu.closed = true
-	for _, q := range qs.mu.by {
+	for q := range qs.mu.all {
 		q.cancel()
 	}
 	qs.mu.Unlock()

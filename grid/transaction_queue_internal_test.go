@@ -14,20 +14,24 @@ func TestALineOfTransactionsIsBounded(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var ls txKeyQueues
-	ln := &txKeyQueue{key: txnKey{1, "hot"}, wake: make(chan struct{}, 1), cancel: func() {}}
-	ls.mu.by = map[txnKey]*txKeyQueue{ln.key: ln}
+	key := txnKey{1, "hot"}
+	ln := &txKeyQueue{wake: make(chan struct{}, 1), cancel: func() {}}
+	ls.mu.by = map[queueKey]*txKeyQueue{{key: key}: ln}
 	ls.count.Add(1)
+	enqueue := func(number uint64) (*txWaiter, error) {
+		return ls.enqueue(ctx, nil, &txQueueState{txRetryState: txRetryState{number: number}}, key)
+	}
 	var last *txWaiter
 	for i := range uint64(maxTxQueue) {
-		if _, last, _ = ls.enqueue(ctx, ln.key, i+1); last == nil {
+		if last, _ = enqueue(i + 1); last == nil {
 			t.Fatalf("no room for number %d", i+1)
 		}
 	}
-	if _, err := ls.enqueueAndWait(ctx, ln.key, maxTxQueue+1); !errors.Is(err, ErrLineFull) {
+	if _, err := enqueue(maxTxQueue + 1); !errors.Is(err, ErrLineFull) {
 		t.Errorf("one more: %v", err)
 	}
 	ls.end(ln)
-	if row, err := ls.await(ctx, ln, last); row != nil || err != nil {
+	if row, err := ls.await(ctx, last); row != nil || err != nil {
 		t.Errorf("after the end: %v, %v", row, err)
 	}
 }
@@ -35,7 +39,7 @@ func TestALineOfTransactionsIsBounded(t *testing.T) {
 // A batch uses its earliest deadline, and does not admit a transaction for which that is much too
 // soon.
 func TestARowOfTransactionsHasOneDeadline(t *testing.T) {
-	r, end := newTxBatch(nil), time.Now().Add(80*time.Hour)
+	r, end := newTxBatch(nil, true), time.Now().Add(80*time.Hour)
 	for _, x := range []struct {
 		later time.Duration
 		fits  bool
@@ -73,14 +77,13 @@ func TestThePaceOfALineOfTransactions(t *testing.T) {
 }
 
 // A user of a secured grid never sees what a batch has read with another user's rights.
-func TestTransactionsOfUsersStandInNoLine(t *testing.T) {
+func TestUsersDoNotShareAQueue(t *testing.T) {
 	g, key := &Grid{}, txnKey{1, "hot"}
-	ln := &txKeyQueue{key: key}
-	g.keyQueues.mu.by = map[txnKey]*txKeyQueue{key: ln}
+	g.keyQueues.mu.by = map[queueKey]*txKeyQueue{{key: key}: {}}
 	g.keyQueues.count.Add(1)
 	ctx, cancel := context.WithTimeout(access.With(t.Context(), &access.Who{}), time.Second)
 	defer cancel()
-	tx := &Tx{g: g, ctx: ctx, queueState: g.newQueueState(ctx)}
+	tx := &Tx{g: g, ctx: ctx, queueState: txQueueState{txRetryState: txRetryState{number: 1, who: access.From(ctx)}}}
 	if known, err := tx.fetchQueued(&txEntry{key: key}, false); known || err != nil || tx.queueState.waited {
 		t.Errorf("known: %t, in line: %t, %v", known, tx.queueState.waited, err)
 	}

@@ -5,40 +5,52 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/access"
 )
 
-// txQueueState is a transaction's state in the per-key queues: see txKeyQueues. To avoid deadlock,
-// a run joins at most one queue: that of the first entry it reads that has one.
-type txQueueState struct {
-	number uint64 // arrival order, kept across retries; 0: it never queues
-	// committedOnly disables speculative reads: the transaction waits until those before it have
-	// committed.
-	committedOnly bool
+// lossesBeforeAllKeys is the number of lost conflicts after which a transaction has all the keys locked that it
+// has read, and not only those at which it lost.
+const lossesBeforeAllKeys = 3
 
-	batch       *txBatch // the batch in which it is running, or nil
-	waited      bool     // it has waited in a queue during this run
-	speculative bool     // it has read an uncommitted write
-	// queued means that the run lost a conflict on an entry with a queue, so the retry needs no
-	// backoff.
+// txQueueState is a transaction's state in the per-key queues: see txKeyQueues. To avoid deadlock, a run
+// waits in at most one queue. A retry waits before its first read, in the queue of the keys at which it has
+// lost. A first run waits at the first entry that has a queue.
+type txQueueState struct {
+	txRetryState
+	txRunState
+}
+
+// txRetryState is what a transaction keeps across its runs.
+type txRetryState struct {
+	number uint64 // arrival order, and so its age
+	who    *access.Who
+	// contended has the keys at which it has lost, each with whether it writes the key.
+	contended map[txnKey]bool
+	losses    int
+	// patience is how long a batch has to wait for it, if that is more than txRunTimeout.
+	patience time.Duration
+	// committedOnly disables speculative reads: the transaction waits until those before it have
+	// committed. alone also keeps later ones out of its batch.
+	committedOnly, alone bool
+}
+
+// txRunState is the state of one run.
+type txRunState struct {
+	batch       *txBatch  // the batch in which it is running, or nil
+	admitted    time.Time // to that batch
+	waited      bool      // it has waited in a queue
+	speculative bool      // it has read an uncommitted write
+	// queued means that the retry will wait in a queue, so it needs no backoff.
 	queued bool
 }
 
-// newQueueState returns the state of a new transaction. Transactions of a secured grid's users
-// never queue, because they would see entries that were read with another user's rights.
-func (g *Grid) newQueueState(ctx context.Context) txQueueState {
-	if access.From(ctx) != nil {
-		return txQueueState{}
-	}
-	return txQueueState{number: g.keyQueues.arrivals.Add(1), committedOnly: g.router.State().Level < space.LevelRows}
-}
-
-// next returns the state for the next attempt.
-func (p *txQueueState) next() txQueueState {
-	return txQueueState{number: p.number, committedOnly: p.committedOnly}
+// newQueueState returns the state of a new transaction.
+func (g *Grid) newQueueState(ctx context.Context) txRetryState {
+	return txRetryState{number: g.keyQueues.arrivals.Add(1), who: access.From(ctx), committedOnly: g.router.State().Level < space.LevelRows}
 }
 
 // endTurn ends the transaction's turn in its batch, if it has one.
@@ -51,44 +63,82 @@ func errQueueTimeout(ctx context.Context) error {
 	return fmt.Errorf("%w: the transaction timed out in the queue of a contended key: %w", ErrUnavailable, context.Cause(ctx))
 }
 
+// awaitTurn waits in the queue of the contended keys or else of the given ones, once in a run. It returns at
+// once if there is no such queue.
+func (tx *Tx) awaitTurn(keys ...txnKey) error {
+	if tx.queueState.waited {
+		return nil
+	}
+	return tx.awaitAdmission(tx.g.keyQueues.enqueue(tx.ctx, tx.g.router, &tx.queueState, keys...))
+}
+
+// awaitAdmission waits for the batch that admits t, if t is not nil.
+func (tx *Tx) awaitAdmission(t *txWaiter, err error) error {
+	if state := &tx.queueState; t != nil {
+		state.batch, err = tx.g.keyQueues.await(tx.ctx, t)
+		state.waited, state.admitted = true, time.Now()
+	}
+	return err
+}
+
 // fetchQueued waits for the transaction's turn if the entry has a queue, and reports whether the
 // batch's overlay supplied the entry. If versioned is set, it accepts only a committed entry.
 func (tx *Tx) fetchQueued(x *txEntry, versioned bool) (known bool, err error) {
-	if x.fetched = true; tx.queueState.number != 0 && !tx.queueState.waited {
-		tx.queueState.batch, err = tx.g.keyQueues.enqueueAndWait(tx.ctx, x.key, tx.queueState.number)
-		tx.queueState.waited = tx.queueState.batch != nil
-	}
-	if tx.queueState.batch == nil {
+	state := &tx.queueState
+	if err := tx.awaitTurn(x.key); err != nil || state.batch == nil {
 		return false, err
 	}
-	e, known := tx.queueState.batch.get(x.key)
-	if known && e.speculative && (versioned || tx.queueState.committedOnly) {
-		return false, tx.awaitCommitted()
-	}
-	if known {
-		x.found(&e.Entry, e.present)
-		if x.speculative = e.speculative; e.speculative && e.present {
-			x.content, x.kind = space.Fingerprint(e.Value), e.Kind
+	e, known := state.batch.get(x.key)
+	if known && e.speculative && (versioned || state.committedOnly) {
+		if err := tx.awaitCommitted(); err != nil || state.batch == nil {
+			return false, err
 		}
-		tx.queueState.speculative = tx.queueState.speculative || e.speculative
+		e, known = state.batch.get(x.key)
 	}
-	return known, nil
+	if !known {
+		return false, nil
+	}
+	if e.speculative && e.present && tx.unversioned {
+		if e.Deadline, err = tx.expectedDeadline(x.key.space, &e); err != nil {
+			return false, err
+		}
+	}
+	x.found(&e.Entry, e.present)
+	if x.speculative = e.speculative; e.speculative && e.present && !state.batch.merges {
+		x.content, x.kind = space.Fingerprint(e.Value), e.Kind
+	}
+	state.speculative = state.speculative || e.speculative
+	return true, nil
 }
 
-// awaitCommitted leaves the current batch if that already has commands. It blocks until they have
-// been sent and answered, and the transaction is first in the next batch.
+// expectedDeadline estimates when the lease of an uncommitted write will end.
+func (tx *Tx) expectedDeadline(id space.ID, e *overlayEntry) (space.Time, error) {
+	lease := e.lease
+	if def, ok := tx.g.router.State().SpaceByID(id); ok && lease == 0 {
+		lease = def.Lease
+	}
+	if lease <= 0 {
+		return e.Deadline, nil
+	}
+	now, err := tx.g.router.Clock(tx.ctx, space.PartitionOf(e.Key, tx.g.Partitions()))
+	return now.Add(lease), err
+}
+
+// awaitCommitted leaves the current batch if that already has members. It blocks until they have
+// their outcomes, and the transaction is first in the next batch. A run that has read from their writes
+// is retried instead.
 func (tx *Tx) awaitCommitted() error {
 	r := tx.queueState.batch
+	if tx.queueState.speculative {
+		return tx.retryOnCommitted()
+	}
 	if r == nil || !r.stop() {
 		return nil
 	}
 	// Requeue before the batch can end, so that no other transaction overtakes this one.
-	q, t, err := tx.g.keyQueues.enqueue(tx.ctx, r.queue.key, tx.queueState.number)
+	t, err := tx.g.keyQueues.requeue(tx.ctx, r.queue, &tx.queueState)
 	tx.queueState.endTurn()
-	if t != nil {
-		tx.queueState.batch, err = tx.g.keyQueues.await(tx.ctx, q, t)
-	}
-	return err
+	return tx.awaitAdmission(t, err)
 }
 
 // retryOnCommitted aborts a run that has read speculatively but needs committed data. The retry
@@ -98,68 +148,105 @@ func (tx *Tx) retryOnCommitted() error {
 	return tx.markConflict()
 }
 
-// send commits the parts of a transaction: in its batch if it has one and is eligible, otherwise on
-// its own.
-func (tx *Tx) send(parts []*cluster.TxnPart) error {
+// send commits the parts of a transaction: in a batch if one of its keys has a queue, otherwise on its own.
+// Without writes, the parts only validate its reads.
+func (tx *Tx) send(parts []*cluster.TxnPart, writes bool) error {
 	if err := checkOutsideCommit(tx.ctx, parts); err != nil {
 		return err
 	}
-	r := tx.queueState.batch
-	if r != nil && len(parts) == 1 && parts[0].Partition == r.queue.partition && len(tx.queries) == 0 && !slices.ContainsFunc(tx.order, (*txEntry).acks) {
-		if c := r.add(parts[0].Ops); c != nil {
-			tx.queueState.endTurn()
-			return tx.awaitBatch(r, c)
+	state := &tx.queueState
+	if writes = writes && tx.wrote(); writes && !state.waited {
+		if err := tx.awaitTurn(tx.keysIfQueues()...); err != nil {
+			return err
 		}
 	}
-	if tx.queueState.speculative {
+	if state.batch != nil {
+		if sent, err := tx.sendInBatch(parts, writes); sent {
+			return err
+		}
+	}
+	if state.speculative {
 		return tx.retryOnCommitted()
 	}
-	if err := tx.awaitCommitted(); err != nil {
-		return err
-	}
-	if r = tx.queueState.batch; r != nil {
-		x := tx.lookup(r.queue.key)
-		r.closeAfter(x != nil && x.written)
-	}
 	err := tx.g.router.Transact(tx.ctx, parts)
-	if len(parts) == 1 && errors.Is(err, ErrConflict) {
-		tx.queueOnConflict(parts[0].Partition, parts[0].Ops, parts[0].Results)
+	if k, met := contendedKey(parts); met && err != nil {
+		tx.lostAt(k)
 	}
 	return err
 }
 
-// awaitBatch waits for the outcome of the transaction's command in a batch.
-func (tx *Tx) awaitBatch(r *txBatch, c *cluster.Call) error {
+// keysIfQueues returns the keys that the transaction has used, or nil if the handle has no queue.
+func (tx *Tx) keysIfQueues() (keys []txnKey) {
+	if tx.g.keyQueues.count.Load() > 0 {
+		for _, x := range tx.order {
+			keys = append(keys, x.key)
+		}
+	}
+	return keys
+}
+
+// sendInBatch commits the transaction with its batch. It returns false if the batch has gone on without it.
+func (tx *Tx) sendInBatch(parts []*cluster.TxnPart, writes bool) (sent bool, err error) {
+	state := &tx.queueState
+	alone := state.alone || len(tx.queries) > 0 || slices.ContainsFunc(tx.order, (*txEntry).acks) || len(parts) > 1 && !state.batch.merges
+	if alone {
+		if err := tx.awaitCommitted(); err != nil || state.batch == nil {
+			return err != nil, err
+		}
+	}
+	r := state.batch
+	m, err := r.add(tx.order, parts, writes, alone)
+	switch {
+	case errors.Is(err, errBatchSealed):
+		if took := time.Since(state.admitted); took > txRunTimeout/2 && took < maxTxPatience {
+			state.patience = min(2*max(took, txRunTimeout), maxTxPatience)
+		}
+		return false, nil
+	case errors.Is(err, errBatchFull):
+		return true, tx.retryOnCommitted()
+	case err != nil:
+		tx.lostAt(tx.order[r.staleIndex(tx.order)].key)
+		return true, ErrConflict
+	}
+	state.endTurn()
 	select {
 	case <-r.done:
 	case <-tx.ctx.Done():
 		select {
 		case <-r.done:
 		default:
-			return fmt.Errorf("%w: %w", ErrIndeterminate, context.Cause(tx.ctx))
+			return true, fmt.Errorf("%w: %w", ErrIndeterminate, context.Cause(tx.ctx))
 		}
 	}
-	if c.Err != nil {
-		return c.Err
+	if state.alone = state.alone || m.alone; m.alone {
+		state.committedOnly = true
 	}
-	err := c.Reply.Err()
-	if errors.Is(err, ErrConflict) {
-		tx.queueState.queued = true
-		tx.queueOnConflict(c.Partition, c.Ops, c.Reply.Results)
+	state.queued = m.met || errors.Is(m.err, ErrConflict) && len(r.members) > 1
+	if m.met && tx.lookup(m.contended) != nil {
+		tx.lostAt(m.contended)
 	}
-	return err
+	return true, m.err
 }
 
-// queueOnConflict opens a queue for the entry on which a command conflicted, if the transaction
-// writes that entry.
-func (tx *Tx) queueOnConflict(p space.PartitionID, ops []space.Op, results []space.Result) {
-	at := slices.IndexFunc(results, func(r space.Result) bool { return r.Code == space.CodeConflict })
-	if at < 0 || at >= len(ops) || tx.queueState.number == 0 {
+// lostAt makes the retry wait in the queue of a key at which this run has met another writer. The retry
+// of a run that only read uses a snapshot instead, where there are snapshots.
+func (tx *Tx) lostAt(k txnKey) {
+	state := &tx.queueState
+	x := tx.lookup(k)
+	locks := tx.g.router.State().Level >= space.LevelSnapshots
+	if x == nil || !x.written && !locks {
+		return // without locks, a queue does not keep writers away from readers
+	}
+	if state.contended == nil {
+		state.contended = map[txnKey]bool{}
+	}
+	state.contended[k], state.queued = x.written, true
+	if state.losses++; state.losses < lossesBeforeAllKeys || !locks {
 		return
 	}
-	key := txnKey{ops[at].Space, string(ops[at].Key)}
-	if x := tx.lookup(key); x != nil && x.written {
-		tx.g.keyQueues.open(tx.g.router, key, p)
-		tx.queueState.queued = x.fetched // a search may find a different entry next time
+	for _, x := range tx.order {
+		if x.looked && len(state.contended) < maxQueueKeys {
+			state.contended[x.key] = x.written
+		}
 	}
 }

@@ -40,13 +40,14 @@ func (tx *Tx) callValidated(f func(tx *Tx) error) (err error) {
 // validated returns the run's error if its reads are still valid. Otherwise it returns a
 // *retryableError, or the reason why validation failed.
 func (tx *Tx) validated(failure error) error {
+	late := tx.ctx.Err() != nil
 	unsure := tx.validateReads()
 	switch {
 	case unsure == nil:
 		return failure
 	case isRetryable(unsure):
 		return unsure
-	case tx.readOnce(), tx.interruptedBy(failure):
+	case late && tx.readOnce(), tx.interruptedBy(failure):
 		return failure
 	case errors.Is(unsure, ErrIndeterminate): // a validation has no effect
 		unsure = ErrUnavailable
@@ -74,7 +75,7 @@ func (tx *Tx) validateReads() error {
 func (tx *Tx) validateByPartition() error {
 	parts, _ := tx.parts(false)
 	for _, p := range slices.Sorted(maps.Keys(parts)) {
-		if err := tx.send([]*cluster.TxnPart{parts[p]}); err != nil {
+		if err := tx.send([]*cluster.TxnPart{parts[p]}, false); err != nil {
 			return err
 		}
 	}
@@ -82,7 +83,7 @@ func (tx *Tx) validateByPartition() error {
 }
 
 // readOnce reports whether the run has read at most one key from its leader, which is always a
-// consistent state.
+// consistent state. It may be that of a deposed leader, so it is trusted only if there was no time to ask.
 func (tx *Tx) readOnce() bool {
 	reads := 0
 	for _, x := range tx.order {

@@ -156,7 +156,11 @@ func expectResponse(t *view.Table, p space.PartitionID, reply *space.Reply) {
 	for id, views := range t.All() {
 		if written&spaceBit(id) != 0 {
 			for _, v := range views {
-				v.Expect(p, nil, reply.Seq)
+				if reply.Seq == 0 { // the handler may use any partition
+					v.ExpectAnywhere()
+				} else {
+					v.Expect(p, nil, reply.Seq)
+				}
 			}
 		}
 	}

@@ -18,7 +18,7 @@ import (
 // one is logged as a warning: see Config.RefuseOutsideWrites.
 func Handle[Request, Response any](u *Unit, name string, serve func(context.Context, *grid.Txn, Request) (Response, error)) {
 	u.add("handler", name, func() {
-		u.handlers[name] = namedHandler[Request, Response]{typedHandler[Request, Response]{u, u.config.Timeout, serve}}
+		u.handlers[name] = namedHandler[Request, Response]{typedHandler[Request, Response]{u, u.config.Timeout, serve, false}}
 		u.mu.untimed = u.config.Timeout == 0
 	})
 }
@@ -28,11 +28,12 @@ type typedHandler[Request, Response any] struct {
 	unit    *Unit
 	timeout time.Duration
 	serve   func(context.Context, *grid.Txn, Request) (Response, error)
+	across  bool // it may use any partition
 }
 
 // Bounds implements hosting.Bounded.
 func (h typedHandler[Request, Response]) Bounds() hosting.Bounds {
-	return hosting.Bounds{Slots: h.unit.slots, Timeout: h.timeout, Remember: h.unit.config.Remember, RefuseWrites: true}
+	return hosting.Bounds{Slots: h.unit.slots, Timeout: h.timeout, Remember: h.unit.config.Remember, RefuseWrites: true, Across: h.across}
 }
 
 // namedHandler is a handler added by Handle. Its unit's Config decides whether it may write outside

@@ -36,6 +36,19 @@ type inHandler struct{}
 // without effect. Handle panics if u's name is not m.Unit, or if Request has no routing or key
 // field.
 func (m Method[Request, Response]) Handle(u *Unit, serve func(ctx context.Context, tx *grid.Tx, request Request) (Response, error)) {
+	m.handle(u, serve, false)
+}
+
+// HandleAcross is Handle for a handler whose transaction may use any partitions, within the limits of
+// grid.Grid.Transact. It still runs on the leader of the request's routing key, takes effect exactly once,
+// and works with CallOnce. Route it by its most contended key: the callers of that key then share their
+// commits. Each call costs a deduplication record, and a two-phase commit if it leaves its partition. Its
+// queries search all partitions.
+func (m Method[Request, Response]) HandleAcross(u *Unit, serve func(ctx context.Context, tx *grid.Tx, request Request) (Response, error)) {
+	m.handle(u, serve, true)
+}
+
+func (m Method[Request, Response]) handle(u *Unit, serve func(context.Context, *grid.Tx, Request) (Response, error), across bool) {
 	if m.Unit != u.name {
 		panic(fmt.Sprintf("processingunit: method %q of unit %q is added to unit %q", m.Name, m.Unit, u.name))
 	}
@@ -50,7 +63,7 @@ func (m Method[Request, Response]) Handle(u *Unit, serve func(ctx context.Contex
 			return none, Refuse("malformed request: it is routed by %q, but the key of the call is %q", key, tx.Key())
 		}
 		return serve(context.WithValue(ctx, inHandler{}, true), tx.Tx, r)
-	}}
+	}, across}
 	u.add("handler", m.Name, func() { u.handlers[m.Name] = h })
 }
 

@@ -6,10 +6,12 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
-// execTries limits the attempts to commit a single-partition overlay transaction.
-const execTries = 256
+// execTries limits the attempts to commit a single-partition overlay transaction. After optimisticTries, it
+// waits in the queue of its contended key, unless it is too large for that.
+const execTries, optimisticTries = 256, 2
 
 // txnReplies buffers the encoded replies of an overlay transaction until it commits.
 type txnReplies struct {
@@ -77,23 +79,9 @@ func (cs *connState) replyTxnError(err error) {
 // the attempt that committed. After an error other than ErrIndeterminate, nothing has taken effect.
 func (cs *connState) commit(commands []Command, watches []watchedKey) (x *txnReplies, err error) {
 	if cs.samePartition(cs.keysOf(commands, watches)) {
-		for range execTries {
-			part := &singlePartitionTxn{cs: cs, commit: cs.commands.grid.NewAtomicBatch()}
-			if x, err = cs.buildOverlay(part, commands, watches); err == nil {
-				err = part.runCommit()
-			}
-			if !errors.Is(err, errTxnConflict) {
-				break
-			}
-		}
+		x, err = cs.commitInPartition(commands, watches)
 	} else {
-		err = cs.commands.grid.Transact(cs.ctx, func(tx *grid.Tx) (err error) {
-			x, err = cs.buildOverlay(crossPartitionTxn{tx}, commands, watches)
-			return err
-		})
-		if e, ok := errors.AsType[*space.Error](err); ok && e.Code == space.CodeTooLarge && e.Detail != "" {
-			err = &space.Error{Code: e.Code, Detail: e.Detail, Hint: "split it, give its keys a common {tag}, or send it without MULTI"}
-		}
+		x, err = cs.commitAcross(commands, watches)
 	}
 	if err != nil {
 		return nil, err
@@ -103,6 +91,42 @@ func (cs *connState) commit(commands []Command, watches []watchedKey) (x *txnRep
 		cs.counts.fail(&cs.commands.meters, cs.counts.deferred(), text)
 	}
 	return x, nil
+}
+
+// commitInPartition commits with one atomic command, which has higher limits than a transaction of the grid.
+// It is purely optimistic, so after a few conflicts such a transaction takes over, and waits for its turn.
+func (cs *connState) commitInPartition(commands []Command, watches []watchedKey) (x *txnReplies, err error) {
+	for try := range execTries {
+		if try == optimisticTries {
+			if x, err = cs.commitAcross(commands, watches); !errors.Is(err, space.ErrTooLarge) {
+				break
+			}
+		}
+		part := &singlePartitionTxn{cs: cs, commit: cs.commands.grid.NewAtomicBatch()}
+		if x, err = cs.buildOverlay(part, commands, watches); err == nil {
+			err = part.runCommit()
+		}
+		if !errors.Is(err, errTxnConflict) {
+			break
+		}
+	}
+	return x, err
+}
+
+// commitAcross commits with a transaction of the grid.
+func (cs *connState) commitAcross(commands []Command, watches []watchedKey) (x *txnReplies, err error) {
+	ctx := cs.ctx
+	if len(watches) == 0 {
+		ctx = hosting.WithUnversioned(ctx)
+	}
+	err = cs.commands.grid.Transact(ctx, func(tx *grid.Tx) (err error) {
+		x, err = cs.buildOverlay(crossPartitionTxn{tx}, commands, watches)
+		return err
+	})
+	if e, ok := errors.AsType[*space.Error](err); ok && e.Code == space.CodeTooLarge && e.Detail != "" {
+		err = &space.Error{Code: e.Code, Detail: e.Detail, Hint: "split it, give its keys a common {tag}, or send it without MULTI"}
+	}
+	return x, err
 }
 
 // buildOverlay makes one attempt: it runs the commands on a new overlay and passes the resulting

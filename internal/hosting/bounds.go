@@ -16,6 +16,8 @@ type Bounds struct {
 	Remember time.Duration // how long the answer to a request with an id is kept
 	// RefuseWrites refuses writes that are made with the handler's context: see Run.
 	RefuseWrites bool
+	// Across lets the handler use any partition.
+	Across bool
 }
 
 // Bounded is a handler that has bounds.

@@ -1,0 +1,150 @@
+package grid
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/access"
+)
+
+// A handler that may use any partition runs in Transact, on the member that leads the partition of its
+// routing key. All callers of a hot key therefore share that member's queue and its batches.
+//
+// The commit is not one command of that partition, whose session table could recognize a retry. So every
+// call writes a deduplication record in its transaction, as a call with a request id does. Without an id,
+// the record is named after the identity of the call, and is kept only until the caller's last retry.
+
+// recordMargin is how long such a record outlives the caller's last retry. It covers a transaction of that
+// retry, and its commit in flight.
+const recordMargin = cluster.DefaultTimeout + 2*cluster.TxnTime
+
+// Across reports whether a call is for a handler that may use any partition.
+func (h *handlerRegistry) Across(call *cluster.Invocation) bool {
+	if h.across.Load() == 0 {
+		return false
+	}
+	handler := h.find(call)
+	return handler != nil && handler.Across
+}
+
+// InvokeAcross runs such a call, and returns the operations of its response. left is the time until the
+// caller's last retry. The handler runs on a goroutine of its own, so that one which hangs blocks nobody.
+func (h *handlerRegistry) InvokeAcross(ctx context.Context, call *cluster.Invocation, left time.Duration) ([]space.Op, error) {
+	handler, g := h.find(call), h.grid.Load()
+	if handler == nil || g == nil {
+		return nil, fmt.Errorf("%w: unit %s is being deployed", ErrUnavailable, call.Unit)
+	}
+	ctx, cancel := context.WithTimeout(access.With(ctx, nil), min(left, cluster.DefaultTimeout))
+	defer cancel()
+	if err := g.openAnswers(ctx); err != nil {
+		return nil, acrossError(err)
+	}
+	x := &acrossCall{handler: handler, call: call, keep: handler.Remember, answer: make(chan error, 2)}
+	if x.named = *call; call.ID == "" {
+		x.named.ID, x.keep = fmt.Sprintf("\x00%x.%x", call.Session, call.Sequence), left+recordMargin
+	}
+	go func() { x.answer <- acrossError(g.Transact(ctx, x.run)) }()
+	select {
+	case err := <-x.answer:
+		if err != nil {
+			return nil, err
+		}
+	case <-ctx.Done():
+		return nil, fmt.Errorf("%w: %s", ErrIndeterminate, context.Cause(ctx).Error())
+	}
+	ops := x.record.appendTo(nil)
+	ops[len(ops)-1].Match = x.written
+	return ops, nil
+}
+
+// acrossCall is one call of a handler that may use any partition.
+type acrossCall struct {
+	handler *hostedHandler
+	call    *cluster.Invocation
+	named   cluster.Invocation // the call with the id of its record
+	keep    time.Duration      // the lease of the record
+	// answer gets the result of the transaction, and before that the error of a run that is abandoned.
+	answer    chan error
+	abandoned atomic.Bool
+
+	// record and written are the outcome of the last run, and the spaces that it wrote: see markWritten.
+	record  dedupRecord
+	written space.Seq
+}
+
+// run is the function of the call's transaction.
+func (x *acrossCall) run(tx *Tx) error {
+	if x.abandoned.Load() {
+		return errAbandoned
+	}
+	tx.call, tx.unversioned = x.call, true
+	key := dedupKey(&x.named, tx.g.Partitions())
+	var known bool
+	var err error
+	if x.record, known, err = x.handler.recall(tx, key); known || err != nil {
+		x.written = ^space.Seq(0) >> 1 // the first attempt may have written any space
+		return err
+	}
+	x.record.Response, err = x.handler.run(tx, x.abandon)
+	switch {
+	case tx.broken != nil:
+		return tx.broken
+	case err != nil:
+		// A refusal is recorded if it is to be remembered, or if an earlier attempt may still commit.
+		if meant := x.record.refuse(err); x.call.ID == "" && !x.call.Repeat || x.call.ID != "" && !meant {
+			return refusalOf(err)
+		}
+		tx.dropWrites()
+	}
+	x.written = 0
+	for _, e := range tx.order {
+		if e.written || e.acks() {
+			x.written |= spaceBit(e.key.space)
+		}
+	}
+	value, err := Marshal(&x.record)
+	if err != nil {
+		return err
+	}
+	return tx.Write(answerSpace, Entry{Key: key, Value: value, Kind: Fields, Lease: x.keep})
+}
+
+// abandon answers the call while its handler still runs. No run commits after that.
+func (x *acrossCall) abandon(err error) {
+	x.abandoned.Store(true)
+	x.answer <- err
+}
+
+// dropWrites turns a transaction into one that has only read.
+func (tx *Tx) dropWrites() {
+	for _, x := range tx.order {
+		if x.acks() {
+			x.token, x.looked = Token{}, false
+		}
+		if x.written {
+			x.dropped, x.written = true, false
+		}
+	}
+}
+
+// acrossError turns an error of Transact into one that a caller's router understands. It retries those that
+// are caused by contention.
+func acrossError(err error) error {
+	_, refused := errors.AsType[*HandlerError](err)
+	switch {
+	case err == nil, refused:
+		return err
+	case errors.Is(err, ErrIndeterminate):
+		return fmt.Errorf("%w: %s", ErrIndeterminate, err.Error())
+	case errors.Is(err, ErrLineFull):
+		return ErrLineFull
+	case isContention(err), errors.Is(err, ErrClosed):
+		return fmt.Errorf("%w: %s", ErrUnavailable, err.Error())
+	}
+	return err
+}

@@ -1,0 +1,91 @@
+package grid_test
+
+import (
+	"fmt"
+	"iter"
+	"testing"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/gridtest"
+)
+
+// Queued transactions share one commit also if each writes to another partition, and a watch still sees
+// every write of the hot key.
+func TestABatchSpansPartitions(t *testing.T) {
+	const callers = 100
+	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		x := newTill(t, c.Dial())
+		bills, err := grid.OpenSpace[bill](t.Context(), x.g, "bills")
+		if err != nil {
+			t.Fatal(err)
+		}
+		x.queue()
+		w, err := x.g.Watch(t.Context(), "purses", grid.WatchOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		next, stop := iter.Pull2(w.Events(t.Context()))
+		defer stop()
+		for e := (grid.Event{}); e.Kind != grid.SnapshotEnd && err == nil; {
+			e, err, _ = next()
+		}
+		for i := range 3 {
+			c.Slow(i, 5*time.Millisecond)
+		}
+		began := time.Now()
+		for i := range callers {
+			x.come(func() {
+				coins, err := x.pay(t.Context(), func(tx *grid.Tx, had int) error { return bills.In(tx).Write(bill{ID: fmt.Sprint(had)}) })
+				if coins != i+2 || err != nil {
+					t.Errorf("caller %d has made %d coins: %v", i, coins, err)
+				}
+			})
+		}
+		x.wg.Wait()
+		if took := time.Since(began); took > 250*time.Millisecond || x.runs.Load() != callers+2 {
+			t.Errorf("%d runs in %v", x.runs.Load(), took)
+		}
+		for want := 1; want <= callers+1; want++ {
+			e, err, _ := next()
+			var p purse
+			if err != nil || grid.Unmarshal(e.Entry.Value, &p) != nil || p.Coins != want {
+				t.Fatalf("the watch has %d coins, want %d (%v)", p.Coins, want, err)
+			}
+			if _, err := bills.Read(t.Context(), fmt.Sprint(want)); (err == nil) != (want <= callers) {
+				t.Errorf("bill %d: %v", want, err)
+			}
+		}
+	})
+}
+
+// What a transaction has read before its turn is checked against the batch, whose writes no partition has yet.
+func TestAReadBeforeTheTurnIsValidated(t *testing.T) {
+	const callers = 10
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		x := newTill(t, c.Member(0))
+		if _, err := x.purses.Write(t.Context(), purse{Owner: "side"}); err != nil {
+			t.Fatal(err)
+		}
+		x.queue()
+		for range callers {
+			x.come(func() {
+				err := x.g.Transact(t.Context(), func(tx *grid.Tx) error {
+					for _, owner := range []string{"side", hotPurse} {
+						if _, err := x.purses.In(tx).Change(owner, grid.Add("coins", 1)); err != nil {
+							return err
+						}
+					}
+					return nil
+				})
+				if err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		x.holds(callers + 1)
+		if p, err := x.purses.Read(t.Context(), "side"); err != nil || p.Coins != callers {
+			t.Errorf("the other purse has %d coins, want %d (%v)", p.Coins, callers, err)
+		}
+	})
+}

@@ -1,0 +1,106 @@
+package grid
+
+import (
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// mergedCommit is the commit of several transactions as one. Each transaction has run on the writes of
+// those before it, so only the first use of a key can be validated against a partition. Later checks of
+// that key are left out: txBatch.add has compared them with the overlay.
+//
+// In each partition the checks come first, and then the writes in the order of the transactions. An
+// OpStep precedes a transaction that writes a key again, so that every write becomes a change.
+type mergedCommit struct {
+	parts map[space.PartitionID]*mergedPart
+	// steps has the step of its partition in which each key was last written, or 0 if it was only checked.
+	steps map[txnKey]int
+}
+
+// mergedPart is the share of one partition.
+type mergedPart struct {
+	checks, writes []space.Op
+	writers        []int // the transaction of each of writes
+	step           int
+}
+
+func newMergedCommit() *mergedCommit {
+	return &mergedCommit{parts: map[space.PartitionID]*mergedPart{}, steps: map[txnKey]int{}}
+}
+
+// add appends the parts of the transaction with the given number. They have only checks, writes and takes.
+func (m *mergedCommit) add(number int, parts []*cluster.TxnPart) {
+	for _, p := range parts {
+		part := m.parts[p.Partition]
+		if part == nil {
+			part = &mergedPart{step: 1}
+			m.parts[p.Partition] = part
+		}
+		if slices.ContainsFunc(p.Ops, func(o space.Op) bool { return opWrites(o) && m.steps[keyOfOp(&o)] == part.step }) {
+			part.writes, part.writers = append(part.writes, space.Op{Code: space.OpStep}), append(part.writers, number)
+			part.step++
+		}
+		for i := range p.Ops {
+			o := &p.Ops[i]
+			if opWrites(*o) {
+				part.writes, part.writers = append(part.writes, *o), append(part.writers, number)
+				m.steps[keyOfOp(o)] = part.step
+			} else if _, used := m.steps[keyOfOp(o)]; !used {
+				part.checks = append(part.checks, *o)
+				m.steps[keyOfOp(o)] = 0
+			}
+		}
+	}
+}
+
+// build returns the parts of the commit. The home comes first: it is the partition with the most writes,
+// which has the hottest key, and is the only one whose keys are not locked across a log round.
+func (m *mergedCommit) build() []*cluster.TxnPart {
+	parts := make([]*cluster.TxnPart, 0, len(m.parts))
+	for id, part := range m.parts {
+		if ops := slices.Concat(part.checks, part.writes); len(ops) > 0 {
+			parts = append(parts, &cluster.TxnPart{Partition: id, Ops: ops})
+		}
+	}
+	slices.SortFunc(parts, func(a, b *cluster.TxnPart) int {
+		if more := len(m.parts[b.Partition].writes) - len(m.parts[a.Partition].writes); more != 0 {
+			return more
+		}
+		return int(a.Partition) - int(b.Partition)
+	})
+	return parts
+}
+
+// writer returns the number of the transaction that an operation of a built part belongs to, or -1 for
+// a check.
+func (m *mergedCommit) writer(p space.PartitionID, op int) int {
+	if part := m.parts[p]; op >= len(part.checks) {
+		return part.writers[op-len(part.checks)]
+	}
+	return -1
+}
+
+func keyOfOp(o *space.Op) txnKey { return txnKey{o.Space, string(o.Key)} }
+
+// failedOp returns the operation that has aborted a commit. The part is nil if the results name none.
+func failedOp(parts []*cluster.TxnPart) (part *cluster.TxnPart, op int) {
+	for _, p := range parts {
+		at := slices.IndexFunc(p.Results, func(r space.Result) bool { return r.Code != space.OK && r.Code != space.CodeAborted })
+		if at >= 0 && at < len(p.Ops) {
+			return p, at
+		}
+	}
+	return nil, -1
+}
+
+// contendedKey returns the key at which a commit has met another writer, if there is one.
+func contendedKey(parts []*cluster.TxnPart) (k txnKey, ok bool) {
+	p, at := failedOp(parts)
+	if p == nil || len(p.Ops[at].Key) == 0 {
+		return k, false
+	}
+	code := p.Results[at].Code
+	return keyOfOp(&p.Ops[at]), code == space.CodeConflict || code == space.CodeLocked
+}

@@ -1,0 +1,117 @@
+package grid
+
+import (
+	"context"
+	"math/rand/v2"
+	"runtime"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/keylock"
+)
+
+const (
+	// txBatchWindow is how long a batch admits more transactions after its first one has run.
+	// txRunTimeout limits how long it waits for them to run; after that the queue continues without
+	// the running one.
+	txBatchWindow = 5 * time.Millisecond
+	txRunTimeout  = 100 * time.Millisecond
+	// maxTxPatience is how long a batch waits at most for a transaction that has exceeded txRunTimeout
+	// before. It leaves time to commit within the lease of the locks.
+	maxTxPatience = keylock.Lease - txRunTimeout
+	// barrierTime is how long after a lost conflict the locks of a queue come with a barrier. Without one,
+	// a batch loses to writes that were in flight when it got its locks. With one, it takes a log round more.
+	barrierTime = 250 * time.Millisecond
+)
+
+// serve locks the keys of a queue, and fills and commits a batch, until the queue is idle or the throttle
+// ends it.
+func (qs *txKeyQueues) serve(ctx context.Context, to routes, q *txKeyQueue) {
+	throttle := newTxThrottle(time.Now())
+	var lost time.Time // when a batch last met another writer
+	for first, lingers := true, false; ; first = false {
+		keys := qs.awaitWaiter(ctx, q, lingers)
+		if keys == nil {
+			return
+		}
+		batch := newTxBatch(q, to.State().Level >= space.LevelSnapshots)
+		// The ID is random, because whoever knows it can decide the transaction.
+		locks := batchLocks{to: to, owner: space.TxnID{Session: space.SessionID(rand.Uint64() | 1), Number: rand.Uint64() >> 32}}
+		if batch.merges {
+			locks.acquire(ctx, batch, keys, first || time.Since(lost) < barrierTime)
+		}
+		began := time.Now()
+		qs.fill(ctx, q, batch)
+		batch.seal()
+		committed := batch.commit(keylock.WithOwner(ctx, locks.owner), to)
+		end := qs.learn(q, batch)
+		close(batch.done)
+		locks.release(ctx, committed)
+		pause, goesOn := throttle.after(end, began, time.Now())
+		if !goesOn {
+			return
+		}
+		if end.conflicted {
+			lost = time.Now()
+		}
+		// The leaders' locks make handles take turns. Without them, a queue has to pause for the others.
+		if lingers = end.calls > 1 || end.conflicted; pause > 0 && (!batch.merges || end.conflicted && time.Since(began) < minConflictPause) {
+			backoff.Pause(ctx, pause)
+		}
+	}
+}
+
+// awaitWaiter blocks until a transaction is queued, and returns the keys to lock for its batch. It returns
+// nil if the queue is to end.
+func (qs *txKeyQueues) awaitWaiter(ctx context.Context, q *txKeyQueue, lingers bool) map[txnKey]bool {
+	over := time.NewTimer(txQueueLinger)
+	defer over.Stop()
+	for ctx.Err() == nil {
+		keys, waiting := qs.keysToLock(q)
+		if waiting > 0 {
+			return keys
+		}
+		if !lingers || len(keys) == 0 {
+			return nil
+		}
+		select {
+		case <-q.wake:
+		case <-over.C:
+			lingers = false
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+// fill admits transactions one at a time, and waits for each to run.
+func (qs *txKeyQueues) fill(ctx context.Context, q *txKeyQueue, batch *txBatch) {
+	t := qs.admitNext(q, batch, true)
+	if t == nil {
+		return
+	}
+	timeout := time.NewTimer(max(txRunTimeout, t.patience))
+	defer timeout.Stop()
+	var first time.Time // when the first transaction finished its turn
+	for {
+		select {
+		case <-batch.turnEnded:
+		case <-timeout.C:
+			return
+		case <-ctx.Done():
+			return
+		}
+		if first.IsZero() {
+			first = time.Now()
+		}
+		if batch.full() || time.Since(first) >= txBatchWindow {
+			return
+		}
+		if qs.admitNext(q, batch, false) == nil {
+			if runtime.Gosched(); qs.admitNext(q, batch, false) == nil { // let runnable callers enqueue
+				return
+			}
+		}
+	}
+}
