@@ -43,6 +43,7 @@ func Command(a *cli.App) *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	c.AddCommand(kvCommand(a), embeddedCommand(a), replicatedCommand(a), takesCommand(a), pumpCommand(a), coldStartCommand(a), failoverCommand(a), hotCommand(a), compareCommand(a), growthCommand(a), viewsCommand(a))
+	c.AddCommand(transactCommand(a))
 	return c
 }
 

@@ -1,0 +1,67 @@
+//go:build proof
+
+package bench
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// Every way to sell is measured in both layouts, passes its audit, and is compared with its baselines.
+func TestTransact(t *testing.T) {
+	report, err := Transact(t.Context(), TransactConfig{
+		Callers: []int{4}, Shapes: []string{"items"}, Load: Load{Warmup: -1, Duration: 100 * time.Millisecond, Grace: 30 * time.Second},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range report.Cells {
+		if c := &report.Cells[i]; c.Result.Latency.Max == 0 || c.Result.Failed+c.Result.Unanswered > 0 {
+			t.Errorf("%s by %s: %+v", c.Name, c.Target, c.Result)
+		}
+	}
+	if len(report.Cells) != 8 || len(report.Ratios) != 10 {
+		t.Errorf("%d cells and %d ratios, want 8 and 10; notes: %q", len(report.Cells), len(report.Ratios), report.Notes)
+	}
+}
+
+// The audit finds a sale that took effect in part, twice or not at all.
+func TestSalesAudit(t *testing.T) {
+	for _, x := range []struct {
+		sold                  [2]int64
+		orders                string
+		acknowledged, unknown int64
+		want                  string
+	}{
+		{[2]int64{2, 1}, "0,1 0", 2, 0, ""},
+		{[2]int64{2, 1}, "0,1 0", 1, 1, ""},
+		{[2]int64{2, 0}, "0,1 0", 2, 0, "item 1 fell by 0"},
+		{[2]int64{3, 1}, "0,1 0", 2, 5, "item 0 fell by 3"},
+		{[2]int64{2, 1}, "0,1 0", 3, 5, "2 sales took effect"},
+		{[2]int64{2, 1}, "0,1 0", 1, 0, "2 sales took effect"},
+	} {
+		a := newSalesAudit(2)
+		a.left = []int64{initialStock - x.sold[0], initialStock - x.sold[1]}
+		for order := range strings.FieldsSeq(x.orders) {
+			if err := a.addOrder(order); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := a.check(x.acknowledged, x.unknown); (err == nil) != (x.want == "") || err != nil && !strings.Contains(err.Error(), x.want) {
+			t.Errorf("%+v: %v", x, err)
+		}
+	}
+}
+
+// A selection that names nothing known is refused before anything starts.
+func TestTransactSelection(t *testing.T) {
+	for _, cfg := range []TransactConfig{
+		{Shapes: []string{"carts"}}, {Layouts: []string{"two"}}, {Via: []string{"script"}}, {Callers: []int{0}}, {Clients: -1},
+		{Via: []string{"change"}, Shapes: []string{"cart"}},
+	} {
+		if report, err := Transact(t.Context(), cfg); err == nil || report.Command != "" {
+			t.Errorf("%+v was accepted", cfg)
+		}
+	}
+}
