@@ -16,7 +16,7 @@ const (
 	Atomic Isolation = iota
 	// Pipelined steps are commands of their own. Those of one partition take effect in order.
 	Pipelined
-	// Unordered steps are commands of their own without an order, like the reads of MGET.
+	// Unordered steps are commands of their own without an order, like the reads of MGET below level 9.
 	Unordered
 )
 

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/gateway/resp"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
+	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
 const (
@@ -65,7 +66,7 @@ func RunAtomicity(t *testing.T, o Options) {
 
 // runWorkload takes a workload of the fault harness through a run, from its preparation to its final reads.
 func (w *world) runWorkload(load workload.Workload, h *workload.History) {
-	p := workloadPlace{w}
+	p := &workloadPlace{w: w}
 	if err := load.Prepare(w.t.Context(), p); err != nil {
 		w.t.Fatal(err)
 	}
@@ -123,18 +124,65 @@ func (w *world) injectFaultsWhileMoving() {
 
 // workloadPlace is the simulated cluster as a workload.Place. The workload's clients share the
 // client hosts, so that faults of links reach them.
-type workloadPlace struct{ w *world }
+type workloadPlace struct {
+	w       *world
+	handles sync.Map // *grid.Grid to its *mortalDialer
+}
 
 // Members implements workload.Place.
-func (p workloadPlace) Members() int { return len(p.w.members) }
+func (p *workloadPlace) Members() int { return len(p.w.members) }
 
 // Dial implements workload.Place.
-func (p workloadPlace) Dial(ctx context.Context, client, member int) (*grid.Grid, error) {
-	return grid.DialWith(ctx, p.w.net.Dialer(clientHost(client%clients)), p.w.addrs(max(member, 0))...)
+func (p *workloadPlace) Dial(ctx context.Context, client, member int) (*grid.Grid, error) {
+	d := &mortalDialer{next: p.w.net.Dialer(clientHost(client % clients))}
+	g, err := grid.DialWith(ctx, d.dial, p.w.addrs(max(member, 0))...)
+	if err == nil {
+		p.handles.Store(g, d)
+	}
+	return g, err
+}
+
+// Kill implements workload.CallerKiller.
+func (p *workloadPlace) Kill(g *grid.Grid) {
+	d, _ := p.handles.Load(g)
+	d.(*mortalDialer).kill()
+}
+
+// mortalDialer holds the connections of one handle, so that they can all end at once.
+type mortalDialer struct {
+	next wire.Dialer
+
+	mu    sync.Mutex
+	dead  bool
+	conns []net.Conn
+}
+
+func (d *mortalDialer) dial(ctx context.Context, addr string) (net.Conn, error) {
+	conn, err := d.next(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.dead {
+		conn.Close()
+		return nil, net.ErrClosed
+	}
+	d.conns = append(d.conns, conn)
+	return conn, nil
+}
+
+func (d *mortalDialer) kill() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.dead = true
+	for _, conn := range d.conns {
+		conn.Close()
+	}
 }
 
 // Door implements workload.Place.
-func (p workloadPlace) Door(kind string, member int) string {
+func (p *workloadPlace) Door(kind string, member int) string {
 	if kind != workload.DoorRESP {
 		return ""
 	}
@@ -142,7 +190,7 @@ func (p workloadPlace) Door(kind string, member int) string {
 }
 
 // Conn implements workload.Place.
-func (p workloadPlace) Conn(ctx context.Context, client int, addr string) (net.Conn, error) {
+func (p *workloadPlace) Conn(ctx context.Context, client int, addr string) (net.Conn, error) {
 	return p.w.net.Dialer(clientHost(client%clients))(ctx, addr)
 }
 
@@ -154,7 +202,7 @@ type redisPort struct {
 	serving sync.WaitGroup
 }
 
-// serveWorkload gives a member that has just started the workload's handler and a Redis port.
+// serveWorkload gives a member that has just started the workload's handlers and a Redis port.
 func (w *world) serveWorkload(m *member, g *grid.Grid) *redisPort {
 	if err := workload.Host(g); err != nil {
 		w.t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/proof/check"
 )
 
@@ -17,6 +18,8 @@ const (
 	// They are few, so that requests meet each other's locks.
 	generationTags = 3
 	keysPerTag     = 2
+	// Each tag has as many records again, with the numbers that follow. See isRecord.
+	listsPerTag = 2 * keysPerTag
 	// generationAppends is after how many appends the next generation begins, since every read
 	// returns a whole list. No request spans two generations.
 	generationAppends = 150
@@ -26,6 +29,11 @@ const (
 	refusedAnswer = "refused"
 	// finalKind is the kind of the final reads.
 	finalKind = "transact"
+	// finalOrders is how many order keys one final read covers.
+	finalOrders = 24
+	// orderPrefix begins every order key. An order key has a hash tag of its own and gets one element.
+	orderPrefix = "{order"
+	recordField = "list"
 )
 
 // requestKind is one way to send reads and appends to the grid.
@@ -33,6 +41,8 @@ type requestKind struct {
 	name      string
 	weight    int // relative frequency
 	isolation check.Isolation
+	level     space.Level // below it the kind is not sent
+	hot       bool        // bursts send it too
 	draw      func(*rand.Rand) []stepDraft
 	// One of these sends the request and fills in the answers.
 	byGo   func(context.Context, *grid.Grid, *Op) error
@@ -49,11 +59,24 @@ func requestKinds() []requestKind {
 		{name: "multi", weight: 4, draw: drawInPartition, byRESP: sendMulti},
 		{name: "multi-watch", weight: 1, draw: drawPipeline, byRESP: sendWatchedMulti},
 		{name: "multi-across", weight: 2, draw: drawAcrossPartitions, byRESP: sendMulti},
-		{name: finalKind, weight: 2, draw: drawAcrossPartitions, byGo: transactSteps(false)},
-		{name: "transact-local", weight: 1, draw: drawInPartition, byGo: transactSteps(false)},
-		{name: "transact-guarded", weight: 1, draw: drawGuardedAcross, byGo: transactSteps(true)},
-		{name: "call", weight: 2, draw: drawInPartition, byGo: callHandler(false)},
-		{name: "call-guarded", weight: 3, draw: drawGuardedInPartition, byGo: callHandler(true)},
+		{name: finalKind, weight: 2, draw: drawAcrossPartitions, byGo: listProgram{}.transact},
+		{name: "transact-local", weight: 1, draw: drawInPartition, byGo: listProgram{}.transact},
+		{name: "transact-guarded", weight: 1, draw: drawGuardedAcross, byGo: listProgram{Guarded: true}.transact},
+		{name: "call", weight: 2, draw: drawInPartition, byGo: listProgram{}.call},
+		{name: "call-guarded", weight: 3, draw: drawGuardedInPartition, byGo: listProgram{Guarded: true}.call},
+
+		{name: "transact-sale", weight: 1, hot: true, draw: drawSale, byGo: listProgram{}.transact},
+		{name: "transact-record-sale", weight: 1, hot: true, draw: onRecords(drawSale), byGo: listProgram{}.transact},
+		{name: "transact-read", weight: 1, hot: true, draw: oneOf(onRecords(drawAudit), drawAudit), byGo: listProgram{}.transact},
+		{name: "record-change", weight: 1, draw: onRecords(drawHotAppend), byGo: changeRecord},
+		{name: "multi-sale", weight: 1, hot: true, draw: drawSale, byRESP: sendMulti},
+		{name: "multi-read", weight: 1, hot: true, draw: oneOf(onRecords(drawAudit), drawAudit), byRESP: sendMulti},
+		{name: "mget-snapshot", weight: 1, level: space.LevelSnapshots, hot: true, draw: drawAudit, byRESP: sendMGet},
+		{name: "call-sale", weight: 1, level: space.LevelSnapshots, hot: true, draw: drawSale, byGo: listProgram{Across: true}.call},
+		{name: "call-record-sale-once", weight: 1, level: space.LevelSnapshots, hot: true, draw: onRecords(drawSale), byGo: listProgram{Across: true}.callTwice},
+		{name: "call-across", weight: 1, level: space.LevelSnapshots, draw: drawAcrossPartitions, byGo: listProgram{Across: true}.call},
+		{name: "call-across-guarded", weight: 1, level: space.LevelSnapshots, draw: drawGuardedAcross, byGo: listProgram{Across: true, Guarded: true}.call},
+		{name: "call-across-guarded-once", weight: 1, level: space.LevelSnapshots, draw: drawGuardedAcross, byGo: listProgram{Across: true, Guarded: true}.callTwice},
 	}
 }
 
@@ -61,13 +84,19 @@ func requestKinds() []requestKind {
 // Transact and handlers on the same few keys. Each key is a list, kept as a string of the default
 // space so that every port can read it and append to it. [check.Atomicity] judges the history.
 //
-// Members need a Redis port and the handler of [Host]. A history in which some kind of request
+// Now and then a client sends a burst from several concurrent callers, which fills the queues and
+// batches at hot keys. Where the place is a [CallerKiller], some bursts end with the client's death.
+//
+// Members need a Redis port and the handlers of [Host]. A history in which some kind of request
 // never succeeded is undecided at best.
 type Atomicity struct {
-	mu         sync.Mutex
-	generation int
-	appends    int   // drawn in this generation
-	elements   int64 // drawn in all
+	level space.Level // of the grid, when it was prepared
+
+	mu       sync.Mutex
+	deck     []*requestKind // the kinds that are sent next; nil stands for a burst
+	orders   [][]string     // the order keys of each generation; the last generation is in use
+	appends  int            // drawn in this generation
+	elements int64          // drawn in all
 }
 
 // Name implements Workload.
@@ -80,42 +109,85 @@ func (a *Atomicity) Steps() int { return (1 + maxSteps) / 2 }
 func (a *Atomicity) Prepare(ctx context.Context, p Place) error {
 	return prepare(ctx, p, func(ctx context.Context, g *grid.Grid) error {
 		_, err := g.Describe(ctx, grid.DefaultSpace)
+		a.level = g.Router().State().Level
 		return err
 	})
 }
 
 // Run implements Workload.
 func (a *Atomicity) Run(ctx context.Context, p Place, h *History, o Options) error {
-	var weighted []requestKind
+	deck := make([]*requestKind, burstWeight)
+	var hot []*requestKind
 	for _, k := range requestKinds() {
-		weighted = append(weighted, slices.Repeat([]requestKind{k}, k.weight)...)
+		if k.level > a.level {
+			continue
+		}
+		deck = append(deck, slices.Repeat([]*requestKind{&k}, k.weight)...)
+		if k.hot {
+			hot = append(hot, &k)
+		}
 	}
 	return newCrew(p, h, o).run(ctx, func(ctx context.Context, c *client) {
-		k := weighted[c.rand.IntN(len(weighted))]
-		op := Op{Kind: k.name, Steps: a.assign(h, k.draw(c.rand))}
-		if k.byGo != nil {
-			c.do(ctx, op, k.byGo)
+		if k := a.deal(c.rand, deck); k != nil {
+			a.send(ctx, c, k)
 		} else {
-			c.door(ctx, DoorRESP, op, k.byRESP)
+			a.burst(ctx, c, hot)
 		}
 	})
+}
+
+// deal draws from the deck without replacement, so that a short run sends every kind too.
+func (a *Atomicity) deal(r *rand.Rand, deck []*requestKind) *requestKind {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.deck) == 0 {
+		a.deck = slices.Clone(deck)
+	}
+	i := r.IntN(len(a.deck))
+	k := a.deck[i]
+	a.deck = slices.Delete(a.deck, i, i+1)
+	return k
+}
+
+// send draws a request of a kind, sends it and records it.
+func (a *Atomicity) send(ctx context.Context, c *client, k *requestKind) {
+	op := Op{Kind: k.name, Steps: a.assign(c.history, k.draw(c.rand))}
+	if k.byGo != nil {
+		c.do(ctx, op, k.byGo)
+	} else {
+		c.door(ctx, DoorRESP, op, k.byRESP)
+	}
 }
 
 // assign gives drafted steps the keys of the current generation, and unique elements.
 func (a *Atomicity) assign(h *History, drafts []stepDraft) []ListStep {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.appends >= generationAppends {
-		a.generation, a.appends = a.generation+1, 0
+	if a.orders == nil || a.appends >= generationAppends {
+		a.orders, a.appends = append(a.orders, nil), 0
 	}
-	steps := make([]ListStep, len(drafts))
-	for i, d := range drafts {
-		steps[i].Key = listKey(h, a.generation, d.tag, d.key)
+	generation := len(a.orders) - 1
+	orders := &a.orders[generation]
+	var steps []ListStep
+	for _, d := range drafts {
+		var s ListStep
 		if d.appends {
 			a.appends++
 			a.elements++
-			steps[i].Append = a.elements
+			s.Append = a.elements
 		}
+		switch {
+		case !d.order:
+			s.Key = listKey(h, generation, d.tag, d.key)
+		case d.appends:
+			s.Key = fmt.Sprintf("%s%d}%s", orderPrefix, s.Append, h.Mark())
+			*orders = append(*orders, s.Key)
+		case d.key < len(*orders):
+			s.Key = (*orders)[len(*orders)-1-d.key]
+		default:
+			continue
+		}
+		steps = append(steps, s)
 	}
 	return steps
 }
@@ -125,19 +197,31 @@ func listKey(h *History, generation, tag, key int) string {
 	return fmt.Sprintf("{%d%c}%d-%s", generation, 'a'+rune(tag), key, h.Mark())
 }
 
+// isRecord reports whether a list is kept in the field recordField of a hash instead of a string.
+// Only Go can append to it, but it can do so without reading the entry's version, and only such
+// transactions run on the uncommitted writes of their batch.
+func isRecord(key string) bool {
+	return !strings.HasPrefix(key, orderPrefix) && key[len(hashTag(key))] >= '0'+keysPerTag
+}
+
 // hashTag returns the part of a list's key that decides its partition.
 func hashTag(key string) string { return key[:strings.IndexByte(key, '}')+1] }
 
-// Finish implements Workload. It reads each generation in one transaction, which shows all or
-// nothing of every transaction whose outcome is unknown.
+// Finish implements Workload. It reads the lists of each generation in one transaction with its
+// orders, which shows all or nothing of every transaction whose outcome is unknown.
 func (a *Atomicity) Finish(ctx context.Context, p Place, h *History) error {
 	return finish(ctx, p, h, func(ctx context.Context, c *client) {
-		for generation := range a.generation + 1 {
-			op := Op{Kind: finalKind}
-			for i := range generationTags * keysPerTag {
-				op.Steps = append(op.Steps, ListStep{Key: listKey(h, generation, i/keysPerTag, i%keysPerTag)})
+		for generation, orders := range a.orders {
+			for first := 0; first == 0 || first < len(orders); first += finalOrders {
+				op := Op{Kind: finalKind}
+				for i := range generationTags * listsPerTag {
+					op.Steps = append(op.Steps, ListStep{Key: listKey(h, generation, i/listsPerTag, i%listsPerTag)})
+				}
+				for _, key := range orders[first:min(first+finalOrders, len(orders))] {
+					op.Steps = append(op.Steps, ListStep{Key: key})
+				}
+				c.insist(ctx, op, listProgram{}.transact)
 			}
-			c.insist(ctx, op, transactSteps(false))
 		}
 	})
 }
@@ -148,12 +232,12 @@ func (a *Atomicity) Judge(h *History) *Verdict {
 	var requests []check.Request
 	var untried []string
 	for _, k := range requestKinds() {
-		succeeded := false
+		sent, succeeded := false, false
 		for op := range h.of(k.name) {
 			requests = append(requests, requestOf(op, k.isolation))
-			succeeded = succeeded || op.Outcome == check.Done
+			sent, succeeded = true, succeeded || op.Outcome == check.Done
 		}
-		if !succeeded {
+		if !succeeded && (sent || k.level == 0) {
 			untried = append(untried, k.name)
 		}
 	}
@@ -167,7 +251,7 @@ func (a *Atomicity) Judge(h *History) *Verdict {
 			len(requests), found.Partial, found.MissedWrites, found.Reordered, found.FalseRefusals, found.Cycles)
 	}
 	if len(untried) > 0 {
-		v.complainf("no request of these kinds succeeded (members need a Redis port and the workload's handler): %s", strings.Join(untried, ", "))
+		v.complainf("no request of these kinds succeeded (members need a Redis port and the workload's handlers): %s", strings.Join(untried, ", "))
 	}
 	v.complain(found.Complaints...)
 	return v

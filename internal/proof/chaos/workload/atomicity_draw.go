@@ -6,6 +6,9 @@ import "math/rand/v2"
 type stepDraft struct {
 	tag, key int
 	appends  bool
+	// order selects an order key instead: a new one for an append, and for a read the one that was
+	// drawn key orders before the latest.
+	order bool
 }
 
 func drawStep(r *rand.Rand, tag int) stepDraft {
@@ -24,7 +27,7 @@ func drawInPartition(r *rand.Rand) []stepDraft {
 	}
 	if r.IntN(2) == 0 {
 		at := r.Perm(len(steps))
-		steps[at[0]], steps[at[1]] = stepDraft{tag, 0, true}, stepDraft{tag, 1, true}
+		steps[at[0]], steps[at[1]] = stepDraft{tag: tag, key: 0, appends: true}, stepDraft{tag: tag, key: 1, appends: true}
 	}
 	return steps
 }
@@ -76,4 +79,54 @@ func drawGuardedInPartition(r *rand.Rand) []stepDraft {
 
 func withAppend(r *rand.Rand, reads []stepDraft) []stepDraft {
 	return append(reads, stepDraft{tag: reads[0].tag, key: r.IntN(keysPerTag), appends: true})
+}
+
+// drawSale draws appends to the hot keys, which are those of the first two hash tags, and mostly
+// one to a new order key. Two hot keys come in either order, so that locks can form a cycle.
+func drawSale(r *rand.Rand) []stepDraft {
+	steps := []stepDraft{{appends: true}}
+	switch r.IntN(4) {
+	case 0:
+		steps = append(steps, stepDraft{tag: 1, appends: true})
+	case 1:
+		steps = append(steps, stepDraft{tag: r.IntN(2), key: 1, appends: true})
+	}
+	r.Shuffle(len(steps), func(i, j int) { steps[i], steps[j] = steps[j], steps[i] })
+	if r.IntN(4) > 0 {
+		steps = append(steps, stepDraft{order: true, appends: true})
+	}
+	return steps
+}
+
+// recentOrders is how far back drawAudit looks. The sales of these orders may still be in progress.
+const recentOrders = 8
+
+// drawAudit draws reads of two hot keys and of three recent orders, in any order.
+func drawAudit(r *rand.Rand) []stepDraft {
+	steps := []stepDraft{{}, {tag: 1}}
+	for _, back := range r.Perm(recentOrders)[:3] {
+		steps = append(steps, stepDraft{order: true, key: back})
+	}
+	r.Shuffle(len(steps), func(i, j int) { steps[i], steps[j] = steps[j], steps[i] })
+	return steps
+}
+
+func drawHotAppend(r *rand.Rand) []stepDraft { return []stepDraft{{tag: r.IntN(2), appends: true}} }
+
+// onRecords returns a draw that uses the records of the tags instead of their strings.
+func onRecords(draw func(*rand.Rand) []stepDraft) func(*rand.Rand) []stepDraft {
+	return func(r *rand.Rand) []stepDraft {
+		steps := draw(r)
+		for i := range steps {
+			if !steps[i].order {
+				steps[i].key += keysPerTag
+			}
+		}
+		return steps
+	}
+}
+
+// oneOf returns a draw that uses one of several.
+func oneOf(draws ...func(*rand.Rand) []stepDraft) func(*rand.Rand) []stepDraft {
+	return func(r *rand.Rand) []stepDraft { return draws[r.IntN(len(draws))](r) }
 }

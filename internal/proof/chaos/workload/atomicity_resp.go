@@ -7,13 +7,17 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// commandsOf returns a GET or an APPEND for each step.
+// commandsOf returns a GET, an HGET or an APPEND for each step. No step may append to a record.
 func commandsOf(steps []ListStep) [][]string {
 	commands := make([][]string, len(steps))
 	for i, s := range steps {
-		commands[i] = []string{"GET", s.Key}
-		if s.Append != 0 {
+		switch {
+		case s.Append != 0:
 			commands[i] = []string{"APPEND", s.Key, encodeElement(s.Append)}
+		case isRecord(s.Key):
+			commands[i] = []string{"HGET", s.Key, recordField}
+		default:
+			commands[i] = []string{"GET", s.Key}
 		}
 	}
 	return commands

@@ -5,11 +5,16 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
+	"reflect"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 	"github.com/spacegrid/spacegrid/internal/proof/check"
 )
 
@@ -18,7 +23,10 @@ import (
 const Unit = "chaos"
 
 const (
-	listHandlerName = "lists"
+	listHandlerName   = "lists"
+	acrossHandlerName = "lists-across"
+	// duplicateDelay bounds how long after a request with an id its duplicate is sent.
+	duplicateDelay = 20 * time.Millisecond
 	// handlerPause follows the first read of a guarded handler, so that others commit between its
 	// reads. Transact needs none: each of its reads is a round trip.
 	handlerPause = 40 * time.Millisecond
@@ -33,13 +41,18 @@ const (
 // errGuard is the refusal of a guarded transaction.
 var errGuard = errors.New("workload: the guard refuses")
 
-// Host adds the handler that [Atomicity] calls to a member. Every member needs it.
-func Host(g *grid.Grid) error { return g.Handle(Unit, listHandlerName, listHandler{}) }
+// Host adds the handlers that [Atomicity] calls to a member. Every member needs them.
+func Host(g *grid.Grid) error {
+	return errors.Join(g.Handle(Unit, listHandlerName, listHandler{}), g.Handle(Unit, acrossHandlerName, listHandler{across: true}))
+}
 
-// listProgram is the body of a transaction, for Transact and for the handler.
+// listProgram is the body of a transaction, for Transact and for the handlers. Its methods that send
+// a request take the steps from that request.
 type listProgram struct {
 	Steps   []ListStep `json:"steps"`
 	Guarded bool       `json:"guarded,omitempty"`
+	// Across selects the handler that may use any partition.
+	Across bool `json:"-"`
 }
 
 // run executes the steps and returns them with their answers, also with errGuard.
@@ -48,16 +61,9 @@ func (p listProgram) run(ctx context.Context, tx *grid.Tx, afterFirst time.Durat
 	total := 0
 	for i := range steps {
 		s := &steps[i]
-		e, err := tx.Read(grid.DefaultSpace, []byte(s.Key))
-		if err != nil && !errors.Is(err, grid.ErrNotFound) {
+		value, err := runStep(tx, s)
+		if err != nil {
 			return nil, err
-		}
-		value := string(e.Value)
-		if s.Append != 0 {
-			value += encodeElement(s.Append)
-			if err := tx.Write(grid.DefaultSpace, grid.Entry{Key: []byte(s.Key), Value: []byte(value), Kind: grid.Bytes}); err != nil {
-				return nil, err
-			}
 		}
 		if i == 0 && p.Guarded {
 			pause(ctx, afterFirst)
@@ -76,27 +82,83 @@ func (p listProgram) run(ctx context.Context, tx *grid.Tx, afterFirst time.Durat
 	return steps, errGuard
 }
 
-// transactSteps returns the function that runs a request with Transact.
-func transactSteps(guarded bool) func(context.Context, *grid.Grid, *Op) error {
-	return func(ctx context.Context, g *grid.Grid, op *Op) error {
-		var steps []ListStep
-		err := g.Transact(ctx, func(tx *grid.Tx) (err error) {
-			steps, err = listProgram{op.Steps, guarded}.run(ctx, tx, 0)
-			return err
-		})
-		switch {
-		case errors.Is(err, errGuard):
-			op.Got = refusedAnswer
-		case err != nil:
+// runStep executes one step and returns its list as it is afterwards.
+func runStep(tx *grid.Tx, s *ListStep) (list string, err error) {
+	var e grid.Entry
+	switch {
+	case s.Append != 0 && strings.HasPrefix(s.Key, orderPrefix): // a blind write of a new list
+	case s.Append != 0 && isRecord(s.Key):
+		if e, err = tx.Change(grid.DefaultSpace, []byte(s.Key), grid.Append(recordField, encodeElement(s.Append)), grid.OrCreate()); err != nil {
+			return "", err
+		}
+		return listOf(e)
+	default:
+		if e, err = tx.Read(grid.DefaultSpace, []byte(s.Key)); err == nil {
+			list, err = listOf(e)
+		}
+		if err != nil && !errors.Is(err, grid.ErrNotFound) {
+			return "", err
+		}
+	}
+	if s.Append == 0 {
+		return list, nil
+	}
+	list += encodeElement(s.Append)
+	return list, tx.Write(grid.DefaultSpace, grid.Entry{Key: []byte(s.Key), Value: []byte(list), Kind: grid.Bytes})
+}
+
+// listOf returns the list in a string or a record.
+func listOf(e grid.Entry) (string, error) {
+	if e.Kind == grid.Bytes {
+		return string(e.Value), nil
+	}
+	var record map[string]string
+	err := grid.Unmarshal(e.Value, &record)
+	return record[recordField], err
+}
+
+// changeRecord appends to a record with a plain write.
+func changeRecord(ctx context.Context, g *grid.Grid, op *Op) error {
+	return answerSteps(op, func(_ int, s *ListStep) error {
+		changed, err := g.Change(ctx, grid.DefaultSpace, s.Key, grid.Append(recordField, encodeElement(s.Append)), grid.OrCreate())
+		if err != nil {
 			return err
 		}
-		op.Steps = steps
+		list, err := listOf(changed.Value)
+		if err != nil {
+			op.Bad = "the changed entry is no record: " + err.Error()
+			return unknownf("%s", op.Bad)
+		}
+		s.succeed(list)
 		return nil
+	})
+}
+
+// transact runs a request with Transact.
+func (p listProgram) transact(ctx context.Context, g *grid.Grid, op *Op) error {
+	p.Steps = op.Steps
+	var steps []ListStep
+	err := g.Transact(ctx, func(tx *grid.Tx) (err error) {
+		steps, err = p.run(ctx, tx, 0)
+		return err
+	})
+	switch {
+	case errors.Is(err, errGuard):
+		op.Got = refusedAnswer
+	case err != nil:
+		return err
 	}
+	op.Steps = steps
+	return nil
 }
 
 // listHandler runs a listProgram. Its response, or the message of its refusal, has the answers.
-type listHandler struct{}
+type listHandler struct{ across bool }
+
+// Bounds implements hosting.Bounded.
+func (h listHandler) Bounds() hosting.Bounds {
+	return hosting.Bounds{Remember: hosting.DefaultRemember, Across: h.across}
+}
 
 // Serve implements grid.Handler.
 func (listHandler) Serve(ctx context.Context, tx *grid.Txn, request []byte) ([]byte, error) {
@@ -118,30 +180,67 @@ func (listHandler) Serve(ctx context.Context, tx *grid.Txn, request []byte) ([]b
 	return response, nil
 }
 
-// callHandler returns the function that runs a request in the handler.
-func callHandler(guarded bool) func(context.Context, *grid.Grid, *Op) error {
-	return func(ctx context.Context, g *grid.Grid, op *Op) error {
-		request, err := json.Marshal(listProgram{op.Steps, guarded})
-		if err != nil {
-			return refusedf("encode the request: %w", err)
-		}
-		response, err := g.Call(ctx, Unit, listHandlerName, []byte(op.Steps[0].Key), request)
-		if refusal, ok := errors.AsType[*grid.HandlerError](err); ok {
-			report, byGuard := strings.CutPrefix(refusal.Message, refusalPrefix)
-			if !byGuard {
-				return refusedf("%w", err)
-			}
-			op.Got, response = refusedAnswer, []byte(report)
-		} else if err != nil {
-			return err
-		}
-		var steps []ListStep
-		asked := func(x, y ListStep) bool { return x.Key == y.Key && x.Append == y.Append }
-		if json.Unmarshal(response, &steps) != nil || !slices.EqualFunc(steps, op.Steps, asked) {
-			op.Got, op.Bad = "", fmt.Sprintf("the answer is not that of the request: %.200s", response)
-			return unknownf("%s", op.Bad)
-		}
-		op.Steps = steps
-		return nil
+// call runs a request in a handler.
+func (p listProgram) call(ctx context.Context, g *grid.Grid, op *Op) error {
+	return p.callWithID(ctx, g, "", op)
+}
+
+// callTwice sends a request and a duplicate with the same id. If both are answered, the answers must
+// be equal. The checker finds an element that was appended twice.
+func (p listProgram) callTwice(ctx context.Context, g *grid.Grid, op *Op) error {
+	// The routing key belongs to one history, and an element to one request of it.
+	id := strconv.FormatInt(op.Steps[len(op.Steps)-1].Append, 10)
+	duplicate := *op
+	var duplicateErr error
+	var sending sync.WaitGroup
+	sending.Go(func() {
+		pause(ctx, rand.N(duplicateDelay))
+		duplicateErr = p.callWithID(ctx, g, id, &duplicate)
+	})
+	err := p.callWithID(ctx, g, id, op)
+	sending.Wait()
+	switch {
+	case duplicate.Bad != "", err != nil && outcomeOf(duplicateErr) != check.Refused && op.Bad == "":
+		*op = duplicate
+		return duplicateErr
+	case err == nil && duplicateErr == nil && !reflect.DeepEqual(*op, duplicate):
+		op.Bad = fmt.Sprintf("two calls with one id got different answers: %.100s %v, and %.100s %v", op.Got, op.Steps, duplicate.Got, duplicate.Steps)
 	}
+	return err
+}
+
+// callWithID sends one call, without a request id if id is empty.
+func (p listProgram) callWithID(ctx context.Context, g *grid.Grid, id string, op *Op) error {
+	p.Steps = op.Steps
+	request, err := json.Marshal(p)
+	if err != nil {
+		return refusedf("encode the request: %w", err)
+	}
+	handler, key := listHandlerName, []byte(op.Steps[0].Key)
+	if p.Across {
+		handler = acrossHandlerName
+	}
+	var response []byte
+	if id == "" {
+		response, err = g.Call(ctx, Unit, handler, key, request)
+	} else {
+		response, err = g.CallOnce(ctx, id, Unit, handler, key, request)
+	}
+	if refusal, ok := errors.AsType[*grid.HandlerError](err); ok {
+		report, byGuard := strings.CutPrefix(refusal.Message, refusalPrefix)
+		if !byGuard {
+			return refusedf("%w", err)
+		}
+		op.Got, response = refusedAnswer, []byte(report)
+	} else if err != nil {
+		return err
+	}
+	var steps []ListStep
+	asked := func(x, y ListStep) bool { return x.Key == y.Key && x.Append == y.Append }
+	if json.Unmarshal(response, &steps) != nil || !slices.EqualFunc(steps, op.Steps, asked) {
+		op.Got, op.Bad = "", fmt.Sprintf("the answer is not that of the request: %.200s", response)
+		return unknownf("%s", op.Bad)
+	}
+	op.Steps = steps
+	return nil
 }
