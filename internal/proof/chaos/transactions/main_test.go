@@ -1,0 +1,219 @@
+//go:build proof
+
+package transactions
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
+)
+
+const (
+	// patience bounds every wait for a condition.
+	patience = 90 * time.Second
+	// requestTime bounds one request. It is longer than the members' own timeout, so their errors show.
+	requestTime = 20 * time.Second
+	// killPause is how long a whole cluster serves before its next leader is killed.
+	killPause = 2 * time.Second
+)
+
+var (
+	percent  = flag.Int("transactions.size", 0, "run at this percentage of the full size; 0 runs nothing")
+	released = flag.String("transactions.released", "", "the program of release 0.4.6")
+)
+
+// sized scales a count or a duration of the full run.
+func sized[N ~int | ~int64](full N) N { return max(1, full*N(*percent)/100) }
+
+func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == callerCommand {
+		fmt.Fprintln(os.Stderr, runCaller(os.Args[2:]))
+		os.Exit(1)
+	}
+	if flag.Parse(); *percent > 0 {
+		redis.SetLogger(quietLog{})
+		labtest.Main(m)
+	}
+	m.Run()
+}
+
+// quietLog discards the Redis client's reports of members that are down.
+type quietLog struct{}
+
+func (quietLog) Printf(context.Context, string, ...any) {}
+
+// Transactions keep their guarantees under contention and faults. Each part has a grid of its own.
+func TestTransactions(t *testing.T) {
+	if *percent <= 0 {
+		t.Skip("run by make transactions")
+	}
+	t.Run("multi", multiBesideWriters)
+	t.Run("reads", readsOfOneMoment)
+	t.Run("backups", backupsOfOneMoment)
+	t.Run("killed_caller", killedCaller)
+	t.Run("cold_start", coldStart)
+	t.Run("old_member", oldMember)
+	t.Run("old_client", oldClient)
+}
+
+// stage is a grid of three member processes with data directories and Redis ports.
+type stage struct {
+	*lab.Lab
+	clients int // handles dialed
+}
+
+// planStage returns a stage whose members are not started yet.
+func planStage(t *testing.T) *stage {
+	return &stage{Lab: labtest.Open(t, lab.Config{Members: 3, DiskBytes: -1, Doors: true})}
+}
+
+func newStage(t *testing.T) *stage {
+	s := planStage(t)
+	s.start(t)
+	return s
+}
+
+// start starts the members that do not run, and waits until all replicas vote.
+func (s *stage) start(t *testing.T) {
+	must(t, s.StartAll())
+	await(t, "all replicas vote", s.Whole)
+}
+
+// dial returns a new remote handle, which is closed with the test.
+func (s *stage) dial(t *testing.T) (g *grid.Grid) {
+	s.clients++
+	await(t, "connect", func(ctx context.Context) (err error) {
+		g, err = s.Dial(ctx, s.clients, -1)
+		return err
+	})
+	t.Cleanup(func() { g.Close() })
+	return g
+}
+
+// redis returns a client of one member's Redis port. It never retries, so every error shows.
+func (s *stage) redis(t *testing.T, member int) *redis.Client {
+	c := redis.NewClient(&redis.Options{
+		Addr: s.Door("resp", member%s.Members()), MaxRetries: -1, DialerRetries: 1, ReadTimeout: requestTime, PoolSize: 32, DisableIdentity: true,
+	})
+	t.Cleanup(func() { c.Close() })
+	return c
+}
+
+// run runs a program to its end, and returns its standard output.
+func run(ctx context.Context, program string, args ...string) ([]byte, error) {
+	out, err := exec.CommandContext(ctx, program, args...).Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		err = fmt.Errorf("%v: %w: %s%s", args, err, exit.Stderr, out)
+	}
+	return out, err
+}
+
+// killLeaders kills the member that leads the most groups and starts it again, until l stops. It
+// returns the count of the kills.
+func (s *stage) killLeaders(l *load) *atomic.Int64 {
+	var kills atomic.Int64
+	l.wg.Go(func() {
+		for backoff.Pause(l.running, killPause) {
+			ctx := l.t.Context()
+			leader := s.Busiest(s.Leading(ctx))
+			leader.Kill()
+			kills.Add(1)
+			err := lab.Poll(ctx, patience, "every group has a new leader", s.Led)
+			if err := errors.Join(err, leader.Start(), s.AwaitWhole(ctx)); err != nil {
+				l.t.Error(err)
+				return
+			}
+		}
+	})
+	return &kills
+}
+
+// load repeats functions until it is stopped. Requests in progress then finish.
+type load struct {
+	t       *testing.T
+	running context.Context
+	cancel  context.CancelFunc
+	wg      sync.WaitGroup
+}
+
+// newLoad returns a load that stops with the test at the latest.
+func newLoad(t *testing.T) *load {
+	l := &load{t: t}
+	l.running, l.cancel = context.WithCancel(t.Context())
+	t.Cleanup(l.stop)
+	return l
+}
+
+// repeat calls step again and again, with a pause in between. Its first error fails the test and ends
+// the loop.
+func (l *load) repeat(pause time.Duration, step func(context.Context) error) {
+	l.wg.Go(func() {
+		for l.running.Err() == nil {
+			ctx, cancel := context.WithTimeout(l.t.Context(), requestTime)
+			err := step(ctx)
+			cancel()
+			if err != nil && l.t.Context().Err() == nil {
+				l.t.Error(err)
+				return
+			}
+			time.Sleep(pause)
+		}
+	})
+}
+
+func (l *load) stop() {
+	l.cancel()
+	l.wg.Wait()
+}
+
+// longest keeps the maximum of durations that several goroutines measure.
+type longest struct{ ns atomic.Int64 }
+
+func (l *longest) since(began time.Time) {
+	d := int64(time.Since(began))
+	for old := l.ns.Load(); d > old && !l.ns.CompareAndSwap(old, d); old = l.ns.Load() {
+	}
+}
+
+func (l *longest) milliseconds() int64 { return time.Duration(l.ns.Load()).Milliseconds() }
+
+func await(t *testing.T, what string, done func(context.Context) error) {
+	t.Helper()
+	must(t, lab.Poll(t.Context(), patience, what, done))
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// value returns a function that ends the test at an error, so that a call can be its only argument.
+func value[T any](v T, err error) func(*testing.T) T {
+	return func(t *testing.T) T {
+		t.Helper()
+		must(t, err)
+		return v
+	}
+}
+
+// figure logs a field of the closing line of scripts/transactions.
+func figure[N ~int | ~int64](t *testing.T, name string, n N) {
+	t.Helper()
+	t.Logf("figure %s %d", name, n)
+}
