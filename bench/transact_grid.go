@@ -73,7 +73,7 @@ func (s *salesSite) open(ctx context.Context, clients int) error {
 		}
 		u := processingunit.New(salesUnit)
 		sellInOne.Handle(u, serve)
-		sellAcross.Handle(u, serve)
+		sellAcross.HandleAcross(u, serve)
 		if err := u.Deploy(ctx, g); err != nil {
 			return err
 		}
