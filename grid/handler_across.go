@@ -86,7 +86,10 @@ func (x *acrossCall) run(tx *Tx) error {
 	key := dedupKey(&x.named, tx.g.Partitions())
 	var known bool
 	var err error
-	if x.record, known, err = x.handler.recall(tx, key); known || err != nil {
+	// A retry must not take its turn for this read: it has yet to get a slot, and the calls behind it hold those.
+	tx.queueState.waited = true
+	x.record, known, err = x.handler.recall(tx, key)
+	if tx.queueState.waited = false; known || err != nil {
 		x.written = ^space.Seq(0) >> 1 // the first attempt may have written any space
 		return err
 	}

@@ -30,8 +30,11 @@ const (
 	// without a lock.
 	maxQueueKeys = 256
 	// txQueueLinger is how long a contended queue is kept once it is empty, because callers that were
-	// just served tend to come back. It is also how long an unused key stays in its queue.
+	// just served tend to come back.
 	txQueueLinger = 100 * time.Millisecond
+	// idleBatches is the number of batches after which a key that none has written or contended for leaves
+	// its queue.
+	idleBatches = 16
 )
 
 // txKeyQueues holds the per-key queues of a handle. The zero value is ready to use.
@@ -68,9 +71,9 @@ type txKeyQueue struct {
 
 // hotKey is what a queue knows about one of its keys.
 type hotKey struct {
-	written bool      // a transaction of the queue writes it, so its lock is exclusive
-	used    time.Time // when it was last written or contended
-	wanted  uint64    // the highest number of a transaction that has lost a conflict on it
+	written bool   // a transaction of the queue writes it, so its lock is exclusive
+	idle    int    // batches since it was last written or contended
+	wanted  uint64 // the highest number of a transaction that has lost a conflict on it
 }
 
 // txWaiter is a queued transaction.
@@ -180,7 +183,7 @@ func (qs *txKeyQueues) addKeyLocked(q *txKeyQueue, k txnKey) *hotKey {
 	default:
 		return nil
 	}
-	q.keys[k].used = time.Now()
+	q.keys[k].idle = 0
 	return q.keys[k]
 }
 
@@ -237,7 +240,7 @@ func (qs *txKeyQueues) keysToLock(q *txKeyQueue) (keys map[txnKey]bool, waiting 
 
 // learn updates the keys of a queue from a batch that is done. A key joins if the commit met another
 // writer there, if several members used it and one wrote it, or if it was written and has another queue.
-// A key leaves when it has been idle for txQueueLinger and no waiter has asked for it.
+// A key leaves when it has been idle for idleBatches and no waiter has asked for it.
 func (qs *txKeyQueues) learn(q *txKeyQueue, r *txBatch) txBatchResult {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
@@ -260,9 +263,8 @@ func (qs *txKeyQueues) learn(q *txKeyQueue, r *txBatch) txBatchResult {
 			}
 		}
 	}
-	idle := time.Now().Add(-txQueueLinger)
 	for k, hot := range q.keys {
-		if len(q.keys) > 1 && hot.used.Before(idle) && (len(q.waiting) == 0 || q.waiting[0].number > hot.wanted) {
+		if hot.idle++; len(q.keys) > 1 && hot.idle > idleBatches && (len(q.waiting) == 0 || q.waiting[0].number > hot.wanted) {
 			delete(q.keys, k)
 			delete(qs.mu.by, queueKey{q.who, k})
 		}

@@ -18,6 +18,7 @@ import (
 type cart struct {
 	First string        `grid:"first,routing"`
 	Rest  []string      `grid:"rest"`
+	Order string        `grid:"order"` // a counter that is written without a read
 	Limit int           `grid:"limit"` // of the first counter; 0 is none
 	Takes time.Duration `grid:"takes"`
 }
@@ -35,6 +36,11 @@ func (r cart) run(tx *grid.Tx, counters *grid.Space[counter]) (first int, err er
 		}
 		if i == 0 {
 			first = c.N
+		}
+	}
+	if r.Order != "" {
+		if err := counters.In(tx).Write(counter{Name: r.Order, N: 1}); err != nil {
+			return 0, err
 		}
 	}
 	if time.Sleep(r.Takes); r.Limit > 0 && first > r.Limit {
@@ -100,7 +106,7 @@ func TestOutcomesOfAHandlerAcrossPartitions(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
 		c.Deploy(carts)
 		g, ctx := c.Dial(), t.Context()
-		r := cart{First: "a", Rest: []string{"b", "c"}, Limit: 1}
+		r := cart{First: "a", Rest: []string{"b"}, Order: "c", Limit: 1}
 		if _, err := addOne.Call(ctx, g, r); err == nil {
 			t.Error("a plain method has left its partition")
 		}
