@@ -32,8 +32,9 @@ type fastPathGate struct {
 	// The holder of stateSem takes the lock exclusively, and callers share it. Neither side waits
 	// longer than for one entry, one inspection or one caller's change.
 	sync.RWMutex
-	open  atomic.Bool // callers may enter
-	dirty atomic.Bool // the state may have changes that are in neither the log nor a snapshot
+	open   atomic.Bool // callers may enter
+	paused atomic.Bool // callers must take the log instead: see Group.Pause
+	dirty  atomic.Bool // the state may have changes that are in neither the log nor a snapshot
 }
 
 // singleVoterState decides whether the fast path may be open.
@@ -63,7 +64,7 @@ func (g *Group) Enter() bool {
 		return false
 	}
 	e.RLock()
-	if !e.open.Load() {
+	if !e.open.Load() || e.paused.Load() {
 		e.RUnlock()
 		return false
 	}

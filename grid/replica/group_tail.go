@@ -97,7 +97,7 @@ func (g *Group) EnterLogging(ctx context.Context) bool {
 	var timeout <-chan time.Time
 	for t.open.Load() {
 		g.machine.gate.RLock()
-		held, open := t.holds.Load() > 0, t.open.Load() && g.leading.Load() != 0
+		held, open := t.holds.Load() > 0, t.open.Load() && g.leading.Load() != 0 && !g.machine.gate.paused.Load()
 		blocked.done()
 		if open && !held {
 			return true
