@@ -618,6 +618,7 @@ func (p *Partition) installEffect(x *effect, left int) {
 	}
 	if !x.exists {
 		ch.Op, ch.Cause = Removed, x.cause
+		p.readers.removing(p.seq)
 		x.space.remove(x.old)
 		p.removed(x.space, ch.Key)
 		p.log.append(&ch)
@@ -679,6 +680,7 @@ func (p *Partition) expireEntry(sp *entries, r arena.Record) {
 		ch.Before = r.Value()
 	}
 	p.log.append(&ch)
+	p.readers.removing(p.seq)
 	p.removed(sp, ch.Key)
 	sp.remove(r)
 	p.offerHeads(sp)

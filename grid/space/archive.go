@@ -372,6 +372,7 @@ func (p *Partition) applyLoad(o *Op) Code {
 		default:
 			sp.put(&e, arena.Record{}, false, nil)
 			p.countArchived(sp, -1)
+			p.readers.loaded(o.Space, &e)
 		}
 	}
 	return OK

@@ -133,6 +133,7 @@ func (p *Partition) hide(x *effect, more int) {
 	if !ok {
 		panic("space: a claim on an entry that is not there")
 	}
+	p.readers.removing(p.seq)
 	x.entry.Claimed = true
 	x.space.put(&x.entry, r, true, nil)
 	x.entry.Claimed = false

@@ -44,6 +44,7 @@ type Partition struct {
 	waits    waits
 	txns     transactions
 	absent   absences
+	readers  readerState
 
 	seed maphash.Seed // of key tables and indexes; never leaves the process
 	// unbuilt names the spaces with an index that is still being built.

@@ -356,6 +356,10 @@ func (p *Partition) finish(o *Op, r *Result) Code {
 		return CodeUnprepared
 	}
 	commit := o.Flags&FlagCommit != 0
+	if commit {
+		p.readers.commits.Add(1)
+		defer p.readers.commits.Add(1)
+	}
 	if commit && t.steps == nil {
 		p.stage(t)
 	}

@@ -57,6 +57,8 @@ func (p *Partition) commitTxn(c *Command) (Code, int) {
 	if len(others) > 0 {
 		p.setOutcome(o.Txn, outcome{commit: true, open: true, until: Time(o.Target), participants: others})
 		p.prep.txn = o.Txn
+		p.readers.commits.Add(1)
+		defer p.readers.commits.Add(1)
 	}
 	if steps == nil {
 		p.install()

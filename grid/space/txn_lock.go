@@ -131,6 +131,7 @@ func (p *Partition) addTxn(t *preparedTxn) {
 		}
 		if k.write {
 			l.writer = true
+			p.countWriteLock(k.key, 1)
 		} else {
 			l.readers++
 		}
@@ -157,6 +158,7 @@ func (p *Partition) unlock(k *preparedKey) {
 	l := p.txns.locks[at]
 	if k.write {
 		l.writer = false
+		p.countWriteLock(k.key, -1)
 	} else {
 		l.readers--
 	}

@@ -2,6 +2,7 @@ package arena
 
 import (
 	"iter"
+	"sort"
 	"sync/atomic"
 )
 
@@ -40,22 +41,55 @@ func appendPages(to []*page, from []atomic.Pointer[page]) []*page {
 func (im *Image) Len() int { return im.entries }
 
 // Ascend yields all entries, lowest order first.
-func (im *Image) Ascend() iter.Seq[Record] {
+func (im *Image) Ascend() iter.Seq[Record] { return im.AscendFrom(0) }
+
+// AscendFrom yields the entries whose order is not below from, lowest order first.
+func (im *Image) AscendFrom(from uint64) iter.Seq[Record] {
 	return func(yield func(Record) bool) {
-		for _, p := range im.pages {
-			for i := range p.len() {
-				r := p.load(i)
-				if r == 0 {
-					continue
-				}
-				rec, ok := im.dir.record(r)
-				if !ok {
-					panic("arena: an image lacks a slab")
-				}
-				if !yield(rec) {
+		for _, p := range im.pages[max(im.floor(from), 0):] {
+			for i, _ := p.search(max(from, p.first)); i < p.len(); i++ {
+				if r := p.load(i); r != 0 && !yield(im.record(r)) {
 					return
 				}
 			}
 		}
 	}
+}
+
+// ByOrder returns the entry with the given order.
+func (im *Image) ByOrder(order uint64) (Record, bool) {
+	if i := im.floor(order); i >= 0 {
+		if r := im.pages[i].at(order); r != 0 {
+			return im.record(r), true
+		}
+	}
+	return Record{}, false
+}
+
+// floor returns the index of the last page that begins at or below an order, or -1.
+func (im *Image) floor(order uint64) int {
+	return sort.Search(len(im.pages), func(i int) bool { return im.pages[i].first > order }) - 1
+}
+
+func (im *Image) record(r ref) Record {
+	rec, ok := im.dir.record(r)
+	if !ok {
+		panic("arena: an image lacks a slab")
+	}
+	return rec
+}
+
+// Pinned returns the bytes of the image's slabs that its table has freed since, and that therefore
+// only images keep in memory. Any goroutine may call it.
+func (im *Image) Pinned(t *Table) (bytes int64) {
+	if im.dir == nil {
+		return 0
+	}
+	live := t.slabs.dir.Load()
+	for i := range im.dir.slabs {
+		if s := im.dir.slabs[i].Load(); s != nil && (live == nil || live.at(s.id) != s) {
+			bytes += int64(len(s.buf))
+		}
+	}
+	return bytes
 }
