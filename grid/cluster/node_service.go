@@ -201,7 +201,13 @@ func (n *Node) readAt(ctx context.Context, g GroupID, level Level, gets []Get) (
 			return nil, err
 		}
 	}
-	found, err := readSome(gets, func(get *Get, found *Found) error { return h.read(ctx, l, get, found) })
+	began := time.Now()
+	found, err := readSome(gets, func(get *Get, found *Found) error {
+		if get.Observe {
+			return h.readObserved(ctx, l, get, found, began)
+		}
+		return h.read(ctx, l, get, found)
+	})
 	if err != nil {
 		return nil, err
 	}

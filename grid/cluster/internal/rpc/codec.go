@@ -208,7 +208,7 @@ func AppendRead(dst []byte, g control.GroupID, level Level, gets []Get) []byte {
 		dst = binary.AppendUvarint(dst, uint64(gets[i].Partition))
 		dst = binary.AppendUvarint(dst, uint64(gets[i].Space))
 		dst = wire.AppendBytes(dst, gets[i].Key)
-		dst = wire.AppendBool(dst, gets[i].Settled)
+		dst = append(dst, getMode(&gets[i]))
 	}
 	return dst
 }
@@ -219,7 +219,8 @@ func ParseRead(b []byte) (control.GroupID, Level, []Get, error) {
 	g, level := control.GroupID(p.Uvarint()), Level(p.Byte())
 	gets := make([]Get, parseCount(p, MaxSubmissions, 4))
 	for i := range gets {
-		gets[i] = Get{Partition: parsePartition(p), Space: space.ID(p.Uvarint()), Key: p.Bytes(space.MaxKeyBytes), Settled: p.Bool()}
+		gets[i] = Get{Partition: parsePartition(p), Space: space.ID(p.Uvarint()), Key: p.Bytes(space.MaxKeyBytes)}
+		parseGetMode(p, &gets[i])
 	}
 	return g, level, gets, p.End()
 }
@@ -232,7 +233,7 @@ func AppendFound(dst []byte, found []Found) []byte {
 	}
 	dst = binary.AppendUvarint(slices.Grow(dst, size), uint64(len(found)))
 	for i := range found {
-		dst = append(dst, byte(found[i].Code))
+		dst = appendFoundCode(dst, &found[i])
 		if found[i].Code == space.OK {
 			dst = appendEntryBytes(dst, &found[i].Entry)
 		}
@@ -248,7 +249,7 @@ func ParseFound(b []byte, n int) ([]Found, error) {
 		p.Fail(wire.ErrMalformed)
 	}
 	for i := range found {
-		found[i].Code = space.Code(p.Byte())
+		parseFoundCode(p, &found[i])
 		if found[i].Code == space.OK && p.Err() == nil {
 			found[i].Entry = parseEntry(p)
 		}

@@ -152,6 +152,9 @@ func (s *Server) answer(ctx context.Context, kind uint8, body []byte) ([]byte, e
 		}
 		return s.Service.Inspect(ctx, what)
 	}
+	if snapshots, ok := s.Service.(Snapshotter); ok && kind == CallSnapshot {
+		return answerSnapshot(ctx, snapshots, body)
+	}
 	if kind == CallView && s.Views != nil {
 		return s.Views.Call(ctx, body)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/snapshot"
 )
 
 // Service is the interface that a member offers to the clients of its partitions: gateways and
@@ -101,6 +102,8 @@ type Get struct {
 	// Settled is for callers that will rely on the entry. While a prepared transaction is about to
 	// change the entry, the leader answers space.CodeLocked.
 	Settled bool
+	// Observe asks the leader for Found.Observation, from space.LevelSnapshots on. Settled excludes it.
+	Observe bool
 }
 
 // Found is the answer to a Get: Code is space.OK, space.CodeNotFound,
@@ -108,6 +111,8 @@ type Get struct {
 type Found struct {
 	Code  space.Code
 	Entry space.Entry
+	// Observation is valid only if the Get asked for it, and not always then.
+	Observation snapshot.Observation
 }
 
 // Match searches partitions of one group in sequence for entries that match a template and a
