@@ -29,10 +29,11 @@ type Aggregation interface {
 }
 
 type aggregateQuery struct {
-	spec    aggregate.Spec
-	level   cluster.Level
-	archive bool
-	err     error
+	spec       aggregate.Spec
+	level      cluster.Level
+	archive    bool
+	consistent bool
+	err        error
 }
 
 // Column is a column of an aggregate.
@@ -124,12 +125,22 @@ func WithArchive() Aggregation {
 	return aggregationFunc(func(q *aggregateQuery) { q.archive = true })
 }
 
+// Consistent aggregates a snapshot of all partitions at one moment, as [QueryOptions].Consistent does
+// for a query. It excludes Nearest.
+func Consistent() Aggregation {
+	return aggregationFunc(func(q *aggregateQuery) { q.consistent = true })
+}
+
 // Aggregate computes an aggregate over the entries of a space that match a filter. It runs on the
 // members that hold the data. The parts are added to spec.
 //
-// Each partition is read at one point in time, which differs between partitions. An aggregate may
-// scan any number of entries and does not block writes. It fails with ErrTooLarge if it exceeds the
-// limits of package aggregate, and with ErrWrongKind if it sums a value that is not a number.
+// From [space.LevelSnapshots] on, the result includes all or nothing of every transaction. The
+// exceptions are an unfiltered count, [Nearest] and [WithArchive], which read each partition at its own
+// moment. Add [Consistent] for one exact moment.
+//
+// An aggregate may scan any number of entries and does not block writes meanwhile. It fails with
+// ErrTooLarge if it exceeds the limits of package aggregate, and with ErrWrongKind if it sums a value
+// that is not a number.
 func (g *Grid) Aggregate(ctx context.Context, spaceName string, f Filter, spec AggregateSpec, parts ...Aggregation) (*AggregateResult, error) {
 	def, err := g.Describe(ctx, spaceName)
 	if err != nil {
@@ -150,7 +161,10 @@ func (g *Grid) aggregate(ctx context.Context, def *space.Definition, f Filter, s
 	if err != nil {
 		return nil, err
 	}
-	if v := g.localView(def.ID, q.level == cluster.Local); v != nil {
+	if q.consistent && q.level == cluster.Local {
+		return nil, errConsistentLocal
+	}
+	if v := g.localView(def.ID, q.level == cluster.Local); v != nil && !q.consistent {
 		filter, err := space.NewFilter(template, condition)
 		if err := cmp.Or(g.mayReadAll(ctx, v.Name()), err); err != nil {
 			return nil, err
@@ -159,10 +173,10 @@ func (g *Grid) aggregate(ctx context.Context, def *space.Definition, f Filter, s
 	}
 	countsAll := q.spec.CountsOnly() && len(template) == 0 && len(condition) == 0
 	memoryOnly := !q.archive && !countsAll && !g.complete(def.ID)
-	total, err := g.router.Aggregate(ctx, q.level, cluster.Aggregate{
+	total, err := g.aggregateTotal(ctx, q, cluster.Aggregate{
 		Space: def.ID, Template: template, Predicate: condition, Spec: &q.spec,
 		Archive: q.archive, Whole: !q.archive && !memoryOnly,
-	})
+	}, countsAll)
 	if err != nil {
 		return nil, err
 	}

@@ -34,6 +34,7 @@ type Batch struct {
 	steps      []batchStep
 
 	lookups []cluster.Lookup
+	joined  joinedReads
 	ops     []space.Op
 	links   []opLink       // parallel to ops
 	results []space.Result // of ops that ran on the single-member fast path
@@ -139,6 +140,7 @@ func (b *Batch) Reset() {
 	b.steps, b.lookups, b.ops, b.links = b.steps[:0], b.lookups[:0], b.ops[:0], b.links[:0]
 	b.results, b.firsts, b.staged = b.results[:0], b.firsts[:0], false
 	b.unfit, b.syncErr.read, b.syncErr.write = false, nil, nil
+	b.joined.ranges = b.joined.ranges[:0]
 	b.direct.Forget()
 	b.outbox.reset()
 }
@@ -219,7 +221,7 @@ func (b *Batch) add(p space.PartitionID) *space.Op {
 }
 
 // Get adds a read of a key and returns its index. The read sees the operations added before it, and
-// none of those added after it.
+// none of those added after it, unless it follows a [Batch.GetMany].
 func (b *Batch) Get(id space.ID, key []byte) int {
 	if !b.formed() {
 		return b.refuseUnfit(errUnformed)
@@ -228,7 +230,7 @@ func (b *Batch) Get(id space.ID, key []byte) int {
 		return b.addLocal(v, &space.Op{Code: space.OpRead, Space: id, Key: key})
 	}
 	p := space.PartitionOf(key, b.partitions)
-	if b.atomic || b.lasts[p] > 0 {
+	if b.atomic || b.lasts[p] > 0 && len(b.joined.ranges) == 0 {
 		return b.DoIn(p, space.Op{Code: space.OpRead, Space: id, Key: key})
 	}
 	b.steps = append(b.steps, batchStep{lookup: len(b.lookups)})
@@ -269,13 +271,30 @@ func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 		if len(b.local) > 0 && (!b.runLocalOps(ctx, joint) || len(b.local) == len(b.steps)) {
 			return nil
 		}
-		if b.atomic || g.node == nil || ctx.Err() != nil || b.writesToView() || !b.runDirectly(ctx, g.node) {
-			b.stage(joint)
-		}
+		b.prepare(ctx, joint)
 	}
 	b.outbox.send(ctx, b)
 	b.syncErr.read, b.syncErr.write = b.direct.Logged(ctx)
+	if len(b.joined.ranges) > 0 {
+		b.readJoined(ctx)
+	}
 	return nil
+}
+
+// prepare runs what it can on the single-member fast path, and puts the rest into the outbox. It leaves
+// out the lookups that readJoined answers.
+func (b *Batch) prepare(ctx context.Context, joint bool) {
+	all := b.lookups
+	if len(b.joined.ranges) > 0 {
+		if len(b.ops) == 0 {
+			return
+		}
+		b.lookups = all[:b.firstJoined()]
+	}
+	if b.atomic || b.g.node == nil || ctx.Err() != nil || b.writesToView() || !b.runDirectly(ctx, b.g.node) {
+		b.stage(joint)
+	}
+	b.lookups = all
 }
 
 // runLocal is Run for a batch of reads that may be stale.

@@ -18,6 +18,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access"
 	"github.com/spacegrid/spacegrid/internal/declared"
 	"github.com/spacegrid/spacegrid/internal/hosting"
+	"github.com/spacegrid/spacegrid/internal/snapshot"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
@@ -35,6 +36,7 @@ type Grid struct {
 	host      hosting.Host
 	member    *assembly.Member // node with its store and sinks; nil: remote
 	views     *view.Set
+	snapshots *snapshot.Client
 	hints     partitionHints
 	keyQueues txKeyQueues
 	batches   sync.Pool        // of *Batch, for single operations
@@ -84,7 +86,7 @@ func DialWith(ctx context.Context, dial func(ctx context.Context, addr string) (
 	if err := awaitMembers(ctx, router.Ready, dial, addrs); err != nil {
 		return nil, errors.Join(err, router.Close(), topology.Close())
 	}
-	g := &Grid{unguarded: router, topology: topology, views: cluster.NewViews(router)}
+	g := &Grid{unguarded: router, topology: topology, views: cluster.NewViews(router), snapshots: cluster.NewSnapshots(router, nil)}
 	g.router = handlerGuard{viewRoutes{remoteRoutes{router, topology}, g.views}}
 	if loggedIn.Load() {
 		g.gate = access.NewGate(access.Config{}) // a gateway on this handle must not lend its rights to its clients

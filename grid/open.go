@@ -53,7 +53,7 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 	if guard := m.Node.Guard(); guard != nil {
 		g.router, g.gate = guard, guard.Gate()
 	}
-	g.views = m.Node.Views()
+	g.views, g.snapshots = m.Node.Views(), cluster.NewSnapshots(g.unguarded, g.node)
 	g.router = handlerGuard{viewRoutes{g.router, g.views}}
 	m.StartReaders(readers.Config{
 		Grid: g, Kinds: c.Readers, Cluster: cmp.Or(c.Cluster, "spacegrid"), MaxLag: cmp.Or(c.Alarms.Lag, datapump.DefaultAlarmLag), Logger: c.Logger,

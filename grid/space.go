@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/snapshot"
 )
 
 // queryPage is how many entries a query fetches at a time.
@@ -244,7 +245,17 @@ type QueryOptions struct {
 	// each partition's entries in key order. It is not a point-in-time read: writes from before the
 	// query are visible, and concurrent changes may or may not be. An entry that exists and matches
 	// throughout is yielded exactly once, and no key is yielded twice.
+	// With Consistent, it is a point-in-time read.
 	Archive bool
+	// Consistent reads a snapshot of all partitions at one moment, which includes every write that was
+	// acknowledged before the query. Without it, each page is read at its own moment, and a query may
+	// see part of a transaction across partitions.
+	//
+	// Taking the snapshot delays all writers by one network round trip. Reading it delays none, so
+	// AllowScan is not needed. If a member that holds a part of it fails after the first entry was
+	// yielded, the query ends with ErrUnavailable. Consistent excludes Local and needs
+	// [space.LevelSnapshots]; otherwise the error is ErrInvalid.
+	Consistent bool
 }
 
 func (o *QueryOptions) level() cluster.Level {
@@ -273,6 +284,10 @@ func (g *Grid) query(ctx context.Context, def *space.Definition, f Filter, o Que
 		template, condition, err := filterFor(def, f)
 		if err != nil {
 			yield(Entry{}, err)
+			return
+		}
+		if o.Consistent {
+			g.querySnapshot(ctx, def, snapshot.Query{Template: template, Predicate: condition}, o, yield)
 			return
 		}
 		if v := g.localView(def.ID, o.Local); v != nil {

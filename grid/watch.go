@@ -73,6 +73,13 @@ type WatchOptions struct {
 	Where    Condition
 	// Claims also reports claims and releases.
 	Claims bool
+	// Consistent makes the initial snapshot one moment of all partitions, as [QueryOptions].Consistent
+	// does, and no change arrives before SnapshotEnd. It has no effect with From or Now, or on the snapshot
+	// after a later Reset. The changes of a transaction still arrive partition by partition.
+	//
+	// A transaction that was committing at that moment is in the snapshot. If you resume from a cursor
+	// of the first milliseconds, its changes may be reported once more.
+	Consistent bool
 }
 
 // Watcher is a subscription to the changes of a space. It is not safe for concurrent use, except
@@ -88,7 +95,8 @@ type Watcher struct {
 	settled   settledPosition
 	scratch   []Event
 
-	droppedIn map[space.PartitionID]bool // partitions that have dropped the watch's only space
+	consistent bool                       // the watch starts with a snapshot of the grid
+	droppedIn  map[space.PartitionID]bool // partitions that have dropped the watch's only space
 }
 
 // watchPosition is a watch's position in one partition.
@@ -128,6 +136,7 @@ func (g *Grid) watch(def space.Definition, template, condition []byte, o WatchOp
 
 func (g *Grid) newWatcher(of *watchScope, filter space.Filter, o WatchOptions) (w *Watcher, err error) {
 	w = &Watcher{g: g, scope: of, filter: filter, claims: o.Claims, positions: make([]watchPosition, g.Partitions())}
+	w.consistent = o.Consistent && o.From == "" && !o.Now
 	if o.From != "" {
 		if err = o.From.decode(of.ids(), of.all, w.positions); err != nil {
 			return nil, err
@@ -152,7 +161,7 @@ func (w *Watcher) Events(ctx context.Context) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		yield = w.g.yieldOwnEvents(ctx, yield)
 		left := false // the consumer has left the loop
-		err := w.g.router.Follow(ctx, w.req, func(it cluster.FollowItem) error {
+		err := w.follow(ctx, func(it cluster.FollowItem) error {
 			left = left || !w.item(ctx, it, func(e Event) bool { return yield(e, nil) })
 			if left {
 				return errLeft
@@ -201,7 +210,7 @@ func (w *Watcher) item(ctx context.Context, it cluster.FollowItem, yield func(Ev
 		}
 	case cluster.FollowReady:
 		again := x.ready // the stream has resumed on another member
-		*x = watchPosition{at: it.Position, last: it.Position.Seq, known: true, ready: true}
+		*x = watchPosition{at: it.Position, last: max(x.last, it.Position.Seq), known: true, ready: true}
 		if again {
 			break
 		}
@@ -239,7 +248,7 @@ func (w *Watcher) changes(ctx context.Context, it cluster.FollowItem, yield func
 		if c.Before != nil {
 			e.Before = Entry{Key: c.Key, Value: c.Before, Kind: Fields, Version: c.Previous}
 		}
-		x.last, reported = c.Seq, true
+		x.last, reported = max(x.last, c.Seq), true
 		if !yield(e) {
 			return false
 		}

@@ -197,7 +197,13 @@ func (d *Direct) Get(get *Get, found *Found) bool {
 	if p == nil || !d.readsAlone() || get.Settled || (!d.writes || d.logs) && p.Archives() { // the regular path tracks accesses for eviction
 		return false
 	}
-	found.Entry, found.Code = p.Get(get.Space, get.Key)
+	if get.Observe {
+		before := p.Observe(get.Key)
+		found.Entry, found.Code = p.Get(get.Space, get.Key)
+		p.observe(before, get, found, d.solo.started.Add(d.since))
+	} else {
+		found.Entry, found.Code = p.Get(get.Space, get.Key)
+	}
 	if !p.logged(found) {
 		if d.ctx == nil {
 			return false

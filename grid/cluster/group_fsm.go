@@ -11,6 +11,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/snapshot"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
@@ -81,6 +82,8 @@ type hostedPartition struct {
 	// commands counts the commands applied since the loadMeter last read it. It belongs to the apply
 	// goroutine.
 	commands uint64
+	// commits tells readers how long ago a transaction across partitions committed here.
+	commits snapshot.CommitTimer
 }
 
 // epochInfo is an immutable copy of partition state that any goroutine may read concurrently with
@@ -96,6 +99,7 @@ type epochInfo struct {
 func newHostedPartition(p *space.Partition) *hostedPartition {
 	c := &hostedPartition{Partition: p, arrived: p.Epoch()}
 	c.refreshEpochInfo()
+	c.commits.Start(p.Observe(nil).Commits)
 	return c
 }
 

@@ -1,0 +1,216 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/snapshot"
+)
+
+// coordinatingGroup is the group whose leader makes all cuts, so that they are shared and paced.
+const coordinatingGroup GroupID = 1
+
+func (s *snapshotServer) take(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
+	if _, _, err := s.n.leading(coordinatingGroup); err != nil {
+		return nil, err
+	}
+	ctx, cancel := router.Bounded(access.With(ctx, nil))
+	defer cancel()
+	defer context.AfterFunc(s.n.ctx, cancel)()
+	reply, err := s.coordinator.Take(ctx, q.Spaces)
+	if s.n.ctx.Err() != nil {
+		return nil, &NotLeaderError{Group: coordinatingGroup}
+	}
+	return reply, err
+}
+
+// probe confirms that this member leads a group, and reports for how long no transaction across
+// partitions has been under way in it.
+func (s *snapshotServer) probe(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
+	reply := &snapshot.Reply{Member: string(s.n.name), Quiet: math.MaxInt64}
+	if state := s.n.control.State(); state.Formed() && !slices.Contains(state.Table, GroupID(q.Group)) {
+		reply.Quiet = 0 // the caller's table is stale, and the group may be retired
+		return reply, nil
+	}
+	h, l, err := s.n.leading(GroupID(q.Group))
+	if err != nil {
+		return nil, err
+	}
+	now := time.Now()
+	for id, p := range h.fsm.all() {
+		o := p.Observe(nil)
+		if reply.Partitions = append(reply.Partitions, id); o.Locked {
+			reply.Quiet = 0
+		}
+		reply.Quiet = min(reply.Quiet, p.commits.Quiet(o.Commits, now))
+	}
+	return reply, h.confirmLead(ctx, l)
+}
+
+// pausedGroup is a group between the two rounds of a cut.
+type pausedGroup struct {
+	h        *groupReplica
+	l        *leadership
+	spaces   []space.ID
+	captures map[space.PartitionID]*capture
+	resume   func()
+	timeout  *time.Timer
+}
+
+func (g *pausedGroup) discard() {
+	for _, c := range g.captures {
+		c.Release()
+	}
+}
+
+// pauseTable holds the paused groups of a member. Whichever call removes a group resumes it.
+type pauseTable struct {
+	mu     sync.Mutex
+	groups map[pauseKey]*pausedGroup
+}
+
+type pauseKey struct {
+	cut   uint64
+	group GroupID
+}
+
+// add keeps a group paused for at most the given time.
+func (t *pauseTable) add(key pauseKey, g *pausedGroup, wait time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.groups == nil {
+		t.groups = map[pauseKey]*pausedGroup{}
+	}
+	t.groups[key], g.timeout = g, time.AfterFunc(wait, func() { t.abort(key.cut) })
+}
+
+// resume resumes a group and returns it, or nil if its pause has ended before.
+func (t *pauseTable) resume(key pauseKey) *pausedGroup {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.resumeLocked(key)
+}
+
+func (t *pauseTable) resumeLocked(key pauseKey) *pausedGroup {
+	g := t.groups[key]
+	if g != nil {
+		delete(t.groups, key)
+		g.timeout.Stop()
+		g.resume()
+	}
+	return g
+}
+
+// abort resumes all groups of a cut, and discards their captures.
+func (t *pauseTable) abort(cut uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for key := range t.groups {
+		if key.cut == cut {
+			t.resumeLocked(key).discard()
+		}
+	}
+}
+
+// pause is the first round of a cut: it stops a group's state machine and captures its partitions.
+func (s *snapshotServer) pause(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
+	h, l, err := s.n.leading(GroupID(q.Group))
+	if err != nil {
+		return nil, err
+	}
+	if err := h.expireDue(ctx, l); err != nil {
+		return nil, err
+	}
+	g := &pausedGroup{h: h, l: l, spaces: q.Spaces, captures: map[space.PartitionID]*capture{}}
+	reply := &snapshot.Reply{}
+	exclusive := func(fn func()) error { return h.inspect(h.ctx, fn) }
+	g.resume, err = h.group.Pause(ctx, func() {
+		for id, p := range h.fsm.all() {
+			prepared, committed := p.InDoubt()
+			g.captures[id] = &capture{Snapshot: p.Snapshot(q.Spaces, exclusive), h: h, p: p, prepared: prepared}
+			reply.Partitions = append(reply.Partitions, id)
+			reply.Prepared, reply.Committed = append(reply.Prepared, prepared...), append(reply.Committed, committed...)
+		}
+	})
+	if err != nil {
+		return nil, h.closing(err)
+	}
+	s.pauses.add(pauseKey{q.Cut, h.id}, g, min(q.Wait, snapshot.MaxPause))
+	return reply, nil
+}
+
+// expireDue commits the expiry of the leases that have ended on the leader's clock, as a read does.
+func (h *groupReplica) expireDue(ctx context.Context, l *leadership) error {
+	var due []systemCommand
+	err := h.inspect(ctx, func() {
+		for id, p := range h.fsm.all() {
+			if d := p.NextDeadline(); d != space.Never && d <= l.now(id) {
+				due = append(due, systemCommand{id, space.TickCommand()})
+			}
+		}
+	})
+	if err != nil {
+		return err
+	}
+	return h.proposeSystem(ctx, l, due)
+}
+
+// resume is the second round. It begins after all groups have paused, so a group that is still paused
+// and still led by this member stood still at the same instant as the others.
+func (s *snapshotServer) resume(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
+	g := s.pauses.resume(pauseKey{q.Cut, GroupID(q.Group)})
+	if g == nil {
+		return &snapshot.Reply{Lost: "the pause ended before all leaders had answered"}, nil
+	}
+	err := g.h.confirm(ctx, g.l)
+	if err == nil {
+		err = g.include(ctx, q.Committed)
+	}
+	if err == nil {
+		err = s.registry.Add(q, g.spaces, g.captures)
+	}
+	if err != nil {
+		g.discard()
+		return nil, err
+	}
+	return &snapshot.Reply{}, nil
+}
+
+// include finishes the committed transactions that were prepared here, and adds their writes to the
+// captures. Finishing them first gives the writes their versions, and keeps a later read by key from
+// returning an older value than the snapshot did.
+func (g *pausedGroup) include(ctx context.Context, committed []space.TxnID) error {
+	txns := make(map[space.TxnID]bool, len(committed))
+	for _, id := range committed {
+		txns[id] = true
+	}
+	var finishes []systemCommand
+	for p, c := range g.captures {
+		c.prepared = slices.DeleteFunc(c.prepared, func(id space.TxnID) bool { return !txns[id] })
+		for _, id := range c.prepared {
+			finishes = append(finishes, systemCommand{p, space.Command{Ops: []space.Op{{Code: space.OpFinish, Flags: space.FlagCommit, Txn: id}}}})
+		}
+	}
+	err := g.h.proposeSystem(ctx, g.l, finishes)
+	for _, c := range g.captures {
+		switch {
+		case err != nil || len(c.prepared) == 0:
+		case !c.followed():
+			err = errCaptureReplaced
+		default:
+			err = c.Include(txns)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%w: finish transactions for a snapshot: %w", ErrUnavailable, rpc.WithoutDoubt(err))
+	}
+	return nil
+}
