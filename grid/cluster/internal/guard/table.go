@@ -17,6 +17,7 @@ var inspectRights = map[string]access.Right{
 var operateRights = map[string]access.Right{
 	"flush": access.Operate, "resync": access.Operate, "dead": access.Operate, "replay": access.Operate, "drop": access.Operate,
 	"copy":          access.Operate,
+	"backup":        access.Grant, // it has the hashes of all passwords
 	"reader-status": access.Monitor, "reader-check": access.Operate, "reader-verify": access.Operate,
 	"durable": access.LoggedIn,
 	access.Do: access.LoggedIn, // and what access.VerbRights says
