@@ -22,6 +22,8 @@ type Aggregate struct {
 	Local bool `json:"local"`
 	// Archive includes entries that are not in memory.
 	Archive bool `json:"archive"`
+	// Consistent reads all partitions at one moment.
+	Consistent bool `json:"consistent"`
 }
 
 // Parse returns the specification, and what else there is to say.
@@ -50,6 +52,9 @@ func (a *Aggregate) Parse() (grid.AggregateSpec, []grid.Aggregation, error) {
 	}
 	if a.Archive {
 		parts = append(parts, grid.WithArchive())
+	}
+	if a.Consistent {
+		parts = append(parts, grid.Consistent())
 	}
 	return spec, parts, nil
 }

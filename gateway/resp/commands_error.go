@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/gateway/form"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/snapshot"
 )
 
 // Error replies that clients match on.
@@ -40,6 +41,8 @@ func errorText(err error) string {
 		return "NOPERM " + err.Error()
 	case errors.As(err, &refused) && refused.Code == space.CodeUnreachable:
 		return "UNAVAILABLE The row is not in memory, and its database does not answer. The command had no effect."
+	case errors.Is(err, snapshot.ErrLost):
+		return "TRYAGAIN The snapshot that the command was reading was lost. The command had no effect."
 	case errors.Is(err, grid.ErrUnavailable):
 		return textUnavailable
 	case errors.Is(err, grid.ErrCrossPartition):

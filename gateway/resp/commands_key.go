@@ -68,8 +68,31 @@ func (cs *connState) takeAll(keys [][]byte) int {
 	return at
 }
 
-// getAll stages a read of each key, and returns the index of the first operation.
+// getAll stages a read of each key, and returns the index of the first operation. The reads see no
+// transaction in part.
 func (cs *connState) getAll(keys [][]byte) int {
+	if len(keys) == 1 {
+		return cs.get(keys[0])
+	}
+	return cs.getJoined(keys)
+}
+
+// getJoined is getAll with joined reads even for one key, which may be the last chunk of many.
+func (cs *connState) getJoined(keys [][]byte) int {
+	if b, ok := cs.current().(*grid.Batch); ok && checkKeys(keys) == nil {
+		id, err := cs.spaceOf(cs.session.DB())
+		if err != nil {
+			at := b.Len()
+			for range keys {
+				cs.decline(err)
+			}
+			return at
+		}
+		for _, key := range keys {
+			cs.buf.reads.add(key)
+		}
+		return b.GetMany(id, keys...)
+	}
 	at := cs.current().Len()
 	for _, key := range keys {
 		cs.get(key)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/snapshot"
 )
 
 // Multi-key commands outside MULTI: MSET, DEL, EXISTS and MGET.
@@ -12,7 +13,8 @@ import (
 // A command with up to bulkKeys keys is staged in the pipeline's batch, and its writes are joined,
 // which makes it atomic within each partition. A larger command runs standalone, in chunks of
 // pipelineMaxOps keys. That bounds its memory: an operation takes about fifty times the memory of a
-// short key, and one command may have a million keys.
+// short key, and one command may have a million keys. The chunks of a read
+// share one snapshot.
 
 const (
 	// bulkKeys is the maximum number of keys for a command in the pipeline's batch.
@@ -51,6 +53,15 @@ func (cs *connState) inBatches(args [][]byte, stride int, add func([][]byte) int
 	return sum, nil
 }
 
+// readInBatches is inBatches for reads, which all see one moment.
+func (cs *connState) readInBatches(keys [][]byte, count func(*pendingReply) (int64, error)) (int64, error) {
+	cs.flush()
+	scope := &snapshot.Scope{Several: true}
+	defer scope.Close()
+	defer cs.setContext(cs.setContext(snapshot.WithScope(cs.ctx, scope)))
+	return cs.inBatches(keys, 1, cs.getJoined, count)
+}
+
 func bulkDel(cs *connState, c Command) bool {
 	keys := c.Args[1:]
 	if len(keys) <= bulkKeys || checkKeys(keys) != nil {
@@ -65,7 +76,7 @@ func bulkExists(cs *connState, c Command) bool {
 	if len(c.Args)-1 <= bulkKeys {
 		return false
 	}
-	cs.answerCounted(cs.inBatches(c.Args[1:], 1, cs.getAll, cs.countFound))
+	cs.answerCounted(cs.readInBatches(c.Args[1:], cs.countFound))
 	return true
 }
 
@@ -120,7 +131,7 @@ func bulkMGet(cs *connState, c Command) bool {
 		}
 		written, held = written+len(held), nil
 	}
-	_, err := cs.inBatches(keys, 1, cs.getAll, func(p *pendingReply) (int64, error) {
+	_, err := cs.readInBatches(keys, func(p *pendingReply) (int64, error) {
 		for i := range p.n {
 			e, ok, err := cs.entry(p.at + i)
 			switch {

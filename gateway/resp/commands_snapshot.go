@@ -1,13 +1,18 @@
 package resp
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/snapshot"
 )
 
-// A read-only transaction across partitions reads all its keys and then validates all their
+// A read-only transaction across partitions reads its keys and its watched keys as joined reads in a
+// snapshot.Scope, so they are all of one instant and never conflict.
+//
+// Below space.LevelSnapshots it reads all its keys and then validates all their
 // versions. Validation fails if an entry has changed since it was read, or if a prepared
 // transaction is about to change it. If all checks pass, there was an instant between the reads and
 // the checks at which every entry had the value that was read, and no other transaction was partly
@@ -25,6 +30,8 @@ type readSnapshot struct {
 	reads []snapshotRead
 	bytes int
 	err   error // why the snapshot failed
+	// scope is nil if the reads have to be validated.
+	scope *snapshot.Scope
 }
 
 // snapshotRead is one read of a readSnapshot. Its key is nil if the read was rejected.
@@ -43,7 +50,14 @@ func (snap *readSnapshot) Do(space.Op) int { panic("resp: a snapshot is to chang
 // Get implements opBatch.
 func (snap *readSnapshot) Get(id space.ID, key []byte) int {
 	part := snap.part()
-	return snap.add(snapshotRead{space: id, key: key, part: part, at: part.Get(id, key)})
+	r := snapshotRead{space: id, key: key, part: part}
+	if snap.scope != nil {
+		snap.err = cmp.Or(snap.err, snap.cs.checkKnownMode(aTransaction))
+		r.at = part.GetMany(id, key)
+	} else {
+		r.at = part.Get(id, key)
+	}
+	return snap.add(r)
 }
 
 // Refuse implements opBatch.
@@ -79,6 +93,9 @@ func (snap *readSnapshot) part() *grid.Batch {
 	if n := len(snap.parts); n > 0 && snap.parts[n-1].Len() < pipelineMaxOps {
 		return snap.parts[n-1]
 	}
+	if snap.scope != nil && len(snap.parts) > 0 {
+		snap.scope.Several = true
+	}
 	snap.run()
 	snap.parts = append(snap.parts, snap.cs.commands.grid.NewBatch())
 	return snap.parts[len(snap.parts)-1]
@@ -90,7 +107,12 @@ func (snap *readSnapshot) run() {
 		return
 	}
 	b := snap.parts[len(snap.parts)-1]
+	ctx := snap.cs.ctx
+	if snap.scope != nil {
+		snap.cs.setContext(snapshot.WithScope(ctx, snap.scope))
+	}
 	snap.cs.run(b)
+	snap.cs.setContext(ctx)
 	for at := range b.Len() {
 		e, err := b.Entry(at)
 		if snap.bytes += len(e.Value); snap.bytes > txnReplyBytes {
@@ -100,6 +122,40 @@ func (snap *readSnapshot) run() {
 			snap.err = err
 		}
 	}
+}
+
+// finish runs the remaining reads. It returns errWatched if a watched key has changed, and
+// errTxnConflict if the transaction has to run again.
+func (snap *readSnapshot) finish(watches []watchedKey) error {
+	if snap.scope == nil {
+		if snap.run(); snap.err != nil {
+			return snap.err
+		}
+		return snap.check(watches)
+	}
+	defer snap.scope.Close()
+	first := snap.Len()
+	for _, w := range watches {
+		id, err := snap.cs.spaceOf(w.db)
+		if isNotFound(err) {
+			return errWatched
+		}
+		snap.err = cmp.Or(snap.err, err)
+		snap.Get(id, w.key)
+	}
+	if snap.run(); snap.err != nil {
+		return snap.err
+	}
+	for at, r := range snap.reads {
+		switch e, err := snap.Entry(at); {
+		case r.key == nil:
+		case err != nil && !isNotFound(err):
+			return err
+		case at >= first && e.Version != watches[at-first].version:
+			return errWatched
+		}
+	}
+	return nil
 }
 
 // check validates the reads and the watched keys. It returns errWatched if a watched key has
@@ -164,15 +220,14 @@ func (cs *connState) takeSnapshot(commands []Command, watches []watchedKey) bool
 		clear(cs.pending)
 		cs.pending = cs.pending[:0]
 		snap := &readSnapshot{cs: cs}
+		if cs.commands.grid.Router().State().Level >= space.LevelSnapshots {
+			snap.scope = &snapshot.Scope{}
+		}
 		cs.batch = snap
 		for _, c := range commands {
 			cs.stageQueued(c)
 		}
-		snap.run()
-		err := snap.err
-		if err == nil {
-			err = snap.check(watches)
-		}
+		err := snap.finish(watches)
 		if err == nil {
 			cs.out.Array(len(commands))
 			cs.writeReplies()

@@ -33,6 +33,8 @@ import (
 //
 // ARCHIVE includes the entries that a space with a memory limit has evicted to disk.
 //
+// CONSISTENT reads all partitions at one moment.
+//
 // LOCAL accepts stale data, from the member's view of a replicated space or else the nearest replica.
 //
 // FIELDS values are text, and JSON values are typed. Without KEY, a space with a key field takes
@@ -69,27 +71,28 @@ const (
 
 // spaceArgs holds the arguments of a SPACE command that follow the space name.
 type spaceArgs struct {
-	key       []byte
-	match     grid.Template
-	where     string
-	condition string // IF
-	args      []any  // of where or condition
-	filter    grid.Filter
-	matching  bool // there is a filter
-	wait      time.Duration
-	create    bool
-	local     bool
-	uncounted bool
-	delay     time.Duration
-	limit     int
-	allowScan bool
-	archive   bool
-	lease     time.Duration
-	mode      space.Mode
-	version   space.Seq
-	value     []byte // canonical map for fields
-	kind      space.Kind
-	valued    bool
+	key        []byte
+	match      grid.Template
+	where      string
+	condition  string // IF
+	args       []any  // of where or condition
+	filter     grid.Filter
+	matching   bool // there is a filter
+	wait       time.Duration
+	create     bool
+	local      bool
+	uncounted  bool
+	delay      time.Duration
+	limit      int
+	allowScan  bool
+	archive    bool
+	consistent bool
+	lease      time.Duration
+	mode       space.Mode
+	version    space.Seq
+	value      []byte // canonical map for fields
+	kind       space.Kind
+	valued     bool
 }
 
 // parse parses args, accepting only the allowed options.
@@ -112,6 +115,9 @@ func (a *spaceArgs) parse(args [][]byte, allowed ...string) (refusal string) {
 			continue
 		case "ARCHIVE":
 			a.archive = true
+			continue
+		case "CONSISTENT":
+			a.consistent = true
 			continue
 		case "CREATE":
 			a.create = true
@@ -432,7 +438,7 @@ func (cs *connState) replyBlocking(wait time.Duration, array bool, request func(
 }
 
 func spaceQuery(cs *connState, c Command) {
-	def, a, ok := cs.parseSpaceCommand(c, "MATCH", "WHERE", "ARGS", "LIMIT", "ALLOWSCAN", "LOCAL", "ARCHIVE")
+	def, a, ok := cs.parseSpaceCommand(c, "MATCH", "WHERE", "ARGS", "LIMIT", "ALLOWSCAN", "LOCAL", "ARCHIVE", "CONSISTENT")
 	if !ok {
 		return
 	}
@@ -445,7 +451,8 @@ func spaceQuery(cs *connState, c Command) {
 
 func (cs *connState) query(name string, a spaceArgs, limit int) {
 	var found []grid.Entry
-	for e, err := range cs.commands.grid.Query(cs.ctx, name, a.filter, grid.QueryOptions{Limit: limit, AllowScan: a.allowScan, Local: a.local, Archive: a.archive}) {
+	o := grid.QueryOptions{Limit: limit, AllowScan: a.allowScan, Local: a.local, Archive: a.archive, Consistent: a.consistent}
+	for e, err := range cs.commands.grid.Query(cs.ctx, name, a.filter, o) {
 		if err != nil {
 			cs.fail(err)
 			return
@@ -456,7 +463,7 @@ func (cs *connState) query(name string, a spaceArgs, limit int) {
 }
 
 func spaceCount(cs *connState, c Command) {
-	def, a, ok := cs.parseSpaceCommand(c, "MATCH", "WHERE", "ARGS", "ALLOWSCAN", "ARCHIVE")
+	def, a, ok := cs.parseSpaceCommand(c, "MATCH", "WHERE", "ARGS", "ALLOWSCAN", "ARCHIVE", "CONSISTENT")
 	if !ok {
 		return
 	}
@@ -464,6 +471,9 @@ func spaceCount(cs *connState, c Command) {
 	parts := []grid.Aggregation{grid.Count()}
 	if a.archive {
 		parts = append(parts, grid.WithArchive())
+	}
+	if a.consistent {
+		parts = append(parts, grid.Consistent())
 	}
 	r, err := cs.commands.grid.Aggregate(cs.ctx, def.Name, a.filter, grid.AggregateSpec{}, parts...)
 	if err != nil {

@@ -18,11 +18,11 @@ func spaceAggregate(cs *connState, c Command) {
 		return
 	}
 	c.Args = append(c.Args[:2:2], rest...)
-	def, a, ok := cs.parseSpaceCommand(c, "MATCH", "WHERE", "ARGS", "LIMIT", "LOCAL", "ALLOWSCAN", "ARCHIVE")
+	def, a, ok := cs.parseSpaceCommand(c, "MATCH", "WHERE", "ARGS", "LIMIT", "LOCAL", "ALLOWSCAN", "ARCHIVE", "CONSISTENT")
 	if !ok {
 		return
 	}
-	q.Limit, q.Local, q.Archive = a.limit, a.local, a.archive
+	q.Limit, q.Local, q.Archive, q.Consistent = a.limit, a.local, a.archive, a.consistent
 	spec, parts, err := q.Parse()
 	var result *grid.AggregateResult
 	if err == nil {
@@ -63,7 +63,7 @@ func parseAggregate(args [][]byte) (q form.Aggregate, rest [][]byte, refusal str
 			}
 			q.Having, args = string(args[1]), args[2:]
 			continue
-		case "LOCAL", "ALLOWSCAN", "ARCHIVE":
+		case "LOCAL", "ALLOWSCAN", "ARCHIVE", "CONSISTENT":
 			rest, args = append(rest, args[0]), args[1:]
 			continue
 		default:

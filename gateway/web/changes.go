@@ -103,6 +103,8 @@ func (s *Server) changeMatch(w http.ResponseWriter, r *http.Request) error {
 		return invalid("a change is never local", "")
 	case m.Archive:
 		return notArchived()
+	case m.Consistent:
+		return notConsistent()
 	case m.WaitMS != 0:
 		return invalid("a change does not wait", "take or claim an entry, which can")
 	case m.Limit < 1 || m.Limit > maxTake:

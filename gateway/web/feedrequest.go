@@ -22,6 +22,8 @@ type feedRequest struct {
 	Wait   string   `json:"wait"`   // a duration; empty: no end
 	Before bool     `json:"before"` // with the values that changes replaced
 	Claims bool     `json:"claims"` // claims and releases too
+	// Consistent makes the snapshot one moment of all partitions.
+	Consistent bool `json:"consistent"`
 
 	wait *time.Duration // nil: no end
 }
@@ -72,8 +74,12 @@ func (req *feedRequest) query(r *http.Request) (err error) {
 			req.Before = last == "1"
 		case "claims":
 			req.Claims = last == "1"
+		case "consistent":
+			if req.Consistent, err = strconv.ParseBool(last); err != nil {
+				return invalid(fmt.Sprintf("consistent is %q", last), "write consistent=1")
+			}
 		default:
-			return invalid(fmt.Sprintf("there is no parameter %q", name), "say spaces, cursor, limit, wait, before or claims")
+			return invalid(fmt.Sprintf("there is no parameter %q", name), "say spaces, cursor, limit, wait, before, claims or consistent")
 		}
 	}
 	return nil
@@ -81,7 +87,7 @@ func (req *feedRequest) query(r *http.Request) (err error) {
 
 // options says where the watch begins.
 func (req *feedRequest) options() grid.WatchOptions {
-	o := grid.WatchOptions{Claims: req.Claims, Now: req.Cursor == fromNow}
+	o := grid.WatchOptions{Claims: req.Claims, Now: req.Cursor == fromNow, Consistent: req.Consistent}
 	if !o.Now {
 		o.From = grid.Cursor(req.Cursor)
 	}

@@ -65,6 +65,8 @@ type clientFrame struct {
 	BatchMS *int   `json:"batch_ms"`
 	Cursor  string `json:"cursor"`
 	N       int    `json:"n"`
+	// Consistent makes the snapshot one moment of all partitions.
+	Consistent bool `json:"consistent"`
 
 	// hello, on a secured grid: user and password, or a token.
 	User     string `json:"user"`
@@ -116,7 +118,7 @@ func parseClientFrame(b []byte) (clientFrame, error) {
 
 // options says what a watch is about and where it begins.
 func (f *clientFrame) options() (grid.WatchOptions, error) {
-	o := grid.WatchOptions{Claims: f.Claims}
+	o := grid.WatchOptions{Claims: f.Claims, Consistent: f.Consistent}
 	var err error
 	if o.Template, err = form.ParseTemplate(f.Template); err != nil {
 		return o, err

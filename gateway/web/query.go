@@ -29,6 +29,8 @@ type matchRequest struct {
 	Local bool `json:"local"`
 	// Archive also searches entries that are not in memory.
 	Archive bool `json:"archive"`
+	// Consistent reads all partitions at one moment.
+	Consistent bool `json:"consistent"`
 	// WaitMS is how long to wait for an entry, if there is none.
 	WaitMS int `json:"wait_ms"`
 }
@@ -36,6 +38,11 @@ type matchRequest struct {
 // notArchived refuses to look for something in the archive.
 func notArchived() error {
 	return invalid("only queries, and reads that do not wait, look into the archive", "take, claim and change archived entries by key")
+}
+
+// notConsistent refuses a snapshot for a request that changes entries or waits for them.
+func notConsistent() error {
+	return invalid("only queries, and reads that do not wait, read a snapshot", `leave out "consistent"`)
 }
 
 // filterRequest says which entries are meant.
@@ -90,6 +97,9 @@ func (s *Server) readMatch(w http.ResponseWriter, r *http.Request) error {
 		if m.Archive {
 			return end(notArchived())
 		}
+		if m.Consistent {
+			return end(notConsistent())
+		}
 		es, err := s.grid.ReadMatch(ctx, r.PathValue("space"), f, grid.ReadOptions{Limit: min(max(m.Limit, 1), s.limits.QueryEntries), Wait: wait, AllowScan: m.AllowScan})
 		return s.sendMatches(w, r, &m, f, es, es, end(err))
 	}
@@ -117,6 +127,8 @@ func (s *Server) takeMatch(w http.ResponseWriter, r *http.Request) error {
 		return invalid("a take is never local", "")
 	case m.Archive:
 		return notArchived()
+	case m.Consistent:
+		return notConsistent()
 	case m.Limit == 0 || m.Limit > maxTake:
 		return invalid(fmt.Sprintf("a take removes 1 to %d entries", maxTake), "repeat it for more")
 	}
@@ -226,7 +238,7 @@ func (s *Server) collectMatches(r *http.Request, m matchRequest, f grid.Filter) 
 		most = min(most, m.Limit)
 	}
 	// One more tells whether there are more.
-	o := grid.QueryOptions{Limit: most + 1, AllowScan: m.AllowScan, Local: m.Local, Archive: m.Archive}
+	o := grid.QueryOptions{Limit: most + 1, AllowScan: m.AllowScan, Local: m.Local, Archive: m.Archive, Consistent: m.Consistent}
 	for e, err := range s.grid.Query(r.Context(), r.PathValue("space"), f, o) {
 		if err != nil && a.count < most {
 			return nil, err
@@ -267,7 +279,7 @@ func (s *Server) streamQuery(w http.ResponseWriter, r *http.Request, m matchRequ
 	}
 	w.Header().Set("Content-Type", typeLines)
 	w.Header().Set("Cache-Control", "no-store")
-	o := grid.QueryOptions{Limit: m.Limit, AllowScan: m.AllowScan, Local: m.Local, Archive: m.Archive}
+	o := grid.QueryOptions{Limit: m.Limit, AllowScan: m.AllowScan, Local: m.Local, Archive: m.Archive, Consistent: m.Consistent}
 	if m.Limit > 0 && m.Limit < math.MaxInt {
 		o.Limit++ // one more tells whether there are more
 	}
