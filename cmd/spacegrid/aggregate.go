@@ -21,7 +21,11 @@ func (a *app) aggregateCommand() *cobra.Command {
 		Short: "Count, sum and group entries on the members",
 		Long: `Count, sum and group entries on the members that hold them. A column is count,
 count(path), sum(path), min, max, avg, distinct, top(n, path) or bottom(n, path),
-optionally followed by "as name". With no columns, the command counts entries.`,
+optionally followed by "as name". With no columns, the command counts entries.
+
+The result includes all or nothing of each transaction. An unfiltered count, --local and
+--archive are exceptions: they read each partition at its own moment. --consistent reads
+all partitions at one exact moment.`,
 		Example: `  spacegrid aggregate seats
   spacegrid aggregate seats --by section count "sum(price) as total" --order -total --where "not sold"`,
 		Args: cobra.MinimumNArgs(1),
@@ -54,6 +58,7 @@ optionally followed by "as name". With no columns, the command counts entries.`,
 	c.Flags().IntVar(&q.Limit, "limit", 0, "maximum number of rows; 0 means no limit")
 	c.Flags().BoolVar(&q.Local, "local", false, "read from the nearest replica, which may be stale")
 	c.Flags().BoolVar(&q.Archive, "archive", false, "in a space with a memory limit, include entries evicted to disk")
+	c.Flags().BoolVar(&q.Consistent, "consistent", false, "read all partitions at one moment")
 	return c
 }
 

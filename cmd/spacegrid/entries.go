@@ -312,5 +312,6 @@ func (a *app) queryCommand() *cobra.Command {
 	c.Flags().BoolVar(&o.AllowScan, "allow-scan", false, "allow an unlimited scan if no index applies")
 	c.Flags().BoolVar(&o.Local, "local", false, "read from the nearest replica, which may be stale")
 	c.Flags().BoolVar(&o.Archive, "archive", false, "in a space with a memory limit, also search entries evicted to disk")
+	c.Flags().BoolVar(&o.Consistent, "consistent", false, "read all partitions at one moment")
 	return c
 }

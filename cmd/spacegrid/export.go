@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"iter"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,7 +16,7 @@ import (
 )
 
 func (a *app) exportCommand() *cobra.Command {
-	var values bool
+	var values, consistent bool
 	c := &cobra.Command{
 		Use:   "export SPACE [FILE]",
 		Short: "Export the entries of a space as JSON lines",
@@ -24,6 +25,10 @@ output. Each entry becomes a line of JSON from which spacegrid import recreates 
 the key is in the space's key field, the line is just the value. Otherwise it includes
 the key: {"$key":"ann","$value":{"name":"Ann"}}. Byte values are written as
 strings, or as {"$bytes":"…"} in base64 if they are not text.
+
+The export is a snapshot of one moment, so it has all or nothing of each transaction. If
+a member fails meanwhile, an export to a file starts again, and one to standard output
+fails. With --consistent=false it goes on instead, but is not of one moment.
 
 The export omits leases, entries that are currently claimed, and the definition of the
 space. To keep those too, use spacegrid store snapshot and spacegrid store load.`,
@@ -35,14 +40,15 @@ space. To keep those too, use spacegrid store snapshot and spacegrid store load.
 			if len(args) == 2 {
 				path = args[1]
 			}
-			return a.exportFile(c.Context(), args[0], path, values)
+			return a.exportFile(c.Context(), args[0], path, values, consistent)
 		},
 	}
 	c.Flags().BoolVar(&values, "values", false, "export only values, for other programs; keys that are not stored in a field are lost")
+	c.Flags().BoolVar(&consistent, "consistent", true, "read all partitions at one moment")
 	return c
 }
 
-func (a *app) exportFile(ctx context.Context, name, path string, values bool) error {
+func (a *app) exportFile(ctx context.Context, name, path string, values, consistent bool) error {
 	g, err := a.Dial(ctx)
 	if err != nil {
 		return err
@@ -52,6 +58,11 @@ func (a *app) exportFile(ctx context.Context, name, path string, values bool) er
 	if err != nil {
 		return err
 	}
+	if consistent && g.Router().State().Level < space.LevelSnapshots {
+		consistent = false
+		a.Notef("warning: the export is not of one moment, because the cluster is below level %d: see spacegrid upgrade", space.LevelSnapshots)
+	}
+	o := grid.QueryOptions{AllowScan: true, Archive: def.MemoryLimit > 0, Consistent: consistent}
 	encode := func(e *grid.Entry) ([]byte, error) { return appendLine(nil, def.Key, e) }
 	if values {
 		encode = func(e *grid.Entry) ([]byte, error) { return appendValue(nil, e) }
@@ -59,14 +70,14 @@ func (a *app) exportFile(ctx context.Context, name, path string, values bool) er
 	write := func(out io.Writer) error {
 		if strings.HasSuffix(path, ".gz") {
 			z := gzip.NewWriter(out)
-			return errors.Join(a.export(ctx, g, &def, z, encode), z.Close())
+			return errors.Join(a.export(g.Query(ctx, def.Name, nil, o), z, encode), z.Close())
 		}
-		return a.export(ctx, g, &def, out, encode)
+		return a.export(g.Query(ctx, def.Name, nil, o), out, encode)
 	}
 	if path == "-" || isStdout(path) {
 		return write(a.Out)
 	}
-	if err := replaceFile(path, write); err != nil {
+	if err := a.replaceFileFromSnapshot(path, write); err != nil {
 		return err
 	}
 	if def.Mode != space.Partitioned {
@@ -79,11 +90,11 @@ func (a *app) exportFile(ctx context.Context, name, path string, values bool) er
 }
 
 // export writes the entries of a space, a line each.
-func (a *app) export(ctx context.Context, g *grid.Grid, def *space.Definition, out io.Writer, encode func(*grid.Entry) ([]byte, error)) error {
+func (a *app) export(entries iter.Seq2[grid.Entry, error], out io.Writer, encode func(*grid.Entry) ([]byte, error)) error {
 	w := bufio.NewWriter(out)
 	p := newProgress(a, 0, func() int64 { return 0 })
 	rows := 0
-	for e, err := range g.Query(ctx, def.Name, nil, grid.QueryOptions{AllowScan: true, Archive: def.MemoryLimit > 0}) {
+	for e, err := range entries {
 		if err != nil {
 			return err
 		}

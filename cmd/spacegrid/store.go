@@ -20,21 +20,27 @@ func (a *app) storeCommand() *cobra.Command {
 		Long: `Every member keeps a store: the entries of its partitions and all definitions. A cluster
 that starts without raft logs loads its data from the stores.
 
-To back up a running cluster, copy the store of each member in turn, then move the
-copies to another machine:
-  spacegrid store snapshot /backup/m1 --addr HOST1:7381
-  spacegrid store snapshot /backup/m2 --addr HOST2:7381
+To back up a running cluster, write all of it at one moment to a file on this machine,
+or to standard output:
+  spacegrid store snapshot --cluster grid.backup
+  spacegrid store snapshot - | gzip > grid.backup.gz
 
-To restore, stop all members, move their data directories aside, restore a copy for
-each, and start them under their old names:
+To restore, stop all members, move their data directories aside, restore the backup for
+each, and start them:
+  spacegrid store restore grid.backup data/m1
+  gunzip < grid.backup.gz | spacegrid store restore - data/m2
+
+The backup has every write that was acknowledged before it began, and all or nothing of
+each transaction. Members refuse to form a cluster from different backups.
+
+Without --cluster, one member copies its own store to a directory on its machine. That
+is fast, because files are shared, but the copies of all members are needed:
+  spacegrid store snapshot /backup/m1 --addr HOST1:7381
   spacegrid store restore /backup/m1 data/m1
 
-After a restore, each partition is in its state at a single point in time, taken from
-its most recent copy. That point is after the start of the first copy, so every write
-acknowledged before then is present, provided you restore the copies of all members.
-Different partitions may be from different points in time, so a cross-partition
-transaction that was in progress may be incomplete. For a consistent backup, stop writes
-while you copy.
+Start those members under their old names. Each partition is then taken from its most
+recent copy. Different partitions may be from different points in time, so a
+cross-partition transaction that was in progress may be incomplete.
 
 Claims do not survive a restore. New versions and claim tokens are higher than all those
 before the restore, unless the copies were made below level 7 (see spacegrid upgrade). A
@@ -66,17 +72,30 @@ func storeIn(dir string) string {
 
 func (a *app) storeSnapshotCommand() *cobra.Command {
 	var member string
+	var whole bool
 	c := &cobra.Command{
-		Use:   "snapshot DIR",
-		Short: "Copy a running member's store to a new directory on its machine",
-		Long: `Make the member at --addr copy its store to DIR, a path on the member's machine that
-must not exist. The member keeps serving. The copy contains every previously
+		Use:   "snapshot DIR|FILE|-",
+		Short: "Back up the whole cluster at one moment, or copy one member's store",
+		Long: `With --cluster, write the whole cluster at one moment to FILE, a new file on this
+machine. With -, write it to standard output. The backup also has the definitions, sinks
+and users. Writers go on meanwhile, and --timeout applies only to connecting.
+
+Otherwise, make the member at --addr copy its store to DIR, a path on the member's
+machine that must not exist. The member keeps serving. The copy contains every previously
 acknowledged write that this member led or had received, and it appears atomically. On
 the store's own file system it takes almost no space or time, because immutable files
 are shared. Elsewhere the files are copied, which may need a longer --timeout.`,
-		Example: `  spacegrid store snapshot /backup/m1 --addr 127.0.0.1:7381`,
-		Args:    cobra.ExactArgs(1),
+		Example: `  spacegrid store snapshot --cluster grid.backup
+  spacegrid store snapshot - | gzip > grid.backup.gz
+  spacegrid store snapshot /backup/m1 --addr 127.0.0.1:7381`,
+		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
+			if whole || args[0] == "-" {
+				if member != "" {
+					return cli.Usagef("a backup of the cluster is not of one member: leave out --member")
+				}
+				return a.backUpCluster(c.Context(), args[0])
+			}
 			dir, err := filepath.Abs(args[0])
 			if err != nil {
 				return err
@@ -99,6 +118,7 @@ are shared. Elsewhere the files are copied, which may need a longer --timeout.`,
 		},
 	}
 	c.Flags().StringVar(&member, "member", "", "name of the member, if --addr is not its advertised address")
+	c.Flags().BoolVar(&whole, "cluster", false, "back up the whole cluster at one moment, to a file on this machine")
 	return c
 }
 

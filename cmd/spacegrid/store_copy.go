@@ -11,11 +11,12 @@ import (
 // storedCopy is an open store.
 type storedCopy struct {
 	*store.Snapshot
-	dir   string
-	store *store.Store
-	of    string // the cluster, if it was a member's
-	grid  int    // partitions of the grid, 0 if nobody has said
-	owner store.Owner
+	dir    string
+	store  *store.Store
+	of     string // the cluster, if it was a member's
+	grid   int    // partitions of the grid, 0 if nobody has said
+	owner  store.Owner
+	moment string // the backup of a cluster that it was restored from
 }
 
 func openCopy(dir string) (*storedCopy, error) {
@@ -45,7 +46,7 @@ func (c *storedCopy) identify() (err error) {
 			return err
 		}
 		g, err := grid.DecodeAccount(b)
-		c.of, c.grid = "cluster "+g.Cluster.String(), g.Count
+		c.of, c.grid, c.moment = "cluster "+g.Cluster.String(), g.Count, g.Moment
 		return err
 	case store.Writer:
 		b, err := c.store.Meta(store.MetaFeed)

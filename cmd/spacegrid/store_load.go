@@ -14,11 +14,12 @@ func (a *app) storeLoadCommand() *cobra.Command {
 	var replace bool
 	var others []string
 	c := &cobra.Command{
-		Use:   "load DIR [SPACE...]",
+		Use:   "load DIR|FILE|- [SPACE...]",
 		Short: "Load the entries of any store into a running grid",
 		Long: `Load all spaces, or the named ones, from a store into a running grid. DIR is a copy, or
 the data directory of a stopped writer or member; it is not modified. Use this to
-recover entries from a spacegrid writer, or to restore a single space from a copy.
+recover entries from a spacegrid writer, or to restore a single space from a copy. A
+backup of the cluster is first unpacked into the temporary directory.
 
 If a cluster has more members than replicas per partition, no single store has every
 partition. Load the copies of all members in one command, naming the others with --with.
@@ -30,6 +31,14 @@ loads what is there, reports how many are missing, and exits with status 1.
   spacegrid store load /backup/m1 orders --with /backup/m2 --with /backup/m3`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
+			if isBackup(args[0]) {
+				if len(others) > 0 {
+					return cli.Usagef("a backup of the cluster has all partitions: leave out --with")
+				}
+				return a.withUnpacked(c.Context(), args[0], func(dir string, _ *store.Survey) error {
+					return a.loadStores(c.Context(), []string{dir}, args[1:], replace)
+				})
+			}
 			return a.loadStores(c.Context(), append([]string{args[0]}, others...), args[1:], replace)
 		},
 	}
@@ -67,6 +76,9 @@ func (a *app) loadStores(ctx context.Context, dirs, names []string, replace bool
 		}
 		if first := from.copies[0]; c.of != first.of {
 			return cli.Usagef("%s belongs to %s, but %s to %s: --with takes copies from one cluster", first.dir, first.of, c.dir, c.of)
+		}
+		if first := from.copies[0]; c.moment != first.moment {
+			return cli.Usagef("%s and %s are from different backups: load one of them", first.dir, c.dir)
 		}
 	}
 	err = a.load(ctx, &from, names, replace)

@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backup"
 	"github.com/spacegrid/spacegrid/internal/store"
 )
 
@@ -23,7 +24,8 @@ type storeReport struct {
 	Cluster    string             `json:"cluster,omitempty"`
 	Member     cluster.MemberID   `json:"member,omitempty"` // whose store it was
 	Members    []cluster.MemberID `json:"members,omitempty"`
-	Partitions int                `json:"partitions"` // of the grid
+	Moment     string             `json:"moment,omitempty"` // names a backup of the whole cluster
+	Partitions int                `json:"partitions"`       // of the grid
 	Entries    uint64             `json:"entries"`
 	Refused    uint64             `json:"refused"`
 	Tables     int                `json:"tables"`
@@ -65,6 +67,7 @@ func reportStore(dir string, v *store.Survey) (*storeReport, error) {
 			return nil, err
 		}
 		r.Cluster, r.Member, r.Members, r.Partitions = g.Cluster.String(), g.Owner, g.Members, g.Count
+		r.Moment = g.Moment
 		for i := range g.Spaces {
 			r.Spaces = append(r.Spaces, storedSpace{ID: g.Spaces[i].ID, Name: g.Spaces[i].Name})
 		}
@@ -99,24 +102,30 @@ func (r *storeReport) count(s *store.Space) {
 func (a *app) storeVerifyCommand() *cobra.Command {
 	var parts bool
 	c := &cobra.Command{
-		Use:   "verify DIR",
-		Short: "Verify a copy, or the store of a stopped member, and summarize its contents",
+		Use:   "verify DIR|FILE|-",
+		Short: "Verify a backup, a copy or the store of a stopped member, and summarize its contents",
 		Long: `Read a whole store and verify its checksums and the format and placement of every entry.
 The store is not modified. The command prints the number of entries in each space and
 the position of each partition. If it finds damage, it reports where and exits with
-status 1.`,
+status 1. A backup of the cluster is first unpacked into the temporary directory.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			dir := storeIn(args[0])
+			show := func(_ string, v *store.Survey) error {
+				r, err := reportStore(dir, v)
+				if err != nil {
+					return err
+				}
+				return a.showStore(r, parts)
+			}
+			if isBackup(dir) {
+				return a.withUnpacked(c.Context(), dir, show)
+			}
 			v, err := store.Verify(c.Context(), dir, partitionsOfAccount)
 			if err != nil {
 				return a.damagedStore(dir, err)
 			}
-			r, err := reportStore(dir, v)
-			if err != nil {
-				return err
-			}
-			return a.showStore(r, parts)
+			return show(dir, v)
 		},
 	}
 	c.Flags().BoolVar(&parts, "partitions", false, "list partitions instead of spaces")
@@ -125,7 +134,7 @@ status 1.`,
 
 // damagedStore tells what is damaged; any other error is returned as it is.
 func (a *app) damagedStore(dir string, err error) error {
-	if !errors.Is(err, store.ErrDamaged) {
+	if !errors.Is(err, store.ErrDamaged) && !errors.Is(err, backup.ErrDamaged) {
 		return err
 	}
 	r := storeReport{Dir: dir, Damage: strings.Split(err.Error(), "\n"), Spaces: []storedSpace{}, Held: []storedPart{}}
@@ -159,6 +168,10 @@ func (a *app) showStore(r *storeReport, parts bool) error {
 	if r.unfit != "" {
 		a.Notef("sound: %d entries in %d partitions", r.Entries, len(r.Held))
 		a.Notef("  %s", r.unfit)
+		return nil
+	}
+	if r.Moment != "" {
+		a.Notef("sound: %d entries in %d partitions, from backup %s of cluster %s", r.Entries, len(r.Held), cli.Printable(r.Moment), r.Cluster)
 		return nil
 	}
 	a.Notef("sound: %d entries in %d of %d partitions, from member %s of cluster %s", r.Entries, len(r.Held), r.Partitions, r.Member, r.Cluster)

@@ -39,6 +39,7 @@ const quietAfter = 100 * time.Millisecond
 // watchFlags say what is watched, and for how long.
 type watchFlags struct {
 	snapshot, claims, all, once bool
+	consistent                  bool
 	from                        string
 	filter                      filterFlags
 	limit                       int
@@ -88,6 +89,7 @@ same name.`,
 		},
 	}
 	c.Flags().BoolVar(&f.snapshot, "snapshot", false, "print the existing entries first")
+	c.Flags().BoolVar(&f.consistent, "consistent", false, "print the existing entries first, as of one moment in all partitions")
 	c.Flags().StringVar(&f.from, "from", "", "resume from a cursor")
 	f.filter.register(c)
 	c.Flags().BoolVar(&f.all, "all", false, "watch all spaces, including those created later")
@@ -105,7 +107,7 @@ func (f *watchFlags) options() (o grid.WatchOptions, err error) {
 	if err != nil {
 		return o, err
 	}
-	o = grid.WatchOptions{From: grid.Cursor(f.from), Now: !f.snapshot && f.from == "", Template: filter.Template, Claims: f.claims}
+	o = grid.WatchOptions{From: grid.Cursor(f.from), Now: !f.snapshot && !f.consistent && f.from == "", Template: filter.Template, Claims: f.claims, Consistent: f.consistent}
 	if filter.Where != "" {
 		o.Where = grid.Where(filter.Where, filter.Args...)
 	}

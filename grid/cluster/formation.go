@@ -104,7 +104,7 @@ func (f bootstrapper) run() {
 				if why.due(err.Error(), time.Now()) {
 					f.log.Info("not forming a cluster yet", "reason", err)
 				}
-				if errors.Is(err, errIncomplete) {
+				if errors.Is(err, errIncomplete) || errors.Is(err, errMoments) {
 					wait = incompleteEvery
 				}
 			}
@@ -167,6 +167,7 @@ func (f bootstrapper) bootstrap(ctx context.Context) error {
 	if form.Members, err = f.collectVotes(ctx, peers); err != nil {
 		return err
 	}
+	stored := map[MemberID]StoredGrid{}
 	for _, p := range peers {
 		grid, err := f.network.storedOf(ctx, p.Member)
 		if err != nil {
@@ -176,7 +177,10 @@ func (f bootstrapper) bootstrap(ctx context.Context) error {
 		if err := recall(form, p.Member, &grid); err != nil {
 			return err
 		}
-		level = max(level, grid.Level)
+		level, stored[p.Member] = max(level, grid.Level), grid
+	}
+	if err := checkMoments(stored); err != nil {
+		return err
 	}
 	for _, p := range peers {
 		if p.Newest < level {
@@ -189,6 +193,7 @@ func (f bootstrapper) bootstrap(ctx context.Context) error {
 	if absent := roll.absent(); len(absent) > 0 {
 		f.log.Warn("forming the cluster again without some of its members; data that only they hold is lost", "absent", absent)
 	}
+	warnOfMixedStores(stored, f.log)
 	// The votes may have expired while the stores were read.
 	again, err := f.collectVotes(ctx, peers)
 	if err != nil {

@@ -43,6 +43,9 @@ func missing(group *Group, from []Source, stored map[MemberID]StoredGrid) []spac
 // sources chooses the sources that a group bootstraps from. It fails with errMissing if a partition
 // is lost and the operator has not accepted the loss.
 func (g *controlReconciler) sources(s *State, group *Group, stored map[MemberID]StoredGrid) ([]Source, error) {
+	if err := checkMoments(stored); err != nil {
+		return nil, fmt.Errorf("%w: %w", errMissing, err)
+	}
 	from := sources(s.PartitionsOf(group.ID), group.Replicas, stored)
 	lost := missing(group, from, stored)
 	if g.cfg.Store == nil || len(lost) == 0 { // without stores, no data outlives its group

@@ -199,11 +199,14 @@ func encodeStored(g *StoredGrid) []byte {
 	if g.Level > space.LevelFirst {
 		e.Uint(uint64(g.Level)) // a program without levels rejects this, and so forms no cluster from it
 	}
-	if g.Access != "" || len(g.Readers) > 0 {
+	if g.Access != "" || len(g.Readers) > 0 || g.Moment != "" {
 		e.String(g.Access)
 	}
-	if len(g.Readers) > 0 {
+	if len(g.Readers) > 0 || g.Moment != "" {
 		control.PutReaders(e, g.Readers)
+	}
+	if g.Moment != "" {
+		e.String(g.Moment)
 	}
 	return e.B
 }
@@ -240,6 +243,9 @@ func decodeStored(b []byte) (StoredGrid, error) {
 	}
 	if d.More() {
 		g.Readers = control.ReadReaders(d)
+	}
+	if d.More() {
+		g.Moment = d.String(rpc.MaxNameBytes)
 	}
 	return g, rpc.Damaged(d.Done())
 }

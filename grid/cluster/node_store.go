@@ -83,6 +83,8 @@ type StoredGrid struct {
 	Access string
 	// Readers are the readers that fill spaces from databases.
 	Readers []Reader
+	// Moment names the backup that the store was restored from, until all partitions have served.
+	Moment string
 }
 
 // StoredPartition is a store's progress on one partition.

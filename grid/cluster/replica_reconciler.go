@@ -128,7 +128,7 @@ func (k *replicaReconciler) bindStore(s *State) error {
 	b := k.bound
 	members, begun := keptMembers(s), allBegun(s)
 	if k.n.cfg.Store == nil || !s.Formed() ||
-		b != nil && (b.Begun || !begun) && b.Level == s.Level && b.Access == control.Access(s) && sameList(b.Spaces, s.Spaces) && sameList(b.Sinks, s.Sinks) &&
+		b != nil && (b.Begun && b.Moment == "" || !begun) && b.Level == s.Level && b.Access == control.Access(s) && sameList(b.Spaces, s.Spaces) && sameList(b.Sinks, s.Sinks) &&
 			sameList(b.Readers, s.Readers) && slices.Equal(b.Members, members) {
 		return nil
 	}
@@ -148,11 +148,16 @@ func (k *replicaReconciler) bindStore(s *State) error {
 		}
 		b = &has
 	}
+	moment := b.Moment
+	if begun {
+		moment = ""
+	}
 	// Begun is never reset, not even during a cold start.
 	begun = begun || b.Begun
 	b = &StoredGrid{
 		Cluster: s.Cluster, Version: s.Version, Level: s.Level, Owner: k.n.name, Members: members, Count: len(s.Table),
 		Begun: begun, Spaces: s.Spaces, LastSpace: s.LastSpace, Sinks: s.Sinks, Access: control.Access(s), Readers: s.Readers,
+		Moment: moment,
 	}
 	if err := k.n.cfg.Store.Bind(k.n.ctx, *b); err != nil {
 		return fmt.Errorf("cluster: bind the store: %w", err)

@@ -126,7 +126,7 @@ func (c *Coordinator) attempt(ctx context.Context) error {
 		tickets[i] = randomID()
 	}
 	holders, err := c.cut(ctx, spacesOf(takers), tickets)
-	if err != nil && !errors.Is(err, space.ErrBusy) {
+	if err != nil && !errors.Is(err, space.ErrFull) {
 		c.lastCut = time.Time{}
 		return err
 	}

@@ -15,7 +15,7 @@ var (
 	ErrLevel error = &space.Error{
 		Code: space.CodeInvalid, Detail: "a snapshot of all partitions needs level 9", Hint: "upgrade all members, then run spacegrid upgrade finish",
 	}
-	errTooMany = &space.Error{Code: space.CodeBusy, Detail: "too many snapshots are open", Hint: "nothing was read; retry when other readers have finished"}
+	errTooMany = &space.Error{Code: space.CodeFull, Hint: "too many snapshots are open; retry when other readers have finished"}
 )
 
 // Cluster is how clients and the coordinator reach the members.

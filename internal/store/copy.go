@@ -35,7 +35,23 @@ func (s *Store) Copy(ctx context.Context, dir string) error {
 // no member could start from it. After an error there is nothing at dir. The store that
 // it comes from is not changed. Misplaced entries, which older releases could write, are
 // restored where they are and counted.
-func Restore(ctx context.Context, from, dir string, partitions func(account []byte) (int, error)) (survey *Survey, err error) {
+func Restore(ctx context.Context, from, dir string, partitions func(account []byte) (int, error)) (*Survey, error) {
+	return restore(ctx, from, dir, partitions, func(begun string) error { return copyFiles(ctx, from, begun) })
+}
+
+// RestoreWith is Restore for content that fill writes into an empty store.
+func RestoreWith(ctx context.Context, dir string, partitions func(account []byte) (int, error), fill func(*Store) error) (*Survey, error) {
+	return restore(ctx, "backup", dir, partitions, func(begun string) error {
+		s, err := Open(Config{Dir: begun, OnFatal: func(error) {}}) // what fails is returned
+		if err != nil {
+			return err
+		}
+		return errors.Join(fill(s), s.Close())
+	})
+}
+
+// restore has fill make a store beside dir, verifies it, and renames it.
+func restore(ctx context.Context, from, dir string, partitions func([]byte) (int, error), fill func(dir string) error) (survey *Survey, err error) {
 	begun := dir + ".restoring"
 	for _, path := range []string{dir, begun} {
 		if _, err := os.Lstat(path); err == nil {
@@ -52,7 +68,7 @@ func Restore(ctx context.Context, from, dir string, partitions func(account []by
 			err = errors.Join(err, os.RemoveAll(begun))
 		}
 	}()
-	if err := copyFiles(ctx, from, begun); err != nil {
+	if err := fill(begun); err != nil {
 		return nil, fmt.Errorf("store: restore: %w", err)
 	}
 	if survey, err = verify(ctx, begun, partitions, true); err == nil {

@@ -39,6 +39,32 @@ func (s *sinks) copyStore(ctx context.Context, dir string) error {
 	return s.noteCopy()
 }
 
+// backupAccount returns the grid's current metadata as a store keeps it, without an owner. The member
+// need not have a store.
+func (s *sinks) backupAccount(ctx context.Context) ([]byte, error) {
+	node := s.node.Load()
+	if node == nil {
+		return nil, cluster.ErrUnavailable
+	}
+	if err := node.Router().Agree(ctx); err != nil {
+		return nil, err
+	}
+	state := node.Router().State()
+	g := cluster.StoredGrid{
+		Cluster: state.Cluster, Version: state.Version, Level: state.Level, Count: len(state.Table), Begun: true,
+		Spaces: state.Spaces, LastSpace: state.LastSpace, Sinks: state.Sinks, Readers: state.Readers,
+	}
+	for i := range state.Members {
+		if m := &state.Members[i]; m.State != cluster.Lost {
+			g.Members = append(g.Members, m.ID)
+		}
+	}
+	if guard := node.Guard(); guard != nil {
+		g.Access = guard.Gate().Roster()
+	}
+	return encodeAccount(&g)
+}
+
 func (r *record) copyTo(ctx context.Context, dir string) error {
 	if aside := r.aside.Load(); aside != nil {
 		return fmt.Errorf("%w: wait until it is", cluster.ErrStoreLost)

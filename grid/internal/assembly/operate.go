@@ -24,6 +24,7 @@ const (
 	DoDrop    = "drop"
 	DoDurable = "durable"
 	DoCopy    = "copy"
+	DoBackup  = "backup"
 )
 
 const (
@@ -67,6 +68,8 @@ func (s *sinks) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		return s.operateReaders(ctx, request)
 	case DoCopy:
 		return nil, s.copyStore(ctx, r.Dir)
+	case DoBackup:
+		return s.backupAccount(ctx)
 	}
 	pump, err := s.pumpOf(r.Sink)
 	if err != nil {

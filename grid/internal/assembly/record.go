@@ -184,6 +184,7 @@ type boundGrid struct {
 	Sinks     []boundSink        `json:"sinks"`
 	Access    string             `json:"access,omitempty"`
 	Readers   []cluster.Reader   `json:"readers,omitempty"`
+	Moment    string             `json:"moment,omitempty"`
 }
 
 type boundSink struct {
@@ -210,9 +211,18 @@ func (r *record) Bind(_ context.Context, g cluster.StoredGrid) error {
 	if !old.Cluster.IsZero() && old.Cluster != g.Cluster {
 		return fmt.Errorf("%w: %s, not %s", ErrForeignStore, old.Cluster, g.Cluster)
 	}
+	b, err := encodeAccount(&g)
+	if err != nil {
+		return err
+	}
+	return r.store.SetMeta(store.MetaCluster, b)
+}
+
+// encodeAccount is the inverse of DecodeAccount.
+func encodeAccount(g *cluster.StoredGrid) ([]byte, error) {
 	bound := boundGrid{
 		Cluster: g.Cluster, Version: g.Version, Level: g.Level, Owner: g.Owner, Members: g.Members,
-		Count: g.Count, Begun: g.Begun, LastSpace: g.LastSpace, Access: g.Access, Readers: g.Readers,
+		Count: g.Count, Begun: g.Begun, LastSpace: g.LastSpace, Access: g.Access, Readers: g.Readers, Moment: g.Moment,
 	}
 	for i := range g.Spaces {
 		bound.Spaces = append(bound.Spaces, space.AppendDefinition(nil, &g.Spaces[i]))
@@ -222,9 +232,9 @@ func (r *record) Bind(_ context.Context, g cluster.StoredGrid) error {
 	}
 	b, err := json.Marshal(bound)
 	if err != nil {
-		return fmt.Errorf("grid: bind the store: %w", err)
+		return nil, fmt.Errorf("grid: encode the grid's metadata: %w", err)
 	}
-	return r.store.SetMeta(store.MetaCluster, b)
+	return b, nil
 }
 
 // Stored implements cluster.Store.
@@ -289,7 +299,7 @@ func DecodeAccount(b []byte) (cluster.StoredGrid, error) {
 	}
 	g := cluster.StoredGrid{
 		Cluster: bound.Cluster, Version: bound.Version, Level: bound.Level, Owner: bound.Owner, Members: bound.Members,
-		Count: bound.Count, Begun: bound.Begun, LastSpace: bound.LastSpace, Access: bound.Access, Readers: bound.Readers,
+		Count: bound.Count, Begun: bound.Begun, LastSpace: bound.LastSpace, Access: bound.Access, Readers: bound.Readers, Moment: bound.Moment,
 	}
 	for _, b := range bound.Spaces {
 		def, err := space.DecodeDefinition(b)

@@ -1,0 +1,61 @@
+package grid
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/assembly"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backup"
+)
+
+// Backup writes the whole grid at one moment to w, for spacegrid store restore. It includes every write
+// that was acknowledged before the call, and all or nothing of each transaction. It also has the
+// definitions, sinks, readers and users, so keep it as secret as a data directory.
+//
+// Backup blocks as w does, and writers go on meanwhile. If a member that holds a part of the snapshot
+// fails, it returns ErrUnavailable; what it has written is then incomplete, and cannot be restored. It
+// needs [space.LevelSnapshots], and in a secured grid the right grant and the right to read every space.
+func (g *Grid) Backup(ctx context.Context, w io.Writer) error {
+	s, err := g.takeSnapshot(ctx)
+	if err != nil {
+		return err
+	}
+	defer s.release()
+	// The metadata is read after the cut, so that it names every space that has entries.
+	account, err := g.account(ctx, MemberID(s.held.Holders()[0].Member))
+	if err != nil {
+		return err
+	}
+	stored, err := assembly.DecodeAccount(account)
+	if err != nil {
+		return err
+	}
+	spaces := make([]space.ID, len(stored.Spaces))
+	for i := range spaces {
+		spaces[i] = stored.Spaces[i].ID
+	}
+	return backup.Write(ctx, w, s.held, account, spaces)
+}
+
+func (g *Grid) account(ctx context.Context, member MemberID) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, cluster.DefaultTimeout)
+	defer cancel()
+	request, err := json.Marshal(assembly.SinkRequest{Do: assembly.DoBackup})
+	if err != nil {
+		return nil, fmt.Errorf("grid: backup: %w", err)
+	}
+	svc, err := g.router.Member(ctx, member)
+	if err != nil {
+		return nil, err
+	}
+	account, err := svc.Operate(ctx, request)
+	if errors.Is(err, ErrIndeterminate) { // a read has no outcome that could be unknown
+		return nil, fmt.Errorf("%w: member %s has not answered", ErrUnavailable, member)
+	}
+	return account, err
+}

@@ -1,0 +1,163 @@
+package backup
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/store"
+)
+
+// clocksFormat is the first byte of the record store.MetaClocks.
+const clocksFormat = 1
+
+// Restore reads a backup into an empty store. With a member's name, the store waits at its start for
+// the other members that the grid had; without one, it starts with any members. After an error, discard
+// the store.
+func Restore(ctx context.Context, r io.Reader, s *store.Store, member string) error {
+	in := bufio.NewReader(r)
+	if err := readMagic(in); err != nil {
+		return err
+	}
+	x := restorer{store: s, clocks: []byte{clocksFormat}}
+	for ctx.Err() == nil {
+		kind, content, err := x.chain.read(in)
+		switch {
+		case err != nil:
+			return err
+		case (kind == frameHeader) != (x.account == nil):
+			return damaged("frames are out of order")
+		case kind == frameHeader:
+			err = x.begin(content, member)
+		case kind == framePartition:
+			err = x.partition(content)
+		case kind == frameSpace:
+			err = x.define(content)
+		case kind == frameEntries:
+			err = x.entries(content)
+		case kind == frameEnd:
+			return x.end(in)
+		default:
+			err = damaged("frame %d is unknown", kind)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return context.Cause(ctx)
+}
+
+func readMagic(in io.Reader) error {
+	var line [len(magic) + 2]byte
+	switch n, err := io.ReadFull(in, line[:]); {
+	case string(line[:min(n, len(magic))]) != magic[:min(n, len(magic))]:
+		return errors.New("backup: this is not a backup (make one with spacegrid store snapshot --cluster)")
+	case err != nil:
+		return cutShort(err)
+	case line[len(magic)] != format || line[len(magic)+1] != '\n':
+		return fmt.Errorf("backup: %w: the backup has format %q, and this program reads %q", store.ErrNewerFormat, line[len(magic)], format)
+	}
+	return nil
+}
+
+// restorer writes the frames of a backup into a store.
+type restorer struct {
+	store   *store.Store
+	chain   frameChain
+	header  header
+	account []byte
+	clocks  []byte
+
+	partitions int          // begun so far; the last is the current one
+	space      *store.Space // the current one, or nil
+}
+
+func (x *restorer) begin(content []byte, member string) error {
+	var account map[string]json.RawMessage
+	if json.Unmarshal(content, &x.header) != nil || json.Unmarshal(x.header.Account, &account) != nil || account == nil {
+		return damaged("the header does not read")
+	}
+	var members []string
+	if err := json.Unmarshal(account["members"], &members); err != nil {
+		return damaged("the list of members does not read")
+	}
+	if member == "" {
+		delete(account, "members")
+	} else if !slices.Contains(members, member) {
+		return fmt.Errorf("backup: the grid had no member %q, only %q (name one of them, or none to start with any members)", member, members)
+	}
+	var err error
+	for name, value := range map[string]string{"owner": member, "moment": x.header.Moment} {
+		if account[name], err = json.Marshal(value); err != nil {
+			return fmt.Errorf("backup: %w", err)
+		}
+	}
+	x.account, err = json.Marshal(account)
+	return err
+}
+
+func (x *restorer) partition(content []byte) error {
+	var h partitionHeader
+	n, err := binary.Decode(content, binary.LittleEndian, &h)
+	if err != nil || n != len(content) || int(h.Partition) != x.partitions || h.History.IsZero() {
+		return damaged("partition %d does not read", x.partitions)
+	}
+	x.partitions, x.space = x.partitions+1, nil
+	x.clocks = binary.LittleEndian.AppendUint16(x.clocks, uint16(h.Partition))
+	x.clocks = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(x.clocks, uint64(h.Epoch)), uint64(h.Zero))
+	return x.store.UpdateSoon(func(tx *store.Tx) error {
+		return tx.SetMark(h.Partition, &store.Mark{History: h.History, Seq: h.Seq, Epoch: h.Epoch, Clock: h.Clock})
+	})
+}
+
+func (x *restorer) define(content []byte) error {
+	def, err := space.DecodeDefinition(content)
+	if err != nil || x.partitions == 0 {
+		return damaged("a definition does not read")
+	}
+	x.space = &store.Space{Definition: def}
+	return x.entries(nil)
+}
+
+func (x *restorer) entries(content []byte) error {
+	if x.space == nil {
+		return damaged("entries precede their space")
+	}
+	p := space.PartitionID(x.partitions - 1)
+	return x.store.UpdateSoon(func(tx *store.Tx) error {
+		for len(content) > 0 {
+			e, rest, err := space.DecodeEntry(content)
+			if err != nil {
+				return damaged("an entry of partition %d does not read", p)
+			}
+			if err := tx.Put(p, 0, x.space.Definition.ID, e.Key, new(store.RowOf(&e))); err != nil {
+				return err
+			}
+			content = rest
+			x.space.Entries++
+		}
+		return tx.SetSpace(p, 0, x.space)
+	})
+}
+
+// end writes the account last, because no member starts from a store without one.
+func (x *restorer) end(in io.ByteReader) error {
+	switch _, err := in.ReadByte(); {
+	case x.partitions != x.header.Partitions:
+		return damaged("it has %d of %d partitions", x.partitions, x.header.Partitions)
+	case err == nil:
+		return damaged("data follows its end")
+	case !errors.Is(err, io.EOF):
+		return cutShort(err)
+	}
+	if err := x.store.SetMeta(store.MetaClocks, x.clocks); err != nil {
+		return err
+	}
+	return x.store.SetMeta(store.MetaCluster, x.account)
+}

@@ -1,0 +1,90 @@
+package backup
+
+import (
+	"bufio"
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/snapshot"
+)
+
+// Write writes the given spaces of a snapshot to w. account is the grid's metadata, as a store keeps it.
+// Write blocks as w does. After an error the stream has no end, and Restore refuses it.
+func Write(ctx context.Context, w io.Writer, s *snapshot.Snapshot, account []byte, spaces []space.ID) error {
+	parts, err := s.Describe(ctx, spaces...)
+	if err != nil {
+		return err
+	}
+	now := time.Now().UTC()
+	head, err := json.Marshal(header{Moment: now.Format(time.RFC3339) + "/" + rand.Text()[:8], Taken: now, Partitions: len(parts), Account: account})
+	if err != nil {
+		return fmt.Errorf("backup: %w", err)
+	}
+	out := &frameWriter{w: bufio.NewWriter(w)}
+	_, out.err = fmt.Fprintf(out.w, "%s%c\n", magic, format)
+	out.frame(frameHeader, head)
+	for i := range parts {
+		if err := out.partition(ctx, s, &parts[i]); err != nil {
+			return err
+		}
+	}
+	if out.frame(frameEnd, nil); out.err != nil {
+		return out.err
+	}
+	return out.w.Flush()
+}
+
+// frameWriter writes frames, and keeps the first error.
+type frameWriter struct {
+	w     *bufio.Writer
+	chain frameChain
+	buf   []byte
+	err   error
+}
+
+func (f *frameWriter) frame(kind byte, content []byte) {
+	if f.err == nil {
+		f.err = f.chain.write(f.w, kind, content)
+	}
+}
+
+func (f *frameWriter) partition(ctx context.Context, s *snapshot.Snapshot, part *snapshot.Part) error {
+	h := partitionHeader{part.Partition, part.Position.History, part.Position.Seq, part.Epoch, part.Clock, part.Zero}
+	if n := len(part.Included); n > 0 {
+		// The content skips the changes between the cut and these, so it is no position of the old
+		// history. A sink that stands at the same seq must not take it for its own.
+		h.Seq = part.Included[n-1]
+		rand.Read(h.History[:])
+	}
+	head, err := binary.Append(nil, binary.LittleEndian, &h)
+	if err != nil {
+		return fmt.Errorf("backup: %w", err)
+	}
+	f.frame(framePartition, head)
+	for _, encoded := range part.Definitions {
+		def, err := space.DecodeDefinition(encoded)
+		if err != nil {
+			return err
+		}
+		f.frame(frameSpace, encoded)
+		for page, err := range s.Scan(ctx, snapshot.Query{Space: def.ID, Archive: true, Hidden: true}, part.Partition) {
+			if err != nil {
+				return err
+			}
+			f.buf = f.buf[:0]
+			for i := range page {
+				f.buf = space.AppendEntry(f.buf, &page[i])
+			}
+			if f.frame(frameEntries, f.buf); f.err != nil {
+				return f.err
+			}
+		}
+	}
+	return f.err
+}
