@@ -67,6 +67,9 @@ type Tx struct {
 	retried, readView bool
 	// unversioned lets Read and Take return uncommitted entries, whose Version is 0, as in a handler.
 	unversioned bool
+	// snapshot is set if the run reads from one, and searchedSnapshot if it has searched there.
+	snapshot         *gridSnapshot
+	searchedSnapshot bool
 
 	seen    map[txnKey]*txEntry // filled once there are many
 	order   []*txEntry          // in order of first access
@@ -145,6 +148,8 @@ type txQuery struct {
 // 100 ms, or 800 ms in its retry. If 16,384 transactions are already queued, the read fails with
 // ErrLineFull.
 //
+// A transaction that only reads is retried on a snapshot of one moment, and then needs no validation.
+//
 // An error or a panic in f aborts the transaction and is passed on to the caller, unless f's reads
 // were stale, in which case f is retried. If f made several reads and they cannot be validated, for
 // example because ctx has ended, the error gives that reason and quotes f's error without wrapping
@@ -168,9 +173,9 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 		defer cancel()
 	}
 	var before error // why the previous attempt failed
-	for wait, state := transactionWait, g.newQueueState(ctx); ; {
+	for wait, state, run := transactionWait, g.newQueueState(ctx), (*Tx).run; ; {
 		tx := &Tx{g: g, ctx: ctx, queueState: txQueueState{txRetryState: state}, retried: before != nil, unversioned: hosting.Unversioned(ctx)}
-		err := tx.run(f)
+		err := run(tx, f)
 		switch {
 		case isRetryable(err):
 			before = err
@@ -180,7 +185,11 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 		default:
 			return err
 		}
-		if state = tx.queueState.txRetryState; !tx.queueState.queued {
+		state, run = tx.queueState.txRetryState, (*Tx).run
+		if tx.prefersSnapshot() {
+			run = (*Tx).runOnSnapshot
+		}
+		if !tx.queueState.queued {
 			backoff.Pause(ctx, wait)
 			wait = min(2*wait, transactionWaitMax)
 		}
@@ -194,6 +203,7 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 func (tx *Tx) run(f func(tx *Tx) error) error {
 	defer tx.queueState.endTurn()
 	err := tx.callValidated(f)
+	tx.queueState.writer = tx.queueState.writer || err == nil && tx.wrote()
 	switch {
 	case tx.conflict != nil:
 		return &retryableError{tx.conflict}
@@ -434,6 +444,9 @@ func (tx *Tx) checkLimits() error {
 func (tx *Tx) fetch(x *txEntry, versioned bool) error {
 	if tx.local() {
 		return tx.fetchLocal(x)
+	}
+	if tx.snapshot != nil {
+		return tx.failed(tx.fetchFromSnapshot(x))
 	}
 	return tx.failed(tx.fetchRemote(x, versioned))
 }

@@ -10,6 +10,13 @@ import (
 
 // commit validates the read set and, if writes is set, applies the buffered writes.
 func (tx *Tx) commit(writes bool) error {
+	switch changes := writes && tx.wrote(); {
+	case tx.snapshot != nil && !changes:
+		return nil
+	case tx.searchedSnapshot:
+		return ErrConflict
+	}
+	tx.queueState.validated = true
 	parts, home := tx.parts(writes)
 	// Even a single read is validated: the entry may be in the last partition to finish another
 	// transaction, whose writes are already visible elsewhere.

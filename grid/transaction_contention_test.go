@@ -1,8 +1,10 @@
 package grid_test
 
 import (
+	"errors"
 	"fmt"
 	"iter"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -86,6 +88,74 @@ func TestAReadBeforeTheTurnIsValidated(t *testing.T) {
 		x.holds(callers + 1)
 		if p, err := x.purses.Read(t.Context(), "side"); err != nil || p.Coins != callers {
 			t.Errorf("the other purse has %d coins, want %d (%v)", p.Coins, callers, err)
+		}
+	})
+}
+
+// busyPayers keeps the purse's queue busy until the returned function is called.
+func busyPayers(x *till, also func(tx *grid.Tx, had int) error) (stop func()) {
+	var over atomic.Bool
+	end := time.Now().Add(3 * time.Second)
+	for range 4 {
+		x.wg.Go(func() {
+			for !over.Load() && time.Now().Before(end) {
+				if _, err := x.pay(x.t.Context(), also); err != nil {
+					x.t.Error(err)
+				}
+			}
+		})
+	}
+	time.Sleep(100 * time.Millisecond)
+	return func() {
+		over.Store(true)
+		x.wg.Wait()
+	}
+}
+
+// A compare-and-swap loop, which takes no locks, gets through beside a queue that is never idle.
+func TestAnOptimisticWriterGetsItsTurn(t *testing.T) {
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		c.Slow(0, 2*time.Millisecond)
+		defer busyPayers(newTill(t, c.Dial()), nil)()
+		defer busyPayers(newTill(t, c.Dial()), nil)()
+		purses := newTill(t, c.Dial()).purses
+		for began := time.Now(); ; {
+			p, version, err := purses.ReadVersion(t.Context(), hotPurse)
+			if err == nil {
+				_, err = purses.Write(t.Context(), p, grid.IfVersion(version))
+			}
+			if time.Since(began) > time.Second || err != nil && !errors.Is(err, grid.ErrConflict) {
+				t.Fatalf("after %v: %v", time.Since(began), err)
+			}
+			if err == nil {
+				return
+			}
+		}
+	})
+}
+
+// A slow transaction that only reads needs one retry beside writers, sees one moment, and delays none of them.
+func TestALongReaderUsesASnapshot(t *testing.T) {
+	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		for i := range 3 {
+			c.Slow(i, 2*time.Millisecond)
+		}
+		x, reader := newTill(t, c.Dial()), newTill(t, c.Dial())
+		defer busyPayers(x, func(tx *grid.Tx, had int) error { return x.purses.In(tx).Write(purse{"debt", -had - 1}) })()
+		runs, sum, paid := 0, 0, int64(0)
+		err := reader.g.Transact(t.Context(), func(tx *grid.Tx) error {
+			runs++
+			p, err := reader.purses.In(tx).Read(hotPurse)
+			before := x.runs.Load()
+			time.Sleep(200 * time.Millisecond)
+			debts, failed := reader.purses.In(tx).Query(grid.Template{"owner": "debt"})
+			if sum, paid = p.Coins, x.runs.Load()-before; len(debts) == 1 {
+				sum += debts[0].Coins
+			}
+			return errors.Join(err, failed)
+		})
+		if err != nil || runs != 2 || sum != 0 || paid < 10 {
+			t.Errorf("a sum of %d in %d runs, beside %d payments: %v", sum, runs, paid, err)
 		}
 	})
 }

@@ -150,6 +150,9 @@ func (tx *Tx) search(def *space.Definition, q txQuery, limit int) (entries []spa
 	if tx.local() {
 		return tx.searchLocal(def, q, limit)
 	}
+	if tx.snapshot != nil {
+		return tx.searchSnapshot(def, q, limit)
+	}
 	if err := tx.awaitTurn(); err != nil {
 		return nil, nil, err
 	}

@@ -36,6 +36,8 @@ type txRetryState struct {
 	// committedOnly disables speculative reads: the transaction waits until those before it have
 	// committed. alone also keeps later ones out of its batch.
 	committedOnly, alone bool
+	// writer means that a run had writes to commit, so a snapshot is of no use.
+	writer bool
 }
 
 // txRunState is the state of one run.
@@ -44,6 +46,7 @@ type txRunState struct {
 	admitted    time.Time // to that batch
 	waited      bool      // it has waited in a queue
 	speculative bool      // it has read an uncommitted write
+	validated   bool      // it came as far as the validation of its reads
 	// queued means that the retry will wait in a queue, so it needs no backoff.
 	queued bool
 }
@@ -228,8 +231,7 @@ func (tx *Tx) sendInBatch(parts []*cluster.TxnPart, writes bool) (sent bool, err
 	return true, m.err
 }
 
-// lostAt makes the retry wait in the queue of a key at which this run has met another writer. The retry
-// of a run that only read uses a snapshot instead, where there are snapshots.
+// lostAt makes the retry wait in the queue of a key at which this run has met another writer.
 func (tx *Tx) lostAt(k txnKey) {
 	state := &tx.queueState
 	x := tx.lookup(k)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -28,12 +29,29 @@ const (
 	// retryReservation is how long a plain write that keeps meeting prepared transactions keeps new ones
 	// away from its keys. It covers the backoff until its next attempt.
 	retryReservation = 50 * time.Millisecond
+	// Optimistic writers, such as compare-and-swap loops and the transactions of earlier releases, take no
+	// locks, and lose as long as a key is never free. For optimistMemory after one of them has met a lock, a
+	// leader grants none during the first freeTime of every freePeriod. These follow the wall clock, so the
+	// leaders of all groups pause together.
+	optimistMemory       = time.Second
+	freeTime, freePeriod = 40 * time.Millisecond, 200 * time.Millisecond
 )
 
 // keyLocks is the lock state of one replica.
 type keyLocks struct {
 	keylock.Table
 	finished wake.Notifier // a prepared transaction has given up its locks
+	optimist atomic.Int64  // when an optimistic writer last met a lock, in nanoseconds since 1970
+}
+
+// yield blocks until the current free time is over, if optimistic writers need it.
+func (k *keyLocks) yield(ctx context.Context) {
+	now := time.Now().UnixNano()
+	if left := freeTime - time.Duration(now)%freePeriod; left > 0 && time.Duration(now-k.optimist.Load()).Abs() < optimistMemory {
+		ctx, cancel := context.WithTimeout(ctx, left)
+		defer cancel()
+		<-ctx.Done()
+	}
 }
 
 func isLockRequest(c *space.Command) bool { return len(c.Ops) > 0 && c.Ops[0].Code == space.OpLock }
@@ -56,6 +74,7 @@ func (h *groupReplica) lockKeys(ctx context.Context, l *leadership, subs []Submi
 	case h.locks.Len() >= maxLockRequests:
 		return fail(ErrOverloaded)
 	}
+	h.locks.yield(ctx)
 	request, err := h.acquire(ctx, l, first.Txn, keys, first.Flags&space.FlagConfirm != 0)
 	if err != nil {
 		return fail(err)
@@ -206,9 +225,17 @@ func (g *lockGate) pass(place int, sub *Submission, c *space.Command) (reply []b
 		} else if g.locks.blockedOp(space.TxnID{}, c.Ops, false) < 0 {
 			return nil
 		}
+		if slices.ContainsFunc(c.Ops, restsOnARead) && g.locks.blockedOp(space.TxnID{}, c.Ops, false) >= 0 {
+			g.locks.optimist.Store(time.Now().UnixNano())
+		}
 		g.addWrites(c.Ops)
 	}
 	return nil
+}
+
+// restsOnARead reports whether an operation fails if its entry has changed since the caller read it.
+func restsOnARead(o space.Op) bool {
+	return o.Match != 0 || o.Code == space.OpCheck || o.Code == space.OpCheckValue
 }
 
 func (g *lockGate) passPrepare(place int, sub *Submission, c *space.Command) (reply []byte) {
@@ -223,6 +250,9 @@ func (g *lockGate) passPrepare(place int, sub *Submission, c *space.Command) (re
 	abort := space.Reply{Code: space.CodeAborted, Failed: failed, Results: slices.Repeat([]space.Result{{Code: space.CodeAborted}}, len(c.Ops))}
 	abort.Results[failed].Code = space.CodeLocked
 	if !commits {
+		if c.Ops[0].Lease == TxnTime { // as from a coordinator below space.LevelSnapshots
+			g.locks.optimist.Store(time.Now().UnixNano())
+		}
 		return abort.Append(nil) // the coordinator aborts, whatever an earlier attempt has prepared
 	}
 	// An earlier attempt of a commit may have taken effect. So a command with the same identity goes through
