@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"slices"
 	"time"
 )
 
@@ -60,9 +61,9 @@ func NewAuthority(dir string) error {
 	return files{AuthorityFile: certPEM(der), authorityKeyFile: keyPEM, gossipFile: base64.StdEncoding.EncodeToString(gossip) + "\n"}.write(dir)
 }
 
-// authorityOf finds the one of several authorities that a key belongs to.
+// authorityOf finds the authority that a key belongs to; after a renewal, the one that expires last.
 func authorityOf(roots []*x509.Certificate, keyPEM string) (*authority, error) {
-	for _, c := range roots {
+	for _, c := range slices.Backward(slices.SortedFunc(slices.Values(roots), byExpiry)) {
 		if pair, err := tls.X509KeyPair([]byte(certPEM(c.Raw)), []byte(keyPEM)); err == nil {
 			return &authority{c, pair.PrivateKey}, nil
 		}
@@ -106,9 +107,13 @@ func certPEM(der []byte) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 }
 
-// parseCerts returns the certificates in a text, at least one.
+// parseCerts returns the certificates in a text, at least one. It skips other PEM blocks, such as
+// keys and their parameters.
 func parseCerts(text string) (certs []*x509.Certificate, err error) {
 	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type != "CERTIFICATE" {
+			continue
+		}
 		c, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
 			return nil, err

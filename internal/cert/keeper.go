@@ -2,11 +2,11 @@ package cert
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -64,6 +64,8 @@ type certState struct {
 	signer *authority     // nil: this process does not sign certificates
 	self   Identity
 	pair   tls.Certificate
+	// expiring is the certificate whose expiry ends the validity of pair: its leaf or an issuer.
+	expiring *x509.Certificate
 }
 
 // Open loads the certificate directory, and populates it first if necessary. With a token, it waits
@@ -115,15 +117,14 @@ func (k *Keeper) take(f files, old *certState) error {
 	case err != nil:
 		return err
 	case old == nil && h.self.Role == Member:
-		k.gossip, err = base64.StdEncoding.DecodeString(strings.TrimSpace(f[gossipFile]))
-		if err != nil || len(k.gossip) != gossipKeyBytes {
+		if k.gossip = f.gossipKey(); k.gossip == nil {
 			return fmt.Errorf("%s needs %d bytes in base64, the same on all members (openssl rand -base64 32)", gossipFile, gossipKeyBytes)
 		}
 	case old == nil:
-	case !slices.ContainsFunc(h.roots, func(c *x509.Certificate) bool { return slices.ContainsFunc(old.roots, c.Equal) }):
+	case !shareAuthority(h.roots, old.roots):
 		return fmt.Errorf("%s has none of the authorities in use (add the new one on all members before the old one goes)", AuthorityFile)
-	default:
-		k.cfg.Logger.Info("a new certificate is in use", "expires", h.pair.Leaf.NotAfter)
+	case !h.pair.Leaf.Equal(old.pair.Leaf):
+		k.cfg.Logger.Info("a new certificate is in use", "expires", h.expiring.NotAfter)
 	}
 	k.state.Store(h)
 	return nil
@@ -135,8 +136,11 @@ func (k *Keeper) try(f files) (h *certState, err error) {
 	if h.roots, err = parseCerts(f[AuthorityFile]); err != nil {
 		return nil, fmt.Errorf("%s: %w", AuthorityFile, err)
 	}
+	if strings.Contains(f[AuthorityFile], "PRIVATE KEY-----") {
+		return nil, fmt.Errorf("%s contains a private key (remove it: this file is given to clients and writers)", AuthorityFile)
+	}
 	h.pool = poolOf(h.roots)
-	leaf, leafKey := f[leafFile], f[leafKeyFile]
+	leaf, leafKey := f[leafFile], cmp.Or(f[leafKeyFile], f[leafFile])
 	if leaf == "" && k.cfg.Self.Role == Member {
 		if h.signer, err = authorityOf(h.roots, f[authorityKeyFile]); err != nil {
 			return nil, err
@@ -161,6 +165,13 @@ func (k *Keeper) try(f files) (h *certState, err error) {
 			return nil, err
 		}
 	}
+	o := h.options(x509.ExtKeyUsageServerAuth)
+	o.Intermediates = poolOf(chain[1:])
+	verified, err := chain[0].Verify(o)
+	if err != nil {
+		return nil, explain(err)
+	}
+	h.expiring = expiringOf(verified)
 	return h, nil
 }
 
@@ -215,7 +226,7 @@ type Status struct {
 	Hosts   []string  `json:"hosts"`
 	Issuer  string    `json:"issuer"`
 	Renews  bool      `json:"renews"`  // it signs its own
-	Expires time.Time `json:"expires"` // the earliest expiry of its own, its authority's and the client ports' certificates
+	Expires time.Time `json:"expires"` // the earliest expiry in its own chain and in that of the client ports
 	Alarm   string    `json:"alarm,omitempty"`
 }
 
@@ -227,14 +238,15 @@ func (k *Keeper) Status() Status {
 	for _, ip := range leaf.IPAddresses {
 		s.Hosts = append(s.Hosts, ip.String())
 	}
-	used := []*x509.Certificate{leaf, k.portCertificate().Leaf}
-	for _, root := range h.roots {
-		if bytes.Equal(root.RawSubject, leaf.RawIssuer) {
-			used = append(used, root)
-		}
+	first := h.expiring
+	if port := k.portPair.Load(); port != nil && port.expiring.NotAfter.Before(first.NotAfter) {
+		first = port.expiring
 	}
-	first := slices.MinFunc(used, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
 	s.Expires = first.NotAfter
+	if k.gossip != nil && !bytes.Equal(k.gossip, h.files.gossipKey()) {
+		s.Alarm = gossipFile + " has changed, but the old key stays in use until the next start, after which this member " +
+			"cannot reach those that have the old one (put it back, or change it on all members and restart them together)"
+	}
 	// One that is made to last a day is not about to expire all its life.
 	if time.Until(s.Expires) < min(alarmBefore, s.Expires.Sub(first.NotBefore)/5) {
 		s.Alarm = fmt.Sprintf("the certificate %q expires at %s (replace it)", first.Subject.CommonName, s.Expires.Format(time.RFC3339))

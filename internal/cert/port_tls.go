@@ -2,6 +2,7 @@ package cert
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +24,7 @@ var errPlain = errors.New("cert: plain text from beyond loopback")
 type portKeyPair struct {
 	certFile, keyFile string
 	pair              tls.Certificate
+	expiring          *x509.Certificate // the first of its chain to expire
 }
 
 // loadPortPair makes the client ports present the certificate in two PEM files, which are then
@@ -35,7 +37,11 @@ func (k *Keeper) loadPortPair(certFile, keyFile string) error {
 	if now := time.Now(); now.Before(pair.Leaf.NotBefore) || now.After(pair.Leaf.NotAfter) {
 		return fmt.Errorf("%s is valid from %v to %v (replace it, or set the clock)", certFile, pair.Leaf.NotBefore, pair.Leaf.NotAfter)
 	}
-	k.portPair.Store(&portKeyPair{certFile, keyFile, pair})
+	chain, err := presentedChain(&pair)
+	if err != nil {
+		return fmt.Errorf("%s: %w", certFile, err)
+	}
+	k.portPair.Store(&portKeyPair{certFile, keyFile, pair, slices.MinFunc(chain, byExpiry)})
 	return nil
 }
 
