@@ -19,6 +19,9 @@ import (
 // when Open returns, unless Config.Early is set. Otherwise call [Grid.Ready] to wait until the
 // cluster can serve requests. Close stops the member.
 func Open(ctx context.Context, c Config) (*Grid, error) {
+	if err := c.checkLimits(); err != nil {
+		return nil, err
+	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}

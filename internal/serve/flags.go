@@ -44,6 +44,7 @@ type Flags struct {
 	hosts       []string
 	backupEvery time.Duration
 	atomicMSET  bool
+	respPerHost int
 }
 
 // Register gives the flags to a command.
@@ -62,6 +63,7 @@ func (f *Flags) Register(c *cobra.Command) {
 	p.BoolVar(&f.Config.AcceptLoss, "accept-loss", false, "cold start without waiting for missing members; data that only they had is lost")
 	p.IntVar(&f.portBase, "port-base", portBase, "first of four ports on loopback: RESP, HTTP, members, gossip")
 	p.StringVar(&f.Config.RESP, "resp", "", "address for Redis clients (default from --port-base; - for none)")
+	p.IntVar(&f.respPerHost, "resp-per-host", 0, "most Redis connections from one address other than loopback; raise it behind a TCP load balancer (default 256)")
 	p.BoolVar(&f.atomicMSET, "atomic-mset", false, "run an MSET over several partitions as a transaction: atomic, but slower and limited to 1,024 keys and 1 MiB")
 	p.StringVar(&f.Config.HTTP, "http", "", "address for HTTP and WebSocket (default from --port-base; - for none)")
 	p.StringVar(&f.Config.Listen, "listen", "", "address for members and remote clients (default from --port-base)")
@@ -112,6 +114,9 @@ func (f *Flags) complete(addresses func() error) error {
 	}
 	if f.Config.Expect < 1 {
 		return usagef("--expect %d: a cluster is formed by 1 member or more", f.Config.Expect)
+	}
+	if err := f.checkLimits(); err != nil {
+		return err
 	}
 	for _, origin := range f.origins {
 		if http.NewCrossOriginProtection().AddTrustedOrigin(origin) != nil {

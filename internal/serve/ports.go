@@ -84,7 +84,7 @@ func (p *clientPorts) serve(g *grid.Grid, f *Flags, log *slog.Logger) error {
 			Grid: g, Self: string(self), Version: version.Program, Logger: log, Port: p.respListener.Addr().(*net.TCPAddr).Port,
 			AtomicMSET: f.atomicMSET,
 		})
-		p.resp = resp.New(resp.Config{Handler: commands, AuthTimeout: authTime, Logger: log})
+		p.resp = resp.New(resp.Config{Handler: commands, AuthTimeout: authTime, MaxConnsPerAddr: f.respPerHost, Logger: log})
 		p.run(func() error { return p.resp.Serve(p.respListener) })
 	}
 	return nil

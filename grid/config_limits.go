@@ -1,0 +1,26 @@
+package grid
+
+import (
+	"fmt"
+
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// checkLimits rejects settings with which a cluster would never form.
+func (c *Config) checkLimits() error {
+	for _, x := range []struct {
+		field       string
+		value, most int
+	}{
+		{"Expect", max(c.Expect, 0), cluster.MaxMembers},
+		{"Partitions", c.Partitions, cluster.MaxPartitions},
+		{"Copies", c.Copies, cluster.MaxCopies},
+		{"Groups", c.Groups, cluster.MaxGroups},
+	} {
+		if x.value < 0 || x.value > x.most {
+			return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("Config.%s is %d", x.field, x.value), Hint: fmt.Sprintf("use 1 to %d, or 0 for the default", x.most)}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,26 @@
+package serve
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+)
+
+// A number beyond its limit is a usage error that names the flag and the limit.
+func TestLimitsAreCheckedAtTheStart(t *testing.T) {
+	for flag, most := range map[string]int{"--expect": 256, "--partitions": 4096, "--copies": 5, "--groups": 8, "--resp-per-host": 10_000} {
+		for _, n := range []int{-1, most, most + 1} {
+			var f Flags
+			var c cobra.Command
+			f.Register(&c)
+			err := errors.Join(c.ParseFlags([]string{fmt.Sprint(flag, "=", n)}), f.complete(f.completeAddresses))
+			_, usage := errors.AsType[UsageError](err)
+			if n == most && err != nil || n != most && (!usage || !strings.Contains(err.Error(), flag)) || n > most && !strings.HasSuffix(fmt.Sprint(err), fmt.Sprint(most)) {
+				t.Errorf("%s %d: %v", flag, n, err)
+			}
+		}
+	}
+}
