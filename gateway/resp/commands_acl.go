@@ -65,9 +65,9 @@ func parseSetUser(args [][]byte, database string) (access.Request, error) {
 		case word == "on", word == "off":
 			q.Disabled = new(word == "off")
 		case word == "resetpass":
-			q.Password = new("")
+			q.Password, q.AddsPassword = new(""), false
 		case strings.HasPrefix(text, ">") && len(text) > 1 && (q.Password == nil || *q.Password == ""):
-			q.Password = new(text[1:])
+			q.Password, q.AddsPassword = new(text[1:]), q.Password == nil
 		case word == "reset":
 			q = access.Request{Verb: access.PutUser, RevokeAll: true, Password: new(""), Disabled: new(true)}
 			patterns, reads, writes = nil, false, false

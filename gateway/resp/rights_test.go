@@ -143,6 +143,26 @@ func TestLoginAndACL(t *testing.T) {
 	}
 }
 
+// In Redis a second password is valid beside the first, so it must not replace the first here.
+func TestSecondPasswordNeedsResetpass(t *testing.T) {
+	g, connect := closedDoor(t)
+	root, ann := connect(), connect()
+	root("AUTH " + accesstest.Add(t, g, "root", "admin"))
+	for _, step := range [][3]string{
+		{"on >password1 ~* +@all", "+OK", "password1"},
+		{"off >password2", "resetpass", "password1"},
+		{">password1", "+OK", "password1"},
+		{"resetpass >password2", "+OK", "password2"},
+	} {
+		if got := root("ACL SETUSER ann " + step[0]); !strings.Contains(got, step[1]) {
+			t.Errorf("%s: %q, want %s", step[0], got, step[1])
+		}
+		if got := ann("AUTH ann " + step[2]); !strings.HasPrefix(got, "+OK") {
+			t.Errorf("after %s, a login with %s: %q", step[0], step[2], got)
+		}
+	}
+}
+
 // Whatever a restricted user sends, the replies do not depend on what is hidden from it.
 func TestTwoWorldsOfCommands(t *testing.T) {
 	// These depend on the clock or on chance.

@@ -50,6 +50,9 @@ type Request struct {
 	RevokeAll bool    `json:"revoke_all,omitempty"`
 	Password  *string `json:"password,omitempty"` // empty: none
 	Disabled  *bool   `json:"disabled,omitempty"`
+	// AddsPassword says that the caller expects the user's present password to stay valid, as
+	// ACL SETUSER does without resetpass. A user has only one, so a different one is rejected.
+	AddsPassword bool `json:"-"`
 
 	Life time.Duration `json:"life,omitempty"` // of a token; 0: no end
 	Note string        `json:"note,omitempty"`
@@ -155,6 +158,10 @@ func (w *Who) edit(ctx context.Context, q *Request) (a Answer, err error) {
 		case RemoveToken:
 			return r.removeToken(q.Name)
 		case AddUser, AlterUser, PutUser:
+			if u := r.Users[q.Name]; q.AddsPassword && u != nil && u.Password != "" && !matches(u.Password, *q.Password) {
+				return invalid("a user has only one password, and nothing was changed",
+					"put resetpass before the new one to replace it; to rotate without downtime, use spacegrid token add")
+			}
 			if err := r.setUser(q, hash); err != nil || q.Verb != AddUser || hash != "" {
 				return err
 			}
