@@ -1,7 +1,6 @@
 package tcp
 
 import (
-	"crypto/tls"
 	"maps"
 	"net"
 	"slices"
@@ -97,10 +96,14 @@ func (p *Poller) Close() {
 	p.running.Wait()
 }
 
-// socketOf returns the socket of a connection, unwrapping TLS if necessary.
+// socketOf returns the socket of a connection, below any layers such as TLS.
 func socketOf(nc net.Conn) (syscall.RawConn, bool) {
-	if secured, ok := nc.(*tls.Conn); ok {
-		nc = secured.NetConn()
+	for {
+		layer, ok := nc.(interface{ NetConn() net.Conn })
+		if !ok {
+			break
+		}
+		nc = layer.NetConn()
 	}
 	plain, ok := nc.(syscall.Conn)
 	if !ok {

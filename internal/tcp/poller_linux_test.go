@@ -52,6 +52,24 @@ func TestWhatEndsARest(t *testing.T) {
 	}
 }
 
+// layer wraps a connection as the ports of a secured member do.
+type layer struct{ net.Conn }
+
+func (l layer) NetConn() net.Conn { return l.Conn }
+
+// A connection is parked through any number of layers.
+func TestWrappedConnectionsRest(t *testing.T) {
+	var p tcp.Poller
+	defer p.Close()
+	here, there := open(t)
+	resumed := make(chan struct{})
+	if p.Rest(layer{layer{here}}, time.Now().Add(time.Hour), func() { close(resumed) }) == 0 {
+		t.Fatal("it is not parked")
+	}
+	there.Close()
+	<-resumed
+}
+
 func TestWhatCannotRest(t *testing.T) {
 	var p, closed tcp.Poller
 	defer p.Close()
