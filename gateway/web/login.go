@@ -16,6 +16,20 @@ import (
 // closeLogin ends a WebSocket whose login is refused, or has ended.
 const closeLogin closeCode = 4401
 
+// bearerChallenge is the WWW-Authenticate header of RFC 6750. There is none for Basic, after which
+// a browser would send the password on behalf of any page.
+const bearerChallenge = `Bearer realm="spacegrid"`
+
+// challenge tells a client whose token was rejected that it needs another one.
+func challenge(w http.ResponseWriter, r *http.Request, p *Problem) {
+	if _, _, basic := r.BasicAuth(); p.Status != http.StatusUnauthorized || basic {
+		return
+	}
+	if _, token := credentialsOf(r); token != "" {
+		w.Header().Set("WWW-Authenticate", bearerChallenge+`, error="invalid_token"`)
+	}
+}
+
 // anonymous marks a request as unauthenticated if the grid is secured. Without an identity in its
 // context, the request would run with the rights of the process itself.
 func (s *Server) anonymous(r *http.Request) *http.Request {

@@ -172,8 +172,8 @@ func (p *Problem) write(w http.ResponseWriter) {
 	h.Set("Content-Type", "application/problem+json")
 	h.Set("Cache-Control", "no-store")
 	h.Del("ETag")
-	if p.Status == http.StatusUnauthorized {
-		h.Set("WWW-Authenticate", "Bearer") // not Basic, after which a browser would send the password for any page
+	if p.Status == http.StatusUnauthorized && h.Get("WWW-Authenticate") == "" {
+		h.Set("WWW-Authenticate", bearerChallenge)
 	}
 	if p.Retryable {
 		h.Set("Retry-After", retryAfter)
