@@ -173,6 +173,7 @@ func (s *Server) run(rt route, w http.ResponseWriter, r *http.Request) {
 		if p.Code == codeInternal.ID {
 			s.log.Error("request failed", "method", r.Method, "path", rt.path, "error", err)
 		}
+		challenge(w, r, p)
 		p.write(w)
 	}
 	took := time.Since(began)
