@@ -59,6 +59,9 @@ func (s *Server) writeEntries(w http.ResponseWriter, r *http.Request) error {
 		}
 		return s.writeOne(w, r, &def, op)
 	}
+	if id := idempotentOf(r); id != nil {
+		return id.runOnce(r.Context(), w, func(w http.ResponseWriter) error { return s.writeMany(w, r, &def, op, texts) })
+	}
 	return s.writeMany(w, r, &def, op, texts)
 }
 
@@ -119,22 +122,17 @@ type writeResult struct {
 }
 
 func (s *Server) writeOne(w http.ResponseWriter, r *http.Request, def *space.Definition, op space.Op) error {
-	b := s.grid.NewBatch()
-	at := b.Do(op)
-	if err := s.grid.Run(r.Context(), b); err != nil {
-		return err
-	}
-	res, err := b.Result(at)
+	key, res, err := s.execute(r, op, op.Kind == space.KindBytes || def.Key == "")
 	if err != nil {
 		return err
 	}
 	h := w.Header()
 	setETag(h, res.Version)
-	h.Set("Location", entryAddress(r.PathValue("space"), op.Key))
+	h.Set("Location", entryAddress(r.PathValue("space"), key))
 	if err := s.awaitSync(r, def); err != nil {
 		return err
 	}
-	return writeJSON(w, http.StatusCreated, writeResult{Key: appendKey(nil, op.Key), Version: res.Version})
+	return writeJSON(w, http.StatusCreated, writeResult{Key: appendKey(nil, key), Version: res.Version})
 }
 
 // writeMany answers with what became of each entry, in their order; the status

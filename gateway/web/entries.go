@@ -41,19 +41,7 @@ func (s *Server) do(r *http.Request, op space.Op, complete func(*space.Definitio
 			return space.Result{}, err
 		}
 	}
-	b, ctx := s.grid.NewBatch(), r.Context()
-	var at int
-	if op.Code == space.OpRead {
-		if at = b.Get(op.Space, op.Key); queryFlag(r, "local") {
-			ctx = hosting.WithLocalReads(ctx, def.ID)
-		}
-	} else {
-		at = b.Do(op)
-	}
-	if err := s.grid.Run(ctx, b); err != nil {
-		return space.Result{}, err
-	}
-	res, err := b.Result(at)
+	_, res, err := s.execute(r, op, false)
 	if conditional && err != nil {
 		err = failedPrecondition(err)
 	}
@@ -61,6 +49,27 @@ func (s *Server) do(r *http.Request, op space.Op, complete func(*space.Definitio
 		err = s.awaitSync(r, &def)
 	}
 	return res, err
+}
+
+// execute runs an operation on one entry, and returns the entry's key. That can differ from op.Key
+// only if the key was generated.
+func (s *Server) execute(r *http.Request, op space.Op, generated bool) ([]byte, space.Result, error) {
+	b, ctx := s.grid.NewBatch(), r.Context()
+	var at int
+	if op.Code == space.OpRead {
+		if at = b.Get(op.Space, op.Key); queryFlag(r, "local") {
+			ctx = hosting.WithLocalReads(ctx, op.Space)
+		}
+	} else if id := idempotentOf(r); id != nil {
+		return id.writeOnce(ctx, op, generated)
+	} else {
+		at = b.Do(op)
+	}
+	if err := s.grid.Run(ctx, b); err != nil {
+		return nil, space.Result{}, err
+	}
+	res, err := b.Result(at)
+	return op.Key, res, err
 }
 
 func (s *Server) readEntry(w http.ResponseWriter, r *http.Request) error {
