@@ -163,7 +163,7 @@ func (s *Server) run(rt route, w http.ResponseWriter, r *http.Request) {
 		err = checkBody(w, r)
 	}
 	if err == nil {
-		err = rt.serve(s, w, r)
+		err = s.serveRoute(&rt, w, r)
 		s.audit(&rt, r, err)
 	}
 	result := resultOK
