@@ -18,8 +18,11 @@ const subprotocol = "grid.v1"
 // closeCode is why the server ends a connection.
 type closeCode uint16
 
-// closeNoWebSocket is the code that RFC 6455 has for frames that break it.
-const closeNoWebSocket closeCode = 1002
+// The close codes that RFC 6455 has for violations of it.
+const (
+	closeNoWebSocket closeCode = 1002 // a frame is malformed
+	closeNoUTF8      closeCode = 1007 // a text is not UTF-8
+)
 
 // The close codes, in the range that is free for applications.
 const (

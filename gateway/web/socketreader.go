@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"time"
+	"unicode/utf8"
 
 	"github.com/gobwas/ws"
 )
@@ -63,7 +64,9 @@ func (c *socket) next(r *bufio.Reader) ([]byte, error) {
 		case h.Length > int64(most-message.Len()):
 			err = closeErrorf(closeTooBig, "a message has at most %d bytes", most)
 		case h.Fin:
-			err = readPayload(&message, r, h)
+			if err = readPayload(&message, r, h); err == nil && !utf8.Valid(message.Bytes()) {
+				err = closeErrorf(closeNoUTF8, "a text message must be UTF-8")
+			}
 			return message.Bytes(), err
 		default:
 			state, err = state.Set(ws.StateFragmented), readPayload(&message, r, h)
@@ -96,8 +99,11 @@ func (c *socket) control(r io.Reader, h ws.Header) error {
 		c.wakeWriter()
 	case h.OpCode == ws.OpClose:
 		code, reason := ws.ParseCloseFrameData(payload.Bytes())
-		if err := ws.CheckCloseFrameData(code, reason); err != nil && !code.Empty() {
-			return err
+		if payload.Len() > 0 && !maySend(code) {
+			return closeErrorf(closeNoWebSocket, "%d is not a close code", code)
+		}
+		if !utf8.ValidString(reason) {
+			return closeErrorf(closeNoUTF8, "a close reason must be UTF-8")
 		}
 		c.finish(&closeError{code: closeCode(code)})
 		return io.EOF
@@ -105,6 +111,12 @@ func (c *socket) control(r io.Reader, h ws.Header) error {
 		c.extendIdleDeadline()
 	}
 	return nil
+}
+
+// maySend reports whether a close frame may carry a code: one that IANA has registered for that, or
+// one of the range for libraries and applications.
+func maySend(code ws.StatusCode) bool {
+	return code >= 1000 && code <= 1003 || code >= 1007 && code <= 1014 || code >= 3000 && code <= 4999
 }
 
 // tryPark waits up to parkAfter for the next frame. If none arrives, it tries to park the

@@ -83,6 +83,12 @@ func TestFrames(t *testing.T) {
 		{"a close", [][]byte{masked(ws.OpClose, true, code(1001)+"away")}, ws.OpClose, code(1001)},
 		{"a close without a code", [][]byte{masked(ws.OpClose, true, "")}, ws.OpClose, ""},
 		{"a close with a reserved code", [][]byte{masked(ws.OpClose, true, code(1005))}, ws.OpClose, code(1002)},
+		{"a close for a restart", [][]byte{masked(ws.OpClose, true, code(1012))}, ws.OpClose, code(1012)},
+		{"a close beyond all codes", [][]byte{masked(ws.OpClose, true, code(5000))}, ws.OpClose, code(1002)},
+		{"a close with half a code", [][]byte{masked(ws.OpClose, true, "x")}, ws.OpClose, code(1002)},
+		{"a close whose reason is not UTF-8", [][]byte{masked(ws.OpClose, true, code(1000)+"\xff")}, ws.OpClose, code(1007)},
+		{"a text that is not UTF-8", [][]byte{text("{\"t\":\"\xff\"}")}, ws.OpClose, code(1007)},
+		{"a character in two fragments", [][]byte{masked(ws.OpText, false, "\xc3"), masked(ws.OpContinuation, true, "\xa4")}, ws.OpClose, code(4400)},
 		{"fragments beyond the limit", [][]byte{masked(ws.OpText, false, long), masked(ws.OpContinuation, false, long)}, ws.OpClose, code(4413)},
 		{"a declared terabyte", [][]byte{{0x81, 0xff, 0, 0, 1, 0, 0, 0, 0, 0, 1, 2, 3, 4}}, ws.OpClose, code(4413)},
 		{"no mask", [][]byte{appendFrame(nil, ws.NewTextFrame([]byte("{}")))}, ws.OpClose, code(1002)},
@@ -110,6 +116,26 @@ func TestFrames(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The subprotocol is found in any header line, and a client of another version is told ours.
+func TestHandshake(t *testing.T) {
+	h := newBroadcastFixture(t, openGrid(t), SocketLimits{})
+	for version, want := range map[string]int{"13": http.StatusSwitchingProtocols, "8": http.StatusBadRequest} {
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http"+h.url[2:], http.NoBody)
+		accesstest.Must(t, err)
+		r.Header = http.Header{
+			"Connection": {"Upgrade"}, "Upgrade": {"websocket"}, "Sec-Websocket-Key": {"AAAAAAAAAAAAAAAAAAAAAA=="},
+			"Sec-Websocket-Version": {version}, "Sec-Websocket-Protocol": {"chat", subprotocol},
+		}
+		resp, err := http.DefaultClient.Do(r)
+		accesstest.Must(t, err)
+		resp.Body.Close()
+		if got := resp.Header.Get("Sec-WebSocket-Protocol") + resp.Header.Get("Sec-WebSocket-Version"); resp.StatusCode != want || got != map[string]string{"13": subprotocol, "8": "13"}[version] {
+			t.Errorf("version %s: %s, %v", version, resp.Status, resp.Header)
+		}
+	}
+	http.DefaultClient.CloseIdleConnections()
 }
 
 // FuzzFrames: whatever a client sends, no message is longer than the limit, and reading ends with

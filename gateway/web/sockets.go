@@ -22,6 +22,10 @@ const (
 	retryMaxMS = 3000
 )
 
+// socketVersion is the version of RFC 6455. A rejected handshake names it, so that a client can
+// try again with it.
+const socketVersion = "13"
+
 // sockets tracks the open WebSocket connections of a server.
 type sockets struct {
 	poller  tcp.Poller // watches parked connections
@@ -36,12 +40,16 @@ type sockets struct {
 
 // websocket upgrades the request to a grid.v1 connection.
 func (s *Server) websocket(w http.ResponseWriter, r *http.Request) error {
+	// The list may come in several header lines, and the upgrader reads only the first.
+	r = r.Clone(r.Context())
+	r.Header.Set("Sec-WebSocket-Protocol", headerList(r, "Sec-WebSocket-Protocol"))
 	switch {
 	case !s.guard.allowsOrigin(r):
 		return problem(codeForeignPage, "a page of "+r.Header.Get("Origin")+" may not subscribe")
 	case !websocket.IsWebSocketUpgrade(r), !slices.Contains(websocket.Subprotocols(r), subprotocol):
 		w.Header().Set("Upgrade", "websocket")
 		w.Header().Add("Connection", "Upgrade")
+		w.Header().Set("Sec-WebSocket-Version", socketVersion)
 		return problem(codeUpgrade, "")
 	case s.draining.Load():
 		return problem(codeDraining, "")
@@ -63,6 +71,7 @@ func (s *Server) websocket(w http.ResponseWriter, r *http.Request) error {
 		if hijacked.nc != nil {
 			return errAnswered
 		}
+		w.Header().Set("Sec-WebSocket-Version", socketVersion)
 		return invalid("the WebSocket handshake failed: "+err.Error(), "")
 	}
 	c := newSocket(s, hijacked.nc)
