@@ -48,6 +48,9 @@ func forGood(err error) bool {
 	if !ok || len(pg.Code) != 5 || pg.SeverityUnlocalized != "ERROR" {
 		return false
 	}
+	if pg.Code == "40001" || pg.Code == "40P01" { // these ask for a retry, whoever raises them
+		return false
+	}
 	switch pg.Routine { // unlike the message, it is the same in every language
 	case "exec_stmt_raise", "ExecWithCheckOptions": // RAISE; row-level security
 		return true

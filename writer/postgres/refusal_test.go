@@ -42,6 +42,39 @@ func deadLetters(t *testing.T, w *postgres.Writer) map[string]*datapump.Letter {
 	return byKey
 }
 
+// A serialization failure or a deadlock that a trigger raises is retried, and is no dead letter.
+func TestTriggerAsksForARetry(t *testing.T) {
+	dsn := shared.Server(t).NewDatabase(t)
+	d := look(t, dsn)
+	d.exec(fmt.Sprintf(`CREATE TABLE t (%s); CREATE TABLE busy (code text);
+		CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+			IF NEW.id IN (SELECT code FROM busy) THEN RAISE 'later' USING ERRCODE = NEW.id; END IF;
+			RETURN NEW;
+		END $$;
+		CREATE TRIGGER refuse BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION refuse()`, keyed))
+	w := open(t, postgres.Config{DSN: postgres.DSN(dsn), Mappings: []postgres.Mapping{mapped(1, "t")}})
+	src := source(1)
+	write(t, src, "first", "{}")
+	pump := feed(t, w, src)
+	flush(t, pump)
+	pump.Close()
+	for _, code := range []string{"40001", "40P01"} {
+		d.exec("INSERT INTO busy VALUES ('" + code + "')")
+		last := write(t, src, code, "{}")
+		batch := &datapump.Batch{Sections: []datapump.Section{src.Section(last-1, last)}}
+		if err := w.Apply(t.Context(), batch); err == nil || !strings.Contains(err.Error(), code) {
+			t.Errorf("while the trigger raises %s: %v", code, err)
+		}
+		d.exec("DELETE FROM busy")
+		if err := w.Apply(t.Context(), batch); err != nil {
+			t.Errorf("after %s: %v", code, err)
+		}
+	}
+	if n, letters := one[int](d, "SELECT count(*) FROM t"), deadLetters(t, w); n != 3 || len(letters) != 0 {
+		t.Errorf("%d rows and %d letters, want 3 and none", n, len(letters))
+	}
+}
+
 // What a trigger or a policy refuses is one dead letter, whatever its code, also in an image.
 // A missing privilege is no fault of a row.
 func TestRefusalsOfAnyCode(t *testing.T) {
@@ -61,7 +94,7 @@ func TestRefusalsOfAnyCode(t *testing.T) {
 		CREATE ROLE %[2]s LOGIN; GRANT CREATE ON DATABASE %[2]s TO %[2]s; GRANT ALL ON t TO %[2]s`, keyed, role))
 	w := open(t, postgres.Config{DSN: postgres.DSN(dsn + " user=" + role), Mappings: []postgres.Mapping{mapped(1, "t")}})
 	src := source(1)
-	bad := strings.Fields("U0001 45000 42501 0A000 55000 53400 40001 XX000 assert strict many case policy")
+	bad := strings.Fields("U0001 45000 42501 0A000 55000 53400 40002 XX000 assert strict many case policy")
 	for _, key := range bad {
 		write(t, src, key, "{}")
 		write(t, src, "after "+key, "{}")
