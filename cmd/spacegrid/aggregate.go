@@ -61,7 +61,7 @@ optionally followed by "as name". With no columns, the command counts entries.`,
 func (a *app) showRows(r *grid.AggregateResult) error {
 	t := &cli.Table{}
 	for _, name := range append(append([]string{}, r.Groups...), r.Columns...) {
-		t.Header = append(t.Header, strings.ToUpper(cli.Printable(name)))
+		t.Header = append(t.Header, cli.Quoted(strings.ToUpper(name)))
 	}
 	for i := range r.Rows {
 		if a.Flags.Output == cli.OutputJSON {
@@ -166,15 +166,14 @@ func (a *app) showExplanation(e *grid.Explanation) error {
 	if err := a.Show(nil, t); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(a.Out, "\n%s\n", printableLines(e.String()))
-	return err
-}
-
-// printableLines is cli.Printable for a text of several lines.
-func printableLines(s string) string {
-	lines := strings.Split(s, "\n")
-	for i := range lines {
-		lines[i] = cli.Printable(lines[i])
+	// These texts contain the names of fields.
+	for i := range e.Ways {
+		w := &e.Ways[i]
+		w.Conditions, w.Why = cli.Quoted(w.Conditions), cli.Quoted(w.Why)
 	}
-	return strings.Join(lines, "\n")
+	for i := range e.Unused {
+		e.Unused[i].Why = cli.Quoted(e.Unused[i].Why)
+	}
+	_, err := fmt.Fprintf(a.Out, "\n%s\n", e)
+	return err
 }

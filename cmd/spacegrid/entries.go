@@ -7,10 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"strconv"
-	"strings"
 	"time"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -31,13 +28,7 @@ func (k shownKey) MarshalJSON() ([]byte, error) {
 }
 
 // String quotes a key that a terminal would not show as it is.
-func (k shownKey) String() string {
-	s := string(k)
-	if !utf8.ValidString(s) || strings.ContainsFunc(s, unicode.IsControl) {
-		return strconv.Quote(s)
-	}
-	return s
-}
+func (k shownKey) String() string { return cli.Quoted(string(k)) }
 
 // entryView is an entry as JSON shows it.
 type entryView struct {

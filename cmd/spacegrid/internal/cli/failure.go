@@ -129,10 +129,10 @@ func (a *App) Report(c *cobra.Command, err error) {
 	}
 }
 
-// Printable keeps control bytes of foreign data off the terminal.
+// Printable keeps control characters of foreign data, except tabs, off the terminal.
 func Printable(s string) string {
 	return strings.Map(func(r rune) rune {
-		if r < ' ' && r != '\t' || r == 0x7f || r >= 0x80 && r < 0xa0 {
+		if r != '\t' && isControl(r) {
 			return '\ufffd'
 		}
 		return r

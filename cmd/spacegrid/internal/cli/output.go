@@ -5,7 +5,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strconv"
+	"strings"
 	"text/tabwriter"
+	"unicode"
+	"unicode/utf8"
 )
 
 // Table is rows for people. All rows have as many cells as the header.
@@ -14,13 +18,26 @@ type Table struct {
 	rows   [][]string
 }
 
-// Add appends a row. Control bytes in the cells are replaced.
+// Add appends a row. Cells with control characters are quoted.
 func (t *Table) Add(cells ...any) {
 	row := make([]string, len(cells))
 	for i, c := range cells {
-		row[i] = Printable(fmt.Sprint(c))
+		row[i] = Quoted(fmt.Sprint(c))
 	}
 	t.rows = append(t.rows, row)
+}
+
+// Quoted returns s, in quotes and with escapes if it would disturb the layout of a terminal.
+func Quoted(s string) string {
+	if !utf8.ValidString(s) || strings.ContainsFunc(s, isControl) {
+		return strconv.Quote(s)
+	}
+	return s
+}
+
+// isControl reports whether a character moves the cursor or changes the direction of text.
+func isControl(r rune) bool {
+	return unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
 }
 
 // Show writes v as one JSON line, or the table, as the flags say.
