@@ -224,6 +224,9 @@ func (b *Batch) Get(id space.ID, key []byte) int {
 	if !b.formed() {
 		return b.refuseUnfit(errUnformed)
 	}
+	if len(key) > space.MaxKeyBytes {
+		return b.refuseUnfit(errLongKey(key))
+	}
 	if v := b.eventualView(id); v != nil {
 		return b.addLocal(v, &space.Op{Code: space.OpRead, Space: id, Key: key})
 	}
