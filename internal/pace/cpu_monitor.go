@@ -2,6 +2,7 @@ package pace
 
 import (
 	"math"
+	"os"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -31,7 +32,9 @@ var activeMonitor atomic.Pointer[cpuMonitor]
 // MonitorCPU throttles all jobs that begin afterwards according to CPU load. Only the program that
 // owns the process should call it. It costs nothing while no job runs.
 func MonitorCPU() {
-	activeMonitor.CompareAndSwap(nil, newCPUMonitor(readUsage))
+	m := newCPUMonitor(readUsage)
+	m.quota = cpuQuota(os.DirFS("/"))
+	activeMonitor.CompareAndSwap(nil, m)
 }
 
 // Hurry registers a function that suspends load-based throttling while it returns true. urgent must
@@ -66,6 +69,7 @@ type cpuUsage struct {
 // settles at a rate that leaves room for requests.
 type cpuMonitor struct {
 	read   func() cpuUsage
+	quota  float64 // processors that the container may use; +Inf without a limit
 	urgent atomic.Pointer[func() bool]
 
 	mu      sync.Mutex
@@ -76,7 +80,7 @@ type cpuMonitor struct {
 }
 
 func newCPUMonitor(read func() cpuUsage) *cpuMonitor {
-	return &cpuMonitor{read: read, sampled: time.Now(), last: read(), idle: ampleIdle}
+	return &cpuMonitor{read: read, quota: math.Inf(1), sampled: time.Now(), last: read(), idle: ampleIdle}
 }
 
 // reserve returns how long to sleep after a time slice that has just ended.
@@ -99,12 +103,13 @@ func (m *cpuMonitor) sample(now time.Time) {
 	}
 	u := m.read()
 	// A container may be at its limit on a machine that is idle.
-	idle := float64(runtime.GOMAXPROCS(0)) - float64(u.own-m.last.own)/float64(passed)
+	processors := min(float64(runtime.GOMAXPROCS(0)), m.quota)
+	idle := processors - float64(u.own-m.last.own)/float64(passed)
 	if u.idle >= 0 && m.last.idle >= 0 {
 		idle = min(idle, float64(u.idle-m.last.idle)/float64(passed))
 	}
-	if runtime.GOMAXPROCS(0) == 1 {
-		idle *= 2 // otherwise it could never reach ampleIdle
+	if processors < 2 {
+		idle *= 2 / processors // otherwise it could never reach ampleIdle
 	}
 	m.idle += (idle - m.idle) * min(1, float64(passed)/float64(smoothingWindow))
 	m.sampled, m.last = now, u
