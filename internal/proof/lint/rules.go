@@ -167,6 +167,8 @@ var owners = []owner{
 		"passwords are hashed in one place, which bounds what that costs"},
 	{"golang.org/x/text", []string{"internal/table"}, true,
 		"files in other encodings become UTF-8 where they are read"},
+	{"github.com/xuri/excelize", []string{"internal/workbook"}, false,
+		"workbooks become CSV in one place, which only the command line links"},
 	{"github.com/vmihailenco/msgpack", []string{"grid", "internal/gocodec", "processingunit/...", "gateway/web/...", "bench/...", "examples/...", "cmd/..."}, true,
 		"it may decode only what internal/msgp has scanned, at the typed edges"},
 	{"github.com/tidwall/redcon", nil, false,
