@@ -39,6 +39,7 @@ type importFlags struct {
 	key                string
 	duplicates         string
 	format             string
+	sheet              string
 	indexes            []string
 	types              []string
 	skipBad            bool
@@ -56,9 +57,9 @@ func (a *app) importCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "import SPACE FILE",
 		Short: "Import the rows of a file or a PostgreSQL table as entries",
-		Long: `Import the rows of a CSV or JSON file as entries. The file may be compressed (.gz), and
-- reads standard input. If the space does not exist, it is created when the first row is
-written.
+		Long: `Import the rows of a CSV, JSON or .xlsx file as entries. CSV and JSON may be compressed
+(.gz), and - reads standard input. A sheet of a workbook is read like a CSV file. If the
+space does not exist, it is created when the first row is written.
 
 The separator, header row, encoding and decimal mark are detected automatically.
 Ambiguous input is rejected, and the error names the flag that resolves it. Anything
@@ -66,7 +67,7 @@ that is not imported as written is reported on stderr.
 
 A CSV column gets the type that the space declares for it. Otherwise it gets the first
 of int, float, bool, date, time, json and text that fits all its cells. Type inference
-reads the whole file first, or the first 10,000 rows of standard input. Empty cells are
+reads the whole file first, or the first 10,000 rows or 64 MiB of a pipe. Empty cells are
 omitted, as is n/a in a numeric column. Dates and times become UTC timestamps. A new
 space declares the columns and their types, so a filter that names none of them is
 rejected. --type COLUMN=bytes reads PostgreSQL's bytea.
@@ -110,7 +111,8 @@ database. A query, or a table without a primary key, needs --key.`,
 	}
 	c.Flags().StringVar(&f.key, "key", "", "key field, which may be nested (customer.id) or composite (order,line); by default keys are generated")
 	c.Flags().StringVar(&f.duplicates, "duplicates", duplicatesWarn, "how to handle duplicate keys: warn keeps the last row and counts the others, refuse writes nothing")
-	c.Flags().StringVar(&f.format, "format", "", "csv or jsonl; by default detected from the file's name or first lines")
+	c.Flags().StringVar(&f.format, "format", "", "csv, jsonl or xlsx; by default detected from the file's name or first lines")
+	c.Flags().StringVar(&f.sheet, "sheet", "", "sheet of an .xlsx workbook; by default the first visible one")
 	c.Flags().StringArrayVar(&f.indexes, "index", nil, "index for a new space, on one or more fields, optionally ordered: a,b:ordered (repeatable)")
 	c.Flags().StringArrayVar(&f.types, "type", nil, "override the inferred type of a CSV column: zip=text")
 	c.Flags().BoolVar(&f.skipBad, "skip-bad", false, "skip invalid rows and count them")
@@ -189,6 +191,13 @@ func (a *app) importFile(ctx context.Context, name, path string, f *importFlags)
 		return err
 	}
 	defer in.close()
+	notes, err := in.convertWorkbook(f)
+	if err != nil {
+		return err
+	}
+	for _, note := range notes {
+		a.Notef("%s", note)
+	}
 	counted := &countingReader{r: in}
 	rows, err := newRowReader(counted, path, f)
 	if err != nil {
@@ -518,6 +527,11 @@ func (im *importer) tell(a *app, err error) {
 	for i, x := range im.rows.absent {
 		if x.count > 0 {
 			a.Notef("column %q: %d cells such as %q hold no value and are left out", im.rows.columns[i].Name, x.count, x.first)
+		}
+	}
+	for i, column := range im.rows.columns {
+		if x := im.rows.dayNumbers[i]; x.count > 0 {
+			a.Notef("column %q: %d cells are read as a spreadsheet's day numbers, such as %s", column.Name, x.count, x.first)
 		}
 	}
 	if im.rows.values != nil {

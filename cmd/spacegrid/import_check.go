@@ -59,7 +59,7 @@ func refuseDuplicates(finder *duplicateFinder) error {
 func (r *rowReader) replay(in *importInput, f *importFlags) (*rowReader, error) {
 	if in.seekable == nil {
 		kept := append(slices.Clone(r.kept), keptRow{err: io.EOF})
-		return &rowReader{table: r.table, columns: r.columns, kept: kept, absent: make([]absentCells, len(r.absent))}, nil
+		return &rowReader{table: r.table, columns: r.columns, kept: kept, absent: make([]cellCount, len(r.absent))}, nil
 	}
 	again, err := newRowReader(in.reread(), in.path, f)
 	if err != nil {

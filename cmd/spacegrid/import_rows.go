@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
@@ -19,27 +20,29 @@ const maxRowBytes = table.MaxRowBytes
 
 // The formats of a file.
 const (
-	formatCSV   = "csv"
-	formatLines = "jsonl"
+	formatCSV      = "csv"
+	formatLines    = "jsonl"
+	formatWorkbook = "xlsx"
 )
 
 // rowReader yields the rows of a file: those of a table, or values of JSON.
 type rowReader struct {
-	row      int // the last one that was read
-	values   *table.Values
-	keyed    bool   // the first value has a key
-	list     string // the field of the first value that holds a list of objects
-	table    *table.Table
-	database *databaseRows
-	columns  []table.Column
-	kept     []keptRow     // read to guess the types, not yet yielded
-	absent   []absentCells // of each column
-	blank    int           // rows of a table that hold no value
-	rounded  string        // says which number was the first to lose digits
+	row        int // the last one that was read
+	values     *table.Values
+	keyed      bool   // the first value has a key
+	list       string // the field of the first value that holds a list of objects
+	table      *table.Table
+	database   *databaseRows
+	columns    []table.Column
+	kept       []keptRow         // read to guess the types, not yet yielded
+	absent     []cellCount       // of each column: the cells that say that there is no value
+	dayNumbers map[int]cellCount // by column: the numbers that are read as dates
+	blank      int               // rows of a table that hold no value
+	rounded    string            // says which number was the first to lose digits
 }
 
-// absentCells counts the cells of a column that say that there is no value.
-type absentCells struct {
+// cellCount counts the cells of a column that the user is told about.
+type cellCount struct {
 	count int
 	first string
 }
@@ -50,8 +53,13 @@ type keptRow struct {
 	err error
 }
 
-// sampleRows is how many rows of standard input are kept to guess types from.
-const sampleRows = 10_000
+// Limits of the sample of a pipe, which is kept in memory to infer the types.
+const (
+	sampleRows  = 10_000
+	sampleBytes = 64 << 20
+	// cellOverhead is the memory of a kept cell apart from its text.
+	cellOverhead = 17
+)
 
 // newRowReader begins to read the rows of a file, which format and its name describe.
 func newRowReader(r io.Reader, path string, f *importFlags) (*rowReader, error) {
@@ -77,7 +85,7 @@ func newRowReader(r io.Reader, path string, f *importFlags) (*rowReader, error) 
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if rows.table != nil {
-		rows.absent = make([]absentCells, len(rows.table.Names))
+		rows.absent = make([]cellCount, len(rows.table.Names))
 	}
 	return rows, nil
 }
@@ -92,7 +100,7 @@ func formatOf(file *table.File, path, asked string) (string, error) {
 	case "json", "ndjson":
 		return formatLines, nil
 	default:
-		return "", cli.Usagef("unknown format %q: csv or jsonl", asked)
+		return "", cli.Usagef("unknown format %q: csv, jsonl or xlsx", asked)
 	}
 	name := strings.TrimSuffix(strings.ToLower(filepath.Base(path)), ".gz")
 	switch filepath.Ext(name) {
@@ -169,11 +177,24 @@ func (r *rowReader) noteRounded(text []byte) {
 	}
 }
 
+// noteDayNumber counts a number that is read as a date. It is done here and not in the survey,
+// which sees only the beginning of a pipe.
+func (r *rowReader) noteDayNumber(column int, cell string, at time.Time) {
+	if r.dayNumbers == nil {
+		r.dayNumbers = map[int]cellCount{}
+	}
+	x := r.dayNumbers[column]
+	if x.count++; x.count == 1 {
+		x.first = fmt.Sprintf("%q in row %d as %s", cell, r.row, at.Format(time.RFC3339))
+	}
+	r.dayNumbers[column] = x
+}
+
 // read returns the next row of a table, also one that was kept.
 func (r *rowReader) read() (*table.Row, error) {
 	if len(r.kept) > 0 {
 		row := r.kept[0]
-		r.kept = r.kept[1:]
+		r.kept[0], r.kept = keptRow{}, r.kept[1:]
 		return row.row, row.err
 	}
 	return r.table.Next()
@@ -198,6 +219,9 @@ func (r *rowReader) nextOfTable() (entryLine, error) {
 			if r.columns[i].Type == table.JSON {
 				r.noteRounded([]byte(cell))
 			}
+			if r.columns[i].ReadsAsDayNumber(cell) {
+				r.noteDayNumber(i, cell, v.(time.Time))
+			}
 			if ok {
 				fields[r.columns[i].Name] = v
 			} else if cell != "" {
@@ -220,7 +244,7 @@ func (r *rowReader) nextOfTable() (entryLine, error) {
 
 // look shows the rows of a table to a survey: all, or the first ones, which are kept.
 func (r *rowReader) look(s *table.Survey, keep bool) error {
-	for !keep || len(r.kept) < sampleRows {
+	for size := 0; !keep || len(r.kept) < sampleRows && size < sampleBytes; {
 		row, err := r.table.Next()
 		_, bad := errors.AsType[*table.RowError](err)
 		switch {
@@ -238,6 +262,9 @@ func (r *rowReader) look(s *table.Survey, keep bool) error {
 		}
 		if row != nil {
 			row = &table.Row{Number: row.Number, Cells: slices.Clone(row.Cells), Quoted: slices.Clone(row.Quoted)}
+			for _, cell := range row.Cells {
+				size += len(cell) + cellOverhead
+			}
 		}
 		r.kept = append(r.kept, keptRow{row, err})
 	}

@@ -51,6 +51,15 @@ func (c *Column) Value(cell string, quoted bool) (any, bool, error) {
 	return nil, false, &MisfitError{Column: c.Name, Type: c.Type, Cell: cell, Number: c.Type == Int && n.in(c.decimal) != ""}
 }
 
+// ReadsAsDayNumber reports whether Value takes a cell for a spreadsheet's number of a day.
+func (c *Column) ReadsAsDayNumber(cell string) bool {
+	if c.Type != Date && c.Type != Time {
+		return false
+	}
+	_, _, ok := dayNumber(cell)
+	return ok
+}
+
 func (c *Column) read(cell string) (any, bool) {
 	switch c.Type {
 	case Int:

@@ -230,6 +230,8 @@ func TestRefusals(t *testing.T) {
 		},
 		"UTF-8 and others": {boats + "5,M\xf6we,,,,,\n", `row 6|"name"|--encoding`, Options{Last: 5}, nil},
 		"a workbook":       {"PK\x03\x04 and more", "workbook|as CSV", Options{}, nil},
+		"a long header":    {"id," + strings.Repeat("x", headBytes) + ",n\n1,2,3\n", "header is longer than 256 KiB", Options{First: 2, Columns: []string{"a", "b", "c"}}, nil},
+		"one in quotes":    {"id,\"" + strings.Repeat("x", headBytes) + "\",n\n1,2,3\n", "header is longer than 256 KiB", Options{}, nil},
 		"nothing":          {"", "empty", Options{}, nil},
 	} {
 		_, _, err := readTable(x.text, "", &Options{}, nil)
@@ -427,12 +429,17 @@ func TestRespell(t *testing.T) {
 // meant as more than text. Of most tables there is nothing to say.
 func TestNotes(t *testing.T) {
 	for cells, want := range map[string]string{
-		"1|2":          "",
-		"12.50|1":      "",
-		"A1|B2":        "",
-		"A12|12|13|14": `because of "A12" in row 2, and 3 other cells are numbers`,
-		"007|12|13|14": "",
-		"unknown|2026-01-31|2026-02-01|2026-02-02": `because of "unknown" in row 2, and 3 other cells are days`,
+		"1|2":                                "",
+		"12.50|1":                            "",
+		"A1|B2":                              "",
+		"A12|12|13|14":                       `because of "A12" in row 2, and 3 other cells are numbers`,
+		"007|12|13|14":                       "",
+		"12|1O":                              `because of "1O" in row 3`,
+		"1|2|123456789012345678901234567890": `in row 4, and 2 other cells are numbers`,
+		"2024-03-04|45356|2024-03-06":        `"45356" in row 3 may be a spreadsheet's number for 2024-03-05, and --type "cell=date"`,
+		strings.Repeat("45356|", 2*maxMisfits) + "2024-03-06": `"45356" in row 2 may be`,
+		"2024-03-04|20240305|2024-03-06":                      `because of "20240305" in row 3, and 2 other cells are days`,
+		"unknown|2026-01-31|2026-02-01|2026-02-02":            `because of "unknown" in row 2, and 3 other cells are days`,
 		"TRUE|FALSE":                  `"TRUE" is read as true; --type "cell=text"`,
 		"Yes|No":                      `"Yes" is kept as text; --type "cell=bool"`,
 		"1,5|2,25":                    `"1,5" is read as 1.5`,

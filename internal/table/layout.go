@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 )
@@ -18,6 +19,9 @@ type Options struct {
 	Last      int      // the last one
 	Decimal   byte     // the decimal mark of numbers: '.' or ','
 	Dates     Order    // of day and month, in dates that end with the year
+	// Points marks the columns, by position, whose decimal mark is known to be a point, whatever
+	// Decimal says.
+	Points []bool
 }
 
 // ErrEmpty is the error of a table without a row.
@@ -66,6 +70,17 @@ func (f *File) sample(separator byte) []record {
 		records = records[:len(records)-1] // cut off by the end of the head
 	}
 	return records
+}
+
+// endsInRow reports whether the head has nothing after a row, which may therefore be cut off.
+func (f *File) endsInRow(separator byte, row int) bool {
+	s := newScanner(bufio.NewReader(bytes.NewReader(f.head)), f.head, separator)
+	for s.row <= row {
+		if _, err := s.next(); errors.Is(err, io.EOF) {
+			return true
+		}
+	}
+	return false
 }
 
 // separatorLine returns the separator that a first line of sep=; tells spreadsheets.
@@ -169,6 +184,9 @@ func findLayout(t *File, o *Options) (*layout, error) {
 		l.header = header{names: o.Columns, none: make([]bool, len(o.Columns))}
 		l.spaced = isSpaced(records)
 		return l, nil
+	}
+	if !t.whole && (len(records) == 0 || t.endsInRow(l.separator, records[0].row)) {
+		return nil, fmt.Errorf("the header is longer than %d KiB: shorten the names, or give them with --columns and the first row of data with --rows", headBytes>>10)
 	}
 	if len(records) == 0 {
 		return nil, ErrEmpty

@@ -2,7 +2,6 @@ package table
 
 import (
 	"fmt"
-	"strings"
 	"time"
 )
 
@@ -33,7 +32,14 @@ func (e *evidence) notes(c *Column, given bool) []string {
 		case e.bytea.all():
 			note("%.40q is kept as text; %s reads it as PostgreSQL's bytea", e.first.cell, as(Bytes))
 		case e.brackets > 0 && e.brackets == e.numbers.fits && e.numbers.all():
-		case e.numbers.almost():
+		case e.serial.row > 0 && e.moments.fits > 0 && e.dated.fits > e.dated.misfits:
+			day, clock, _ := dayNumber(e.serial.cell)
+			t := Date
+			if clock || e.clocks > 0 {
+				t = Time
+			}
+			note("it is text because it has both dates and numbers; %q in row %d may be a spreadsheet's number for %s, and %s reads it so", e.serial.cell, e.serial.row, show(day, t), as(t))
+		case e.numbers.almost() && !isCode(e.numbers.misfit.cell):
 			note("it is text because of %.40q in row %d, and %d other cells are numbers; %s --skip-bad reads those and leaves out rows like that", e.numbers.misfit.cell, e.numbers.misfit.row, e.numbers.fits, as(Float))
 		case e.moments.almost():
 			note("it is text because of %.40q in row %d, and %d other cells are days or times", e.moments.misfit.cell, e.moments.misfit.row, e.moments.fits)
@@ -67,11 +73,11 @@ func (e *evidence) notes(c *Column, given bool) []string {
 	return notes
 }
 
-// almost reports whether few of many cells do not fit, and not because they are codes
-// with a zero in front.
-func (t *tally) almost() bool {
-	return t.misfits > 0 && t.fits > 2*t.misfits && strings.Trim(t.misfit.cell, "0123456789") != ""
-}
+// almost reports whether some cells do not fit, but no more than half.
+func (t *tally) almost() bool { return t.misfits > 0 && t.fits >= t.misfits }
+
+// isCode reports whether a cell is digits with a leading zero, such as a postal code.
+func isCode(cell string) bool { return allDigits(cell) && cell[0] == '0' }
 
 // show writes a value for people.
 func show(v any, t Type) string {

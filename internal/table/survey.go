@@ -70,6 +70,8 @@ type evidence struct {
 	brackets int      // numbers in brackets, which are negative among others
 	days     int      // numbers that are a spreadsheet's for a day of this half of the century
 	moments  tally
+	dated    tally  // moments, or a spreadsheet's numbers for them
+	serial   place  // the first such number
 	dates    choice // day first, month first
 	clocks   int    // moments that have a time of day
 	truths   tally
@@ -97,7 +99,17 @@ type Survey struct {
 }
 
 // NewSurvey begins a survey of a table. Rows are shown to it by See.
-func NewSurvey(t *Table) *Survey { return &Survey{table: t, columns: make([]evidence, len(t.Names))} }
+func NewSurvey(t *Table) *Survey {
+	s := &Survey{table: t, columns: make([]evidence, 0, len(t.Names))}
+	for i, none := range t.layout.header.none {
+		if !none {
+			var e evidence
+			e.decimal.out[1] = i < len(t.options.Points) && t.options.Points[i]
+			s.columns = append(s.columns, e)
+		}
+	}
+	return s
+}
 
 // Fail notes a row that cannot be read.
 func (s *Survey) Fail(err error) {
@@ -156,8 +168,12 @@ func (e *evidence) see(row int, cell string) bool {
 	if e.numbers.open() {
 		value = e.seeNumber(row, cell)
 	}
-	if e.moments.open() {
+	if e.dated.open() {
 		m := momentOf(cell)
+		_, _, serial := dayNumber(cell)
+		if e.dated.count(m.ok() || serial, row, cell); serial && e.serial.row == 0 {
+			e.serial = place{row, cell}
+		}
 		if e.moments.count(m.ok(), row, cell) {
 			value = true
 			e.dates.see(!m.dayFirst.IsZero(), !m.monthFirst.IsZero(), !m.dayFirst.Equal(m.monthFirst), row, cell)

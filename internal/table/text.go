@@ -31,8 +31,8 @@ type File struct {
 
 // foreign lists how files begin that are no text, or text that is not read.
 var foreign = []struct{ begin, kind, do string }{
-	{"PK\x03\x04", "a workbook or another zip archive", "open it in the spreadsheet and save the sheet as CSV (UTF-8), or unpack it"},
-	{"\xd0\xcf\x11\xe0", "a workbook of an old kind (.xls)", "open it in the spreadsheet and save the sheet as CSV (UTF-8)"},
+	{"PK\x03\x04", "a workbook or another zip archive", "import an .xlsx file without --format and without gzip; save another workbook as CSV (UTF-8), or unpack the archive"},
+	{"\xd0\xcf\x11\xe0", "a workbook of an old kind (.xls), or one with a password", "open it in the spreadsheet and save it as .xlsx without a password, or as CSV (UTF-8)"},
 	{"PAR1", "Parquet", "write it as CSV or JSON lines with the program that made it"},
 	{"SQLite format 3\x00", "an SQLite database", "write the table as CSV: sqlite3 -header -csv FILE 'select * from TABLE'"},
 	{"PGDMP", "an archive of pg_dump", "write the table as CSV: COPY … TO … (FORMAT csv, HEADER)"},

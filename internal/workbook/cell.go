@@ -1,0 +1,196 @@
+package workbook
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/xuri/excelize/v2"
+)
+
+// format is what a number format says about the meaning of a number.
+type format uint8
+
+const (
+	plain  format = iota
+	date          // days since the workbook's epoch
+	clock         // a time of day or a duration, in days
+	padded        // a code with leading zeros
+)
+
+const (
+	// lastDay is 9999-12-31, after which spreadsheets show no date.
+	lastDay = 2_958_465
+	// maxDigits is the length from which a number is written with an exponent.
+	maxDigits = 40
+)
+
+// literals matches the parts of a format code that are no placeholders: quoted and escaped text,
+// padding, colours, locales and conditions. Elapsed time, such as [h], is a placeholder.
+var literals = regexp.MustCompile(`"[^"]*"|[\\_*].|\[[^\]]*[^\]hms][^\]]*\]|general|am/pm|a/p`)
+
+// cellReader converts the raw values of a sheet to text.
+type cellReader struct {
+	file     *excelize.File
+	sheet    string
+	date1904 bool
+	formats  map[int]format // by style
+
+	points []bool    // by column: a number has a decimal point
+	clocks []bool    // by column: a date has a time of day
+	days   []dayCell // dates at midnight
+}
+
+type dayCell struct{ row, column int }
+
+func newCellReader(file *excelize.File, sheet string, width int) (*cellReader, error) {
+	props, err := file.GetWorkbookProps()
+	return &cellReader{
+		file: file, sheet: sheet, date1904: props.Date1904 != nil && *props.Date1904,
+		formats: map[int]format{}, points: make([]bool, width), clocks: make([]bool, width),
+	}, err
+}
+
+// convert replaces the raw values in place.
+func (c *cellReader) convert(rows [][]string) error {
+	for y, row := range rows {
+		for x, raw := range row {
+			name, err := excelize.CoordinatesToCellName(x+1, y+1)
+			if err == nil {
+				row[x], err = c.text(name, raw, y, x)
+			}
+			if err != nil {
+				return fmt.Errorf("cell %s: %w", name, err)
+			}
+		}
+	}
+	// A column has one type, so among times a date is the time at midnight.
+	for _, day := range c.days {
+		if c.clocks[day.column] {
+			rows[day.row][day.column] += " 00:00:00"
+		}
+	}
+	return nil
+}
+
+func (c *cellReader) text(name, raw string, row, column int) (string, error) {
+	if raw == "" {
+		return "", c.checkEmpty(name)
+	}
+	x, notNumeric := strconv.ParseFloat(raw, 64)
+	if notNumeric != nil {
+		return raw, nil //nolint:nilerr // it is text
+	}
+	switch kind, err := c.file.GetCellType(c.sheet, name); {
+	case kind == excelize.CellTypeBool:
+		return strconv.FormatBool(x != 0), nil
+	case err != nil || kind != excelize.CellTypeUnset && kind != excelize.CellTypeNumber:
+		return raw, err
+	}
+	f, err := c.formatOf(name)
+	switch inRange := x >= 0 && x < lastDay+1; {
+	case err != nil:
+		return "", err
+	case f == padded && x == math.Trunc(x):
+		return c.file.GetCellValue(c.sheet, name, excelize.Options{})
+	case inRange && (f == clock || f == date && x < 1 && !c.date1904):
+		seconds := int64(math.Round(x * 24 * 60 * 60))
+		return fmt.Sprintf("%02d:%02d:%02d", seconds/3600, seconds/60%60, seconds%60), nil
+	case inRange && f == date:
+		at := c.timeOf(x)
+		if at.Equal(at.Truncate(24 * time.Hour)) {
+			c.days = append(c.days, dayCell{row, column})
+			return at.Format(time.DateOnly), nil
+		}
+		c.clocks[column] = true
+		return at.Format(time.DateTime + ".999"), nil
+	}
+	if _, err := strconv.ParseInt(raw, 10, 64); err == nil {
+		return raw, nil // a float might round it
+	}
+	text := strconv.FormatFloat(x, 'f', -1, 64)
+	if len(text) > maxDigits {
+		text = strconv.FormatFloat(x, 'e', -1, 64)
+	}
+	c.points[column] = c.points[column] || strings.Contains(text, ".")
+	return text, nil
+}
+
+// timeOf converts a day number to the millisecond, which is the precision of spreadsheets.
+func (c *cellReader) timeOf(days float64) time.Time {
+	epoch := time.Date(1899, time.December, 30, 0, 0, 0, 0, time.UTC)
+	switch {
+	case c.date1904:
+		epoch = time.Date(1904, time.January, 1, 0, 0, 0, 0, time.UTC)
+	case days < 60: // the format counts a 29 February 1900
+		days++
+	}
+	whole, fraction := math.Modf(days)
+	return epoch.AddDate(0, 0, int(whole)).Add(time.Duration(fraction * float64(24*time.Hour))).Round(time.Millisecond)
+}
+
+// checkEmpty rejects a formula without a saved result, as libraries write them.
+func (c *cellReader) checkEmpty(name string) error {
+	formula, err := c.file.GetCellFormula(c.sheet, name)
+	if err != nil || formula == "" {
+		return err
+	}
+	// In a merged range these describe the first cell, which may have a result.
+	kind, err := c.file.GetCellType(c.sheet, name)
+	if err != nil || kind == excelize.CellTypeFormula { // its result is the empty text
+		return err
+	}
+	if value, err := c.file.GetCellValue(c.sheet, name, excelize.Options{RawCellValue: true}); err != nil || value != "" {
+		return err
+	}
+	return errors.New("its formula has no saved result: open the workbook in a spreadsheet and save it again")
+}
+
+func (c *cellReader) formatOf(name string) (format, error) {
+	id, err := c.file.GetCellStyle(c.sheet, name)
+	if f, known := c.formats[id]; known || err != nil {
+		return f, err
+	}
+	style, err := c.file.GetStyle(id)
+	switch {
+	case err != nil && id == 0: // a workbook need not have styles
+		c.formats[id] = plain
+	case err != nil:
+		return plain, err
+	case style.CustomNumFmt != nil:
+		c.formats[id] = customFormat(*style.CustomNumFmt)
+	default:
+		c.formats[id] = builtInFormat(style.NumFmt)
+	}
+	return c.formats[id], nil
+}
+
+// builtInFormat classifies the predefined formats, including those of East Asian and Thai locales.
+func builtInFormat(id int) format {
+	switch {
+	case id >= 18 && id <= 21, id == 32, id == 33, id >= 45 && id <= 47, id == 75, id == 76, id >= 78 && id <= 80:
+		return clock
+	case id >= 14 && id <= 22, id >= 27 && id <= 36, id >= 50 && id <= 58, id >= 71 && id <= 81:
+		return date
+	}
+	return plain
+}
+
+func customFormat(code string) format {
+	if len(code) > 1 && strings.Trim(code, "0") == "" {
+		return padded
+	}
+	switch code = literals.ReplaceAllString(strings.ToLower(code), ""); {
+	case strings.ContainsAny(code, "yd"):
+		return date
+	case strings.ContainsAny(code, "hs"), strings.Contains(code, "[m"):
+		return clock
+	case strings.Contains(code, "m"):
+		return date
+	}
+	return plain
+}
