@@ -446,6 +446,7 @@ func TestNotes(t *testing.T) {
 		"1,200.5|3":                   `"1,200.5" is read as 1200.5`,
 		"1.234|2.345":                 `"1.234" is read with a decimal point; --decimal , reads 1234`,
 		"45321|45322":                 `--type "cell=date" reads them: 45321 is 2024-01-30`,
+		"36124|29000":                 `36124 is 1998-11-25`,
 		"45321.25|45322":              `--type "cell=time" reads them: 45321.25 is 2024-01-30T06:00:00Z`,
 		"$5|$12.50":                   `"$5" is kept as text, as are all numbers with a unit`,
 		"[1]|{}|2":                    `"[1]" is kept as text; --type "cell=json"`,

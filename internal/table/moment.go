@@ -169,9 +169,6 @@ var dayZero = time.Date(1899, time.December, 30, 0, 0, 0, 0, time.UTC)
 const (
 	firstDayNumber = 20_000
 	lastDayNumber  = 80_000
-	// Numbers of these years are few enough to be recognized among others.
-	firstLikelyYear = 2000
-	lastLikelyYear  = 2050
 )
 
 // dayNumber reads a spreadsheet's number of a day, of which a fraction is the time of day.

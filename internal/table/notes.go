@@ -63,7 +63,7 @@ func (e *evidence) notes(c *Column, given bool) []string {
 	if split := e.decimal.split; c.Type == Float && split.row > 0 && !e.decimal.settled() && !given {
 		note("%q is read with a decimal point; --decimal , reads %s", split.cell, numeralOf(split.cell).comma)
 	}
-	if day, clock, ok := dayNumber(e.first.cell); ok && c.Type <= Float && e.days == e.cells {
+	if day, clock, ok := dayNumber(e.first.cell); ok && c.Type <= Float && e.dated.all() {
 		t := Date
 		if clock || c.Type == Float {
 			t = Time

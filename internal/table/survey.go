@@ -68,7 +68,6 @@ type evidence struct {
 	dotted   [2]bool  // a number has a decimal mark or an exponent, with either answer
 	parts    [2]place // the first number that is not whole
 	brackets int      // numbers in brackets, which are negative among others
-	days     int      // numbers that are a spreadsheet's for a day of this half of the century
 	moments  tally
 	dated    tally  // moments, or a spreadsheet's numbers for them
 	serial   place  // the first such number
@@ -213,9 +212,6 @@ func (e *evidence) see(row int, cell string) bool {
 }
 
 func (e *evidence) seeNumber(row int, cell string) bool {
-	if at, _, ok := dayNumber(cell); ok && at.Year() >= firstLikelyYear && at.Year() < lastLikelyYear {
-		e.days++
-	}
 	if _, ok := strictInt(cell); ok { // as most numbers are: it settles nothing
 		e.numbers.fits++
 		return true
