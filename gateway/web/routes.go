@@ -163,7 +163,7 @@ func (s *Server) run(rt route, w http.ResponseWriter, r *http.Request) {
 		err = checkBody(w, r)
 	}
 	if err == nil {
-		err = rt.serve(s, w, r)
+		err = s.serveRoute(&rt, w, r)
 		s.audit(&rt, r, err)
 	}
 	result := resultOK
@@ -173,6 +173,7 @@ func (s *Server) run(rt route, w http.ResponseWriter, r *http.Request) {
 		if p.Code == codeInternal.ID {
 			s.log.Error("request failed", "method", r.Method, "path", rt.path, "error", err)
 		}
+		challenge(w, r, p)
 		p.write(w)
 	}
 	took := time.Since(began)
