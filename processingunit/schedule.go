@@ -68,8 +68,8 @@ func cutZone(fields []string) (*time.Location, []string, error) {
 	switch {
 	case key != "TZ" && key != "CRON_TZ":
 		return nil, fields, nil
-	case name == "Local":
-		return nil, nil, errors.New("the local time zone may differ between processes: name one, as in TZ=Europe/Berlin")
+	case name == "Local": // it may differ between processes, so it means UTC
+		return nil, fields[1:], nil
 	}
 	zone, err := time.LoadLocation(name)
 	return zone, fields[1:], err

@@ -76,7 +76,7 @@ func TestZoneDatabaseIsLinked(t *testing.T) {
 func TestWrongSchedulesAreRefused(t *testing.T) {
 	for _, text := range []string{
 		"", "* * *", "TZ=UTC", "TZ=Nowhere * * * * *", "0 0 30 2 *", "@every 10ms", "@every -1s", "61 * * * *",
-		"TZ=Local 0 9 * * *", "TZ=UTC @every -5s", "CRON_TZ=UTC @every 1500ms", "0 0 * * 8", "0 0 * * 6-7/0",
+		"TZ=UTC @every -5s", "CRON_TZ=UTC @every 1500ms", "0 0 * * 8", "0 0 * * 6-7/0",
 	} {
 		if _, err := parseSchedule(text); err == nil {
 			t.Errorf("%q is taken", text)

@@ -75,7 +75,8 @@ func TestSweepHasEveryRow(t *testing.T) {
 		if op := c.Ops[0].Code; op >= space.OpPutRow && op <= space.OpSweepRows && rule.Right == 0 {
 			continue // only the host of a reader may send these
 		}
-		if known := !strings.Contains(fmt.Sprint(c.Validate()), "unknown operation"); known != (rule.Right != 0) {
+		// A leader answers OpLock itself, so Validate does not know it.
+		if known := c.Ops[0].Code == space.OpLock || !strings.Contains(fmt.Sprint(c.Validate()), "unknown operation"); known != (rule.Right != 0) {
 			t.Errorf("operation %d: clients may send it: %t; its row: %v", code, known, rule)
 		}
 	}
