@@ -161,7 +161,7 @@ var owners = []owner{
 		"Kafka is written by internal/kafka, and tests check it with the Java client"},
 	{"github.com/nats-io/nats.go", []string{"writer/nats"}, false,
 		"NATS is written by writer/nats, and tests read it without this library"},
-	{"go.yaml.in/yaml", []string{"datapump/filter", "reader/postgres", "internal/sinkkinds", "cmd/..."}, true,
+	{"go.yaml.in/yaml", []string{"datapump/filter", "reader/postgres", "internal/sinkkinds", "internal/autoscale", "cmd/..."}, true,
 		"configuration is read where it comes in"},
 	{"golang.org/x/crypto", []string{"internal/access"}, false,
 		"passwords are hashed in one place, which bounds what that costs"},
