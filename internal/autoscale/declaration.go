@@ -1,6 +1,9 @@
 package autoscale
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 // Space is the system space that holds the declarations and the status of units, as JSON.
 const Space = "spacegrid.units"
@@ -49,4 +52,21 @@ func (d Declaration) Limits(now time.Time) Range {
 		return d.Override.Instances
 	}
 	return d.Instances
+}
+
+// Validate checks the limits of a declaration that did not come from [Parse].
+func (d Declaration) Validate() error {
+	ranges := []Range{d.Instances}
+	if !d.Override.Until.IsZero() {
+		ranges = append(ranges, d.Override.Instances)
+	}
+	for _, r := range ranges {
+		if r.Min < 0 || r.Min > r.Max || r.Max < 1 || r.Max > MaxInstances {
+			return fmt.Errorf("a minimum of %d and a maximum of %d instances: the maximum must be from 1 to %d, and the minimum from 0 to the maximum", r.Min, r.Max, MaxInstances)
+		}
+	}
+	if m := d.Members; m != (Range{}) && (m.Min < 1 || m.Min > m.Max || m.Max > MaxMembers) {
+		return fmt.Errorf("a minimum of %d and a maximum of %d members: both must be from 1 to %d, in that order", m.Min, m.Max, MaxMembers)
+	}
+	return nil
 }

@@ -34,7 +34,7 @@ type Load struct {
 	Running   float64 `json:"running"`
 	Waiting   float64 `json:"waiting"`
 	Rejected  float64 `json:"rejected"`  // calls a second
-	Completed float64 `json:"completed"` // calls and jobs a second
+	Completed float64 `json:"completed"` // calls a second
 	Duration  float64 `json:"duration"`  // mean of a call, in seconds
 	CPU       float64 `json:"cpu"`       // each instance's use as a share of its limit
 	Jobs      int     `json:"jobs"`      // due or claimed
@@ -54,13 +54,17 @@ type Need struct {
 
 // Need returns the largest quotient of load and target, rounded up and held within the limits.
 func (d Declaration) Need(l Load, now time.Time) Need {
-	n, reason := largest(
-		demand{l.Concurrency(), d.Target.Concurrency, ReasonConcurrency},
-		demand{l.CPU, d.Target.CPU, ReasonCPU},
-		demand{float64(l.Jobs), d.Target.Jobs, ReasonJobs},
-	)
+	n, reason := d.demand(l)
 	n, reason = within(d.Limits(now), n, reason)
 	return Need{Need: n, Workers: max(n-l.OnMembers, 0), Reason: reason}
+}
+
+func (d Declaration) demand(l Load) (int, Reason) {
+	return largest(
+		signal{l.Concurrency(), d.Target.Concurrency, ReasonConcurrency},
+		signal{l.CPU, d.Target.CPU, ReasonCPU},
+		signal{float64(l.Jobs), d.Target.Jobs, ReasonJobs},
+	)
 }
 
 // MemberLoad is the load of the grid's members, summed over all of them.
@@ -84,10 +88,10 @@ func (d Declaration) MemberNeed(l MemberLoad) MemberNeed {
 	// With fewer members than copies each holds all data, and so will a new one.
 	memory := l.Memory * max(float64(l.Copies)/float64(max(l.Count, 1)), 1)
 	n, reason := largest(
-		demand{float64(l.Copies), 1, ReasonCopies},
-		demand{memory, memberMemory, ReasonMemory},
-		demand{l.CPU, memberCPU, ReasonCPU},
-		demand{float64(l.Workers), memberWorkers, ReasonWorkers},
+		signal{float64(l.Copies), 1, ReasonCopies},
+		signal{memory, memberMemory, ReasonMemory},
+		signal{l.CPU, memberCPU, ReasonCPU},
+		signal{float64(l.Workers), memberWorkers, ReasonWorkers},
 	)
 	if d.Members.Max > 0 {
 		n, reason = within(d.Members, n, reason)
@@ -95,17 +99,17 @@ func (d Declaration) MemberNeed(l MemberLoad) MemberNeed {
 	return MemberNeed{Need: n, Reason: reason}
 }
 
-// demand is one signal: a total, and how much of it one instance should carry.
-type demand struct {
+// signal is a total, and how much of it one instance should carry.
+type signal struct {
 	total, each float64
 	reason      Reason
 }
 
 // largest returns the highest number of instances that a signal asks for. The first wins a tie.
-func largest(demands ...demand) (n int, reason Reason) {
+func largest(signals ...signal) (n int, reason Reason) {
 	const rounding = 1e-9 // 2.1 / 0.7 is a little more than 3 in floating point
 	reason = ReasonMin
-	for _, d := range demands {
+	for _, d := range signals {
 		if q := math.Ceil(d.total/d.each - rounding); d.each > 0 && q > float64(n) {
 			n, reason = int(min(q, MaxInstances+1)), d.reason
 		}

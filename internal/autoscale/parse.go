@@ -20,9 +20,9 @@ const MaxFileBytes = 64 << 10
 
 const (
 	maxUnitBytes = 128
-	maxMembers   = 64
-	maxDownAfter = time.Hour // Decide remembers the needs of this long
 
+	// MaxMembers is the largest limit on members that a declaration may give.
+	MaxMembers = 64
 	// PortStep is the distance between the first ports of two members on one machine.
 	PortStep        = 10
 	defaultPortBase = 7379
@@ -31,13 +31,15 @@ const (
 // File is a unit's YAML file: the declaration, and what only the local provisioner may know.
 type File struct {
 	Declaration
-	Run   []string // the program and its arguments; may be empty
-	Local LocalMembers
+	Run []string // the program and its arguments; may be empty
+	// ReadyWithin is how long a new worker has to become ready.
+	ReadyWithin time.Duration
+	Local       LocalMembers
 }
 
 // LocalMembers says how the provisioner starts members. It applies if Declaration.Members is set.
 type LocalMembers struct {
-	Dir      string   // holds a data directory for each member; empty: nothing is persisted
+	Dir      string   // holds a data directory for each member
 	PortBase int      // first of the first member's four ports
 	App      int      // port of the first member's own HTTP routes; 0: none
 	Args     []string // further flags for each member
@@ -52,7 +54,8 @@ func Parse(text []byte) (File, error) {
 	}
 	f := File{
 		Declaration: Declaration{Target: Target{Concurrency: 40, CPU: 0.7, Jobs: 50}, DownAfter: time.Minute},
-		Local:       LocalMembers{PortBase: defaultPortBase},
+		ReadyWithin: 30 * time.Second,
+		Local:       LocalMembers{Dir: "data", PortBase: defaultPortBase},
 	}
 	err = mapping(fields{
 		"unit": scalar(&f.Unit, "a name of up to 128 bytes, without spaces or slashes", validUnit),
@@ -61,14 +64,15 @@ func Parse(text []byte) (File, error) {
 			"min": count(&f.Instances.Min, 0, MaxInstances),
 			"max": count(&f.Instances.Max, 1, MaxInstances),
 		}),
-		"target":     f.Target.read,
-		"down_after": duration(&f.DownAfter, time.Second, maxDownAfter),
+		"target":       f.Target.read,
+		"down_after":   duration(&f.DownAfter, time.Second, 24*time.Hour),
+		"ready_within": duration(&f.ReadyWithin, time.Second, time.Hour),
 		"members": limits(&f.Members, fields{
-			"min":       count(&f.Members.Min, 1, maxMembers),
-			"max":       count(&f.Members.Max, 1, maxMembers),
+			"min":       count(&f.Members.Min, 1, MaxMembers),
+			"max":       count(&f.Members.Max, 1, MaxMembers),
 			"dir":       scalar(&f.Local.Dir, "a directory", func(s string) bool { return s != "" }),
-			"port_base": count(&f.Local.PortBase, 1, math.MaxUint16-maxMembers*PortStep),
-			"app":       count(&f.Local.App, 1, math.MaxUint16-maxMembers),
+			"port_base": count(&f.Local.PortBase, 1, math.MaxUint16-MaxMembers*PortStep),
+			"app":       count(&f.Local.App, 1, math.MaxUint16-MaxMembers),
 			"args":      words(&f.Local.Args),
 		}),
 	})(root, "")

@@ -1,0 +1,153 @@
+package autoscale
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+const (
+	maxStarting = 4 // workers that start at the same time
+
+	firstRestartDelay = 250 * time.Millisecond
+	maxRestartDelay   = 30 * time.Second
+	stableTime        = 10 * time.Second // with everything ready, after which failures are forgotten
+)
+
+// State is the lifecycle state of a [Process].
+type State string
+
+// The states of a process. One that was ready and no longer is counts as Starting again.
+const (
+	Starting State = "starting"
+	Ready    State = "ready"
+	Stopping State = "stopping"
+)
+
+// Process is a worker or a member that a provisioner manages.
+type Process struct {
+	Name    string    `json:"name"`
+	PID     int       `json:"pid,omitempty"` // 0 if another provisioner has started it elsewhere
+	Member  bool      `json:"member"`
+	Version string    `json:"version"`
+	State   State     `json:"state"`
+	Started time.Time `json:"started"`
+	Calls   Calls     `json:"-"` // since its start
+}
+
+// Goal is what the processes of a unit should become.
+type Goal struct {
+	Workers       int
+	WorkerVersion string
+	MemberVersion string
+	Canary        string // if set, one more worker runs this version
+}
+
+// Actions are the next steps towards a [Goal].
+type Actions struct {
+	Start []string // a version for each worker to start
+	Stop  []string // names; a member that is stopped is then started with Goal.MemberVersion
+}
+
+// Plan returns the actions that bring processes closer to a goal. It is level-triggered: call it
+// again with the new state of the processes, until it returns nothing.
+//
+// Workers of other versions are replaced a quarter at a time, and one stops only when its
+// replacement is ready. Members are replaced after the workers, one at a time, and only if
+// membersReady says that every member of the grid is ready.
+func Plan(goal Goal, processes []Process, membersReady bool) (a Actions) {
+	var current, outdated, members []Process
+	canary, starting := false, 0
+	for _, p := range processes {
+		switch {
+		case p.Member:
+			members = append(members, p)
+			continue
+		case p.State == Stopping:
+			continue
+		case p.Version == goal.Canary && goal.Canary != "" && !canary:
+			canary = true
+		case p.Version == goal.WorkerVersion:
+			current = append(current, p)
+		default:
+			outdated = append(outdated, p)
+		}
+		if p.State == Starting {
+			starting++
+		}
+	}
+	if goal.Canary != "" && !canary {
+		a.Start = append(a.Start, goal.Canary)
+	}
+	surge := (goal.Workers + 3) / 4
+	missing := goal.Workers - len(current)
+	for range min(missing, missing+surge-len(outdated), maxStarting-starting-len(a.Start)) {
+		a.Start = append(a.Start, goal.WorkerVersion)
+	}
+	a.Stop = firstToStop(current, -missing)
+	// The outdated workers that are ready fill the gap that the current ones still leave.
+	keep := min(max(goal.Workers-countReady(current), 0), countReady(outdated))
+	a.Stop = append(a.Stop, firstToStop(outdated, len(outdated)-keep)...)
+
+	unready := len(members) - countReady(members)
+	for _, m := range members {
+		// The only member that is not ready may stop too, or a broken version could not be rolled back.
+		mayStop := membersReady && unready == 0 && len(outdated) == 0 || unready == 1 && m.State == Starting
+		if m.Version != goal.MemberVersion && mayStop {
+			a.Stop = append(a.Stop, m.Name)
+			break
+		}
+	}
+	return a
+}
+
+func countReady(processes []Process) (n int) {
+	for _, p := range processes {
+		if p.State == Ready {
+			n++
+		}
+	}
+	return n
+}
+
+// firstToStop returns the names of n workers: those that are not ready, then the youngest.
+func firstToStop(workers []Process, n int) (names []string) {
+	rank := map[State]int{Starting: 0, Ready: 1}
+	slices.SortStableFunc(workers, func(a, b Process) int {
+		return cmp.Or(rank[a.State]-rank[b.State], b.Started.Compare(a.Started))
+	})
+	for _, p := range workers[:max(n, 0)] {
+		names = append(names, p.Name)
+	}
+	return names
+}
+
+// Backoff delays restarts exponentially, from 250 ms to 30 s. The zero value allows a start.
+type Backoff struct {
+	Failures int    // in a row
+	Cause    string // of the last one
+
+	until     time.Time
+	lastUnfit time.Time
+}
+
+// Fail records a failure. Processes that fail while a restart is already delayed count as one.
+func (b *Backoff) Fail(cause string, now time.Time) {
+	b.Cause, b.lastUnfit = cause, now
+	if b.Allows(now) {
+		b.until = now.Add(min(firstRestartDelay<<min(b.Failures, 10), maxRestartDelay))
+		b.Failures++
+	}
+}
+
+// Allows reports whether a process may be started.
+func (b *Backoff) Allows(now time.Time) bool { return !now.Before(b.until) }
+
+// Observe forgets the failures once all processes have been ready for ten seconds.
+func (b *Backoff) Observe(allReady bool, now time.Time) {
+	if !allReady {
+		b.lastUnfit = now
+	} else if now.Sub(b.lastUnfit) >= stableTime {
+		*b = Backoff{}
+	}
+}

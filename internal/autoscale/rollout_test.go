@@ -1,0 +1,192 @@
+package autoscale
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+)
+
+// fleet runs a Rollout and Plan against processes that start and stop after drawn delays.
+type fleet struct {
+	t         *testing.T
+	r         *rand.Rand
+	want      int
+	calls     int                // of each ready process in a second
+	failing   map[string]float64 // share of calls, by version
+	processes []Process
+	second    int
+
+	mostNew int      // processes of the new version at one time
+	order   []string // the roles in which the new version has appeared
+}
+
+func newFleet(t *testing.T, seed uint64) *fleet {
+	r := rand.New(rand.NewPCG(seed, 2))
+	f := &fleet{t: t, r: r, want: r.IntN(25), calls: 10 + r.IntN(90), failing: map[string]float64{}}
+	for i := range 3 + f.want {
+		// Failures from before the update must not count.
+		f.processes = append(f.processes, Process{Name: fmt.Sprint("p", i), Member: i < 3, Version: "old", State: Ready, Calls: Calls{1000, 500}})
+	}
+	return f
+}
+
+func (f *fleet) count(match func(Process) bool) int {
+	return len(slices.DeleteFunc(slices.Clone(f.processes), func(p Process) bool { return !match(p) }))
+}
+
+// step carries out one plan, checks the capacity, and lets a second pass.
+func (f *fleet) step(goal Goal) {
+	plan := Plan(goal, f.processes, true)
+	for i, version := range plan.Start {
+		f.processes = append(f.processes, Process{Name: fmt.Sprint("w", f.second, "-", i), Version: version, State: Starting, Started: at(f.second)})
+	}
+	for i := range f.processes {
+		if slices.Contains(plan.Stop, f.processes[i].Name) {
+			f.processes[i].State = Stopping
+		}
+	}
+	workers := func(s State) int { return f.count(func(p Process) bool { return !p.Member && p.State == s }) }
+	if workers(Ready) < f.want || workers(Starting) > 4 || workers(Ready)+workers(Starting) > f.want+max((f.want+3)/4, 1) ||
+		f.count(func(p Process) bool { return p.Member && p.State != Ready }) > 1 {
+		f.t.Fatalf("second %d, %d workers wanted: %+v", f.second, f.want, f.processes)
+	}
+	f.mostNew = max(f.mostNew, f.count(func(p Process) bool { return p.Version == "new" }))
+	var next []Process
+	for _, p := range f.processes {
+		if role := fmt.Sprint("member=", p.Member); p.Version == "new" && !slices.Contains(f.order, role) {
+			f.order = append(f.order, role)
+		}
+		switch {
+		case p.State == Ready:
+			for range f.calls {
+				if p.Calls.Total++; f.r.Float64() < f.failing[p.Version] {
+					p.Calls.Failed++
+				}
+			}
+		case f.r.IntN(2) == 0:
+		case p.State == Starting:
+			p.State = Ready
+		case p.Member:
+			p.Version, p.State, p.Calls = goal.MemberVersion, Starting, Calls{}
+		default:
+			continue
+		}
+		next = append(next, p)
+	}
+	f.processes, f.second = next, f.second+1
+}
+
+// update runs a rollout to its end, and then checks that only one version is left.
+func (f *fleet) update(request Request, during func(*Rollout)) (_ Update, seconds int) {
+	r := NewRollout(request, "old", "new")
+	for r.Advance(f.processes, true, at(f.second)); r.State == UpdateRunning; {
+		if f.step(r.Goal(f.want)); f.second > 1000 {
+			f.t.Fatalf("stuck: %+v", r.Update)
+		}
+		if r.Advance(f.processes, true, at(f.second)); during != nil {
+			during(r)
+		}
+	}
+	seconds, version := f.second, map[UpdateState]string{UpdateDone: "new", UpdateRolledBack: "old"}[r.State]
+	f.calls = 0
+	for range 120 {
+		f.step(Goal{Workers: f.want, WorkerVersion: version, MemberVersion: version})
+	}
+	if n := f.count(func(p Process) bool { return p.Version == version && p.State == Ready }); n != 3+f.want || n != len(f.processes) {
+		f.t.Fatalf("after %+v: %+v", r.Update, f.processes)
+	}
+	return r.Update, seconds
+}
+
+// A good version replaces every process, in the requested order, and capacity never falls.
+func TestRolloutOfAGoodVersion(t *testing.T) {
+	for seed := range uint64(60) {
+		f := newFleet(t, seed)
+		request := Request{MembersFirst: seed%2 == 0}
+		if seed%5 == 0 {
+			f.calls = 0 // the canary is then judged by time
+		}
+		if u, _ := f.update(request, nil); u.State != UpdateDone || f.order[0] != fmt.Sprint("member=", request.MembersFirst) {
+			t.Errorf("seed %d: %+v in the order %v", seed, u, f.order)
+		}
+	}
+}
+
+// A version that fails a tenth of its calls is gone within 30 seconds, and never had a second instance.
+func TestRolloutOfABadVersion(t *testing.T) {
+	for seed := range uint64(60) {
+		f := newFleet(t, seed)
+		f.failing["new"] = 0.1
+		if u, seconds := f.update(Request{}, nil); u.State != UpdateRolledBack || f.mostNew != 1 || seconds > 30 {
+			t.Errorf("seed %d: %+v after %d s with %d instances", seed, u, seconds, f.mostNew)
+		}
+	}
+}
+
+// A version that goes bad after its canary is rolled back too, and capacity never falls.
+func TestRolloutJudgesEveryPhase(t *testing.T) {
+	for seed := range uint64(40) {
+		f := newFleet(t, seed)
+		f.want, f.processes = f.want+1, append(f.processes, Process{Name: "extra", Version: "old", State: Ready})
+		u, _ := f.update(Request{}, func(r *Rollout) {
+			if r.Detail == string(phaseMembers) {
+				f.failing["new"] = 0.9
+			}
+		})
+		if u.State != UpdateRolledBack {
+			t.Errorf("seed %d: %+v", seed, u)
+		}
+	}
+}
+
+// Failures that hit both versions alike, as those of a dependency do, rarely roll back a good one.
+func TestRolloutToleratesSharedFailures(t *testing.T) {
+	rolledBack := 0
+	for seed := range uint64(60) {
+		f := newFleet(t, seed)
+		f.failing = map[string]float64{"old": 0.2, "new": 0.2}
+		if u, _ := f.update(Request{}, nil); u.State != UpdateDone {
+			rolledBack++
+		}
+	}
+	if rolledBack > 2 {
+		t.Errorf("%d of 60 were rolled back", rolledBack)
+	}
+}
+
+// Surplus workers stop in this order: not ready, then youngest. A member waits for the whole grid.
+func TestPlanChoosesWhatToStop(t *testing.T) {
+	processes := []Process{
+		{Name: "oldest", Version: "v", State: Ready, Started: at(0)},
+		{Name: "unready", Version: "v", State: Starting, Started: at(1)},
+		{Name: "youngest", Version: "v", State: Ready, Started: at(3)},
+		{Name: "middle", Version: "v", State: Ready, Started: at(2)},
+		{Name: "m1", Member: true, Version: "old", State: Ready},
+	}
+	if got := Plan(Goal{Workers: 2, WorkerVersion: "v", MemberVersion: "v"}, processes, false); !slices.Equal(got.Stop, []string{"unready", "youngest"}) || got.Start != nil {
+		t.Errorf("%+v", got)
+	}
+}
+
+// Restart delays double up to a limit, failures at one time count once, and stability resets them.
+func TestBackoff(t *testing.T) {
+	var b Backoff
+	now := epoch
+	for i := range 70 {
+		b.Fail("a", now)
+		b.Fail("b", now)
+		delay := min(250*time.Millisecond<<min(i, 20), 30*time.Second)
+		if now = now.Add(delay); b.Failures != i+1 || b.Allows(now.Add(-1)) || !b.Allows(now) {
+			t.Fatalf("failure %d: %+v", i+1, b)
+		}
+	}
+	b.Observe(false, now)
+	if b.Observe(true, now.Add(9*time.Second)); b.Failures == 0 {
+		t.Error("forgotten too early")
+	}
+	if b.Observe(true, now.Add(10*time.Second)); b.Failures != 0 {
+		t.Error("not forgotten")
+	}
+}
