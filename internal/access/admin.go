@@ -148,6 +148,10 @@ func (w *Who) edit(ctx context.Context, q *Request) (a Answer, err error) {
 		if err := w.May(Need{Right: Grant}); err != nil {
 			return err
 		}
+		level := w.gate.cfg.Level
+		if level != nil && level() < space.LevelSnapshots && slices.ContainsFunc(q.Grant, func(r Rule) bool { return r.Right == Run }) {
+			return invalid(fmt.Sprintf("a rule run:UNIT needs a grid at level %d", space.LevelSnapshots), "finish the upgrade: see spacegrid upgrade status")
+		}
 		takes = q.takesAway(r)
 		switch q.Verb {
 		case RemoveUser:

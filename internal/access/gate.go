@@ -49,6 +49,8 @@ type Config struct {
 	Gossip func() string
 	// Spaces returns the definitions that this member knows, without blocking. It may be nil.
 	Spaces func() []space.Definition
+	// Level returns the grid's level, without blocking. If it is nil, every rule is accepted.
+	Level func() space.Level
 	// Unavailable is what errors wrap when another member, or another time, may do better.
 	Unavailable error
 	Logger      *slog.Logger

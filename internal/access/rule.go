@@ -20,13 +20,14 @@ const (
 	Write                     // write, change, renew, clear
 	Own                       // create, alter and drop the space
 	Call                      // the handlers of a unit
+	Run                       // attach as a worker of a unit, and so see its callers' requests
 	Monitor                   // look at members, sinks and metrics
 	Operate                   // change them; includes Monitor
 	Grant                     // users, tokens, join tokens
 )
 
 var rightWords = map[Right]string{
-	Read: "read", Take: "take", Write: "write", Own: "own", Call: "call", Monitor: "monitor", Operate: "operate", Grant: "grant",
+	Read: "read", Take: "take", Write: "write", Own: "own", Call: "call", Run: "run", Monitor: "monitor", Operate: "operate", Grant: "grant",
 }
 
 // IsLevel reports whether r is a right on a space.
@@ -42,8 +43,8 @@ const (
 	maxRuleBytes = 512
 )
 
-// Rule gives one right. Its text is LEVEL:SPACE, LEVEL:SPACE:PREFIX*, call:UNIT, monitor, operate
-// or grant.
+// Rule gives one right. Its text is LEVEL:SPACE, LEVEL:SPACE:PREFIX*, call:UNIT, run:UNIT, monitor,
+// operate or grant.
 type Rule struct {
 	Right  Right
 	Name   string // of the space or unit; with a * at its end, of all that begin so
@@ -95,9 +96,9 @@ func (r *Rule) UnmarshalText(b []byte) error {
 		return bad(fmt.Sprintf("has more than %d bytes, or a blank", maxRuleBytes))
 	case r.Right == 0:
 		return bad("names no right")
-	case r.Right > Call && named:
+	case r.Right > Run && named:
 		return bad("is for the whole grid and takes no name")
-	case r.Right <= Call && r.Name == "":
+	case r.Right <= Run && r.Name == "":
 		return bad("names no space or unit")
 	case strings.Contains(r.Name, ","):
 		return bad("has a comma: give each rule by itself")
@@ -128,7 +129,7 @@ func (r *Rule) Names(name string) bool {
 	if !open {
 		return name == r.Name
 	}
-	return strings.HasPrefix(name, begin) && (r.Right == Call || len(begin) >= len(systemSpaces) || !strings.HasPrefix(name, systemSpaces))
+	return strings.HasPrefix(name, begin) && (!r.Right.IsLevel() || len(begin) >= len(systemSpaces) || !strings.HasPrefix(name, systemSpaces))
 }
 
 // Need is what a request takes.
@@ -169,6 +170,9 @@ func (r *Rule) allows(n *Need) bool {
 			(n.Some || len(n.Key) >= len(r.Prefix) && string(n.Key[:len(r.Prefix)]) == r.Prefix)
 	case n.Right == Call:
 		return r.Right == Call && (n.Some || r.Names(n.Name))
+	case n.Right == Run:
+		// Grant includes it, so that admin does without a rule that older members cannot read.
+		return r.Right == Grant || r.Right == Run && (n.Some || r.Names(n.Name))
 	}
 	return r.Right == n.Right || r.Right == Operate && n.Right == Monitor
 }

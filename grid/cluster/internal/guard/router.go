@@ -216,7 +216,7 @@ func (g *Guard) InvokeOnce(ctx context.Context, id, unit, handler string, p spac
 		return g.router.InvokeOnce(ctx, id, unit, handler, p, key, body)
 	}
 	refused, _ := c.while(ctx, func() error { return c.Check(access.Need{Right: access.Call, Name: unit}) }, func(ctx context.Context) {
-		reply, err = g.router.InvokeOnce(access.With(ctx, nil), c.requestID(id), unit, handler, p, key, body)
+		reply, err = g.router.InvokeOnce(access.With(ctx, nil), c.requestID(unit, id), unit, handler, p, key, body)
 	})
 	return reply, cmp.Or(refused, err)
 }

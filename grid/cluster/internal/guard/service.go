@@ -154,7 +154,7 @@ func (s *service) Invoke(ctx context.Context, g control.GroupID, call rpc.Invoca
 	if err := s.Check(access.Need{Right: access.Call, Name: call.Unit}); err != nil {
 		return nil, err
 	}
-	call.ID = s.requestID(call.ID)
+	call.ID = s.requestID(call.Unit, call.ID)
 	return s.inner.Invoke(ctx, g, call)
 }
 
@@ -164,7 +164,7 @@ func (s *service) Usher(ctx context.Context, g control.GroupID, call *rpc.Invoca
 	if !takes || s.May(access.Need{Right: access.Call, Name: call.Unit}) != nil {
 		return false
 	}
-	call.ID = s.requestID(call.ID)
+	call.ID = s.requestID(call.Unit, call.ID)
 	return inner.Usher(ctx, g, call, answer)
 }
 
