@@ -25,7 +25,7 @@ const (
 type Peer struct {
 	net.Conn
 	// Member is the name in the certificate of the other end. Without one the connection is
-	// a client's, and good for PurposeRequests alone.
+	// a client's, and good for PurposeRequests and PurposeWorker alone.
 	Member string
 	// Client is who has logged in, for the handler.
 	Client any

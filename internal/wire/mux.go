@@ -160,7 +160,7 @@ func (m *Mux) serve(nc net.Conn, slot *reserveSlot) {
 	if errors.Is(err, errTLS) {
 		_, _ = io.WriteString(nc, noTLS) // a courtesy
 	}
-	if peer, ok := nc.(*Peer); ok && err == nil && peer.Member == "" && p != PurposeRequests {
+	if peer, ok := nc.(*Peer); ok && err == nil && peer.Member == "" && !p.forClients() {
 		err = errors.New("only members connect for this purpose")
 	}
 	if err != nil {
@@ -191,7 +191,7 @@ func (m *Mux) enter(p Purpose) (h func(net.Conn), full bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	h = m.mu.handlers[p]
-	if h == nil || p != PurposeRequests {
+	if h == nil || !p.forClients() {
 		return h, false
 	}
 	if m.mu.requests >= m.maxConns-m.maxConns/8 {
@@ -205,7 +205,7 @@ func (m *Mux) enter(p Purpose) (h func(net.Conn), full bool) {
 func (m *Mux) leave(p Purpose) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if p == PurposeRequests {
+	if p.forClients() {
 		m.mu.requests--
 	}
 }

@@ -31,7 +31,12 @@ const (
 	PurposeSink Purpose = 5
 	// PurposeConnector carries a connection to a connector that the member hosts.
 	PurposeConnector Purpose = 6
+	// PurposeWorker is a worker's connection to its member, on which the member sends the requests.
+	PurposeWorker Purpose = 7
 )
+
+// forClients reports whether processes other than members connect for a purpose.
+func (p Purpose) forClients() bool { return p == PurposeRequests || p == PurposeWorker }
 
 // prefaceSize is magic, version, purpose and two bytes that must be zero.
 const prefaceSize = 8

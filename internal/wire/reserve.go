@@ -60,10 +60,10 @@ func (s *reserveSlot) identify(nc net.Conn, p Purpose) (net.Conn, bool) {
 	if s.quotas == nil {
 		return nc, true
 	}
-	member := p != PurposeRequests
+	member := !p.forClients()
 	if peer, secured := nc.(*Peer); secured {
 		member = peer.Member != ""
-	} else if !member {
+	} else if p == PurposeRequests {
 		nc, member = peekRelayMark(nc)
 	}
 	quota := s.quotas.clients
