@@ -175,6 +175,9 @@ type Cursor struct {
 	after uint64
 }
 
+// Covers reports whether the cursor has passed a write of its log.
+func (c *Cursor) Covers(w *Write) bool { return w.index <= c.after }
+
 // Send appends to dst the bodies of the next writes that the receiver lacks, up to about maxBytes,
 // and advances the cursor. It appends nothing if the receiver has all.
 func (l *Log) Send(dst []byte, c *Cursor, maxBytes int) []byte {

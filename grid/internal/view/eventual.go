@@ -27,6 +27,7 @@ type eventual struct {
 	origin   space.OriginID
 	instance []byte
 	added    wake.Notifier // signals new writes in the log
+	copied   wake.Notifier // signals that copiedTo has advanced
 	saver    *saver        // nil without a data directory
 
 	pendingBytes atomic.Int64          // log.Bytes, for a check without the lock
@@ -37,6 +38,7 @@ type eventual struct {
 	mu                  sync.Mutex
 	log                 *pending.Log
 	own                 []*pending.Write // this process's writes from the oldest pending one on
+	copiedTo            space.Stamp      // another process has confirmed the own writes up to here
 	estimator           pending.Estimator
 	collisions, dropped int64         // reported by this member's commits
 	droppedAt           time.Duration // when dropped last grew, on the process clock

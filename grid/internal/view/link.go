@@ -180,6 +180,9 @@ func (e *eventual) setDenied(reason string) {
 func (e *eventual) push(ctx context.Context, conn Conn, c *pending.Cursor) error {
 	err := e.send(ctx, c, appendPush(e.v.def.ID, c.Link), func(request []byte) error {
 		_, err := conn.Call(ctx, request)
+		if err == nil {
+			e.noteCopied(c)
+		}
 		return err
 	})
 	if errors.Is(err, access.ErrDenied) {
