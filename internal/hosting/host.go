@@ -3,20 +3,44 @@ package hosting
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
+
+	"github.com/spacegrid/spacegrid/internal/dispatch"
 )
 
 // Host is the application code of one handle. The zero value has none. All methods may be
 // called concurrently.
 type Host struct {
+	dispatcher *dispatch.Dispatcher
+
 	mu       sync.Mutex
 	log      *slog.Logger
 	expected map[string]bool
 	tasks    []*Task
 	stops    []func(context.Context)
 	stopped  bool
+}
+
+// SetDispatcher is called once, while the handle is being opened.
+func (h *Host) SetDispatcher(d *dispatch.Dispatcher) { h.dispatcher = d }
+
+// Dispatcher returns the part of the handle that balances calls of services and measures their load.
+func (h *Host) Dispatcher() *dispatch.Dispatcher { return h.dispatcher }
+
+// Ready returns nil if all units are deployed and ready for calls, and else a reason why not.
+func (h *Host) Ready() error {
+	var err error
+	h.mu.Lock()
+	for unit, coming := range h.expected {
+		if coming {
+			err = fmt.Errorf("unit %s is being deployed", unit)
+		}
+	}
+	h.mu.Unlock()
+	return cmp.Or(err, h.dispatcher.Ready())
 }
 
 // SetLogger says where tasks that are added from now on write their log.
@@ -89,7 +113,7 @@ func (h *Host) OnStop(stop func(context.Context)) bool {
 }
 
 // Stop ends the workers of all units and waits for them. They finish what they have begun
-// until their grace is over or ctx ends. Handlers go on.
+// until their grace is over or ctx ends. Handlers go on, and so do a member's services unless ctx has ended.
 func (h *Host) Stop(ctx context.Context) {
 	h.mu.Lock()
 	h.stopped = true
@@ -98,6 +122,11 @@ func (h *Host) Stop(ctx context.Context) {
 	var wg sync.WaitGroup
 	for _, stop := range stops {
 		wg.Go(func() { stop(ctx) })
+	}
+	if d := h.dispatcher; d != nil {
+		if d.Leave(ctx); ctx.Err() != nil {
+			d.Abort()
+		}
 	}
 	wg.Wait()
 }

@@ -17,6 +17,8 @@ const (
 	Claim   Kind = "claim"
 	Every   Kind = "every"
 	Watch   Kind = "watch"
+	Service Kind = "service"
+	Route   Kind = "route"
 )
 
 // Result is what came of a run, or why there was none.

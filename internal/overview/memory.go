@@ -7,6 +7,15 @@ import (
 	"github.com/pbnjay/memory"
 )
 
+// MemoryShare returns this process's live heap as a share of its limit, or 0 if that is unknown.
+func MemoryShare() float64 {
+	m := readMemory()
+	if m.Limit == 0 {
+		return 0
+	}
+	return float64(m.Live) / float64(m.Limit)
+}
+
 // readMemory asks the runtime, in a way that does not stop the world.
 func readMemory() Memory {
 	s := []metrics.Sample{

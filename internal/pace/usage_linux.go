@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"syscall"
 	"time"
 )
 
@@ -12,11 +11,7 @@ import (
 const tick = 10 * time.Millisecond
 
 func readUsage() cpuUsage {
-	u := cpuUsage{idle: -1}
-	var own syscall.Rusage
-	if syscall.Getrusage(syscall.RUSAGE_SELF, &own) == nil {
-		u.own = time.Duration(own.Utime.Nano() + own.Stime.Nano())
-	}
+	u := cpuUsage{idle: -1, own: ProcessTime()}
 	if f, err := os.Open("/proc/stat"); err == nil {
 		defer f.Close()
 		u.idle = idleOf(f)
