@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/view"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/dispatch"
 	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
@@ -75,6 +76,9 @@ func (b *Batch) runLocalOps(ctx context.Context, joint bool) bool {
 		}
 		if l.err == nil {
 			l.result, l.err = l.view.Do(ctx, &l.op, l.expected)
+		}
+		if l.err == nil && opWrites(l.op) {
+			dispatch.NoteWrite(ctx)
 		}
 	}
 	return true

@@ -86,6 +86,7 @@ func DialWith(ctx context.Context, dial func(ctx context.Context, addr string) (
 	}
 	g := &Grid{unguarded: router, topology: topology, views: cluster.NewViews(router)}
 	g.router = handlerGuard{viewRoutes{remoteRoutes{router, topology}, g.views}}
+	g.host.SetDispatcher(cluster.NewDispatcher(router, dial, g.views))
 	if loggedIn.Load() {
 		g.gate = access.NewGate(access.Config{}) // a gateway on this handle must not lend its rights to its clients
 	}
@@ -107,12 +108,13 @@ func (g *Grid) Wall() time.Time {
 	return g.wall()
 }
 
-// Close closes the handle. The workers of processing units finish their jobs first. An embedded
-// member stops once all acknowledged writes are in its store. Close waits up to 5 seconds for
+// Close closes the handle. The workers of processing units finish their jobs and calls first. An
+// embedded member stops once all acknowledged writes are in its store. Close waits up to 5 seconds for
 // pending writes to eventual spaces, and its error counts those that may be lost. It is safe to call
 // Close twice.
 func (g *Grid) Close() error {
 	g.host.Stop(context.Background())
+	g.host.Dispatcher().Close()
 	if g.closed.Swap(true) {
 		return nil
 	}

@@ -118,7 +118,13 @@ func (h *handlerRegistry) find(call *cluster.Invocation) *hostedHandler {
 // response. The handler's transaction takes effect exactly once, even if the request is retried. If
 // the handler rejects the request, the error is a *HandlerError. ErrLineFull means that too many
 // calls are queued for the same entry.
+//
+// With an empty key it calls a service, which runs at most once on any instance: see
+// processingunit.Service.
 func (g *Grid) Call(ctx context.Context, unit, handler string, key, request []byte) ([]byte, error) {
+	if len(key) == 0 {
+		return g.callService(ctx, "", unit, handler, request)
+	}
 	if err := g.checkCall(key); err != nil {
 		return nil, err
 	}

@@ -41,6 +41,9 @@ type dedupRecord struct {
 // rejected with the code "id-reused". An id has 1 to 4096 bytes. CallOnce needs a grid at level 3,
 // and returns ErrInvalid below that.
 func (g *Grid) CallOnce(ctx context.Context, id, unit, handler string, key, request []byte) ([]byte, error) {
+	if len(key) == 0 && id != "" {
+		return g.callService(ctx, id, unit, handler, request)
+	}
 	if err := g.checkCall(key); err != nil {
 		return nil, err
 	}

@@ -54,6 +54,7 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 		g.router, g.gate = guard, guard.Gate()
 	}
 	g.views = m.Node.Views()
+	g.host.SetDispatcher(m.Node.Dispatcher())
 	g.router = handlerGuard{viewRoutes{g.router, g.views}}
 	m.StartReaders(readers.Config{
 		Grid: g, Kinds: c.Readers, Cluster: cmp.Or(c.Cluster, "spacegrid"), MaxLag: cmp.Or(c.Alarms.Lag, datapump.DefaultAlarmLag), Logger: c.Logger,

@@ -166,6 +166,7 @@ type Node struct {
 	transport *replica.Transport
 	router    *Router
 	views     *view.Set
+	dispatch  memberDispatch
 
 	roles    wake.Notifier // signals that this member gained or lost the leadership of a group
 	security memberSecurity
@@ -264,6 +265,7 @@ func (n *Node) open(ctx context.Context) error {
 	n.router = NewRouter(RouterConfig{Topology: topology{&n.controlPlane}, Self: n.name, Local: &n.front, Peek: n.peek, Dial: n.dial})
 	n.front = router.Forwarder{Service: n, Router: n.router}
 	n.views = newMemberViews(n)
+	n.dispatch.open(n)
 	if err := n.security.openGuard(n.router, &n.wg); err != nil {
 		return err
 	}
@@ -463,6 +465,7 @@ func (n *Node) stop(leave func([]*groupReplica) error) error {
 	note := func(err error) { failed = errors.Join(failed, err) }
 	n.cancel()
 	if n.views != nil {
+		n.dispatch.Abort()
 		n.views.Stop()
 	}
 	if n.gossip != nil {

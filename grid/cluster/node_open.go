@@ -21,10 +21,11 @@ const (
 // serve starts answering requests. The control group and the router must be open.
 func (n *Node) serve() {
 	n.opened.Store(true)
-	s := &rpc.Server{Service: newMeteredService(n), MemberCall: n.memberCall, Export: n.exportTo, Views: n.views}
+	s := &rpc.Server{Service: newMeteredService(n), MemberCall: n.memberCall, Export: n.exportTo, Views: n.views, Dispatch: n.dispatch.Answer}
+	n.mux.Handle(wire.PurposeWorker, n.dispatch.serveWorker)
 	n.mux.Handle(wire.PurposeRequests, n.security.serveRequests(s))
 	if n.security.admin != nil {
-		n.security.admin.Handle(wire.PurposeRequests, func(nc net.Conn) { n.security.serveOperator(nc, s.Service, s.Views) })
+		n.security.admin.Handle(wire.PurposeRequests, func(nc net.Conn) { n.security.serveOperator(nc, s) })
 	}
 	n.wg.Go(n.logExcluded)
 }

@@ -95,6 +95,7 @@ func (ms *memberSecurity) securePort(ctx context.Context, l net.Listener) (net.L
 	}
 	gate := access.NewGate(access.Config{
 		Register: ms.users, Certs: certs, Gossip: ms.network.gossipAddr, Unavailable: ErrUnavailable, Logger: ms.log, Audit: audit,
+		Level:  func() space.Level { return ms.network.state().Level },
 		Spaces: func() []space.Definition { return ms.network.state().Spaces },
 	})
 	ms.gate, ms.network.dial, ms.cfg.GossipKey = gate, certs.Dialer(cert.Member), certs.GossipKey()
@@ -145,7 +146,7 @@ func (ms *memberSecurity) serveRequests(s *rpc.Server) func(net.Conn) {
 		login, stop := who.While(context.Background(), who.Ended)
 		defer stop()
 		defer context.AfterFunc(login, func() { _ = nc.SetReadDeadline(time.Now().Add(lingerTime)) })()
-		answerOn(nc, ms.guard.Server(who, s.Service, s.Views))
+		answerOn(nc, dispatchAs(who, ms.guard.Server(who, s.Service, s.Views), s))
 	}
 }
 
@@ -165,7 +166,8 @@ func (ms *memberSecurity) admitOperator(ctx context.Context, nc net.Conn) (*wire
 	})
 }
 
-func (ms *memberSecurity) serveOperator(nc net.Conn, svc Service, views rpc.Views) {
+func (ms *memberSecurity) serveOperator(nc net.Conn, s *rpc.Server) {
+	svc, views := s.Service, s.Views
 	if conn, other := nc.(*wire.Peer).Client.(*wire.Conn); other {
 		remote := rpc.NewRemote(conn)
 		svc, views = remote, remote.Views(0)
@@ -181,7 +183,8 @@ func (ms *memberSecurity) serveOperator(nc net.Conn, svc Service, views rpc.View
 			}
 		})
 	}
-	answerOn(nc, ms.guard.Server(ms.gate.Operator(), svc, views))
+	who := ms.gate.Operator()
+	answerOn(nc, dispatchAs(who, ms.guard.Server(who, svc, views), s)) // any member will do for services
 }
 
 // checkSecured stops a member that has no security configuration if s belongs to a secured grid.

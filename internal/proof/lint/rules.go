@@ -86,8 +86,9 @@ var layers = []layer{
 	{pkg: "internal/proof/sim/...", may: []string{"grid/...", "datapump/...", "writer/...", "reader/...", "processingunit/...", "gateway/...", "internal/..."}},
 	{pkg: "internal/proof/chaos/...", may: []string{"grid/...", "datapump/...", "writer/...", "reader/...", "processingunit/...", "gateway/...", "internal/..."}},
 	// A member as a process, for cmd and for the programs of users.
-	{pkg: "internal/serve", may: []string{"grid", "grid/cluster", "datapump", "gateway/...", "internal/..."}},
+	{pkg: "internal/serve", may: []string{"grid", "grid/cluster", "datapump", "processingunit", "gateway/...", "internal/..."}},
 	{pkg: "internal/access/accesstest", may: []string{"grid", "grid/space", "internal/..."}},
+	{pkg: "internal/unitload", may: []string{"grid", "internal/..."}},
 	{pkg: "internal/manage", may: []string{"grid", "grid/space", "grid/cluster", "internal/scale"}},
 	{pkg: "internal/sinkkinds", may: []string{"grid", "internal/source", "reader/postgres", "datapump/...", "writer/postgres", "internal/kafka", "writer/nats", "internal/broker", "internal/producer"}},
 	{pkg: "internal/producer/...", may: []string{"grid/space/...", "datapump/...", "internal/..."}},

@@ -29,6 +29,7 @@ const (
 	CallBrowse    uint8 = 14
 	CallView      uint8 = 15 // a request of a view; from LevelOrigins on
 	CallViewFeed  uint8 = 16 // a stream for a view
+	CallDispatch  uint8 = 17 // a request or a stream about services; from LevelSnapshots on
 	CallOperate   uint8 = 24
 	CallAgreed    uint8 = 25
 	CallParty     uint8 = 26 // a stream: a call batch; from LevelParties on

@@ -20,6 +20,8 @@ type Server struct {
 	Export     func(ctx context.Context, body []byte, send func([]byte) error) error
 	// Views handles the requests of views. If nil, they are rejected.
 	Views Views
+	// Dispatch handles the requests about services, and checks their rights. If nil, they are rejected.
+	Dispatch func(ctx context.Context, body []byte, send func([]byte) error) []byte
 }
 
 func parseGroup(body []byte) (control.GroupID, error) {
@@ -155,6 +157,9 @@ func (s *Server) answer(ctx context.Context, kind uint8, body []byte) ([]byte, e
 	if kind == CallView && s.Views != nil {
 		return s.Views.Call(ctx, body)
 	}
+	if kind == CallDispatch && s.Dispatch != nil {
+		return s.Dispatch(ctx, body, nil), nil
+	}
 	if kind >= CallMember && s.MemberCall != nil {
 		return s.MemberCall(ctx, kind, body)
 	}
@@ -174,6 +179,9 @@ func (s *Server) Stream(ctx context.Context, kind uint8, body []byte, send func(
 			return ToWire(err)
 		}
 		return nil
+	}
+	if kind == CallDispatch && s.Dispatch != nil {
+		return send(s.Dispatch(ctx, body, send))
 	}
 	if kind != CallFollow {
 		return &wire.Error{Code: CodeInvalid, Message: fmt.Sprintf("unknown stream %d (is the other member newer?)", kind)}

@@ -1,0 +1,124 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"net"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/view"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/dispatch"
+	"github.com/spacegrid/spacegrid/internal/overview"
+	"github.com/spacegrid/spacegrid/internal/wire"
+)
+
+// Dispatcher returns the part of the member that balances calls of services. It is exported for package grid.
+func (n *Node) Dispatcher() *dispatch.Dispatcher { return n.dispatch.Dispatcher }
+
+// NewDispatcher returns the dispatcher of a client that uses r. It is exported for package grid.
+func NewDispatcher(r *Router, dial wire.Dialer, views *view.Set) *dispatch.Dispatcher {
+	return dispatch.New(dispatchConfig(r, dial, views))
+}
+
+// dispatchConfig gives a dispatcher connections of its own, because calls that wait in a queue use up a
+// connection's request slots.
+func dispatchConfig(r *Router, dial wire.Dialer, views *view.Set) dispatch.Config {
+	links := rpc.NewLinks(dial)
+	usable := func() bool { return r.State().Level >= space.LevelSnapshots }
+	return dispatch.Config{
+		Members: func() (all []dispatch.Address) {
+			if !usable() {
+				return nil
+			}
+			for _, m := range r.State().Members {
+				if m.State != Lost {
+					all = append(all, dispatch.Address{Name: string(m.ID), Addr: m.Peer})
+				}
+			}
+			return all
+		},
+		Ready: func(ctx context.Context) error {
+			if usable() {
+				return nil
+			}
+			if err := r.Agree(ctx); err != nil || usable() {
+				return err
+			}
+			return &space.Error{
+				Code: space.CodeInvalid, Detail: fmt.Sprintf("services (calls without a key) and their load need a grid at level %d", space.LevelSnapshots),
+				Hint: "finish the upgrade: see spacegrid upgrade status",
+			}
+		},
+		Refresh: r.Refresh, Pool: &links, Kind: rpc.CallDispatch, Dial: dial, AwaitCopies: views.AwaitCopies,
+		Errors: dispatch.Errors{
+			Unavailable: ErrUnavailable, Indeterminate: ErrIndeterminate, UnknownHandler: ErrUnknownHandler, Closed: ErrRouterClosed,
+			Refusal: func(code, message string) error { return &HandlerError{Code: code, Message: message} },
+		},
+	}
+}
+
+// memberDispatch is a member's dispatcher, and implements dispatch.Self for it.
+type memberDispatch struct {
+	*dispatch.Dispatcher
+	n *Node
+}
+
+func (m *memberDispatch) open(n *Node) {
+	cfg := dispatchConfig(n.router, n.dial, n.views)
+	cfg.Self, m.n = m, n
+	cfg.Pool.(*rpc.Links).Relays = n.links.Relays
+	m.Dispatcher = dispatch.New(cfg)
+}
+
+func (m *memberDispatch) serveWorker(nc net.Conn) {
+	var who *access.Who
+	if peer, secured := nc.(*wire.Peer); secured && peer.Member == "" {
+		who = peer.Client.(*access.Who)
+	}
+	m.ServeWorker(nc, who)
+}
+
+// dispatchAs lets the guarded server of a user answer requests about services, as that user.
+func dispatchAs(who *access.Who, guarded, inner *rpc.Server) *rpc.Server {
+	guarded.Dispatch = func(ctx context.Context, body []byte, send func([]byte) error) []byte {
+		return inner.Dispatch(access.With(ctx, who), body, send)
+	}
+	return guarded
+}
+
+func (m *memberDispatch) Name() string { return string(m.n.name) }
+
+func (m *memberDispatch) Memory() float64 { return overview.MemoryShare() }
+
+// handlerIndex is an Invoker that can say which handlers it has.
+type handlerIndex interface {
+	Lookup(unit, name string) (method, expected bool)
+}
+
+func (m *memberDispatch) Lookup(unit, name string) (method, expected bool) {
+	if index, ok := m.n.cfg.Handlers.(handlerIndex); ok {
+		return index.Lookup(unit, name)
+	}
+	return false, false
+}
+
+// Due looks only at spaces with a limit on attempts, which every queue of a unit has.
+func (m *memberDispatch) Due() map[string]int {
+	s, due := m.n.control.State(), map[string]int{}
+	for _, g := range s.Groups {
+		h, _, err := m.n.leading(g.ID)
+		if err != nil {
+			continue
+		}
+		for i := range s.Spaces {
+			if def := &s.Spaces[i]; def.MaxAttempts > 0 {
+				for _, p := range h.fsm.all() {
+					due[def.Name] += p.Count(def.ID)
+				}
+			}
+		}
+	}
+	return due
+}
