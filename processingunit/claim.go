@@ -29,6 +29,7 @@ func Claim[T any](u *Unit, jobs *grid.Space[T], work func(ctx context.Context, j
 		return work(ctx, j)
 	}
 	u.add("claim", name, func() {
+		u.instance.jobSpaces = append(u.instance.jobSpaces, name)
 		u.setups = append(u.setups, func(ctx context.Context, g *grid.Grid) error { return prepareJobs(ctx, g, name, o.Attempts) })
 		u.workers = append(u.workers, func(c *workerPool) {
 			w := c.worker(hosting.Claim, name, o)

@@ -15,16 +15,17 @@ import (
 // wait; for earlier ones, see grid.Config.Units. The workers run until the unit is drained or the
 // grid is closed.
 func (u *Unit) Deploy(ctx context.Context, g *grid.Grid) error {
-	g.Host().Expect(u.name, true)
-	defer g.Host().Expect(u.name, false)
 	return u.deploy(ctx, g, true)
 }
 
-// DeployWorkers is Deploy without the handlers, for a process that holds no data: g may
-// come from grid.Dial.
+// DeployWorkers is Deploy without the methods, for a process that holds no data: g may come from
+// grid.Dial. The process then attaches to a member in the background, and gets calls of the unit's
+// services and routes from it.
 func (u *Unit) DeployWorkers(ctx context.Context, g *grid.Grid) error { return u.deploy(ctx, g, false) }
 
 func (u *Unit) deploy(ctx context.Context, g *grid.Grid, handles bool) error {
+	g.Host().Expect(u.name, true)
+	defer g.Host().Expect(u.name, false)
 	u.mu.Lock()
 	again := u.mu.deploying
 	u.mu.deploying = true
@@ -33,13 +34,25 @@ func (u *Unit) deploy(ctx context.Context, g *grid.Grid, handles bool) error {
 		return fmt.Errorf("processingunit: unit %q is deployed already", u.name)
 	}
 	err := u.setUp(ctx, g)
+	if err == nil {
+		err = u.runReadyHooks(ctx, g)
+	}
+	var unhealthy error
+	if err == nil {
+		unhealthy = u.checkReady(ctx)
+	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if err == nil && handles {
 		err = u.register(g)
 	}
+	if err == nil {
+		if u.mu.hosted, err = u.host(g, unhealthy); err != nil && handles {
+			u.unregister(g)
+		}
+	}
 	if err != nil {
-		u.mu.deploying = false
+		u.mu.g, u.mu.deploying = nil, false
 		u.closeViews()
 		return err
 	}
@@ -85,7 +98,13 @@ func (u *Unit) register(g *grid.Grid) error {
 	return nil
 }
 
-// Drain stops the unit's workers, unregisters its handlers from the embedded member and waits for
+func (u *Unit) unregister(g *grid.Grid) {
+	for name := range u.handlers {
+		g.Unhandle(u.name, name)
+	}
+}
+
+// Drain stops the unit's workers, services and routes, unregisters its handlers and waits for
 // the requests in progress. If all handlers have a timeout, it waits no longer than that. Jobs that
 // do not finish within Config.Grace are released. A new unit of the same name can then be deployed.
 //
@@ -95,16 +114,17 @@ func (u *Unit) register(g *grid.Grid) error {
 // is still deployed: it transfers leadership, and callers move on to the new leaders.
 func (u *Unit) Drain() {
 	u.mu.Lock()
-	crew := u.mu.crew
+	crew, hosted := u.mu.crew, u.mu.hosted
 	u.mu.Unlock()
 	if crew != nil {
 		crew.stop(context.Background()) // stop it first: its jobs may call the handlers
 	}
+	if hosted != nil {
+		hosted.Stop() // so may its services
+	}
 	u.mu.Lock()
 	if u.mu.handles {
-		for name := range u.handlers {
-			u.mu.g.Unhandle(u.name, name)
-		}
+		u.unregister(u.mu.g)
 	}
 	u.mu.state, u.mu.handles = Draining, false
 	var abandoned <-chan time.Time

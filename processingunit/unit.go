@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/dispatch"
 	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
@@ -38,18 +38,20 @@ func (s State) String() string {
 
 // Config sets the limits of a unit in one process. Zero fields use their defaults.
 type Config struct {
-	// Runs limits the unit's concurrent handler runs, including abandoned ones; default 1,024.
+	// Runs limits the unit's concurrent handler runs, including abandoned ones; default 1,024. Services
+	// and routes together have a separate limit of the same size, so that they can call methods.
 	Runs int
 	// Waiting limits the calls that wait for a free run; default 16,384. Further calls are rejected
-	// and retried until they time out with grid.ErrUnavailable.
+	// and retried until they time out with grid.ErrUnavailable. Services and routes have a separate queue
+	// of the same size, beyond which they fail at once.
 	Waiting int
 	// Timeout limits one run of a handler. On timeout its context is cancelled, its transaction is
 	// discarded, and the caller gets a refusal with the code "timeout". The default is 5 seconds for a
-	// [Method], and no timeout for handlers added by [Handle].
+	// [Method] or a [Service], and no timeout for handlers added by [Handle]. Routes have none.
 	Timeout time.Duration
 	// Remember is how long the outcome of a CallOnce is kept for deduplication; default one hour.
 	Remember time.Duration
-	// Grace is how long running jobs may continue when the unit stops; default 5 seconds.
+	// Grace is how long running jobs, services and routes may continue when the unit stops; default 5 seconds.
 	Grace time.Duration
 	// Logger receives the workers' errors; default the member's logger, if there is one.
 	Logger *slog.Logger
@@ -57,6 +59,8 @@ type Config struct {
 	// bypasses its transaction. That always applies to a [Method]. For handlers added by [Handle], the
 	// default is to execute the write and log a warning once.
 	RefuseOutsideWrites bool
+	// Version is the application's own version. It is shown in the list of instances.
+	Version string
 }
 
 // The defaults of Config. Timeout is half of a caller's default timeout, so that the caller learns
@@ -80,6 +84,7 @@ type Unit struct {
 	spaces   map[any]string // names, by *grid.Space
 	setups   []func(context.Context, *grid.Grid) error
 	workers  []func(*workerPool)
+	instance instanceParts
 
 	mu struct {
 		sync.Mutex
@@ -91,7 +96,8 @@ type Unit struct {
 		g         *grid.Grid
 		crew      *workerPool
 		running   sync.WaitGroup
-		views     []io.Closer
+		views     []openView
+		hosted    *dispatch.Hosted
 	}
 }
 
@@ -180,7 +186,7 @@ func View[T any](u *Unit, name string, o grid.ViewOptions) *grid.View[T] {
 				*v = *opened
 				u.mu.Lock()
 				defer u.mu.Unlock()
-				u.mu.views = append(u.mu.views, opened)
+				u.mu.views = append(u.mu.views, openView{opened, name, cmp.Or(o.MaxStale, defaultMaxStale)})
 			}
 			return err
 		})
@@ -191,7 +197,7 @@ func View[T any](u *Unit, name string, o grid.ViewOptions) *grid.View[T] {
 // Eventual declares an eventual space of the unit. It is opened as by grid.OpenEventual when the unit
 // is deployed, and stays open until the grid is closed. Do not use the result before that.
 //
-// Write to it from jobs, schedules and other workers. A handler may be run several times for one
+// Write to it from services, routes, jobs and schedules. A method's handler may be run several times for one
 // request, and would repeat the write each time.
 func Eventual[T any](u *Unit, name string) *grid.Eventual[T] {
 	e := new(grid.Eventual[T])
