@@ -38,6 +38,7 @@ type Flags struct {
 	insecure   bool
 	logLevel   string
 	origins    []string
+	app        string         // the address for the routes of units; empty: none
 	DrainDelay *time.Duration // nil until the flag or complete sets it
 
 	security    security
@@ -123,13 +124,18 @@ func (f *Flags) complete(addresses func() error) error {
 			return usagef("--allow-host %q: write a name or an address, without scheme and port", host)
 		}
 	}
+	if _, _, err := net.SplitHostPort(f.app); err != nil && f.app != "" {
+		return usagef("--app %q is not host:port", f.app)
+	}
 	if err := addresses(); err != nil {
 		return err
 	}
 	if f.DrainDelay == nil {
 		f.DrainDelay = new(time.Duration)
-		if host, _, err := net.SplitHostPort(f.Config.HTTP); err == nil && !isLoopback(host) {
-			*f.DrainDelay = defaultDrainDelay
+		for _, addr := range []string{f.Config.HTTP, f.app} {
+			if host, _, err := net.SplitHostPort(addr); err == nil && !isLoopback(host) {
+				*f.DrainDelay = defaultDrainDelay
+			}
 		}
 	}
 	return nil

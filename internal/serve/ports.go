@@ -26,13 +26,14 @@ type clientPorts struct {
 	respListener, webListener net.Listener
 	resp                      *resp.Server
 	web                       *web.Server
+	app                       *appServer      // nil until the units are deployed, and without --app
 	startup                   *startupHandler // webListener, once answerProbes has been called
 	serving                   sync.WaitGroup
 	failed                    chan error // buffered: one error per port
 }
 
 func listenPorts(respAddr, httpAddr string) (*clientPorts, error) {
-	p := &clientPorts{failed: make(chan error, 2)}
+	p := &clientPorts{failed: make(chan error, 3)}
 	var err error
 	if respAddr != "" {
 		if p.respListener, err = Listen(respAddr, "redis", "--port-base"); err != nil {
@@ -90,6 +91,18 @@ func (p *clientPorts) serve(g *grid.Grid, f *Flags, log *slog.Logger) error {
 	return nil
 }
 
+// serveApp opens the port for the routes of units. It listens only once they are deployed: until then a
+// load balancer must be refused, not kept waiting.
+func (p *clientPorts) serveApp(g *grid.Grid, addr string, log *slog.Logger) (err error) {
+	if addr == "" {
+		return nil
+	}
+	if p.app, err = listenApp(g.Host(), addr, log); err == nil {
+		p.run(p.app.serve)
+	}
+	return err
+}
+
 // run serves a port in a new goroutine until it is closed. Any other exit is reported on failed.
 func (p *clientPorts) run(serve func() error) {
 	p.serving.Go(func() {
@@ -120,6 +133,9 @@ func (p *clientPorts) announceClose(delay time.Duration, log *slog.Logger) {
 
 // close waits for requests in progress until ctx ends, and closes the ports.
 func (p *clientPorts) close(ctx context.Context) {
+	if p.app != nil {
+		p.serving.Go(p.app.drain)
+	}
 	// Connections that are still open when ctx ends are closed. That is not an error.
 	if p.web != nil {
 		_ = p.web.Drain(ctx)

@@ -17,6 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/internal/access"
 	"github.com/spacegrid/spacegrid/internal/collector"
+	"github.com/spacegrid/spacegrid/internal/dispatch"
 	"github.com/spacegrid/spacegrid/internal/overview"
 	"github.com/spacegrid/spacegrid/internal/pace"
 	"github.com/spacegrid/spacegrid/internal/sinkkinds"
@@ -27,6 +28,9 @@ import (
 // closeTimeout bounds the graceful part of shutdown: transferring leaderships and draining the
 // ports.
 const closeTimeout = 10 * time.Second
+
+// revisionVariable names the environment variable in which a provisioner says which build it has started.
+const revisionVariable = "SPACEGRID_UNIT_VERSION"
 
 // Process is a member or a worker, with its client ports.
 type Process struct {
@@ -126,6 +130,9 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 		stopping.Wait()
 		err = errors.Join(err, g.Close())
 	}()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	g.Host().Dispatcher().Identify(dispatch.Identity{Name: p.Config.Name, Revision: os.Getenv(revisionVariable), Stop: stop})
 	ctx, dismissed := p.untilDismissed(ctx, g)
 	defer func() { err = errors.Join(err, dismissed()) }()
 	defer p.monitor(ctx, g)()
@@ -145,6 +152,9 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 	p.introduce(g)
 	if err = g.Ready(ctx); err == nil && p.Ready != nil {
 		err = p.Ready(ctx, g)
+	}
+	if err == nil {
+		err = ports.serveApp(g, p.app, log)
 	}
 	switch {
 	case err == nil:
@@ -190,7 +200,7 @@ func (p *Process) monitor(ctx context.Context, g *grid.Grid) (stop func()) {
 func (p *Process) introduce(g *grid.Grid) {
 	c := &p.Config
 	if g.Node() == nil {
-		p.notef("worker  http %s  (no data here: handlers run on the members)", orNone(c.HTTP))
+		p.notef("worker  http %s  (no data here: methods run on the members)", orNone(c.HTTP))
 		return
 	}
 	p.notef("member %s  redis %s  http %s  members %s  gossip %s", g.Node().Name(), orNone(c.RESP), orNone(c.HTTP), c.Listen, c.Gossip)

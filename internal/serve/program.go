@@ -1,0 +1,103 @@
+package serve
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/processingunit"
+)
+
+// workerFlags are the flags that apply with --worker.
+var workerFlags = []string{"worker", "addr", "name", "app", "http", "allow-origin", "drain-delay", "insecure", "log-level"}
+
+// Program is a member or a worker that runs processing units: see package member.
+type Program struct {
+	Process
+	Units []*processingunit.Unit
+	Begun bool // the command line was valid
+
+	worker bool
+	addrs  []string
+}
+
+// Command returns the program's command line. It includes the flags that were defined with package flag.
+func (p *Program) Command() *cobra.Command {
+	var ours cobra.Command
+	p.Register(&ours)
+	p.Login.Register(ours.Flags())
+	ours.Flags().BoolVar(&p.worker, "worker", false, "hold no data: run services, routes, jobs, schedules and watches for the members at --addr")
+	ours.Flags().StringSliceVar(&p.addrs, "addr", []string{"127.0.0.1:7381"}, "with --worker: peer address of a member, or several")
+	ours.Flags().StringVar(&p.app, "app", "", "address for the HTTP routes of the units, without the grid's TLS and logins (default: none)")
+	c := &cobra.Command{
+		Use: filepath.Base(os.Args[0]), Short: "Run a member of a grid, or a worker, with the processing units of this program",
+		Args: cobra.NoArgs, SilenceUsage: true, SilenceErrors: true,
+		PreRunE: func(*cobra.Command, []string) error { return p.check(ours.Flags()) },
+		RunE:    func(c *cobra.Command, _ []string) error { return p.run(c.Context()) },
+	}
+	// Add the program's flags first, so that a flag of a later release cannot shadow one.
+	c.Flags().AddGoFlagSet(flag.CommandLine)
+	c.Flags().AddFlagSet(ours.Flags())
+	return c
+}
+
+// check refuses flags that would have no effect.
+func (p *Program) check(flags *pflag.FlagSet) (err error) {
+	flags.VisitAll(func(f *pflag.Flag) {
+		switch {
+		case slices.Contains(CredentialFlags, f.Name):
+			if f.Changed && !p.worker {
+				err = fmt.Errorf("--%s is for --worker; a member joins with --join-token-file", f.Name)
+			}
+		case f.Changed && p.worker && !slices.Contains(workerFlags, f.Name):
+			err = fmt.Errorf("--%s is for members; a worker finds them with --addr", f.Name)
+		case f.Changed && !p.worker && f.Name == "addr":
+			err = errors.New("--addr is for --worker; a member finds the others with --join")
+		}
+	})
+	return err
+}
+
+func (p *Program) run(ctx context.Context) error {
+	p.Begun, p.Ready = true, p.deploy
+	if p.Out == nil {
+		p.Out = os.Stderr
+	}
+	if p.worker {
+		p.Opened = p.expect
+		return p.RunWorker(ctx, p.addrs)
+	}
+	for _, u := range p.Units {
+		p.Config.Units = append(p.Config.Units, u.Name())
+	}
+	return p.RunMember(ctx)
+}
+
+// expect keeps a worker's /readyz failing until all units are deployed.
+func (p *Program) expect(_ context.Context, g *grid.Grid) error {
+	for _, u := range p.Units {
+		g.Host().Expect(u.Name(), true)
+	}
+	return nil
+}
+
+func (p *Program) deploy(ctx context.Context, g *grid.Grid) error {
+	for _, u := range p.Units {
+		deploy := u.Deploy
+		if p.worker {
+			deploy = u.DeployWorkers
+		}
+		if err := deploy(ctx, g); err != nil {
+			return err
+		}
+	}
+	return nil
+}
