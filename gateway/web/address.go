@@ -14,7 +14,8 @@ import (
 // routing because http.ServeMux redirects paths that contain .. or //. If the client followed the
 // redirect, a DELETE of the entry .. would drop its space.
 //
-// A node's children are either literal segments or one parameter. Paths are matched segment by
+// A node's children are literal segments and at most one parameter. Beside a parameter, a literal takes
+// only its own methods, so a handler may be named like a route. Paths are matched segment by
 // segment, and each segment is decoded separately, so an encoded slash is part of a name. A
 // parameter is never empty: a path from which a client has removed .. ends in a slash and matches
 // nothing.
@@ -83,7 +84,7 @@ func (p *routeNode) find(r *http.Request) *routeNode {
 		switch {
 		case err != nil:
 			return nil
-		case p.param != nil && part != "":
+		case p.param != nil && part != "" && !p.literals[part].serves(r.Method):
 			r.SetPathValue(p.name, part)
 			p = p.param
 		case p.literals[part] != nil:
@@ -99,6 +100,11 @@ func (p *routeNode) find(r *http.Request) *routeNode {
 		return nil
 	}
 	return p
+}
+
+// serves reports whether a node, which may be nil, has a route for a method.
+func (p *routeNode) serves(method string) bool {
+	return p != nil && slices.Contains(strings.Split(p.allow, ", "), method)
 }
 
 // noRouteProblem is the problem for a path that matches no route.

@@ -62,5 +62,6 @@ var routeRights = map[string]access.Right{
 
 	"PATCH /v1/spaces/{space}": access.Own, "DELETE /v1/spaces/{space}": access.Own,
 
+	"GET /v1/units/{unit}/load":       access.Monitor,
 	"POST /v1/units/{unit}/{handler}": access.Call,
 }

@@ -98,6 +98,7 @@ func routes() []route {
 		{"POST", "/v1/spaces/{space}/explain", "explain", (*Server).explain, false},
 
 		{"GET", "/v1/units", "inspect", (*Server).listUnits, false},
+		{"GET", "/v1/units/{unit}/load", "inspect", (*Server).unitLoad, false},
 		{"POST", "/v1/units/{unit}/{handler}", "invoke", (*Server).invoke, false},
 		{"GET", "/v1/changes", "changes", (*Server).changes, true},
 		{"POST", "/v1/changes", "changes", (*Server).changes, true},
