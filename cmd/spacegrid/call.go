@@ -15,27 +15,33 @@ import (
 func (a *app) callCommand() *cobra.Command {
 	var id string
 	c := &cobra.Command{
-		Use:   "call UNIT HANDLER KEY JSON",
+		Use:   "call UNIT HANDLER [KEY] JSON",
 		Short: "Call a handler of a processing unit and print its response",
-		Long: `Call a handler of a processing unit on the member that holds a key, and print the
-response as JSON. The exit status is 5 if the handler rejects the call, and 3 if the
-handler is unknown.`,
-		Example: `  spacegrid call tickets sell A1 '{"id":"A1","buyer":"ann"}' --id order-17`,
-		Args:    cobra.ExactArgs(4),
+		Long: `Call a handler of a processing unit, and print the response as JSON. A method takes a
+key, and runs on the member that holds it. A service takes none, and runs on any
+instance. The exit status is 5 if the handler rejects the call, and 3 if the handler is
+unknown.`,
+		Example: `  spacegrid call tickets sell A1 '{"id":"A1","buyer":"ann"}' --id order-17
+  spacegrid call shop quote '{"item":"tea"}'`,
+		Args: cobra.RangeArgs(3, 4),
 		RunE: func(c *cobra.Command, args []string) error {
-			request, err := msgp.FromJSON(nil, []byte(args[3]))
+			var key []byte
+			if len(args) == 4 {
+				key = []byte(args[2])
+			}
+			request, err := msgp.FromJSON(nil, []byte(args[len(args)-1]))
 			if err != nil {
 				return cli.Usagef("the request is not JSON that the grid can store: %v", err)
 			}
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
 				if c.Flags().Changed("id") {
-					return a.showResponse(g.CallOnce(ctx, id, args[0], args[1], []byte(args[2]), request))
+					return a.showResponse(g.CallOnce(ctx, id, args[0], args[1], key, request))
 				}
-				return a.showResponse(g.Call(ctx, args[0], args[1], []byte(args[2]), request))
+				return a.showResponse(g.Call(ctx, args[0], args[1], key, request))
 			})
 		},
 	}
-	c.Flags().StringVar(&id, "id", "", "idempotency key: a retry with the same id has no effect and returns the first response")
+	c.Flags().StringVar(&id, "id", "", "idempotency key: a retry with the same id has no effect and returns the first response; a service gets it as its request id")
 	return c
 }
 

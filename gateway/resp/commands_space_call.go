@@ -9,8 +9,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
-// spaceCall calls a handler of a processing unit. The request and the response are JSON text. In a
-// REFUSED error, the second word is the handler's error code, or a hyphen if it has none.
+// spaceCall calls a handler of a processing unit. An empty key calls a service. The request and the
+// response are JSON text. In a REFUSED error, the second word is the handler's error code, or a hyphen if it has none.
 func spaceCall(cs *connState, c Command) {
 	once := len(c.Args) == 7 && bytes.EqualFold(c.Args[5], []byte("ID"))
 	if len(c.Args) != 5 && !once {
@@ -43,6 +43,8 @@ func spaceCall(cs *connState, c Command) {
 		cs.out.Bulk(text)
 	case refused:
 		cs.error("REFUSED " + cmp.Or(refusal.Code, "-") + " " + refusal.Message)
+	case errors.Is(err, grid.ErrUnknownHandler) && len(key) == 0:
+		cs.error("NOHANDLER No instance has such a service. A call of a method needs a key.")
 	case errors.Is(err, grid.ErrUnknownHandler):
 		cs.error("NOHANDLER The leading member has no such unit or handler.")
 	default:

@@ -22,12 +22,25 @@ type check struct {
 	ask  func(*Server, context.Context) error
 }
 
-func checks() []check {
-	return []check{
+func (s *Server) checks() []check {
+	all := []check{
 		{"draining", (*Server).notDraining},
 		{"formed", (*Server).formed},
 		{"member", (*Server).memberReady},
 	}
+	if s.grid.Node() == nil || s.grid.Host().Dispatcher().HasUnits() {
+		all = append(all, check{"units", (*Server).unitsReady})
+	}
+	return all
+}
+
+// unitsReady checks that a worker has loaded its views and that they are current. A member serves data
+// without those, so there only the application's own checks count.
+func (s *Server) unitsReady(context.Context) error {
+	if s.grid.Node() == nil {
+		return s.grid.Host().Ready()
+	}
+	return s.grid.Host().Dispatcher().Healthy()
 }
 
 func (s *Server) notDraining(context.Context) error {
@@ -77,7 +90,7 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) error {
 	query := r.URL.Query()
 	var lines strings.Builder
 	status := http.StatusOK
-	for _, c := range checks() {
+	for _, c := range s.checks() {
 		if slices.Contains(query["exclude"], c.name) {
 			fmt.Fprintf(&lines, "[ ] %s excluded\n", c.name)
 			continue

@@ -160,6 +160,7 @@ func (c *memberCollector) Collect(out chan<- prometheus.Metric) {
 	if s.config.Self == "" {
 		return
 	}
+	s.collectLoads(out)
 	if s.monitor != nil {
 		collectViews(s.ctx, s.monitor, out)
 		out <- histogram(descCommits, s.monitor.Commits.Read())

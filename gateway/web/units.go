@@ -22,16 +22,15 @@ func (s *Server) invoke(w http.ResponseWriter, r *http.Request) error {
 	if err := readJSON(r, &in); err != nil {
 		return err
 	}
-	if len(in.Key) == 0 {
-		return invalid("the call has no key", "it decides which partition the handler runs beside")
-	}
-	k, err := msgp.FromJSON(nil, in.Key)
-	if err != nil {
-		return err
-	}
-	key, err := grid.KeyOf(k)
-	if err != nil {
-		return err
+	var key []byte // a service has none
+	if len(in.Key) > 0 {
+		k, err := msgp.FromJSON(nil, in.Key)
+		if err != nil {
+			return err
+		}
+		if key, err = grid.KeyOf(k); err != nil {
+			return err
+		}
 	}
 	if len(in.Request) == 0 {
 		in.Request = json.RawMessage("null")
