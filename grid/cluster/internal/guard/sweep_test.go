@@ -190,12 +190,16 @@ func (s *sweep) purposes(dial wire.Dialer, addr string) {
 }
 
 // kinds tries the requests and streams that are no method of a Service. That includes CallPositions,
-// which is for members only. TestSweepOfViews has the requests of views.
+// which is for members only. TestSweepOfViews has the requests of views, and
+// dispatch.TestSweepOfServices those about services.
 func (s *sweep) kinds(conn *wire.Conn) {
 	served := func(err error) bool {
 		return !access.Refused(rpc.FromWire(err)) && !strings.HasPrefix(fmt.Sprint(err), "unknown ")
 	}
 	for kind := uint8(1); kind <= wire.MaxKind; kind++ {
+		if kind == rpc.CallDispatch {
+			continue
+		}
 		if kind > rpc.CallBrowse && kind != rpc.CallOperate && kind != rpc.CallAgreed && kind != rpc.CallView {
 			s.tally(&s.role, fmt.Sprint("request ", kind), false, served(failure(conn.Call(s.Context(), kind, nil))))
 		}
