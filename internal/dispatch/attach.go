@@ -98,6 +98,17 @@ func (d *Dispatcher) chooseMember(current *session, warned map[string]bool) stri
 	for _, h := range hosted {
 		units = append(units, h.spec.Unit)
 	}
+	warn := func(h *Hosted, hint string) {
+		if key := h.spec.Unit + hint; !warned[key] {
+			warned[key] = true
+			h.spec.Logger.Warn("this worker runs jobs, but gets no calls and is not listed as an instance", "unit", h.spec.Unit, "hint", hint)
+		}
+	}
+	if len(d.cfg.Members()) == 0 {
+		for _, h := range hosted {
+			warn(h, "the grid's level is too low: see spacegrid upgrade status")
+		}
+	}
 	answers := d.takeCensus(units)
 	if len(answers) == 0 {
 		return ""
@@ -105,9 +116,8 @@ func (d *Dispatcher) chooseMember(current *session, warned map[string]bool) stri
 	rand.Shuffle(len(answers), func(i, j int) { answers[i], answers[j] = answers[j], answers[i] })
 	best := slices.MinFunc(answers, func(a, b censusAnswer) int { return a.Workers - b.Workers })
 	for _, h := range hosted {
-		if unit := h.spec.Unit; slices.Contains(best.Denied, unit) && !warned[unit] {
-			warned[unit] = true
-			h.spec.Logger.Warn("this worker runs jobs, but gets no calls and is not listed as an instance", "unit", unit, "hint", "grant its user the rule run:"+unit)
+		if slices.Contains(best.Denied, h.spec.Unit) {
+			warn(h, "grant its user the rule run:"+h.spec.Unit)
 		}
 	}
 	if len(best.Denied) == len(units) {

@@ -15,6 +15,8 @@ const probeEvery = time.Second
 // memberPicker takes the members in turn. It skips one that has failed until a probe has reached it, like
 // a circuit breaker, so that no call is risked on a member that hangs. The zero value is ready.
 type memberPicker struct {
+	answered sync.Map // by address: the *wire.Conn that has answered a ping
+
 	mu   sync.Mutex
 	turn int
 	down map[string]time.Time // by address: when it may be probed
@@ -101,11 +103,18 @@ func (d *Dispatcher) probe(addrs []string) {
 	}
 }
 
-// ask sends one request to a member.
+// ask sends one request to a member. It pings a new connection first, because a member that is starting
+// accepts connections and closes them, which would leave the request's outcome unknown.
 func (d *Dispatcher) ask(ctx context.Context, addr string, request []byte) Reply {
 	conn, err := d.cfg.Pool.Connect(ctx, addr)
 	if err != nil {
 		return replyOf(err)
+	}
+	if answered, _ := d.members.answered.Load(addr); answered != conn {
+		if err := conn.Ping(ctx); err != nil {
+			return replyOf(err)
+		}
+		d.members.answered.Store(addr, conn)
 	}
 	return roundTrip(ctx, conn, d.cfg.Kind, request)
 }

@@ -2,12 +2,15 @@ package dispatch_test
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/access"
 	"github.com/spacegrid/spacegrid/internal/access/accesstest"
 	"github.com/spacegrid/spacegrid/internal/dispatch"
+	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
 // TestRightsInASecuredGrid: calling takes call:UNIT, getting calls run:UNIT, the load monitor, and stopping a
@@ -48,4 +51,31 @@ func TestRightsInASecuredGrid(t *testing.T) {
 	expect(t, "instances", len(load(t, watcher).Instances), "2")
 	accesstest.Revoke(t, m, "w", "run:shop")
 	expect(t, "after the worker has lost its right", must(once.Call(ctx, ann, ask{})), "m1")
+}
+
+// TestSweepOfServices: every kind of request is served to the users who have its right, and refused to all
+// others. Only a user who may run some unit can attach as a worker.
+func TestSweepOfServices(t *testing.T) {
+	const callDispatch = 17
+	ctx, tally := t.Context(), accesstest.Tally(t)
+	g, ca := accesstest.Open(t, grid.Config{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0"})
+	for _, role := range accesstest.Roles() {
+		var conn *wire.Conn
+		role.Enter(t, g, func(token string) {
+			dial := grid.Login{Token: token, CAFile: ca}.Dial
+			conn = must(wire.Connect(ctx, dial, g.Node().Addr(), wire.PurposeRequests, 0))
+			worker := must(wire.Open(ctx, dial, g.Node().Addr(), wire.PurposeWorker))
+			defer worker.Close()
+			_, err := worker.Read(make([]byte, 1))
+			tally(&role, "attach", role.Name == "disabled" || role.May(access.Grant, 0), err == nil)
+		})
+		if conn == nil {
+			continue
+		}
+		for kind := range byte(32) {
+			reply := must(conn.Call(ctx, callDispatch, dispatch.SampleRequest(kind, accesstest.Unit)))
+			tally(&role, fmt.Sprint("request ", kind), role.May(dispatch.Rights[kind], 0), dispatch.Served(reply))
+		}
+		conn.Close()
+	}
 }

@@ -414,6 +414,7 @@ func TestOnlyReadyWorkersGetCalls(t *testing.T) {
 		must(must(grid.OpenView[item](ctx, g, "prices", grid.ViewOptions{})).Space().Write(ctx, item{"tea", 3}))
 		var mu sync.Mutex
 		var health error
+		errHang := errors.New("hang")
 		setHealth := func(err error) {
 			mu.Lock()
 			health = err
@@ -431,8 +432,13 @@ func TestOnlyReadyWorkersGetCalls(t *testing.T) {
 			})
 			u.ReadyIf(func(context.Context) error {
 				mu.Lock()
-				defer mu.Unlock()
-				return health
+				err := health
+				mu.Unlock()
+				if errors.Is(err, errHang) {
+					time.Sleep(3 * time.Second)
+					return nil
+				}
+				return err
 			})
 		}
 		w := s.worker(t, c, "w")
@@ -446,6 +452,10 @@ func TestOnlyReadyWorkersGetCalls(t *testing.T) {
 		expect(t, "readiness", w.Host().Ready(), "unit shop: no database")
 		setHealth(nil)
 		is("ready w")
+		setHealth(errHang)
+		setHealth(nil)
+		is("unready m1")
+		c.Await("the check has returned", func() bool { return instance(t, g, "w").State == dispatch.Ready })
 
 		c.Isolate(0)
 		time.Sleep(1100 * time.Millisecond)
