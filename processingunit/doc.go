@@ -1,7 +1,8 @@
 // Package processingunit runs application code next to the data that it works on. A [Unit] declares
-// spaces and four kinds of functions:
+// spaces and these kinds of functions:
 //
 //   - A [Method] handles a request as one transaction on the leader of its partition.
+//   - A [Service] or a route of [Unit.HTTP] handles a request on any instance, member or worker.
 //   - [Claim] consumes a space as a job queue. Each entry is a [Job], optionally a saga of [Steps].
 //   - [Every] runs on a schedule, in one process at a time.
 //   - [Watch] receives the changes of a space, in one process at a time.
@@ -28,6 +29,8 @@
 // Requests for the same entry wait in a per-key queue on the partition's leader. They are served in
 // arrival order and committed in batches of hundreds. A request is rejected, with grid.ErrLineFull,
 // only if 16,384 are already queued.
+//
+// A service is not a transaction. It runs at most once for a call, unless it is Idempotent.
 //
 // A job runs at least once. What it does through [Job.Done] takes effect exactly once.
 //

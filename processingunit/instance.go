@@ -60,8 +60,8 @@ func (u *Unit) OnStop(hook func(ctx context.Context)) {
 }
 
 // ReadyIf adds a readiness check of the application's own, such as a ping of its database. It runs once a
-// second, and ctx ends after a second. While it fails, /readyz of this process fails too, and calls go to
-// other instances. Jobs and methods continue.
+// second, and fails if it takes longer than that. While it fails, /readyz of this process fails too, and calls
+// go to other instances. Jobs and methods continue.
 func (u *Unit) ReadyIf(check func(ctx context.Context) error) {
 	u.addHook(func() { u.instance.checks = append(u.instance.checks, check) })
 }
@@ -87,16 +87,31 @@ func (u *Unit) runReadyHooks(ctx context.Context, g *grid.Grid) error {
 	return nil
 }
 
-// checkReady returns the error of the first readiness check that fails.
+// checkReady returns the error of the first readiness check that fails. A check that hangs counts as failed,
+// and is not run again until it has returned.
 func (u *Unit) checkReady(ctx context.Context) error {
+	if len(u.instance.checks) == 0 {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, checkEvery)
 	defer cancel()
-	for _, check := range u.instance.checks {
-		if err := check(ctx); err != nil {
+	if u.checking.CompareAndSwap(false, true) {
+		result := make(chan error, 1)
+		go func() {
+			var err error
+			for _, check := range u.instance.checks {
+				err = cmp.Or(err, check(ctx))
+			}
+			u.checking.Store(false)
+			result <- err
+		}()
+		select {
+		case err := <-result:
 			return err
+		case <-ctx.Done():
 		}
 	}
-	return nil
+	return fmt.Errorf("a readiness check has not returned within %v", checkEvery)
 }
 
 // host hands the unit to the dispatcher of g, and starts its readiness checks. The caller holds u.mu.

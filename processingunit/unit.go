@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -78,6 +79,8 @@ type Unit struct {
 	name   string
 	config Config
 	slots  *hosting.Slots
+	// checking is set while the readiness checks run.
+	checking atomic.Bool
 
 	// The fields below are frozen once deployment has begun.
 	handlers map[string]grid.Handler
