@@ -24,6 +24,7 @@ func (a *app) userCommand() *cobra.Command {
   write:SPACE     also write, change, clear
   own:SPACE       also create, alter, drop the space
   call:UNIT       call the handlers of a unit
+  run:UNIT        get calls of a unit's services and routes, as its worker
   monitor         view members, sinks and metrics
   operate         also change them
   grant           manage users, tokens and join tokens

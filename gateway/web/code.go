@@ -56,7 +56,7 @@ var (
 	codeInternal      = Code{"E4004", "INTERNAL", http.StatusInternalServerError, false, "The member has failed in a way that it has no name for.", "Its log says more."}
 	codePending       = Code{"E4005", "PENDING", http.StatusGatewayTimeout, false, "The write is pending: this member has it, but it was not committed in time.", "Do not repeat it. It is committed when the member reaches a quorum again."}
 	codeNoHandler     = Code{"E5001", "UNKNOWN_HANDLER", http.StatusNotFound, false, "No unit has such a handler.", "Deploy the unit on every member."}
-	codeRefused       = Code{"E5002", "REFUSED", http.StatusUnprocessableEntity, false, "The handler refused the request, without effect.", ""}
+	codeRefused       = Code{"E5002", "REFUSED", http.StatusUnprocessableEntity, false, "The handler refused the request. A method then has no effect; a service keeps what it did before.", ""}
 )
 
 // Codes lists every code, in the order of their ids.
