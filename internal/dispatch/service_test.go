@@ -557,3 +557,23 @@ func TestTheLoadIsTheSumOfTheGrid(t *testing.T) {
 		c.Heal()
 	})
 }
+
+// TestAUnitCanBeReplaced: Drain lets a running call finish, and calls that arrive before the next unit of that
+// name is deployed wait for it.
+func TestAUnitCanBeReplaced(t *testing.T) {
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		ctx, g, s := t.Context(), c.Member(0), &shop{}
+		old := s.unit("old")
+		must(0, old.Deploy(ctx, g))
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		wg.Go(func() { expect(t, "a running call", must(once.Call(ctx, g, ask{Wait: time.Second})), "old") })
+		time.Sleep(time.Millisecond)
+		began := time.Now()
+		old.Drain()
+		expect(t, "Drain takes", time.Since(began), "999ms")
+		wg.Go(func() { expect(t, "a later call", must(once.Call(ctx, g, ask{})), "new") })
+		time.Sleep(time.Second)
+		must(0, s.unit("new").Deploy(ctx, g))
+	})
+}
