@@ -167,6 +167,7 @@ type Node struct {
 	router    *Router
 	views     *view.Set
 	cuts      *snapshotServer
+	dispatch  memberDispatch
 
 	roles    wake.Notifier // signals that this member gained or lost the leadership of a group
 	security memberSecurity
@@ -266,6 +267,7 @@ func (n *Node) open(ctx context.Context) error {
 	n.front = router.Forwarder{Service: n, Router: n.router}
 	n.views = newMemberViews(n)
 	n.cuts = newSnapshotServer(n)
+	n.dispatch.open(n)
 	if err := n.security.openGuard(n.router, &n.wg); err != nil {
 		return err
 	}
@@ -465,6 +467,7 @@ func (n *Node) stop(leave func([]*groupReplica) error) error {
 	note := func(err error) { failed = errors.Join(failed, err) }
 	n.cancel()
 	if n.views != nil {
+		n.dispatch.Abort()
 		n.views.Stop()
 	}
 	if n.gossip != nil {
