@@ -154,15 +154,20 @@ func (a goAccounts) totalByQuery(ctx context.Context, o grid.QueryOptions) (sum 
 	return sum, nil
 }
 
-// transferByMulti makes one transfer between the strings.
-func transferByMulti(ctx context.Context, c *redis.Client) error {
+// transferByMulti makes and records one transfer between the strings.
+func (b *bank) transferByMulti(ctx context.Context, c *redis.Client) error {
 	keys, adds := drawTransfer(accountCount)
-	_, err := c.TxPipelined(ctx, func(p redis.Pipeliner) error {
-		p.IncrBy(ctx, keys[0], adds[0])
-		p.IncrBy(ctx, keys[1], adds[1])
-		return nil
+	for b.avoid != nil && b.avoid(keys) {
+		keys, adds = drawTransfer(accountCount)
+	}
+	return b.strings.record(func() error {
+		_, err := c.TxPipelined(ctx, func(p redis.Pipeliner) error {
+			p.IncrBy(ctx, keys[0], adds[0])
+			p.IncrBy(ctx, keys[1], adds[1])
+			return nil
+		})
+		return err
 	})
-	return err
 }
 
 // totalByMulti reads all strings in a read-only MULTI.
@@ -185,7 +190,11 @@ func totalByMulti(ctx context.Context, c *redis.Client) (sum total, err error) {
 }
 
 // bank has both sets of accounts.
-type bank struct{ entries, strings ledger }
+type bank struct {
+	entries, strings ledger
+	// avoid, if set, names the pairs of strings that have no transfers.
+	avoid func(keys [2]string) bool
+}
 
 // openBank writes all accounts.
 func (s *stage) openBank(t *testing.T) *bank {
@@ -206,9 +215,7 @@ func (b *bank) transfer(t *testing.T, s *stage) *load {
 		byTransact := func(ctx context.Context) error {
 			return b.entries.record(func() error { return accounts.transfer(ctx, accountCount) })
 		}
-		steps = append(steps, byTransact, byTransact, func(ctx context.Context) error {
-			return b.strings.record(func() error { return transferByMulti(ctx, port) })
-		})
+		steps = append(steps, byTransact, byTransact, func(ctx context.Context) error { return b.transferByMulti(ctx, port) })
 	}
 	l := newLoad(t) // after the clients, so that it stops before they are closed
 	for _, step := range steps {
@@ -250,7 +257,10 @@ func (s *stage) totals(t *testing.T) (entries, strings total) {
 func (b *bank) audit(t *testing.T, s *stage) {
 	t.Helper()
 	entries, strings := s.totals(t)
-	must(t, errors.Join(
-		entries.check(b.entries.acknowledged.Load(), b.entries.begun.Load()),
-		strings.check(b.strings.acknowledged.Load(), b.strings.begun.Load())))
+	if err := entries.check(b.entries.acknowledged.Load(), b.entries.begun.Load()); err != nil {
+		t.Errorf("the accounts of Transact: %v", err)
+	}
+	if err := strings.check(b.strings.acknowledged.Load(), b.strings.begun.Load()); err != nil {
+		t.Errorf("the accounts of MULTI: %v", err)
+	}
 }

@@ -170,7 +170,7 @@ func abandon(t *testing.T, g *grid.Grid, n int, decide bool) (keys [2]string) {
 	until := value(g.Clock(t.Context(), home))(t).Add(lease)
 	send := func(key string, prepare space.Op) {
 		prepare.Code, prepare.Home, prepare.Target = space.OpPrepare, home, uint64(until)
-		prepare.Txn = space.TxnID{Session: space.SessionID{1}, Number: uint64(n + 1)}
+		prepare.Txn = space.TxnID{Session: 1, Number: uint64(n + 1)}
 		write := space.Op{Code: space.OpWrite, Space: def.ID, Key: []byte(key), Value: []byte("1"), Kind: space.KindBytes}
 		c := &cluster.Call{Partition: partition(key), Ops: []space.Op{prepare, write}, Once: true}
 		g.Router().Do(t.Context(), []*cluster.Call{c})

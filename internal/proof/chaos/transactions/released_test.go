@@ -3,10 +3,13 @@
 package transactions
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -15,6 +18,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
+	"github.com/spacegrid/spacegrid/internal/proof/check"
 )
 
 func releasedProgram(t *testing.T) string {
@@ -34,12 +39,14 @@ func oldMember(t *testing.T) {
 	s.start(t)
 	value(s.AwaitSpread(t.Context(), s.Members()))(t)
 	b, accounts, port := s.openBank(t), s.accounts(t), s.redis(t, old.Index())
+	// 0.4.6 applies a MULTI within one partition in part when it meets a lock.
+	b.avoid = func(keys [2]string) bool {
+		return space.PartitionOf([]byte(keys[0]), accounts.g.Partitions()) == space.PartitionOf([]byte(keys[1]), accounts.g.Partitions())
+	}
 	transfers := b.transfer(t, s)
 	byOld := sized(100)
 	for range byOld {
-		await(t, "a transfer through the old member", func(ctx context.Context) error {
-			return b.strings.record(func() error { return transferByMulti(ctx, port) })
-		})
+		await(t, "a transfer through the old member", func(ctx context.Context) error { return b.transferByMulti(ctx, port) })
 	}
 	b.awaitTransfers(t, sized[int64](200))
 	consistent := func() (total, error) { return accounts.totalByQuery(t.Context(), grid.QueryOptions{Consistent: true}) }
@@ -128,14 +135,29 @@ func oldClient(t *testing.T) {
 			})
 		})
 	}
+	history := filepath.Join(t.TempDir(), "history.jsonl")
 	out, err := run(t.Context(), program, "chaos", "probe", "--workload", "bank", "--addr", strings.Join(s.Addrs(), ","),
-		"--time", max(sized(10*time.Second), 2*time.Second).String(), "--out", filepath.Join(t.TempDir(), "history.jsonl"))
+		"--time", max(sized(10*time.Second), 2*time.Second).String(), "--out", history)
 	l.stop()
 	must(t, err)
 	t.Logf("the old client: %s", out)
 	if rewrites.Load() == 0 {
 		t.Error("the new client never met the old one's accounts")
 	}
+	var transfers, failures int
+	for line := range bytes.Lines(value(os.ReadFile(history))(t)) {
+		var op workload.Op
+		must(t, json.Unmarshal(line, &op))
+		if op.Kind == "transfer" && op.Outcome == check.Done {
+			transfers++
+		} else if op.Error != "" && !strings.Contains(op.Error, "too little") {
+			if failures++; failures == 1 {
+				t.Logf("the first failure of the old client: %s of %s: %s", op.Kind, op.Key, op.Error)
+			}
+		}
+	}
+	figure(t, "old_client_transfers", transfers)
+	figure(t, "old_client_failures", failures)
 	figure(t, "old_client_reads_beside", reads.Load())
 	figure(t, "old_client_transactions_beside", rewrites.Load())
 }
