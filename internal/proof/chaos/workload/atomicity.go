@@ -69,6 +69,7 @@ func requestKinds() []requestKind {
 		{name: "transact-record-sale", weight: 1, hot: true, draw: onRecords(drawSale), byGo: listProgram{}.transact},
 		{name: "transact-read", weight: 1, hot: true, draw: oneOf(onRecords(drawAudit), drawAudit), byGo: listProgram{}.transact},
 		{name: "record-change", weight: 1, draw: onRecords(drawHotAppend), byGo: changeRecord},
+		{name: "pipeline-pair", weight: 4, isolation: check.Pipelined, hot: true, draw: drawHotPair, byRESP: sendPipeline},
 		{name: "multi-sale", weight: 1, hot: true, draw: drawSale, byRESP: sendMulti},
 		{name: "multi-read", weight: 1, hot: true, draw: oneOf(onRecords(drawAudit), drawAudit), byRESP: sendMulti},
 		{name: "mget-snapshot", weight: 1, level: space.LevelSnapshots, hot: true, draw: drawAudit, byRESP: sendMGet},

@@ -111,6 +111,15 @@ func drawAudit(r *rand.Rand) []stepDraft {
 	return steps
 }
 
+// drawHotPair draws appends to the two strings of each hot tag, first to the one that sales lock most.
+// Or it draws reads of them in the opposite order, which show an append that has overtaken the other.
+func drawHotPair(r *rand.Rand) []stepDraft {
+	if r.IntN(2) == 0 {
+		return []stepDraft{{key: 1}, {}, {tag: 1, key: 1}, {tag: 1}}
+	}
+	return []stepDraft{{appends: true}, {key: 1, appends: true}, {tag: 1, appends: true}, {tag: 1, key: 1, appends: true}}
+}
+
 func drawHotAppend(r *rand.Rand) []stepDraft { return []stepDraft{{tag: r.IntN(2), appends: true}} }
 
 // onRecords returns a draw that uses the records of the tags instead of their strings.
