@@ -18,6 +18,7 @@ var operateRights = map[string]access.Right{
 	"flush": access.Operate, "resync": access.Operate, "dead": access.Operate, "replay": access.Operate, "drop": access.Operate,
 	"copy":          access.Operate,
 	"backup":        access.Grant, // it has the hashes of all passwords
+	"backed-up":     access.Grant,
 	"reader-status": access.Monitor, "reader-check": access.Operate, "reader-verify": access.Operate,
 	"durable": access.LoggedIn,
 	access.Do: access.LoggedIn, // and what access.VerbRights says
