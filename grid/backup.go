@@ -6,12 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/assembly"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backup"
 )
+
+// backedUpTime limits how long Backup waits for the members to record the time of the backup.
+const backedUpTime = 2 * time.Second
 
 // Backup writes the whole grid at one moment to w, for spacegrid store restore. It includes every write
 // that was acknowledged before the call, and all or nothing of each transaction. It also has the
@@ -27,7 +32,7 @@ func (g *Grid) Backup(ctx context.Context, w io.Writer) error {
 	}
 	defer s.release()
 	// The metadata is read after the cut, so that it names every space that has entries.
-	account, err := g.account(ctx, MemberID(s.held.Holders()[0].Member))
+	account, err := g.askForBackup(ctx, MemberID(s.held.Holders()[0].Member), assembly.DoBackup)
 	if err != nil {
 		return err
 	}
@@ -39,13 +44,24 @@ func (g *Grid) Backup(ctx context.Context, w io.Writer) error {
 	for i := range spaces {
 		spaces[i] = stored.Spaces[i].ID
 	}
-	return backup.Write(ctx, w, s.held, account, spaces)
+	if err := backup.Write(ctx, w, s.held, account, spaces); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, backedUpTime)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, member := range stored.Members {
+		// The backup is complete either way. A member that misses this raises its alarm about old backups.
+		wg.Go(func() { _, _ = g.askForBackup(ctx, member, assembly.DoBackedUp) })
+	}
+	wg.Wait()
+	return nil
 }
 
-func (g *Grid) account(ctx context.Context, member MemberID) ([]byte, error) {
+func (g *Grid) askForBackup(ctx context.Context, member MemberID, verb string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.DefaultTimeout)
 	defer cancel()
-	request, err := json.Marshal(assembly.SinkRequest{Do: assembly.DoBackup})
+	request, err := json.Marshal(assembly.SinkRequest{Do: verb})
 	if err != nil {
 		return nil, fmt.Errorf("grid: backup: %w", err)
 	}
@@ -53,9 +69,9 @@ func (g *Grid) account(ctx context.Context, member MemberID) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	account, err := svc.Operate(ctx, request)
+	answer, err := svc.Operate(ctx, request)
 	if errors.Is(err, ErrIndeterminate) { // a read has no outcome that could be unknown
 		return nil, fmt.Errorf("%w: member %s has not answered", ErrUnavailable, member)
 	}
-	return account, err
+	return answer, err
 }

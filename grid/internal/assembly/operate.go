@@ -24,7 +24,9 @@ const (
 	DoDrop    = "drop"
 	DoDurable = "durable"
 	DoCopy    = "copy"
-	DoBackup  = "backup"
+	// DoBackup asks for the metadata of a backup, and DoBackedUp reports that one is complete.
+	DoBackup   = "backup"
+	DoBackedUp = "backed-up"
 )
 
 const (
@@ -70,6 +72,11 @@ func (s *sinks) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		return nil, s.copyStore(ctx, r.Dir)
 	case DoBackup:
 		return s.backupAccount(ctx)
+	case DoBackedUp:
+		if s.record == nil {
+			return nil, nil
+		}
+		return nil, s.noteCopy()
 	}
 	pump, err := s.pumpOf(r.Sink)
 	if err != nil {
