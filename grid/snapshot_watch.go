@@ -92,6 +92,9 @@ func (w *Watcher) trySnapshot(ctx context.Context, send func(cluster.FollowItem)
 	}
 	for _, id := range w.scope.ids() {
 		for page, err := range s.held.Scan(ctx, snapshot.Query{Space: id, Archive: true, Hidden: true}) {
+			if errors.Is(err, ErrNoSpace) && w.scope.single() == 0 {
+				break // a watch of several spaces outlives the drop of one
+			}
 			if err == nil {
 				err = w.sendPage(id, page, send)
 			}

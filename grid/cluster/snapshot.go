@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
@@ -81,9 +82,21 @@ func (c snapshotCluster) ask(ctx context.Context, svc Service, q *snapshot.Reque
 	return ask(q)
 }
 
-// Snapshot implements rpc.Snapshotter.
+// Snapshot implements rpc.Snapshotter. It counts one step of a query or of an aggregation.
 func (c *meteredService) Snapshot(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
-	return c.n.cuts.answer(ctx, q)
+	began := time.Now()
+	reply, err := c.n.cuts.answer(ctx, q)
+	if q.Op == snapshot.OpScan {
+		op, result := "query", err
+		if q.Spec != nil {
+			op = "aggregate"
+		}
+		if err == nil && reply.Lost != "" {
+			result = ErrUnavailable
+		}
+		c.one(ctx, op, began, space.OK, result)
+	}
+	return reply, err
 }
 
 // snapshotServer is a member's side of snapshots. It coordinates the cuts while the member leads
