@@ -28,7 +28,7 @@ const (
 	// requestTime bounds one request. It is longer than the members' own timeout, so their errors show.
 	requestTime = 20 * time.Second
 	// killPause is how long a whole cluster serves before its next leader is killed.
-	killPause = 2 * time.Second
+	killPause = 3 * time.Second
 )
 
 var (

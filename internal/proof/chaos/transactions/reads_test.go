@@ -85,7 +85,7 @@ func readsOfOneMoment(t *testing.T) {
 		{name: "multi", ledger: &b.strings, wanted: n, readers: 6, read: func(ctx context.Context, r readerKit) (total, error) {
 			return totalByMulti(ctx, r.port)
 		}},
-		{name: "transact", ledger: &b.entries, wanted: n, readers: 12, read: func(ctx context.Context, r readerKit) (total, error) {
+		{name: "transact", ledger: &b.entries, wanted: n, readers: 32, read: func(ctx context.Context, r readerKit) (total, error) {
 			return r.accounts.totalByTransact(ctx)
 		}},
 		{name: "query", ledger: &b.entries, wanted: n, readers: 6, read: func(ctx context.Context, r readerKit) (total, error) {
