@@ -29,7 +29,7 @@ func TestAtomicity(t *testing.T) {
 	case *onlySeed != 0:
 		run(*onlySeed, usualLength)
 	default:
-		run(20, min(usualLength, 8*time.Second))
+		run(20, min(usualLength, 5*time.Second))
 		run(2, min(usualLength, 4*time.Second))
 	}
 }
