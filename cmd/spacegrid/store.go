@@ -74,11 +74,12 @@ func (a *app) storeSnapshotCommand() *cobra.Command {
 	var member string
 	var whole bool
 	c := &cobra.Command{
-		Use:   "snapshot DIR|FILE|-",
+		Use:   "snapshot DIR",
 		Short: "Back up the whole cluster at one moment, or copy one member's store",
-		Long: `With --cluster, write the whole cluster at one moment to FILE, a new file on this
-machine. With -, write it to standard output. The backup also has the definitions, sinks
-and users. Writers go on meanwhile, and --timeout applies only to connecting.
+		Long: `With --cluster, write the whole cluster at one moment to a new file on this machine,
+named in place of DIR. With -, write it to standard output. The backup also has the
+definitions, sinks and users. Writers go on meanwhile, and --timeout applies only to
+connecting.
 
 Otherwise, make the member at --addr copy its store to DIR, a path on the member's
 machine that must not exist. The member keeps serving. The copy contains every previously

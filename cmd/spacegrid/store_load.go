@@ -14,12 +14,13 @@ func (a *app) storeLoadCommand() *cobra.Command {
 	var replace bool
 	var others []string
 	c := &cobra.Command{
-		Use:   "load DIR|FILE|- [SPACE...]",
+		Use:   "load DIR [SPACE...]",
 		Short: "Load the entries of any store into a running grid",
 		Long: `Load all spaces, or the named ones, from a store into a running grid. DIR is a copy, or
 the data directory of a stopped writer or member; it is not modified. Use this to
-recover entries from a spacegrid writer, or to restore a single space from a copy. A
-backup of the cluster is first unpacked into the temporary directory.
+recover entries from a spacegrid writer, or to restore a single space from a copy.
+DIR may also be a backup of the cluster, or - for one on standard input; it is first
+unpacked into the temporary directory.
 
 If a cluster has more members than replicas per partition, no single store has every
 partition. Load the copies of all members in one command, naming the others with --with.

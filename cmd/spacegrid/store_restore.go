@@ -20,7 +20,7 @@ const memberLogsDir = "raft"
 func (a *app) storeRestoreCommand() *cobra.Command {
 	var member string
 	c := &cobra.Command{
-		Use:   "restore COPY|FILE|- DIR",
+		Use:   "restore COPY DIR",
 		Short: "Restore a backup or a copy into the new data directory of a stopped member",
 		Long: `Restore a backup of the cluster (a file, or - for standard input) or a copy of one
 member's store into DIR, the data directory of a stopped member, and verify it in full.

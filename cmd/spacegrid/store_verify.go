@@ -102,12 +102,13 @@ func (r *storeReport) count(s *store.Space) {
 func (a *app) storeVerifyCommand() *cobra.Command {
 	var parts bool
 	c := &cobra.Command{
-		Use:   "verify DIR|FILE|-",
+		Use:   "verify DIR",
 		Short: "Verify a backup, a copy or the store of a stopped member, and summarize its contents",
 		Long: `Read a whole store and verify its checksums and the format and placement of every entry.
 The store is not modified. The command prints the number of entries in each space and
 the position of each partition. If it finds damage, it reports where and exits with
-status 1. A backup of the cluster is first unpacked into the temporary directory.`,
+status 1. DIR may also be a backup of the cluster, or - for one on standard input; it is
+first unpacked into the temporary directory.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			dir := storeIn(args[0])

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -102,14 +103,14 @@ func TestASnapshotIsOneInstant(t *testing.T) {
 					if client.Do(t.Context(), []*Call{c}); c.Err != nil {
 						t.Error(c.Err)
 					}
-					time.Sleep(time.Millisecond)
+					time.Sleep(100 * time.Microsecond)
 				}
 				acknowledged.Store(n)
 			}
 		})
 		snapshots := NewSnapshots(client, nil)
 		wg.Go(func() {
-			for ctx.Err() == nil {
+			for ; ctx.Err() == nil; time.Sleep(rand.N(7 * time.Millisecond)) { // out of step with the writer
 				before := acknowledged.Load()
 				values, err := snapshotValues(t.Context(), snapshots, id, keys...)
 				if errors.Is(err, snapshot.ErrLost) {

@@ -115,6 +115,7 @@ func TestSweepOfTheMemberPort(t *testing.T) {
 		if conn != nil {
 			s.kinds(conn)
 			s.methods(rpc.NewRemote(conn))
+			s.snapshots(rpc.NewRemote(conn))
 			s.submits(rpc.NewRemote(conn))
 			s.commands(rpc.NewRemote(conn), commands, g)
 			conn.Close()
@@ -196,7 +197,7 @@ func (s *sweep) kinds(conn *wire.Conn) {
 		return !access.Refused(rpc.FromWire(err)) && !strings.HasPrefix(fmt.Sprint(err), "unknown ")
 	}
 	for kind := uint8(1); kind <= wire.MaxKind; kind++ {
-		if kind > rpc.CallBrowse && kind != rpc.CallOperate && kind != rpc.CallAgreed && kind != rpc.CallView {
+		if kind > rpc.CallBrowse && kind != rpc.CallOperate && kind != rpc.CallAgreed && kind != rpc.CallView && kind != rpc.CallSnapshot {
 			s.tally(&s.role, fmt.Sprint("request ", kind), false, served(failure(conn.Call(s.Context(), kind, nil))))
 		}
 		if kind != rpc.CallFollow && kind != rpc.CallParty && kind != rpc.CallViewFeed {
