@@ -86,8 +86,9 @@ func TestASnapshotHasNoExpiredEntry(t *testing.T) {
 func TestASnapshotIsOneInstant(t *testing.T) {
 	inRig(t, 3, NodeConfig{Partitions: 6, Groups: 3}, func(t *testing.T, g *rig, r *Router) {
 		id, keys := defaultSpace(t, r), []string{keyIn(r, 1), keyIn(r, 2), keyIn(r, 3)}
-		for _, to := range []string{"b", "c"} {
-			g.net.Delay("a", to, 3*time.Millisecond)
+		coordinator, others := g.roles(keys[0])
+		for _, to := range others {
+			g.net.Delay(coordinator, to, 3*time.Millisecond)
 		}
 		client := g.client("client")
 		if err := client.Ready(t.Context()); err != nil {
