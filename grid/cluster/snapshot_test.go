@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -85,8 +86,9 @@ func TestASnapshotHasNoExpiredEntry(t *testing.T) {
 func TestASnapshotIsOneInstant(t *testing.T) {
 	inRig(t, 3, NodeConfig{Partitions: 6, Groups: 3}, func(t *testing.T, g *rig, r *Router) {
 		id, keys := defaultSpace(t, r), []string{keyIn(r, 1), keyIn(r, 2), keyIn(r, 3)}
-		for _, to := range []string{"b", "c"} {
-			g.net.Delay("a", to, 3*time.Millisecond)
+		coordinator, others := g.roles(keys[0])
+		for _, to := range others {
+			g.net.Delay(coordinator, to, 3*time.Millisecond)
 		}
 		client := g.client("client")
 		if err := client.Ready(t.Context()); err != nil {
@@ -102,14 +104,14 @@ func TestASnapshotIsOneInstant(t *testing.T) {
 					if client.Do(t.Context(), []*Call{c}); c.Err != nil {
 						t.Error(c.Err)
 					}
-					time.Sleep(time.Millisecond)
+					time.Sleep(100 * time.Microsecond)
 				}
 				acknowledged.Store(n)
 			}
 		})
 		snapshots := NewSnapshots(client, nil)
 		wg.Go(func() {
-			for ctx.Err() == nil {
+			for ; ctx.Err() == nil; time.Sleep(rand.N(7 * time.Millisecond)) { // out of step with the writer
 				before := acknowledged.Load()
 				values, err := snapshotValues(t.Context(), snapshots, id, keys...)
 				if errors.Is(err, snapshot.ErrLost) {

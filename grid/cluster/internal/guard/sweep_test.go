@@ -116,6 +116,7 @@ func TestSweepOfTheMemberPort(t *testing.T) {
 		if conn != nil {
 			s.kinds(conn)
 			s.methods(rpc.NewRemote(conn))
+			s.snapshots(rpc.NewRemote(conn))
 			s.submits(rpc.NewRemote(conn))
 			s.commands(rpc.NewRemote(conn), commands, g)
 			conn.Close()
@@ -201,7 +202,7 @@ func (s *sweep) kinds(conn *wire.Conn) {
 		if kind == rpc.CallDispatch {
 			continue
 		}
-		if kind > rpc.CallBrowse && kind != rpc.CallOperate && kind != rpc.CallAgreed && kind != rpc.CallView {
+		if kind > rpc.CallBrowse && kind != rpc.CallOperate && kind != rpc.CallAgreed && kind != rpc.CallView && kind != rpc.CallSnapshot {
 			s.tally(&s.role, fmt.Sprint("request ", kind), false, served(failure(conn.Call(s.Context(), kind, nil))))
 		}
 		if kind != rpc.CallFollow && kind != rpc.CallParty && kind != rpc.CallViewFeed {
