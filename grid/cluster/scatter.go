@@ -1,0 +1,83 @@
+package cluster
+
+import (
+	"context"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/scatter"
+)
+
+// scatter answers an Invocation that is a request of a scatter. As for any linearizable read, the
+// quorum check comes after the partitions have been read.
+func (h *groupReplica) scatter(ctx context.Context, l *leadership, call *Invocation) ([]byte, error) {
+	runner, ok := h.n.cfg.Handlers.(scatter.Runner)
+	if !ok {
+		return nil, ErrUnknownHandler
+	}
+	q, err := scatter.ParseRequest(call.Scatter)
+	if err != nil {
+		return nil, rpc.Malformed(err)
+	}
+	answer, err := runner.RunScatter(ctx, call.Unit, call.Handler, call.Body, &q, func(ctx context.Context, id space.PartitionID) (*scatter.Snapshot, error) {
+		return h.scatterSnapshot(ctx, l, id)
+	})
+	// A refusal may rest on stale data too.
+	if stale := h.confirm(ctx, l); stale != nil {
+		return nil, stale
+	}
+	if err != nil {
+		return nil, err
+	}
+	return answer.Append(nil), nil
+}
+
+// scatterSnapshot cuts a partition between two commands. It returns nil if the partition has left the
+// group. Leases and claims that are due on the leader's clock are expired first, through the log.
+func (h *groupReplica) scatterSnapshot(ctx context.Context, l *leadership, id space.PartitionID) (s *scatter.Snapshot, err error) {
+	spaces, due := h.n.control.State().Spaces, false
+	cut := func() {
+		p := h.fsm.partition(id)
+		if p == nil {
+			return
+		}
+		next := p.NextDeadline()
+		if due = !due && next != space.Never && next <= l.now(id); !due {
+			s = scatter.Take(p.Partition, scatterCatalog{ctx, h.n}, spaces)
+		}
+	}
+	if err = h.inspect(ctx, cut); err == nil && due {
+		if err = h.tick(ctx, l, id); err == nil {
+			err = h.inspect(ctx, cut)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// scatterCatalog implements scatter.Catalog with the control state.
+type scatterCatalog struct {
+	ctx context.Context
+	n   *Node
+}
+
+func (c scatterCatalog) Partitions() int { return len(c.n.control.State().Table) }
+
+func (c scatterCatalog) Definition(name string) *space.Definition {
+	def, ok := c.n.control.State().Space(name)
+	if !ok && c.n.agree(c.ctx) == nil { // the state may be stale
+		def, ok = c.n.control.State().Space(name)
+	}
+	if !ok {
+		return nil
+	}
+	return def
+}
+
+func (c scatterCatalog) Dropped(id space.ID) bool {
+	s := c.n.control.State()
+	_, exists := s.SpaceByID(id)
+	return !exists && id <= s.LastSpace
+}
