@@ -24,7 +24,8 @@ const (
 )
 
 // ErrPartial is returned, together with the changed entries, when a change by filter succeeded in
-// some partitions and another one rejected it or was unreachable. Its text gives the reason.
+// some partitions and another one rejected it or was unreachable. Its text gives the reason. A
+// scatter's [*PartialError] matches it too.
 var ErrPartial = errors.New("grid: done in part")
 
 // limitFiller continues a take, claim or change in further partitions, after the first one returned

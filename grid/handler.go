@@ -41,6 +41,8 @@ type handlerRegistry struct {
 	mu     sync.RWMutex
 	byName map[handlerName]*hostedHandler
 	host   *hosting.Host
+
+	scatterSlots chan struct{}
 }
 
 var _ cluster.Invoker = (*handlerRegistry)(nil)
@@ -52,7 +54,7 @@ func newHandlers(host *hosting.Host, c *Config) *handlerRegistry {
 	for _, unit := range c.Units {
 		host.Expect(unit, true)
 	}
-	return &handlerRegistry{byName: map[handlerName]*hostedHandler{}, host: host}
+	return &handlerRegistry{byName: map[handlerName]*hostedHandler{}, host: host, scatterSlots: newScatterSlots()}
 }
 
 // Host connects the handle to package processingunit and to the gateways. Its type is internal;

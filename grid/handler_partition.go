@@ -21,7 +21,7 @@ func (tx *Tx) AllowPartialQuery(spaceName string) {
 // warnOfPartialSearch warns, once for each handler and space, of a search that silently misses
 // the matches in other partitions. With a routing field such a search is refused instead.
 func (tx *Tx) warnOfPartialSearch(def *space.Definition) {
-	if def.Routing != "" || slices.Contains(tx.partial, def.Name) {
+	if def.Routing != "" || tx.scope.Scatter || slices.Contains(tx.partial, def.Name) {
 		return
 	}
 	topic := hosting.Topic{Space: def.Name}
@@ -41,6 +41,9 @@ func (e *crossPartitionError) Unwrap() error { return ErrCrossPartition }
 
 // foreignKey is the error for a key outside the partition of the handler's request.
 func (tx *Tx) foreignKey(spaceName string, key []byte) error {
+	if tx.scope.Scatter {
+		return tx.foreignToPart(spaceName, key)
+	}
 	return &crossPartitionError{fmt.Sprintf(
 		"grid: key %.128q of space %q lies in another partition than the request's key %.128q, and %s can use only that one "+
 			"(give both the same routing value or {tag}, pass the value in the request, or use Transact in the caller or in a job)",

@@ -27,6 +27,7 @@ type routes interface {
 	TxnStatus(context.Context, cluster.TxnRef) (bool, error)
 	Invoke(ctx context.Context, unit, handler string, p space.PartitionID, key, body []byte) (space.Reply, error)
 	InvokeOnce(ctx context.Context, id, unit, handler string, p space.PartitionID, key, body []byte) (space.Reply, error)
+	Scatter(context.Context, cluster.Invocation) ([]byte, error)
 
 	Read(context.Context, cluster.Level, []*cluster.Lookup)
 	ReadSettled(context.Context, cluster.Get) (cluster.Found, error)

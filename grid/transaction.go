@@ -403,7 +403,7 @@ func (tx *Tx) lookup(k txnKey) *txEntry {
 // checkLimits checks the size of the transaction. A handler has the limits of one command.
 func (tx *Tx) checkLimits() error {
 	if tx.local() {
-		if len(tx.order) <= space.MaxOps && tx.bytes <= space.MaxCommandBytes {
+		if len(tx.order) <= space.MaxOps && tx.bytes <= space.MaxCommandBytes || tx.readsSnapshot() {
 			return nil
 		}
 		tx.broken = &space.Error{

@@ -60,6 +60,9 @@ func (tx *Tx) query(def *space.Definition, f Filter, one bool) ([]Entry, error) 
 	if err != nil {
 		return nil, err
 	}
+	if v, ok := tx.view.(*partView); ok {
+		return v.query(tx.ctx, def, tmpl, condition, one)
+	}
 	passes := func(x *txEntry) bool {
 		return x.present && space.MatchesBoth(tmpl, condition, x.entry.Kind, x.entry.Value)
 	}

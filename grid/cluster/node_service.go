@@ -492,6 +492,9 @@ func (n *Node) Invoke(ctx context.Context, g GroupID, call Invocation) ([]byte, 
 	if n.cfg.Handlers == nil {
 		return nil, ErrUnknownHandler
 	}
+	if len(call.Scatter) > 0 {
+		return h.scatter(ctx, l, &call)
+	}
 	return h.invoke(ctx, l, p, &call)
 }
 

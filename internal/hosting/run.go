@@ -10,6 +10,8 @@ type Run struct {
 	Task *Task
 	// RefuseWrites makes such a write fail. Otherwise it is carried out with a warning.
 	RefuseWrites bool
+	// Scatter means that the run is a part of a scatter, whose searches are meant for one partition.
+	Scatter bool
 }
 
 type runKey struct{}

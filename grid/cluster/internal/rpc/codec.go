@@ -345,8 +345,11 @@ func appendInvocation(dst []byte, g control.GroupID, c *Invocation) []byte {
 	dst = binary.AppendUvarint(dst, c.Acked)
 	dst = binary.AppendVarint(dst, int64(c.Deadline))
 	dst = wire.AppendBool(dst, c.Repeat)
-	if c.ID != "" {
+	if c.ID != "" || len(c.Scatter) > 0 {
 		dst = wire.AppendString(dst, c.ID)
+	}
+	if len(c.Scatter) > 0 {
+		dst = wire.AppendBytes(dst, c.Scatter)
 	}
 	return dst
 }
@@ -362,6 +365,9 @@ func parseInvocation(b []byte) (control.GroupID, Invocation, error) {
 	}
 	if p.Len() > 1 { // an empty id is not sent
 		c.ID = p.String(space.MaxValueBytes)
+	}
+	if p.Len() > 1 {
+		c.Scatter = p.Bytes(MaxRequestBytes)
 	}
 	return g, c, p.End()
 }

@@ -157,6 +157,9 @@ type Invocation struct {
 	Repeat bool
 	// ID is the request ID that the caller chose, passed to the Invoker. It is empty below level 3.
 	ID string
+	// Scatter, if not empty, makes the call a read-only request of a scatter, which has no key and no
+	// identity. It is empty below level 9.
+	Scatter []byte
 }
 
 // Refused is the Count that marks the last result of a reply as a handler's rejection instead of
