@@ -38,6 +38,8 @@ const (
 	systemSpaces = "spacegrid."
 	// AnswerSpace has the answers to calls with a request id, of all users.
 	AnswerSpace = systemSpaces + "answers"
+	// unitSpace has the declarations of units. Monitor includes reading it, and Operate owning it.
+	unitSpace = systemSpaces + "units"
 
 	maxRuleBytes = 512
 )
@@ -164,6 +166,8 @@ func (rules Rules) Allow(n Need) bool {
 
 func (r *Rule) allows(n *Need) bool {
 	switch {
+	case n.Right.IsLevel() && r.impliedLevel(n.Name) >= n.Right:
+		return true
 	case n.Right.IsLevel():
 		return r.Right.IsLevel() && r.Right >= n.Right && r.Names(n.Name) &&
 			(n.Some || len(n.Key) >= len(r.Prefix) && string(n.Key[:len(r.Prefix)]) == r.Prefix)
@@ -173,9 +177,21 @@ func (r *Rule) allows(n *Need) bool {
 	return r.Right == n.Right || r.Right == Operate && n.Right == Monitor
 }
 
+// impliedLevel returns the level on a space that a right on the whole grid includes, or 0.
+func (r *Rule) impliedLevel(space string) Right {
+	switch {
+	case r.Right == Operate && space == unitSpace:
+		return Own
+	case r.Right == Monitor && space == unitSpace:
+		return Read
+	}
+	return 0
+}
+
 // Whole returns the highest level that holds for every key of a space, 0 if none does.
 func (rules Rules) Whole(space string) (level Right) {
 	for i := range rules {
+		level = max(level, rules[i].impliedLevel(space))
 		if r := &rules[i]; r.Right.IsLevel() && r.Prefix == "" && r.Names(space) {
 			level = max(level, r.Right)
 		}
