@@ -192,6 +192,34 @@ groups:
         annotations:
           summary: "A replicated or eventual space is near its maximum size"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridUnitFailing
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="unit-failing"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The processes of a unit keep ending, or do not become ready"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridScalingIneffective
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="scaling-ineffective"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "More instances of a unit do not complete more calls"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridUnitNoSignal
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="unit-no-signal"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A provisioner cannot read the load of its unit"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridProvisionerAway
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="provisioner-away"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The provisioner of a unit has died or hangs"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridDiskFilling
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="disk-filling"}) == 1
         for: 15m

@@ -42,6 +42,7 @@ func (m *Monitor) gather() *View {
 			lines[i] = m.newLines(ctx, &v.Members[i])
 		})
 	}
+	asking.Go(func() { m.readUnits(ctx, v) })
 	asking.Wait()
 	m.keepLines(v, lines)
 	v.sum(m.past.compare(v))

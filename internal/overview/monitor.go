@@ -43,8 +43,9 @@ type Monitor struct {
 	sample  *Rationed[*Sample]
 	view    *Rationed[*View]
 	members atomic.Int64 // in the last view
-	log     *events      // of this member
-	events  events       // of all
+	units   atomic.Pointer[UnitSource]
+	log     *events // of this member
+	events  events  // of all
 	history history
 	past    past // belongs to whoever makes a view
 

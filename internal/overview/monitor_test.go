@@ -75,6 +75,7 @@ func TestEachConditionRaisesItsAlarm(t *testing.T) {
 		"no-leader group 1": leaderless,
 	}
 	maps.Copy(conditions, viewConditions)
+	maps.Copy(conditions, unitConditions)
 	tried := map[string]bool{}
 	for want, bring := range conditions {
 		var state alarms

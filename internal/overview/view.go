@@ -24,6 +24,7 @@ type View struct {
 	Spaces     []Space     `json:"spaces"`
 	Sinks      []Sink      `json:"sinks"`
 	Readers    []Reader    `json:"readers,omitempty"`
+	Units      []Unit      `json:"units,omitempty"`
 }
 
 // States of a member, and of its replicas.
