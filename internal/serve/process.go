@@ -16,11 +16,13 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/autoscale"
 	"github.com/spacegrid/spacegrid/internal/collector"
 	"github.com/spacegrid/spacegrid/internal/overview"
 	"github.com/spacegrid/spacegrid/internal/pace"
 	"github.com/spacegrid/spacegrid/internal/sinkkinds"
 	"github.com/spacegrid/spacegrid/internal/tcp"
+	"github.com/spacegrid/spacegrid/internal/unitstore"
 	"github.com/spacegrid/spacegrid/internal/version"
 )
 
@@ -178,6 +180,7 @@ func (p *Process) monitor(ctx context.Context, g *grid.Grid) (stop func()) {
 			s.Disk.CopyEvery = p.backupEvery
 		}
 	})
+	m.WatchUnits(func(ctx context.Context) ([]autoscale.Status, error) { return unitstore.Statuses(ctx, g) })
 	watching, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { m.Run(watching) })

@@ -89,6 +89,7 @@ var layers = []layer{
 	{pkg: "internal/serve", may: []string{"grid", "grid/cluster", "datapump", "gateway/...", "internal/..."}},
 	{pkg: "internal/access/accesstest", may: []string{"grid", "grid/space", "internal/..."}},
 	{pkg: "internal/manage", may: []string{"grid", "grid/space", "grid/cluster", "internal/scale"}},
+	{pkg: "internal/unitstore", may: []string{"grid", "grid/space", "internal/autoscale"}},
 	{pkg: "internal/sinkkinds", may: []string{"grid", "internal/source", "reader/postgres", "datapump/...", "writer/postgres", "internal/kafka", "writer/nats", "internal/broker", "internal/producer"}},
 	{pkg: "internal/producer/...", may: []string{"grid/space/...", "datapump/...", "internal/..."}},
 	{pkg: "internal/...", may: []string{"grid/space/...", "internal/..."}},
