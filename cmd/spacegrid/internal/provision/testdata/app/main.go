@@ -1,0 +1,41 @@
+// Command app is the unit "app" that the provisioner's tests run. Its service "work" waits 50 ms,
+// so an instance completes 80 calls a second. Its flags make it misbehave.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"sync/atomic"
+	"time"
+
+	"github.com/spacegrid/spacegrid/member"
+	"github.com/spacegrid/spacegrid/processingunit"
+)
+
+func main() {
+	fault := flag.String("fault", "", "exit: end at the start; hang: never become ready; panic: in every tenth call")
+	label := flag.String("label", "", "the answer of every call")
+	var calls atomic.Int64
+	u := processingunit.NewWith("app", processingunit.Config{Runs: 4, Grace: time.Second})
+	u.OnReady(func(ctx context.Context) error {
+		switch *fault {
+		case "exit":
+			return errors.New("the licence file is missing")
+		case "hang":
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		return nil
+	})
+	// The request is a time in milliseconds since 1970 before which the call does not end. With it,
+	// a caller can stand in for a dependency that serves only so many calls a second.
+	processingunit.Service[int64, string]{Unit: "app", Name: "work"}.Handle(u, func(_ context.Context, notBefore int64) (string, error) {
+		if *fault == "panic" && calls.Add(1)%10 == 0 {
+			panic("a bad version")
+		}
+		time.Sleep(max(50*time.Millisecond, time.Until(time.UnixMilli(notBefore))))
+		return *label, nil
+	})
+	member.Main(u)
+}
