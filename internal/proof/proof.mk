@@ -166,3 +166,4 @@ bin/chaos:
 	$(GO) build -o bin/chaos ./cmd/spacegrid
 
 include internal/proof/connectors.mk
+include internal/proof/provisioner.mk
