@@ -1,6 +1,7 @@
 package grid
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -127,6 +128,20 @@ func (g *Grid) ScatterEach(ctx context.Context, id, unit, name string, request [
 	return s.gather(ctx, func(r scatter.Result) bool { return each(int(r.Partitions[0]), r.Value) })
 }
 
+// callWithoutKey calls a service, or else a scatter. Only a member can tell which it is without asking.
+func (g *Grid) callWithoutKey(ctx context.Context, id, unit, name string, request []byte) ([]byte, error) {
+	if g.handlers != nil && g.handlers.hasScatter(unit, name) {
+		return g.Scatter(ctx, id, unit, name, request)
+	}
+	response, err := g.host.Dispatcher().Call(ctx, unit, name, id, request)
+	if errors.Is(err, ErrUnknownHandler) {
+		if response, other := g.Scatter(ctx, id, unit, name, request); !errors.Is(other, ErrUnknownHandler) {
+			return response, other
+		}
+	}
+	return response, err
+}
+
 func withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
@@ -156,7 +171,7 @@ var errScatterWrites = errors.New("grid: the scatter writes")
 
 // gather passes results that together cover every partition once to take, until that returns false.
 func (s *scatterCall) gather(ctx context.Context, take func(scatter.Result) bool) error {
-	if err := s.g.checkCall(scatter.ReadKey()); err != nil {
+	if err := cmp.Or(s.g.checkCall(scatter.ReadKey()), access.From(ctx).Ended()); err != nil {
 		return err
 	}
 	if len(s.request) > space.MaxValueBytes || len(s.id) > maxIDBytes {

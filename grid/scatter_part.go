@@ -24,6 +24,15 @@ var _ scatter.Runner = (*handlerRegistry)(nil)
 // newScatterSlots returns the semaphore that leaves half of a member's processors to other requests.
 func newScatterSlots() chan struct{} { return make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)) }
 
+func (h *handlerRegistry) hasScatter(unit, name string) bool {
+	handler := h.find(&cluster.Invocation{Unit: unit, Handler: name})
+	if handler == nil {
+		return false
+	}
+	_, ok := handler.Handler.(scatter.Handler)
+	return ok
+}
+
 // RunScatter implements scatter.Runner.
 func (h *handlerRegistry) RunScatter(ctx context.Context, unit, name string, body []byte, q *scatter.Request, cut scatter.Cut) (scatter.Answer, error) {
 	call := cluster.Invocation{Unit: unit, Handler: name, Key: scatter.ReadKey(), Body: body}

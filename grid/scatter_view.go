@@ -62,6 +62,9 @@ func (v *partView) query(ctx context.Context, def *space.Definition, template, c
 	if err != nil {
 		return nil, err
 	}
+	if filter.All() && !one {
+		found = make([]Entry, 0, v.snapshot.Count(def.ID))
+	}
 	seen := 0
 	code := v.snapshot.Scan(def.ID, func(e space.Entry) bool {
 		if seen++; seen%scatterLook == 0 && ctx.Err() != nil {

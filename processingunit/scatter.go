@@ -38,7 +38,7 @@ func (s Scatter[Request, Result]) Handle(u *Unit, part func(ctx context.Context,
 	if s.Unit != u.name {
 		panic(fmt.Sprintf("processingunit: scatter %q of unit %q is added to unit %q", s.Name, s.Unit, u.name))
 	}
-	h := typedHandler[Request, Result]{u, cmp.Or(u.config.Timeout, defaultTimeout), func(ctx context.Context, tx *grid.Txn, r Request) (Result, error) {
+	h := typedHandler[Request, Result]{unit: u, timeout: cmp.Or(u.config.Timeout, defaultTimeout), serve: func(ctx context.Context, tx *grid.Txn, r Request) (Result, error) {
 		if !scatter.IsPartKey(tx.Key()) {
 			var none Result
 			return none, Refuse("malformed request: %s runs in every partition, so call it without a key", s.Name)

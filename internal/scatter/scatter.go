@@ -14,6 +14,7 @@ import (
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/msgp"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
@@ -117,6 +118,16 @@ func parsePartition(p *wire.Parser) space.PartitionID {
 }
 
 func parseValue(p *wire.Parser) []byte { return p.Bytes(space.MaxValueBytes) }
+
+// JSONLine returns the result of one partition as the ports show it.
+func JSONLine(partition int, response []byte) ([]byte, error) {
+	line, err := msgp.AppendJSON(fmt.Appendf(nil, `{"partition":%d,"response":`, partition), response)
+	if err != nil {
+		//nolint:errorlint // the reason would say that nothing has happened
+		return nil, fmt.Errorf("scatter: partition %d has answered, but its result cannot be shown as JSON: %v", partition, err)
+	}
+	return append(line, '}', '\n'), nil
+}
 
 // partKeySuffix marks the routing key of a part. It keeps a call with an ordinary key from running
 // a scatter on one partition only.

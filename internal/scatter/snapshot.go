@@ -19,8 +19,9 @@ type Catalog interface {
 type Snapshot struct {
 	Catalog
 
-	image *space.Image
-	now   space.Time
+	image  *space.Image
+	now    space.Time
+	counts map[space.ID]int
 	// incomplete has, for each space whose entries are not all in the image, the reason.
 	incomplete map[space.ID]space.Code
 	// byKey is built at the first read by key in a space, because an image has no index.
@@ -30,8 +31,9 @@ type Snapshot struct {
 // Take cuts a snapshot. Only the goroutine that applies commands may call it. spaces are the
 // definitions in the control state, which may be ahead of those in the partition.
 func Take(p *space.Partition, c Catalog, spaces []space.Definition) *Snapshot {
-	s := &Snapshot{Catalog: c, image: p.Image(), now: p.Clock(), incomplete: map[space.ID]space.Code{}}
+	s := &Snapshot{Catalog: c, image: p.Image(), now: p.Clock(), counts: map[space.ID]int{}, incomplete: map[space.ID]space.Code{}}
 	for _, def := range slices.Concat(spaces, p.Definitions()) {
+		s.counts[def.ID] = p.Count(def.ID)
 		switch _, code := p.Get(def.ID, nil); {
 		case code == space.CodeNoSpace && def.Source.Number != 0:
 			s.incomplete[def.ID] = space.CodeLoading
@@ -44,6 +46,14 @@ func Take(p *space.Partition, c Catalog, spaces []space.Definition) *Snapshot {
 
 // Now returns the time of the snapshot on the partition's clock.
 func (s *Snapshot) Now() space.Time { return s.now }
+
+// Count returns about how many entries Scan yields.
+func (s *Snapshot) Count(id space.ID) int {
+	if _, refused := s.incomplete[id]; refused {
+		return 0
+	}
+	return s.counts[id]
+}
 
 // Scan calls fn for the entries of a space, oldest first, until it returns false. It refuses a space
 // that is still loading or has entries outside memory.
