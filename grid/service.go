@@ -14,10 +14,10 @@ func (g *Grid) callService(ctx context.Context, id, unit, name string, request [
 		return nil, fmt.Errorf("call of service %s of unit %s: %w", name, unit, err)
 	}
 	g.keepCurrent() // so that new members get calls too
-	return g.host.Dispatcher().Call(ctx, unit, name, id, request)
+	return g.callWithoutKey(ctx, id, unit, name, request)
 }
 
 // Lookup tells the member why a call without a key has found no service.
 func (h *handlerRegistry) Lookup(unit, name string) (method, expected bool) {
-	return h.find(&cluster.Invocation{Unit: unit, Handler: name}) != nil, h.host.Expected(unit)
+	return h.find(&cluster.Invocation{Unit: unit, Handler: name}) != nil && !h.hasScatter(unit, name), h.host.Expected(unit)
 }

@@ -10,17 +10,19 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/scatter"
 )
 
 func (a *app) callCommand() *cobra.Command {
 	var id string
+	var each bool
 	c := &cobra.Command{
 		Use:   "call UNIT HANDLER [KEY] JSON",
 		Short: "Call a handler of a processing unit and print its response",
 		Long: `Call a handler of a processing unit, and print the response as JSON. A method takes a
 key, and runs on the member that holds it. A service takes none, and runs on any
-instance. The exit status is 5 if the handler rejects the call, and 3 if the handler is
-unknown.`,
+instance. A scatter takes none either, and runs in every partition. The exit status is 5
+if the handler rejects the call, and 3 if the handler is unknown.`,
 		Example: `  spacegrid call tickets sell A1 '{"id":"A1","buyer":"ann"}' --id order-17
   spacegrid call shop quote '{"item":"tea"}'`,
 		Args: cobra.RangeArgs(3, 4),
@@ -33,7 +35,13 @@ unknown.`,
 			if err != nil {
 				return cli.Usagef("the request is not JSON that the grid can store: %v", err)
 			}
+			if each && len(key) > 0 {
+				return cli.Usagef("--each is for a scatter, which takes no key")
+			}
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
+				if each {
+					return a.showParts(ctx, g, id, args[0], args[1], request)
+				}
 				if c.Flags().Changed("id") {
 					return a.showResponse(g.CallOnce(ctx, id, args[0], args[1], key, request))
 				}
@@ -42,12 +50,31 @@ unknown.`,
 		},
 	}
 	c.Flags().StringVar(&id, "id", "", "idempotency key: a retry with the same id has no effect and returns the first response; a service gets it as its request id")
+	c.Flags().BoolVar(&each, "each", false, "for a scatter: print a line for each partition, instead of the reduced result")
 	return c
+}
+
+// showParts prints the results of a scatter as they arrive.
+func (a *app) showParts(ctx context.Context, g *grid.Grid, id, unit, name string, request []byte) error {
+	var shown error
+	err := g.ScatterEach(ctx, id, unit, name, request, func(partition int, response []byte) bool {
+		var line []byte
+		if line, shown = scatter.JSONLine(partition, response); shown == nil {
+			_, shown = a.Out.Write(line)
+		}
+		return shown == nil
+	})
+	if err != nil {
+		return a.showResponse(nil, err)
+	}
+	return shown
 }
 
 func (a *app) showResponse(response []byte, err error) error {
 	refusal, refused := errors.AsType[*grid.HandlerError](err)
 	switch {
+	case errors.Is(err, grid.ErrPartial): // a refusal in it does not mean that nothing has changed
+		return err
 	case refused && a.Flags.Output == cli.OutputJSON:
 		if err := a.JSON(map[string]string{"refusal": refusal.Code, "message": refusal.Message}); err != nil {
 			return err

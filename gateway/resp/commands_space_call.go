@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"strings"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/msgp"
@@ -41,6 +42,9 @@ func spaceCall(cs *connState, c Command) {
 	switch {
 	case err == nil:
 		cs.out.Bulk(text)
+	case errors.Is(err, grid.ErrPartial): // the usual first word, and the partitions that are missing
+		word, _, _ := strings.Cut(errorText(err), " ")
+		cs.error(word + " " + err.Error())
 	case refused:
 		cs.error("REFUSED " + cmp.Or(refusal.Code, "-") + " " + refusal.Message)
 	case errors.Is(err, grid.ErrUnknownHandler) && len(key) == 0:

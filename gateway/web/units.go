@@ -3,6 +3,7 @@ package web
 import (
 	"encoding/json"
 	"net/http"
+	"strconv"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -39,6 +40,9 @@ func (s *Server) invoke(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if each, _ := strconv.ParseBool(r.URL.Query().Get("each")); each {
+		return s.scatterEach(w, r, key, request)
+	}
 	response, err := s.call(r, key, request)
 	if err != nil {
 		return err
@@ -66,10 +70,15 @@ func (s *Server) call(r *http.Request, key, request []byte) ([]byte, error) {
 	if id == "" || router.State().Level < space.LevelExact {
 		return s.grid.Call(ctx, unit, handler, key, request)
 	}
-	if n := len(id); n >= 2 && id[0] == '"' && id[n-1] == '"' { // as a structured field
-		id = id[1 : n-1]
+	return s.grid.CallOnce(ctx, unquoted(id), unit, handler, key, request)
+}
+
+// unquoted returns the text of a header that may be a structured field.
+func unquoted(id string) string {
+	if n := len(id); n >= 2 && id[0] == '"' && id[n-1] == '"' {
+		return id[1 : n-1]
 	}
-	return s.grid.CallOnce(ctx, id, unit, handler, key, request)
+	return id
 }
 
 // listUnits says what the functions of units have done in this process.
