@@ -1,0 +1,10 @@
+dsn: env:DSN
+mappings:
+  - space: orders
+    table: orders
+    columns:
+      - {name: key, type: text, from: $key}
+      - {name: item, type: bigint}
+      - {name: number, type: bigint}
+      - {name: buyer, type: text}
+      - {name: cents, type: bigint}
