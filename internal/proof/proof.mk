@@ -165,5 +165,6 @@ $(BROWSER_TOOLS): $(dir $(BROWSER_TOOLS))package.json
 bin/chaos:
 	$(GO) build -o bin/chaos ./cmd/spacegrid
 
+include internal/proof/autoscale.mk
 include internal/proof/connectors.mk
 include internal/proof/provisioner.mk

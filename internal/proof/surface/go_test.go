@@ -74,7 +74,7 @@ func namesIn(t *testing.T, fsys fs.FS) []string {
 	}
 	var all []string
 	for dir, p := range packages {
-		if !slices.Contains(strings.Split(dir, "/"), "internal") {
+		if !slices.Contains(strings.Split(dir, "/"), "internal") && !strings.HasPrefix(dir, "examples/") {
 			all = append(all, p.list(packages)...)
 		}
 	}

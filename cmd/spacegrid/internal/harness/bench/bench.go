@@ -42,7 +42,7 @@ func Command(a *cli.App) *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
-	c.AddCommand(kvCommand(a), embeddedCommand(a), replicatedCommand(a), takesCommand(a), pumpCommand(a), coldStartCommand(a), failoverCommand(a), hotCommand(a), compareCommand(a), growthCommand(a), viewsCommand(a))
+	c.AddCommand(kvCommand(a), embeddedCommand(a), replicatedCommand(a), takesCommand(a), pumpCommand(a), coldStartCommand(a), failoverCommand(a), hotCommand(a), compareCommand(a), growthCommand(a), viewsCommand(a), servicesCommand(a))
 	return c
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness"
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness/shop"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -71,7 +72,7 @@ data in a temporary folder that is removed.`,
 	p.Uint64Var(&f.seed, "seed", 0, "seed of the buyers' arrivals and choices (default: drawn)")
 	p.BoolVar(&f.keep, "keep", false, "leave the data directory, with the members' logs")
 	f.released.Register(c)
-	c.AddCommand(memberCommand(a, serve), splitCommand(a))
+	c.AddCommand(memberCommand(a, serve), splitCommand(a), shop.Command(a))
 	return c
 }
 
