@@ -11,6 +11,7 @@ const (
 	settleTime   = 2 * time.Second // new instances are ready for this long before the next step up
 	verdictTime  = 4 * time.Second // by then the three-second means of the load cover only the new count
 	requiredGain = 0.1             // in completed work, for a step up to count as helpful
+	slowdown     = 1.5             // factor in the duration of calls that shows them waiting for a dependency
 	holdTime     = time.Minute     // without a step up, after one was taken back
 	downInterval = 5 * time.Second // between two steps down
 
@@ -101,7 +102,7 @@ func Decide(d Declaration, s Scaler, load *Load, now time.Time) (Scaler, *Decisi
 	}
 	if step := s.step; s.judgeStep(*load, now) && limits.clamp(step.from) < s.Count {
 		s.holdUntil = now.Add(holdTime)
-		s.Ineffective = fmt.Sprintf("more instances do not help: %d instead of %d complete %.0f calls a second at %s each, and calls still wait",
+		s.Ineffective = fmt.Sprintf("more instances do not help: %d instead of %d complete %.0f calls a second at %s each",
 			s.Count, step.from, load.Completed, time.Duration(load.Duration*float64(time.Second)).Round(time.Millisecond))
 		return change(limits.clamp(step.from), ReasonIneffective, s.Ineffective)
 	}
@@ -138,7 +139,7 @@ func (s *Scaler) judgeStep(l Load, now time.Time) (failed bool) {
 	switch ready := now.Sub(s.step.readyAt); {
 	case ready < settleTime:
 		return false
-	case l.Waiting < 1 && l.Rejected == 0, s.step.helped(l, s.Count):
+	case !s.step.callsStillWait(l), s.step.helped(l, s.Count):
 		s.step, s.Ineffective = stepUp{}, ""
 		return false
 	case ready < patience:
@@ -146,6 +147,14 @@ func (s *Scaler) judgeStep(l Load, now time.Time) (failed bool) {
 	}
 	s.step = stepUp{}
 	return true
+}
+
+// callsStillWait reports whether calls queue in the grid, or have only moved their wait into the
+// handlers. The latter happens with a fixed number of callers: the new instances take all their
+// calls, which then queue at the dependency.
+func (u stepUp) callsStillWait(after Load) bool {
+	queued := func(l Load) bool { return l.Waiting >= 1 || l.Rejected > 0 }
+	return queued(after) || queued(u.before) && u.before.Duration > 0 && after.Duration > slowdown*u.before.Duration
 }
 
 // helped reports whether completed work has risen by a tenth, or by half the growth of a smaller step.

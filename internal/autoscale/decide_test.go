@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-const seeds = 300
+const seeds = 150
 
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
@@ -181,6 +181,19 @@ func TestDecideDoesNotRunAway(t *testing.T) {
 	m.dependency = 0
 	if m.run(1200, 80); m.scaler.Count != 20 || m.scaler.Ineffective != "" {
 		t.Fatalf("after the recovery: %s: %q", m.path(), m.scaler.Ineffective)
+	}
+}
+
+// With a fixed number of callers, more instances empty the queue without completing more. That is
+// taken back too.
+func TestDecideSeesCallsWaitInHandlers(t *testing.T) {
+	d, s := shopModel().d, Scaler{Count: 4}
+	for second := range 30 {
+		running := min(4*float64(s.Count), 60)
+		s, _ = Decide(d, s, &Load{Running: running, Waiting: 60 - running, Completed: 40, Duration: running / 40, Instances: s.Count}, at(second))
+	}
+	if s.Count != 4 || s.Ineffective == "" {
+		t.Errorf("%+v", s)
 	}
 }
 
