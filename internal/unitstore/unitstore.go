@@ -158,6 +158,11 @@ func Claim(ctx context.Context, g *grid.Grid, unit string, lease time.Duration) 
 	return g.Claim(ctx, autoscale.Space, key, grid.ClaimOptions{Lease: lease})
 }
 
+// Release ends the claim that has a token. It returns grid.ErrFenced if that claim has already ended.
+func Release(ctx context.Context, g *grid.Grid, unit string, token grid.Token) error {
+	return g.Nack(ctx, autoscale.Space, []byte("claim/"+unit), token, grid.NackOptions{Uncounted: true})
+}
+
 func read[T any](ctx context.Context, g *grid.Grid, key string) (v T, _ grid.Version, _ error) {
 	def, err := g.Describe(ctx, autoscale.Space)
 	if err != nil {

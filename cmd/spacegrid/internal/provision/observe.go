@@ -116,10 +116,15 @@ func (p *provisioner) renewClaim(ctx context.Context) {
 		}
 		p.claim = unitClaim{}
 	}
+	// The file lock proves that this directory's last provisioner has ended, so its lease need not run out.
+	if token, err := grid.ParseToken(p.saved.Claim); err == nil && len(p.processes) > 0 && p.status.At.IsZero() {
+		_ = unitstore.Release(ctx, p.grid, p.file.Unit, token) // it may have expired
+	}
 	claim, err := unitstore.Claim(ctx, p.grid, p.file.Unit, claimLease)
 	switch {
 	case err == nil:
-		p.claim = unitClaim{claim, sent}
+		p.claim, p.saved.Claim = unitClaim{claim, sent}, claim.Token.String()
+		p.warn("save the state", p.dir.save(p.saved))
 		p.takeOver(ctx)
 	case errors.Is(err, grid.ErrClaimed):
 		p.sayOnce("claim", "another provisioner holds the claim on unit %s: waiting until it ends", p.file.Unit)
@@ -159,7 +164,7 @@ func (p *provisioner) resign(ctx context.Context) {
 	s := &p.status
 	s.At, s.Stopped, s.Want, s.Processes, s.Alarms = time.Now(), true, 0, []autoscale.Process{}, []autoscale.Alarm{}
 	p.warn("publish the status", unitstore.PutStatus(ctx, p.grid, s))
-	p.warn("release the claim", p.claim.claim.Nack(ctx, grid.NackOptions{Uncounted: true}))
+	p.warn("release the claim", unitstore.Release(ctx, p.grid, s.Unit, p.claim.claim.Token))
 }
 
 // readDeclaration picks up what unit apply and unit scale have stored. On an error the last one stays.

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/autoscale"
@@ -117,10 +119,11 @@ type provisioner struct {
 	signal      *unitload.Signal      // of this step; nil: there is none
 	noSignal    outage
 
-	scaler      *autoscale.Scaler // nil until the first signal after a takeover
-	wantWorkers int
-	rollout     *autoscale.Rollout // nil unless an update is running
-	rollingBack bool               // the rollout is that of unit rollback
+	scaler         *autoscale.Scaler // nil until the first signal after a takeover
+	wantWorkers    int
+	rollout        *autoscale.Rollout // nil unless an update is running
+	newReadyWithin time.Duration      // File.ReadyWithin for the version of the rollout
+	rollingBack    bool               // the rollout is that of unit rollback
 
 	status    autoscale.Status
 	published publication
@@ -148,7 +151,7 @@ func (p *provisioner) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	if p.everReady = len(p.processes) > 0; p.everReady {
-		p.say("adopted %d running processes", len(p.processes))
+		p.say("adopted %s", english.Plural(len(p.processes), "running process", ""))
 	}
 	if !p.managesMembers() && slices.ContainsFunc(p.processes, func(x *process) bool { return x.Member }) {
 		return fmt.Errorf("members that an earlier provisioner started are running, but %s has no key \"members\": add it again", p.config.Path)
@@ -226,7 +229,7 @@ func (p *provisioner) shutDown(ctx context.Context) {
 		p.finishRollout()
 	}
 	if len(p.processes) > 0 {
-		p.say("stopping %d processes", len(p.processes))
+		p.say("stopping %s", english.Plural(len(p.processes), "process", ""))
 	}
 	p.stopAll(ctx, false)
 	p.resign(ctx)

@@ -21,7 +21,7 @@ func TestRunFollowsTheLoad(t *testing.T) {
 	r := newRig(t, 1)
 	r.declare("", "instances: {min: 1, max: 4}\ntarget: {concurrency: 3}\ndown_after: 1s")
 	p := r.run("")
-	p.awaitLine("1 instances are ready")
+	p.awaitLine("1 instance is ready")
 	stop := r.load(16, 0)
 	r.awaitCount(4)
 	r.expect("unit scale app --max 2", 0, "1 to 2 instances")

@@ -30,6 +30,7 @@ type savedState struct {
 	Current  string `json:"current"` // changes only when an update has succeeded
 	Previous string `json:"previous,omitempty"`
 	Rejected string `json:"rejected,omitempty"` // the version that was last rolled back
+	Claim    string `json:"claim,omitempty"`    // the token of the last claim on the unit
 	Joined   []int  `json:"joined,omitempty"`   // the members that have been seen in the cluster
 }
 

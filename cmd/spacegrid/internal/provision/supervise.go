@@ -147,7 +147,10 @@ func (x *process) update(in dispatch.Instance, listed bool, now time.Time) {
 // A slow member is never stopped for that alone: it may be loading its data.
 func (p *provisioner) enforceDeadlines(ctx context.Context, now time.Time) (err error) {
 	for _, x := range p.processes {
-		limit := p.file.ReadyWithin
+		limit, onTrial := p.file.ReadyWithin, p.rollout != nil && x.Version == p.rollout.To
+		if onTrial {
+			limit = p.newReadyWithin
+		}
 		if x.Member {
 			limit *= memberPatience
 		}
@@ -165,7 +168,7 @@ func (p *provisioner) enforceDeadlines(ctx context.Context, now time.Time) (err 
 		case !x.Member:
 			p.stop(ctx, x, now)
 			err = cmp.Or(err, p.failed(x, fmt.Sprintf("was not ready with unit %s within %v (ready_within)", p.file.Unit, limit), now))
-		case p.rollout != nil && x.Version == p.rollout.To:
+		case onTrial:
 			err = cmp.Or(err, p.failed(x, fmt.Sprintf("was not ready within %v", limit), now))
 		}
 	}

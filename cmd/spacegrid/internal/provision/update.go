@@ -23,8 +23,10 @@ func (p *provisioner) chooseVersion() error {
 	case noCopy != nil:
 		s.Current = version
 	case version == s.Current:
-	case len(p.processes) > 0 || version == s.Rejected:
-		p.say("%s is version %s, which is not running or was rolled back: spacegrid unit update %s tries it", p.file.Run[0], version, p.file.Unit)
+	case version == s.Rejected:
+		p.say("%s is version %s, which was rolled back: spacegrid unit update %s tries it again", p.file.Run[0], version, p.file.Unit)
+	case len(p.processes) > 0:
+		p.say("%s has changed to version %s: spacegrid unit update %s rolls it out", p.file.Run[0], version, p.file.Unit)
 	default:
 		s.Previous, s.Current = s.Current, version
 	}
@@ -77,6 +79,7 @@ func (p *provisioner) takeRequest(ctx context.Context) {
 }
 
 func (p *provisioner) requestedVersion(r autoscale.Request) (string, error) {
+	p.newReadyWithin = p.file.ReadyWithin
 	if r.Rollback {
 		if p.saved.Previous == "" {
 			return "", errors.New("there is no previous version")
@@ -91,7 +94,7 @@ func (p *provisioner) requestedVersion(r autoscale.Request) (string, error) {
 	case file.Unit != p.file.Unit:
 		return "", fmt.Errorf("%s now declares unit %s", p.config.Path, file.Unit)
 	}
-	p.file.ReadyWithin = file.ReadyWithin
+	p.newReadyWithin = file.ReadyWithin
 	return p.dir.addVersion(p.base, file.Run)
 }
 
@@ -115,6 +118,7 @@ func (p *provisioner) finishRollout() {
 		s.Current, s.Previous, s.Rejected = r.To, r.From, r.From
 	default:
 		s.Current, s.Previous, s.Rejected = r.To, r.From, ""
+		p.file.ReadyWithin = p.newReadyWithin
 	}
 	p.rollout = nil
 	p.warn("save the state", p.saveVersions())

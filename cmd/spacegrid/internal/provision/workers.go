@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/spacegrid/spacegrid/internal/autoscale"
 	"github.com/spacegrid/spacegrid/internal/dispatch"
 )
@@ -95,7 +97,7 @@ func (p *provisioner) act(ctx context.Context, mayScale, membersReady bool, now 
 	}
 	if !starting && len(plan.Start)+len(plan.Stop) == 0 && p.signal.Load.Instances == p.scaler.Count {
 		p.everReady = true
-		p.sayOnce("ready", "%d instances are ready", p.scaler.Count)
+		p.sayOnce("ready", "%s ready", english.Plural(p.scaler.Count, "instance is", "instances are"))
 	}
 	return nil
 }
