@@ -45,6 +45,8 @@ type handlerRegistry struct {
 	// across counts the handlers that may use any partition, and grid is the handle for their transactions.
 	across atomic.Int32
 	grid   atomic.Pointer[Grid]
+
+	scatterSlots chan struct{}
 }
 
 var _ cluster.Invoker = (*handlerRegistry)(nil)
@@ -56,7 +58,7 @@ func newHandlers(host *hosting.Host, c *Config) *handlerRegistry {
 	for _, unit := range c.Units {
 		host.Expect(unit, true)
 	}
-	return &handlerRegistry{byName: map[handlerName]*hostedHandler{}, host: host}
+	return &handlerRegistry{byName: map[handlerName]*hostedHandler{}, host: host, scatterSlots: newScatterSlots()}
 }
 
 // Host connects the handle to package processingunit and to the gateways. Its type is internal;

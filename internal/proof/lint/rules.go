@@ -90,6 +90,7 @@ var layers = []layer{
 	{pkg: "internal/access/accesstest", may: []string{"grid", "grid/space", "internal/..."}},
 	{pkg: "internal/unitload", may: []string{"grid", "internal/..."}},
 	{pkg: "internal/manage", may: []string{"grid", "grid/space", "grid/cluster", "internal/scale"}},
+	{pkg: "internal/unitstore", may: []string{"grid", "grid/space", "internal/autoscale"}},
 	{pkg: "internal/sinkkinds", may: []string{"grid", "internal/source", "reader/postgres", "datapump/...", "writer/postgres", "internal/kafka", "writer/nats", "internal/broker", "internal/producer"}},
 	{pkg: "internal/producer/...", may: []string{"grid/space/...", "datapump/...", "internal/..."}},
 	{pkg: "internal/...", may: []string{"grid/space/...", "internal/..."}},
@@ -233,7 +234,7 @@ var impureCalls = map[string][]string{
 // partition. A single member's memory can be ahead of its log (see unlogged.go there), so each of
 // these either waits for the log or returns nothing that it read to a client.
 var partitionReaders = []string{
-	"aggregate.go", "archive.go", "archive_browse.go", "archive_miss.go", "archive_refill.go", "direct.go", "node_service.go", "placement.go", "unlogged.go",
+	"aggregate.go", "archive.go", "archive_browse.go", "archive_miss.go", "archive_refill.go", "direct.go", "node_service.go", "placement.go", "scatter.go", "unlogged.go",
 	"snapshot_read.go", "view_member.go",
 }
 
