@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/spacegrid/spacegrid/internal/autoscale"
 )
 
 // Alarm is a reason for an operator to act.
@@ -63,13 +61,13 @@ func Kinds() []Kind {
 		{"collisions-dropped", false, minute, "The full journal of an eventual space drops collisions", eachViewed(collisionsDropped)},
 		{"view-stale", false, 5 * minute, "A member's view of a space is stale", eachViewed(viewStale)},
 		{"space-filling", false, 15 * minute, "A replicated or eventual space is near its maximum size", eachViewed(spaceFilling)},
-		{autoscale.AlarmFailing, false, 5 * minute, "The processes of a unit keep ending, or do not become ready",
-			unitAlarm(autoscale.AlarmFailing, "Read that log and fix the cause, or update the program. Restarts go on by themselves. Then check:")},
-		{autoscale.AlarmIneffective, false, 5 * minute, "More instances of a unit do not complete more calls",
-			unitAlarm(autoscale.AlarmIneffective, "Look for a slow dependency, a hot key, or a machine with no processor to spare. Scaling up is tried again every minute. To see the load:")},
-		{autoscale.AlarmNoSignal, false, 5 * minute, "A provisioner cannot read the load of its unit",
-			unitAlarm(autoscale.AlarmNoSignal, "Start a majority of the members, fix the network, or finish the upgrade. Then check:")},
-		{autoscale.AlarmAway, false, 5 * minute, "The provisioner of a unit has died or hangs", provisionerAway},
+		unitKind("unit-failing", "The processes of a unit keep ending, or do not become ready",
+			"Read that log and fix the cause, or update the program. Restarts go on by themselves. Then check:"),
+		unitKind("scaling-ineffective", "More instances of a unit do not complete more calls",
+			"Look for a slow dependency, a hot key, or a machine with no processor to spare. Scaling up is tried again every minute. To see the load:"),
+		unitKind("unit-no-signal", "A provisioner cannot read the load of its unit",
+			"Start a majority of the members, fix the network, or finish the upgrade. Then check:"),
+		{"provisioner-away", false, 5 * minute, "The provisioner of a unit has died or hangs", provisionerAway},
 		{"disk-filling", false, 15 * minute, "Less than a tenth of a member's disk is free", eachMember(diskFilling)},
 		{"disk-slow", false, 5 * minute, "A member's disk is slow to sync", eachMember(diskSlow)},
 		{"clocks-apart", false, 10 * minute, "A member's clock differs from the others'", clocksApart},

@@ -16,7 +16,6 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/internal/access"
-	"github.com/spacegrid/spacegrid/internal/autoscale"
 	"github.com/spacegrid/spacegrid/internal/collector"
 	"github.com/spacegrid/spacegrid/internal/dispatch"
 	"github.com/spacegrid/spacegrid/internal/overview"
@@ -190,7 +189,7 @@ func (p *Process) monitor(ctx context.Context, g *grid.Grid) (stop func()) {
 			s.Disk.CopyEvery = p.backupEvery
 		}
 	})
-	m.WatchUnits(func(ctx context.Context) ([]autoscale.Status, error) { return unitstore.Statuses(ctx, g) })
+	m.WatchUnits(func(ctx context.Context) ([]overview.Unit, error) { return unitstore.Units(ctx, g) })
 	watching, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { m.Run(watching) })

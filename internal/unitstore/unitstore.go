@@ -24,6 +24,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/autoscale"
+	"github.com/spacegrid/spacegrid/internal/overview"
 )
 
 // RequestLease is how long a request waits for a provisioner before it expires.
@@ -89,9 +90,9 @@ func Status(ctx context.Context, g *grid.Grid, unit string) (autoscale.Status, e
 	return s, err
 }
 
-// Statuses returns the status of every unit that has had a provisioner, by name. It sends no
+// Units returns every unit that has had a provisioner, by name, for the overview. It sends no
 // request in a grid that has never had a declaration.
-func Statuses(ctx context.Context, g *grid.Grid) (all []autoscale.Status, err error) {
+func Units(ctx context.Context, g *grid.Grid) (all []overview.Unit, err error) {
 	if _, ok := g.Router().State().Space(autoscale.Space); !ok {
 		return nil, nil
 	}
@@ -102,11 +103,27 @@ func Statuses(ctx context.Context, g *grid.Grid) (all []autoscale.Status, err er
 		var s autoscale.Status
 		// An entry that someone else has overwritten must not hide the alarms of other units.
 		if bytes.HasPrefix(e.Key, []byte(statusPrefix)) && json.Unmarshal(e.Value, &s) == nil {
-			all = append(all, s)
+			all = append(all, summarize(&s))
 		}
 	}
-	slices.SortFunc(all, func(a, b autoscale.Status) int { return strings.Compare(a.Unit, b.Unit) })
+	slices.SortFunc(all, func(a, b overview.Unit) int { return strings.Compare(a.Name, b.Name) })
 	return all, nil
+}
+
+func summarize(s *autoscale.Status) overview.Unit {
+	u := overview.Unit{
+		Name: s.Unit, Provisioner: overview.ProvisionerRunning,
+		Process: fmt.Sprintf("process %d on %s", s.PID, s.Host), Heard: s.At, Alarms: map[string]string{},
+	}
+	if s.Stopped {
+		u.Provisioner = overview.ProvisionerStopped
+	} else if s.Away(time.Now()) {
+		u.Provisioner = overview.ProvisionerAway
+	}
+	for _, a := range s.Alarms {
+		u.Alarms[a.Name] = a.Says
+	}
+	return u
 }
 
 // PutStatus publishes a status.

@@ -25,10 +25,13 @@ func TestClaimsAndRequestsAreExclusive(t *testing.T) {
 		if _, err := unitstore.Claim(ctx, b, "shop", time.Minute); !errors.Is(err, grid.ErrClaimed) {
 			t.Fatalf("a second claim: %v", err)
 		}
-		accesstest.Must(t, unitstore.PutStatus(ctx, a, &autoscale.Status{Unit: "shop", Want: 7}))
-		if all, err := unitstore.Statuses(ctx, c.Member(0)); err != nil || len(all) != 1 || all[0].Want != 7 {
-			t.Errorf("statuses: %+v, %v", all, err)
+		accesstest.Must(t, unitstore.PutStatus(ctx, a, &autoscale.Status{Unit: "shop", At: time.Now()}))
+		provisionerIs := func(state string) {
+			if all, err := unitstore.Units(ctx, c.Member(0)); err != nil || len(all) != 1 || all[0].Provisioner != state {
+				t.Errorf("units: %+v, %v; want one that is %s", all, err, state)
+			}
 		}
+		provisionerIs("running")
 
 		accesstest.Must(t, unitstore.PutRequest(ctx, b, "shop", autoscale.Request{ID: "1"}))
 		if err := unitstore.PutRequest(ctx, b, "shop", autoscale.Request{ID: "2"}); !errors.Is(err, grid.ErrExists) {
@@ -39,6 +42,7 @@ func TestClaimsAndRequestsAreExclusive(t *testing.T) {
 		}
 		accesstest.Must(t, unitstore.PutRequest(ctx, b, "shop", autoscale.Request{ID: "3"}))
 		time.Sleep(unitstore.RequestLease + time.Second)
+		provisionerIs("away")
 		if r, err := unitstore.TakeRequest(ctx, a, "shop"); !unitstore.Absent(err) {
 			t.Errorf("an expired request: %+v, %v", r, err)
 		}

@@ -143,7 +143,7 @@ func (p *provisioner) takeOver(ctx context.Context) {
 	if err != nil || !stored.At.After(p.status.At) {
 		return // there was none, or it was this one
 	}
-	p.status.Decisions, p.status.Update, p.scaler = stored.Decisions, stored.Update, nil
+	p.status.Decisions, p.status.Update, p.status.Want, p.scaler = stored.Decisions, stored.Update, stored.Want, nil
 	if u := &p.status.Update; u.State == autoscale.UpdateRunning {
 		u.State, u.Detail = autoscale.UpdateRolledBack, "its provisioner ended before the update did"
 		p.say("rolling back the update to %s: %s", u.To, u.Detail)
