@@ -13,10 +13,12 @@ import { Login } from './pages/login.js';
 import { Partitions } from './pages/partitions.js';
 import { Pump } from './pages/pump.js';
 import { Spaces } from './pages/spaces.js';
+import { Units } from './pages/units.js';
 
 const PAGES = [
   { name: 'grid', title: 'Grid', keys: 'g g', Page: Grid },
   { name: 'spaces', title: 'Spaces', keys: 'g s', Page: Spaces },
+  { name: 'units', title: 'Units', keys: 'g u', Page: Units },
   { name: 'pump', title: 'Pump', keys: 'g p', Page: Pump },
   { name: 'partitions', title: 'Partitions', keys: 'g a', Page: Partitions },
   { name: 'events', title: 'Events', keys: 'g e', Page: Events },

@@ -1,0 +1,92 @@
+// The load of a processing unit, its instances, and why their number has changed.
+
+import { html } from '../third_party/htm-preact.js';
+import { Alarms } from '../alarms.js';
+import { path, read } from '../api.js';
+import { count, millis, moment, short, some, word } from '../format.js';
+import { POLL, link, useLoad } from '../hooks.js';
+import { Empty, Failure, Heading, Same, State, Table, Tabs } from '../parts.js';
+import { Plot } from '../plot.js';
+
+const WINDOW = 15 * 60_000;
+
+const PLOTS = [
+  { title: 'Load', series: { concurrency: 'calls in flight', jobs: 'jobs' }, format: short, hue: 'hue0' },
+  { title: 'Instances', series: { instances: 'running', need: 'needed' }, format: short, hue: 'hue1' },
+  { title: 'Completed', series: { completed: 'calls per second' }, format: short, hue: 'hue2' },
+];
+
+/** An entry that the unit's provisioner has written, or undefined if it has none. */
+const stored = (kind, unit) => read(path`spaces/spacegrid.units/entries/${`${kind}/${unit}`}`).catch((problem) => {
+  if (problem.status !== 404) throw problem;
+});
+
+/** Adds the present load to the points. They begin with the provisioner's history, if there is one. */
+async function follow(unit, at, had) {
+  const before = had?.points ?? await stored('history', unit) ?? [];
+  const load = await read(path`units/${unit}/load`);
+  const point = { ...load, at: Math.max(at, (before.at(-1)?.at ?? 0) + 1), concurrency: load.running + load.waiting + load.rejected * load.duration };
+  // Of the points that are too old the last one stays, since a steady load adds none.
+  const first = Math.max(before.findLastIndex((p) => p.at < at - WINDOW), 0);
+  return { load, points: [...before.slice(first), { ...point, list: undefined }].map((p) => ({ ...p, at: Math.max(p.at, at - WINDOW) })) };
+}
+
+function summary(load, status, provisioner) {
+  return [
+    load && `${some(load.instances, 'instance')} running`,
+    load?.reason && `${count(load.need)} needed (${load.reason})`,
+    status && `provisioner ${provisioner} on ${status.host}, version ${status.version}`,
+  ].filter(Boolean).join(' · ');
+}
+
+function Unit({ view, name, theme }) {
+  const { provisioner } = view.units?.find((u) => u.name === name) ?? {};
+  // Points are on the member's clock, as those of the history are.
+  const skew = new Date(view.at) - Date.now();
+  const { data: { load, points = [] } = {}, error } = useLoad(name, (had) => follow(name, Date.now() + skew, had), POLL);
+  const { data: status } = useLoad(name, () => stored('status', name), POLL);
+  const { update, decisions = [] } = status ?? {};
+  return html`
+    <${Heading} title=${name}>${summary(load, status, provisioner)}<//>
+    <${Failure} error=${error} />
+    <${Alarms} view=${view} alarms=${view.alarms.filter((a) => a.where === `unit ${name}`)} />
+    ${update && html`<p class="notice plain">Update from ${update.from} to ${update.to ?? 'a new version'}, ${update.state}: ${update.detail}.</p>`}
+    <h2 class="unseen">Charts</h2>
+    <div class="plots">${PLOTS.map((plot) => html`<${Plot} ...${plot} points=${points} theme=${theme} />`)}</div>
+    ${decisions.length > 0 && html`
+      <h2>Decisions</h2>
+      <${Table} label="Decisions" rows=${decisions.toReversed().slice(0, 20)} id=${(d) => [d.at, d.members].join()} columns=${[
+        ['Time', (d) => moment(d.at), 'dim'],
+        ['Change', (d) => html`<b>${d.from} → ${d.to}</b> ${d.members ? 'members' : 'instances'}`],
+        ['Reason', (d) => d.reason],
+        ['Detail', (d) => d.detail, 'prose dim'],
+      ]} />`}
+    ${load?.list?.length > 0 && html`
+      <h2>Instances</h2>
+      <${Table} label="Instances" rows=${load.list} id=${(i) => i.name} columns=${[
+        ['Instance', (i) => html`<b>${i.name}</b>`],
+        ['Role', (i) => (i.worker ? `worker of ${i.member}` : 'member'), 'dim'],
+        ['State', (i) => html`<${State} is=${i.state} /> ${i.why}`],
+        ['Version', (i) => [i.version, i.revision].filter(Boolean).join(' · ') || '–', 'dim'],
+        ['Running', (i) => `${short(i.running)} of ${count(i.runs)}`, 'number'],
+        ['Calls/s', (i) => short(i.completed), 'number'],
+        ['CPU', (i) => `${Math.round(100 * i.cpu)}%`, 'number'],
+        ['View age', (i) => millis(1000 * i.view_age), 'number dim'],
+      ]} />`}
+    <${Same} view=${view} args="unit status ${word(name)}" route=${path`GET /v1/units/${name}/load`} />`;
+}
+
+export function Units({ view, query, theme }) {
+  const { data, error } = useLoad('units', () => read('units'), 5 * POLL);
+  const names = [...new Set([...view.units?.map((u) => u.name) ?? [], ...data?.functions?.map((f) => f.unit) ?? []])].sort();
+  const name = query.unit ?? names[0];
+  if (!name) {
+    return html`
+      <${Heading} title="Units" />
+      <${Failure} error=${error} />
+      ${data && html`<${Empty} title="No units"><p>Run one with <code>spacegrid unit run FILE</code>.</p><//>`}`;
+  }
+  return html`
+    ${names.length > 1 && html`<${Tabs} label="Units" items=${names.map((n) => [n, link('units', { unit: n }), n === name])} />`}
+    <${Unit} key=${name} ...${{ view, name, theme }} />`;
+}
