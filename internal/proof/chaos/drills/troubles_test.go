@@ -118,6 +118,10 @@ var troubles = map[string]func(*testing.T) trouble{
 	"space-filling":       spaceFilling,
 	"collisions-dropped":  collisionsDropped,
 	"writes-held":         writesHeld,
+	"unit-failing":        unitFailing,
+	"scaling-ineffective": scalingIneffective,
+	"unit-no-signal":      unitNoSignal,
+	"provisioner-away":    provisionerAway,
 	"certificate-trouble": expiring,
 	"move-blocked": func(t *testing.T) trouble {
 		s := plan(t, 2, "--groups", "1", "--copies", "1")
