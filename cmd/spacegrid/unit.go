@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -32,6 +33,17 @@ func (a *app) unitCommand() *cobra.Command {
   go build -o shop . && spacegrid unit update shop`,
 	}
 	c.AddCommand(a.unitRunCommand(), a.unitApplyCommand(), a.unitStatusCommand(), a.unitScaleCommand(), a.unitUpdateCommand(), a.unitRollbackCommand())
+	// A denial names a level on the system space. The rules that include it are the better advice.
+	for _, sub := range c.Commands() {
+		run := sub.RunE
+		sub.RunE = func(c *cobra.Command, args []string) error {
+			err := run(c, args)
+			if errors.Is(err, grid.ErrDenied) {
+				return fmt.Errorf("%w; unit status takes the rule monitor, and the other unit commands take operate", err)
+			}
+			return err
+		}
+	}
 	return c
 }
 

@@ -19,6 +19,9 @@ const (
 	// claimLease is how long a successor waits at most after a provisioner has died.
 	claimLease    = 6 * time.Second
 	claimInterval = claimLease / 4 // between extensions
+
+	// maxHistoryGap is the longest time without a provisioner that the plots draw a line across.
+	maxHistoryGap = 30 * time.Second
 )
 
 // unitClaim is the provisioner's claim on its unit.
@@ -148,7 +151,12 @@ func (p *provisioner) takeOver(ctx context.Context) {
 		u.State, u.Detail = autoscale.UpdateRolledBack, "its provisioner ended before the update did"
 		p.say("rolling back the update to %s: %s", u.To, u.Detail)
 	}
-	p.published.history, _ = unitstore.History(ctx, p.grid, p.file.Unit) // the plots may as well begin anew
+	if stored.Stopped { // this run may have begun with another version
+		p.status.Update = autoscale.Update{}
+	}
+	if p.published.history = nil; time.Since(stored.At) < maxHistoryGap {
+		p.published.history, _ = unitstore.History(ctx, p.grid, p.file.Unit) // without it the plots begin anew
+	}
 }
 
 // resign publishes that the provisioner has stopped on purpose, and releases the claim.
