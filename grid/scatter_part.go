@@ -154,7 +154,7 @@ func (h *hostedHandler) runDetached(ctx context.Context, call *cluster.Invocatio
 	go func() {
 		v := &partView{snapshot: snapshot, abandon: abandon}
 		tx := &Tx{ctx: ctx, call: call, view: v}
-		value, err := h.run(tx)
+		value, err := h.run(tx, abandon)
 		switch {
 		case v.refused != nil || tx.broken != nil:
 			abandon(cmp.Or(v.refused, tx.broken))
