@@ -19,9 +19,14 @@ import (
 // call writes a deduplication record in its transaction, as a call with a request id does. Without an id,
 // the record is named after the identity of the call, and is kept only until the caller's last retry.
 
-// recordMargin is how long such a record outlives the caller's last retry. It covers a transaction of that
-// retry, and its commit in flight.
-const recordMargin = cluster.DefaultTimeout + 2*cluster.TxnTime
+const (
+	// identityMargin is how long the identity of a call outlives its caller's deadline. The transaction gets that
+	// deadline, so that calls from this process and from others can share a batch.
+	identityMargin = 5 * time.Second
+	// recordMargin is how long such a record outlives the identity. It covers a transaction of the last retry,
+	// and its commit in flight.
+	recordMargin = cluster.DefaultTimeout + 2*cluster.TxnTime
+)
 
 // Across reports whether a call is for a handler that may use any partition.
 func (h *handlerRegistry) Across(call *cluster.Invocation) bool {
@@ -33,13 +38,13 @@ func (h *handlerRegistry) Across(call *cluster.Invocation) bool {
 }
 
 // InvokeAcross runs such a call, and returns the operations of its response. left is the time until the
-// caller's last retry. The handler runs on a goroutine of its own, so that one which hangs blocks nobody.
+// call's identity expires. The handler runs on a goroutine of its own, so that one which hangs blocks nobody.
 func (h *handlerRegistry) InvokeAcross(ctx context.Context, call *cluster.Invocation, left time.Duration) ([]space.Op, error) {
 	handler, g := h.find(call), h.grid.Load()
 	if handler == nil || g == nil {
 		return nil, fmt.Errorf("%w: unit %s is being deployed", ErrUnavailable, call.Unit)
 	}
-	ctx, cancel := context.WithTimeout(access.With(ctx, nil), min(left, cluster.DefaultTimeout))
+	ctx, cancel := context.WithTimeout(access.With(ctx, nil), min(max(left-identityMargin, txRunTimeout), cluster.DefaultTimeout))
 	defer cancel()
 	if err := g.openAnswers(ctx); err != nil {
 		return nil, acrossError(err)

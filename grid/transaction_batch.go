@@ -38,7 +38,9 @@ type txBatch struct {
 	merges    bool          // the grid is at space.LevelSnapshots
 	turnEnded chan struct{} // signals that the admitted transaction is done; capacity 1
 	done      chan struct{} // closed when the members have their outcomes
-	deadline  time.Time     // owned by the goroutine that serves the queue
+	// The goroutine that serves the queue owns deadline, and passed, the number of waiters that it has passed over.
+	deadline time.Time
+	passed   int
 
 	mu           sync.Mutex
 	sealed       bool // the fields below are frozen

@@ -105,6 +105,11 @@ func (qs *txKeyQueues) enqueue(ctx context.Context, to routes, state *txQueueSta
 			hot.written, hot.wanted = hot.written || written, max(hot.wanted, state.number)
 		}
 	}
+	for _, k := range state.related {
+		if qs.mu.by[queueKey{state.who, k}] != nil {
+			qs.addKeyLocked(q, k)
+		}
+	}
 	for _, k := range keys {
 		q = cmp.Or(q, qs.mu.by[queueKey{state.who, k}])
 	}
@@ -213,18 +218,21 @@ func (qs *txKeyQueues) remove(t *txWaiter) bool {
 	return found
 }
 
-// admitNext admits the head of the queue to a batch, and returns it. It returns nil if the queue is
-// empty, or the head's deadline does not suit the batch. A slow transaction is admitted only as the first.
+// admitNext admits the oldest waiter that suits a batch, and returns it, or nil if there is none. The first of
+// a batch is always the head of the queue. Behind it, slow transactions and those with a different deadline
+// are passed over.
 func (qs *txKeyQueues) admitNext(q *txKeyQueue, r *txBatch, first bool) *txWaiter {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	if len(q.waiting) == 0 || !first && q.waiting[0].patience > 0 || !r.admit(q.waiting[0].deadline) {
-		return nil
+	for ; r.passed < len(q.waiting); r.passed++ {
+		if t := q.waiting[r.passed]; (first || t.patience == 0) && r.admit(t.deadline) {
+			t.admitted <- r
+			copy(q.waiting[1:], q.waiting[:r.passed])
+			q.waiting[0], q.waiting = nil, q.waiting[1:]
+			return t
+		}
 	}
-	t := q.waiting[0]
-	t.admitted <- r
-	q.waiting[0], q.waiting = nil, q.waiting[1:]
-	return t
+	return nil
 }
 
 // keysToLock returns the keys of a queue, each with whether it is written, and the number of waiters.

@@ -12,11 +12,12 @@ import (
 )
 
 const (
-	// txBatchWindow is how long a batch admits more transactions after its first one has run.
-	// txRunTimeout limits how long it waits for them to run; after that the queue continues without
-	// the running one.
-	txBatchWindow = 5 * time.Millisecond
-	txRunTimeout  = 100 * time.Millisecond
+	// A batch admits more transactions after its first one has run for as long as the last commit took, so that
+	// the commit costs at most half of the time. minTxBatchWindow and maxTxBatchWindow bound that.
+	minTxBatchWindow, maxTxBatchWindow = 5 * time.Millisecond, txRunTimeout / 2
+	// txRunTimeout limits how long a batch waits for its transactions to run; after that the queue continues
+	// without the running one.
+	txRunTimeout = 100 * time.Millisecond
 	// maxTxPatience is how long a batch waits at most for a transaction that has exceeded txRunTimeout
 	// before. It leaves time to commit within the lease of the locks.
 	maxTxPatience = keylock.Lease - txRunTimeout
@@ -30,6 +31,7 @@ const (
 func (qs *txKeyQueues) serve(ctx context.Context, to routes, q *txKeyQueue) {
 	throttle := newTxThrottle(time.Now())
 	var lost time.Time // when a batch last met another writer
+	window := minTxBatchWindow
 	for first, lingers := true, false; ; first = false {
 		keys := qs.awaitWaiter(ctx, q, lingers)
 		if keys == nil {
@@ -42,9 +44,11 @@ func (qs *txKeyQueues) serve(ctx context.Context, to routes, q *txKeyQueue) {
 			locks.acquire(ctx, batch, keys, first || time.Since(lost) < barrierTime)
 		}
 		began := time.Now()
-		qs.fill(ctx, q, batch)
+		qs.fill(ctx, q, batch, window)
 		batch.seal()
+		filled := time.Now()
 		committed := batch.commit(keylock.WithOwner(ctx, locks.owner), to)
+		window = min(max(time.Since(filled), minTxBatchWindow), maxTxBatchWindow)
 		end := qs.learn(q, batch)
 		close(batch.done)
 		locks.release(ctx, committed)
@@ -86,7 +90,7 @@ func (qs *txKeyQueues) awaitWaiter(ctx context.Context, q *txKeyQueue, lingers b
 }
 
 // fill admits transactions one at a time, and waits for each to run.
-func (qs *txKeyQueues) fill(ctx context.Context, q *txKeyQueue, batch *txBatch) {
+func (qs *txKeyQueues) fill(ctx context.Context, q *txKeyQueue, batch *txBatch, window time.Duration) {
 	t := qs.admitNext(q, batch, true)
 	if t == nil {
 		return
@@ -105,7 +109,7 @@ func (qs *txKeyQueues) fill(ctx context.Context, q *txKeyQueue, batch *txBatch) 
 		if first.IsZero() {
 			first = time.Now()
 		}
-		if batch.full() || time.Since(first) >= txBatchWindow {
+		if batch.full() || time.Since(first) >= window {
 			return
 		}
 		if qs.admitNext(q, batch, false) == nil {

@@ -30,7 +30,9 @@ type txRetryState struct {
 	who    *access.Who
 	// contended has the keys at which it has lost, each with whether it writes the key.
 	contended map[txnKey]bool
-	losses    int
+	// related has the other keys that it has read and written. Their queues are merged with that one.
+	related []txnKey
+	losses  int
 	// patience is how long a batch has to wait for it, if that is more than txRunTimeout.
 	patience time.Duration
 	// committedOnly disables speculative reads: the transaction waits until those before it have
@@ -242,13 +244,15 @@ func (tx *Tx) lostAt(k txnKey) {
 	if state.contended == nil {
 		state.contended = map[txnKey]bool{}
 	}
-	state.contended[k], state.queued = x.written, true
-	if state.losses++; state.losses < lossesBeforeAllKeys || !locks {
-		return
-	}
+	state.contended[k], state.queued, state.related = x.written, true, nil
+	state.losses++
 	for _, x := range tx.order {
-		if x.looked && len(state.contended) < maxQueueKeys {
+		switch {
+		case !x.looked || !locks:
+		case state.losses >= lossesBeforeAllKeys && len(state.contended) < maxQueueKeys:
 			state.contended[x.key] = x.written
+		case x.written:
+			state.related = append(state.related, x.key)
 		}
 	}
 }

@@ -12,8 +12,8 @@ import (
 type acrossInvoker interface {
 	// Across reports whether a call is for such a handler.
 	Across(call *Invocation) bool
-	// InvokeAcross runs the call and returns its OpRespond operations. left is the time until the caller's
-	// last retry.
+	// InvokeAcross runs the call and returns its OpRespond operations. left is the time until the call's
+	// identity expires, which is five seconds after the caller's deadline.
 	InvokeAcross(ctx context.Context, call *Invocation, left time.Duration) ([]space.Op, error)
 }
 
