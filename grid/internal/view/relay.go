@@ -100,6 +100,9 @@ func (r *relay) serve(ctx context.Context, from []space.Position, send func([]by
 			if err := send(message); err != nil {
 				return err
 			}
+			if !slices.Contains(c.lacking, true) {
+				r.pace(ctx, message)
+			}
 		}
 		switch id := slices.Index(c.lacking, true); {
 		case more:

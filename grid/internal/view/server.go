@@ -98,7 +98,14 @@ func (v *View) serveLink(ctx context.Context, c *pending.Cursor, send func([]byt
 		return err
 	}
 	return v.whileAllowed(ctx, func() bool { return (who.May(need) == nil) == (denied == nil) }, func(ctx context.Context) error {
-		return v.eventual.send(ctx, c, nil, send)
+		if wire.Relayed(ctx) { // the other end is a member
+			return v.eventual.send(ctx, c, nil, send)
+		}
+		return v.eventual.send(ctx, c, nil, func(message []byte) error {
+			err := send(message)
+			v.relay.pace(ctx, message)
+			return err
+		})
 	})
 }
 
