@@ -262,7 +262,7 @@ func noRunaway(t *testing.T, base setup) {
 
 // scatterUnderFaults sums fixed orders and raises all prices, while members die and partitions move.
 func scatterUnderFaults(t *testing.T, base setup) {
-	base.items, base.most = 10_000, members
+	base.items, base.most, base.groups = 10_000, members, 3
 	s := newStage(t, base)
 	l := startLoad(t.Context(), s.items, 150, 1, s.visit)
 	time.Sleep(3 * time.Second)

@@ -82,7 +82,7 @@ func runDemo(ctx context.Context, a *cli.App, keep bool) (err error) {
 	for _, v := range r.Violations {
 		a.Notef("violation: %s", v)
 	}
-	a.Notef("the demo failed (it needs about one idle core; --keep leaves the logs)")
+	a.Notef("the demo failed (it needs two idle cores; --keep leaves the logs)")
 	return cli.Exit(cli.ExitError)
 }
 

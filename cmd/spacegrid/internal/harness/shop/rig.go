@@ -39,6 +39,7 @@ type setup struct {
 	items      int
 	most       int // instances
 	downAfter  time.Duration
+	groups     int      // of raft; default 1, which takes the least processor time
 	args       []string // of every instance
 	memberArgs []string
 	env        []string
@@ -114,7 +115,10 @@ func (r *rig) declare() error {
 		"instances":  object{"min": members, "max": r.most},
 		"target":     object{"concurrency": 3, "cpu": 0.7},
 		"down_after": r.downAfter.String(),
-		"members":    object{"min": members, "max": members, "dir": "data", "port_base": r.portBase, "app": r.portBase + appOffset, "args": append([]string{}, r.memberArgs...)},
+		"members": object{
+			"min": members, "max": members, "dir": "data", "port_base": r.portBase, "app": r.portBase + appOffset,
+			"args": append([]string{"--groups", strconv.Itoa(max(r.groups, 1))}, r.memberArgs...),
+		},
 	})
 	if err != nil {
 		return err
@@ -127,6 +131,8 @@ func (r *rig) command(ctx context.Context, args ...string) *exec.Cmd {
 	c := exec.CommandContext(ctx, r.program, append(args, "--addr", strings.Join(r.peers(), ","))...) //nolint:gosec // this program
 	// The user's settings are for another grid.
 	c.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "SPACEGRID_") }), r.env...)
+	// Twenty processes share the machine, so each gets one processor, as in a small container.
+	c.Env = append(c.Env, "GOMAXPROCS=1")
 	return c
 }
 
