@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -44,7 +45,9 @@ func provisionerAway(t *testing.T) trouble {
 
 // unitNoSignal stops half of the members, but none that the quorums need.
 func unitNoSignal(t *testing.T) trouble {
-	s := start(t, 2, "--groups", "1", "--copies", "1")
+	s := plan(t, 2, "--groups", "1", "--copies", "1")
+	s.must(s.StartAll())
+	s.must(s.AwaitReady(t.Context()))
 	s.run("spacegrid member drain m2 --wait 1m")
 	s.provision("provisioner", idleUnit)
 	s.Kill(s.Member(1))
@@ -56,23 +59,25 @@ func unitNoSignal(t *testing.T) trouble {
 func scalingIneffective(t *testing.T) trouble {
 	s := start(t, 1)
 	s.must(exec.Command("go", "build", "-o", s.Folder(), "../../../../cmd/spacegrid/internal/provision/testdata/app").Run())
-	s.provision("provisioner", "run: [./app]\ninstances: {min: 1, max: 4}\ntarget: {concurrency: 1}")
+	s.provision("provisioner", "run: [./app]\ninstances: {min: 1, max: 20}\ntarget: {concurrency: 3}")
 	g, err := grid.Dial(t.Context(), s.Member(0).Addr())
 	s.must(err)
 	ctx, stop := context.WithCancel(t.Context())
 	var calls sync.WaitGroup
-	calls.Go(func() {
-		for due := time.Now(); ctx.Err() == nil; time.Sleep(15 * time.Millisecond) {
-			due = due.Add(25 * time.Millisecond)
-			notBefore := due.UnixMilli()
-			calls.Go(func() { processingunit.Service[int64, string]{Unit: "app", Name: "work"}.Call(ctx, g, notBefore) })
-		}
-	})
+	var due atomic.Int64
+	due.Store(time.Now().UnixMilli())
+	for range 60 {
+		calls.Go(func() {
+			for ctx.Err() == nil {
+				processingunit.Service[int64, string]{Unit: "app", Name: "work"}.Call(ctx, g, due.Add(25))
+			}
+		})
+	}
 	t.Cleanup(func() {
 		stop()
 		calls.Wait()
 		g.Close()
 	})
-	time.Sleep(5 * time.Second)
+	time.Sleep(10 * time.Second) // the first step up may still help
 	return trouble{s, "unit app", stop}
 }
