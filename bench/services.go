@@ -34,7 +34,7 @@ type itemAsk struct {
 
 type itemAnswer struct {
 	Data   []byte `grid:"data"`
-	Worker bool   `grid:"worker"`
+	Worker int    `grid:"worker"` // 0 on a member
 }
 
 type amount struct {
@@ -48,8 +48,8 @@ var (
 	sumByScatter  = processingunit.Scatter[struct{}, int]{Unit: "bench", Name: "sum"}
 )
 
-// servicesUnit returns the unit that [Services] measures.
-func servicesUnit(worker bool) *processingunit.Unit {
+// servicesUnit returns the unit that [Services] measures. Workers are numbered from 1.
+func servicesUnit(worker int) *processingunit.Unit {
 	u := processingunit.New("bench")
 	items := processingunit.View[viewItem](u, space.Replicated.String(), grid.ViewOptions{})
 	amounts := processingunit.Space[amount](u, "amounts")
@@ -98,7 +98,7 @@ var serviceRows = []struct {
 
 // Services measures a service beside a method, a unit's route beside bare net/http, a scatter beside
 // Aggregate, and the start of a worker. cfg.Parts selects among "service", "route", "scatter" and "start";
-// the default is all. Three members in memory, the worker and the callers run in this process, and talk
+// the default is all. Three members in memory, the workers and the callers run in this process, and talk
 // over loopback. Workload, Load, Runs and Progress apply as in [Compare]. On an error the report has what
 // was measured before.
 func Services(ctx context.Context, cfg CompareConfig) (Report, error) {
@@ -115,7 +115,7 @@ func Services(ctx context.Context, cfg CompareConfig) (Report, error) {
 	if err := errors.Join(cfg.Workload.withDefaults().validate(), cfg.Load.withDefaults().validate()); err != nil {
 		return report, err
 	}
-	report.notef("services: the members, the worker and the callers are in the measuring process")
+	report.notef("services: the members, the workers and the callers are in the measuring process")
 	for _, row := range serviceRows {
 		if len(cfg.Parts) > 0 && !slices.Contains(cfg.Parts, row.name) {
 			continue
@@ -126,10 +126,10 @@ func Services(ctx context.Context, cfg CompareConfig) (Report, error) {
 		}
 		c.Load.Clients = serviceCallers
 		err := c.withMembers(ctx, c.Members, func(m *members, g *grid.Grid) error {
-			b := &serviceBench{viewBench{plan: c.plan(m), members: m, remote: g, w: c.Workload.withDefaults(), l: c.Load, report: &report}}
+			b := &serviceBench{viewBench: viewBench{plan: c.plan(m), members: m, remote: g, w: c.Workload.withDefaults(), l: c.Load, report: &report}}
 			_, err := createItems(ctx, g, space.Replicated)
 			for _, member := range m.grids {
-				err = cmp.Or(err, servicesUnit(false).Deploy(ctx, member))
+				err = cmp.Or(err, servicesUnit(0).Deploy(ctx, member))
 			}
 			if err == nil && row.name != "scatter" {
 				err = writeAll(ctx, b.w, dialItems(g, space.Replicated))
@@ -147,7 +147,10 @@ func Services(ctx context.Context, cfg CompareConfig) (Report, error) {
 }
 
 // serviceBench is the setting of one row.
-type serviceBench struct{ viewBench }
+type serviceBench struct {
+	viewBench
+	workers int // that have been started
+}
 
 // withWorker starts a worker as member.Main does, and calls fn after the worker's first answer.
 func (b *serviceBench) withWorker(ctx context.Context, fn func(app string) error) error {
@@ -155,7 +158,9 @@ func (b *serviceBench) withWorker(ctx context.Context, fn func(app string) error
 	if err != nil {
 		return err
 	}
-	c := (&serve.Program{Units: []*processingunit.Unit{servicesUnit(true)}}).Command()
+	b.workers++
+	number := b.workers
+	c := (&serve.Program{Process: serve.Process{Out: io.Discard}, Units: []*processingunit.Unit{servicesUnit(number)}}).Command()
 	c.SetArgs([]string{"--worker", "--addr", b.members.plans[0].Listen, "--app", app[0], "--log-level", "error"})
 	running, stop := context.WithCancel(ctx)
 	ended := make(chan error, 1)
@@ -167,7 +172,7 @@ func (b *serviceBench) withWorker(ctx context.Context, fn func(app string) error
 	defer cancel()
 	key := make([]byte, b.w.KeySize)
 	putKey(key, 0)
-	for answer := (itemAnswer{}); !answer.Worker && waiting.Err() == nil; time.Sleep(workerPoll) {
+	for answer := (itemAnswer{}); answer.Worker != number && waiting.Err() == nil; time.Sleep(workerPoll) {
 		answer, err = readByService.Call(waiting, b.remote, itemAsk{string(key)})
 	}
 	if waiting.Err() != nil {
@@ -213,14 +218,18 @@ func (b *serviceBench) compare(ctx context.Context, atLeast float64, ours, basel
 	return err
 }
 
-// service measures reads by a remote client: through a member on a worker, and by a method.
+// service measures reads by a remote client: through a member on a worker, and by a method. Each member
+// gets a worker, because one without would run its calls itself.
 func (b *serviceBench) service(ctx context.Context) error {
 	return b.withWorker(ctx, func(string) error {
+		if b.workers < len(b.members.grids) {
+			return b.service(ctx)
+		}
 		var onMembers atomic.Int64
 		err := b.compare(ctx, 1,
 			b.reads("read-one", "service", func(ctx context.Context, key string) error {
 				answer, err := readByService.Call(ctx, b.remote, itemAsk{key})
-				if err == nil && !answer.Worker {
+				if err == nil && answer.Worker == 0 {
 					onMembers.Add(1)
 				}
 				return err
@@ -230,7 +239,7 @@ func (b *serviceBench) service(ctx context.Context) error {
 				return err
 			}))
 		if n := onMembers.Load(); n > 0 {
-			b.report.notef("services: %s calls of the service ran on a member instead of the worker", grouped(float64(n)))
+			b.report.notef("services: %s calls of the service ran on a member instead of a worker", grouped(float64(n)))
 		}
 		return err
 	})
