@@ -113,7 +113,8 @@ func (b *Batch) readRound(ctx context.Context, lookups []cluster.Lookup) {
 	}
 	if direct {
 		b.direct.Close()
-		if unlogged, _ := b.direct.Logged(ctx); unlogged != nil {
+		unlogged, _ := b.direct.Logged(ctx) // the other error is that of writes, and there are none
+		if unlogged != nil {
 			b.syncErr.read = unlogged
 		}
 	}

@@ -179,17 +179,17 @@ func (h *hostedHandler) runDetached(ctx context.Context, call *cluster.Invocatio
 // partError returns why the context of a part has ended: the part's own failure, or ErrUnavailable if the
 // caller has left or has turned to a new leader.
 func partError(ctx context.Context) error {
-	if failure, ok := errors.AsType[partFailure](context.Cause(ctx)); ok {
+	if failure, ok := errors.AsType[failedPartError](context.Cause(ctx)); ok {
 		return failure.error
 	}
 	return fmt.Errorf("%w: %w", ErrUnavailable, context.Cause(ctx))
 }
 
-// partFailure marks the error of a part as the cause of a cancellation.
-type partFailure struct{ error }
+// failedPartError marks the error of a part as the cause of a cancellation.
+type failedPartError struct{ error }
 
 // withFailure returns a context that a part's failure ends.
 func withFailure(ctx context.Context) (_ context.Context, fail func(error)) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	return ctx, func(err error) { cancel(partFailure{err}) }
+	return ctx, func(err error) { cancel(failedPartError{err}) }
 }

@@ -265,7 +265,7 @@ func TestSnapshotsCheckRights(t *testing.T) {
 		token := accesstest.Add(t, g, fmt.Sprint("user", i), x.rules)
 		client, err := grid.DialWith(t.Context(), grid.Login{CAFile: ca, Token: token}.Dial, g.Node().Addr())
 		must(t, err)
-		defer client.Close()
+		t.Cleanup(func() { client.Close() })
 		who, err := g.Gate().Login(t.Context(), "", token, access.Origin{})
 		must(t, err)
 		for handle, ctx := range map[*grid.Grid]context.Context{client: t.Context(), g: access.With(t.Context(), who)} {

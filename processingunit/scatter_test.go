@@ -310,7 +310,7 @@ func TestScatterTakesTheRightToCall(t *testing.T) {
 	for user, rules := range map[string]string{"caller": "call:ledger", "neighbour": "call:other own:rows"} {
 		token := accesstest.Add(t, g, user, rules)
 		remote := must(grid.DialWith(t.Context(), grid.Login{Token: token, CAFile: ca}.Dial, g.Node().Addr()))
-		defer remote.Close()
+		t.Cleanup(func() { remote.Close() })
 		atPort := access.With(t.Context(), must(g.Gate().Login(t.Context(), "", token, access.Origin{})))
 		for from, ctx := range map[*grid.Grid]context.Context{remote: t.Context(), g: atPort} {
 			for _, s := range []processingunit.Scatter[ledgerAsk, ledgerSum]{ledgerTotal, ledgerRaise} {

@@ -72,7 +72,7 @@ func readUnitReport(ctx context.Context, g *grid.Grid, unit string) (*unitReport
 		return nil, err
 	case err != nil:
 		r.NoSignal = err.Error()
-		return r, nil
+		return r, nil //nolint:nilerr // the report has it
 	case r.Declaration == nil && len(signal.Instances) == 0:
 		return nil, &space.Error{
 			Code: space.CodeNotFound, Detail: fmt.Sprintf("unit %q has no instance and no declaration", unit), Hint: "start it with: spacegrid unit run FILE",

@@ -8,7 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
-type Cart struct {
+type Basket struct {
 	Buyer string   `grid:"buyer,routing"`
 	Seats []string `grid:"seats"`
 }
@@ -17,10 +17,10 @@ type Cart struct {
 func Example_acrossPartitions() {
 	inNewGrid(func(ctx context.Context, g *grid.Grid, seats *grid.Space[Seat]) error {
 		u := processingunit.New("tickets")
-		checkout := processingunit.Method[Cart, int]{Unit: "tickets", Name: "checkout"}
-		checkout.HandleAcross(u, func(_ context.Context, tx *grid.Tx, cart Cart) (total int, err error) {
-			for _, id := range cart.Seats {
-				seat, err := seats.In(tx).Change(id, grid.If("buyer = ''"), grid.Set("buyer", cart.Buyer))
+		checkout := processingunit.Method[Basket, int]{Unit: "tickets", Name: "checkout"}
+		checkout.HandleAcross(u, func(_ context.Context, tx *grid.Tx, basket Basket) (total int, err error) {
+			for _, id := range basket.Seats {
+				seat, err := seats.In(tx).Change(id, grid.If("buyer = ''"), grid.Set("buyer", basket.Buyer))
 				if err != nil {
 					return 0, processingunit.Refuse("seat %s is not free", id)
 				}
@@ -31,9 +31,9 @@ func Example_acrossPartitions() {
 		if err := u.Deploy(ctx, g); err != nil {
 			return err
 		}
-		for _, cart := range []Cart{{"ann", []string{"A1", "B1"}}, {"bob", []string{"A2", "B1"}}, {"bob", []string{"A2"}}} {
-			total, err := checkout.Call(ctx, g, cart)
-			fmt.Println(cart.Buyer, total, err != nil)
+		for _, basket := range []Basket{{"ann", []string{"A1", "B1"}}, {"bob", []string{"A2", "B1"}}, {"bob", []string{"A2"}}} {
+			total, err := checkout.Call(ctx, g, basket)
+			fmt.Println(basket.Buyer, total, err != nil)
 		}
 		return nil
 	})

@@ -18,7 +18,7 @@ const closeLogin closeCode = 4401
 
 // bearerChallenge is the WWW-Authenticate header of RFC 6750. There is none for Basic, after which
 // a browser would send the password on behalf of any page.
-const bearerChallenge = `Bearer realm="spacegrid"`
+const bearerChallenge = `Bearer realm="spacegrid"` //nolint:gosec // no credential
 
 // challenge tells a client whose token was rejected that it needs another one.
 func challenge(w http.ResponseWriter, r *http.Request, p *Problem) {

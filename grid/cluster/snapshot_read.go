@@ -15,14 +15,14 @@ import (
 	"github.com/spacegrid/spacegrid/internal/snapshot"
 )
 
-// lostReason is an error that ends a snapshot, and becomes Reply.Lost.
-type lostReason string
+// lostError is an error that ends a snapshot, and becomes Reply.Lost.
+type lostError string
 
-func (r lostReason) Error() string { return string(r) }
+func (e lostError) Error() string { return string(e) }
 
 const (
-	errCaptureReplaced lostReason = "a partition has moved, or its replica was replaced"
-	errRowLoaded       lostReason = "a row was loaded from the database after the cut"
+	errCaptureReplaced lostError = "a partition has moved, or its replica was replaced"
+	errRowLoaded       lostError = "a row was loaded from the database after the cut"
 )
 
 // capture is one partition of a snapshot, on the member that led it at the cut. It stays readable when
@@ -72,9 +72,9 @@ func (s *snapshotServer) read(ctx context.Context, q *snapshot.Request) (*snapsh
 	}
 	// A cut that was dropped meanwhile has read as empty.
 	if _, _, lost := s.registry.Renew(q.Ticket); lost != "" {
-		err = lostReason(lost)
+		err = lostError(lost)
 	}
-	if reason, ok := errors.AsType[lostReason](err); ok {
+	if reason, ok := errors.AsType[lostError](err); ok {
 		return &snapshot.Reply{Lost: string(reason)}, nil
 	}
 	return &r.reply, err
@@ -227,7 +227,7 @@ func (r *snapshotRead) scan(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		done := false
+		var done bool
 		if r.reply.Next.Archive {
 			done = s.archived(ctx, c)
 		} else {

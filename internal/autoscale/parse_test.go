@@ -29,8 +29,8 @@ func TestParse(t *testing.T) {
 			t.Errorf("%q: %+v, %v", text, got, err)
 		}
 	}
-	if stored, _ := json.Marshal(want.Declaration); strings.Contains(string(stored), "secret") || strings.Contains(string(stored), "/var") {
-		t.Errorf("stored: %s", stored)
+	if stored, err := json.Marshal(want.Declaration); err != nil || strings.Contains(string(stored), "secret") || strings.Contains(string(stored), "/var") {
+		t.Errorf("stored: %s, %v", stored, err)
 	}
 	least, err := Parse([]byte("unit: a\ninstances: {max: 5}"))
 	if d := (Declaration{Unit: "a", Instances: Range{1, 5}, Target: Target{40, 0.7, 50}, DownAfter: time.Minute}); err != nil || least.Declaration != d {

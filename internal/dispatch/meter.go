@@ -31,8 +31,8 @@ type bucket struct {
 func (m *meter) advance(now time.Duration) *bucket {
 	m.at = max(m.at, now-window-2*bucketTime) // every bucket is overwritten from there on
 	for {
-		i := m.at / bucketTime
-		b, end := &m.buckets[int(i)%buckets], (i+1)*bucketTime
+		i := int(m.at / bucketTime)
+		b, end := &m.buckets[i%buckets], time.Duration(i+1)*bucketTime
 		step := max(min(now, end)-m.at, 0)
 		b.running += step * time.Duration(m.running)
 		b.waiting += step * time.Duration(m.waiting)

@@ -124,7 +124,7 @@ func (a *appServer) drain() {
 	if stopHandshakes(a.listener) {
 		time.Sleep(backlogTime)
 	}
-	a.listener.Close()
+	_ = a.listener.Close() // it accepts no more either way
 	a.draining.Store(true)
 	now := time.Now()
 	end, busy := now.Add(a.host.Dispatcher().Grace()+drainLinger), now

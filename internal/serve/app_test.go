@@ -118,7 +118,7 @@ func TestServicesAndLoadAtThePorts(t *testing.T) {
 	has(client.Do(ctx, "SPACE.CALL", "shop", "load", "", `"hi"`, "ID", "7"), `"hi w 7"`)
 	has(client.Do(ctx, "SPACE.CALL", "shop", "typo", "", `"hi"`), "NOHANDLER")
 	has(fetch("GET", a[1], "/v1/units/typo/load", ""), "404")
-	if answer := load(); strings.Contains(answer[:strings.Index(answer, `"members"`)], `"need"`) {
+	if answer, _, _ := strings.Cut(load(), `"members"`); strings.Contains(answer, `"need"`) {
 		t.Errorf("there is a need without a declaration: %s", answer)
 	}
 

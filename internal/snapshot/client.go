@@ -82,7 +82,7 @@ func (c *Client) Undisturbed(ctx context.Context, began time.Time) (bool, error)
 	}
 	if !quiet || checkCover(probed, len(c.Cluster.Table())) != nil {
 		c.disturbed.Store(new(time.Now()))
-		return false, nil
+		return false, nil //nolint:nilerr // the caller takes a snapshot instead
 	}
 	return true, nil
 }

@@ -8,8 +8,9 @@ import (
 )
 
 const (
-	// MaxKeys limits the keys of one OpGet, and MaxPage the entries of one OpScan.
+	// MaxKeys limits the keys of one OpGet.
 	MaxKeys = 1024
+	// MaxPage limits the entries of one OpScan.
 	MaxPage = 1024
 
 	maxTextBytes = 1024

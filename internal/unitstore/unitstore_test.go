@@ -67,7 +67,7 @@ func TestRights(t *testing.T) {
 	}{{"operator", "operate", true, true}, {"watcher", "monitor", true, false}, {"owner", "own:* call:*", false, false}} {
 		g, err := grid.DialWith(ctx, grid.Login{Token: accesstest.Add(t, member, c.user, c.rules), CAFile: ca}.Dial, addrs[0])
 		accesstest.Must(t, err)
-		defer g.Close()
+		t.Cleanup(func() { g.Close() })
 		applied := unitstore.Apply(ctx, g, shop)
 		_, scaled := unitstore.Change(ctx, g, "shop", func(d *autoscale.Declaration) { d.Instances.Min++ })
 		_, claimed := unitstore.Claim(ctx, g, "shop", time.Minute)

@@ -92,7 +92,7 @@ func (c *cellReader) text(name, raw string, row, column int) (string, error) {
 		return raw, err
 	}
 	f, err := c.formatOf(name)
-	switch inRange := x >= 0 && x < lastDay+1; {
+	switch inRange := x >= 0 && math.Floor(x) <= lastDay; {
 	case err != nil:
 		return "", err
 	case f == padded && x == math.Trunc(x):

@@ -123,7 +123,7 @@ func (p *provisioner) introduce(m *memberSlot) {
 	if p.file.Local.App != 0 {
 		app = "  app http://" + loopback(p.file.Local.App+m.number-1)
 	}
-	p.say("member %s%s  console http://%s  redis %s  --addr %s  data %s",
+	p.sayf("member %s%s  console http://%s  redis %s  --addr %s  data %s",
 		m.name(), app, loopback(p.port(m, httpPort)), loopback(p.port(m, respPort)), loopback(p.port(m, peerPort)), p.dataDir(m.name()))
 }
 
@@ -236,7 +236,7 @@ func (p *provisioner) syncMembers(cluster *scale.Status, now time.Time) (allActi
 			aside := p.dataDir(m.name()) + ".left-" + now.UTC().Format("20060102-150405")
 			err := os.Rename(p.dataDir(m.name()), aside)
 			if p.warn("rename the directory of a member that has left", err); err == nil {
-				p.say("member %s has left; its old directory %s can be deleted", m.name(), aside)
+				p.sayf("member %s has left; its old directory %s can be deleted", m.name(), aside)
 				joined = slices.DeleteFunc(joined, func(n int) bool { return n == m.number })
 			}
 			return err == nil

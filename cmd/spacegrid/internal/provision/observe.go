@@ -130,7 +130,7 @@ func (p *provisioner) renewClaim(ctx context.Context) {
 		p.warn("save the state", p.dir.save(p.saved))
 		p.takeOver(ctx)
 	case errors.Is(err, grid.ErrClaimed):
-		p.sayOnce("claim", "another provisioner holds the claim on unit %s: waiting until it ends", p.file.Unit)
+		p.sayOncef("claim", "another provisioner holds the claim on unit %s: waiting until it ends", p.file.Unit)
 	case p.everReady:
 		p.warn("claim the unit", err)
 	}
@@ -139,7 +139,7 @@ func (p *provisioner) renewClaim(ctx context.Context) {
 // takeOver continues the decisions and the history of the provisioner that had the claim before.
 func (p *provisioner) takeOver(ctx context.Context) {
 	if p.said["claim"] != "" {
-		p.say("took over unit %s", p.file.Unit)
+		p.sayf("took over unit %s", p.file.Unit)
 		delete(p.said, "claim")
 	}
 	stored, err := unitstore.Status(ctx, p.grid, p.file.Unit)
@@ -149,7 +149,7 @@ func (p *provisioner) takeOver(ctx context.Context) {
 	p.status.Decisions, p.status.Update, p.status.Want, p.scaler = stored.Decisions, stored.Update, stored.Want, nil
 	if u := &p.status.Update; u.State == autoscale.UpdateRunning {
 		u.State, u.Detail = autoscale.UpdateRolledBack, "its provisioner ended before the update did"
-		p.say("rolling back the update to %s: %s", u.To, u.Detail)
+		p.sayf("rolling back the update to %s: %s", u.To, u.Detail)
 	}
 	if stored.Stopped { // this run may have begun with another version
 		p.status.Update = autoscale.Update{}

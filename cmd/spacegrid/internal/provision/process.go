@@ -85,7 +85,7 @@ func startProcess(d stateDir, workDir string, info autoscale.Process, args []str
 		return nil, err
 	}
 	p.PID = cmd.Process.Pid
-	_ = lines.Encode(p.Process) // without it, a successor learns the PID from the list of instances
+	_ = lines.Encode(p.Process) //nolint:errchkjson // without it, a successor learns the PID from the list of instances
 	go func() {
 		_ = cmd.Wait() // ProcessState has the outcome
 		signalGroup(cmd.Process.Pid, syscall.SIGKILL)

@@ -127,7 +127,7 @@ type provisioner struct {
 
 	status    autoscale.Status
 	published publication
-	said      map[string]string // the last line on each topic: see sayOnce
+	said      map[string]string // the last line on each topic: see sayOncef
 }
 
 func (p *provisioner) awaitLock(ctx context.Context, lock *os.File) (bool, error) {
@@ -135,7 +135,7 @@ func (p *provisioner) awaitLock(ctx context.Context, lock *os.File) (bool, error
 		if locked, err := tryLock(lock); locked || err != nil {
 			return locked, err
 		}
-		p.sayOnce("lock", "another provisioner uses %s: waiting until it ends", p.dir)
+		p.sayOncef("lock", "another provisioner uses %s: waiting until it ends", p.dir)
 		if !sleep(ctx, busyInterval) {
 			return false, nil
 		}
@@ -151,7 +151,7 @@ func (p *provisioner) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	if p.everReady = len(p.processes) > 0; p.everReady {
-		p.say("adopted %s", english.Plural(len(p.processes), "running process", ""))
+		p.sayf("adopted %s", english.Plural(len(p.processes), "running process", ""))
 	}
 	if !p.managesMembers() && slices.ContainsFunc(p.processes, func(x *process) bool { return x.Member }) {
 		return fmt.Errorf("members that an earlier provisioner started are running, but %s has no key \"members\": add it again", p.config.Path)
@@ -159,7 +159,7 @@ func (p *provisioner) prepare(ctx context.Context) (err error) {
 	if err := p.chooseVersion(); err != nil {
 		return err
 	}
-	p.say("unit %s, version %s, %d to %d instances; logs are in %s", p.file.Unit, p.saved.Current, p.file.Instances.Min, p.file.Instances.Max, p.dir.path("logs"))
+	p.sayf("unit %s, version %s, %d to %d instances; logs are in %s", p.file.Unit, p.saved.Current, p.file.Instances.Min, p.file.Instances.Max, p.dir.path("logs"))
 	if p.managesMembers() {
 		return p.prepareMembers(ctx)
 	}
@@ -168,7 +168,7 @@ func (p *provisioner) prepare(ctx context.Context) (err error) {
 	}
 	switch {
 	case ctx.Err() != nil:
-		return nil
+		return nil //nolint:nilerr // a signal has stopped it
 	case errors.Is(err, grid.ErrUnavailable):
 		return fmt.Errorf("%w; with members: {min: 3} in %s, this command starts a grid too", err, p.config.Path)
 	}
@@ -229,28 +229,28 @@ func (p *provisioner) shutDown(ctx context.Context) {
 		p.finishRollout()
 	}
 	if len(p.processes) > 0 {
-		p.say("stopping %s", english.Plural(len(p.processes), "process", ""))
+		p.sayf("stopping %s", english.Plural(len(p.processes), "process", ""))
 	}
 	p.stopAll(ctx, false)
 	p.resign(ctx)
 	p.disconnect()
 	p.stopAll(ctx, true)
-	p.say("stopped")
+	p.sayf("stopped")
 }
 
-// say writes a line with the time of day.
-func (p *provisioner) say(format string, args ...any) {
+// sayf writes a line with the time of day.
+func (p *provisioner) sayf(format string, args ...any) {
 	fmt.Fprintln(p.config.Out, time.Now().Format(time.TimeOnly), cli.Printable(fmt.Sprintf(format, args...)))
 }
 
-// sayOnce is say for a condition that lasts: it skips a line that repeats the last one on its topic.
-func (p *provisioner) sayOnce(topic, format string, args ...any) {
+// sayOncef is sayf for a condition that lasts: it skips a line that repeats the last one on its topic.
+func (p *provisioner) sayOncef(topic, format string, args ...any) {
 	if p.said == nil {
 		p.said = map[string]string{}
 	}
 	if line := fmt.Sprintf(format, args...); p.said[topic] != line {
 		p.said[topic] = line
-		p.say("%s", line)
+		p.sayf("%s", line)
 	}
 }
 
@@ -259,7 +259,7 @@ func (p *provisioner) warn(doing string, err error) {
 	if err == nil {
 		delete(p.said, doing)
 	} else if !errors.Is(err, context.Canceled) {
-		p.sayOnce(doing, "warning: cannot %s: %v", doing, err)
+		p.sayOncef(doing, "warning: cannot %s: %v", doing, err)
 	}
 }
 

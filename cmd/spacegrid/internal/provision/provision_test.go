@@ -130,7 +130,7 @@ func TestUpdateReplacesEverything(t *testing.T) {
 	p.end(syscall.SIGINT)
 	r.run("").awaitLine("7 instances are ready")
 	r.expect("call app work 0", 0, "one")
-	if copies, _ := os.ReadDir(filepath.Join(r.dir, ".spacegrid/app/versions")); len(copies) != 2 {
+	if copies, _ := os.ReadDir(filepath.Join(r.dir, ".spacegrid", "app", "versions")); len(copies) != 2 {
 		t.Errorf("copies: %v", copies)
 	}
 }

@@ -83,12 +83,12 @@ func (p *provisioner) findAlarms(now time.Time) []autoscale.Alarm {
 func (p *provisioner) setAlarms(alarms []autoscale.Alarm) {
 	for _, a := range p.status.Alarms {
 		if !hasAlarm(alarms, a.Name) {
-			p.say("alarm %s has cleared", a.Name)
+			p.sayf("alarm %s has cleared", a.Name)
 		}
 	}
 	for _, a := range alarms {
 		if !hasAlarm(p.status.Alarms, a.Name) {
-			p.say("alarm %s: %s", a.Name, a.Says)
+			p.sayf("alarm %s: %s", a.Name, a.Says)
 		}
 	}
 	p.status.Alarms = alarms

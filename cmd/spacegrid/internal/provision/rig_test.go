@@ -179,8 +179,8 @@ func (r *rig) await(what string, holds func() bool) {
 }
 
 type report struct {
-	Instances   []dispatch.Instance
-	Provisioner autoscale.Status
+	Instances   []dispatch.Instance `json:"instances"`
+	Provisioner autoscale.Status    `json:"provisioner"`
 }
 
 func (r *rig) status() (s report) {

@@ -70,7 +70,7 @@ func (p *provisioner) failed(x *process, what string, now time.Time) error {
 	if !p.everReady {
 		return errors.New("the program does not start: " + told)
 	}
-	p.say("%s", told)
+	p.sayf("%s", told)
 	switch {
 	case p.rollout != nil && x.Version == p.rollout.To:
 		p.rollout.Fail(cause)
@@ -96,7 +96,7 @@ func (p *provisioner) track(now time.Time) {
 	for _, in := range p.signal.Instances {
 		listed[in.Name] = in
 		if p.claim.held(now) && p.isAbandoned(in) {
-			p.say("adopted worker %s on %s", in.Name, in.Host)
+			p.sayf("adopted worker %s on %s", in.Name, in.Host)
 			p.processes = append(p.processes, &process{Process: autoscale.Process{Name: in.Name, Version: in.Revision, Started: in.ReadySince}, unheardAt: now})
 		}
 	}
@@ -117,29 +117,29 @@ func (p *provisioner) isAbandoned(in dispatch.Instance) bool {
 		!p.dir.hasLog(in.Name) // the list may still show a worker of this directory that has just ended
 }
 
-func (x *process) update(in dispatch.Instance, listed bool, now time.Time) {
+func (p *process) update(in dispatch.Instance, listed bool, now time.Time) {
 	ready := listed && in.State == dispatch.Ready
 	if listed {
-		x.grace, x.Calls = in.Grace, autoscale.Calls{}
+		p.grace, p.Calls = in.Grace, autoscale.Calls{}
 		for _, c := range []dispatch.Counts{in.Calls, in.Jobs, in.Methods} {
 			failed := c.Failed + c.Panicked + c.TimedOut
-			x.Calls.Total += c.Completed + c.Refused + failed
-			x.Calls.Failed += failed
+			p.Calls.Total += c.Completed + c.Refused + failed
+			p.Calls.Failed += failed
 		}
-		if x.PID == 0 && x.record != "" {
-			x.PID = in.PID
+		if p.PID == 0 && p.record != "" {
+			p.PID = in.PID
 		}
 	}
 	// A worker that reports why it is not ready, such as a stale view, gains nothing by a restart.
-	if ready || x.wasReady && listed && in.State == dispatch.Unready {
-		x.wasReady, x.unheardAt = true, now
+	if ready || p.wasReady && listed && in.State == dispatch.Unready {
+		p.wasReady, p.unheardAt = true, now
 	}
 	switch {
-	case x.State == autoscale.Stopping:
+	case p.State == autoscale.Stopping:
 	case ready:
-		x.State = autoscale.Ready
+		p.State = autoscale.Ready
 	default:
-		x.State = autoscale.Starting
+		p.State = autoscale.Starting
 	}
 }
 
@@ -157,7 +157,7 @@ func (p *provisioner) enforceDeadlines(ctx context.Context, now time.Time) (err 
 		switch {
 		case x.State == autoscale.Stopping:
 			if now.After(x.killAt) {
-				p.say("%s has not stopped in time: killing it", x.role())
+				p.sayf("%s has not stopped in time: killing it", x.role())
 				signalGroup(x.PID, syscall.SIGKILL)
 				x.killAt = now.Add(workerStopMargin)
 			}
@@ -212,10 +212,10 @@ func (p *provisioner) stopAll(ctx context.Context, members bool) {
 			case ended || x.PID == 0:
 				return true
 			case late > workerStopMargin:
-				p.say("warning: %s (PID %d) does not end although it was killed", x.role(), x.PID)
+				p.sayf("warning: %s (PID %d) does not end although it was killed", x.role(), x.PID)
 				return true
 			case late > 0:
-				p.sayOnce("kill "+x.Name, "%s has not stopped in time: killing it", x.role())
+				p.sayOncef("kill "+x.Name, "%s has not stopped in time: killing it", x.role())
 				signalGroup(x.PID, syscall.SIGKILL)
 			}
 			return false

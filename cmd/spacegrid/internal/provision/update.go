@@ -24,9 +24,9 @@ func (p *provisioner) chooseVersion() error {
 		s.Current = version
 	case version == s.Current:
 	case version == s.Rejected:
-		p.say("%s is version %s, which was rolled back: spacegrid unit update %s tries it again", p.file.Run[0], version, p.file.Unit)
+		p.sayf("%s is version %s, which was rolled back: spacegrid unit update %s tries it again", p.file.Run[0], version, p.file.Unit)
 	case len(p.processes) > 0:
-		p.say("%s has changed to version %s: spacegrid unit update %s rolls it out", p.file.Run[0], version, p.file.Unit)
+		p.sayf("%s has changed to version %s: spacegrid unit update %s rolls it out", p.file.Run[0], version, p.file.Unit)
 	default:
 		s.Previous, s.Current = s.Current, version
 	}
@@ -75,7 +75,7 @@ func (p *provisioner) takeRequest(ctx context.Context) {
 		return
 	}
 	p.status.Update = u
-	p.say("update %s: %s", u.State, u.Detail)
+	p.sayf("update %s: %s", u.State, u.Detail)
 }
 
 func (p *provisioner) requestedVersion(r autoscale.Request) (string, error) {
@@ -107,7 +107,7 @@ func (p *provisioner) finishRollout() {
 	}
 	if p.status.Update != r.Update {
 		p.status.Update = r.Update
-		p.say("update %s → %s %s: %s", r.From, r.To, r.State, r.Detail)
+		p.sayf("update %s → %s %s: %s", r.From, r.To, r.State, r.Detail)
 	}
 	switch {
 	case r.State == autoscale.UpdateRunning:

@@ -64,7 +64,7 @@ func (p *provisioner) decide(now time.Time) {
 
 func (p *provisioner) record(d autoscale.Decision) {
 	p.status.Record(d)
-	p.say("%s (%s): %s", d.Change(), d.Reason, d.Detail)
+	p.sayf("%s (%s): %s", d.Change(), d.Reason, d.Detail)
 }
 
 func (p *provisioner) goal() autoscale.Goal {
@@ -97,7 +97,7 @@ func (p *provisioner) act(ctx context.Context, mayScale, membersReady bool, now 
 	}
 	if !starting && len(plan.Start)+len(plan.Stop) == 0 && p.signal.Load.Instances == p.scaler.Count {
 		p.everReady = true
-		p.sayOnce("ready", "%s ready", english.Plural(p.scaler.Count, "instance is", "instances are"))
+		p.sayOncef("ready", "%s ready", english.Plural(p.scaler.Count, "instance is", "instances are"))
 	}
 	return nil
 }

@@ -30,6 +30,7 @@ type Config struct {
 // same term: a queue belongs to the term in which it was created.
 type Leader interface {
 	Reader
+	Locker
 	// Serving reports whether the replica still serves in this term.
 	Serving() bool
 	// NotLeader returns the error that redirects a caller to the current leader.
@@ -43,14 +44,18 @@ type Leader interface {
 	Admit(ctx context.Context, sub rpc.Submission, scratch []space.Op, until time.Time) ([]space.Op, error)
 	// Submit proposes commands in order and waits for their outcomes.
 	Submit(ctx context.Context, subs []rpc.Submission) []rpc.Outcome
-	// Locks returns the advisory locks of the group.
-	Locks() *keylock.Table
-	// Acquire takes advisory locks, and waits until no prepared transaction has the keys.
-	Acquire(ctx context.Context, owner space.TxnID, keys map[keylock.Key]keylock.Mode) error
 	// Confirm checks that earlier reads are in the log and that a quorum still follows this leader.
 	Confirm(ctx context.Context) error
 	// Tick advances the partition's clock through the log and waits until that is applied.
 	Tick(ctx context.Context, id space.PartitionID) error
+}
+
+// Locker is the part of a [Leader] that grants advisory locks.
+type Locker interface {
+	// Locks returns the advisory locks of the group.
+	Locks() *keylock.Table
+	// Acquire takes advisory locks, and waits until no prepared transaction has the keys.
+	Acquire(ctx context.Context, owner space.TxnID, keys map[keylock.Key]keylock.Mode) error
 }
 
 // Reader is the part of a [Leader] that reads partitions. Arguments and results are values, because a

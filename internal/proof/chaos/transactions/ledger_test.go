@@ -154,6 +154,13 @@ func (a goAccounts) totalByQuery(ctx context.Context, o grid.QueryOptions) (sum 
 	return sum, nil
 }
 
+// bank has both sets of accounts.
+type bank struct {
+	entries, strings ledger
+	// avoid, if set, names the pairs of strings that have no transfers.
+	avoid func(keys [2]string) bool
+}
+
 // transferByMulti makes and records one transfer between the strings.
 func (b *bank) transferByMulti(ctx context.Context, c *redis.Client) error {
 	keys, adds := drawTransfer(accountCount)
@@ -189,13 +196,6 @@ func totalByMulti(ctx context.Context, c *redis.Client) (sum total, err error) {
 	return sum, nil
 }
 
-// bank has both sets of accounts.
-type bank struct {
-	entries, strings ledger
-	// avoid, if set, names the pairs of strings that have no transfers.
-	avoid func(keys [2]string) bool
-}
-
 // openBank writes all accounts.
 func (s *stage) openBank(t *testing.T) *bank {
 	accounts, port := s.accounts(t), s.redis(t, 0)
@@ -215,7 +215,8 @@ func (b *bank) transfer(t *testing.T, s *stage) *load {
 		byTransact := func(ctx context.Context) error {
 			return b.entries.record(func() error { return accounts.transfer(ctx, accountCount) })
 		}
-		steps = append(steps, byTransact, byTransact, func(ctx context.Context) error { return b.transferByMulti(ctx, port) })
+		byMulti := func(ctx context.Context) error { return b.transferByMulti(ctx, port) }
+		steps = append(steps, byTransact, byTransact, byMulti) //nolint:gocritic // two callers
 	}
 	l := newLoad(t) // after the clients, so that it stops before they are closed
 	for _, step := range steps {

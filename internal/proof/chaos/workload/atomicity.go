@@ -117,7 +117,7 @@ func (a *Atomicity) Prepare(ctx context.Context, p Place) error {
 
 // Run implements Workload.
 func (a *Atomicity) Run(ctx context.Context, p Place, h *History, o Options) error {
-	deck := make([]*requestKind, burstWeight)
+	deck := slices.Repeat([]*requestKind{nil}, burstWeight) // nil is a burst
 	var hot []*requestKind
 	for _, k := range requestKinds() {
 		if k.level > a.level {

@@ -89,7 +89,8 @@ func openRig(ctx context.Context, s setup) (r *rig, err error) {
 	if r.visitors, err = grid.Dial(ctx, r.peers()...); err != nil {
 		return r, err
 	}
-	return r, r.fill(ctx)
+	err = r.fill(ctx)
+	return r, err
 }
 
 func (r *rig) file() string { return filepath.Join(r.dir, "shop.yaml") }

@@ -93,7 +93,7 @@ func (s *stage) processes() (all []process) {
 	entries, _ := os.ReadDir("/proc")
 	for _, e := range entries {
 		if pid, err := strconv.Atoi(e.Name()); err == nil {
-			line, _ := os.ReadFile(filepath.Join("/proc", e.Name(), "cmdline"))
+			line, _ := os.ReadFile("/proc/" + e.Name() + "/cmdline")
 			if p := (process{pid, strings.Split(string(line), "\x00")}); s.dir != "" && strings.HasPrefix(p.args[0], s.dir+"/") && p.has(instanceWord) {
 				// An instance leads its process group. The Go runtime briefly forks one that does not, to probe for pidfd.
 				if group, _ := syscall.Getpgid(pid); group == pid {
