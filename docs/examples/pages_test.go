@@ -60,7 +60,7 @@ var goBlock = regexp.MustCompile("(?ms)^```go\n(.*?\n)```$")
 func TestGoOnPagesIsCompiled(t *testing.T) {
 	programs := ""
 	for _, name := range []string{
-		"verbs_test.go", "values_test.go", "views_test.go", "first/main.go", "tickets/main.go", "unit/main.go",
+		"across_test.go", "verbs_test.go", "values_test.go", "views_test.go", "first/main.go", "tickets/main.go", "unit/main.go",
 		"service/main.go",
 		"../../examples/tickets/shop.go", "../../examples/tickets/shop_test.go", "../../examples/auction/main.go",
 		"../../examples/shop/storefront/scatter.go",
