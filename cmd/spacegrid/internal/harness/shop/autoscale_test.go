@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"maps"
@@ -29,6 +30,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/unitstore"
 	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
+
+var light = flag.Bool("autoscale.light", false, "scale with half the calls, each twice as long")
 
 const (
 	// steadyP99 is the limit on latency once the instances have caught up with the peak.
@@ -86,30 +89,34 @@ func scaleUpAndDown(t *testing.T, base setup) {
 	must(t, err)
 	t.Cleanup(func() { must(t, db.Close()) })
 	base.env = []string{"DSN=" + db.DSN("postgres")}
+	low, high := quietRate, peakRate
+	if *light {
+		low, high, base.args = lightQuietRate, lightPeakRate, []string{lightPartner}
+	}
 	s := newStage(t, base)
 	config, err := os.ReadFile("../../../../../examples/shop/postgres.yaml")
 	must(t, err)
 	must(t, s.grid.AddSink(t.Context(), grid.SinkDefinition{Name: "db", Kind: "postgres", Spaces: []string{"orders"}, Config: string(config)}))
 
-	l := s.startLoad(quietRate)
+	l := s.startLoad(low)
 	time.Sleep(5 * time.Second)
 	if n, _ := s.highest(); n != members {
 		t.Errorf("the quiet load has %d instances", n)
 	}
-	peak := l.setRate(peakRate)
+	peak := l.setRate(high)
 	s.awaitProcesses(20, 20)
 	within(t, "twenty_after", time.Since(peak), 15*time.Second)
 	time.Sleep(max(10*time.Second, time.Until(peak.Add(catchUp+10*time.Second))))
 	within(t, "slowest_start", s.slowestStart(l.ended()), 3*time.Second)
 
-	half := l.setRate(peakRate / 2)
+	half := l.setRate(high / 2)
 	s.awaitProcesses(10, 12)
 	time.Sleep(8 * time.Second) // longer than between two steps down
 	n := len(s.processes())
-	if figure(t, "instances_at_600", n); n < 10 || n > 12 {
+	if figure(t, "instances_at_half", n); n < 10 || n > 12 {
 		t.Errorf("half the load has %d instances, want 10 to 12", n)
 	}
-	ebb := l.setRate(quietRate)
+	ebb := l.setRate(low)
 	s.awaitProcesses(members, members)
 	figure(t, "three_after_ms", time.Since(ebb).Milliseconds())
 

@@ -88,7 +88,7 @@ func chart(samples []sample, width, most int) string {
 		return ""
 	}
 	last := samples[len(samples)-1]
-	return plot("load", fmt.Sprint(last.rate, " calls/s"), samples, width, func(x sample) float64 { return float64(x.rate) / peakRate }) +
+	return plot("load", fmt.Sprint(last.rate, " calls/s"), samples, width, func(x sample) float64 { return float64(x.rate) / lightPeakRate }) +
 		plot("instances", fmt.Sprint(last.instances), samples, width, func(x sample) float64 { return float64(x.instances) / float64(most) }) +
 		plot("p99 (log)", rounded(last.p99), samples, width, func(x sample) float64 {
 			return math.Log(float64(max(x.p99, fastest))/float64(fastest)) / math.Log(float64(slowest/fastest))

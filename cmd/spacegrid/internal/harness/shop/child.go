@@ -59,6 +59,7 @@ func childCommand() *cobra.Command {
 func instanceCommand() *cobra.Command {
 	var partner string
 	var panics bool
+	var delay time.Duration
 	u := storefront.New(func(ctx context.Context, item int) (int, error) {
 		switch {
 		case panics && item%10 == 0:
@@ -66,10 +67,12 @@ func instanceCommand() *cobra.Command {
 		case partner != "":
 			return askPartner(ctx, partner)
 		}
+		time.Sleep(delay)
 		return storefront.FlatRate(ctx, item)
 	})
 	c := (&serve.Program{Units: []*processingunit.Unit{u}}).Command()
 	c.Flags().StringVar(&partner, "partner", "", "URL of the shipping partner, instead of the stand-in")
+	c.Flags().DurationVar(&delay, "delay", 0, "time that the stand-in partner takes in addition")
 	c.Flags().BoolVar(&panics, "panics", false, "panic for every tenth item")
 	c.Flags().Int("release", 1, "makes another version of the same program")
 	return c

@@ -63,7 +63,7 @@ func runDemo(ctx context.Context, a *cli.App, keep bool) (err error) {
 	}
 	d := &demo{screen: newScreen(a.Err, demoInstances)}
 	d.screen.sayf("starting %d members, with a catalogue of %d items", members, demoItems)
-	d.rig, err = openRig(ctx, setup{program: program, items: demoItems, most: demoInstances, downAfter: demoDownAfter})
+	d.rig, err = openRig(ctx, setup{program: program, items: demoItems, most: demoInstances, downAfter: demoDownAfter, args: []string{lightPartner}})
 	defer func() {
 		if err = errors.Join(err, d.rig.close(keep)); keep {
 			a.Notef("the data is in %s", d.rig.dir)
@@ -97,7 +97,7 @@ type demo struct {
 }
 
 func (d *demo) run(ctx context.Context) (*report, error) {
-	d.load = startLoad(ctx, demoItems, quietRate, buyEvery, d.rig.visit)
+	d.load = startLoad(ctx, demoItems, lightQuietRate, buyEvery, d.rig.visit)
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	// phase samples a load for some seconds, or until more returns false.
@@ -111,19 +111,19 @@ func (d *demo) run(ctx context.Context) (*report, error) {
 		}
 	}
 	r := &report{}
-	d.screen.sayf("%d visits a second: each reads a view and adds to a counter, and every tenth buys", quietRate)
-	phase(quietRate, quietSeconds, func(int) bool { return true })
+	d.screen.sayf("%d visits a second: each reads a view and adds to a counter, and every tenth buys", lightQuietRate)
+	phase(lightQuietRate, quietSeconds, func(int) bool { return true })
 	r.Instances[0] = d.last.instances
-	d.screen.sayf("the sale begins: %d visits a second, of which an instance carries 80", peakRate)
-	phase(peakRate, peakSeconds, func(second int) bool {
+	d.screen.sayf("the sale begins: %d visits a second, of which an instance carries 40", lightPeakRate)
+	phase(lightPeakRate, peakSeconds, func(second int) bool {
 		if d.last.instances > r.Instances[1] {
 			r.Instances[1], r.UpSeconds = d.last.instances, second
 		}
 		return true
 	})
 	r.PeakP99MS = d.last.p99.Milliseconds()
-	d.screen.sayf("the sale is over: %d visits a second", quietRate)
-	phase(quietRate, ebbSeconds, func(int) bool { return d.last.instances > members })
+	d.screen.sayf("the sale is over: %d visits a second", lightQuietRate)
+	phase(lightQuietRate, ebbSeconds, func(int) bool { return d.last.instances > members })
 	r.Instances[2] = d.last.instances
 	calls := d.load.stop()
 	if ctx.Err() != nil {

@@ -21,6 +21,14 @@ const (
 	peakRate  = 50 * quietRate
 )
 
+// The peak can saturate two slow cores, and then no number of instances carries it. The light loads are half as
+// high. With lightPartner each call takes twice as long, so they need the same instances.
+const (
+	lightQuietRate = quietRate / 2
+	lightPeakRate  = peakRate / 2
+	lightPartner   = "--delay=50ms"
+)
+
 const (
 	// callTimeout outlasts the queue that builds up before new instances are ready. A call may wait there
 	// for half of it.

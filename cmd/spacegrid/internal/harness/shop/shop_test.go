@@ -55,14 +55,14 @@ func TestProofFindsViolations(t *testing.T) {
 func TestScreen(t *testing.T) {
 	var samples []sample
 	for i := range 200 {
-		samples = append(samples, sample{peakRate, 1 + i/10, time.Duration(i) * time.Second})
+		samples = append(samples, sample{lightPeakRate, 1 + i/10, time.Duration(i) * time.Second})
 		for line := range strings.Lines(chart(samples, 60, 20)) {
 			if utf8.RuneCountInString(line) > 60+labelWidth+1 {
 				t.Fatalf("%d samples give the line %q", len(samples), line)
 			}
 		}
 	}
-	if got, want := chart([]sample{{quietRate, 3, 0}, {peakRate, 20, 0}}, 60, 20), " instances     │ █\n 20            │ █\n               │ █\n               │▅█\n"; !strings.Contains(got, want) {
+	if got, want := chart([]sample{{lightQuietRate, 3, 0}, {lightPeakRate, 20, 0}}, 60, 20), " instances     │ █\n 20            │ █\n               │ █\n               │▅█\n"; !strings.Contains(got, want) {
 		t.Errorf("the chart is\n%s", got)
 	}
 	var out strings.Builder
