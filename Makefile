@@ -50,13 +50,13 @@ RACED    = $$($(GO) list ./... | grep -vE '$(UNRACED)')
 ALONE   := TableIsAMapWithOrders FillGrowsFullSegments OrdersCostWhatTheyHold AStoreAndMemoryMakeOneAnswer \
 	DirectEqualsApply EveryCodeIsCompared ArchivingChangesNoAnswer ModelForLong OneCommandTouchesSoMuch \
 	LogStorageSurvivesACrashAfterEveryWrite LogStoresFollowAModel RecentIsWhatTheDiskHas ArrivalsAreSeldomWrittenAgain
-PARTS    = $$($(GO) list ./... | grep -vE '$(UNRACED)|$(WHOLES)')
+PRODUCT  = $$($(GO) list ./... | grep -vE '$(UNRACED)|$(WHOLES)')
 
 race-build:
-	CGO_ENABLED=1 $(ROOMY) $(GO) list -export -test -f '{{""}}' $(RACE) $(PARTS)
+	CGO_ENABLED=1 $(ROOMY) $(GO) list -export -test -f '{{""}}' $(RACE) $(PRODUCT)
 
 race-smoke: ## run the tests of the product's packages under the race detector
-	@$(RACING) -skip "^Test($$(echo $(ALONE) | tr ' ' '|'))$$" $(PARTS)
+	@$(RACING) -skip "^Test($$(echo $(ALONE) | tr ' ' '|'))$$" $(PRODUCT)
 
 race: ## the same with the long ones, and those of the command, the examples and the simulator (15 minutes)
 	@$(RACING) $(RACED)
