@@ -227,7 +227,7 @@ func TestRefusals(t *testing.T) {
 		{"INVALID", "POST", "/v1/spaces/seats/query", `{"limit":-1}`, "", ""},
 		{"INVALID", "POST", "/v1/spaces/seats/take", `{"limit":100000}`, "", ""},
 		{"UNKNOWN_HANDLER", "POST", "/v1/units/tickets/buy", `{"key":"a"}`, "", ""},
-		{"UNKNOWN_HANDLER", "POST", "/v1/units/tickets/buy", `{}`, "", ""}, // it could be a service
+		{"INVALID", "POST", "/v1/units/tickets/buy", `{}`, "", ""},
 		{"WRONG_PROTOCOL", "GET", "/v1/ws", "", "", ""},
 		{"NOT_FOUND", "GET", "/v1/errors/E9999", "", "", ""},
 	} {

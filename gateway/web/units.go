@@ -2,6 +2,8 @@ package web
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
@@ -44,7 +46,10 @@ func (s *Server) invoke(w http.ResponseWriter, r *http.Request) error {
 		return s.scatterEach(w, r, key, request)
 	}
 	response, err := s.call(r, key, request)
-	if err != nil {
+	if len(in.Key) == 0 && errors.Is(err, grid.ErrUnknownHandler) { // 400, as for a method without its key
+		return invalid(fmt.Sprintf("the call has no key, and unit %q has no service or scatter %q", r.PathValue("unit"), r.PathValue("handler")),
+			"check the names; a method needs a key, which selects its partition")
+	} else if err != nil {
 		return err
 	}
 	body := []byte(`{"response":`)
