@@ -39,7 +39,7 @@ func (m *meter) advance(now time.Duration) *bucket {
 		if m.at += step; now < end {
 			return b
 		}
-		m.buckets[int(i+1)%buckets] = bucket{}
+		m.buckets[(i+1)%buckets] = bucket{}
 	}
 }
 
