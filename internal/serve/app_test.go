@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/spf13/cobra"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -55,12 +56,21 @@ func startShop(t *testing.T, name, app string, args ...string) (ready, stop func
 	c := (&serve.Program{Process: serve.Process{Out: io.Discard}, Units: []*processingunit.Unit{u}}).Command()
 	c.SetArgs(append(args, "--name", name, "--app", app))
 	ctx, cancel := context.WithCancel(context.Background())
+	// Programs share flag.CommandLine, so each has to finish parsing before the next one starts.
+	parsing, parsed := context.WithCancel(ctx)
+	run := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		parsed()
+		return run(c, args)
+	}
 	var running sync.WaitGroup
 	running.Go(func() {
+		defer parsed()
 		if err := c.ExecuteContext(ctx); err != nil {
 			t.Error(err)
 		}
 	})
+	<-parsing.Done()
 	stop = func() {
 		cancel()
 		running.Wait()
