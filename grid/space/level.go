@@ -48,6 +48,10 @@ const (
 	// It also lets readers take a snapshot of all partitions at one moment.
 	LevelSnapshots Level = 9
 
+	// LevelStructures lets an entry be a list, set, sorted set, map or stream, whose elements change
+	// one by one. It also brings publish/subscribe, rate limits, ordered queries and the history of jobs.
+	LevelStructures Level = 10
+
 	// NewestLevel is the highest one that this program knows.
-	NewestLevel = LevelSnapshots
+	NewestLevel = LevelStructures
 )
