@@ -7,10 +7,13 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/internal/view"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/gocodec"
 )
 
 // AggregateSpec specifies what an aggregate query computes; see package aggregate.
@@ -29,17 +32,14 @@ type Aggregation interface {
 }
 
 type aggregateQuery struct {
-	spec       aggregate.Spec
-	level      cluster.Level
-	archive    bool
-	consistent bool
-	err        error
+	handle.AggregateQuery
+	err error
 }
 
 // Column is a column of an aggregate.
 type Column struct{ column aggregate.Column }
 
-func (c Column) addTo(q *aggregateQuery) { q.spec.Columns = append(q.spec.Columns, c.column) }
+func (c Column) addTo(q *aggregateQuery) { q.Spec.Columns = append(q.Spec.Columns, c.column) }
 
 // As renames the column. The default name has the form "sum_price".
 func (c Column) As(name string) Column { return Column{c.column.As(name)} }
@@ -77,7 +77,7 @@ func (f aggregationFunc) addTo(q *aggregateQuery) { f(q) }
 
 // GroupBy makes one row for each combination of values at the paths.
 func GroupBy(paths ...string) Aggregation {
-	return aggregationFunc(func(q *aggregateQuery) { q.spec.GroupBy = append(q.spec.GroupBy, paths...) })
+	return aggregationFunc(func(q *aggregateQuery) { q.Spec.GroupBy = append(q.Spec.GroupBy, paths...) })
 }
 
 // Having keeps only the rows that satisfy a condition. The condition uses the syntax of [Where] and
@@ -85,11 +85,12 @@ func GroupBy(paths ...string) Aggregation {
 func Having(text string, args ...any) Aggregation {
 	c := Where(text, args...)
 	return aggregationFunc(func(q *aggregateQuery) {
-		if _, _, err := c.parts(); err != nil {
+		p, err := typed.Predicate(c)
+		if err != nil {
 			q.err = err
 			return
 		}
-		q.spec.Having = c.p
+		q.Spec.Having = p
 	})
 }
 
@@ -102,19 +103,19 @@ func OrderBy(names ...string) Aggregation {
 			if len(name) > 1 && name[0] == '-' {
 				o = aggregate.Order{Name: name[1:], Descending: true}
 			}
-			q.spec.OrderBy = append(q.spec.OrderBy, o)
+			q.Spec.OrderBy = append(q.Spec.OrderBy, o)
 		}
 	})
 }
 
 // Limit returns at most n rows.
 func Limit(n int) Aggregation {
-	return aggregationFunc(func(q *aggregateQuery) { q.spec.Limit = n })
+	return aggregationFunc(func(q *aggregateQuery) { q.Spec.Limit = n })
 }
 
 // Nearest reads from the nearest replica, which may be stale.
 func Nearest() Aggregation {
-	return aggregationFunc(func(q *aggregateQuery) { q.level = cluster.Local })
+	return aggregationFunc(func(q *aggregateQuery) { q.Level = cluster.Local })
 }
 
 // WithArchive includes the archived entries of a space with a memory limit (those evicted to disk),
@@ -122,13 +123,13 @@ func Nearest() Aggregation {
 // memory and sets MemoryOnly in its result. An unfiltered count of all entries always includes the
 // archive.
 func WithArchive() Aggregation {
-	return aggregationFunc(func(q *aggregateQuery) { q.archive = true })
+	return aggregationFunc(func(q *aggregateQuery) { q.Archive = true })
 }
 
 // Consistent aggregates a snapshot of all partitions at one moment, as [QueryOptions].Consistent does
 // for a query. It excludes Nearest.
 func Consistent() Aggregation {
-	return aggregationFunc(func(q *aggregateQuery) { q.consistent = true })
+	return aggregationFunc(func(q *aggregateQuery) { q.Consistent = true })
 }
 
 // Aggregate computes an aggregate over the entries of a space that match a filter. It runs on the
@@ -161,45 +162,31 @@ func (g *Grid) aggregate(ctx context.Context, def *space.Definition, f Filter, s
 	if err != nil {
 		return nil, err
 	}
-	if q.consistent && q.level == cluster.Local {
-		return nil, errConsistentLocal
+	if q.Consistent && q.Level == cluster.Local {
+		return nil, handle.ErrConsistentLocal
 	}
-	if v := g.localView(def.ID, q.level == cluster.Local); v != nil && !q.consistent {
+	if v := g.localView(def.ID, q.Level == cluster.Local); v != nil && !q.Consistent {
 		filter, err := space.NewFilter(template, condition)
 		if err := cmp.Or(g.mayReadAll(ctx, v.Name()), err); err != nil {
 			return nil, err
 		}
-		return aggregateView(ctx, v, &filter, &q.spec, view.Consistency{})
+		return aggregateView(ctx, v, &filter, &q.Spec, view.Consistency{})
 	}
-	countsAll := q.spec.CountsOnly() && len(template) == 0 && len(condition) == 0
-	memoryOnly := !q.archive && !countsAll && !g.complete(def.ID)
-	total, err := g.aggregateTotal(ctx, q, cluster.Aggregate{
-		Space: def.ID, Template: template, Predicate: condition, Spec: &q.spec,
-		Archive: q.archive, Whole: !q.archive && !memoryOnly,
-	}, countsAll)
-	if err != nil {
-		return nil, err
-	}
-	result, err := total.Result()
-	if err != nil {
-		return nil, err
-	}
-	result.MemoryOnly = memoryOnly || def.Source.OnMiss
-	return result, nil
+	return g.handle.Aggregate(ctx, def, template, condition, &q.AggregateQuery)
 }
 
 // newAggregateQuery adds parts to a spec, and checks the result against a space.
 func newAggregateQuery(def *space.Definition, spec AggregateSpec, parts []Aggregation) (*aggregateQuery, error) {
 	// Clip the slices so that the parts do not append into the caller's arrays.
 	spec.GroupBy, spec.Columns, spec.OrderBy = slices.Clip(spec.GroupBy), slices.Clip(spec.Columns), slices.Clip(spec.OrderBy)
-	q := &aggregateQuery{spec: spec}
+	q := &aggregateQuery{AggregateQuery: handle.AggregateQuery{Spec: spec}}
 	for _, p := range parts {
 		p.addTo(q)
 	}
 	if q.err != nil {
 		return nil, q.err
 	}
-	return q, checkPaths(def, &q.spec)
+	return q, checkPaths(def, &q.Spec)
 }
 
 // checkPaths rejects paths to undeclared fields, if the space declares its fields.
@@ -246,7 +233,7 @@ func (g *Grid) CountAll(ctx context.Context, id space.ID) (int64, error) {
 
 func (g *Grid) count(ctx context.Context, def *space.Definition, f Filter) (int64, error) {
 	parts := []Aggregation{Count()}
-	if g.memoryLimited(def.ID) {
+	if g.handle.MemoryLimited(def.ID) {
 		parts = append(parts, WithArchive())
 	}
 	r, err := g.aggregate(ctx, def, f, AggregateSpec{}, parts)
@@ -271,4 +258,26 @@ func (s *Space[T]) Count(ctx context.Context, f Filter) (int64, error) {
 // Paths use the stored field names. See [Grid.Aggregate].
 func (s *Space[T]) Aggregate(ctx context.Context, f Filter, parts ...Aggregation) (*AggregateResult, error) {
 	return s.g.aggregate(ctx, &s.typed, s.bound(f), AggregateSpec{}, s.checkedColumns(parts))
+}
+
+// checkedColumns adds to the parts of an aggregate a check that refuses to rank or add a field whose
+// stored form would give a wrong answer.
+func (s *Space[T]) checkedColumns(parts []Aggregation) []Aggregation {
+	if !s.codec.Converts {
+		return parts
+	}
+	return append(slices.Clip(parts), aggregationFunc(func(q *aggregateQuery) {
+		for _, c := range q.Spec.Columns {
+			op := "<"
+			switch c.Func {
+			case aggregate.FuncSum, aggregate.FuncAvg:
+				op = "+"
+			case aggregate.FuncCount, aggregate.FuncDistinct:
+				continue
+			}
+			if steps, err := predicate.SplitPath(c.Path); err == nil && q.err == nil {
+				_, q.err = s.codec.Plan.Compared(steps, op, gocodec.Argument{})
+			}
+		}
+	}))
 }

@@ -2,9 +2,7 @@ package grid
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
@@ -42,11 +40,6 @@ func (g *Grid) AlterSpace(ctx context.Context, name string, a Alteration) (space
 	if err != nil {
 		return space.Definition{}, err
 	}
-	if a.MemoryLimit != nil {
-		if err := g.checkMemoryLimit(name, *a.MemoryLimit); err != nil {
-			return space.Definition{}, err
-		}
-	}
 	c := &cluster.AlterSpace{
 		Space: def.ID, AddIndexes: a.AddIndexes, DropIndexes: a.DropIndexes, AddFields: a.AddFields, DropFields: a.DropFields,
 		ClaimLease: a.ClaimLease, MaxAttempts: a.MaxAttempts, MemoryLimit: a.MemoryLimit, MaxSize: a.MaxSize, OfflineFor: a.OfflineFor,
@@ -61,35 +54,7 @@ func (g *Grid) AlterSpace(ctx context.Context, name string, a Alteration) (space
 			*c.DeadLetter = dead
 		}
 	}
-	if _, err := g.router.Control(ctx, c); err != nil {
-		return space.Definition{}, asRefusal(err)
-	}
-	return g.Describe(ctx, name)
-}
-
-// checkMemoryLimit rejects a limit so low that the space would soon stop accepting writes. The
-// space's current limit is always accepted, because it may predate this check.
-func (g *Grid) checkMemoryLimit(name string, limit int64) error {
-	least := space.LeastMemoryLimit(g.Partitions())
-	if limit <= 0 || limit >= least {
-		return nil
-	}
-	if def, ok := g.router.State().Space(name); ok && def.MemoryLimit == limit {
-		return nil
-	}
-	return &space.Error{
-		Code: space.CodeInvalid, Detail: fmt.Sprintf("space %q: a memory limit of %d bytes is too low for %d partitions", name, limit, g.Partitions()),
-		Hint: fmt.Sprintf("give at least %d bytes (%dKiB), or 0 for no limit", least, least>>10),
-	}
-}
-
-// asRefusal converts the control group's error for an invalid definition into the *space.Error that
-// the same mistake causes elsewhere.
-func asRefusal(err error) error {
-	if refused, ok := errors.AsType[*cluster.Error](err); ok && refused.Code == cluster.CodeInvalid {
-		return &space.Error{Code: space.CodeInvalid, Detail: strings.TrimPrefix(refused.Detail, "space: invalid: ")}
-	}
-	return err
+	return g.handle.AlterSpace(ctx, name, c)
 }
 
 // DeadLetterSpace returns the id of the named space, after checking that it can be the dead-letter

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -19,7 +20,7 @@ const (
 // pageArchive works like a Match that includes the archive, for the bookmark's partition only.
 func (g *Grid) pageArchive(ctx context.Context, id space.ID, from Bookmark, limit int) (cluster.Matched, error) {
 	l := archivePager{from: from.Order, most: max(limit, leastPage)}
-	q := cluster.Browse{Space: id, Partition: from.Partition, Limit: browsePage}
+	q := cluster.Browse{Space: id, Partition: from.Partition, Limit: handle.BrowsePage}
 	for more := true; more; more = len(q.Behind) > 0 {
 		b, err := g.router.Browse(ctx, cluster.Linearizable, q)
 		if err != nil || b.Code != space.OK {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"iter"
 
-	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -12,11 +11,11 @@ import (
 // with a memory limit it searches memory first, where indexes apply, and scans the stores only if
 // memory has fewer matches than the limit.
 func (g *Grid) firstMatches(ctx context.Context, def *space.Definition, f Filter, o QueryOptions) iter.Seq2[Entry, error] {
-	if !g.memoryLimited(def.ID) {
+	if !g.handle.MemoryLimited(def.ID) {
 		return g.query(ctx, def, f, o)
 	}
 	return func(yield func(Entry, error) bool) {
-		found, err := g.matchesInMemory(ctx, def, f, o)
+		found, err := g.handle.MatchesInMemory(ctx, def, f, o)
 		switch {
 		case err != nil:
 			yield(Entry{}, err)
@@ -31,22 +30,4 @@ func (g *Grid) firstMatches(ctx context.Context, def *space.Definition, f Filter
 			}
 		}
 	}
-}
-
-// matchesInMemory returns up to o.Limit matching entries that are in memory.
-func (g *Grid) matchesInMemory(ctx context.Context, def *space.Definition, f Filter, o QueryOptions) (found []Entry, err error) {
-	q := cluster.Match{Space: def.ID, AllowScan: o.AllowScan}
-	if q.Template, q.Predicate, err = filterFor(def, f); err != nil {
-		return nil, err
-	}
-	for _, q.Partitions = range g.router.Groups() {
-		g.queryGroup(ctx, q, o, o.Limit-len(found), func(e Entry, failed error) bool {
-			found, err = append(found, e), failed
-			return failed == nil
-		})
-		if err != nil {
-			return nil, err
-		}
-	}
-	return found, nil
 }

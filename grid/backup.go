@@ -26,13 +26,13 @@ const backedUpTime = 2 * time.Second
 // fails, it returns ErrUnavailable; what it has written is then incomplete, and cannot be restored. It
 // needs [space.LevelSnapshots], and in a secured grid the right grant and the right to read every space.
 func (g *Grid) Backup(ctx context.Context, w io.Writer) error {
-	s, err := g.takeSnapshot(ctx)
+	s, err := g.handle.TakeSnapshot(ctx)
 	if err != nil {
 		return err
 	}
-	defer s.release()
+	defer s.Release()
 	// The metadata is read after the cut, so that it names every space that has entries.
-	account, err := g.askForBackup(ctx, MemberID(s.held.Holders()[0].Member), assembly.DoBackup)
+	account, err := g.askForBackup(ctx, MemberID(s.Held.Holders()[0].Member), assembly.DoBackup)
 	if err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func (g *Grid) Backup(ctx context.Context, w io.Writer) error {
 	for i := range spaces {
 		spaces[i] = stored.Spaces[i].ID
 	}
-	if err := backup.Write(ctx, w, s.held, account, spaces); err != nil {
+	if err := backup.Write(ctx, w, s.Held, account, spaces); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, backedUpTime)

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/internal/view"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/access"
@@ -227,7 +228,7 @@ func (b *Batch) Get(id space.ID, key []byte) int {
 		return b.refuseUnfit(errUnformed)
 	}
 	if len(key) > space.MaxKeyBytes {
-		return b.refuseUnfit(errLongKey(key))
+		return b.refuseUnfit(handle.LongKey(key))
 	}
 	if v := b.eventualView(id); v != nil {
 		return b.addLocal(v, &space.Op{Code: space.OpRead, Space: id, Key: key})

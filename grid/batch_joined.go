@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/snapshot"
 )
@@ -181,7 +182,7 @@ func (b *Batch) readSnapshot(ctx context.Context, lookups []cluster.Lookup) {
 			spaces = append(spaces, lookups[i].Space)
 		}
 	}
-	failLookups(lookups, b.g.withSnapshot(ctx, spaces, func(s *gridSnapshot) error { return answerLookups(ctx, s.held, lookups) }))
+	failLookups(lookups, b.g.handle.WithSnapshot(ctx, spaces, func(s *handle.GridSnapshot) error { return answerLookups(ctx, s.Held, lookups) }))
 }
 
 // readScope answers lookups from the snapshot that all batches of a scope share.

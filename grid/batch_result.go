@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -18,7 +19,7 @@ func (b *Batch) Result(at int) (space.Result, error) {
 		r.Entries = slices.Clone(r.Entries)
 		for i := range r.Entries {
 			e := &r.Entries[i]
-			e.Key, e.Value = copyPair(e.Key, e.Value)
+			e.Key, e.Value = typed.CopyPair(e.Key, e.Value)
 		}
 	}
 	return r, err
@@ -29,7 +30,7 @@ func (b *Batch) Result(at int) (space.Result, error) {
 func (b *Batch) Entry(at int) (space.Entry, error) {
 	e, err := b.sharedEntry(at)
 	if b.copies {
-		e.Key, e.Value = copyPair(e.Key, e.Value)
+		e.Key, e.Value = typed.CopyPair(e.Key, e.Value)
 	}
 	return e, err
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -58,7 +60,7 @@ func (g *Grid) Claim(ctx context.Context, spaceName string, key any, o ClaimOpti
 	if err != nil {
 		return nil, err
 	}
-	e, err := g.takeKey(ctx, space.Op{Code: space.OpClaim, Space: def.ID, Lease: o.Lease, Wait: o.Wait}, key)
+	e, err := g.handle.TakeKey(ctx, space.Op{Code: space.OpClaim, Space: def.ID, Lease: o.Lease, Wait: o.Wait}, key)
 	if err != nil {
 		return nil, err
 	}
@@ -85,9 +87,9 @@ func (g *Grid) claimMatch(ctx context.Context, def *space.Definition, f Filter, 
 	if err != nil {
 		return nil, err
 	}
-	es, err := g.acquireMany(ctx, def, space.Op{
+	es, err := g.handle.AcquireMany(ctx, def, space.Op{
 		Code: space.OpClaimMatch, Space: def.ID, Template: template, Predicate: condition,
-		Limit: o.Limit, Lease: o.Lease, Wait: o.Wait, Flags: scanFlag(o.AllowScan),
+		Limit: o.Limit, Lease: o.Lease, Wait: o.Wait, Flags: handle.ScanFlag(o.AllowScan),
 	})
 	if len(es) == 0 {
 		return nil, err
@@ -101,7 +103,7 @@ func (g *Grid) claimMatch(ctx context.Context, def *space.Definition, f Filter, 
 
 func (g *Grid) claimOf(def *space.Definition, e space.Entry, lease time.Duration) *Claim {
 	return &Claim{
-		Space: def.Name, Entry: entryOf(e).detached(), Token: e.Token, Attempts: e.Attempts,
+		Space: def.Name, Entry: typed.Detach(entryOf(e)), Token: e.Token, Attempts: e.Attempts,
 		Lease: cmp.Or(lease, def.ClaimLease, space.DefaultClaimLease), g: g, space: def.ID,
 	}
 }
@@ -132,7 +134,7 @@ func (g *Grid) Nack(ctx context.Context, spaceName string, key []byte, t Token, 
 	}
 	op := space.Op{Code: space.OpNack}
 	if len(parts) > 0 {
-		if op, err = changeOp(space.OpNack, &def, parts); err != nil {
+		if op, err = typed.ChangeOp(space.OpNack, &def, parts); err != nil {
 			return err
 		}
 		if op.Match != 0 || op.Lease != 0 || op.Flags != space.FlagReturn || op.Template != nil || op.Predicate != nil {
@@ -166,7 +168,7 @@ func (g *Grid) settleClaim(ctx context.Context, spaceName string, key []byte, op
 		return &space.Error{Code: space.CodeInvalid, Detail: "a claim without a key", Hint: "give the key of the entry that was claimed"}
 	}
 	op.Space = def.ID
-	_, err = g.acquireIn(ctx, space.PartitionOf(key, g.Partitions()), op)
+	_, err = g.handle.AcquireIn(ctx, space.PartitionOf(key, g.Partitions()), op)
 	return err
 }
 

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -43,9 +44,9 @@ func (s *Space[T]) ClaimMatch(ctx context.Context, f Filter, o ClaimOptions) (*H
 // held decodes the value of a claimed entry, or releases the entry if that fails.
 func (s *Space[T]) held(ctx context.Context, c *Claim) (*Held[T], error) {
 	h := &Held[T]{Claim: c}
-	err := s.codec.decode(space.Entry{Value: c.Entry.Value, Kind: c.Entry.Kind}, &h.Value)
+	err := s.codec.Decode(space.Entry{Value: c.Entry.Value, Kind: c.Entry.Kind}, &h.Value)
 	if err != nil {
-		return nil, errors.Join(&UnfitError{Entry: c.Entry, Reason: err, outcome: outcomeReleased}, c.Nack(ctx, NackOptions{Delay: unfitDelay}))
+		return nil, errors.Join(typed.Released(c.Entry, err), c.Nack(ctx, NackOptions{Delay: unfitDelay}))
 	}
 	return h, nil
 }

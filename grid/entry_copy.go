@@ -6,42 +6,23 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/datapump"
-	"github.com/spacegrid/spacegrid/internal/hosting"
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
 )
 
 // Inside this package an Entry aliases the memory that it came from. On an embedded member that is
 // the replica itself: a record, the changelog or a deduplication record. So an Entry is copied when
 // it is returned to the application. Typed reads decode in place and need no copy.
 
-// detached returns e with a key and a value of its own.
-func (e Entry) detached() Entry {
-	e.Key, e.Value = copyPair(e.Key, e.Value)
-	return e
-}
-
 // detachAll replaces each of entries by a copy, and returns them.
 func detachAll(entries []Entry) []Entry {
 	for i := range entries {
-		entries[i] = entries[i].detached()
+		entries[i] = typed.Detach(entries[i])
 	}
 	return entries
 }
 
-// copyPair copies a key and a value with one allocation. Nil stays nil.
-func copyPair(key, value []byte) (keyCopy, valueCopy []byte) {
-	both := append(append(make([]byte, 0, len(key)+len(value)), key...), value...)
-	if key != nil {
-		keyCopy = both[:len(key):len(key)]
-	}
-	if value != nil {
-		valueCopy = both[len(key):]
-	}
-	return keyCopy, valueCopy
-}
-
-// copiesFor reports whether results must be copied for this caller. A remote handle has read them
-// from a connection, and the grid's own ports never modify them.
-func (g *Grid) copiesFor(ctx context.Context) bool { return g.node != nil && !hosting.ZeroCopy(ctx) }
+// copiesFor reports whether results must be copied for this caller.
+func (g *Grid) copiesFor(ctx context.Context) bool { return g.handle.CopiesFor(ctx) }
 
 // ownEntries copies entries if the caller needs copies.
 func (g *Grid) ownEntries(ctx context.Context, entries []Entry) []Entry {
@@ -54,7 +35,7 @@ func (g *Grid) ownEntries(ctx context.Context, entries []Entry) []Entry {
 // ownEntry is ownEntries for one entry.
 func (g *Grid) ownEntry(ctx context.Context, e Entry) Entry {
 	if g.copiesFor(ctx) {
-		return e.detached()
+		return typed.Detach(e)
 	}
 	return e
 }
@@ -64,18 +45,7 @@ func (g *Grid) yieldOwnEntries(ctx context.Context, yield func(Entry, error) boo
 	if !g.copiesFor(ctx) {
 		return yield
 	}
-	return func(e Entry, err error) bool { return yield(e.detached(), err) }
-}
-
-// yieldOwnEvents wraps the body of a loop over events.
-func (g *Grid) yieldOwnEvents(ctx context.Context, yield func(Event, error) bool) func(Event, error) bool {
-	if !g.copiesFor(ctx) {
-		return yield
-	}
-	return func(e Event, err error) bool {
-		e.Entry, e.Before = e.Entry.detached(), e.Before.detached()
-		return yield(e, err)
-	}
+	return func(e Entry, err error) bool { return yield(typed.Detach(e), err) }
 }
 
 // copySinkBatch returns a deep copy of a batch, whose changes alias the changelog.
@@ -86,12 +56,12 @@ func copySinkBatch(b *datapump.Batch) *datapump.Batch {
 		s.Changes, s.Dead = slices.Clone(s.Changes), slices.Clone(s.Dead)
 		for j := range s.Changes {
 			c := &s.Changes[j]
-			c.Key, c.Value = copyPair(c.Key, c.Value)
+			c.Key, c.Value = typed.CopyPair(c.Key, c.Value)
 			c.Before, c.Extra = bytes.Clone(c.Before), bytes.Clone(c.Extra)
 		}
 		for j := range s.Dead {
 			d := &s.Dead[j]
-			d.Key, d.Change = copyPair(d.Key, d.Change)
+			d.Key, d.Change = typed.CopyPair(d.Key, d.Change)
 		}
 	}
 	return own

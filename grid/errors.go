@@ -2,9 +2,9 @@ package grid
 
 import (
 	"errors"
-	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -38,10 +38,15 @@ var (
 var ErrCrossPartition = errors.New("grid: the keys of one atomic batch lie in several partitions (give them a common {tag}, or use Transact)")
 
 // errUnformed is returned by calls that need the partition count before the member knows it.
-var errUnformed = fmt.Errorf("%w: this member is in no formed cluster yet", ErrUnavailable)
+var errUnformed = handle.ErrUnformed
 
 // ErrClosed is returned by operations on a Grid after Close.
 var ErrClosed = cluster.ErrRouterClosed
 
 // HandlerError is the error with which a handler rejected a request: see [Handler].
 type HandlerError = cluster.HandlerError
+
+// ErrPartial is returned, together with the changed entries, when a change by filter succeeded in
+// some partitions and another one rejected it or was unreachable. Its text gives the reason. A
+// scatter's [*PartialError] matches it too.
+var ErrPartial = handle.ErrPartial

@@ -80,7 +80,7 @@ func (e *Eventual[T]) Change(ctx context.Context, key any, parts ...ChangePart) 
 		return err
 	}
 	s := e.view.space
-	_, err := s.g.change(ctx, &s.def, key, s.codec.keyField, s.checked(parts))
+	_, err := s.g.change(ctx, &s.def, key, s.codec.KeyField, s.checked(parts))
 	return err
 }
 

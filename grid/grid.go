@@ -13,10 +13,10 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/assembly"
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/internal/view"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/access"
-	"github.com/spacegrid/spacegrid/internal/declared"
 	"github.com/spacegrid/spacegrid/internal/hosting"
 	"github.com/spacegrid/spacegrid/internal/snapshot"
 	"github.com/spacegrid/spacegrid/internal/wire"
@@ -29,22 +29,21 @@ type Grid struct {
 	unguarded *cluster.Router // the router without its decorators
 	gate      *access.Gate    // nil: the grid is open
 	node      *cluster.Node   // nil: remote
-	// topology is a remote handle's view of the cluster; nil on a member.
-	topology *cluster.RemoteTopology
+	remote    *handle.Remote  // nil on a member
+	// handle runs the operations that package client has too.
+	handle handle.Handle
 	// handlers are those of the member; nil: remote.
 	handlers  *handlerRegistry
 	host      hosting.Host
 	member    *assembly.Member // node with its store and sinks; nil: remote
 	views     *view.Set
 	snapshots *snapshot.Client
-	hints     partitionHints
 	keyQueues txKeyQueues
 	batches   sync.Pool        // of *Batch, for single operations
 	wall      func() time.Time // nil: the system's
 	log       *slog.Logger     // nil: remote
 
-	refresher definitionRefresher // of a remote handle
-	closed    atomic.Bool
+	closed atomic.Bool
 }
 
 // DefaultSpace is the space that every grid starts with. Redis clients see it as database 0.
@@ -71,27 +70,18 @@ func Dial(ctx context.Context, addrs ...string) (*Grid, error) {
 // advertise. Pass [Login.Dial] to connect to a secured grid. DialWith fails immediately if every
 // address rejects the login (ErrLogin) or presents a certificate that does not verify.
 func DialWith(ctx context.Context, dial func(ctx context.Context, addr string) (net.Conn, error), addrs ...string) (*Grid, error) {
-	if len(addrs) == 0 {
-		return nil, &space.Error{Code: space.CodeInvalid, Detail: "no address to dial", Hint: "give the peer address of a member, such as 127.0.0.1:7381"}
+	remote, err := handle.Dial(ctx, dial, addrs)
+	if err != nil {
+		return nil, err
 	}
-	var loggedIn atomic.Bool
-	topology := cluster.NewRemoteTopology(func(ctx context.Context, addr string) (net.Conn, error) {
-		nc, err := dial(ctx, addr)
-		if _, shown := nc.(*wire.Peer); shown {
-			loggedIn.Store(true)
-		}
-		return nc, err
-	}, addrs)
-	router := cluster.NewRouter(cluster.RouterConfig{Topology: topology, Dial: dial})
-	if err := awaitMembers(ctx, router.Ready, dial, addrs); err != nil {
-		return nil, errors.Join(err, router.Close(), topology.Close())
-	}
-	g := &Grid{unguarded: router, topology: topology, views: cluster.NewViews(router), snapshots: cluster.NewSnapshots(router, nil)}
-	g.router = handlerGuard{viewRoutes{remoteRoutes{router, topology}, g.views}}
+	router := remote.Router
+	g := &Grid{unguarded: router, remote: remote, views: cluster.NewViews(router), snapshots: cluster.NewSnapshots(router, nil)}
+	g.router = handlerGuard{viewRoutes{remote, g.views}}
 	g.host.SetDispatcher(cluster.NewDispatcher(router, dial, g.views))
-	if loggedIn.Load() {
+	if remote.LoggedIn {
 		g.gate = access.NewGate(access.Config{}) // a gateway on this handle must not lend its rights to its clients
 	}
+	g.initHandle()
 	return g, nil
 }
 
@@ -123,8 +113,7 @@ func (g *Grid) Close() error {
 	g.keyQueues.close()
 	if g.node == nil {
 		unsynced := g.views.Close()
-		g.refresher.close()
-		return errors.Join(unsynced, g.unguarded.Close(), g.topology.Close())
+		return errors.Join(unsynced, g.remote.Close())
 	}
 	return g.member.Close()
 }
@@ -142,7 +131,7 @@ func (g *Grid) Spaces(ctx context.Context) ([]space.Definition, error) {
 	if g.Partitions() == 0 {
 		return nil, errUnformed
 	}
-	known := g.knownSpaces(ctx)
+	known := g.handle.KnownSpaces(ctx)
 	defs := make([]space.Definition, 0, len(known))
 	for i := range known {
 		defs = append(defs, known[i].Clone())
@@ -159,27 +148,7 @@ func (g *Grid) Spaces(ctx context.Context) ([]space.Definition, error) {
 // CreateSpace creates a space and blocks until the whole grid can use it. Creating it again with
 // the same definition is not an error.
 func (g *Grid) CreateSpace(ctx context.Context, def space.Definition) (space.Definition, error) {
-	if err := def.Validate(); err != nil {
-		return space.Definition{}, err
-	}
-	if err := g.checkMemoryLimit(def.Name, def.MemoryLimit); err != nil {
-		return space.Definition{}, err
-	}
-	if err := def.CheckIndexes(); err != nil {
-		return space.Definition{}, err
-	}
-	reply, err := g.router.Control(ctx, &cluster.CreateSpace{Definition: def})
-	if err != nil {
-		return space.Definition{}, asRefusal(err)
-	}
-	made, ok := g.router.State().SpaceByID(reply.Space)
-	if !ok {
-		return space.Definition{}, noSpace(def.Name) // dropped concurrently
-	}
-	if warning := declared.Scattered(made, g.Partitions()); warning != "" && g.log != nil {
-		g.log.Warn("groups hold within each partition only", "space", made.Name, "hint", warning)
-	}
-	return made.Clone(), nil
+	return g.handle.CreateSpace(ctx, def)
 }
 
 // DropSpace removes a space with all its entries.
@@ -195,29 +164,5 @@ func (g *Grid) DropSpace(ctx context.Context, name string) error {
 // Describe returns the definition of a space, or ErrNoSpace if it does not exist. If the handle
 // does not know the name and cannot get the cluster's current state, it returns ErrUnavailable.
 func (g *Grid) Describe(ctx context.Context, name string) (space.Definition, error) {
-	if g.gate != nil {
-		if err := access.From(ctx).Knows(name); err != nil {
-			return space.Definition{}, err
-		}
-	}
-	if def, ok := g.router.State().Space(name); ok {
-		return def.Clone(), nil
-	}
-	// The space may have been created since this handle's state was last updated.
-	if err := g.router.Agree(ctx); err != nil {
-		return space.Definition{}, err
-	}
-	if def, ok := g.router.State().Space(name); ok {
-		return def.Clone(), nil
-	}
-	if g.gate != nil && g.node == nil {
-		return space.Definition{}, &space.Error{
-			Code: space.CodeNoSpace, Detail: fmt.Sprintf("space %q does not exist, or the user has no rule for it", name), Hint: "spacegrid user whoami shows the rules",
-		}
-	}
-	return space.Definition{}, noSpace(name)
-}
-
-func noSpace(name string) error {
-	return &space.Error{Code: space.CodeNoSpace, Detail: fmt.Sprintf("space %q does not exist", name), Hint: "create it first; spacegrid spaces lists those there are"}
+	return g.handle.Describe(ctx, name)
 }

@@ -1,7 +1,6 @@
 package grid
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"sync"
@@ -141,44 +140,5 @@ func (g *Grid) Call(ctx context.Context, unit, handler string, key, request []by
 	if len(key) == 0 {
 		return g.callService(ctx, "", unit, handler, request)
 	}
-	if err := g.checkCall(key); err != nil {
-		return nil, err
-	}
-	return responseOf(g.router.Invoke(ctx, unit, handler, space.PartitionOf(key, g.Partitions()), key, request))
-}
-
-func (g *Grid) checkCall(key []byte) error {
-	if g.closed.Load() {
-		return ErrClosed
-	}
-	if len(key) == 0 || len(key) > space.MaxKeyBytes {
-		return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("the routing key has %d bytes", len(key)), Hint: fmt.Sprintf("1 to %d", space.MaxKeyBytes)}
-	}
-	if g.Partitions() == 0 {
-		return errUnformed
-	}
-	return nil
-}
-
-// responseOf extracts the response or the rejection from the last result of a reply. A rejection's
-// code is in the result before it, which is unambiguous because checks and writes return no entry.
-func responseOf(reply space.Reply, err error) ([]byte, error) {
-	if err == nil {
-		err = reply.Err()
-	}
-	if err != nil {
-		return nil, err
-	}
-	last := reply.Results[len(reply.Results)-1]
-	switch {
-	case len(last.Entries) != 1:
-		return nil, fmt.Errorf("%w: the answer has no response", ErrIndeterminate)
-	case last.Count == cluster.Refused:
-		refusal := &HandlerError{Message: string(last.Entries[0].Value)}
-		if n := len(reply.Results); n > 1 && len(reply.Results[n-2].Entries) == 1 {
-			refusal.Code = string(reply.Results[n-2].Entries[0].Value)
-		}
-		return nil, refusal
-	}
-	return bytes.Clone(last.Entries[0].Value), nil // on a member the reply aliases the deduplication record
+	return g.handle.Call(ctx, unit, handler, key, request)
 }

@@ -46,7 +46,7 @@ func (h *handlerRegistry) InvokeAcross(ctx context.Context, call *cluster.Invoca
 	}
 	ctx, cancel := context.WithTimeout(access.With(ctx, nil), min(max(left-identityMargin, txRunTimeout), cluster.DefaultTimeout))
 	defer cancel()
-	if err := g.openAnswers(ctx); err != nil {
+	if err := g.handle.OpenAnswers(ctx); err != nil {
 		return nil, acrossError(err)
 	}
 	x := &acrossCall{handler: handler, call: call, keep: handler.Remember, answer: make(chan error, 2)}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/access"
 	"github.com/spacegrid/spacegrid/internal/hosting"
@@ -19,7 +20,7 @@ const (
 	// answerSpace holds the deduplication records of CallOnce. They are ordinary entries, so they are
 	// exactly as durable as the effects of their requests.
 	answerSpace = access.AnswerSpace
-	maxIDBytes  = 4 * space.MaxKeyBytes // an id may be made of a key and some names
+	maxIDBytes  = handle.MaxIDBytes
 )
 
 // dedupRecord is the stored outcome of a request with an id.
@@ -44,39 +45,7 @@ func (g *Grid) CallOnce(ctx context.Context, id, unit, handler string, key, requ
 	if len(key) == 0 && id != "" {
 		return g.callService(ctx, id, unit, handler, request)
 	}
-	if err := g.checkCall(key); err != nil {
-		return nil, err
-	}
-	if id == "" || len(id) > maxIDBytes {
-		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("the request id has %d bytes", len(id)), Hint: fmt.Sprintf("1 to %d", maxIDBytes)}
-	}
-	if err := g.needLevel(ctx, space.LevelExact, "a request id"); err != nil {
-		return nil, err
-	}
-	if err := g.openAnswers(ctx); err != nil {
-		return nil, err
-	}
-	return responseOf(g.router.InvokeOnce(ctx, id, unit, handler, space.PartitionOf(key, g.Partitions()), key, request))
-}
-
-// openAnswers creates the space of the deduplication records, unless it exists.
-func (g *Grid) openAnswers(ctx context.Context) error {
-	if _, ok := g.router.State().Space(answerSpace); ok {
-		return nil
-	}
-	_, err := g.CreateSpace(ctx, space.Definition{Name: answerSpace, Shape: space.ShapeFields})
-	return err
-}
-
-// needLevel rejects a feature that some members may not support yet.
-func (g *Grid) needLevel(ctx context.Context, level space.Level, what string) error {
-	if g.router.State().Level >= level {
-		return nil
-	}
-	if err := g.router.Agree(ctx); err != nil || g.router.State().Level >= level {
-		return err
-	}
-	return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s needs a grid at level %d", what, level), Hint: "finish the upgrade: see spacegrid upgrade status"}
+	return g.handle.CallOnce(ctx, id, unit, handler, key, request)
 }
 
 // invokeOnce is invoke for a call with an id. Every outcome goes through the log, guarded by a
@@ -138,7 +107,7 @@ func (a *dedupRecord) refuse(err error) (meant bool) {
 	return meant && refusal.Code != codePanic
 }
 
-// appendTo appends the operations that return the outcome to the caller: see responseOf.
+// appendTo appends the operations that return the outcome to the caller: see responseOf in package handle.
 func (a *dedupRecord) appendTo(ops []space.Op) []space.Op {
 	if !a.Refused {
 		return append(ops, respond(a.Response))

@@ -2,14 +2,10 @@ package grid
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"slices"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
 // ReadOptions configure a read by filter.
@@ -44,14 +40,14 @@ func (s *Space[T]) ReadMatch(ctx context.Context, f Filter, o ReadOptions) (T, e
 	o.Limit = 1
 	es, err := s.g.readMatch(ctx, &s.typed, s.bound(f), o)
 	if err == nil {
-		err = s.codec.decode(space.Entry{Key: es[0].Key, Value: es[0].Value, Kind: es[0].Kind}, &v)
+		err = s.codec.Decode(space.Entry{Key: es[0].Key, Value: es[0].Value, Kind: es[0].Kind}, &v)
 	}
 	return v, err
 }
 
 // readMatch implements ReadMatch for a resolved space.
 func (g *Grid) readMatch(ctx context.Context, def *space.Definition, f Filter, o ReadOptions) ([]Entry, error) {
-	wait, err := waitOf(o.Wait)
+	wait, err := handle.WaitOf(o.Wait)
 	if err != nil {
 		return nil, err
 	}
@@ -67,53 +63,16 @@ func (g *Grid) readMatch(ctx context.Context, def *space.Definition, f Filter, o
 	es, err := look()
 	switch {
 	case err != nil || len(es) > 0:
-		return es, waitError(ctx, wait, err)
+		return es, handle.WaitError(ctx, wait, err)
 	case wait == 0:
 		return nil, ErrNotFound
 	}
-	err = g.eachArrival(ctx, def, f, wait, func() (bool, error) {
+	err = g.handle.EachArrival(ctx, def, f, wait, func() (bool, error) {
 		if v := g.localView(def.ID, false); v != nil {
 			_ = v.Sync(ctx) // the watch may be ahead of the view; if that stays behind, the next event retries
 		}
 		es, err = look()
 		return len(es) > 0, err
 	})
-	return es, waitError(ctx, wait, err)
-}
-
-// eachArrival watches a space. It calls arrived once the watch is established, so that no earlier
-// entry is missed, and again whenever a match may have arrived. It stops when arrived returns true
-// or an error, and returns ErrNotFound on timeout.
-func (g *Grid) eachArrival(ctx context.Context, def *space.Definition, f Filter, wait time.Duration, arrived func() (bool, error)) error {
-	template, condition, err := filterFor(def, f)
-	if err != nil {
-		return err
-	}
-	w, err := g.watch(*def, template, condition, WatchOptions{Now: true})
-	if err != nil {
-		return err
-	}
-	if p, ok := g.routed(def, template, condition); ok {
-		w.req.From = slices.DeleteFunc(w.req.From, func(x cluster.FollowFrom) bool { return x.Partition != p })
-	}
-	waiting, cancel := context.WithTimeout(ctx, wait)
-	defer cancel()
-	for e, err := range w.Events(hosting.WithZeroCopy(waiting)) {
-		switch {
-		case err == nil:
-		case ctx.Err() != nil:
-			return fmt.Errorf("grid: the wait was given up: %w", context.Cause(ctx))
-		case waiting.Err() != nil:
-			return ErrNotFound
-		default:
-			return err
-		}
-		switch e.Kind {
-		case SnapshotEnd, Written, Updated, Matched:
-			if done, err := arrived(); done || err != nil {
-				return err
-			}
-		}
-	}
-	return errors.New("grid: a watch ended without an error")
+	return es, handle.WaitError(ctx, wait, err)
 }

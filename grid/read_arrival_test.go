@@ -20,7 +20,7 @@ func TestWaitingReadLooksAgainOnceItFollows(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, f := range map[string]Filter{"all partitions": Template{"row": 1}, "one partition": Template{"hall": "a"}} {
-		if err := g.eachArrival(t.Context(), &def, f, 10*time.Second, func() (bool, error) { return true, nil }); err != nil {
+		if err := g.handle.EachArrival(t.Context(), &def, f, 10*time.Second, func() (bool, error) { return true, nil }); err != nil {
 			t.Errorf("%s: it has not looked: %v", name, err)
 		}
 	}

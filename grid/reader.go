@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/internal/readers"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/overview"
@@ -64,7 +65,7 @@ func (g *Grid) AddReader(ctx context.Context, name, kind, config string) error {
 		}
 	}
 	_, err := g.router.Control(ctx, add)
-	return asRefusal(err)
+	return handle.AsRefusal(err)
 }
 
 // Readers returns the status of every reader, in the order in which they were added. It asks all
@@ -127,7 +128,7 @@ func (g *Grid) RemoveReader(ctx context.Context, name string, force bool) error 
 		return readers.NoReader(name)
 	}
 	if _, err := g.router.Control(ctx, &cluster.RemoveReader{Number: r.Number, Finish: force}); err != nil {
-		return asRefusal(err)
+		return handle.AsRefusal(err)
 	}
 	last := ReaderStatus{State: overview.ReaderRemoving}
 	for {

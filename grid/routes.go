@@ -8,7 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
 )
 
-// routes is the interface to the partitions. It is a *cluster.Router, the remoteRoutes of a remote
+// routes is the interface to the partitions. It is a *cluster.Router, the handle.Remote of a remote
 // handle or, on a member of a secured grid, the guard that checks the rights of the context's user.
 //
 //nolint:interfacebloat // all that this package asks of a router

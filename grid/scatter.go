@@ -171,7 +171,7 @@ var errScatterWrites = errors.New("grid: the scatter writes")
 
 // gather passes results that together cover every partition once to take, until that returns false.
 func (s *scatterCall) gather(ctx context.Context, take func(scatter.Result) bool) error {
-	if err := cmp.Or(s.g.checkCall(scatter.ReadKey()), access.From(ctx).Ended()); err != nil {
+	if err := cmp.Or(s.g.handle.CheckCall(scatter.ReadKey()), access.From(ctx).Ended()); err != nil {
 		return err
 	}
 	if len(s.request) > space.MaxValueBytes || len(s.id) > maxIDBytes {

@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/assembly"
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -83,20 +84,20 @@ func (g *Grid) AddSink(ctx context.Context, d SinkDefinition) error {
 		Config: d.Config, Paused: d.Paused,
 	}
 	_, err := g.router.Control(ctx, &cluster.AddSink{Sink: s})
-	return asRefusal(err)
+	return handle.AsRefusal(err)
 }
 
 // AlterSink changes a sink. New settings take effect immediately, by reopening the sink. Changes
 // accumulate while a sink is paused.
 func (g *Grid) AlterSink(ctx context.Context, name string, a SinkAlteration) error {
 	_, err := g.router.Control(ctx, &cluster.AlterSink{Name: name, Required: a.Required, Paused: a.Paused, Config: a.Config})
-	return asRefusal(err)
+	return handle.AsRefusal(err)
 }
 
 // RemoveSink stops feeding a sink. The data in the sink is left in place.
 func (g *Grid) RemoveSink(ctx context.Context, name string) error {
 	_, err := g.router.Control(ctx, &cluster.RemoveSink{Name: name})
-	return asRefusal(err)
+	return handle.AsRefusal(err)
 }
 
 // FlushSink blocks until a sink has everything that was written before the call. For the embedded

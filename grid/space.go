@@ -3,20 +3,13 @@ package grid
 import (
 	"context"
 	"errors"
-	"fmt"
 	"iter"
-	"reflect"
 	"sync/atomic"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/msgp"
-	"github.com/spacegrid/spacegrid/internal/snapshot"
 )
-
-// queryPage is how many entries a query fetches at a time.
-const queryPage = 256
 
 // Space is a typed view of a space whose entries are values of the struct type T. It is safe for
 // concurrent use. Its methods block until the outcome is known or the context ends.
@@ -26,7 +19,7 @@ const queryPage = 256
 type Space[T any] struct {
 	g     *Grid
 	def   space.Definition
-	codec codec[T]
+	codec typed.Codec[T]
 	// typed is def with T's fields declared: a filter may name no other.
 	typed space.Definition
 	// warned is set once a mutation of a field that T lacks has been logged.
@@ -35,9 +28,6 @@ type Space[T any] struct {
 
 // Definition returns the definition of the space as of when the view was opened.
 func (s *Space[T]) Definition() space.Definition { return s.def.Clone() }
-
-// WriteOption modifies a write.
-type WriteOption func(*space.Op)
 
 // WithLease sets the entry's lease (its time to live). Forever overrides the space's default.
 func WithLease(d time.Duration) WriteOption { return func(o *space.Op) { o.Lease = d } }
@@ -115,7 +105,7 @@ func (s *Space[T]) readInto(ctx context.Context, key any, run func(context.Conte
 		return space.Entry{}, err
 	}
 	e.Key = k
-	return e, s.codec.decode(e, v)
+	return e, s.codec.Decode(e, v)
 }
 
 // Delete removes the entry under a key and reports whether there was one.
@@ -144,7 +134,7 @@ func (s *Space[T]) Update(ctx context.Context, key any, change func(*T) error) e
 
 // UpdateWith is Update with the option [KeepLease] or [WithLease]. Other options are ErrInvalid.
 func (s *Space[T]) UpdateWith(ctx context.Context, key any, change func(*T) error, options ...WriteOption) error {
-	if _, err := leaseOptions("UpdateWith", 0, options); err != nil {
+	if _, err := typed.LeaseOptions("UpdateWith", 0, options); err != nil {
 		return err
 	}
 	for {
@@ -167,28 +157,16 @@ func (s *Space[T]) updateOnce(ctx context.Context, key any, change func(*T) erro
 	if err != nil {
 		return err
 	}
-	if e.Value, err = s.codec.plan.Merge(stored.Value, e.Value); err != nil {
+	if e.Value, err = s.codec.Plan.Merge(stored.Value, e.Value); err != nil {
 		return err
 	}
 	if v := s.g.localView(s.def.ID, false); v != nil { // pending writes have no versions
-		op, _ := leaseOptions("UpdateWith", e.Lease, options)
+		op, _ := typed.LeaseOptions("UpdateWith", e.Lease, options)
 		op.Code, op.Space, op.Key, op.Value, op.Kind = space.OpWrite, s.def.ID, e.Key, e.Value, e.Kind
 		return s.g.swapLocal(ctx, v, &op, stored.Value)
 	}
 	_, err = s.write(ctx, e, append([]WriteOption{IfVersion(stored.Version)}, options...))
 	return err
-}
-
-// leaseOptions applies options to a write that asks for a lease, and refuses all but KeepLease and WithLease.
-func leaseOptions(method string, lease time.Duration, options []WriteOption) (space.Op, error) {
-	op := space.Op{Lease: lease}
-	for _, o := range options {
-		o(&op)
-	}
-	if op.Match != 0 || op.Mode != space.ModeUpsert || op.Wait != 0 || op.Flags&^space.FlagKeepLease != 0 {
-		return op, &space.Error{Code: space.CodeInvalid, Detail: method + " takes only the options KeepLease and WithLease", Hint: "check the value that was read instead"}
-	}
-	return op, nil
 }
 
 // Query yields the values that match a filter. It fetches them in pages, and each page sees a
@@ -204,7 +182,7 @@ func (s *Space[T]) QueryWith(ctx context.Context, f Filter, o QueryOptions) iter
 		for e, err := range s.g.query(ctx, &s.typed, s.bound(f), o) {
 			var v T
 			if err == nil {
-				err = s.codec.decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &v)
+				err = s.codec.Decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &v)
 			}
 			if !yield(v, err) || err != nil {
 				return
@@ -231,40 +209,6 @@ func (g *Grid) do(ctx context.Context, op space.Op) (space.Result, error) {
 	return b.Result(at)
 }
 
-// QueryOptions modify a query.
-type QueryOptions struct {
-	Limit     int  // maximum number of entries; 0 means all
-	AllowScan bool // scan any number of entries if no index applies
-	// Local reads from the nearest replica, which may be stale.
-	Local bool
-	// Archive includes the archived entries of a space with a memory limit (those evicted to disk).
-	// Without it, a query sees only the entries in memory. Once a space's limit is removed, a query
-	// sees all entries without this option, even while they are being loaded back.
-	//
-	// An archive query scans all entries in the members' stores, regardless of indexes, and yields
-	// each partition's entries in key order. It is not a point-in-time read: writes from before the
-	// query are visible, and concurrent changes may or may not be. An entry that exists and matches
-	// throughout is yielded exactly once, and no key is yielded twice.
-	// With Consistent, it is a point-in-time read.
-	Archive bool
-	// Consistent reads a snapshot of all partitions at one moment, which includes every write that was
-	// acknowledged before the query. Without it, each page is read at its own moment, and a query may
-	// see part of a transaction across partitions.
-	//
-	// Taking the snapshot delays all writers by one network round trip. Reading it delays none, so
-	// AllowScan is not needed. If a member that holds a part of it fails after the first entry was
-	// yielded, the query ends with ErrUnavailable. Consistent excludes Local and needs
-	// [space.LevelSnapshots]; otherwise the error is ErrInvalid.
-	Consistent bool
-}
-
-func (o *QueryOptions) level() cluster.Level {
-	if o.Local {
-		return cluster.Local
-	}
-	return cluster.Linearizable
-}
-
 // Query yields the entries of a space that match a filter, from all partitions. An error ends the
 // iteration.
 func (g *Grid) Query(ctx context.Context, spaceName string, f Filter, o QueryOptions) iter.Seq2[Entry, error] {
@@ -286,111 +230,10 @@ func (g *Grid) query(ctx context.Context, def *space.Definition, f Filter, o Que
 			yield(Entry{}, err)
 			return
 		}
-		if o.Consistent {
-			g.querySnapshot(ctx, def, snapshot.Query{Template: template, Predicate: condition}, o, yield)
-			return
-		}
-		if v := g.localView(def.ID, o.Local); v != nil {
+		if v := g.localView(def.ID, o.Local); v != nil && !o.Consistent {
 			g.queryView(ctx, v, template, condition, o.Limit, yield)
 			return
 		}
-		if o.Archive {
-			g.browse(ctx, cluster.Browse{Space: def.ID, Template: template, Predicate: condition}, o, yield)
-			return
-		}
-		q := cluster.Match{Space: def.ID, Template: template, Predicate: condition, AllowScan: o.AllowScan, Whole: g.complete(def.ID)}
-		left := o.Limit
-		for _, partitions := range g.router.Groups() {
-			if len(partitions) == 0 {
-				continue
-			}
-			q.Partitions, q.From = partitions, 0
-			n, more := g.queryGroup(ctx, q, o, left, yield)
-			if !more {
-				return
-			}
-			if o.Limit > 0 {
-				if left -= n; left <= 0 {
-					return
-				}
-			}
-		}
+		g.handle.Query(ctx, def, template, condition, o, yield)
 	}
-}
-
-// queryGroup yields the matches in one group's partitions, a page at a time. It returns their
-// number and whether to continue.
-func (g *Grid) queryGroup(ctx context.Context, q cluster.Match, o QueryOptions, limit int, yield func(Entry, error) bool) (int, bool) {
-	n := 0
-	for len(q.Partitions) > 0 {
-		q.Limit = queryPage
-		if o.Limit > 0 {
-			q.Limit = min(q.Limit, limit-n)
-		}
-		if q.Limit == 0 {
-			break
-		}
-		m, err := g.router.Match(ctx, o.level(), q)
-		archived := m.Code == space.CodeArchived && m.Next == 0 // otherwise some of it was yielded
-		if err == nil && !archived {
-			err = m.Code.Err()
-		}
-		if err != nil {
-			yield(Entry{}, err)
-			return n, false
-		}
-		for _, e := range m.Entries {
-			n++
-			if !yield(entryOf(e), nil) {
-				return n, false
-			}
-		}
-		q.Partitions, q.From = q.Partitions[m.Done:], m.Next
-		if archived && (o.Limit == 0 || n < limit) {
-			b := cluster.Browse{Space: q.Space, Partition: q.Partitions[0], Template: q.Template, Predicate: q.Predicate}
-			found, more := g.browsePartition(ctx, b, o, limit-n, yield)
-			if n += found; !more {
-				return n, false
-			}
-			q.Partitions = q.Partitions[1:]
-		}
-	}
-	return n, true
-}
-
-// Key encodes a value as a key. It accepts a string, []byte, an integer, a RoutedKey, or an array
-// or struct that has MarshalText and UnmarshalText, such as a UUID. Other types, including times,
-// are ErrInvalid.
-func Key(key any) ([]byte, error) {
-	switch k := key.(type) {
-	case string:
-		return []byte(k), nil
-	case []byte:
-		return k, nil
-	case RoutedKey:
-		routing, err := Key(k.Routing)
-		if err != nil {
-			return nil, err
-		}
-		key, err := Key(k.Key)
-		if err != nil {
-			return nil, err
-		}
-		return routedKey(routing, key), nil
-	}
-	v := reflect.ValueOf(key)
-	if !v.IsValid() || !keyable(v.Type()) {
-		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%T cannot be a key", key), Hint: keyHint}
-	}
-	return keyOf(v), nil
-}
-
-// KeyOf converts a field's canonical value to a key: strings and bytes unchanged, integers as
-// decimal text.
-func KeyOf(value []byte) ([]byte, error) {
-	v, err := msgp.Decode(value)
-	if err != nil {
-		return nil, err
-	}
-	return Key(v)
 }

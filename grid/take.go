@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -25,26 +27,11 @@ func (g *Grid) Take(ctx context.Context, spaceName string, key any, o TakeOption
 	if err != nil {
 		return Entry{}, err
 	}
-	e, err := g.takeKey(ctx, space.Op{Code: space.OpTake, Space: def.ID, Flags: space.FlagReturn, Wait: o.Wait}, key)
+	e, err := g.handle.TakeKey(ctx, space.Op{Code: space.OpTake, Space: def.ID, Flags: space.FlagReturn, Wait: o.Wait}, key)
 	if err != nil {
 		return Entry{}, err
 	}
 	return g.ownEntry(ctx, entryOf(e)), nil
-}
-
-// takeKey takes or claims the entry under a key.
-func (g *Grid) takeKey(ctx context.Context, op space.Op, key any) (e space.Entry, err error) {
-	if op.Key, err = Key(key); err != nil {
-		return e, err
-	}
-	if op.Wait, err = waitOf(op.Wait); err != nil {
-		return e, err
-	}
-	es, err := g.acquireIn(ctx, space.PartitionOf(op.Key, g.Partitions()), op)
-	if err != nil {
-		return e, waitError(ctx, op.Wait, err)
-	}
-	return es[0], nil
 }
 
 // TakeMatch removes and returns up to TakeOptions.Limit entries that match a filter, or returns
@@ -70,17 +57,8 @@ func (g *Grid) TakeMatch(ctx context.Context, spaceName string, f Filter, o Take
 	if err != nil {
 		return nil, err
 	}
-	es, err := g.takeMatch(ctx, &def, f, space.Op{Limit: o.Limit, Wait: o.Wait, Flags: scanFlag(o.AllowScan)})
-	return g.ownEntries(ctx, entriesOf(es)), err
-}
-
-// takeMatch implements TakeMatch for a resolved space. op carries the options.
-func (g *Grid) takeMatch(ctx context.Context, def *space.Definition, f Filter, op space.Op) (_ []space.Entry, err error) {
-	op.Code, op.Space = space.OpTakeMatch, def.ID
-	if op.Template, op.Predicate, err = filterFor(def, f); err != nil {
-		return nil, err
-	}
-	return g.acquireMany(ctx, def, op)
+	es, err := g.handle.TakeMatch(ctx, &def, f, space.Op{Limit: o.Limit, Wait: o.Wait, Flags: handle.ScanFlag(o.AllowScan)})
+	return g.ownEntries(ctx, typed.EntriesOf(es)), err
 }
 
 // Wait makes a take block for up to d instead of failing with [ErrNotFound]. [Forever] blocks until
@@ -95,12 +73,12 @@ func (s *Space[T]) Take(ctx context.Context, key any, options ...WriteOption) (T
 	for _, o := range options {
 		o(&op)
 	}
-	e, err := s.g.takeKey(ctx, op, key)
+	e, err := s.g.handle.TakeKey(ctx, op, key)
 	if err != nil {
 		var none T
 		return none, err
 	}
-	return s.taken(e)
+	return s.codec.Taken(e)
 }
 
 // TakeMatch removes one entry that matches a filter and returns its value, or ErrNotFound. It takes
@@ -111,20 +89,10 @@ func (s *Space[T]) TakeMatch(ctx context.Context, f Filter, options ...WriteOpti
 	for _, o := range options {
 		o(&op)
 	}
-	es, err := s.g.takeMatch(ctx, &s.typed, s.bound(f), op)
+	es, err := s.g.handle.TakeMatch(ctx, &s.typed, s.bound(f), op)
 	if err != nil {
 		var none T
 		return none, err
 	}
-	return s.taken(es[0])
-}
-
-// taken decodes a removed entry. If that fails it returns the entry in the error, because no other
-// copy exists.
-func (s *Space[T]) taken(e space.Entry) (v T, err error) {
-	if err := s.codec.decode(e, &v); err != nil {
-		var none T
-		return none, &UnfitError{Entry: entryOf(e).detached(), Reason: err, outcome: outcomeTaken}
-	}
-	return v, nil
+	return s.codec.Taken(es[0])
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backoff"
 	"github.com/spacegrid/spacegrid/internal/declared"
@@ -68,7 +70,7 @@ type Tx struct {
 	// unversioned lets Read and Take return uncommitted entries, whose Version is 0, as in a handler.
 	unversioned bool
 	// snapshot is set if the run reads from one, and searchedSnapshot if it has searched there.
-	snapshot         *gridSnapshot
+	snapshot         *handle.GridSnapshot
 	searchedSnapshot bool
 
 	seen    map[txnKey]*txEntry // filled once there are many
@@ -262,7 +264,7 @@ func (g *Grid) TransactionStatus(ctx context.Context, ref TransactionRef) (commi
 // ErrNotFound.
 func (tx *Tx) Read(spaceName string, key []byte) (Entry, error) {
 	e, err := tx.read(spaceName, key, true)
-	return e.detached(), err
+	return typed.Detach(e), err
 }
 
 // read is Read without the copy. Unless versioned is set, the caller uses only the content.
@@ -318,7 +320,7 @@ func (tx *Tx) Take(spaceName string, key []byte) (Entry, error) {
 		return Entry{}, err
 	}
 	e, err := tx.remove(spaceName, key, false)
-	return e.detached(), err
+	return typed.Detach(e), err
 }
 
 // Delete removes the entry under a key and reports whether there was one.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/declared"
 )
@@ -13,8 +14,8 @@ import (
 // unchanged, and the transaction may continue. [IfVersion] is ErrInvalid, because a transaction
 // validates versions itself.
 func (tx *Tx) Change(spaceName string, key []byte, parts ...ChangePart) (Entry, error) {
-	e, err := tx.change(spaceName, key, keyField, parts)
-	return e.detached(), err
+	e, err := tx.change(spaceName, key, typed.UntypedKeyField, parts)
+	return typed.Detach(e), err
 }
 
 // change implements Change. field converts the key to the value of the key field.
@@ -23,7 +24,7 @@ func (tx *Tx) change(spaceName string, key any, field func(key any) (any, error)
 	if err != nil {
 		return Entry{}, err
 	}
-	op, err := keyedChangeOp(def, key, field, parts)
+	op, err := typed.KeyedChangeOp(def, key, field, parts)
 	if err == nil {
 		err = declared.Conform(def, &op)
 	}

@@ -5,6 +5,8 @@ import (
 	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -39,7 +41,7 @@ func (tx *Tx) First(spaceName string, f Filter) (Entry, error) {
 		return Entry{}, err
 	}
 	e, err := tx.first(def, f)
-	return e.detached(), err
+	return typed.Detach(e), err
 }
 
 // first implements First for a resolved space.
@@ -163,7 +165,7 @@ func (tx *Tx) search(def *space.Definition, q txQuery, limit int) (entries []spa
 		return nil, nil, err
 	}
 	groups := tx.g.router.Groups()
-	if p, ok := tx.g.routed(def, q.template, q.condition); ok {
+	if p, ok := tx.g.handle.Routed(def, q.template, q.condition); ok {
 		groups = [][]space.PartitionID{{p}}
 	}
 	type part struct {
@@ -196,7 +198,7 @@ func (tx *Tx) search(def *space.Definition, q txQuery, limit int) (entries []spa
 // from the seq of its first page.
 func (tx *Tx) searchGroup(what txQuery, partitions []space.PartitionID, limit int) (entries []space.Entry, queries []txQuery, err error) {
 	q := cluster.Match{
-		Space: what.space, Template: what.template, Predicate: what.condition, Partitions: partitions, Limit: min(limit, queryPage),
+		Space: what.space, Template: what.template, Predicate: what.condition, Partitions: partitions, Limit: min(limit, handle.QueryPage),
 		Whole: true, // fail now if entries may be archived, as the commit would
 	}
 	for len(q.Partitions) > 0 {

@@ -3,6 +3,7 @@ package grid
 import (
 	"errors"
 
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -18,8 +19,8 @@ func (tx *Tx) prefersSnapshot() bool {
 
 // runOnSnapshot is run with reads from a snapshot. Without one, as below level 9, it is an ordinary run.
 func (tx *Tx) runOnSnapshot(f func(tx *Tx) error) error {
-	if s, err := tx.g.takeSnapshot(tx.ctx); err == nil {
-		defer s.release()
+	if s, err := tx.g.handle.TakeSnapshot(tx.ctx); err == nil {
+		defer s.Release()
 		tx.snapshot = s
 	}
 	return tx.run(f)
@@ -27,7 +28,7 @@ func (tx *Tx) runOnSnapshot(f func(tx *Tx) error) error {
 
 // fetchFromSnapshot is fetch in such a run.
 func (tx *Tx) fetchFromSnapshot(x *txEntry) error {
-	e, found, err := tx.snapshot.get(tx.ctx, x.key.space, x.entry.Key)
+	e, found, err := tx.snapshot.Get(tx.ctx, x.key.space, x.entry.Key)
 	if err == nil {
 		x.found(&e, found)
 	}
@@ -42,12 +43,12 @@ func (tx *Tx) searchSnapshot(def *space.Definition, q txQuery, limit int) ([]spa
 		return nil, nil, tx.markConflict()
 	}
 	tx.searchedSnapshot = true
-	found, err := tx.snapshot.search(tx.ctx, def, q.template, q.condition, limit)
+	found, err := tx.snapshot.Search(tx.ctx, def, q.template, q.condition, limit)
 	return found, nil, tx.retryIfLost(err)
 }
 
 func (tx *Tx) retryIfLost(err error) error {
-	if errors.Is(err, errSnapshotLost) {
+	if errors.Is(err, handle.ErrSnapshotLost) {
 		tx.conflict, tx.queueState.validated = err, true
 	}
 	return err

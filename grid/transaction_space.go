@@ -3,6 +3,7 @@ package grid
 import (
 	"errors"
 
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/gocodec"
 )
@@ -48,7 +49,7 @@ func (v TxSpace[T]) Write(value T) error {
 	if err != nil {
 		return err
 	}
-	return v.tx.writeTyped(&v.s.def, v.s.codec.plan, e, false)
+	return v.tx.writeTyped(&v.s.def, v.s.codec.Plan, e, false)
 }
 
 // WriteWith is Write with the option [KeepLease] or [WithLease]. Other options are ErrInvalid.
@@ -58,12 +59,12 @@ func (v TxSpace[T]) WriteWith(value T, options ...WriteOption) error {
 	if err != nil {
 		return err
 	}
-	op, err := leaseOptions("WriteWith", e.Lease, options)
+	op, err := typed.LeaseOptions("WriteWith", e.Lease, options)
 	if err != nil {
 		return err
 	}
 	e.Lease = op.Lease
-	return v.tx.writeTyped(&v.s.def, v.s.codec.plan, e, op.Flags&space.FlagKeepLease != 0)
+	return v.tx.writeTyped(&v.s.def, v.s.codec.Plan, e, op.Flags&space.FlagKeepLease != 0)
 }
 
 // writeTyped writes the encoding of a Go value, with the fields that its type lacks if the
@@ -109,7 +110,7 @@ func (v TxSpace[T]) Query(f Filter) ([]T, error) {
 	}
 	values := make([]T, len(es))
 	for i, e := range es {
-		if err := v.s.codec.decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &values[i]); err != nil {
+		if err := v.s.codec.Decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &values[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -125,7 +126,7 @@ func (v TxSpace[T]) First(f Filter) (T, error) {
 // checked against T as in [Space.Change]. If the result still does not decode into T, the error is
 // ErrWrongKind and the change remains part of the transaction.
 func (v TxSpace[T]) Change(key any, parts ...ChangePart) (T, error) {
-	return v.decoded(v.tx.change(v.s.def.Name, key, v.s.codec.keyField, v.s.checked(parts)))
+	return v.decoded(v.tx.change(v.s.def.Name, key, v.s.codec.KeyField, v.s.checked(parts)))
 }
 
 // Delete removes the entry under a key and reports whether there was one.
@@ -140,7 +141,7 @@ func (v TxSpace[T]) Delete(key any) (bool, error) {
 func (v TxSpace[T]) decoded(e Entry, err error) (T, error) {
 	var value T
 	if err == nil {
-		err = v.s.codec.decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &value)
+		err = v.s.codec.Decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &value)
 	}
 	return value, err
 }

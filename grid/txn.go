@@ -1,6 +1,7 @@
 package grid
 
 import (
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/declared"
 )
@@ -32,7 +33,7 @@ func ReadIn[T any](tx *Txn, spaceName string, key any) (T, error) {
 	if err != nil {
 		return v, err
 	}
-	c, err := newCodec[T]()
+	c, err := typed.NewCodec[T]()
 	if err != nil {
 		return v, err
 	}
@@ -40,22 +41,22 @@ func ReadIn[T any](tx *Txn, spaceName string, key any) (T, error) {
 	if err != nil {
 		return v, err
 	}
-	err = c.decode(space.Entry{Key: k, Value: e.Value, Kind: e.Kind}, &v)
+	err = c.Decode(space.Entry{Key: k, Value: e.Value, Kind: e.Kind}, &v)
 	return v, err
 }
 
 // WriteIn is the older form of [Space.In] followed by [TxSpace.Write]. It writes a value under its
 // key, inside a transaction, in the same way.
 func WriteIn[T any](tx *Txn, spaceName string, v T) error {
-	c, err := newCodec[T]()
+	c, err := typed.NewCodec[T]()
 	if err != nil {
 		return err
 	}
-	value, err := c.encode(&v)
+	value, err := Marshal(&v)
 	if err != nil {
 		return err
 	}
-	lease, err := c.leaseOf(&v)
+	lease, err := c.LeaseOf(&v)
 	if err != nil {
 		return err
 	}
@@ -63,5 +64,5 @@ func WriteIn[T any](tx *Txn, spaceName string, v T) error {
 	if err != nil {
 		return err
 	}
-	return tx.writeTyped(def, c.plan, Entry{Key: declared.Route(def, c.keyOf(&v), value), Value: value, Kind: Fields, Lease: lease}, false)
+	return tx.writeTyped(def, c.Plan, Entry{Key: declared.Route(def, c.KeyOf(&v), value), Value: value, Kind: Fields, Lease: lease}, false)
 }

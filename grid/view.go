@@ -118,7 +118,7 @@ func (v *View[T]) ReadVersion(ctx context.Context, key any) (value T, version Ve
 	if err != nil {
 		return value, 0, err
 	}
-	err = v.space.codec.decode(e, &value)
+	err = v.space.codec.Decode(e, &value)
 	return value, e.Version, err
 }
 
@@ -169,7 +169,7 @@ func (v *View[T]) Query(ctx context.Context, f Filter) iter.Seq2[T, error] {
 		if err == nil {
 			err = v.view.Match(ctx, &filter, 0, v.consistency, func(e *space.Entry) bool {
 				var value T
-				err := v.space.codec.decode(*e, &value)
+				err := v.space.codec.Decode(*e, &value)
 				more = yield(value, err) && err == nil
 				return more
 			})
@@ -209,7 +209,7 @@ func (v *View[T]) Aggregate(ctx context.Context, f Filter, parts ...Aggregation)
 	if err != nil {
 		return nil, err
 	}
-	return aggregateView(ctx, v.view, &filter, &q.spec, v.consistency)
+	return aggregateView(ctx, v.view, &filter, &q.Spec, v.consistency)
 }
 
 // Age returns how old the view may be: it has every write that was acknowledged longer ago than that,

@@ -2,12 +2,11 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 	"net"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/view"
-	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/access"
 	"github.com/spacegrid/spacegrid/internal/dispatch"
 	"github.com/spacegrid/spacegrid/internal/overview"
@@ -19,44 +18,7 @@ func (n *Node) Dispatcher() *dispatch.Dispatcher { return n.dispatch.Dispatcher 
 
 // NewDispatcher returns the dispatcher of a client that uses r. It is exported for package grid.
 func NewDispatcher(r *Router, dial wire.Dialer, views *view.Set) *dispatch.Dispatcher {
-	return dispatch.New(dispatchConfig(r, dial, views))
-}
-
-// dispatchConfig gives a dispatcher connections of its own, because calls that wait in a queue use up a
-// connection's request slots.
-func dispatchConfig(r *Router, dial wire.Dialer, views *view.Set) dispatch.Config {
-	links := rpc.NewLinks(dial)
-	usable := func() bool { return r.State().Level >= space.LevelSnapshots }
-	return dispatch.Config{
-		Members: func() (all []dispatch.Address) {
-			if !usable() {
-				return nil
-			}
-			for _, m := range r.State().Members {
-				if m.State != Lost {
-					all = append(all, dispatch.Address{Name: string(m.ID), Addr: m.Peer})
-				}
-			}
-			return all
-		},
-		Ready: func(ctx context.Context) error {
-			if usable() {
-				return nil
-			}
-			if err := r.Agree(ctx); err != nil || usable() {
-				return err
-			}
-			return &space.Error{
-				Code: space.CodeInvalid, Detail: fmt.Sprintf("services (calls without a key) and their load need a grid at level %d", space.LevelSnapshots),
-				Hint: "finish the upgrade: see spacegrid upgrade status",
-			}
-		},
-		Refresh: r.Refresh, Pool: &links, Kind: rpc.CallDispatch, Dial: dial, AwaitCopies: views.AwaitCopies,
-		Errors: dispatch.Errors{
-			Unavailable: ErrUnavailable, Indeterminate: ErrIndeterminate, UnknownHandler: ErrUnknownHandler, Closed: ErrRouterClosed,
-			Refusal: func(code, message string) error { return &HandlerError{Code: code, Message: message} },
-		},
-	}
+	return dispatch.New(bridge.DispatchConfig(r, dial, views.AwaitCopies))
 }
 
 // memberDispatch is a member's dispatcher, and implements dispatch.Self for it.
@@ -66,7 +28,7 @@ type memberDispatch struct {
 }
 
 func (m *memberDispatch) open(n *Node) {
-	cfg := dispatchConfig(n.router, n.dial, n.views)
+	cfg := bridge.DispatchConfig(n.router, n.dial, n.views.AwaitCopies)
 	cfg.Self, m.n = m, n
 	cfg.Pool.(*rpc.Links).Relays = n.links.Relays
 	m.Dispatcher = dispatch.New(cfg)

@@ -2,82 +2,39 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
+	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/backoff"
 	"github.com/spacegrid/spacegrid/internal/snapshot"
 )
 
 // NewSnapshots returns the snapshot client of a handle that uses r. n is the member in its process, or
 // nil. It is exported for package grid.
 func NewSnapshots(r *Router, n *Node) *snapshot.Client {
-	return &snapshot.Client{Cluster: snapshotCluster{r, n}, Unavailable: ErrUnavailable}
+	return &snapshot.Client{Cluster: snapshotCluster(r, n), Unavailable: ErrUnavailable}
 }
 
-// snapshotCluster implements snapshot.Cluster with a router. On a member of a secured grid, it checks
-// the rights of the context's user.
-type snapshotCluster struct {
-	r *Router
-	n *Node // nil: a remote handle
-}
-
-func (c snapshotCluster) Level() space.Level { return c.r.State().Level }
-
-func (c snapshotCluster) Table() []uint32 {
-	table := c.r.State().Table
-	groups := make([]uint32, len(table))
-	for p, g := range table {
-		groups[p] = uint32(g)
+// snapshotCluster returns the snapshot.Cluster of a router. n is the member in its process, or nil.
+func snapshotCluster(r *Router, n *Node) bridge.SnapshotCluster {
+	if n == nil {
+		return bridge.RemoteSnapshots(r)
 	}
-	return groups
+	return bridge.SnapshotCluster{Router: r, Ask: n.askSnapshot}
 }
 
-func (c snapshotCluster) AskLeader(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
-	ctx, cancel := router.Bounded(ctx)
-	defer cancel()
-	return router.Ask(ctx, c.r, GroupID(q.Group), Linearizable, func(ctx context.Context, svc Service) (*snapshot.Reply, error) {
-		return c.ask(ctx, svc, q)
-	})
-}
-
-func (c snapshotCluster) AskMember(ctx context.Context, member string, q *snapshot.Request) (*snapshot.Reply, error) {
-	ctx, cancel := router.Bounded(ctx)
-	defer cancel()
-	for wait := backoff.Min; ; wait = backoff.Next(wait) {
-		var reply *snapshot.Reply
-		svc, err := c.r.Member(ctx, MemberID(member))
-		if err == nil {
-			reply, err = c.ask(ctx, svc, q)
-		}
-		switch {
-		case err == nil || !rpc.Repeatable(err) || errors.Is(err, ErrRouterClosed):
-			return reply, err
-		case errors.Is(err, ErrOverloaded) && backoff.Pause(ctx, wait):
-		case ctx.Err() != nil:
-			return nil, fmt.Errorf("%w: member %s has not answered: %w", ErrUnavailable, member, context.Cause(ctx))
-		default:
-			if _, known := c.r.State().Member(MemberID(member)); !known {
-				_ = c.r.Refresh(ctx) // it may have just joined; if this fails, so does the next snapshot
-			}
-			return &snapshot.Reply{Lost: fmt.Sprintf("member %s cannot serve it", member)}, nil
-		}
-	}
-}
-
-func (c snapshotCluster) ask(ctx context.Context, svc Service, q *snapshot.Request) (*snapshot.Reply, error) {
+// askSnapshot sends a request to a member. In a secured grid, it checks the rights of the context's user.
+func (n *Node) askSnapshot(ctx context.Context, svc Service, q *snapshot.Request) (*snapshot.Reply, error) {
 	ask := func(q *snapshot.Request) (*snapshot.Reply, error) {
 		if remote, ok := svc.(*Remote); ok {
 			return rpc.AskSnapshot(ctx, remote, q)
 		}
-		return c.n.cuts.answer(ctx, q)
+		return n.cuts.answer(ctx, q)
 	}
-	if c.n != nil && c.n.Guard() != nil {
-		return c.n.Guard().Snapshot(ctx, q, ask)
+	if n.Guard() != nil {
+		return n.Guard().Snapshot(ctx, q, ask)
 	}
 	return ask(q)
 }
@@ -110,7 +67,7 @@ type snapshotServer struct {
 }
 
 func newSnapshotServer(n *Node) *snapshotServer {
-	return &snapshotServer{n: n, coordinator: snapshot.NewCoordinator(snapshotCluster{n.router, n})}
+	return &snapshotServer{n: n, coordinator: snapshot.NewCoordinator(snapshotCluster(n.router, n))}
 }
 
 func (s *snapshotServer) answer(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {

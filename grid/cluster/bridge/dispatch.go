@@ -1,0 +1,49 @@
+package bridge
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/dispatch"
+	"github.com/spacegrid/spacegrid/internal/wire"
+)
+
+// DispatchConfig gives a dispatcher connections of its own, because calls that wait in a queue use up a
+// connection's request slots.
+func DispatchConfig(r *Router, dial wire.Dialer, awaitCopies func(context.Context)) dispatch.Config {
+	links := rpc.NewLinks(dial)
+	usable := func() bool { return r.State().Level >= space.LevelSnapshots }
+	return dispatch.Config{
+		Members: func() (all []dispatch.Address) {
+			if !usable() {
+				return nil
+			}
+			for _, m := range r.State().Members {
+				if m.State != control.Lost {
+					all = append(all, dispatch.Address{Name: string(m.ID), Addr: m.Peer})
+				}
+			}
+			return all
+		},
+		Ready: func(ctx context.Context) error {
+			if usable() {
+				return nil
+			}
+			if err := r.Agree(ctx); err != nil || usable() {
+				return err
+			}
+			return &space.Error{
+				Code: space.CodeInvalid, Detail: fmt.Sprintf("services (calls without a key) and their load need a grid at level %d", space.LevelSnapshots),
+				Hint: "finish the upgrade: see spacegrid upgrade status",
+			}
+		},
+		Refresh: r.Refresh, Pool: &links, Kind: rpc.CallDispatch, Dial: dial, AwaitCopies: awaitCopies,
+		Errors: dispatch.Errors{
+			Unavailable: ErrUnavailable, Indeterminate: ErrIndeterminate, UnknownHandler: ErrUnknownHandler, Closed: ErrRouterClosed,
+			Refusal: func(code, message string) error { return &HandlerError{Code: code, Message: message} },
+		},
+	}
+}

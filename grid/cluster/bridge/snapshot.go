@@ -1,0 +1,75 @@
+package bridge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/snapshot"
+)
+
+// SnapshotCluster implements snapshot.Cluster with a router.
+type SnapshotCluster struct {
+	Router *Router
+	// Ask sends a request to one member.
+	Ask func(context.Context, rpc.Service, *snapshot.Request) (*snapshot.Reply, error)
+}
+
+// RemoteSnapshots returns the SnapshotCluster of a process that is no member.
+func RemoteSnapshots(r *Router) SnapshotCluster {
+	return SnapshotCluster{Router: r, Ask: func(ctx context.Context, svc rpc.Service, q *snapshot.Request) (*snapshot.Reply, error) {
+		return rpc.AskSnapshot(ctx, svc.(*rpc.Remote), q)
+	}}
+}
+
+// Level implements snapshot.Cluster.
+func (c SnapshotCluster) Level() space.Level { return c.Router.State().Level }
+
+// Table implements snapshot.Cluster.
+func (c SnapshotCluster) Table() []uint32 {
+	table := c.Router.State().Table
+	groups := make([]uint32, len(table))
+	for p, g := range table {
+		groups[p] = uint32(g)
+	}
+	return groups
+}
+
+// AskLeader implements snapshot.Cluster.
+func (c SnapshotCluster) AskLeader(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
+	ctx, cancel := router.Bounded(ctx)
+	defer cancel()
+	return router.Ask(ctx, c.Router, control.GroupID(q.Group), Linearizable, func(ctx context.Context, svc rpc.Service) (*snapshot.Reply, error) {
+		return c.Ask(ctx, svc, q)
+	})
+}
+
+// AskMember implements snapshot.Cluster.
+func (c SnapshotCluster) AskMember(ctx context.Context, member string, q *snapshot.Request) (*snapshot.Reply, error) {
+	ctx, cancel := router.Bounded(ctx)
+	defer cancel()
+	for wait := backoff.Min; ; wait = backoff.Next(wait) {
+		var reply *snapshot.Reply
+		svc, err := c.Router.Member(ctx, control.MemberID(member))
+		if err == nil {
+			reply, err = c.Ask(ctx, svc, q)
+		}
+		switch {
+		case err == nil || !rpc.Repeatable(err) || errors.Is(err, ErrRouterClosed):
+			return reply, err
+		case errors.Is(err, rpc.ErrOverloaded) && backoff.Pause(ctx, wait):
+		case ctx.Err() != nil:
+			return nil, fmt.Errorf("%w: member %s has not answered: %w", ErrUnavailable, member, context.Cause(ctx))
+		default:
+			if _, known := c.Router.State().Member(control.MemberID(member)); !known {
+				_ = c.Router.Refresh(ctx) // it may have just joined; if this fails, so does the next snapshot
+			}
+			return &snapshot.Reply{Lost: fmt.Sprintf("member %s cannot serve it", member)}, nil
+		}
+	}
+}

@@ -1,0 +1,64 @@
+package handle
+
+import (
+	"context"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/aggregate"
+	"github.com/spacegrid/spacegrid/internal/snapshot"
+)
+
+// AggregateQuery is an aggregate with its options.
+type AggregateQuery struct {
+	Spec       aggregate.Spec
+	Level      bridge.Level
+	Archive    bool
+	Consistent bool
+}
+
+// Aggregate computes an aggregate over the entries that match an encoded filter.
+func (h *Handle) Aggregate(ctx context.Context, def *space.Definition, template, condition []byte, q *AggregateQuery) (*aggregate.Result, error) {
+	countsAll := q.Spec.CountsOnly() && len(template) == 0 && len(condition) == 0
+	memoryOnly := !q.Archive && !countsAll && !h.complete(def.ID)
+	total, err := h.aggregateTotal(ctx, q, bridge.Aggregate{
+		Space: def.ID, Template: template, Predicate: condition, Spec: &q.Spec,
+		Archive: q.Archive, Whole: !q.Archive && !memoryOnly,
+	}, countsAll)
+	if err != nil {
+		return nil, err
+	}
+	result, err := total.Result()
+	if err != nil {
+		return nil, err
+	}
+	result.MemoryOnly = memoryOnly || def.Source.OnMiss
+	return result, nil
+}
+
+// aggregateTotal runs an aggregate on a snapshot if it asks for one. Otherwise it is optimistic: it reads
+// the partitions independently, and falls back to a snapshot only if a transaction across partitions
+// was under way. A grid without such transactions therefore never pauses for an aggregate.
+func (h *Handle) aggregateTotal(ctx context.Context, q *AggregateQuery, a bridge.Aggregate, countsAll bool) (total *aggregate.Partial, err error) {
+	if !q.Consistent {
+		if q.Level == bridge.Local || countsAll || a.Archive || !h.Snapshots.Supported() {
+			return h.Router.Aggregate(ctx, q.Level, a)
+		}
+		if !h.Snapshots.Busy() {
+			began, whole := time.Now(), false
+			if total, err = h.Router.Aggregate(ctx, q.Level, a); err == nil {
+				whole, err = h.Snapshots.Undisturbed(ctx, began)
+			}
+			if whole || err != nil {
+				return total, err
+			}
+		}
+	}
+	scan := snapshot.Query{Space: a.Space, Template: a.Template, Predicate: a.Predicate, Archive: a.Archive || a.Whole}
+	err = h.WithSnapshot(ctx, []space.ID{a.Space}, func(s *GridSnapshot) error {
+		total, err = s.Held.Aggregate(ctx, scan, a.Spec)
+		return err
+	})
+	return total, err
+}

@@ -1,0 +1,69 @@
+// Package handle implements the operations of a grid handle that need only a router: dialing, definitions,
+// searches and takes across partitions, snapshots, watches and calls of handlers.
+//
+// Packages grid and grid/client share it, and publish some of its types as aliases. It must not import
+// grid/cluster, which links raft and Pebble: it reaches the router through grid/cluster/bridge.
+package handle
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/aggregate"
+	"github.com/spacegrid/spacegrid/internal/hosting"
+	"github.com/spacegrid/spacegrid/internal/snapshot"
+)
+
+// ErrUnformed is returned by calls that need the partition count before the member knows it.
+var ErrUnformed = fmt.Errorf("%w: this member is in no formed cluster yet", bridge.ErrUnavailable)
+
+// Entry is an untyped entry.
+type Entry = typed.Entry
+
+// Router is the interface to the partitions: a [Remote], or a member's router with its decorators.
+//
+//nolint:interfacebloat // all that this package asks of a router
+type Router interface {
+	State() *bridge.State
+	Groups() [][]space.PartitionID
+	Agree(context.Context) error
+
+	Do(context.Context, []*bridge.Call)
+	Wait(context.Context, *bridge.Call)
+	WaitAny(context.Context, space.Op) (space.Reply, error)
+	Invoke(ctx context.Context, unit, handler string, p space.PartitionID, key, body []byte) (space.Reply, error)
+	InvokeOnce(ctx context.Context, id, unit, handler string, p space.PartitionID, key, body []byte) (space.Reply, error)
+
+	Match(context.Context, bridge.Level, bridge.Match) (bridge.Matched, error)
+	Browse(context.Context, bridge.Level, bridge.Browse) (bridge.Browsed, error)
+	Aggregate(context.Context, bridge.Level, bridge.Aggregate) (*aggregate.Partial, error)
+	Follow(context.Context, bridge.FollowRequest, func(bridge.FollowItem) error) error
+
+	Control(context.Context, bridge.Command) (bridge.Reply, error)
+}
+
+// Handle runs operations through a router. Its owner sets the exported fields before the first use, and
+// closes what they refer to. It is safe for concurrent use.
+type Handle struct {
+	Router    Router
+	Snapshots *snapshot.Client
+	Closed    *atomic.Bool
+	Host      *hosting.Host
+	Log       *slog.Logger // nil: remote
+	Secured   bool         // the rights of a context's user are checked
+	Embedded  bool         // the member is in this process, so entries alias its memory
+
+	hints partitionHints
+}
+
+// Partitions returns the number of partitions, or 0 until the grid is formed.
+func (h *Handle) Partitions() int { return len(h.Router.State().Table) }
+
+// CopiesFor reports whether results must be copied for this caller. A remote handle has read them
+// from a connection, and the grid's own ports never modify them.
+func (h *Handle) CopiesFor(ctx context.Context) bool { return h.Embedded && !hosting.ZeroCopy(ctx) }

@@ -1,0 +1,118 @@
+package handle
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// SpaceOptions are the settings of a space that struct tags cannot express. A zero field sets nothing.
+type SpaceOptions struct {
+	// Lease is the lease of entries that are written without one. It is fixed when the space is
+	// created, so an existing space with another lease is ErrSpaceConflict.
+	Lease time.Duration
+	// MemoryLimit is in bytes, as in space.Definition. An existing space is altered to it.
+	MemoryLimit int64
+}
+
+// OpenSpace implements grid.OpenSpaceWith for a struct's layout, and returns the space's definition. mode
+// is for a space that has to be created.
+func (h *Handle) OpenSpace(ctx context.Context, c *typed.Layout, name string, o SpaceOptions, mode space.Distribution) (*space.Definition, error) {
+	wanted, err := c.Definition(name)
+	if err != nil {
+		return nil, err
+	}
+	wanted.Lease, wanted.MemoryLimit = o.Lease, o.MemoryLimit
+	def, err := h.Describe(ctx, name)
+	if errors.Is(err, space.ErrNoSpace) {
+		if err := c.Plan.Storable(); err != nil {
+			return nil, err
+		}
+		wanted.Mode = mode
+		def, err = h.CreateSpace(ctx, wanted)
+		if errors.Is(err, bridge.ErrSpaceConflict) { // created concurrently
+			def, err = h.Describe(ctx, name)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	missing, err := missingIndexes(c, &def, &wanted)
+	if err != nil {
+		return nil, err
+	}
+	undeclared := slices.DeleteFunc(slices.Clone(wanted.Fields), func(f space.Field) bool {
+		return slices.ContainsFunc(def.Fields, func(has space.Field) bool { return has.Path == f.Path })
+	})
+	if o.Lease != 0 && o.Lease != def.Lease {
+		return nil, &bridge.Error{
+			Code:   bridge.CodeSpaceConflict,
+			Detail: fmt.Sprintf("the lease of space %q is %v, not %v, and cannot be changed; set the lease on each write, or use a new space", name, def.Lease, o.Lease),
+		}
+	}
+	alter := &bridge.AlterSpace{Space: def.ID, AddIndexes: missing, AddFields: undeclared}
+	if o.MemoryLimit != 0 && o.MemoryLimit != def.MemoryLimit {
+		alter.MemoryLimit = &o.MemoryLimit
+	}
+	if len(missing) > 0 || len(undeclared) > 0 || alter.MemoryLimit != nil {
+		if def, err = h.AlterSpace(ctx, name, alter); err != nil {
+			return nil, err
+		}
+	}
+	return &def, nil
+}
+
+// missingIndexes returns the indexes that an existing space lacks, or why entries of
+// this layout cannot be in it.
+func missingIndexes(l *typed.Layout, def, wanted *space.Definition) ([]space.Index, error) {
+	if def.Shape == space.ShapeBytes {
+		return nil, &space.Error{Code: space.CodeWrongKind, Detail: fmt.Sprintf("space %q holds bytes, not fields", def.Name)}
+	}
+	for _, role := range []struct{ name, has, want string }{
+		{"key", def.Key, wanted.Key}, {"routing field", def.Routing, wanted.Routing}, {"group", def.Group, wanted.Group},
+	} {
+		// A space without a key field accepts any. A type without a routing or group field uses the
+		// space's.
+		if role.want == "" || role.has == role.want || role.has == "" && role.name == "key" {
+			continue
+		}
+		has := "none"
+		if role.has != "" {
+			has = fmt.Sprintf("%q", role.has)
+		}
+		return nil, &bridge.Error{
+			Code:   bridge.CodeSpaceConflict,
+			Detail: fmt.Sprintf("the %s of space %q is %s, that of %s is %q", role.name, def.Name, has, l.GoType, role.want),
+		}
+	}
+	var missing []space.Index
+	for _, x := range wanted.Indexes {
+		same := func(y space.Index) bool { return y.Ordered == x.Ordered && slices.Equal(y.Fields, x.Fields) }
+		if slices.ContainsFunc(def.Indexes, same) {
+			continue // under any name
+		}
+		if i := slices.IndexFunc(def.Indexes, func(y space.Index) bool { return y.Name == x.Name }); i >= 0 {
+			return nil, &bridge.Error{
+				Code:   bridge.CodeSpaceConflict,
+				Detail: fmt.Sprintf("index %q of space %q is over %s, that of %s over %s", x.Name, def.Name, indexText(def.Indexes[i]), l.GoType, indexText(x)),
+			}
+		}
+		missing = append(missing, x)
+	}
+	return missing, nil
+}
+
+func indexText(x space.Index) string {
+	text := "(" + strings.Join(x.Fields, ", ") + ")"
+	if x.Ordered {
+		text += " ordered"
+	}
+	return text
+}

@@ -1,0 +1,194 @@
+package typed
+
+import (
+	"bytes"
+	"encoding"
+	"errors"
+	"fmt"
+	"reflect"
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/gocodec"
+)
+
+// ChangePart is one argument of a change: a mutation ([Set], [Add], [Push], …), or a condition or
+// option ([If], [IfVersion], [OrCreate], [WithLease], [AllowScan]). If a part is built from a value
+// that cannot be stored, the call that uses it returns the error.
+type ChangePart interface {
+	amend(*space.Op) error
+}
+
+// WriteOption modifies a write.
+type WriteOption func(*space.Op)
+
+//nolint:unparam // other parts fail
+func (o WriteOption) amend(op *space.Op) error {
+	o(op)
+	return nil
+}
+
+// Changed is the result of a change: the entry's new value and version.
+type Changed[T any] struct {
+	Value   T
+	Version Version
+	// Fields counts the fields and elements that were added or removed. A value
+	// that was replaced is not counted.
+	Fields int
+}
+
+// KeyedChangeOp returns the operation that changes the entry under a key.
+func KeyedChangeOp(def *space.Definition, key any, field func(key any) (any, error), parts []ChangePart) (space.Op, error) {
+	k, err := Key(key)
+	if err != nil {
+		return space.Op{}, err
+	}
+	op, err := ChangeOp(space.OpChange, def, parts)
+	if err != nil {
+		return space.Op{}, err
+	}
+	op.Key = k
+	if def.Key != "" && op.Flags&space.FlagCreate != 0 {
+		first := space.Mutation{Code: space.MutDefault, Field: def.Key}
+		v, err := field(ownKey(def, key))
+		if err == nil {
+			first.Arg, err = valueOf(v)
+		}
+		if err != nil {
+			return space.Op{}, err
+		}
+		op.Mutations = append([]space.Mutation{first}, op.Mutations...)
+	}
+	return op, nil
+}
+
+// UntypedKeyField returns the key field's value for an entry without a Go type: the key as given, with
+// bytes converted to a string if they are valid UTF-8.
+func UntypedKeyField(key any) (any, error) {
+	if b, ok := key.([]byte); ok && utf8.Valid(b) {
+		return string(b), nil
+	}
+	if key != nil && gocodec.TextKey(reflect.TypeOf(key)) {
+		text, err := Key(key)
+		return string(text), err
+	}
+	return key, nil
+}
+
+// ownKey returns a key without its routing part.
+func ownKey(def *space.Definition, key any) any {
+	switch k := key.(type) {
+	case RoutedKey:
+		return k.Key
+	case string, []byte:
+		if b, err := Key(k); err == nil && def.Routing != "" {
+			return unrouted(b)
+		}
+	}
+	return key
+}
+
+// KeyField returns the value of T's key field for a key.
+func (c *Codec[T]) KeyField(given any) (any, error) {
+	key, err := Key(given)
+	if err != nil {
+		return nil, err
+	}
+	if c.routing >= 0 {
+		key = unrouted(key)
+	}
+	f := reflect.New(reflect.TypeFor[T]().Field(c.key).Type).Elem()
+	switch {
+	case f.Kind() == reflect.String:
+		f.SetString(string(key))
+	case f.CanInt():
+		n, _ := strconv.ParseInt(string(key), 10, 64)
+		f.SetInt(n)
+	case f.CanUint():
+		n, _ := strconv.ParseUint(string(key), 10, 64)
+		f.SetUint(n)
+	case f.Kind() == reflect.Slice:
+		f.SetBytes(key)
+	default:
+		_ = f.Addr().Interface().(encoding.TextUnmarshaler).UnmarshalText(key) // a failure shows in the comparison below
+	}
+	if !bytes.Equal(keyOf(f), key) {
+		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%q is no key of type %s", key, f.Type()), Hint: "give the key as the key field's type"}
+	}
+	if gocodec.TextKey(f.Type()) {
+		return string(key), nil
+	}
+	return f.Interface(), nil
+}
+
+// ChangeMatchOp returns the operation that changes up to limit entries that match a filter.
+func ChangeMatchOp(def *space.Definition, f Filter, limit int, parts []ChangePart) (space.Op, error) {
+	template, condition, err := FilterFor(def, f)
+	if err != nil {
+		return space.Op{}, err
+	}
+	op, err := ChangeOp(space.OpChangeMatch, def, parts)
+	if err == nil && condition != nil {
+		err = asCondition(condition).amend(&op)
+	}
+	op.Template, op.Limit = template, limit
+	if err == nil && (op.Match != 0 || op.Flags&space.FlagCreate != 0 || op.Mode != space.ModeUpsert || op.Lease != 0) {
+		err = &space.Error{Code: space.CodeInvalid, Detail: "a change by template looks for entries: it knows no version, and creates none", Hint: "use If, or Change with a key"}
+	}
+	return op, err
+}
+
+// ChangeOp builds an operation from the parts of a change.
+func ChangeOp(code space.OpCode, def *space.Definition, parts []ChangePart) (space.Op, error) {
+	op := space.Op{Code: code, Space: def.ID, Flags: space.FlagReturn, Kind: space.KindFields}
+	for _, p := range parts {
+		if c, ok := p.(Condition); ok {
+			p = c.untyped(def)
+		}
+		if err := p.amend(&op); err != nil {
+			return space.Op{}, err
+		}
+	}
+	if len(op.Mutations) == 0 {
+		return space.Op{}, &space.Error{Code: space.CodeInvalid, Detail: "a change that changes nothing", Hint: "add a Set, an Add or another mutation"}
+	}
+	for i := range op.Mutations {
+		if def.Key != "" && op.Mutations[i].Field == def.Key {
+			return space.Op{}, &space.Error{
+				Code: space.CodeInvalid, Detail: fmt.Sprintf("%q holds the entry's key, which does not change", def.Key),
+				Hint: "take the entry and write it under its new key",
+			}
+		}
+	}
+	if op.Mode != space.ModeUpsert || op.Flags&space.FlagKeepLease != 0 {
+		return space.Op{}, &space.Error{
+			Code: space.CodeInvalid, Detail: "IfAbsent, IfPresent and KeepLease are for writes", Hint: "a change keeps the lease, and needs the entry unless OrCreate is given",
+		}
+	}
+	return op, nil
+}
+
+// errPath adds the mutation's name and path to err. It returns nil if err is nil.
+func errPath(what, path string, err error) error {
+	if err == nil {
+		return nil
+	}
+	if e, ok := errors.AsType[*space.Error](err); ok {
+		return &space.Error{Code: e.Code, Detail: fmt.Sprintf("%s %q: %s", what, path, e.Detail), Hint: e.Hint}
+	}
+	return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s %q: %v", what, path, err)}
+}
+
+// LeaseOptions applies options to a write that asks for a lease, and refuses all but KeepLease and WithLease.
+func LeaseOptions(method string, lease time.Duration, options []WriteOption) (space.Op, error) {
+	op := space.Op{Lease: lease}
+	for _, o := range options {
+		o(&op)
+	}
+	if op.Match != 0 || op.Mode != space.ModeUpsert || op.Wait != 0 || op.Flags&^space.FlagKeepLease != 0 {
+		return op, &space.Error{Code: space.CodeInvalid, Detail: method + " takes only the options KeepLease and WithLease", Hint: "check the value that was read instead"}
+	}
+	return op, nil
+}

@@ -1,0 +1,139 @@
+package typed
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"reflect"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/declared"
+	"github.com/spacegrid/spacegrid/internal/gocodec"
+	"github.com/spacegrid/spacegrid/internal/msgp"
+)
+
+// Codec converts between values of a struct type and entries, according to the type's tags.
+type Codec[T any] struct {
+	*Layout
+}
+
+// NewCodec returns the codec of T, or ErrInvalid if its tags are wrong.
+func NewCodec[T any]() (Codec[T], error) {
+	l, err := layoutOf(reflect.TypeFor[T]())
+	return Codec[T]{l}, err
+}
+
+// KeyOf returns the entry key of a value: the text of its key field, prefixed with {routing value}
+// if T has a routing field and the key has no {tag} of its own.
+func (c *Codec[T]) KeyOf(v *T) []byte {
+	f := reflect.ValueOf(v).Elem()
+	key := keyOf(f.Field(c.key))
+	if c.routing < 0 {
+		return key
+	}
+	return RouteKey(keyOf(f.Field(c.routing)), key)
+}
+
+// LeaseOf returns the lease that a value asks for, 0 for the space's default.
+func (c *Codec[T]) LeaseOf(v *T) (time.Duration, error) {
+	if c.lease < 0 {
+		return 0, nil
+	}
+	switch x := reflect.ValueOf(v).Elem().Field(c.lease).Interface().(type) {
+	case time.Duration:
+		return x, nil
+	case time.Time:
+		if x.IsZero() {
+			return 0, nil
+		}
+		if d := time.Until(x); d > 0 {
+			return d, nil
+		}
+		return 0, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("the lease has ended at %s", x.Format(time.RFC3339)), Hint: "write a time to come, or the zero time for the space's default"}
+	}
+	panic("grid: a lease of another type")
+}
+
+// Entry encodes a value for writing to the space def, whose current definition may be nil. It rejects a
+// value that T could not decode after its conversion to the declared types.
+func (c *Codec[T]) Entry(def, current *space.Definition, v *T) (Entry, error) {
+	value, err := gocodec.Marshal(v)
+	if err != nil {
+		return Entry{}, err
+	}
+	e := Entry{Key: declared.Route(def, c.KeyOf(v), value), Value: value, Kind: space.KindFields}
+	if e.Lease, err = c.LeaseOf(v); err != nil {
+		return Entry{}, err
+	}
+	if current == nil || len(current.Fields) == 0 {
+		return e, nil
+	}
+	if e.Value, err = declared.Value(current, e.Key, e.Kind, value); err != nil || bytes.Equal(e.Value, value) {
+		return e, err
+	}
+	if err := gocodec.Unmarshal(e.Value, new(T)); err != nil {
+		return Entry{}, &space.Error{
+			Code: space.CodeInvalid, Detail: fmt.Sprintf("%T could not read this entry in the types that space %q declares: %v", *v, current.Name, err),
+			Hint: "give its fields the declared types",
+		}
+	}
+	return e, nil
+}
+
+// Decode fills v from a stored value. The error names the entry.
+func (c *Codec[T]) Decode(e space.Entry, v *T) error {
+	if e.Kind != space.KindFields {
+		return c.inEntry(e, &space.Error{Code: space.CodeWrongKind, Detail: "the entry holds bytes, not fields"})
+	}
+	err := gocodec.Unmarshal(e.Value, v)
+	if err != nil {
+		if value, ok := c.withTypedKey(e.Value); ok {
+			err = gocodec.Unmarshal(value, v)
+		}
+	}
+	return c.inEntry(e, err)
+}
+
+// inEntry adds the key of an entry to an error of decoding it, or returns nil. Without e.Key it uses
+// the key field.
+func (c *Codec[T]) inEntry(e space.Entry, err error) error {
+	if err == nil {
+		return nil
+	}
+	if field, ok := msgp.Field(e.Value, c.keyName); ok && e.Key == nil {
+		e.Key, _ = KeyOf(field)
+	}
+	cause, ok := errors.AsType[*space.Error](err)
+	if !ok || e.Key == nil {
+		return err
+	}
+	return &space.Error{Code: cause.Code, Detail: fmt.Sprintf("entry %q: %s", e.Key, cause.Detail), Hint: cause.Hint}
+}
+
+// withTypedKey converts a key field that holds text to the type of T's key field. The field is
+// filled in as text when a writer supplies only the key.
+func (c *Codec[T]) withTypedKey(fields []byte) ([]byte, bool) {
+	field, _ := msgp.Field(fields, c.keyName)
+	text, _, err := msgp.ReadString(field)
+	if err != nil {
+		return nil, false
+	}
+	key, err := c.KeyField(unrouted(text))
+	if err == nil {
+		field, err = valueOf(key)
+	}
+	if err == nil {
+		fields, err = msgp.SetField(nil, fields, c.keyName, field)
+	}
+	return fields, err == nil
+}
+
+// unstorable returns the error for a value that msgp rejects. The hint is used unless the value is
+// too large.
+func unstorable(err error, hint string) error {
+	if errors.Is(err, msgp.ErrTooLarge) {
+		return &space.Error{Code: space.CodeTooLarge, Detail: err.Error(), Hint: "split it over several entries"}
+	}
+	return &space.Error{Code: space.CodeInvalid, Detail: err.Error(), Hint: hint}
+}

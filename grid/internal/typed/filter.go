@@ -1,0 +1,103 @@
+package typed
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/predicate"
+)
+
+// Filter selects entries. It is a [Template], a condition from [Where], or both combined with
+// [Condition.And]. A nil Filter matches all entries.
+type Filter interface {
+	// parts returns the encoded template and condition; either may be nil.
+	parts() (template, condition []byte, err error)
+}
+
+// Condition is a predicate on an entry. It serves as a filter in searches and as a precondition in
+// changes.
+type Condition struct {
+	p   *predicate.Predicate
+	err error // parse error, returned when the condition is used
+	// args are those that still need the stored form of their field; nil if there are none.
+	args *conditionArguments
+}
+
+// Where implements grid.Where.
+func Where(text string, args ...any) Condition {
+	parsed, kept, unstored := splitArguments(args)
+	if unstored != nil {
+		_, err := predicate.Parse(text, args...) // err gives the position, unstored the field
+		return Condition{err: errors.Join(err, unstored)}
+	}
+	p, err := predicate.Parse(text, parsed...)
+	return Condition{p: p, err: err, args: kept}
+}
+
+// And returns a filter that matches entries that satisfy both the condition and the template.
+func (c Condition) And(t Template) Filter { return combinedFilter{c, t} }
+
+//nolint:unparam // a Filter has two parts
+func (c Condition) parts() (template, condition []byte, err error) {
+	if c.args != nil && c.err == nil {
+		c = c.untyped(&space.Definition{}) // only to get its error
+	}
+	switch {
+	case errors.Is(c.err, space.ErrInvalid):
+		return nil, nil, c.err
+	case c.err != nil:
+		return nil, nil, fmt.Errorf("%w: %w", space.ErrInvalid, c.err)
+	case c.p == nil:
+		return nil, nil, nil
+	}
+	return nil, c.p.Append(nil), nil
+}
+
+// asCondition reads what parts returned.
+func asCondition(condition []byte) Condition {
+	p, err := predicate.Decode(condition)
+	return Condition{p: p, err: err}
+}
+
+// combinedFilter is a condition and a template, both of which must hold.
+type combinedFilter struct {
+	condition Condition
+	template  Template
+}
+
+func (n combinedFilter) parts() (template, condition []byte, err error) {
+	if _, condition, err = n.condition.parts(); err != nil {
+		return nil, nil, err
+	}
+	template, err = n.template.encode()
+	return template, condition, err
+}
+
+// FilterFor encodes a filter, which may be nil, for a space. It rejects a filter that names an
+// undeclared field and so could never match.
+func FilterFor(def *space.Definition, f Filter) (template, condition []byte, err error) {
+	if f == nil {
+		return nil, nil, nil
+	}
+	if hasArguments(f) {
+		f = bindFilter(f, untypedBinder(def))
+	}
+	if template, condition, err = f.parts(); err != nil {
+		return nil, nil, err
+	}
+	return template, condition, def.CheckFilter(template, condition)
+}
+
+//nolint:unparam // a Filter has two parts
+func (t Template) parts() (template, condition []byte, err error) {
+	template, err = t.encode()
+	return template, nil, err
+}
+
+// Predicate returns the parsed form of a condition, or the error that a call with it would return. Both
+// are nil for the zero Condition.
+func Predicate(c Condition) (*predicate.Predicate, error) {
+	_, _, err := c.parts()
+	return c.p, err
+}

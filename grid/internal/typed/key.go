@@ -1,0 +1,104 @@
+package typed
+
+import (
+	"bytes"
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/gocodec"
+	"github.com/spacegrid/spacegrid/internal/msgp"
+)
+
+// keyHint lists the types that keyable accepts.
+const keyHint = "a key is a string, []byte or an integer, or has MarshalText and UnmarshalText, like a UUID"
+
+// RoutedKey is the key of an entry in a space with a routing field. Entries whose routing values
+// have the same text share a partition. Both fields must have types that [Key] accepts. The stored
+// key is "{Routing}Key", or just Key if that already contains a {tag}.
+type RoutedKey struct {
+	Routing, Key any
+}
+
+// Key implements grid.Key.
+func Key(key any) ([]byte, error) {
+	switch k := key.(type) {
+	case string:
+		return []byte(k), nil
+	case []byte:
+		return k, nil
+	case RoutedKey:
+		routing, err := Key(k.Routing)
+		if err != nil {
+			return nil, err
+		}
+		key, err := Key(k.Key)
+		if err != nil {
+			return nil, err
+		}
+		return RouteKey(routing, key), nil
+	}
+	v := reflect.ValueOf(key)
+	if !v.IsValid() || !keyable(v.Type()) {
+		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%T cannot be a key", key), Hint: keyHint}
+	}
+	return keyOf(v), nil
+}
+
+// KeyOf converts a field's canonical value to a key: strings and bytes unchanged, integers as
+// decimal text.
+func KeyOf(value []byte) ([]byte, error) {
+	v, err := msgp.Decode(value)
+	if err != nil {
+		return nil, err
+	}
+	return Key(v)
+}
+
+func keyable(t reflect.Type) bool {
+	switch t.Kind() {
+	case reflect.String, reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64,
+		reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
+		return true
+	case reflect.Slice:
+		return t.Elem().Kind() == reflect.Uint8
+	}
+	return gocodec.TextKey(t)
+}
+
+// keyOf returns the key form of a value of a keyable type: integers as decimal text. It is nil if
+// MarshalText fails, which encoding the value reports.
+func keyOf(f reflect.Value) []byte {
+	switch {
+	case f.Kind() == reflect.String:
+		return []byte(f.String())
+	case f.CanInt():
+		return strconv.AppendInt(nil, f.Int(), 10)
+	case f.CanUint():
+		return strconv.AppendUint(nil, f.Uint(), 10)
+	case f.Kind() != reflect.Slice:
+		if text, err := gocodec.TextOf(f); err == nil {
+			return text
+		}
+		return nil
+	}
+	return slices.Clone(f.Bytes())
+}
+
+// RouteKey returns the stored form of a [RoutedKey].
+func RouteKey(routing, key []byte) []byte {
+	if open := bytes.IndexByte(key, '{'); open >= 0 && bytes.IndexByte(key[open+1:], '}') > 0 {
+		return key
+	}
+	return fmt.Appendf(nil, "{%s}%s", routing, key)
+}
+
+// unrouted strips the {tag} prefix that RouteKey adds.
+func unrouted(key []byte) []byte {
+	if end := bytes.IndexByte(key, '}'); end > 1 && key[0] == '{' && end+1 < len(key) {
+		return key[end+1:]
+	}
+	return key
+}

@@ -1,0 +1,41 @@
+package grid
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// OpenSpace returns a typed view of a space. If the space does not exist, it is created from T's
+// tags. If it exists, missing indexes are added, and are used once they have been built. With the
+// tag option declare, OpenSpace also declares the fields that the space has not declared yet.
+//
+// It returns ErrSpaceConflict if the space's key, routing or group field differs from T's, or if an
+// index of the same name covers other fields.
+//
+// A field cannot be stored if its type has only unexported data and no marshalers. OpenSpace does
+// not create a space for such a T: it returns ErrInvalid and names the field. It does open an
+// existing space, whose entries stay readable; writes are then ErrInvalid unless the field is zero.
+func OpenSpace[T any](ctx context.Context, g *Grid, name string) (*Space[T], error) {
+	return OpenSpaceWith[T](ctx, g, name, SpaceOptions{})
+}
+
+// OpenSpaceWith is [OpenSpace] with options.
+func OpenSpaceWith[T any](ctx context.Context, g *Grid, name string, o SpaceOptions) (*Space[T], error) {
+	return openSpace[T](ctx, g, name, o, space.Partitioned)
+}
+
+// openSpace is OpenSpaceWith with the mode for a space that has to be created.
+func openSpace[T any](ctx context.Context, g *Grid, name string, o SpaceOptions, mode space.Distribution) (*Space[T], error) {
+	c, err := typed.NewCodec[T]()
+	if err != nil {
+		return nil, err
+	}
+	def, err := g.handle.OpenSpace(ctx, c.Layout, name, o, mode)
+	if err != nil {
+		return nil, err
+	}
+	return &Space[T]{g: g, def: *def, codec: c, typed: c.Declare(def), warned: new(atomic.Bool)}, nil
+}
