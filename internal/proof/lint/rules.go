@@ -103,6 +103,11 @@ var layers = []layer{
 	{pkg: "grid/cluster/internal/...", may: []string{"grid/space/...", "grid/cluster/internal/...", "internal/..."}},
 	{pkg: "grid/internal/pending", may: []string{"grid/space"}, stdOnly: true},
 	{pkg: "grid/internal/view", may: []string{"grid/space", "grid/internal/pending", "internal/..."}},
+	// The light client, which must not reach grid/cluster or grid/replica.
+	{pkg: "grid/cluster/bridge", may: []string{"grid/space/...", "grid/cluster/internal/...", "internal/..."}},
+	{pkg: "grid/internal/typed", may: []string{"grid/space/...", "internal/gocodec", "internal/declared", "internal/msgp"}},
+	{pkg: "grid/internal/handle", may: []string{"grid/space/...", "grid/cluster/bridge", "grid/internal/typed", "internal/..."}},
+	{pkg: "grid/client", may: []string{"grid/space/...", "grid/cluster/bridge", "grid/internal/typed", "grid/internal/handle", "internal/..."}},
 	{pkg: "grid/cluster/...", may: []string{"grid/space/...", "grid/replica/...", "grid/internal/view", "grid/internal/pending", "internal/..."}},
 	{pkg: "grid/gridtest", may: []string{"grid/...", "processingunit", "internal/..."}},
 	{pkg: "grid/...", may: []string{"grid/...", "datapump/...", "writer/...", "reader/...", "internal/..."}},
@@ -123,7 +128,7 @@ var layers = []layer{
 	{pkg: "member", may: []string{"grid", "processingunit", "internal/serve"}},
 	{pkg: "examples/internal/rigtest", may: []string{"grid", "writer/postgres/pgtest", "internal/ports"}},
 	{pkg: "examples/...", may: []string{"member", "grid", "grid/space", "processingunit/...", "datapump", "writer", "reader"}},
-	{pkg: "docs/...", may: []string{"member", "grid", "grid/space", "processingunit/...", "datapump", "writer", "reader"}},
+	{pkg: "docs/...", may: []string{"member", "grid", "grid/client", "grid/space", "processingunit/...", "datapump", "writer", "reader"}},
 
 	// Only cmd joins everything. What its subcommands share knows the grid and none of them.
 	{pkg: "cmd/spacegrid/internal/cli/...", may: []string{"grid", "grid/space", "grid/cluster", "gateway/form", "internal/wire", "internal/access", "internal/backoff", "internal/serve"}},

@@ -74,7 +74,7 @@ func namesIn(t *testing.T, fsys fs.FS) []string {
 	}
 	var all []string
 	for dir, p := range packages {
-		if !slices.Contains(strings.Split(dir, "/"), "internal") && !strings.HasPrefix(dir, "examples/") {
+		if !slices.Contains(strings.Split(dir, "/"), "internal") && !strings.HasPrefix(dir, "examples/") && dir != "grid/cluster/bridge" {
 			all = append(all, p.list(packages)...)
 		}
 	}
@@ -98,7 +98,8 @@ func (p *pkg) addf(name, format string, args ...any) {
 // readAliases notes the declarations of the form Name = other.Name.
 func (p *pkg) readAliases(file *ast.File) {
 	note := func(name *ast.Ident, value ast.Expr) {
-		if to, ok := strings.CutSuffix(types.ExprString(value), "."+name.Name); ok {
+		text, _, _ := strings.Cut(types.ExprString(value), "[") // without type arguments
+		if to, ok := strings.CutSuffix(text, "."+name.Name); ok {
 			p.moved[name.Name] = to
 		}
 	}
