@@ -97,6 +97,9 @@ type commandAction struct {
 	// onOverlay replaces standalone on a txnOverlay, where no other client can write between the
 	// steps. A multi-step command without it cannot be queued in MULTI.
 	onOverlay func(cs *connState, c Command)
+	// inScript replaces the other forms when a script calls the command. It must reply at once, and
+	// defers any effect outside the overlay with afterCommit.
+	inScript func(cs *connState, c Command)
 	// stepwise chooses between standalone (true) and stage (false) for a command that has both.
 	stepwise func(c Command) bool
 	// checkMode is called before standalone, if it is not nil.

@@ -52,6 +52,8 @@ type txnOverlay struct {
 	failed error
 	// errorReplies are the error replies so far. They are counted only if the transaction commits.
 	errorReplies []string
+	// effects run once, in order, if the transaction commits.
+	effects []func()
 }
 
 // entryKey identifies an entry across spaces.

@@ -20,6 +20,7 @@ type txnReplies struct {
 	// reply here, because it runs after the commit.
 	ends         []int
 	errorReplies []string
+	effects      []func()
 }
 
 // Write implements io.Writer.
@@ -90,7 +91,21 @@ func (cs *connState) commit(commands []Command, watches []watchedKey) (x *txnRep
 		cs.commands.errors.count(text)
 		cs.counts.fail(&cs.commands.meters, cs.counts.deferred(), text)
 	}
+	for _, effect := range x.effects {
+		effect()
+	}
 	return x, nil
+}
+
+// afterCommit defers an effect outside the grid, such as publishing a message. An attempt on an
+// overlay may be discarded, so there the effect runs only after the commit, before the reply. Without
+// an overlay it runs at once. It must not write a reply.
+func (cs *connState) afterCommit(effect func()) {
+	if cs.overlay == nil {
+		effect()
+		return
+	}
+	cs.overlay.effects = append(cs.overlay.effects, effect)
 }
 
 // commitInPartition commits with one atomic command, which has higher limits than a transaction of the grid.
@@ -153,7 +168,7 @@ func (cs *connState) buildOverlay(from txnBackend, commands []Command, watches [
 		}
 		replies.ends = append(replies.ends, len(replies.encoded))
 	}
-	replies.errorReplies = x.errorReplies
+	replies.errorReplies, replies.effects = x.errorReplies, x.effects
 	return replies, x.finish()
 }
 
