@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/access"
 	"github.com/spacegrid/spacegrid/internal/hosting"
+	"github.com/spacegrid/spacegrid/internal/structure"
 )
 
 // Size limits of the commands that a batch is split into. They are below the limits of a log entry,
@@ -35,6 +36,7 @@ type Batch struct {
 	steps      []batchStep
 
 	lookups []cluster.Lookup
+	queries bool // a lookup has a query
 	joined  joinedReads
 	ops     []space.Op
 	links   []opLink       // parallel to ops
@@ -63,6 +65,8 @@ type batchStep struct {
 	lookup int
 	local  int // index in local, 1-based
 	refuse error
+	// query is set if a read of an entry stands for an OpStructure.
+	query *structure.Query
 }
 
 // opLink links an operation to the next one in its partition, and to its result.
@@ -141,7 +145,7 @@ func (b *Batch) Reset() {
 	b.steps, b.lookups, b.ops, b.links = b.steps[:0], b.lookups[:0], b.ops[:0], b.links[:0]
 	b.results, b.firsts, b.staged = b.results[:0], b.firsts[:0], false
 	b.unfit, b.syncErr.read, b.syncErr.write = false, nil, nil
-	b.joined.ranges = b.joined.ranges[:0]
+	b.joined.ranges, b.queries = b.joined.ranges[:0], false
 	b.direct.Forget()
 	b.outbox.reset()
 }
@@ -155,6 +159,9 @@ func (b *Batch) Len() int { return len(b.steps) }
 // The fields that it writes are validated against the space's key field and declared fields: see
 // [space.Definition]. If they do not match, its result is ErrInvalid.
 func (b *Batch) Do(op space.Op) int {
+	if op.Code == space.OpStructure {
+		return b.doStructure(&op)
+	}
 	if op.Kind == space.KindFields || len(op.Mutations) > 0 && op.Mutations[0].Field != "" {
 		if err := b.g.validateOp(&op); err != nil {
 			return b.refuseUnfit(err)
@@ -282,6 +289,7 @@ func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 	if len(b.joined.ranges) > 0 {
 		b.readJoined(ctx)
 	}
+	b.readAllPages(ctx, cluster.Linearizable)
 	return nil
 }
 
@@ -310,6 +318,7 @@ func (g *Grid) runLocal(ctx context.Context, b *Batch) error {
 	b.stage(false)
 	if rest := g.readViews(ctx, b.outbox.lookups); len(rest) > 0 {
 		g.router.Read(ctx, cluster.Local, rest)
+		b.readAllPages(ctx, cluster.Local)
 	}
 	return nil
 }

@@ -38,6 +38,17 @@ func (b *Batch) Entry(at int) (space.Entry, error) {
 // sharedResult is Result without the copy.
 func (b *Batch) sharedResult(at int) (space.Result, error) {
 	s := &b.steps[at]
+	r, err := b.stepResult(s)
+	switch {
+	case s.query == nil || s.refuse != nil:
+		return r, err
+	case s.op == 0 && s.local == 0:
+		return structureResult(s.query, b.lookups[s.lookup].Found.Answer, r, err)
+	}
+	return structureResult(s.query, nil, r, err)
+}
+
+func (b *Batch) stepResult(s *batchStep) (space.Result, error) {
 	var r space.Result
 	switch {
 	case s.refuse != nil:

@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/hosting"
+	"github.com/spacegrid/spacegrid/internal/structure"
 )
 
 // handlerGuard decorates the routes of a handle to catch writes that are made with the context
@@ -37,6 +38,8 @@ func opWrites(o space.Op) bool {
 	switch o.Code {
 	case space.OpRead, space.OpReadMatch, space.OpCheck, space.OpCheckValue, space.OpCheckMatch, space.OpLock:
 		return false
+	case space.OpStructure:
+		return !structure.IsRead(o.Value)
 	default:
 		return true
 	}

@@ -50,6 +50,9 @@ func (o *batchOutbox) send(ctx context.Context, b *Batch) {
 		if !b.atomic {
 			b.retryInParts(ctx, calls)
 		}
+		for _, c := range calls {
+			b.readOutsideLog(ctx, c)
+		}
 	}
 }
 

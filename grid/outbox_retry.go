@@ -81,5 +81,6 @@ func (b *Batch) resend(ctx context.Context, c *cluster.Call, indexes []int) {
 		if b.g.router.Do(ctx, []*cluster.Call{next}); rejected(next) {
 			b.resend(ctx, next, part)
 		}
+		b.readOutsideLog(ctx, next)
 	}
 }

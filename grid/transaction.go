@@ -111,6 +111,9 @@ type txEntry struct {
 	keepsLease bool  // the write keeps the stored entry's lease
 	deleted    bool  // the removal is a delete, not a take
 	token      Token // of the claim that the transaction acknowledges
+
+	elements  *txElements   // if entry is a structure whose elements the transaction has used
+	inherited *elementState // of a speculative structure
 }
 
 // found records the stored state. The transaction keeps seeing its own writes.
@@ -287,6 +290,9 @@ func (tx *Tx) read(spaceName string, key []byte, versioned bool) (Entry, error) 
 
 // Write writes an entry. It uses the entry's Key, Value, Kind and Lease.
 func (tx *Tx) Write(spaceName string, e Entry) error {
+	if e.Kind.IsStructure() {
+		return &space.Error{Code: space.CodeWrongKind, Detail: "the entry of a structure is written without its elements", Hint: "write the elements instead"}
+	}
 	if e.Kind == Fields && tx.broken == nil {
 		def, err := tx.definition(spaceName)
 		if err == nil {
@@ -311,7 +317,7 @@ func (tx *Tx) put(x *txEntry, e Entry) {
 		tx.bytes -= len(x.entry.Value)
 	}
 	tx.bytes += len(e.Value)
-	x.entry, x.present, x.written = e, true, true
+	x.entry, x.present, x.written, x.elements = e, true, true, nil
 }
 
 // Take removes the entry under a key and returns it, or ErrNotFound.
@@ -344,8 +350,11 @@ func (tx *Tx) remove(spaceName string, key []byte, deleted bool) (Entry, error) 
 		return Entry{}, err
 	case !x.present:
 		return Entry{}, ErrNotFound
+	case !deleted && x.entry.Kind.IsStructure():
+		return Entry{}, ErrWrongKind // the caller would not get the elements
 	}
 	taken := x.entry
+	x.elements = nil
 	x.entry, x.present, x.written, x.deleted = Entry{Key: taken.Key}, false, true, deleted
 	return taken, nil
 }

@@ -59,6 +59,7 @@ type overlayEntry struct {
 	versionOnly bool          // it cannot be read from the overlay
 	lease       time.Duration // of a speculative entry whose Deadline is not known yet; otherwise Forever
 	users       int           // members that have read or written it
+	elements    *elementState // of a speculative structure
 }
 
 // txMember is a transaction in a batch. The fields after parts are valid once the batch is done.
@@ -198,7 +199,7 @@ func (r *txBatch) useLocked(x *txEntry, writes bool) {
 			lease = e.lease
 		}
 		entry := space.Entry{Key: x.entry.Key, Value: bytes.Clone(x.entry.Value), Kind: x.entry.Kind, Deadline: x.entry.Deadline}
-		e = overlayEntry{Entry: entry, present: x.present, speculative: true, lease: lease, users: e.users}
+		e = overlayEntry{Entry: entry, present: x.present, speculative: true, lease: lease, users: e.users, elements: x.elements.freeze()}
 	case known:
 	case x.looked && (x.written || x.dropped):
 		// Its value is that of a write which is not committed. The version is all that later members need.

@@ -100,6 +100,8 @@ func (x *txEntry) appendWrite(ops []space.Op, writes bool) []space.Op {
 	switch {
 	case !writes, !x.written, !x.present && !x.stored:
 		return ops
+	case x.elements != nil:
+		return x.elements.appendOps(ops, x)
 	case x.present:
 		op.Code, op.Value, op.Kind, op.Lease = space.OpWrite, x.entry.Value, x.entry.Kind, x.lease
 		if x.keepsLease {

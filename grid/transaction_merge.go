@@ -30,7 +30,8 @@ func newMergedCommit() *mergedCommit {
 	return &mergedCommit{parts: map[space.PartitionID]*mergedPart{}, steps: map[txnKey]int{}}
 }
 
-// add appends the parts of the transaction with the given number. They have only checks, writes and takes.
+// add appends the parts of the transaction with the given number. They have only checks, writes, takes and
+// operations on structures.
 func (m *mergedCommit) add(number int, parts []*cluster.TxnPart) {
 	for _, p := range parts {
 		part := m.parts[p.Partition]

@@ -109,6 +109,7 @@ func (tx *Tx) fetchQueued(x *txEntry, versioned bool) (known bool, err error) {
 		}
 	}
 	x.found(&e.Entry, e.present)
+	x.inherited = e.elements
 	if x.speculative = e.speculative; e.speculative && e.present && !state.batch.merges {
 		x.content, x.kind = space.Fingerprint(e.Value), e.Kind
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/structure"
 )
 
 const (
@@ -497,7 +498,7 @@ func (cs *connState) makeSpace(op space.Op) (space.ID, error) {
 	if !errors.Is(err, space.ErrNotFound) {
 		return id, err
 	}
-	if op.Code != space.OpWrite && (op.Code != space.OpChange || op.Flags&space.FlagCreate == 0) {
+	if op.Code != space.OpWrite && (op.Code != space.OpStructure || structure.IsRead(op.Value)) && (op.Code != space.OpChange || op.Flags&space.FlagCreate == 0) {
 		return 0, space.ErrNotFound
 	}
 	return cs.createSpace(cs.session.DB())

@@ -72,6 +72,8 @@ type entryCopy struct {
 	found   grid.Entry // as read
 	version space.Seq  // of the copy when it was loaded; 0 if there was none
 	end     space.Time // of the copy's lease, on overlayClock
+	// structure is the real kind of the copy if that stands for a structure, and otherwise 0.
+	structure space.Kind
 }
 
 // opOutcome is the result or the error of one operation.
@@ -161,11 +163,11 @@ func (ov *txnOverlay) execute(op space.Op) (space.Result, error) {
 	if err := declared.Conform(ov.defs[op.Space], &op); err != nil {
 		return space.Result{Code: space.CodeInvalid}, err
 	}
-	r := ov.apply(op)
-	if r.Code == space.OK && ov.copies[at] == nil {
+	r, err := ov.executeAny(ov.copies[at], op)
+	if err == nil && ov.copies[at] == nil {
 		ov.add(at, &entryCopy{})
 	}
-	return r, r.Code.Err()
+	return r, err
 }
 
 // apply runs one operation on the private partition.
@@ -231,6 +233,9 @@ func (ov *txnOverlay) copy(at entryKey) (*entryCopy, error) {
 	if op.Value == nil {
 		op.Value = []byte{}
 	}
+	if op.Kind.IsStructure() {
+		c.structure, op.Kind = op.Kind, space.KindBytes
+	}
 	if c.found.Deadline != space.Never {
 		left, err := ov.cs.timeUntil(c.key, c.found.Deadline)
 		if err != nil {
@@ -274,25 +279,32 @@ func (ov *txnOverlay) checkWatch(w watchedKey) error {
 // finish passes the overlay's changes to the backend.
 func (ov *txnOverlay) finish() error {
 	for _, c := range ov.order {
-		e, code := ov.scratch.Get(c.space, c.key)
-		var err error
-		switch {
-		case code == space.OK && e.Version == c.version, code != space.OK && c.wasRead && !c.exists:
-			continue
-		case code != space.OK:
-			err = ov.backend.take(c)
-		default:
-			err = ov.write(c, &e)
-		}
-		if err != nil {
+		if err := ov.passOn(c); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// passOn passes the change of one entry to the backend, unless it has that already.
+func (ov *txnOverlay) passOn(c *entryCopy) (err error) {
+	e, code := ov.scratch.Get(c.space, c.key)
+	switch {
+	case code == space.OK && e.Version == c.version, code != space.OK && c.wasRead && !c.exists:
+		return nil
+	case code != space.OK:
+		err = ov.backend.take(c)
+	case c.structure != 0:
+		return ov.passOnLease(c, &e)
+	default:
+		err = ov.write(c, &e)
+	}
+	c.wasRead, c.exists, c.version, c.end, c.found.Deadline = true, code == space.OK, e.Version, e.Deadline, space.Never
+	return err
+}
+
 func (ov *txnOverlay) write(c *entryCopy, e *space.Entry) (err error) {
-	lease, kept := space.Forever, c.exists && e.Deadline == c.end
+	lease, kept := space.Forever, c.exists && e.Deadline == c.end && c.found.Deadline != space.Never
 	switch {
 	case e.Deadline == space.Never:
 	case kept: // recomputed, because time has passed since the read
@@ -328,6 +340,9 @@ func (o crossPartitionTxn) write(c *entryCopy, e grid.Entry, _ bool) error {
 
 func (o crossPartitionTxn) take(c *entryCopy) error {
 	_, err := o.tx.Take(c.name, c.key)
+	if errors.Is(err, grid.ErrWrongKind) { // a structure
+		_, err = o.tx.Delete(c.name, c.key)
+	}
 	if isNotFound(err) {
 		return nil
 	}

@@ -121,6 +121,9 @@ func (cs *connState) commitInPartition(commands []Command, watches []watchedKey)
 		if x, err = cs.buildOverlay(part, commands, watches); err == nil {
 			err = part.runCommit()
 		}
+		if errors.Is(err, errNeedsTransact) {
+			return cs.commitAcross(commands, watches)
+		}
 		if !errors.Is(err, errTxnConflict) {
 			break
 		}

@@ -204,6 +204,9 @@ func (d *Direct) Get(get *Get, found *Found) bool {
 	} else {
 		found.Entry, found.Code = p.Get(get.Space, get.Key)
 	}
+	if get.Query != nil && !p.answerAtOnce(get, found) {
+		return false
+	}
 	if !p.logged(found) {
 		if d.ctx == nil {
 			return false

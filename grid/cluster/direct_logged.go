@@ -36,7 +36,7 @@ func (n *Node) DirectLogged(ctx context.Context, d *Direct, ops []space.Op) bool
 // worth waiting for the group.
 func (n *Node) likelyDirect(o *space.Op) bool {
 	switch o.Code {
-	case space.OpWrite, space.OpTake, space.OpChange, space.OpRenew:
+	case space.OpWrite, space.OpTake, space.OpChange, space.OpRenew, space.OpStructure:
 		def, ok := n.control.State().SpaceByID(o.Space)
 		return ok && def.MemoryLimit == 0
 	default:

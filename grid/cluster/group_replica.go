@@ -28,6 +28,7 @@ type groupReplica struct {
 	deferred deferredGrants
 	hotKeys  *hotkey.Scheduler
 	locks    keyLocks
+	pins     structurePins
 	mover    partitionMover
 	archiver archiver
 	verifier replicaVerifier

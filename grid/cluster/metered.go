@@ -17,7 +17,7 @@ import (
 // are not listed are the checks and steps of transactions.
 var opWords = map[space.OpCode]string{
 	space.OpWrite: "write", space.OpTake: "take", space.OpTakeMatch: "take_match", space.OpClear: "take_match",
-	space.OpChange: "change", space.OpRenew: "change", space.OpChangeMatch: "change_match",
+	space.OpChange: "change", space.OpRenew: "change", space.OpStructure: "change", space.OpChangeMatch: "change_match",
 	space.OpRead: "read", space.OpReadMatch: "read_match", space.OpClaim: "claim", space.OpClaimMatch: "claim",
 	space.OpAck: "ack", space.OpNack: "nack", space.OpExtend: "extend", space.OpCancel: "cancel",
 }

@@ -160,6 +160,9 @@ func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission
 		// The partition would only prepare it, or refuse it. Its level follows the grid's shortly.
 		return fmt.Errorf("%w: this commit needs level %d", ErrUnavailable, space.LevelSnapshots)
 	}
+	if p.Level() < space.LevelStructures && slices.ContainsFunc(c.Ops, func(o space.Op) bool { return o.Code == space.OpStructure }) {
+		return fmt.Errorf("%w: structures need level %d", ErrUnavailable, space.LevelStructures)
+	}
 	if err := checkPlacement(p, len(h.n.control.State().Table), c.Ops); err != nil {
 		return err
 	}
@@ -216,6 +219,9 @@ func (n *Node) readAt(ctx context.Context, g GroupID, level Level, gets []Get) (
 		if get.Observe {
 			return h.readObserved(ctx, l, get, found, began)
 		}
+		if get.Query != nil {
+			return h.readQueried(ctx, l, get, found)
+		}
 		return h.read(ctx, l, get, found)
 	})
 	if err != nil {
@@ -246,6 +252,9 @@ func (n *Node) readLocal(ctx context.Context, g GroupID, gets []Get) ([]Found, e
 		if found.Entry, found.Code = p.Get(get.Space, get.Key); found.Code == space.CodeArchived {
 			return h.archiver.readArchived(ctx, p, get, found)
 		}
+		if get.Query != nil {
+			return h.answerQuery(ctx, p, get, found)
+		}
 		return nil
 	})
 	if err == nil {
@@ -270,7 +279,7 @@ func (n *Node) peek(g GroupID, get *Get, found *Found) bool {
 	}
 	found.Entry, found.Code = p.Get(get.Space, get.Key)
 	absent := found.Code == space.CodeNotFound && space.PartitionOf(get.Key, len(n.control.State().Table)) == get.Partition
-	return (found.Code == space.OK || absent) && p.logged(found)
+	return (found.Code == space.OK || absent) && p.logged(found) && (get.Query == nil || p.answerAtOnce(get, found))
 }
 
 // readSome looks up as many of the gets as fit in one response, and at least one.
@@ -284,7 +293,7 @@ func readSome(gets []Get, read func(*Get, *Found) error) ([]Found, error) {
 		if err := read(&gets[i], &found[i]); err != nil {
 			return nil, err
 		}
-		size += len(found[i].Entry.Key) + len(found[i].Entry.Value)
+		size += len(found[i].Entry.Key) + len(found[i].Entry.Value) + found[i].Answer.Bytes()
 	}
 	return found, nil
 }

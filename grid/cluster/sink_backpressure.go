@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/structure"
 )
 
 const (
@@ -55,6 +56,12 @@ func demandOf(c *space.Command) changelogDemand {
 		switch c.Ops[i].Code {
 		case space.OpWrite, space.OpChange, space.OpChangeMatch, space.OpRenew, space.OpMerge, space.OpPutRow:
 			return demandsRoom
+		case space.OpStructure:
+			if value := c.Ops[i].Value; structure.Consumes(value) {
+				d = demandsReserve
+			} else if !structure.IsRead(value) {
+				return demandsRoom
+			}
 		case space.OpCheck, space.OpCheckMatch, space.OpCheckValue, space.OpRead, space.OpReadMatch, space.OpRespond,
 			space.OpCancel, space.OpDecide, space.OpFinish, space.OpPrepare, space.OpStep:
 		default:

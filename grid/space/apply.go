@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
+	"github.com/spacegrid/spacegrid/internal/structure"
 )
 
 const (
@@ -272,6 +273,8 @@ func (p *Partition) prepareOp(o *Op, i int) Code {
 		return p.prepareClaimMatch(sp, o, i)
 	case OpCheckMatch:
 		return p.prepareCheckMatch(sp, o)
+	case OpStructure:
+		return p.prepareStructure(sp, o, i)
 	case OpCheckValue:
 		if p.knows(o) {
 			return p.prepareCheckValue(sp, o, i)
@@ -309,6 +312,9 @@ func (p *Partition) prepareWrite(sp *entries, o *Op, i int) Code {
 		return CodeInvalid
 	}
 	if o.Flags&FlagReturn != 0 && e.exists {
+		if e.entry.Kind.IsStructure() {
+			return CodeWrongKind // the caller would not get the elements
+		}
 		p.prep.results[i].Entries = p.prep.list(e.entry)
 	}
 	if o.Flags&FlagKeepLease == 0 || !e.exists {
@@ -336,6 +342,9 @@ func (p *Partition) prepareTake(sp *entries, o *Op, i int) Code {
 	if o.Flags&FlagReturn == 0 {
 		e.remove(Deleted)
 		return OK
+	}
+	if e.entry.Kind.IsStructure() {
+		return CodeWrongKind // the caller would not get the elements
 	}
 	p.prep.results[i].Entries = p.prep.list(e.entry)
 	e.remove(Taken)
@@ -383,13 +392,19 @@ func (p *Partition) prepareMatch(sp *entries, o *Op, i int) Code {
 
 // find returns copies of at most limit entries that match: stored ones by order,
 // then those that this command has prepared to add. To take they must not be
-// locked by a prepared transaction.
+// locked by a prepared transaction, and not be structures.
 func (p *Partition) find(sp *entries, f *filter, limit int, allowScan, take bool) ([]Entry, Code) {
+	return p.findAmong(sp, f, limit, allowScan, take, !take)
+}
+
+func (p *Partition) findAmong(sp *entries, f *filter, limit int, allowScan, take, structures bool) ([]Entry, Code) {
 	var found []Entry
 	size := p.prep.returned
 	add := func(e Entry) bool {
-		found = append(found, e)
-		size += len(e.Key) + len(e.Value)
+		if structures || !e.Kind.IsStructure() {
+			found = append(found, e)
+			size += len(e.Key) + len(e.Value)
+		}
 		return len(found) < limit && size < maxReplyBytes
 	}
 	more := true
@@ -439,35 +454,52 @@ func (p *Partition) prepareChange(sp *entries, o *Op, i int) Code {
 	if code := p.unmet(o, e.exists, &e.entry); code != OK {
 		return code
 	}
-	kind, value := e.entry.Kind, e.entry.Value
+	kind, value, deadline := e.entry.Kind, e.entry.Value, e.entry.Deadline
 	if !e.exists {
 		kind, value = o.Kind, emptyValue(o.Kind)
 	}
+	if kind == KindMap {
+		return p.prepareMapChange(e, o, i, n, deadline)
+	}
 	changed, count, code := p.prep.mutate(p.Level(), kind, value, o.Mutations)
-	if code == OK {
-		code = checkValue(&sp.def, kind, len(changed))
+	hash := kind == KindFields && p.changesHash(sp, o)
+	outgrown := hash && (code == CodeTooLarge || code == OK && structure.Outgrown(changed, o.Limit))
+	if outgrown {
+		code = p.guarded(sp, KindMap, nil)
+	} else if code == OK {
+		code = p.checkChanged(sp, o.Key, kind, changed)
 	}
-	if code == OK {
-		code = p.guarded(sp, kind, changed)
+	if code == OK && !e.exists {
+		deadline, code = p.grant(sp, o.Lease)
 	}
-	if code == OK && !sp.def.routed(o.Key, kind, changed) {
-		code = CodeInvalid
-	}
-	if code != OK {
+	switch {
+	case code != OK:
 		return code
+	case outgrown:
+		return p.prepareMapChange(e, o, i, n, deadline)
 	}
-	if !e.exists {
-		if e.entry.Deadline, code = p.grant(sp, o.Lease); code != OK {
-			return code
-		}
-	}
+	e.entry.Deadline = deadline
 	e.write(kind, changed)
 	p.prep.results[i].Count, p.prep.results[i].Version = count, unnumbered
 	if o.Flags&FlagReturn != 0 {
 		p.prep.results[i].Entries = p.prep.list(e.entry)
 	}
-	p.prep.made[i] = n
+	if p.prep.made[i] = n; hash && hasNoFields(kind, changed) {
+		e.remove(Deleted)
+	}
 	return OK
+}
+
+// checkChanged reports whether a space takes the value that mutations have made.
+func (p *Partition) checkChanged(sp *entries, key []byte, kind Kind, value []byte) Code {
+	code := checkValue(&sp.def, kind, len(value))
+	if code == OK {
+		code = p.guarded(sp, kind, value)
+	}
+	if code == OK && !sp.def.routed(key, kind, value) {
+		code = CodeInvalid
+	}
+	return code
 }
 
 func (p *Partition) prepareRenew(sp *entries, o *Op, i int) Code {
@@ -487,8 +519,7 @@ func (p *Partition) prepareRenew(sp *entries, o *Op, i int) Code {
 	if code := p.unmet(o, e.exists, &e.entry); code != OK {
 		return code
 	}
-	e.entry.Deadline, e.entry.Version = deadline, unnumbered
-	e.dirty = true
+	e.renew(deadline)
 	p.prep.results[i].Version = unnumbered
 	p.prep.made[i] = n
 	return OK
@@ -539,7 +570,7 @@ func (p *Partition) prepareClear(sp *entries, o *Op, i int) Code {
 	if code != OK {
 		return code
 	}
-	found, code := p.find(sp, &f, p.prep.room(o), true, true)
+	found, code := p.findAmong(sp, &f, p.prep.room(o), true, true, true)
 	if code != OK {
 		return code
 	}
@@ -585,14 +616,20 @@ func (p *Partition) install() {
 func (p *Partition) installEffects() {
 	left := 0
 	for j := range p.prep.effects {
-		left += p.prep.effects[j].changes()
+		x := &p.prep.effects[j]
+		left += x.changes()
+		p.prep.apart = p.prep.apart && x.elementChanges() == 0
 	}
 	for j := range p.prep.effects {
 		x := &p.prep.effects[j]
 		if x.ends != 0 {
 			p.claims.remove(x.ends)
 		}
-		if x.real() {
+		switch {
+		case !x.real():
+		case x.entry.Kind.IsStructure() || x.existed && kindOf(x.old).IsStructure():
+			left = p.installStructure(x, left)
+		default:
 			left--
 			p.installEffect(x, left)
 		}
@@ -617,7 +654,7 @@ func (p *Partition) installEffect(x *effect, left int) {
 		ch.Extra = source.appendWriteBack(nil)
 	}
 	if !x.exists {
-		ch.Op, ch.Cause = Removed, x.cause
+		ch.Op, ch.Cause, ch.Kind = Removed, x.cause, p.removedKind(x.space, x.old)
 		p.readers.removing(p.seq)
 		x.space.remove(x.old)
 		p.removed(x.space, ch.Key)
@@ -634,6 +671,8 @@ func (p *Partition) installEffect(x *effect, left int) {
 		ch.Op = Written
 		x.entry.Order = x.space.nextOrder
 		p.written(x.space, ch.Key)
+	case x.recreated:
+		ch.Op = Written
 	case x.released:
 		ch.Op = Released
 	default:
@@ -673,7 +712,7 @@ func (p *Partition) expire(limit int) {
 func (p *Partition) expireEntry(sp *entries, r arena.Record) {
 	p.seq++
 	ch := Change{
-		Seq: p.seq, Op: Removed, Cause: Expired, Space: sp.def.ID, Key: r.Key(),
+		Seq: p.seq, Op: Removed, Cause: Expired, Kind: p.removedKind(sp, r), Space: sp.def.ID, Key: r.Key(),
 		Previous: Seq(r.Version()), Order: r.Order(), At: p.clock,
 	}
 	if sp.def.Shape == ShapeFields {

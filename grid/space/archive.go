@@ -187,7 +187,7 @@ func (p *Partition) stored(sp *entries) Seq {
 func (p *Partition) archivable(sp *entries, r arena.Record) bool {
 	i, ok := p.sink(StoreSink)
 	return ok && sp.def.MemoryLimit > 0 && p.sinks[i].watermark >= max(Seq(r.Version()), sp.archived.since) &&
-		!isHidden(r) && Time(r.Deadline()) == Never && !p.txns.holds(sp.def.ID, r.Key())
+		!isHidden(r) && !kindOf(r).IsStructure() && Time(r.Deadline()) == Never && !p.txns.holds(sp.def.ID, r.Key())
 }
 
 // Archived reports whether the entry under a key, if there is one, is in the archive.
@@ -245,7 +245,7 @@ func Needs(reply []byte) bool { return len(reply) > 0 && Code(reply[0]) == CodeA
 // replaced ones, and tables, without indexes on fields. Any goroutine may call it.
 func (p *Partition) Resident(id ID) int64 {
 	if sp := p.space(id); sp != nil {
-		return sp.table.Size()
+		return sp.size()
 	}
 	return 0
 }
@@ -382,7 +382,7 @@ func (p *Partition) applyLoad(o *Op) Code {
 func (sp *entries) loadable(e *Entry, at Seq) bool {
 	_, taken := sp.table.ByOrder(e.Order)
 	return !taken && e.Version > 0 && e.Version <= at && e.Order > 0 && e.Order < sp.nextOrder &&
-		e.Deadline == Never && !e.Claimed && checkValue(&sp.def, e.Kind, len(e.Value)) == OK
+		e.Deadline == Never && !e.Claimed && !e.Kind.IsStructure() && checkValue(&sp.def, e.Kind, len(e.Value)) == OK
 }
 
 // frozenArchive is what an image has of the archive.

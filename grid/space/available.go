@@ -134,7 +134,7 @@ func (p *Partition) offered(sp *entries, o offer) (e Entry, eligible, ok bool) {
 		return Entry{}, false, false
 	}
 	r, ok := sp.table.ByOrder(o.order)
-	if !ok || isHidden(r) || p.gone(sp, r) || p.txns.holds(o.space, r.Key()) {
+	if !ok || isHidden(r) || kindOf(r).IsStructure() || p.gone(sp, r) || p.txns.holds(o.space, r.Key()) {
 		return Entry{}, false, false
 	}
 	return entryOf(r), sp.eligible(r), true

@@ -7,7 +7,7 @@ type ChangeOp uint8
 
 // The kinds of a change. The numbers are part of stored formats.
 const (
-	Written ChangeOp = 1 // a new entry; Order is new
+	Written ChangeOp = 1 // a new entry; Order is new, unless it follows a removal with the cause Replaced
 	Updated ChangeOp = 2 // an entry got a new value or lease; Previous is its version before
 	Removed ChangeOp = 3 // an entry is gone; Value is empty, Cause says why
 	Defined ChangeOp = 4 // a space was created or altered; Value is its definition
@@ -17,7 +17,17 @@ const (
 	// and takes the second for an update.
 	Claimed  ChangeOp = 6 // Value is empty
 	Released ChangeOp = 7 // as Updated
+
+	// Changes of the elements of a structure, from LevelStructures on. Kind and Order are those of its entry, whose
+	// own change follows them. The removal of that entry has the Kind too, and removes all elements.
+
+	ElementPut      ChangeOp = 8  // Element now has Value
+	ElementRemoved  ChangeOp = 9  // Element is gone
+	ElementsRemoved ChangeOp = 10 // in a list or stream, all from Element up to and including the one in Value are gone
 )
+
+// OfElements reports whether the change is of elements of a structure, and not of its entry.
+func (o ChangeOp) OfElements() bool { return o >= ElementPut }
 
 // String returns the word used in events.
 func (o ChangeOp) String() string {
@@ -36,6 +46,12 @@ func (o ChangeOp) String() string {
 		return "claimed"
 	case Released:
 		return "released"
+	case ElementPut:
+		return "element_put"
+	case ElementRemoved:
+		return "element_removed"
+	case ElementsRemoved:
+		return "elements_removed"
 	}
 	return "unknown"
 }
@@ -51,6 +67,7 @@ const (
 	Expired         // its lease ended
 	Cleared         // the space was cleared
 	Exhausted       // moved to the dead-letter space after its last attempt
+	Replaced        // a structure has made way for the entry that the same command writes
 )
 
 // String returns the word used in events, "" for NoCause.
@@ -66,6 +83,8 @@ func (c Cause) String() string {
 		return "cleared"
 	case Exhausted:
 		return "exhausted"
+	case Replaced:
+		return "replaced"
 	}
 	return ""
 }
@@ -92,6 +111,8 @@ type Change struct {
 	Apart bool
 	Key   []byte // aliases memory that never changes
 	Value []byte
+	// Element is the ID of the element, if Op.OfElements.
+	Element []byte
 	// Before is the value before the change in spaces of fields: nil if there
 	// was none, or if the space is of another shape.
 	Before   []byte
@@ -149,6 +170,9 @@ func (c *Change) appendThroughValue(dst []byte) []byte {
 
 // appendRest appends what follows the value, with before in the place of Before.
 func (c *Change) appendRest(dst, before []byte) []byte {
+	if c.Op.OfElements() {
+		dst = appendBytes(dst, c.Element)
+	}
 	if c.Before != nil {
 		dst = appendBytes(dst, before)
 	}
@@ -208,6 +232,9 @@ func (d *decoder) change(c *Change) {
 	c.More = int(min(d.uvarint(), 1<<31))
 	c.Key = d.bytes()
 	c.Value = d.bytes()
+	if c.Op.OfElements() {
+		c.Element = d.bytes()
+	}
 	if flags&changeBefore != 0 {
 		c.Before = d.bytes()
 	}
@@ -220,7 +247,7 @@ func (d *decoder) change(c *Change) {
 	if extra {
 		c.Extra = d.extra()
 	}
-	if c.Op < Written || c.Op > Released || c.Kind > KindFields || c.Deadline < 0 || c.At < 0 {
+	if c.Op < Written || c.Op > ElementsRemoved || c.Kind > KindStream || c.Deadline < 0 || c.At < 0 {
 		d.fail()
 	}
 }

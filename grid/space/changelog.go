@@ -103,7 +103,7 @@ func (l *Changelog) append(c *Change) {
 	var frame []byte
 	size := 0
 	switch {
-	case len(c.Key)+len(c.Value)+len(c.Before)+len(c.Extra)+frameMargin > len(l.room):
+	case len(c.Key)+len(c.Value)+len(c.Element)+len(c.Before)+len(c.Extra)+frameMargin > len(l.room):
 		l.buf = appendFrame(l.buf[:0], c)
 		if len(l.room) < len(l.buf) {
 			l.grow(len(l.buf))

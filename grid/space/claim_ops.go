@@ -30,6 +30,8 @@ func (p *Partition) prepareClaim(sp *entries, o *Op, i int) Code {
 		return code
 	case !e.exists:
 		return CodeNotFound
+	case e.entry.Kind.IsStructure():
+		return CodeWrongKind
 	case o.Match != 0 && !e.is(o.Match):
 		return CodeConflict
 	}

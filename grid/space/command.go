@@ -91,6 +91,10 @@ const (
 	// the OpRead behind it, and shared ones on those of OpCheck. Alone, it releases them. With FlagConfirm the
 	// leader first waits for the writes in flight. It never reaches the log. From LevelSnapshots on.
 	OpLock OpCode = 24
+
+	// OpStructure runs the request in Value on the structure under Key. Lease applies if that creates it. The
+	// requests are internal: use grid.ListOf and its siblings. From LevelStructures on.
+	OpStructure OpCode = 25
 )
 
 // Operations of the grid itself. They stand alone in commands without session.
@@ -151,7 +155,7 @@ type Op struct {
 	Kind      Kind
 	Flags     OpFlags
 	Space     ID
-	Limit     int           // OpTakeMatch, OpReadMatch, OpChangeMatch, OpClear: at most so many entries; 0 is 1
+	Limit     int           // OpTakeMatch, OpReadMatch, OpChangeMatch, OpClear: at most so many entries; 0 is 1. OpChange: see structure_hash.go
 	Match     Seq           // OpWrite, OpTake, OpChange, OpRenew, OpClaim: required version, 0 is any
 	Lease     time.Duration // OpWrite, OpRenew: 0 is the space's default; of a claim: see OpClaim to OpExtend
 	Key       []byte

@@ -69,6 +69,14 @@ type Kind uint8
 const (
 	KindBytes  Kind = iota // opaque bytes
 	KindFields             // a canonical msgpack map whose keys are strings
+
+	// From LevelStructures on, an entry may be a structure. Its value then only counts its elements.
+
+	KindList      // items in the order given
+	KindSet       // distinct members
+	KindSortedSet // distinct members, ordered by a score
+	KindMap       // fields, like KindFields, but of any number
+	KindStream    // entries ordered by time, and consumer groups
 )
 
 // Definition is what a grid knows of a space. It reaches partitions by command,

@@ -27,6 +27,9 @@ func (p *Partition) takesDirectly(ops []Op) bool {
 		if sp := p.space(ops[i].Space); sp == nil || sp.archives() || sp.def.Mode != Partitioned || sp.def.Source.ReadOnly || sp.def.Source.OnMiss || !ops[i].direct() || ops[i].validate(p.predicates.decode) != nil {
 			return false
 		}
+		if ops[i].Code == OpStructure && p.Level() < LevelStructures {
+			return false
+		}
 	}
 	return true
 }
@@ -120,7 +123,7 @@ func (p *Partition) directly(c *Command, results []Result) bool {
 // direct reports whether Direct takes the operation.
 func (o *Op) direct() bool {
 	switch o.Code {
-	case OpWrite, OpTake, OpChange, OpRenew, OpCheck, OpRead:
+	case OpWrite, OpTake, OpChange, OpRenew, OpCheck, OpRead, OpStructure:
 		return o.Wait == 0
 	default:
 		return false

@@ -9,21 +9,23 @@ import (
 
 // entries is one space in one partition: the records, their leases and indexes.
 type entries struct {
-	def       Definition
-	table     *arena.Table
-	nextOrder uint64         // of the next new entry; from 1
-	leases    *pairtree.Tree // (deadline, order) of the visible entries with a lease
-	hidden    *hiddenRuns
-	groups    *groups       // nil if the definition names no group
-	indexes   []*fieldIndex // as in def.Indexes
-	archived  *archived
-	seed      maphash.Seed
+	def        Definition
+	table      *arena.Table
+	nextOrder  uint64         // of the next new entry; from 1
+	leases     *pairtree.Tree // (deadline, order) of the visible entries with a lease
+	hidden     *hiddenRuns
+	groups     *groups       // nil if the definition names no group
+	indexes    []*fieldIndex // as in def.Indexes
+	archived   *archived
+	structures *structureTable
+	seed       maphash.Seed
 }
 
 func newEntries(def Definition, seed maphash.Seed) *entries {
 	sp := &entries{
 		def: def, table: arena.New(seed), nextOrder: 1, seed: seed,
 		leases: new(pairtree.Tree), hidden: new(hiddenRuns), groups: newGroups(&def, seed), archived: new(archived),
+		structures: new(structureTable),
 	}
 	sp.indexes = make([]*fieldIndex, len(def.Indexes))
 	for i, x := range def.Indexes {
@@ -74,9 +76,15 @@ func (sp *entries) remove(r arena.Record) {
 		sp.unindex(r)
 	}
 	sp.table.Delete(r.Key())
+	if kindOf(r).IsStructure() {
+		sp.structures.set(r.Order(), 0, nil)
+	}
 	if isHidden(r) {
 		sp.noteShown(r.Order())
 	} else {
 		sp.noteRemoved(r.Order())
 	}
 }
+
+// size returns the bytes that records and structures take in memory. Any goroutine may call it.
+func (sp *entries) size() int64 { return sp.table.Size() + sp.structures.bytes.Load() }

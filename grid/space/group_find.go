@@ -20,7 +20,7 @@ func (p *Partition) findToHandOut(sp *entries, f *filter, limit int, allowScan b
 	size := p.prep.returned
 	code := sp.matchHeads(f, allowScan, func(r arena.Record) bool {
 		// What a transaction has locked keeps its place: its group waits with it.
-		if p.gone(sp, r) || p.txns.holds(sp.def.ID, r.Key()) {
+		if p.gone(sp, r) || p.txns.holds(sp.def.ID, r.Key()) || kindOf(r).IsStructure() {
 			return true
 		}
 		if x := p.prep.find(sp, r.Key()); x != nil && x.changes() > 0 {

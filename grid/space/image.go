@@ -30,6 +30,7 @@ const (
 	sectionWaiting  = 7
 	sectionTxns     = 8
 	sectionArchive  = 9
+	sectionElements = 10 // among the entries of their space; from LevelStructures on
 	sectionEnd      = 15
 )
 
@@ -58,8 +59,9 @@ type Image struct {
 type imageSpace struct {
 	def Definition
 	// places is the next order number, and how far each index has come.
-	places []byte
-	table  *arena.Image
+	places     []byte
+	table      *arena.Image
+	structures *trieNode
 }
 
 // Image cuts the partition. Only the goroutine that applies may call it; the
@@ -71,7 +73,9 @@ func (p *Partition) Image() *Image {
 	}
 	img.archive = p.freezeArchive()
 	for _, sp := range p.spaces.Load().all {
-		img.spaces = append(img.spaces, imageSpace{def: sp.def.Clone(), places: sp.appendPlaces(nil), table: sp.table.Image()})
+		img.spaces = append(img.spaces, imageSpace{
+			def: sp.def.Clone(), places: sp.appendPlaces(nil), table: sp.table.Image(), structures: sp.structures.freeze(),
+		})
 	}
 	img.changes = newChangelog(p.seq)
 	img.changes.chunks.Store(p.log.chunks.Load())
@@ -147,6 +151,11 @@ func (img *Image) Export(w io.Writer) error {
 			e := entryOf(r)
 			entries++
 			s.add(sectionEntries, func(dst []byte) []byte { return AppendEntry(dst, &e) })
+			if e.Kind.IsStructure() {
+				s.flush(sectionEntries)
+				sp.eachElement(&e, func(appendTo func([]byte) []byte) { s.add(sectionElements, appendTo) })
+				s.flush(sectionElements)
+			}
 			if s.err != nil {
 				return s.err
 			}
@@ -245,7 +254,12 @@ func (img *Image) DigestInSteps(step func()) Digest {
 		for r := range sp.table.Ascend() {
 			e := entryOf(r)
 			buf = AppendEntry(buf[:0], &e)
-			content.Write(buf)
+			if content.Write(buf); e.Kind.IsStructure() {
+				sp.eachElement(&e, func(appendTo func([]byte) []byte) {
+					buf = appendTo(buf[:0])
+					content.Write(buf)
+				})
+			}
 		}
 	}
 	d := Digest{Seq: img.seq}

@@ -90,7 +90,7 @@ func (m *Mutation) apply(dst []byte, level Level, kind Kind, value []byte) ([]by
 	case kind == KindBytes && m.Field == "" && len(m.Path) == 0:
 		out, code := m.applyWhole(dst, value, level)
 		return out, 0, code
-	case kind == KindBytes:
+	case kind != KindFields:
 		return nil, 0, CodeWrongKind
 	case m.Field == "" || len(m.Field) > MaxKeyBytes:
 		return nil, 0, CodeInvalid

@@ -22,7 +22,9 @@ type readerState struct {
 	locks   atomic.Int32
 	buckets atomic.Pointer[[lockBuckets]atomic.Int32]
 
-	archives []*Snapshot // open snapshots with archived entries; owned by the goroutine that applies
+	// The goroutine that applies owns the rest.
+	archives []*Snapshot            // open snapshots with archived entries
+	notified map[entryKey][]*func() // see Partition.Notify
 }
 
 // removing must be called before the removal becomes visible.

@@ -156,7 +156,7 @@ func (p *Partition) Status() Status {
 	}
 	for _, sp := range p.spaces.Load().all {
 		s.Entries += sp.table.Len()
-		s.Bytes += sp.table.Size()
+		s.Bytes += sp.size()
 	}
 	for _, id := range p.unbuilt {
 		s.Building = p.space(id).progress(s.Building)

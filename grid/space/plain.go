@@ -58,7 +58,7 @@ func (p *Partition) preparePlain(o *Op, x *effect) bool {
 		return false
 	}
 	if x.old, x.existed = sp.table.Peek(o.Key); x.existed {
-		if isHidden(x.old) || p.gone(sp, x.old) {
+		if isHidden(x.old) || kindOf(x.old).IsStructure() || p.gone(sp, x.old) {
 			return false
 		}
 		x.entry.Order, x.entry.Attempts = x.old.Order(), int(x.old.Extra())

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
 	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/structure"
 )
 
 // prepared is what the operations of one command come to before any of it is in
@@ -47,6 +48,13 @@ type prepared struct {
 	isolated bool
 	// merging is set while an OpMerge is installed, whose entries have their stamps already.
 	merging bool
+
+	// The first editing of editors are in use. work is what their requests have cost, and cut says that the
+	// result of the last one did not fit into a page.
+	editors []*elementEdits
+	editing int
+	work    structure.Work
+	cut     bool
 }
 
 // effect is one entry as the command leaves it.
@@ -66,6 +74,10 @@ type effect struct {
 	byReader bool  // the change comes from the database
 	claimed  Time  // the end of the claim that the command makes, or 0
 	token    Token // of that claim, once installed
+
+	replaced  bool          // the command has overwritten or removed the stored value
+	elements  *elementEdits // if it has changed the elements of the structure that it leaves
+	recreated bool          // the removal of the stored structure has been published, and its record has yet to be overwritten
 }
 
 // unnumbered stands for the version of an entry that the command has written:
@@ -89,7 +101,7 @@ func (e *effect) real() bool { return e.dirty && (e.existed || e.exists) }
 func (e *effect) changes() int {
 	n := 0
 	if e.real() {
-		n++
+		n += 1 + e.elementChanges()
 	}
 	if e.claimed != 0 {
 		n++
@@ -108,7 +120,7 @@ func (e *effect) version() Seq {
 }
 
 func (e *effect) before() Seq {
-	if !e.existed {
+	if !e.existed || e.recreated {
 		return 0
 	}
 	return Seq(e.old.Version())
@@ -117,10 +129,12 @@ func (e *effect) before() Seq {
 func (e *effect) write(kind Kind, value []byte) {
 	e.entry.Kind, e.entry.Value, e.entry.Version = kind, value, unnumbered
 	e.exists, e.dirty, e.cause = true, true, NoCause
+	e.replaced, e.elements = true, nil
 }
 
 func (e *effect) remove(cause Cause) {
 	e.exists, e.dirty, e.cause = false, true, cause
+	e.replaced, e.elements = true, nil
 	e.entry.Value, e.entry.Deadline, e.entry.Version, e.entry.Attempts, e.entry.Stamp = nil, Never, 0, 0, 0
 }
 
@@ -231,7 +245,7 @@ func (pr *prepared) respond(value []byte) []Entry {
 // returns reports whether an operation puts entries into the reply.
 func (o *Op) returns() bool {
 	switch o.Code {
-	case OpRead, OpTakeMatch, OpReadMatch, OpRespond, OpClaim, OpClaimMatch:
+	case OpRead, OpTakeMatch, OpReadMatch, OpRespond, OpClaim, OpClaimMatch, OpStructure:
 		return true
 	case OpWrite, OpTake, OpChange, OpChangeMatch:
 		return o.Flags&FlagReturn != 0
@@ -285,7 +299,7 @@ func (pr *prepared) blocked(o *Op, code Code) bool {
 		return code == CodeLocked
 	}
 	return o.returns() && pr.returned >= maxReplyBytes ||
-		len(o.Mutations) > 0 && pr.mutated > maxMutated ||
+		len(o.Mutations) > 0 && pr.mutated > maxMutated || pr.work.Exhausted() || pr.cut ||
 		o.searches() && (pr.searches > MaxSearches || pr.room(o) == 0 || pr.checked > maxCheckedTogether)
 }
 
@@ -348,6 +362,9 @@ func (pr *prepared) dropEffects() {
 
 func (pr *prepared) reset() {
 	pr.dropEffects()
+	if pr.editing > 0 {
+		pr.resetEdits()
+	}
 	clear(pr.results)
 	clear(pr.held)
 	clear(pr.responses)

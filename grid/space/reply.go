@@ -136,7 +136,7 @@ func (d *decoder) entry() (e Entry) {
 	if kind&entryToken != 0 {
 		e.Token = d.token()
 	}
-	if e.Kind > KindFields || e.Deadline < 0 {
+	if e.Kind > KindStream || e.Deadline < 0 {
 		d.fail()
 	}
 	return e

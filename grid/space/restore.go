@@ -36,7 +36,7 @@ func RestoreSpilling(r io.Reader, spill func(*Changelog)) (*Partition, error) {
 			return nil, &CorruptError{What: "export: sections out of order"}
 		}
 		// Spaces and their entries alternate.
-		if kind != sectionEntries {
+		if kind != sectionEntries && kind != sectionElements {
 			b.last = kind
 		}
 		if err := b.section(kind, content); err != nil {
@@ -59,7 +59,7 @@ func readSection(r io.Reader, room *bytes.Buffer) (byte, []byte, error) {
 		return 0, nil, &CorruptError{What: "export: section length"}
 	}
 	content := room
-	if content.Reset(); head[0] != sectionEntries && head[0] != sectionChanges {
+	if content.Reset(); head[0] != sectionEntries && head[0] != sectionElements && head[0] != sectionChanges {
 		content = new(bytes.Buffer)
 	}
 	if _, err := io.CopyN(content, r, int64(n)); err != nil {
@@ -78,21 +78,27 @@ type heldEntry struct {
 }
 
 type restorer struct {
-	p       *Partition
-	sp      *entries
-	last    byte
-	entries uint64
-	next    Seq // of the next change
-	answers []byte
-	claimed Seq // the last claim read
-	held    map[heldEntry]bool
-	waiting []byte
-	txns    []byte
-	archive []byte
-	spill   func(*Changelog)
+	p        *Partition
+	sp       *entries
+	last     byte
+	entries  uint64
+	next     Seq // of the next change
+	answers  []byte
+	claimed  Seq // the last claim read
+	held     map[heldEntry]bool
+	waiting  []byte
+	txns     []byte
+	archive  []byte
+	spill    func(*Changelog)
+	elements elementLoader // of sp
 }
 
 func (b *restorer) section(kind byte, content []byte) error {
+	if kind != sectionEntries && kind != sectionElements {
+		if err := b.elements.finish(b.sp); err != nil {
+			return err
+		}
+	}
 	d := decoder{b: content}
 	switch kind {
 	case sectionHeader:
@@ -108,16 +114,9 @@ func (b *restorer) section(kind byte, content []byte) error {
 		}
 		b.p.setSpace(def.ID, b.sp)
 	case sectionEntries:
-		for len(d.b) > 0 {
-			e := d.entry()
-			if d.failed || b.sp == nil || len(e.Key) == 0 || len(e.Key) > MaxKeyBytes || e.Order == 0 || e.Order >= b.sp.nextOrder {
-				return &CorruptError{What: "export: entry"}
-			}
-			if err := b.sp.load(&e); err != nil {
-				return err
-			}
-			b.entries++
-		}
+		return b.readEntries(&d)
+	case sectionElements:
+		return b.elements.readSection(&d)
 	case sectionChanges:
 		for len(d.b) > 0 {
 			var c Change
@@ -147,6 +146,21 @@ func (b *restorer) section(kind byte, content []byte) error {
 		return b.end(&d)
 	default:
 		return &CorruptError{What: fmt.Sprintf("export: unknown section %d", kind)}
+	}
+	return nil
+}
+
+func (b *restorer) readEntries(d *decoder) error {
+	for len(d.b) > 0 {
+		e := d.entry()
+		if d.failed || b.sp == nil || len(e.Key) == 0 || len(e.Key) > MaxKeyBytes || e.Order == 0 || e.Order >= b.sp.nextOrder {
+			return &CorruptError{What: "export: entry"}
+		}
+		if err := b.sp.load(&e); err != nil {
+			return err
+		}
+		b.elements.addRoot(&e)
+		b.entries++
 	}
 	return nil
 }
@@ -280,7 +294,8 @@ type Loader struct {
 // loading is a space whose entries come in the order of the store.
 type loading struct {
 	*entries
-	records *arena.Filler
+	records  *arena.Filler
+	elements elementLoader
 }
 
 // EpochGap is how far the epoch of a history that begins from a store lies above
@@ -390,7 +405,7 @@ func (l *Loader) Add(id ID, e Entry) error {
 		return &CorruptError{What: "loaded state: entry"}
 	}
 	sp.nextOrder = max(sp.nextOrder, e.Order+1)
-	if l.partitions > 0 && sp.filled(l.partitions) && e.Deadline == Never && !l.holds(id, e.Key) {
+	if l.partitions > 0 && sp.filled(l.partitions) && e.Deadline == Never && !e.Kind.IsStructure() && !l.holds(id, e.Key) {
 		l.p.countArchived(sp.entries, 1)
 		return nil
 	}
@@ -399,6 +414,7 @@ func (l *Loader) Add(id ID, e Entry) error {
 		Version: uint64(e.Version), Order: e.Order, Deadline: int64(e.Deadline), Kind: uint8(e.Kind), Extra: attemptsOrStamp(e.Attempts, e.Stamp),
 	}, e.Value)
 	sp.index(&e)
+	sp.elements.addRoot(&e)
 	return nil
 }
 
@@ -407,6 +423,9 @@ func (l *Loader) Partition() (*Partition, error) {
 	for _, sp := range l.spaces {
 		if !sp.records.Finish() {
 			return nil, &CorruptError{What: "loaded state: a key or an order number occurs twice"}
+		}
+		if err := sp.elements.finish(sp.entries); err != nil {
+			return nil, err
 		}
 		if sp.regroup(); sp.groups != nil {
 			sp.groups.fresh = nil // nothing is new to those who wait

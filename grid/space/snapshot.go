@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
+	"github.com/spacegrid/spacegrid/internal/structure"
 )
 
 // scanBelow is the number of entries below which a snapshot scans a space without asking an index.
@@ -46,18 +47,20 @@ type SnapshotInfo struct {
 
 // snapshotSpace is one space of a Snapshot.
 type snapshotSpace struct {
-	def      Definition
-	table    *arena.Table
-	image    *arena.Image
-	size     int64
-	clock    Time
-	loading  bool
-	archived bool            // some entries were in the archive
-	locked   map[uint64]bool // by order: entries past their deadline that a lock kept alive
+	def        Definition
+	table      *arena.Table
+	image      *arena.Image
+	structures *trieNode
+	size       int64
+	clock      Time
+	loading    bool
+	archived   bool            // some entries were in the archive
+	locked     map[uint64]bool // by order: entries past their deadline that a lock kept alive
 
 	// In the overlay, version 0 is a removal.
 	overlay      []Entry // ascending by order
 	overlayByKey map[string]Entry
+	included     map[uint64]*structure.Structure // of the overlay, by order
 
 	// The goroutine that applies appends to loaded.
 	loaded       []Entry
@@ -77,7 +80,7 @@ func (p *Partition) Snapshot(ids []ID, exclusive func(func()) error) *Snapshot {
 		if len(ids) == 0 || slices.Contains(ids, sp.def.ID) {
 			x := &snapshotSpace{
 				def: sp.def, table: sp.table, image: sp.table.Image(), size: sp.table.Size(), clock: p.clock,
-				loading: p.loading(sp), archived: sp.archived.count.Load() > 0,
+				loading: p.loading(sp), archived: sp.archived.count.Load() > 0, structures: sp.structures.freeze(),
 			}
 			spaces[sp.def.ID], archived = x, archived || x.archived
 		}
@@ -125,10 +128,17 @@ func (s *Snapshot) all() map[ID]*snapshotSpace {
 // with the final versions. It fails with ErrTrimmed if those changes are gone.
 func (s *Snapshot) Include(txns map[TxnID]bool) error {
 	overlays := map[*snapshotSpace]map[uint64]Entry{}
+	edited := map[uint64]*structure.Builder{}
+	var damaged error
 	err := s.eachChange(func(c *Change) {
 		x := s.all()[c.Space]
 		if x == nil || !txns[c.Txn] {
 			return
+		}
+		if s.Info.Included = append(s.Info.Included, c.Seq); c.Kind.IsStructure() {
+			if damaged = cmp.Or(damaged, x.includeElements(c, edited)); c.Op.OfElements() {
+				return
+			}
 		}
 		e := Entry{Key: c.Key, Order: c.Order}
 		if c.Op != Removed {
@@ -138,12 +148,11 @@ func (s *Snapshot) Include(txns map[TxnID]bool) error {
 			overlays[x], x.overlayByKey = map[uint64]Entry{}, map[string]Entry{}
 		}
 		overlays[x][e.Order], x.overlayByKey[string(e.Key)] = e, e
-		s.Info.Included = append(s.Info.Included, c.Seq)
 	})
 	for x, overlay := range overlays {
 		x.overlay = slices.SortedFunc(maps.Values(overlay), func(a, b Entry) int { return cmp.Compare(a.Order, b.Order) })
 	}
-	return err
+	return cmp.Or(err, damaged)
 }
 
 // eachChange calls fn for the published changes since the cut.

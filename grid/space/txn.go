@@ -271,6 +271,8 @@ func (o *Op) preparable(level Level) bool {
 	switch o.Code {
 	case OpAck:
 		return level >= LevelExact
+	case OpStructure:
+		return level >= LevelStructures
 	case OpWrite, OpTake, OpTakeMatch, OpChange, OpChangeMatch, OpRenew, OpCheck, OpCheckMatch, OpRead, OpClear:
 		return o.Wait == 0
 	}
@@ -289,7 +291,7 @@ func (p *Partition) kept(c *Command) *preparedTxn {
 			k.exists, k.kind, k.cause = x.exists, x.entry.Kind, x.cause
 		}
 		if k.write && k.exists {
-			k.value = append([]byte{}, x.entry.Value...)
+			k.value = x.keptValue()
 			k.deadline = x.entry.Deadline
 			k.granted = !x.existed || x.ends != 0 || k.deadline != Time(x.old.Deadline()) || grants[j]
 			if k.granted && k.deadline != Never {
@@ -400,10 +402,16 @@ func (p *Partition) stage(t *preparedTxn) {
 			e.remove(k.cause)
 			continue
 		}
-		e.entry.Deadline = k.deadline
-		if k.granted && k.deadline != Never {
-			e.entry.Deadline = p.clock.Add(time.Duration(k.deadline))
+		deadline := k.deadline
+		if k.granted {
+			deadline = p.after(k.deadline)
 		}
+		if k.kind.IsStructure() {
+			p.stageRequests(e, k, deadline)
+			e.renew(deadline)
+			continue
+		}
+		e.entry.Deadline = deadline
 		e.write(k.kind, k.value)
 	}
 }

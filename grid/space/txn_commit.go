@@ -1,7 +1,5 @@
 package space
 
-import "time"
-
 // From LevelSnapshots on, two-phase commit has two additions.
 //
 // # Commit in the home partition
@@ -86,7 +84,7 @@ func (p *Partition) mayCommit(o *Op) Code {
 }
 
 // stepsOf returns the writes of a validated command, or nil if it has no OpStep. They alias the command.
-// ok is false if a command with steps has operations other than checks, writes and takes.
+// ok is false if a command with steps has operations other than checks, writes, takes and those on structures.
 func (p *Partition) stepsOf(c *Command) (steps []stepWrite, ok bool) {
 	if !p.prep.stepped {
 		return nil, true
@@ -112,10 +110,19 @@ func (p *Partition) stepsOf(c *Command) (steps []stepWrite, ok bool) {
 			}
 		case OpWrite:
 			k.exists, k.kind, k.value, k.granted = true, o.Kind, o.Value, o.Flags&FlagKeepLease == 0
+		case OpStructure: // any kind of structure marks a value of requests
+			k.exists, k.kind, k.value = true, KindList, appendRequests(nil, false, o.Value)
+		case OpRenew:
+			k.exists, k.kind, k.value, k.granted = true, KindList, appendRequests(nil, false), true
+		default:
+			return nil, false
+		}
+		if k.exists {
 			if k.deadline, _ = p.grant(p.space(o.Space), o.Lease); k.deadline != Never {
 				k.deadline -= p.clock
 			}
-		default:
+		}
+		if k.kind.IsStructure() && p.Level() < LevelStructures {
 			return nil, false
 		}
 		steps = append(steps, stepWrite{preparedKey: k})
@@ -143,14 +150,17 @@ func (p *Partition) installSteps(steps []stepWrite) {
 }
 
 func (p *Partition) stageStep(e *effect, k *stepWrite) {
-	if !k.exists {
+	switch deadline := p.after(k.deadline); {
+	case !k.exists:
 		e.remove(k.cause)
-		return
-	}
-	if k.granted || !e.exists {
-		if e.entry.Deadline = Never; k.deadline != Never {
-			e.entry.Deadline = p.clock.Add(time.Duration(k.deadline))
+	case k.kind.IsStructure() && k.granted:
+		e.renew(deadline)
+	case k.kind.IsStructure():
+		p.stageRequests(e, &k.preparedKey, deadline)
+	default:
+		if k.granted || !e.exists {
+			e.entry.Deadline = deadline
 		}
+		e.write(k.kind, k.value)
 	}
-	e.write(k.kind, k.value)
 }

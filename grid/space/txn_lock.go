@@ -34,12 +34,12 @@ func (p *Partition) locked(o *Op) Code {
 	if !held {
 		return OK
 	}
-	switch o.Code {
-	case OpCheck, OpCheckValue:
+	switch {
+	case o.Code == OpCheck, o.Code == OpCheckValue:
 		if !l.writer && p.knows(o) {
 			return OK
 		}
-	case OpRead:
+	case o.Code == OpRead, o.readsStructure():
 		if !l.writer || !p.prep.preparing && !p.prep.committing && !p.prep.isolated {
 			return OK
 		}

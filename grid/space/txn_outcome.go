@@ -272,7 +272,7 @@ func (d *decoder) preparedTxn() *preparedTxn {
 		if flags&keyAcked != 0 {
 			k.claim = Seq(d.uvarint())
 		}
-		if len(k.key) == 0 || len(k.key) > MaxKeyBytes || len(k.value) > MaxValueBytes || k.kind > KindFields || k.deadline < 0 {
+		if len(k.key) == 0 || len(k.key) > MaxKeyBytes || len(k.value) > MaxValueBytes && !k.kind.IsStructure() || k.kind > KindStream || k.deadline < 0 {
 			d.fail()
 		}
 		if flags&keyOfStep != 0 {

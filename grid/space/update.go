@@ -167,6 +167,8 @@ func needsAgreement(o *Op) string {
 	case OpWrite, OpTake, OpChange, OpRenew:
 	case OpCheck, OpCheckValue, OpCheckMatch:
 		return "transactions"
+	case OpStructure:
+		return "lists, sets, sorted sets or streams"
 	case OpTakeMatch:
 		return "takes"
 	case OpChangeMatch:

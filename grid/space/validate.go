@@ -44,15 +44,17 @@ func (o *Op) validate(decode decodePredicate) *Error {
 	if o.Code == OpCancel {
 		return nil // see validateWait
 	}
-	if o.Code < OpWrite || o.Code > OpStep && !o.ofReader() {
+	if o.Code < OpWrite || o.Code > OpStep && o.Code != OpStructure && !o.ofReader() {
 		return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("unknown operation %d", o.Code)}
 	}
-	unkeyed := o.Code == OpTakeMatch || o.Code >= OpReadMatch && o.Code != OpClaim && o.Code != OpCheckValue
+	unkeyed := o.Code == OpTakeMatch || o.Code >= OpReadMatch && o.Code != OpClaim && o.Code != OpCheckValue && o.Code != OpStructure
 	switch {
 	case !unkeyed && len(o.Key) == 0:
 		return &Error{Code: CodeInvalid, Detail: "the key is empty"}
 	case len(o.Key) > MaxKeyBytes:
 		return &Error{Code: CodeTooLarge, Detail: fmt.Sprintf("the key has %d bytes", len(o.Key)), Hint: fmt.Sprintf("at most %d", MaxKeyBytes)}
+	case o.Code == OpStructure:
+		return o.validateStructure()
 	case len(o.Value) > MaxValueBytes:
 		return &Error{Code: CodeTooLarge, Detail: fmt.Sprintf("the value has %d bytes", len(o.Value)), Hint: fmt.Sprintf("at most %d: split it over several entries", MaxValueBytes)}
 	case o.Lease < Forever:

@@ -22,7 +22,8 @@ func (p *Partition) ViewLong(read func(steady func() bool)) bool {
 // Content is what one space of a partition held at one moment. It keeps the
 // memory of that moment until it is dropped.
 type Content struct {
-	table *arena.Image
+	table      *arena.Image
+	structures *trieNode
 }
 
 // Content cuts the content of a space, in a time that grows with the number of
@@ -33,7 +34,7 @@ func (p *Partition) Content(id ID) (*Content, Code) {
 	if sp == nil {
 		return nil, CodeNoSpace
 	}
-	return &Content{table: sp.table.Image()}, OK
+	return &Content{table: sp.table.Image(), structures: sp.structures.freeze()}, OK
 }
 
 // Scan calls fn for every entry in order until fn returns false. As in

@@ -1,6 +1,9 @@
 package access
 
-import "github.com/spacegrid/spacegrid/grid/space"
+import (
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/structure"
+)
 
 // OpRule is what an operation takes.
 type OpRule struct {
@@ -19,7 +22,7 @@ var OpRules = [256]OpRule{
 	space.OpClaim: {Take, false}, space.OpClaimMatch: {Take, false},
 	space.OpAck: {Take, false}, space.OpNack: {Take, false}, space.OpExtend: {Take, false},
 
-	space.OpWrite: {Write, true}, space.OpChange: {Write, true}, space.OpRenew: {Write, true},
+	space.OpWrite: {Write, true}, space.OpChange: {Write, true}, space.OpRenew: {Write, true}, space.OpStructure: {Write, true},
 	space.OpChangeMatch: {Write, false}, space.OpClear: {Write, false},
 
 	// These touch no entry. They name a session or a transaction by a number that is its owner's secret.
@@ -56,6 +59,9 @@ func (c *Checker) Ops(ops []space.Op) error {
 		if rule.Right.IsLevel() && len(o.Mutations) > 0 {
 			rule.Right = Write // a nack may change what it gives back
 		}
+		if o.Code == space.OpStructure {
+			rule.Right = structureRight(o.Value)
+		}
 		var err error
 		switch {
 		case !rule.Right.IsLevel():
@@ -71,6 +77,17 @@ func (c *Checker) Ops(ops []space.Op) error {
 		}
 	}
 	return nil
+}
+
+// structureRight returns the level that an encoded request for a structure needs.
+func structureRight(request []byte) Right {
+	switch {
+	case structure.IsRead(request):
+		return Read
+	case structure.Consumes(request):
+		return Take
+	}
+	return Write
 }
 
 // Key checks a level on one key, or on all if key is nil. It fails as Who.Check does, or with

@@ -77,8 +77,9 @@ func (e *Editor) do(req Request, skip int) (Result, Refusal) {
 	r := Result{Existed: e.Exists(), skip: skip}
 	edits, state := len(e.Edits), e.s.stream
 	if refusal := req.run(e, &r); refusal != Accepted {
-		return Result{}, refusal
+		return Result{Work: r.Work}, refusal
 	}
+	r.Work.edits = len(e.Edits) - edits
 	r.Len, r.Changed = e.s.Len(), len(e.Edits) > edits || e.s.stream != state
 	return r, Accepted
 }

@@ -2,12 +2,21 @@ package structure
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
 // A small Redis hash is an entry of fields, and a large one is a map. These functions convert between them.
+
+// Limits of the change of a hash, which say when it becomes a map.
+const (
+	SmallHash    = 512  // beyond so many fields, or 64 KiB
+	WhenTooLarge = 4096 // only if an entry of fields could not hold it
+
+	bytesPerField = 128
+)
 
 // FieldElements returns the fields of a canonical msgpack map as the elements of a [Map]. They alias it.
 func FieldElements(fields []byte) (elements []Element) {
@@ -19,12 +28,23 @@ func FieldElements(fields []byte) (elements []Element) {
 
 // AppendFields appends the canonical msgpack map that has the elements of a [Map]. It sorts them.
 func AppendFields(dst []byte, elements []Element) []byte {
-	slices.SortFunc(elements, func(a, b Element) int { return bytes.Compare(a.ID, b.ID) })
+	slices.SortFunc(elements, canonicalOrder)
 	dst = msgp.AppendMapHeader(dst, len(elements))
 	for _, x := range elements {
 		dst = append(msgp.AppendString(dst, x.ID), x.Value...)
 	}
 	return dst
+}
+
+// canonicalOrder compares field names by their encodings, which start with the length.
+func canonicalOrder(a, b Element) int {
+	return cmp.Or(cmp.Compare(len(a.ID), len(b.ID)), bytes.Compare(a.ID, b.ID))
+}
+
+// Outgrown reports whether a hash with these fields is to become a map. limit is the space.Op.Limit of its change.
+func Outgrown(fields []byte, limit int) bool {
+	n, _, _ := msgp.ReadMapHeader(fields)
+	return limit < WhenTooLarge && (n > limit || len(fields) > limit*bytesPerField)
 }
 
 // FieldsOf returns the fields that a [Get] of a map has found, as a canonical msgpack map.
@@ -35,7 +55,7 @@ func FieldsOf(q *Get, r *Result) []byte {
 			found = append(found, Element{q.IDs[i], r.Elements[i].Value})
 		}
 	}
-	slices.SortFunc(found, func(a, b Element) int { return bytes.Compare(a.ID, b.ID) })
+	slices.SortFunc(found, canonicalOrder)
 	return AppendFields(nil, slices.CompactFunc(found, func(a, b Element) bool { return bytes.Equal(a.ID, b.ID) }))
 }
 
@@ -44,7 +64,7 @@ func FieldsOf(q *Get, r *Result) []byte {
 func Difference(before, after []byte) (requests []Request) {
 	put, remove, old := &Put{Kind: Map}, &Remove{Kind: Map}, FieldElements(before)
 	for _, x := range FieldElements(after) {
-		for ; len(old) > 0 && bytes.Compare(old[0].ID, x.ID) <= 0; old = old[1:] {
+		for ; len(old) > 0 && canonicalOrder(old[0], x) <= 0; old = old[1:] {
 			if !bytes.Equal(old[0].ID, x.ID) {
 				remove.IDs = append(remove.IDs, old[0].ID)
 			}

@@ -89,7 +89,7 @@ func (q *SetConsumer) run(e *Editor, r *Result) Refusal {
 		u.Seen = q.Now
 		e.putElement(u.Element())
 	case found && q.Remove:
-		pending := e.s.pendingFrom(q.Group, StreamID{}, MaxEdits+1, ownedBy(q.Consumer))
+		pending := e.s.pendingFrom(q.Group, StreamID{}, MaxEdits+1, ownedBy(q.Consumer), &r.Work)
 		if r.Count = len(pending); r.Count > MaxEdits {
 			return TooLarge
 		}
@@ -216,6 +216,7 @@ func (q *Pending) run(e *Editor, r *Result) Refusal {
 		left = math.MaxInt
 	}
 	for x := range e.s.walk(t, t.Rank(pendingID(q.Group, q.First)), t.Rank(successor(pendingID(q.Group, q.Last))), q.Reverse) {
+		r.Work.scanned += parseCost
 		if p, _ := ParsePending(x); q.OfConsumer && !bytes.Equal(p.Consumer, q.Consumer) || q.DeliveredBy != 0 && p.Delivered > q.DeliveredBy {
 			continue
 		}

@@ -8,6 +8,9 @@ import (
 // maxNameBytes bounds the name of a group or a consumer, which every pending entry repeats.
 const maxNameBytes = 1024
 
+// parseCost is how many comparisons of list items take as long as reading one pending entry.
+const parseCost = 16
+
 // GroupInfo is a consumer group of a stream.
 type GroupInfo struct {
 	Name []byte
@@ -146,12 +149,13 @@ func (e *Editor) pending(group []byte, id StreamID) (p PendingInfo, found bool) 
 }
 
 // pendingFrom returns at most limit pending entries of a group that pass a test, from an ID on.
-func (s *Structure) pendingFrom(group []byte, from StreamID, limit int, test func(*PendingInfo) bool) (found []PendingInfo) {
+func (s *Structure) pendingFrom(group []byte, from StreamID, limit int, test func(*PendingInfo) bool, w *Work) (found []PendingInfo) {
 	_, hi := s.prefixRanks(groupPrefix(tagPending, group))
 	for x := range s.walk(s.byID, s.byID.Rank(pendingID(group, from)), hi, false) {
 		if len(found) == limit {
 			break
 		}
+		w.scanned += parseCost
 		if p, _ := ParsePending(x); test == nil || test(&p) {
 			found = append(found, p)
 		}

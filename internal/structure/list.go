@@ -141,7 +141,7 @@ func (q *Insert) fields(c *codec) {
 }
 
 func (q *Insert) run(e *Editor, r *Result) Refusal {
-	found := (&Find{Value: q.Pivot, Limit: 1}).ranks(&e.s)
+	found := (&Find{Value: q.Pivot, Limit: 1}).ranks(&e.s, &r.Work)
 	if len(found) == 0 {
 		return Accepted
 	}
@@ -182,20 +182,20 @@ func (q *Find) fields(c *codec) {
 }
 
 func (q *Find) run(e *Editor, r *Result) Refusal {
-	if r.Numbers = q.ranks(&e.s); len(r.Numbers) > maxSample {
+	if r.Numbers = q.ranks(&e.s, &r.Work); len(r.Numbers) > maxSample {
 		return TooLarge
 	}
 	return Accepted
 }
 
-func (q *Find) ranks(s *Structure) (ranks []int64) {
+func (q *Find) ranks(s *Structure, w *Work) (ranks []int64) {
 	lo, hi := (&Span{Stop: -1, Reverse: q.Reverse, Limit: q.Within}).ranks(s)
 	rank, step, skip := lo, 1, q.Skip
 	if q.Reverse {
 		rank, step = hi-1, -1
 	}
 	for _, value := range s.byID.Range(lo, hi, q.Reverse) {
-		if bytes.Equal(value, q.Value) {
+		if w.scanned++; bytes.Equal(value, q.Value) {
 			if skip--; skip < 0 {
 				ranks = append(ranks, int64(rank))
 			}
@@ -226,7 +226,7 @@ func (q *RemoveValue) fields(c *codec) {
 }
 
 func (q *RemoveValue) run(e *Editor, r *Result) Refusal {
-	ranks := (&Find{Value: q.Value, Reverse: q.Reverse, Limit: q.Limit}).ranks(&e.s)
+	ranks := (&Find{Value: q.Value, Reverse: q.Reverse, Limit: q.Limit}).ranks(&e.s, &r.Work)
 	if len(ranks) > MaxEdits {
 		return TooLarge
 	}

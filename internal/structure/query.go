@@ -3,7 +3,7 @@ package structure
 // Query is a read of a structure that bypasses the log. It goes with the lookup of the structure's entry.
 type Query struct {
 	// Requests are encoded. They run in order on a copy of the structure, and the answer is that of the last.
-	// So a transaction far from the data can try out its writes: see [Draft].
+	// So a transaction far from the data can try out its writes.
 	Requests [][]byte
 	// Version, unless it is 0, is the version of the entry that the requests are for. The leader keeps a structure
 	// for some seconds after it has cut an answer, and Skip is the number of elements in the pages so far.
@@ -43,14 +43,34 @@ func (q *Query) fields(c *codec) {
 	c.flags(&q.Await)
 }
 
+// Bytes returns the size of the requests.
+func (q *Query) Bytes() (n int) {
+	for _, r := range q.Requests {
+		n += len(r)
+	}
+	return n
+}
+
+// Bytes estimates the size of an answer that Run has returned. It is 0 for nil.
+func (a *Answer) Bytes() int {
+	if a == nil {
+		return 0
+	}
+	return a.Result.bytes + elementOverhead*len(a.Result.Numbers)
+}
+
 // Run answers a query from a structure, which may be nil.
 func (q *Query) Run(s *Structure) (a Answer) {
 	var e Editor
+	var work Work
 	e.Reset(s)
 	for i, encoded := range q.Requests {
 		r, err := Decode(encoded)
 		if err != nil {
 			return Answer{Refusal: Invalid}
+		}
+		if work = work.Add(a.Result.Work); work.Exhausted() {
+			return Answer{Refusal: TooLarge}
 		}
 		skip := 0
 		if i == len(q.Requests)-1 && !Writes(r) {

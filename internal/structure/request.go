@@ -55,6 +55,7 @@ const (
 	codeReadGroup
 	codeAck
 	codeClaim
+	codeSequence
 )
 
 // requestTypes makes an empty request for each code.
@@ -67,6 +68,7 @@ var requestTypes = [...]func() Request{
 	codeRemoveValue: empty[RemoveValue], codeTrimList: empty[TrimList], codeAppend: empty[Append], codeTrimStream: empty[TrimStream],
 	codeDeleteEntries: empty[DeleteEntries], codeSetLast: empty[SetLast], codeSetGroup: empty[SetGroup], codeDropGroup: empty[DropGroup],
 	codeSetConsumer: empty[SetConsumer], codeReadGroup: empty[ReadGroup], codeAck: empty[Ack], codeClaim: empty[Claim],
+	codeSequence: empty[Sequence],
 }
 
 func empty[T any, P interface {
@@ -82,9 +84,12 @@ func Writes(r Request) bool { return r.code() >= firstWrite }
 // KindOf returns the kind of structure that a request is for.
 func KindOf(r Request) Kind { return r.kind() }
 
-// Reveals reports whether the result of an encoded request has elements, so that it needs the right to read.
-func Reveals(encoded []byte) bool {
-	return len(encoded) > 0 && slices.Contains([]uint8{codePop, codePopRandom, codeReadGroup, codeClaim}, encoded[0])
+// IsRead reports whether an encoded request changes nothing.
+func IsRead(encoded []byte) bool { return len(encoded) > 0 && encoded[0] < firstWrite }
+
+// Consumes reports whether an encoded request is that of a consumer, for which the right to take is enough.
+func Consumes(encoded []byte) bool {
+	return len(encoded) > 0 && slices.Contains([]uint8{codePop, codePopRandom, codeReadGroup, codeAck, codeClaim}, encoded[0])
 }
 
 // Errors of Validate and Decode.
@@ -174,6 +179,8 @@ type Result struct {
 	Count    int
 	Numbers  []int64
 	Elements []Element
+
+	Work Work // not encoded
 
 	skip, bytes int
 }

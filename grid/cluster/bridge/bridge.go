@@ -45,6 +45,7 @@ const (
 	CodeSpaceConflict = control.CodeSpaceConflict
 
 	Linearizable  = rpc.Linearizable
+	Tentative     = rpc.Tentative
 	Local         = rpc.Local
 	Refused       = rpc.Refused
 	FollowChanges = rpc.FollowChanges

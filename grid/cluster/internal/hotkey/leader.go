@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/keylock"
+	"github.com/spacegrid/spacegrid/internal/structure"
 )
 
 // Config is what a [Scheduler] needs from its member. All fields are required.
@@ -82,5 +83,6 @@ type Partition interface {
 	Definitions() []space.Definition
 	Changelog() *space.Changelog
 	Get(id space.ID, key []byte) (space.Entry, space.Code)
+	Elements(id space.ID, e *space.Entry) *structure.Structure
 	Recheck(since space.Seq, checks []space.Op) (failed int, code space.Code)
 }

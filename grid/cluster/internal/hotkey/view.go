@@ -7,6 +7,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/structure"
 )
 
 // View is a partition as one run of a handler sees it: the applied state, under the uncommitted
@@ -77,6 +78,16 @@ func (v *View) Get(id space.ID, key []byte) (space.Entry, space.Code) {
 		return space.Entry{}, space.CodeNotFound
 	}
 	return e, code
+}
+
+// Level returns the level of the partition.
+func (v *View) Level() space.Level { return v.p.Level() }
+
+// Elements returns the applied structure under a key, or nil if there is none or a command is just changing it. The
+// check of the entry's version fails in that case.
+func (v *View) Elements(id space.ID, key []byte) *structure.Structure {
+	e, _ := v.p.Get(id, key)
+	return v.p.Elements(id, &e)
 }
 
 // Now returns the time of the run on the partition's clock.

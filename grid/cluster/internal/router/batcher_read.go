@@ -65,7 +65,9 @@ func batchableReads(state *control.State, lookups []*Lookup) bool {
 			}
 			last = l.Space
 		}
-		size += len(l.Key)
+		if size += len(l.Key); l.Query != nil {
+			size += l.Query.Bytes()
+		}
 	}
 	return len(lookups) <= rpc.MaxSubmissions && size <= maxBatchedCallBytes
 }

@@ -209,7 +209,7 @@ func AppendRead(dst []byte, g control.GroupID, level Level, gets []Get) []byte {
 		dst = binary.AppendUvarint(dst, uint64(gets[i].Partition))
 		dst = binary.AppendUvarint(dst, uint64(gets[i].Space))
 		dst = wire.AppendBytes(dst, gets[i].Key)
-		dst = append(dst, getMode(&gets[i]))
+		dst = appendGetMode(dst, &gets[i])
 	}
 	return dst
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/snapshot"
+	"github.com/spacegrid/spacegrid/internal/structure"
 )
 
 // Service is the interface that a member offers to the clients of its partitions: gateways and
@@ -107,6 +108,8 @@ type Get struct {
 	Settled bool
 	// Observe asks the leader for Found.Observation, from space.LevelSnapshots on. Settled excludes it.
 	Observe bool
+	// Query, if not nil, is run on the entry's structure, from space.LevelStructures on. It excludes Settled and Observe.
+	Query *structure.Query
 }
 
 // Found is the answer to a Get: Code is space.OK, space.CodeNotFound,
@@ -116,6 +119,8 @@ type Found struct {
 	Entry space.Entry
 	// Observation is valid only if the Get asked for it, and not always then.
 	Observation snapshot.Observation
+	// Answer is that of the Get's Query, if the entry is a structure.
+	Answer *structure.Answer
 }
 
 // Match searches partitions of one group in sequence for entries that match a template and a

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/snapshot"
+	"github.com/spacegrid/spacegrid/internal/structure"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
@@ -47,34 +48,47 @@ func answerSnapshot(ctx context.Context, s Snapshotter, body []byte) ([]byte, er
 	return reply.Encode(), nil
 }
 
-// The last byte of an encoded Get.
+// The byte after the key of an encoded Get.
 const (
 	getPlain   = 0
 	getSettled = 1
 	getObserve = 2
+	getQuery   = 3 // the query follows
 )
 
-func getMode(get *Get) byte {
+func appendGetMode(dst []byte, get *Get) []byte {
 	switch {
+	case get.Query != nil:
+		return wire.AppendBytes(append(dst, getQuery), get.Query.Append(nil))
 	case get.Settled:
-		return getSettled
+		return append(dst, getSettled)
 	case get.Observe:
-		return getObserve
+		return append(dst, getObserve)
 	}
-	return getPlain
+	return append(dst, getPlain)
 }
 
 func parseGetMode(p *wire.Parser, get *Get) {
 	mode := p.Byte()
-	if get.Settled, get.Observe = mode == getSettled, mode == getObserve; mode > getObserve {
+	if get.Settled, get.Observe = mode == getSettled, mode == getObserve; mode < getQuery {
+		return
+	}
+	q, err := structure.DecodeQuery(p.Bytes(MaxRequestBytes))
+	if get.Query = &q; err != nil || mode > getQuery {
 		p.Fail(wire.ErrMalformed)
 	}
 }
 
-// foundObserved is set in the code of an encoded Found that an observation follows.
-const foundObserved = 1 << 7
+// Bits in the code of an encoded Found, which say what follows it.
+const (
+	foundObserved = 1 << 7
+	foundAnswer   = 1 << 6
+)
 
 func appendFoundCode(dst []byte, f *Found) []byte {
+	if f.Answer != nil {
+		return wire.AppendBytes(append(dst, byte(f.Code)|foundAnswer), f.Answer.Append(nil))
+	}
 	o := &f.Observation
 	if !o.Valid {
 		return append(dst, byte(f.Code))
@@ -86,7 +100,13 @@ func appendFoundCode(dst []byte, f *Found) []byte {
 
 func parseFoundCode(p *wire.Parser, f *Found) {
 	code := p.Byte()
-	if f.Code = space.Code(code &^ foundObserved); code&foundObserved != 0 {
+	if code&foundAnswer != 0 {
+		answer, err := structure.DecodeAnswer(p.Bytes(MaxRequestBytes))
+		if f.Answer = &answer; err != nil {
+			p.Fail(wire.ErrMalformed)
+		}
+	}
+	if f.Code = space.Code(code &^ (foundObserved | foundAnswer)); code&foundObserved != 0 {
 		f.Observation = snapshot.Observation{
 			Valid: true, Locked: p.Bool(), Since: space.Seq(p.Uvarint()), Seq: space.Seq(p.Uvarint()), Quiet: time.Duration(p.Varint()),
 		}
