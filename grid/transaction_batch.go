@@ -134,6 +134,15 @@ func (r *txBatch) stop() bool {
 	return true
 }
 
+// close closes the batch to further transactions. It does nothing on a nil batch.
+func (r *txBatch) close() {
+	if r != nil {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.closing = true
+	}
+}
+
 // Reasons why txBatch.add turns a transaction down.
 var (
 	errBatchSealed = errors.New("grid: the batch has gone on without the transaction")

@@ -185,7 +185,9 @@ func (tx *Tx) try(x *txEntry, d *txElements, req structure.Request, encoded []by
 	}
 	switch {
 	case l.Err == nil && l.Found.Answer == nil, errors.Is(l.Err, errPageLost):
+		x.written = x.written || structure.Writes(req) // so that the retry asks for an exclusive lock
 		tx.lostAt(x.key)
+		tx.queueState.batch.close() // it has cached the stale version
 		return a, tx.failed(tx.markConflict())
 	case l.Err != nil:
 		return a, tx.failed(l.Err)
