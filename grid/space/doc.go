@@ -66,6 +66,9 @@
 // are lost too, each partition restarts from as far as its own store had come, so a
 // transaction that finished just before may be only partly present.
 //
+// By element: an entry may be a list, set, sorted set, map or stream, and a command costs
+// what it touches of it. See structure.go.
+//
 // # What it does not do
 //
 // It does not agree with anybody (grid/replica), does not know who holds which
