@@ -116,6 +116,12 @@ const (
 
 // route returns the way through the index for a filter, or why there is none.
 func (x *fieldIndex) route(seed maphash.Seed, f *filter) (route, obstacle) {
+	return x.routeOver(seed, f, nil)
+}
+
+// routeOver is route with the places to read if the filter does not bound the last field of an ordered
+// index. With nil, such a filter has no route.
+func (x *fieldIndex) routeOver(seed maphash.Seed, f *filter, unbounded []span) (route, obstacle) {
 	r := route{index: x, points: true, estimate: -1}
 	if !x.built() {
 		return r, obstacle{text: stillBuilding}
@@ -144,11 +150,11 @@ func (x *fieldIndex) route(seed maphash.Seed, f *filter) (route, obstacle) {
 	}
 	places := []span{{}}
 	if x.Ordered {
-		b, ok := f.bound(x.last())
-		if !ok {
+		if b, ok := f.bound(x.last()); ok {
+			places = placeSpans(b)
+		} else if places = unbounded; places == nil {
 			return r, obstacle{nothingAsked, x.last()}
 		}
-		places = placeSpans(b)
 	}
 	if combinations*len(places) > maxSpans {
 		return r, obstacle{text: tooManySpans}

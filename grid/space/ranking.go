@@ -1,0 +1,134 @@
+package space
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/internal/msgp"
+)
+
+// defaultSortBytes bounds a page, so that it fits into one answer of a member.
+const defaultSortBytes = 4 << 20
+
+// Sort describes one page of a query in the order of a field (keyset pagination).
+//
+// Entries are ordered by their values of the field as [msgp.Compare] orders them, then by order number,
+// then by key. That is a total order over all partitions, and it depends on nothing but the entries, so a
+// position in it is valid on every replica.
+type Sort struct {
+	// By is the path of the field, with dots. Entries that lack it are left out. If By is empty, all
+	// entries have the same value.
+	By string
+	// Descending reverses the whole order, including that of ties. It needs By.
+	Descending bool
+	// After is the position at which the previous page ended, from [Ranking.Page]. Empty is the start.
+	After []byte
+	// Limit is the maximum number of entries, at least 1.
+	Limit int
+	// Bytes ends the page with the entry at which keys and values reach this size. 0 means 4 MiB.
+	Bytes int
+}
+
+// rankedEntry is an entry with its value of the sort field.
+type rankedEntry struct {
+	Entry
+	by []byte
+}
+
+func (e *rankedEntry) size() int { return len(e.Key) + len(e.Value) }
+
+// Ranking is a top-k selection: of the entries that are added in any order, it keeps those of one page.
+// It keeps one more than the limit, to know whether a page follows. The same type collects the entries
+// of a member's partitions and merges the answers of members. It is not safe for concurrent use.
+type Ranking struct {
+	sort  Sort
+	after *rankedEntry   // nil for the first page
+	heap  []*rankedEntry // the last entry is on top
+	bytes int
+}
+
+// NewRanking returns an empty ranking. It fails with ErrInvalid if s breaks the rules of its fields.
+func NewRanking(s Sort) (*Ranking, error) {
+	if s.Limit < 1 || s.Bytes < 0 || s.Descending && s.By == "" {
+		return nil, &Error{Code: CodeInvalid, Detail: "a sorted page needs a positive limit, and a field if it is descending"}
+	}
+	s.Bytes = cmp.Or(s.Bytes, defaultSortBytes)
+	r := &Ranking{sort: s}
+	if len(s.After) > 0 {
+		d := decoder{b: s.After}
+		r.after = &rankedEntry{by: d.bytes(), Entry: Entry{Order: d.uvarint(), Key: d.bytes()}}
+		if !d.done() || s.By != "" && !msgp.IsCanonical(r.after.by) {
+			return nil, &Error{Code: CodeInvalid, Detail: "the cursor is damaged", Hint: "start again without it"}
+		}
+	}
+	return r, nil
+}
+
+// Add offers an entry, which must not have been added before. The ranking keeps its slices.
+func (r *Ranking) Add(e Entry) {
+	x := rankedEntry{Entry: e}
+	if r.sort.By != "" {
+		var ok bool
+		if x.by, ok = msgp.FieldPath(e.Value, r.sort.By); !ok || e.Kind != KindFields {
+			return
+		}
+	}
+	if r.after != nil && r.compare(&x, r.after) <= 0 || r.full() && r.compare(&x, r.heap[0]) > 0 {
+		return
+	}
+	later := func(a, b *rankedEntry) bool { return r.compare(a, b) > 0 }
+	r.heap, r.bytes = append(r.heap, new(x)), r.bytes+x.size()
+	siftUp(r.heap, later)
+	for len(r.heap)-1 > r.sort.Limit || r.bytes-r.heap[0].size() >= r.sort.Bytes {
+		last := len(r.heap) - 1
+		r.bytes -= r.heap[0].size()
+		r.heap[0], r.heap = r.heap[last], r.heap[:last]
+		siftDown(r.heap, later)
+	}
+}
+
+func (r *Ranking) compare(a, b *rankedEntry) int {
+	c := 0
+	if r.sort.By != "" {
+		c = msgp.Compare(a.by, b.by)
+	}
+	if c == 0 {
+		c = cmp.Or(cmp.Compare(a.Order, b.Order), bytes.Compare(a.Key, b.Key))
+	}
+	if r.sort.Descending {
+		return -c
+	}
+	return c
+}
+
+// full reports whether no entry after the last one can be kept. Once true, it stays true.
+func (r *Ranking) full() bool { return len(r.heap) > r.sort.Limit || r.bytes >= r.sort.Bytes }
+
+// Entries returns all kept entries in order, to be added to another ranking of the same Sort.
+func (r *Ranking) Entries() []Entry {
+	sorted := slices.Clone(r.heap)
+	slices.SortFunc(sorted, r.compare)
+	entries := make([]Entry, len(sorted))
+	for i, x := range sorted {
+		entries[i] = x.Entry
+	}
+	return entries
+}
+
+// Page returns the entries of the page in order, and the Sort.After of the next page, or nil if there is
+// none. After a page that was ended by its size, the next one may be empty.
+func (r *Ranking) Page() (entries []Entry, next []byte) {
+	entries = r.Entries()
+	if !r.full() {
+		return entries, nil
+	}
+	entries = entries[:min(len(entries), r.sort.Limit)]
+	last := &entries[len(entries)-1]
+	var by []byte
+	if r.sort.By != "" {
+		by, _ = msgp.FieldPath(last.Value, r.sort.By)
+	}
+	return entries, appendBytes(binary.AppendUvarint(appendBytes(nil, by), last.Order), last.Key)
+}
