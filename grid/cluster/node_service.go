@@ -428,6 +428,9 @@ func (n *Node) Match(ctx context.Context, g GroupID, level Level, q Match) (Matc
 	if level == Local {
 		l = nil // read the locally applied state, ignoring the leader's clock
 	}
+	if q.Sort != nil {
+		return h.matchSorted(ctx, l, &q)
+	}
 	m := Matched{Next: q.From}
 	room := maxFoundBytes
 	for i := 0; i < len(q.Partitions) && len(m.Entries) < min(q.Limit, rpc.MaxMatched) && room > 0; i++ {

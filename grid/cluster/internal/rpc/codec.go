@@ -270,7 +270,7 @@ func appendMatch(dst []byte, g control.GroupID, level Level, q *Match) []byte {
 	}
 	dst = binary.AppendUvarint(dst, q.From)
 	dst = binary.AppendUvarint(dst, uint64(max(q.Limit, 0)))
-	return wire.AppendBool(wire.AppendBool(dst, q.AllowScan), q.Whole)
+	return appendSort(wire.AppendBool(wire.AppendBool(dst, q.AllowScan), q.Whole), q.Sort)
 }
 
 func parseMatch(b []byte) (control.GroupID, Level, Match, error) {
@@ -282,7 +282,7 @@ func parseMatch(b []byte) (control.GroupID, Level, Match, error) {
 	}
 	q.From = p.Uvarint()
 	q.Limit = int(min(p.Uvarint(), MaxSubmissions))
-	q.AllowScan, q.Whole = p.Bool(), p.Bool()
+	q.AllowScan, q.Whole, q.Sort = p.Bool(), p.Bool(), parseSort(p)
 	return g, level, q, p.End()
 }
 

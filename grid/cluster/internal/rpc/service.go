@@ -131,6 +131,9 @@ type Match struct {
 	// Whole makes a partition answer CodeArchived if some entries of the space may be archived, since
 	// a Match does not search the archive.
 	Whole bool
+	// Sort, if set, replaces From and Limit. The answer has the entries of a space.Ranking over the
+	// partitions that are Done. It must be nil below space.LevelStructures.
+	Sort *space.Sort
 }
 
 // Matched is the answer to a Match. An entry's partition can be derived from its key.

@@ -1,0 +1,63 @@
+package cluster
+
+import (
+	"context"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// matchSorted answers a Match that has a Sort. If l is not nil and a result has expired by the leader's
+// clock, it commits the expiry as match does, once for each partition, and searches again.
+func (h *groupReplica) matchSorted(ctx context.Context, l *leadership, q *Match) (Matched, error) {
+	partitions := len(h.n.control.State().Table)
+	ticked := map[space.PartitionID]bool{}
+	for {
+		m, err := h.rank(ctx, q)
+		if err != nil {
+			return Matched{}, err
+		}
+		before := len(ticked)
+		for i := 0; l != nil && i < len(m.Entries); i++ {
+			e := &m.Entries[i]
+			if id := space.PartitionOf(e.Key, partitions); e.Deadline != space.Never && !ticked[id] && h.fsm.partition(id) != nil && past(e, l.now(id)) {
+				ticked[id] = true
+				if err := h.tick(ctx, l, id); err != nil {
+					return Matched{}, err
+				}
+			}
+		}
+		if len(ticked) == before {
+			return m, h.confirm(ctx, l)
+		}
+	}
+}
+
+// rank adds all partitions of q to one ranking. Commands are applied between two partitions.
+func (h *groupReplica) rank(ctx context.Context, q *Match) (Matched, error) {
+	ranking, err := space.NewRanking(*q.Sort)
+	if err != nil {
+		return Matched{}, err
+	}
+	for _, id := range q.Partitions {
+		code, gone := space.OK, false
+		err := h.group.Inspect(ctx, func() {
+			switch p := h.fsm.partition(id); {
+			case p == nil:
+				gone = true
+			case q.Whole && p.ArchivesSpace(q.Space):
+				code = space.CodeArchived
+			default:
+				code = p.Rank(ranking, q.Space, q.Template, q.Predicate, q.AllowScan)
+			}
+		})
+		switch {
+		case err != nil:
+			return Matched{}, h.closing(err)
+		case gone:
+			return Matched{}, &NotLeaderError{Group: h.id}
+		case code != space.OK:
+			return Matched{Code: code}, nil
+		}
+	}
+	return Matched{Entries: ranking.Entries(), Done: len(q.Partitions)}, nil
+}
