@@ -76,7 +76,7 @@ func (g *Grid) needLevel(ctx context.Context, level space.Level, what string) er
 	if err := g.router.Agree(ctx); err != nil || g.router.State().Level >= level {
 		return err
 	}
-	return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s needs a grid at level %d", what, level), Hint: "finish the upgrade: see spacegrid upgrade status"}
+	return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s needs a grid at level %d", what, level), Hint: "finish the upgrade: spacegrid upgrade finish"}
 }
 
 // invokeOnce is invoke for a call with an id. Every outcome goes through the log, guarded by a
