@@ -139,6 +139,18 @@ func (v *View) match(dst []space.Entry, p *partition, f *space.Filter, limit int
 	return dst
 }
 
+// Rank adds to a ranking the entries that match a filter and whose keys allowed accepts.
+func (v *View) Rank(ctx context.Context, r *space.Ranking, f *space.Filter, c Consistency, allowed func(key []byte) bool) error {
+	return v.eachPartition(ctx, c, func(p *partition, now time.Duration) {
+		p.mirror.Rank(r, f, func(e space.Entry) bool { return !p.expired(&e, now) && !p.overlay.Has(e.Key) && allowed(e.Key) })
+		for key := range p.overlay.Keys() {
+			if e, ok := v.lookup(p, []byte(key), now); ok && f.Matches(e.Kind, e.Value) && allowed(e.Key) {
+				r.Add(e)
+			}
+		}
+	}, func() bool { return true })
+}
+
 // Count returns the number of entries, without reading the committed ones.
 func (v *View) Count(ctx context.Context, c Consistency) (n int, err error) {
 	err = v.eachPartition(ctx, c, func(p *partition, now time.Duration) {

@@ -56,6 +56,8 @@ func (c caller) match(ctx context.Context, q rpc.Match, ask func(rpc.Match) (rpc
 		return out, err
 	case picks == nil:
 		return ask(q)
+	case q.Sort != nil:
+		return matchSorted(q, picks, ask)
 	}
 	var found page
 	for out.Next = q.From; out.Done < len(q.Partitions) && out.Code == space.OK; {
@@ -79,6 +81,27 @@ func (c caller) match(ctx context.Context, q rpc.Match, ask func(rpc.Match) (rpc
 	}
 	out.Entries = found.entries
 	return out, nil
+}
+
+// matchSorted ranks the entries that picks accepts. It reads all entries without a filter, as match does.
+func matchSorted(q rpc.Match, picks func(*space.Entry) bool, ask func(rpc.Match) (rpc.Matched, error)) (rpc.Matched, error) {
+	ranking, err := space.NewRanking(*q.Sort)
+	if err != nil {
+		return rpc.Matched{}, err
+	}
+	for done, from := 0, uint64(0); done < len(q.Partitions); {
+		m, err := ask(rpc.Match{Space: q.Space, Partitions: q.Partitions[done:][:1], From: from, Limit: rpc.MaxMatched, AllowScan: true, Whole: q.Whole})
+		if err != nil || m.Code != space.OK {
+			return rpc.Matched{Code: m.Code}, err
+		}
+		for i := range m.Entries {
+			if picks(&m.Entries[i]) {
+				ranking.Add(m.Entries[i])
+			}
+		}
+		done, from = done+m.Done, m.Next
+	}
+	return rpc.Matched{Entries: ranking.Entries(), Done: len(q.Partitions)}, nil
 }
 
 func (c caller) browse(ctx context.Context, q rpc.Browse, ask func(rpc.Browse) (rpc.Browsed, error)) (rpc.Browsed, error) {

@@ -93,13 +93,16 @@ func (r *Router) read(ctx context.Context, level rpc.Level, lookups []*Lookup) {
 
 // Match returns matching entries from the group of the first partition in q. Partitions of other
 // groups need separate calls. It searches the partitions in order until it has found Limit entries
-// or searched them all.
+// or searched them all. With q.Sort, the partitions may be of any groups, and all are searched.
 func (r *Router) Match(ctx context.Context, level rpc.Level, q rpc.Match) (rpc.Matched, error) {
 	ctx, cancel := Bounded(ctx)
 	defer cancel()
 	table := r.State().Table
 	if len(q.Partitions) == 0 || int(q.Partitions[0]) >= len(table) {
 		return rpc.Matched{}, fmt.Errorf("%w: no such partitions", rpc.ErrUnavailable)
+	}
+	if q.Sort != nil {
+		return r.matchSorted(ctx, level, q)
 	}
 	g := table[q.Partitions[0]]
 	var all rpc.Matched
