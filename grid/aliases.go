@@ -121,7 +121,8 @@ type Collision[T any] = typed.Collision[T]
 type SpaceOptions = handle.SpaceOptions
 
 // QueryOptions modify a query: Limit, AllowScan, Local (a replica, which may be stale), Archive (also the
-// entries on disk) and Consistent (all partitions at one moment). See [handle.QueryOptions].
+// entries on disk), Consistent (all partitions at one moment), OrderBy (a field such as "price", or "-price"
+// for descending) and After (the cursor of a [Page]). See [handle.QueryOptions].
 type QueryOptions = handle.QueryOptions
 
 // Login holds a client's credentials for a secured grid: either User and Password or a Token, and the

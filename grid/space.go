@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
+	"github.com/spacegrid/spacegrid/grid/internal/view"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -176,10 +177,10 @@ func (s *Space[T]) Query(ctx context.Context, f Filter) iter.Seq2[T, error] {
 	return s.QueryWith(ctx, f, QueryOptions{})
 }
 
-// QueryWith is Query with options.
+// QueryWith is Query with options. With OrderBy it reads the pages of [Space.QueryPage] one after the other.
 func (s *Space[T]) QueryWith(ctx context.Context, f Filter, o QueryOptions) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
-		for e, err := range s.g.query(ctx, &s.typed, s.bound(f), o) {
+		for e, err := range s.g.query(ctx, &s.typed, s.boundFor(f, o), o) {
 			var v T
 			if err == nil {
 				err = s.codec.Decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &v)
@@ -230,10 +231,13 @@ func (g *Grid) query(ctx context.Context, def *space.Definition, f Filter, o Que
 			yield(Entry{}, err)
 			return
 		}
-		if v := g.localView(def.ID, o.Local); v != nil && !o.Consistent {
+		switch v := g.localView(def.ID, o.Local); {
+		case v == nil || o.Consistent:
+			g.handle.Query(ctx, def, template, condition, o, yield)
+		case o.OrderBy != "" || o.After != "":
+			g.handle.QuerySorted(ctx, def, template, condition, o, g.viewRanker(v, view.Consistency{}), yield)
+		default:
 			g.queryView(ctx, v, template, condition, o.Limit, yield)
-			return
 		}
-		g.handle.Query(ctx, def, template, condition, o, yield)
 	}
 }

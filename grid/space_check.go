@@ -9,6 +9,9 @@ import (
 // bound returns a filter with its values in the stored form of T's fields.
 func (s *Space[T]) bound(f Filter) Filter { return s.codec.Bind(f) }
 
+// boundFor is bound for a query, which may have an order.
+func (s *Space[T]) boundFor(f Filter, o QueryOptions) Filter { return s.codec.BindSorted(f, o.OrderBy) }
+
 // checked returns the parts of a change, to be checked against T when they are applied.
 func (s *Space[T]) checked(parts []ChangePart) []ChangePart {
 	return s.codec.Checked(parts, s.warnUnknown)

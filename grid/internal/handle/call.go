@@ -69,7 +69,7 @@ func (h *Handle) NeedLevel(ctx context.Context, level space.Level, what string) 
 	if err := h.Router.Agree(ctx); err != nil || h.Router.State().Level >= level {
 		return err
 	}
-	return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s needs a grid at level %d", what, level), Hint: "finish the upgrade: see spacegrid upgrade status"}
+	return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s needs a grid at level %d", what, level), Hint: "finish the upgrade: spacegrid upgrade finish"}
 }
 
 // responseOf extracts the response or the rejection from the last result of a reply. A rejection's

@@ -37,6 +37,11 @@ type QueryOptions struct {
 	// yielded, the query ends with ErrUnavailable. Consistent excludes Local and needs
 	// [space.LevelSnapshots]; otherwise the error is ErrInvalid.
 	Consistent bool
+	// OrderBy sorts the entries by a field, given as its stored name or a path with dots. A leading minus
+	// sign sorts in descending order. Entries that lack the field are left out. See grid.Space.QueryPage.
+	OrderBy string
+	// After continues a query after the page whose cursor Next it is.
+	After string
 }
 
 func (o *QueryOptions) level() bridge.Level {
@@ -48,6 +53,10 @@ func (o *QueryOptions) level() bridge.Level {
 
 // Query yields the entries that match an encoded filter. An error ends the iteration.
 func (h *Handle) Query(ctx context.Context, def *space.Definition, template, condition []byte, o QueryOptions, yield func(Entry, error) bool) {
+	if o.OrderBy != "" || o.After != "" {
+		h.QuerySorted(ctx, def, template, condition, o, nil, yield)
+		return
+	}
 	if o.Consistent {
 		h.querySnapshot(ctx, def, snapshot.Query{Template: template, Predicate: condition}, o, yield)
 		return

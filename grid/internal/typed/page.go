@@ -1,0 +1,39 @@
+package typed
+
+import (
+	"strings"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/gocodec"
+)
+
+// Page is one page of a query's results.
+type Page[T any] struct {
+	Values []T
+	Next   string // the cursor of the next page; empty after the last page
+}
+
+// BindSorted is Bind for a query with an order, which may be empty. The filter fails if the stored form of
+// the sort field would give a wrong order, as the bytes of a decimal do.
+func (l *Layout) BindSorted(f Filter, orderBy string) Filter {
+	if orderBy != "" {
+		if _, err := l.Plan.Compared(strings.Split(strings.TrimPrefix(orderBy, "-"), "."), "<", gocodec.Argument{}); err != nil {
+			return failedFilter{err}
+		}
+	}
+	return l.Bind(f)
+}
+
+// DecodePage decodes the result of a query, or passes on its error.
+func (c *Codec[T]) DecodePage(page Page[Entry], err error) (Page[T], error) {
+	if err != nil {
+		return Page[T]{}, err
+	}
+	values := make([]T, len(page.Values))
+	for i, e := range page.Values {
+		if err := c.Decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &values[i]); err != nil {
+			return Page[T]{}, err
+		}
+	}
+	return Page[T]{Values: values, Next: page.Next}, nil
+}
