@@ -35,6 +35,9 @@ func (d *Definition) CheckFilter(template, pred []byte) error {
 	}
 	err := f.predicate.Check(d.typeAt)
 	if refused, ok := errors.AsType[*predicate.Error](err); ok {
+		if strings.Contains(refused.Hint, "like") || strings.Contains(refused.Hint, "any(") { // the list of fields replaces other hints
+			return d.refuseFilter(refused.Detail + "; " + refused.Hint)
+		}
 		return d.refuseFilter(refused.Detail)
 	}
 	return err
@@ -103,7 +106,7 @@ func typeAdmits(t predicate.Type, k msgp.Kind) bool {
 
 // typeAt returns what is declared of a path: its type, Map if declared fields lie
 // below it, Any if it lies below a field of that type or below a map of which
-// nothing more is declared.
+// nothing more is declared. The key field is always known.
 func (d *Definition) typeAt(path string) (predicate.Type, bool) {
 	inside := func(outer, inner string) bool { return strings.HasPrefix(inner, outer) && inner[len(outer):][0] == '.' }
 	above := predicate.Any
@@ -118,7 +121,7 @@ func (d *Definition) typeAt(path string) (predicate.Type, bool) {
 			below = !d.detailed(f.Path)
 		}
 	}
-	return above, known || below
+	return above, known || below || d.Key != "" && path == quotedStep(d.Key)
 }
 
 // detailed reports whether fields below a path are declared.

@@ -90,6 +90,9 @@ func (p *Partition) filter(template, pred []byte) (filter, Code) {
 	if code != OK || len(pred) == 0 {
 		return f, code
 	}
+	if predicate.Extended(pred) && p.Level() < LevelStructures {
+		return filter{}, CodeInvalid // as a replica of an earlier release decides
+	}
 	var err error
 	if f.predicate, err = p.predicates.decode(pred); err != nil {
 		return filter{}, CodeInvalid

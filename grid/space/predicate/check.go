@@ -82,9 +82,21 @@ func (c checker) cond(on *cond) *Error {
 		return err
 	}
 	switch on.op {
-	case opContains, opNotContains:
+	case opContains, opNotContains, opAny, opNotAny:
 		if left != Any && left != List {
-			return mismatch(on, "%s is %s, only a list contains", on.left.path.name, left)
+			err := mismatch(on, "%s is %s, only a list contains", on.left.path.name, left)
+			if left == String {
+				err.Hint = "find a part of a text with like '%part%', or with ilike to ignore case"
+			}
+			return err
+		}
+	case opLike, opNotLike, opILike, opNotILike:
+		if left != Any && left != String && left != Bytes {
+			err := mismatch(on, "%s is %s, only text matches a pattern", on.left.path.name, left)
+			if left == List {
+				err.Hint = "test the elements of a list with any(list, _ like 'x%')"
+			}
+			return err
 		}
 	case opPrefix, opNotPrefix:
 		return c.comparable(on, left, right)
@@ -141,7 +153,7 @@ func (c checker) term(t *term) (Type, *Error) {
 	case termField:
 		declared, ok := c.known(t.path.name)
 		if !ok {
-			return Any, refuse("check its spelling; text is written in single quotes", "no field %s", t.path.name)
+			return Any, c.unknown(t.path)
 		}
 		return declared, nil
 	}
@@ -157,6 +169,17 @@ func (c checker) term(t *term) (Type, *Error) {
 		}
 	}
 	return Number, nil
+}
+
+// unknown refuses a field that is not known.
+func (c checker) unknown(field *path) *Error {
+	for i := 1; i < len(field.steps); i++ {
+		outer, _ := newPath(field.steps[:i])
+		if t, _ := c.known(outer.name); t == List {
+			return refuse(anyHint, "no field %s, because %s is a list", field.name, outer.name)
+		}
+	}
+	return refuse("check its spelling; text is written in single quotes", "no field %s", field.name)
 }
 
 // mismatch refuses a condition, which it quotes.

@@ -4,8 +4,8 @@ import "math/bits"
 
 // Cost returns a bound on the work for one entry, in steps of roughly the same
 // size: finding a field in its map, comparing, computing, halving a list.
-// Searching a list of the entry (`contains`) counts a flat 64: a list
-// may have as many elements as its entry has bytes. No step goes over
+// Searching a list of the entry (`contains`, `any`) counts a flat 64: a list
+// may have as many elements as its entry has bytes. A pattern counts its length. No step goes over
 // more than the entry once: Cost times the size of the largest entry bounds what
 // a hostile pair of predicate and entry can do.
 func (p *Predicate) Cost() int { return p.cost }
@@ -16,6 +16,7 @@ const containsCost = 64
 // measure counts what the limits are about.
 type measure struct {
 	nodes, depth, cost int
+	extended           bool // see Extended
 }
 
 // cond counts a condition that lies at the given level, 1 for the outermost.
@@ -27,8 +28,15 @@ func (m *measure) cond(c *cond, level int) {
 	m.term(&c.left, level+1)
 	m.term(&c.right, level+1)
 	m.cost += bits.Len(uint(len(c.list)))
-	if c.op == opContains || c.op == opNotContains {
+	m.extended = m.extended || c.op >= opLike
+	switch {
+	case c.op == opContains, c.op == opNotContains:
 		m.cost += containsCost
+	case c.op.pattern():
+		m.cost += len(c.right.value)
+	case c.element != nil:
+		m.cost += containsCost
+		m.cond(c.element, level+1)
 	}
 }
 

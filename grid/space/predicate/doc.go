@@ -18,13 +18,15 @@
 //	a between 1 and 9                                   a >= 1 and a <= 9
 //	a in (1, 2, 3)                                      constants only; in none is false
 //	a prefix 'abc'                                      a string, or bytes, that begins so
-//	a like 'abc%'                                       the same; no other pattern is known
+//	a like 'abc%'                                       % is any text, _ one character, \ escapes them
+//	a ilike '%abc%'                                     like without case
 //	a contains 'x'                                      a list with an element equal to 'x'
+//	any(a, b = 1 and c > 2)                             a list with such an element; _ is the element itself
 //	a is null                                           absent, or nil
 //	open                                                the same as open = true
 //	not …   … and …   … or …   ( … )                    in this order of binding
 //
-// In, between, prefix, like and contains may follow a not, and null an `is not`.
+// In, between, prefix, like, ilike and contains may follow a not, and null an `is not`.
 // What is compared may be computed: + - * / % and the sign, between fields and
 // constants. Keywords are written in any case, names are not.
 //
@@ -49,7 +51,9 @@
 //     and a <> 1 is true. They have no order: a < 2 is unknown.
 //   - Null, which is an absent field or nil, compares as unknown with
 //     everything. Only `is null` finds it. A prefix is unknown unless both are
-//     strings or both bytes, `contains` unless the field is a list. A
+//     strings or both bytes, a pattern unless the field is one of the two,
+//     `contains` and `any` unless it is a list. An element of which the condition
+//     of an `any` is unknown does not count. A
 //     computation is null if it has anything but numbers in it, an integer
 //     above 9223372036854775807, a result that does not fit an int64, a divisor
 //     of zero, or no result (infinity minus infinity).

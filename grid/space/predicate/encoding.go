@@ -8,12 +8,20 @@ import (
 
 // The encoding is one byte of version and the condition. A condition is its
 // op and what the op needs: to join conditions their count and them, for in
-// the term, the count and the constants, else the terms, one or two. A term is
+// the term, the count and the constants, else the terms, one or two; for any the term
+// and the condition. A term is
 // its op and the path as count and strings, the constant, or the terms. Counts,
 // strings and constants are canonical msgpack.
 
 // version is the first byte of an encoding. Another layout gets another number.
 const version = 1
+
+// extendedVersion replaces version if the predicate has conditions that releases before 0.5 do not know.
+const extendedVersion = 2
+
+// Extended reports whether an encoded predicate has a `like` that is more than a prefix, an `ilike` or an
+// `any`. Releases before 0.5 cannot decode it.
+func Extended(encoding []byte) bool { return len(encoding) > 0 && encoding[0] == extendedVersion }
 
 // Append appends the encoding of the predicate, at most MaxEncoded bytes.
 // Predicates whose normal forms are the same have the same bytes: so have
@@ -35,6 +43,8 @@ func (c *cond) append(dst []byte) []byte {
 		for _, member := range c.list {
 			dst = append(dst, member...)
 		}
+	case opAny, opNotAny:
+		dst = c.element.append(c.left.append(dst))
 	default:
 		dst = c.left.append(dst)
 		dst = c.right.append(dst)
@@ -71,7 +81,7 @@ func Decode(b []byte) (*Predicate, error) {
 	if len(b) > MaxEncoded {
 		return nil, placed(refuse("", "an encoding of %d bytes, more than %d", len(b), MaxEncoded), 0)
 	}
-	if len(b) == 0 || b[0] != version {
+	if len(b) == 0 || b[0] != version && b[0] != extendedVersion {
 		return nil, placed(refuse("encode it with Append of this version", "no predicate, or one of another version"), 0)
 	}
 	d := decoder{b: bytes.Clone(b), pos: 1}
@@ -124,7 +134,17 @@ func (d *decoder) cond(level int) (cond, *Error) {
 		return cond{op: op}, nil
 	case opAnd, opOr:
 		return d.junction(op, level)
-	case opEq, opNe, opLt, opLe, opGt, opGe, opPrefix, opNotPrefix, opContains, opNotContains:
+	case opAny, opNotAny:
+		list, err := d.term(level + 1)
+		if err != nil {
+			return cond{}, err
+		}
+		element, err := d.cond(level + 1)
+		if err != nil {
+			return cond{}, err
+		}
+		return overElements(op, list, element)
+	case opEq, opNe, opLt, opLe, opGt, opGe, opPrefix, opNotPrefix, opContains, opNotContains, opLike, opNotLike, opILike, opNotILike:
 		left, err := d.term(level + 1)
 		if err != nil {
 			return cond{}, err
@@ -158,6 +178,8 @@ func pair(op condOp, left, right term) (c cond, err *Error) {
 		c, err = beginning(left, right)
 	case opContains, opNotContains:
 		c, err = containing(left, right)
+	case opLike, opNotLike, opILike, opNotILike:
+		return patterned(op, left, right)
 	default:
 		return comparison(op, left, right)
 	}

@@ -35,7 +35,7 @@ func ExampleParse() {
 	for _, text := range []string{
 		`status == 'open'`,
 		`holder = null`,
-		`name like '%smith'`,
+		`items[0].sku = 'b'`,
 		`price < 10 < 20`,
 	} {
 		_, err := predicate.Parse(text)
@@ -44,7 +44,7 @@ func ExampleParse() {
 	// Output:
 	// predicate: at byte 7: == means nothing here (write =)
 	// predicate: at byte 7: nothing is ever equal to null, above or below it (write `is null` or `is not null`)
-	// predicate: at byte 5: only patterns that end in their one % are known, without _ and \ (for an exact beginning write `prefix`, for a whole value =)
+	// predicate: at byte 5: a condition cannot name an element by its position (test the elements of a list with any(list, field = 'x'))
 	// predicate: at byte 11: a second question about one value (join conditions with `and`; for a range write `x between a and b`)
 }
 

@@ -17,12 +17,18 @@ type entry struct {
 	fields []byte
 	path   *path  // found last, nil at first
 	value  []byte // at path, nil if it is absent or null
+	// element is set if fields is an element of a list, which paths may name as elementName.
+	element bool
 }
 
 // locate returns the encoded value at the path, nil if it is absent or null.
 func (e *entry) locate(p *path) []byte {
 	if e.path == nil || e.path.name != p.name {
-		e.path, e.value = p, p.locate(e.fields)
+		steps := p.steps
+		if e.element && steps[0] == elementName {
+			steps = steps[1:]
+		}
+		e.path, e.value = p, valueAt(e.fields, steps)
 	}
 	return e.value
 }
@@ -49,6 +55,8 @@ func (c *cond) holds(e *entry) bool {
 		return true
 	case opNever:
 		return false
+	case opAny, opNotAny:
+		return c.holdsOfElements(e.locate(c.left.path))
 	}
 	// Most leaves compare a field with a constant; they need no room.
 	if c.left.op == termField && c.right.op == termConstant {
@@ -79,6 +87,8 @@ func (c *cond) leaf(a, b []byte) bool {
 	case opContains, opNotContains:
 		contains, known := hasElement(a, b)
 		return known && contains == (c.op == opContains)
+	case opLike, opNotLike, opILike, opNotILike:
+		return likes(c.op, a, b)
 	}
 	panic("predicate: unknown condition") // the constructors make no other
 }

@@ -27,6 +27,14 @@ const (
 	opNotPrefix   condOp = 16
 	opContains    condOp = 17
 	opNotContains condOp = 18
+
+	// These need the extended version of the encoding.
+	opLike     condOp = 19
+	opNotLike  condOp = 20
+	opILike    condOp = 21
+	opNotILike condOp = 22
+	opAny      condOp = 23
+	opNotAny   condOp = 24
 )
 
 // opposites holds, for each op, the one that is true where it is false, false
@@ -42,6 +50,9 @@ var opposites = [...]condOp{
 	opIsNull: opNotNull, opNotNull: opIsNull,
 	opPrefix: opNotPrefix, opNotPrefix: opPrefix,
 	opContains: opNotContains, opNotContains: opContains,
+	opLike: opNotLike, opNotLike: opLike,
+	opILike: opNotILike, opNotILike: opILike,
+	opAny: opNotAny, opNotAny: opAny,
 }
 
 // mirrored holds for each comparison the one that asks the same with its sides
@@ -49,6 +60,7 @@ var opposites = [...]condOp{
 var mirrored = [...]condOp{opEq: opEq, opNe: opNe, opLt: opGt, opGt: opLt, opLe: opGe, opGe: opLe}
 
 func (op condOp) comparison() bool { return op >= opEq && op <= opGe }
+func (op condOp) pattern() bool    { return op >= opLike && op <= opNotILike }
 func (op condOp) ordering() bool   { return op >= opLt && op <= opGe }
 
 // cond is a condition in normal form: a tree of junctions over leaves, without
@@ -63,8 +75,10 @@ type cond struct {
 	kids []cond // of junctions: at least two, none of the same op, no constant
 
 	left  term     // of leaves: what is looked at, never a constant
-	right term     // of comparisons, prefix and contains
+	right term     // of comparisons, prefix, contains and like
 	list  [][]byte // of in: canonical constants, ascending by msgp.Compare, no two equal, at least two
+
+	element *cond // of any: its paths start at an element of the list
 }
 
 // termOp is how a term gets its value. Part of the encoding, as condOp is.

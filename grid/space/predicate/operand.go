@@ -3,6 +3,7 @@ package predicate
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/msgp"
@@ -148,8 +149,13 @@ func (p *parser) field() (expr, *Error) {
 			break // newPath refuses it
 		}
 	}
-	if p.symbol("(") {
-		return expr{}, placed(refuse("compare the field itself; "+timeHint, "%s( looks like a function; there are none", excerpt(steps[len(steps)-1])), p.tok.at)
+	switch {
+	case p.symbol("(") && len(steps) == 1 && strings.EqualFold(steps[0], "any"):
+		return p.descend(p.anyElement)
+	case p.symbol("("):
+		return expr{}, placed(refuse("compare the field itself; ilike ignores case; "+timeHint, "%s( looks like a function; there are none", excerpt(steps[len(steps)-1])), p.tok.at)
+	case p.symbol("["):
+		return expr{}, placed(refuse(anyHint, "a condition cannot name an element by its position"), p.tok.at)
 	}
 	path, err := newPath(steps)
 	if err != nil {

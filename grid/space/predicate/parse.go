@@ -254,6 +254,9 @@ func (p *parser) asked() func(term) (cond, *Error) {
 	case wordContains:
 		return p.contains
 	}
+	if strings.EqualFold(p.tok.text, "ilike") { // no keyword, so a field may have this name
+		return p.ilike
+	}
 	return nil
 }
 
@@ -263,7 +266,7 @@ func (p *parser) notAsked(left term) (cond, *Error) {
 	}
 	ask := p.asked()
 	if ask == nil {
-		return cond{}, p.unexpected("`in`, `between`, `prefix`, `like` or `contains`")
+		return cond{}, p.unexpected("`in`, `between`, `prefix`, `like`, `ilike` or `contains`")
 	}
 	c, err := ask(left)
 	return negatedIf(true, c, err)
@@ -346,25 +349,4 @@ func (p *parser) contains(left term) (cond, *Error) {
 		return cond{}, err
 	}
 	return containing(left, element)
-}
-
-// like takes the patterns that are a beginning, or no pattern at all.
-func (p *parser) like(left term) (cond, *Error) {
-	pattern, err := p.operand()
-	if err != nil {
-		return cond{}, err
-	}
-	text, ok := content(pattern.value)
-	if !ok || classOf(pattern.value) != classString {
-		return cond{}, refuse("write a pattern such as 'abc%'", "a pattern is a string")
-	}
-	start, open := strings.CutSuffix(string(text), "%")
-	if strings.ContainsAny(start, `%_\`) {
-		return cond{}, refuse("for an exact beginning write `prefix`, for a whole value =", "only patterns that end in their one %% are known, without _ and \\")
-	}
-	fixed := term{op: termConstant, value: appendText(start)}
-	if open {
-		return beginning(left, fixed)
-	}
-	return comparison(opEq, left, fixed)
 }

@@ -77,9 +77,9 @@ func SplitPath(name string) ([]string, error) {
 	return p.steps, nil
 }
 
-// locate returns the encoded value at the path, nil if it is absent or null.
-func (p *path) locate(fields []byte) []byte {
-	for _, step := range p.steps {
+// valueAt returns the encoded value that steps lead to, nil if it is absent or null.
+func valueAt(fields []byte, steps []string) []byte {
+	for _, step := range steps {
 		value, ok := msgp.Field(fields, step)
 		if !ok {
 			return nil

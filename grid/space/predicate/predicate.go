@@ -52,6 +52,9 @@ func finish(root cond) (*Predicate, *Error) {
 		return nil, refuse("split it, or look at fewer fields", "a cost of %d steps, more than %d", m.cost, MaxCost)
 	}
 	encoding := root.append(append(make([]byte, 0, usualEncoded), version))
+	if m.extended {
+		encoding[0] = extendedVersion
+	}
 	if len(encoding) > MaxEncoded {
 		return nil, refuse("use fewer or shorter constants", "an encoding of %d bytes, more than %d", len(encoding), MaxEncoded)
 	}
@@ -83,7 +86,7 @@ func (p *Predicate) Match(fields []byte) bool {
 // Paths returns the fields that the predicate looks at, sorted, each once: the
 // steps from map to map joined by dots, "seat.row". A step that is empty or has
 // a dot or a double quote in it is put in double quotes, in which a quote is
-// written twice. The caller owns the result.
+// written twice. Of an `any` it has the list. The caller owns the result.
 func (p *Predicate) Paths() []string {
 	paths := p.root.appendPaths(nil)
 	slices.Sort(paths)

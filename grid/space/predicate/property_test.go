@@ -91,7 +91,7 @@ func TestMatchesLieWithinBounds(t *testing.T) {
 				if !ok {
 					continue
 				}
-				v := path.locate(b)
+				v := valueAt(b, path.steps)
 				if v == nil || !bound.Admits(v) {
 					t.Fatalf("%v matches %v, but its bound %v on %s does not admit %x", p, decodedEntry(t, b), bound, path.name, v)
 				}

@@ -29,6 +29,11 @@ func (replace constantRewriter) cond(c cond) (cond, error) {
 			}
 		}
 		return junction(c.op, kids), nil
+	case c.element != nil:
+		return replace.elements(c)
+	case c.op.pattern():
+		_, err := replace(c.left.path.name, "prefix", c.right.value) // a field without prefixes has no patterns
+		return c, err
 	case c.left.op == termField && c.list != nil:
 		return replace.members(c, c.list)
 	case c.left.op != termField || c.right.op != termConstant:

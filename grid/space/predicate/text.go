@@ -28,6 +28,8 @@ var operators = [...]string{
 	opIn: " in ", opNotIn: " not in ", opIsNull: " is null", opNotNull: " is not null",
 	opPrefix: " prefix ", opNotPrefix: " not prefix ",
 	opContains: " contains ", opNotContains: " not contains ",
+	opLike: " like ", opNotLike: " not like ", opILike: " ilike ", opNotILike: " not ilike ",
+	opAny: "any(", opNotAny: "not any(",
 	termAdd: " + ", termSub: " - ", termMul: " * ", termDiv: " / ", termMod: " % ",
 }
 
@@ -38,6 +40,13 @@ func (w *writer) cond(c *cond) {
 		return
 	case opNever:
 		w.b.WriteString("false")
+		return
+	case opAny, opNotAny:
+		w.b.WriteString(operators[c.op])
+		w.term(&c.left, 0)
+		w.b.WriteString(", ")
+		w.cond(c.element)
+		w.b.WriteByte(')')
 		return
 	case opAnd, opOr:
 		for i := range c.kids {
