@@ -174,6 +174,11 @@ func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission
 	if err := h.ensureAllDefined(ctx, l, p, c.Ops); err != nil {
 		return err
 	}
+	for i := range c.Ops {
+		if err := h.checkPredicateLevel(p, c.Ops[i].Predicate); err != nil {
+			return err
+		}
+	}
 	if err := admitSourced(h.n.control.State(), p, c); err != nil {
 		return err
 	}
@@ -423,6 +428,9 @@ func (n *Node) Match(ctx context.Context, g GroupID, level Level, q Match) (Matc
 			if err := h.ensureDefined(ctx, l, p, q.Space); err != nil {
 				return Matched{}, err
 			}
+		}
+		if err := h.checkPredicateLevel(p, q.Predicate); err != nil {
+			return Matched{}, err
 		}
 	}
 	if level == Local {
