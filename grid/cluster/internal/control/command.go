@@ -131,6 +131,8 @@ type AlterSpace struct {
 	// MaxSize and OfflineFor need space.LevelOrigins.
 	MaxSize    *int64
 	OfflineFor *time.Duration
+	// Lease needs space.LevelStructures. 0 is none.
+	Lease *time.Duration
 }
 
 // SetSink adds the sink of that name, the embedded store, or changes whether it
@@ -284,6 +286,9 @@ func decodeFields(d *codec.Decoder, kind commandKind) Command {
 			c.MaxSize = codec.Optional(d, (*codec.Decoder).Int)
 			c.OfflineFor = codec.Optional(d, func(d *codec.Decoder) time.Duration { return time.Duration(d.Int()) })
 		}
+		if len(d.B) > 0 {
+			c.Lease = new(time.Duration(d.Int()))
+		}
 		return c
 	case kindSetSink:
 		return &SetSink{Name: d.String(space.MaxNameBytes), Required: d.Bool()}
@@ -379,12 +384,15 @@ func (c *AlterSpace) encode(e *codec.Encoder) {
 	codec.PutOptional(e, c.ClaimLease, func(e *codec.Encoder, v *time.Duration) { e.Int(int64(*v)) })
 	codec.PutOptional(e, c.MaxAttempts, func(e *codec.Encoder, v *int) { e.Int(int64(*v)) })
 	codec.PutOptional(e, c.DeadLetter, func(e *codec.Encoder, v *space.ID) { e.Uint(uint64(*v)) })
-	if c.MemoryLimit != nil || c.altersDistribution() {
+	if c.MemoryLimit != nil || c.altersDistribution() || c.Lease != nil {
 		codec.PutOptional(e, c.MemoryLimit, func(e *codec.Encoder, v *int64) { e.Int(*v) })
 	}
-	if c.altersDistribution() {
+	if c.altersDistribution() || c.Lease != nil {
 		codec.PutOptional(e, c.MaxSize, func(e *codec.Encoder, v *int64) { e.Int(*v) })
 		codec.PutOptional(e, c.OfflineFor, func(e *codec.Encoder, v *time.Duration) { e.Int(int64(*v)) })
+	}
+	if c.Lease != nil {
+		e.Int(int64(*c.Lease))
 	}
 }
 

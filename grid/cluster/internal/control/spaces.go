@@ -111,6 +111,11 @@ func (c *AlterSpace) apply(d *draft) Reply {
 		return refuse(CodeSpaceConflict, "index %q of space %q has other fields", name, def.Name)
 	}
 	c.alterFields(&def)
+	if c.Lease != nil {
+		if def.Lease = *c.Lease; def.Mode == space.Eventual && def.Lease != old.Lease {
+			return refuse(CodeSpaceConflict, "the lease of the eventual space %q is fixed, because its views apply it: set one on each write", def.Name)
+		}
+	}
 	if c.ClaimLease != nil {
 		def.ClaimLease = *c.ClaimLease
 	}
