@@ -168,6 +168,9 @@ func TestMistakesAreRefused(t *testing.T) {
 		if refusal, ok := errors.AsType[*grid.HandlerError](err); !ok || !strings.Contains(refusal.Message, want) {
 			t.Errorf("%s: %v, want %s", handler, err, want)
 		}
+		if errors.Is(err, grid.ErrNotFound) != (handler == "sell") {
+			t.Errorf("%s: errors.Is is wrong about %v", handler, err)
+		}
 	}
 	if _, err := processingunit.Call[sold](ctx, g, "tickets", "nowhere", "x", sell{Seat: "x"}); err == nil {
 		t.Error("a write to an unknown space is accepted")

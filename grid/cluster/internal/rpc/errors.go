@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -64,8 +65,16 @@ type HandlerError struct {
 	Code string
 }
 
-// Is makes errors.Is match handler errors that have the same non-empty code.
+// Is makes errors.Is match handler errors that have the same non-empty code. It also matches
+// space.ErrNotFound, ErrExists, ErrUnmet, ErrRange and ErrClaimed if the handler has returned one of them,
+// wrapped or not. These are recognized by their text, which members of every release send.
 func (e *HandlerError) Is(target error) bool {
+	if own, ok := target.(*space.Error); ok {
+		switch own.Code {
+		case space.CodeNotFound, space.CodeExists, space.CodeUnmet, space.CodeRange, space.CodeClaimed:
+			return strings.Contains(e.Message, (&space.Error{Code: own.Code}).Error())
+		}
+	}
 	t, ok := target.(*HandlerError)
 	return ok && e.Code != "" && t.Code == e.Code
 }
