@@ -24,6 +24,7 @@ func (tx *Tx) change(spaceName string, key any, field func(key any) (any, error)
 	if err != nil {
 		return Entry{}, err
 	}
+	parts, lease, renews := typed.CutRenewal(parts)
 	op, err := typed.KeyedChangeOp(def, key, field, parts)
 	if err == nil {
 		err = declared.Conform(def, &op)
@@ -48,9 +49,12 @@ func (tx *Tx) change(spaceName string, key any, field func(key any) (any, error)
 		return Entry{}, err
 	}
 	x := tx.lookup(txnKey{def.ID, string(op.Key)})
-	if creates {
+	switch {
+	case renews:
+		x.lease, x.keepsLease, e.Deadline = lease, false, space.Never
+	case creates:
 		x.lease, x.keepsLease = op.Lease, false
-	} else {
+	default:
 		x.lease, x.keepsLease = tx.leaseKept(x)
 	}
 	tx.put(x, Entry{Key: e.Key, Value: e.Value, Kind: e.Kind, Deadline: e.Deadline})
