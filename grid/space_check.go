@@ -2,9 +2,23 @@ package grid
 
 import (
 	"context"
+	"fmt"
+	"reflect"
 
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
+	"github.com/spacegrid/spacegrid/grid/space"
 )
+
+// checkOpen refuses the use of a zero Space, which is what processingunit.Space returns until its unit is deployed.
+func (s *Space[T]) checkOpen() error {
+	if s.g != nil {
+		return nil
+	}
+	return &space.Error{
+		Code: space.CodeInvalid, Detail: fmt.Sprintf("the space of %s is not open", reflect.TypeFor[T]()),
+		Hint: "use a unit's space once the unit is deployed, as in its handlers or OnReady, or open it with grid.OpenSpace",
+	}
+}
 
 // bound returns a filter with its values in the stored form of T's fields.
 func (s *Space[T]) bound(f Filter) Filter { return s.codec.Bind(f) }

@@ -19,11 +19,15 @@ func (s *Space[T]) In(tx *Tx) TxSpace[T] { return TxSpace[T]{tx, s} }
 
 // Read returns the value under a key, or ErrNotFound.
 func (v TxSpace[T]) Read(key any) (value T, err error) {
+	if err := v.s.checkOpen(); err != nil {
+		return value, err
+	}
 	k, err := Key(key)
 	if err != nil {
 		return value, err
 	}
-	return v.decoded(v.tx.read(v.s.def.Name, k, false))
+	e, err := v.tx.read(v.s.def.Name, k, false)
+	return v.decoded(e, typed.NotFoundIn(&v.s.def, k, err))
 }
 
 // Take removes the entry under a key and returns its value, or ErrNotFound. An entry that does not
@@ -104,6 +108,9 @@ func (tx *Tx) writeTyped(def *space.Definition, plan *gocodec.Plan, e Entry, kee
 
 // Query returns the values that match a filter: see [Tx.Query].
 func (v TxSpace[T]) Query(f Filter) ([]T, error) {
+	if err := v.s.checkOpen(); err != nil {
+		return nil, err
+	}
 	es, err := v.tx.query(&v.s.typed, v.s.bound(f), false)
 	if err != nil {
 		return nil, err
@@ -119,6 +126,9 @@ func (v TxSpace[T]) Query(f Filter) ([]T, error) {
 
 // First returns one value that matches a filter, or ErrNotFound: see [Tx.First].
 func (v TxSpace[T]) First(f Filter) (T, error) {
+	if err := v.s.checkOpen(); err != nil {
+		return *new(T), err
+	}
 	return v.decoded(v.tx.first(&v.s.typed, v.s.bound(f)))
 }
 
@@ -126,11 +136,17 @@ func (v TxSpace[T]) First(f Filter) (T, error) {
 // checked against T as in [Space.Change]. If the result still does not decode into T, the error is
 // ErrWrongKind and the change remains part of the transaction.
 func (v TxSpace[T]) Change(key any, parts ...ChangePart) (T, error) {
+	if err := v.s.checkOpen(); err != nil {
+		return *new(T), err
+	}
 	return v.decoded(v.tx.change(v.s.def.Name, key, v.s.codec.KeyField, v.s.checked(parts)))
 }
 
 // Delete removes the entry under a key and reports whether there was one.
 func (v TxSpace[T]) Delete(key any) (bool, error) {
+	if err := v.s.checkOpen(); err != nil {
+		return false, err
+	}
 	k, err := Key(key)
 	if err != nil {
 		return false, err

@@ -2,6 +2,7 @@ package typed
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -13,7 +14,7 @@ import (
 )
 
 // keyHint lists the types that keyable accepts.
-const keyHint = "a key is a string, []byte or an integer, or has MarshalText and UnmarshalText, like a UUID"
+const keyHint = "a key is a string, bytes or an integer, or has MarshalText and UnmarshalText, like a UUID"
 
 // RoutedKey is the key of an entry in a space with a routing field. Entries whose routing values
 // have the same text share a partition. Both fields must have types that [Key] accepts. The stored
@@ -65,7 +66,24 @@ func keyable(t reflect.Type) bool {
 	case reflect.Slice:
 		return t.Elem().Kind() == reflect.Uint8
 	}
-	return gocodec.TextKey(t)
+	return gocodec.TextKey(t) || byteArray(t)
+}
+
+// byteArray reports whether a type is like [16]byte, without a text form. Its bytes are the key.
+func byteArray(t reflect.Type) bool {
+	return t.Kind() == reflect.Array && t.Elem() == reflect.TypeFor[byte]() && !gocodec.TextKey(t)
+}
+
+// NotFoundIn adds a hint to an ErrNotFound if no entry of the space can have the key, because the space has
+// a routing field and the key has no {tag}. Other errors are returned as they are.
+func NotFoundIn(def *space.Definition, key []byte, err error) error {
+	if err == nil || def.Routing == "" || !errors.Is(err, space.ErrNotFound) || tagged(key) {
+		return err
+	}
+	return &space.Error{
+		Code: space.CodeNotFound, Detail: fmt.Sprintf("space %q is routed by %s, and the key %q has no routing value", def.Name, def.Routing, key),
+		Hint: "pass grid.RoutedKey{Routing: …, Key: …}",
+	}
 }
 
 // keyOf returns the key form of a value of a keyable type: integers as decimal text. It is nil if
@@ -78,6 +96,10 @@ func keyOf(f reflect.Value) []byte {
 		return strconv.AppendInt(nil, f.Int(), 10)
 	case f.CanUint():
 		return strconv.AppendUint(nil, f.Uint(), 10)
+	case byteArray(f.Type()):
+		key := make([]byte, f.Len())
+		reflect.Copy(reflect.ValueOf(key), f)
+		return key
 	case f.Kind() != reflect.Slice:
 		if text, err := gocodec.TextOf(f); err == nil {
 			return text
@@ -89,10 +111,15 @@ func keyOf(f reflect.Value) []byte {
 
 // RouteKey returns the stored form of a [RoutedKey].
 func RouteKey(routing, key []byte) []byte {
-	if open := bytes.IndexByte(key, '{'); open >= 0 && bytes.IndexByte(key[open+1:], '}') > 0 {
+	if tagged(key) {
 		return key
 	}
 	return fmt.Appendf(nil, "{%s}%s", routing, key)
+}
+
+func tagged(key []byte) bool {
+	open := bytes.IndexByte(key, '{')
+	return open >= 0 && bytes.IndexByte(key[open+1:], '}') > 0
 }
 
 // unrouted strips the {tag} prefix that RouteKey adds.
