@@ -155,6 +155,9 @@ func (g *Grid) aggregate(ctx context.Context, def *space.Definition, f Filter, s
 		return nil, ErrClosed
 	}
 	template, condition, err := filterFor(def, f)
+	if err == nil {
+		err = g.handle.NeedLevelFor(ctx, condition)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -246,6 +249,9 @@ func (g *Grid) count(ctx context.Context, def *space.Definition, f Filter) (int6
 // Count returns the number of entries that match a filter. A nil filter counts all entries without
 // scanning them. See [Grid.Count].
 func (s *Space[T]) Count(ctx context.Context, f Filter) (int64, error) {
+	if err := s.checkOpen(); err != nil {
+		return 0, err
+	}
 	return s.g.count(ctx, &s.typed, s.bound(f))
 }
 
@@ -257,6 +263,9 @@ func (s *Space[T]) Count(ctx context.Context, f Filter) (int64, error) {
 //
 // Paths use the stored field names. See [Grid.Aggregate].
 func (s *Space[T]) Aggregate(ctx context.Context, f Filter, parts ...Aggregation) (*AggregateResult, error) {
+	if err := s.checkOpen(); err != nil {
+		return nil, err
+	}
 	return s.g.aggregate(ctx, &s.typed, s.bound(f), AggregateSpec{}, s.checkedColumns(parts))
 }
 

@@ -32,6 +32,9 @@ type Alteration struct {
 	// See space.Definition.
 	MaxSize    *int64
 	OfflineFor *time.Duration
+	// Lease is the default lease of later writes; 0 means none. Existing entries keep theirs. It needs
+	// [space.LevelStructures], and cannot be changed for an eventual space.
+	Lease *time.Duration
 }
 
 // AlterSpace atomically changes the definition of a space and returns the new definition.
@@ -43,6 +46,7 @@ func (g *Grid) AlterSpace(ctx context.Context, name string, a Alteration) (space
 	c := &cluster.AlterSpace{
 		Space: def.ID, AddIndexes: a.AddIndexes, DropIndexes: a.DropIndexes, AddFields: a.AddFields, DropFields: a.DropFields,
 		ClaimLease: a.ClaimLease, MaxAttempts: a.MaxAttempts, MemoryLimit: a.MemoryLimit, MaxSize: a.MaxSize, OfflineFor: a.OfflineFor,
+		Lease: a.Lease,
 	}
 	if a.DeadLetter != nil {
 		c.DeadLetter = new(space.ID)

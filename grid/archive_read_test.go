@@ -9,7 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// TestReadsByFilterAndTheArchive: a read by filter finds archived entries, and a query in a
+// TestReadsByFilterAndTheArchive: a read by filter and a sorted page find archived entries, and a query in a
 // transaction, which could not see them, is refused.
 func TestReadsByFilterAndTheArchive(t *testing.T) {
 	t.Parallel()
@@ -23,6 +23,10 @@ func TestReadsByFilterAndTheArchive(t *testing.T) {
 	}
 	if es, err := g.ReadMatch(v.ctx, "orders", nil, grid.ReadOptions{Limit: 3}); err != nil || len(es) != 3 {
 		t.Errorf("%d of 3 entries, %v", len(es), err)
+	}
+	page, err := g.QueryPage(v.ctx, "orders", nil, grid.QueryOptions{OrderBy: "number", Limit: vaultEntries - 1, Archive: true})
+	if err != nil || len(page.Values) != vaultEntries-1 || string(page.Values[0].Key) != "order0" || page.Next == "" {
+		t.Errorf("sorted: %d entries, %v", len(page.Values), err)
 	}
 	var queried error
 	committed := g.Transact(v.ctx, func(tx *grid.Tx) error {

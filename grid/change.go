@@ -3,6 +3,7 @@ package grid
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -10,10 +11,15 @@ import (
 
 // OrCreate turns a change into an upsert: if the key is absent, the change starts from an empty
 // entry instead of failing with [ErrNotFound]. The space's key field, if it has one, is filled in.
-// Use [WithLease] to set the new entry's lease.
+// [WithLease] sets the lease of a new entry only; [RenewLease] also that of an existing one.
 func OrCreate() WriteOption {
 	return func(o *space.Op) { o.Flags |= space.FlagCreate }
 }
+
+// RenewLease makes a change by key restart the entry's lease, as [Space.Renew] does: the entry then expires
+// d after its last change. d may be Forever, or 0 for the space's default. It is ErrInvalid in a change by
+// filter, in a nack and in an eventual space.
+func RenewLease(d time.Duration) ChangePart { return typed.Renewal(d) }
 
 // AllowScan lets a change by filter scan any number of entries when no index applies, instead of
 // failing with [ErrScanRefused].
@@ -44,6 +50,9 @@ func AllowScan() WriteOption {
 // If the change succeeds but the entry does not decode into T, the error is an [*UnfitError], and
 // Changed still holds the new version.
 func (s *Space[T]) Change(ctx context.Context, key any, parts ...ChangePart) (Changed[T], error) {
+	if err := s.checkOpen(); err != nil {
+		return Changed[T]{}, err
+	}
 	e, err := s.g.change(ctx, &s.def, key, s.codec.KeyField, s.checked(parts))
 	if err != nil {
 		return Changed[T]{}, err
@@ -60,6 +69,9 @@ func (s *Space[T]) Change(ctx context.Context, key any, parts ...ChangePart) (Ch
 // changed entries are returned with [ErrPartial] or [ErrIndeterminate]. Use [Grid.Transact] to
 // change all or nothing.
 func (s *Space[T]) ChangeMatch(ctx context.Context, f Filter, limit int, parts ...ChangePart) ([]Changed[T], error) {
+	if err := s.checkOpen(); err != nil {
+		return nil, err
+	}
 	es, err := s.g.changeMatch(ctx, &s.typed, s.bound(f), limit, s.checked(parts))
 	list, unfit := s.codec.ChangedAll(es)
 	return list, errors.Join(err, unfit)
@@ -90,15 +102,44 @@ func (g *Grid) ChangeMatch(ctx context.Context, spaceName string, f Filter, limi
 // change implements Change for a resolved space. field converts the key to the value of the key
 // field.
 func (g *Grid) change(ctx context.Context, def *space.Definition, key any, field func(key any) (any, error), parts []ChangePart) (Changed[Entry], error) {
+	parts, lease, renews := typed.CutRenewal(parts)
 	op, err := typed.KeyedChangeOp(def, key, field, parts)
 	if err != nil {
 		return Changed[Entry]{}, err
 	}
-	r, err := g.do(ctx, op)
+	var r space.Result
+	if renews {
+		r, err = g.changeAndRenew(ctx, op, lease)
+	} else {
+		r, err = g.do(ctx, op)
+	}
 	if err != nil {
-		return Changed[Entry]{}, err
+		return Changed[Entry]{}, typed.NotFoundIn(def, op.Key, err)
 	}
 	return Changed[Entry]{Value: entryOf(r.Entries[0]), Version: r.Version, Fields: r.Count}, nil
+}
+
+// changeAndRenew runs a change, a renewal and a read of the result as one atomic command.
+func (g *Grid) changeAndRenew(ctx context.Context, op space.Op, lease time.Duration) (space.Result, error) {
+	b := g.NewAtomicBatch()
+	op.Flags &^= space.FlagReturn
+	changed := b.Do(op)
+	renewed := b.Do(space.Op{Code: space.OpRenew, Space: op.Space, Key: op.Key, Lease: lease})
+	read := b.Do(space.Op{Code: space.OpRead, Space: op.Space, Key: op.Key})
+	if err := g.Run(ctx, b); err != nil {
+		return space.Result{}, err
+	}
+	r, err := b.Result(changed)
+	if _, failed := b.Result(renewed); failed != nil && errors.Is(err, space.ErrAborted) {
+		return r, failed
+	}
+	if err != nil {
+		return r, err
+	}
+	e, err := b.Entry(read)
+	e.Key, e.Version = op.Key, r.Version
+	r.Entries = []space.Entry{e}
+	return r, err
 }
 
 // changeMatch implements ChangeMatch for a resolved space.

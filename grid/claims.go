@@ -23,6 +23,9 @@ type Held[T any] struct {
 
 // Claim claims the entry under a key, or returns ErrNotFound: see [Grid.Claim].
 func (s *Space[T]) Claim(ctx context.Context, key any, o ClaimOptions) (*Held[T], error) {
+	if err := s.checkOpen(); err != nil {
+		return nil, err
+	}
 	c, err := s.g.Claim(ctx, s.def.Name, key, o)
 	if err != nil {
 		return nil, err
@@ -33,6 +36,9 @@ func (s *Space[T]) Claim(ctx context.Context, key any, o ClaimOptions) (*Held[T]
 // ClaimMatch claims one entry that matches a filter, or returns ErrNotFound: see [Grid.ClaimMatch].
 // ClaimOptions.Limit is ignored.
 func (s *Space[T]) ClaimMatch(ctx context.Context, f Filter, o ClaimOptions) (*Held[T], error) {
+	if err := s.checkOpen(); err != nil {
+		return nil, err
+	}
 	o.Limit = 1
 	cs, err := s.g.claimMatch(ctx, &s.typed, s.bound(f), o)
 	if err != nil {
@@ -73,6 +79,10 @@ func (s *Space[T]) held(ctx context.Context, c *Claim) (*Held[T], error) {
 func (s *Space[T]) Claims(ctx context.Context, f Filter, o ClaimOptions) iter.Seq2[*Held[T], error] {
 	o.Wait = cmp.Or(o.Wait, Forever)
 	return func(yield func(*Held[T], error) bool) {
+		if err := s.checkOpen(); err != nil {
+			yield(nil, err)
+			return
+		}
 		for {
 			cs, err := s.g.claimMatch(ctx, &s.typed, s.bound(f), o)
 			if errors.Is(err, ErrNotFound) {

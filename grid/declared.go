@@ -29,6 +29,9 @@ func (g *Grid) validateOp(op *space.Op) error {
 
 // entry encodes a value for writing.
 func (s *Space[T]) entry(v *T) (Entry, error) {
+	if err := s.checkOpen(); err != nil {
+		return Entry{}, err
+	}
 	current, _ := s.g.current(s.def.ID)
 	return s.codec.Entry(&s.def, current, v)
 }

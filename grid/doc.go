@@ -41,7 +41,7 @@
 // A tag starts with the name of the stored field, which defaults to the Go name. A field named "-"
 // is not stored. Options follow the name:
 //
-//	key           the entry's key: a string, []byte, an integer, or the text of
+//	key           the entry's key: a string, bytes, an integer, or the text of
 //	              a type like a UUID
 //	routing       entries with the same value share a partition: see RoutedKey
 //	group         orders takes and claims within a partition; use "group,routing"
@@ -50,10 +50,12 @@
 //	              time.Time at which it expires; zero uses the space's default
 //	index         a hash index on this field
 //	index=name:n  this field is the n-th field of a compound index
-//	ordered       after an index option, that index also supports range queries on
-//	              its last field, which must be this one; on its own, an ordered
+//	ordered       after an index option, that index also supports ranges and OrderBy
+//	              on its last field, which must be this one; on its own, an ordered
 //	              index on this field
 //	omitempty     a zero value is not stored, so the field is absent
+//	orzero        filters treat an absent field as zero, as reads do: for fields that
+//	              older entries lack, or that have omitempty
 //	text          stored as a string, using MarshalText: for UUIDs and addresses
 //	number        stored as a number, using MarshalText: for decimals and big.Int;
 //	              a value that a float64 or an integer would round is rejected

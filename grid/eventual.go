@@ -100,6 +100,11 @@ func (e *Eventual[T]) Query(ctx context.Context, f Filter) iter.Seq2[T, error] {
 	return e.view.Query(ctx, f)
 }
 
+// QueryPage returns one sorted page of the values that match a filter: see [View.QueryPage].
+func (e *Eventual[T]) QueryPage(ctx context.Context, f Filter, o QueryOptions) (Page[T], error) {
+	return e.view.QueryPage(ctx, f, o)
+}
+
 // Count returns the number of entries that match a filter: see [View.Count].
 func (e *Eventual[T]) Count(ctx context.Context, f Filter) (int64, error) {
 	return e.view.Count(ctx, f)

@@ -32,6 +32,9 @@ type Page[T any] = typed.Page[T]
 //
 // A cursor of another space or order is ErrInvalid, and so is any call below [space.LevelStructures].
 func (s *Space[T]) QueryPage(ctx context.Context, f Filter, o QueryOptions) (Page[T], error) {
+	if err := s.checkOpen(); err != nil {
+		return Page[T]{}, err
+	}
 	return s.codec.DecodePage(s.g.queryPage(ctx, &s.typed, s.boundFor(f, o), o))
 }
 

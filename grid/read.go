@@ -36,6 +36,9 @@ func (g *Grid) ReadMatch(ctx context.Context, spaceName string, f Filter, o Read
 // ReadMatch returns the value of one entry that matches a filter, or ErrNotFound: see
 // [Grid.ReadMatch]. ReadOptions.Limit is ignored.
 func (s *Space[T]) ReadMatch(ctx context.Context, f Filter, o ReadOptions) (T, error) {
+	if err := s.checkOpen(); err != nil {
+		return *new(T), err
+	}
 	var v T
 	o.Limit = 1
 	es, err := s.g.readMatch(ctx, &s.typed, s.bound(f), o)

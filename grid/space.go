@@ -1,6 +1,7 @@
 package grid
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -92,7 +93,7 @@ func (s *Space[T]) read(ctx context.Context, key any, run func(context.Context, 
 // readInto fills v from the entry under a key, and returns that entry.
 func (s *Space[T]) readInto(ctx context.Context, key any, run func(context.Context, *Batch) error, v *T) (space.Entry, error) {
 	k, err := Key(key)
-	if err != nil {
+	if err := cmp.Or(s.checkOpen(), err); err != nil {
 		return space.Entry{}, err
 	}
 	b := s.g.borrow()
@@ -103,7 +104,7 @@ func (s *Space[T]) readInto(ctx context.Context, key any, run func(context.Conte
 	}
 	e, err := b.Entry(at)
 	if err != nil {
-		return space.Entry{}, err
+		return space.Entry{}, typed.NotFoundIn(&s.def, k, err)
 	}
 	e.Key = k
 	return e, s.codec.Decode(e, v)
@@ -180,6 +181,10 @@ func (s *Space[T]) Query(ctx context.Context, f Filter) iter.Seq2[T, error] {
 // QueryWith is Query with options. With OrderBy it reads the pages of [Space.QueryPage] one after the other.
 func (s *Space[T]) QueryWith(ctx context.Context, f Filter, o QueryOptions) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
+		if err := s.checkOpen(); err != nil {
+			yield(*new(T), err)
+			return
+		}
 		for e, err := range s.g.query(ctx, &s.typed, s.boundFor(f, o), o) {
 			var v T
 			if err == nil {
@@ -193,6 +198,9 @@ func (s *Space[T]) QueryWith(ctx context.Context, f Filter, o QueryOptions) iter
 }
 
 func (s *Space[T]) do(ctx context.Context, op space.Op, options []WriteOption) (space.Result, error) {
+	if err := s.checkOpen(); err != nil {
+		return space.Result{}, err
+	}
 	for _, o := range options {
 		o(&op)
 	}

@@ -12,8 +12,8 @@ import (
 // tags. If it exists, missing indexes are added, and are used once they have been built. With the
 // tag option declare, OpenSpace also declares the fields that the space has not declared yet.
 //
-// It returns ErrSpaceConflict if the space's key, routing or group field differs from T's, or if an
-// index of the same name covers other fields.
+// It returns ErrSpaceConflict if the space's key, routing or group field differs from T's. If the tag
+// of an index has changed, the new index gets a suffix, as in "price-2", and the old one stays.
 //
 // A field cannot be stored if its type has only unexported data and no marshalers. OpenSpace does
 // not create a space for such a T: it returns ErrInvalid and names the field. It does open an

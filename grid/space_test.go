@@ -61,17 +61,12 @@ func TestOpenSpaceFollowsTheTags(t *testing.T) {
 	type otherKey struct {
 		Price int `grid:"price,key"`
 	}
-	type otherIndex struct {
-		ID    string `grid:"id,key"`
-		Price int    `grid:"price,index"`
-	}
 	type grouped struct {
 		ID    string `grid:"id,key"`
 		Price int    `grid:"price,group"`
 	}
 	for name, err := range map[string]error{
 		"the key":   second(grid.OpenSpace[otherKey](ctx, g, "seats")),
-		"index":     second(grid.OpenSpace[otherIndex](ctx, g, "seats")),
 		"the group": second(grid.OpenSpace[grouped](ctx, g, "seats")),
 	} {
 		if !errors.Is(err, grid.ErrSpaceConflict) || !strings.Contains(err.Error(), name) {

@@ -69,6 +69,9 @@ func Wait(d time.Duration) WriteOption { return func(o *space.Op) { o.Wait = d }
 // until the entry exists. An entry that does not decode into T is still removed, and is returned in
 // an [*UnfitError].
 func (s *Space[T]) Take(ctx context.Context, key any, options ...WriteOption) (T, error) {
+	if err := s.checkOpen(); err != nil {
+		return *new(T), err
+	}
 	op := space.Op{Code: space.OpTake, Space: s.def.ID, Flags: space.FlagReturn}
 	for _, o := range options {
 		o(&op)
@@ -85,6 +88,9 @@ func (s *Space[T]) Take(ctx context.Context, key any, options ...WriteOption) (T
 // the oldest match of a randomly chosen partition. The options are [Wait] and [AllowScan]. See
 // [Grid.TakeMatch] for details, and [Space.Take] for entries that do not decode into T.
 func (s *Space[T]) TakeMatch(ctx context.Context, f Filter, options ...WriteOption) (T, error) {
+	if err := s.checkOpen(); err != nil {
+		return *new(T), err
+	}
 	var op space.Op
 	for _, o := range options {
 		o(&op)

@@ -1,7 +1,6 @@
 package processingunit_test
 
 import (
-	"errors"
 	"testing"
 	"time"
 
@@ -9,8 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
-// A unit's space gets its lease and its memory limit. A later version may change the limit, and is
-// refused if it changes the lease.
+// A unit's space gets its lease and its memory limit. A later version may change both.
 func TestSpaceWith(t *testing.T) {
 	g, err := grid.Open(t.Context(), grid.Config{Partitions: 2, Dir: t.TempDir()})
 	if err != nil {
@@ -30,7 +28,10 @@ func TestSpaceWith(t *testing.T) {
 			t.Errorf("%+v, %v", def, err)
 		}
 	}
-	if err := deploy("third", grid.SpaceOptions{Lease: time.Minute}); !errors.Is(err, grid.ErrSpaceConflict) {
-		t.Errorf("another lease gives %v", err)
+	if err := deploy("third", grid.SpaceOptions{Lease: time.Minute}); err != nil {
+		t.Fatal(err)
+	}
+	if def, err := g.Describe(t.Context(), "seats"); err != nil || def.Lease != time.Minute {
+		t.Errorf("%+v, %v", def, err)
 	}
 }

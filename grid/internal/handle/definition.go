@@ -80,6 +80,11 @@ func (h *Handle) KnownSpaces(ctx context.Context) []space.Definition {
 
 // AlterSpace commits a change of the named space's definition, and returns the new one.
 func (h *Handle) AlterSpace(ctx context.Context, name string, c *bridge.AlterSpace) (space.Definition, error) {
+	if c.Lease != nil {
+		if err := h.NeedLevel(ctx, space.LevelStructures, "altering the lease of a space"); err != nil {
+			return space.Definition{}, err
+		}
+	}
 	if c.MemoryLimit != nil {
 		if err := h.checkMemoryLimit(name, *c.MemoryLimit); err != nil {
 			return space.Definition{}, err

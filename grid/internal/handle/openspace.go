@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
@@ -15,8 +14,8 @@ import (
 
 // SpaceOptions are the settings of a space that struct tags cannot express. A zero field sets nothing.
 type SpaceOptions struct {
-	// Lease is the lease of entries that are written without one. It is fixed when the space is
-	// created, so an existing space with another lease is ErrSpaceConflict.
+	// Lease is the lease of entries that are written without one. An existing space is altered to
+	// it, which needs space.LevelStructures. Its entries keep their leases.
 	Lease time.Duration
 	// MemoryLimit is in bytes, as in space.Definition. An existing space is altered to it.
 	MemoryLimit int64
@@ -51,17 +50,14 @@ func (h *Handle) OpenSpace(ctx context.Context, c *typed.Layout, name string, o 
 	undeclared := slices.DeleteFunc(slices.Clone(wanted.Fields), func(f space.Field) bool {
 		return slices.ContainsFunc(def.Fields, func(has space.Field) bool { return has.Path == f.Path })
 	})
-	if o.Lease != 0 && o.Lease != def.Lease {
-		return nil, &bridge.Error{
-			Code:   bridge.CodeSpaceConflict,
-			Detail: fmt.Sprintf("the lease of space %q is %v, not %v, and cannot be changed; set the lease on each write, or use a new space", name, def.Lease, o.Lease),
-		}
-	}
 	alter := &bridge.AlterSpace{Space: def.ID, AddIndexes: missing, AddFields: undeclared}
 	if o.MemoryLimit != 0 && o.MemoryLimit != def.MemoryLimit {
 		alter.MemoryLimit = &o.MemoryLimit
 	}
-	if len(missing) > 0 || len(undeclared) > 0 || alter.MemoryLimit != nil {
+	if o.Lease != 0 && o.Lease != def.Lease {
+		alter.Lease = &o.Lease
+	}
+	if len(missing) > 0 || len(undeclared) > 0 || alter.MemoryLimit != nil || alter.Lease != nil {
 		if def, err = h.AlterSpace(ctx, name, alter); err != nil {
 			return nil, err
 		}
@@ -98,21 +94,12 @@ func missingIndexes(l *typed.Layout, def, wanted *space.Definition) ([]space.Ind
 		if slices.ContainsFunc(def.Indexes, same) {
 			continue // under any name
 		}
-		if i := slices.IndexFunc(def.Indexes, func(y space.Index) bool { return y.Name == x.Name }); i >= 0 {
-			return nil, &bridge.Error{
-				Code:   bridge.CodeSpaceConflict,
-				Detail: fmt.Sprintf("index %q of space %q is over %s, that of %s over %s", x.Name, def.Name, indexText(def.Indexes[i]), l.GoType, indexText(x)),
-			}
+		// If a tag has changed, the old index stays for the programs that still have the old tag.
+		taken := func(y space.Index) bool { return y.Name == x.Name }
+		for name, n := x.Name, 2; slices.ContainsFunc(def.Indexes, taken) || n > 2 && slices.ContainsFunc(wanted.Indexes, taken); n++ {
+			x.Name = fmt.Sprintf("%s-%d", name, n)
 		}
 		missing = append(missing, x)
 	}
 	return missing, nil
-}
-
-func indexText(x space.Index) string {
-	text := "(" + strings.Join(x.Fields, ", ") + ")"
-	if x.Ordered {
-		text += " ordered"
-	}
-	return text
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/snapshot"
 )
 
@@ -53,6 +54,10 @@ func (o *QueryOptions) level() bridge.Level {
 
 // Query yields the entries that match an encoded filter. An error ends the iteration.
 func (h *Handle) Query(ctx context.Context, def *space.Definition, template, condition []byte, o QueryOptions, yield func(Entry, error) bool) {
+	if err := h.NeedLevelFor(ctx, condition); err != nil {
+		yield(Entry{}, err)
+		return
+	}
 	if o.OrderBy != "" || o.After != "" {
 		h.QuerySorted(ctx, def, template, condition, o, nil, yield)
 		return
@@ -122,4 +127,12 @@ func (h *Handle) queryGroup(ctx context.Context, q bridge.Match, o QueryOptions,
 		}
 	}
 	return n, true
+}
+
+// NeedLevelFor rejects an encoded condition that some members may not be able to decode.
+func (h *Handle) NeedLevelFor(ctx context.Context, condition []byte) error {
+	if !predicate.Extended(condition) {
+		return nil
+	}
+	return h.NeedLevel(ctx, space.LevelStructures, "a condition with a pattern or any()")
 }

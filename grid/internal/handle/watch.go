@@ -115,6 +115,9 @@ func (h *Handle) Watch(ctx context.Context, spaceName string, o WatchOptions) (*
 		return nil, err
 	}
 	template, condition, err := typed.FilterFor(&def, o.Where.And(o.Template))
+	if err == nil {
+		err = h.NeedLevelFor(ctx, condition)
+	}
 	if err != nil {
 		return nil, err
 	}

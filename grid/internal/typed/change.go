@@ -111,6 +111,8 @@ func (c *Codec[T]) KeyField(given any) (any, error) {
 		f.SetUint(n)
 	case f.Kind() == reflect.Slice:
 		f.SetBytes(key)
+	case byteArray(f.Type()):
+		reflect.Copy(f, reflect.ValueOf(key))
 	default:
 		_ = f.Addr().Interface().(encoding.TextUnmarshaler).UnmarshalText(key) // a failure shows in the comparison below
 	}

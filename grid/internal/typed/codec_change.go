@@ -32,7 +32,7 @@ func (c *checkedParts) amend(op *space.Op) error {
 			if c.layout.Converts || p.args != nil {
 				p = p.bind(c.layout.Plan.Compared)
 			}
-			err = p.amend(op)
+			err = c.layout.zeros.apply(p).amend(op)
 		default:
 			err = p.amend(op)
 		}

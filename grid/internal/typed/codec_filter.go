@@ -209,8 +209,8 @@ type failedFilter struct{ err error }
 func (f failedFilter) parts() (template, condition []byte, err error) { return nil, nil, f.err }
 
 // bindFilter binds both parts of a filter. A template field with several stored forms moves into
-// the condition.
-func bindFilter(f Filter, binder constantBinder) Filter {
+// the condition, and so does one that an absent field matches.
+func bindFilter(f Filter, binder constantBinder, zeros zeroFields) Filter {
 	var n combinedFilter
 	switch f := f.(type) {
 	case Condition:
@@ -224,15 +224,16 @@ func bindFilter(f Filter, binder constantBinder) Filter {
 	}
 	b := boundFilter{condition: n.condition.bind(binder)}
 	for _, name := range slices.Sorted(maps.Keys(n.template)) {
-		if err := b.addField(name, n.template[name], binder); err != nil {
+		if err := b.addField(name, n.template[name], binder, zeros); err != nil {
 			return failedFilter{fmt.Errorf("template: %w", err)}
 		}
 	}
+	b.condition = zeros.apply(b.condition)
 	return b
 }
 
 // addField adds a field of a template.
-func (b *boundFilter) addField(name string, v any, binder constantBinder) error {
+func (b *boundFilter) addField(name string, v any, binder constantBinder, zeros zeroFields) error {
 	a, err := gocodec.NewArgument(v)
 	if err != nil {
 		return errPath("field", name, err)
@@ -243,7 +244,7 @@ func (b *boundFilter) addField(name string, v any, binder constantBinder) error 
 			return err
 		}
 	}
-	if len(values) == 1 {
+	if len(values) == 1 && !zeros.has(quoted(name), values[0]) {
 		if b.template, err = msgp.SetField(nil, b.template, name, values[0]); err != nil {
 			return unstorable(err, "")
 		}
@@ -261,8 +262,8 @@ func (b *boundFilter) addField(name string, v any, binder constantBinder) error 
 
 // Bind returns a filter with its values in the stored form of the struct's fields.
 func (l *Layout) Bind(f Filter) Filter {
-	if !l.Converts && !hasArguments(f) {
+	if !l.Converts && !hasArguments(f) && l.zeros == nil {
 		return f
 	}
-	return bindFilter(f, l.Plan.Compared)
+	return bindFilter(f, l.Plan.Compared, l.zeros)
 }

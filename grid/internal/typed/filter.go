@@ -81,7 +81,7 @@ func FilterFor(def *space.Definition, f Filter) (template, condition []byte, err
 		return nil, nil, nil
 	}
 	if hasArguments(f) {
-		f = bindFilter(f, untypedBinder(def))
+		f = bindFilter(f, untypedBinder(def), nil)
 	}
 	if template, condition, err = f.parts(); err != nil {
 		return nil, nil, err

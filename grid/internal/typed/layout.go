@@ -36,6 +36,7 @@ type Layout struct {
 	fields  []space.Field // every stored field, with the type that a filter may compare it with
 	// declared is fields with the types that the option declare gives the space.
 	declared []space.Field
+	zeros    zeroFields
 
 	Plan     *gocodec.Plan
 	Converts bool // constants in filters may need the stored form of their field
@@ -81,6 +82,9 @@ func readLayout(t reflect.Type) (*Layout, error) {
 	}
 	l.Plan = gocodec.For(t)
 	l.Converts = l.Plan.Converts()
+	if err := l.encodeZeros(); err != nil {
+		return nil, err
+	}
 	if l.key < 0 {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s has no key", t), Hint: "tag one field with `grid:\"name,key\"`"}
 	}
@@ -193,7 +197,7 @@ func (x *layoutField) option(o string) error {
 	case "key":
 		return x.assignRole(&x.l.key, &x.l.keyName, "key", keyable(x.f.Type), keyHint)
 	case "routing":
-		return x.assignRole(&x.l.routing, &x.l.routingName, "routing", keyable(x.f.Type) && x.f.Type.Kind() != reflect.Slice, "a routing field is a string or an integer, or has MarshalText and UnmarshalText")
+		return x.assignRole(&x.l.routing, &x.l.routingName, "routing", keyable(x.f.Type) && x.f.Type.Kind() != reflect.Slice && !byteArray(x.f.Type), "a routing field is a string or an integer, or has MarshalText and UnmarshalText")
 	case "group":
 		none := -1
 		if x.l.groupName != "" {
@@ -213,13 +217,16 @@ func (x *layoutField) option(o string) error {
 		}
 		x.index.sorted = x.path
 		return nil
+	case "orzero":
+		x.l.zeros = append(x.l.zeros, zeroField{field: x, path: strings.TrimSuffix(x.path, x.name) + quoted(x.name)})
+		return nil
 	case "omitempty":
 		return nil
 	}
 	needs, isForm := formNeeds[gocodec.Form(word)]
 	switch {
 	case !isForm:
-		return x.refuse("key, routing, group, lease, index, index=name:n, ordered, omitempty, text, number, json or nullable", "unknown tag option %q", o)
+		return x.refuse("key, routing, group, lease, index, index=name:n, ordered, omitempty, orzero, text, number, json or nullable", "unknown tag option %q", o)
 	case x.form != gocodec.Form(word):
 		return x.refuse("it is for "+needs+", and excludes the other forms", "the option %s does not apply to %s", word, x.f.Type)
 	}
