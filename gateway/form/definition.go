@@ -249,6 +249,7 @@ type Alteration struct {
 	MemoryLimit *int64   `json:"memory_limit"` // 0: no limit
 	MaxSize     *int64   `json:"max_size"`     // 0: the default
 	OfflineFor  *string  `json:"offline_for"`  // empty: the default; see Definition
+	Lease       *string  `json:"lease"`        // empty: none
 }
 
 // Parse returns the alteration.
@@ -257,6 +258,13 @@ func (a *Alteration) Parse() (grid.Alteration, error) {
 	var err error
 	if out.AddFields, err = fields(a.AddFields); err != nil {
 		return out, err
+	}
+	if a.Lease != nil {
+		lease, err := parseLease(*a.Lease)
+		if err != nil {
+			return out, err
+		}
+		out.Lease = &lease
 	}
 	if a.ClaimLease != nil {
 		lease, err := parseLease(*a.ClaimLease)

@@ -87,6 +87,8 @@ type spaceArgs struct {
 	allowScan  bool
 	archive    bool
 	consistent bool
+	orderBy    string
+	cursor     *string // nil without CURSOR
 	lease      time.Duration
 	mode       space.Mode
 	version    space.Seq
@@ -197,6 +199,10 @@ func (a *spaceArgs) option(word string, arg []byte) (refusal string) {
 		a.match, a.matching = t, true
 	case "WHERE":
 		a.where, a.matching = string(arg), true
+	case "ORDER":
+		a.orderBy = string(arg)
+	case "CURSOR":
+		a.cursor = new(string(arg))
 	case "IF":
 		a.condition = string(arg)
 	case "ARGS":
@@ -438,7 +444,7 @@ func (cs *connState) replyBlocking(wait time.Duration, array bool, request func(
 }
 
 func spaceQuery(cs *connState, c Command) {
-	def, a, ok := cs.parseSpaceCommand(c, "MATCH", "WHERE", "ARGS", "LIMIT", "ALLOWSCAN", "LOCAL", "ARCHIVE", "CONSISTENT")
+	def, a, ok := cs.parseSpaceCommand(c, "MATCH", "WHERE", "ARGS", "LIMIT", "ALLOWSCAN", "LOCAL", "ARCHIVE", "CONSISTENT", "ORDER", "CURSOR")
 	if !ok {
 		return
 	}
@@ -446,13 +452,16 @@ func spaceQuery(cs *connState, c Command) {
 	if a.limit == 0 {
 		a.limit = spaceLimit
 	}
+	if a.cursor != nil {
+		cs.queryPage(def.Name, a)
+		return
+	}
 	cs.query(def.Name, a, a.limit)
 }
 
 func (cs *connState) query(name string, a spaceArgs, limit int) {
 	var found []grid.Entry
-	o := grid.QueryOptions{Limit: limit, AllowScan: a.allowScan, Local: a.local, Archive: a.archive, Consistent: a.consistent}
-	for e, err := range cs.commands.grid.Query(cs.ctx, name, a.filter, o) {
+	for e, err := range cs.commands.grid.Query(cs.ctx, name, a.filter, a.queryOptions(limit)) {
 		if err != nil {
 			cs.fail(err)
 			return

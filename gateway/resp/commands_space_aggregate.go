@@ -1,10 +1,12 @@
 package resp
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/spacegrid/spacegrid/gateway/form"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
 )
 
 // spaceAggregate replies with rows, each a map of the group's values and the column values. The
@@ -117,5 +119,11 @@ func spaceExplain(cs *connState, c Command) {
 		cs.fail(err)
 		return
 	}
-	cs.texts(strings.Split(e.String(), "\n"))
+	lines, filter := strings.Split(e.String(), "\n"), form.Filter{Where: a.where, Args: a.args}
+	if !slices.ContainsFunc(e.Ways, func(w space.Way) bool { return w.Matched > 0 }) {
+		if advice := filter.Advice(cs.ctx, cs.commands.grid, def.Name); advice != "" {
+			lines = append(lines, advice)
+		}
+	}
+	cs.texts(lines)
 }

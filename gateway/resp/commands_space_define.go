@@ -183,7 +183,7 @@ func spaceAlter(cs *connState, c Command) {
 var (
 	bothWords   = []string{"INDEX", "ORDERED", "FIELD", "CLAIMLEASE", "ATTEMPTS", "DEADLETTER", "MEMORYLIMIT", "MAXSIZE", "OFFLINEFOR"}
 	createWords = append([]string{"SHAPE", "KEY", "LEASE", "SCANLIMIT", "GROUP", "ROUTING", "MODE"}, bothWords...)
-	alterWords  = append([]string{"DROPINDEX", "DROPFIELD"}, bothWords...)
+	alterWords  = append([]string{"DROPINDEX", "DROPFIELD", "LEASE"}, bothWords...)
 )
 
 // definitionParser parses these options. Those that both commands share are stored in alter.
@@ -205,7 +205,7 @@ func (p *definitionParser) parse(args [][]byte, words []string) (refusal string)
 		switch word {
 		case "INDEX", "ORDERED":
 			index := space.Index{Name: arg, Ordered: word == "ORDERED"}
-			for len(args) > 0 && (len(index.Fields) == 0 || !is(args[0]) || isFieldName(args)) {
+			for len(args) > 0 && (len(index.Fields) == 0 || !is(args[0]) || isFieldName(args, words)) {
 				index.Fields = append(index.Fields, string(args[0]))
 				args = args[1:]
 			}
@@ -229,9 +229,9 @@ func (p *definitionParser) parse(args [][]byte, words []string) (refusal string)
 	return ""
 }
 
-// isFieldName reports whether args starts with MODE, MAXSIZE or OFFLINEFOR without a value for that
-// option. Earlier releases accept these words as fields of an index.
-func isFieldName(args [][]byte) bool {
+// isFieldName reports whether args starts with MODE, MAXSIZE or OFFLINEFOR, or in SPACE.ALTER with LEASE,
+// without a value for that option. Earlier releases accept these words as fields of an index.
+func isFieldName(args [][]byte, words []string) bool {
 	var next []byte
 	if len(args) > 1 {
 		next = args[1]
@@ -241,7 +241,7 @@ func isFieldName(args [][]byte) bool {
 		return err != nil
 	}
 	_, isNumber := integer(next)
-	return !isNumber && (isWord(args[0], "MAXSIZE") || isWord(args[0], "OFFLINEFOR"))
+	return !isNumber && (isWord(args[0], "MAXSIZE") || isWord(args[0], "OFFLINEFOR") || isWord(args[0], "LEASE") && slices.Equal(words, alterWords))
 }
 
 func (p *definitionParser) option(word, arg string) (refusal string) {
@@ -278,6 +278,7 @@ func (p *definitionParser) option(word, arg string) (refusal string) {
 		switch word {
 		case "LEASE":
 			p.def.Lease = milliseconds(int64(n))
+			p.alter.Lease = &p.def.Lease
 		case "SCANLIMIT":
 			p.def.ScanLimit = n
 		case "CLAIMLEASE":

@@ -14,7 +14,7 @@ const (
 var spaceSyntax = map[string][]string{
 	"space.ack":       {"space key token"},
 	"space.aggregate": {"space " + filterSyntax + " [BY path] ... [COLUMN text] ...\n[HAVING condition] [ORDER name] ... [LIMIT n] [LOCAL | CONSISTENT] [ARCHIVE]"},
-	"space.alter":     {"space " + termsSyntax + "\n[DROPINDEX name] [DROPFIELD path]"},
+	"space.alter":     {"space " + termsSyntax + "\n[DROPINDEX name] [DROPFIELD path] [LEASE ms]"},
 	"space.call":      {"unit handler key json [ID id]"},
 	"space.change":    {"space KEY key [CREATE] " + ifSyntax + " mutation ...", "space " + filterSyntax + " [LIMIT n] [ALLOWSCAN]\nmutation ..."},
 	"space.claim":     {"space KEY key [LEASE ms] [WAIT ms]", "space " + filterSyntax + " [LIMIT n] [ALLOWSCAN]\n[LEASE ms] [WAIT ms]"},
@@ -26,7 +26,7 @@ var spaceSyntax = map[string][]string{
 	"space.extend":    {"space key token [LEASE ms]"},
 	"space.list":      {""},
 	"space.nack":      {"space key token [DELAY ms] [UNCOUNTED]"},
-	"space.query":     {"space " + filterSyntax + " [LIMIT n] [ALLOWSCAN] [ARCHIVE]\n[LOCAL | CONSISTENT]"},
+	"space.query":     {"space " + filterSyntax + " [LIMIT n] [ALLOWSCAN] [ARCHIVE]\n[LOCAL | CONSISTENT] [ORDER field] [CURSOR cursor]"},
 	"space.read":      {"space KEY key [LOCAL]", "space " + filterSyntax + " [LIMIT n] [ALLOWSCAN]\n[WAIT ms | LOCAL]"},
 	"space.take":      {"space KEY key " + ifSyntax, "space KEY key WAIT ms", "space " + filterSyntax + " [LIMIT n] [ALLOWSCAN] [WAIT ms]"},
 	"space.write":     {"space [KEY key] [LEASE ms] [NX|XX] " + ifSyntax + "\nFIELDS f v [f v ...] | JSON object | VALUE bytes"},

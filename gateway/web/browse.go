@@ -40,8 +40,11 @@ func (s *Server) browse(w http.ResponseWriter, r *http.Request) error {
 		if body, err = appendEntry(body, &entries[i]); err != nil {
 			return err
 		}
+		if body, err = s.withLease(r.Context(), body, &entries[i]); err != nil {
+			return err
+		}
 	}
-	body = append(body, ']')
+	body = appendWarning(append(body, ']'), ignoredParameters(r, "after", "limit"))
 	if !done {
 		body = fmt.Appendf(body, `,"next":"%d:%d"`, next.Partition, next.Order)
 	}

@@ -17,6 +17,9 @@ import (
 // maxTake bounds what one take removes: its answer is one object.
 const maxTake = space.MaxOps
 
+// usualQueryPage is the size of a page of a query that gives no limit.
+const usualQueryPage = 100
+
 // flushBytes is how much of a streamed answer is gathered before it is sent.
 const flushBytes = 32 << 10
 
@@ -72,11 +75,16 @@ func parseMatch(r *http.Request, limit int) (matchRequest, grid.Filter, error) {
 	if err := readJSON(r, &m); err != nil {
 		return m, nil, err
 	}
-	if m.Limit < 0 {
-		return m, nil, invalid("the limit is negative", "")
-	}
-	f, err := m.filter()
+	f, err := m.parse()
 	return m, f, err
+}
+
+// parse checks the request and returns its filter.
+func (m *matchRequest) parse() (grid.Filter, error) {
+	if m.Limit < 0 {
+		return nil, invalid("the limit is negative", "")
+	}
+	return m.filter()
 }
 
 // readMatch answers with the first entries that match, one if nothing is said;
@@ -172,7 +180,11 @@ func (s *Server) sendMatches(w http.ResponseWriter, r *http.Request, m *matchReq
 // query answers with all entries that match, as one object within its limits, or
 // as a stream of lines without any.
 func (s *Server) query(w http.ResponseWriter, r *http.Request) error {
-	m, f, err := parseMatch(r, 0)
+	var m queryRequest
+	if err := readJSON(r, &m); err != nil {
+		return err
+	}
+	f, err := m.parse()
 	if err != nil {
 		return err
 	}
@@ -184,9 +196,17 @@ func (s *Server) query(w http.ResponseWriter, r *http.Request) error {
 	}
 	ctx, cancel := s.withTimeout(r.Context(), s.limits.RequestTimeout)
 	defer cancel()
-	a, err := s.collectMatches(r.WithContext(ctx), m, f)
+	var a *matchResponse
+	if r = r.WithContext(ctx); m.OrderBy != "" || m.After != nil {
+		a, err = s.collectPage(r, m.options(), f)
+	} else {
+		a, err = s.collectMatches(r, m.matchRequest, f)
+	}
 	if err != nil {
 		return err
+	}
+	if a.warning = ignoredParameters(r, "stream"); a.warning == "" && a.count == 0 && m.Where != "" {
+		a.warning = m.advice(s.grid, r)
 	}
 	return a.send(w)
 }
@@ -198,7 +218,9 @@ type matchResponse struct {
 	more  bool  // there are more than the limits allow
 	cut   error // why the request has ended after it had got these
 
-	memoryOnly bool // the archive was not searched
+	memoryOnly bool   // the archive was not searched
+	next       string // the cursor of the next page
+	warning    string
 }
 
 func (a *matchResponse) add(e *grid.Entry) (err error) {
@@ -220,7 +242,10 @@ func (a *matchResponse) send(w http.ResponseWriter) error {
 	if a.memoryOnly {
 		a.body = append(a.body, memoryOnlyField...)
 	}
-	if a.cut == nil {
+	if a.next != "" {
+		a.body = fmt.Appendf(a.body, `,"next":%q`, a.next)
+	}
+	if a.body = appendWarning(a.body, a.warning); a.cut == nil {
 		return writeBody(w, http.StatusOK, typeJSON, append(a.body, "}\n"...))
 	}
 	text, err := json.Marshal(problemOf(a.cut))
@@ -257,7 +282,7 @@ func (s *Server) collectMatches(r *http.Request, m matchRequest, f grid.Filter) 
 // streamQuery sends matching entries as lines while they are found. The last
 // line of a stream that breaks off is {"error": problem}; a complete one ends
 // with {"end": count}, so that a cut connection is not taken for the end.
-func (s *Server) streamQuery(w http.ResponseWriter, r *http.Request, m matchRequest, f grid.Filter) error {
+func (s *Server) streamQuery(w http.ResponseWriter, r *http.Request, m queryRequest, f grid.Filter) error {
 	rc := http.NewResponseController(w)
 	var buf []byte
 	count, begun := 0, false
@@ -277,9 +302,10 @@ func (s *Server) streamQuery(w http.ResponseWriter, r *http.Request, m matchRequ
 	if s.memoryOnly(r, m.Archive) {
 		scope = memoryOnlyField
 	}
+	scope = string(appendWarning([]byte(scope), ignoredParameters(r, "stream")))
 	w.Header().Set("Content-Type", typeLines)
 	w.Header().Set("Cache-Control", "no-store")
-	o := grid.QueryOptions{Limit: m.Limit, AllowScan: m.AllowScan, Local: m.Local, Archive: m.Archive, Consistent: m.Consistent}
+	o := m.options()
 	if m.Limit > 0 && m.Limit < math.MaxInt {
 		o.Limit++ // one more tells whether there are more
 	}

@@ -1,8 +1,8 @@
-// The entries of a space, a page at a time or by a condition. Nothing is read again unasked.
+// The entries of a space, a page at a time, filtered by a condition and sorted by a field. Nothing is read again unasked.
 
 import { html } from '../third_party/htm-preact.js';
 import { path, read } from '../api.js';
-import { clip, command, count, isBytes, keyParameter, keyText, some, valueText, word } from '../format.js';
+import { clip, command, count, isBytes, keyParameter, keyText, millis, some, valueText, word } from '../format.js';
 import { go, here, useLoad } from '../hooks.js';
 import { Command, Empty, Failure, Same, Table, submitted } from '../parts.js';
 import { Entry } from './entry.js';
@@ -10,14 +10,22 @@ import { Entry } from './entry.js';
 const PAGE = 50;
 const FIELDS = 8;
 
-/** A column for each of the first fields, or one for the whole value if some are bytes. */
-function valueColumns(space, entries) {
+/** A column title that sorts by its field: ascending, then descending, then not at all. */
+function sortable(field, order) {
+  if (/^-|[.,"]/.test(field)) return clip(field, 40); // an order cannot name it
+  const [mark, next, action] = order === field ? [' ↑', `-${field}`, 'Sort descending by']
+    : order === `-${field}` ? [' ↓', '', 'Stop sorting by'] : ['', field, 'Sort by'];
+  return html`<a href=${here({ order: next, after: '' })} title="${action} ${field}">${clip(field, 40)}${mark}</a>`;
+}
+
+/** A column for each of the first fields and for the sort field, or one for the whole value if some are bytes. */
+function valueColumns(space, entries, order) {
   if (entries.some((e) => isBytes(e.value))) return [['Value', (e) => valueText(e.value), 'cut wide']];
   const names = new Set(entries.flatMap((e) => Object.keys(e.value)));
   names.delete(space.key);
-  return [...names].slice(0, FIELDS).map((name) => {
+  return [...names].filter((name, i) => i < FIELDS || name === order.replace(/^-/, '')).map((name) => {
     const of = (e) => (Object.hasOwn(e.value, name) ? e.value[name] : undefined);
-    return [clip(name, 40), (e) => valueText(of(e)), entries.every((e) => typeof (of(e) ?? 0) === 'number') ? 'number' : 'cut'];
+    return [sortable(name, order), (e) => valueText(of(e)), entries.every((e) => typeof (of(e) ?? 0) === 'number') ? 'number' : 'cut'];
   });
 }
 
@@ -36,23 +44,25 @@ function Mistake({ where, offset }) {
 
 export function Entries({ view, space, query }) {
   const { name } = space;
-  const { where = '', after = '', scan = '' } = query;
+  const { where = '', after = '', scan = '', order = '' } = query;
   const filter = { where, allow_scan: Boolean(scan), limit: PAGE };
-  const { data, error, reload } = useLoad(JSON.stringify([filter, after]),
-    () => (where ? read(path`spaces/${name}/query`, filter) : read(path`spaces/${name}/page?limit=${PAGE}&after=${after}`)));
+  const queried = Boolean(where || order);
+  const { data, error, reload } = useLoad(JSON.stringify([filter, order, after]),
+    () => (queried ? read(path`spaces/${name}/query`, { ...filter, order_by: order, after }) : read(path`spaces/${name}/page?limit=${PAGE}&after=${after}`)));
   function run(form) {
     const address = here({ where: form.where.trim(), scan: form.scan, after: '' });
     if (address === location.hash) reload();
     else go(address);
   }
   const entries = data?.entries ?? [];
-  const args = `query ${word(name)}${where && ` --where ${word(where)}`}${scan && ' --allow-scan'}`;
+  const args = `query ${word(name)}${where && ` --where ${word(where)}`}${order && ` --order=${word(order)}`}${scan && ' --allow-scan'}`;
   return html`
     <div class="spread">
       <form class="filter" onSubmit=${submitted(run)}>
         <label class="field">where<input name="where" data-key="f" defaultValue=${where} placeholder="price > 10 and status = 'open'" autocomplete="off" spellcheck=${false} /></label>
         <label class="check"><input type="checkbox" name="scan" defaultChecked=${Boolean(scan)} />Allow a scan</label>
         <button class="primary">Run</button>
+        ${order && html`<a class="button" href=${here({ order: '', after: '' })}>Stop sorting</a>`}
       </form>
       <form onSubmit=${submitted(({ key }) => go(here({ key: keyParameter(key) })))}>
         <label class="field">key<input name="key" placeholder="Open one entry" autocomplete="off" spellcheck=${false} /></label>
@@ -60,22 +70,24 @@ export function Entries({ view, space, query }) {
     </div>
     <${Failure} error=${error} />
     ${error?.offset >= 0 && html`<${Mistake} where=${where} offset=${error.offset} />`}
-    ${where && (data || error?.name === 'SCAN_REFUSED') ? html`<${Plan} name=${name} filter=${filter} />` : null}
+    ${data?.warning && html`<div class="notice warn" role="status"><p>${data.warning}</p></div>`}
+    ${where && !order && (data || error?.name === 'SCAN_REFUSED') ? html`<${Plan} name=${name} filter=${filter} />` : null}
     ${entries.length > 0 && html`<${Table} label="Entries" rows=${entries} id=${(e) => keyParameter(e.key)} columns=${[
-      [space.key ?? 'Key', (e) => html`<a href=${here({ key: keyParameter(e.key) })}><code>${clip(keyText(e.key))}</code></a>`, 'cut'],
-      ...valueColumns(space, entries),
+      [space.key ? sortable(space.key, order) : 'Key', (e) => html`<a href=${here({ key: keyParameter(e.key) })}><code>${clip(keyText(e.key))}</code></a>`, 'cut'],
+      ...valueColumns(space, entries, order),
+      ...(entries.some((e) => 'lease_ms' in e) ? [['Expires in', (e) => ('lease_ms' in e ? millis(Number(e.lease_ms)) : 'never'), 'number dim']] : []),
       ['Version', (e) => valueText(e.version), 'number dim'],
     ]} />`}
     ${data && !entries.length && !data.next && html`
-      <${Empty} title=${where ? `Nothing ${data.memory_only ? 'in memory ' : ''}matches` : `No ${after && 'more '}entries`}>
-        ${!where && !after && html`<${Command} line=${command(view, `write ${word(name)} ${space.key ? '' : 'first '}${word(JSON.stringify({ [space.key ?? 'name']: 'first' }))}`)} />`}
+      <${Empty} title=${queried ? `Nothing ${data.memory_only ? 'in memory ' : ''}matches` : `No ${after && 'more '}entries`}>
+        ${!queried && !after && html`<${Command} line=${command(view, `write ${word(name)} ${space.key ? '' : 'first '}${word(JSON.stringify({ [space.key ?? 'name']: 'first' }))}`)} />`}
       <//>`}
     ${data && html`
       <div key="pager" class="row dim">
-        <span class="grow">${count(entries.length)} shown${data.more && '; more match, so narrow the condition'}${data.memory_only && '; only entries in memory are searched'}</span>
+        <span class="grow">${count(entries.length)} shown${order && '; entries without the sort field are left out'}${data.memory_only && '; only entries in memory are searched'}</span>
         ${after && html`<a class="button" href=${here({ after: '' })}>First page</a>`}
         ${data.next && html`<a class="button" data-key="n" href=${here({ after: data.next })}>Next page</a>`}
       </div>`}
     ${query.key && html`<${Entry} key=${query.key} space=${name} parameter=${query.key} onChange=${reload} onClose=${() => go(here({ key: '' }))} />`}
-    <${Same} view=${view} args=${args} route=${where ? `POST /v1/spaces/${name}/query` : `GET /v1/spaces/${name}/page`} />`;
+    <${Same} view=${view} args=${args} route=${queried ? `POST /v1/spaces/${name}/query` : `GET /v1/spaces/${name}/page`} />`;
 }

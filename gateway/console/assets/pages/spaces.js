@@ -46,7 +46,7 @@ function Definition({ view, space }) {
     ${indexes && html`<${Table} label="Indexes" rows=${indexes} id=${(x) => x.name} columns=${[
       ['Index', (x) => x.name],
       ['Fields', (x) => x.fields.map((field) => html`<code class="tag">${field}</code>`)],
-      ['Supports', (x) => (x.ordered ? 'equality and ranges' : 'equality')],
+      ['Supports', (x) => (x.ordered ? 'equality, ranges and sorting' : 'equality')],
       ['Built', (x) => html`<${Bar} share=${x.building ?? 1} />${Math.floor((x.building ?? 1) * 100)}%`],
     ]} />`}
     ${fields && html`<${Table} label="Fields" rows=${fields} id=${(f) => f.path} columns=${[['Field', (f) => f.path], ['Type', (f) => f.type ?? 'any']]} />`}

@@ -13,6 +13,7 @@ export const PAGES = {
   spaces: ['spaces', 'td:text("fields")'],
   entries: ['spaces?space=orders', '[aria-label=Entries] td'],
   query: [`spaces?space=orders&where=${encodeURIComponent("price > 205 and status = 'open'")}`, '.plan'],
+  sorted: ['spaces?space=orders&order=-price', 'th a:text("price ↓")'],
   entry: ['spaces?space=orders&key=o-10007', 'textarea'],
   live: ['spaces?space=orders&tab=live', '[aria-label=Changes] tr:nth-child(12)'],
   definition: ['spaces?space=orders&tab=definition', '.facts'],
