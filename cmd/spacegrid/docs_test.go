@@ -29,6 +29,9 @@ func TestHTTPPage(t *testing.T) { tryPage(t, "http.md", 1) }
 // Those of docs/entries.md do.
 func TestEntriesPage(t *testing.T) { tryPage(t, "entries.md", 3) }
 
+// Those of docs/queries.md do.
+func TestQueriesPage(t *testing.T) { tryPage(t, "queries.md", 2) }
+
 // Those of docs/postgres.md do, with a server.
 func TestPostgresPage(t *testing.T) {
 	dsn := postgresServer.Server(t).NewDatabase(t)

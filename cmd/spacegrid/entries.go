@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"time"
 	"unicode/utf8"
 
@@ -244,65 +243,4 @@ func absent(name, key string, err error) error {
 		return &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("space %q has no entry with the key %q", name, key)}
 	}
 	return err
-}
-
-func (a *app) queryCommand() *cobra.Command {
-	var o grid.QueryOptions
-	var filter filterFlags
-	c := &cobra.Command{
-		Use:   "query SPACE [TEMPLATE]",
-		Short: "Print the entries that match",
-		Long:  "Print the entries that match a template, a condition or both.\n\n" + conditionHelp,
-		Example: `  spacegrid query seats '{"row":1}' --limit 10
-  spacegrid query seats --where "price < 20 and section = 'A'"`,
-		Args: cobra.RangeArgs(1, 2),
-		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) == 2 {
-				filter.match = args[1]
-			}
-			f, err := filter.parse()
-			if err != nil {
-				return err
-			}
-			return a.withSearch(c.Context(), func(ctx context.Context, g *grid.Grid) error {
-				var es []grid.Entry
-				ahead := o
-				if o.Limit > 0 && o.Limit < math.MaxInt {
-					ahead.Limit++ // one more tells whether there are more
-				}
-				more := false
-				for e, err := range g.Query(ctx, args[0], f, ahead) {
-					if more = o.Limit > 0 && len(es) == o.Limit; more {
-						break
-					}
-					if err != nil {
-						return err
-					}
-					es = append(es, e)
-				}
-				if err := a.showEntries(es); err != nil {
-					return err
-				}
-				if more {
-					a.Notef("more entries match: --limit is %d, and 0 prints all", o.Limit)
-				}
-				if def, err := g.Describe(ctx, args[0]); err == nil && (def.MemoryLimit > 0 && !o.Archive || def.Source.OnMiss) {
-					a.noteMemoryOnly(g, args[0])
-				}
-				if len(es) == 0 && !o.Local {
-					if hint := (matches{g, args[0], &filter, o.Limit, o.AllowScan}).misspelt(ctx); hint != "" {
-						a.Notef("%s", cli.Printable(hint))
-					}
-				}
-				return nil
-			})
-		},
-	}
-	filter.registerWhere(c)
-	c.Flags().IntVar(&o.Limit, "limit", 100, "maximum number of entries; 0 means no limit")
-	c.Flags().BoolVar(&o.AllowScan, "allow-scan", false, "allow an unlimited scan if no index applies")
-	c.Flags().BoolVar(&o.Local, "local", false, "read from the nearest replica, which may be stale")
-	c.Flags().BoolVar(&o.Archive, "archive", false, "in a space with a memory limit, also search entries evicted to disk")
-	c.Flags().BoolVar(&o.Consistent, "consistent", false, "read all partitions at one moment")
-	return c
 }

@@ -14,6 +14,8 @@ const conditionHelp = `Conditions use a syntax similar to SQL:
   price < 20 and not (section = 'A' or sold)    text goes in single quotes
   row between 1 and 9     row in (1, 2)         owner.name is null
   name prefix 'an'        tags contains 'vip'   price * seats <= 250
+  note like '%gift%'      name ilike 'an%'      ilike ignores case
+  any(items, sku = 'b' and count > 1)           an element of a list
   start >= ts '2026-12-24T09:00:00Z'            a timestamp, with its zone
 
 Each ? is a placeholder filled from --args. In --args and in templates, write a

@@ -47,6 +47,11 @@ func (m matches) misspelt(ctx context.Context) string {
 	if err != nil || len(def.Fields) > 0 || def.MemoryLimit > 0 {
 		return ""
 	}
+	if f, err := m.flags.form(); err == nil {
+		if advice := f.Advice(ctx, m.g, m.space); advice != "" {
+			return advice
+		}
+	}
 	some, err := m.g.ReadMatch(ctx, m.space, nil, grid.ReadOptions{})
 	if err != nil || some[0].Kind != grid.Fields {
 		return ""

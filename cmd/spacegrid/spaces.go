@@ -91,7 +91,7 @@ type termFlags struct {
 func (f *termFlags) register(c *cobra.Command) {
 	f.mode.register(c)
 	c.Flags().StringArrayVar(&f.indexes, "index", nil, "index on a field, or on several: a,b (repeatable)")
-	c.Flags().StringArrayVar(&f.ordered, "ordered", nil, "like --index, but the last field also supports comparisons and ranges")
+	c.Flags().StringArrayVar(&f.ordered, "ordered", nil, "like --index, but the last field also supports comparisons, ranges and query --order")
 	c.Flags().StringArrayVar(&f.fields, "field", nil, "declare a field and its type as path:type (repeatable)")
 	c.Flags().DurationVar(&f.claimLease, "claim-lease", 0, "default lease of a claim; 0 means 30s")
 	c.Flags().IntVar(&f.maxAttempts, "max-attempts", 0, "how many claims of an entry may end without an ack; 0 means no limit")
@@ -178,17 +178,19 @@ func (a *app) spaceCreateCommand() *cobra.Command {
 }
 
 // alterable are the flags that say what to alter.
-var alterable = []string{"index", "ordered", "field", "claim-lease", "max-attempts", "dead-letter", "memory-limit", "max-size", "offline-for", "drop-index", "drop-field"}
+var alterable = []string{"index", "ordered", "field", "claim-lease", "max-attempts", "dead-letter", "memory-limit", "max-size", "offline-for", "drop-index", "drop-field", "lease"}
 
 func (a *app) spaceAlterCommand() *cobra.Command {
 	var terms termFlags
 	var change grid.Alteration
+	var lease time.Duration
 	c := &cobra.Command{
 		Use:   "alter NAME",
 		Short: "Change the indexes, declared fields, limits and claim settings of a space",
 		Long: `Change the indexes, declared fields, limits and claim settings of a space. The changes
 are applied atomically. A new index is used once it covers every entry; describe shows
-its progress. The mode of a space cannot be changed.`,
+its progress. Entries that do not fit a declared field are counted, not converted. The
+name and the mode of a space cannot be changed.`,
 		Example: `  spacegrid space alter seats --ordered price --drop-index section
   spacegrid space alter jobs --claim-lease 5m --max-attempts 3 --dead-letter failed`,
 		Args: cobra.ExactArgs(1),
@@ -202,6 +204,9 @@ its progress. The mode of a space cannot be changed.`,
 			}
 			if err := terms.mode.alter(c, &change); err != nil {
 				return err
+			}
+			if c.Flags().Changed("lease") {
+				change.Lease = &lease
 			}
 			if c.Flags().Changed("claim-lease") {
 				change.ClaimLease = &terms.claimLease
@@ -217,14 +222,18 @@ its progress. The mode of a space cannot be changed.`,
 			}
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
 				def, err := g.AlterSpace(ctx, args[0], change)
-				if err != nil {
-					return err
+				if err == nil {
+					err = a.describe(ctx, g, &def)
 				}
-				return a.describe(ctx, g, &def)
+				if err == nil {
+					a.noteOtherTypes(ctx, g, def.Name, change.AddFields)
+				}
+				return err
 			})
 		},
 	}
 	terms.register(c)
+	c.Flags().DurationVar(&lease, "lease", 0, "default lease of entries that are written from now on; 0 means no expiry")
 	c.Flags().StringArrayVar(&change.DropIndexes, "drop-index", nil, "drop the index with this name (repeatable)")
 	c.Flags().StringArrayVar(&change.DropFields, "drop-field", nil, "remove the declaration of a field (repeatable)")
 	return c

@@ -1,0 +1,45 @@
+package main
+
+import (
+	"context"
+	"strings"
+
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/predicate"
+)
+
+// typeTests are conditions that hold for exactly the values that filters compare with a type. @ is the field.
+var typeTests = map[predicate.Type]string{
+	predicate.Bool:   "@ in (true, false)",
+	predicate.Int:    "@ >= float '-Inf'",
+	predicate.Float:  "@ >= float '-Inf'",
+	predicate.Number: "@ >= float '-Inf'",
+	predicate.String: "@ >= ''",
+	predicate.Bytes:  "@ >= x''",
+	predicate.Time:   "@ >= ts '0000-01-01T00:00:00Z'",
+	predicate.List:   "@ contains 0 or @ not contains 0",
+}
+
+// noteOtherTypes counts the entries that hold another type in a field that has just been declared. They stay
+// as they are, and filters miss them. The space is altered already, so a failure to count is only a note.
+func (a *app) noteOtherTypes(ctx context.Context, g *grid.Grid, name string, fields []space.Field) {
+	for _, f := range fields {
+		set, err := predicate.IsNull(f.Path)
+		if typeTests[f.Type] == "" || err != nil {
+			continue
+		}
+		path := strings.TrimSuffix(set.String(), " is null") // quoted as a condition needs it
+		var all, fitting int64
+		if all, err = g.Count(ctx, name, grid.Where(path+" is not null")); err == nil && all > 0 {
+			fitting, err = g.Count(ctx, name, grid.Where(strings.ReplaceAll(typeTests[f.Type], "@", path)))
+		}
+		switch {
+		case err != nil:
+			a.Notef("the space is altered, but its entries were not checked against the type of %s: %v", cli.Printable(f.Path), err)
+		case fitting < all:
+			a.Notef("%d of %d entries hold another type than %s in %s: filters miss them until they are written again", all-fitting, all, f.Type, cli.Printable(f.Path))
+		}
+	}
+}
