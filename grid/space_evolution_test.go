@@ -168,7 +168,12 @@ func TestKeysThatUsedToPuzzle(t *testing.T) {
 
 // Every method of a space that is not open yet says so, instead of dereferencing nil.
 func TestASpaceThatIsNotOpen(t *testing.T) {
-	s := new(grid.Space[rankedScore])
+	s, view := new(grid.Space[rankedScore]), new(grid.View[rankedScore])
+	for _, err := range []error{second(view.Read(t.Context(), "key")), second(view.Count(t.Context(), nil))} {
+		if !strings.Contains(fmt.Sprint(err), "is not open") {
+			t.Errorf("a view: %v", err)
+		}
+	}
 	for _, receiver := range []reflect.Value{reflect.ValueOf(s), reflect.ValueOf(s.In(nil))} {
 		for method, call := range receiver.Methods() {
 			if method.Name == "In" || method.Name == "Definition" {

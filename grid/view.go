@@ -145,6 +145,9 @@ func (v *View[T]) check(ctx context.Context) error {
 }
 
 func (v *View[T]) checkOpen() error {
+	if v.space == nil { // processingunit.View has returned it, and the unit is not deployed yet
+		return new(Space[T]).checkOpen()
+	}
 	if v.closed.Load() {
 		return fmt.Errorf("%w: the view of space %q", ErrClosed, v.space.def.Name)
 	}
@@ -181,8 +184,11 @@ func (v *View[T]) Query(ctx context.Context, f Filter) iter.Seq2[T, error] {
 }
 
 func (v *View[T]) filter(ctx context.Context, f Filter) (space.Filter, error) {
+	if err := v.check(ctx); err != nil {
+		return space.Filter{}, err
+	}
 	template, condition, err := filterFor(&v.space.typed, v.space.bound(f))
-	if err := cmp.Or(v.check(ctx), err); err != nil {
+	if err != nil {
 		return space.Filter{}, err
 	}
 	return space.NewFilter(template, condition)

@@ -7,9 +7,9 @@ import (
 	"math"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
-	"github.com/spacegrid/spacegrid/grid/internal/keyset"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/keyset"
 	"github.com/spacegrid/spacegrid/internal/snapshot"
 )
 

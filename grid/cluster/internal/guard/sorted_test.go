@@ -19,7 +19,7 @@ func TestSortedPagesShowNoHiddenKey(t *testing.T) {
 		for n, id := range []string{"x:1", "mine:1", "x:2", "mine:2", "mine:3", "x:3"} {
 			must(c, failure(rows.Write(c.Context(), row{id, n})))
 		}
-		ctx, g := c.user("ann", "read:rows/mine:*")
+		ctx, g := c.user("ann", "read:rows:mine:*")
 		var got []string
 		for o, more := (grid.QueryOptions{OrderBy: "-n", Limit: 1}), true; more && len(got) < 9; more = o.After != "" {
 			page, err := g.QueryPage(ctx, "rows", nil, o)
@@ -29,7 +29,7 @@ func TestSortedPagesShowNoHiddenKey(t *testing.T) {
 		if !slices.Equal(got, []string{"mine:3", "mine:2", "mine:1"}) {
 			c.Error(got)
 		}
-		ctx, g = c.user("bob", "read:other")
+		ctx, g = c.user("bob", "read:default")
 		if _, err := g.QueryPage(ctx, "rows", nil, grid.QueryOptions{OrderBy: "n"}); err == nil {
 			c.Error("a user without a rule reads a page")
 		}
