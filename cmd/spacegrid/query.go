@@ -58,6 +58,8 @@ are more than --limit, the cursor for --after is printed on standard error.
 				if len(page.Values) == 0 && !o.Local {
 					if hint := (matches{g, args[0], &filter, o.Limit, o.AllowScan}).misspelt(ctx); hint != "" {
 						a.Notef("%s", cli.Printable(hint))
+					} else if o.OrderBy != "" && o.After == "" {
+						a.Notef("no match has the field of --order %s", cli.Printable(o.OrderBy))
 					}
 				}
 				return nil

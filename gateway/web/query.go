@@ -205,7 +205,7 @@ func (s *Server) query(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if a.warning = ignoredParameters(r, "stream"); a.warning == "" && a.count == 0 && m.Where != "" {
+	if a.warning = ignoredParameters(r, "stream"); a.warning == "" && a.count == 0 && (m.Where != "" || m.OrderBy != "") {
 		a.warning = m.advice(s.grid, r)
 	}
 	return a.send(w)

@@ -32,11 +32,14 @@ func (q *queryRequest) options() grid.QueryOptions {
 	return o
 }
 
-// advice returns what to write in place of a condition that has found nothing, or "".
+// advice returns the likely reason why a query has found nothing, or "".
 func (q *queryRequest) advice(g *grid.Grid, r *http.Request) string {
 	args, _ := form.ParseArgs(q.Args) // they were parsed before
 	f := form.Filter{Where: q.Where, Args: args}
-	return f.Advice(r.Context(), g, r.PathValue("space"))
+	if advice := f.Advice(r.Context(), g, r.PathValue("space")); advice != "" || q.OrderBy == "" || q.options().After != "" {
+		return advice
+	}
+	return "no match has the field of order_by " + q.OrderBy
 }
 
 // collectPage reads one page of a query that has an order or a cursor.

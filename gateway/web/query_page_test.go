@@ -53,6 +53,7 @@ func TestQueriesWarn(t *testing.T) {
 		{"POST", "query?stream=1&limit=1", `{}`, `"warning":"ignored in the URL: limit;`},
 		{"POST", "query", `{"where":"note contains 'world'"}`, `like '%part%'`},
 		{"POST", "query", `{"where":"items.sku = 'b'"}`, `any(list`},
+		{"POST", "query", `{"order_by":"-ntoe"}`, `no match has the field`},
 		{"POST", "query", `{"where":"items contains 1"}`, `"more":false}`},
 	} {
 		if r := d.want(200, c.method, "/v1/spaces/default/"+c.path, c.body); !strings.Contains(r.body, c.want) {
