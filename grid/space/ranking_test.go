@@ -108,7 +108,7 @@ func TestAPageExaminesLittleMoreThanItHolds(t *testing.T) {
 		}}))
 		ops := make([]Op, n)
 		for i := range ops {
-			value := encodeValue(t, map[string]any{"at": i, "tie": 1, "user": i % 5, "batch": i / 1100, "plain": i})
+			value := encodeValue(t, map[string]any{"at": i, "tie": 1, "user": i % 5, "batch": (i + 1) % n / 1100, "plain": i})
 			ops[i] = Op{Code: OpWrite, Space: 1, Key: fmt.Append(nil, i), Kind: KindFields, Value: value}
 		}
 		applyOps(t, p, Command{Ops: ops})
@@ -122,7 +122,7 @@ func TestAPageExaminesLittleMoreThanItHolds(t *testing.T) {
 			{"at", "user = 3", n - 2, 22},
 			{"at", "at < 100", 99, 22},
 			{"at", "user in (1, 3)", n - 2, 44},
-			{"at", "batch = 0", min(n, 1100) - 1, 1100}, // the walk reaches the scan limit, and the hash index takes over
+			{"at", "batch = 0", n - 1, 1100}, // the walk finds one, reaches the scan limit, and the hash index takes over
 			{"plain", "true", map[int]int{400: 399, 4000: -1}[n], 1222},
 		} {
 			where, err := predicate.Parse(c.where)
@@ -135,7 +135,7 @@ func TestAPageExaminesLittleMoreThanItHolds(t *testing.T) {
 				s := rankSearch{sp: p.space(1), f: &filter{predicate: where}, ranking: r, keep: func(arena.Record) bool { return true }}
 				code := s.run()
 				entries, next := r.Page()
-				if (code == CodeScanRefused) != (c.first < 0) || s.examined > c.most || code == OK && (len(entries) != 20 || page == 0 && string(entries[0].Key) != fmt.Sprint(c.first)) {
+				if (code == CodeScanRefused) != (c.first < 0) || s.examined > c.most || code == OK && (len(slices.Compact(keysOf(entries))) != 20 || page == 0 && string(entries[0].Key) != fmt.Sprint(c.first)) {
 					t.Errorf("%d entries, %+v, page %d: %v, examined %d, %v", n, c, page, code, s.examined, keysOf(entries))
 				}
 				sort.After = next
