@@ -177,6 +177,11 @@ func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission
 	if err := h.ensureAllDefined(ctx, l, p, c.Ops); err != nil {
 		return err
 	}
+	for i := range c.Ops {
+		if err := h.checkPredicateLevel(p, c.Ops[i].Predicate); err != nil {
+			return err
+		}
+	}
 	if err := admitSourced(h.n.control.State(), p, c); err != nil {
 		return err
 	}
@@ -433,9 +438,15 @@ func (n *Node) Match(ctx context.Context, g GroupID, level Level, q Match) (Matc
 				return Matched{}, err
 			}
 		}
+		if err := h.checkPredicateLevel(p, q.Predicate); err != nil {
+			return Matched{}, err
+		}
 	}
 	if level == Local {
 		l = nil // read the locally applied state, ignoring the leader's clock
+	}
+	if q.Sort != nil {
+		return h.matchSorted(ctx, l, &q)
 	}
 	m := Matched{Next: q.From}
 	room := maxFoundBytes
