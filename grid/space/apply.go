@@ -427,6 +427,9 @@ func (p *Partition) find(sp *entries, f *filter, limit int, allowScan, take bool
 }
 
 func (p *Partition) prepareChange(sp *entries, o *Op, i int) Code {
+	if len(o.Mutations) == 1 && o.Mutations[0].throttles() && p.Level() >= LevelStructures {
+		return p.prepareThrottle(sp, o, i)
+	}
 	e, n, code := p.touch(sp, o.Key)
 	switch {
 	case code != OK:

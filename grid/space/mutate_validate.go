@@ -9,6 +9,9 @@ import (
 // validate checks what can be said of a mutation without the entry. Apply relies
 // on it for canonical form only: see Command.Validate.
 func (m *Mutation) validate() *Error {
+	if m.throttles() {
+		return nil
+	}
 	if m.Code < MutSet || m.Code > MutHighest || len(m.Field) > MaxKeyBytes {
 		return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("unknown mutation %d, or a field name over %d bytes", m.Code, MaxKeyBytes)}
 	}

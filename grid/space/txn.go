@@ -271,6 +271,8 @@ func (o *Op) preparable(level Level) bool {
 	switch o.Code {
 	case OpAck:
 		return level >= LevelExact
+	case OpCheckValue:
+		return level >= LevelStructures
 	case OpWrite, OpTake, OpTakeMatch, OpChange, OpChangeMatch, OpRenew, OpCheck, OpCheckMatch, OpRead, OpClear:
 		return o.Wait == 0
 	}

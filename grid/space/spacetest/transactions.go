@@ -113,8 +113,12 @@ func (m *Model) inTxn(c *space.Command, i int) (r space.Result, done bool) {
 	}
 	if preparing {
 		switch o.Code {
-		case space.OpRespond, space.OpReadMatch, space.OpClaim, space.OpClaimMatch, space.OpNack, space.OpExtend, space.OpCheckValue:
+		case space.OpRespond, space.OpReadMatch, space.OpClaim, space.OpClaimMatch, space.OpNack, space.OpExtend:
 			return space.Result{Code: space.CodeInvalid}, true
+		case space.OpCheckValue:
+			if m.level < space.LevelStructures {
+				return space.Result{Code: space.CodeInvalid}, true
+			}
 		case space.OpAck:
 			if m.level < space.LevelExact {
 				return space.Result{Code: space.CodeInvalid}, true
