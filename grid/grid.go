@@ -39,6 +39,7 @@ type Grid struct {
 	snapshots *snapshot.Client
 	hints     partitionHints
 	keyQueues txKeyQueues
+	locks     lazyLocks
 	batches   sync.Pool        // of *Batch, for single operations
 	wall      func() time.Time // nil: the system's
 	log       *slog.Logger     // nil: remote
@@ -121,6 +122,7 @@ func (g *Grid) Close() error {
 		return nil
 	}
 	g.keyQueues.close()
+	g.lockClient().Close()
 	if g.node == nil {
 		unsynced := g.views.Close()
 		g.refresher.close()

@@ -103,6 +103,9 @@ func (c caller) mayControl(ctx context.Context, cmd control.Command) error {
 		if isAnswerSpace(&cmd.Definition) { // which the first call with an id makes
 			return c.Check(access.Need{Right: access.Call, Some: true})
 		}
+		if access.CreatedOnUse(&cmd.Definition) {
+			return c.Check(access.Need{Right: access.Read, Name: cmd.Definition.Name, Some: true})
+		}
 		if cmd.Definition.Mode == space.Eventual { // its journal gets the values that lose
 			if err := c.Check(access.Need{Right: right, Name: control.JournalName(cmd.Definition.Name)}); err != nil {
 				return err
