@@ -221,7 +221,7 @@ func transactionCommands() []Spec {
 }
 
 func spaceCommands() []Spec {
-	return []Spec{
+	return append([]Spec{
 		{"space.ack", 4, Write, claimKey, Spaces, "", "Acknowledges a claimed entry, which removes it.", nil},
 		{"space.aggregate", -2, ReadOnly, noKeys, Spaces, "", "Counts, sums and groups matching entries on the members that hold them.", nil},
 		{"space.alter", -4, Write | Admin, noKeys, Spaces, "", "Changes the indexes, declared fields and claim settings of a space.", nil},
@@ -240,5 +240,5 @@ func spaceCommands() []Spec {
 		{"space.read", -4, ReadOnly | MovableKeys, spaceKey, Spaces, "", "Returns an entry, by key or the first that matches, and may wait for it.", nil},
 		{"space.take", -4, Write | MovableKeys, spaceKey, Spaces, "", "Removes and returns an entry, by key or the first that matches, and may wait for it.", nil},
 		{"space.write", -4, Write | DenyOOM | MovableKeys, spaceKey, Spaces, "", "Writes an entry.", nil},
-	}
+	}, lockCommands()...)
 }

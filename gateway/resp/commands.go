@@ -134,6 +134,7 @@ func NewCommands(config CommandsConfig) *Commands {
 	for _, actions := range []map[string]commandAction{
 		stringActions(), keyActions(), expiryActions(), hashActions(), scanActions(),
 		transactionActions(), connectionActions(), serverActions(), clusterActions(), spaceActions(), aclActions(),
+		lockActions(),
 	} {
 		for name, a := range actions {
 			spec := h.table.byName[name]

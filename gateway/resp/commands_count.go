@@ -27,6 +27,7 @@ var opWords = [...]string{
 	opOther: "other", opTransaction: "transaction", "connection", "inspect",
 	"read", "write", "change", "take", "query", "read_match", "take_match", "claim", "ack", "nack", "extend",
 	"aggregate", "explain", "invoke", "spaces", "space_create", "space_describe", "space_alter", "space_drop",
+	"lock", "renew", "unlock", "holders", "leader", "allow",
 }
 
 // opOf returns the operation under which a command is counted.

@@ -30,6 +30,13 @@ var spaceSyntax = map[string][]string{
 	"space.read":      {"space KEY key [LOCAL]", "space " + filterSyntax + " [LIMIT n] [ALLOWSCAN]\n[WAIT ms | LOCAL]"},
 	"space.take":      {"space KEY key " + ifSyntax, "space KEY key WAIT ms", "space " + filterSyntax + " [LIMIT n] [ALLOWSCAN] [WAIT ms]"},
 	"space.write":     {"space [KEY key] [LEASE ms] [NX|XX] " + ifSyntax + "\nFIELDS f v [f v ...] | JSON object | VALUE bytes"},
+
+	"space.allow":   {"key count period-ms [BURST n] [TOKENS n]"},
+	"space.holders": {"name"},
+	"space.leader":  {"name [KNOWN value] [WAIT ms]"},
+	"space.lock":    {"name [LEASE ms] [WAIT ms] [PERMITS n] [VALUE text]"},
+	"space.renew":   {"name id [LEASE ms]"},
+	"space.unlock":  {"name id"},
 }
 
 // usage returns a suffix that shows a command's syntax. It is empty for standard Redis commands,

@@ -18,6 +18,8 @@ const (
 	onDatabases            // all keys of all databases
 	onSpace                // some keys of the space that its first argument names
 	onNamed                // all of that space, or that unit
+	onLock                 // the lock that its first argument names
+	onRate                 // the rate limit that its first argument names
 )
 
 // requiredRight is the right that a command requires in a secured grid. The zero value is always
@@ -64,6 +66,10 @@ var commandNeeds = map[requiredRight]string{
 	{access.Take, onNamed}:  `space.claim space.ack space.nack space.extend`,
 	{access.Own, onNamed}:   `space.create space.alter space.drop`,
 	{access.Call, onNamed}:  `space.call`,
+
+	{access.Read, onLock}:  `space.holders space.leader`,
+	{access.Write, onLock}: `space.lock space.renew space.unlock`,
+	{access.Write, onRate}: `space.allow`,
 }
 
 func needsByName() map[string]requiredRight {
@@ -85,6 +91,10 @@ func (n requiredRight) each(spec *Spec, c Command, db int, check func(access.Nee
 		one.Name = ""
 	case onSpace, onNamed:
 		one.Name = string(c.Args[1])
+	case onLock:
+		one.Name, one.Key = access.LockSpace, c.Args[1]
+	case onRate:
+		one.Name, one.Key = access.RateSpace, c.Args[1]
 	case onCopy:
 		if err := check(access.Need{Right: access.Read, Name: one.Name, Key: c.Args[1], For: spec.Name}); err != nil {
 			return err

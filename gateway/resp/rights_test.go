@@ -98,7 +98,7 @@ func TestSweepOfCommands(t *testing.T) {
 				want = role.May(a.need.right, role.OnKey)
 			case on == onSomeKeys, on == onSpace:
 				want = role.May(a.need.right, role.OnSome)
-			case on == onDatabases:
+			case on == onDatabases, on == onLock, on == onRate:
 				want = role.Name == "admin"
 			case spec.Name == "space.describe":
 				want = role.OnSome > 0 || role.May(access.Monitor, 0)

@@ -62,6 +62,9 @@ var routeRights = map[string]access.Right{
 
 	"PATCH /v1/spaces/{space}": access.Own, "DELETE /v1/spaces/{space}": access.Own,
 
+	"GET /v1/locks/{name}": access.Read, "POST /v1/locks/{name}": access.Write, "POST /v1/rates/{name}": access.Write,
+	"POST /v1/locks/{name}/renew": access.Write, "POST /v1/locks/{name}/unlock": access.Write,
+
 	"GET /v1/units/{unit}/load":       access.Monitor,
 	"POST /v1/units/{unit}/{handler}": access.Call,
 }

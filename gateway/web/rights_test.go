@@ -88,6 +88,8 @@ func TestSweepOfRoutes(t *testing.T) {
 					want = role.May(right, role.OnKey)
 				case rt.op == "query", rt.op == "read_match":
 					want = role.May(right, role.OnSome)
+				case systemSpaceOf(&rt) != "":
+					want = role.Name == "admin"
 				case rt.op == "space_create":
 					want = role.May(access.Own, role.OnAll)
 				case rt.op == "space_describe":

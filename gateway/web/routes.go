@@ -97,6 +97,12 @@ func routes() []route {
 		{"POST", "/v1/spaces/{space}/aggregate", "aggregate", (*Server).aggregate, false},
 		{"POST", "/v1/spaces/{space}/explain", "explain", (*Server).explain, false},
 
+		{"GET", "/v1/locks/{name}", "holders", (*Server).lockHolders, true},
+		{"POST", "/v1/locks/{name}", "lock", (*Server).lock, true},
+		{"POST", "/v1/locks/{name}/renew", "renew", (*Server).renewLock, false},
+		{"POST", "/v1/locks/{name}/unlock", "unlock", (*Server).unlock, false},
+		{"POST", "/v1/rates/{name}", "allow", (*Server).allow, false},
+
 		{"GET", "/v1/units", "inspect", (*Server).listUnits, false},
 		{"GET", "/v1/units/{unit}/load", "inspect", (*Server).unitLoad, false},
 		{"POST", "/v1/units/{unit}/{handler}", "invoke", (*Server).invoke, false},

@@ -167,5 +167,6 @@ bin/chaos:
 
 include internal/proof/autoscale.mk
 include internal/proof/connectors.mk
+include internal/proof/fencing.mk
 include internal/proof/provisioner.mk
 include internal/proof/transactions.mk
