@@ -155,14 +155,14 @@ func spaceLeader(cs *connState, c Command) {
 }
 
 func spaceAllow(cs *connState, c Command) {
+	a, ok := cs.parseLockArgs(c.Args[4:], "BURST", "TOKENS")
+	if !ok {
+		return
+	}
 	count, countOK := integer(c.Args[2])
 	per, perOK := integer(c.Args[3])
 	if !countOK || !perOK || count < 0 || per < 0 {
 		cs.error(textNotInteger)
-		return
-	}
-	a, ok := cs.parseLockArgs(c.Args[4:], "BURST", "TOKENS")
-	if !ok {
 		return
 	}
 	tokens, given := a.numbers["TOKENS"]

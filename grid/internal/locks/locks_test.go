@@ -176,6 +176,31 @@ func TestCommitDependsOnTheLock(t *testing.T) {
 	}, fewPartitions)
 }
 
+// Overlapping transactions that depend on a lock keep its ticket prepared all the time, and still
+// do not starve its renewals.
+func TestTransactionsDoNotStarveRenewals(t *testing.T) {
+	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		for i := range 3 {
+			c.Slow(i, 10*time.Millisecond)
+		}
+		ctx, g, end := t.Context(), c.Dial(), time.Now().Add(2*time.Second)
+		l := value(g.Lock(ctx, "books", grid.LockOptions{Lease: time.Second}))(t)
+		var wg sync.WaitGroup
+		for i := range 8 {
+			wg.Go(func() {
+				for n := 0; time.Now().Before(end) && !t.Failed(); n++ {
+					wantError(t, "commit", g.Transact(ctx, func(tx *grid.Tx) error {
+						return errors.Join(tx.Holds(l.Name, l.ID), tx.Write(grid.DefaultSpace, grid.Entry{Key: fmt.Append(nil, i, n)}))
+					}), nil)
+				}
+			})
+			time.Sleep(7 * time.Millisecond)
+		}
+		wg.Wait()
+		wantError(t, "the context", context.Cause(l.Context()), nil)
+	}, fewPartitions)
+}
+
 type holdsHandler struct{}
 
 func (holdsHandler) Serve(_ context.Context, tx *grid.Txn, id []byte) ([]byte, error) {
@@ -330,7 +355,7 @@ func TestLocksCheckRights(t *testing.T) {
 	for i, h := range []*grid.Grid{client, g} {
 		ctx, name := []context.Context{t.Context(), user}[i], fmt.Sprint("mine/", i)
 		value(h.Lock(ctx, name, grid.LockOptions{Lease: 100 * time.Millisecond, Manual: true}))(t)
-		held = append(held, value(h.Lock(ctx, name, grid.LockOptions{Lease: 3 * time.Second}))(t))
+		held = append(held, value(h.Lock(ctx, name, grid.LockOptions{Lease: time.Second}))(t))
 		value(h.Allow(ctx, name, rate, 1))(t)
 
 		theirs := value(g.Lock(t.Context(), fmt.Sprint("theirs", i), grid.LockOptions{}))(t)
