@@ -143,12 +143,14 @@ func TestSpaceSyntaxWorks(t *testing.T) {
 		`TAKE ` + filter + ` LIMIT 1 WAIT 1000`,
 		`CALL u echo a 1 ID first`,
 		`DROP s YES`,
+		`ALLOW r 5 1000 BURST 9 TOKENS 2`,
+		`LOCK l LEASE 60000 WAIT 1000 PERMITS 2 VALUE ann`, `HOLDERS l`, `LEADER l KNOWN bob WAIT 1000`, `RENEW l $token LEASE 60000`,
 	} {
 		reply := p.typed(t, "SPACE."+strings.NewReplacer("$token", token, "$version", version).Replace(command))
 		if reply[0] == '-' || reply == "nil" || reply == "[]" {
 			t.Errorf("%s: %s", command, reply)
 		}
-		if m := regexp.MustCompile(`"token" (\S+)`).FindStringSubmatch(reply); m != nil {
+		if m := regexp.MustCompile(`"(?:token|id)" (\S+)`).FindStringSubmatch(reply); m != nil {
 			token = m[1]
 		}
 		if m := regexp.MustCompile(`"version" (\d+)`).FindStringSubmatch(reply); m != nil {
