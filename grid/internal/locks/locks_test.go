@@ -256,7 +256,11 @@ func TestSemaphoreAdmitsItsPermits(t *testing.T) {
 		a := value(g.TryLock(ctx, "pool", grid.LockOptions{Permits: 3, Value: "a"}))(t)
 		b := value(g.TryLock(ctx, "pool", grid.LockOptions{Permits: 3, Value: "b"}))(t)
 		for _, o := range []grid.LockOptions{{Permits: 1, Value: "writer"}, {Permits: 3, Value: "late"}} {
-			wg.Go(func() { _, _ = g.Lock(ctx, "pool", o) })
+			wg.Go(func() {
+				if _, err := g.Lock(ctx, "pool", o); (err == nil) != (o.Permits == 1) {
+					t.Errorf("%s: %v", o.Value, err)
+				}
+			})
 			time.Sleep(10 * time.Millisecond)
 		}
 		wantHolders(t, g, "pool", "a", "b")
