@@ -40,6 +40,7 @@ type Grid struct {
 	snapshots *snapshot.Client
 	keyQueues txKeyQueues
 	locks     lazyLocks
+	waiters   lazyWaiters
 	batches   sync.Pool        // of *Batch, for single operations
 	wall      func() time.Time // nil: the system's
 	log       *slog.Logger     // nil: remote
