@@ -1,0 +1,285 @@
+package lua
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+)
+
+// What a run is charged for. The sizes are estimates that include boxing and spare capacity.
+const (
+	valueBytes   = 40  // an element of a list
+	fieldBytes   = 128 // any other key of a table
+	tableBytes   = 80
+	closureBytes = 64
+	stringBytes  = 16 // besides its content
+	// bytesPerStep is how many bytes can be compared, hashed or searched in one step.
+	bytesPerStep = 64
+	// callSteps is the cost of a call, and errorSteps that of raising and catching an error.
+	callSteps, errorSteps = 8, 200
+
+	// maxStack limits the stack of a run, in nested expressions and statements. Each takes about a hundred
+	// bytes. It allows a simple function to recurse about 10,000 times.
+	maxStack = 150_000
+	// nativeStack is the share of a Go function, so that they nest at most 200 deep, as in Lua.
+	nativeStack = maxStack / 200
+	// maxResults limits the values that one call of a library returns, as in Lua.
+	maxResults = 8000
+)
+
+// Errors of a run that has exceeded its [Limits]. A script cannot catch them.
+var (
+	ErrSteps  = errors.New("lua: the script has run for too long")
+	ErrMemory = errors.New("lua: the script has allocated too much memory")
+)
+
+// Limits bound one run.
+type Limits struct {
+	// Steps limits processor time. A step is one token of executed source, or as much work in a library.
+	Steps int
+	// Bytes limits the sum of all allocations for strings, tables and closures, including garbage.
+	Bytes int
+}
+
+// Config describes one run.
+type Config struct {
+	Limits
+	// Globals holds global variables besides the standard libraries. Required.
+	Globals *Table
+	// Seed is the seed of math.random.
+	Seed int32
+}
+
+// Error is an error that a script has raised and not caught.
+type Error struct {
+	Value Value
+	// Line is the line of the source that was running, or 0 if that is unknown.
+	Line int
+}
+
+func (e *Error) Error() string { return "lua: " + Describe(e.Value) }
+
+// Program is a compiled script. It is immutable and safe for concurrent use.
+type Program struct{ main *Function }
+
+// State is the state of one run. A [Native] function may use it until it returns.
+type State struct {
+	left    Limits
+	globals *Table
+	library *library
+	random  uint64
+	stack   int        // counts towards maxStack
+	calls   []callSite // of the functions that are running, outermost first
+	aborted error
+}
+
+// position is a place in a source. The zero value stands for Go code.
+type position struct {
+	chunk string
+	line  int
+}
+
+// prefix returns the position as the start of an error message.
+func (p position) prefix() string {
+	if p.line == 0 {
+		return ""
+	}
+	return p.chunk + ":" + strconv.Itoa(p.line) + ": "
+}
+
+// callSite describes a call for error messages. The zero value is a call from Go.
+type callSite struct {
+	position
+	callee variable
+}
+
+// frame holds the variables of one call of a script's function.
+type frame struct {
+	*State
+	slots    []Value
+	upvalues []*cell
+	varargs  []Value
+	// results are the values of a return statement, or the arguments of a tail call of tailCallee.
+	results    []Value
+	tailCallee *Function
+}
+
+// Run runs the program, passes its first result to use, and returns when that has returned. use is
+// subject to the same limits. The error is an *[Error], [ErrSteps], [ErrMemory] or the argument of
+// [State.Abort].
+func (p *Program) Run(c Config, use func(*State, Value)) (err error) {
+	s := &State{left: c.Limits, globals: c.Globals, library: standardLibrary(), calls: make([]callSite, 0, 4)}
+	s.seed(c.Seed)
+	defer func() {
+		if s.aborted != nil {
+			_, err = recover(), s.aborted
+		}
+	}()
+	if raised := s.protect(func() { use(s, at(s.call(p.main, nil, callSite{}), 0)) }); raised != nil {
+		return raised
+	}
+	return nil
+}
+
+// protect calls f, and returns the error that it has raised, if any.
+func (s *State) protect(f func()) (raised *Error) {
+	stack, calls := s.stack, len(s.calls)
+	defer func() {
+		if s.aborted != nil {
+			return
+		}
+		switch r := recover().(type) {
+		case nil:
+		case *Error:
+			raised, s.stack, s.calls = r, stack, s.calls[:calls]
+		default:
+			panic(r)
+		}
+	}()
+	f()
+	return nil
+}
+
+// Abort ends the run with an error that the script cannot catch. It does not return.
+func (s *State) Abort(err error) {
+	s.aborted = err
+	panic(err)
+}
+
+// Step charges n steps, and aborts the run if it has none left.
+func (s *State) Step(n int) {
+	if s.left.Steps -= n; s.left.Steps < 0 {
+		s.Abort(ErrSteps)
+	}
+}
+
+// Allocate charges n bytes, and aborts the run if that exceeds its limit.
+func (s *State) Allocate(n int) {
+	if s.left.Bytes -= n; s.left.Bytes < 0 {
+		s.Abort(ErrMemory)
+	}
+}
+
+// scan charges for comparing or hashing v.
+func (s *State) scan(v Value) {
+	if text, ok := v.(String); ok && len(text) >= bytesPerStep {
+		s.Step(len(text) / bytesPerStep)
+	}
+}
+
+// Raise raises v as an error from a [Native] function. It does not return.
+func (s *State) Raise(v Value) { s.raiseAt(s.caller(1).position, v) }
+
+func (s *State) raiseAt(p position, v Value) {
+	s.Step(errorSteps + s.stack/8)
+	panic(&Error{Value: v, Line: p.line})
+}
+
+// Errorf raises a message, after the position of the call, from a [Native] function. It does not return.
+func (s *State) Errorf(format string, args ...any) { s.failAt(s.caller(1).position, format, args...) }
+
+func (s *State) failAt(p position, format string, args ...any) {
+	message := p.prefix() + fmt.Sprintf(format, args...)
+	s.Allocate(len(message))
+	s.raiseAt(p, String(message))
+}
+
+// caller returns where the running function was called (level 1), where its caller was called (level 2),
+// and so on.
+func (s *State) caller(level int) callSite {
+	if level < 1 || level > len(s.calls) {
+		return callSite{}
+	}
+	return s.calls[len(s.calls)-level]
+}
+
+// callFirst calls a function on behalf of a library or an operator, and returns its first result.
+func (s *State) callFirst(callee Value, args ...Value) Value {
+	return at(s.call(callee, args, callSite{}), 0)
+}
+
+// call calls a function or a table with __call. The caller must not modify the results.
+func (s *State) call(callee Value, args []Value, site callSite) (results []Value) {
+	fn, ok := callee.(*Function)
+	if !ok {
+		if fn, ok = metamethod(callee, "__call").(*Function); !ok {
+			s.typeError(site.position, "call", callee, site.callee)
+		}
+		args = slices.Concat([]Value{callee}, args)
+	}
+	stack := s.stack
+	s.calls = append(s.calls, site)
+	for fn != nil {
+		s.Step(callSteps + len(args)/4)
+		if fn.native != nil {
+			s.growStack(stack+nativeStack, site.position)
+			results = fn.native(s, args)
+			break
+		}
+		s.growStack(stack+fn.proto.stack+len(args)/8, site.position)
+		f := s.newFrame(fn, args)
+		fn.proto.body(f)
+		fn, args, results = f.tailCallee, f.results, f.results
+	}
+	s.stack, s.calls = stack, s.calls[:len(s.calls)-1]
+	return results
+}
+
+func (s *State) growStack(size int, p position) {
+	if size > maxStack {
+		s.failAt(p, "stack overflow")
+	}
+	s.stack = size
+}
+
+func (s *State) newFrame(fn *Function, args []Value) *frame {
+	p := fn.proto
+	s.Step(p.slots / 4)
+	f := &frame{State: s, slots: make([]Value, p.slots), upvalues: fn.upvalues}
+	n := copy(f.slots[:p.parameters], args)
+	if p.variadic {
+		f.varargs = args[n:]
+	}
+	return f
+}
+
+// NewTable returns an empty table, and charges for it.
+func (s *State) NewTable() *Table {
+	s.Allocate(tableBytes)
+	return &Table{}
+}
+
+// NewList returns a table whose keys 1 to n can be set without growing it, and charges for it.
+func (s *State) NewList(n int) *Table {
+	s.Allocate(tableBytes + n*valueBytes)
+	return NewList(make([]Value, n))
+}
+
+// NewString returns a copy of b, and charges for it.
+func (s *State) NewString(b []byte) Value {
+	s.Allocate(stringBytes + len(b))
+	return String(b)
+}
+
+// builder builds a string, and charges for each part before it is added.
+type builder struct {
+	s     *State
+	bytes []byte
+}
+
+func (b *builder) add(text string) {
+	b.s.Allocate(len(text))
+	b.bytes = append(b.bytes, text...)
+}
+
+func (b *builder) addByte(c byte) {
+	b.s.Allocate(1)
+	b.bytes = append(b.bytes, c)
+}
+
+// result returns the string as the only result of a function.
+func (b *builder) result() []Value {
+	b.s.Step(len(b.bytes) / 4)
+	return []Value{String(b.bytes)}
+}
