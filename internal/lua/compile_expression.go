@@ -150,12 +150,14 @@ func (c *compiler) binary(op string, left, right *expr) *expr {
 	switch op {
 	case "and", "or":
 		decisive := op == "or"
-		eval = func(f *frame) Value {
+		e := c.node(func(f *frame) Value {
 			if v := a(f); truthy(v) == decisive {
 				return v
 			}
 			return b(f)
-		}
+		}, left, right)
+		e.variable = right.variable // as in Lua, whichever operand is the result
+		return e
 	case "==", "~=":
 		want := op == "=="
 		eval = func(f *frame) Value { return Bool(f.equal(p, a(f), b(f)) == want) }

@@ -175,8 +175,11 @@ func (item structItem) decode(bytes string) Value {
 func structSize(s *State, args []Value) []Value {
 	size := 0
 	for item := range s.structItems(s.stringArg(args, 0)) {
-		if item.code == 's' || item.code == 'c' && item.size == 0 {
-			s.argError(0, "options 'c0' - 's' have undefined sizes")
+		switch {
+		case item.code == 's':
+			s.argError(0, "option 's' has no fixed size")
+		case item.code == 'c' && item.size == 0:
+			s.argError(0, "option 'c0' has no fixed size")
 		}
 		size += item.padding(size) + item.size
 	}

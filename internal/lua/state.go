@@ -19,9 +19,9 @@ const (
 	// callSteps is the cost of a call, and errorSteps that of raising and catching an error.
 	callSteps, errorSteps = 8, 200
 
-	// maxStack limits the stack of a run, in nested expressions and statements. Each takes about a hundred
-	// bytes. It allows a simple function to recurse about 10,000 times.
-	maxStack = 150_000
+	// maxStack limits the stack of a run, in nested expressions and statements. Each takes a few hundred
+	// bytes. It allows a simple function to recurse about 4,000 times.
+	maxStack = 60_000
 	// nativeStack is the share of a Go function, so that they nest at most 200 deep, as in Lua.
 	nativeStack = maxStack / 200
 	// maxResults limits the values that one call of a library returns, as in Lua.
@@ -54,7 +54,7 @@ type Config struct {
 // Error is an error that a script has raised and not caught.
 type Error struct {
 	Value Value
-	// Line is the line of the source that was running, or 0 if that is unknown.
+	// Line is the line of the source that was running.
 	Line int
 }
 
@@ -173,6 +173,9 @@ func (s *State) Raise(v Value) { s.raiseAt(s.caller(1).position, v) }
 
 func (s *State) raiseAt(p position, v Value) {
 	s.Step(errorSteps + s.stack/8)
+	for level := 1; p.line == 0 && level <= len(s.calls); level++ {
+		p = s.caller(level).position
+	}
 	panic(&Error{Value: v, Line: p.line})
 }
 
