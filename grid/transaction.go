@@ -67,6 +67,9 @@ type Tx struct {
 	retried, readView bool
 	// unversioned lets Read and Take return uncommitted entries, whose Version is 0, as in a handler.
 	unversioned bool
+	// port is set in a port's transaction, and prefetched once its likely keys have been read.
+	port       *hosting.PortTxn
+	prefetched map[txnKey]*cluster.Found
 	// snapshot is set if the run reads from one, and searchedSnapshot if it has searched there.
 	snapshot         *gridSnapshot
 	searchedSnapshot bool
@@ -175,6 +178,7 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 	var before error // why the previous attempt failed
 	for wait, state, run := transactionWait, g.newQueueState(ctx), (*Tx).run; ; {
 		tx := &Tx{g: g, ctx: ctx, queueState: txQueueState{txRetryState: state}, retried: before != nil, unversioned: hosting.Unversioned(ctx)}
+		tx.port = hosting.PortTxnOf(ctx)
 		err := run(tx, f)
 		switch {
 		case isRetryable(err):
@@ -298,8 +302,14 @@ func (tx *Tx) Write(spaceName string, e Entry) error {
 	if err != nil {
 		return err
 	}
-	x.lease, x.keepsLease = e.Lease, false
-	tx.put(x, Entry{Key: x.entry.Key, Value: e.Value, Kind: e.Kind})
+	written := Entry{Key: x.entry.Key, Value: e.Value, Kind: e.Kind}
+	if tx.port != nil && e.Lease == hosting.KeepLease {
+		x.lease, x.keepsLease = tx.leaseKept(x)
+		written.Deadline = x.entry.Deadline
+	} else {
+		x.lease, x.keepsLease = e.Lease, false
+	}
+	tx.put(x, written)
 	return tx.checkLimits()
 }
 
@@ -431,11 +441,15 @@ func (tx *Tx) checkLimits() error {
 		}
 		return tx.broken
 	}
-	if len(tx.order) > MaxTransactionKeys {
-		return &space.Error{Code: space.CodeTooLarge, Detail: fmt.Sprintf("a transaction on more than %d keys", MaxTransactionKeys), Hint: "split it"}
+	maxKeys, maxBytes := MaxTransactionKeys, MaxTransactionBytes
+	if tx.port != nil {
+		maxKeys, maxBytes = hosting.MaxPortTxnKeys, hosting.MaxPortTxnBytes
 	}
-	if tx.bytes > MaxTransactionBytes {
-		return &space.Error{Code: space.CodeTooLarge, Detail: fmt.Sprintf("a transaction of more than %d bytes", MaxTransactionBytes), Hint: "split it"}
+	if len(tx.order) > maxKeys {
+		return &space.Error{Code: space.CodeTooLarge, Detail: fmt.Sprintf("a transaction on more than %d keys", maxKeys), Hint: "split it"}
+	}
+	if tx.bytes > maxBytes {
+		return &space.Error{Code: space.CodeTooLarge, Detail: fmt.Sprintf("a transaction of more than %d bytes", maxBytes), Hint: "split it"}
 	}
 	return nil
 }
@@ -467,11 +481,13 @@ func (tx *Tx) wrote() bool {
 
 // fetchRemote is fetch in Transact.
 func (tx *Tx) fetchRemote(x *txEntry, versioned bool) error {
+	if err := tx.prefetch(); err != nil {
+		return err
+	}
 	if known, err := tx.fetchQueued(x, versioned); known || err != nil {
 		return err
 	}
-	p := space.PartitionOf(x.entry.Key, tx.g.Partitions())
-	found, err := tx.g.router.ReadSettled(tx.ctx, cluster.Get{Partition: p, Space: x.key.space, Key: x.entry.Key})
+	found, err := tx.readSettled(x)
 	switch {
 	case errors.Is(err, ErrLocked):
 		tx.conflict = err

@@ -82,6 +82,7 @@ func (tx *Tx) awaitAdmission(t *txWaiter, err error) error {
 	if state := &tx.queueState; t != nil {
 		state.batch, err = tx.g.keyQueues.await(tx.ctx, t)
 		state.waited, state.admitted = true, time.Now()
+		clear(tx.prefetched) // the transactions before it may have changed them
 	}
 	return err
 }
@@ -194,6 +195,8 @@ func (tx *Tx) keysIfQueues() (keys []txnKey) {
 func (tx *Tx) sendInBatch(parts []*cluster.TxnPart, writes bool) (sent bool, err error) {
 	state := &tx.queueState
 	alone := state.alone || len(tx.queries) > 0 || slices.ContainsFunc(tx.order, (*txEntry).acks) || len(parts) > 1 && !state.batch.merges
+	// A batch has no room for a port's transaction that is larger than others may be.
+	alone = alone || len(tx.order) > MaxTransactionKeys || tx.bytes > MaxTransactionBytes
 	if alone {
 		if err := tx.awaitCommitted(); err != nil || state.batch == nil {
 			return err != nil, err

@@ -1,0 +1,54 @@
+package grid
+
+import (
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// tentativeRead is the level of ReadSettled: the leader answers without a quorum check.
+const tentativeRead cluster.Level = 2
+
+// prefetch reads the likely keys of a port's transaction in one round, instead of one round for each. It
+// first waits for its turn if one of them has a queue, because earlier reads would be stale by then. A key
+// that is locked or cannot be read is left to the ordinary read, which waits or reports the error.
+func (tx *Tx) prefetch() error {
+	if tx.port == nil || len(tx.port.Likely) < 2 || tx.prefetched != nil {
+		return nil
+	}
+	tx.prefetched = map[txnKey]*cluster.Found{}
+	keys := make([]txnKey, len(tx.port.Likely))
+	for i, key := range tx.port.Likely {
+		keys[i] = txnKey{tx.port.Space, string(key)}
+	}
+	if err := tx.awaitTurn(keys...); err != nil {
+		return err
+	}
+	var lookups []*cluster.Lookup
+	for i, key := range tx.port.Likely {
+		if r := tx.queueState.batch; r != nil {
+			if _, known := r.get(keys[i]); known {
+				continue
+			}
+		}
+		get := cluster.Get{Partition: space.PartitionOf(key, tx.g.Partitions()), Space: tx.port.Space, Key: key, Settled: true}
+		lookups = append(lookups, &cluster.Lookup{Get: get})
+	}
+	if len(lookups) > 0 {
+		tx.g.router.Read(tx.ctx, tentativeRead, lookups)
+	}
+	for _, l := range lookups {
+		if l.Err == nil && (l.Found.Code == space.OK || l.Found.Code == space.CodeNotFound) {
+			tx.prefetched[txnKey{l.Space, string(l.Key)}] = &l.Found
+		}
+	}
+	return nil
+}
+
+// readSettled returns the stored state of an entry, which may have been prefetched.
+func (tx *Tx) readSettled(x *txEntry) (cluster.Found, error) {
+	if found := tx.prefetched[x.key]; found != nil {
+		return *found, nil
+	}
+	p := space.PartitionOf(x.entry.Key, tx.g.Partitions())
+	return tx.g.router.ReadSettled(tx.ctx, cluster.Get{Partition: p, Space: x.key.space, Key: x.entry.Key})
+}
