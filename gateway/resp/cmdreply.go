@@ -74,12 +74,12 @@ func (t *Table) WriteGetKeys(w *Writer, line Command) {
 	case !spec.accepts(len(line.Args)):
 		w.Error("ERR Invalid number of arguments specified for command")
 		return
-	case spec.Keys.First == 0:
+	case spec.Keys.First == 0 && !spec.isEval():
 		w.Error("ERR The command has no key arguments")
 		return
 	}
 	keys := spec.AppendKeys(nil, line)
-	if len(keys) == 0 {
+	if len(keys) == 0 && !spec.isEval() {
 		w.Error("ERR Invalid arguments specified for command")
 		return
 	}

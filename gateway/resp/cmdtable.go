@@ -108,6 +108,10 @@ type KeyRange struct {
 
 // AppendKeys appends the command's keys to dst. They share the bytes of c.
 func (s *Spec) AppendKeys(dst [][]byte, c Command) [][]byte {
+	if s.isEval() {
+		keys, _, _ := splitEval(c)
+		return append(dst, keys...)
+	}
 	k := s.Keys
 	if k.First == 0 || k.First >= len(c.Args) {
 		return dst
@@ -154,6 +158,7 @@ func (s *Spec) categories() []string {
 	add(s.Flags&(Admin|Dangerous) != 0, "dangerous")
 	add(s.Group == Connection && !container, "connection")
 	add(s.Group == Transactions, "transaction")
+	add(s.Group == scripting && !container, "scripting")
 	return names
 }
 
@@ -167,6 +172,7 @@ type Table struct {
 // have start with "space.".
 func NewTable() *Table {
 	t := &Table{specs: slices.Concat(connectionCommands(), serverCommands(), stringCommands(), keyCommands(), hashCommands(), transactionCommands(), spaceCommands())}
+	t.specs = append(t.specs, scriptCommands()...)
 	slices.SortFunc(t.specs, func(a, b Spec) int { return strings.Compare(a.Name, b.Name) })
 	t.byName = make(map[string]*Spec, 2*len(t.specs))
 	for i := range t.specs {

@@ -72,6 +72,7 @@ type Commands struct {
 	keyspace keyspaceCache
 	status   clusterStatusCache
 	meters   opMeters
+	scripts  scriptCache
 	buffers  sync.Pool // of *pipelineBuffer
 }
 
@@ -137,6 +138,7 @@ func NewCommands(config CommandsConfig) *Commands {
 	for _, actions := range []map[string]commandAction{
 		stringActions(), keyActions(), expiryActions(), hashActions(), scanActions(),
 		transactionActions(), connectionActions(), serverActions(), clusterActions(), spaceActions(), aclActions(),
+		scriptActions(),
 	} {
 		for name, a := range actions {
 			spec := h.table.byName[name]

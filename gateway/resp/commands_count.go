@@ -57,6 +57,8 @@ func opWord(spec *Spec) string {
 		return verb
 	case spec.Group == Transactions:
 		return "transaction"
+	case spec.Group == scripting:
+		return "invoke"
 	case spec.Group == Connection:
 		return "connection"
 	case spec.Group == ServerGroup, spec.Group == ClusterGroup:

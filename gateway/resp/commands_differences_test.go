@@ -10,7 +10,7 @@ import (
 // commands of TestAgainstRedis therefore avoid. The last command of each shows it.
 var differences = []struct{ page, commands string }{
 	{"Lists, sets, sorted sets, streams, scripts", "LPUSH a 1"},
-	{"cannot be queued by", "MULTI; DBSIZE"},
+	{"cannot be queued by", "MULTI; FLUSHDB"},
 	{"A watched key that was absent and is absent again", "WATCH a; SET a 1; DEL a; MULTI; EXEC"},
 	{"A key has 1 to 1024 bytes", `SET "" 1`},
 	{"so has the name of a field", `HSET a "" 1`},

@@ -23,7 +23,7 @@ func keyActions() map[string]commandAction {
 		"object|freq":     {stage: stageObject},
 		"object|idletime": {stage: stageObject},
 		"object|refcount": {stage: stageObject},
-		"randomkey":       {standalone: randomKey},
+		"randomkey":       {standalone: randomKey, onOverlay: randomKey},
 		"rename": {
 			standalone: func(cs *connState, c Command) { cs.rename(c, false) },
 			onOverlay:  func(cs *connState, c Command) { cs.renameWithin(c, false) },
@@ -371,7 +371,7 @@ func randomKey(cs *connState, _ Command) {
 		for done := false; !done; {
 			var entries []grid.Entry
 			var err error
-			entries, from, done, err = cs.commands.grid.Page(cs.ctx, id, from, randomPage)
+			entries, from, done, err = cs.page(id, from, randomPage)
 			if err != nil {
 				cs.fail(err)
 				return
@@ -432,6 +432,10 @@ func (cs *connState) clearDatabase(db int) error {
 	case err != nil:
 		return err
 	}
+	return cs.clearSpace(id)
+}
+
+func (cs *connState) clearSpace(id space.ID) error {
 	left := make([]space.PartitionID, cs.commands.grid.Partitions())
 	for p := range left {
 		left[p] = space.PartitionID(p)

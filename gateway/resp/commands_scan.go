@@ -44,9 +44,9 @@ const (
 
 func scanActions() map[string]commandAction {
 	return map[string]commandAction{
-		"dbsize": {standalone: dbSize},
-		"keys":   {standalone: keys},
-		"scan":   {standalone: scan},
+		"dbsize": {standalone: dbSize, onOverlay: dbSize},
+		"keys":   {standalone: keys, onOverlay: keys},
+		"scan":   {standalone: scan, onOverlay: scan},
 	}
 }
 
@@ -136,7 +136,7 @@ func scan(cs *connState, c Command) {
 	switch {
 	case err == nil:
 		partitions := cs.commands.grid.Partitions()
-		entries, mark, done, err := cs.commands.grid.Page(cs.ctx, id, bookmarkOf(o.cursor, partitions), o.count)
+		entries, mark, done, err := cs.page(id, bookmarkOf(o.cursor, partitions), o.count)
 		if err != nil {
 			cs.fail(err)
 			return
@@ -200,7 +200,7 @@ func (cs *connState) size(db int) (int64, error) {
 	case err != nil:
 		return 0, err
 	}
-	return cs.commands.grid.CountAll(cs.ctx, id)
+	return cs.countKeys(id)
 }
 
 // each calls visit for the entries of a database.
@@ -216,7 +216,7 @@ func (cs *connState) each(db int, visit func(*grid.Entry)) error {
 	for done := false; !done; {
 		var entries []grid.Entry
 		var err error
-		if entries, from, done, err = cs.commands.grid.Page(cs.ctx, id, from, wholePage); err != nil {
+		if entries, from, done, err = cs.page(id, from, wholePage); err != nil {
 			return err
 		}
 		for i := range entries {

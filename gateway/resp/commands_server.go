@@ -44,7 +44,7 @@ func serverActions() map[string]commandAction {
 }
 
 func tellTime(cs *connState, _ Command) {
-	now := cs.commands.grid.Wall()
+	now := cs.now()
 	cs.out.Array(2)
 	cs.out.BulkString(strconv.FormatInt(now.Unix(), 10))
 	cs.out.BulkString(strconv.Itoa(now.Nanosecond() / 1000))

@@ -40,9 +40,10 @@ var commandNeeds = map[requiredRight]string{
 		command command|count command|docs command|getkeys command|help command|info command|list
 		cluster|help cluster|info cluster|keyslot cluster|myid cluster|nodes cluster|shards cluster|slots
 		acl|cat acl|genpass acl|help acl|whoami config|get config|help latency|help memory|help module|help module|list
-		object|help slowlog|help space.list space.describe`,
+		object|help slowlog|help space.list space.describe
+		eval eval_ro evalsha evalsha_ro script|exists script|help script|load`,
 	{access.Monitor, onGrid}: `client|list latency|histogram latency|history latency|latest slowlog|get slowlog|len`,
-	{access.Operate, onGrid}: `client|kill client|pause client|unpause config|resetstat config|set latency|reset slowlog|reset`,
+	{access.Operate, onGrid}: `client|kill client|pause client|unpause config|resetstat config|set latency|reset slowlog|reset script|flush script|kill`,
 	{access.Grant, onGrid}:   `acl|deluser acl|dryrun acl|getuser acl|list acl|load acl|log acl|save acl|setuser acl|users`,
 
 	{access.Read, onKeys}: `get getrange mget strlen exists expiretime pexpiretime pttl touch ttl type watch memory|usage

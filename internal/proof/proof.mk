@@ -38,6 +38,7 @@ security-clients: ## Redis clients of four languages, a browser and Go log in ov
 
 redis-diff: ## compare random commands with redis-server, and print the known differences
 	$(GO) test ./gateway/resp -count=1 -run '^TestAgainstRedis$$' -redis.seeds=300
+	$(GO) test ./gateway/resp -count=1 -run 'ScriptsAgainstRedis$$' -redis.seeds=1000
 	$(GO) test ./gateway/resp -count=1 -run '^TestDifferencesFromRedis$$' -v
 
 bugs: ## apply each seeded bug and check that a test catches it
