@@ -5,10 +5,12 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/declared"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
 // A transaction that does not fit into one command of one partition uses optimistic concurrency
@@ -54,6 +56,8 @@ type txnOverlay struct {
 	errorReplies []string
 	// effects run once, in order, if the transaction commits.
 	effects []func()
+	// wall is the time that a script has seen, if it has asked.
+	wall time.Time
 }
 
 // entryKey identifies an entry across spaces.
@@ -102,6 +106,17 @@ func newTxnOverlay(cs *connState, from txnBackend) *txnOverlay {
 		cs: cs, backend: from, scratch: pages,
 		defs: map[space.ID]*space.Definition{}, copies: map[entryKey]*entryCopy{},
 	}
+}
+
+// now returns the wall time. It stands still during an attempt of a transaction.
+func (cs *connState) now() time.Time {
+	if cs.overlay == nil {
+		return cs.commands.grid.Wall()
+	}
+	if cs.overlay.wall.IsZero() {
+		cs.overlay.wall = cs.commands.grid.Wall()
+	}
+	return cs.overlay.wall
 }
 
 // Do implements opBatch.
@@ -320,9 +335,10 @@ func (o crossPartitionTxn) read(c *entryCopy) (e grid.Entry, ok bool, err error)
 	return e, err == nil, err
 }
 
-// write implements txnBackend. A grid transaction always starts a new lease, so a kept lease is
-// extended by the duration of the commit.
-func (o crossPartitionTxn) write(c *entryCopy, e grid.Entry, _ bool) error {
+func (o crossPartitionTxn) write(c *entryCopy, e grid.Entry, kept bool) error {
+	if kept {
+		e.Lease = hosting.KeepLease
+	}
 	return o.tx.Write(c.name, e)
 }
 

@@ -79,7 +79,7 @@ func (cs *connState) replyTxnError(err error) {
 // commit runs a transaction on an overlay, retries it after conflicts, and returns the replies of
 // the attempt that committed. After an error other than ErrIndeterminate, nothing has taken effect.
 func (cs *connState) commit(commands []Command, watches []watchedKey) (x *txnReplies, err error) {
-	if cs.samePartition(cs.keysOf(commands, watches)) {
+	if !cs.hasScript(commands) && cs.samePartition(cs.keysOf(commands, watches)) {
 		x, err = cs.commitInPartition(commands, watches)
 	} else {
 		x, err = cs.commitAcross(commands, watches)
@@ -108,7 +108,7 @@ func (cs *connState) afterCommit(effect func()) {
 	cs.overlay.effects = append(cs.overlay.effects, effect)
 }
 
-// commitInPartition commits with one atomic command, which has higher limits than a transaction of the grid.
+// commitInPartition commits with one atomic command, which is cheaper than a transaction of the grid.
 // It is purely optimistic, so after a few conflicts such a transaction takes over, and waits for its turn.
 func (cs *connState) commitInPartition(commands []Command, watches []watchedKey) (x *txnReplies, err error) {
 	for try := range execTries {
@@ -128,9 +128,9 @@ func (cs *connState) commitInPartition(commands []Command, watches []watchedKey)
 	return x, err
 }
 
-// commitAcross commits with a transaction of the grid.
+// commitAcross commits with a transaction of the grid, which may use any keys.
 func (cs *connState) commitAcross(commands []Command, watches []watchedKey) (x *txnReplies, err error) {
-	ctx := cs.ctx
+	ctx := hosting.WithPortTxn(cs.ctx, cs.portTxn(commands))
 	if len(watches) == 0 {
 		ctx = hosting.WithUnversioned(ctx)
 	}
@@ -139,7 +139,7 @@ func (cs *connState) commitAcross(commands []Command, watches []watchedKey) (x *
 		return err
 	})
 	if e, ok := errors.AsType[*space.Error](err); ok && e.Code == space.CodeTooLarge && e.Detail != "" {
-		err = &space.Error{Code: e.Code, Detail: e.Detail, Hint: "split it, give its keys a common {tag}, or send it without MULTI"}
+		err = &space.Error{Code: e.Code, Detail: e.Detail, Hint: "split it; nothing was changed"}
 	}
 	return x, err
 }

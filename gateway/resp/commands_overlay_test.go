@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
 // transaction sends commands between MULTI and EXEC and returns the reply of EXEC.
@@ -155,11 +156,11 @@ func TestACounterWithExpireNXEnds(t *testing.T) {
 func TestExecBeyondTheBounds(t *testing.T) {
 	_, address := startCommands(t, CommandsConfig{})
 	p := dialPeer(t, address)
-	var many [][]string
-	for i := range grid.MaxTransactionKeys + 1 {
-		many = append(many, []string{"SET", strconv.Itoa(i), "v"})
+	many := []string{"MSET"}
+	for i := range hosting.MaxPortTxnKeys + 1 {
+		many = append(many, strconv.Itoa(i), "v")
 	}
-	if reply, err := p.transaction(many...); err != nil || !strings.HasPrefix(reply, "-ERR a transaction on more than 1024 keys (split it") {
+	if reply, err := p.transaction(many); err != nil || !strings.HasPrefix(reply, "-ERR a transaction on more than 16384 keys (split it") {
 		t.Errorf("%.100s, %v", reply, err)
 	}
 	p.check(t, "0", "DBSIZE")

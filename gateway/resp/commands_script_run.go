@@ -1,0 +1,303 @@
+package resp
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/lua"
+)
+
+// The limits of one run of a script. A script that exceeds one has no effect.
+const (
+	scriptSteps = 50_000_000
+	scriptBytes = 64 << 20
+	// scriptTime limits the time until its last call of a command, which the steps do not bound.
+	scriptTime = 5 * time.Second
+	// commandSteps is the cost of calling a command.
+	commandSteps = 200
+)
+
+var (
+	errScriptSteps = fmt.Errorf("the script exceeded %d million steps and had no effect (split its work)", scriptSteps/1_000_000)
+	errScriptBytes = fmt.Errorf("the script allocated more than %d MiB and had no effect (split its work)", scriptBytes>>20)
+	errScriptTime  = fmt.Errorf("the script ran for more than %v and had no effect (split its work)", scriptTime)
+)
+
+// scriptRunner connects scripts to a connection's overlay. Its library is bound to it, and is costly to
+// build, so runners are pooled. Scripts cannot change the library, so nothing passes from run to run.
+type scriptRunner struct {
+	globals *lua.Table
+	scriptRun
+}
+
+// scriptRun is the state of one run.
+type scriptRun struct {
+	cs       *connState
+	readOnly bool
+	started  time.Time
+	// replies receives the reply of a called command from writer, whose protocol is that of redis.setresp.
+	replies txnReplies
+	writer  *Writer
+}
+
+var scriptRunners = sync.Pool{New: func() any {
+	r := &scriptRunner{}
+	r.globals = lua.NewRecord("redis", r.library())
+	return r
+}}
+
+// runScript runs a script on the overlay and replies. An error of the script is a reply, and its earlier
+// writes stay. Any other error fails the overlay.
+func (cs *connState) runScript(s *script, keys, args [][]byte, readOnly bool) {
+	r := scriptRunners.Get().(*scriptRunner)
+	r.scriptRun = scriptRun{cs: cs, readOnly: readOnly, started: time.Now()}
+	r.writer = NewWriter(&r.replies)
+	r.globals.Set(lua.String("KEYS"), listOf(keys))
+	r.globals.Set(lua.String("ARGV"), listOf(args))
+	db := cs.session.DB()
+	config := lua.Config{Limits: lua.Limits{Steps: scriptSteps, Bytes: scriptBytes}, Globals: r.globals, Seed: rand.Int32()}
+	err := s.program.Run(config, r.reply)
+	cs.session.Select(db)
+	r.scriptRun = scriptRun{}
+	r.globals.Set(lua.String("KEYS"), nil)
+	r.globals.Set(lua.String("ARGV"), nil)
+	scriptRunners.Put(r)
+
+	switch raised, ok := errors.AsType[*lua.Error](err); {
+	case ok:
+		cs.error(uncaughtText(raised, s.digest))
+	case errors.Is(err, lua.ErrSteps):
+		cs.overlay.failed = errScriptSteps
+	case errors.Is(err, lua.ErrMemory):
+		cs.overlay.failed = errScriptBytes
+	case err != nil:
+		cs.overlay.failed = err
+	}
+}
+
+func listOf(args [][]byte) *lua.Table {
+	values := make([]lua.Value, len(args))
+	for i, arg := range args {
+		values[i] = lua.String(arg)
+	}
+	return lua.NewList(values)
+}
+
+// uncaughtText returns the reply for an error that a script has not caught.
+func uncaughtText(e *lua.Error, digest string) string {
+	text := "ERR " + lua.Describe(e.Value)
+	if t, ok := e.Value.(*lua.Table); ok {
+		text, _ = lua.Text(t.Get(fieldError))
+		text = cmp.Or(text, "ERR unknown error")
+	}
+	return fmt.Sprintf("%s script: %s, on @%s:%d.", text, digest, scriptChunk, e.Line)
+}
+
+// library returns the table "redis".
+func (r *scriptRunner) library() *lua.Table {
+	constant := func(values ...lua.Value) lua.Native {
+		return func(*lua.State, []lua.Value) []lua.Value { return values }
+	}
+	t := lua.NewLibrary(map[string]lua.Native{
+		"call": func(s *lua.State, args []lua.Value) []lua.Value {
+			reply, failed := r.call(s, args)
+			if failed {
+				s.Raise(reply)
+			}
+			return []lua.Value{reply}
+		},
+		"pcall": func(s *lua.State, args []lua.Value) []lua.Value {
+			reply, _ := r.call(s, args)
+			return []lua.Value{reply}
+		},
+		"acl_check_cmd": r.checkCommand, "setresp": r.setProtocol, "log": r.log,
+		"sha1hex": sha1Hex, "error_reply": errorReply, "status_reply": statusReply,
+		// The log always has the effects of a script, and there is no debugger.
+		"replicate_commands": constant(lua.Bool(true)), "set_repl": constant(),
+		"breakpoint": constant(lua.Bool(false)), "debug": constant(),
+	})
+	for i, name := range []lua.String{"LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING"} {
+		t.Set(name, lua.Number(i))
+	}
+	for i, name := range []lua.String{"REPL_NONE", "REPL_AOF", "REPL_REPLICA", "REPL_ALL"} {
+		t.Set(name, lua.Number(i))
+	}
+	t.Set(lua.String("REPL_SLAVE"), t.Get(lua.String("REPL_REPLICA")))
+	version := 0
+	for part := range strings.SplitSeq(redisVersion, ".") {
+		n, _ := integer([]byte(part))
+		version = version<<8 | int(n)
+	}
+	t.Set(lua.String("REDIS_VERSION"), lua.String(redisVersion))
+	t.Set(lua.String("REDIS_VERSION_NUM"), lua.Number(version))
+	return t.Freeze()
+}
+
+// commandOf converts the arguments of redis.call. A number keeps all its digits.
+func commandOf(s *lua.State, args []lua.Value) (c Command, refusal string) {
+	if len(args) == 0 {
+		return c, "ERR Please specify at least one argument for this redis lib call"
+	}
+	s.Step(commandSteps + 8*len(args))
+	c.Args = make([][]byte, len(args))
+	for i, arg := range args {
+		switch arg := arg.(type) {
+		case lua.String:
+			s.Allocate(len(arg))
+			c.Args[i] = []byte(arg)
+		case lua.Number:
+			c.Args[i] = []byte(arg.Format(17))
+		default:
+			return c, "ERR Lua redis lib command arguments must be strings or integers"
+		}
+	}
+	return c, ""
+}
+
+// call runs a command on the overlay, and returns its reply and whether that is an error.
+func (r *scriptRunner) call(s *lua.State, args []lua.Value) (reply lua.Value, failed bool) {
+	cs := r.cs
+	c, refusal := commandOf(s, args)
+	var spec *Spec
+	if refusal == "" {
+		spec, refusal = r.admit(c)
+	}
+	if refusal != "" {
+		return newRecord(s, fieldError, lua.String(refusal)), true
+	}
+	if time.Since(r.started) > scriptTime {
+		s.Abort(errScriptTime)
+	}
+	out, errorReplies := cs.out, len(cs.overlay.errorReplies)
+	cs.out, r.replies.encoded = r.writer, r.replies.encoded[:0]
+	switch a := cs.commands.actions[spec]; {
+	case a.inScript != nil:
+		a.inScript(cs, c)
+	case a.stage == nil && a.local != nil:
+		a.local(cs, c)
+	default:
+		cs.runOnOverlay(c)
+	}
+	// An error counts only if it becomes the script's reply.
+	cs.out, cs.overlay.errorReplies = out, cs.overlay.errorReplies[:errorReplies]
+	if err := cmp.Or(cs.overlay.failed, cs.declined.outage, r.writer.Flush()); err != nil {
+		s.Abort(err)
+	}
+	d := replyDecoder{s, r.replies.encoded}
+	return d.value(), r.replies.encoded[0] == '-'
+}
+
+// admit returns the command that c names, or the reason why this script may not call it.
+func (r *scriptRunner) admit(c Command) (spec *Spec, refusal string) {
+	_, spec = r.cs.commands.table.lookup(c)
+	a, known := r.cs.commands.actions[spec]
+	switch {
+	case spec == nil:
+		return nil, "ERR Unknown Redis command called from script"
+	case !spec.accepts(len(c.Args)):
+		return nil, "ERR Wrong number of args calling Redis command from script"
+	case !known, spec.Flags&NoScript != 0, a.inScript == nil && a.takesSteps(c) && a.onOverlay == nil:
+		return nil, "ERR This Redis command is not allowed from script"
+	case r.readOnly && spec.Flags&Write != 0:
+		return nil, "ERR Write commands are not allowed from read-only scripts."
+	}
+	if who := r.cs.login.who; who != nil {
+		if err := a.need.each(spec, c, r.cs.session.DB(), who.Check); err != nil {
+			return nil, errorText(err)
+		}
+	}
+	return spec, ""
+}
+
+// raiseReply raises an error reply, as a failed redis.call does.
+func raiseReply(s *lua.State, text string) { s.Raise(newRecord(s, fieldError, lua.String(text))) }
+
+// checkCommand is redis.acl_check_cmd.
+func (r *scriptRunner) checkCommand(s *lua.State, args []lua.Value) []lua.Value {
+	c, refusal := commandOf(s, args)
+	if refusal != "" {
+		raiseReply(s, refusal)
+	}
+	spec, _ := r.cs.commands.table.Resolve(c)
+	if spec == nil {
+		raiseReply(s, "ERR Invalid command passed to redis.acl_check_cmd()")
+	}
+	who := r.cs.login.who
+	return []lua.Value{lua.Bool(who == nil || r.cs.commands.actions[spec].need.each(spec, c, r.cs.session.DB(), who.May) == nil)}
+}
+
+func (r *scriptRunner) setProtocol(s *lua.State, args []lua.Value) []lua.Value {
+	if len(args) != 1 {
+		raiseReply(s, "ERR redis.setresp() requires one argument.")
+	}
+	version, _ := lua.Text(args[0])
+	if version != "2" && version != "3" {
+		raiseReply(s, "ERR RESP version must be 2 or 3.")
+	}
+	r.writer.SetProto(int(version[0] - '0'))
+	return nil
+}
+
+// log writes to the member's log at the debug level, so that a client cannot flood it.
+func (r *scriptRunner) log(s *lua.State, args []lua.Value) []lua.Value {
+	if len(args) < 2 {
+		raiseReply(s, "ERR redis.log() requires two arguments or more.")
+	}
+	switch level, ok := args[0].(lua.Number); {
+	case !ok:
+		raiseReply(s, "ERR First argument must be a number (log level).")
+	case level < 0 || level >= 4:
+		raiseReply(s, "ERR Invalid debug level.")
+	}
+	s.Step(commandSteps * len(args))
+	var words []string
+	for _, arg := range args[1:] {
+		if word, ok := lua.Text(arg); ok {
+			s.Allocate(len(word))
+			words = append(words, word)
+		}
+	}
+	r.cs.commands.config.Logger.DebugContext(r.cs.ctx, "script log", "text", strings.Join(words, " "))
+	return nil
+}
+
+func sha1Hex(s *lua.State, args []lua.Value) []lua.Value {
+	if len(args) != 1 {
+		raiseReply(s, "ERR wrong number of arguments")
+	}
+	text, _ := lua.Text(args[0])
+	s.Step(commandSteps/4 + len(text)/4)
+	return []lua.Value{lua.String(digestOf([]byte(text)))}
+}
+
+// errorReply is redis.error_reply. A text of one word gets the code ERR.
+func errorReply(s *lua.State, args []lua.Value) []lua.Value {
+	text, ok := onlyString(args)
+	if text = strings.TrimPrefix(text, "-"); !ok {
+		text = "ERR wrong number or type of arguments"
+	}
+	if s.Allocate(len(text)); !strings.Contains(text, " ") {
+		text = "ERR " + text
+	}
+	return []lua.Value{newRecord(s, fieldError, lua.String(strings.TrimRight(text, "\r\n")))}
+}
+
+func statusReply(s *lua.State, args []lua.Value) []lua.Value {
+	if _, ok := onlyString(args); !ok {
+		return errorReply(s, nil)
+	}
+	return []lua.Value{newRecord(s, fieldStatus, args[0])}
+}
+
+func onlyString(args []lua.Value) (text string, ok bool) {
+	if len(args) != 1 {
+		return "", false
+	}
+	s, ok := args[0].(lua.String)
+	return string(s), ok
+}
