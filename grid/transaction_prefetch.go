@@ -2,11 +2,9 @@ package grid
 
 import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
-
-// tentativeRead is the level of ReadSettled: the leader answers without a quorum check.
-const tentativeRead cluster.Level = 2
 
 // prefetch reads the likely keys of a port's transaction in one round, instead of one round for each. It
 // first waits for its turn if one of them has a queue, because earlier reads would be stale by then. A key
@@ -34,7 +32,7 @@ func (tx *Tx) prefetch() error {
 		lookups = append(lookups, &cluster.Lookup{Get: get})
 	}
 	if len(lookups) > 0 {
-		tx.g.router.Read(tx.ctx, tentativeRead, lookups)
+		tx.g.router.Read(tx.ctx, bridge.Tentative, lookups)
 	}
 	for _, l := range lookups {
 		if l.Err == nil && (l.Found.Code == space.OK || l.Found.Code == space.CodeNotFound) {

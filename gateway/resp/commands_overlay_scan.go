@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -23,7 +24,6 @@ func (cs *connState) page(id space.ID, from grid.Bookmark, limit int) (entries [
 		present := true
 		if c := ov.copies[entryKey{id, string(e.Key)}]; c != nil {
 			e, present = ov.current(c)
-			present = present && (c.exists || !c.wasRead) // or else it follows as a created key
 		}
 		if present {
 			kept = append(kept, e)
@@ -49,35 +49,26 @@ func (cs *connState) countKeys(id space.ID) (int64, error) {
 // current returns an entry as the transaction sees it.
 func (ov *txnOverlay) current(c *entryCopy) (e grid.Entry, present bool) {
 	found, code := ov.scratch.Get(c.space, c.key)
-	return grid.Entry{Key: c.key, Value: found.Value, Kind: found.Kind}, code == space.OK
+	return grid.Entry{Key: c.key, Value: found.Value, Kind: cmp.Or(c.structure, found.Kind)}, code == space.OK
 }
 
-// keyChanges returns the entries that the transaction has created in a space, and how many it has removed.
+// keyChanges compares the overlay with a space as it is stored now. It returns the entries that only the
+// overlay has, and how many only the space has.
 func (ov *txnOverlay) keyChanges(id space.ID) (created []grid.Entry, removed int, err error) {
-	// Whether a key existed before a blind write is not known yet.
-	blind := ov.cs.commands.grid.NewBatch()
-	for _, c := range ov.order {
-		if c.space == id && !c.wasRead {
-			blind.Get(id, c.key)
-		}
+	copies := slices.DeleteFunc(slices.Clone(ov.order), func(c *entryCopy) bool { return c.space != id })
+	b := ov.cs.commands.grid.NewBatch()
+	for _, c := range copies {
+		b.Get(id, c.key)
 	}
-	ov.cs.run(blind)
-	at := 0
-	for _, c := range ov.order {
-		if c.space != id {
-			continue
-		}
-		existed := c.exists
-		if !c.wasRead {
-			_, err := blind.Entry(at)
-			if existed, at = err == nil, at+1; !existed && !isNotFound(err) {
-				return nil, 0, err
-			}
-		}
+	ov.cs.run(b)
+	for at, c := range copies {
+		_, err := b.Entry(at)
 		switch e, present := ov.current(c); {
-		case present && !existed:
+		case err != nil && !isNotFound(err):
+			return nil, 0, err
+		case err != nil && present:
 			created = append(created, e)
-		case existed && !present:
+		case err == nil && !present:
 			removed++
 		}
 	}

@@ -168,5 +168,6 @@ bin/chaos:
 
 include internal/proof/autoscale.mk
 include internal/proof/connectors.mk
+include internal/proof/libraries.mk
 include internal/proof/provisioner.mk
 include internal/proof/transactions.mk
