@@ -458,6 +458,9 @@ func (p *Partition) prepareChange(sp *entries, o *Op, i int) Code {
 	if !e.exists {
 		kind, value = o.Kind, emptyValue(o.Kind)
 	}
+	if o.changesBits() {
+		return p.prepareBits(e, o, i, n)
+	}
 	if kind == KindMap {
 		return p.prepareMapChange(e, o, i, n, deadline)
 	}

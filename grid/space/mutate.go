@@ -90,6 +90,8 @@ func (m *Mutation) apply(dst []byte, level Level, kind Kind, value []byte) ([]by
 	case kind == KindBytes && m.Field == "" && len(m.Path) == 0:
 		out, code := m.applyWhole(dst, value, level)
 		return out, 0, code
+	case kind.IsStructure() && m.Field == "": // as for fields, so that CodeWrongKind means a string that is no number
+		return nil, 0, CodeInvalid
 	case kind != KindFields:
 		return nil, 0, CodeWrongKind
 	case m.Field == "" || len(m.Field) > MaxKeyBytes:

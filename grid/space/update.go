@@ -179,6 +179,8 @@ func needsAgreement(o *Op) string {
 	switch {
 	case o.Code == OpTake && (o.Flags&FlagReturn != 0 || o.Wait != 0):
 		return "takes"
+	case o.changesBits():
+		return "bit fields"
 	case o.Mode != ModeUpsert || o.Match != 0 || o.conditional() || o.Wait != 0:
 		return "conditions"
 	case slices.ContainsFunc(o.Mutations, func(m Mutation) bool { return m.Min != nil || m.Max != nil }):

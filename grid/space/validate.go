@@ -82,6 +82,9 @@ func (o *Op) validate(decode decodePredicate) *Error {
 	if err := o.validateCondition(decode); err != nil {
 		return err
 	}
+	if o.changesBits() {
+		return nil
+	}
 	for j := range o.Mutations {
 		if err := o.Mutations[j].validate(); err != nil {
 			return err

@@ -78,7 +78,7 @@ type layer struct {
 var layers = []layer{
 	// The core. It imports no other layer.
 	{pkg: "grid/space/predicate/...", may: []string{"internal/msgp"}, stdOnly: true},
-	{pkg: "grid/space/...", may: []string{"grid/space/...", "internal/msgp", "internal/prefetch", "internal/structure"}, stdOnly: true},
+	{pkg: "grid/space/...", may: []string{"grid/space/...", "internal/bitfield", "internal/msgp", "internal/prefetch", "internal/structure"}, stdOnly: true},
 	{pkg: "internal/structure/structop", may: []string{"grid/space", "internal/structure", "internal/backoff"}},
 	{pkg: "internal/structure/...", may: []string{"internal/msgp"}, stdOnly: true},
 	{pkg: "internal/msgp/...", stdOnly: true},
