@@ -303,7 +303,7 @@ func (r *knownMembers) complete(acceptLoss bool) error {
 func (f bootstrapper) bootstrapWith(ctx context.Context, form *Form, level space.Level, roll *knownMembers) error {
 	commands := []Command{form}
 	if len(form.Spaces) == 0 {
-		commands = append(commands, &CreateSpace{Definition: space.Definition{Name: DefaultSpace, Shape: space.ShapeAny}})
+		commands = append(commands, &CreateSpace{Definition: space.Definition{Name: DefaultSpace, Shape: space.ShapeAny, LargeHashes: level >= space.LevelStructures}})
 	}
 	commands = append(commands, &SetSink{Name: control.StoreSinkName, Required: f.cfg.Store != nil})
 	first, err := control.FirstState(commands, level)

@@ -140,6 +140,11 @@ type Definition struct {
 	// Collisions and Origins are set by the grid when it creates an eventual space. They name the
 	// space that journals the writes that lost, and the one that records which writes are committed.
 	Collisions, Origins ID
+	// LargeHashes lets the Redis port keep a hash of more than 512 fields or 64 KiB as a map, whose
+	// writes cost the same at any size but whose fields filters do not see. It has no effect while the
+	// space has indexes or declared fields. Otherwise a hash becomes a map only beyond MaxValueBytes.
+	// It needs LevelStructures.
+	LargeHashes bool
 	// Source is set by the grid while a reader fills the space.
 	Source Source
 	// Extra are numbered fields that later programs know. They are kept as they are, from

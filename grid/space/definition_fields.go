@@ -8,12 +8,13 @@ import (
 // The numbered fields of a definition that this release knows. A field with the value zero is
 // not written, so a definition that uses none of them is encoded as earlier releases encode it.
 const (
-	fieldMode       = 16
-	fieldMaxSize    = 17
-	fieldOfflineFor = 18
-	fieldCollisions = 19
-	fieldOrigins    = 20
-	fieldSource     = 32
+	fieldMode        = 16
+	fieldMaxSize     = 17
+	fieldOfflineFor  = 18
+	fieldCollisions  = 19
+	fieldOrigins     = 20
+	fieldLargeHashes = 21
+	fieldSource      = 32
 )
 
 // numberedFields returns the numbered fields of d: the known ones, followed by d.Extra.
@@ -23,6 +24,7 @@ func (d *Definition) numberedFields() []byte {
 	b = appendIntField(b, fieldOfflineFor, int64(d.OfflineFor))
 	b = appendIntField(b, fieldCollisions, int64(d.Collisions))
 	b = appendIntField(b, fieldOrigins, int64(d.Origins))
+	b = appendIntField(b, fieldLargeHashes, int64(boolByte(d.LargeHashes)))
 	return append(d.Source.appendField(b), d.Extra...)
 }
 
@@ -44,6 +46,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 			d.Collisions = ID(value.varint())
 		case fieldOrigins:
 			d.Origins = ID(value.varint())
+		case fieldLargeHashes:
+			d.LargeHashes = value.varint() != 0
 		case fieldSource:
 			d.Source = value.source()
 		default:
@@ -60,6 +64,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 // Level returns the lowest level at which a grid accepts the definition.
 func (d *Definition) Level() Level {
 	switch {
+	case d.LargeHashes:
+		return LevelStructures
 	case len(d.numberedFields()) > len(d.Extra):
 		return LevelOrigins
 	case len(d.Extra) > 0:
@@ -73,7 +79,7 @@ func (d *Definition) Level() Level {
 func (d *Definition) Bare() Definition {
 	bare := *d
 	bare.Mode, bare.MaxSize, bare.OfflineFor, bare.Collisions, bare.Origins, bare.Extra = Partitioned, 0, 0, 0, 0, nil
-	bare.Source = Source{}
+	bare.Source, bare.LargeHashes = Source{}, false
 	return bare
 }
 

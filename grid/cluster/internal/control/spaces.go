@@ -14,7 +14,8 @@ func (c *CreateSpace) apply(d *draft) Reply {
 		return Reply{Code: CodeInvalid, Detail: err.Error()}
 	}
 	if old, ok := d.Space(def.Name); ok {
-		if sameDefinition(old, &def) {
+		// The grid sets LargeHashes on databases by itself, so a program that defines one need not know of it.
+		if def.LargeHashes = old.LargeHashes; sameDefinition(old, &def) {
 			return Reply{Space: old.ID}
 		}
 		r := refuse(CodeSpaceConflict, "%q", def.Name)
