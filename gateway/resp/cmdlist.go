@@ -46,6 +46,7 @@ func connectionCommands() []Spec {
 			{"client|setname", 3, anytimePlain, noKeys, Connection, "2.6.9", "Names the connection.", nil},
 			{"client|tracking", -3, anytimePlain, noKeys, Connection, "6.0.0", "Turns messages about changes of keys read on or off.", nil},
 			{"client|trackinginfo", 2, anytimePlain, noKeys, Connection, "6.2.0", "Describes the tracking of the connection.", nil},
+			{"client|unblock", -3, adminPlain, noKeys, Connection, "5.0.0", "Ends the wait of a connection in a blocking pop or read.", nil},
 			{"client|unpause", 2, adminPlain, noKeys, Connection, "6.2.0", "Ends a pause.", nil},
 		}},
 		{"echo", 2, anytime | Fast, noKeys, Connection, "1.0.0", "Returns the argument.", nil},

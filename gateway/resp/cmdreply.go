@@ -74,7 +74,7 @@ func (t *Table) WriteGetKeys(w *Writer, line Command) {
 	case !spec.accepts(len(line.Args)):
 		w.Error("ERR Invalid number of arguments specified for command")
 		return
-	case spec.Keys.First == 0 && !spec.isEval():
+	case spec.Keys == noKeys && !spec.isEval():
 		w.Error("ERR The command has no key arguments")
 		return
 	}
@@ -117,18 +117,22 @@ func writeStatusSet(w *Writer, words []string) {
 // writeKeySpecs describes the key positions again in the newer key-spec format: where the search
 // begins, and how to find the keys from there.
 func writeKeySpecs(w *Writer, s *Spec) {
-	k := s.Keys
-	if k.First == 0 {
-		w.Array(0)
-		return
-	}
-	w.Array(1)
-	w.Map(3)
-	w.BulkString("flags")
-	access := "RW"
+	k, access := s.Keys, "RW"
 	if s.Flags&ReadOnly != 0 {
 		access = "RO"
 	}
+	w.Array(min(k.First, 1) + min(int(k.search), 1))
+	if k.First > 0 {
+		writeKeyRange(w, k, access)
+	}
+	if k.search != 0 {
+		k.search.writeSpec(w, access)
+	}
+}
+
+func writeKeyRange(w *Writer, k KeyRange, access string) {
+	w.Map(3)
+	w.BulkString("flags")
 	writeStatusSet(w, []string{access})
 
 	w.BulkString("begin_search")

@@ -70,6 +70,9 @@ func (f Flags) names() []string {
 			names = append(names, name)
 		}
 	}
+	if f&blocking != 0 {
+		names = append(names, "blocking")
+	}
 	return names
 }
 
@@ -104,6 +107,8 @@ type KeyRange struct {
 	// Behind is the keyword that must precede First for the command to have a key. It is empty if
 	// no keyword is required.
 	Behind string
+
+	search keySearch // 0 for none
 }
 
 // AppendKeys appends the command's keys to dst. They share the bytes of c.
@@ -113,6 +118,9 @@ func (s *Spec) AppendKeys(dst [][]byte, c Command) [][]byte {
 		return append(dst, keys...)
 	}
 	k := s.Keys
+	if k.search != 0 {
+		return k.appendSearched(dst, c)
+	}
 	if k.First == 0 || k.First >= len(c.Args) {
 		return dst
 	}
@@ -149,12 +157,14 @@ func (s *Spec) categories() []string {
 	add(s.Flags&Write != 0, "write")
 	add(s.Flags&ReadOnly != 0, "read")
 	add(s.Group == Generic && !container, "keyspace")
+	add(!container && slices.Contains(structureGroups, s.Group), strings.ReplaceAll(string(s.Group), "-", ""))
 	add(s.Group == Strings, "string")
 	add(s.Group == Hashes, "hash")
 	add(s.Group == Spaces, "space")
 	add(s.Flags&Admin != 0, "admin")
 	add(s.Flags&Fast != 0, "fast")
 	add(s.Flags&Fast == 0, "slow")
+	add(s.Flags&blocking != 0, "blocking")
 	add(s.Flags&(Admin|Dangerous) != 0, "dangerous")
 	add(s.Group == Connection && !container, "connection")
 	add(s.Group == Transactions, "transaction")
@@ -173,6 +183,7 @@ type Table struct {
 func NewTable() *Table {
 	t := &Table{specs: slices.Concat(connectionCommands(), serverCommands(), stringCommands(), keyCommands(), hashCommands(), transactionCommands(), spaceCommands())}
 	t.specs = append(t.specs, scriptCommands()...)
+	t.specs = append(t.specs, structureCommands()...)
 	slices.SortFunc(t.specs, func(a, b Spec) int { return strings.Compare(a.Name, b.Name) })
 	t.byName = make(map[string]*Spec, 2*len(t.specs))
 	for i := range t.specs {

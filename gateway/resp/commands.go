@@ -60,6 +60,7 @@ type CommandsConfig struct {
 // gets an INDETERMINATE error and is never reported as failed.
 type Commands struct {
 	config   CommandsConfig
+	blocked  blockedClients
 	grid     *grid.Grid
 	gate     *access.Gate // nil unless the grid is secured
 	table    *Table
@@ -131,11 +132,13 @@ func NewCommands(config CommandsConfig) *Commands {
 	}
 	orDefault(&config.Port, 7379)
 	h := &Commands{config: config, grid: config.Grid, table: NewTable(), started: time.Now(), runID: newRunID()}
+	h.blocked.waiters.Poll = config.Grid.Router().PollStructure
 	h.meters = metersOf(config.Grid)
 	h.gate = config.Grid.Gate()
 	needs, checks := needsByName(), modeChecks()
 	h.actions = map[*Spec]commandAction{}
 	for _, actions := range []map[string]commandAction{
+		structureActions(),
 		stringActions(), keyActions(), expiryActions(), hashActions(), scanActions(),
 		transactionActions(), connectionActions(), serverActions(), clusterActions(), spaceActions(), aclActions(),
 		scriptActions(),

@@ -49,7 +49,11 @@ type connState struct {
 		version uint64
 		ids     [Databases]space.ID
 		modes   [Databases]space.Distribution
+		// hashLimits has the Limit of a change of a hash. It is 0 where there can be no structures.
+		hashLimits [Databases]uint16
 	}
+	// popBacklog says that the last pop over several keys has left elements in the first one.
+	popBacklog bool
 	// readOnly is set by READONLY: reads by key from a replicated space may be stale.
 	readOnly bool
 	watched  []watchedKey
@@ -403,7 +407,9 @@ func (cs *connState) do(op space.Op) int {
 	if err != nil {
 		return cs.decline(err)
 	}
-	op.Space = id
+	if op.Space = id; op.Code == space.OpChange && op.Kind == space.KindFields {
+		op.Limit = int(cs.spaces.hashLimits[cs.session.DB()])
+	}
 	return cs.current().Do(op)
 }
 
@@ -488,6 +494,7 @@ func (cs *connState) spaceOf(db int) (space.ID, error) {
 		return 0, err
 	}
 	cs.spaces.ids[db], cs.spaces.modes[db] = def.ID, def.Mode
+	cs.spaces.hashLimits[db] = hashLimit(&def, state.Level)
 	return def.ID, nil
 }
 
@@ -518,9 +525,10 @@ func (cs *connState) createSpace(db int) (space.ID, error) {
 	if cs.login.who.May(access.Need{Right: access.Read, Name: databaseName(db), Some: true}) == nil {
 		defer cs.asMember()() // users expect every database to exist
 	}
-	def, err := cs.commands.grid.CreateSpace(cs.ctx, space.Definition{Name: databaseName(db), Shape: space.ShapeAny})
+	level := cs.commands.grid.Router().State().Level
+	def, err := cs.commands.grid.CreateSpace(cs.ctx, space.Definition{Name: databaseName(db), Shape: space.ShapeAny, LargeHashes: level >= space.LevelStructures})
 	if err == nil {
-		cs.spaces.ids[db] = def.ID
+		cs.spaces.ids[db], cs.spaces.hashLimits[db] = def.ID, hashLimit(&def, level)
 	}
 	return def.ID, err
 }

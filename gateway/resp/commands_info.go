@@ -108,7 +108,7 @@ func infoClients(cs *connState, b *strings.Builder) {
 	infoLine(b, "connected_clients", s.Open)
 	infoLine(b, "cluster_connections", 0)
 	infoLine(b, "maxclients", cs.commands.maxClients())
-	infoLine(b, "blocked_clients", 0)
+	infoLine(b, "blocked_clients", cs.commands.blocked.count())
 	infoLine(b, "tracking_clients", 0)
 }
 

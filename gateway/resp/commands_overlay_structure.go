@@ -22,12 +22,14 @@ func (ov *txnOverlay) executeAny(c *entryCopy, op space.Op) (r space.Result, err
 	switch kind := c.structureKind(); {
 	case op.Code == space.OpStructure:
 		return ov.onStructure(c, op)
-	case op.Code == space.OpChange && kind == space.KindMap:
+	case op.Code == space.OpChange && op.Kind == space.KindFields && kind == space.KindMap:
 		return ov.changeMap(c, &op)
 	case op.Code == space.OpChange && op.Limit > 0 && kind == 0:
 		return ov.changeHash(c, op)
 	case kind == 0:
 		r = ov.apply(op)
+	case op.Code == space.OpChange && op.Kind == space.KindBytes: // as a partition refuses it
+		r.Code = space.CodeInvalid
 	case op.Code == space.OpChange, op.Flags&space.FlagReturn != 0:
 		r.Code = space.CodeWrongKind
 	default:

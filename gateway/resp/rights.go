@@ -12,6 +12,7 @@ type rightScope uint8
 const (
 	onGrid      rightScope = iota
 	onKeys                 // its keys, in the selected database
+	onStore                // its first key; the others are read
 	onCopy                 // the destination of COPY; its source is read
 	onSomeKeys             // any keys of that database that the user may access
 	onDatabase             // all keys of that database
@@ -39,19 +40,20 @@ var commandNeeds = map[requiredRight]string{
 		client|setinfo client|setname client|tracking client|trackinginfo
 		command command|count command|docs command|getkeys command|help command|info command|list
 		cluster|help cluster|info cluster|keyslot cluster|myid cluster|nodes cluster|shards cluster|slots
-		acl|cat acl|genpass acl|help acl|whoami config|get config|help latency|help memory|help module|help module|list
+		acl|cat acl|genpass acl|help acl|whoami config|get config|help latency|help memory|help module|help module|list xgroup|help xinfo|help
 		object|help slowlog|help space.list space.describe
 		eval eval_ro evalsha evalsha_ro script|exists script|help script|load`,
 	{access.Monitor, onGrid}: `client|list latency|histogram latency|history latency|latest slowlog|get slowlog|len`,
-	{access.Operate, onGrid}: `client|kill client|pause client|unpause config|resetstat config|set latency|reset slowlog|reset script|flush script|kill`,
+	{access.Operate, onGrid}: `client|kill client|pause client|unblock client|unpause config|resetstat config|set latency|reset slowlog|reset script|flush script|kill`,
 	{access.Grant, onGrid}:   `acl|deluser acl|dryrun acl|getuser acl|list acl|load acl|log acl|save acl|setuser acl|users`,
 
-	{access.Read, onKeys}: `get getrange mget strlen exists expiretime pexpiretime pttl touch ttl type watch memory|usage
+	{access.Read, onKeys}: structureReads + ` get getrange mget strlen exists expiretime pexpiretime pttl touch ttl type watch memory|usage
 		object|encoding object|freq object|idletime object|refcount
 		hexists hget hgetall hkeys hlen hmget hrandfield hscan hstrlen hvals`,
-	{access.Take, onKeys}: `del getdel unlink`,
-	{access.Write, onKeys}: `append decr decrby getex getset incr incrby incrbyfloat mset msetnx psetex set setex setnx setrange
+	{access.Take, onKeys}: structureTakes + ` del getdel unlink`,
+	{access.Write, onKeys}: structureWrites + ` append decr decrby getex getset incr incrby incrbyfloat mset msetnx psetex set setex setnx setrange
 		expire expireat persist pexpire pexpireat rename renamenx hdel hincrby hincrbyfloat hmset hset hsetnx`,
+	{access.Write, onStore}:     structureStores,
 	{access.Write, onCopy}:      `copy`,
 	{access.Read, onSomeKeys}:   `keys randomkey scan cluster|countkeysinslot`,
 	{access.Read, onDatabase}:   `dbsize`,
@@ -96,11 +98,14 @@ func (n requiredRight) each(spec *Spec, c Command, db int, check func(access.Nee
 				one.Name = databaseName(to)
 			}
 		}
-	case onKeys:
+	case onKeys, onStore:
 		var few [4][]byte
 		for _, one.Key = range spec.AppendKeys(few[:0], c) {
 			if err := check(one); err != nil {
 				return err
+			}
+			if n.on == onStore {
+				one.Right = access.Read
 			}
 		}
 		return nil
