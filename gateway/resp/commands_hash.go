@@ -9,9 +9,12 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/structure/structop"
 )
 
-// Hash commands. A hash is an entry with fields. Values are stored as strings, or as binary if they
+// Hash commands. A hash is an entry with fields, or a map once it has outgrown that. The same
+// operations work on both: see structop.Fields and space.Op.Limit. Values are stored as strings, or as binary if they
 // are not valid UTF-8. Values of other types, written through other APIs, are returned as text.
 
 func hashActions() map[string]commandAction {
@@ -41,12 +44,25 @@ const (
 )
 
 // fieldValue encodes b as the value of a field.
-func fieldValue(b []byte) []byte {
-	dst := make([]byte, 0, len(b)+5)
+func fieldValue(b []byte) []byte { return appendFieldValue(make([]byte, 0, len(b)+5), b) }
+
+func appendFieldValue(dst, b []byte) []byte {
 	if utf8.Valid(b) {
 		return msgp.AppendString(dst, b)
 	}
 	return msgp.AppendBytes(dst, b)
+}
+
+// hashLimit returns the size beyond which a hash in a space becomes a map, or 0 if it cannot. Queries do not see the
+// fields of a map, so a space that they may use converts only a hash that it could not hold otherwise.
+func hashLimit(def *space.Definition, level space.Level) uint16 {
+	switch {
+	case level < space.LevelStructures || def.CheckStructures() != nil:
+		return 0
+	case def.LargeHashes && len(def.Indexes) == 0 && len(def.Fields) == 0:
+		return structure.SmallHash
+	}
+	return structure.WhenTooLarge
 }
 
 // checkField returns the error reply for an invalid field name, or "" for a valid one.
@@ -57,41 +73,62 @@ func checkField(name []byte) (refusal string) {
 	return ""
 }
 
-// stageReadHash stages a read of a hash. reply is later called with the hash's canonical map, or
-// with nil if the key is absent.
-func (cs *connState) stageReadHash(c Command, key []byte, reply func(cs *connState, c Command, fields []byte)) {
-	p := cs.addReply(c, cs.get(key), 1, nil)
-	p.reply = func(cs *connState, p *pendingReply) {
-		e, ok, err := cs.entry(p.at)
+// stageReadHash stages a read of the hash under the first key. small is later called with its canonical map if it is
+// an entry of fields, or with nil if the key is absent. Otherwise large is called with the result of the request.
+func (cs *connState) stageReadHash(c Command, req structure.Request, small func(fields []byte), large func(r *structure.Result)) {
+	cs.addReply(c, cs.doRequest(c.Args[1], req), 1, func(cs *connState, p *pendingReply) {
+		found, err := cs.result(p.at)
+		if fields, ok := structop.Fields(&found); ok && err == nil || isNotFound(err) {
+			small(fields)
+			return
+		}
+		var r structure.Result
+		if err == nil {
+			r, err = structop.Result(req, &found)
+		}
 		switch {
 		case err != nil:
-			cs.fail(err)
-		case ok && e.Kind != space.KindFields:
-			cs.error(textWrongType)
+			cs.failRequest(err, nil)
+		case r.Existed:
+			large(&r)
 		default:
-			reply(cs, p.c, e.Value)
+			small(nil)
 		}
-	}
+	})
 }
 
-func stageHGet(cs *connState, c Command) { cs.addReply(c, cs.get(c.Args[1]), 1, answerHGet) }
-
-func answerHGet(cs *connState, p *pendingReply) {
-	e, ok, err := cs.entry(p.at)
-	switch {
-	case err != nil:
-		cs.fail(err)
-	case ok && e.Kind != space.KindFields:
-		cs.error(textWrongType)
-	default:
-		cs.field(e.Value, p.c.Args[2])
-	}
+// stageReadFields stages a read of the fields that follow the key. each is later called with the value of each, or nil.
+func (cs *connState) stageReadFields(c Command, several bool, each func(cs *connState, value []byte)) {
+	names := c.Args[2:]
+	cs.stageReadHash(c, &structure.Get{Kind: structure.Map, IDs: names}, func(fields []byte) {
+		if several {
+			cs.out.Array(len(names))
+		}
+		for _, name := range names {
+			value, _ := msgp.Field(fields, string(name))
+			each(cs, value)
+		}
+	}, func(r *structure.Result) {
+		if several {
+			cs.out.Array(len(names))
+		}
+		for _, x := range r.Elements {
+			each(cs, x.Value)
+		}
+	})
 }
 
-// field writes a field as text, or null.
-func (cs *connState) field(fields, name []byte) {
-	value, ok := msgp.Field(fields, string(name))
-	if !ok {
+// stageWholeHash stages a read of all fields. reply is later called with their canonical map, which may be nil.
+func (cs *connState) stageWholeHash(c Command, reply func(fields []byte)) {
+	cs.stageReadHash(c, readAll(structure.Map), reply, func(r *structure.Result) { reply(structure.AppendFields(nil, r.Elements)) })
+}
+
+func stageHGet(cs *connState, c Command)  { cs.stageReadFields(c, false, (*connState).field) }
+func stageHMGet(cs *connState, c Command) { cs.stageReadFields(c, true, (*connState).field) }
+
+// field writes the value of a field as text, or null if it is empty, which no encoded value is.
+func (cs *connState) field(value []byte) {
+	if len(value) == 0 {
 		cs.out.Null()
 		return
 	}
@@ -108,23 +145,11 @@ func (cs *connState) text(value []byte) {
 }
 
 func stageHExists(cs *connState, c Command) {
-	cs.stageReadHash(c, c.Args[1], func(cs *connState, c Command, fields []byte) {
-		n := int64(0)
-		if _, ok := msgp.Field(fields, string(c.Args[2])); ok {
-			n = 1
-		}
-		cs.out.Int(n)
-	})
+	cs.stageReadFields(c, false, func(cs *connState, value []byte) { cs.replyBool(len(value) > 0, nil) })
 }
 
 func stageHStrLen(cs *connState, c Command) {
-	cs.stageReadHash(c, c.Args[1], func(cs *connState, c Command, fields []byte) {
-		n := 0
-		if value, ok := msgp.Field(fields, string(c.Args[2])); ok {
-			n = len(appendText(nil, value))
-		}
-		cs.out.Int(int64(n))
-	})
+	cs.stageReadFields(c, false, func(cs *connState, value []byte) { cs.out.Int(int64(len(appendText(nil, value)))) })
 }
 
 // fieldCount returns the number of fields; a nil map has none.
@@ -137,11 +162,21 @@ func fieldCount(fields []byte) int {
 }
 
 func stageHLen(cs *connState, c Command) {
-	cs.stageReadHash(c, c.Args[1], func(cs *connState, _ Command, fields []byte) { cs.out.Int(int64(fieldCount(fields))) })
+	cs.addReply(c, cs.get(c.Args[1]), 1, func(cs *connState, p *pendingReply) {
+		switch e, ok, err := cs.entry(p.at); {
+		case e.Kind == space.KindMap:
+			root, _ := structop.Root(e.Kind, e.Value)
+			cs.out.Int(int64(root.Len))
+		case ok && e.Kind != space.KindFields:
+			cs.error(textWrongType)
+		default:
+			cs.answerCounted(int64(fieldCount(e.Value)), err)
+		}
+	})
 }
 
 func stageHGetAll(cs *connState, c Command) {
-	cs.stageReadHash(c, c.Args[1], func(cs *connState, _ Command, fields []byte) {
+	cs.stageWholeHash(c, func(fields []byte) {
 		cs.out.Map(fieldCount(fields))
 		for name, value := range msgp.EachField(fields) {
 			cs.out.Bulk(name)
@@ -151,7 +186,7 @@ func stageHGetAll(cs *connState, c Command) {
 }
 
 func stageHKeys(cs *connState, c Command) {
-	cs.stageReadHash(c, c.Args[1], func(cs *connState, _ Command, fields []byte) {
+	cs.stageWholeHash(c, func(fields []byte) {
 		cs.out.Array(fieldCount(fields))
 		for name := range msgp.EachField(fields) {
 			cs.out.Bulk(name)
@@ -160,7 +195,7 @@ func stageHKeys(cs *connState, c Command) {
 }
 
 func stageHVals(cs *connState, c Command) {
-	cs.stageReadHash(c, c.Args[1], func(cs *connState, _ Command, fields []byte) {
+	cs.stageWholeHash(c, func(fields []byte) {
 		cs.out.Array(fieldCount(fields))
 		for _, value := range msgp.EachField(fields) {
 			cs.text(value)
@@ -168,23 +203,14 @@ func stageHVals(cs *connState, c Command) {
 	})
 }
 
-func stageHMGet(cs *connState, c Command) {
-	cs.stageReadHash(c, c.Args[1], func(cs *connState, c Command, fields []byte) {
-		cs.out.Array(len(c.Args) - 2)
-		for _, name := range c.Args[2:] {
-			cs.field(fields, name)
-		}
-	})
-}
-
-// stageHScan returns the whole hash in one step, because a hash is never larger than one entry.
+// stageHScan returns an entry of fields in one step, and a map in several.
 func stageHScan(cs *connState, c Command) {
 	o, refusal := parseScan(c.Args[2:], false)
 	if refusal != "" {
 		cs.refuse(refusal)
 		return
 	}
-	cs.stageReadHash(c, c.Args[1], func(cs *connState, _ Command, fields []byte) {
+	cs.stageReadHash(c, &structure.Scan{Kind: structure.Map, Cursor: o.cursor, Count: o.count}, func(fields []byte) {
 		n := 0
 		for name := range msgp.EachField(fields) {
 			if o.matches(name) {
@@ -200,7 +226,7 @@ func stageHScan(cs *connState, c Command) {
 				cs.text(value)
 			}
 		}
-	})
+	}, func(r *structure.Result) { cs.writeScan(structure.Map, &o, r) })
 }
 
 // maxRandomFields bounds the fields that HRANDFIELD returns with repetition.
@@ -223,25 +249,21 @@ func stageHRandField(cs *connState, c Command) {
 		cs.refuse(textSyntax)
 		return
 	}
-	cs.stageReadHash(c, c.Args[1], func(cs *connState, c Command, fields []byte) {
-		var pairs [][2][]byte
-		for name, value := range msgp.EachField(fields) {
-			pairs = append(pairs, [2][]byte{name, value})
+	reply := func(chosen []structure.Element) {
+		if len(c.Args) == 2 {
+			replyMember(cs, &structure.Result{Elements: chosen})
+			return
 		}
-		switch {
-		case len(c.Args) == 2 && len(pairs) == 0:
-			cs.out.Null()
-		case len(c.Args) == 2:
-			cs.out.Bulk(pairs[rand.IntN(len(pairs))][0])
-		default:
-			cs.fields(choose(pairs, count), withValues)
-		}
-	})
+		cs.fields(chosen, withValues)
+	}
+	cs.stageReadHash(c, sampleRequest(structure.Map, count),
+		func(fields []byte) { reply(choose(structure.FieldElements(fields), count)) },
+		func(r *structure.Result) { reply(r.Elements) })
 }
 
 // choose picks count distinct elements at random. If count is negative, it picks -count elements
 // with repetition.
-func choose(pairs [][2][]byte, count int64) [][2][]byte {
+func choose(pairs []structure.Element, count int64) []structure.Element {
 	if len(pairs) == 0 {
 		return nil
 	}
@@ -249,7 +271,7 @@ func choose(pairs [][2][]byte, count int64) [][2][]byte {
 		rand.Shuffle(len(pairs), func(i, j int) { pairs[i], pairs[j] = pairs[j], pairs[i] })
 		return pairs[:min(count, int64(len(pairs)))]
 	}
-	chosen := make([][2][]byte, 0, -count)
+	chosen := make([]structure.Element, 0, -count)
 	for range -count {
 		chosen = append(chosen, pairs[rand.IntN(len(pairs))])
 	}
@@ -257,7 +279,7 @@ func choose(pairs [][2][]byte, count int64) [][2][]byte {
 }
 
 // fields writes field names. With values, it writes pairs in RESP3 and a flat array in RESP2.
-func (cs *connState) fields(pairs [][2][]byte, withValues bool) {
+func (cs *connState) fields(pairs []structure.Element, withValues bool) {
 	pair := withValues && cs.out.Proto() == 3
 	n := len(pairs)
 	if withValues && !pair {
@@ -268,9 +290,9 @@ func (cs *connState) fields(pairs [][2][]byte, withValues bool) {
 		if pair {
 			cs.out.Array(2)
 		}
-		cs.out.Bulk(x[0])
+		cs.out.Bulk(x.ID)
 		if withValues {
-			cs.text(x[1])
+			cs.text(x.Value)
 		}
 	}
 }
@@ -335,7 +357,15 @@ func stageHDel(cs *connState, c Command) {
 		}
 	}
 	if len(mutations) == 0 {
-		cs.stageReadHash(c, c.Args[1], func(cs *connState, _ Command, _ []byte) { cs.out.Int(0) })
+		cs.stageReadHash(c, probeOf(structure.Map), func([]byte) { cs.out.Int(0) }, func(*structure.Result) { cs.out.Int(0) })
+		return
+	}
+	if _, err := cs.spaceOf(cs.session.DB()); err != nil {
+		cs.addReply(c, cs.decline(err), 1, answerHDel)
+		return
+	}
+	if cs.spaces.hashLimits[cs.session.DB()] > 0 { // the partition removes an emptied hash
+		cs.addReply(c, cs.do(changeHash(c.Args[1], 0, mutations)), 1, answerHDel)
 		return
 	}
 	cs.addReply(c, cs.do(changeHash(c.Args[1], space.FlagReturn, mutations)), 1, answerHDel)
@@ -355,9 +385,9 @@ func answerHDel(cs *connState, p *pendingReply) {
 		cs.fail(err)
 		return
 	}
-	if e := &r.Entries[0]; isEmptyHash(e) {
+	if len(r.Entries) > 0 && isEmptyHash(&r.Entries[0]) && cs.spaces.hashLimits[cs.session.DB()] == 0 {
 		if id, err := cs.spaceOf(cs.session.DB()); err == nil && !cs.inEventual() {
-			cs.emptied = append(cs.emptied, emptiedHash{space: id, key: append([]byte(nil), e.Key...)})
+			cs.emptied = append(cs.emptied, emptiedHash{space: id, key: append([]byte(nil), p.c.Args[1]...)})
 		}
 	}
 	cs.out.Int(int64(r.Count))
@@ -436,5 +466,5 @@ func (cs *connState) isHash(key []byte) bool {
 	at := b.Get(id, key)
 	cs.run(b)
 	e, err := b.Entry(at)
-	return err == nil && e.Kind == space.KindFields
+	return err == nil && (e.Kind == space.KindFields || e.Kind == space.KindMap)
 }

@@ -127,29 +127,21 @@ func (cs *connState) countFound(p *pendingReply) (count int64, err error) {
 	return count, nil
 }
 
-// typeOf returns the type name that TYPE reports.
-func typeOf(e *space.Entry) string {
-	if e.Kind == space.KindFields {
-		return "hash"
-	}
-	return "string"
-}
-
 func stageType(cs *connState, c Command) {
 	cs.addReply(c, cs.get(c.Args[1]), 1, func(cs *connState, p *pendingReply) {
 		switch e, ok, err := cs.entry(p.at); {
 		case err != nil:
 			cs.fail(err)
 		case ok:
-			cs.out.Status(typeOf(&e))
+			cs.out.Status(kindNames[e.Kind].typeName)
 		default:
 			cs.out.Status("none")
 		}
 	})
 }
 
-// stageObject answers OBJECT with constants: a string is always raw bytes, a hash is always one
-// packed map, and access frequency is not tracked.
+// stageObject answers OBJECT with constants: each kind of entry has one encoding, and access
+// frequency is not tracked.
 func stageObject(cs *connState, c Command) {
 	if isWord(c.Args[1], "FREQ") {
 		cs.refuse("ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.")
@@ -166,10 +158,8 @@ func stageObject(cs *connState, c Command) {
 			cs.out.Int(0)
 		case isWord(p.c.Args[1], "REFCOUNT"):
 			cs.out.Int(1)
-		case e.Kind == space.KindFields:
-			cs.out.BulkString("listpack")
 		default:
-			cs.out.BulkString("raw")
+			cs.out.BulkString(kindNames[e.Kind].encoding)
 		}
 	})
 }
@@ -188,7 +178,8 @@ func stageMemoryUsage(cs *connState, c Command) {
 		case err != nil:
 			cs.fail(err)
 		case ok:
-			cs.out.Int(int64(len(e.Key) + len(e.Value) + entryOverhead))
+			elements, err := cs.elementsUsage(p.c.Args[2], &e)
+			cs.answerCounted(int64(len(e.Key)+len(e.Value)+entryOverhead)+elements, err)
 		default:
 			cs.out.Null()
 		}
@@ -196,7 +187,8 @@ func stageMemoryUsage(cs *connState, c Command) {
 }
 
 // rename writes the value under the new key and removes the old key. If both are in one partition,
-// it uses one atomic command and retries on conflict. Otherwise it runs as an overlay transaction.
+// it uses one atomic command and retries on conflict. Otherwise, or for a structure, it runs as an
+// overlay transaction.
 func (cs *connState) rename(c Command, onlyNew bool) {
 	from, to := c.Args[1], c.Args[2]
 	if !cs.samePartition(c.Args[1:]) {
@@ -206,6 +198,10 @@ func (cs *connState) rename(c Command, onlyNew bool) {
 	for range stepTries {
 		e, write, ok := cs.prepareRename(from, to, onlyNew)
 		if !ok {
+			return
+		}
+		if e.Kind.IsStructure() {
+			cs.execOneOnOverlay(c)
 			return
 		}
 		if onlyNew {
@@ -246,9 +242,9 @@ func (cs *connState) renameWithin(c Command, onlyNew bool) {
 			return
 		}
 	}
-	_, err := cs.runOne(space.Op{Code: space.OpTake, Key: from})
+	err := cs.writeCopy(cs.session.DB(), from, write)
 	if err == nil {
-		_, err = cs.runOne(write)
+		err = cs.removeKey(from)
 	}
 	if err != nil {
 		cs.fail(err)
@@ -333,25 +329,28 @@ func copyWithin(cs *connState, c Command) {
 		cs.error("ERR source and destination objects are the same")
 		return
 	}
-	e, ok, err := cs.lookup(c.Args[1])
+	cs.replyBool(cs.copyKey(c.Args[1], db, c.Args[2], replace))
+}
+
+// copyKey copies an entry of the selected database to a key of database db, on an overlay.
+func (cs *connState) copyKey(from []byte, db int, to []byte, replace bool) (copied bool, err error) {
+	e, ok, err := cs.lookup(from)
 	if !ok || err != nil {
-		cs.replyBool(false, err)
-		return
+		return false, err
 	}
 	home := cs.session.DB()
 	cs.session.Select(db)
 	defer cs.session.Select(home)
 	if !replace {
-		if _, taken, err := cs.lookup(c.Args[2]); taken || err != nil {
-			cs.replyBool(false, err)
-			return
+		if _, taken, err := cs.lookup(to); taken || err != nil {
+			return false, err
 		}
 	}
-	op, err := cs.copyOp(&e, c.Args[2])
+	op, err := cs.copyOp(&e, to)
 	if err == nil {
-		_, err = cs.runOne(op)
+		err = cs.writeCopy(home, from, op)
 	}
-	cs.replyBool(err == nil, err)
+	return err == nil, err
 }
 
 // randomPage is how many of a partition's oldest entries RANDOMKEY chooses from.

@@ -224,20 +224,9 @@ func (s stream) commands() [][]string {
 	return list
 }
 
-// transaction returns MULTI, commands, and an end. None of them writes a key after an HDEL
-// of it: see differences.
-func (s stream) transaction(table *Table) [][]string {
-	list := [][]string{{"MULTI"}}
-	emptied := map[string]bool{}
-	for _, c := range s.commands() {
-		if spec := table.Find([]byte(c[0])); spec != nil && spec.Flags&Write != 0 && slices.ContainsFunc(c, func(arg string) bool { return emptied[arg] }) {
-			continue
-		}
-		if c[0] == "HDEL" {
-			emptied[c[1]] = true
-		}
-		list = append(list, c)
-	}
+// transaction returns MULTI, commands, and an end.
+func (s stream) transaction() [][]string {
+	list := append([][]string{{"MULTI"}}, s.commands()...)
 	return append(list, []string{s.of("EXEC", "EXEC", "EXEC", "EXEC", "EXEC", "DISCARD")})
 }
 
@@ -295,12 +284,17 @@ const skewSeconds = 5
 
 // sameReply compares byte for byte, but for the order of keys and fields, and skewSeconds.
 func sameReply(name string, a, b reply) bool {
-	switch name {
-	case "KEYS", "HKEYS", "HVALS":
+	if slices.Contains(unordered, name) {
 		return a.sorted(1) == b.sorted(1)
+	}
+	switch name {
+	case "XINFO", "XPENDING":
+		a, b = withoutTimes(name, a), withoutTimes(name, b)
+	case "SSCAN":
+		return a.text == b.text && slices.EqualFunc(a.elements, b.elements, func(a, b reply) bool { return a.sorted(1) == b.sorted(1) })
 	case "HGETALL":
 		return a.sorted(2) == b.sorted(2)
-	case "HSCAN":
+	case "HSCAN", "ZSCAN":
 		return a.text == b.text && slices.EqualFunc(a.elements, b.elements, func(a, b reply) bool { return a.sorted(2) == b.sorted(2) })
 	case "TTL", "EXPIRETIME":
 		x, _ := strconv.Atoi(strings.TrimPrefix(a.text, ":"))
@@ -372,7 +366,6 @@ var redisSeeds = flag.Uint64("redis.seeds", 12, "how many streams of random comm
 func TestAgainstRedis(t *testing.T) {
 	redis := startRedis(t)
 	_, one := startCommands(t, CommandsConfig{})
-	table := NewTable()
 	for _, members := range [][]string{{one}, startThree(t)} {
 		for seed := range *redisSeeds / uint64(len(members)) {
 			t.Run(fmt.Sprintf("members=%d/seed=%d", len(members), seed), func(t *testing.T) {
@@ -388,7 +381,7 @@ func TestAgainstRedis(t *testing.T) {
 						other.compare([]string{"SET", s.key(), s.value()})
 						fallthrough
 					case 1, 2, 3:
-						c.compare(s.transaction(table)...)
+						c.compare(s.transaction()...)
 					case 4:
 						// Redis counts a key that has expired until a client accesses it.
 						other.compare(append([]string{"EXISTS"}, s.keys()...), []string{"KEYS", s.of("*", "*[0-2]")}, []string{"DBSIZE"})

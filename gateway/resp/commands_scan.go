@@ -3,6 +3,7 @@ package resp
 import (
 	"errors"
 	"strconv"
+	"strings"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -121,7 +122,7 @@ func (o *scanOptions) takes(e *grid.Entry) bool {
 	if isEmptyHash(&x) || !o.matches(e.Key) {
 		return false
 	}
-	return o.kind == "" || isWord([]byte(o.kind), map[bool]string{false: "STRING", true: "HASH"}[e.Kind == space.KindFields])
+	return o.kind == "" || strings.EqualFold(o.kind, kindNames[e.Kind].typeName)
 }
 
 func scan(cs *connState, c Command) {

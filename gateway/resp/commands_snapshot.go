@@ -7,6 +7,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/snapshot"
+	"github.com/spacegrid/spacegrid/internal/structure"
 )
 
 // A read-only transaction across partitions reads its keys and its watched keys as joined reads in a
@@ -40,12 +41,26 @@ type snapshotRead struct {
 	key   []byte
 	part  *grid.Batch
 	at    int
+	// ofHash marks a read of an entry that stands for a request for the fields of a hash.
+	ofHash bool
 }
 
 var _ opBatch = (*readSnapshot)(nil)
 
-// Do implements opBatch. It panics, because a snapshot is read-only.
-func (snap *readSnapshot) Do(space.Op) int { panic("resp: a snapshot is to change something") }
+// Do implements opBatch for reads of structures. A snapshot has no elements, so it serves only a hash that is an entry
+// of fields. Otherwise it fails with errNeedsTransact.
+func (snap *readSnapshot) Do(op space.Op) int {
+	req, err := structure.Decode(op.Value)
+	if op.Code != space.OpStructure || err != nil || structure.Writes(req) {
+		panic("resp: a snapshot is to change something")
+	}
+	if structure.KindOf(req) != structure.Map {
+		snap.err = errNeedsTransact
+	}
+	at := snap.Get(op.Space, op.Key)
+	snap.reads[at].ofHash = true
+	return at
+}
 
 // Get implements opBatch.
 func (snap *readSnapshot) Get(id space.ID, key []byte) int {
@@ -73,7 +88,21 @@ func (snap *readSnapshot) add(r snapshotRead) int {
 
 // Result implements opBatch.
 func (snap *readSnapshot) Result(at int) (space.Result, error) {
-	return snap.reads[at].part.Result(snap.reads[at].at)
+	r, err := snap.reads[at].part.Result(snap.reads[at].at)
+	if err == nil && snap.reads[at].ofHash && r.Entries[0].Kind != space.KindFields {
+		return space.Result{Code: space.CodeWrongKind}, space.ErrWrongKind
+	}
+	return r, err
+}
+
+// metMap reports whether a read of a hash has found a map.
+func (snap *readSnapshot) metMap() bool {
+	for at, r := range snap.reads {
+		if e, _ := snap.Entry(at); r.ofHash && e.Kind == space.KindMap {
+			return true
+		}
+	}
+	return false
 }
 
 // Entry implements opBatch.
@@ -205,8 +234,8 @@ func (cs *connState) onlyReads(commands []Command) bool {
 	return true
 }
 
-// takeSnapshot runs a read-only transaction and replies. If every attempt conflicts, it returns
-// false and has done nothing.
+// takeSnapshot runs a read-only transaction and replies. If every attempt conflicts, or it
+// reads elements, it returns false and has done nothing.
 func (cs *connState) takeSnapshot(commands []Command, watches []watchedKey) bool {
 	db, batch := cs.session.DB(), cs.batch
 	cs.holdReplies = true
@@ -228,12 +257,15 @@ func (cs *connState) takeSnapshot(commands []Command, watches []watchedKey) bool
 			cs.stageQueued(c)
 		}
 		err := snap.finish(watches)
-		if err == nil {
+		if err == nil && !snap.metMap() {
 			cs.out.Array(len(commands))
 			cs.writeReplies()
 			return true
 		}
 		cs.session.Select(db)
+		if err == nil || errors.Is(err, errNeedsTransact) {
+			return false
+		}
 		if !errors.Is(err, errTxnConflict) {
 			cs.replyTxnError(err)
 			return true

@@ -167,7 +167,8 @@ func (s *Structure) addedUpTo(id StreamID) int {
 	return state.Added - state.Len
 }
 
-// Consumers returns the consumers of a group in Elements: see [ParseConsumer].
+// Consumers returns the consumers of a group in Elements: see [ParseConsumer]. Count is the number of its pending
+// entries. If there are any, Numbers has Ms and Seq of the first one, and then of the last.
 type Consumers struct{ Group []byte }
 
 func (*Consumers) code() uint8       { return codeConsumers }
@@ -176,7 +177,12 @@ func (q *Consumers) fields(c *codec) { c.bytes(&q.Group) }
 
 func (q *Consumers) run(e *Editor, r *Result) Refusal {
 	_, refusal := e.group(q.Group)
-	lo, hi := e.s.prefixRanks(groupPrefix(tagConsumer, q.Group))
+	lo, hi := e.s.prefixRanks(groupPrefix(tagPending, q.Group))
+	if r.Count = hi - lo; r.Count > 0 && r.skip == 0 {
+		first, last := e.s.entryID(lo), e.s.entryID(hi-1)
+		r.Numbers = []int64{int64(first.Ms), int64(first.Seq), int64(last.Ms), int64(last.Seq)}
+	}
+	lo, hi = e.s.prefixRanks(groupPrefix(tagConsumer, q.Group))
 	r.addRange(&e.s, lo, hi, false)
 	return refusal
 }

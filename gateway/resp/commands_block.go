@@ -1,0 +1,211 @@
+package resp
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/structure/structop"
+)
+
+// Blocking commands. A blocked client is known only to its member, which tells it when to try again: see
+// structop.Waiters. It holds nothing in the grid, so a failover or its own death leaves nothing to clean up.
+
+const (
+	// noWait is the timeout of a command that does not block. A timeout of 0 has no limit.
+	noWait time.Duration = -1
+	// blockedRetryPause follows a try that has failed for a passing reason, such as an election.
+	blockedRetryPause = 50 * time.Millisecond
+
+	textTimeoutNegative = "ERR timeout is negative"
+)
+
+// The reasons why a wait ends without an element.
+var (
+	errWaitTimeout = errors.New("resp: the wait has timed out")
+	errUnblocked   = errors.New("resp: the wait was ended by CLIENT UNBLOCK")
+	errClientGone  = errors.New("resp: the wait has ended with the connection")
+)
+
+// blockingCommand is a command that can wait for elements.
+type blockingCommand interface {
+	// try makes one attempt, and writes no reply. blocked says that it is not the first.
+	try(cs *connState, blocked bool) (done bool, err error)
+	// undo gives back what the last try has taken.
+	undo(cs *connState) error
+}
+
+// blockedClients are the connections of a port that wait for elements.
+type blockedClients struct {
+	waiters structop.Waiters
+
+	mu      sync.Mutex
+	cancels map[uint64]context.CancelCauseFunc // by session
+}
+
+func (b *blockedClients) add(id uint64, cancel context.CancelCauseFunc) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.cancels == nil {
+		b.cancels = map[uint64]context.CancelCauseFunc{}
+	}
+	b.cancels[id] = cancel
+}
+
+// end ends the wait of a session, and reports whether it had one.
+func (b *blockedClients) end(id uint64, cause error) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	cancel, ok := b.cancels[id]
+	if ok {
+		cancel(cause)
+		delete(b.cancels, id)
+	}
+	return ok
+}
+
+func (b *blockedClients) count() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.cancels)
+}
+
+func clientUnblock(cs *connState, c Command) {
+	a, cause := &argReader{rest: c.Args[3:]}, errWaitTimeout
+	a.failIf(len(a.rest) > 1, textSubcommandSyntax(c))
+	if a.word("ERROR") {
+		cause = errUnblocked
+	} else if a.more() && !a.word("TIMEOUT") {
+		a.fail("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
+	}
+	id, ok := integer(c.Args[2])
+	if a.failIf(!ok, textNotInteger); a.refusal != "" {
+		cs.error(a.refusal)
+		return
+	}
+	cs.replyBool(cs.commands.blocked.end(uint64(id), cause), nil)
+}
+
+// timeoutSeconds parses the timeout of a blocking pop.
+func (a *argReader) timeoutSeconds(arg []byte) time.Duration {
+	seconds, ok := parseFloat(arg)
+	a.failIf(!ok, "ERR timeout is not a float or out of range")
+	a.failIf(seconds < 0, textTimeoutNegative)
+	a.failIf(seconds*1000 >= math.MaxInt64, "ERR timeout is out of range")
+	if a.refusal != "" {
+		return 0
+	}
+	return milliseconds(int64(math.Ceil(seconds * 1000)))
+}
+
+// await tries a command until it is done, and then returns true for the caller to reply. Otherwise it writes a null
+// array or an error itself. Inside a transaction it tries only once.
+func (cs *connState) await(c Command, keys [][]byte, timeout time.Duration, b blockingCommand) bool {
+	done, err := b.try(cs, false)
+	if !done && timeout != noWait && cs.overlay == nil && (err == nil || isPassing(err)) {
+		err = cs.block(c, keys, timeout, b, err != nil)
+		done = err == nil
+	}
+	switch {
+	case done:
+	case err == nil, errors.Is(err, errWaitTimeout):
+		cs.out.NullArray()
+	case errors.Is(err, errUnblocked):
+		cs.error("UNBLOCKED client unblocked via CLIENT UNBLOCK")
+	case errors.Is(err, errClientGone):
+		cs.error(textUnblocked)
+	default:
+		cs.failRequest(err, nil)
+	}
+	return done
+}
+
+// isPassing reports whether a try has had no effect, and may succeed if it is repeated.
+func isPassing(err error) bool {
+	return !errors.Is(err, grid.ErrIndeterminate) &&
+		(errors.Is(err, grid.ErrUnavailable) || errors.Is(err, grid.ErrLocked) || errors.Is(err, grid.ErrConflict) || errors.Is(err, errTxnConflict))
+}
+
+// block waits until a command is done, and otherwise returns why it is not. failed says that its first try has failed.
+func (cs *connState) block(c Command, keys [][]byte, timeout time.Duration, b blockingCommand, failed bool) error {
+	connected, done := cs.session.Waiting(cs.ctx)
+	defer done()
+	ctx, stop := cs.waitLimits(connected, c, timeout)
+	defer stop()
+	// A pop that was cancelled halfway would lose its element.
+	defer cs.setContext(cs.setContext(context.WithoutCancel(cs.ctx)))
+	err := cs.retry(ctx, keys, b, failed)
+	if connected.Err() == nil || errors.Is(err, grid.ErrIndeterminate) {
+		return err
+	}
+	if err == nil {
+		defer cs.asMember()() // the user may have only the right to take
+		if err := b.undo(cs); err != nil {
+			cs.commands.config.Logger.Error("an element that was popped for a disconnected client could not be put back",
+				"command", string(c.Name()), "error", err)
+			return nil
+		}
+	}
+	return errClientGone
+}
+
+// waitLimits returns a context that also ends at the timeout, by CLIENT UNBLOCK, and when the user loses the right
+// to the command.
+func (cs *connState) waitLimits(ctx context.Context, c Command, timeout time.Duration) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	timer := time.AfterFunc(cmp.Or(timeout, math.MaxInt64), func() { cancel(errWaitTimeout) })
+	cs.commands.blocked.add(cs.session.ID(), cancel)
+	unwatch := func() {}
+	if who := cs.login.who; who != nil {
+		spec, _ := cs.commands.table.Resolve(c)
+		need, db := cs.commands.actions[spec].need, cs.session.DB()
+		ctx, unwatch = who.While(ctx, func() error { return need.each(spec, c, db, who.May) })
+	}
+	return ctx, func() {
+		unwatch()
+		timer.Stop()
+		cs.commands.blocked.end(cs.session.ID(), nil)
+	}
+}
+
+// retry tries a command whenever one of its keys may have new elements, and after every passing error.
+func (cs *connState) retry(ctx context.Context, keys [][]byte, b blockingCommand, failed bool) error {
+	for tried := !failed; ctx.Err() == nil; tried = false {
+		id, err := cs.structureSpace()
+		if err == nil {
+			err = cs.commands.blocked.waiters.Wait(ctx, id, keys, func() (bool, error) {
+				if tried { // Wait begins with a try, which the caller has just made
+					tried = false
+					return false, nil
+				}
+				return b.try(cs, true)
+			})
+		}
+		if !isPassing(err) {
+			return err
+		}
+		backoff.Pause(ctx, blockedRetryPause)
+	}
+	return context.Cause(ctx)
+}
+
+// structureSpace returns the space of the selected database, which it creates if need be, or an error if that cannot
+// hold structures.
+func (cs *connState) structureSpace() (space.ID, error) {
+	db := cs.session.DB()
+	id, err := cs.spaceOf(db)
+	if isNotFound(err) {
+		id, err = cs.createSpace(db)
+	}
+	if err != nil || cs.spaces.hashLimits[db] > 0 {
+		return id, err
+	}
+	def, err := cs.commands.grid.Describe(cs.ctx, databaseName(db))
+	return id, cmp.Or(err, cs.checkLevel(), def.CheckStructures())
+}
