@@ -1,0 +1,10 @@
+// Package libraries runs real client libraries of Redis against three members: locks, rate limiters, job
+// queues, sessions and message adapters, unpatched and with their default settings.
+//
+// It has only tests, which `make redis-libraries` runs. Each language has a driver in testdata, beside a
+// manifest that pins its libraries. They are installed into the user's cache directory. A driver takes
+//
+//	LIBRARY ADDRESS                    to use the library once, and fail if anything is wrong;
+//	LIBRARY ADDRESS produce FROM TO    to enqueue these jobs, and print "ack N" or "error TEXT" for each;
+//	LIBRARY ADDRESS work               to print "done N" for each job that it runs, until SIGTERM.
+package libraries
