@@ -60,6 +60,7 @@ type CommandsConfig struct {
 // gets an INDETERMINATE error and is never reported as failed.
 type Commands struct {
 	config   CommandsConfig
+	blocked  blockedClients
 	grid     *grid.Grid
 	gate     *access.Gate // nil unless the grid is secured
 	table    *Table
@@ -72,6 +73,7 @@ type Commands struct {
 	keyspace keyspaceCache
 	status   clusterStatusCache
 	meters   opMeters
+	scripts  scriptCache
 	buffers  sync.Pool // of *pipelineBuffer
 }
 
@@ -130,14 +132,17 @@ func NewCommands(config CommandsConfig) *Commands {
 	}
 	orDefault(&config.Port, 7379)
 	h := &Commands{config: config, grid: config.Grid, table: NewTable(), started: time.Now(), runID: newRunID()}
+	h.blocked.waiters.Poll = config.Grid.Router().PollStructure
 	h.meters = metersOf(config.Grid)
 	h.gate = config.Grid.Gate()
 	needs, checks := needsByName(), modeChecks()
 	h.actions = map[*Spec]commandAction{}
 	for _, actions := range []map[string]commandAction{
+		structureActions(),
 		stringActions(), keyActions(), expiryActions(), hashActions(), scanActions(),
 		transactionActions(), connectionActions(), serverActions(), clusterActions(), spaceActions(), aclActions(),
 		lockActions(),
+		scriptActions(),
 	} {
 		for name, a := range actions {
 			spec := h.table.byName[name]

@@ -78,7 +78,7 @@ type layer struct {
 var layers = []layer{
 	// The core. It imports no other layer.
 	{pkg: "grid/space/predicate/...", may: []string{"internal/msgp"}, stdOnly: true},
-	{pkg: "grid/space/...", may: []string{"grid/space/...", "internal/msgp", "internal/prefetch", "internal/structure"}, stdOnly: true},
+	{pkg: "grid/space/...", may: []string{"grid/space/...", "internal/bitfield", "internal/msgp", "internal/prefetch", "internal/structure"}, stdOnly: true},
 	{pkg: "internal/structure/structop", may: []string{"grid/space", "internal/structure", "internal/backoff"}},
 	{pkg: "internal/structure/...", may: []string{"internal/msgp"}, stdOnly: true},
 	{pkg: "internal/msgp/...", stdOnly: true},
@@ -243,7 +243,7 @@ var impureCalls = map[string][]string{
 // these either waits for the log or returns nothing that it read to a client.
 var partitionReaders = []string{
 	"aggregate.go", "archive.go", "archive_browse.go", "archive_miss.go", "archive_refill.go", "direct.go", "node_service.go", "placement.go", "scatter.go", "unlogged.go",
-	"snapshot_read.go", "view_member.go",
+	"snapshot_read.go", "structure_read.go", "view_member.go",
 }
 
 // fileLinesMax is the length of the longest file. Most should be a third of it.
