@@ -72,6 +72,9 @@ func TestLocksAndRateLimits(t *testing.T) {
 		{"SPACE.ALLOW k 1 3600000 BURST 3 TOKENS 2", `\["allowed" 1 "remaining" 1 "retry_after" 0 "reset_after" 7200000\]`},
 		{"SPACE.ALLOW k 1 3600000 BURST 3 TOKENS 2", `\["allowed" 0 "remaining" 1 "retry_after" 3\d{6} .*`},
 		{"SPACE.ALLOW k 0 1000", `-ERR .*must be positive.*`},
+		{"EVAL return(redis.call('SPACE.LOCK','e')) 0", `-ERR .*`},
+		{"MULTI", `\+OK`},
+		{"SPACE.LOCK m", `-ERR .*`},
 	} {
 		expect(ann, step[0], step[1])
 	}
