@@ -51,17 +51,3 @@ func FuzzReader(f *testing.F) {
 		}
 	})
 }
-
-// No pattern makes the matcher panic or differ from the textbook.
-func FuzzGlob(f *testing.F) {
-	f.Add([]byte("h[^a-c]*l?o\\*"), []byte("hello*"))
-	f.Add([]byte("[]"), []byte(""))
-	f.Fuzz(func(t *testing.T, pattern, key []byte) {
-		if bytes.Count(pattern, []byte("*")) > 3 || len(key) > 100 {
-			return // beyond the patience of the textbook
-		}
-		if got, want := CompileGlob(pattern).Match(key), simpleMatch(pattern, key); got != want {
-			t.Fatalf("%q and %q: %t, want %t", pattern, key, got, want)
-		}
-	})
-}

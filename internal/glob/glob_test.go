@@ -1,4 +1,4 @@
-package resp
+package glob
 
 import (
 	"bytes"
@@ -37,11 +37,11 @@ func TestGlob(t *testing.T) {
 		{`*\?*`, []string{"?", "a?b"}, []string{"ab"}},
 		{"*a*b*", []string{"ab", "xaybz", "aab"}, []string{"ba", "a", "b"}},
 		{"*foo*bar", []string{"foobar", "xfoobarfoobar"}, []string{"foobarx", "fobar"}},
-		{strings.Repeat("?", globMaxTokens), []string{strings.Repeat("k", globMaxTokens)}, []string{"k"}},
-		{strings.Repeat("?", globMaxTokens+1) + "*", nil, []string{"k", strings.Repeat("k", globMaxTokens)}},
-		{strings.Repeat("k", globMaxTokens+1), nil, []string{strings.Repeat("k", globMaxTokens)}},
+		{strings.Repeat("?", maxTokens), []string{strings.Repeat("k", maxTokens)}, []string{"k"}},
+		{strings.Repeat("?", maxTokens+1) + "*", nil, []string{"k", strings.Repeat("k", maxTokens)}},
+		{strings.Repeat("k", maxTokens+1), nil, []string{strings.Repeat("k", maxTokens)}},
 	} {
-		g := CompileGlob([]byte(test.pattern))
+		g := Compile([]byte(test.pattern))
 		for _, key := range test.yes {
 			if !g.Match([]byte(key)) {
 				t.Errorf("%.40q does not match %.40q", test.pattern, key)
@@ -80,7 +80,7 @@ func TestGlobAgainstTextbook(t *testing.T) {
 		pattern := []byte(strings.Join(pieces, ""))
 		letters := rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "c", "*", "]", strings.Repeat("a", 60), strings.Repeat("b", 64)}), 0, 6).Draw(t, "key")
 		key := []byte(strings.Join(letters, ""))
-		g := CompileGlob(pattern)
+		g := Compile(pattern)
 		got, steps := g.match(key)
 		if want := simpleMatch(pattern, key); got != want {
 			t.Fatalf("%q and %q: %t, want %t", pattern, key, got, want)
@@ -91,21 +91,42 @@ func TestGlobAgainstTextbook(t *testing.T) {
 	})
 }
 
-// Patterns made to be slow are not.
+// Patterns made to be slow or large take a bounded number of steps and bytes.
 func TestGlobUnderAttack(t *testing.T) {
-	key := bytes.Repeat([]byte("a"), globMaxTokens)
+	key := bytes.Repeat([]byte("a"), maxTokens)
 	for _, pattern := range []string{
 		strings.Repeat("*a", 500) + "b", strings.Repeat("*?", 500) + "b", strings.Repeat("*", 100_000) + "b",
 		strings.Repeat("*[^b]", 200) + "b", strings.Repeat("[a", 100_000), strings.Repeat("?*", 100_000),
 	} {
-		took, allocated := spent(func() {
-			matched, steps := CompileGlob([]byte(pattern)).match(key)
-			if matched || steps > len(key)*(globMaxTokens/64+1) {
-				t.Errorf("%.20q: matched: %t, %d steps", pattern, matched, steps)
-			}
-		})
-		if allocated > 128<<10 {
-			t.Errorf("%.20q: %d bytes allocated in %v", pattern, allocated, took)
+		g := Compile([]byte(pattern))
+		if matched, steps := g.match(key); matched || steps > len(key)*(maxTokens/64+1) {
+			t.Errorf("%.20q: matched: %t, %d steps", pattern, matched, steps)
+		}
+		if size := cap(g.prefix) + 8*(cap(g.takes)+cap(g.stars)); size > 64<<10 {
+			t.Errorf("%.20q takes %d bytes", pattern, size)
 		}
 	}
+}
+
+// The prefix ends at the first wildcard, and has no escapes.
+func TestPrefix(t *testing.T) {
+	for pattern, want := range map[string]string{"": "", "a.b": "a.b", "a*b": "a", "a?": "a", "a[b]": "a", `a\*b*`: "a*b"} {
+		if got := Prefix(pattern); got != want {
+			t.Errorf("%q: %q, want %q", pattern, got, want)
+		}
+	}
+}
+
+// No pattern makes the matcher panic or differ from the textbook.
+func FuzzGlob(f *testing.F) {
+	f.Add([]byte("h[^a-c]*l?o\\*"), []byte("hello*"))
+	f.Add([]byte("[]"), []byte(""))
+	f.Fuzz(func(t *testing.T, pattern, key []byte) {
+		if bytes.Count(pattern, []byte("*")) > 3 || len(key) > 100 {
+			return // beyond the patience of the textbook
+		}
+		if got, want := Compile(pattern).Match(key), simpleMatch(pattern, key); got != want {
+			t.Fatalf("%q and %q: %t, want %t", pattern, key, got, want)
+		}
+	})
 }

@@ -1,12 +1,13 @@
-package resp
+// Package glob matches the patterns of Redis against keys and channel names, in linear time.
+package glob
 
 import "bytes"
 
-// globMaxTokens is the maximum number of bytes that a pattern can require and still match, because
+// maxTokens is the maximum number of bytes that a pattern can require and still match, because
 // no key is longer.
-const globMaxTokens = 1024
+const maxTokens = 1024
 
-// Glob is a compiled pattern for KEYS and SCAN. * matches any run of bytes, ? matches any byte,
+// Glob is a compiled pattern. * matches any run of bytes, ? matches any byte,
 // [abc], [a-z] and [^a] match one byte of a set, and \ escapes the next byte.
 //
 // Matching is a bit-parallel NFA simulation (Baeza-Yates and Gonnet, "A new approach to text
@@ -28,9 +29,9 @@ type Glob struct {
 	stars  []uint64 // bit i is set if a star precedes token i, or ends the pattern
 }
 
-// CompileGlob compiles a pattern. Every pattern is valid: an unclosed set extends to the end of the
+// Compile compiles a pattern. Every pattern is valid: an unclosed set extends to the end of the
 // pattern, and a trailing \ is a literal.
-func CompileGlob(pattern []byte) *Glob {
+func Compile(pattern []byte) *Glob {
 	g := &Glob{}
 	pattern = g.takePrefix(pattern)
 	if len(pattern) > 0 && len(bytes.Trim(pattern, "*")) == 0 {
@@ -38,7 +39,7 @@ func CompileGlob(pattern []byte) *Glob {
 		return g
 	}
 	g.tokens = countTokens(pattern)
-	if len(g.prefix)+g.tokens > globMaxTokens {
+	if len(g.prefix)+g.tokens > maxTokens {
 		*g = Glob{never: true}
 		return g
 	}
@@ -62,6 +63,13 @@ func CompileGlob(pattern []byte) *Glob {
 		at++
 	}
 	return g
+}
+
+// Prefix returns the literal bytes that every match of a pattern starts with.
+func Prefix(pattern string) string {
+	var g Glob
+	g.takePrefix([]byte(pattern))
+	return string(g.prefix)
 }
 
 // takePrefix moves the leading literal bytes to prefix, and returns the rest of the pattern.
@@ -97,7 +105,7 @@ func (g *Glob) match(key []byte) (matched bool, steps int) {
 	if g.any {
 		return true, 0
 	}
-	var states [globMaxTokens/64 + 1]uint64
+	var states [maxTokens/64 + 1]uint64
 	states[0] = 1
 	for _, c := range rest {
 		takes := g.takes[int(c)*g.words:][:g.words]
