@@ -1,0 +1,137 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/pubsub"
+)
+
+var errChangesSkipped = errors.New("cluster: the changelog no longer has the next changes")
+
+// PubSub returns the member's channels, and its source of keyspace events. It is exported for package grid.
+func (n *Node) PubSub() (*pubsub.Bus, pubsub.Keyspace) { return n.bus, memberKeyspace{n} }
+
+// NewPubSub returns the channels of a client that uses r. It is exported for package grid.
+func NewPubSub(r *Router) *pubsub.Client {
+	return pubsub.NewClient(pubsubEnv(r, ""), func(ctx context.Context, member string) (pubsub.Remote, error) {
+		svc, err := r.Member(ctx, MemberID(member))
+		if err != nil {
+			return nil, err
+		}
+		return rpc.ChannelsOf(svc.(*rpc.Remote)), nil
+	})
+}
+
+func pubsubEnv(r *Router, self MemberID) pubsub.Env {
+	usable := func() bool { return r.State().Level >= space.LevelStructures }
+	return pubsub.Env{
+		Ready: func(ctx context.Context) error {
+			if usable() {
+				return nil
+			}
+			if err := r.Agree(ctx); err != nil || usable() {
+				return err
+			}
+			return &space.Error{
+				Code: space.CodeInvalid, Detail: fmt.Sprintf("pub/sub and keyspace events need a grid at level %d", space.LevelStructures),
+				Hint: "upgrade all members, then run spacegrid upgrade finish",
+			}
+		},
+		Members: func() (names []string) {
+			members := r.State().Members
+			for i := range members {
+				if m := &members[i]; m.State != Lost && m.ID != self {
+					names = append(names, string(m.ID))
+				}
+			}
+			return names
+		},
+		Unavailable: ErrUnavailable, Indeterminate: ErrIndeterminate, Closed: ErrRouterClosed,
+	}
+}
+
+func newMemberBus(n *Node) *pubsub.Bus {
+	return pubsub.New(pubsub.Config{
+		Env: pubsubEnv(n.router, n.name), Self: string(n.name), Refresh: n.router.Agree,
+		Call: func(ctx context.Context, member string, request []byte) ([]byte, error) {
+			return n.call(ctx, MemberID(member), rpc.CallRelay, request)
+		},
+		AwaitAlive: func(ctx context.Context, member string) {
+			gossiped, decided := n.peering.Changed(), n.states.Changed()
+			if n.seemsAlive(MemberID(member)) {
+				return
+			}
+			select {
+			case <-gossiped:
+			case <-decided: // a member that restarts is admitted again, perhaps before gossip tells of it
+			case <-ctx.Done():
+			}
+		},
+	})
+}
+
+// userChannels names the caller to the member's channels, which check the rights.
+type userChannels struct {
+	who   *access.Who
+	inner rpc.Channels
+}
+
+func (c userChannels) Call(ctx context.Context, request []byte) ([]byte, error) {
+	return c.inner.Call(access.With(ctx, c.who), request)
+}
+
+func (c userChannels) Stream(ctx context.Context, request []byte, each func([]byte) error) error {
+	return c.inner.Stream(access.With(ctx, c.who), request, each)
+}
+
+// memberKeyspace implements pubsub.Keyspace.
+type memberKeyspace struct{ n *Node }
+
+func (k memberKeyspace) Events() string { return control.KeyEvents(k.n.control.State()) }
+
+func (k memberKeyspace) Changed() <-chan struct{} { return k.n.states.Changed() }
+
+func (k memberKeyspace) SetEvents(ctx context.Context, flags string) error {
+	if flags == "" && k.n.control.State().Level < space.LevelStructures {
+		return nil
+	}
+	if err := k.n.bus.Ready(ctx); err != nil {
+		return err
+	}
+	if _, err := k.n.router.Control(ctx, &control.SetKeyEvents{Flags: flags}); err != nil {
+		return err
+	}
+	_ = k.n.bus.Refresh(ctx) // the setting is committed, and reaches a slow member a moment later
+	return nil
+}
+
+func (k memberKeyspace) Follow(ctx context.Context, ready func(), each func([]space.Change)) error {
+	if err := k.n.router.Ready(ctx); err != nil {
+		return err
+	}
+	var req FollowRequest
+	waiting := map[space.PartitionID]bool{}
+	for p := range k.n.control.State().Table {
+		req.From = append(req.From, FollowFrom{Partition: space.PartitionID(p), Now: true})
+		waiting[space.PartitionID(p)] = true
+	}
+	return k.n.router.Follow(ctx, req, func(it FollowItem) error {
+		switch {
+		case it.Kind == FollowReset:
+			return errChangesSkipped
+		case it.Kind == FollowChanges:
+			each(it.Changes)
+		case it.Kind == FollowReady && waiting[it.Partition]:
+			if delete(waiting, it.Partition); len(waiting) == 0 {
+				ready()
+			}
+		}
+		return nil
+	})
+}
