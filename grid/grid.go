@@ -89,6 +89,7 @@ func DialWith(ctx context.Context, dial func(ctx context.Context, addr string) (
 	g := &Grid{unguarded: router, topology: topology, views: cluster.NewViews(router), snapshots: cluster.NewSnapshots(router, nil)}
 	g.router = handlerGuard{viewRoutes{remoteRoutes{router, topology}, g.views}}
 	g.host.SetDispatcher(cluster.NewDispatcher(router, dial, g.views))
+	g.host.SetPubSub(cluster.NewPubSub(router), nil)
 	if loggedIn.Load() {
 		g.gate = access.NewGate(access.Config{}) // a gateway on this handle must not lend its rights to its clients
 	}
@@ -122,6 +123,7 @@ func (g *Grid) Close() error {
 	}
 	g.keyQueues.close()
 	if g.node == nil {
+		g.host.PubSub().Close()
 		unsynced := g.views.Close()
 		g.refresher.close()
 		return errors.Join(unsynced, g.unguarded.Close(), g.topology.Close())

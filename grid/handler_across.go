@@ -130,6 +130,7 @@ func (x *acrossCall) abandon(err error) {
 
 // dropWrites turns a transaction into one that has only read.
 func (tx *Tx) dropWrites() {
+	tx.messages = txMessages{}
 	for _, x := range tx.order {
 		if x.acks() {
 			x.token, x.looked = Token{}, false

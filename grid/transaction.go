@@ -76,6 +76,8 @@ type Tx struct {
 	spare   []txEntry           // preallocated for the next accesses
 	queries []txQuery
 	bytes   int
+	// messages are published after the commit.
+	messages txMessages
 	// conflict is set once the read set is known to be stale.
 	conflict error
 	// broken is the reason why a handler's run is discarded, whatever it returns.
@@ -177,6 +179,9 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 		tx := &Tx{g: g, ctx: ctx, queueState: txQueueState{txRetryState: state}, retried: before != nil, unversioned: hosting.Unversioned(ctx)}
 		err := run(tx, f)
 		switch {
+		case err == nil:
+			tx.publishCommitted()
+			return nil
 		case isRetryable(err):
 			before = err
 		case before != nil && ctx.Err() != nil && errors.Is(err, ErrUnavailable):

@@ -99,5 +99,8 @@ func (tx *Tx) command(writes bool) []space.Op {
 	for _, x := range tx.order {
 		ops = x.appendWrite(ops, writes)
 	}
+	if writes {
+		return tx.appendMessages(ops)
+	}
 	return ops
 }

@@ -80,11 +80,12 @@ func (m *memberDispatch) serveWorker(nc net.Conn) {
 	m.ServeWorker(nc, who)
 }
 
-// dispatchAs lets the guarded server of a user answer requests about services, as that user.
+// dispatchAs lets the guarded server of a user answer requests about services and channels, as that user.
 func dispatchAs(who *access.Who, guarded, inner *rpc.Server) *rpc.Server {
 	guarded.Dispatch = func(ctx context.Context, body []byte, send func([]byte) error) []byte {
 		return inner.Dispatch(access.With(ctx, who), body, send)
 	}
+	guarded.Channels = userChannels{who, inner.Channels}
 	return guarded
 }
 

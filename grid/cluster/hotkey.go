@@ -15,7 +15,7 @@ var _ View = (*hotkey.View)(nil)
 func newHotKeyScheduler(h *groupReplica) *hotkey.Scheduler {
 	n := h.n
 	return hotkey.NewScheduler(h.ctx, hotkey.Config{
-		Group: h.id, Logger: h.log, State: n.control.State, Refresh: n.agree, AdmitDeadline: n.backpressureDeadline,
+		Group: h.id, Logger: h.log, State: n.control.State, Refresh: n.agree, AdmitDeadline: n.backpressureDeadline, Bus: n.bus,
 		Invoke: func(ctx context.Context, call *Invocation, v *hotkey.View) ([]space.Op, error) {
 			return n.cfg.Handlers.Invoke(ctx, call, v)
 		},

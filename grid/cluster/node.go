@@ -20,6 +20,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backoff"
 	"github.com/spacegrid/spacegrid/internal/overview"
 	"github.com/spacegrid/spacegrid/internal/pace"
+	"github.com/spacegrid/spacegrid/internal/pubsub"
 	"github.com/spacegrid/spacegrid/internal/wake"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
@@ -168,6 +169,7 @@ type Node struct {
 	views     *view.Set
 	cuts      *snapshotServer
 	dispatch  memberDispatch
+	bus       *pubsub.Bus
 
 	roles    wake.Notifier // signals that this member gained or lost the leadership of a group
 	security memberSecurity
@@ -268,6 +270,7 @@ func (n *Node) open(ctx context.Context) error {
 	n.views = newMemberViews(n)
 	n.cuts = newSnapshotServer(n)
 	n.dispatch.open(n)
+	n.bus = newMemberBus(n)
 	if err := n.security.openGuard(n.router, &n.wg); err != nil {
 		return err
 	}
@@ -468,6 +471,7 @@ func (n *Node) stop(leave func([]*groupReplica) error) error {
 	n.cancel()
 	if n.views != nil {
 		n.dispatch.Abort()
+		n.bus.Close()
 		n.views.Stop()
 	}
 	if n.gossip != nil {

@@ -123,6 +123,8 @@ func (n *Node) memberCall(ctx context.Context, kind uint8, body []byte) ([]byte,
 		return scaleCalls{n}.answer(ctx, kind, body)
 	case rpc.CallConnector:
 		return n.connectors.answer(ctx, body)
+	case rpc.CallRelay:
+		return n.bus.AnswerMember(ctx, body)
 	case rpc.CallClocks:
 		return n.answerClocks(), nil
 	case rpc.CallLevel:

@@ -155,6 +155,9 @@ func (w *Who) edit(ctx context.Context, q *Request) (a Answer, err error) {
 		if level != nil && level() < space.LevelSnapshots && slices.ContainsFunc(q.Grant, func(r Rule) bool { return r.Right == Run }) {
 			return invalid(fmt.Sprintf("a rule run:UNIT needs a grid at level %d", space.LevelSnapshots), "finish the upgrade: see spacegrid upgrade status")
 		}
+		if level != nil && level() < space.LevelStructures && slices.ContainsFunc(q.Grant, Rule.OnChannels) {
+			return invalid(fmt.Sprintf("a rule for channels needs a grid at level %d", space.LevelStructures), "upgrade all members, then run spacegrid upgrade finish")
+		}
 		takes = q.takesAway(r)
 		switch q.Verb {
 		case RemoveUser:

@@ -13,21 +13,24 @@ type Right uint8
 
 // The rights. Read to Own are levels on a space, of which each includes those before it.
 const (
-	Anyone   Right = iota + 1 // without a login
-	LoggedIn                  // whatever the user's rules are
-	Read                      // read, query, aggregate, watch
-	Take                      // take, delete, claim, ack
-	Write                     // write, change, renew, clear
-	Own                       // create, alter and drop the space
-	Call                      // the handlers of a unit
-	Run                       // attach as a worker of a unit, and so see its callers' requests
-	Monitor                   // look at members, sinks and metrics
-	Operate                   // change them; includes Monitor
-	Grant                     // users, tokens, join tokens
+	Anyone    Right = iota + 1 // without a login
+	LoggedIn                   // whatever the user's rules are
+	Read                       // read, query, aggregate, watch
+	Take                       // take, delete, claim, ack
+	Write                      // write, change, renew, clear
+	Own                        // create, alter and drop the space
+	Call                       // the handlers of a unit
+	Subscribe                  // to a channel
+	Publish                    // to a channel
+	Run                        // attach as a worker of a unit, and so see its callers' requests
+	Monitor                    // look at members, sinks and metrics
+	Operate                    // change them; includes Monitor
+	Grant                      // users, tokens, join tokens
 )
 
 var rightWords = map[Right]string{
 	Read: "read", Take: "take", Write: "write", Own: "own", Call: "call", Run: "run", Monitor: "monitor", Operate: "operate", Grant: "grant",
+	Subscribe: "subscribe", Publish: "publish",
 }
 
 // IsLevel reports whether r is a right on a space.
@@ -45,11 +48,11 @@ const (
 	maxRuleBytes = 512
 )
 
-// Rule gives one right. Its text is LEVEL:SPACE, LEVEL:SPACE:PREFIX*, call:UNIT, run:UNIT, monitor,
-// operate or grant.
+// Rule gives one right. Its text is LEVEL:SPACE, LEVEL:SPACE:PREFIX*, call:UNIT, run:UNIT,
+// subscribe:CHANNEL, publish:CHANNEL, monitor, operate or grant.
 type Rule struct {
 	Right  Right
-	Name   string // of the space or unit; with a * at its end, of all that begin so
+	Name   string // of the space, unit or channel; with a * at its end, of all that begin so
 	Prefix string // of the keys; empty: all
 }
 
@@ -101,7 +104,7 @@ func (r *Rule) UnmarshalText(b []byte) error {
 	case r.Right > Run && named:
 		return bad("is for the whole grid and takes no name")
 	case r.Right <= Run && r.Name == "":
-		return bad("names no space or unit")
+		return bad("names no space, unit or channel")
 	case strings.Contains(r.Name, ","):
 		return bad("has a comma: give each rule by itself")
 	case strings.Contains(strings.TrimSuffix(r.Name, "*")+r.Prefix, "*"):
@@ -124,6 +127,9 @@ func (r Rule) String() string {
 	}
 	return text
 }
+
+// OnChannels reports whether the rule is about channels.
+func (r Rule) OnChannels() bool { return r.Right == Subscribe || r.Right == Publish }
 
 // Names reports whether the rule is about a space or unit, or about all that a pattern names.
 func (r *Rule) Names(name string) bool {
@@ -174,9 +180,9 @@ func (r *Rule) allows(n *Need) bool {
 			(n.Some || len(n.Key) >= len(r.Prefix) && string(n.Key[:len(r.Prefix)]) == r.Prefix)
 	case n.Right == Call:
 		return r.Right == Call && (n.Some || r.Names(n.Name))
-	case n.Right == Run:
+	case n.Right == Run, n.Right == Subscribe, n.Right == Publish:
 		// Grant includes it, so that admin does without a rule that older members cannot read.
-		return r.Right == Grant || r.Right == Run && (n.Some || r.Names(n.Name))
+		return r.Right == Grant || r.Right == n.Right && (n.Some || r.Names(n.Name))
 	}
 	return r.Right == n.Right || r.Right == Operate && n.Right == Monitor
 }

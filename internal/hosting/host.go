@@ -9,12 +9,15 @@ import (
 	"sync"
 
 	"github.com/spacegrid/spacegrid/internal/dispatch"
+	"github.com/spacegrid/spacegrid/internal/pubsub"
 )
 
 // Host is the application code of one handle. The zero value has none. All methods may be
 // called concurrently.
 type Host struct {
 	dispatcher *dispatch.Dispatcher
+	broker     pubsub.Broker
+	keyspace   pubsub.Keyspace
 
 	mu       sync.Mutex
 	log      *slog.Logger

@@ -51,8 +51,10 @@ func Roles() []Role {
 		whole("caller", "call:unit", 0, access.Call),
 		whole("monitor", "monitor", 0, access.Monitor),
 		whole("operator", "operate", 0, access.Monitor, access.Operate),
-		whole("granter", "grant", 0, access.Grant),
-		whole("admin", "admin", access.Own, access.Call, access.Monitor, access.Operate, access.Grant),
+		whole("granter", "grant", 0, access.Grant, access.Subscribe, access.Publish),
+		whole("listener", "subscribe:*", 0, access.Subscribe),
+		whole("speaker", "publish:*", 0, access.Publish),
+		whole("admin", "admin", access.Own, access.Call, access.Monitor, access.Operate, access.Grant, access.Subscribe, access.Publish),
 	}
 }
 

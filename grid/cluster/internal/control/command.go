@@ -297,6 +297,8 @@ func decodeFields(d *codec.Decoder, kind commandKind) Command {
 		return decodeSetAccess(d)
 	case kindSetDiverged:
 		return &SetDiverged{Partition: readPartition(d), Diverged: d.Bool()}
+	case kindSetKeyEvents:
+		return &SetKeyEvents{Flags: d.String(maxKeyEventsBytes)}
 	case kindClaimHost:
 		return &ClaimHost{Host: readHost(d), Before: d.Uint(maxTerm)}
 	case kindReleaseHost:

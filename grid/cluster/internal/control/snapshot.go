@@ -167,6 +167,9 @@ func PutState(e *codec.Encoder, s *State) {
 	if len(s.Readers) > 0 {
 		e.Field(fieldReaders, func(e *codec.Encoder) { PutReaders(e, s.Readers) })
 	}
+	if s.keyEvents != "" {
+		e.Field(fieldKeyEvents, func(e *codec.Encoder) { e.B = append(e.B, s.keyEvents...) })
+	}
 }
 
 // Numbers of the fields behind all others: never reused.
@@ -194,6 +197,8 @@ func (s *State) decodeNumbered(d *codec.Decoder) {
 			d.Err = value.Err
 		case fieldAccess:
 			s.access = string(value.B)
+		case fieldKeyEvents:
+			s.keyEvents = string(value.B)
 		}
 	}
 }

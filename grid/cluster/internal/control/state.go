@@ -331,6 +331,8 @@ type State struct {
 	scale    Scale
 	diverged []space.PartitionID // see Diverged
 	hosting  hostTable           // see Hosts
+
+	keyEvents string // see KeyEvents
 }
 
 // Formed reports whether the cluster has been formed.

@@ -362,6 +362,7 @@ func (r *callBatch) finish() (whole bool) {
 	beaten, whole := len(subs)+retried > 0, retried == 0
 	for i, out := range l.Submit(sc.ctx, subs) {
 		q := of[i].q
+		sc.publishHeld(q, out)
 		v := decideRetry(out, of[i].command, stamp)
 		whole = whole && out.Err == nil && !space.Aborted(out.Reply)
 		switch {

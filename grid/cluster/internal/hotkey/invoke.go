@@ -143,6 +143,7 @@ func (sc *Scheduler) runAlone(l Leader, p Partition, q *queuedCall, passed bool)
 	}
 	stamp := l.Clock(p.ID(), time.Now())
 	out := l.Submit(ctx, []rpc.Submission{sub})[0]
+	sc.publishHeld(q, out)
 	v := decideRetry(out, sub.Command, stamp)
 	if !v.final && !q.nextAttempt(v.deduplicated) {
 		return rpc.Outcome{Reply: spentReply()}, retryDecision{final: true}

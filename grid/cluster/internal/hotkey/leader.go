@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/keylock"
+	"github.com/spacegrid/spacegrid/internal/pubsub"
 )
 
 // Config is what a [Scheduler] needs from its member. All fields are required.
@@ -24,6 +25,8 @@ type Config struct {
 	Refresh func(ctx context.Context) error
 	// AdmitDeadline returns until when a command that arrives now may wait under backpressure.
 	AdmitDeadline func() time.Time
+	// Bus publishes the messages of handlers.
+	Bus *pubsub.Bus
 }
 
 // Leader is one leadership term of a replica. Values must be comparable, and equal only for the

@@ -28,6 +28,8 @@ type queuedCall struct {
 	calledBack atomic.Bool
 	// searches is set once the handler has searched with a filter.
 	searches atomic.Bool
+	// held has the messages of the last run that had any.
+	held atomic.Pointer[heldMessages]
 }
 
 // States of a queuedCall.

@@ -22,6 +22,8 @@ type Server struct {
 	Views Views
 	// Dispatch handles the requests about services, and checks their rights. If nil, they are rejected.
 	Dispatch func(ctx context.Context, body []byte, send func([]byte) error) []byte
+	// Channels handles publishing and subscribing, and checks their rights. If nil, they are rejected.
+	Channels Channels
 }
 
 func parseGroup(body []byte) (control.GroupID, error) {
@@ -163,6 +165,9 @@ func (s *Server) answer(ctx context.Context, kind uint8, body []byte) ([]byte, e
 	if kind == CallDispatch && s.Dispatch != nil {
 		return s.Dispatch(ctx, body, nil), nil
 	}
+	if kind == CallChannels && s.Channels != nil {
+		return s.Channels.Call(ctx, body)
+	}
 	if kind >= CallMember && s.MemberCall != nil {
 		return s.MemberCall(ctx, kind, body)
 	}
@@ -185,6 +190,9 @@ func (s *Server) Stream(ctx context.Context, kind uint8, body []byte, send func(
 	}
 	if kind == CallDispatch && s.Dispatch != nil {
 		return send(s.Dispatch(ctx, body, send))
+	}
+	if kind == CallChannels && s.Channels != nil {
+		return ToWire(s.Channels.Stream(ctx, body, send)) // it ends only with an error
 	}
 	if kind != CallFollow {
 		return &wire.Error{Code: CodeInvalid, Message: fmt.Sprintf("unknown stream %d (is the other member newer?)", kind)}

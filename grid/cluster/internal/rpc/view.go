@@ -58,7 +58,12 @@ func (v remoteViews) Stream(ctx context.Context, request []byte, each func([]byt
 	if err := v.r.checkSpace(ctx, v.about); err != nil {
 		return err
 	}
-	s, err := v.r.conn.Stream(ctx, CallViewFeed, request)
+	return v.r.stream(ctx, CallViewFeed, request, each)
+}
+
+// stream passes the items of a stream to each, until either fails.
+func (r *Remote) stream(ctx context.Context, kind uint8, request []byte, each func([]byte) error) error {
+	s, err := r.conn.Stream(ctx, kind, request)
 	if err != nil {
 		return FromWire(err)
 	}
