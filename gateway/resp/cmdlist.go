@@ -33,6 +33,7 @@ func connectionCommands() []Spec {
 		{"client", -2, 0, noKeys, Connection, "2.4.0", "Commands about client connections.", []Spec{
 			{"client|caching", 3, anytimePlain, noKeys, Connection, "6.0.0", "Says whether the keys of the next command are tracked.", nil},
 			{"client|getname", 2, anytimePlain, noKeys, Connection, "2.6.9", "Returns the name of the connection.", nil},
+			{"client|getredir", 2, anytimePlain, noKeys, Connection, "6.0.0", "Returns the connection that gets the invalidations of this one.", nil},
 			{"client|help", 2, anytime, noKeys, Connection, "5.0.0", "Lists the subcommands.", nil},
 			{"client|id", 2, anytimePlain, noKeys, Connection, "5.0.0", "Returns the number of the connection.", nil},
 			{"client|info", 2, anytimePlain, noKeys, Connection, "6.2.0", "Describes the connection.", nil},

@@ -65,6 +65,9 @@ var flagNames = [...]string{
 // names returns the Redis names of the flags that are set.
 func (f Flags) names() []string {
 	var names []string
+	if f&onChannels != 0 {
+		names = append(names, "pubsub")
+	}
 	for bit, name := range flagNames {
 		if f&(1<<bit) != 0 {
 			names = append(names, name)
@@ -148,6 +151,7 @@ func (s *Spec) categories() []string {
 	add(s.Group == Strings, "string")
 	add(s.Group == Hashes, "hash")
 	add(s.Group == Spaces, "space")
+	add(s.Flags&onChannels != 0, "pubsub")
 	add(s.Flags&Admin != 0, "admin")
 	add(s.Flags&Fast != 0, "fast")
 	add(s.Flags&Fast == 0, "slow")
@@ -166,7 +170,7 @@ type Table struct {
 // NewTable returns the table of this package's commands. The names of commands that Redis does not
 // have start with "space.".
 func NewTable() *Table {
-	t := &Table{specs: slices.Concat(connectionCommands(), serverCommands(), stringCommands(), keyCommands(), hashCommands(), transactionCommands(), spaceCommands())}
+	t := &Table{specs: slices.Concat(connectionCommands(), serverCommands(), stringCommands(), keyCommands(), hashCommands(), transactionCommands(), spaceCommands(), pubsubCommands())}
 	slices.SortFunc(t.specs, func(a, b Spec) int { return strings.Compare(a.Name, b.Name) })
 	t.byName = make(map[string]*Spec, 2*len(t.specs))
 	for i := range t.specs {

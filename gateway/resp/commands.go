@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/pubsub"
 )
 
 const (
@@ -73,6 +74,11 @@ type Commands struct {
 	status   clusterStatusCache
 	meters   opMeters
 	buffers  sync.Pool // of *pipelineBuffer
+
+	bus  *pubsub.Bus // nil if the grid is remote
+	feed keyFeed
+	// plainShardClients counts the connections that have subscribed to a shard channel whose slot another member leads.
+	plainShardClients atomic.Int64
 }
 
 var (
@@ -85,7 +91,7 @@ type commandAction struct {
 	// stage adds the command's operations to the current batch. They follow from the arguments
 	// alone, so the command can be queued in MULTI.
 	stage func(cs *connState, c Command)
-	// unbatched is tried before stage, outside MULTI only. If this form of the command cannot be
+	// unbatched is tried before stage and local, outside MULTI only. If this form of the command cannot be
 	// batched, it runs the command, replies and returns true.
 	unbatched func(cs *connState, c Command) bool
 	// local replies from the state of the session and the member. The command can be queued in
@@ -132,11 +138,14 @@ func NewCommands(config CommandsConfig) *Commands {
 	h := &Commands{config: config, grid: config.Grid, table: NewTable(), started: time.Now(), runID: newRunID()}
 	h.meters = metersOf(config.Grid)
 	h.gate = config.Grid.Gate()
+	h.bus, _ = h.grid.Host().PubSub().(*pubsub.Bus)
+	h.feed = keyFeed{grid: h.grid, bus: h.bus, keyspace: h.grid.Host().Keyspace()}
 	needs, checks := needsByName(), modeChecks()
 	h.actions = map[*Spec]commandAction{}
 	for _, actions := range []map[string]commandAction{
 		stringActions(), keyActions(), expiryActions(), hashActions(), scanActions(),
 		transactionActions(), connectionActions(), serverActions(), clusterActions(), spaceActions(), aclActions(),
+		pubsubActions(),
 	} {
 		for name, a := range actions {
 			spec := h.table.byName[name]
@@ -182,6 +191,7 @@ func (h *Commands) Serve(ctx context.Context, s *Session, commands []Command) {
 		cs.bindUser(ctx)
 	}
 	cs.acquireBuffer()
+	cs.labelsEvents = h.feed.events().on()
 	began := time.Since(h.started) // reads one clock; time.Now reads two
 	defer func() { cs.counts.end(&h.meters, time.Since(h.started)-began) }()
 	for _, c := range commands {
@@ -198,6 +208,8 @@ func (h *Commands) Serve(ctx context.Context, s *Session, commands []Command) {
 // Closed implements Handler.
 func (h *Commands) Closed(s *Session) {
 	if cs, ok := s.State.(*connState); ok {
+		cs.endSubscriptions()
+		cs.endTracking()
 		cs.login.end()
 	}
 	s.State = nil

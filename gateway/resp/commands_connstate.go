@@ -62,6 +62,11 @@ type connState struct {
 
 	counts pipelineCounts
 	login  loginState
+
+	subscriptions *connSubscriptions // nil without any
+	tracking      *trackingClient    // nil unless tracking is on
+	// labelsEvents says that keyspace events were on when the batch began.
+	labelsEvents bool
 }
 
 // pipelineBuffer is the scratch memory for batching one pipeline. A connState takes one from a pool
@@ -193,6 +198,12 @@ func (cs *connState) dispatch(c Command) {
 	if cs.login.who != nil && !cs.permits(spec, a, c) {
 		return
 	}
+	if cs.inSubscriberMode() && cs.refusedInSubscriberMode(spec) {
+		return
+	}
+	if cs.tracking != nil {
+		cs.trackCommand(spec, c)
+	}
 	stepwise := a.takesSteps(c)
 	switch {
 	case cs.session.Queue != nil && !a.immediate:
@@ -200,10 +211,10 @@ func (cs *connState) dispatch(c Command) {
 	case stepwise:
 		cs.flush()
 		cs.runStandalone(spec, a, c)
+	case a.unbatched != nil && a.unbatched(cs, c):
 	case a.local != nil:
 		cs.flush()
 		a.local(cs, c)
-	case a.unbatched != nil && a.unbatched(cs, c):
 	default:
 		if spec.Flags&Write != 0 && cs.buf.reads.any() && cs.readsOneOf(spec, c) || cs.batchFull() {
 			cs.flush()

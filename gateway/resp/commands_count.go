@@ -27,6 +27,7 @@ var opWords = [...]string{
 	opOther: "other", opTransaction: "transaction", "connection", "inspect",
 	"read", "write", "change", "take", "query", "read_match", "take_match", "claim", "ack", "nack", "extend",
 	"aggregate", "explain", "invoke", "spaces", "space_create", "space_describe", "space_alter", "space_drop",
+	"publish", "subscribe",
 }
 
 // opOf returns the operation under which a command is counted.
@@ -45,6 +46,8 @@ func opWord(spec *Spec) string {
 		return "read_match"
 	case "keys", "scan", "randomkey", "dbsize", "count":
 		return "query"
+	case "publish", "spublish":
+		return "publish"
 	case "call":
 		return "invoke"
 	case "list":
@@ -57,6 +60,8 @@ func opWord(spec *Spec) string {
 		return verb
 	case spec.Group == Transactions:
 		return "transaction"
+	case spec.Group == pubsubGroup:
+		return "subscribe"
 	case spec.Group == Connection:
 		return "connection"
 	case spec.Group == ServerGroup, spec.Group == ClusterGroup:

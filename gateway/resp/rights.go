@@ -18,6 +18,7 @@ const (
 	onDatabases            // all keys of all databases
 	onSpace                // some keys of the space that its first argument names
 	onNamed                // all of that space, or that unit
+	onTopics               // its channels or patterns
 )
 
 // requiredRight is the right that a command requires in a secured grid. The zero value is always
@@ -40,7 +41,9 @@ var commandNeeds = map[requiredRight]string{
 		command command|count command|docs command|getkeys command|help command|info command|list
 		cluster|help cluster|info cluster|keyslot cluster|myid cluster|nodes cluster|shards cluster|slots
 		acl|cat acl|genpass acl|help acl|whoami config|get config|help latency|help memory|help module|help module|list
-		object|help slowlog|help space.list space.describe`,
+		object|help slowlog|help space.list space.describe
+		client|getredir unsubscribe punsubscribe sunsubscribe
+		pubsub|channels pubsub|help pubsub|numpat pubsub|numsub pubsub|shardchannels pubsub|shardnumsub`,
 	{access.Monitor, onGrid}: `client|list latency|histogram latency|history latency|latest slowlog|get slowlog|len`,
 	{access.Operate, onGrid}: `client|kill client|pause client|unpause config|resetstat config|set latency|reset slowlog|reset`,
 	{access.Grant, onGrid}:   `acl|deluser acl|dryrun acl|getuser acl|list acl|load acl|log acl|save acl|setuser acl|users`,
@@ -64,6 +67,9 @@ var commandNeeds = map[requiredRight]string{
 	{access.Take, onNamed}:  `space.claim space.ack space.nack space.extend`,
 	{access.Own, onNamed}:   `space.create space.alter space.drop`,
 	{access.Call, onNamed}:  `space.call`,
+
+	{access.Subscribe, onTopics}: `subscribe psubscribe ssubscribe`,
+	{access.Publish, onTopics}:   `publish spublish`,
 }
 
 func needsByName() map[string]requiredRight {
@@ -103,6 +109,8 @@ func (n requiredRight) each(spec *Spec, c Command, db int, check func(access.Nee
 			}
 		}
 		return nil
+	case onTopics:
+		return eachChannel(n.right, spec, c, check)
 	case onDatabases:
 		for db := 0; db < Databases && err == nil; db++ {
 			err = check(access.Need{Right: n.right, Name: databaseName(db), For: spec.Name})

@@ -67,13 +67,21 @@ func sampleOf(spec *Spec, key string) string {
 	for len(args) < max(spec.Arity, -spec.Arity) {
 		args = append(args, "1")
 	}
-	if spec.Keys.First > 0 {
+	if spec.Keys.First > 0 && spec.Keys.First < len(args) {
 		args[spec.Keys.First] = key
 	}
 	if spec.Keys == twoKeys {
 		args[2] = key + "2"
 	}
 	return strings.Join(args, " ")
+}
+
+// undoSubscription returns the command that ends the subscriber mode after a sample, if it may begin it.
+func undoSubscription(spec *Spec) string {
+	if prefix, ok := strings.CutSuffix(spec.Name, "subscribe"); ok && len(prefix) <= 1 {
+		return ";" + prefix + "unsubscribe"
+	}
+	return ""
 }
 
 // Every command has a row, and every kind of user gets the answer that the row says.
@@ -104,7 +112,7 @@ func TestSweepOfCommands(t *testing.T) {
 				want = role.OnSome > 0 || role.May(access.Monitor, 0)
 			}
 			line := sampleOf(spec, accesstest.Key)
-			reply := send(line + ";DISCARD;SELECT 0;UNWATCH")
+			reply := send(line + ";DISCARD;SELECT 0;UNWATCH" + undoSubscription(spec))
 			tally(&role, line+": "+reply, want, !strings.HasPrefix(reply, "-NOPERM") && !strings.HasPrefix(reply, "-NOAUTH"))
 		}
 	}
