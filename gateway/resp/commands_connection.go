@@ -1,11 +1,15 @@
 package resp
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
 	"net"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/pubsub"
 )
 
 // Commands on the connection itself.
@@ -13,8 +17,9 @@ import (
 func connectionActions() map[string]commandAction {
 	return map[string]commandAction{
 		"auth":                {local: auth},
-		"client|caching":      {local: noTracking},
+		"client|caching":      {local: clientCaching},
 		"client|getname":      {local: clientGetName},
+		"client|getredir":     {local: func(cs *connState, _ Command) { cs.out.Int(cs.redirectID()) }},
 		"client|help":         {local: help},
 		"client|id":           {local: func(cs *connState, _ Command) { cs.out.Int(int64(cs.session.ID())) }},
 		"client|info":         {local: clientInfo},
@@ -48,13 +53,17 @@ func connectionActions() map[string]commandAction {
 }
 
 func ping(cs *connState, c Command) {
-	switch len(c.Args) {
-	case 1:
-		cs.out.Status("PONG")
-	case 2:
+	switch {
+	case len(c.Args) > 2:
+		cs.error("ERR wrong number of arguments for 'ping' command")
+	case cs.inSubscriberMode():
+		cs.out.Array(2)
+		cs.out.BulkString("pong")
+		cs.out.Bulk(bytes.Join(c.Args[1:], nil))
+	case len(c.Args) == 2:
 		cs.out.Bulk(c.Args[1])
 	default:
-		cs.error("ERR wrong number of arguments for 'ping' command")
+		cs.out.Status("PONG")
 	}
 }
 
@@ -165,6 +174,9 @@ func (cs *connState) pair(key, value string) {
 }
 
 func reset(cs *connState, _ Command) {
+	cs.endSubscriptions()
+	cs.endTracking()
+	cs.session.pushes.drain(cs.out) // while the client still expects pushes
 	cs.session.Queue, cs.watched, cs.readOnly = nil, nil, false
 	cs.session.Select(0)
 	cs.session.SetProto(2)
@@ -253,8 +265,26 @@ func (c *Client) line(now time.Time) string {
 	if user == "" {
 		user = DefaultUser
 	}
-	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=-1 name=%s age=%d idle=0 flags=N db=%d sub=0 psub=0 ssub=0 multi=-1 cmd=NULL user=%s redir=-1 resp=%d lib-name=%s lib-ver=%s",
-		c.ID, address(c.Remote), address(c.Local), c.Name, int64(now.Sub(c.Since)/time.Second), c.DB, user, c.Proto, c.LibName, c.LibVer)
+	flags, redirect := "", int64(-1)
+	if c.subscribed() {
+		flags = "P"
+	}
+	if t := c.tracking; t.on {
+		if flags, redirect = flags+"t", t.redirect; t.broadcast {
+			flags += "B"
+		}
+	}
+	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=-1 name=%s age=%d idle=0 flags=%s db=%d sub=%d psub=%d ssub=%d multi=-1 cmd=NULL user=%s redir=%d resp=%d lib-name=%s lib-ver=%s",
+		c.ID, address(c.Remote), address(c.Local), c.Name, int64(now.Sub(c.Since)/time.Second), cmp.Or(flags, "N"), c.DB,
+		c.topics[pubsub.Channel], c.topics[pubsub.Pattern], c.topics[pubsub.Shard], user, redirect, c.Proto, c.LibName, c.LibVer)
+}
+
+// isOfType implements the option TYPE of CLIENT LIST and CLIENT KILL.
+func (c *Client) isOfType(word []byte) bool {
+	if c.subscribed() {
+		return isWord(word, "PUBSUB")
+	}
+	return isWord(word, "NORMAL")
 }
 
 func address(a net.Addr) string {
@@ -282,12 +312,11 @@ func clientList(cs *connState, c Command) {
 	switch args := c.Args[2:]; {
 	case len(args) == 0:
 	case len(args) == 2 && isWord(args[0], "TYPE"):
-		normal := isWord(args[1], "NORMAL")
-		if !normal && !isWord(args[1], "MASTER") && !isWord(args[1], "REPLICA") && !isWord(args[1], "PUBSUB") {
+		if !isWord(args[1], "NORMAL") && !isWord(args[1], "MASTER") && !isWord(args[1], "REPLICA") && !isWord(args[1], "PUBSUB") {
 			cs.error("ERR Unknown client type '" + quotable(args[1], refusalQuote) + "'")
 			return
 		}
-		wanted = func(*Client) bool { return normal }
+		wanted = func(x *Client) bool { return x.isOfType(args[1]) }
 	case len(args) > 1 && isWord(args[0], "ID"):
 		ids := map[uint64]bool{}
 		for _, arg := range args[1:] {
@@ -349,8 +378,7 @@ func clientKill(cs *connState, c Command) {
 		case isWord(args[i], "USER"):
 			filters = append(filters, func(x *Client) bool { return x.User == value || x.User == "" && value == DefaultUser })
 		case isWord(args[i], "TYPE"):
-			normal := isWord(args[i+1], "NORMAL")
-			filters = append(filters, func(*Client) bool { return normal })
+			filters = append(filters, func(x *Client) bool { return x.isOfType(args[i+1]) })
 		case isWord(args[i], "SKIPME") && (isWord(args[i+1], "YES") || isWord(args[i+1], "NO")):
 			skipMe = isWord(args[i+1], "YES")
 		default:
@@ -406,29 +434,6 @@ func clientReply(cs *connState, c Command) {
 
 func noPause(cs *connState, _ Command) {
 	cs.error("ERR CLIENT PAUSE is not supported: other members would go on serving")
-}
-
-func clientTracking(cs *connState, c Command) {
-	if isWord(c.Args[2], "OFF") {
-		cs.out.OK()
-		return
-	}
-	noTracking(cs, c)
-}
-
-func noTracking(cs *connState, _ Command) {
-	cs.error("ERR client tracking is not supported: turn client-side caching off")
-}
-
-func clientTrackingInfo(cs *connState, _ Command) {
-	cs.out.Map(3)
-	cs.out.BulkString("flags")
-	cs.out.Set(1)
-	cs.out.BulkString("off")
-	cs.out.BulkString("redirect")
-	cs.out.Int(-1)
-	cs.out.BulkString("prefixes")
-	cs.out.Array(0)
 }
 
 func commandList(cs *connState, c Command) {

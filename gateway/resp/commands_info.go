@@ -13,6 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/pubsub"
 )
 
 // redisVersion is the Redis version whose commands and replies this server follows. Some clients
@@ -109,7 +110,8 @@ func infoClients(cs *connState, b *strings.Builder) {
 	infoLine(b, "cluster_connections", 0)
 	infoLine(b, "maxclients", cs.commands.maxClients())
 	infoLine(b, "blocked_clients", 0)
-	infoLine(b, "tracking_clients", 0)
+	clients, _ := cs.commands.feed.trackingCounts()
+	infoLine(b, "tracking_clients", clients)
 }
 
 // heapMetrics are the memory statistics that the runtime provides without stopping the world.
@@ -158,14 +160,26 @@ func infoStats(cs *connState, b *strings.Builder) {
 	infoLine(b, "total_net_input_bytes", s.BytesIn)
 	infoLine(b, "total_net_output_bytes", s.BytesOut)
 	infoLine(b, "rejected_connections", s.Refused)
-	infoLine(b, "pubsub_channels", 0)
-	infoLine(b, "pubsub_patterns", 0)
+	infoChannels(cs.commands, b)
 	infoLine(b, "total_error_replies", failed)
 	infoLine(b, "total_reads_processed", s.Batches)
 	infoLine(b, "acl_access_denied_auth", 0)
 	infoLine(b, "spacegrid_protocol_errors", s.ProtocolErrors)
 	infoLine(b, "spacegrid_slow_readers", s.SlowReaders)
 	infoLine(b, "spacegrid_buffer_bytes", s.BufferBytes)
+}
+
+// infoChannels describes this member alone, unlike PUBSUB.
+func infoChannels(h *Commands, b *strings.Builder) {
+	var s pubsub.Stats
+	if h.bus != nil {
+		s = h.bus.Stats()
+	}
+	_, keys := h.feed.trackingCounts()
+	infoLine(b, "pubsub_channels", s.Channels)
+	infoLine(b, "pubsub_patterns", s.Patterns)
+	infoLine(b, "pubsubshard_channels", s.Shards)
+	infoLine(b, "tracking_total_keys", keys)
 }
 
 // infoReplication reports a master without replicas, because replication is internal to the grid

@@ -192,7 +192,7 @@ func (h *Commands) fixedSettings() map[string]string {
 // values. They have no effect.
 func ignoredSettings() map[string]string {
 	return map[string]string{
-		"appendfsync": "everysec", "notify-keyspace-events": "", "slowlog-log-slower-than": "-1", "slowlog-max-len": "0",
+		"appendfsync": "everysec", "slowlog-log-slower-than": "-1", "slowlog-max-len": "0",
 		"latency-monitor-threshold": "0", "timeout": "0", "tcp-keepalive": "300", "lazyfree-lazy-user-del": "no",
 		"lazyfree-lazy-user-flush": "no", "lazyfree-lazy-expire": "no", "lazyfree-lazy-eviction": "no", "lazyfree-lazy-server-del": "no",
 		"hash-max-listpack-entries": "128", "hash-max-listpack-value": "64", "hash-max-ziplist-entries": "128", "hash-max-ziplist-value": "64",
@@ -216,6 +216,7 @@ func (h *Commands) allSettings() map[string]string {
 	defer h.setting.mu.Unlock()
 	maps.Copy(all, h.setting.set)
 	maps.Copy(all, h.fixedSettings())
+	all[eventsSetting] = h.feed.events().String()
 	return all
 }
 
@@ -250,8 +251,17 @@ func configSet(cs *connState, c Command) {
 		if value, fixed := facts[name]; fixed && value != string(args[i+1]) {
 			cs.error("ERR CONFIG SET failed (possibly related to argument '" + quotable(args[i], refusalQuote) + "') - can't set immutable config")
 			return
-		} else if _, ok := known[name]; !ok && !fixed {
+		} else if _, ok := known[name]; !ok && !fixed && name != eventsSetting {
 			cs.error("ERR Unknown option or number of arguments for CONFIG SET - '" + quotable(args[i], refusalQuote) + "'")
+			return
+		}
+	}
+	for i := 0; i < len(args); i += 2 {
+		if !strings.EqualFold(string(args[i]), eventsSetting) {
+			continue
+		}
+		if refusal := cs.setEvents(string(args[i+1])); refusal != "" {
+			cs.error(refusal)
 			return
 		}
 	}

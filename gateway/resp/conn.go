@@ -29,7 +29,7 @@ const (
 var errReplies = errors.New("resp: the handler broke the order of replies")
 
 // conn runs the I/O loop of one Session on one goroutine: it reads a batch of commands, passes it
-// to the handler and writes the replies.
+// to the handler and writes the replies. See pushQueue for what is written between batches.
 type conn struct {
 	server  *Server
 	net     net.Conn
@@ -48,6 +48,7 @@ type conn struct {
 	held int64
 
 	replyYield replyYield
+	pushes     pushQueue
 }
 
 // deadlineReason says why a read deadline was set.
@@ -66,7 +67,8 @@ func newConn(s *Server, id uint64, nc net.Conn) *conn {
 	c := &conn{server: s, net: nc, authBy: now.Add(s.config.AuthTimeout)}
 	c.reader = NewReader(c, s.config.Limits)
 	c.session = newSession(id, nc, NewWriter(connWriter{c}), s.config.Limits, now)
-	c.session.watch = c.watch
+	c.session.watch, c.session.pushes = c.watch, &c.pushes
+	c.pushes.init(c)
 	c.session.authenticated = !s.config.RequireAuth
 	c.reader.SetAuthenticated(c.session.authenticated)
 	return c
@@ -109,11 +111,15 @@ func (c *conn) batch(ctx context.Context) error {
 	}
 	s := c.session
 	wasAuthenticated := s.authenticated
+	c.pushes.hold()
 	s.Out.Begin()
 	c.server.config.Handler.Serve(ctx, s, commands)
 	made, complete := s.Out.Replies()
 	c.server.stats.commands.Add(int64(made))
 	c.replyYield.yield(&c.server.stats.batches)
+	if complete && !s.closing {
+		c.pushes.drain(s.Out)
+	}
 	if err := s.Out.Flush(); err != nil {
 		return err
 	}
@@ -127,6 +133,7 @@ func (c *conn) batch(ctx context.Context) error {
 		c.authBy = time.Now().Add(c.server.config.AuthTimeout)
 	}
 	c.reader.SetAuthenticated(s.authenticated)
+	c.pushes.release()
 	return nil
 }
 
@@ -202,7 +209,7 @@ func (c *conn) nextDeadline() (deadlineReason, time.Time) {
 		return stallDeadline, time.Now().Add(config.StallTimeout)
 	case c.reader.Held() > readerMinBuffer || c.session.Out.Held() > writerKeep:
 		return trimDeadline, time.Now().Add(connTrimAfter)
-	case config.IdleTimeout > 0:
+	case config.IdleTimeout > 0 && !c.session.client.subscribed():
 		return idleDeadline, time.Now().Add(config.IdleTimeout)
 	}
 	return noDeadline, time.Time{}
@@ -219,6 +226,7 @@ func (c *conn) reportClose(err error) {
 		log.Warn("a client of another protocol was cut", "client", c.session.ID(), "remote", c.net.RemoteAddr(), "error", err)
 	case ok:
 		c.server.stats.protocolErrors.Add(1)
+		c.pushes.hold()
 		c.session.Out.Error(protocol.Reply)
 		if c.session.Out.Flush() == nil {
 			c.linger()

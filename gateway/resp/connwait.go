@@ -11,10 +11,27 @@ import (
 // the client sends more, its disconnect is not detected during the wait.
 const connReadAhead = 4 << 10
 
-// watch detects a disconnect while a handler blocks. It reads from the client in the background,
+// watch implements Session.Waiting. Pushes are written while the handler blocks, unless it is in the
+// middle of a reply.
+func (c *conn) watch(ctx context.Context) (context.Context, func()) {
+	ctx, done := c.watchDisconnect(ctx)
+	s := c.session
+	if s.Out.open > 0 || s.Out.Flush() != nil {
+		return ctx, done
+	}
+	c.pushes.release()
+	return ctx, func() {
+		done()
+		if c.pushes.hold(); s.afterWait != nil {
+			s.afterWait()
+		}
+	}
+}
+
+// watchDisconnect detects a disconnect while a handler blocks. It reads from the client in the background,
 // and cancels the returned context if the client disconnects or the server drains. The bytes that
 // it reads are kept for the Reader.
-func (c *conn) watch(ctx context.Context) (context.Context, func()) {
+func (c *conn) watchDisconnect(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	// Any reason but noDeadline makes the next Read replace or clear the deadline.
 	c.deadline = trimDeadline

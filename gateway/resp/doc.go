@@ -57,6 +57,7 @@
 //   - INFO and CLUSTER NODES describe a grid of several members as a cluster, and a single member
 //     as a Redis without cluster support. The other CLUSTER commands, SELECT and cross-slot
 //     commands work in both cases.
-//   - Lists, sets, sorted sets, streams, scripts, subscriptions and client tracking are not
-//     implemented. Their commands are unknown.
+//   - The SUBSCRIBE family cannot be queued in MULTI. Keyspace events and invalidations come from
+//     the changelog, a moment after the reply to the write.
+//   - Lists, sets, sorted sets, streams and scripts are not implemented. Their commands are unknown.
 package resp

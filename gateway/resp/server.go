@@ -56,7 +56,7 @@ type Config struct {
 	// Default 10 s.
 	WriteTimeout time.Duration
 	// IdleTimeout is how long a connection may stay silent. The 5 s after which an idle connection
-	// releases large buffers may be added to it. Default: no limit, as in Redis.
+	// releases large buffers may be added to it. Subscribers are exempt. Default: no limit, as in Redis.
 	IdleTimeout time.Duration
 }
 
@@ -220,6 +220,7 @@ func (s *Server) run(ctx context.Context, id uint64, entry *trackedConn) {
 	entry.conn.account(0)
 	entry.cancel()
 	_ = entry.conn.net.Close()
+	entry.conn.pushes.close()
 	s.config.Handler.Closed(entry.conn.session)
 	s.mu.Lock()
 	delete(s.mu.conns, id)
@@ -271,6 +272,16 @@ func (s *Server) Clients() []Client {
 	s.mu.Unlock()
 	slices.SortFunc(clients, func(a, b Client) int { return int(a.ID) - int(b.ID) })
 	return clients
+}
+
+// session returns the session of an open connection, or nil.
+func (s *Server) session(id uint64) *Session {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if entry := s.mu.conns[id]; entry != nil {
+		return entry.conn.session
+	}
+	return nil
 }
 
 // Kill cancels a connection's context and closes its socket, without waiting for its handler.

@@ -19,6 +19,8 @@ type Session struct {
 
 	// watch implements Waiting: it detects that the client has disconnected.
 	watch         func(context.Context) (context.Context, func())
+	afterWait     func() // called when such a wait has ended; may be nil
+	pushes        *pushQueue
 	limits        Limits
 	authenticated bool
 	closing       bool
@@ -40,7 +42,18 @@ type Client struct {
 	LibVer  string
 	DB      int
 	Proto   int // 2 or 3
+
+	topics   topicCounts
+	tracking trackingSummary
 }
+
+// trackingSummary is what CLIENT LIST shows of client tracking.
+type trackingSummary struct {
+	on, broadcast bool
+	redirect      int64
+}
+
+func (c *Client) subscribed() bool { return c.topics != topicCounts{} }
 
 func newSession(id uint64, c net.Conn, out *Writer, limits Limits, now time.Time) *Session {
 	return &Session{
@@ -68,6 +81,13 @@ func (s *Session) Describe(change func(*Client)) {
 	c := s.client
 	change(&c)
 	s.client.Name, s.client.LibName, s.client.LibVer = c.Name, c.LibName, c.LibVer
+}
+
+// update changes any of the client's details.
+func (s *Session) update(change func(*Client)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change(&s.client)
 }
 
 // DB returns the selected database.
@@ -120,7 +140,7 @@ func (s *Session) Close() { s.closing = true }
 
 // Waiting returns a context for a blocking command, which is canceled when the client disconnects
 // or the server drains. You must call the returned function when the wait ends, and must not use
-// the session until then.
+// the session until then. The replies so far are written first.
 func (s *Session) Waiting(ctx context.Context) (context.Context, func()) { return s.watch(ctx) }
 
 // Closing reports whether Close was called.

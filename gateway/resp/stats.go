@@ -16,7 +16,7 @@ type Stats struct {
 	ProtocolErrors int64 // connections closed for a protocol error
 	AuthTimeouts   int64 // connections closed for not authenticating in time
 	StallTimeouts  int64 // connections closed for stalling within a command
-	SlowReaders    int64 // connections closed for not reading their replies
+	SlowReaders    int64 // connections closed for not reading their replies or pushes
 	Panics         int64 // connections closed by a panic
 	AcceptErrors   int64 // failed accepts that were retried
 }
