@@ -31,7 +31,7 @@ type routeNode struct {
 }
 
 // catchAllParams are the trailing path parameters that may contain slashes.
-var catchAllParams = []string{"key", "handler"}
+var catchAllParams = []string{"key", "handler", "channel"}
 
 // newRouteTree builds the routing tree and returns its root.
 func newRouteTree(routes []route) *routeNode {

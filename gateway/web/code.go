@@ -69,6 +69,7 @@ func Codes() []Code {
 		codeUnmet, codeFenced, codeClaimed, codeCancelled, codeLocked, codeTrimmed, codeFull, codeUnprepared, codeArchived, codeCluster,
 		codeLoading, codeReadOnly,
 		codeKeyReused, codeApplied,
+		codeMissed,
 		codeSubsLimit, codeNoSub,
 		codeUnavailable, codeIndeterminate, codeDraining, codeInternal, codePending,
 		codeNoHandler, codeRefused,

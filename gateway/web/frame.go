@@ -61,6 +61,7 @@ type clientFrame struct {
 	Client string `json:"client"` // hello: name and version, for listings
 	Space  string `json:"space"`
 	filterRequest
+	channelFrame
 	Before  bool   `json:"before"` // with the values that changes replaced
 	Claims  bool   `json:"claims"` // claims and releases too
 	From    string `json:"from"`   // snapshot, now, or a cursor
@@ -109,7 +110,7 @@ func parseClientFrame(b []byte) (clientFrame, error) {
 		if f.N <= 0 {
 			return bad("n is not positive")
 		}
-	case "ack", "unwatch":
+	case "ack", "unwatch", "subscribe", "unsubscribe", "publish":
 	default:
 		return f, closeErrorf(closeBadFrame, "unknown message %q", f.T)
 	}

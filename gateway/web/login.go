@@ -60,7 +60,7 @@ func (s *Server) authorize(rt *route, r *http.Request) (*http.Request, error) {
 		}
 		r = r.WithContext(access.With(r.Context(), who))
 	}
-	return r, access.From(r.Context()).Check(access.Need{Right: right, Name: r.PathValue("space") + r.PathValue("unit"), Some: right.IsLevel(), For: name})
+	return r, access.From(r.Context()).Check(access.Need{Right: right, Name: r.PathValue("space") + r.PathValue("unit") + r.PathValue("channel"), Some: right.IsLevel(), For: name})
 }
 
 // audit records an operator's change in the audit log, because not all such changes pass through

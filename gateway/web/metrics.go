@@ -157,6 +157,7 @@ func (c *memberCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(descWaiting, float64(waiting))
 	s.collectUnits(out)
 	s.collectSecurity(out)
+	s.collectChannels(out)
 	if s.config.Self == "" {
 		return
 	}

@@ -64,4 +64,6 @@ var routeRights = map[string]access.Right{
 
 	"GET /v1/units/{unit}/load":       access.Monitor,
 	"POST /v1/units/{unit}/{handler}": access.Call,
+
+	"POST /v1/channels/{channel}": access.Publish,
 }

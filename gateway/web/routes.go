@@ -100,6 +100,7 @@ func routes() []route {
 		{"GET", "/v1/units", "inspect", (*Server).listUnits, false},
 		{"GET", "/v1/units/{unit}/load", "inspect", (*Server).unitLoad, false},
 		{"POST", "/v1/units/{unit}/{handler}", "invoke", (*Server).invoke, false},
+		{"POST", "/v1/channels/{channel}", "publish", (*Server).publish, false},
 		{"GET", "/v1/changes", "changes", (*Server).changes, true},
 		{"POST", "/v1/changes", "changes", (*Server).changes, true},
 		{"GET", "/v1/ws", "subscribe", (*Server).websocket, true},

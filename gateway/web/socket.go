@@ -138,6 +138,10 @@ func (c *socket) handle(f clientFrame) error {
 		return c.answer([]byte(`{"t":"pong"}`))
 	case "watch":
 		return c.watch(f)
+	case "subscribe":
+		return c.subscribe(&f)
+	case "publish":
+		return c.publish(&f)
 	}
 	c.mu.Lock()
 	s := c.mu.subs[f.ID]
@@ -149,7 +153,7 @@ func (c *socket) handle(f clientFrame) error {
 			c.wakeWriter()
 		case "ack":
 			s.acked = time.Now()
-		case "unwatch":
+		case "unwatch", "unsubscribe":
 			delete(c.mu.subs, f.ID)
 			s.stop()
 		}
@@ -178,19 +182,24 @@ func (c *socket) watch(f clientFrame) error {
 	if f.BatchMS != nil {
 		s.topic.batch = time.Duration(*f.BatchMS) * time.Millisecond
 	}
+	return c.add(s)
+}
+
+// add registers and starts a subscription.
+func (c *socket) add(s *subscription) error {
 	c.mu.Lock()
-	_, taken := c.mu.subs[f.ID]
-	full := len(c.mu.subs) >= limits.Subscriptions
+	_, taken := c.mu.subs[s.id]
+	full := len(c.mu.subs) >= c.server.limits.Sockets.Subscriptions
 	if !taken && !full && c.mu.endBy.IsZero() {
-		c.mu.subs[f.ID] = s
+		c.mu.subs[s.id] = s
 		s.start()
 	}
 	c.mu.Unlock()
 	switch {
 	case taken:
-		return closeErrorf(closeDuplicate, "subscription %d exists", f.ID)
+		return closeErrorf(closeDuplicate, "subscription %d exists", s.id)
 	case full:
-		return c.answer(newErrorFrame(f.ID, problem(codeSubsLimit, "")))
+		return c.answer(newErrorFrame(s.id, problem(codeSubsLimit, "")))
 	}
 	return nil
 }

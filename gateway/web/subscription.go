@@ -29,6 +29,8 @@ type subscription struct {
 	id    uint32
 	space string
 	topic topic // complete before there is a watcher
+	// channels is set if the subscription is to channels instead of a space.
+	channels *grid.SubscribeOptions
 
 	// These are owned by the current goroutine, and pass to its successor.
 	confirmed bool   // the watching frame has been queued
@@ -60,6 +62,10 @@ func (s *subscription) start() {
 	from := s.from
 	s.c.subs.Go(func() {
 		defer cancel()
+		if s.channels != nil {
+			s.fail(ctx, s.relayMessages(ctx))
+			return
+		}
 		if s.leave == nil {
 			s.leave = s.enter(ctx)
 		}
