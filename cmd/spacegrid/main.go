@@ -73,6 +73,7 @@ Try it:
 		a.userCommand(), a.tokenCommand(), a.joinTokenCommand(), a.certCommand(),
 	)
 	root.AddCommand(a.memberCommand(), a.scaleCommand(), a.unitCommand())
+	root.AddCommand(a.publishCommand(), a.subscribeCommand())
 	cli.ExplainArgs(root)
 	return root
 }
