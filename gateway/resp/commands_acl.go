@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/access"
 )
 
@@ -45,6 +46,10 @@ func aclSetUser(cs *connState, c Command) {
 	q, err := parseSetUser(c.Args[3:], databaseName(cs.session.DB()))
 	if err == nil {
 		q.Name = string(c.Args[2])
+		// Older members cannot read rules for channels, and clients send these modifiers by default.
+		if rules, reset := channelRules(c.Args[3:]); cs.commands.grid.Router().State().Level >= space.LevelStructures {
+			q.Grant, q.RevokeChannels = append(q.Grant, rules...), reset
+		}
 		_, err = cs.login.who.Administer(cs.ctx, q)
 	}
 	if err != nil {
@@ -81,8 +86,8 @@ func parseSetUser(args [][]byte, database string) (access.Request, error) {
 			patterns = append(patterns, "~*")
 		case strings.HasPrefix(word, "~"), strings.HasPrefix(word, "%r~"), strings.HasPrefix(word, "%rw~"):
 			patterns = append(patterns, text)
-		case strings.HasPrefix(word, "&"), slices.Contains([]string{"allchannels", "resetchannels", "+@connection", "+@transaction", "+ping"}, word):
-			// There are no channels, and every user has these commands.
+		case strings.HasPrefix(word, "&"), slices.Contains([]string{"allchannels", "resetchannels", "+@pubsub", "+@connection", "+@transaction", "+ping"}, word):
+			// See channelRules for the first. Every user has the other commands.
 		default:
 			rules, err := access.ParseRules(text)
 			if err != nil { // Do not quote the modifier: it may be a password.
@@ -193,7 +198,7 @@ func aclDescribe(cs *connState, c Command) {
 		cs.out.Array(0)
 		cs.pair("commands", commands)
 		cs.pair("keys", strings.Join(keys, " "))
-		cs.pair("channels", "")
+		cs.pair("channels", channelPatterns(u.Rules))
 		cs.out.BulkString("selectors")
 		cs.out.Array(0)
 	})

@@ -53,6 +53,8 @@ type Request struct {
 	// AddsPassword says that the caller expects the user's present password to stay valid, as
 	// ACL SETUSER does without resetpass. A user has only one, so a different one is rejected.
 	AddsPassword bool `json:"-"`
+	// RevokeChannels revokes all rules for channels, as resetchannels of ACL SETUSER does.
+	RevokeChannels bool `json:"-"`
 
 	Life time.Duration `json:"life,omitempty"` // of a token; 0: no end
 	Note string        `json:"note,omitempty"`
@@ -87,6 +89,9 @@ func (q *Request) String() string {
 	text := fmt.Sprintf("%.16s %.64s", q.Verb, q.Name)
 	if q.RevokeAll {
 		text += " revoke all"
+	}
+	if q.RevokeChannels {
+		text += " revoke channels"
 	}
 	if len(q.Revoke) > 0 {
 		text += fmt.Sprint(" revoke ", q.Revoke)
@@ -185,7 +190,7 @@ func (w *Who) edit(ctx context.Context, q *Request) (a Answer, err error) {
 
 // takesAway reports whether the request may reduce a user's access.
 func (q *Request) takesAway(r *userTable) bool {
-	less := q.RevokeAll || len(q.Revoke) > 0 || q.Password != nil || q.Disabled != nil && *q.Disabled
+	less := q.RevokeAll || q.RevokeChannels || len(q.Revoke) > 0 || q.Password != nil || q.Disabled != nil && *q.Disabled
 	return q.Verb == RemoveUser || q.Verb == RemoveToken || less && r.Users[q.Name] != nil
 }
 

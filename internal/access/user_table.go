@@ -107,7 +107,9 @@ func (r *userTable) setUser(q *Request, hash string) error {
 			return &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("the user %s has no rule %s", q.Name, rule), Hint: "name it as spacegrid user list does"}
 		}
 	}
-	u.Rules = slices.DeleteFunc(u.Rules, func(rule Rule) bool { return q.RevokeAll || slices.Contains(q.Revoke, rule) })
+	u.Rules = slices.DeleteFunc(u.Rules, func(rule Rule) bool {
+		return q.RevokeAll || q.RevokeChannels && rule.OnChannels() || slices.Contains(q.Revoke, rule)
+	})
 	for _, rule := range q.Grant {
 		if !slices.Contains(u.Rules, rule) {
 			u.Rules = append(u.Rules, rule)
