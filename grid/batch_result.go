@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -18,7 +19,7 @@ func (b *Batch) Result(at int) (space.Result, error) {
 		r.Entries = slices.Clone(r.Entries)
 		for i := range r.Entries {
 			e := &r.Entries[i]
-			e.Key, e.Value = copyPair(e.Key, e.Value)
+			e.Key, e.Value = typed.CopyPair(e.Key, e.Value)
 		}
 	}
 	return r, err
@@ -29,7 +30,7 @@ func (b *Batch) Result(at int) (space.Result, error) {
 func (b *Batch) Entry(at int) (space.Entry, error) {
 	e, err := b.sharedEntry(at)
 	if b.copies {
-		e.Key, e.Value = copyPair(e.Key, e.Value)
+		e.Key, e.Value = typed.CopyPair(e.Key, e.Value)
 	}
 	return e, err
 }
@@ -37,6 +38,17 @@ func (b *Batch) Entry(at int) (space.Entry, error) {
 // sharedResult is Result without the copy.
 func (b *Batch) sharedResult(at int) (space.Result, error) {
 	s := &b.steps[at]
+	r, err := b.stepResult(s)
+	switch {
+	case s.query == nil || s.refuse != nil:
+		return r, err
+	case s.op == 0 && s.local == 0:
+		return structureResult(s.query, b.lookups[s.lookup].Found.Answer, r, err)
+	}
+	return structureResult(s.query, nil, r, err)
+}
+
+func (b *Batch) stepResult(s *batchStep) (space.Result, error) {
 	var r space.Result
 	switch {
 	case s.refuse != nil:

@@ -60,6 +60,7 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 	g.host.SetDispatcher(m.Node.Dispatcher())
 	g.host.SetPubSub(m.Node.PubSub())
 	g.router = handlerGuard{viewRoutes{g.router, g.views}}
+	g.initHandle()
 	m.StartReaders(readers.Config{
 		Grid: g, Kinds: c.Readers, Cluster: cmp.Or(c.Cluster, "spacegrid"), MaxLag: cmp.Or(c.Alarms.Lag, datapump.DefaultAlarmLag), Logger: c.Logger,
 	})

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backoff"
 	"github.com/spacegrid/spacegrid/internal/declared"
@@ -68,7 +70,7 @@ type Tx struct {
 	// unversioned lets Read and Take return uncommitted entries, whose Version is 0, as in a handler.
 	unversioned bool
 	// snapshot is set if the run reads from one, and searchedSnapshot if it has searched there.
-	snapshot         *gridSnapshot
+	snapshot         *handle.GridSnapshot
 	searchedSnapshot bool
 
 	seen    map[txnKey]*txEntry // filled once there are many
@@ -111,6 +113,9 @@ type txEntry struct {
 	keepsLease bool  // the write keeps the stored entry's lease
 	deleted    bool  // the removal is a delete, not a take
 	token      Token // of the claim that the transaction acknowledges
+
+	elements  *txElements   // if entry is a structure whose elements the transaction has used
+	inherited *elementState // of a speculative structure
 }
 
 // found records the stored state. The transaction keeps seeing its own writes.
@@ -267,7 +272,7 @@ func (g *Grid) TransactionStatus(ctx context.Context, ref TransactionRef) (commi
 // ErrNotFound.
 func (tx *Tx) Read(spaceName string, key []byte) (Entry, error) {
 	e, err := tx.read(spaceName, key, true)
-	return e.detached(), err
+	return typed.Detach(e), err
 }
 
 // read is Read without the copy. Unless versioned is set, the caller uses only the content.
@@ -290,6 +295,9 @@ func (tx *Tx) read(spaceName string, key []byte, versioned bool) (Entry, error) 
 
 // Write writes an entry. It uses the entry's Key, Value, Kind and Lease.
 func (tx *Tx) Write(spaceName string, e Entry) error {
+	if e.Kind.IsStructure() {
+		return &space.Error{Code: space.CodeWrongKind, Detail: "the entry of a structure is written without its elements", Hint: "write the elements instead"}
+	}
 	if e.Kind == Fields && tx.broken == nil {
 		def, err := tx.definition(spaceName)
 		if err == nil {
@@ -314,7 +322,7 @@ func (tx *Tx) put(x *txEntry, e Entry) {
 		tx.bytes -= len(x.entry.Value)
 	}
 	tx.bytes += len(e.Value)
-	x.entry, x.present, x.written = e, true, true
+	x.entry, x.present, x.written, x.elements = e, true, true, nil
 }
 
 // Take removes the entry under a key and returns it, or ErrNotFound.
@@ -323,7 +331,7 @@ func (tx *Tx) Take(spaceName string, key []byte) (Entry, error) {
 		return Entry{}, err
 	}
 	e, err := tx.remove(spaceName, key, false)
-	return e.detached(), err
+	return typed.Detach(e), err
 }
 
 // Delete removes the entry under a key and reports whether there was one.
@@ -347,8 +355,11 @@ func (tx *Tx) remove(spaceName string, key []byte, deleted bool) (Entry, error) 
 		return Entry{}, err
 	case !x.present:
 		return Entry{}, ErrNotFound
+	case !deleted && x.entry.Kind.IsStructure():
+		return Entry{}, ErrWrongKind // the caller would not get the elements
 	}
 	taken := x.entry
+	x.elements = nil
 	x.entry, x.present, x.written, x.deleted = Entry{Key: taken.Key}, false, true, deleted
 	return taken, nil
 }
