@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
 // commit validates the read set and, if writes is set, applies the buffered writes.
@@ -43,7 +44,11 @@ func (tx *Tx) commit(writes bool) error {
 // the first write, -1 if there is none.
 func (tx *Tx) parts(writes bool) (parts map[space.PartitionID]*cluster.TxnPart, home int) {
 	parts, home = map[space.PartitionID]*cluster.TxnPart{}, -1
+	label := hosting.LabelerOf(tx.ctx)
 	add := func(p space.PartitionID, op space.Op) {
+		if label != nil && opWrites(op) {
+			op.Label = label(op.Space, op.Key)
+		}
 		part := parts[p]
 		if part == nil {
 			part = &cluster.TxnPart{Partition: p}

@@ -160,8 +160,8 @@ func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission
 		// The partition would only prepare it, or refuse it. Its level follows the grid's shortly.
 		return fmt.Errorf("%w: this commit needs level %d", ErrUnavailable, space.LevelSnapshots)
 	}
-	if p.Level() < space.LevelStructures && slices.ContainsFunc(c.Ops, func(o space.Op) bool { return o.Code == space.OpStructure }) {
-		return fmt.Errorf("%w: structures need level %d", ErrUnavailable, space.LevelStructures)
+	if p.Level() < space.LevelStructures && slices.ContainsFunc(c.Ops, func(o space.Op) bool { return o.Code == space.OpStructure || o.Label != nil }) {
+		return fmt.Errorf("%w: structures and labels need level %d", ErrUnavailable, space.LevelStructures)
 	}
 	if err := checkPlacement(p, len(h.n.control.State().Table), c.Ops); err != nil {
 		return err

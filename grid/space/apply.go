@@ -191,7 +191,9 @@ func (p *Partition) applyOps(c *Command) Reply {
 // or CodeAborted and the operation that failed.
 func (p *Partition) prepare(c *Command) (Code, int) {
 	p.prep.peeks, p.prep.isolated = c.peeks(), c.Isolated
+	labelled := false
 	for i := range c.Ops {
+		labelled = labelled || c.Ops[i].Label != nil
 		p.prep.results = append(p.prep.results, Result{})
 		p.prep.made = append(p.prep.made, -1)
 		code := CodeInvalid
@@ -202,6 +204,9 @@ func (p *Partition) prepare(c *Command) (Code, int) {
 		if code != OK && (!c.Independent || c.Isolated && p.prep.blocked(&c.Ops[i], code)) {
 			return CodeAborted, i
 		}
+	}
+	if labelled {
+		p.labelEffects(c)
 	}
 	return OK, -1
 }
@@ -652,6 +657,9 @@ func (p *Partition) installEffect(x *effect, left int) {
 	}
 	if source := &x.space.def.Source; source.Number != 0 && !x.byReader {
 		ch.Extra = source.appendWriteBack(nil)
+	}
+	if x.label != nil {
+		ch.Extra = x.label.appendField(ch.Extra)
 	}
 	if !x.exists {
 		ch.Op, ch.Cause, ch.Kind = Removed, x.cause, p.removedKind(x.space, x.old)

@@ -178,6 +178,7 @@ type Op struct {
 	Target uint64
 	Txn    TxnID       // OpPrepare, OpDecide, OpFinish; of OpTakeMatch: it reserves what it is granted
 	Home   PartitionID // OpPrepare: the partition that decides
+	Label  *Label      // of a write with a key; may be nil
 }
 
 // Token is the proof of a claim. Tokens of a partition only grow, over failovers
@@ -261,6 +262,7 @@ const (
 	hasToken
 	hasTxn
 	hasTarget
+	hasLabel
 	hasEnd
 )
 
@@ -317,6 +319,7 @@ func (o *Op) append(dst []byte) []byte {
 	set(hasToken, o.Token != Token{})
 	set(hasTxn, o.Txn != TxnID{})
 	set(hasTarget, o.Target != 0)
+	set(hasLabel, o.Label != nil)
 	dst = append(dst, byte(o.Code))
 	dst = binary.AppendUvarint(dst, has)
 	dst = append(dst, byte(o.Mode)<<4|byte(o.Kind), byte(o.Flags))
@@ -360,6 +363,9 @@ func (o *Op) append(dst []byte) []byte {
 	}
 	if has&hasTarget != 0 {
 		dst = binary.AppendUvarint(dst, o.Target)
+	}
+	if has&hasLabel != 0 {
+		dst = o.Label.append(dst)
 	}
 	return dst
 }
@@ -464,6 +470,9 @@ func (d *decoder) op(o *Op) {
 	}
 	if has&hasTarget != 0 {
 		o.Target = d.uvarint()
+	}
+	if has&hasLabel != 0 {
+		o.Label = d.label()
 	}
 	if o.Mode > ModeUpdate || o.Kind > KindFields || has >= hasEnd {
 		d.fail()

@@ -42,7 +42,7 @@ func (p *Partition) writePlainly(c *Command, results []Result) bool {
 
 // plain reports whether an operation writes its value whatever is there, and asks for nothing back.
 func (o *Op) plain() bool {
-	return o.Code == OpWrite && o.Mode == ModeUpsert && o.Flags == 0 && o.Match == 0 && o.Wait == 0 && !o.conditional() &&
+	return o.Code == OpWrite && o.Mode == ModeUpsert && o.Flags == 0 && o.Match == 0 && o.Wait == 0 && o.Label == nil && !o.conditional() &&
 		len(o.Key) > 0 && len(o.Key) <= MaxKeyBytes
 }
 

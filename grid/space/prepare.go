@@ -68,12 +68,13 @@ type effect struct {
 	cause   Cause // of the removal, if it does not exist any more
 	entry   Entry // Version is unnumbered from the first write of the command until it is installed
 
-	ends     Seq   // the claim that the command ends, or 0
-	edit     int   // position in held of what becomes of its claim, from 1; 0 is none
-	released bool  // the command shows the entry again
-	byReader bool  // the change comes from the database
-	claimed  Time  // the end of the claim that the command makes, or 0
-	token    Token // of that claim, once installed
+	ends     Seq    // the claim that the command ends, or 0
+	edit     int    // position in held of what becomes of its claim, from 1; 0 is none
+	released bool   // the command shows the entry again
+	byReader bool   // the change comes from the database
+	claimed  Time   // the end of the claim that the command makes, or 0
+	token    Token  // of that claim, once installed
+	label    *Label // for its change; may be nil
 
 	replaced  bool          // the command has overwritten or removed the stored value
 	elements  *elementEdits // if it has changed the elements of the structure that it leaves

@@ -125,6 +125,7 @@ type preparedKey struct {
 	// deadline is a moment, or if granted a duration; Never is Never either way.
 	deadline Time
 	value    []byte
+	label    *Label
 }
 
 // guard is a filter that nothing may come to match before the outcome.
@@ -285,7 +286,7 @@ func (p *Partition) kept(c *Command) *preparedTxn {
 	grants := p.grants(c)
 	for j := range p.prep.effects {
 		x := &p.prep.effects[j]
-		k := preparedKey{space: x.space.def.ID, key: append([]byte(nil), x.entry.Key...), version: x.before(), claim: x.ends}
+		k := preparedKey{space: x.space.def.ID, key: append([]byte(nil), x.entry.Key...), version: x.before(), claim: x.ends, label: x.label}
 		k.write = x.real() || x.dirty && p.prep.stepped // a step may write what a later one removes
 		if k.write {
 			k.exists, k.kind, k.cause = x.exists, x.entry.Kind, x.cause
@@ -392,6 +393,7 @@ func (p *Partition) stage(t *preparedTxn) {
 		if code != OK || e.before() != k.version || e.hidden && k.claim == 0 {
 			panic("space: an entry changed under the lock of a transaction")
 		}
+		e.label = k.label
 		if k.claim != 0 {
 			if e.hidden { // after a cold start the lock is all that is left of the claim
 				e.ends, e.hidden = k.claim, false

@@ -97,7 +97,7 @@ func (p *Partition) stepsOf(c *Command) (steps []stepWrite, ok bool) {
 	}
 	for i := 1; i < len(c.Ops); i++ {
 		o := &c.Ops[i]
-		k := preparedKey{space: o.Space, key: o.Key, write: true}
+		k := preparedKey{space: o.Space, key: o.Key, write: true, label: o.Label}
 		switch o.Code {
 		case OpCheck:
 			continue
@@ -140,6 +140,7 @@ func (p *Partition) installSteps(steps []stepWrite) {
 		k := &steps[i]
 		if sp := p.space(k.space); sp != nil { // a dropped space takes its writes with it
 			e, _, _ := p.reach(sp, k.key)
+			e.label = k.label // a step is one transaction, which has one label for each key
 			p.stageStep(e, k)
 		}
 		if k.last {

@@ -222,6 +222,7 @@ const (
 	keyAcked   = 1 << 3 // the number of the claim follows the value
 	keyOfStep  = 1 << 4 // it is a write of a step, and no lock
 	keyLast    = 1 << 5 // of its step
+	keyLabel   = 1 << 6 // a label comes last
 )
 
 func (t *preparedTxn) append(dst []byte) []byte {
@@ -246,7 +247,7 @@ func (t *preparedTxn) append(dst []byte) []byte {
 
 func (k *preparedKey) append(dst []byte, flags byte) []byte {
 	flags |= boolByte(k.write)*keyWritten | boolByte(k.exists)*keyExists | boolByte(k.granted)*keyGranted | boolByte(k.claim != 0)*keyAcked
-	dst = append(dst, flags, byte(k.kind), byte(k.cause))
+	dst = append(dst, flags|boolByte(k.label != nil)*keyLabel, byte(k.kind), byte(k.cause))
 	for _, v := range []uint64{uint64(k.space), uint64(k.version), uint64(k.deadline)} {
 		dst = binary.AppendUvarint(dst, v)
 	}
@@ -254,6 +255,9 @@ func (k *preparedKey) append(dst []byte, flags byte) []byte {
 	dst = appendBytes(dst, k.value)
 	if k.claim != 0 {
 		dst = binary.AppendUvarint(dst, uint64(k.claim))
+	}
+	if k.label != nil {
+		dst = k.label.append(dst)
 	}
 	return dst
 }
@@ -271,6 +275,9 @@ func (d *decoder) preparedTxn() *preparedTxn {
 		}
 		if flags&keyAcked != 0 {
 			k.claim = Seq(d.uvarint())
+		}
+		if flags&keyLabel != 0 {
+			k.label = d.label()
 		}
 		if len(k.key) == 0 || len(k.key) > MaxKeyBytes || len(k.value) > MaxValueBytes && !k.kind.IsStructure() || k.kind > KindStream || k.deadline < 0 {
 			d.fail()
