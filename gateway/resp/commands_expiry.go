@@ -201,7 +201,7 @@ func stageTTL(cs *connState, c Command) {
 		// Round up to a millisecond, so that a fresh lease reads back as it was set.
 		ms := int64((left + time.Millisecond - 1) / time.Millisecond)
 		if isWord(name, "EXPIRETIME") || isWord(name, "PEXPIRETIME") {
-			ms += cs.commands.grid.Wall().UnixMilli()
+			ms = cs.commands.grid.Wall().Add(left).Round(time.Millisecond).UnixMilli()
 		}
 		if isWord(name, "TTL") || isWord(name, "EXPIRETIME") {
 			ms = (ms + 500) / 1000

@@ -90,7 +90,7 @@ func (x expiryForm) lease(n int64, now time.Time) (lease time.Duration, past, ok
 		ms = n * 1000
 	}
 	if x.absolute {
-		ms -= now.UnixMilli()
+		ms = max(ms, 0) - now.UnixMilli()
 	} else if ms > math.MaxInt64-now.UnixMilli() {
 		return 0, false, false
 	}
@@ -98,7 +98,11 @@ func (x expiryForm) lease(n int64, now time.Time) (lease time.Duration, past, ok
 		return 0, true, true
 	}
 	const most = int64(math.MaxInt64 / time.Millisecond)
-	return time.Duration(min(ms, most)) * time.Millisecond, false, true
+	lease = time.Duration(min(ms, most)) * time.Millisecond
+	if x.absolute { // now is past the start of its millisecond
+		lease -= time.Duration(now.Nanosecond()) % time.Millisecond
+	}
+	return lease, false, true
 }
 
 func setHasGet(c Command) bool {
