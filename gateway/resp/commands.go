@@ -191,7 +191,7 @@ func (h *Commands) Serve(ctx context.Context, s *Session, commands []Command) {
 		cs.bindUser(ctx)
 	}
 	cs.acquireBuffer()
-	cs.labelsEvents = h.feed.events().on()
+	cs.labels.events = h.feed.events().on()
 	began := time.Since(h.started) // reads one clock; time.Now reads two
 	defer func() { cs.counts.end(&h.meters, time.Since(h.started)-began) }()
 	for _, c := range commands {

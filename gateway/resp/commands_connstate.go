@@ -66,8 +66,7 @@ type connState struct {
 
 	subscriptions *connSubscriptions // nil without any
 	tracking      *trackingClient    // nil unless tracking is on
-	// labelsEvents says that keyspace events were on when the batch began.
-	labelsEvents bool
+	labels        writeLabels
 }
 
 // pipelineBuffer is the scratch memory for batching one pipeline. A connState takes one from a pool
@@ -171,7 +170,7 @@ func (cs *connState) releaseBuffer() {
 	if cap(cs.keys) > pipelineKeepReplies {
 		cs.keys = nil
 	}
-	cs.buf, cs.batch, cs.pending = nil, nil, nil
+	cs.buf, cs.batch, cs.pending, cs.labels = nil, nil, nil, writeLabels{}
 	cs.commands.buffers.Put(buf)
 }
 
@@ -205,6 +204,7 @@ func (cs *connState) dispatch(c Command) {
 	if cs.tracking != nil {
 		cs.trackCommand(spec, c)
 	}
+	cs.beginCommand(spec, c)
 	stepwise := a.takesSteps(c)
 	switch {
 	case cs.session.Queue != nil && !a.immediate:
@@ -415,12 +415,15 @@ func (cs *connState) do(op space.Op) int {
 		return cs.decline(err)
 	}
 	op.Space = id
+	if cs.labels.name != "" {
+		return cs.doLabelled(op)
+	}
 	return cs.current().Do(op)
 }
 
 // set is a faster form of do for writing a string without options.
 func (cs *connState) set(key, value []byte) int {
-	if b, ok := cs.current().(*grid.Batch); ok && checkKey(key) == nil {
+	if b, ok := cs.current().(*grid.Batch); ok && checkKey(key) == nil && cs.labels.name == "" {
 		switch id, err := cs.spaceOf(cs.session.DB()); {
 		case err == nil:
 			return b.Set(id, key, value)

@@ -212,8 +212,9 @@ func (cs *connState) rename(c Command, onlyNew bool) {
 			write.Mode = space.ModeInsert
 		}
 		b := cs.commands.grid.NewAtomicBatch()
-		take := b.Do(space.Op{Code: space.OpTake, Space: write.Space, Key: from, Match: e.Version})
-		at := b.Do(write)
+		remove := space.Op{Code: space.OpTake, Space: write.Space, Key: from, Match: e.Version}
+		remove.Label, write.Label = cs.labelOf(&remove), cs.labelOf(&write)
+		take, at := b.Do(remove), b.Do(write)
 		if err := cs.commands.grid.Run(cs.ctx, b); err != nil {
 			cs.fail(err)
 			return

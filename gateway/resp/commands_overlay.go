@@ -373,7 +373,7 @@ func (o *singlePartitionTxn) read(c *entryCopy) (e grid.Entry, ok bool, err erro
 }
 
 func (o *singlePartitionTxn) write(c *entryCopy, e grid.Entry, kept bool) error {
-	op := space.Op{Code: space.OpWrite, Space: c.space, Key: c.key, Value: e.Value, Kind: e.Kind, Lease: e.Lease}
+	op := space.Op{Code: space.OpWrite, Space: c.space, Key: c.key, Value: e.Value, Kind: e.Kind, Lease: e.Lease, Label: o.cs.overlayLabel(c.space, c.key)}
 	if kept {
 		op.Flags = space.FlagKeepLease
 	}
@@ -389,7 +389,7 @@ func (o *singlePartitionTxn) take(c *entryCopy) error {
 			return err
 		}
 	}
-	o.commit.Do(space.Op{Code: space.OpTake, Space: c.space, Key: c.key})
+	o.commit.Do(space.Op{Code: space.OpTake, Space: c.space, Key: c.key, Label: o.cs.overlayLabel(c.space, c.key)})
 	o.writes++
 	return nil
 }

@@ -137,7 +137,7 @@ func (cs *connState) commitAcross(commands []Command, watches []watchedKey) (x *
 	if len(watches) == 0 {
 		ctx = hosting.WithUnversioned(ctx)
 	}
-	err = cs.commands.grid.Transact(ctx, func(tx *grid.Tx) (err error) {
+	err = cs.commands.grid.Transact(cs.withOverlayLabels(ctx), func(tx *grid.Tx) (err error) {
 		x, err = cs.buildOverlay(crossPartitionTxn{tx}, commands, watches)
 		return err
 	})
@@ -150,6 +150,7 @@ func (cs *connState) commitAcross(commands []Command, watches []watchedKey) (x *
 // buildOverlay makes one attempt: it runs the commands on a new overlay and passes the resulting
 // changes to the backend, without committing them.
 func (cs *connState) buildOverlay(from txnBackend, commands []Command, watches []watchedKey) (*txnReplies, error) {
+	cs.beginAttempt()
 	x := newTxnOverlay(cs, from)
 	for _, w := range watches {
 		if err := x.checkWatch(w); err != nil {
@@ -179,6 +180,7 @@ func (cs *connState) buildOverlay(from txnBackend, commands []Command, watches [
 // but SELECT still changes the database for the commands that follow it.
 func (cs *connState) runOnOverlay(c Command) {
 	spec, _ := cs.commands.table.Resolve(c)
+	cs.beginCommand(spec, c)
 	switch a := cs.commands.actions[spec]; {
 	case a.takesSteps(c):
 		a.onOverlay(cs, c)

@@ -280,6 +280,7 @@ func (x *declinedOps) has(at int) bool {
 // stageQueued stages a command that MULTI has queued.
 func (cs *connState) stageQueued(c Command) {
 	spec, _ := cs.commands.table.Resolve(c)
+	cs.beginCommand(spec, c)
 	if a := cs.commands.actions[spec]; a.stage != nil {
 		a.stage(cs, c)
 	} else {
