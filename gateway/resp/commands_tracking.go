@@ -220,7 +220,7 @@ func clientTrackingInfo(cs *connState, _ Command) {
 // are noted at EXEC, because an earlier invalidation would reach the client before the values.
 func (cs *connState) trackCommand(spec *Spec, c Command) {
 	t, queue := cs.tracking, cs.session.Queue
-	t.reading = t.reading[:0]
+	t.reading, t.attempts = t.reading[:0], 0
 	switch {
 	case queue == nil && !strings.HasPrefix(spec.Name, "client|"):
 		t.marked, t.markNext = t.markNext, false
@@ -247,7 +247,8 @@ func (cs *connState) trackKeys(spec *Spec, c Command, db int) {
 	if !reads && !writes || spec.Group == Spaces {
 		return
 	}
-	uncacheable := reads && cs.readsView(db)
+	// A script that is retried may read from a snapshot, taken before its keys were known.
+	uncacheable := reads && (t.attempts > 1 || cs.readsView(db))
 	feed.mu.Lock()
 	defer feed.mu.Unlock()
 	for _, key := range spec.AppendKeys(nil, c) {

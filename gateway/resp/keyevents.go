@@ -74,7 +74,7 @@ func (cs *connState) setEvents(text string) (refusal string) {
 	if err := feed.keyspace.SetEvents(cs.ctx, flags.String()); err != nil {
 		return errorText(err)
 	}
-	cs.labelsEvents = flags.on()
+	cs.labels.events = flags.on()
 	_ = feed.awaitLive(cs.ctx) // the setting has changed, whether or not all partitions answer now
 	return ""
 }

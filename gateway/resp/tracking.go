@@ -61,6 +61,7 @@ type trackingClient struct {
 	// command or transaction. reading has the keys of the running command.
 	marked, markNext bool
 	reading          []trackedKey
+	attempts         int // of the running command, on an overlay
 }
 
 func (t *trackingTable) add(c *trackingClient) {
@@ -111,10 +112,10 @@ func (t *trackingTable) invalidate(c *trackingClient, k trackedKey) {
 // changed tells the clients about a change. A NOLOOP client keeps tracking a key that it has written
 // itself, because it may have read the new value already.
 func (t *trackingTable) changed(db int, change *space.Change) {
-	if len(t.clients) == 0 {
+	if len(t.clients) == 0 || change.Op.OfElements() || change.Cause == space.Replaced { // the entry's own change follows
 		return
 	}
-	k, origin := trackedKey{db, string(change.Key)}, originOf(change)
+	k, origin := trackedKey{db, string(change.Key)}, change.Label().Origin
 	for _, c := range slices.Clone(t.readers[k]) {
 		if !c.noLoop || c.origin != origin {
 			t.invalidate(c, k)
