@@ -73,6 +73,7 @@ type Commands struct {
 	keyspace keyspaceCache
 	status   clusterStatusCache
 	meters   opMeters
+	scripts  scriptCache
 	buffers  sync.Pool // of *pipelineBuffer
 
 	bus  *pubsub.Bus // nil if the grid is remote
@@ -145,6 +146,7 @@ func NewCommands(config CommandsConfig) *Commands {
 	for _, actions := range []map[string]commandAction{
 		stringActions(), keyActions(), expiryActions(), hashActions(), scanActions(),
 		transactionActions(), connectionActions(), serverActions(), clusterActions(), spaceActions(), aclActions(),
+		scriptActions(),
 		pubsubActions(),
 	} {
 		for name, a := range actions {

@@ -60,6 +60,8 @@ func opWord(spec *Spec) string {
 		return verb
 	case spec.Group == Transactions:
 		return "transaction"
+	case spec.Group == scripting:
+		return "invoke"
 	case spec.Group == pubsubGroup:
 		return "subscribe"
 	case spec.Group == Connection:
