@@ -175,6 +175,9 @@ func (r *scriptRunner) call(s *lua.State, args []lua.Value) (reply lua.Value, fa
 	}
 	out, errorReplies := cs.out, len(cs.overlay.errorReplies)
 	cs.out, r.replies.encoded = r.writer, r.replies.encoded[:0]
+	if cs.tracking != nil {
+		cs.trackKeys(spec, c, cs.session.DB())
+	}
 	switch a := cs.commands.actions[spec]; {
 	case a.inScript != nil:
 		a.inScript(cs, c)
