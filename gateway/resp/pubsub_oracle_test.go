@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/internal/access/accesstest"
 )
 
@@ -66,7 +67,11 @@ func pushesLast(frames []string) []string {
 // connection and gives it a pipeline, whose commands are separated by ";". @b stands for the id of b.
 // The three connections of the scripts about channels are at three members.
 func TestPushesAgainstRedis(t *testing.T) {
-	redis, three := startRedis(t), startThree(t)
+	redis, cluster := startRedis(t), gridtest.New(t, 3, gridtest.WithConfig(smallGrid))
+	three := make([]string, 3)
+	for i := range three {
+		_, three[i] = startCommands(t, CommandsConfig{Grid: cluster.Member(i)})
+	}
 	_, single := startCommands(t, CommandsConfig{})
 	paths, err := filepath.Glob("testdata/pushes/*.txt")
 	if err != nil || len(paths) == 0 {

@@ -253,6 +253,32 @@ func TestPublishAfterCommit(t *testing.T) {
 	})
 }
 
+// A call whose reply is lost runs its handler again at the next leader. That run does not commit, and
+// publishes nothing.
+func TestRetriedCallPublishesOnce(t *testing.T) {
+	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		for i := range 3 {
+			accesstest.Must(t, c.Member(i).Handle("u", "local", counter{}))
+		}
+		leader, client := c.Leader("n"), c.Dial()
+		sub := subscribe(t, c.Member((leader+1)%3), "sums")
+		call := func() {
+			if _, err := client.Call(t.Context(), "u", "local", []byte("n"), nil); err != nil {
+				t.Error(err)
+			}
+		}
+		call()
+		c.Slow(leader, 50*time.Millisecond)
+		var wg sync.WaitGroup
+		wg.Go(call)
+		expect(t, sub, nil, "1", "2")
+		c.Isolate(leader)
+		c.Kill(leader)
+		wg.Wait()
+		expect(t, sub, context.DeadlineExceeded)
+	})
+}
+
 // A user needs a rule for each channel, and for the whole prefix of a pattern. A revocation ends the subscription.
 func TestRights(t *testing.T) {
 	g, ca := accesstest.Open(t, grid.Config{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0"})
