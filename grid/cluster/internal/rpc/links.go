@@ -26,6 +26,8 @@ type Links struct {
 	Relays func() bool
 	// Binding verifies every connection before its first use. It is set before that; nil trusts all.
 	Binding ClusterBinding
+	// NoPings leaves it to the user to close a connection whose other end is silent.
+	NoPings bool
 
 	dial wire.Dialer
 
@@ -109,7 +111,7 @@ func (l *Links) Connect(ctx context.Context, addr string) (*wire.Conn, error) {
 	}
 	l.mu.Lock()
 	closed := l.mu.closed
-	if !closed {
+	if !closed && !l.NoPings {
 		// Watch closes the connection if pings time out. Its users see the error.
 		l.mu.watchers.Go(func() { _ = conn.Watch(l.mu.watching, pingTimeout) })
 	}
