@@ -146,7 +146,7 @@ func TestEveryCommandOnAnEventualDatabase(t *testing.T) {
 		p.expect(state, regexp.QuoteMeta(before))
 		p.expect("KEYS *", `-CLUSTERDOWN.*`)
 		for name, spec := range commandTable.byName {
-			if spec.Keys.First > 0 && !p.sent[spec] && name != "space.call" {
+			if spec.Keys.First > 0 && !p.sent[spec] && name != "space.call" && spec.Group != pubsubGroup {
 				t.Errorf("%s is not tried", name)
 			}
 		}

@@ -42,6 +42,9 @@ func TestCommandsSurviveArguments(t *testing.T) {
 			if _, err := showReply(p.r); err != nil {
 				t.Fatalf("%q: %v", args, err)
 			}
+			if strings.HasSuffix(name[0], "subscribe") {
+				framesSoFar(t, p) // there is a reply for each channel
+			}
 			if n%20 == 19 { // leaves MULTI, protocol and database behind
 				if got, err := p.call("RESET"); err != nil || got != "+RESET" {
 					t.Fatalf("after %q: RESET: %s, %v", args, got, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
@@ -57,11 +58,11 @@ func pubsubEnv(r *Router, self MemberID) pubsub.Env {
 }
 
 func newMemberBus(n *Node) *pubsub.Bus {
+	relay := &relayLinks{peers: &n.peerServer, links: rpc.NewLinks(n.dial), boots: map[string]uint64{}}
+	relay.links.Relays, relay.links.NoPings = n.links.Relays, true
 	return pubsub.New(pubsub.Config{
 		Env: pubsubEnv(n.router, n.name), Self: string(n.name), Refresh: n.router.Agree,
-		Call: func(ctx context.Context, member string, request []byte) ([]byte, error) {
-			return n.call(ctx, MemberID(member), rpc.CallRelay, request)
-		},
+		Call: relay.call, CloseLinks: func() { _ = relay.links.Close() }, // it never fails
 		AwaitAlive: func(ctx context.Context, member string) {
 			gossiped, decided := n.peering.Changed(), n.states.Changed()
 			if n.seemsAlive(MemberID(member)) {
@@ -74,6 +75,50 @@ func newMemberBus(n *Node) *pubsub.Bus {
 			}
 		},
 	})
+}
+
+// relayLinks are the connections of a member's Bus. They are apart from the others, so that messages do not
+// delay the cluster's own requests, and have no pings, so that an idle Bus wakes nobody. A host that vanishes
+// sends no reset, so a connection is closed when a request times out, or when its member has restarted.
+type relayLinks struct {
+	peers *peerServer
+	links rpc.Links
+
+	mu    sync.Mutex
+	boots map[string]uint64 // of each member, at its last request
+}
+
+func (r *relayLinks) call(ctx context.Context, member string, request []byte) ([]byte, error) {
+	addr, err := r.peers.peerAddr(member)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := r.links.Connect(ctx, addr)
+	if r.restarted(member) && err == nil {
+		_ = conn.Close()
+		conn, err = r.links.Connect(ctx, addr)
+	}
+	if err != nil {
+		return nil, err
+	}
+	answer, err := conn.Call(ctx, rpc.CallRelay, request)
+	if errors.Is(err, context.DeadlineExceeded) {
+		_ = conn.Close()
+	}
+	return answer, rpc.FromWire(err)
+}
+
+// restarted reports whether a member has started again since the last call.
+func (r *relayLinks) restarted(member string) bool {
+	m, ok := r.peers.state().Member(MemberID(member))
+	if !ok {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	last, known := r.boots[member]
+	r.boots[member] = m.Incarnation<<32 ^ m.Boot
+	return known && last != r.boots[member]
 }
 
 // userChannels names the caller to the member's channels, which check the rights.

@@ -17,6 +17,8 @@ type Config struct {
 	Self string
 	// Call sends a request to [Bus.AnswerMember] of another member.
 	Call func(ctx context.Context, member string, request []byte) ([]byte, error)
+	// CloseLinks releases the connections of Call. It may be called twice.
+	CloseLinks func()
 	// AwaitAlive returns at once if a member seems alive. Otherwise it blocks until that may have changed.
 	AwaitAlive func(ctx context.Context, member string)
 	// Refresh blocks until the member's control state is up to date.
@@ -168,4 +170,5 @@ func (b *Bus) Close() {
 	b.mu.Unlock()
 	b.table.endAll(b.cfg.Closed, true)
 	b.running.Wait()
+	b.cfg.CloseLinks()
 }

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// relayTimeout is how long a member may take to answer before it is skipped. It is the timeout of
-	// the pings on the same connection.
+	// relayTimeout is how long a member may take to answer before it is skipped. The pings on other
+	// connections have the same timeout.
 	relayTimeout = time.Second
 	// batchBytes is the size at which a batch is cut, so that it is sent well within relayTimeout.
 	batchBytes = 1 << 20

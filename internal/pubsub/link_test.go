@@ -17,9 +17,9 @@ func pair(t testing.TB, call func(deliver func() ([]byte, error)) ([]byte, error
 		Ready: func(context.Context) error { return nil }, Members: func() []string { return []string{"to"} },
 		Unavailable: errors.New("unavailable"), Indeterminate: errors.New("indeterminate"), Closed: errors.New("closed"),
 	}
-	to = New(Config{Env: env, Self: "to", Refresh: env.Ready})
+	to = New(Config{Env: env, Self: "to", Refresh: env.Ready, CloseLinks: func() {}})
 	from = New(Config{
-		Env: env, Self: "from", AwaitAlive: func(context.Context, string) {},
+		Env: env, Self: "from", AwaitAlive: func(context.Context, string) {}, CloseLinks: func() {},
 		Call: func(ctx context.Context, _ string, request []byte) ([]byte, error) {
 			return call(func() ([]byte, error) { return to.AnswerMember(ctx, request) })
 		},
