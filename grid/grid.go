@@ -78,6 +78,7 @@ func DialWith(ctx context.Context, dial func(ctx context.Context, addr string) (
 	g := &Grid{unguarded: router, remote: remote, views: cluster.NewViews(router), snapshots: cluster.NewSnapshots(router, nil)}
 	g.router = handlerGuard{viewRoutes{remote, g.views}}
 	g.host.SetDispatcher(cluster.NewDispatcher(router, dial, g.views))
+	g.host.SetPubSub(cluster.NewPubSub(g.unguarded), nil)
 	if remote.LoggedIn {
 		g.gate = access.NewGate(access.Config{}) // a gateway on this handle must not lend its rights to its clients
 	}
@@ -112,6 +113,7 @@ func (g *Grid) Close() error {
 	}
 	g.keyQueues.close()
 	if g.node == nil {
+		g.host.PubSub().Close()
 		unsynced := g.views.Close()
 		return errors.Join(unsynced, g.remote.Close())
 	}

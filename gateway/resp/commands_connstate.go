@@ -63,6 +63,10 @@ type connState struct {
 
 	counts pipelineCounts
 	login  loginState
+
+	subscriptions *connSubscriptions // nil without any
+	tracking      *trackingClient    // nil unless tracking is on
+	labels        writeLabels
 }
 
 // pipelineBuffer is the scratch memory for batching one pipeline. A connState takes one from a pool
@@ -166,7 +170,7 @@ func (cs *connState) releaseBuffer() {
 	if cap(cs.keys) > pipelineKeepReplies {
 		cs.keys = nil
 	}
-	cs.buf, cs.batch, cs.pending = nil, nil, nil
+	cs.buf, cs.batch, cs.pending, cs.labels = nil, nil, nil, writeLabels{}
 	cs.commands.buffers.Put(buf)
 }
 
@@ -194,6 +198,13 @@ func (cs *connState) dispatch(c Command) {
 	if cs.login.who != nil && !cs.permits(spec, a, c) {
 		return
 	}
+	if cs.inSubscriberMode() && cs.refusedInSubscriberMode(spec) {
+		return
+	}
+	if cs.tracking != nil {
+		cs.trackCommand(spec, c)
+	}
+	cs.beginCommand(spec, c)
 	stepwise := a.takesSteps(c)
 	switch {
 	case cs.session.Queue != nil && !a.immediate:
@@ -201,10 +212,10 @@ func (cs *connState) dispatch(c Command) {
 	case stepwise:
 		cs.flush()
 		cs.runStandalone(spec, a, c)
+	case a.unbatched != nil && a.unbatched(cs, c):
 	case a.local != nil:
 		cs.flush()
 		a.local(cs, c)
-	case a.unbatched != nil && a.unbatched(cs, c):
 	default:
 		if spec.Flags&Write != 0 && cs.buf.reads.any() && cs.readsOneOf(spec, c) || cs.batchFull() {
 			cs.flush()
@@ -404,12 +415,15 @@ func (cs *connState) do(op space.Op) int {
 		return cs.decline(err)
 	}
 	op.Space = id
+	if cs.labels.name != "" {
+		return cs.doLabelled(op)
+	}
 	return cs.current().Do(op)
 }
 
 // set is a faster form of do for writing a string without options.
 func (cs *connState) set(key, value []byte) int {
-	if b, ok := cs.current().(*grid.Batch); ok && checkKey(key) == nil {
+	if b, ok := cs.current().(*grid.Batch); ok && checkKey(key) == nil && cs.labels.name == "" {
 		switch id, err := cs.spaceOf(cs.session.DB()); {
 		case err == nil:
 			return b.Set(id, key, value)
