@@ -58,6 +58,8 @@ type txnOverlay struct {
 	effects []func()
 	// wall is the time that a script has seen, if it has asked.
 	wall time.Time
+	// held is the sum of the copies' peak sizes, which a script is charged for.
+	held int
 }
 
 // entryKey identifies an entry across spaces.
@@ -76,6 +78,7 @@ type entryCopy struct {
 	found   grid.Entry // as read
 	version space.Seq  // of the copy when it was loaded; 0 if there was none
 	end     space.Time // of the copy's lease, on overlayClock
+	peak    int        // the largest size that the copy's value has had
 	// structure is the real kind of the copy if that stands for a structure, and otherwise 0.
 	structure space.Kind
 }
@@ -181,6 +184,11 @@ func (ov *txnOverlay) execute(op space.Op) (space.Result, error) {
 	r, err := ov.executeAny(ov.copies[at], op)
 	if err == nil && ov.copies[at] == nil {
 		ov.add(at, &entryCopy{})
+	}
+	if c := ov.copies[at]; c != nil {
+		e, _ := ov.scratch.Get(c.space, c.key)
+		peak := max(c.peak, len(c.found.Value), len(e.Value))
+		ov.held, c.peak = ov.held+peak-c.peak, peak
 	}
 	return r, err
 }

@@ -173,7 +173,7 @@ func (r *scriptRunner) call(s *lua.State, args []lua.Value) (reply lua.Value, fa
 	if time.Since(r.started) > scriptTime {
 		s.Abort(errScriptTime)
 	}
-	out, errorReplies := cs.out, len(cs.overlay.errorReplies)
+	out, errorReplies, held := cs.out, len(cs.overlay.errorReplies), cs.overlay.held
 	cs.out, r.replies.encoded = r.writer, r.replies.encoded[:0]
 	if cs.tracking != nil {
 		cs.trackKeys(spec, c, cs.session.DB())
@@ -191,6 +191,7 @@ func (r *scriptRunner) call(s *lua.State, args []lua.Value) (reply lua.Value, fa
 	if err := cmp.Or(cs.overlay.failed, cs.declined.outage, r.writer.Flush()); err != nil {
 		s.Abort(err)
 	}
+	s.Allocate(cs.overlay.held - held)
 	d := replyDecoder{s, r.replies.encoded}
 	return d.value(), r.replies.encoded[0] == '-'
 }

@@ -28,9 +28,10 @@ func TestScriptBeyondItsLimits(t *testing.T) {
 	p := dialPeer(t, address)
 	for source, want := range map[string]string{
 		`local s = ('x'):rep(2^20) while true do pcall(string.find, s, 'y', 1, true) end`: "-ERR the script exceeded 50 million steps",
-		`pcall(string.rep, 'x', 2^30)`:                                            "-ERR the script allocated more than 64 MiB",
-		`local s, t = ('x'):rep(2^20), {} for i = 1, 65 do t[i] = s end return t`: "-ERR the replies of a transaction",
-		`local s = ('x'):rep(2^20) for i = 1, 17 do redis.call('set', i, s) end`:  "-ERR a transaction of more than 16777216 bytes",
+		`for i = 1, 1000 do redis.call('setrange', i, 1e6, 'x') end`:                      "-ERR the script allocated more than 64 MiB",
+		`pcall(string.rep, 'x', 2^30)`:                                                    "-ERR the script allocated more than 64 MiB",
+		`local s, t = ('x'):rep(2^20), {} for i = 1, 65 do t[i] = s end return t`:         "-ERR the replies of a transaction",
+		`local s = ('x'):rep(2^20) for i = 1, 17 do redis.call('set', i, s) end`:          "-ERR a transaction of more than 16777216 bytes",
 	} {
 		source = "redis.call('set', 'a', 1) " + source
 		reply, err := p.transaction([]string{"SET", "b", "1"}, []string{"EVAL", source, "0"})

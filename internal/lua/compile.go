@@ -54,7 +54,7 @@ type compiler struct {
 }
 
 // Compile compiles a script. Error messages refer to it by the name chunk. The error is a
-// *[SyntaxError]. Time and memory are linear in the size of the source.
+// *[SyntaxError]. Memory is linear in the size of the source, which the caller must limit.
 func Compile(chunk, source string) (p *Program, err error) {
 	defer func() {
 		switch r := recover().(type) {
