@@ -35,6 +35,8 @@ type Alteration struct {
 	// Lease is the default lease of later writes; 0 means none. Existing entries keep theirs. It needs
 	// [space.LevelStructures], and cannot be changed for an eventual space.
 	Lease *time.Duration
+	// LargeHashes applies to later writes: see space.Definition. It needs [space.LevelStructures].
+	LargeHashes *bool
 }
 
 // AlterSpace atomically changes the definition of a space and returns the new definition.
@@ -46,7 +48,7 @@ func (g *Grid) AlterSpace(ctx context.Context, name string, a Alteration) (space
 	c := &cluster.AlterSpace{
 		Space: def.ID, AddIndexes: a.AddIndexes, DropIndexes: a.DropIndexes, AddFields: a.AddFields, DropFields: a.DropFields,
 		ClaimLease: a.ClaimLease, MaxAttempts: a.MaxAttempts, MemoryLimit: a.MemoryLimit, MaxSize: a.MaxSize, OfflineFor: a.OfflineFor,
-		Lease: a.Lease,
+		Lease: a.Lease, LargeHashes: a.LargeHashes,
 	}
 	if a.DeadLetter != nil {
 		c.DeadLetter = new(space.ID)

@@ -178,12 +178,13 @@ func (a *app) spaceCreateCommand() *cobra.Command {
 }
 
 // alterable are the flags that say what to alter.
-var alterable = []string{"index", "ordered", "field", "claim-lease", "max-attempts", "dead-letter", "memory-limit", "max-size", "offline-for", "drop-index", "drop-field", "lease"}
+var alterable = []string{"index", "ordered", "field", "claim-lease", "max-attempts", "dead-letter", "memory-limit", "max-size", "offline-for", "drop-index", "drop-field", "lease", "large-hashes"}
 
 func (a *app) spaceAlterCommand() *cobra.Command {
 	var terms termFlags
 	var change grid.Alteration
 	var lease time.Duration
+	var largeHashes bool
 	c := &cobra.Command{
 		Use:   "alter NAME",
 		Short: "Change the indexes, declared fields, limits and claim settings of a space",
@@ -207,6 +208,9 @@ name and the mode of a space cannot be changed.`,
 			}
 			if c.Flags().Changed("lease") {
 				change.Lease = &lease
+			}
+			if c.Flags().Changed("large-hashes") {
+				change.LargeHashes = &largeHashes
 			}
 			if c.Flags().Changed("claim-lease") {
 				change.ClaimLease = &terms.claimLease
@@ -234,6 +238,7 @@ name and the mode of a space cannot be changed.`,
 	}
 	terms.register(c)
 	c.Flags().DurationVar(&lease, "lease", 0, "default lease of entries that are written from now on; 0 means no expiry")
+	c.Flags().BoolVar(&largeHashes, "large-hashes", false, "keep a Redis hash of over 512 fields or 64KiB as a map: cheap to write, but hidden from queries")
 	c.Flags().StringArrayVar(&change.DropIndexes, "drop-index", nil, "drop the index with this name (repeatable)")
 	c.Flags().StringArrayVar(&change.DropFields, "drop-field", nil, "remove the declaration of a field (repeatable)")
 	return c
@@ -258,6 +263,9 @@ func (a *app) describe(ctx context.Context, g *grid.Grid, d *space.Definition) e
 	line("group", v.Group)
 	line("routing", v.Routing)
 	line("warning", v.Warning)
+	if d.LargeHashes {
+		t.Add("large hashes", "as maps")
+	}
 	line("claim lease", v.ClaimLease)
 	if v.MaxAttempts > 0 {
 		t.Add("max attempts", v.MaxAttempts)

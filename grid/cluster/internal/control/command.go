@@ -131,8 +131,9 @@ type AlterSpace struct {
 	// MaxSize and OfflineFor need space.LevelOrigins.
 	MaxSize    *int64
 	OfflineFor *time.Duration
-	// Lease needs space.LevelStructures. 0 is none.
-	Lease *time.Duration
+	// Lease and LargeHashes need space.LevelStructures. A Lease of 0 is none.
+	Lease       *time.Duration
+	LargeHashes *bool
 }
 
 // SetSink adds the sink of that name, the embedded store, or changes whether it
@@ -287,7 +288,8 @@ func decodeFields(d *codec.Decoder, kind commandKind) Command {
 			c.OfflineFor = codec.Optional(d, func(d *codec.Decoder) time.Duration { return time.Duration(d.Int()) })
 		}
 		if len(d.B) > 0 {
-			c.Lease = new(time.Duration(d.Int()))
+			c.Lease = codec.Optional(d, func(d *codec.Decoder) time.Duration { return time.Duration(d.Int()) })
+			c.LargeHashes = codec.Optional(d, (*codec.Decoder).Bool)
 		}
 		return c
 	case kindSetSink:
@@ -384,17 +386,21 @@ func (c *AlterSpace) encode(e *codec.Encoder) {
 	codec.PutOptional(e, c.ClaimLease, func(e *codec.Encoder, v *time.Duration) { e.Int(int64(*v)) })
 	codec.PutOptional(e, c.MaxAttempts, func(e *codec.Encoder, v *int) { e.Int(int64(*v)) })
 	codec.PutOptional(e, c.DeadLetter, func(e *codec.Encoder, v *space.ID) { e.Uint(uint64(*v)) })
-	if c.MemoryLimit != nil || c.altersDistribution() || c.Lease != nil {
+	if c.MemoryLimit != nil || c.altersDistribution() || c.needsStructures() {
 		codec.PutOptional(e, c.MemoryLimit, func(e *codec.Encoder, v *int64) { e.Int(*v) })
 	}
-	if c.altersDistribution() || c.Lease != nil {
+	if c.altersDistribution() || c.needsStructures() {
 		codec.PutOptional(e, c.MaxSize, func(e *codec.Encoder, v *int64) { e.Int(*v) })
 		codec.PutOptional(e, c.OfflineFor, func(e *codec.Encoder, v *time.Duration) { e.Int(int64(*v)) })
 	}
-	if c.Lease != nil {
-		e.Int(int64(*c.Lease))
+	if c.needsStructures() {
+		codec.PutOptional(e, c.Lease, func(e *codec.Encoder, v *time.Duration) { e.Int(int64(*v)) })
+		codec.PutOptional(e, c.LargeHashes, func(e *codec.Encoder, v *bool) { e.Bool(*v) })
 	}
 }
+
+// needsStructures reports whether the alteration needs space.LevelStructures.
+func (c *AlterSpace) needsStructures() bool { return c.Lease != nil || c.LargeHashes != nil }
 
 func (c *SetSink) encode(e *codec.Encoder) {
 	e.String(c.Name)

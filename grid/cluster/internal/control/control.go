@@ -96,7 +96,7 @@ func (s *State) allows(command Command) Reply {
 	if command.kind() == kindSetDiverged && s.Level < space.LevelAtomic {
 		return Reply{Code: CodeLevel, Version: s.Version, Detail: fmt.Sprintf("this needs level %d, and the grid is at %d", space.LevelAtomic, s.Level)}
 	}
-	if c, ok := command.(*AlterSpace); ok && c.Lease != nil && s.Level < space.LevelStructures {
+	if c, ok := command.(*AlterSpace); ok && c.needsStructures() && s.Level < space.LevelStructures {
 		return Reply{Code: CodeLevel, Version: s.Version, Detail: fmt.Sprintf("this needs level %d, and the grid is at %d", space.LevelStructures, s.Level)}
 	}
 	if c, ok := command.(*AlterSpace); ok && c.altersDistribution() && s.Level < space.LevelOrigins {

@@ -117,6 +117,9 @@ func (c *AlterSpace) apply(d *draft) Reply {
 			return refuse(CodeSpaceConflict, "the lease of the eventual space %q is fixed, because its views apply it: set one on each write", def.Name)
 		}
 	}
+	if c.LargeHashes != nil {
+		def.LargeHashes = *c.LargeHashes
+	}
 	if c.ClaimLease != nil {
 		def.ClaimLease = *c.ClaimLease
 	}
