@@ -303,12 +303,15 @@ func (r *knownMembers) complete(acceptLoss bool) error {
 func (f bootstrapper) bootstrapWith(ctx context.Context, form *Form, level space.Level, roll *knownMembers) error {
 	commands := []Command{form}
 	if len(form.Spaces) == 0 {
-		commands = append(commands, &CreateSpace{Definition: space.Definition{Name: DefaultSpace, Shape: space.ShapeAny, LargeHashes: level >= space.LevelStructures}})
+		commands = append(commands, &CreateSpace{Definition: space.Definition{Name: DefaultSpace, Shape: space.ShapeAny}})
 	}
 	commands = append(commands, &SetSink{Name: control.StoreSinkName, Required: f.cfg.Store != nil})
 	first, err := control.FirstState(commands, level)
 	if err != nil {
 		return err
+	}
+	if len(form.Spaces) == 0 { // the commands above run before the state has its level
+		first.Spaces[0].LargeHashes = level >= space.LevelStructures
 	}
 	first = control.WithReaders(control.WithAccess(first, roll.access), roll.readers)
 	// Another member may have formed a cluster first. State that its control group has applied here

@@ -638,9 +638,10 @@ func everyCommand() []Command {
 		&DropSpace{3},
 		&AlterSpace{
 			3, []space.Index{{Name: "i", Fields: []string{"f", "g"}, Ordered: true}}, []string{"j"}, []space.Field{{Path: "a.b", Type: predicate.Map}}, []string{"c"},
-			new(time.Minute), new(7), new(space.ID(2)), new(int64(9)), nil, nil, nil,
+			new(time.Minute), new(7), new(space.ID(2)), new(int64(9)), nil, nil, nil, nil,
 		},
 		&AlterSpace{Space: 3, Lease: new(time.Hour)},
+		&AlterSpace{Space: 3, LargeHashes: new(true)},
 		&SetSink{"pg", true},
 		&MendReplica{1, "m1", 2, 3},
 		&RaiseLevel{1, 9},
