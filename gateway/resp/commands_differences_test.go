@@ -9,7 +9,11 @@ import (
 // differences are where the answers are knowingly not those of Redis, and what the random
 // commands of TestAgainstRedis therefore avoid. The last command of each shows it.
 var differences = []struct{ page, commands string }{
-	{"Lists, sets, sorted sets, streams, scripts", "LPUSH a 1"},
+	{"the geo and HyperLogLog commands", "PFADD a 1"},
+	{"The members of a set come in another order", "SADD a 1 2 3 4; SMEMBERS a"},
+	{"take several steps for a small key too", "SADD a 1 2; SSCAN a 0 COUNT 1"},
+	{"A score of `-0` is `0`", "ZADD a -0 m; ZSCORE a m"},
+	{"Scripts may call blocking commands", `EVAL "return redis.call('blpop','a',1)" 0`},
 	{"cannot be queued by", "MULTI; FLUSHDB"},
 	{"A watched key that was absent and is absent again", "WATCH a; SET a 1; DEL a; MULTI; EXEC"},
 	{"A key has 1 to 1024 bytes", `SET "" 1`},
@@ -17,16 +21,19 @@ var differences = []struct{ page, commands string }{
 	{"A value has at most 1 MiB", "SETRANGE a 2000000 x"},
 	{"`INCR` takes an empty string for 0", `SET a ""; INCR a`},
 	{"Sums of floats have 64 bits", "SET a 0.1; INCRBYFLOAT a 0.2"},
-	{"a hash that loses its last field", "HSET a f 1; MULTI; HDEL a f; INCR a; EXEC"},
 	{"which of two errors", "HSET a f x; MULTI; HINCRBY a f 1; SET a 1; EXEC"},
 	{"Fields of a hash come in another order", "HSET a y 1 x 2; HKEYS a"},
 }
 
-// Every known difference from Redis is one, and docs/redis.md names it. With -v they are
+// Every known difference from Redis is one, and the manual names it. With -v they are
 // printed.
 func TestDifferencesFromRedis(t *testing.T) {
 	page, err := os.ReadFile(pagePath)
 	if err != nil {
+		t.Fatal(err)
+	}
+	more, err := os.ReadFile("../../docs/structures.md")
+	if page = append(page, more...); err != nil {
 		t.Fatal(err)
 	}
 	redis := startRedis(t)

@@ -124,6 +124,7 @@ func TestEveryCommandOnAnEventualDatabase(t *testing.T) {
 			t.Errorf("MSET with a value that is too large: %s", reply)
 		}
 
+		p.refuseStructures(`-ERR .*(is eventual|cannot hold).*`)
 		const state = "MGET a b old {a}2;TTL a;HGETALL h;HGETALL s;DBSIZE"
 		before := p.ask(state)
 		token := space.Token{Epoch: 1, Number: 1}.String()

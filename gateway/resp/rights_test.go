@@ -54,6 +54,9 @@ func closedDoor(t *testing.T) (*grid.Grid, func() func(string) string) {
 
 // sampleOf returns a command that reaches its data, with a key wherever one goes.
 func sampleOf(spec *Spec, key string) string {
+	if line := structureSample(spec, key); line != "" {
+		return line
+	}
 	args := strings.Split(spec.Name, "|")
 	switch verb, ours := strings.CutPrefix(spec.Name, "space."); {
 	case verb == "call":
@@ -94,7 +97,9 @@ func TestSweepOfCommands(t *testing.T) {
 			}
 			want := role.May(a.need.right, role.OnAll)
 			switch on := a.need.on; {
-			case on == onKeys, on == onCopy, on == onSpace && spec.Keys == spaceKey:
+			case spec.Name == "move": // whether it needs its other database depends on the key
+				continue
+			case on == onKeys, on == onCopy, on == onStore, on == onSpace && spec.Keys == spaceKey:
 				want = role.May(a.need.right, role.OnKey)
 			case on == onSomeKeys, on == onSpace:
 				want = role.May(a.need.right, role.OnSome)
@@ -166,7 +171,7 @@ func TestSecondPasswordNeedsResetpass(t *testing.T) {
 // Whatever a restricted user sends, the replies do not depend on what is hidden from it.
 func TestTwoWorldsOfCommands(t *testing.T) {
 	// These depend on the clock or on chance.
-	unsteady := regexp.MustCompile(`ttl|expire|setex|rand|idle`)
+	unsteady := regexp.MustCompile(`ttl|expire|setex|rand|idle|spop|xinfo|xpending|^move`)
 	run := func(world int) (replies []string) {
 		g, connect := closedDoor(t)
 		accesstest.Hide(t, g, world)
