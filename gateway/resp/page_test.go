@@ -56,7 +56,7 @@ func checkSection(t *testing.T, name string, text []byte) {
 func commandTables() []byte {
 	var b bytes.Buffer
 	table := NewTable()
-	for _, group := range []Group{Strings, Hashes, Generic, Transactions, scripting, pubsubGroup, Spaces, Connection, ServerGroup, ClusterGroup} {
+	for _, group := range []Group{Strings, bitmapGroup, Hashes, listGroup, setGroup, sortedSetGroup, streamGroup, Generic, Transactions, scripting, pubsubGroup, Spaces, Connection, ServerGroup, ClusterGroup} {
 		title := string(group)
 		fmt.Fprintf(&b, "\n### %s%s\n\n| command | |\n|---|---|\n", strings.ToUpper(title[:1]), title[1:])
 		for _, s := range table.Specs() {
@@ -112,7 +112,7 @@ func TestSpaceSyntaxWorks(t *testing.T) {
 		`CREATE cold MEMORYLIMIT 67108864`,
 		`CREATE s SHAPE fields LEASE 600000 SCANLIMIT 100 INDEX i g ORDERED o n FIELD g string FIELD n int FIELD x int`,
 		`ALTER s INDEX j g n ORDERED p g y FIELD y int CLAIMLEASE 60000 ATTEMPTS 9 DEADLETTER failed DROPINDEX i DROPFIELD x`,
-		`ALTER cold MEMORYLIMIT 134217728`,
+		`ALTER cold MEMORYLIMIT 134217728 LEASE 0`,
 		`CREATE carts MODE eventual MAXSIZE 5000 OFFLINEFOR 60000`,
 		`ALTER carts MAXSIZE 9000 OFFLINEFOR 0`,
 		`LIST`, `DESCRIBE s`,
@@ -124,7 +124,7 @@ func TestSpaceSyntaxWorks(t *testing.T) {
 		`WRITE s KEY a VERSION $version IF 'n = ?' ARGS [1] JSON '{"g":"x","n":2}'`,
 		`READ ` + filter + ` LIMIT 1 WAIT 1000`,
 		`QUERY ` + filter + ` LIMIT 1 ARCHIVE CONSISTENT`,
-		`QUERY ` + filter + ` LOCAL`,
+		`QUERY ` + filter + ` LOCAL ORDER -n CURSOR 0`,
 		`COUNT ` + filter + ` ARCHIVE CONSISTENT`,
 		`AGGREGATE ` + filter + ` CONSISTENT`,
 		`EXPLAIN ` + filter + ` LIMIT 1`,

@@ -310,6 +310,9 @@ func (f bootstrapper) bootstrapWith(ctx context.Context, form *Form, level space
 	if err != nil {
 		return err
 	}
+	if len(form.Spaces) == 0 { // the commands above run before the state has its level
+		first.Spaces[0].LargeHashes = level >= space.LevelStructures
+	}
 	first = control.WithReaders(control.WithAccess(first, roll.access), roll.readers)
 	// Another member may have formed a cluster first. State that its control group has applied here
 	// must not be overwritten, either now or by the rollback below.

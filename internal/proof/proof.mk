@@ -170,4 +170,5 @@ include internal/proof/autoscale.mk
 include internal/proof/connectors.mk
 include internal/proof/libraries.mk
 include internal/proof/provisioner.mk
+include internal/proof/queries.mk
 include internal/proof/transactions.mk
