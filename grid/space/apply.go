@@ -675,6 +675,8 @@ func (p *Partition) installEffect(x *effect, left int) {
 		ch.Op = Written
 	case x.released:
 		ch.Op = Released
+	case x.entry.Kind.IsStructure() && !kindOf(x.old).IsStructure():
+		ch.Op, ch.Cause = Updated, Replaced
 	default:
 		ch.Op = Updated
 	}

@@ -67,7 +67,7 @@ const (
 	Expired         // its lease ended
 	Cleared         // the space was cleared
 	Exhausted       // moved to the dead-letter space after its last attempt
-	Replaced        // a structure has made way for the entry that the same command writes
+	Replaced        // a structure has made way for the entry that the same command writes; of an Updated: a plain entry has become a structure
 )
 
 // String returns the word used in events, "" for NoCause.
