@@ -168,4 +168,5 @@ bin/chaos:
 include internal/proof/autoscale.mk
 include internal/proof/connectors.mk
 include internal/proof/provisioner.mk
+include internal/proof/structures.mk
 include internal/proof/transactions.mk

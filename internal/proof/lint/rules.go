@@ -79,6 +79,8 @@ var layers = []layer{
 	// The core. It imports no other layer.
 	{pkg: "grid/space/predicate/...", may: []string{"internal/msgp"}, stdOnly: true},
 	{pkg: "grid/space/...", may: []string{"grid/space/...", "internal/msgp", "internal/prefetch", "internal/structure"}, stdOnly: true},
+	{pkg: "internal/structure/structchange", may: []string{"grid/space", "internal/structure"}, stdOnly: true},
+	{pkg: "internal/structure/structjson", may: []string{"grid/space", "internal/structure", "internal/msgp"}, stdOnly: true},
 	{pkg: "internal/structure/structop", may: []string{"grid/space", "internal/structure", "internal/backoff"}},
 	{pkg: "internal/structure/...", may: []string{"internal/msgp"}, stdOnly: true},
 	{pkg: "internal/msgp/...", stdOnly: true},
@@ -116,7 +118,7 @@ var layers = []layer{
 
 	// The outward flow and the way back know entries and changes, not clusters.
 	{pkg: "datapump/filter/...", may: []string{"grid/space/...", "datapump", "internal/msgp"}},
-	{pkg: "datapump/remote/...", may: []string{"grid/space/...", "datapump", "internal/wire"}},
+	{pkg: "datapump/remote/...", may: []string{"grid/space/...", "datapump", "internal/wire", "internal/structure/structchange"}},
 	{pkg: "datapump/...", may: []string{"grid/space/...", "internal/..."}},
 	{pkg: "writer/...", may: []string{"grid/space/...", "datapump/...", "internal/..."}},
 	{pkg: "reader/...", may: []string{"grid/space/...", "internal/..."}},
