@@ -396,7 +396,7 @@ func (p *Pump) gather(f *feed, room *limit) gathering {
 	p.next.changes = read[:at+n]
 	size := 0
 	for i := range changes {
-		size += len(changes[i].Key) + len(changes[i].Value) + changeOverhead
+		size += len(changes[i].Key) + len(changes[i].Value) + len(changes[i].Element) + changeOverhead
 	}
 	room.changes -= n
 	room.bytes -= size
@@ -412,17 +412,13 @@ func (p *Pump) gather(f *feed, room *limit) gathering {
 		p.refusedLocked(f, &PartitionError{Partition: f.id, Err: err})
 		return nothing
 	}
-	s.Changes, s.Dead = f.split(changes, p.cfg.Now())
+	s.Changes, s.Dead = f.split(p.omitStructures(changes), p.cfg.Now())
 	if len(f.held)+len(f.added) > p.cfg.MaxHeld {
 		p.overheld(f)
 		return nothing
 	}
 	if !p.cfg.EveryChange {
-		var plain func(*space.Change) bool
-		if f.suspect != 0 || len(f.plain) > 0 {
-			plain = f.plainly
-		}
-		s.Changes, s.Folded = p.folder.fold(s.Changes, plain)
+		p.fold(f, &s)
 	}
 	p.mu.Lock()
 	p.mu.stats.Read += uint64(n)
@@ -430,6 +426,17 @@ func (p *Pump) gather(f *feed, room *limit) gathering {
 	p.mu.Unlock()
 	p.next.batch.Sections = append(p.next.batch.Sections, s)
 	return gathered
+}
+
+// fold folds a section, apart from the changes that a refusal has put under suspicion.
+func (p *Pump) fold(f *feed, s *Section) {
+	all := len(s.Changes)
+	if f.suspect != 0 || len(f.plain) > 0 {
+		s.Changes, _ = p.folder.fold(s.Changes, f.plainly)
+	} else {
+		s.Changes, _ = p.folder.fold(foldElements(s.Changes), nil)
+	}
+	s.Folded = len(s.Changes) < all
 }
 
 // wanted leaves out the changes of spaces that the sink does not get. That one is

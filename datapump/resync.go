@@ -57,7 +57,9 @@ type resyncStep struct {
 	def     *space.Definition
 	entries []space.Entry
 	skipped []space.Change // instead of entries: see skipWriter
-	err     error
+	// elements follow the step that had their entries.
+	elements []space.Change
+	err      error
 }
 
 // resyncSteps cuts what a partition holds into steps of limited size, at least one for
@@ -151,7 +153,7 @@ func archivedSteps(cut *Cut, spaces map[space.ID]*archivedEntries, yield func(re
 	var s stepper
 	err := cut.Stored(ctx, cut.Image.Seq(), func(id space.ID, e *space.Entry) error {
 		x := spaces[id]
-		if x == nil || e.Version > cut.Image.Seq() {
+		if x == nil || e.Version > cut.Image.Seq() || e.Kind.IsStructure() { // structures are never archived
 			return nil
 		}
 		if _, here := x.resident[e.Order]; here {
@@ -220,14 +222,17 @@ func (p *Pump) stepResync(ctx context.Context, f *feed) {
 		p.finishResync(ctx, f)
 		return
 	}
-	f.resync.entries += len(step.entries) + len(step.skipped)
-	if step.skipped != nil {
-		if err := f.resync.sink.(skipWriter).WriteSkipped(ctx, step.def, step.skipped); err != nil {
-			p.endResync(f, err)
-		}
-		return
+	f.resync.entries += len(step.entries) + len(step.skipped) + len(step.elements)
+	var err error
+	switch {
+	case step.skipped != nil:
+		err = f.resync.sink.(skipWriter).WriteSkipped(ctx, step.def, step.skipped)
+	case step.elements != nil:
+		err = WriteElements(ctx, f.resync.sink, step.def, step.elements)
+	default:
+		err = p.writeStep(ctx, f, step.def, step.entries)
 	}
-	if err := p.writeStep(ctx, f, step.def, step.entries); err != nil {
+	if err != nil {
 		p.endResync(f, err)
 	}
 }
@@ -295,7 +300,7 @@ func (p *Pump) beginResync(ctx context.Context, f *feed) error {
 	}
 	next, stop := iter.Pull(func(yield func(resyncStep) bool) {
 		if p.yieldSkipped(f, r, cut.Image, yield) {
-			resyncSteps(&cut, p.cfg.Wants, p.cfg.BatchChanges, p.cfg.BatchBytes)(yield)
+			resyncSteps(&cut, p.cfg.Wants, p.cfg.BatchChanges, p.cfg.BatchBytes)(p.withElements(cut.Image, yield))
 		}
 	})
 	p.mu.Lock()

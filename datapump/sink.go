@@ -113,7 +113,7 @@ type Section struct {
 	Clock     space.Time // partition clock at Through
 	// Changes are in the order of Seq. If Folded, repeated changes of one key
 	// have been folded into the last, so that the section is meaningful as a whole
-	// only; a command of several changes is never folded.
+	// only; a command of several changes is never folded, apart from its elements: see ElementSink.
 	Changes []space.Change
 	Folded  bool
 	// Dead are the changes of the range that are for the side table instead, in

@@ -48,8 +48,8 @@ func (p *Pump) yieldSkipped(f *feed, r Resync, image *space.Image, yield func(re
 			return false
 		}
 		bySpace := map[space.ID][]space.Change{}
-		for _, c := range changes {
-			if c.Seq <= image.Seq() && c.Op != space.Defined && c.Op != space.Dropped {
+		for _, c := range p.omitStructures(changes) {
+			if c.Seq <= image.Seq() && !c.Op.OfElements() && c.Op != space.Defined && c.Op != space.Dropped {
 				bySpace[c.Space] = append(bySpace[c.Space], c)
 			}
 		}

@@ -58,6 +58,7 @@ type Stats struct {
 	Dead     uint64 // changes that became dead letters
 	Parked   uint64 // changes that were parked behind dead letters
 	Resyncs  uint64 // finished resyncs
+	Omitted  uint64 // changes of structures, and structures of resyncs, that the sink does not take: see ElementSink
 }
 
 // PartitionStatus is a summary of one partition in a pump.

@@ -57,7 +57,7 @@ func copySinkBatch(b *datapump.Batch) *datapump.Batch {
 		for j := range s.Changes {
 			c := &s.Changes[j]
 			c.Key, c.Value = typed.CopyPair(c.Key, c.Value)
-			c.Before, c.Extra = bytes.Clone(c.Before), bytes.Clone(c.Extra)
+			c.Before, c.Extra, c.Element = bytes.Clone(c.Before), bytes.Clone(c.Extra), bytes.Clone(c.Element)
 		}
 		for j := range s.Dead {
 			d := &s.Dead[j]

@@ -25,6 +25,8 @@ import (
 //   - If all members stop and their logs are lost or were never on disk, undelivered changes are
 //     lost. The partitions then restart from the members' stores, which hold entries but not
 //     changes. The member logs a warning.
+//
+// The function gets lists, sets, sorted sets, maps and streams only if you set Elements in the result.
 func SinkFunc(take func(ctx context.Context, b *datapump.Batch) error) SinkKind {
 	return SinkKind{EveryChange: true, Open: func(_ context.Context, s SinkSettings) (datapump.Sink, error) {
 		return &funcSink{take: take, settings: s, parts: map[space.PartitionID]*funcPartition{}}, nil

@@ -26,5 +26,6 @@
 // and becomes a dead letter, as if the sink had refused it.
 //
 // Opaque bytes have no fields: entries of bytes pass no predicate and no
-// transform, so that a mask hides nothing by accident.
+// transform, so that a mask hides nothing by accident. The same holds for
+// structures, which pass with all their elements or not at all.
 package filter

@@ -17,12 +17,14 @@ import (
 
 // A sink behind a pipe that lets everything pass keeps the contract of a sink.
 func TestContract(t *testing.T) {
-	sinktest.Run(t, func(*testing.T) sinktest.Opened {
+	create := func(*testing.T) sinktest.Opened {
 		m := sinktest.NewMemory()
 		// After a restart of the sink nobody has told it the names.
 		known := func(space.ID) (string, error) { return "space", nil }
 		return sinktest.Opened{Sink: filter.Sink(m, new(filter.Pipe), known), Read: m.Read}
-	})
+	}
+	sinktest.Run(t, create)
+	sinktest.RunStructures(t, create)
 }
 
 func fields(t *testing.T, json string) []byte {

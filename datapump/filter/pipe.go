@@ -16,7 +16,7 @@ type Entry struct {
 	Space  string
 	Key    []byte
 	Kind   space.Kind
-	Fields []byte // the value: a canonical msgpack map for space.KindFields
+	Fields []byte // the value: a canonical msgpack map for space.KindFields; nil for a structure
 }
 
 // Test lets entries pass, or not. It must be pure and may be called concurrently.
@@ -94,6 +94,9 @@ func (p *Pipe) PassSpace(name string) bool {
 // Run returns the value that an entry has behind the pipe, or ok false if it does
 // not pass. The value is e.Fields itself if nothing changed it, else new memory.
 func (p *Pipe) Run(e Entry) (value []byte, ok bool, err error) {
+	if e.Kind.IsStructure() {
+		return e.Fields, p.passStructure(e.Space, e.Key, e.Kind), nil
+	}
 	for i, s := range p.steps {
 		if !s.concerns(e.Space) {
 			continue
@@ -149,7 +152,7 @@ func (p *Pipe) change(name string, c *space.Change, folded bool) (outcome, error
 		c.Value = value
 		return pass, nil
 	}
-	if c.Op == space.Written && !folded {
+	if c.Op == space.Written && !folded || c.Op.OfElements() {
 		return leaveOut, nil // there was no entry that could have passed
 	}
 	// An earlier version may have passed: it has to leave. Removing what is not

@@ -22,6 +22,7 @@ const (
 	callList      uint8 = 9 // a stream of letters
 	callReplay    uint8 = 10
 	callDrop      uint8 = 11
+	callElements  uint8 = 12 // a step of a resync
 )
 
 const (

@@ -15,7 +15,9 @@ import (
 // it, so members and writers can be upgraded in any order.
 const (
 	oldestVersion = 3 // of release 0.1.0-dev
-	version       = 4 // changes and definitions may have numbered fields
+	// Version 4 has numbered fields in changes and definitions.
+	elementsVersion = 5 // structures; the reply to a fence ends with whether the sink takes them
+	version         = elementsVersion
 )
 
 const (
@@ -43,6 +45,9 @@ func encodeGreeting(version uint64, g *Greeting) []byte {
 	dst = binary.AppendUvarint(dst, uint64(g.Partitions))
 	return wire.AppendString(dst, g.Content)
 }
+
+// greetingVersion returns the version of a greeting that parseGreeting has accepted.
+func greetingVersion(b []byte) uint64 { return wire.NewParser(b).Uvarint() }
 
 func parseGreeting(b []byte) (Greeting, error) {
 	p := wire.NewParser(b)

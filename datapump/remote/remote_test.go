@@ -101,8 +101,10 @@ func (f *far) opened(sink sinktest.FullSink) sinktest.Opened {
 
 // A store behind a network keeps the contract of a sink.
 func TestContract(t *testing.T) {
-	sinktest.Run(t, func(t *testing.T) sinktest.Opened {
+	create := func(t *testing.T) sinktest.Opened {
 		f := serveStore(t, remote.ServerConfig{})
 		return f.opened(f.connect("m1", nil))
-	})
+	}
+	sinktest.Run(t, create)
+	sinktest.RunStructures(t, create)
 }

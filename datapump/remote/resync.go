@@ -3,6 +3,7 @@ package remote
 import (
 	"context"
 	"encoding/binary"
+	"slices"
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -14,6 +15,8 @@ type resync struct {
 	s    *Sink
 	conn *wire.Conn
 	id   uint64 // on that connection
+
+	partition space.PartitionID
 }
 
 // BeginResync implements datapump.Resyncer.
@@ -23,7 +26,7 @@ func (s *Sink) BeginResync(ctx context.Context, to datapump.Target) (datapump.Re
 		return nil, err
 	}
 	p := wire.NewParser(reply)
-	r := &resync{s: s, conn: conn, id: p.Uvarint()}
+	r := &resync{s: s, conn: conn, id: p.Uvarint(), partition: to.Partition}
 	return r, p.End()
 }
 
@@ -35,7 +38,12 @@ func (r *resync) call(ctx context.Context, kind uint8, body wire.Body) error {
 
 // Write implements datapump.Resync.
 func (r *resync) Write(ctx context.Context, def *space.Definition, entries []space.Entry) error {
-	if r.s.legacy.Load() {
+	if slices.ContainsFunc(entries, func(e space.Entry) bool { return e.Kind.IsStructure() }) {
+		if err := r.s.checkElements(ctx, r.partition); err != nil {
+			return err
+		}
+	}
+	if r.s.legacy() {
 		bare := def.Bare()
 		def = &bare
 	}
@@ -44,7 +52,7 @@ func (r *resync) Write(ctx context.Context, def *space.Definition, entries []spa
 
 // Finish implements datapump.Resync.
 func (r *resync) Finish(ctx context.Context, dead []datapump.DeadLetter) error {
-	if r.s.legacy.Load() {
+	if r.s.legacy() {
 		dead = legacyLetters(dead)
 	}
 	return r.call(ctx, callFinish, func(dst []byte) []byte { return appendLetters(dst, dead) })

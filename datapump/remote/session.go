@@ -30,6 +30,7 @@ type session struct {
 	handshakeDone bool
 	from          Greeting
 	sink          FullSink // set by the handshake
+	version       uint64   // likewise
 	pieces        []byte   // of the request that is being received
 	// resyncs are those under way, but for the one that is being worked on.
 	resyncs map[uint64]datapump.Resync
@@ -69,7 +70,7 @@ func (x *session) handshake(ctx context.Context, body []byte) error {
 	x.mu.Lock()
 	twice := x.from.Member != ""
 	if !twice {
-		x.from, x.sink = from, sink
+		x.from, x.sink, x.version = from, sink, greetingVersion(body)
 	}
 	x.mu.Unlock()
 	if twice {
@@ -118,7 +119,11 @@ func (x *session) do(ctx context.Context, kind uint8, body []byte) ([]byte, erro
 			return nil, err
 		}
 		standing, err := x.sink.Fence(ctx, f)
-		return appendStanding(nil, &standing), err
+		reply := appendStanding(nil, &standing)
+		if x.version >= elementsVersion {
+			reply = wire.AppendBool(reply, datapump.TakesElements(x.sink))
+		}
+		return reply, err
 	case callApply:
 		batch, err := parseBatch(body)
 		if err != nil {
@@ -131,7 +136,7 @@ func (x *session) do(ctx context.Context, kind uint8, body []byte) ([]byte, erro
 		return nil, err
 	case callBegin:
 		return x.begin(ctx, p)
-	case callWrite, callFinish, callAbort:
+	case callWrite, callElements, callFinish, callAbort:
 		return nil, x.continueResync(ctx, kind, p)
 	case callReplay, callDrop:
 		id := parseLetterID(p)
@@ -225,6 +230,8 @@ func resyncStep(ctx context.Context, r datapump.Resync, kind uint8, p *wire.Pars
 			return false, err
 		}
 		return false, r.Write(ctx, &def, entries)
+	case callElements:
+		return false, writeElements(ctx, r, p)
 	case callFinish:
 		dead := parseLetters(p)
 		if err := p.End(); err != nil {

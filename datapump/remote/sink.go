@@ -48,8 +48,9 @@ type Sink struct {
 	end  context.CancelFunc
 
 	feeding sync.Mutex
-	request []byte      // of the call that feeds; guarded by feeding
-	legacy  atomic.Bool // the writer speaks oldestVersion
+	request []byte        // of the call that feeds; guarded by feeding
+	version atomic.Uint64 // that the writer speaks
+	omits   atomic.Bool   // its sink takes no structures
 
 	// connLock guards conn and dialing. It is a channel so that waiting for it can be cancelled.
 	connLock chan struct{}
@@ -143,11 +144,13 @@ func (s *Sink) handshake(ctx context.Context, conn *wire.Conn) error {
 	for v := uint64(version); ; v-- {
 		_, err := conn.Call(ctx, callHandshake, encodeGreeting(v, &s.cfg.Greeting))
 		if _, refused := errors.AsType[*wire.Error](err); !refused || v == oldestVersion {
-			s.legacy.Store(v == oldestVersion)
+			s.version.Store(v)
 			return err
 		}
 	}
 }
+
+func (s *Sink) legacy() bool { return s.version.Load() == oldestVersion }
 
 // roundTrip sends a request over a connection and returns the answer.
 func (s *Sink) roundTrip(ctx context.Context, conn *wire.Conn, kind uint8, body []byte) ([]byte, error) {
@@ -205,6 +208,11 @@ func (s *Sink) Fence(ctx context.Context, f datapump.Fence) (datapump.Standing, 
 	if err != nil {
 		return datapump.Standing{}, err
 	}
+	omits := false
+	if n := len(reply) - 1; n >= 0 && s.version.Load() >= elementsVersion {
+		reply, omits = reply[:n], reply[n] == 0
+	}
+	s.omits.Store(omits)
 	return parseStanding(reply)
 }
 
@@ -221,8 +229,11 @@ func (s *Sink) VerifyWatermarks(ctx context.Context, _ []datapump.Watermark) err
 
 // Apply implements datapump.Sink.
 func (s *Sink) Apply(ctx context.Context, b *datapump.Batch) error {
+	if err := s.checkBatch(ctx, b); err != nil {
+		return err
+	}
 	reply, _, err := s.feed(ctx, nil, callApply, func(dst []byte) []byte {
-		if s.legacy.Load() {
+		if s.legacy() {
 			return appendBatch(dst, legacyBatch(b))
 		}
 		return appendBatch(dst, b)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/structure/structchange"
 )
 
 // Content is what readers can see of a partition: the encoded definition of each
@@ -18,6 +19,8 @@ type Content map[space.ID]*Entries
 type Entries struct {
 	Definition string
 	ByKey      map[string]string
+	// Elements has the values of the elements of structures, by key and ID.
+	Elements map[string]map[string]string
 }
 
 // ContentOf returns the content of an image.
@@ -26,7 +29,11 @@ func ContentOf(img *space.Image) Content {
 	for _, def := range img.Definitions() {
 		c.Define(&def)
 		img.Scan(def.ID, func(e space.Entry) bool {
-			c.Put(def.ID, e)
+			if c.Put(def.ID, e); e.Kind.IsStructure() {
+				for x := range img.Elements(def.ID, &e).All() {
+					c.Fold(new(structchange.Put(def.ID, &e, x)))
+				}
+			}
 			return true
 		})
 	}
@@ -60,6 +67,9 @@ func (c Content) Fold(x *space.Change) {
 		})
 	case space.Removed:
 		delete(c[x.Space].ByKey, string(x.Key))
+		delete(c[x.Space].Elements, string(x.Key))
+	case space.ElementPut, space.ElementRemoved, space.ElementsRemoved:
+		c[x.Space].foldElements(x)
 	case space.Defined:
 		def, err := space.DecodeDefinition(x.Value)
 		if err != nil {
@@ -88,6 +98,11 @@ func (c Content) String() string {
 		for _, key := range slices.Sorted(maps.Keys(c[id].ByKey)) {
 			fmt.Fprintf(&b, "  %q %s\n", key, hex.EncodeToString([]byte(c[id].ByKey[key])))
 		}
+		for _, key := range slices.Sorted(maps.Keys(c[id].Elements)) {
+			for _, element := range slices.Sorted(maps.Keys(c[id].Elements[key])) {
+				fmt.Fprintf(&b, "  %q element %q %q\n", key, element, c[id].Elements[key][element])
+			}
+		}
 	}
 	return b.String()
 }
@@ -95,7 +110,10 @@ func (c Content) String() string {
 func (c Content) clone() Content {
 	d := Content{}
 	for id, sp := range c {
-		d[id] = &Entries{Definition: sp.Definition, ByKey: maps.Clone(sp.ByKey)}
+		d[id] = &Entries{Definition: sp.Definition, ByKey: maps.Clone(sp.ByKey), Elements: maps.Clone(sp.Elements)}
+		for key, elements := range sp.Elements {
+			d[id].Elements[key] = maps.Clone(elements)
+		}
 	}
 	return d
 }

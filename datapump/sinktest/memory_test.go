@@ -8,8 +8,10 @@ import (
 
 // The sink in memory keeps the contract that it writes down.
 func TestMemory(t *testing.T) {
-	sinktest.Run(t, func(*testing.T) sinktest.Opened {
+	open := func(*testing.T) sinktest.Opened {
 		m := sinktest.NewMemory()
 		return sinktest.Opened{Sink: m, Read: m.Read}
-	})
+	}
+	sinktest.Run(t, open)
+	sinktest.RunStructures(t, open)
 }

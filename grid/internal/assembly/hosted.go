@@ -82,7 +82,7 @@ func (s *sinks) host(ctx context.Context, node *cluster.Node, def cluster.Sink, 
 	settings := s.settings(node, def)
 	settings.Term, settings.Refence = term, listener.Disconnect
 	settings.Superseded = func(higher uint64) { stop(&connector.SupersededError{Term: higher}) }
-	sink := &openSink{open: func(opening context.Context) (datapump.Sink, error) {
+	sink := &openSink{elements: s.kinds[def.Kind].Elements, open: func(opening context.Context) (datapump.Sink, error) {
 		if ctx.Err() != nil {
 			return nil, datapump.ErrClosed
 		}
@@ -125,7 +125,7 @@ func (s *sinks) describeHost(def cluster.Sink, status *SinkStatus) {
 	}
 	if sink, ok := s.hosted.Load(def.ID); ok {
 		if w, ok := sink.(*openSink).opened().(warner); ok {
-			status.Warnings = w.Warnings()
+			status.Warnings = append(status.Warnings, w.Warnings()...)
 		}
 	}
 }

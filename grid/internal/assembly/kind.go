@@ -23,6 +23,9 @@ type SinkKind struct {
 	// EveryChange hands every single change to the sink; otherwise those of one
 	// entry within a batch are folded into the last.
 	EveryChange bool
+	// Elements hands structures to the sink even if it is no datapump.ElementSink, such as that of a function. The
+	// sink must then expect the changes which that interface describes.
+	Elements bool
 	// Hosted is for sinks that need one producer for the whole grid, such as a broker's. Open is then
 	// called on one member only, the sink's host, and the leaders of all partitions feed that sink
 	// concurrently. The host moves when its member fails; see SinkSettings.Term. It implies
@@ -68,7 +71,8 @@ type SinkSettings struct {
 // openSink is a sink that is opened when the pump first needs it: a failure to
 // open it is then trouble of the sink like any other, tried again and shown.
 type openSink struct {
-	open func(context.Context) (datapump.Sink, error)
+	open     func(context.Context) (datapump.Sink, error)
+	elements bool // see SinkKind.Elements
 
 	mu   sync.Mutex // held while it is opened
 	sink datapump.Sink
@@ -132,6 +136,9 @@ func (o *openSink) Apply(ctx context.Context, b *datapump.Batch) error {
 	}
 	return s.Apply(ctx, b)
 }
+
+// TakesElements implements datapump.ElementSink.
+func (o *openSink) TakesElements() bool { return o.elements || datapump.TakesElements(o.opened()) }
 
 // BeginResync implements datapump.Resyncer.
 func (o *openSink) BeginResync(ctx context.Context, to datapump.Target) (datapump.Resync, error) {

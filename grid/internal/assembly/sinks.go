@@ -145,7 +145,7 @@ func pauseSoon(p *datapump.Pump) {
 func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 	var pump *datapump.Pump // it opens the sink when it first has something for it
 	kind, known := s.kinds[def.Kind]
-	sink := &openSink{}
+	sink := &openSink{elements: kind.Elements}
 	sink.open = func(ctx context.Context) (datapump.Sink, error) {
 		node := s.node.Load()
 		switch {

@@ -111,7 +111,7 @@ func (s *sinks) Inspect() any {
 	for _, x := range *s.fed.Load() {
 		status := sinkStatus(x.pump, x.def.Kind, x.def.Required)
 		if c, ok := x.sink.opened().(foreignRowCounter); ok {
-			status.Warnings = c.ForeignRowWarnings()
+			status.Warnings = append(status.Warnings, c.ForeignRowWarnings()...)
 		}
 		s.describeHost(x.def, &status)
 		all = append(all, status)
@@ -124,6 +124,9 @@ func sinkStatus(p *datapump.Pump, kind string, required bool) SinkStatus {
 	v := SinkStatus{
 		PumpStatus: pumpStatus(&st), Kind: kind, Required: required, Breaker: st.Breaker.String(), Retries: st.Failures,
 		BatchMean: st.BatchMean, Partitions: make([]SinkPartitionStatus, 0, len(st.Partitions)),
+	}
+	if st.Stats.Omitted > 0 {
+		v.Warnings = []string{"it takes no lists, sets, sorted sets, maps or streams, so some in its spaces were left out"}
 	}
 	if !st.Retry.IsZero() {
 		v.RetryMS = max(0, st.RetryIn.Milliseconds())
