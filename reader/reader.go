@@ -162,6 +162,9 @@ func load(ctx context.Context, n *store.Snapshot, m store.Mark, p space.Partitio
 	err = n.Scan(ctx, p, m.Generation, func(id space.ID, key []byte, row *store.Row) error {
 		return l.Add(id, row.Entry(key))
 	})
+	if err == nil {
+		err = n.ScanElements(ctx, p, m.Generation, func(x *store.Element) error { return l.AddElement(x.Space, x.Order, x.Kind, x.ID, x.Value) })
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -28,13 +28,15 @@ const (
 	// frameTxns holds unfinished transactions, if there are any: right behind the header,
 	// and cut where a frame is full.
 	frameTxns = 5
+	// frameElements holds elements of structures, after all spaces and entries.
+	frameElements = 6
 )
 
 const (
 	framePrefix = 9        // kind u8, length u32, CRC-32C over both and the content u32; little-endian
 	frameCut    = 64 << 10 // entries are cut into frames of about this size
-	// frameMax bounds one frame: an entry beyond the usual cut, and nothing more.
-	frameMax = 2*frameCut + space.MaxValueBytes + space.MaxKeyBytes
+	// frameMax bounds one frame: an entry or an element beyond the usual cut, and nothing more.
+	frameMax = 2*frameCut + 2*space.MaxValueBytes + space.MaxKeyBytes
 	// maxTxns bounds the unfinished transactions of one partition: what a partition may
 	// keep of them stays below it.
 	maxTxns = 128 << 20
@@ -97,6 +99,10 @@ func export(ctx context.Context, n *store.Snapshot, m store.Mark, p space.Partit
 	}
 	open(^space.ID(0))
 	out.flush()
+	if err := n.ScanElements(ctx, p, m.Generation, out.element); err != nil {
+		return err
+	}
+	out.flush()
 	out.write(frameEnd, binary.AppendUvarint(nil, out.entries))
 	if out.err != nil {
 		return out.err
@@ -107,13 +113,14 @@ func export(ctx context.Context, n *store.Snapshot, m store.Mark, p space.Partit
 // frameWriter writes frames; the first error stays.
 type frameWriter struct {
 	w       *bufio.Writer
-	open    []byte // entries that are not in a frame yet
+	open    []byte // entries or elements that are not in a frame yet
+	kind    byte   // of that frame
 	entries uint64
 	err     error
 }
 
 func (f *frameWriter) entry(e *space.Entry) {
-	f.open = space.AppendEntry(f.open, e)
+	f.open, f.kind = space.AppendEntry(f.open, e), frameEntries
 	f.entries++
 	if len(f.open) >= frameCut {
 		f.flush()
@@ -122,7 +129,7 @@ func (f *frameWriter) entry(e *space.Entry) {
 
 func (f *frameWriter) flush() {
 	if len(f.open) > 0 {
-		f.write(frameEntries, f.open)
+		f.write(f.kind, f.open)
 		f.open = f.open[:0]
 	}
 }
@@ -159,6 +166,9 @@ func Import(r io.Reader, b space.Beginning) (*space.Partition, error) {
 		resume: func(txns []byte) error { return damagedBy(loader.Resume(txns)) },
 		define: func(def *space.Definition) error { return damagedBy(loader.Define(*def)) },
 		add:    func(id space.ID, e *space.Entry) error { return damagedBy(loader.Add(id, *e)) },
+		addElement: func(c *space.Change) error {
+			return damagedBy(loader.AddElement(c.Space, c.Order, c.Kind, c.Element, c.Value))
+		},
 	}
 	if err := im.read(r); err != nil {
 		return nil, err
@@ -172,10 +182,11 @@ func Import(r io.Reader, b space.Beginning) (*space.Partition, error) {
 // it returns. The entry may be used during the call only.
 func ReadEntries(r io.Reader, begin func(space.Position) error, fn func(space.ID, *space.Entry) error) error {
 	im := importer{
-		begin:  func(from space.Loaded) error { return begin(from.Origin) },
-		resume: func([]byte) error { return nil },
-		define: func(*space.Definition) error { return nil },
-		add:    fn,
+		begin:      func(from space.Loaded) error { return begin(from.Origin) },
+		resume:     func([]byte) error { return nil },
+		define:     func(*space.Definition) error { return nil },
+		add:        fn,
+		addElement: func(*space.Change) error { return nil },
 	}
 	return im.read(r)
 }
@@ -213,10 +224,11 @@ func readFrame(r io.Reader) (kind byte, content []byte, err error) {
 
 // importer takes a stream apart.
 type importer struct {
-	begin  func(space.Loaded) error
-	resume func(txns []byte) error // before any define
-	define func(*space.Definition) error
-	add    func(space.ID, *space.Entry) error
+	begin      func(space.Loaded) error
+	resume     func(txns []byte) error // before any define
+	define     func(*space.Definition) error
+	add        func(space.ID, *space.Entry) error
+	addElement func(*space.Change) error
 
 	id      space.ID // of the space whose entries come; 0 before the first
 	begun   bool
@@ -243,7 +255,7 @@ func (im *importer) read(r io.Reader) error {
 				return err
 			}
 		}
-		if kind != frameEntries {
+		if kind != frameEntries && kind != frameElements {
 			im.last = kind
 		}
 		if err := im.frame(kind, content); err != nil {
@@ -277,6 +289,8 @@ func (im *importer) frame(kind byte, content []byte) error {
 			content = rest
 			im.entries++
 		}
+	case frameElements:
+		return im.elements(content)
 	case frameEnd:
 		if n, used := binary.Uvarint(content); used != len(content) || n != im.entries {
 			return fmt.Errorf("%w: not complete", ErrDamaged)

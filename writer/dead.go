@@ -190,6 +190,7 @@ func release(tx *store.Tx, p space.PartitionID, m *store.Mark, letters []datapum
 		key   string
 	}
 	there := map[entry]bool{} // what this transaction has made of rows
+	var written []space.Change
 	for i := range letters {
 		c, _, err := space.DecodeChange(letters[i].Change)
 		if err != nil {
@@ -202,7 +203,7 @@ func release(tx *store.Tx, p space.PartitionID, m *store.Mark, letters []datapum
 		if !sp.defined && c.Op != space.Defined {
 			continue
 		}
-		if len(c.Key) > 0 {
+		if len(c.Key) > 0 && !c.Op.OfElements() {
 			k := entry{c.Space, string(c.Key)}
 			exists, known := there[k]
 			if !known {
@@ -226,6 +227,7 @@ func release(tx *store.Tx, p space.PartitionID, m *store.Mark, letters []datapum
 		if err := sw.write(&c, false); err != nil {
 			return err
 		}
+		written = append(written, c)
 	}
-	return sw.finish()
+	return sw.finish(written, 0)
 }

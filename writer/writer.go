@@ -187,7 +187,7 @@ func (w *Writer) writeSection(tx *store.Tx, s *datapump.Section) error {
 			}
 		}
 	}
-	if err := sw.finish(); err != nil {
+	if err := sw.finish(s.Changes, m.Seq); err != nil {
 		return err
 	}
 	for i := range s.Dead {
@@ -293,6 +293,8 @@ func (w *sectionWriter) write(c *space.Change, replaced bool) error {
 	switch c.Op {
 	case space.Claimed:
 		return nil // a claim does not outlive the grid: the row stays as it is
+	case space.ElementPut, space.ElementRemoved, space.ElementsRemoved:
+		return nil // see finish
 	case space.Written, space.Updated, space.Released:
 		if c.Op == space.Written {
 			sp.Entries, sp.changed = sp.Entries+1, true
@@ -339,8 +341,12 @@ func (w *sectionWriter) space(id space.ID) (*counted, error) {
 	return sp, nil
 }
 
-// finish writes the spaces whose record has changed.
-func (w *sectionWriter) finish() error {
+// finish follows the calls of write for the changes above a Seq. It writes their elements, and the spaces whose
+// record has changed.
+func (w *sectionWriter) finish(changes []space.Change, above space.Seq) error {
+	if err := w.writeElements(changes, above); err != nil {
+		return err
+	}
 	for _, sp := range w.spaces {
 		if sp.changed && sp.defined {
 			if err := w.tx.SetSpace(w.partition, w.generation, &sp.Space); err != nil {

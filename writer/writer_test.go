@@ -34,7 +34,7 @@ func openStore(t testing.TB, fs vfs.FS) *store.Store {
 
 // The writer keeps the contract of a sink.
 func TestContract(t *testing.T) {
-	sinktest.Run(t, func(t *testing.T) sinktest.Opened {
+	create := func(t *testing.T) sinktest.Opened {
 		fs := vfs.NewMem()
 		var open func() sinktest.Opened
 		open = func() sinktest.Opened {
@@ -51,7 +51,9 @@ func TestContract(t *testing.T) {
 			}
 		}
 		return open()
-	})
+	}
+	sinktest.Run(t, create)
+	sinktest.RunStructures(t, create)
 }
 
 // A pump over a store leaves exactly the partition's content in it.

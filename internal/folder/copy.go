@@ -52,7 +52,7 @@ func (f *Folder) Copy(ctx context.Context, dir string) error {
 		return f.Err() // Pebble may still write there
 	}
 	if err == nil {
-		err = f.format.complete(fsys, begun)
+		err = f.format.Load().complete(fsys, begun)
 	}
 	if err == nil {
 		err = f.opens(begun)
@@ -86,7 +86,7 @@ func within(fsys vfs.FS, path, dir string) bool {
 // copied.
 func (f *Folder) opens(dir string) error {
 	c, err := Open(Config{
-		Name: f.failure.name + " (copy)", Dir: dir, Format: f.format, FS: f.failure.fs, ReadOnly: true,
+		Name: f.failure.name + " (copy)", Dir: dir, Format: *f.format.Load(), FS: f.failure.fs, ReadOnly: true,
 		Logger: f.failure.log, OnFatal: func(error) {}, // what fails is returned
 	}, &pebble.Options{})
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -45,8 +46,8 @@ type Folder struct {
 	failure *failure
 	ledger  *ledger // nil: opened for reading only
 	guard   *guardedFS
-	format  Format
-	copying sync.Mutex // one copy at a time
+	format  atomic.Pointer[Format] // with the version that the folder has
+	copying sync.Mutex             // one copy at a time
 
 	closing  sync.Once
 	closeErr error
@@ -67,7 +68,9 @@ func Open(cfg Config, options *pebble.Options) (*Folder, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &Folder{lock: lock, cache: pebble.NewCache(cfg.CacheBytes), failure: newFailure(&cfg), format: cfg.Format}
+	f := &Folder{lock: lock, cache: pebble.NewCache(cfg.CacheBytes), failure: newFailure(&cfg)}
+	cfg.Format.Version = max(cfg.Format.Version, was.version)
+	f.format.Store(&cfg.Format)
 	if !cfg.ReadOnly {
 		f.ledger, err = openLedger(cfg.FS, cfg.Dir, was.claims, was.seq, f.failure.fail)
 		if err != nil {
@@ -121,6 +124,22 @@ func (f *Folder) adoptFormat(cfg *Config, version int) error {
 		return err
 	}
 	return f.ledger.holds(cfg.Format.File, []byte(cfg.Format.text()))
+}
+
+// Raise durably gives a folder that is open for writing the Newest version of its format, unless it has that. One
+// goroutine at a time may call it. An error ends the folder.
+func (f *Folder) Raise() error {
+	cfg := Config{Format: *f.format.Load(), FS: f.failure.fs, Dir: f.failure.dir}
+	was := cfg.Format.Version
+	if was >= cfg.Format.Newest {
+		return nil
+	}
+	cfg.Format.Version = cfg.Format.Newest
+	if err := f.adoptFormat(&cfg, was); err != nil {
+		f.failure.fail(fmt.Errorf("raise the format: %w", err))
+	}
+	f.format.Store(&cfg.Format)
+	return f.Err()
 }
 
 func (f *Folder) endLedger() error {

@@ -27,6 +27,9 @@ type Format struct {
 	File    string // the name of the file that says so, like "STORE"
 	Text    string // what that file says before the number of the version
 	Version int    // from 1
+	// Newest is the version that Folder.Raise leads to, if there is one above Version. A folder stays at Version, and
+	// so readable by older programs, until its owner is about to write what they would misread.
+	Newest int
 	// Ledger is the first version whose folders keep a ledger; 0: all do.
 	Ledger int
 }
@@ -168,8 +171,8 @@ func (m Format) look(fsys vfs.FS, dir string) (version int, err error) {
 			return 0, err
 		}
 	}
-	if version > m.Version {
-		return 0, fmt.Errorf("%w: %s has format %d, this program knows %d", ErrNewerFormat, dir, version, m.Version)
+	if newest := max(m.Version, m.Newest); version > newest {
+		return 0, fmt.Errorf("%w: %s has format %d, this program knows %d", ErrNewerFormat, dir, version, newest)
 	}
 	return version, knownPebble(fsys, dir)
 }

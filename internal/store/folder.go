@@ -11,8 +11,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/folder"
 )
 
-// format is the format of the folder: of keys, records and Pebble's own files.
-var format = folder.Format{File: "STORE", Text: "spacegrid store, format ", Version: 2, Ledger: 2}
+// format is the format of the folder: of keys, records and Pebble's own files. It becomes 3 with the
+// first structure.
+var format = folder.Format{File: "STORE", Text: "spacegrid store, format ", Version: 2, Newest: 3, Ledger: 2}
 
 var (
 	// ErrLocked is returned when another process, or another Store of this one,

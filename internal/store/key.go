@@ -9,8 +9,9 @@ import (
 // The first byte of a key says what its record is. Numbers in keys are
 // big-endian, so that the order of keys is the order of numbers.
 const (
-	kindData = 'd' // partition u16, generation u8, space u32, key: Row
-	kindMeta = 'm' // name: a record of the whole store
+	kindData    = 'd' // partition u16, generation u8, space u32, key: Row
+	kindElement = 'e' // partition u16, generation u8, space u32, order u64, ID: Element
+	kindMeta    = 'm' // name: a record of the whole store
 	// kindJournal holds what was applied, for proofs: number u64.
 	kindJournal = 'j'
 	kindSpace   = 's' // partition u16, generation u8, space u32: Space

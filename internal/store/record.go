@@ -75,12 +75,12 @@ func unreadRow(b []byte, p space.PartitionID) error {
 }
 
 func newerRow(b []byte) bool {
-	return len(b) > 1 && (b[0] > recordFormat || b[0] == recordFormat && b[1]&^rowFields > byte(space.KindFields))
+	return len(b) > 1 && (b[0] > recordFormat || b[0] == recordFormat && b[1]&^rowFields > byte(space.KindStream))
 }
 
 // decodeRow reads a stored row; its value aliases b.
 func decodeRow(b []byte) (r Row, ok bool) {
-	if len(b) < 2 || b[0] != recordFormat || b[1]&^rowFields > byte(space.KindFields) {
+	if len(b) < 2 || b[0] != recordFormat || b[1]&^rowFields > byte(space.KindStream) {
 		return Row{}, false
 	}
 	r.Kind = space.Kind(b[1] &^ rowFields)

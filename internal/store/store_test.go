@@ -84,7 +84,7 @@ func TestFolder(t *testing.T) {
 		name, file, text string
 		want             error
 	}{
-		{"newer", format.File, format.Text + "3\n", ErrNewerFormat},
+		{"newer", format.File, format.Text + "4\n", ErrNewerFormat},
 		{"something else", "MANIFEST-000001", "x", ErrNotStore},
 	} {
 		dir := t.TempDir()

@@ -30,6 +30,8 @@ type Tx struct {
 	// journaled is the number of the last entry of the journal, 0 while that is not
 	// known.
 	journaled uint64
+	// structures says that something of a structure was written, which needs the newest format.
+	structures bool
 
 	// For recent: what was written, and whether whole ranges were removed.
 	marks   []wroteMark
@@ -80,6 +82,11 @@ func (s *Store) update(how commit, fn func(*Tx) error) error {
 	}
 	if tx.batch.Empty() {
 		return tx.batch.Close()
+	}
+	if tx.structures {
+		if err := s.folder.Raise(); err != nil {
+			return errors.Join(err, tx.batch.Close())
+		}
 	}
 	size := int64(tx.batch.Len())
 	if err := s.folder.Commit(tx.batch, how.sync); err != nil {
@@ -193,7 +200,7 @@ func (tx *Tx) SetSpace(p space.PartitionID, generation uint8, s *Space) error {
 // Put writes a row.
 func (tx *Tx) Put(p space.PartitionID, generation uint8, id space.ID, key []byte, r *Row) error {
 	tx.key = appendRowKey(tx.key[:0], p, generation, id, key)
-	tx.value = r.append(tx.value[:0])
+	tx.value, tx.structures = r.append(tx.value[:0]), tx.structures || r.Kind.IsStructure()
 	return tx.batch.Set(tx.key, tx.value, nil)
 }
 
@@ -203,22 +210,26 @@ func (tx *Tx) Delete(p space.PartitionID, generation uint8, id space.ID, key []b
 	return tx.batch.Delete(tx.key, nil)
 }
 
-// DropSpace removes a space with all its rows, by one range deletion.
+// DropSpace removes a space with all its rows, by range deletions.
 func (tx *Tx) DropSpace(p space.PartitionID, generation uint8, id space.ID) error {
 	tx.dropped = true
 	tx.key = appendSpaceKey(tx.key[:0], kindSpace, p, generation, id)
 	if err := tx.batch.Delete(tx.key, nil); err != nil {
 		return err
 	}
-	tx.key = appendSpaceKey(tx.key[:0], kindData, p, generation, id)
-	return tx.batch.DeleteRange(tx.key, after(tx.key), nil)
+	for _, kind := range []byte{kindData, kindElement} {
+		tx.key = appendSpaceKey(tx.key[:0], kind, p, generation, id)
+		if err := tx.batch.DeleteRange(tx.key, after(tx.key), nil); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// DropGeneration removes a whole generation of a partition, by two range
-// deletions.
+// DropGeneration removes a whole generation of a partition, by range deletions.
 func (tx *Tx) DropGeneration(p space.PartitionID, generation uint8) error {
 	tx.dropped = true
-	for _, kind := range []byte{kindSpace, kindData} {
+	for _, kind := range []byte{kindSpace, kindData, kindElement} {
 		tx.key = appendGeneration(tx.key[:0], kind, p, generation)
 		if err := tx.batch.DeleteRange(tx.key, after(tx.key), nil); err != nil {
 			return err
@@ -230,7 +241,7 @@ func (tx *Tx) DropGeneration(p space.PartitionID, generation uint8) error {
 // Drop removes everything the store holds of a partition, its mark included.
 func (tx *Tx) Drop(p space.PartitionID) error {
 	tx.dropped = true
-	for _, kind := range []byte{kindSpace, kindData, kindMark, kindUnfinished, kindDead} {
+	for _, kind := range []byte{kindSpace, kindData, kindElement, kindMark, kindUnfinished, kindDead} {
 		tx.key = append(tx.key[:0], appendMarkKey(nil, p)...)
 		tx.key[0] = kind
 		if err := tx.batch.DeleteRange(tx.key, after(tx.key), nil); err != nil {

@@ -52,7 +52,7 @@ func verify(ctx context.Context, dir string, partitions func([]byte) (int, error
 	if err != nil {
 		return nil, errors.Join(err, damage)
 	}
-	v := verifier{survey: Survey{Tables: tables}, partitions: s.partitions, countMisplaced: countMisplaced}
+	v := verifier{survey: Survey{Tables: tables}, partitions: s.partitions, countMisplaced: countMisplaced, roots: map[string]*verifiedRoot{}}
 	if err = damage; err == nil {
 		err = v.read(ctx, s, partitions)
 	}
@@ -70,6 +70,7 @@ type verifier struct {
 	survey         Survey
 	partitions     int // of the grid; 0: nothing says so
 	countMisplaced bool
+	roots          map[string]*verifiedRoot // by the prefix of their elements' keys
 }
 
 func (v *verifier) read(ctx context.Context, s *Store, partitions func([]byte) (int, error)) error {
@@ -104,7 +105,7 @@ func (v *verifier) read(ctx context.Context, s *Store, partitions func([]byte) (
 	})
 	if err == nil {
 		// All records, whoever they belong to: what no mark names has a form too.
-		err = scanRange(ctx, n.at, []byte{0}, []byte{0xff}, v.record)
+		err = cmp.Or(scanRange(ctx, n.at, []byte{0}, []byte{0xff}, v.record), v.checkRoots())
 	}
 	return errors.Join(err, n.Close())
 }
@@ -123,6 +124,8 @@ func (v *verifier) record(key, value []byte) error {
 	switch key[0] {
 	case kindData:
 		return v.row(key, value)
+	case kindElement:
+		return v.element(key, value)
 	case kindDead:
 		if len(key) != deadKeyBytes {
 			break
@@ -182,7 +185,7 @@ func (v *verifier) row(k, value []byte) error {
 	for i := range part.Spaces {
 		if part.Spaces[i].Definition.ID == id {
 			part.Spaces[i].Entries++
-			return nil
+			return v.root(k, &r)
 		}
 	}
 	return bad("the space is not defined")

@@ -4,11 +4,14 @@ package writertest
 
 import (
 	"errors"
+	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/spacegrid/spacegrid/datapump/sinktest"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/store"
+	"github.com/spacegrid/spacegrid/internal/structure/structchange"
 	"github.com/spacegrid/spacegrid/reader"
 )
 
@@ -33,11 +36,25 @@ func Content(t testing.TB, s *store.Store, p space.PartitionID) (sinktest.Conten
 	for i := range spaces {
 		c.Define(&spaces[i].Definition)
 	}
+	roots := map[[2]uint64]*space.Entry{}
 	at, err := reader.New(s).Scan(t.Context(), p, func(id space.ID, e space.Entry) error {
-		c.Put(id, e)
+		if c.Put(id, e); e.Kind.IsStructure() {
+			roots[[2]uint64{uint64(id), e.Order}] = &space.Entry{Key: slices.Clone(e.Key)}
+		}
 		return nil
 	})
 	if err != nil && !errors.Is(err, reader.ErrNotStored) {
+		t.Fatal(err)
+	}
+	err = snapshot.ScanElements(t.Context(), p, m.Generation, func(x *store.Element) error {
+		root := roots[[2]uint64{uint64(x.Space), x.Order}]
+		if root == nil {
+			return fmt.Errorf("element %q of space %d has no entry", x.ID, x.Space)
+		}
+		c.Fold(new(structchange.Put(x.Space, root, x.Element)))
+		return nil
+	})
+	if err != nil {
 		t.Fatal(err)
 	}
 	for i := range spaces {
