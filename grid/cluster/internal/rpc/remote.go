@@ -117,18 +117,18 @@ func (r *Remote) Invoke(ctx context.Context, g control.GroupID, c Invocation) ([
 	return r.call(ctx, CallInvoke, appendInvocation(nil, g, &c))
 }
 
-// Follow implements Service.
-func (r *Remote) Follow(ctx context.Context, req FollowRequest, send func(FollowItem) error) error {
-	s, err := r.conn.Stream(ctx, CallFollow, appendFollow(nil, &req))
+// follow reads a stream of CallFollow or CallFollowStructures.
+func (r *Remote) follow(ctx context.Context, kind uint8, body []byte, send func(FollowItem) error) error {
+	s, err := r.conn.Stream(ctx, kind, body)
 	if err != nil {
 		return FromWire(err)
 	}
 	// The error is ignored: nothing more can be done about the other end.
 	defer func() { _ = s.Close() }()
 	for {
-		b, err := s.Recv(ctx)
+		b, err := receiveItem(ctx, kind, s.Recv)
 		if err != nil {
-			return FromWire(err)
+			return err
 		}
 		item, err := parseFollowItem(b)
 		if err != nil {

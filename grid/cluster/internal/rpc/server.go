@@ -186,16 +186,8 @@ func (s *Server) Stream(ctx context.Context, kind uint8, body []byte, send func(
 	if kind == CallDispatch && s.Dispatch != nil {
 		return send(s.Dispatch(ctx, body, send))
 	}
-	if kind != CallFollow {
+	if kind != CallFollow && kind != CallFollowStructures {
 		return &wire.Error{Code: CodeInvalid, Message: fmt.Sprintf("unknown stream %d (is the other member newer?)", kind)}
 	}
-	req, err := parseFollow(body)
-	if err != nil {
-		return Malformed(err)
-	}
-	err = s.Service.Follow(ctx, req, func(it FollowItem) error { return send(appendFollowItem(nil, &it)) })
-	if err != nil {
-		return ToWire(err)
-	}
-	return nil
+	return s.serveFollow(ctx, kind, body, send)
 }

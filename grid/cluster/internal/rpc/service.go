@@ -189,6 +189,9 @@ type FollowRequest struct {
 	SkipArchive []space.ID
 	// View makes the stream one for a view of Space. It must be nil below space.LevelOrigins.
 	View *ViewOptions
+	// Elements asks for the changes of elements too. A snapshot then has items with the elements of structures, in
+	// Changes, after the items with their entries.
+	Elements bool
 }
 
 // FollowFrom is the starting position in one partition.
