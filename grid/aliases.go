@@ -164,4 +164,14 @@ const (
 	Reset       = handle.Reset     // discard what you have of the partition; a new snapshot follows
 	Mark        = handle.Mark      // only the cursor has advanced
 	Dropped     = handle.Dropped   // the space is gone from the partition; only in WatchSpaces
+
+	// These need WatchOptions.Elements, and have Event.Element.
+
+	SnapshotElement = handle.SnapshotElement // follows the Snapshot of its structure
+	ElementPut      = handle.ElementPut
+	ElementRemoved  = handle.ElementRemoved
+	ElementsRemoved = handle.ElementsRemoved // a range of a list or stream
 )
+
+// EventElement is the element of a structure that an event is about. See [handle.EventElement] for each kind.
+type EventElement = handle.EventElement

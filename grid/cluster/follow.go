@@ -88,6 +88,7 @@ func (b *followHub) leave(s *followStream) {
 type followStream struct {
 	space       space.ID
 	skipArchive []space.ID // see FollowRequest
+	elements    bool       // likewise
 	control     func() *State
 	view        *viewFilter // nil unless the subscriber is a view
 
@@ -158,7 +159,7 @@ var errFollowMoved = errors.New("cluster: a partition moved away")
 // Follow implements Service.
 func (n *Node) Follow(ctx context.Context, req FollowRequest, send func(FollowItem) error) error {
 	s := &followStream{
-		space: req.Space, skipArchive: req.SkipArchive, control: n.control.State,
+		space: req.Space, skipArchive: req.SkipArchive, elements: req.Elements && req.View == nil, control: n.control.State,
 		send: send, at: make(map[space.PartitionID]*followCursor, len(req.From)), wake: make(chan struct{}, 1),
 	}
 	s.mu.dirty = map[space.PartitionID]struct{}{}
@@ -324,7 +325,7 @@ func (s *followStream) pick(pl *followCursor, changes []space.Change) (wanted []
 		return s.view.pick(changes)
 	}
 	for i := range changes {
-		if s.space == 0 || changes[i].Space == s.space {
+		if (s.space == 0 || changes[i].Space == s.space) && (s.elements || !changes[i].Op.OfElements()) {
 			wanted = append(wanted, changes[i])
 			pl.dropped = pl.dropped || changes[i].Op == space.Dropped
 		}
@@ -397,7 +398,7 @@ func (s *followStream) snapshot(ctx context.Context, pl *followCursor) error {
 		return errors.Join(errFollowMoved, s.send(FollowItem{Kind: FollowMoved, Partition: pl.id}))
 	}
 	for _, id := range wanted {
-		err := s.entries(ctx, pl, id, func(yield func(space.Entry) bool) { img.Scan(id, yield) })
+		err := s.entries(ctx, pl, img, id, func(yield func(space.Entry) bool) { img.Scan(id, yield) })
 		if err == nil && slices.Contains(archived, id) {
 			err = s.archivedEntries(ctx, pl, p, img, id)
 		}
@@ -425,13 +426,16 @@ func (s *followStream) spacesOf(img *space.Image) []space.ID {
 }
 
 // entries sends the entries of one space of a snapshot in pages.
-func (s *followStream) entries(ctx context.Context, pl *followCursor, id space.ID, all iter.Seq[space.Entry]) error {
+func (s *followStream) entries(ctx context.Context, pl *followCursor, img *space.Image, id space.ID, all iter.Seq[space.Entry]) error {
 	var page []space.Entry
 	var failed error
 	size := 0
 	flush := func() bool {
 		if len(page) > 0 {
 			failed = s.send(FollowItem{Kind: FollowEntries, Partition: pl.id, Space: id, Position: pl.at, Entries: page})
+			if failed == nil {
+				failed = s.snapshotElements(ctx, pl, img, id, page)
+			}
 			page, size = nil, 0
 		}
 		return failed == nil && ctx.Err() == nil

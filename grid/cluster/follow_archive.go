@@ -26,9 +26,9 @@ func (s *followStream) archivedEntries(ctx context.Context, pl *followCursor, p 
 			return err
 		}
 		q.Behind = page.Next
-		err = s.entries(ctx, pl, id, func(yield func(space.Entry) bool) {
+		err = s.entries(ctx, pl, img, id, func(yield func(space.Entry) bool) {
 			for _, e := range page.Entries {
-				if _, sent := inImage[string(e.Key)]; !sent && e.Version <= img.Seq() && !yield(e) {
+				if _, sent := inImage[string(e.Key)]; !sent && !e.Kind.IsStructure() && e.Version <= img.Seq() && !yield(e) {
 					return
 				}
 			}

@@ -88,6 +88,9 @@ func (f *viewFilter) pick(changes []space.Change) (wanted []space.Change, concer
 // narrow reports whether a change of the space matters to the view. It turns one that takes an entry
 // out of the filter into a removal.
 func (f *viewFilter) narrow(c *space.Change) bool {
+	if c.Op.OfElements() || c.Kind.IsStructure() && !f.entries.All() && c.Cause != space.Replaced {
+		return false // a view keeps no elements, and no filter matches a structure
+	}
 	if f.entries.All() || c.Op == space.Defined || c.Op == space.Dropped {
 		return true
 	}

@@ -87,7 +87,7 @@ func (s *snapshotServer) answer(ctx context.Context, q *snapshot.Request) (*snap
 	case snapshot.OpRelease:
 		s.registry.Release(q.Tickets...)
 		return &snapshot.Reply{}, nil
-	case snapshot.OpRenew, snapshot.OpDescribe, snapshot.OpGet, snapshot.OpScan:
+	case snapshot.OpRenew, snapshot.OpDescribe, snapshot.OpGet, snapshot.OpScan, snapshot.OpElements:
 		return s.read(ctx, q)
 	}
 	return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("unknown request %d about a snapshot", q.Op)}

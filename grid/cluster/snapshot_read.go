@@ -69,6 +69,8 @@ func (s *snapshotServer) read(ctx context.Context, q *snapshot.Request) (*snapsh
 		err = r.get(ctx)
 	case snapshot.OpScan:
 		err = r.scan(ctx)
+	case snapshot.OpElements:
+		err = r.elements()
 	}
 	// A cut that was dropped meanwhile has read as empty.
 	if _, _, lost := s.registry.Renew(q.Ticket); lost != "" {

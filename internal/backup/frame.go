@@ -16,6 +16,8 @@ import (
 const (
 	magic  = "spacegrid backup, format "
 	format = '1'
+	// formatStructures is that of a grid from space.LevelStructures on.
+	formatStructures = '2'
 )
 
 // The kinds of frames.
@@ -25,11 +27,13 @@ const (
 	frameSpace     = 3 // a definition
 	frameEntries   = 4 // entries of the preceding space
 	frameEnd       = 5 // empty
+	frameElements  = 6 // elements in the preceding space, as changes without key and seq
 )
 
 const (
-	framePrefix   = 9        // kind u8, length u32, checksum u32
-	maxFrameBytes = 16 << 20 // a page of entries is at most 4 MiB and one entry
+	framePrefix       = 9        // kind u8, length u32, checksum u32
+	maxFrameBytes     = 16 << 20 // a page of entries is at most 4 MiB and one entry
+	elementFrameBytes = 1 << 20  // elements are cut into frames of about this size
 )
 
 // ErrDamaged is returned for a stream that is cut short, or is not as it was written.

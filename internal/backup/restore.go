@@ -41,6 +41,8 @@ func Restore(ctx context.Context, r io.Reader, s *store.Store, member string) er
 			err = x.define(content)
 		case kind == frameEntries:
 			err = x.entries(content)
+		case kind == frameElements:
+			err = x.elements(content)
 		case kind == frameEnd:
 			return x.end(in)
 		default:
@@ -60,8 +62,8 @@ func readMagic(in io.Reader) error {
 		return errors.New("backup: this is not a backup (make one with spacegrid store snapshot --cluster)")
 	case err != nil:
 		return cutShort(err)
-	case line[len(magic)] != format || line[len(magic)+1] != '\n':
-		return fmt.Errorf("backup: %w: the backup has format %q, and this program reads %q", store.ErrNewerFormat, line[len(magic)], format)
+	case line[len(magic)] < format || line[len(magic)] > formatStructures || line[len(magic)+1] != '\n':
+		return fmt.Errorf("backup: %w: the backup has format %q, and this program reads up to %q", store.ErrNewerFormat, line[len(magic)], formatStructures)
 	}
 	return nil
 }
@@ -143,6 +145,23 @@ func (x *restorer) entries(content []byte) error {
 			x.space.Entries++
 		}
 		return tx.SetSpace(p, 0, x.space)
+	})
+}
+
+func (x *restorer) elements(content []byte) error {
+	p := space.PartitionID(x.partitions - 1)
+	return x.store.UpdateSoon(func(tx *store.Tx) error {
+		for len(content) > 0 {
+			c, rest, err := space.DecodeChange(content)
+			if err != nil || x.space == nil || c.Op != space.ElementPut {
+				return damaged("an element of partition %d does not read", p)
+			}
+			c.Space, content = x.space.Definition.ID, rest
+			if err := tx.ApplyElements(p, 0, &c); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }
 

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/snapshot"
+	"github.com/spacegrid/spacegrid/internal/structure"
 )
 
 // Write writes the given spaces of a snapshot to w. account is the grid's metadata, as a store keeps it.
@@ -27,7 +29,11 @@ func Write(ctx context.Context, w io.Writer, s *snapshot.Snapshot, account []byt
 		return fmt.Errorf("backup: %w", err)
 	}
 	out := &frameWriter{w: bufio.NewWriter(w)}
-	_, out.err = fmt.Fprintf(out.w, "%s%c\n", magic, format)
+	version := format
+	if s.Level() >= space.LevelStructures {
+		version = formatStructures
+	}
+	_, out.err = fmt.Fprintf(out.w, "%s%c\n", magic, version)
 	out.frame(frameHeader, head)
 	for i := range parts {
 		if err := out.partition(ctx, s, &parts[i]); err != nil {
@@ -77,14 +83,34 @@ func (f *frameWriter) partition(ctx context.Context, s *snapshot.Snapshot, part 
 			if err != nil {
 				return err
 			}
-			f.buf = f.buf[:0]
-			for i := range page {
-				f.buf = space.AppendEntry(f.buf, &page[i])
-			}
-			if f.frame(frameEntries, f.buf); f.err != nil {
-				return f.err
+			if err := f.page(ctx, s, def.ID, page); err != nil {
+				return err
 			}
 		}
 	}
 	return f.err
+}
+
+// page writes the elements of the structures in a page, and its entries.
+func (f *frameWriter) page(ctx context.Context, s *snapshot.Snapshot, id space.ID, page []space.Entry) error {
+	f.buf = f.buf[:0]
+	var elements []byte
+	err := s.Expand(ctx, id, page, func(e *space.Entry) error {
+		f.buf = space.AppendEntry(f.buf, e)
+		return nil
+	}, func(root *space.Entry, xs []structure.Element) error {
+		for _, x := range xs {
+			c := space.Change{Op: space.ElementPut, Kind: root.Kind, Order: root.Order, Element: x.ID, Value: x.Value}
+			if elements = c.Append(elements); len(elements) >= elementFrameBytes {
+				f.frame(frameElements, elements)
+				elements = elements[:0]
+			}
+		}
+		return f.err
+	})
+	if len(elements) > 0 {
+		f.frame(frameElements, elements)
+	}
+	f.frame(frameEntries, f.buf)
+	return cmp.Or(err, f.err)
 }

@@ -131,6 +131,9 @@ func (s *Snapshot) Release() {
 	}
 }
 
+// Level returns the level of the grid, as far as it is known.
+func (s *Snapshot) Level() space.Level { return s.c.Cluster.Level() }
+
 // Holders returns the members that keep the snapshot. The result must not be changed.
 func (s *Snapshot) Holders() []Holder { return s.holders }
 

@@ -47,6 +47,8 @@ const (
 	OpPause  Op = 8  // Cut, Group, Spaces and Wait; Partitions, Prepared and Committed
 	OpResume Op = 9  // Cut, Group, Tickets and Committed
 	OpAbort  Op = 10 // Cut: resume and discard it in all groups
+
+	OpElements Op = 11 // for users too, from space.LevelStructures on: see elements.go
 )
 
 // Request is a request about a snapshot.

@@ -98,6 +98,9 @@ func (w *Watcher) trySnapshot(ctx context.Context, send func(bridge.FollowItem) 
 			if err == nil {
 				err = w.sendPage(id, page, send)
 			}
+			if err == nil {
+				err = w.sendElements(ctx, s, id, page, send)
+			}
 			if err != nil {
 				return nil, err
 			}

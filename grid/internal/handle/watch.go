@@ -44,6 +44,14 @@ const (
 	// Dropped means that the space is gone, with all its entries in one partition. Only WatchSpaces
 	// reports it; a watcher from Watch ends with ErrNoSpace instead.
 	Dropped
+	// SnapshotElement is an element of a structure whose Snapshot event has come before, though not always directly.
+	// It and the following kinds need WatchOptions.Elements.
+	SnapshotElement
+	// ElementPut, ElementRemoved and ElementsRemoved are changes of elements. The Written or Updated of their structure
+	// follows in the same command. Removed stands for the removal of all elements.
+	ElementPut
+	ElementRemoved
+	ElementsRemoved
 )
 
 // Event is one notification from a watcher. The events of a partition arrive in commit order,
@@ -53,11 +61,13 @@ type Event struct {
 	Space     string // the space's name; set only by WatchSpaces
 	Partition space.PartitionID
 	Seq       space.Seq     // of the change; for a Snapshot, the entry's version
-	Cause     string        // Removed: deleted, taken, expired, cleared or exhausted; Reset: why
+	Cause     string        // Removed: deleted, taken, expired, cleared, exhausted or replaced; Reset: why
 	Entry     Entry         // Removed, Claimed: only the key
 	Before    Entry         // the previous entry, in spaces of fields; Value is nil if it is unknown or there was none
 	Previous  typed.Version // the previous version; 0 if there was none
 	More      bool          // further events of the same command follow
+	// Element is set in the events of elements. Their Entry has only the Key and Kind of the structure.
+	Element *EventElement
 }
 
 // WatchOptions set where a watch starts and what it reports.
@@ -74,6 +84,9 @@ type WatchOptions struct {
 	Where    typed.Condition
 	// Claims also reports claims and releases.
 	Claims bool
+	// Elements also reports the elements of lists, sets, sorted sets, maps and streams. Without it a structure is one
+	// entry, whose Kind says what it is and whose Value is opaque. A watch with a filter reports no structures.
+	Elements bool
 	// Consistent makes the initial snapshot one moment of all partitions, as [QueryOptions].Consistent
 	// does, and no change arrives before SnapshotEnd. It has no effect with From or Now, or on the snapshot
 	// after a later Reset. The changes of a transaction still arrive partition by partition.
@@ -139,6 +152,7 @@ func (h *Handle) newWatcher(of *watchScope, filter space.Filter, o WatchOptions)
 		}
 	}
 	w.req = bridge.FollowRequest{Space: of.single(), From: make([]bridge.FollowFrom, len(w.positions))}
+	w.req.Elements = o.Elements && filter.All()
 	w.req.SkipArchive = of.unwatchedArchives(h.Router.State())
 	for p := range w.positions {
 		w.req.From[p] = bridge.FollowFrom{Partition: space.PartitionID(p), After: w.positions[p].at, Now: o.Now}
@@ -204,6 +218,7 @@ func (w *Watcher) item(ctx context.Context, it bridge.FollowItem, yield func(Eve
 				return false
 			}
 		}
+		return snapshotElements(&it, about.name, yield)
 	case bridge.FollowReady:
 		again := x.ready // the stream has resumed on another member
 		*x = watchPosition{at: it.Position, last: max(x.last, it.Position.Seq), known: true, ready: true}
@@ -240,6 +255,9 @@ func (w *Watcher) changes(ctx context.Context, it bridge.FollowItem, yield func(
 		e.Entry = Entry{Key: c.Key, Value: c.Value, Kind: c.Kind, Version: c.Seq, Deadline: c.Deadline}
 		if e.Kind == Removed {
 			e.Cause = c.Cause.String()
+		}
+		if c.Op.OfElements() {
+			e.setElement(c)
 		}
 		if c.Before != nil {
 			e.Before = Entry{Key: c.Key, Value: c.Before, Kind: space.KindFields, Version: c.Previous}
@@ -279,6 +297,9 @@ func (w *Watcher) classifyAll(ctx context.Context, changes []space.Change) []Eve
 
 // classify returns the kind of event for a change, or false if the watch does not report it.
 func (w *Watcher) classify(c *space.Change, shape space.Shape) (EventKind, bool) {
+	if c.Kind.IsStructure() {
+		return w.classifyStructure(c)
+	}
 	known := shape == space.ShapeFields // the previous value, if any, is known
 	before := !known || c.Before != nil && w.filter.Matches(space.KindFields, c.Before)
 	after := w.filter.Matches(c.Kind, c.Value)
@@ -314,7 +335,7 @@ func (h *Handle) yieldOwnEvents(ctx context.Context, yield func(Event, error) bo
 		return yield
 	}
 	return func(e Event, err error) bool {
-		e.Entry, e.Before = typed.Detach(e.Entry), typed.Detach(e.Before)
+		e.Entry, e.Before, e.Element = typed.Detach(e.Entry), typed.Detach(e.Before), e.Element.detach()
 		return yield(e, err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/declared"
 	"github.com/spacegrid/spacegrid/internal/gocodec"
 	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/structure"
 )
 
 // Codec converts between values of a struct type and entries, according to the type's tags.
@@ -83,6 +84,11 @@ func (c *Codec[T]) Entry(def, current *space.Definition, v *T) (Entry, error) {
 
 // Decode fills v from a stored value. The error names the entry.
 func (c *Codec[T]) Decode(e space.Entry, v *T) error {
+	if e.Kind.IsStructure() {
+		return c.inEntry(e, &space.Error{
+			Code: space.CodeWrongKind, Detail: "the entry is a " + structure.Kind(e.Kind).String() + ", not fields", Hint: "read it as a structure",
+		})
+	}
 	if e.Kind != space.KindFields {
 		return c.inEntry(e, &space.Error{Code: space.CodeWrongKind, Detail: "the entry holds bytes, not fields"})
 	}

@@ -31,7 +31,7 @@ func (c caller) follow(ctx context.Context, req rpc.FollowRequest, send func(rpc
 		if err := cmp.Or(v.narrow(allowed, &it), context.Cause(allowed)); err != nil {
 			return err
 		}
-		if it.Kind == rpc.FollowEntries && len(it.Entries) == 0 {
+		if it.Kind == rpc.FollowEntries && len(it.Entries)+len(it.Changes) == 0 {
 			return nil
 		}
 		return send(it)

@@ -43,7 +43,7 @@ func (c caller) snapshot(ctx context.Context, q *snapshot.Request, ask askSnapsh
 		for _, id := range q.Spaces {
 			err = cmp.Or(err, c.whole(ctx, access.Read, id))
 		}
-	case snapshot.OpGet:
+	case snapshot.OpGet, snapshot.OpElements:
 		err = c.mayGet(ctx, q.Keys)
 	case snapshot.OpScan:
 		return c.scanSnapshot(ctx, q, ask)

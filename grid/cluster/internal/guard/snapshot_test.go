@@ -29,7 +29,7 @@ func (s *sweep) snapshots(member *rpc.Remote) {
 		switch {
 		case slices.Contains([]snapshot.Op{snapshot.OpRenew, snapshot.OpRelease, snapshot.OpProbe}, op):
 			try(snapshot.Request{Op: op}, access.LoggedIn, 0)
-		case !slices.Contains([]snapshot.Op{snapshot.OpTake, snapshot.OpDescribe, snapshot.OpGet, snapshot.OpScan}, op):
+		case !slices.Contains([]snapshot.Op{snapshot.OpTake, snapshot.OpDescribe, snapshot.OpGet, snapshot.OpScan, snapshot.OpElements}, op):
 			try(snapshot.Request{Op: op}, 0, 0)
 		}
 	}

@@ -205,7 +205,7 @@ func (s *sweep) kinds(conn *wire.Conn) {
 		if kind > rpc.CallBrowse && kind != rpc.CallOperate && kind != rpc.CallAgreed && kind != rpc.CallView && kind != rpc.CallSnapshot {
 			s.tally(&s.role, fmt.Sprint("request ", kind), false, served(failure(conn.Call(s.Context(), kind, nil))))
 		}
-		if kind != rpc.CallFollow && kind != rpc.CallParty && kind != rpc.CallViewFeed {
+		if kind != rpc.CallFollow && kind != rpc.CallFollowStructures && kind != rpc.CallParty && kind != rpc.CallViewFeed {
 			stream, err := conn.Stream(s.Context(), kind, []byte{0})
 			must(s, err)
 			s.tally(&s.role, fmt.Sprint("stream ", kind), false, served(failure(stream.Recv(s.Context()))))

@@ -53,7 +53,7 @@ func (r *Router) followEach(ctx context.Context, req rpc.FollowRequest, send fun
 			return
 		}
 		f := newFollower(req.Space, of, send)
-		f.skipArchive, f.view = req.SkipArchive, req.View
+		f.skipArchive, f.view, f.elements = req.SkipArchive, req.View, req.Elements
 		for together := true; together; together = f.allIn(r.State(), g) {
 			if err := r.followGroup(ctx, g, f); !errors.Is(err, errMoved) {
 				end(err)
@@ -130,6 +130,7 @@ type followState struct {
 
 	skipArchive []space.ID // see rpc.FollowRequest
 	view        *rpc.ViewOptions
+	elements    bool
 }
 
 type followPosition struct {
@@ -152,7 +153,7 @@ func (f *followState) allIn(s *control.State, g control.GroupID) bool {
 
 // request returns a request that resumes every partition from its current position.
 func (f *followState) request() rpc.FollowRequest {
-	req := rpc.FollowRequest{Space: f.space, SkipArchive: f.skipArchive, View: f.view}
+	req := rpc.FollowRequest{Space: f.space, SkipArchive: f.skipArchive, View: f.view, Elements: f.elements}
 	for _, p := range f.order {
 		req.From = append(req.From, f.at[p].from)
 	}
