@@ -34,8 +34,13 @@ type fault struct {
 	reason string
 }
 
-// Error names the column.
-func (f *fault) Error() string { return fmt.Sprintf("column %s: %s", f.column, f.reason) }
+// Error names the column, if the fault is of one.
+func (f *fault) Error() string {
+	if f.column == "" {
+		return f.reason
+	}
+	return fmt.Sprintf("column %s: %s", f.column, f.reason)
+}
 
 // forGood reports whether the database refuses a row whatever is tried: its
 // constraints, types, triggers, policies or limits on one row say so. A trigger may raise

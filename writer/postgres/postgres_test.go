@@ -150,6 +150,7 @@ func (d *database) content(sink string, p space.PartitionID) (sinktest.Content, 
 	}); err != nil {
 		d.t.Fatal(err)
 	}
+	d.addElements(c, id, p)
 	return c, at
 }
 

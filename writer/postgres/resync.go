@@ -27,7 +27,7 @@ func (w *Writer) BeginResync(ctx context.Context, to datapump.Target) (datapump.
 			return err
 		}
 		r.build = m.build + 1
-		if _, err := s.tx.Exec(ctx, s.sql.stageDrop, int16(to.Partition)); err != nil {
+		if err := s.dropStage(to.Partition); err != nil {
 			return err
 		}
 		if _, err := s.tx.Exec(ctx, s.sql.markBuild, int16(to.Partition), r.build, bytesOf(to.History), int64(to.Epoch)); err != nil {
@@ -59,6 +59,8 @@ type resync struct {
 	// skips says that a table keeps rows, and needs the changes after the watermark.
 	skips bool
 	after space.Seq
+	// elements says that some have been put aside.
+	elements bool
 }
 
 // current locks the partition and returns its mark, or ErrFenced if the resync is
@@ -252,7 +254,10 @@ func (r *resync) conclude(s *session, m *mark, letters []datapump.DeadLetter, mo
 	if more {
 		settled++
 	}
-	if _, err := s.tx.Exec(s.ctx, s.sql.stageDrop, int16(r.to.Partition)); err != nil {
+	if err := r.replaceElements(s); err != nil {
+		return err
+	}
+	if err := s.dropStage(r.to.Partition); err != nil {
 		return err
 	}
 	if _, err := s.tx.Exec(s.ctx, s.sql.markReplace, int16(r.to.Partition), bytesOf(r.to.History), int64(r.to.Epoch),
@@ -287,7 +292,7 @@ func (r *resync) Abort() {
 		if _, err := r.current(s); err != nil {
 			return err
 		}
-		if _, err := s.tx.Exec(ctx, s.sql.stageDrop, int16(r.to.Partition)); err != nil {
+		if err := s.dropStage(r.to.Partition); err != nil {
 			return err
 		}
 		_, err := s.tx.Exec(ctx, s.sql.markBuild, int16(r.to.Partition), r.build, []byte{}, int64(0))

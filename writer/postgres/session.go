@@ -31,7 +31,12 @@ func (w *Writer) transact(ctx context.Context, fn func(*session) error) error {
 	if err != nil {
 		return err
 	}
-	err = w.begin(ctx, "", func(tx pgx.Tx) error { return fn(w.session(ctx, c, tx)) })
+	run := func(tx pgx.Tx) error { return fn(w.session(ctx, c, tx)) }
+	if err = w.begin(ctx, "", run); errors.Is(err, errNoElementTables) {
+		if err = w.begin(ctx, "", func(tx pgx.Tx) error { return w.createElementTables(ctx, c, tx) }); err == nil {
+			err = w.begin(ctx, "", run)
+		}
+	}
 	if err == nil {
 		return nil
 	}

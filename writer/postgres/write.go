@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/structure"
 )
 
 // write writes items, those of a partition in their order; known says where spaces rest
@@ -23,6 +24,9 @@ func (s *session) write(items []item, known places) error {
 	for len(items) > 0 {
 		var entries, spaces []item
 		entries, spaces, items = untilSpace(items)
+		if err := s.writeElements(entries, known); err != nil {
+			return err
+		}
 		if err := s.writeEntries(entries, known); err != nil {
 			return err
 		}
@@ -76,7 +80,7 @@ func (s *session) writeSpaces(items []item, known places) error {
 			return err
 		}
 		if l == nil || l.shared {
-			if _, err := s.tx.Exec(s.ctx, s.shared.clear, int16(at.partition), int32(at.space)); err != nil {
+			if err := s.clearShared(at); err != nil {
 				return err
 			}
 			continue
@@ -106,6 +110,15 @@ func (s *session) writeSpaces(items []item, known places) error {
 		return nil
 	}
 	return s.settleConstraints()
+}
+
+// clearShared removes the entries and elements of a space that has no table of its own.
+func (s *session) clearShared(at place) error {
+	args := []any{int16(at.partition), int32(at.space)}
+	if _, err := s.tx.Exec(s.ctx, s.shared.clear, args...); err != nil {
+		return err
+	}
+	return s.onElements(args, s.sql.elements.dropSpace)
 }
 
 // uses reports whether a space of a partition rests in a table.
@@ -210,7 +223,7 @@ func superseded(items []item, known places) []bool {
 	for i := len(items) - 1; i >= 0; i-- {
 		c := items[i].change
 		id := entryID{place{items[i].partition, c.Space}, string(c.Key)}
-		if c.Op == space.Claimed || c.Op == space.Removed && known[id.place] != nil && known[id.place].ignores(c) {
+		if c.Op == space.Claimed || c.Op.OfElements() || c.Op == space.Removed && known[id.place] != nil && known[id.place].ignores(c) {
 			old[i] = true
 			continue
 		}
@@ -283,6 +296,9 @@ func (set *rowSet) add(x *item) error {
 
 // addRow takes a row in, or says why no row can be; the set is then spoilt.
 func (set *rowSet) addRow(r *row) *fault {
+	if kind := r.entry.Kind; kind.IsStructure() && !set.shared {
+		return &fault{"", "the entry is a " + structure.Kind(kind).String() + ", which no row can hold (keep structures in a space without a mapping)"}
+	}
 	if set.existing != nil {
 		return set.addExistingRow(r)
 	}
