@@ -7,11 +7,20 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/spacegrid/spacegrid/internal/structure/structjson"
 )
 
 var cloudEventTypes = [...]string{
 	created: "spacegrid.entry.created", updated: "spacegrid.entry.updated", deleted: "spacegrid.entry.deleted",
 	read: "spacegrid.entry.snapshot", reset: "spacegrid.partition.reset",
+}
+
+func (e *Event) cloudEventType() string {
+	if e.action() == element {
+		return "spacegrid.entry." + e.Change.Op.String()
+	}
+	return cloudEventTypes[e.action()]
 }
 
 // cloudEvent returns the message of the format CloudEvents. In binary mode the attributes are
@@ -30,17 +39,18 @@ func (c *Encoder) cloudEvent(e *Event) Message {
 	id := e.History.String() + "-" + decimal(e.Partition) + "-" + decimal(e.Change.Seq)
 	if e.Snapshot != 0 {
 		// The entry was sent under its own seq before, and consumers may drop an id that they know.
-		id += "-r" + decimal(e.Snapshot)
+		id += "-r" + decimal(e.Snapshot) + elementSuffix(e.Change)
 	}
 	set("specversion", "1.0")
 	set("id", id)
 	set("source", "/"+url.PathEscape(c.cluster)+"/"+url.PathEscape(e.Space.Name))
-	set("type", cloudEventTypes[e.action()])
+	set("type", e.cloudEventType())
 	set("subject", string(e.Change.Key))
 	set("time", e.Time.UTC().Format(time.RFC3339Nano))
 	set("partition", decimal(e.Partition))
 	set("cause", e.cause())
 	set("transaction", e.transaction())
+	set("kind", structjson.Name(e.Change.Kind))
 
 	var mediaType string
 	switch a := e.action(); {
@@ -49,7 +59,7 @@ func (c *Encoder) cloudEvent(e *Event) Message {
 	case a == deleted, a == reset:
 		return m
 	default:
-		m.Value, mediaType = c.body(e.Change.Kind, e.Change.Value)
+		m.Value, mediaType = c.body(e.Change)
 	}
 	m.Headers = append(m.Headers, Header{contentType, mediaType})
 	return m

@@ -6,11 +6,12 @@ import (
 	"unicode/utf8"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/structure/structjson"
 )
 
 // debeziumOps has a reset as a message ("m") and not as a truncation ("t"), because a consumer that
 // truncated its table would also lose the rows of all other partitions.
-var debeziumOps = [...]byte{created: 'c', updated: 'u', deleted: 'd', read: 'r', reset: 'm'}
+var debeziumOps = [...]byte{created: 'c', updated: 'u', deleted: 'd', read: 'r', reset: 'm', element: 'e'}
 
 // appendDebeziumKey appends {"id": KEY}. Its bytes depend only on the key and the space's name, so all
 // changes of a key reach the same partition of a topic.
@@ -49,9 +50,9 @@ type row struct {
 func (c *Encoder) appendEnvelope(dst []byte, e *Event) []byte {
 	act := e.action()
 	before := row{len(e.Change.Before) > 0, space.KindFields, e.Change.Before}
-	after := row{act != deleted && act != reset, e.Change.Kind, e.Change.Value}
+	after := row{act != deleted && act != reset && act != element, e.Change.Kind, e.Change.Value}
 	if c.settings.Schemas {
-		dst = appendEnvelopeSchema(append(dst, `{"schema":`...), e.Space, before, after)
+		dst = appendEnvelopeSchema(append(dst, `{"schema":`...), e.Space, before, after, e.Change.Kind)
 		dst = append(dst, `,"payload":`...)
 	}
 	dst = c.appendRow(append(dst, `{"before":`...), e.Space, before)
@@ -65,6 +66,7 @@ func (c *Encoder) appendEnvelope(dst []byte, e *Event) []byte {
 	dst = appendOptional(append(dst, `,"cause":`...), e.cause())
 	dst = append(append(dst, `},"op":"`...), debeziumOps[act])
 	dst = strconv.AppendInt(append(dst, `","ts_ms":`...), e.Time.UnixMilli(), 10)
+	dst = c.appendStructureField(dst, e.Change)
 	if c.settings.Schemas {
 		dst = append(dst, '}')
 	}
@@ -75,6 +77,10 @@ func (c *Encoder) appendRow(dst []byte, def *space.Definition, r row) []byte {
 	switch {
 	case !r.exists:
 		return append(dst, "null"...)
+	case r.kind.IsStructure() && c.settings.Schemas:
+		return appendOpaque(dst, "value", structjson.AppendRoot(nil, r.kind, r.value))
+	case r.kind.IsStructure():
+		return structjson.AppendRoot(dst, r.kind, r.value)
 	case r.kind != space.KindFields:
 		return appendOpaque(dst, "value", r.value)
 	case c.settings.Schemas:

@@ -101,8 +101,9 @@ const (
 	created
 	updated
 	deleted
-	read  // an entry of a snapshot
-	reset // the partition's entries of the space are void
+	read    // an entry of a snapshot
+	reset   // the partition's entries of the space are void
+	element // a change of a structure's elements
 )
 
 func (e *Event) action() action {
@@ -118,6 +119,8 @@ func (e *Event) action() action {
 		return deleted
 	case space.Dropped:
 		return reset
+	case space.ElementPut, space.ElementRemoved, space.ElementsRemoved:
+		return element
 	}
 	return ignored // a definition or a claim changes no value
 }
@@ -214,10 +217,13 @@ func (c *Encoder) keep(built []byte) []byte {
 	return bytes.Clone(built)
 }
 
-// body returns a value as a message's whole body, with its media type.
-func (c *Encoder) body(kind space.Kind, value []byte) (body []byte, mediaType string) {
+// body returns the value of a change as a message's whole body, with its media type.
+func (c *Encoder) body(change *space.Change) (body []byte, mediaType string) {
+	value := change.Value
 	switch {
-	case kind == space.KindFields:
+	case change.Kind.IsStructure():
+		return c.structureBody(change)
+	case change.Kind == space.KindFields:
 		return c.keep(appendJSON(c.scratch, value)), "application/json"
 	case value == nil:
 		value = []byte{} // an empty value is no tombstone
@@ -240,9 +246,9 @@ func (c *Encoder) valueMessage(e *Event) Message {
 	case deleted:
 		last = Header{"spacegrid-deleted", cmp.Or(e.cause(), "deleted")}
 	default:
-		m.Value, last.Value = c.body(e.Change.Kind, e.Change.Value)
+		m.Value, last.Value = c.body(e.Change)
 	}
-	m.Headers = append(m.Headers, last)
+	m.Headers = append(append(m.Headers, last), structureHeaders(e.Change)...)
 	return m
 }
 

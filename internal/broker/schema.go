@@ -46,9 +46,9 @@ const (
 
 // appendEnvelopeSchema appends Connect's schema of an envelope. An absent row has the schema of the
 // other one, so that creates, updates and deletes of uniform entries share a schema.
-func appendEnvelopeSchema(dst []byte, def *space.Definition, before, after row) []byte {
+func appendEnvelopeSchema(dst []byte, def *space.Definition, before, after row, kind space.Kind) []byte {
 	switch {
-	case !after.exists && !before.exists && def.Shape == space.ShapeBytes:
+	case !after.exists && !before.exists && (def.Shape == space.ShapeBytes || kind.IsStructure()):
 		before.kind, after.kind = space.KindBytes, space.KindBytes
 	case !after.exists:
 		after = before
@@ -58,7 +58,10 @@ func appendEnvelopeSchema(dst []byte, def *space.Definition, before, after row) 
 	dst = appendSchemaName(append(dst, `{"type":"struct","optional":false,"name":`...), def, "Envelope")
 	dst = appendRowSchema(append(dst, `,"fields":[{"field":"before",`...), def, before)
 	dst = appendRowSchema(append(dst, `},{"field":"after",`...), def, after)
-	return append(dst, "},"+envelopeFields+"]}"...)
+	if dst = append(dst, "},"+envelopeFields...); kind.IsStructure() {
+		dst = append(dst, structureField...)
+	}
+	return append(dst, "]}"...)
 }
 
 func appendSchemaName(dst []byte, def *space.Definition, part string) []byte {

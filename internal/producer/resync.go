@@ -84,6 +84,12 @@ func (r *resync) Write(ctx context.Context, def *space.Definition, entries []spa
 	if known.sent != p.spaces[def.ID].sent || p.spaces[def.ID].def == nil {
 		p.setSpace(def.ID, known)
 	}
+	return r.send(messages)
+}
+
+// send adds messages to the plan, and executes the commits that are full.
+func (r *resync) send(messages []Message) error {
+	p := r.plan
 	for _, m := range messages {
 		if len(p.open.messages) >= r.sink.cfg.Log.MaxMessages() || r.buffered >= snapshotCommitBytes {
 			p.seal()
@@ -142,10 +148,12 @@ func (r *resync) Finish(ctx context.Context, dead []datapump.DeadLetter) error {
 	return r.commit(p.commits())
 }
 
-// commit executes commits. An entry that the broker rejects only now may be of an earlier Write, so
+// commit executes commits.
+func (r *resync) commit(commits []commit) error { return r.startAgain(r.sink.commit(commits...)) }
+
+// startAgain passes on an error. An entry that is rejected only now may be of an earlier Write, so
 // the resync fails, and the next one refuses the entry in time.
-func (r *resync) commit(commits []commit) error {
-	err := r.sink.commit(commits...)
+func (r *resync) startAgain(err error) error {
 	if refused, ok := errors.AsType[*datapump.RefusedError](err); ok {
 		r.sink.rejected[datapump.LetterID{Partition: refused.Partition, Seq: refused.Seq}] = refused.Err
 		delete(r.sink.resyncs, r.target.Partition)

@@ -3,10 +3,13 @@ package producertest
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 
@@ -15,6 +18,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/broker"
 	"github.com/spacegrid/spacegrid/internal/producer"
+	"github.com/spacegrid/spacegrid/internal/structure/structjson"
 )
 
 // Destination is an empty topic or stream.
@@ -28,9 +32,11 @@ type Destination struct {
 
 // Run checks a Log against the contract of sinks. create is called for each check.
 func Run(t *testing.T, create func(*testing.T) Destination) {
-	sinktest.Run(t, func(t *testing.T) sinktest.Opened {
+	open := func(t *testing.T) sinktest.Opened {
 		return (&harness{t: t, to: create(t), offered: map[string]space.Entry{}}).open()
-	})
+	}
+	sinktest.Run(t, open)
+	sinktest.RunStructures(t, open)
 }
 
 // harness reads a sink's content back from its messages. The suite also compares an entry's order,
@@ -73,7 +79,11 @@ func entryID(p space.PartitionID, id space.ID, e *space.Entry) string {
 func (h *harness) offer(p space.PartitionID, id space.ID, e space.Entry) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.offered[entryID(p, id, &e)] = e
+	sent := e
+	if e.Kind.IsStructure() {
+		sent.Value = structjson.AppendRoot(nil, e.Kind, e.Value)
+	}
+	h.offered[entryID(p, id, &sent)] = e
 }
 
 func (h *harness) offerChange(p space.PartitionID, c *space.Change) {
@@ -121,6 +131,10 @@ func (r offeringResync) Write(ctx context.Context, def *space.Definition, entrie
 	return r.Resync.Write(ctx, def, entries)
 }
 
+func (r offeringResync) WriteElements(ctx context.Context, def *space.Definition, changes []space.Change) error {
+	return datapump.WriteElements(ctx, r.Resync, def, changes)
+}
+
 func (r offeringResync) Finish(ctx context.Context, dead []datapump.DeadLetter) error {
 	r.h.offerLetters(r.partition, dead)
 	return r.Resync.Finish(ctx, dead)
@@ -136,7 +150,8 @@ func (h *harness) read(p space.PartitionID) (sinktest.Content, space.Position) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for name, entries := range h.consume(p) {
+	elements := map[string][]space.Change{}
+	for name, entries := range h.consume(p, elements) {
 		i := slices.IndexFunc(defs, func(d space.Definition) bool { return d.Name == name })
 		for _, e := range entries {
 			if i < 0 {
@@ -147,14 +162,18 @@ func (h *harness) read(p space.PartitionID) (sinktest.Content, space.Position) {
 				h.t.Fatalf("consumers have %q = %q at version %d, which was never offered", e.Key, e.Value, e.Version)
 			}
 			content.Put(defs[i].ID, whole)
+			for _, c := range elements[name+"/"+string(e.Key)] {
+				c.Space, c.Key = defs[i].ID, e.Key
+				content.Fold(&c)
+			}
 		}
 	}
 	return content, position
 }
 
 // consume returns the entries of a partition by space and key. It fails the test if a change of a key
-// is repeated or out of order.
-func (h *harness) consume(p space.PartitionID) map[string]map[string]space.Entry {
+// is repeated or out of order. It collects the changes of elements by space and key.
+func (h *harness) consume(p space.PartitionID, elements map[string][]space.Change) map[string]map[string]space.Entry {
 	spaces := map[string]map[string]space.Entry{}
 	for _, m := range h.to.Consume() {
 		headers := map[string]string{}
@@ -174,13 +193,39 @@ func (h *harness) consume(p space.PartitionID) map[string]map[string]space.Entry
 		switch before := spaces[name][string(m.Key)].Version; {
 		case headers["spacegrid-reset"] != "":
 			delete(spaces, name)
+			maps.DeleteFunc(elements, func(at string, _ []space.Change) bool { return strings.HasPrefix(at, name+"/") })
+		case headers["spacegrid-element"] != "":
+			elements[name+"/"+string(m.Key)] = append(elements[name+"/"+string(m.Key)], h.elementChange(headers, m.Value))
 		case space.Seq(seq) <= before:
 			h.t.Fatalf("change %d of key %q follows change %d", seq, m.Key, before)
 		case headers["spacegrid-deleted"] != "":
 			delete(spaces[name], string(m.Key))
+			delete(elements, name+"/"+string(m.Key))
 		default:
 			spaces[name][string(m.Key)] = space.Entry{Key: m.Key, Value: m.Value, Version: space.Seq(seq)}
 		}
 	}
 	return spaces
+}
+
+// elementChange reads the message of a change of elements.
+func (h *harness) elementChange(headers map[string]string, body []byte) space.Change {
+	kind, err := structjson.ParseKind(headers["spacegrid-kind"])
+	h.must(err)
+	if headers["spacegrid-element"] == space.ElementPut.String() {
+		x, err := structjson.ParseElement(kind, body)
+		h.must(err)
+		return space.Change{Op: space.ElementPut, Element: x.ID, Value: x.Value}
+	}
+	var ids map[string]json.RawMessage
+	h.must(json.Unmarshal(body, &ids))
+	if ids["through"] == nil {
+		ids["through"] = ids["id"]
+	}
+	id := func(name string) []byte {
+		x, err := structjson.ParseElement(kind, fmt.Appendf(nil, `{"id":%s,"bytes":""}`, ids[name]))
+		h.must(err)
+		return x.ID
+	}
+	return space.Change{Op: space.ElementsRemoved, Element: id("id"), Value: id("through")}
 }
