@@ -84,6 +84,8 @@ func routes() []route {
 		{"PUT", "/v1/spaces/{space}/entries/{key}", "write", (*Server).writeEntry, false},
 		{"PATCH", "/v1/spaces/{space}/entries/{key}", "change", (*Server).changeEntry, false},
 		{"DELETE", "/v1/spaces/{space}/entries/{key}", "take", (*Server).deleteEntry, false},
+		{"GET", "/v1/spaces/{space}/elements", "read", withKeyQuery((*Server).readElements), false},
+		{"GET", "/v1/spaces/{space}/elements/{key}", "read", (*Server).readElements, false},
 
 		{"GET", "/v1/spaces/{space}/page", "query", (*Server).browse, false},
 		{"POST", "/v1/spaces/{space}/read", "read_match", (*Server).readMatch, true},
