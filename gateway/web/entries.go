@@ -7,6 +7,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/hosting"
+	"github.com/spacegrid/spacegrid/internal/structure/structjson"
 )
 
 // space returns the definition of the space that the path names.
@@ -105,6 +106,9 @@ func writeEntryBody(w http.ResponseWriter, status int, e *space.Entry) error {
 	setValidator(w.Header(), e.Version)
 	if e.Kind == space.KindBytes {
 		return writeBody(w, status, typeBytes, e.Value)
+	}
+	if e.Kind.IsStructure() {
+		w.Header().Set(headerKind, structjson.Name(e.Kind))
 	}
 	body, err := appendEntryValue(nil, &grid.Entry{Value: e.Value, Kind: e.Kind})
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/structure/structjson"
 )
 
 // appendEntry appends an entry as a JSON object: key, version, value.
@@ -14,7 +15,7 @@ func appendEntry(dst []byte, e *grid.Entry) ([]byte, error) {
 	dst = appendKey(append(dst, `{"key":`...), e.Key)
 	dst = append(dst, `,"version":`...)
 	dst = strconv.AppendUint(dst, uint64(e.Version), 10)
-	dst = append(dst, `,"value":`...)
+	dst = append(appendKind(dst, e.Kind), `,"value":`...)
 	dst, err := appendEntryValue(dst, e)
 	if err != nil {
 		return nil, err
@@ -22,10 +23,13 @@ func appendEntry(dst []byte, e *grid.Entry) ([]byte, error) {
 	return append(dst, '}'), nil
 }
 
-// appendEntryValue appends an entry's value: an object of fields, or the
+// appendEntryValue appends an entry's value: an object of fields, the description of a structure, or the
 // reserved object that stands for bytes. Fields that look like the latter are
 // told apart by the JSON bridge.
 func appendEntryValue(dst []byte, e *grid.Entry) ([]byte, error) {
+	if e.Kind.IsStructure() {
+		return structjson.AppendRoot(dst, e.Kind, e.Value), nil
+	}
 	if e.Kind == grid.Bytes {
 		dst = append(dst, `{"$bytes":"`...)
 		dst = base64.StdEncoding.AppendEncode(dst, e.Value)

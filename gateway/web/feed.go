@@ -89,6 +89,9 @@ func (f *feed) line(e *grid.Event) (line []byte, err error) {
 		if line, err = appendSnapshotEntry(nil, e); err == nil {
 			line = append([]byte(`{"op":"snapshot",`), line[1:]...)
 		}
+	case grid.SnapshotElement:
+		line, err = appendSnapshotEntry(nil, e)
+		line = append([]byte(`{"op":"snapshot_element",`), line[1:]...)
 	default:
 		line, err = appendEvent(nil, e, f.before)
 	}

@@ -33,7 +33,7 @@ func (x *feedEnd) saw(kind grid.EventKind, now time.Time) {
 		x.complete, x.begun = false, false
 	case grid.SnapshotEnd:
 		x.complete, x.begun = true, true
-	case grid.Snapshot:
+	case grid.Snapshot, grid.SnapshotElement:
 		x.came++
 	default:
 		x.came++

@@ -22,6 +22,8 @@ type feedRequest struct {
 	Wait   string   `json:"wait"`   // a duration; empty: no end
 	Before bool     `json:"before"` // with the values that changes replaced
 	Claims bool     `json:"claims"` // claims and releases too
+	// Elements also reports the elements of structures.
+	Elements bool `json:"elements"`
 	// Consistent makes the snapshot one moment of all partitions.
 	Consistent bool `json:"consistent"`
 
@@ -74,12 +76,14 @@ func (req *feedRequest) query(r *http.Request) (err error) {
 			req.Before = last == "1"
 		case "claims":
 			req.Claims = last == "1"
+		case "elements":
+			req.Elements = last == "1" || last == "true"
 		case "consistent":
 			if req.Consistent, err = strconv.ParseBool(last); err != nil {
 				return invalid(fmt.Sprintf("consistent is %q", last), "write consistent=1")
 			}
 		default:
-			return invalid(fmt.Sprintf("there is no parameter %q", name), "say spaces, cursor, limit, wait, before, claims or consistent")
+			return invalid(fmt.Sprintf("there is no parameter %q", name), "say spaces, cursor, limit, wait, before, claims, elements or consistent")
 		}
 	}
 	return nil
@@ -87,7 +91,7 @@ func (req *feedRequest) query(r *http.Request) (err error) {
 
 // options says where the watch begins.
 func (req *feedRequest) options() grid.WatchOptions {
-	o := grid.WatchOptions{Claims: req.Claims, Now: req.Cursor == fromNow, Consistent: req.Consistent}
+	o := grid.WatchOptions{Claims: req.Claims, Elements: req.Elements, Now: req.Cursor == fromNow, Consistent: req.Consistent}
 	if !o.Now {
 		o.From = grid.Cursor(req.Cursor)
 	}

@@ -61,13 +61,14 @@ type clientFrame struct {
 	Client string `json:"client"` // hello: name and version, for listings
 	Space  string `json:"space"`
 	filterRequest
-	Before  bool   `json:"before"` // with the values that changes replaced
-	Claims  bool   `json:"claims"` // claims and releases too
-	From    string `json:"from"`   // snapshot, now, or a cursor
-	Credit  int    `json:"credit"`
-	BatchMS *int   `json:"batch_ms"`
-	Cursor  string `json:"cursor"`
-	N       int    `json:"n"`
+	Before   bool   `json:"before"`   // with the values that changes replaced
+	Claims   bool   `json:"claims"`   // claims and releases too
+	Elements bool   `json:"elements"` // the elements of structures too
+	From     string `json:"from"`     // snapshot, now, or a cursor
+	Credit   int    `json:"credit"`
+	BatchMS  *int   `json:"batch_ms"`
+	Cursor   string `json:"cursor"`
+	N        int    `json:"n"`
 	// Consistent makes the snapshot one moment of all partitions.
 	Consistent bool `json:"consistent"`
 
@@ -121,7 +122,7 @@ func parseClientFrame(b []byte) (clientFrame, error) {
 
 // options says what a watch is about and where it begins.
 func (f *clientFrame) options() (grid.WatchOptions, error) {
-	o := grid.WatchOptions{Claims: f.Claims, Consistent: f.Consistent}
+	o := grid.WatchOptions{Claims: f.Claims, Elements: f.Elements, Consistent: f.Consistent}
 	var err error
 	if o.Template, err = form.ParseTemplate(f.Template); err != nil {
 		return o, err
@@ -228,11 +229,14 @@ func appendCursor(dst, cursor []byte) []byte {
 	return append(append(append(dst, `,"cursor":"`...), cursor...), '"')
 }
 
-// appendSnapshotEntry appends one entry of a snapshot. Its version is the number
+// appendSnapshotEntry appends one entry or element of a snapshot. Its version is the number
 // of the change that made it.
 func appendSnapshotEntry(dst []byte, e *grid.Event) ([]byte, error) {
 	dst = appendPosition(append(dst, '{'), e)
-	dst = appendKey(append(dst, `,"key":`...), e.Entry.Key)
+	dst = appendKind(appendKey(append(dst, `,"key":`...), e.Entry.Key), e.Entry.Kind)
+	if e.Kind == grid.SnapshotElement {
+		return append(appendEventElement(dst, e), '}'), nil
+	}
 	dst, err := appendEntryValue(append(dst, `,"value":`...), &e.Entry)
 	return append(dst, '}'), err
 }
@@ -241,6 +245,7 @@ func appendSnapshotEntry(dst []byte, e *grid.Event) ([]byte, error) {
 var eventWords = map[grid.EventKind]string{
 	grid.Written: "written", grid.Updated: "updated", grid.Removed: "removed", grid.Matched: "matched",
 	grid.Unmatched: "unmatched", grid.Claimed: "claimed", grid.Released: "released", grid.Dropped: "dropped",
+	grid.ElementPut: "element_put", grid.ElementRemoved: "element_removed", grid.ElementsRemoved: "elements_removed",
 }
 
 // appendEvent appends one change. It omits the new value if the entry was removed or hidden, or has
@@ -253,6 +258,7 @@ func appendEvent(dst []byte, e *grid.Event, before bool) ([]byte, error) {
 		return append(dst, '}'), nil
 	}
 	dst = appendKey(append(dst, `,"key":`...), e.Entry.Key)
+	dst = appendEventElement(appendKind(dst, e.Entry.Kind), e)
 	if e.Previous != 0 {
 		dst = strconv.AppendUint(append(dst, `,"previous":`...), uint64(e.Previous), 10)
 	}

@@ -171,7 +171,7 @@ func (c *socket) watch(f clientFrame) error {
 	}
 	s := &subscription{
 		c: c, id: f.ID, space: f.Space, from: from,
-		topic: topic{template: string(f.Template), where: f.Where, args: string(f.Args), before: f.Before, claims: f.Claims, batch: limits.Batch},
+		topic: topic{template: string(f.Template), where: f.Where, args: string(f.Args), before: f.Before, claims: f.Claims, elements: f.Elements, batch: limits.Batch},
 		queue: queue{id: f.ID, maxEvents: limits.QueueEvents, maxBytes: limits.QueueBytes, credit: min(f.Credit, limits.Credit)},
 		moved: time.Now(),
 	}

@@ -211,7 +211,7 @@ func (s *subscription) follow(ctx context.Context, w *grid.Watcher, snapshot boo
 		}
 		it := item{kind: itemEvent}
 		switch e.Kind {
-		case grid.Snapshot:
+		case grid.Snapshot, grid.SnapshotElement:
 			it.kind = itemEntry
 			it.body, err = appendSnapshotEntry(nil, &e)
 		case grid.SnapshotEnd:

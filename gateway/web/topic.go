@@ -17,10 +17,10 @@ const minBroadcastSubscribers = 4
 // topic holds everything that determines which events a subscription receives, how they are
 // encoded, and when they are sent.
 type topic struct {
-	space                 space.ID
-	template, where, args string // as the client has written them
-	before, claims        bool
-	batch                 time.Duration
+	space                    space.ID
+	template, where, args    string // as the client has written them
+	before, claims, elements bool
+	batch                    time.Duration
 	// pass is shared by all logins with the same password or token, until any user or rule changes.
 	pass *access.Pass
 }

@@ -54,6 +54,7 @@ export const isBytes = (value) => typeof value?.$bytes === 'string' && Object.ke
 export function valueText(value) {
   if (value === undefined) return '';
   if (isBytes(value)) return clip(bytesText(decode(value.$bytes)));
+  if (typeof value?.$structure === 'string' && typeof value.length === 'number') return clip(`${value.$structure.replace('_', ' ')} of ${value.length}`);
   return clip(typeof value === 'string' ? value : JSON.stringify(value));
 }
 

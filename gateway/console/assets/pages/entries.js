@@ -12,7 +12,7 @@ const FIELDS = 8;
 
 /** A column for each of the first fields, or one for the whole value if some are bytes. */
 function valueColumns(space, entries) {
-  if (entries.some((e) => isBytes(e.value))) return [['Value', (e) => valueText(e.value), 'cut wide']];
+  if (entries.some((e) => e.kind || isBytes(e.value))) return [['Value', (e) => valueText(e.value), 'cut wide']];
   const names = new Set(entries.flatMap((e) => Object.keys(e.value)));
   names.delete(space.key);
   return [...names].slice(0, FIELDS).map((name) => {

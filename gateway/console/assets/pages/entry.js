@@ -5,6 +5,7 @@ import { change, path, request } from '../api.js';
 import { asText, bytes, bytesText, clip, indent } from '../format.js';
 import { useLoad } from '../hooks.js';
 import { Confirm, Dialog, Failure, submitted, tell, useAction } from '../parts.js';
+import { Elements } from './elements.js';
 
 async function load(address) {
   const response = await request(address);
@@ -13,6 +14,7 @@ async function load(address) {
   const fields = type.startsWith('application/json');
   return {
     type,
+    structure: response.headers.has('Spacegrid-Kind'),
     size: data.length,
     version: response.headers.get('ETag').replace(/\D/g, ''),
     text: fields ? indent(new TextDecoder().decode(data)) : bytesText(data),
@@ -37,7 +39,13 @@ export function Entry({ space, parameter, onChange, onClose }) {
     <${Dialog} title=${new URLSearchParams(search).get('key')} onClose=${onClose}>
       <form class="stack" onSubmit=${submitted(({ value }) => saving.run(() => send('PUT', 'Saved.', value)))}>
         <${Failure} error=${error ?? saving.error} />
-        ${entry && html`
+        ${entry?.structure && html`
+          <${Elements} space=${space} search=${search} />
+          <div class="row">
+            <small class="grow">Version ${entry.version}.</small>
+            <button type="button" onClick=${() => setRemoving(true)}>Remove…</button>
+          </div>`}
+        ${entry && !entry.structure && html`
           <textarea name="value" aria-label="Value" rows="12" spellcheck=${false} readonly=${entry.binary} defaultValue=${entry.text} />
           <div class="row">
             <small class="grow">Version ${entry.version}, ${bytes(entry.size)}. ${entry.binary ? 'Bytes, in hexadecimal.' : 'Saving resets its lease to the default.'}</small>
