@@ -17,6 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/declared"
 	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/structure/structjson"
 )
 
 // shownKey is a key as it is printed: two that differ never look the same.
@@ -34,11 +35,16 @@ func (k shownKey) String() string { return cli.Quoted(string(k)) }
 type entryView struct {
 	Key     shownKey        `json:"key"`
 	Version grid.Version    `json:"version"`
+	Kind    string          `json:"kind,omitempty"` // of a structure
 	Value   json.RawMessage `json:"value"`
 }
 
 func viewEntry(e grid.Entry) (entryView, error) {
 	v := entryView{Key: shownKey(e.Key), Version: e.Version}
+	if e.Kind.IsStructure() {
+		v.Kind, v.Value = structjson.Name(e.Kind), structjson.AppendRoot(nil, e.Kind, e.Value)
+		return v, nil
+	}
 	var err error
 	if e.Kind == grid.Fields {
 		v.Value, err = msgp.AppendJSON(nil, e.Value)
@@ -173,20 +179,26 @@ func keyFrom(def *space.Definition, value []byte, kind grid.Kind) ([]byte, error
 }
 
 func (a *app) readCommand() *cobra.Command {
-	var local bool
+	var local, elements bool
 	c := &cobra.Command{
 		Use:     "read SPACE KEY...",
 		Short:   "Read entries by key",
 		Example: `  spacegrid read seats A1`,
 		Args:    cobra.MinimumNArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
-			if local {
+			switch {
+			case elements && (local || len(args) > 2):
+				return cli.Usagef("--elements takes one key, and is never local")
+			case elements:
+				return a.readElements(c.Context(), args[0], args[1])
+			case local:
 				return a.readLocal(c.Context(), args[0], args[1:])
 			}
 			return a.byKey(c.Context(), args[0], args[1:], func(b *grid.Batch, def *space.Definition, key []byte) int { return b.Get(def.ID, key) })
 		},
 	}
 	c.Flags().BoolVar(&local, "local", false, "read from the nearest replica, which may be stale but needs no majority")
+	c.Flags().BoolVar(&elements, "elements", false, "print the elements of a list, set, sorted set, map or stream")
 	return c
 }
 

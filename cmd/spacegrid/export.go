@@ -1,17 +1,14 @@
 package main
 
 import (
-	"bufio"
 	"compress/gzip"
 	"context"
 	"errors"
 	"io"
-	"iter"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -24,7 +21,8 @@ func (a *app) exportCommand() *cobra.Command {
 output. Each entry becomes a line of JSON from which spacegrid import recreates it. If
 the key is in the space's key field, the line is just the value. Otherwise it includes
 the key: {"$key":"ann","$value":{"name":"Ann"}}. Byte values are written as
-strings, or as {"$bytes":"…"} in base64 if they are not text.
+strings, or as {"$bytes":"…"} in base64 if they are not text. A list, set, sorted set, map
+or stream becomes a line that describes it, followed by lines of up to 1,000 elements.
 
 The export is a snapshot of one moment, so it has all or nothing of each transaction. If
 a member fails meanwhile, an export to a file starts again, and one to standard output
@@ -62,17 +60,13 @@ func (a *app) exportFile(ctx context.Context, name, path string, values, consist
 		consistent = false
 		a.Notef("warning: the export is not of one moment, because the cluster is below level %d: see spacegrid upgrade", space.LevelSnapshots)
 	}
-	o := grid.QueryOptions{AllowScan: true, Archive: def.MemoryLimit > 0, Consistent: consistent}
-	encode := func(e *grid.Entry) ([]byte, error) { return appendLine(nil, def.Key, e) }
-	if values {
-		encode = func(e *grid.Entry) ([]byte, error) { return appendValue(nil, e) }
-	}
+	x := exporter{g: g, def: &def, values: values}
 	write := func(out io.Writer) error {
 		if strings.HasSuffix(path, ".gz") {
 			z := gzip.NewWriter(out)
-			return errors.Join(a.export(g.Query(ctx, def.Name, nil, o), z, encode), z.Close())
+			return errors.Join(a.export(ctx, x, z, consistent), z.Close())
 		}
-		return a.export(g.Query(ctx, def.Name, nil, o), out, encode)
+		return a.export(ctx, x, out, consistent)
 	}
 	if path == "-" || isStdout(path) {
 		return write(a.Out)
@@ -87,27 +81,4 @@ func (a *app) exportFile(ctx context.Context, name, path string, values, consist
 		a.Notef("keys are in the field %s: to import the file into a new space give --key %q", def.Key, def.Key)
 	}
 	return nil
-}
-
-// export writes the entries of a space, a line each.
-func (a *app) export(entries iter.Seq2[grid.Entry, error], out io.Writer, encode func(*grid.Entry) ([]byte, error)) error {
-	w := bufio.NewWriter(out)
-	p := newProgress(a, 0, func() int64 { return 0 })
-	rows := 0
-	for e, err := range entries {
-		if err != nil {
-			return err
-		}
-		line, err := encode(&e)
-		if err != nil {
-			return err
-		}
-		if _, err := w.Write(append(line, '\n')); err != nil {
-			return err
-		}
-		rows++
-		p.at(rows)
-	}
-	p.end(rows)
-	return w.Flush()
 }

@@ -29,7 +29,9 @@ const (
 type entryLine struct {
 	key   []byte // nil if the line does not say it
 	kind  grid.Kind
-	value []byte
+	value []byte // of a structure: its request
+	// structure is set if kind is that of one.
+	structure *structureLine
 }
 
 // appendLine appends an entry as a line that import makes the same entry of: its value
@@ -84,14 +86,14 @@ func appendValue(dst []byte, e *grid.Entry) ([]byte, error) {
 func parseLine(text []byte) (entryLine, error) {
 	parts := members(text, lineKey, lineValue)
 	if parts == nil {
+		if l, ok, err := parseStructureLine(text); ok {
+			return l, err
+		}
 		return parseFields(text)
 	}
-	key, err := msgp.FromJSON(nil, parts[0])
-	if err == nil {
-		key, err = grid.KeyOf(key)
-	}
+	key, err := parseLineKey(parts[0])
 	if err != nil {
-		return entryLine{}, fmt.Errorf("%s: %w", lineKey, err)
+		return entryLine{}, err
 	}
 	l := entryLine{key: key, kind: grid.Bytes}
 	if blob := members(parts[1], lineBytes); blob != nil {
@@ -106,6 +108,17 @@ func parseLine(text []byte) (entryLine, error) {
 		return entryLine{}, fmt.Errorf("%s: %w", lineValue, err)
 	}
 	return l, nil
+}
+
+func parseLineKey(text []byte) ([]byte, error) {
+	key, err := msgp.FromJSON(nil, text)
+	if err == nil {
+		key, err = grid.KeyOf(key)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", lineKey, err)
+	}
+	return key, nil
 }
 
 // parseText reads a JSON string of any length.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -327,6 +328,7 @@ type importer struct {
 	loose    bool  // rows got keys that were made for them
 	batch    []importedRow
 	ops      *grid.Batch // that write them
+	open     openStructure
 }
 
 // importedRow is an entry that the next batch writes.
@@ -334,10 +336,11 @@ type importedRow struct {
 	entryLine
 	row       int
 	generated bool // its key
+	at        int  // in ops
 }
 
 func (im *importer) run(ctx context.Context) error {
-	size := 0
+	size, weight := 0, 0
 	for {
 		l, generated, err := im.next()
 		bad, unread := errors.AsType[*table.RowError](err)
@@ -360,9 +363,9 @@ func (im *importer) run(ctx context.Context) error {
 			return errors.Join(advise(err, &im.def, im.types), im.write(ctx))
 		}
 		im.loose = im.loose || generated
-		im.batch = append(im.batch, importedRow{l, im.rows.row, generated})
-		if size += len(l.value); len(im.batch) >= importBatch || size >= importBatchBytes {
-			size = 0
+		im.batch = append(im.batch, importedRow{entryLine: l, row: im.rows.row, generated: generated})
+		if size, weight = size+len(l.value), weight+l.weight(); weight >= importBatch || size >= importBatchBytes {
+			size, weight = 0, 0
 			if err := im.write(ctx); err != nil {
 				return err
 			}
@@ -427,7 +430,10 @@ func (k rowKeys) key(row int) []byte { return fmt.Appendf(nil, "%s-%010d", k, ro
 // next returns the next row as the entry that will be written, and whether its key was
 // generated. It fails as rowReader.next does.
 func (im *importer) next() (l entryLine, generated bool, err error) {
-	if l, err = im.rows.next(); err != nil {
+	if l, err = im.rows.next(); errors.Is(err, io.EOF) || err == nil && !l.continues() {
+		err = cmp.Or(im.open.end(), err)
+	}
+	if err != nil {
 		return l, false, err
 	}
 	generated = l.key == nil && im.keySpec.text == ""
@@ -461,6 +467,9 @@ func (im *importer) conform(l *entryLine) ([]byte, error) {
 	if len(l.key) == 0 || len(l.key) > space.MaxKeyBytes {
 		return nil, fmt.Errorf("a key has 1 to %d bytes, not %d", space.MaxKeyBytes, len(l.key))
 	}
+	if l.structure != nil {
+		return l.value, im.open.follow(&im.def, l)
+	}
 	value, err := declared.Value(&im.def, l.key, l.kind, l.value)
 	if err != nil {
 		return nil, err
@@ -482,22 +491,23 @@ func (im *importer) write(ctx context.Context) error {
 		return nil
 	}
 	b := im.ops
-	for _, r := range im.batch {
-		b.Do(space.Op{Code: space.OpWrite, Space: im.def.ID, Kind: r.kind, Key: r.key, Value: r.value})
+	for i := range im.batch {
+		im.batch[i].at = im.batch[i].add(b, im.def.ID)
 	}
 	if err := im.g.Run(ctx, b); err != nil {
 		return err
 	}
 	var failed error
-	for i := range b.Len() {
+	for i := range im.batch {
+		r := &im.batch[i]
 		// Rows go to many partitions: behind one that fails others are written.
-		if _, err := b.Result(i); err == nil {
+		if _, err := b.Result(r.at); err == nil && !r.continues() {
 			im.written++
-			if r := &im.batch[i]; !r.generated && !im.unique && im.flags.duplicates != duplicatesRefuse {
+			if !r.generated && !im.unique && im.flags.duplicates != duplicatesRefuse {
 				im.finder.add(r.key, r.row)
 			}
-		} else if failed == nil {
-			failed = &table.RowError{Row: im.batch[i].row, Err: err}
+		} else if err != nil && failed == nil {
+			failed = &table.RowError{Row: r.row, Err: err}
 		}
 	}
 	b.Reset()

@@ -36,7 +36,7 @@ func (im *importer) check(ctx context.Context, in *importInput) error {
 		case bad && im.flags.skipBad:
 		case err != nil:
 			return fmt.Errorf("%w; nothing is written", advise(err, &im.def, im.types))
-		case unique && !generated:
+		case unique && !generated && !l.continues():
 			finder.add(l.key, rows.row)
 		}
 	}

@@ -33,6 +33,8 @@ type origin interface {
 	// entries calls fn for the entries of a space, the oldest first, until it fails. The
 	// entry's slices are valid during the call.
 	entries(ctx context.Context, p space.PartitionID, def *space.Definition, fn func(*space.Entry) error) error
+	// elements does the same for the elements of a structure, in any order.
+	elements(ctx context.Context, p space.PartitionID, def *space.Definition, root *space.Entry, fn func(id, value []byte) error) error
 }
 
 // holding is what an origin has of a grid.
@@ -86,6 +88,7 @@ type loader struct {
 	progress *progress
 	rows     int
 	lost     int // entries whose last change is not kept
+	partial  int // structures that lack elements
 }
 
 // load writes the named spaces of an origin into the grid that the flags name, or all.
@@ -237,14 +240,15 @@ func (l *loader) run(ctx context.Context) error {
 // loadSpace writes the entries that a partition has of a space.
 func (l *loader) loadSpace(ctx context.Context, p *heldPart, def *space.Definition, s *loadedSpace) error {
 	var ops []space.Op
+	var roots []space.Entry // their elements are read afterwards, since an origin may have one connection
 	size := 0
 	err := l.entries(ctx, p, def, func(e *space.Entry) error {
-		lease := space.Forever
-		if e.Deadline != space.Never {
-			lease = max(time.Duration(e.Deadline-p.clock), 1) // 0 would be the space's default
+		if e.Kind.IsStructure() {
+			roots = append(roots, space.Entry{Key: slices.Clone(e.Key), Value: slices.Clone(e.Value), Kind: e.Kind, Order: e.Order, Deadline: e.Deadline})
+			return nil
 		}
 		ops = append(ops, space.Op{
-			Code: space.OpWrite, Mode: l.mode, Space: s.id, Kind: e.Kind, Lease: lease, Key: slices.Clone(e.Key), Value: slices.Clone(e.Value),
+			Code: space.OpWrite, Mode: l.mode, Space: s.id, Kind: e.Kind, Lease: p.lease(e), Key: slices.Clone(e.Key), Value: slices.Clone(e.Value),
 		})
 		if size += len(e.Value); len(ops) < loadBatch && size < loadBatchBytes {
 			return nil
@@ -253,10 +257,21 @@ func (l *loader) loadSpace(ctx context.Context, p *heldPart, def *space.Definiti
 		ops, size = nil, 0
 		return l.write(ctx, s, full)
 	})
-	if err != nil {
-		return err
+	if err == nil {
+		err = l.write(ctx, s, ops)
 	}
-	return l.write(ctx, s, ops)
+	for i := 0; i < len(roots) && err == nil; i++ {
+		err = l.loadStructure(ctx, p, def, s, &roots[i])
+	}
+	return err
+}
+
+// lease returns what is left of the lease of an entry.
+func (p *heldPart) lease(e *space.Entry) time.Duration {
+	if e.Deadline == space.Never {
+		return space.Forever
+	}
+	return max(time.Duration(e.Deadline-p.clock), 1) // 0 would be the space's default
 }
 
 // entries calls fn for the entries of a space as the grid had them last: what waits in a
@@ -301,9 +316,10 @@ func (l *loader) judge() error {
 		l.a.Notef("incomplete: %d partitions were being replaced: some of their entries are missing, or as they were before", torn)
 	}
 	if l.lost > 0 {
-		l.a.Notef("incomplete: %d entries are missing or stale: the sink's filter failed on their last change, and no value was kept", l.lost)
+		l.a.Notef("incomplete: %d entries are missing or stale: the sink's filter failed on their last change, and no value was kept, "+
+			"or they are structures with dead letters", l.lost)
 	}
-	if absent > 0 || torn > 0 || l.lost > 0 {
+	if absent > 0 || torn > 0 || l.lost > 0 || l.partial > 0 {
 		return cli.Exit(cli.ExitError)
 	}
 	return nil

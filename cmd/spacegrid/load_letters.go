@@ -58,6 +58,8 @@ func (l letters) add(at place, c *space.Change) {
 	// a claim, which has none.
 	did := space.ChangeOp(c.Cause)
 	switch {
+	case c.Op != space.Claimed && c.Op != space.Removed && c.Kind.IsStructure():
+		x.lost = true // a letter has only a part of it
 	case c.Op != space.Claimed:
 		x = letter{change: c}
 	case did == space.Removed:

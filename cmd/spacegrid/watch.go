@@ -11,6 +11,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/structure/structjson"
 )
 
 // eventView is an event as JSON shows it.
@@ -20,6 +21,8 @@ type eventView struct {
 	Partition uint16          `json:"partition"`
 	Seq       uint64          `json:"seq,omitempty"`
 	Key       shownKey        `json:"key,omitempty"`
+	Kind      string          `json:"kind,omitempty"` // of a structure
+	Element   json.RawMessage `json:"element,omitempty"`
 	Cause     string          `json:"cause,omitempty"`
 	Value     json.RawMessage `json:"value,omitempty"`
 	Before    json.RawMessage `json:"before,omitempty"`
@@ -30,6 +33,8 @@ var eventWords = map[grid.EventKind]string{
 	grid.Snapshot: "snapshot", grid.SnapshotEnd: "snapshot_end", grid.Written: "written", grid.Updated: "updated",
 	grid.Removed: "removed", grid.Matched: "matched", grid.Unmatched: "unmatched", grid.Claimed: "claimed",
 	grid.Released: "released", grid.Dropped: "dropped", grid.Reset: "reset", grid.Mark: "mark",
+	grid.SnapshotElement: "snapshot_element", grid.ElementPut: "element_put", grid.ElementRemoved: "element_removed",
+	grid.ElementsRemoved: "elements_removed",
 }
 
 // quietAfter is for how long nothing must have come before a watch with --once has
@@ -39,7 +44,7 @@ const quietAfter = 100 * time.Millisecond
 // watchFlags say what is watched, and for how long.
 type watchFlags struct {
 	snapshot, claims, all, once bool
-	consistent                  bool
+	consistent, elements        bool
 	from                        string
 	filter                      filterFlags
 	limit                       int
@@ -94,6 +99,7 @@ same name.`,
 	f.filter.register(c)
 	c.Flags().BoolVar(&f.all, "all", false, "watch all spaces, including those created later")
 	c.Flags().BoolVar(&f.claims, "claims", false, "also show claims and releases of entries")
+	c.Flags().BoolVar(&f.elements, "elements", false, "also show the elements of lists, sets, sorted sets, maps and streams")
 	c.Flags().BoolVar(&f.once, "once", false, "exit after catching up with all changes so far")
 	c.Flags().IntVar(&f.limit, "limit", 0, "exit after this many events; 0 runs until interrupted")
 	return c
@@ -108,7 +114,7 @@ func (f *watchFlags) options() (o grid.WatchOptions, err error) {
 		return o, err
 	}
 	o = grid.WatchOptions{From: grid.Cursor(f.from), Now: !f.snapshot && !f.consistent && f.from == "", Template: filter.Template, Claims: f.claims, Consistent: f.consistent}
-	if filter.Where != "" {
+	if o.Elements = f.elements; filter.Where != "" {
 		o.Where = grid.Where(filter.Where, filter.Args...)
 	}
 	return o, nil
@@ -146,7 +152,9 @@ func (a *app) printEvents(ctx context.Context, w *grid.Watcher, f *watchFlags) e
 
 func (a *app) printEvent(e grid.Event, at grid.Cursor) error {
 	v := eventView{Op: eventWords[e.Kind], Space: e.Space, Partition: uint16(e.Partition), Seq: uint64(e.Seq), Key: shownKey(e.Entry.Key), Cause: e.Cause}
-	if e.Entry.Key != nil && e.Kind != grid.Removed && e.Kind != grid.Claimed {
+	if v.Kind = structjson.Name(e.Entry.Kind); e.Element != nil {
+		v.Element = viewElement(&e)
+	} else if e.Entry.Key != nil && e.Kind != grid.Removed && e.Kind != grid.Claimed {
 		entry, err := viewEntry(e.Entry)
 		if err != nil {
 			return err
@@ -168,6 +176,6 @@ func (a *app) printEvent(e grid.Event, at grid.Cursor) error {
 	if v.Space != "" {
 		key = v.Space + "/" + key
 	}
-	_, err := fmt.Fprintf(a.Out, "%-12s %-24s %s%s\n", v.Op, cli.Printable(key), cli.Printable(string(v.Value)), v.Cause)
+	_, err := fmt.Fprintf(a.Out, "%-12s %-24s %s%s\n", v.Op, cli.Printable(key), cli.Printable(string(v.Value)+string(v.Element)), v.Cause)
 	return err
 }

@@ -1,0 +1,75 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/structure/structjson"
+	"github.com/spacegrid/spacegrid/internal/structure/structop"
+)
+
+func structureOp(id space.ID, key []byte, req structure.Request) space.Op {
+	op := structop.Op(key, req)
+	op.Space = id
+	return op
+}
+
+// runOne runs one operation.
+func runOne(ctx context.Context, g *grid.Grid, add func(*grid.Batch) int) (space.Result, error) {
+	b := g.NewBatch()
+	at := add(b)
+	if err := g.Run(ctx, b); err != nil {
+		return space.Result{}, err
+	}
+	return b.Result(at)
+}
+
+// readStructure runs a read on the structure under a key.
+func readStructure(ctx context.Context, g *grid.Grid, id space.ID, key []byte, req structure.Request) (structure.Result, error) {
+	r, err := runOne(ctx, g, func(b *grid.Batch) int { return b.Do(structureOp(id, key, req)) })
+	if err != nil {
+		return structure.Result{}, err
+	}
+	return structop.Result(req, &r)
+}
+
+// readElements prints the elements of a structure in its order, as a line of JSON each.
+func (a *app) readElements(ctx context.Context, name, key string) error {
+	return a.WithGrid(ctx, func(ctx context.Context, g *grid.Grid) error {
+		def, err := g.Describe(ctx, name)
+		if err != nil {
+			return err
+		}
+		root, err := runOne(ctx, g, func(b *grid.Batch) int { return b.Get(def.ID, []byte(key)) })
+		if err != nil {
+			return absent(name, key, err)
+		}
+		kind := root.Entries[0].Kind
+		if !kind.IsStructure() {
+			return cli.Usagef("%q is no list, set, sorted set, map or stream: read it without --elements", key)
+		}
+		r, err := readStructure(ctx, g, def.ID, []byte(key), &structure.Read{Kind: structure.Kind(kind), Span: structure.Everything()})
+		for i := 0; i < len(r.Elements) && err == nil; i++ {
+			if line := structjson.AppendElement(nil, kind, r.Elements[i]); a.Flags.Output == cli.OutputJSON {
+				err = a.JSON(json.RawMessage(line))
+			} else {
+				_, err = fmt.Fprintln(a.Out, cli.Printable(string(line)))
+			}
+		}
+		return err
+	})
+}
+
+// viewElement returns the element of an event as JSON.
+func viewElement(e *grid.Event) json.RawMessage {
+	x := e.Element
+	if e.Kind == grid.ElementPut || e.Kind == grid.SnapshotElement {
+		return structjson.AppendElement(nil, e.Entry.Kind, structure.Element{ID: x.ID, Value: x.Value})
+	}
+	return structjson.AppendRemoval(nil, e.Entry.Kind, x.ID, x.Through)
+}
