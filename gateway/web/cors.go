@@ -9,7 +9,7 @@ const (
 	// preflightSeconds is for how long a browser may remember what a page is allowed.
 	preflightSeconds = "600"
 	// exposedHeaders are the headers of answers that browsers would hide from a page.
-	exposedHeaders = "ETag, Location, Retry-After, Allow"
+	exposedHeaders = "ETag, Location, Retry-After, Allow, " + headerKind
 )
 
 // share lets a page of an allowed origin read the answer (CORS).
