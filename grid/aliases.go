@@ -121,7 +121,8 @@ type Collision[T any] = typed.Collision[T]
 type SpaceOptions = handle.SpaceOptions
 
 // QueryOptions modify a query: Limit, AllowScan, Local (a replica, which may be stale), Archive (also the
-// entries on disk) and Consistent (all partitions at one moment). See [handle.QueryOptions].
+// entries on disk), Consistent (all partitions at one moment), OrderBy (a field such as "price", or "-price"
+// for descending) and After (the cursor of a [Page]). See [handle.QueryOptions].
 type QueryOptions = handle.QueryOptions
 
 // Login holds a client's credentials for a secured grid: either User and Password or a Token, and the
@@ -164,4 +165,14 @@ const (
 	Reset       = handle.Reset     // discard what you have of the partition; a new snapshot follows
 	Mark        = handle.Mark      // only the cursor has advanced
 	Dropped     = handle.Dropped   // the space is gone from the partition; only in WatchSpaces
+
+	// These need WatchOptions.Elements, and have Event.Element.
+
+	SnapshotElement = handle.SnapshotElement // follows the Snapshot of its structure
+	ElementPut      = handle.ElementPut
+	ElementRemoved  = handle.ElementRemoved
+	ElementsRemoved = handle.ElementsRemoved // a range of a list or stream
 )
+
+// EventElement is the element of a structure that an event is about. See [handle.EventElement] for each kind.
+type EventElement = handle.EventElement

@@ -81,6 +81,8 @@ type Tx struct {
 	spare   []txEntry           // preallocated for the next accesses
 	queries []txQuery
 	bytes   int
+	// messages are published after the commit.
+	messages txMessages
 	// conflict is set once the read set is known to be stale.
 	conflict error
 	// broken is the reason why a handler's run is discarded, whatever it returns.
@@ -186,6 +188,9 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 		tx.port = hosting.PortTxnOf(ctx)
 		err := run(tx, f)
 		switch {
+		case err == nil:
+			tx.publishCommitted()
+			return nil
 		case isRetryable(err):
 			before = err
 		case before != nil && ctx.Err() != nil && errors.Is(err, ErrUnavailable):

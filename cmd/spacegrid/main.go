@@ -74,6 +74,7 @@ Try it:
 	)
 	root.AddCommand(a.memberCommand(), a.scaleCommand(), a.unitCommand())
 	root.AddCommand(a.lockCommand(), a.leaderCommand(), a.allowCommand())
+	root.AddCommand(a.publishCommand(), a.subscribeCommand())
 	cli.ExplainArgs(root)
 	return root
 }

@@ -124,6 +124,7 @@ func TestEveryCommandOnAnEventualDatabase(t *testing.T) {
 			t.Errorf("MSET with a value that is too large: %s", reply)
 		}
 
+		p.refuseStructures(`-ERR .*(is eventual|cannot hold).*`)
 		const state = "MGET a b old {a}2;TTL a;HGETALL h;HGETALL s;DBSIZE"
 		before := p.ask(state)
 		token := space.Token{Epoch: 1, Number: 1}.String()
@@ -146,7 +147,7 @@ func TestEveryCommandOnAnEventualDatabase(t *testing.T) {
 		p.expect(state, regexp.QuoteMeta(before))
 		p.expect("KEYS *", `-CLUSTERDOWN.*`)
 		for name, spec := range commandTable.byName {
-			if spec.Keys.First > 0 && !p.sent[spec] && name != "space.call" {
+			if spec.Keys.First > 0 && !p.sent[spec] && name != "space.call" && spec.Group != pubsubGroup {
 				t.Errorf("%s is not tried", name)
 			}
 		}

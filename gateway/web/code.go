@@ -70,6 +70,7 @@ func Codes() []Code {
 		codeLoading, codeReadOnly,
 		codeKeyReused, codeApplied,
 		codeLockHeld,
+		codeMissed,
 		codeSubsLimit, codeNoSub,
 		codeUnavailable, codeIndeterminate, codeDraining, codeInternal, codePending,
 		codeNoHandler, codeRefused,

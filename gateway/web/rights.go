@@ -37,13 +37,15 @@ var routeRights = map[string]access.Right{
 	"POST /v1/sinks/{sink}/letters/{letter}/replay": access.Operate,
 	"DELETE /v1/sinks/{sink}/letters/{letter}":      access.Operate,
 
-	"GET /v1/spaces/{space}/entries":       access.Read,
-	"GET /v1/spaces/{space}/entries/{key}": access.Read,
-	"GET /v1/spaces/{space}/page":          access.Read,
-	"POST /v1/spaces/{space}/read":         access.Read,
-	"POST /v1/spaces/{space}/query":        access.Read,
-	"POST /v1/spaces/{space}/aggregate":    access.Read,
-	"POST /v1/spaces/{space}/explain":      access.Read,
+	"GET /v1/spaces/{space}/entries":        access.Read,
+	"GET /v1/spaces/{space}/entries/{key}":  access.Read,
+	"GET /v1/spaces/{space}/elements":       access.Read,
+	"GET /v1/spaces/{space}/elements/{key}": access.Read,
+	"GET /v1/spaces/{space}/page":           access.Read,
+	"POST /v1/spaces/{space}/read":          access.Read,
+	"POST /v1/spaces/{space}/query":         access.Read,
+	"POST /v1/spaces/{space}/aggregate":     access.Read,
+	"POST /v1/spaces/{space}/explain":       access.Read,
 
 	"DELETE /v1/spaces/{space}/entries":       access.Take,
 	"DELETE /v1/spaces/{space}/entries/{key}": access.Take,
@@ -67,4 +69,6 @@ var routeRights = map[string]access.Right{
 
 	"GET /v1/units/{unit}/load":       access.Monitor,
 	"POST /v1/units/{unit}/{handler}": access.Call,
+
+	"POST /v1/channels/{channel}": access.Publish,
 }

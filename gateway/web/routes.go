@@ -84,6 +84,8 @@ func routes() []route {
 		{"PUT", "/v1/spaces/{space}/entries/{key}", "write", (*Server).writeEntry, false},
 		{"PATCH", "/v1/spaces/{space}/entries/{key}", "change", (*Server).changeEntry, false},
 		{"DELETE", "/v1/spaces/{space}/entries/{key}", "take", (*Server).deleteEntry, false},
+		{"GET", "/v1/spaces/{space}/elements", "read", withKeyQuery((*Server).readElements), false},
+		{"GET", "/v1/spaces/{space}/elements/{key}", "read", (*Server).readElements, false},
 
 		{"GET", "/v1/spaces/{space}/page", "query", (*Server).browse, false},
 		{"POST", "/v1/spaces/{space}/read", "read_match", (*Server).readMatch, true},
@@ -106,6 +108,7 @@ func routes() []route {
 		{"GET", "/v1/units", "inspect", (*Server).listUnits, false},
 		{"GET", "/v1/units/{unit}/load", "inspect", (*Server).unitLoad, false},
 		{"POST", "/v1/units/{unit}/{handler}", "invoke", (*Server).invoke, false},
+		{"POST", "/v1/channels/{channel}", "publish", (*Server).publish, false},
 		{"GET", "/v1/changes", "changes", (*Server).changes, true},
 		{"POST", "/v1/changes", "changes", (*Server).changes, true},
 		{"GET", "/v1/ws", "subscribe", (*Server).websocket, true},

@@ -160,8 +160,8 @@ func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission
 		// The partition would only prepare it, or refuse it. Its level follows the grid's shortly.
 		return fmt.Errorf("%w: this commit needs level %d", ErrUnavailable, space.LevelSnapshots)
 	}
-	if p.Level() < space.LevelStructures && slices.ContainsFunc(c.Ops, func(o space.Op) bool { return o.Code == space.OpStructure }) {
-		return fmt.Errorf("%w: structures need level %d", ErrUnavailable, space.LevelStructures)
+	if p.Level() < space.LevelStructures && slices.ContainsFunc(c.Ops, func(o space.Op) bool { return o.Code == space.OpStructure || o.Label != nil }) {
+		return fmt.Errorf("%w: structures and labels need level %d", ErrUnavailable, space.LevelStructures)
 	}
 	if err := checkPlacement(p, len(h.n.control.State().Table), c.Ops); err != nil {
 		return err
@@ -176,6 +176,11 @@ func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission
 	}
 	if err := h.ensureAllDefined(ctx, l, p, c.Ops); err != nil {
 		return err
+	}
+	for i := range c.Ops {
+		if err := h.checkPredicateLevel(p, c.Ops[i].Predicate); err != nil {
+			return err
+		}
 	}
 	if err := admitSourced(h.n.control.State(), p, c); err != nil {
 		return err
@@ -433,9 +438,15 @@ func (n *Node) Match(ctx context.Context, g GroupID, level Level, q Match) (Matc
 				return Matched{}, err
 			}
 		}
+		if err := h.checkPredicateLevel(p, q.Predicate); err != nil {
+			return Matched{}, err
+		}
 	}
 	if level == Local {
 		l = nil // read the locally applied state, ignoring the leader's clock
+	}
+	if q.Sort != nil {
+		return h.matchSorted(ctx, l, &q)
 	}
 	m := Matched{Next: q.From}
 	room := maxFoundBytes

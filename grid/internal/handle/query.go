@@ -6,6 +6,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/snapshot"
 )
 
@@ -37,6 +38,11 @@ type QueryOptions struct {
 	// yielded, the query ends with ErrUnavailable. Consistent excludes Local and needs
 	// [space.LevelSnapshots]; otherwise the error is ErrInvalid.
 	Consistent bool
+	// OrderBy sorts the entries by a field, given as its stored name or a path with dots. A leading minus
+	// sign sorts in descending order. Entries that lack the field are left out. See grid.Space.QueryPage.
+	OrderBy string
+	// After continues a query after the page whose cursor Next it is.
+	After string
 }
 
 func (o *QueryOptions) level() bridge.Level {
@@ -48,6 +54,14 @@ func (o *QueryOptions) level() bridge.Level {
 
 // Query yields the entries that match an encoded filter. An error ends the iteration.
 func (h *Handle) Query(ctx context.Context, def *space.Definition, template, condition []byte, o QueryOptions, yield func(Entry, error) bool) {
+	if err := h.NeedLevelFor(ctx, condition); err != nil {
+		yield(Entry{}, err)
+		return
+	}
+	if o.OrderBy != "" || o.After != "" {
+		h.QuerySorted(ctx, def, template, condition, o, nil, yield)
+		return
+	}
 	if o.Consistent {
 		h.querySnapshot(ctx, def, snapshot.Query{Template: template, Predicate: condition}, o, yield)
 		return
@@ -113,4 +127,12 @@ func (h *Handle) queryGroup(ctx context.Context, q bridge.Match, o QueryOptions,
 		}
 	}
 	return n, true
+}
+
+// NeedLevelFor rejects an encoded condition that some members may not be able to decode.
+func (h *Handle) NeedLevelFor(ctx context.Context, condition []byte) error {
+	if !predicate.Extended(condition) {
+		return nil
+	}
+	return h.NeedLevel(ctx, space.LevelStructures, "a condition with a pattern or any()")
 }

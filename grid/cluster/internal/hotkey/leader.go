@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/keylock"
+	"github.com/spacegrid/spacegrid/internal/pubsub"
 	"github.com/spacegrid/spacegrid/internal/structure"
 )
 
@@ -25,6 +26,8 @@ type Config struct {
 	Refresh func(ctx context.Context) error
 	// AdmitDeadline returns until when a command that arrives now may wait under backpressure.
 	AdmitDeadline func() time.Time
+	// Bus publishes the messages of handlers.
+	Bus *pubsub.Bus
 }
 
 // Leader is one leadership term of a replica. Values must be comparable, and equal only for the

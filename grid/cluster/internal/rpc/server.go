@@ -22,6 +22,8 @@ type Server struct {
 	Views Views
 	// Dispatch handles the requests about services, and checks their rights. If nil, they are rejected.
 	Dispatch func(ctx context.Context, body []byte, send func([]byte) error) []byte
+	// Channels handles publishing and subscribing, and checks their rights. If nil, they are rejected.
+	Channels Channels
 }
 
 func parseGroup(body []byte) (control.GroupID, error) {
@@ -163,6 +165,9 @@ func (s *Server) answer(ctx context.Context, kind uint8, body []byte) ([]byte, e
 	if kind == CallDispatch && s.Dispatch != nil {
 		return s.Dispatch(ctx, body, nil), nil
 	}
+	if kind == CallChannels && s.Channels != nil {
+		return s.Channels.Call(ctx, body)
+	}
 	if kind >= CallMember && s.MemberCall != nil {
 		return s.MemberCall(ctx, kind, body)
 	}
@@ -186,16 +191,11 @@ func (s *Server) Stream(ctx context.Context, kind uint8, body []byte, send func(
 	if kind == CallDispatch && s.Dispatch != nil {
 		return send(s.Dispatch(ctx, body, send))
 	}
-	if kind != CallFollow {
+	if kind == CallChannels && s.Channels != nil {
+		return ToWire(s.Channels.Stream(ctx, body, send)) // it ends only with an error
+	}
+	if kind != CallFollow && kind != CallFollowStructures {
 		return &wire.Error{Code: CodeInvalid, Message: fmt.Sprintf("unknown stream %d (is the other member newer?)", kind)}
 	}
-	req, err := parseFollow(body)
-	if err != nil {
-		return Malformed(err)
-	}
-	err = s.Service.Follow(ctx, req, func(it FollowItem) error { return send(appendFollowItem(nil, &it)) })
-	if err != nil {
-		return ToWire(err)
-	}
-	return nil
+	return s.serveFollow(ctx, kind, body, send)
 }

@@ -136,6 +136,9 @@ type Match struct {
 	// Whole makes a partition answer CodeArchived if some entries of the space may be archived, since
 	// a Match does not search the archive.
 	Whole bool
+	// Sort, if set, replaces From and Limit. The answer has the entries of a space.Ranking over the
+	// partitions that are Done. It must be nil below space.LevelStructures.
+	Sort *space.Sort
 }
 
 // Matched is the answer to a Match. An entry's partition can be derived from its key.
@@ -189,6 +192,9 @@ type FollowRequest struct {
 	SkipArchive []space.ID
 	// View makes the stream one for a view of Space. It must be nil below space.LevelOrigins.
 	View *ViewOptions
+	// Elements asks for the changes of elements too. A snapshot then has items with the elements of structures, in
+	// Changes, after the items with their entries.
+	Elements bool
 }
 
 // FollowFrom is the starting position in one partition.
