@@ -73,9 +73,9 @@ var commandNeeds = map[requiredRight]string{
 	{access.Own, onNamed}:   `space.create space.alter space.drop`,
 	{access.Call, onNamed}:  `space.call`,
 
-	{access.Read, onLock}:  `space.holders space.leader`,
-	{access.Write, onLock}: `space.lock space.renew space.unlock`,
-	{access.Write, onRate}: `space.allow`,
+	{access.Read, onLock}:        `space.holders space.leader`,
+	{access.Write, onLock}:       `space.lock space.renew space.unlock`,
+	{access.Write, onRate}:       `space.allow`,
 	{access.Subscribe, onTopics}: `subscribe psubscribe ssubscribe`,
 	{access.Publish, onTopics}:   `publish spublish`,
 }
