@@ -39,6 +39,8 @@ type Grid struct {
 	views     *view.Set
 	snapshots *snapshot.Client
 	keyQueues txKeyQueues
+	locks     lazyLocks
+	waiters   lazyWaiters
 	batches   sync.Pool        // of *Batch, for single operations
 	wall      func() time.Time // nil: the system's
 	log       *slog.Logger     // nil: remote
@@ -78,6 +80,7 @@ func DialWith(ctx context.Context, dial func(ctx context.Context, addr string) (
 	g := &Grid{unguarded: router, remote: remote, views: cluster.NewViews(router), snapshots: cluster.NewSnapshots(router, nil)}
 	g.router = handlerGuard{viewRoutes{remote, g.views}}
 	g.host.SetDispatcher(cluster.NewDispatcher(router, dial, g.views))
+	g.host.SetPubSub(cluster.NewPubSub(g.unguarded), nil)
 	if remote.LoggedIn {
 		g.gate = access.NewGate(access.Config{}) // a gateway on this handle must not lend its rights to its clients
 	}
@@ -111,7 +114,9 @@ func (g *Grid) Close() error {
 		return nil
 	}
 	g.keyQueues.close()
+	g.lockClient().Close()
 	if g.node == nil {
+		g.host.PubSub().Close()
 		unsynced := g.views.Close()
 		return errors.Join(unsynced, g.remote.Close())
 	}

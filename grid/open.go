@@ -58,6 +58,7 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 	}
 	g.views, g.snapshots = m.Node.Views(), cluster.NewSnapshots(g.unguarded, g.node)
 	g.host.SetDispatcher(m.Node.Dispatcher())
+	g.host.SetPubSub(m.Node.PubSub())
 	g.router = handlerGuard{viewRoutes{g.router, g.views}}
 	g.initHandle()
 	m.StartReaders(readers.Config{

@@ -33,6 +33,7 @@ func connectionCommands() []Spec {
 		{"client", -2, 0, noKeys, Connection, "2.4.0", "Commands about client connections.", []Spec{
 			{"client|caching", 3, anytimePlain, noKeys, Connection, "6.0.0", "Says whether the keys of the next command are tracked.", nil},
 			{"client|getname", 2, anytimePlain, noKeys, Connection, "2.6.9", "Returns the name of the connection.", nil},
+			{"client|getredir", 2, anytimePlain, noKeys, Connection, "6.0.0", "Returns the connection that gets the invalidations of this one.", nil},
 			{"client|help", 2, anytime, noKeys, Connection, "5.0.0", "Lists the subcommands.", nil},
 			{"client|id", 2, anytimePlain, noKeys, Connection, "5.0.0", "Returns the number of the connection.", nil},
 			{"client|info", 2, anytimePlain, noKeys, Connection, "6.2.0", "Describes the connection.", nil},
@@ -46,6 +47,7 @@ func connectionCommands() []Spec {
 			{"client|setname", 3, anytimePlain, noKeys, Connection, "2.6.9", "Names the connection.", nil},
 			{"client|tracking", -3, anytimePlain, noKeys, Connection, "6.0.0", "Turns messages about changes of keys read on or off.", nil},
 			{"client|trackinginfo", 2, anytimePlain, noKeys, Connection, "6.2.0", "Describes the tracking of the connection.", nil},
+			{"client|unblock", -3, adminPlain, noKeys, Connection, "5.0.0", "Ends the wait of a connection in a blocking pop or read.", nil},
 			{"client|unpause", 2, adminPlain, noKeys, Connection, "6.2.0", "Ends a pause.", nil},
 		}},
 		{"echo", 2, anytime | Fast, noKeys, Connection, "1.0.0", "Returns the argument.", nil},
@@ -221,7 +223,7 @@ func transactionCommands() []Spec {
 }
 
 func spaceCommands() []Spec {
-	return []Spec{
+	return append([]Spec{
 		{"space.ack", 4, Write, claimKey, Spaces, "", "Acknowledges a claimed entry, which removes it.", nil},
 		{"space.aggregate", -2, ReadOnly, noKeys, Spaces, "", "Counts, sums and groups matching entries on the members that hold them.", nil},
 		{"space.alter", -4, Write | Admin, noKeys, Spaces, "", "Changes the indexes, declared fields and claim settings of a space.", nil},
@@ -240,5 +242,5 @@ func spaceCommands() []Spec {
 		{"space.read", -4, ReadOnly | MovableKeys, spaceKey, Spaces, "", "Returns an entry, by key or the first that matches, and may wait for it.", nil},
 		{"space.take", -4, Write | MovableKeys, spaceKey, Spaces, "", "Removes and returns an entry, by key or the first that matches, and may wait for it.", nil},
 		{"space.write", -4, Write | DenyOOM | MovableKeys, spaceKey, Spaces, "", "Writes an entry.", nil},
-	}
+	}, lockCommands()...)
 }

@@ -65,10 +65,16 @@ var flagNames = [...]string{
 // names returns the Redis names of the flags that are set.
 func (f Flags) names() []string {
 	var names []string
+	if f&onChannels != 0 {
+		names = append(names, "pubsub")
+	}
 	for bit, name := range flagNames {
 		if f&(1<<bit) != 0 {
 			names = append(names, name)
 		}
+	}
+	if f&blocking != 0 {
+		names = append(names, "blocking")
 	}
 	return names
 }
@@ -104,11 +110,20 @@ type KeyRange struct {
 	// Behind is the keyword that must precede First for the command to have a key. It is empty if
 	// no keyword is required.
 	Behind string
+
+	search keySearch // 0 for none
 }
 
 // AppendKeys appends the command's keys to dst. They share the bytes of c.
 func (s *Spec) AppendKeys(dst [][]byte, c Command) [][]byte {
+	if s.isEval() {
+		keys, _, _ := splitEval(c)
+		return append(dst, keys...)
+	}
 	k := s.Keys
+	if k.search != 0 {
+		return k.appendSearched(dst, c)
+	}
 	if k.First == 0 || k.First >= len(c.Args) {
 		return dst
 	}
@@ -145,15 +160,19 @@ func (s *Spec) categories() []string {
 	add(s.Flags&Write != 0, "write")
 	add(s.Flags&ReadOnly != 0, "read")
 	add(s.Group == Generic && !container, "keyspace")
+	add(!container && slices.Contains(structureGroups, s.Group), strings.ReplaceAll(string(s.Group), "-", ""))
 	add(s.Group == Strings, "string")
 	add(s.Group == Hashes, "hash")
 	add(s.Group == Spaces, "space")
+	add(s.Flags&onChannels != 0, "pubsub")
 	add(s.Flags&Admin != 0, "admin")
 	add(s.Flags&Fast != 0, "fast")
 	add(s.Flags&Fast == 0, "slow")
+	add(s.Flags&blocking != 0, "blocking")
 	add(s.Flags&(Admin|Dangerous) != 0, "dangerous")
 	add(s.Group == Connection && !container, "connection")
 	add(s.Group == Transactions, "transaction")
+	add(s.Group == scripting && !container, "scripting")
 	return names
 }
 
@@ -166,7 +185,9 @@ type Table struct {
 // NewTable returns the table of this package's commands. The names of commands that Redis does not
 // have start with "space.".
 func NewTable() *Table {
-	t := &Table{specs: slices.Concat(connectionCommands(), serverCommands(), stringCommands(), keyCommands(), hashCommands(), transactionCommands(), spaceCommands())}
+	t := &Table{specs: slices.Concat(connectionCommands(), serverCommands(), stringCommands(), keyCommands(), hashCommands(), transactionCommands(), spaceCommands(), pubsubCommands())}
+	t.specs = append(t.specs, scriptCommands()...)
+	t.specs = append(t.specs, structureCommands()...)
 	slices.SortFunc(t.specs, func(a, b Spec) int { return strings.Compare(a.Name, b.Name) })
 	t.byName = make(map[string]*Spec, 2*len(t.specs))
 	for i := range t.specs {

@@ -49,7 +49,11 @@ type connState struct {
 		version uint64
 		ids     [Databases]space.ID
 		modes   [Databases]space.Distribution
+		// hashLimits has the Limit of a change of a hash. It is 0 where there can be no structures.
+		hashLimits [Databases]uint16
 	}
+	// popBacklog says that the last pop over several keys has left elements in the first one.
+	popBacklog bool
 	// readOnly is set by READONLY: reads by key from a replicated space may be stale.
 	readOnly bool
 	watched  []watchedKey
@@ -63,6 +67,10 @@ type connState struct {
 
 	counts pipelineCounts
 	login  loginState
+
+	subscriptions *connSubscriptions // nil without any
+	tracking      *trackingClient    // nil unless tracking is on
+	labels        writeLabels
 }
 
 // pipelineBuffer is the scratch memory for batching one pipeline. A connState takes one from a pool
@@ -166,7 +174,7 @@ func (cs *connState) releaseBuffer() {
 	if cap(cs.keys) > pipelineKeepReplies {
 		cs.keys = nil
 	}
-	cs.buf, cs.batch, cs.pending = nil, nil, nil
+	cs.buf, cs.batch, cs.pending, cs.labels = nil, nil, nil, writeLabels{}
 	cs.commands.buffers.Put(buf)
 }
 
@@ -194,6 +202,13 @@ func (cs *connState) dispatch(c Command) {
 	if cs.login.who != nil && !cs.permits(spec, a, c) {
 		return
 	}
+	if cs.inSubscriberMode() && cs.refusedInSubscriberMode(spec) {
+		return
+	}
+	if cs.tracking != nil {
+		cs.trackCommand(spec, c)
+	}
+	cs.beginCommand(spec, c)
 	stepwise := a.takesSteps(c)
 	switch {
 	case cs.session.Queue != nil && !a.immediate:
@@ -201,10 +216,10 @@ func (cs *connState) dispatch(c Command) {
 	case stepwise:
 		cs.flush()
 		cs.runStandalone(spec, a, c)
+	case a.unbatched != nil && a.unbatched(cs, c):
 	case a.local != nil:
 		cs.flush()
 		a.local(cs, c)
-	case a.unbatched != nil && a.unbatched(cs, c):
 	default:
 		if spec.Flags&Write != 0 && cs.buf.reads.any() && cs.readsOneOf(spec, c) || cs.batchFull() {
 			cs.flush()
@@ -403,13 +418,18 @@ func (cs *connState) do(op space.Op) int {
 	if err != nil {
 		return cs.decline(err)
 	}
-	op.Space = id
+	if op.Space = id; op.Code == space.OpChange && op.Kind == space.KindFields {
+		op.Limit = int(cs.spaces.hashLimits[cs.session.DB()])
+	}
+	if cs.labels.name != "" {
+		return cs.doLabelled(op)
+	}
 	return cs.current().Do(op)
 }
 
 // set is a faster form of do for writing a string without options.
 func (cs *connState) set(key, value []byte) int {
-	if b, ok := cs.current().(*grid.Batch); ok && checkKey(key) == nil {
+	if b, ok := cs.current().(*grid.Batch); ok && checkKey(key) == nil && cs.labels.name == "" {
 		switch id, err := cs.spaceOf(cs.session.DB()); {
 		case err == nil:
 			return b.Set(id, key, value)
@@ -488,6 +508,7 @@ func (cs *connState) spaceOf(db int) (space.ID, error) {
 		return 0, err
 	}
 	cs.spaces.ids[db], cs.spaces.modes[db] = def.ID, def.Mode
+	cs.spaces.hashLimits[db] = hashLimit(&def, state.Level)
 	return def.ID, nil
 }
 
@@ -518,9 +539,10 @@ func (cs *connState) createSpace(db int) (space.ID, error) {
 	if cs.login.who.May(access.Need{Right: access.Read, Name: databaseName(db), Some: true}) == nil {
 		defer cs.asMember()() // users expect every database to exist
 	}
-	def, err := cs.commands.grid.CreateSpace(cs.ctx, space.Definition{Name: databaseName(db), Shape: space.ShapeAny})
+	level := cs.commands.grid.Router().State().Level
+	def, err := cs.commands.grid.CreateSpace(cs.ctx, space.Definition{Name: databaseName(db), Shape: space.ShapeAny, LargeHashes: level >= space.LevelStructures})
 	if err == nil {
-		cs.spaces.ids[db] = def.ID
+		cs.spaces.ids[db], cs.spaces.hashLimits[db] = def.ID, hashLimit(&def, level)
 	}
 	return def.ID, err
 }

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/declared"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
 // A transaction that does not fit into one command of one partition uses optimistic concurrency
@@ -54,6 +56,10 @@ type txnOverlay struct {
 	errorReplies []string
 	// effects run once, in order, if the transaction commits.
 	effects []func()
+	// wall is the time that a script has seen, if it has asked.
+	wall time.Time
+	// held is the sum of the copies' peak sizes, which a script is charged for.
+	held int
 }
 
 // entryKey identifies an entry across spaces.
@@ -72,6 +78,7 @@ type entryCopy struct {
 	found   grid.Entry // as read
 	version space.Seq  // of the copy when it was loaded; 0 if there was none
 	end     space.Time // of the copy's lease, on overlayClock
+	peak    int        // the largest size that the copy's value has had
 	// structure is the real kind of the copy if that stands for a structure, and otherwise 0.
 	structure space.Kind
 }
@@ -104,6 +111,17 @@ func newTxnOverlay(cs *connState, from txnBackend) *txnOverlay {
 		cs: cs, backend: from, scratch: pages,
 		defs: map[space.ID]*space.Definition{}, copies: map[entryKey]*entryCopy{},
 	}
+}
+
+// now returns the wall time. It stands still during an attempt of a transaction.
+func (cs *connState) now() time.Time {
+	if cs.overlay == nil {
+		return cs.commands.grid.Wall()
+	}
+	if cs.overlay.wall.IsZero() {
+		cs.overlay.wall = cs.commands.grid.Wall()
+	}
+	return cs.overlay.wall
 }
 
 // Do implements opBatch.
@@ -166,6 +184,11 @@ func (ov *txnOverlay) execute(op space.Op) (space.Result, error) {
 	r, err := ov.executeAny(ov.copies[at], op)
 	if err == nil && ov.copies[at] == nil {
 		ov.add(at, &entryCopy{})
+	}
+	if c := ov.copies[at]; c != nil {
+		e, _ := ov.scratch.Get(c.space, c.key)
+		peak := max(c.peak, len(c.found.Value), len(e.Value))
+		ov.held, c.peak = ov.held+peak-c.peak, peak
 	}
 	return r, err
 }
@@ -332,9 +355,10 @@ func (o crossPartitionTxn) read(c *entryCopy) (e grid.Entry, ok bool, err error)
 	return e, err == nil, err
 }
 
-// write implements txnBackend. A grid transaction always starts a new lease, so a kept lease is
-// extended by the duration of the commit.
-func (o crossPartitionTxn) write(c *entryCopy, e grid.Entry, _ bool) error {
+func (o crossPartitionTxn) write(c *entryCopy, e grid.Entry, kept bool) error {
+	if kept {
+		e.Lease = hosting.KeepLease
+	}
 	return o.tx.Write(c.name, e)
 }
 
@@ -373,7 +397,7 @@ func (o *singlePartitionTxn) read(c *entryCopy) (e grid.Entry, ok bool, err erro
 }
 
 func (o *singlePartitionTxn) write(c *entryCopy, e grid.Entry, kept bool) error {
-	op := space.Op{Code: space.OpWrite, Space: c.space, Key: c.key, Value: e.Value, Kind: e.Kind, Lease: e.Lease}
+	op := space.Op{Code: space.OpWrite, Space: c.space, Key: c.key, Value: e.Value, Kind: e.Kind, Lease: e.Lease, Label: o.cs.overlayLabel(c.space, c.key)}
 	if kept {
 		op.Flags = space.FlagKeepLease
 	}
@@ -389,7 +413,7 @@ func (o *singlePartitionTxn) take(c *entryCopy) error {
 			return err
 		}
 	}
-	o.commit.Do(space.Op{Code: space.OpTake, Space: c.space, Key: c.key})
+	o.commit.Do(space.Op{Code: space.OpTake, Space: c.space, Key: c.key, Label: o.cs.overlayLabel(c.space, c.key)})
 	o.writes++
 	return nil
 }

@@ -79,7 +79,7 @@ func (cs *connState) replyTxnError(err error) {
 // commit runs a transaction on an overlay, retries it after conflicts, and returns the replies of
 // the attempt that committed. After an error other than ErrIndeterminate, nothing has taken effect.
 func (cs *connState) commit(commands []Command, watches []watchedKey) (x *txnReplies, err error) {
-	if cs.samePartition(cs.keysOf(commands, watches)) {
+	if !cs.hasScript(commands) && cs.samePartition(cs.keysOf(commands, watches)) {
 		x, err = cs.commitInPartition(commands, watches)
 	} else {
 		x, err = cs.commitAcross(commands, watches)
@@ -108,7 +108,7 @@ func (cs *connState) afterCommit(effect func()) {
 	cs.overlay.effects = append(cs.overlay.effects, effect)
 }
 
-// commitInPartition commits with one atomic command, which has higher limits than a transaction of the grid.
+// commitInPartition commits with one atomic command, which is cheaper than a transaction of the grid.
 // It is purely optimistic, so after a few conflicts such a transaction takes over, and waits for its turn.
 func (cs *connState) commitInPartition(commands []Command, watches []watchedKey) (x *txnReplies, err error) {
 	for try := range execTries {
@@ -131,18 +131,18 @@ func (cs *connState) commitInPartition(commands []Command, watches []watchedKey)
 	return x, err
 }
 
-// commitAcross commits with a transaction of the grid.
+// commitAcross commits with a transaction of the grid, which may use any keys.
 func (cs *connState) commitAcross(commands []Command, watches []watchedKey) (x *txnReplies, err error) {
-	ctx := cs.ctx
+	ctx := hosting.WithPortTxn(cs.ctx, cs.portTxn(commands))
 	if len(watches) == 0 {
 		ctx = hosting.WithUnversioned(ctx)
 	}
-	err = cs.commands.grid.Transact(ctx, func(tx *grid.Tx) (err error) {
+	err = cs.commands.grid.Transact(cs.withOverlayLabels(ctx), func(tx *grid.Tx) (err error) {
 		x, err = cs.buildOverlay(crossPartitionTxn{tx}, commands, watches)
 		return err
 	})
 	if e, ok := errors.AsType[*space.Error](err); ok && e.Code == space.CodeTooLarge && e.Detail != "" {
-		err = &space.Error{Code: e.Code, Detail: e.Detail, Hint: "split it, give its keys a common {tag}, or send it without MULTI"}
+		err = &space.Error{Code: e.Code, Detail: e.Detail, Hint: "split it; nothing was changed"}
 	}
 	return x, err
 }
@@ -150,6 +150,7 @@ func (cs *connState) commitAcross(commands []Command, watches []watchedKey) (x *
 // buildOverlay makes one attempt: it runs the commands on a new overlay and passes the resulting
 // changes to the backend, without committing them.
 func (cs *connState) buildOverlay(from txnBackend, commands []Command, watches []watchedKey) (*txnReplies, error) {
+	cs.beginAttempt()
 	x := newTxnOverlay(cs, from)
 	for _, w := range watches {
 		if err := x.checkWatch(w); err != nil {
@@ -179,6 +180,7 @@ func (cs *connState) buildOverlay(from txnBackend, commands []Command, watches [
 // but SELECT still changes the database for the commands that follow it.
 func (cs *connState) runOnOverlay(c Command) {
 	spec, _ := cs.commands.table.Resolve(c)
+	cs.beginCommand(spec, c)
 	switch a := cs.commands.actions[spec]; {
 	case a.takesSteps(c):
 		a.onOverlay(cs, c)

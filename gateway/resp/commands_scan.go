@@ -3,6 +3,7 @@ package resp
 import (
 	"errors"
 	"strconv"
+	"strings"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -44,9 +45,9 @@ const (
 
 func scanActions() map[string]commandAction {
 	return map[string]commandAction{
-		"dbsize": {standalone: dbSize},
-		"keys":   {standalone: keys},
-		"scan":   {standalone: scan},
+		"dbsize": {standalone: dbSize, onOverlay: dbSize},
+		"keys":   {standalone: keys, onOverlay: keys},
+		"scan":   {standalone: scan, onOverlay: scan},
 	}
 }
 
@@ -121,7 +122,7 @@ func (o *scanOptions) takes(e *grid.Entry) bool {
 	if isEmptyHash(&x) || !o.matches(e.Key) {
 		return false
 	}
-	return o.kind == "" || isWord([]byte(o.kind), map[bool]string{false: "STRING", true: "HASH"}[e.Kind == space.KindFields])
+	return o.kind == "" || strings.EqualFold(o.kind, kindNames[e.Kind].typeName)
 }
 
 func scan(cs *connState, c Command) {
@@ -136,7 +137,7 @@ func scan(cs *connState, c Command) {
 	switch {
 	case err == nil:
 		partitions := cs.commands.grid.Partitions()
-		entries, mark, done, err := cs.commands.grid.Page(cs.ctx, id, bookmarkOf(o.cursor, partitions), o.count)
+		entries, mark, done, err := cs.page(id, bookmarkOf(o.cursor, partitions), o.count)
 		if err != nil {
 			cs.fail(err)
 			return
@@ -200,7 +201,7 @@ func (cs *connState) size(db int) (int64, error) {
 	case err != nil:
 		return 0, err
 	}
-	return cs.commands.grid.CountAll(cs.ctx, id)
+	return cs.countKeys(id)
 }
 
 // each calls visit for the entries of a database.
@@ -216,7 +217,7 @@ func (cs *connState) each(db int, visit func(*grid.Entry)) error {
 	for done := false; !done; {
 		var entries []grid.Entry
 		var err error
-		if entries, from, done, err = cs.commands.grid.Page(cs.ctx, id, from, wholePage); err != nil {
+		if entries, from, done, err = cs.page(id, from, wholePage); err != nil {
 			return err
 		}
 		for i := range entries {

@@ -56,7 +56,7 @@ func checkSection(t *testing.T, name string, text []byte) {
 func commandTables() []byte {
 	var b bytes.Buffer
 	table := NewTable()
-	for _, group := range []Group{Strings, Hashes, Generic, Transactions, Spaces, Connection, ServerGroup, ClusterGroup} {
+	for _, group := range []Group{Strings, bitmapGroup, Hashes, listGroup, setGroup, sortedSetGroup, streamGroup, Generic, Transactions, scripting, pubsubGroup, Spaces, Connection, ServerGroup, ClusterGroup} {
 		title := string(group)
 		fmt.Fprintf(&b, "\n### %s%s\n\n| command | |\n|---|---|\n", strings.ToUpper(title[:1]), title[1:])
 		for _, s := range table.Specs() {
@@ -143,12 +143,14 @@ func TestSpaceSyntaxWorks(t *testing.T) {
 		`TAKE ` + filter + ` LIMIT 1 WAIT 1000`,
 		`CALL u echo a 1 ID first`,
 		`DROP s YES`,
+		`ALLOW r 5 1000 BURST 9 TOKENS 2`,
+		`LOCK l LEASE 60000 WAIT 1000 PERMITS 2 VALUE ann`, `HOLDERS l`, `LEADER l KNOWN bob WAIT 1000`, `RENEW l $token LEASE 60000`,
 	} {
 		reply := p.typed(t, "SPACE."+strings.NewReplacer("$token", token, "$version", version).Replace(command))
 		if reply[0] == '-' || reply == "nil" || reply == "[]" {
 			t.Errorf("%s: %s", command, reply)
 		}
-		if m := regexp.MustCompile(`"token" (\S+)`).FindStringSubmatch(reply); m != nil {
+		if m := regexp.MustCompile(`"(?:token|id)" (\S+)`).FindStringSubmatch(reply); m != nil {
 			token = m[1]
 		}
 		if m := regexp.MustCompile(`"version" (\d+)`).FindStringSubmatch(reply); m != nil {

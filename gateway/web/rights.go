@@ -37,13 +37,15 @@ var routeRights = map[string]access.Right{
 	"POST /v1/sinks/{sink}/letters/{letter}/replay": access.Operate,
 	"DELETE /v1/sinks/{sink}/letters/{letter}":      access.Operate,
 
-	"GET /v1/spaces/{space}/entries":       access.Read,
-	"GET /v1/spaces/{space}/entries/{key}": access.Read,
-	"GET /v1/spaces/{space}/page":          access.Read,
-	"POST /v1/spaces/{space}/read":         access.Read,
-	"POST /v1/spaces/{space}/query":        access.Read,
-	"POST /v1/spaces/{space}/aggregate":    access.Read,
-	"POST /v1/spaces/{space}/explain":      access.Read,
+	"GET /v1/spaces/{space}/entries":        access.Read,
+	"GET /v1/spaces/{space}/entries/{key}":  access.Read,
+	"GET /v1/spaces/{space}/elements":       access.Read,
+	"GET /v1/spaces/{space}/elements/{key}": access.Read,
+	"GET /v1/spaces/{space}/page":           access.Read,
+	"POST /v1/spaces/{space}/read":          access.Read,
+	"POST /v1/spaces/{space}/query":         access.Read,
+	"POST /v1/spaces/{space}/aggregate":     access.Read,
+	"POST /v1/spaces/{space}/explain":       access.Read,
 
 	"DELETE /v1/spaces/{space}/entries":       access.Take,
 	"DELETE /v1/spaces/{space}/entries/{key}": access.Take,
@@ -62,6 +64,11 @@ var routeRights = map[string]access.Right{
 
 	"PATCH /v1/spaces/{space}": access.Own, "DELETE /v1/spaces/{space}": access.Own,
 
+	"GET /v1/locks/{name}": access.Read, "POST /v1/locks/{name}": access.Write, "POST /v1/rates/{name}": access.Write,
+	"POST /v1/locks/{name}/renew": access.Write, "POST /v1/locks/{name}/unlock": access.Write,
+
 	"GET /v1/units/{unit}/load":       access.Monitor,
 	"POST /v1/units/{unit}/{handler}": access.Call,
+
+	"POST /v1/channels/{channel}": access.Publish,
 }

@@ -191,7 +191,9 @@ func (p *Partition) applyOps(c *Command) Reply {
 // or CodeAborted and the operation that failed.
 func (p *Partition) prepare(c *Command) (Code, int) {
 	p.prep.peeks, p.prep.isolated = c.peeks(), c.Isolated
+	labelled := false
 	for i := range c.Ops {
+		labelled = labelled || c.Ops[i].Label != nil
 		p.prep.results = append(p.prep.results, Result{})
 		p.prep.made = append(p.prep.made, -1)
 		code := CodeInvalid
@@ -202,6 +204,9 @@ func (p *Partition) prepare(c *Command) (Code, int) {
 		if code != OK && (!c.Independent || c.Isolated && p.prep.blocked(&c.Ops[i], code)) {
 			return CodeAborted, i
 		}
+	}
+	if labelled {
+		p.labelEffects(c)
 	}
 	return OK, -1
 }
@@ -442,6 +447,9 @@ func (p *Partition) findAmong(sp *entries, f *filter, limit int, allowScan, take
 }
 
 func (p *Partition) prepareChange(sp *entries, o *Op, i int) Code {
+	if len(o.Mutations) == 1 && o.Mutations[0].throttles() && p.Level() >= LevelStructures {
+		return p.prepareThrottle(sp, o, i)
+	}
 	e, n, code := p.touch(sp, o.Key)
 	switch {
 	case code != OK:
@@ -457,6 +465,9 @@ func (p *Partition) prepareChange(sp *entries, o *Op, i int) Code {
 	kind, value, deadline := e.entry.Kind, e.entry.Value, e.entry.Deadline
 	if !e.exists {
 		kind, value = o.Kind, emptyValue(o.Kind)
+	}
+	if o.changesBits() {
+		return p.prepareBits(e, o, i, n)
 	}
 	if kind == KindMap {
 		return p.prepareMapChange(e, o, i, n, deadline)
@@ -653,6 +664,9 @@ func (p *Partition) installEffect(x *effect, left int) {
 	if source := &x.space.def.Source; source.Number != 0 && !x.byReader {
 		ch.Extra = source.appendWriteBack(nil)
 	}
+	if x.label != nil {
+		ch.Extra = x.label.appendField(ch.Extra)
+	}
 	if !x.exists {
 		ch.Op, ch.Cause, ch.Kind = Removed, x.cause, p.removedKind(x.space, x.old)
 		p.readers.removing(p.seq)
@@ -675,6 +689,8 @@ func (p *Partition) installEffect(x *effect, left int) {
 		ch.Op = Written
 	case x.released:
 		ch.Op = Released
+	case x.entry.Kind.IsStructure() && !kindOf(x.old).IsStructure():
+		ch.Op, ch.Cause = Updated, Replaced
 	default:
 		ch.Op = Updated
 	}

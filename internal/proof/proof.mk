@@ -38,6 +38,7 @@ security-clients: ## Redis clients of four languages, a browser and Go log in ov
 
 redis-diff: ## compare random commands with redis-server, and print the known differences
 	$(GO) test ./gateway/resp -count=1 -run '^TestAgainstRedis$$' -redis.seeds=300
+	$(GO) test ./gateway/resp -count=1 -run 'ScriptsAgainstRedis$$' -redis.seeds=1000
 	$(GO) test ./gateway/resp -count=1 -run '^TestDifferencesFromRedis$$' -v
 
 bugs: ## apply each seeded bug and check that a test catches it
@@ -167,6 +168,9 @@ bin/chaos:
 
 include internal/proof/autoscale.mk
 include internal/proof/connectors.mk
+include internal/proof/fencing.mk
+include internal/proof/libraries.mk
 include internal/proof/provisioner.mk
 include internal/proof/queries.mk
+include internal/proof/structures.mk
 include internal/proof/transactions.mk

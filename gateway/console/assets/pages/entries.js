@@ -20,7 +20,7 @@ function sortable(field, order) {
 
 /** A column for each of the first fields and for the sort field, or one for the whole value if some are bytes. */
 function valueColumns(space, entries, order) {
-  if (entries.some((e) => isBytes(e.value))) return [['Value', (e) => valueText(e.value), 'cut wide']];
+  if (entries.some((e) => e.kind || isBytes(e.value))) return [['Value', (e) => valueText(e.value), 'cut wide']];
   const names = new Set(entries.flatMap((e) => Object.keys(e.value)));
   names.delete(space.key);
   return [...names].filter((name, i) => i < FIELDS || name === order.replace(/^-/, '')).map((name) => {

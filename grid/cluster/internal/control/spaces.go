@@ -14,7 +14,8 @@ func (c *CreateSpace) apply(d *draft) Reply {
 		return Reply{Code: CodeInvalid, Detail: err.Error()}
 	}
 	if old, ok := d.Space(def.Name); ok {
-		if sameDefinition(old, &def) {
+		// The grid sets LargeHashes on databases by itself, so a program that defines one need not know of it.
+		if def.LargeHashes = old.LargeHashes; sameDefinition(old, &def) {
 			return Reply{Space: old.ID}
 		}
 		r := refuse(CodeSpaceConflict, "%q", def.Name)
@@ -115,6 +116,9 @@ func (c *AlterSpace) apply(d *draft) Reply {
 		if def.Lease = *c.Lease; def.Mode == space.Eventual && def.Lease != old.Lease {
 			return refuse(CodeSpaceConflict, "the lease of the eventual space %q is fixed, because its views apply it: set one on each write", def.Name)
 		}
+	}
+	if c.LargeHashes != nil {
+		def.LargeHashes = *c.LargeHashes
 	}
 	if c.ClaimLease != nil {
 		def.ClaimLease = *c.ClaimLease
