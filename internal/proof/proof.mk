@@ -37,7 +37,7 @@ security-clients: ## Redis clients of four languages, a browser and Go log in ov
 	@scripts/security clients
 
 redis-diff: ## compare random commands with redis-server, and print the known differences
-	$(GO) test ./gateway/resp -count=1 -run '^TestAgainstRedis$$' -redis.seeds=300
+	$(GO) test ./gateway/resp -count=1 -timeout 0 -run '^Test(Structures)?AgainstRedis$$' -redis.seeds=300
 	$(GO) test ./gateway/resp -count=1 -run 'ScriptsAgainstRedis$$' -redis.seeds=1000
 	$(GO) test ./gateway/resp -count=1 -run '^TestDifferencesFromRedis$$' -v
 
