@@ -253,3 +253,18 @@ func TestBlockedClientsThroughFailovers(t *testing.T) {
 		}
 	}, smallGrid)
 }
+
+// A client waits through an outage that is longer than any request, whether it began to wait before it or during it.
+func TestWaitOutlastsAnOutage(t *testing.T) {
+	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		connect, other := portOf(t, c.Member(0)), portOf(t, c.Member(1))()
+		before := connect().block("BLPOP a 0")
+		c.Isolate(0)
+		during := connect().block("XREAD BLOCK 0 STREAMS s 0")
+		time.Sleep(25 * time.Second)
+		other.expect("RPUSH a 1;XADD s 1 f v", `1;"1-0"`)
+		c.Heal()
+		before(`["a" "1"]`)
+		during(`[["s" [["1-0" ["f" "v"]]]]]`)
+	}, smallGrid)
+}

@@ -12,7 +12,7 @@ var differences = []struct{ page, commands string }{
 	{"the geo and HyperLogLog commands", "PFADD a 1"},
 	{"The members of a set come in another order", "SADD a 1 2 3 4; SMEMBERS a"},
 	{"take several steps for a small key too", "SADD a 1 2; SSCAN a 0 COUNT 1"},
-	{"A score of `-0` is `0`", "ZADD a -0 m; ZSCORE a m"},
+	{"a lag that would be negative", "XADD a 1 f v; XGROUP CREATE a g 0 ENTRIESREAD 2; XINFO GROUPS a"},
 	{"Scripts may call blocking commands", `EVAL "return redis.call('blpop','a',1)" 0`},
 	{"cannot be queued by", "MULTI; FLUSHDB"},
 	{"A watched key that was absent and is absent again", "WATCH a; SET a 1; DEL a; MULTI; EXEC"},

@@ -113,7 +113,7 @@ func (cs *connState) writeScan(kind structure.Kind, o *scanOptions, r *structure
 		if cs.out.Bulk(x.ID); kind == structure.Map {
 			cs.text(x.Value)
 		} else {
-			cs.out.Bulk(appendScore(nil, x.Value))
+			cs.out.Bulk(appendScore(nil, structure.ScoreOf(x.Value)))
 		}
 	}
 }

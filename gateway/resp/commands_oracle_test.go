@@ -288,6 +288,10 @@ func sameReply(name string, a, b reply) bool {
 		return a.sorted(1) == b.sorted(1)
 	}
 	switch name {
+	case "EVAL":
+		if a.text[0] == '%' { // a Lua table has no order
+			return a.sorted(2) == b.sorted(2)
+		}
 	case "XINFO", "XPENDING":
 		a, b = withoutTimes(name, a), withoutTimes(name, b)
 	case "SSCAN":

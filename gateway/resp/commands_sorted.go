@@ -40,26 +40,28 @@ func sortedSetActions() map[string]commandAction {
 	}
 }
 
-// appendScore appends a stored score as Redis 7.0 writes it, with up to 17 digits.
-func appendScore(dst, value []byte) []byte {
-	switch f := structure.ScoreOf(value); {
-	case math.IsInf(f, 0):
+// appendScore appends a number as Redis 7.0 writes it, with up to 17 digits.
+func appendScore(dst []byte, f float64) []byte {
+	switch {
+	case math.IsInf(f, 0), math.IsNaN(f):
 		return appendDouble(dst, f)
 	case f == math.Trunc(f) && math.Abs(f) <= 1<<53:
 		return strconv.AppendInt(dst, int64(f), 10)
-	default:
-		return strconv.AppendFloat(dst, f, 'g', 17, 64)
+	}
+	return strconv.AppendFloat(dst, f, 'g', 17, 64)
+}
+
+// score is Double in the format of appendScore.
+func (w *Writer) score(f float64) {
+	var digits [32]byte
+	if text := appendScore(digits[:0], f); w.proto == 3 {
+		w.line(',', string(text))
+	} else {
+		w.Bulk(text)
 	}
 }
 
-func (cs *connState) writeScore(value []byte) {
-	var digits [32]byte
-	if text := appendScore(digits[:0], value); cs.out.Proto() == 3 {
-		cs.out.line(',', string(text))
-	} else {
-		cs.out.Bulk(text)
-	}
-}
+func (cs *connState) writeScore(value []byte) { cs.out.score(structure.ScoreOf(value)) }
 
 // writeScored writes members with their scores, as an array of pairs or as a flat one.
 func (cs *connState) writeScored(elements []structure.Element, pairs bool) {

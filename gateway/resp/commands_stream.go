@@ -196,7 +196,6 @@ func parseXDel(a *argReader) elementCommand {
 
 var xsetidRefusals = &refusalReplies{
 	notFound:   textNoSuchKey,
-	exists:     "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id",
 	unmet:      "ERR The ID specified in XSETID is smaller than the target stream top item",
 	outOfRange: "ERR The entries_added specified in XSETID is smaller than the target stream length",
 }

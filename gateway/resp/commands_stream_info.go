@@ -74,7 +74,7 @@ func (g *groupReport) writePosition(cs *connState) {
 }
 
 func parseGroupsInfo(*argReader) elementCommand {
-	return elementCommand{request: &structure.Groups{}, refusals: xinfoRefusals, reply: func(cs *connState, r *structure.Result) {
+	return elementCommand{request: groupsRequest, refusals: xinfoRefusals, reply: func(cs *connState, r *structure.Result) {
 		cs.out.Array(len(r.Elements))
 		for _, g := range groupsOf(r) {
 			cs.out.Map(6)
@@ -130,10 +130,10 @@ func (s *streamReport) load(cs *connState, key []byte) error {
 		}
 		return &r
 	}
-	s.root, s.groups = found[0].Root, groupsOf(read(&structure.Groups{}))
+	s.root, s.groups = found[0].Root, groupsOf(read(groupsRequest))
 	s.entries = read(&structure.Read{Kind: structure.Stream, Span: structure.Span{Stop: -1, Limit: s.limit}}).Elements
 	if !s.full {
-		s.last = read(&structure.Read{Kind: structure.Stream, Span: structure.Span{Start: -1, Stop: -1}}).Elements
+		s.last = read(newestEntryRequest).Elements
 		return err
 	}
 	for i := range s.groups {

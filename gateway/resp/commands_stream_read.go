@@ -119,26 +119,21 @@ func (x *streamRead) try(cs *connState, blocked bool) (done bool, err error) {
 // look reads the state of all streams, and returns the indexes of those that have something to deliver. So a consumer
 // that finds nothing writes nothing to the log. The first look fixes the meaning of $.
 func (x *streamRead) look(cs *connState, blocked bool) (ready []int, err error) {
-	at, group, stride := cs.current().Len(), &structure.Groups{}, 1
-	for _, key := range x.keys {
-		if cs.get(key); x.grouped {
-			cs.doRequest(key, group)
-			stride = 2
+	places := make([]int, len(x.keys))
+	for i, key := range x.keys {
+		if x.grouped {
+			places[i] = cs.doRequest(key, groupsRequest)
+			cs.doRequest(key, newestEntryRequest)
+		} else {
+			places[i] = cs.get(key)
 		}
 	}
 	defer cs.runNow()()
 	cursors := make([]streamCursor, len(x.keys))
 	for i, key := range x.keys {
-		s, err := cs.summary(at + i*stride)
-		if !blocked {
-			err = cmp.Or(err, s.check(structure.Stream))
-		}
-		var g structure.GroupInfo
-		if err == nil && x.grouped {
-			g, err = x.findGroup(cs.requestResult(at+i*stride+1, group))
-		}
+		newest, delivered, err := x.position(cs, places[i], blocked)
 		if err == nil {
-			cursors[i], err = x.cursor(x.ids[i], s.Last)
+			cursors[i], err = x.cursor(x.ids[i], newest)
 		}
 		if err != nil {
 			return nil, x.explain(err, key, blocked)
@@ -146,16 +141,38 @@ func (x *streamRead) look(cs *connState, blocked bool) (ready []int, err error) 
 		if x.cursors != nil {
 			cursors[i] = x.cursors[i]
 		}
-		after := cursors[i].after
-		if x.grouped {
-			after = g.Last
+		if !x.grouped {
+			delivered = cursors[i].after
 		}
-		if cursors[i].history || s.Len > 0 && s.Last.Compare(after) > 0 {
+		if cursors[i].history || newest.Compare(delivered) > 0 {
 			ready = append(ready, i)
 		}
 	}
 	x.cursors = cursors
 	return ready, nil
+}
+
+var (
+	groupsRequest      = &structure.Groups{}
+	newestEntryRequest = &structure.Read{Kind: structure.Stream, Span: structure.Span{Start: -1, Stop: -1}}
+)
+
+// position returns what look has found out about one stream. For a group, newest is the last entry and delivered the
+// last one that the group has read. Otherwise newest is the highest ID that was ever added.
+func (x *streamRead) position(cs *connState, at int, blocked bool) (newest, delivered structure.StreamID, err error) {
+	if !x.grouped {
+		s, err := cs.summary(at)
+		if !blocked {
+			err = cmp.Or(err, s.check(structure.Stream))
+		}
+		return s.Last, delivered, err
+	}
+	g, err := x.findGroup(cs.requestResult(at, groupsRequest))
+	r, failed := cs.requestResult(at+1, newestEntryRequest)
+	if len(r.Elements) > 0 {
+		newest, _ = structure.EntryID(r.Elements[0].ID)
+	}
+	return newest, g.Last, cmp.Or(err, failed)
 }
 
 // findGroup picks the command's group from the outcome of a Groups request.

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
@@ -58,7 +59,9 @@ func TestHashesOutgrowTheirEntry(t *testing.T) {
 			}
 		}
 		// Where it would have been refused, it becomes a map too.
-		p.fill("HSET h", "m# "+strings.Repeat("x", 600_000), 0, 2)
+		for i := range 2 {
+			p.fill("HSET h", "m# "+strings.Repeat("x", 600_000), i, i+1)
+		}
 		p.expect("OBJECT ENCODING h;HSTRLEN h m1", `"hashtable";600000`)
 		_, err := c.Member(0).CreateSpace(t.Context(), space.Definition{Name: grid.DefaultSpace})
 		accesstest.Must(t, err) // the flag is no conflict
@@ -142,4 +145,26 @@ func structureSample(spec *Spec, key string) string {
 		}
 	}
 	return ""
+}
+
+// BenchmarkStructures sends pipelines of 64 commands over loopback to a grid of one member. GET and SET are the baselines.
+func BenchmarkStructures(b *testing.B) {
+	const depth = 64
+	_, address := startCommands(b, CommandsConfig{})
+	p := dialPeer(b, address)
+	accesstest.Must(b, p.SetDeadline(time.Time{}))
+	for _, line := range []string{"SET k v", "GET k", "HSET h f v", "HGET h f", "LPUSH l v", "LRANGE l 0 9", "RPOP l", "SADD s v", "ZINCRBY z 1 m", "XADD x * f v"} {
+		b.Run(strings.Fields(line)[0], func(b *testing.B) {
+			b.ReportAllocs()
+			for request := strings.Repeat(line+"\r\n", depth); b.Loop(); {
+				send(b, p, request)
+				for range depth {
+					if reply, err := showReply(p.r); err != nil || reply[0] == '-' {
+						b.Fatal(reply, err)
+					}
+				}
+			}
+			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*depth), "ns/command")
+		})
+	}
 }

@@ -232,8 +232,7 @@ func (q *DeleteEntries) run(e *Editor, r *Result) Refusal {
 }
 
 // SetLast sets the state of a stream. A negative Added and a zero MaxDeleted keep those values. It is refused as
-// NotFound if there is no stream, as Unmet if an entry is above Last, as Exists if a deleted one was, and as
-// OutOfRange if Added is below the length.
+// NotFound if there is no stream, as Unmet if an entry is above Last, and as OutOfRange if Added is below the length.
 type SetLast struct {
 	Last, MaxDeleted StreamID
 	Added            int
@@ -252,8 +251,6 @@ func (q *SetLast) run(e *Editor, r *Result) Refusal {
 	switch n := e.s.Len(); {
 	case !r.Existed:
 		return NotFound
-	case q.Last.Compare(e.s.stream.MaxDeleted) < 0:
-		return Exists
 	case n > 0 && q.Last.Compare(e.s.entryID(n-1)) < 0:
 		return Unmet
 	case q.Added >= 0 && q.Added < n:
