@@ -640,8 +640,6 @@ func everyCommand() []Command {
 			3, []space.Index{{Name: "i", Fields: []string{"f", "g"}, Ordered: true}}, []string{"j"}, []space.Field{{Path: "a.b", Type: predicate.Map}}, []string{"c"},
 			new(time.Minute), new(7), new(space.ID(2)), new(int64(9)), nil, nil, nil, nil,
 		},
-		&AlterSpace{Space: 3, Lease: new(time.Hour)},
-		&AlterSpace{Space: 3, LargeHashes: new(true)},
 		&SetSink{"pg", true},
 		&MendReplica{1, "m1", 2, 3},
 		&RaiseLevel{1, 9},
@@ -651,7 +649,8 @@ func everyCommand() []Command {
 // A command that is decoded is the one that was encoded, field by field.
 func TestCommandsSurviveTheirEncoding(t *testing.T) {
 	seen := map[commandKind]bool{}
-	for _, c := range append(everyCommand(), &AlterSpace{Space: 3, MaxSize: new(int64(11)), OfflineFor: new(time.Hour)}) {
+	for _, c := range append(everyCommand(), &AlterSpace{Space: 3, MaxSize: new(int64(11)), OfflineFor: new(time.Hour)},
+		&AlterSpace{Space: 3, Lease: new(time.Hour)}, &AlterSpace{Space: 3, LargeHashes: new(true)}) {
 		seen[c.kind()] = true
 		got, err := DecodeCommand(EncodeCommand(c))
 		if err != nil || !reflect.DeepEqual(got, c) {
