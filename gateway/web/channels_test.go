@@ -31,11 +31,14 @@ func TestChannels(t *testing.T) {
 		t.Errorf("%+v", answer)
 	}
 	reader.wantText(`{"t":"message","id":1,"channel":"a/b","payload":"{\"n\": \"<1>\"}"}`)
-	for _, payload := range []string{`"é"`, `""`, `{"$bytes":"/wA="}`} {
+	for _, payload := range []string{`"é"`, `""`, `{"$string":"/wA="}`} {
 		writer.send(`{"t":"publish","id":7,"channel":"news.x","payload":` + payload + `}`)
 		writer.wantText(`{"t":"published","id":7,"receivers":1}`)
 		reader.wantText(`{"t":"message","id":1,"channel":"news.x","pattern":"news.*","payload":` + payload + `}`)
 	}
+
+	writer.send(`{"t":"publish","id":8,"channel":"nobody","payload":{"$bytes":"/wA="}}`)
+	writer.wantText(`{"t":"published","id":8,"receivers":0}`)
 
 	d.refused("TOO_LARGE", "POST", "/v1/channels/a", strings.Repeat("x", 1<<20+1))
 	for _, mistake := range []string{`{"t":"publish","id":2,"channel":"a","payload":{"n":1}}`, `{"t":"publish","id":2,"channel":"a"}`, `{"t":"subscribe","id":2}`} {

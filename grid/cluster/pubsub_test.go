@@ -13,9 +13,8 @@ import (
 // messages and could not read the setting. Turning events off is always accepted.
 func TestPubSubNeedsItsLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newRig(t, 1, NodeConfig{Partitions: 1})
+		g := newRig(t, 1, NodeConfig{Dir: "data", Partitions: 1})
 		g.startEarly("a")
-		g.raiseTo(space.LevelStructures - 1)
 		bus, keyspace := g.nodes["a"].PubSub()
 		try := func() []error {
 			_, published := bus.Publish(t.Context(), &pubsub.Message{})
