@@ -194,16 +194,8 @@ func (s *Server) Stream(ctx context.Context, kind uint8, body []byte, send func(
 	if kind == CallChannels && s.Channels != nil {
 		return ToWire(s.Channels.Stream(ctx, body, send)) // it ends only with an error
 	}
-	if kind != CallFollow {
+	if kind != CallFollow && kind != CallFollowStructures {
 		return &wire.Error{Code: CodeInvalid, Message: fmt.Sprintf("unknown stream %d (is the other member newer?)", kind)}
 	}
-	req, err := parseFollow(body)
-	if err != nil {
-		return Malformed(err)
-	}
-	err = s.Service.Follow(ctx, req, func(it FollowItem) error { return send(appendFollowItem(nil, &it)) })
-	if err != nil {
-		return ToWire(err)
-	}
-	return nil
+	return s.serveFollow(ctx, kind, body, send)
 }
