@@ -84,9 +84,7 @@ func commandEvents(name string, c Command, op *space.Op) eventSet {
 	case "expire", "pexpire", "expireat", "pexpireat", "persist", "getex":
 		return leaseEvent(op)
 	case "set", "setex", "psetex":
-		if op.Code == space.OpTake { // its expiry has passed
-			return eventDel
-		} else if op.Lease > 0 {
+		if op.Code == space.OpWrite && op.Lease > 0 {
 			return eventNamed("set") | eventExpire
 		}
 	case "lmpop", "blmpop", "zmpop", "bzmpop":
@@ -96,6 +94,9 @@ func commandEvents(name string, c Command, op *space.Op) eventSet {
 	}
 	if alias, ok := eventAliases[name]; ok {
 		name = alias
+	}
+	if op.Code == space.OpTake && name != "del" { // it clears a destination; if that stays empty, the change says del
+		return 0
 	}
 	return eventNamed(strings.Replace(name, "|", "-", 1))
 }
