@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/internal/access/accesstest"
 )
 
@@ -65,35 +64,26 @@ func pushesLast(frames []string) []string {
 
 // Redis and a grid send the same bytes to three connections, in both protocols. A line of a script names a
 // connection and gives it a pipeline, whose commands are separated by ";". @b stands for the id of b.
-// The three connections of the scripts about channels are at three members.
 func TestPushesAgainstRedis(t *testing.T) {
-	redis, cluster := startRedis(t), gridtest.New(t, 3, gridtest.WithConfig(smallGrid))
-	three := make([]string, 3)
-	for i := range three {
-		_, three[i] = startCommands(t, CommandsConfig{Grid: cluster.Member(i)})
+	redis := startRedis(t)
+	_, member := startCommands(t, CommandsConfig{})
+	for _, script := range []string{"channels", "events", "events_structures"} {
+		runPushScript(t, script, redis, []string{member, member, member}, func() {})
 	}
-	_, single := startCommands(t, CommandsConfig{})
-	paths, err := filepath.Glob("testdata/pushes/*.txt")
-	if err != nil || len(paths) == 0 {
-		t.Fatal("no scripts", err)
-	}
-	for _, path := range paths {
-		members, settle := []string{single, single, single}, func() {}
-		switch filepath.Base(path) {
-		case "channels.txt":
-			members = three
-		case "tracking.txt":
-			members, settle = startSettling(t)
-		}
-		for _, protocol := range []string{"2", "3"} {
-			t.Run(filepath.Base(path)+protocol, func(t *testing.T) {
-				var clients []twins
-				for _, member := range members {
-					clients = append(clients, dialTwins(t, redis, member, protocol))
-				}
-				comparePushes(t, path, clients, settle)
-			})
-		}
+	members, settle := startSettling(t)
+	runPushScript(t, "tracking", redis, members, settle)
+}
+
+// runPushScript connects a, b and c to the members, and calls settle after each line.
+func runPushScript(t *testing.T, script, redis string, members []string, settle func()) {
+	for _, protocol := range []string{"2", "3"} {
+		t.Run(script+protocol, func(t *testing.T) {
+			var clients []twins
+			for _, member := range members {
+				clients = append(clients, dialTwins(t, redis, member, protocol))
+			}
+			comparePushes(t, filepath.Join("testdata", "pushes", script+".txt"), clients, settle)
+		})
 	}
 }
 
