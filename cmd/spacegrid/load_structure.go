@@ -75,7 +75,8 @@ func (x *structureLoad) flush(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, x.a.Flags.Timeout)
 	defer cancel()
 	b, first := x.g.NewBatch(), x.sent == 0
-	if first && x.mode == space.ModeInsert {
+	inserts := first && x.mode == space.ModeInsert
+	if inserts {
 		b = x.g.NewAtomicBatch()
 		b.Do(space.Op{Code: space.OpCheck, Space: x.id, Key: x.key})
 	} else if first {
@@ -85,11 +86,11 @@ func (x *structureLoad) flush(ctx context.Context) error {
 	op.Lease = x.lease
 	at := b.Do(op)
 	err := x.g.Run(ctx, b)
+	if _, check := b.Result(0); inserts && (errors.Is(check, grid.ErrConflict) || errors.Is(check, grid.ErrExists)) {
+		return grid.ErrExists
+	}
 	if err == nil {
 		_, err = b.Result(at)
-	}
-	if errors.Is(err, grid.ErrConflict) {
-		return grid.ErrExists
 	}
 	x.sent, x.next.Elements, x.size = x.sent+len(x.next.Elements), x.next.Elements[:0], 0
 	return err

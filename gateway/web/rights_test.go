@@ -59,7 +59,7 @@ func (d securedServer) try(token string, rt *route, name, key string) *httptest.
 	switch {
 	case rt.op == "changes":
 		path += "?limit=-1" // what they show is for the guard's tests of watches
-	case strings.HasSuffix(path, "/entries"):
+	case strings.HasSuffix(path, "/entries"), strings.HasSuffix(path, "/elements"):
 		path += "?key=" + url.QueryEscape(key)
 	}
 	if rt.method == http.MethodGet || rt.method == http.MethodDelete {
@@ -84,7 +84,7 @@ func TestSweepOfRoutes(t *testing.T) {
 				switch {
 				case right == 0:
 					t.Fatalf("%s %s has no row in routeRights", rt.method, rt.path)
-				case strings.Contains(rt.path, "/entries") && !drawsKey(rt):
+				case strings.Contains(rt.path, "/entries") && !drawsKey(rt), strings.Contains(rt.path, "/elements"):
 					want = role.May(right, role.OnKey)
 				case rt.op == "query", rt.op == "read_match":
 					want = role.May(right, role.OnSome)

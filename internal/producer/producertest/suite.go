@@ -17,6 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/datapump/sinktest"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/broker"
+	"github.com/spacegrid/spacegrid/internal/msgp"
 	"github.com/spacegrid/spacegrid/internal/producer"
 	"github.com/spacegrid/spacegrid/internal/structure/structjson"
 )
@@ -82,6 +83,8 @@ func (h *harness) offer(p space.PartitionID, id space.ID, e space.Entry) {
 	sent := e
 	if e.Kind.IsStructure() {
 		sent.Value = structjson.AppendRoot(nil, e.Kind, e.Value)
+	} else if e.Kind == space.KindFields {
+		sent.Value, _ = msgp.AppendJSON(nil, e.Value) // the suite's fields are strings
 	}
 	h.offered[entryID(p, id, &sent)] = e
 }
