@@ -45,7 +45,7 @@ func (b *Batch) doStructure(op *space.Op) int {
 	// Where there can be no structure, a plain read of the entry tells everything.
 	at := b.Get(op.Space, op.Key)
 	s := &b.steps[at]
-	if s.query = (&structure.Query{Requests: [][]byte{op.Value}}); err == nil && s.refuse == nil && s.op == 0 && s.local == 0 {
+	if s.query = structure.QueryOf(op.Value); err == nil && s.refuse == nil && s.op == 0 && s.local == 0 {
 		b.lookups[s.lookup].Query, b.queries = s.query, true
 	}
 	return at
@@ -67,16 +67,16 @@ func structureResult(q *structure.Query, answer *structure.Answer, r space.Resul
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return r, err
 	}
+	if err == nil && r.Entries[0].Kind == space.KindFields && structure.ReadsMap(q.Requests[0]) {
+		return r, nil
+	}
 	req, invalid := structure.Decode(q.Requests[0])
 	switch {
 	case invalid != nil:
 		answer = &structure.Answer{Refusal: structure.Invalid}
 	case err != nil:
 		answer = new(q.Run(nil))
-	case answer != nil:
-	case r.Entries[0].Kind == space.KindFields && structure.KindOf(req) == structure.Map:
-		return r, nil
-	default:
+	case answer == nil:
 		answer = &structure.Answer{Refusal: structure.WrongKind}
 	}
 	if code := space.Code(answer.Refusal); code != space.OK {

@@ -14,6 +14,16 @@ type Query struct {
 	Await bool
 }
 
+// QueryOf returns the query of one encoded request, with a single allocation.
+func QueryOf(request []byte) *Query {
+	both := &struct {
+		Query
+		room [1][]byte
+	}{room: [1][]byte{request}}
+	both.Requests = both.room[:]
+	return &both.Query
+}
+
 // Answer is the outcome of a query.
 type Answer struct {
 	Refusal Refusal

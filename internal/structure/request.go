@@ -87,6 +87,12 @@ func KindOf(r Request) Kind { return r.kind() }
 // IsRead reports whether an encoded request changes nothing.
 func IsRead(encoded []byte) bool { return len(encoded) > 0 && encoded[0] < firstWrite }
 
+// ReadsMap reports whether an encoded request is a read of a map. Those that can be start with their kind.
+func ReadsMap(encoded []byte) bool {
+	return len(encoded) > 1 && Kind(encoded[1]) == Map &&
+		slices.Contains([]uint8{codeGet, codeRead, codeCount, codeSample, codeScan, codeDump}, encoded[0])
+}
+
 // Consumes reports whether an encoded request is that of a consumer, for which the right to take is enough.
 func Consumes(encoded []byte) bool {
 	return len(encoded) > 0 && slices.Contains([]uint8{codePop, codePopRandom, codeReadGroup, codeAck, codeClaim}, encoded[0])

@@ -116,6 +116,8 @@ func (w *Waiters) poll(ctx context.Context, k waitedKey, q *keyQueue) {
 			woken = len(q.waiters) // after an error their own tries find out what is wrong
 		case e.Kind == space.KindStream:
 			woken = 0
+		case exists && e.Version == version:
+			woken = len(q.waiters) // the first ones have left it for a whole poll: they wait for another kind
 		}
 		q.exists, q.stream, version = exists, e.Kind == space.KindStream, e.Version
 		for _, wake := range q.waiters[:woken] {
