@@ -71,7 +71,7 @@ func (b *Batch) sharedResult(at int) (space.Result, error) {
 		r.Code = x.call.Reply.Code
 	}
 	if r.Code == space.CodeReadOnly {
-		return r, b.g.readOnlyError(&b.ops[s.op-1])
+		return r, b.g.handle.ReadOnlyError(&b.ops[s.op-1])
 	}
 	return r, r.Code.Err()
 }

@@ -62,7 +62,10 @@ func (s *Space[T]) Change(ctx context.Context, key any, parts ...ChangePart) (Ch
 func (s *Space[T]) ChangeMatch(ctx context.Context, f Filter, limit int, parts ...ChangePart) ([]Changed[T], error) {
 	es, err := s.g.changeMatch(ctx, &s.typed, s.bound(f), limit, s.checked(parts))
 	list, unfit := s.codec.ChangedAll(es)
-	return list, errors.Join(err, unfit)
+	if unfit != nil {
+		err = errors.Join(err, unfit)
+	}
+	return list, err
 }
 
 // Change changes the entry under a key of a space, as [Space.Change] does.

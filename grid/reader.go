@@ -221,11 +221,3 @@ func (g *Grid) askMember(ctx context.Context, member MemberID, q *readers.Reques
 	}
 	return nil
 }
-
-// readOnlyError returns the error for an operation that has got CodeReadOnly, with the reader's name.
-func (g *Grid) readOnlyError(o *space.Op) (err error) {
-	if def, ok := g.router.State().SpaceByID(o.Space); ok {
-		err = def.Refusal(o)
-	}
-	return cmp.Or(err, space.CodeReadOnly.Err())
-}

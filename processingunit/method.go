@@ -5,13 +5,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"reflect"
-	"slices"
-	"strings"
-	"sync"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/gocodec"
 )
 
 // Method names a handler and the types of its request and response. Declare it once, in a package
@@ -52,7 +49,7 @@ func (m Method[Request, Response]) handle(u *Unit, serve func(context.Context, *
 	if m.Unit != u.name {
 		panic(fmt.Sprintf("processingunit: method %q of unit %q is added to unit %q", m.Name, m.Unit, u.name))
 	}
-	if _, err := routingField(reflect.TypeFor[Request]()); err != nil {
+	if _, err := keyOf(new(Request)); err != nil {
 		panic(fmt.Sprintf("processingunit: method %q: %v", m.Name, err))
 	}
 	h := typedHandler[Request, Response]{u, cmp.Or(u.config.Timeout, defaultTimeout), func(ctx context.Context, tx *grid.Txn, r Request) (Response, error) {
@@ -89,50 +86,10 @@ func (m Method[Request, Response]) call(ctx context.Context, request *Request, s
 	if err != nil {
 		return response, err
 	}
-	body, err := grid.Marshal(request)
-	if err == nil {
-		body, err = send(key, body)
-	}
-	if err != nil {
-		return response, err
-	}
-	if err := grid.Unmarshal(body, &response); err != nil {
-		//nolint:errorlint // the reason is a refusal, and would say that nothing has happened
-		return response, fmt.Errorf("processingunit: the call has taken effect, but its response does not fit %T: %v", response, err)
-	}
-	return response, nil
+	return gocodec.Exchange[Response](request, func(body []byte) ([]byte, error) { return send(key, body) })
 }
 
 // keyOf returns the key that a request is routed by.
 func keyOf[Request any](request *Request) ([]byte, error) {
-	v := reflect.ValueOf(request).Elem()
-	i, err := routingField(v.Type())
-	if err != nil {
-		return nil, err
-	}
-	return grid.Key(v.Field(i).Interface())
-}
-
-// routingFields caches the results of routingField by reflect.Type.
-var routingFields sync.Map
-
-// routingField returns the index of the field that requests of a type are routed by.
-func routingField(t reflect.Type) (int, error) {
-	if i, ok := routingFields.Load(t); ok {
-		return i.(int), nil
-	}
-	for _, option := range []string{"routing", "key"} {
-		for i := 0; t.Kind() == reflect.Struct && i < t.NumField(); i++ {
-			f := t.Field(i)
-			if !f.IsExported() || !slices.Contains(strings.Split(f.Tag.Get("grid"), ",")[1:], option) {
-				continue
-			}
-			if _, err := grid.Key(reflect.Zero(f.Type).Interface()); err != nil {
-				return 0, err
-			}
-			routingFields.Store(t, i)
-			return i, nil
-		}
-	}
-	return 0, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s has no field to be routed by", t), Hint: "use a struct, and tag one field with `grid:\"name,routing\"`"}
+	return gocodec.RoutingKey(request, grid.Key)
 }

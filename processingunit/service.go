@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/dispatch"
+	"github.com/spacegrid/spacegrid/internal/gocodec"
 	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
@@ -75,18 +76,7 @@ func (s Service[Request, Response]) call(ctx context.Context, request Request, s
 	if s.Idempotent {
 		ctx = dispatch.WithIdempotent(ctx)
 	}
-	body, err := grid.Marshal(&request)
-	if err == nil {
-		body, err = send(ctx, body)
-	}
-	if err != nil {
-		return response, err
-	}
-	if err := grid.Unmarshal(body, &response); err != nil {
-		//nolint:errorlint // the reason is a refusal, and would say that nothing has happened
-		return response, fmt.Errorf("processingunit: the call has taken effect, but its response does not fit %T: %v", response, err)
-	}
-	return response, nil
+	return gocodec.Exchange[Response](&request, func(body []byte) ([]byte, error) { return send(ctx, body) })
 }
 
 // RequestID returns the id of the call that a service or a route is serving, or "" for any other context.

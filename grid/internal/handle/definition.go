@@ -1,6 +1,7 @@
 package handle
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -114,4 +115,12 @@ func AsRefusal(err error) error {
 		return &space.Error{Code: space.CodeInvalid, Detail: strings.TrimPrefix(refused.Detail, "space: invalid: ")}
 	}
 	return err
+}
+
+// ReadOnlyError says why a space that a reader fills has refused an operation.
+func (h *Handle) ReadOnlyError(o *space.Op) (err error) {
+	if def, ok := h.Router.State().SpaceByID(o.Space); ok {
+		err = def.Refusal(o)
+	}
+	return cmp.Or(err, space.CodeReadOnly.Err())
 }
