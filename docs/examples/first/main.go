@@ -5,7 +5,7 @@ import (
 	"context"
 	"log"
 
-	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/client"
 )
 
 // Seat is an entry. The tags name its fields, and the one that is its key.
@@ -16,14 +16,17 @@ type Seat struct {
 
 func main() {
 	ctx := context.Background()
-	g, err := grid.Dial(ctx, "127.0.0.1:7381")
+	g, err := client.Dial(ctx, "127.0.0.1:7381")
 	if err != nil {
 		log.Fatal(err)
 	}
-	seats, err := grid.OpenSpace[Seat](ctx, g, "seats")
+	seats, err := client.OpenSpace[Seat](ctx, g, "seats")
 	if err != nil {
 		log.Fatal(err)
 	}
-	sold, err := seats.Change(ctx, "A1", grid.OrCreate(), grid.Set("buyer", "ann"))
-	log.Println(sold.Value, err)
+	sold, err := seats.Change(ctx, "A1", client.OrCreate(), client.Set("buyer", "ann"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	log.Printf("sold seat %s to %s", sold.Value.ID, sold.Value.Buyer)
 }

@@ -1,0 +1,83 @@
+package client
+
+import (
+	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/access"
+)
+
+// Types that are the same in package grid, which documents them.
+type (
+	Entry       = typed.Entry
+	Version     = typed.Version
+	RoutedKey   = typed.RoutedKey
+	Filter      = typed.Filter
+	Template    = typed.Template
+	Condition   = typed.Condition
+	WriteOption = typed.WriteOption
+	ChangePart  = typed.ChangePart
+	Mutation    = typed.Mutation
+	Number      = typed.Number
+	UnfitError  = typed.UnfitError
+
+	Addition[N Number] = typed.Addition[N]
+	Changed[T any]     = typed.Changed[T]
+
+	Login        = handle.Login
+	SpaceOptions = handle.SpaceOptions
+	QueryOptions = handle.QueryOptions
+	WatchOptions = handle.WatchOptions
+	Watcher      = handle.Watcher
+	Cursor       = handle.Cursor
+	Event        = handle.Event
+	EventKind    = handle.EventKind
+
+	HandlerError = bridge.HandlerError
+)
+
+// Forever is a lease that never expires, or a wait that lasts until the context ends.
+const Forever = space.Forever
+
+// The kinds of events, as in package grid.
+const (
+	Snapshot    = handle.Snapshot
+	SnapshotEnd = handle.SnapshotEnd
+	Written     = handle.Written
+	Updated     = handle.Updated
+	Removed     = handle.Removed
+	Matched     = handle.Matched
+	Unmatched   = handle.Unmatched
+	Claimed     = handle.Claimed
+	Released    = handle.Released
+	Reset       = handle.Reset
+	Mark        = handle.Mark
+)
+
+// Errors to test for with errors.Is. They are the values of package grid.
+var (
+	ErrNotFound    = space.ErrNotFound    // no such entry, or no match
+	ErrExists      = space.ErrExists      // an insert found that the key exists
+	ErrConflict    = space.ErrConflict    // the entry has another version
+	ErrUnmet       = space.ErrUnmet       // the condition of a change does not hold
+	ErrRange       = space.ErrRange       // a number would leave its range, or an array has no such element
+	ErrWrongKind   = space.ErrWrongKind   // the entry's value is not of the requested kind
+	ErrInvalid     = space.ErrInvalid     // the request is malformed
+	ErrTooLarge    = space.ErrTooLarge    // a key, value or request exceeds its limit
+	ErrNoSpace     = space.ErrNoSpace     // no space of that name
+	ErrScanRefused = space.ErrScanRefused // no index applies to the filter, and the scan would be too large
+	ErrClaimed     = space.ErrClaimed     // a worker has claimed the entry
+	ErrLocked      = space.ErrLocked      // a transaction is committing the entry
+
+	ErrSpaceConflict  = bridge.ErrSpaceConflict  // the space exists with another definition
+	ErrUnknownHandler = bridge.ErrUnknownHandler // no unit of that name has such a handler
+	ErrLineFull       = bridge.ErrLineFull       // too many calls are queued for the key; retry later
+	ErrUnavailable    = bridge.ErrUnavailable    // no member served the request in time; it had no effect
+	ErrIndeterminate  = bridge.ErrIndeterminate  // the request may or may not have taken effect
+	ErrClosed         = bridge.ErrRouterClosed   // the Grid was closed, or its cluster was replaced
+	ErrPartial        = handle.ErrPartial        // a change by filter succeeded in some partitions only
+
+	ErrLogin  = access.ErrLogin  // the user, password or token is missing, wrong or not valid any more
+	ErrDenied = access.ErrDenied // none of the user's rules allows the request
+)

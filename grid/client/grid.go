@@ -1,0 +1,119 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"sync/atomic"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/declared"
+	"github.com/spacegrid/spacegrid/internal/dispatch"
+	"github.com/spacegrid/spacegrid/internal/hosting"
+	"github.com/spacegrid/spacegrid/internal/snapshot"
+	"github.com/spacegrid/spacegrid/internal/wire"
+)
+
+// Grid is a connection to a grid. It is safe for concurrent use.
+type Grid struct {
+	remote     *handle.Remote
+	handle     handle.Handle
+	dispatcher *dispatch.Dispatcher
+	closed     atomic.Bool
+}
+
+// Dial connects to a grid, given the peer addresses (host:port) of some of its members. It blocks until
+// one of them has answered and the cluster is formed, or until ctx ends, and fails with ErrUnavailable.
+// The connection survives the loss of members and restarts of the cluster.
+func Dial(ctx context.Context, addrs ...string) (*Grid, error) {
+	dial, err := wire.TCPDialer("")
+	if err != nil {
+		return nil, fmt.Errorf("grid: %w", err)
+	}
+	return DialWith(ctx, dial, addrs...)
+}
+
+// DialWith is Dial with a custom dialer. Pass the Dial method of a [Login] to connect to a secured grid.
+// It fails immediately if every address rejects the login (ErrLogin) or presents a certificate that does
+// not verify.
+func DialWith(ctx context.Context, dial func(ctx context.Context, addr string) (net.Conn, error), addrs ...string) (*Grid, error) {
+	remote, err := handle.Dial(ctx, dial, addrs)
+	if err != nil {
+		return nil, err
+	}
+	g := &Grid{remote: remote, dispatcher: dispatch.New(bridge.DispatchConfig(remote.Router, dial, nil))}
+	g.handle = handle.Handle{
+		Router: remote, Closed: &g.closed, Host: new(hosting.Host), Secured: remote.LoggedIn,
+		Snapshots: &snapshot.Client{Cluster: bridge.RemoteSnapshots(remote.Router), Unavailable: ErrUnavailable},
+	}
+	return g, nil
+}
+
+// Close closes the connections. Later requests fail with ErrClosed. It is safe to call Close twice.
+func (g *Grid) Close() error {
+	g.dispatcher.Close()
+	if g.closed.Swap(true) {
+		return nil
+	}
+	return g.remote.Close()
+}
+
+// Watch creates a watcher for a space; iterate over its Events to start it. It delivers a snapshot and
+// then every change, also across the loss of members. Decode the value of an event's entry with
+// [Unmarshal]. Watch fails with ErrInvalid if the cursor belongs to another space or grid.
+func (g *Grid) Watch(ctx context.Context, spaceName string, o WatchOptions) (*Watcher, error) {
+	return g.handle.Watch(ctx, spaceName, o)
+}
+
+// current returns the current definition of a space, or nil if it was dropped.
+func (g *Grid) current(id space.ID) *space.Definition {
+	g.remote.KeepCurrent()
+	def, _ := g.remote.State().SpaceByID(id)
+	return def
+}
+
+// conform validates the fields that an operation writes against the current definition of its space.
+func (g *Grid) conform(op *space.Op) error {
+	if def := g.current(op.Space); def != nil {
+		return declared.Conform(def, op)
+	}
+	return nil // the partition reports the missing space
+}
+
+// do executes one operation on a key.
+func (g *Grid) do(ctx context.Context, op space.Op, options []WriteOption) (space.Result, error) {
+	for _, o := range options {
+		o(&op)
+	}
+	if op.Kind == space.KindFields {
+		if err := g.conform(&op); err != nil {
+			return space.Result{}, err
+		}
+	}
+	c := &bridge.Call{Partition: space.PartitionOf(op.Key, g.handle.Partitions()), Ops: []space.Op{op}, Independent: true}
+	if g.remote.Do(ctx, []*bridge.Call{c}); c.Err != nil {
+		return space.Result{}, c.Err
+	}
+	r := space.Result{Code: c.Reply.Code}
+	if len(c.Reply.Results) > 0 {
+		r = c.Reply.Results[0]
+	}
+	if r.Code == space.CodeReadOnly {
+		return r, g.handle.ReadOnlyError(&op)
+	}
+	return r, r.Code.Err()
+}
+
+// get reads the entry under a key.
+func (g *Grid) get(ctx context.Context, id space.ID, key []byte) (space.Entry, error) {
+	if len(key) > space.MaxKeyBytes {
+		return space.Entry{}, handle.LongKey(key)
+	}
+	l := &bridge.Lookup{Get: bridge.Get{Partition: space.PartitionOf(key, g.handle.Partitions()), Space: id, Key: key}}
+	g.remote.Read(ctx, bridge.Linearizable, []*bridge.Lookup{l})
+	l.Found.Entry.Key = key
+	return l.Found.Entry, cmp.Or(l.Err, l.Found.Code.Err())
+}

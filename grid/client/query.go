@@ -1,0 +1,52 @@
+package client
+
+import (
+	"context"
+	"iter"
+
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/aggregate"
+)
+
+// Query yields the values that match a filter, which it fetches in pages. An entry that exists throughout
+// the query is yielded exactly once. An error ends the iteration.
+func (s *Space[T]) Query(ctx context.Context, f Filter) iter.Seq2[T, error] {
+	return s.QueryWith(ctx, f, QueryOptions{})
+}
+
+// QueryWith is Query with options.
+func (s *Space[T]) QueryWith(ctx context.Context, f Filter, o QueryOptions) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		decode := func(e Entry, err error) bool {
+			var v T
+			if err == nil {
+				err = s.codec.Decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &v)
+			}
+			return yield(v, err) && err == nil
+		}
+		template, condition, err := typed.FilterFor(&s.typed, s.codec.Bind(f))
+		if err != nil {
+			decode(Entry{}, err)
+			return
+		}
+		s.g.handle.Query(ctx, &s.typed, template, condition, o, decode)
+	}
+}
+
+// Count returns the number of entries that match a filter, archived ones included. A nil filter counts
+// all entries without scanning them.
+func (s *Space[T]) Count(ctx context.Context, f Filter) (int64, error) {
+	template, condition, err := typed.FilterFor(&s.typed, s.codec.Bind(f))
+	if err != nil {
+		return 0, err
+	}
+	r, err := s.g.handle.Aggregate(ctx, &s.typed, template, condition, &handle.AggregateQuery{
+		Spec: aggregate.Spec{Columns: []aggregate.Column{aggregate.Count()}}, Archive: s.g.handle.MemoryLimited(s.def.ID),
+	})
+	if err != nil {
+		return 0, err
+	}
+	return r.Rows[0].Values[0].(int64), nil
+}

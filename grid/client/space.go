@@ -1,0 +1,207 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// Space is a typed view of a space whose entries are values of the struct type T. It is safe for
+// concurrent use. Its methods block until the outcome is known or the context ends (10 seconds if it has
+// no deadline).
+//
+// Pass keys as the key field's type. In a space with a routing field, pass a [RoutedKey].
+type Space[T any] struct {
+	g     *Grid
+	def   *space.Definition
+	codec typed.Codec[T]
+	// typed is def with T's fields declared: a filter may name no other.
+	typed space.Definition
+}
+
+// OpenSpace returns a typed view of a space. If the space does not exist, it is created from T's tags.
+// If it exists, missing indexes are added. It returns ErrSpaceConflict if the space's key, routing or
+// group field differs from T's.
+func OpenSpace[T any](ctx context.Context, g *Grid, name string) (*Space[T], error) {
+	return OpenSpaceWith[T](ctx, g, name, SpaceOptions{})
+}
+
+// OpenSpaceWith is [OpenSpace] with options.
+func OpenSpaceWith[T any](ctx context.Context, g *Grid, name string, o SpaceOptions) (*Space[T], error) {
+	c, err := typed.NewCodec[T]()
+	if err != nil {
+		return nil, err
+	}
+	def, err := g.handle.OpenSpace(ctx, c.Layout, name, o, space.Partitioned)
+	if err != nil {
+		return nil, err
+	}
+	return &Space[T]{g: g, def: def, codec: c, typed: c.Declare(def)}, nil
+}
+
+// Write stores a value under its key and returns the new version. It replaces the whole entry; use
+// [Space.Update] to keep the fields that T does not have.
+func (s *Space[T]) Write(ctx context.Context, v T, options ...WriteOption) (Version, error) {
+	e, err := s.codec.Entry(s.def, s.g.current(s.def.ID), &v)
+	if err != nil {
+		return 0, err
+	}
+	return s.write(ctx, e, options)
+}
+
+func (s *Space[T]) write(ctx context.Context, e Entry, options []WriteOption) (Version, error) {
+	r, err := s.g.do(ctx, space.Op{Code: space.OpWrite, Space: s.def.ID, Key: e.Key, Value: e.Value, Kind: e.Kind, Lease: e.Lease}, options)
+	return r.Version, err
+}
+
+// Read returns the value under a key, or ErrNotFound.
+func (s *Space[T]) Read(ctx context.Context, key any) (T, error) {
+	v, _, err := s.read(ctx, key)
+	return v, err
+}
+
+// ReadVersion returns the value under a key with its version, or ErrNotFound.
+func (s *Space[T]) ReadVersion(ctx context.Context, key any) (T, Version, error) {
+	v, e, err := s.read(ctx, key)
+	return v, e.Version, err
+}
+
+func (s *Space[T]) read(ctx context.Context, key any) (v T, e space.Entry, err error) {
+	k, err := Key(key)
+	if err == nil {
+		e, err = s.g.get(ctx, s.def.ID, k)
+	}
+	if err == nil {
+		err = s.codec.Decode(e, &v)
+	}
+	return v, e, err
+}
+
+// Update is an optimistic read-modify-write. It reads a value, calls change on it and writes it back, and
+// retries from the start if the entry was written in between. An error from change aborts it. Stored
+// fields that T does not have are preserved. The lease restarts; use [Space.UpdateWith] to keep it.
+func (s *Space[T]) Update(ctx context.Context, key any, change func(*T) error) error {
+	return s.UpdateWith(ctx, key, change)
+}
+
+// UpdateWith is Update with the option [KeepLease] or [WithLease]. Other options are ErrInvalid.
+func (s *Space[T]) UpdateWith(ctx context.Context, key any, change func(*T) error, options ...WriteOption) error {
+	if _, err := typed.LeaseOptions("UpdateWith", 0, options); err != nil {
+		return err
+	}
+	for {
+		if err := s.updateOnce(ctx, key, change, options); !errors.Is(err, ErrConflict) || ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+func (s *Space[T]) updateOnce(ctx context.Context, key any, change func(*T) error, options []WriteOption) error {
+	v, stored, err := s.read(ctx, key)
+	if err != nil {
+		return err
+	}
+	if err := change(&v); err != nil {
+		return err
+	}
+	e, err := s.codec.Entry(s.def, s.g.current(s.def.ID), &v)
+	if err != nil {
+		return err
+	}
+	if e.Value, err = s.codec.Plan.Merge(stored.Value, e.Value); err != nil {
+		return err
+	}
+	_, err = s.write(ctx, e, append([]WriteOption{IfVersion(stored.Version)}, options...))
+	return err
+}
+
+// Change atomically updates the entry under a key on the server and returns its new value. The parts are
+// checked against T and applied in order, all or nothing. After ErrNotFound, ErrUnmet, ErrConflict,
+// ErrRange, ErrWrongKind or ErrInvalid, nothing has changed. If the change succeeds but the entry does not
+// decode into T, the error is an [*UnfitError].
+func (s *Space[T]) Change(ctx context.Context, key any, parts ...ChangePart) (Changed[T], error) {
+	op, err := typed.KeyedChangeOp(s.def, key, s.codec.KeyField, s.codec.Checked(parts, nil))
+	if err != nil {
+		return Changed[T]{}, err
+	}
+	r, err := s.g.do(ctx, op, nil)
+	if err != nil {
+		return Changed[T]{}, err
+	}
+	return s.codec.Changed(typed.EntryOf(r.Entries[0]), r.Version, r.Count)
+}
+
+// ChangeMatch changes up to limit entries that match a filter, and returns their new values, or
+// ErrNotFound. It is atomic within each partition. If a partition fails after others have succeeded, the
+// changed entries are returned with ErrPartial or ErrIndeterminate.
+func (s *Space[T]) ChangeMatch(ctx context.Context, f Filter, limit int, parts ...ChangePart) ([]Changed[T], error) {
+	op, err := typed.ChangeMatchOp(&s.typed, s.codec.Bind(f), limit, s.codec.Checked(parts, nil))
+	if err == nil {
+		err = s.g.conform(&op)
+	}
+	if err != nil {
+		return nil, err
+	}
+	es, err := s.g.handle.AcquireMany(ctx, &s.typed, op)
+	list, unfit := s.codec.ChangedAll(typed.EntriesOf(es))
+	if unfit != nil {
+		err = errors.Join(err, unfit)
+	}
+	return list, err
+}
+
+// Renew gives the entry under a key a new lease, counted from now: a duration, Forever, or 0 for the
+// space's default. It returns the new version, or ErrNotFound.
+func (s *Space[T]) Renew(ctx context.Context, key any, lease time.Duration, options ...WriteOption) (Version, error) {
+	k, err := Key(key)
+	if err != nil {
+		return 0, err
+	}
+	r, err := s.g.do(ctx, space.Op{Code: space.OpRenew, Space: s.def.ID, Key: k, Lease: lease}, options)
+	return r.Version, err
+}
+
+// Delete removes the entry under a key and reports whether there was one.
+func (s *Space[T]) Delete(ctx context.Context, key any) (bool, error) {
+	k, err := Key(key)
+	if err != nil {
+		return false, err
+	}
+	_, err = s.g.do(ctx, space.Op{Code: space.OpTake, Space: s.def.ID, Key: k}, nil)
+	if errors.Is(err, ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// Take removes the entry under a key and returns its value, or ErrNotFound. With [Wait] it blocks until
+// the entry exists. An entry that does not decode into T is still removed, and is returned in an
+// [*UnfitError].
+func (s *Space[T]) Take(ctx context.Context, key any, options ...WriteOption) (v T, err error) {
+	op := space.Op{Code: space.OpTake, Space: s.def.ID, Flags: space.FlagReturn}
+	for _, o := range options {
+		o(&op)
+	}
+	e, err := s.g.handle.TakeKey(ctx, op, key)
+	if err != nil {
+		return v, err
+	}
+	return s.codec.Taken(e)
+}
+
+// TakeMatch is [Space.Take] for one entry that matches a filter: the oldest match of a randomly chosen
+// partition. The options are [Wait] and [AllowScan].
+func (s *Space[T]) TakeMatch(ctx context.Context, f Filter, options ...WriteOption) (v T, err error) {
+	var op space.Op
+	for _, o := range options {
+		o(&op)
+	}
+	es, err := s.g.handle.TakeMatch(ctx, &s.typed, s.codec.Bind(f), op)
+	if err != nil {
+		return v, err
+	}
+	return s.codec.Taken(es[0])
+}
