@@ -52,7 +52,8 @@ func (a *app) watchCommand() *cobra.Command {
 		Short: "Print the changes in spaces as they happen",
 		Long: `Watch prints every committed change in one or more spaces, or in all of them with --all.
 Changes are ordered within each partition. With -o json, each line includes a cursor.
-Pass it to --from to resume on any member without missing a change.
+Pass it to --from to resume on any member without missing a change. The line snapshot_end
+says that the watch has started and, with --snapshot, that all existing entries are shown.
 
 A watch on a single space exits with status 3 when that space is dropped. A watch on
 several spaces prints "dropped" for each partition, and follows a new space of the
@@ -163,6 +164,10 @@ func (a *app) printEvent(e grid.Event, at grid.Cursor) error {
 	if a.Flags.Output == cli.OutputJSON {
 		v.Cursor = at
 		return a.JSON(v)
+	}
+	if e.Kind == grid.SnapshotEnd {
+		_, err := fmt.Fprintf(a.Out, "%-12s (changes follow as they happen)\n", v.Op)
+		return err
 	}
 	key := v.Key.String()
 	if v.Space != "" {
