@@ -14,7 +14,9 @@ import (
 	"time"
 )
 
-//go:embed assets
+// assets has the console, and the JavaScript module that it shares with applications.
+//
+//go:embed assets js/spacegrid.js
 var assets embed.FS
 
 // policy lets the page load its own files only, and turn no text into markup or script.
@@ -26,13 +28,18 @@ var mediaTypes = map[string]string{
 	".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml", ".txt": "text/plain", ".md": "text/plain",
 }
 
-// Handler serves the console at / and its files below /console/, and passes all other requests
-// to next. The page expects the routes of package web beside it, whose Server serves it unless it
+// modulePath is where the JavaScript module is served.
+const modulePath = "/spacegrid.js"
+
+// Handler serves the console at /, its files below /console/ and the JavaScript module at /spacegrid.js,
+// and passes all other requests to next.
+//
+// The page expects the routes of package web beside it, whose Server serves it unless it
 // has a Fallback. The files hold nothing of a grid, so they need no login.
 func Handler(next http.Handler) http.Handler {
 	files := sync.OnceValue(load)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ours := r.URL.Path == "/" || strings.HasPrefix(r.URL.Path, "/console/")
+		ours := r.URL.Path == "/" || r.URL.Path == modulePath || strings.HasPrefix(r.URL.Path, "/console/")
 		if ours && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
 			if f, ok := files()[r.URL.Path]; ok {
 				f.serve(w, r)
@@ -63,6 +70,9 @@ func load() map[string]file {
 		files[at], err = loadFile(name)
 		return err
 	})
+	if err == nil {
+		files[modulePath], err = loadFile("js" + modulePath)
+	}
 	if err != nil {
 		panic("console: the embedded files cannot be read: " + err.Error())
 	}

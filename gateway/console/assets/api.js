@@ -18,6 +18,14 @@ export function logIn(user, secret) {
   sessionStorage.setItem(LOGIN, user ? `Basic ${btoa(String.fromCharCode(...bytes))}` : `Bearer ${encodeURI(secret.trim())}`);
 }
 
+/** Returns the credentials as options of a watch. */
+export function credentials() {
+  const [scheme, text] = sessionStorage.getItem(LOGIN)?.split(' ') ?? [];
+  if (scheme !== 'Basic') return { token: text };
+  const [user, ...password] = new TextDecoder().decode(Uint8Array.from(atob(text), (c) => c.charCodeAt(0))).split(':');
+  return { user, password: password.join(':') };
+}
+
 /** Forgets the credentials, and has the page ask for others. */
 export function logOut() {
   sessionStorage.removeItem(LOGIN);
@@ -62,16 +70,4 @@ export async function change(method, address, options) {
 export function parse(text) {
   if (!JSON.rawJSON || !/\d{16}/.test(text)) return JSON.parse(text);
   return JSON.parse(text, (_, value, { source }) => (Number.isInteger(value) && !Number.isSafeInteger(value) ? JSON.rawJSON(source) : value));
-}
-
-/** Yields the objects of a response that has one on each line. A line that was cut is left out. */
-export async function* lines(response) {
-  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-  for (let rest = ''; ;) {
-    const { value, done } = await reader.read();
-    if (done) return;
-    const whole = (rest + value).split('\n');
-    rest = whole.pop();
-    yield* whole.filter(Boolean).map(parse);
-  }
 }

@@ -1,7 +1,8 @@
 // The changes of a space as they happen.
 
+import { watch } from '../../spacegrid.js';
 import { html, useEffect, useState } from '../third_party/htm-preact.js';
-import { Problem, lines, request } from '../api.js';
+import { credentials, parse } from '../api.js';
 import { clip, clock, keyParameter, keyText, valueText, word } from '../format.js';
 import { POLL, link, sleep, useVisible } from '../hooks.js';
 import { Empty, Failure, Same, State, Table } from '../parts.js';
@@ -10,7 +11,6 @@ import { Empty, Failure, Same, State, Table } from '../parts.js';
 // along: then the tail takes samples, and a busy space costs the member no more than a calm one.
 const ROWS = 100;
 const DRAW = 250;
-const CHANGES = ['written', 'updated', 'removed', 'dropped'];
 
 const SAYS = {
   connecting: '',
@@ -21,42 +21,30 @@ const SAYS = {
   ended: '',
 };
 
-/** Follows a space until signal aborts, over broken streams too. */
+/** Follows a space until signal aborts. It starts again from now after a sample, or a reset. */
 async function follow(space, signal, onChange, onState) {
-  const seen = new Map(); // the last seq by partition: lines after a cursor come again
-  let cursor = 'now';
   let state = 'live';
+  const options = {
+    ...credentials(), from: 'now', credit: ROWS, parse, signal, onState: (s) => onState({ state: s.state === 'live' ? state : s.state }),
+  };
   while (!signal.aborted) {
-    const began = Date.now();
-    const stream = new AbortController();
-    let last;
-    try {
-      const body = JSON.stringify({ spaces: [space], cursor, limit: ROWS });
-      const response = await request('changes', { method: 'POST', body, signal: AbortSignal.any([signal, stream.signal]) });
-      onState({ state });
-      for await (last of lines(response)) {
-        if (last.error) throw new Problem(last.error);
-        if (last.op === 'reset') break; // a snapshot of the whole space would follow
-        cursor = last.cursor ?? cursor;
-        if (!CHANGES.includes(last.op) || last.seq <= seen.get(last.partition)) continue;
-        seen.set(last.partition, last.seq);
-        onChange(last);
+    let began = Date.now();
+    let count = 0;
+    let gap = 'Some changes were skipped here.';
+    for await (const change of watch('.', space, options)) {
+      if (change.op === 'reset') { // a snapshot of the whole space would follow
+        if (change.reason === 'changed') gap = 'The space was dropped and created again.';
+        break;
       }
-    } catch (error) {
-      if (error.status >= 400 && error.status < 500) return onState({ state: 'ended', error });
-    } finally {
-      stream.abort();
+      onChange(change);
+      if (++count % ROWS > 0) continue;
+      state = Date.now() - began < POLL ? 'sampling' : 'live';
+      onState({ state });
+      if (state === 'sampling') break;
+      began = Date.now();
     }
-    const rest = POLL - (Date.now() - began);
-    state = last?.reason === 'limit' && rest > 0 ? 'sampling' : 'live';
-    if (state === 'sampling' || last?.op === 'reset') {
-      cursor = 'now';
-      seen.clear();
-      onChange({ op: 'gap', key: '', value: last?.reason === 'changed' ? 'The space was dropped and created again.' : 'Some changes were skipped here.' });
-    } else if (last?.op !== 'end' && !signal.aborted) {
-      onState({ state: 'reconnecting' });
-    }
-    await sleep(rest);
+    onChange({ op: 'gap', key: '', value: gap });
+    await sleep(POLL - (Date.now() - began));
   }
 }
 
@@ -72,7 +60,8 @@ export function Live({ view, space: { name } }) {
     if (!active) return undefined;
     const end = new AbortController();
     const fresh = [];
-    follow(name, end.signal, (c) => fresh.unshift({ ...c, value: valueText(c.value ?? c.cause), id: serial++, at: Date.now() }), setState);
+    follow(name, end.signal, (c) => fresh.unshift({ ...c, value: valueText(c.value ?? c.cause), id: serial++, at: Date.now() }), setState)
+      .catch((problem) => setState({ state: 'ended', error: problem }));
     const timer = setInterval(() => {
       const added = fresh.splice(0);
       if (added.length) setRows((had) => [...added, ...had].slice(0, ROWS));

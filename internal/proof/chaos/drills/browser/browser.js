@@ -43,7 +43,7 @@ export async function drive(base, script) {
   page.setDefaultTimeout(20_000);
   page.on('request', (r) => r.url().startsWith(base) || faults.push(`foreign request: ${r.url()}`));
   page.on('pageerror', (error) => faults.push(`script error: ${error.stack}`));
-  page.on('console', (m) => m.type() === 'error' && !m.text().startsWith('Failed to load resource') && faults.push(m.text()));
+  page.on('console', (m) => m.type() === 'error' && !/^(Failed to load resource|WebSocket connection to)/.test(m.text()) && faults.push(m.text()));
   await page.addInitScript(() => addEventListener('securitypolicyviolation', (e) => console.error(`policy violated: ${e.violatedDirective}`)));
   const fits = async () => assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${page.url()} is too wide`);
   async function theme(colorScheme) {
