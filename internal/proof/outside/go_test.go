@@ -1,0 +1,81 @@
+//go:build proof
+
+package outside
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// lightClientBytes is a third of what a program weighs that calls grid.Dial.
+const lightClientBytes = 9_000_000
+
+var (
+	// block matches a fenced block, with the name of the file that the text before it gives.
+	block    = regexp.MustCompile("(?ms)(?:Save this as `([^`]+)`:\n\n)?^```(\\w+)\n(.*?)^```$")
+	pagePort = regexp.MustCompile(`\b74[0-2]\d\b`)
+)
+
+// withPorts moves the ports 7400 to 7429 of a page to those from base on.
+func withPorts(text string, base int) string {
+	return pagePort.ReplaceAllStringFunc(text, func(port string) string {
+		n, _ := strconv.Atoi(port)
+		return strconv.Itoa(base + n - 7400)
+	})
+}
+
+// follow does what a page says in an empty directory, which it returns. It saves the Go blocks, runs the
+// shell blocks, and expects the lines of the text blocks in their output, in order. "…" stands for any word.
+func (m *machine) follow(t *testing.T, page string) string {
+	t.Helper()
+	var script strings.Builder
+	var want []string
+	for _, b := range block.FindAllStringSubmatch(withPorts(read(t, filepath.Join(m.root, page)), portBase(t)), -1) {
+		switch file, language, text := b[1], b[2], b[3]; {
+		case file != "":
+			fmt.Fprintf(&script, "cat >%s <<'EOF'\n%sEOF\n", file, text)
+		case language == "sh":
+			script.WriteString(text)
+		case language == "text":
+			want = append(want, strings.Split(strings.TrimSpace(text), "\n")...)
+		default:
+			t.Fatalf("the page does not say what to do with this:\n%s", text)
+		}
+	}
+	dir := t.TempDir()
+	out := m.run(t, dir, script.String())
+	rest := out
+	for _, line := range want {
+		pattern := strings.ReplaceAll(regexp.QuoteMeta(strings.Join(strings.Fields(line), " ")), " ", " +")
+		at := regexp.MustCompile("(?m)^" + strings.ReplaceAll(pattern, "…", `\S+`) + "$").FindStringIndex(rest)
+		if at == nil {
+			t.Fatalf("the page shows %s, and the commands print:\n%s", line, out)
+		}
+		rest = rest[at[1]:]
+	}
+	if len(want) == 0 {
+		t.Error("the page shows no output")
+	}
+	return dir
+}
+
+// checkLightClient checks that the client program of the module in dir links nothing of a member, has no
+// C code outside the standard library, and is small with its symbols and debug information.
+func (m *machine) checkLightClient(t *testing.T, dir string) {
+	t.Helper()
+	deps := m.run(t, dir, `CGO_ENABLED=1 go list -deps -f '{{if not .Standard}}{{.ImportPath}} cgo={{len .CgoFiles}}{{end}}' ./buy`)
+	if heavy := regexp.MustCompile(`.*(pebble|raft|memberlist|grid/replica|grid/cluster |cgo=[^0]).*`).FindAllString(deps, -1); heavy != nil {
+		t.Errorf("the light client links %q", heavy)
+	}
+	m.run(t, dir, `GOFLAGS=-trimpath go build -o bin/ ./buy`)
+	program, err := os.Stat(filepath.Join(dir, "bin", "buy"))
+	must(t, err)
+	if t.Logf("the client program has %d bytes", program.Size()); program.Size() > lightClientBytes {
+		t.Errorf("that is more than %d", lightClientBytes)
+	}
+}

@@ -1,0 +1,119 @@
+//go:build proof
+
+package outside
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/ports"
+)
+
+const (
+	module = "github.com/spacegrid/spacegrid"
+	// patience is the limit of one command, which may have to compile everything.
+	patience = 9 * time.Minute
+)
+
+// machine is the environment of a user who has Go and has never seen this module.
+type machine struct {
+	root string // of the checkout
+	env  []string
+}
+
+// Everything that the manual tells a user to install can be installed, and works.
+func TestFromOutside(t *testing.T) {
+	m := newMachine(t)
+	m.run(t, t.TempDir(), "go install "+module+"/cmd/spacegrid@latest")
+	t.Run("FirstService", func(t *testing.T) {
+		t.Parallel()
+		dir := m.follow(t, "docs/first-service.md")
+		m.checkLightClient(t, filepath.Join(dir, "shop"))
+	})
+	t.Run("JavaScript", func(t *testing.T) {
+		t.Parallel()
+		m.checkJavaScript(t)
+	})
+}
+
+// newMachine publishes the working tree as a bare repository, to which git redirects the module's URL.
+// Other modules come from this machine's module cache, or else from its proxy.
+func newMachine(t *testing.T) *machine {
+	t.Helper()
+	root, err := filepath.Abs("../../..")
+	must(t, err)
+	home := t.TempDir()
+	m := &machine{root: root, env: os.Environ()}
+	setting := func(name string) string { return strings.TrimSpace(m.run(t, root, "go env "+name)) }
+	m.env = append(m.env,
+		"CHECKOUT="+root, "GOPATH="+home, "GOBIN=", "GOMODCACHE="+filepath.Join(home, "mod"), "GOWORK=off",
+		"GOPROXY=file://"+setting("GOMODCACHE")+"/cache/download,"+setting("GOPROXY"), "GONOPROXY=github.com/spacegrid", "GOSUMDB=off",
+		"GOFLAGS=-trimpath -modcacherw "+setting("GOFLAGS"), "CGO_ENABLED=0",
+		"PATH="+filepath.Join(home, "bin")+":"+os.Getenv("PATH"),
+		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://"+home+"/spacegrid.git.insteadOf", "GIT_CONFIG_VALUE_0=https://"+module,
+	)
+	m.run(t, home, `
+		git init -q --bare spacegrid.git
+		export GIT_DIR=$PWD/spacegrid.git GIT_WORK_TREE=$CHECKOUT
+		git -c core.compression=0 add -A
+		git -c user.name=test -c user.email=test@example.com commit -qm "the working tree"
+		git tag v0.5.0`)
+	return m
+}
+
+// run runs a script that must succeed, ends what it has left running, and returns its standard output.
+func (m *machine) run(t *testing.T, dir, script string) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	// With pipes, Run would wait for the members that the script leaves running.
+	logs := t.TempDir()
+	stdout, err := os.Create(filepath.Join(logs, "stdout"))
+	must(t, err)
+	defer stdout.Close()
+	stderr, err := os.Create(filepath.Join(logs, "stderr"))
+	must(t, err)
+	defer stderr.Close()
+
+	cmd := exec.CommandContext(ctx, "bash", "-exo", "pipefail", "-c", "PS4='+ $SECONDS s: '\n"+script)
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, m.env, stdout, stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	must(t, cmd.Start())
+	err = cmd.Wait()
+	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // the group may be empty
+	out := read(t, stdout.Name())
+	if err != nil {
+		t.Fatalf("%v\n%s\n%s", err, read(t, stderr.Name()), out)
+	}
+	t.Log(read(t, stderr.Name()))
+	return out
+}
+
+// portBase reserves the ports of three members, ten apart.
+func portBase(t *testing.T) int {
+	t.Helper()
+	base, release, err := ports.Span(t.Context())
+	must(t, err)
+	t.Cleanup(release)
+	return base
+}
+
+func read(t *testing.T, name string) string {
+	t.Helper()
+	b, err := os.ReadFile(name)
+	must(t, err)
+	return string(b)
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
