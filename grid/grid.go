@@ -39,6 +39,7 @@ type Grid struct {
 	views     *view.Set
 	snapshots *snapshot.Client
 	keyQueues txKeyQueues
+	locks     lazyLocks
 	batches   sync.Pool        // of *Batch, for single operations
 	wall      func() time.Time // nil: the system's
 	log       *slog.Logger     // nil: remote
@@ -111,6 +112,7 @@ func (g *Grid) Close() error {
 		return nil
 	}
 	g.keyQueues.close()
+	g.lockClient().Close()
 	if g.node == nil {
 		unsynced := g.views.Close()
 		return errors.Join(unsynced, g.remote.Close())
