@@ -23,6 +23,7 @@ type (
 	UnfitError  = typed.UnfitError
 
 	Addition[N Number] = typed.Addition[N]
+	Page[T any]        = typed.Page[T]
 	Changed[T any]     = typed.Changed[T]
 
 	Login        = handle.Login

@@ -46,6 +46,7 @@ type seats interface {
 	TakeMatch(context.Context, grid.Filter, ...grid.WriteOption) (seat, error)
 	Query(context.Context, grid.Filter) iter.Seq2[seat, error]
 	QueryWith(context.Context, grid.Filter, grid.QueryOptions) iter.Seq2[seat, error]
+	QueryPage(context.Context, grid.Filter, grid.QueryOptions) (grid.Page[seat], error)
 	Count(context.Context, grid.Filter) (int64, error)
 }
 
@@ -221,6 +222,13 @@ var cases = []struct {
 		r.got(r.s.Count(ctx, nil))("20 <nil>")
 		r.is(errOf(ids(r.s.Query(ctx, client.Where("prize < 1")))), client.ErrInvalid)
 		r.is(errOf(r.s.Count(ctx, client.Where("price <"))), client.ErrInvalid)
+	}},
+	{"order", func(ctx context.Context, r *run) {
+		o := client.QueryOptions{OrderBy: "-price", Limit: 2}
+		page, err := r.s.QueryPage(ctx, nil, o)
+		r.got(page.Values, err)("[{s19 3 190 } {s18 2 180 }] <nil>")
+		o.After = page.Next
+		r.got(ids(r.s.QueryWith(ctx, nil, o)))("[s16 s17] <nil>")
 	}},
 	{"take", func(ctx context.Context, r *run) {
 		r.got(r.s.Take(ctx, "s1"))("{s1 1 10 } <nil>")

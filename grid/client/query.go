@@ -26,13 +26,23 @@ func (s *Space[T]) QueryWith(ctx context.Context, f Filter, o QueryOptions) iter
 			}
 			return yield(v, err) && err == nil
 		}
-		template, condition, err := typed.FilterFor(&s.typed, s.codec.Bind(f))
+		template, condition, err := typed.FilterFor(&s.typed, s.codec.BindSorted(f, o.OrderBy))
 		if err != nil {
 			decode(Entry{}, err)
 			return
 		}
 		s.g.handle.Query(ctx, &s.typed, template, condition, o, decode)
 	}
+}
+
+// QueryPage returns one page of the values that match a filter, in the order of the option OrderBy. Pass
+// the page's Next as the option After to get the following one. A page has up to Limit entries (default 100).
+func (s *Space[T]) QueryPage(ctx context.Context, f Filter, o QueryOptions) (Page[T], error) {
+	template, condition, err := typed.FilterFor(&s.typed, s.codec.BindSorted(f, o.OrderBy))
+	if err != nil {
+		return Page[T]{}, err
+	}
+	return s.codec.DecodePage(s.g.handle.QueryPage(ctx, &s.typed, template, condition, o, nil))
 }
 
 // Count returns the number of entries that match a filter, archived ones included. A nil filter counts
