@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 
 	"github.com/spacegrid/spacegrid/internal/dispatch"
+	"github.com/spacegrid/spacegrid/internal/dispatch/httproute"
 	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
@@ -37,7 +38,7 @@ func (u *Unit) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "the unit is not deployed yet", http.StatusServiceUnavailable)
 		return
 	}
-	hosted.ServeHTTP(w, r)
+	httproute.Of(hosted).ServeHTTP(w, r)
 }
 
 type route struct {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/dispatch"
+	"github.com/spacegrid/spacegrid/internal/dispatch/httproute"
 	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
@@ -120,10 +121,10 @@ func (u *Unit) host(g *grid.Grid, unhealthy error) (*dispatch.Hosted, error) {
 	spec := dispatch.Spec{
 		Unit: u.name, Version: c.Version, Runs: cmp.Or(c.Runs, defaultRuns), Waiting: cmp.Or(c.Waiting, defaultWaiting),
 		Timeout: cmp.Or(c.Timeout, defaultTimeout), Grace: c.Grace, JobSpaces: parts.jobSpaces,
-		Services: map[string]dispatch.Service{}, Routes: map[string]http.Handler{},
-		Views:  func() (time.Duration, error) { return oldestView(views) },
-		Totals: func() dispatch.Totals { return host.Totals(u.name) },
-		Logger: cmp.Or(c.Logger, host.Logger(), slog.New(slog.DiscardHandler)),
+		Services: map[string]dispatch.Service{},
+		Views:    func() (time.Duration, error) { return oldestView(views) },
+		Totals:   func() dispatch.Totals { return host.Totals(u.name) },
+		Logger:   cmp.Or(c.Logger, host.Logger(), slog.New(slog.DiscardHandler)),
 	}
 	for _, s := range parts.services {
 		task := host.Task(u.name, hosting.Service, s.name, c.Logger)
@@ -131,10 +132,12 @@ func (u *Unit) host(g *grid.Grid, unhealthy error) (*dispatch.Hosted, error) {
 			Idempotent: s.idempotent, Serve: func(ctx context.Context, request []byte) dispatch.Reply { return s.serve(ctx, task, request) },
 		}
 	}
+	routes := map[string]http.Handler{}
 	for _, rt := range parts.routes {
 		task := host.Task(u.name, hosting.Route, rt.pattern, c.Logger)
-		spec.Routes[rt.pattern] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { rt.serve(task, w, r) })
+		routes[rt.pattern] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { rt.serve(task, w, r) })
 	}
+	spec.Routes = httproute.NewTable(routes)
 	if len(parts.checks)+len(parts.onStop) == 0 {
 		return host.Dispatcher().Host(spec, nil)
 	}

@@ -93,7 +93,7 @@ func (d *Dispatcher) keepAttached() {
 
 // chooseMember returns the address of the member to attach to, or "" if there is no better one.
 func (d *Dispatcher) chooseMember(current *session, warned map[string]bool) string {
-	hosted := d.hosted()
+	hosted := d.Hosted()
 	var units []string
 	for _, h := range hosted {
 		units = append(units, h.spec.Unit)

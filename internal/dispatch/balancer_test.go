@@ -3,7 +3,6 @@ package dispatch
 import (
 	"math"
 	"math/rand/v2"
-	"net/http"
 	"slices"
 	"testing"
 	"time"
@@ -97,14 +96,10 @@ func TestTheMeterAveragesOverTime(t *testing.T) {
 
 // FuzzDecoders: no input makes a decoder panic, and a reply that is valid survives encoding.
 func FuzzDecoders(f *testing.F) {
-	r, _ := http.NewRequest(http.MethodGet, "http://shop/items/1?q=a", http.NoBody)
-	r.Header.Set("Accept", "*/*")
-	f.Add((&exchange{r: r}).appendHead(nil))
 	f.Add((&call{unit: "shop", id: "1", body: []byte{1}}).encode(f.Context(), kindCall, "m1")[1:])
 	f.Add(Reply{Status: Refused, Code: "sold-out", Body: []byte("none left")}.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		parseCall(b)
-		parseRequest(t.Context(), b)
 		if r, again := parseReply(b), parseReply(parseReply(b).encode()); r.Status != again.Status || r.Code != again.Code || !slices.Equal(r.Body, again.Body) {
 			t.Errorf("%+v becomes %+v", r, again)
 		}

@@ -108,7 +108,7 @@ type call struct {
 	demand
 	unit, id string
 	body     []byte
-	exchange *exchange // of a route, where its request entered
+	exchange Exchange // of a route, where its request entered
 	// emit passes on a part of a route's response, and emitted says that it has. It is nil for a service.
 	emit    func([]byte) error
 	emitted bool
@@ -126,7 +126,7 @@ func (c *call) encode(ctx context.Context, k kind, sender string) []byte {
 	}
 	b = binary.AppendUvarint(b, uint64(timeout))
 	if c.exchange != nil {
-		b = c.exchange.appendHead(b)
+		b = c.exchange.AppendHead(b)
 	}
 	return append(b, c.body...)
 }

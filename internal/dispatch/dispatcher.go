@@ -227,7 +227,7 @@ func (d *Dispatcher) Close() {
 	d.announce()
 	d.mu.Unlock()
 	d.await(d.ctx, d.Grace(), func() bool { return d.active == 0 && d.sessions == 0 })
-	for _, h := range d.hosted() {
+	for _, h := range d.Hosted() {
 		h.stop(0)
 	}
 	d.Abort()
@@ -279,8 +279,8 @@ func (d *Dispatcher) await(ctx context.Context, limit time.Duration, done func()
 	}
 }
 
-// hosted returns the units of this process, by name.
-func (d *Dispatcher) hosted() (all []*Hosted) {
+// Hosted returns the units that this process runs, by name.
+func (d *Dispatcher) Hosted() (all []*Hosted) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(d.units)) {
@@ -293,7 +293,7 @@ func (d *Dispatcher) hosted() (all []*Hosted) {
 
 // Grace returns how long the process may take to finish its calls: the longest grace period of a unit.
 func (d *Dispatcher) Grace() (longest time.Duration) {
-	for _, h := range d.hosted() {
+	for _, h := range d.Hosted() {
 		longest = max(longest, h.spec.Grace)
 	}
 	d.mu.Lock()

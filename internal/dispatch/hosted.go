@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"os"
 	"runtime"
 	"sync"
@@ -27,7 +26,7 @@ type Spec struct {
 	Runs, Waiting  int
 	Timeout, Grace time.Duration
 	Services       map[string]Service
-	Routes         map[string]http.Handler // by pattern of http.ServeMux
+	Routes         Routes
 	JobSpaces      []string
 	// Views returns the age of the unit's oldest view, and an error if one is stale. It does not block.
 	Views func() (age time.Duration, stale error)
@@ -50,8 +49,6 @@ type Hosted struct {
 	spec    Spec
 	unit    *unit
 	target  target
-	entry   http.ServeMux // dispatches the requests of this process's clients
-	local   http.ServeMux // runs forwarded requests
 	stopped sync.Once
 
 	// Guarded by d.mu.
@@ -69,10 +66,8 @@ func (d *Dispatcher) Host(spec Spec, unhealthy error) (*Hosted, error) {
 	for name, s := range spec.Services {
 		h.target.handlers[servicePrefix+name] = s.Idempotent
 	}
-	for pattern, handler := range spec.Routes {
+	for _, pattern := range spec.Routes.Bind(h) {
 		h.target.handlers[routePrefix+pattern] = false
-		h.entry.Handle(pattern, h.route(pattern))
-		h.local.Handle(pattern, handler)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -141,7 +136,7 @@ func (h *Hosted) stop(grace time.Duration) {
 
 // Ready returns nil if every unit of this process is ready for calls, and else the first reason why not.
 func (d *Dispatcher) Ready() error {
-	all := d.hosted()
+	all := d.Hosted()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, h := range all {
@@ -154,7 +149,7 @@ func (d *Dispatcher) Ready() error {
 
 // Healthy is Ready for the applications' own checks alone.
 func (d *Dispatcher) Healthy() error {
-	all := d.hosted()
+	all := d.Hosted()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, h := range all {
@@ -204,7 +199,7 @@ func (h *Hosted) run(caller context.Context, c *call) Reply {
 	h.d.mu.Unlock()
 	if x := c.exchange; x != nil {
 		defer h.finish()
-		x.serve(&runContext{Context: caller, d: h.d, id: c.id}, c.body)
+		x.Serve(&runContext{Context: caller, d: h.d, id: c.id}, c.body)
 		return Reply{}
 	}
 

@@ -139,7 +139,7 @@ func (d *Dispatcher) Loads(ctx context.Context) (all Loads, err error) {
 
 // HasUnits reports whether this process or one of its workers has a unit.
 func (d *Dispatcher) HasUnits() bool {
-	if len(d.hosted()) > 0 {
+	if len(d.Hosted()) > 0 {
 		return true
 	}
 	d.mu.Lock()

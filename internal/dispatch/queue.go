@@ -79,7 +79,7 @@ func (d *Dispatcher) dispatch(ctx context.Context, u *unit, c *call) Reply {
 		}
 		r = t.link.send(ctx, c)
 		d.mu.Lock()
-		idempotent := t.handlers[c.handler] || c.exchange != nil && c.exchange.idempotent()
+		idempotent := t.handlers[c.handler] || c.exchange != nil && c.exchange.Idempotent()
 		d.release(u, t, r.Status == statusDeclined)
 		d.mu.Unlock()
 		switch {

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/dispatch/httproute"
 	"github.com/spacegrid/spacegrid/internal/fdlimit"
 	"github.com/spacegrid/spacegrid/internal/hosting"
 	"github.com/spacegrid/spacegrid/internal/tcp"
@@ -48,7 +49,7 @@ type appServer struct {
 type connectedAtKey struct{}
 
 func listenApp(host *hosting.Host, addr string, log *slog.Logger) (*appServer, error) {
-	routes, err := host.Dispatcher().Routes()
+	routes, err := httproute.All(host.Dispatcher())
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,7 @@
-package dispatch
+// Package httproute is the HTTP side of a unit's routes: it hands requests to package dispatch, and encodes
+// those that run in another process. It is a package of its own so that clients, which use a dispatcher too,
+// do not link net/http.
+package httproute
 
 import (
 	"bufio"
@@ -12,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/dispatch"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
@@ -20,26 +24,54 @@ const (
 	partBytes = 32 << 10
 	// bodyTimeout bounds reading the body of a request that may be forwarded.
 	bodyTimeout = 30 * time.Second
+	// maxText bounds a string in a forwarded message, which a dispatcher's frames already do.
+	maxText = 24 << 20
 )
 
-// Routes returns a handler for the routes of all units of this process. It fails if two of them conflict.
-func (d *Dispatcher) Routes() (mux *http.ServeMux, err error) {
+// Table is the routes of one unit. It implements dispatch.Routes.
+type Table struct {
+	handlers map[string]http.Handler
+	hosted   *dispatch.Hosted
+	entry    http.ServeMux // dispatches the requests of this process's clients
+	local    http.ServeMux // runs forwarded requests
+}
+
+// NewTable returns the table of some handlers, by pattern of http.ServeMux.
+func NewTable(handlers map[string]http.Handler) *Table { return &Table{handlers: handlers} }
+
+// Bind implements dispatch.Routes.
+func (t *Table) Bind(h *dispatch.Hosted) (patterns []string) {
+	t.hosted = h
+	for pattern, handler := range t.handlers {
+		t.entry.Handle(pattern, t.route(pattern))
+		t.local.Handle(pattern, handler)
+		patterns = append(patterns, pattern)
+	}
+	return patterns
+}
+
+// All returns a handler for the routes of all units of this process. It fails if two of them conflict.
+func All(d *dispatch.Dispatcher) (mux *http.ServeMux, err error) {
 	defer func() {
 		if conflict := recover(); conflict != nil { // the only way in which ServeMux reports one
 			err = fmt.Errorf("the routes of two units conflict: %v", conflict)
 		}
 	}()
 	mux = http.NewServeMux()
-	for _, h := range d.hosted() {
-		for pattern := range h.spec.Routes {
-			mux.Handle(pattern, h.route(pattern))
+	for _, h := range d.Hosted() {
+		t := Of(h)
+		for pattern := range t.handlers {
+			mux.Handle(pattern, t.route(pattern))
 		}
 	}
 	return mux, nil
 }
 
+// Of returns the table of a unit.
+func Of(h *dispatch.Hosted) *Table { return h.Routes().(*Table) }
+
 // ServeHTTP serves the routes of one unit.
-func (h *Hosted) ServeHTTP(w http.ResponseWriter, r *http.Request) { h.entry.ServeHTTP(w, r) }
+func (t *Table) ServeHTTP(w http.ResponseWriter, r *http.Request) { t.entry.ServeHTTP(w, r) }
 
 // exchange is an HTTP request and its response, in the process to which the client is connected.
 type exchange struct {
@@ -50,38 +82,30 @@ type exchange struct {
 }
 
 // route returns the handler that dispatches the requests for a pattern.
-func (h *Hosted) route(pattern string) http.Handler {
-	name, handler := routePrefix+pattern, h.spec.Routes[pattern]
+func (t *Table) route(pattern string) http.Handler {
+	handler := t.handlers[pattern]
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		x := &exchange{w: w, r: r, handler: handler}
-		c := &call{
-			demand: demand{handler: name, direct: true, pinned: h.d.cfg.Self == nil || !forwardable(r)},
-			unit:   h.spec.Unit, id: r.Header.Get("Idempotency-Key"), exchange: x, emit: x.emit,
-		}
-		switch {
-		case len(c.id) > MaxIDBytes:
-			http.Error(w, fmt.Sprintf("Idempotency-Key has more than %d bytes", MaxIDBytes), http.StatusBadRequest)
+		c := dispatch.RouteCall{Pattern: pattern, ID: r.Header.Get("Idempotency-Key"), Pinned: !t.hosted.Forwards() || !forwardable(r), Exchange: x}
+		if len(c.ID) > dispatch.MaxIDBytes {
+			http.Error(w, fmt.Sprintf("Idempotency-Key has more than %d bytes", dispatch.MaxIDBytes), http.StatusBadRequest)
 			return
-		case c.id == "":
-			c.id = h.d.newID()
-		default:
-			c.id = "http:" + c.id // apart from the ids of the grid's users
 		}
-		if !c.pinned && r.ContentLength > 0 {
+		if !c.Pinned && r.ContentLength > 0 {
 			var err error
-			if c.body, err = readBody(w, r); err != nil {
+			if c.Body, err = readBody(w, r); err != nil {
 				http.Error(w, "the body of the request is incomplete", http.StatusBadRequest)
 				return
 			}
 		}
-		x.finish(h.d.dispatch(r.Context(), h.unit, c))
+		x.finish(t.hosted.Dispatch(r.Context(), c))
 	})
 }
 
 // forwardable reports whether a request may run in another process. An event stream stays, because it
 // would end with its worker.
 func forwardable(r *http.Request) bool {
-	return r.ContentLength >= 0 && r.ContentLength <= MaxBodyBytes && r.Method != http.MethodConnect &&
+	return r.ContentLength >= 0 && r.ContentLength <= dispatch.MaxBodyBytes && r.Method != http.MethodConnect &&
 		r.Header.Get("Upgrade") == "" && !strings.Contains(r.Header.Get("Accept"), "text/event-stream")
 }
 
@@ -90,16 +114,16 @@ func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	if control.SetReadDeadline(time.Now().Add(bodyTimeout)) == nil {
 		defer func() { _ = control.SetReadDeadline(time.Time{}) }() // it has just worked
 	}
-	return io.ReadAll(io.LimitReader(r.Body, MaxBodyBytes))
+	return io.ReadAll(io.LimitReader(r.Body, dispatch.MaxBodyBytes))
 }
 
-// idempotent reports whether HTTP allows a proxy to repeat the request without asking.
-func (x *exchange) idempotent() bool {
+// Idempotent reports whether HTTP allows a proxy to repeat the request without asking.
+func (x *exchange) Idempotent() bool {
 	return x.r.Method == http.MethodGet || x.r.Method == http.MethodHead
 }
 
-// serve runs the handler in this process. body is nil unless it has been read from the request.
-func (x *exchange) serve(ctx context.Context, body []byte) {
+// Serve runs the handler in this process. body is nil unless it has been read from the request.
+func (x *exchange) Serve(ctx context.Context, body []byte) {
 	r := x.r.WithContext(ctx)
 	if body != nil {
 		r.Body = io.NopCloser(bytes.NewReader(body))
@@ -108,15 +132,16 @@ func (x *exchange) serve(ctx context.Context, body []byte) {
 	x.handler.ServeHTTP(x.w, r)
 }
 
-func (x *exchange) appendHead(b []byte) []byte {
+// AppendHead appends the request without its body.
+func (x *exchange) AppendHead(b []byte) []byte {
 	for _, s := range [...]string{x.r.Method, x.r.URL.RequestURI(), x.r.Host, x.r.RemoteAddr} {
 		b = wire.AppendString(b, s)
 	}
 	return appendHeader(b, x.r.Header)
 }
 
-// emit passes a part of a forwarded response on to the client.
-func (x *exchange) emit(part []byte) error {
+// Emit passes a part of a forwarded response on to the client.
+func (x *exchange) Emit(part []byte) error {
 	if err := x.write(part); err != nil {
 		return err
 	}
@@ -144,12 +169,12 @@ func (x *exchange) write(part []byte) error {
 }
 
 // finish completes the response with the outcome of the call.
-func (x *exchange) finish(r Reply) {
+func (x *exchange) finish(r dispatch.Reply) {
 	switch {
-	case r.Status == OK && (x.begun && len(r.Body) == 0 || x.write(r.Body) == nil):
+	case r.Status == dispatch.OK && (x.begun && len(r.Body) == 0 || x.write(r.Body) == nil):
 	case x.begun:
 		panic(http.ErrAbortHandler) // break the connection, so that the client cannot take a part for the whole
-	case r.Status == Unavailable || r.Status == statusDeclined:
+	case r.Status == dispatch.Unavailable:
 		x.w.Header().Set("Retry-After", "1")
 		http.Error(x.w, "the service is overloaded or stopping, and the request was not run", http.StatusServiceUnavailable)
 	default:
@@ -157,29 +182,29 @@ func (x *exchange) finish(r Reply) {
 	}
 }
 
-// serveForwarded runs a request that another process has received.
-func (h *Hosted) serveForwarded(ctx context.Context, c *call) (reply Reply) {
-	r, err := parseRequest(ctx, c.body)
+// ServeForwarded runs a request that another process has received.
+func (t *Table) ServeForwarded(ctx context.Context, request []byte, emit func([]byte) error) (reply dispatch.Reply, err error) {
+	r, err := parseRequest(ctx, request)
 	if err != nil {
-		return failure(statusInvalid, "malformed HTTP request: %v", err)
+		return reply, err
 	}
 	defer func() {
 		if aborted := recover(); aborted != nil {
-			reply = failure(Indeterminate, "the handler has aborted its response")
+			reply = dispatch.Reply{Status: dispatch.Indeterminate, Body: []byte("the handler has aborted its response")}
 		}
 	}()
-	w := &forwardedWriter{header: http.Header{}, emit: c.emit}
-	h.local.ServeHTTP(w, r)
+	w := &forwardedWriter{header: http.Header{}, emit: emit}
+	t.local.ServeHTTP(w, r)
 	w.WriteHeader(http.StatusOK)
 	if w.err != nil {
-		return failure(Indeterminate, "the response could not be sent: %v", w.err)
+		return dispatch.Reply{Status: dispatch.Indeterminate, Body: fmt.Appendf(nil, "the response could not be sent: %v", w.err)}, nil
 	}
-	return Reply{Body: w.part}
+	return dispatch.Reply{Body: w.part}, nil
 }
 
 func parseRequest(ctx context.Context, b []byte) (*http.Request, error) {
 	p := wire.NewParser(b)
-	method, uri, host, remote, header := p.String(maxFrame), p.String(maxFrame), p.String(maxFrame), p.String(maxFrame), http.Header{}
+	method, uri, host, remote, header := p.String(maxText), p.String(maxText), p.String(maxText), p.String(maxText), http.Header{}
 	parseHeader(p, header)
 	body := p.Rest()
 	if err := p.End(); err != nil {
@@ -210,10 +235,10 @@ func appendHeader(b []byte, h http.Header) []byte {
 
 func parseHeader(p *wire.Parser, into http.Header) {
 	for n := p.Uvarint(); n > 0 && p.Err() == nil; n-- {
-		name := p.String(maxFrame)
+		name := p.String(maxText)
 		var values []string
 		for m := p.Uvarint(); m > 0 && p.Err() == nil; m-- {
-			values = append(values, p.String(maxFrame))
+			values = append(values, p.String(maxText))
 		}
 		into[name] = values
 	}
