@@ -173,6 +173,10 @@ var cases = []struct {
 	}},
 	{"lease", func(ctx context.Context, r *run) {
 		r.is(errOf(r.s.Renew(ctx, "s1", time.Hour)), nil)
+		c, err := r.s.Change(ctx, "s2", client.Set("price", 10), client.RenewLease(time.Hour))
+		r.got(c.Value, err)("{s2 2 10 } <nil>")
+		r.is(errOf(r.s.Write(ctx, c.Value, client.IfVersion(c.Version), client.KeepLease())), nil)
+		r.is(errOf(r.s.Change(ctx, "s2", client.Add("price", -11).Min(0), client.RenewLease(time.Hour))), client.ErrRange)
 		r.is(r.s.UpdateWith(ctx, "s1", func(*seat) error { return nil }, client.KeepLease()), nil)
 		for e, err := range r.member.Query(ctx, r.name, grid.Template{"price": 10}, grid.QueryOptions{}) {
 			r.got(e.Deadline != 0, err)("true <nil>")
@@ -201,7 +205,7 @@ var cases = []struct {
 		wg.Wait()
 		r.got(r.member.Count(ctx, r.name, grid.Template{"price": 4, "coupon": "x"}))("1 <nil>")
 	}},
-	{"declared", func(ctx context.Context, r *run) {
+	{"definition", func(ctx context.Context, r *run) {
 		fields := []space.Field{{Path: "buyer", Type: predicate.Int}}
 		r.is(errOf(r.member.CreateSpace(ctx, space.Definition{Name: r.name + "2", Shape: space.ShapeFields, Key: "id", Fields: append(fields,
 			space.Field{Path: "id", Type: predicate.String}, space.Field{Path: "row", Type: predicate.Int}, space.Field{Path: "price", Type: predicate.Int})})), nil)
@@ -211,6 +215,12 @@ var cases = []struct {
 		r.is(errOf(s.Change(ctx, "a", client.OrCreate(), client.Set("buyer", "ann"))), client.ErrInvalid)
 		r.is(errOf(r.member.CreateSpace(ctx, space.Definition{Name: r.name + "3", Key: "other"})), nil)
 		r.is(errOf(r.open(ctx, r.name+"3")), client.ErrSpaceConflict)
+		r.is(errOf(r.member.CreateSpace(ctx, space.Definition{Name: r.name + "4", Key: "id", Routing: "buyer"})), nil)
+		s, err = r.open(ctx, r.name+"4")
+		accesstest.Must(r.t, err)
+		r.is(errOf(s.Write(ctx, seat{ID: "a", Buyer: "ann"})), nil)
+		r.got(s.Read(ctx, client.RoutedKey{Routing: "ann", Key: "a"}))("{a 0 0 ann} <nil>")
+		r.got(strings.Contains(fmt.Sprint(errOf(s.Read(ctx, "a"))), "buyer"))("true") // the hint names the routing field
 	}},
 	{"query", func(ctx context.Context, r *run) {
 		cheap := client.Where("price < ?", 30)

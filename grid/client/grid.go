@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
@@ -88,23 +89,54 @@ func (g *Grid) do(ctx context.Context, op space.Op, options []WriteOption) (spac
 	for _, o := range options {
 		o(&op)
 	}
-	if op.Kind == space.KindFields {
-		if err := g.conform(&op); err != nil {
-			return space.Result{}, err
+	results, err := g.run(ctx, op)
+	if err != nil {
+		return space.Result{}, err
+	}
+	return results[0], nil
+}
+
+// run executes operations on one key as an atomic command. Only the first may write fields.
+func (g *Grid) run(ctx context.Context, ops ...space.Op) ([]space.Result, error) {
+	if ops[0].Kind == space.KindFields {
+		if err := g.conform(&ops[0]); err != nil {
+			return nil, err
 		}
 	}
-	c := &bridge.Call{Partition: space.PartitionOf(op.Key, g.handle.Partitions()), Ops: []space.Op{op}, Independent: true}
+	c := &bridge.Call{
+		Partition: space.PartitionOf(ops[0].Key, g.handle.Partitions()), Ops: ops,
+		Independent: len(ops) == 1, Isolated: len(ops) > 1 && g.remote.State().Level >= space.LevelAtomic,
+	}
 	if g.remote.Do(ctx, []*bridge.Call{c}); c.Err != nil {
-		return space.Result{}, c.Err
+		return nil, c.Err
 	}
-	r := space.Result{Code: c.Reply.Code}
-	if len(c.Reply.Results) > 0 {
-		r = c.Reply.Results[0]
+	for i, r := range c.Reply.Results {
+		switch r.Code {
+		case space.OK, space.CodeAborted: // by the failure of another operation
+		case space.CodeReadOnly:
+			return nil, g.handle.ReadOnlyError(&ops[i])
+		default:
+			return nil, r.Code.Err()
+		}
 	}
-	if r.Code == space.CodeReadOnly {
-		return r, g.handle.ReadOnlyError(&op)
+	return c.Reply.Results, c.Reply.Code.Err()
+}
+
+// change executes a change. With renews, the same command restarts the lease and then reads the result.
+func (g *Grid) change(ctx context.Context, op space.Op, lease time.Duration, renews bool) (space.Result, error) {
+	if !renews {
+		return g.do(ctx, op, nil)
 	}
-	return r, r.Code.Err()
+	op.Flags &^= space.FlagReturn
+	results, err := g.run(ctx, op,
+		space.Op{Code: space.OpRenew, Space: op.Space, Key: op.Key, Lease: lease}, space.Op{Code: space.OpRead, Space: op.Space, Key: op.Key})
+	if err != nil {
+		return space.Result{}, err
+	}
+	r := results[0]
+	r.Entries = results[2].Entries
+	r.Entries[0].Key, r.Entries[0].Version = op.Key, r.Version
+	return r, nil
 }
 
 // get reads the entry under a key.

@@ -3,6 +3,7 @@ package client
 import (
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -23,6 +24,9 @@ func IfVersion(v Version) WriteOption { return func(o *space.Op) { o.Match = v }
 
 // OrCreate makes a change start from an empty entry if the key is absent.
 func OrCreate() WriteOption { return func(o *space.Op) { o.Flags |= space.FlagCreate } }
+
+// RenewLease makes a change by key restart the entry's lease: d, Forever, or 0 for the space's default.
+func RenewLease(d time.Duration) ChangePart { return typed.Renewal(d) }
 
 // AllowScan lets a take or change by filter scan any number of entries when no index applies, instead of
 // failing with ErrScanRefused.

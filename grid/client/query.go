@@ -49,6 +49,9 @@ func (s *Space[T]) QueryPage(ctx context.Context, f Filter, o QueryOptions) (Pag
 // all entries without scanning them.
 func (s *Space[T]) Count(ctx context.Context, f Filter) (int64, error) {
 	template, condition, err := typed.FilterFor(&s.typed, s.codec.Bind(f))
+	if err == nil {
+		err = s.g.handle.NeedLevelFor(ctx, condition)
+	}
 	if err != nil {
 		return 0, err
 	}

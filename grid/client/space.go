@@ -77,7 +77,7 @@ func (s *Space[T]) read(ctx context.Context, key any) (v T, e space.Entry, err e
 	if err == nil {
 		err = s.codec.Decode(e, &v)
 	}
-	return v, e, err
+	return v, e, typed.NotFoundIn(s.def, k, err)
 }
 
 // Update is an optimistic read-modify-write. It reads a value, calls change on it and writes it back, and
@@ -123,13 +123,14 @@ func (s *Space[T]) updateOnce(ctx context.Context, key any, change func(*T) erro
 // ErrRange, ErrWrongKind or ErrInvalid, nothing has changed. If the change succeeds but the entry does not
 // decode into T, the error is an [*UnfitError].
 func (s *Space[T]) Change(ctx context.Context, key any, parts ...ChangePart) (Changed[T], error) {
-	op, err := typed.KeyedChangeOp(s.def, key, s.codec.KeyField, s.codec.Checked(parts, nil))
+	parts, lease, renews := typed.CutRenewal(s.codec.Checked(parts, nil))
+	op, err := typed.KeyedChangeOp(s.def, key, s.codec.KeyField, parts)
 	if err != nil {
 		return Changed[T]{}, err
 	}
-	r, err := s.g.do(ctx, op, nil)
+	r, err := s.g.change(ctx, op, lease, renews)
 	if err != nil {
-		return Changed[T]{}, err
+		return Changed[T]{}, typed.NotFoundIn(s.def, op.Key, err)
 	}
 	return s.codec.Changed(typed.EntryOf(r.Entries[0]), r.Version, r.Count)
 }
