@@ -64,6 +64,7 @@ func TestGoOnPagesIsCompiled(t *testing.T) {
 		"service/main.go",
 		"structs_test.go",
 		"locks_test.go",
+		"modelling_test.go", "recipes_test.go",
 		"../../examples/tickets/shop.go", "../../examples/tickets/shop_test.go", "../../examples/auction/main.go",
 		"../../examples/shop/storefront/scatter.go",
 	} {
@@ -71,6 +72,9 @@ func TestGoOnPagesIsCompiled(t *testing.T) {
 	}
 	shown := 0
 	for name, text := range pages(t) {
+		if filepath.Base(name) == "first-service.md" {
+			continue // internal/proof/outside builds its files in an empty module
+		}
 		for _, block := range goBlock.FindAllStringSubmatch(text, -1) {
 			shown++
 			if !strings.Contains(programs, flush(block[1])) {
