@@ -18,6 +18,7 @@ const lightClientBytes = 9_000_000
 var (
 	// block matches a fenced block, with the name of the file that the text before it gives.
 	block    = regexp.MustCompile("(?ms)(?:Save this as `([^`]+)`:\n\n)?^```(\\w+)\n(.*?)^```$")
+	version  = regexp.MustCompile(` +\d+ +\{`)
 	pagePort = regexp.MustCompile(`\b74[0-2]\d\b`)
 )
 
@@ -29,13 +30,13 @@ func withPorts(text string, base int) string {
 	})
 }
 
-// follow does what a page says in an empty directory, which it returns. It saves the Go blocks, runs the
+// follow does what the text of a page says in an empty directory, which it returns. It saves the Go blocks, runs the
 // shell blocks, and expects the lines of the text blocks in their output, in order. "…" stands for any word.
 func (m *machine) follow(t *testing.T, page string) string {
 	t.Helper()
 	var script strings.Builder
 	var want []string
-	for _, b := range block.FindAllStringSubmatch(withPorts(read(t, filepath.Join(m.root, page)), portBase(t)), -1) {
+	for _, b := range block.FindAllStringSubmatch(withPorts(page, portBase(t)), -1) {
 		switch file, language, text := b[1], b[2], b[3]; {
 		case file != "":
 			fmt.Fprintf(&script, "cat >%s <<'EOF'\n%sEOF\n", file, text)
@@ -52,7 +53,7 @@ func (m *machine) follow(t *testing.T, page string) string {
 	rest := out
 	for _, line := range want {
 		pattern := strings.ReplaceAll(regexp.QuoteMeta(strings.Join(strings.Fields(line), " ")), " ", " +")
-		at := regexp.MustCompile("(?m)^" + strings.ReplaceAll(pattern, "…", `\S+`) + "$").FindStringIndex(rest)
+		at := regexp.MustCompile("(?m)^ *" + strings.ReplaceAll(pattern, "…", `\S+`) + "$").FindStringIndex(rest)
 		if at == nil {
 			t.Fatalf("the page shows %s, and the commands print:\n%s", line, out)
 		}
@@ -62,6 +63,20 @@ func (m *machine) follow(t *testing.T, page string) string {
 		t.Error("the page shows no output")
 	}
 	return dir
+}
+
+// checkGettingStarted follows the examples of a page on the member that the README leaves, which has a
+// space of seats.
+func (m *machine) checkGettingStarted(t *testing.T) {
+	t.Helper()
+	_, page, _ := strings.Cut(m.page(t, "start.md"), "## Spaces and entries")
+	page, _, _ = strings.Cut(page, "## The command line")
+	m.follow(t, "```sh\n"+`
+		spacegrid dev --port-base 7400 &
+		export SPACEGRID_ADDR=127.0.0.1:7402
+		spacegrid space create seats --key id
+		set +ex; exec 2>&1 # the page shows an error
+`+"```\n"+version.ReplaceAllString(page, " … {"))
 }
 
 // checkLightClient checks that the client program of the module in dir links nothing of a member, has no

@@ -21,10 +21,10 @@ func (m *machine) checkJavaScript(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.CopyFS(dir, os.DirFS("testdata")))
 	base := portBase(t)
-	for _, b := range block.FindAllStringSubmatch(withPorts(read(t, filepath.Join(m.root, "docs/javascript.md")), base), -1) {
+	for _, b := range block.FindAllStringSubmatch(withPorts(m.page(t, "javascript.md"), base), -1) {
 		must(t, os.WriteFile(filepath.Join(dir, "counter.mjs"), []byte(b[3]), 0o600))
 	}
-	t.Log(m.run(t, dir, withPorts(`
+	m.run(t, dir, withPorts(`
 		for i in 0 1 2; do
 			spacegrid serve --name m$i --expect 3 --partitions 12 --port-base $((7400 + 10 * i)) --join 127.0.0.1:7403,127.0.0.1:7413 --log-level error &
 			PIDS+="$! " MEMBERS+="http://127.0.0.1:$((7401 + 10 * i)) "
@@ -39,5 +39,5 @@ func (m *machine) checkJavaScript(t *testing.T) {
 		spacegrid user add ann read:default --admin secured >token
 		spacegrid space create seats --addr 127.0.0.1:7402
 		export PIDS MEMBERS SECURED=https://127.0.0.1:7405 NODE_EXTRA_CA_CERTS=secured/certs/ca.crt
-		node --experimental-websocket watch.test.mjs`, base)))
+		node --experimental-websocket watch.test.mjs`, base))
 }

@@ -33,9 +33,10 @@ func TestFromOutside(t *testing.T) {
 	m.run(t, t.TempDir(), "go install "+module+"/cmd/spacegrid@latest")
 	t.Run("FirstService", func(t *testing.T) {
 		t.Parallel()
-		dir := m.follow(t, "docs/first-service.md")
+		dir := m.follow(t, m.page(t, "first-service.md"))
 		m.checkLightClient(t, filepath.Join(dir, "shop"))
 	})
+	t.Run("GettingStarted", m.checkGettingStarted)
 	t.Run("JavaScript", func(t *testing.T) {
 		t.Parallel()
 		m.checkJavaScript(t)
@@ -81,7 +82,7 @@ func (m *machine) run(t *testing.T, dir, script string) string {
 	must(t, err)
 	defer stderr.Close()
 
-	cmd := exec.CommandContext(ctx, "bash", "-exo", "pipefail", "-c", "PS4='+ $SECONDS s: '\n"+script)
+	cmd := exec.CommandContext(ctx, "bash", "-exo", "pipefail", "-c", script)
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, m.env, stdout, stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	must(t, cmd.Start())
@@ -91,8 +92,13 @@ func (m *machine) run(t *testing.T, dir, script string) string {
 	if err != nil {
 		t.Fatalf("%v\n%s\n%s", err, read(t, stderr.Name()), out)
 	}
-	t.Log(read(t, stderr.Name()))
 	return out
+}
+
+// page returns the text of a page of the manual.
+func (m *machine) page(t *testing.T, name string) string {
+	t.Helper()
+	return read(t, filepath.Join(m.root, "docs", name))
 }
 
 // portBase reserves the ports of three members, ten apart.
