@@ -25,6 +25,9 @@ var ErrUnformed = fmt.Errorf("%w: this member is in no formed cluster yet", brid
 // Entry is an untyped entry.
 type Entry = typed.Entry
 
+// Version is an entry's version.
+type Version = typed.Version
+
 // Router is the interface to the partitions: a [Remote], or a member's router with its decorators.
 //
 //nolint:interfacebloat // all that this package asks of a router

@@ -52,12 +52,12 @@ type Event struct {
 	Kind      EventKind
 	Space     string // the space's name; set only by WatchSpaces
 	Partition space.PartitionID
-	Seq       space.Seq     // of the change; for a Snapshot, the entry's version
-	Cause     string        // Removed: deleted, taken, expired, cleared or exhausted; Reset: why
-	Entry     Entry         // Removed, Claimed: only the key
-	Before    Entry         // the previous entry, in spaces of fields; Value is nil if it is unknown or there was none
-	Previous  typed.Version // the previous version; 0 if there was none
-	More      bool          // further events of the same command follow
+	Seq       space.Seq // of the change; for a Snapshot, the entry's version
+	Cause     string    // Removed: deleted, taken, expired, cleared or exhausted; Reset: why
+	Entry     Entry     // Removed, Claimed: only the key
+	Before    Entry     // the previous entry, in spaces of fields; Value is nil if it is unknown or there was none
+	Previous  Version   // the previous version; 0 if there was none
+	More      bool      // further events of the same command follow
 }
 
 // WatchOptions set where a watch starts and what it reports.

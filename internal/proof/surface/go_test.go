@@ -18,7 +18,7 @@ import (
 
 // implemented are the packages whose interfaces applications implement: one more
 // method there is a change for them.
-var implemented = []string{"datapump", "datapump/sinktest", "grid", "grid/gridtest", "processingunit"}
+var implemented = []string{"datapump", "datapump/sinktest", "grid", "grid/gridtest", "grid/internal/typed", "processingunit"}
 
 func goNames(t *testing.T) []string { return namesIn(t, os.DirFS(root)) }
 
