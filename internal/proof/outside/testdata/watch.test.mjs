@@ -31,7 +31,11 @@ async function create(space, entries) {
 async function until(events, op) {
   const iterator = events[Symbol.asyncIterator]();
   const got = [];
-  while (got.at(-1)?.op !== op) got.push((await iterator.next()).value);
+  while (got.at(-1)?.op !== op) {
+    const { value, done } = await iterator.next();
+    assert.ok(!done, `the watch has ended before ${op}`);
+    got.push(value);
+  }
   return got;
 }
 
@@ -58,7 +62,7 @@ check('the counter of the manual counts', async (t) => {
   const counter = spawn(process.execPath, ['--experimental-websocket', '--no-warnings', 'counter.mjs'], { stdio: ['ignore', 'pipe', 'inherit'] });
   t.after(() => counter.kill());
   const lines = createInterface(counter.stdout)[Symbol.asyncIterator]();
-  while ((await lines.next()).value !== '2 seats left');
+  for (let line; line !== '2 seats left';) assert.ok(line = (await lines.next()).value, 'the counter has ended');
   await put('seats', 'A1', { buyer: 'ann' });
   assert.equal((await lines.next()).value, '1 seats left');
 });
