@@ -1,6 +1,7 @@
 // Package grid is the Go API of Spacegrid, a replicated, partitioned, in-memory data grid. [Open]
 // embeds a member in your process, and [Dial] connects to a remote cluster. Both return a [Grid],
-// so the same code runs embedded or remote.
+// so the same code runs embedded or remote. A program that only connects can import the smaller
+// package grid/client instead.
 //
 //	g, err := grid.Open(ctx, grid.Config{}) // one member, in memory, no listener
 //	if err != nil { … }

@@ -32,10 +32,8 @@ var mediaTypes = map[string]string{
 const modulePath = "/spacegrid.js"
 
 // Handler serves the console at /, its files below /console/ and the JavaScript module at /spacegrid.js,
-// and passes all other requests to next.
-//
-// The page expects the routes of package web beside it, whose Server serves it unless it
-// has a Fallback. The files hold nothing of a grid, so they need no login.
+// and passes all other requests to next. The page expects the routes of package web beside it, whose Server
+// serves it unless it has a Fallback. The files hold nothing of a grid, so they need no login.
 func Handler(next http.Handler) http.Handler {
 	files := sync.OnceValue(load)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
