@@ -344,7 +344,7 @@ func unwrittenKeys(p *space.Partition, id space.ID, from, to space.Seq) map[stri
 func admitSourced(s *State, p *hostedPartition, c *space.Command) error {
 	for i := range c.Ops {
 		o := &c.Ops[i]
-		if o.Code >= space.OpPutRow {
+		if o.Code >= space.OpPutRow && o.Code <= space.OpSweepRows {
 			// A replica of an earlier release would not know the operation, but has no such space either.
 			if src := p.Source(o.Space); src.Number != o.Target || src == (space.Source{}) {
 				return fmt.Errorf("%w: space %d is not tied to this reader here", ErrUnavailable, o.Space)

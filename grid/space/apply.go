@@ -272,6 +272,8 @@ func (p *Partition) prepareOp(o *Op, i int) Code {
 		return p.prepareClaimMatch(sp, o, i)
 	case OpCheckMatch:
 		return p.prepareCheckMatch(sp, o)
+	case OpWake, OpReadJobs:
+		return p.prepareJobOp(sp, o, i)
 	case OpCheckValue:
 		if p.knows(o) {
 			return p.prepareCheckValue(sp, o, i)

@@ -41,17 +41,21 @@ type claims struct {
 	deadlines pairtree.Tree // (until, number)
 	// values are what entries become when a delay ends, by number: of those that
 	// were given back with mutations.
-	values cutMap[Seq, []byte]
+	values  cutMap[Seq, []byte]
+	delayed delayIndex
 }
 
 func newClaims() *claims {
-	return &claims{byNumber: newCutMap[Seq, claim](spreadNumber), values: newCutMap[Seq, []byte](spreadNumber)}
+	return &claims{byNumber: newCutMap[Seq, claim](spreadNumber), values: newCutMap[Seq, []byte](spreadNumber), delayed: delayIndex{}}
 }
 
 // set adds a claim or replaces it.
 func (t *claims) set(number Seq, c claim) {
 	if old, ok := t.byNumber.get(number); ok {
 		t.deadlines.Delete(uint64(old.until), uint64(number))
+	}
+	if c.delayed {
+		t.delayed.add(number, &c)
 	}
 	t.byNumber.set(number, c)
 	t.deadlines.Insert(uint64(c.until), uint64(number))
@@ -63,6 +67,9 @@ func (t *claims) remove(number Seq) {
 		panic("space: a claim ends twice")
 	}
 	t.deadlines.Delete(uint64(c.until), uint64(number))
+	if c.delayed {
+		t.delayed.remove(number, &c)
+	}
 	t.byNumber.remove(number)
 	t.values.remove(number)
 }

@@ -44,7 +44,7 @@ func (o *Op) validate(decode decodePredicate) *Error {
 	if o.Code == OpCancel {
 		return nil // see validateWait
 	}
-	if o.Code < OpWrite || o.Code > OpStep && !o.ofReader() {
+	if o.Code < OpWrite || o.Code > OpStep && !o.ofReader() && !o.onJobs() {
 		return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("unknown operation %d", o.Code)}
 	}
 	unkeyed := o.Code == OpTakeMatch || o.Code >= OpReadMatch && o.Code != OpClaim && o.Code != OpCheckValue
