@@ -18,8 +18,8 @@ import (
 // would be spread over partitions.
 //
 // An entry that has used up its attempts moves to the space's dead-letter space, by default
-// NAME-dead. An entry that does not decode into T is left for other versions of the program, and
-// does not use up an attempt.
+// NAME-dead. A failed attempt is recorded in the entry's field _failure, which T never sees. An entry
+// that does not decode into T is left for other versions of the program, and does not use up an attempt.
 func Claim[T any](u *Unit, jobs *grid.Space[T], work func(ctx context.Context, job *Job[T]) error, o WorkOptions) {
 	name, o := u.spaceName(jobs), o.withDefaults()
 	code := func(ctx context.Context, j *Job[T]) error {
@@ -34,6 +34,9 @@ func Claim[T any](u *Unit, jobs *grid.Space[T], work func(ctx context.Context, j
 		u.workers = append(u.workers, func(c *workerPool) {
 			w := c.worker(hosting.Claim, name, o)
 			w.fetch(name, func(claim *grid.Claim) {
+				if w.postpone(claim) {
+					return
+				}
 				j := &Job[T]{Attempts: claim.Attempts, id: name + "/" + string(claim.Entry.Key), g: c.g, claim: claim}
 				j.run(w, code)
 			})

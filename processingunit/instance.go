@@ -121,9 +121,10 @@ func (u *Unit) host(g *grid.Grid, unhealthy error) (*dispatch.Hosted, error) {
 		Unit: u.name, Version: c.Version, Runs: cmp.Or(c.Runs, defaultRuns), Waiting: cmp.Or(c.Waiting, defaultWaiting),
 		Timeout: cmp.Or(c.Timeout, defaultTimeout), Grace: c.Grace, JobSpaces: parts.jobSpaces,
 		Services: map[string]dispatch.Service{}, Routes: map[string]http.Handler{},
-		Views:  func() (time.Duration, error) { return oldestView(views) },
-		Totals: func() dispatch.Totals { return host.Totals(u.name) },
-		Logger: cmp.Or(c.Logger, host.Logger(), slog.New(slog.DiscardHandler)),
+		Views:     func() (time.Duration, error) { return oldestView(views) },
+		Totals:    func() dispatch.Totals { return host.Totals(u.name) },
+		Functions: func() []dispatch.Function { return host.Functions(u.name) },
+		Logger:    cmp.Or(c.Logger, host.Logger(), slog.New(slog.DiscardHandler)),
 	}
 	for _, s := range parts.services {
 		task := host.Task(u.name, hosting.Service, s.name, c.Logger)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/jobstate"
 )
 
 // unfitPause is how long an entry stays hidden after a worker failed to decode it.
@@ -26,8 +27,13 @@ type Job[T any] struct {
 	// next returns the value that replaces the entry when the job is done. If next is nil, the entry
 	// is removed.
 	next func() ([]byte, error)
+	// onRelease is applied to the entry if the attempt fails.
+	onRelease []grid.ChangePart
+	// undone is the reason for the undo of a saga, if this job is the last step of that undo.
+	undone string
 	// settling means that the job itself may have ended the claim; settled means that it has.
 	settling, settled atomic.Bool
+	snoozed           atomic.Bool
 }
 
 // ID identifies the job, and is the same in every attempt and process. Pass it as the idempotency
@@ -61,6 +67,7 @@ func (j *Job[T]) Done(ctx context.Context, effect func(tx *grid.Tx) error) error
 // later, and immediately after a cold start. A job that waits for a point in time must therefore
 // check the clock on every delivery. Return Snooze's result from the job's function.
 func (j *Job[T]) Snooze(ctx context.Context, d time.Duration) error {
+	j.snoozed.Store(true)
 	return j.settle(func() error {
 		return j.claim.Nack(ctx, grid.NackOptions{Delay: min(max(d, 0), space.MaxClaimLease), Uncounted: true})
 	})
@@ -85,14 +92,20 @@ func (j *Job[T]) run(w *worker, code func(context.Context, *Job[T]) error) {
 			cancel(err)
 		}
 	})
-	returned, err := w.attempt(ctx, j.id, func(ctx context.Context) error {
-		if err := code(ctx, j); err != nil || j.settled.Load() {
-			return err
-		}
-		if j.settling.Load() {
+	id := j.id // a saga extends j.id on the code's goroutine
+	returned, err := w.attempt(ctx, id, func(ctx context.Context) error {
+		err := code(ctx, j)
+		switch {
+		case err != nil || j.settled.Load():
+		case j.settling.Load():
 			return errors.New("processingunit: Done or Snooze has failed, and the function has not returned the error")
+		default:
+			err = j.Done(ctx, nil)
 		}
-		return j.Done(ctx, nil)
+		if err == nil && j.undone != "" && !j.snoozed.Load() {
+			return undoneError(j.undone)
+		}
+		return err
 	})
 	release()
 	switch {
@@ -102,7 +115,7 @@ func (j *Job[T]) run(w *worker, code func(context.Context, *Job[T]) error) {
 	case isUnfit(err):
 		w.releaseClaim(j.claim, grid.NackOptions{Uncounted: true, Delay: unfitPause})
 	default:
-		w.releaseClaim(j.claim, grid.NackOptions{Delay: w.retryDelay(j.claim.Attempts)})
+		w.failClaim(j.claim, id, err, j.onRelease)
 	}
 	select {
 	case <-returned:
@@ -110,12 +123,12 @@ func (j *Job[T]) run(w *worker, code func(context.Context, *Job[T]) error) {
 	}
 }
 
-// decode fills v from an entry.
+// decode fills v from an entry, without the fields that are reserved for workers.
 func decode(e grid.Entry, v any) error {
 	if e.Kind != grid.Fields {
 		return unfitError{grid.ErrWrongKind}
 	}
-	if err := grid.Unmarshal(e.Value, v); err != nil {
+	if err := grid.Unmarshal(jobstate.Strip(e.Value), v); err != nil {
 		return unfitError{err}
 	}
 	return nil

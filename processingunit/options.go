@@ -25,6 +25,9 @@ type WorkOptions struct {
 	// Lease is how long it takes for a dead process's work to pass to another one; default 10 seconds,
 	// from 100 ms to an hour. It is renewed while the work is running.
 	Lease time.Duration
+	// FinalRefusals makes a job of a Claim a dead letter at once if its function returns a [Refusal] or a
+	// [Refuse] error. By default a refusal is retried like any other error. It needs a grid at level 10.
+	FinalRefusals bool
 }
 
 // minLease leaves time to extend a claim.
@@ -35,6 +38,7 @@ func (o WorkOptions) withDefaults() WorkOptions {
 	o = WorkOptions{
 		Workers: cmp.Or(o.Workers, 8), Attempts: cmp.Or(o.Attempts, 10),
 		Pause: cmp.Or(o.Pause, time.Second), Timeout: cmp.Or(o.Timeout, time.Minute), Lease: cmp.Or(o.Lease, 10*time.Second),
+		FinalRefusals: o.FinalRefusals,
 	}
 	if min(o.Workers, o.Attempts) < 0 || o.Attempts > space.MaxAttempts ||
 		min(o.Pause, o.Timeout) < 0 || o.Lease < minLease || max(o.Pause, o.Lease) > space.MaxClaimLease {

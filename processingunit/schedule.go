@@ -2,7 +2,6 @@ package processingunit
 
 import (
 	"errors"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,10 +18,9 @@ const (
 	farAhead = 4 * 365 * 24 * time.Hour
 )
 
-var weekdays = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
-
 // schedule computes when a job is due.
 type schedule struct {
+	text  string
 	times cron.Schedule
 	// zone is set if times holds wall-clock times of that zone, represented as UTC. On its own, the
 	// parser's schedule drops the hour that daylight saving time skips, fires twice in the repeated
@@ -37,23 +35,39 @@ func parseSchedule(text string) (schedule, error) {
 	if err != nil {
 		return schedule{}, err
 	}
+	if len(fields) > 0 {
+		fields[0] = strings.ToLower(fields[0]) // as in @DAILY
+	}
 	if len(fields) == 2 && fields[0] == "@every" {
+		if days, ok := strings.CutSuffix(fields[1], "d"); ok {
+			if n, err := strconv.ParseUint(days, 10, 16); err == nil {
+				fields[1] = strconv.FormatUint(24*n, 10) + "h"
+			}
+		}
 		if d, err := time.ParseDuration(fields[1]); err == nil && (d <= 0 || d%time.Second != 0) {
 			return schedule{}, errors.New("an interval is one or more whole seconds")
 		}
 	}
-	if len(fields) == 5 {
-		fields[4] = expandWeekdays(fields[4])
+	var keep func(time.Time) bool
+	if len(fields) > 5 { // dialects disagree on whether the sixth is seconds or years
+		return schedule{}, errors.New(`write five fields, from the minute to the weekday; for seconds, write "@every 10s"`)
+	} else if len(fields) == 5 {
+		if keep, err = expandFields(fields); err != nil {
+			return schedule{}, err
+		}
 	}
 	times, err := cron.ParseStandard("TZ=UTC " + strings.Join(fields, " "))
 	if err != nil {
 		return schedule{}, err
 	}
-	s := schedule{times: times}
+	s := schedule{text: strings.Join(strings.Fields(text), " "), times: times}
 	if spec, ok := times.(*cron.SpecSchedule); ok {
 		s.zone, s.hourly = zone, spec.Hour&allHours == allHours
 	}
-	if times.Next(time.Unix(0, 0)).IsZero() {
+	if keep != nil {
+		s.times = dayFilter{times, keep}
+	}
+	if s.times.Next(time.Unix(0, 0)).IsZero() {
 		return schedule{}, errors.New("there is no such day")
 	}
 	return s, nil
@@ -75,45 +89,9 @@ func cutZone(fields []string) (*time.Location, []string, error) {
 	return zone, fields[1:], err
 }
 
-// expandWeekdays rewrites what the parser lacks as lists of days: 7 for Sunday, and ranges that
-// reach or pass Sunday, such as SAT-SUN. Anything else is left for the parser to judge.
-func expandWeekdays(field string) string {
-	var items []string
-	for item := range strings.SplitSeq(field, ",") {
-		span, stepText, stepped := strings.Cut(item, "/")
-		from, to, ranged := strings.Cut(span, "-")
-		if !ranged {
-			to = from
-		}
-		first, last, step := weekday(from), weekday(to), 1
-		if stepped {
-			step, _ = strconv.Atoi(stepText) // 0 if it is no number
-		}
-		if first < 0 || last < 0 || step < 1 || first <= last && last < 7 {
-			items = append(items, item)
-			continue
-		}
-		if last < first {
-			last += 7
-		}
-		for day := first; day <= last; day += min(step, 8) {
-			items = append(items, weekdays[day%7])
-		}
-	}
-	return strings.Join(items, ",")
-}
-
-// weekday returns the number from 0 to 7 that a name or a digit stands for, or -1.
-func weekday(text string) int {
-	if n, err := strconv.Atoi(text); err == nil && n >= 0 && n <= 7 {
-		return n
-	}
-	return slices.Index(weekdays, strings.ToLower(text))
-}
-
-// due returns the first time after last, and the latest that has passed by now.
-func (s schedule) due(last, now time.Time) (first Tick, latest time.Time) {
-	first.At = s.next(last)
+// dueFrom returns the run for a time, and the latest time that has passed by now.
+func (s schedule) dueFrom(at, now time.Time) (first Tick, latest time.Time) {
+	first.At = at
 	for latest = first.At; first.Missed < maxMissed; first.Missed++ {
 		next := s.next(latest)
 		if next.After(now) {

@@ -6,17 +6,25 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/jobstate"
 )
 
 // taskSpace has an entry for each schedule and watch. The claim on it works as a leader election:
 // only the process that holds it runs the task.
-const taskSpace = "spacegrid.tasks"
+const taskSpace = jobstate.TaskSpace
 
 // taskEntry is an entry of taskSpace.
 type taskEntry struct {
 	Key    string      `grid:"key,key"`
 	Last   time.Time   `grid:"last,omitempty"`   // for a schedule: all times up to this one are done
 	Cursor grid.Cursor `grid:"cursor,omitempty"` // for a watch
+
+	// The other fields belong to schedules. Package jobstate reads some of them by name.
+	LastSchedule string    `grid:"last_schedule,omitempty"` // the schedule that Last is a time of; empty before the first run
+	Schedule     string    `grid:"schedule,omitempty"`      // that of the worker that last held the entry
+	Next         time.Time `grid:"next,omitempty"`
+	Ran          time.Time `grid:"ran,omitempty"`       // when a run last succeeded
+	Requested    time.Time `grid:"requested,omitempty"` // when an operator asked for an extra run
 }
 
 // ensureTask creates the entry of a task unless it exists.

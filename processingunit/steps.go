@@ -1,6 +1,7 @@
 package processingunit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/gocodec"
+	"github.com/spacegrid/spacegrid/internal/jobstate"
 	"github.com/spacegrid/spacegrid/internal/msgp"
 )
 
@@ -37,7 +39,7 @@ type sagaProgress struct {
 // its own ID and attempts. When a step is done, the transaction of [Job.Done] advances the entry to
 // the next step and saves the step's changes to Job.Value so far. When a step refuses, the earlier
 // steps are undone in reverse order. The entry is removed once the saga has completed or been
-// undone.
+// undone. The run that completes an undo is logged with the refusal, and counted as "undone".
 //
 // The entry gains the fields _step, _undo and _refusal, and loses its lease. An entry at a step
 // that this program does not know is left for other versions. Steps panics unless there is at least
@@ -83,15 +85,15 @@ func (s saga[T]) work(ctx context.Context, j *Job[T]) error {
 		j.next = func() ([]byte, error) { return advancedValue(j, sagaProgress{Step: s[i+1].Name}) }
 	}
 	err := s[i].Do(ctx, j)
-	// A timeout or a panic in a handler that the step called is a failure, not a refusal.
-	if refusal, ok := errors.AsType[*grid.HandlerError](err); ok && refusal.Code != "timeout" && refusal.Code != "panic" && !j.settled.Load() {
+	if isRefusal(err) && !j.settled.Load() {
 		s.compensate(j, i, err.Error())
 		return j.Done(ctx, nil)
 	}
 	return err
 }
 
-// compensate makes the job continue with the last step before i that has an Undo.
+// compensate makes the job continue with the last step before i that has an Undo. If there is none,
+// the job completes the undo.
 func (s saga[T]) compensate(j *Job[T], i int, refusal string) {
 	j.next = nil
 	for _, step := range slices.Backward(s[:i]) {
@@ -100,12 +102,14 @@ func (s saga[T]) compensate(j *Job[T], i int, refusal string) {
 			return
 		}
 	}
+	j.undone = cmp.Or(refusal, "unknown")
 }
 
 // advancedValue returns the value of a job's entry at its next step. Fields that T does not have
 // are preserved, because they belong to another version of the program.
 func advancedValue[T any](j *Job[T], to sagaProgress) ([]byte, error) {
 	var old T
+	stored := jobstate.Strip(j.claim.Entry.Value) // the next step has not failed yet
 	err := decode(j.claim.Entry, &old)
 	fieldsOf := func(value []byte, failed error) map[string]any {
 		var v any
@@ -118,11 +122,11 @@ func advancedValue[T any](j *Job[T], to sagaProgress) ([]byte, error) {
 		}
 		return fields
 	}
-	fields := fieldsOf(j.claim.Entry.Value, nil)
+	fields := fieldsOf(stored, nil)
 	value, failed := grid.Marshal(&j.Value)
 	if failed == nil {
 		// Merge keeps nested fields. The comparison with before also serves a T with its own marshaler.
-		value, failed = gocodec.For(reflect.TypeFor[T]()).Merge(j.claim.Entry.Value, value)
+		value, failed = gocodec.For(reflect.TypeFor[T]()).Merge(stored, value)
 	}
 	before, after, step := fieldsOf(grid.Marshal(&old)), fieldsOf(value, failed), fieldsOf(grid.Marshal(&to))
 	if err != nil {

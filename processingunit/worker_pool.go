@@ -50,7 +50,7 @@ func startWorkerPool(u *Unit, g *grid.Grid) *workerPool {
 	c := &workerPool{unit: u, g: g, done: make(chan struct{})}
 	c.leaving, c.endLeaving = context.WithCancelCause(context.Background())
 	c.working, c.endWorking = context.WithCancelCause(c.leaving)
-	c.taking, c.endTaking = context.WithCancelCause(c.working)
+	c.taking, c.endTaking = context.WithCancelCause(hosting.WithUncounted(c.working)) // polls are not traffic
 	if len(u.workers) > 0 && g.Host().OnStop(c.stop) {
 		for _, start := range u.workers {
 			start(c)
@@ -142,11 +142,19 @@ func (e *panicError) Error() string { return fmt.Sprintf("panic: %v", e.value) }
 // unfitError means that this version of the program cannot decode an entry.
 type unfitError struct{ error }
 
+// undoneError is the outcome of the run that has completed the undo of a saga. Its text is the refusal.
+type undoneError string
+
+func (e undoneError) Error() string { return string(e) }
+
 func (w *worker) count(id string, err error) {
+	_, undone := errors.AsType[undoneError](err)
 	panicked, _ := errors.AsType[*panicError](err)
 	switch {
 	case err == nil:
 		w.task.Count(hosting.OK)
+	case undone:
+		w.task.Report(hosting.Undone, "a saga has been undone", "id", id, "refusal", err)
 	case errors.Is(err, errStopped):
 	case panicked != nil:
 		w.task.Report(hosting.Panicked, "a worker has panicked", "id", id, "panic", panicked.value, "stack", panicked.stack)
@@ -154,6 +162,8 @@ func (w *worker) count(id string, err error) {
 		w.task.Report(hosting.TimedOut, "a worker has run out of time and is abandoned", "id", id, "timeout", w.options.Timeout)
 	case isUnfit(err):
 		w.task.Report(hosting.Unfit, "this program does not understand an entry", "id", id, "error", err)
+	case w.options.FinalRefusals && isRefusal(err):
+		w.task.Count(hosting.Refused)
 	default:
 		w.task.Report(hosting.Failed, "an attempt has failed", "id", id, "error", err)
 	}
@@ -179,9 +189,18 @@ func (w *worker) keepAlive(c *grid.Claim, lost func(error)) (release func()) {
 	return cancel
 }
 
-// releaseClaim nacks a claim. If that fails, the entry is released when the lease expires.
-func (w *worker) releaseClaim(c *grid.Claim, o grid.NackOptions) {
-	if err := c.Nack(w.leaving, o); err != nil && !errors.Is(err, grid.ErrFenced) {
+// releaseClaim nacks a claim. The changes are left out if the grid refuses them, because the entry is
+// too large or the worker's user may not write. If the nack fails, the entry is released when the lease
+// expires.
+func (w *worker) releaseClaim(c *grid.Claim, o grid.NackOptions, changes ...grid.ChangePart) {
+	err := c.Nack(w.leaving, o, changes...)
+	if len(changes) > 0 && err != nil && !errors.Is(err, grid.ErrFenced) && !isTransient(err) {
+		refused := err
+		if err = c.Nack(w.leaving, o); err == nil {
+			w.task.WarnOnce(hosting.Topic{Space: c.Space}, "the error of an attempt cannot be recorded in its entry", "error", refused)
+		}
+	}
+	if err != nil && !errors.Is(err, grid.ErrFenced) {
 		w.task.Log(hosting.Failed, "an entry cannot be given back, and waits for its lease to end", "key", string(c.Entry.Key), "error", err)
 	}
 }

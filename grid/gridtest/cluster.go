@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,6 +38,7 @@ type Cluster struct {
 	seeds   []string
 	members []*grid.Grid // nil: not running
 	units   []func() *processingunit.Unit
+	skipped atomic.Int64 // how far Advance has set the wall clocks forward
 }
 
 // Option configures the cluster that New or Run starts.
@@ -62,6 +64,11 @@ func New(t testing.TB, members int, options ...Option) *Cluster {
 	for _, o := range options {
 		o(&c.config)
 	}
+	wall := c.config.Wall
+	if wall == nil {
+		wall = time.Now
+	}
+	c.config.Wall = func() time.Time { return wall().Add(time.Duration(c.skipped.Load())) }
 	for i := range members {
 		tr := c.gossip.Transport(c.Name(i))
 		c.seeds = append(c.seeds, tr.Addr())

@@ -16,6 +16,9 @@
 // real waiting, and every run sees the same timers. [New] creates the same cluster on the real
 // clock, for tests that talk to external systems.
 //
+// Sleeping is not free, because idle members exchange heartbeats. To test a schedule over hours or days,
+// use [Cluster.Advance].
+//
 // The members run the production code, including raft, gossip and routing. Only the sockets are
 // replaced, and nothing is stored on disk. A member that is killed and restarted is a new one that
 // copies its data from the others, so a quorum must stay alive.

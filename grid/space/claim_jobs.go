@@ -201,3 +201,19 @@ func (p *Partition) prepareWake(sp *entries, o *Op) Code {
 	p.release(n, number, c.counted, value)
 	return OK
 }
+
+// RecentEntry returns the entry of a space that was added last or, if that is gone, the oldest one. Only
+// the goroutine that applies may call it.
+func (p *Partition) RecentEntry(id ID) (Entry, bool) {
+	sp := p.space(id)
+	if sp == nil {
+		return Entry{}, false
+	}
+	r, ok := sp.table.ByOrder(sp.nextOrder - 1)
+	if !ok {
+		if r, ok = sp.next(0); !ok {
+			return Entry{}, false
+		}
+	}
+	return entryOf(r), true
+}

@@ -33,6 +33,8 @@ type Spec struct {
 	Views func() (age time.Duration, stale error)
 	// Totals returns what the unit's code has done in this process. It does not block.
 	Totals func() Totals
+	// Functions returns the recent runs of each of the unit's functions. It may be nil, and does not block.
+	Functions func() []Function
 	// Stopped is called once, after the unit's last call. It may be nil.
 	Stopped func()
 	Logger  *slog.Logger
@@ -181,6 +183,9 @@ func (h *Hosted) instance() Instance {
 		Name: d.identity.Name, Worker: d.cfg.Self == nil, Version: h.spec.Version, Revision: d.identity.Revision, Host: hostname(), PID: os.Getpid(),
 		State: Ready, ReadySince: h.readySince.UTC(), Runs: h.spec.Runs, Grace: h.spec.Grace, JobSpaces: h.spec.JobSpaces,
 		Rates: h.unit.meter.rates(now), Totals: h.spec.Totals(), CPU: min(d.cpu.rate(now, cpuTotal(), window), 1),
+	}
+	if h.spec.Functions != nil {
+		in.Functions = h.spec.Functions()
 	}
 	in.JobRate = h.jobs.rate(now, float64(in.Jobs.Completed), window)
 	age, err := h.ready()

@@ -31,6 +31,8 @@ type Load struct {
 	Jobs      int        `json:"jobs"`      // due or claimed
 	JobRate   float64    `json:"job_rate"`  // completed per second
 	Instances []Instance `json:"instances"` // members first, then by name
+	// Functions sums those of the instances, by kind and name.
+	Functions []Function `json:"functions,omitempty"`
 }
 
 // Rates describe the calls of services and routes, as means over the last three seconds.
@@ -84,6 +86,8 @@ type Instance struct {
 	JobRate   float64  `json:"job_rate"`
 	JobSpaces []string `json:"job_spaces,omitempty"`
 	Totals
+	// Functions is empty in a Load, which has their sum.
+	Functions []Function `json:"functions,omitempty"`
 }
 
 // Totals count what a unit's code has done since its process started.
@@ -239,6 +243,7 @@ func sum(reports []memberReport) Loads {
 		}
 	}
 	for name, load := range all.Units {
+		load.Functions = takeFunctions(load.Instances)
 		var spaces []string
 		for _, in := range load.Instances {
 			load.CPU, load.Jobs, load.JobRate = load.CPU+in.CPU, load.Jobs+in.Claimed, load.JobRate+in.JobRate

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/spacegrid/spacegrid/internal/dispatch"
 )
@@ -85,6 +86,7 @@ func (h *Host) Task(unit string, kind Kind, name string, log *slog.Logger) *Task
 	})
 	if !found {
 		t.log = cmp.Or(log, h.log, slog.New(slog.DiscardHandler)).With("unit", unit, string(kind), name)
+		t.recent = readings{{at: time.Now()}}
 		h.tasks = slices.Insert(h.tasks, at, t)
 	}
 	return h.tasks[at]

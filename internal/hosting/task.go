@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/meter"
 )
 
 // Kind is a way in which application code is called.
@@ -35,10 +37,12 @@ const (
 	Repeated          // not run: its id had an answer
 	Unfit             // not run: this program does not understand the entry
 	Unknown           // not run: this process has no such handler
+	Undone            // it has completed the undo of a saga
+	Dead              // only for Log: a failed run was the job's last
 	results
 )
 
-var resultNames = [results]string{"ok", "refused", "failed", "panicked", "timeout", "overloaded", "repeated", "unfit", "unknown"}
+var resultNames = [...]string{"ok", "refused", "failed", "panicked", "timeout", "overloaded", "repeated", "unfit", "unknown", "undone"}
 
 // logEvery is the least time between two lines of a task about one result: what fails at
 // every call must not fill the disk.
@@ -52,9 +56,10 @@ type Task struct {
 
 	runs               [results]atomic.Uint64
 	logged             [results]atomic.Pointer[time.Time]
-	took               atomic.Int64
+	took               meter.Histogram
 	running, abandoned atomic.Int64
 
+	recent readings // guarded by the host's mu
 	warned sync.Map // the set of Topic values
 }
 
@@ -91,7 +96,7 @@ type Status struct {
 func (t *Task) status() Status {
 	s := Status{
 		Unit: t.unit, Kind: t.kind, Name: t.name, Runs: map[string]uint64{},
-		Seconds: time.Duration(t.took.Load()).Seconds(), Running: t.running.Load(), Abandoned: max(t.abandoned.Load(), 0),
+		Seconds: float64(t.took.Read().Micros) / 1e6, Running: t.running.Load(), Abandoned: max(t.abandoned.Load(), 0),
 	}
 	for r, name := range resultNames {
 		s.Runs[name] = t.runs[r].Load()
@@ -110,7 +115,7 @@ func (t *Task) Abandon() { t.abandoned.Add(1) }
 
 // End notes that a run has returned.
 func (t *Task) End(begun time.Time, abandoned bool) {
-	t.took.Add(int64(time.Since(begun)))
+	t.took.Observe(time.Since(begun))
 	t.running.Add(-1)
 	if abandoned {
 		t.abandoned.Add(-1)

@@ -24,7 +24,7 @@ func (h *Host) Totals(unit string) (all dispatch.Totals) {
 }
 
 func (t *Task) addTo(c *dispatch.Counts) {
-	c.Completed += t.runs[OK].Load()
+	c.Completed += t.runs[OK].Load() + t.runs[Undone].Load()
 	c.Refused += t.runs[Refused].Load()
 	c.Failed += t.runs[Failed].Load()
 	c.Panicked += t.runs[Panicked].Load()

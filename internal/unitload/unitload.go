@@ -17,6 +17,7 @@ type Signal struct {
 	Load      autoscale.Load // its Instances leaves out those that are stopping
 	Members   autoscale.MemberLoad
 	Instances []dispatch.Instance
+	Functions []dispatch.Function
 	Missing   []string // members that did not answer, whose part of the load is not counted
 }
 
@@ -51,7 +52,7 @@ func signalOf(g *grid.Grid, loads *dispatch.Loads, unit string) Signal {
 			Duration: l.Duration().Seconds(), CPU: l.CPU, Jobs: l.Jobs,
 		},
 		Members:   autoscale.MemberLoad{Count: len(loads.Members) + len(loads.Missing), Copies: g.Router().State().Copies},
-		Instances: append([]dispatch.Instance{}, l.Instances...), Missing: loads.Missing,
+		Instances: append([]dispatch.Instance{}, l.Instances...), Functions: l.Functions, Missing: loads.Missing,
 	}
 	for _, in := range l.Instances {
 		if in.State == dispatch.Stopping {
