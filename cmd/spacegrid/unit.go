@@ -32,14 +32,14 @@ func (a *app) unitCommand() *cobra.Command {
   spacegrid unit status shop
   go build -o shop . && spacegrid unit update shop`,
 	}
-	c.AddCommand(a.unitRunCommand(), a.unitApplyCommand(), a.unitStatusCommand(), a.unitScaleCommand(), a.unitUpdateCommand(), a.unitRollbackCommand())
+	c.AddCommand(a.unitListCommand(), a.unitRunCommand(), a.unitApplyCommand(), a.unitStatusCommand(), a.unitScaleCommand(), a.unitUpdateCommand(), a.unitRollbackCommand())
 	// A denial names a level on the system space. The rules that include it are the better advice.
 	for _, sub := range c.Commands() {
 		run := sub.RunE
 		sub.RunE = func(c *cobra.Command, args []string) error {
 			err := run(c, args)
 			if errors.Is(err, grid.ErrDenied) {
-				return fmt.Errorf("%w; unit status takes the rule monitor, and the other unit commands take operate", err)
+				return fmt.Errorf("%w; unit list and unit status take the rule monitor, and the other unit commands take operate", err)
 			}
 			return err
 		}

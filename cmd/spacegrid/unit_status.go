@@ -14,6 +14,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/autoscale"
 	"github.com/spacegrid/spacegrid/internal/dispatch"
+	"github.com/spacegrid/spacegrid/internal/jobstate"
+	"github.com/spacegrid/spacegrid/internal/overview"
 	"github.com/spacegrid/spacegrid/internal/unitload"
 	"github.com/spacegrid/spacegrid/internal/unitstore"
 )
@@ -29,6 +31,9 @@ type unitReport struct {
 	NoSignal    string                 `json:"no_signal,omitempty"` // why there is no load
 	Instances   []dispatch.Instance    `json:"instances"`
 	Provisioner *autoscale.Status      `json:"provisioner,omitempty"`
+	Functions   []dispatch.Function    `json:"functions,omitempty"`
+	Queues      []overview.Queue       `json:"queues,omitempty"`
+	Schedules   []jobstate.Schedule    `json:"schedules,omitempty"`
 }
 
 type unitLoad struct {
@@ -38,14 +43,14 @@ type unitLoad struct {
 
 func (a *app) unitStatusCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "status UNIT", Short: "Show a unit's load, its instances, and the last scaling decisions with their reasons", Args: cobra.ExactArgs(1),
+		Use: "status UNIT", Short: "Show a unit's load, instances, functions, queues and schedules, and the last scaling decisions", Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
 				r, err := readUnitReport(ctx, g, args[0])
-				switch {
-				case err != nil:
+				if err != nil {
 					return err
-				case a.Flags.Output == cli.OutputJSON:
+				}
+				if a.addJobs(ctx, r); a.Flags.Output == cli.OutputJSON {
 					return a.JSON(r)
 				}
 				return a.showUnit(r)
@@ -79,7 +84,7 @@ func readUnitReport(ctx context.Context, g *grid.Grid, unit string) (*unitReport
 		}
 	}
 	r.Load, r.Instances = &unitLoad{Load: signal.Load}, append(r.Instances, signal.Instances...)
-	if r.Declaration != nil {
+	if r.Functions = signal.Functions; r.Declaration != nil {
 		r.Load.Need = new(r.Declaration.Need(signal.Load, time.Now()))
 	}
 	return r, nil
@@ -120,15 +125,22 @@ func (a *app) showUnit(r *unitReport) error {
 		line("alarm", "%s: %s", alarm.Name, alarm.Says)
 	}
 	fmt.Fprintln(a.Out)
-	if err := a.Show(nil, instanceTable(r.Instances, s)); err != nil || len(s.Decisions) == 0 {
-		return err
+	err := a.Show(nil, instanceTable(r.Instances, s))
+	for _, t := range []*cli.Table{functionTable(r.Functions), queueTable(r.Queues), scheduleTable(r.Schedules), decisionTable(s)} {
+		if err == nil && t.Len() > 0 {
+			fmt.Fprintln(a.Out)
+			err = a.Show(nil, t)
+		}
 	}
-	fmt.Fprintln(a.Out)
+	return err
+}
+
+func decisionTable(s *autoscale.Status) *cli.Table {
 	t := &cli.Table{Header: []string{"TIME", "DECISION", "REASON", "DETAIL"}}
 	for _, d := range s.Decisions[max(len(s.Decisions)-shownDecisions, 0):] {
 		t.Add(d.At.Local().Format(time.DateTime), d.Change(), d.Reason, d.Detail)
 	}
-	return a.Show(nil, t)
+	return t
 }
 
 // instanceTable lists the instances, and then the provisioner's processes that are not attached.

@@ -72,6 +72,7 @@ func collectMonitor(ctx context.Context, m *overview.Monitor, gauge func(*promet
 	if s, err := m.Sample(ctx); err == nil {
 		collectSample(s, gauge)
 		collectReaders(s.Readers, out)
+		collectOperations(s, out)
 	}
 	v, err := m.View(ctx)
 	if err != nil {
@@ -80,6 +81,7 @@ func collectMonitor(ctx context.Context, m *overview.Monitor, gauge func(*promet
 	if v.Formed {
 		gauge(descLevel, float64(v.Level))
 	}
+	collectJobs(v, out)
 	for _, k := range overview.Kinds() {
 		gauge(descGridAlarm, oneIf(slices.ContainsFunc(v.Alarms, func(a overview.Alarm) bool { return a.Name == k.Name })), k.Name)
 	}

@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -13,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/unitload"
 )
 
 // invoke calls a handler of a unit: request and response are JSON here and
@@ -86,9 +89,16 @@ func unquoted(id string) string {
 	return id
 }
 
-// listUnits says what the functions of units have done in this process.
-func (s *Server) listUnits(w http.ResponseWriter, _ *http.Request) error {
-	return writeJSON(w, http.StatusOK, map[string]any{"functions": s.grid.Host().Status()})
+// listUnits says what the functions of units have done in this process. With ?all=true it also names
+// the units of the whole grid, unless too few members answer.
+func (s *Server) listUnits(w http.ResponseWriter, r *http.Request) error {
+	answer := map[string]any{"functions": s.grid.Host().Status()}
+	if all, _ := strconv.ParseBool(r.URL.Query().Get("all")); all {
+		if signals, err := unitload.All(r.Context(), s.grid); err == nil {
+			answer["units"] = append([]string{}, slices.Sorted(maps.Keys(signals))...)
+		}
+	}
+	return writeJSON(w, http.StatusOK, answer)
 }
 
 var (

@@ -18,9 +18,10 @@ import (
 type loadAnswer struct {
 	autoscale.Load
 	*autoscale.Need
-	Members membersAnswer       `json:"members"`
-	Missing []string            `json:"missing"`
-	List    []dispatch.Instance `json:"list"`
+	Members   membersAnswer       `json:"members"`
+	Missing   []string            `json:"missing"`
+	List      []dispatch.Instance `json:"list"`
+	Functions []dispatch.Function `json:"functions,omitempty"`
 }
 
 type membersAnswer struct {
@@ -49,6 +50,7 @@ func (s *Server) unitLoad(w http.ResponseWriter, r *http.Request) error {
 func (s *Server) loadAnswerOf(ctx context.Context, unit string, signal *unitload.Signal) (loadAnswer, error) {
 	d, declared, err := unitload.Declaration(access.With(ctx, nil), s.grid, unit) // the right to monitor covers it
 	a := loadAnswer{Load: signal.Load, Members: membersAnswer{signal.Members, d.MemberNeed(signal.Members)}, Missing: signal.Missing, List: signal.Instances}
+	a.Functions = signal.Functions
 	if declared {
 		a.Need = new(d.Need(signal.Load, s.grid.Wall()))
 	}

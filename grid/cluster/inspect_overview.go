@@ -25,8 +25,8 @@ func (n *Node) Monitor() *overview.Monitor { return n.monitor }
 // monitored answers the Inspect topics that belong to the monitor, and returns nil for others.
 func (in inspector) monitored(ctx context.Context, question string) (any, error) {
 	m := in.n.monitor
-	what, number, _ := strings.Cut(question, " ")
-	after, _ := strconv.ParseUint(number, 10, 63) // 0, the beginning, if no number is given
+	what, argument, _ := strings.Cut(question, " ")
+	after, _ := strconv.ParseUint(argument, 10, 63) // 0, the beginning, if no number is given
 	switch what {
 	case "overview":
 		return m.View(ctx)
@@ -35,6 +35,8 @@ func (in inspector) monitored(ctx context.Context, question string) (any, error)
 	case "events":
 		_, err := m.View(ctx) // View also fetches the events
 		return m.Events(after), err
+	case "hot-keys":
+		return in.hotKeys(argument), nil
 	case "log":
 		return m.Log(after), nil
 	case "sample":
@@ -66,7 +68,7 @@ func (in inspector) Sample() *overview.Sample {
 	ctx, cancel := context.WithTimeout(in.n.ctx, sampleTime)
 	defer cancel()
 	status, busy := in.statusView(ctx)
-	s := &overview.Sample{Ready: status.Ready, Missing: status.Missing}
+	s := &overview.Sample{Ready: status.Ready, Missing: status.Missing, Operations: in.operations()}
 	if busy == nil {
 		s.Entries = new(int64(status.Entries))
 	}
@@ -84,7 +86,9 @@ func (in inspector) Sample() *overview.Sample {
 	var stalled time.Duration
 	for _, g := range status.Groups {
 		if g.content != nil {
-			g.content.Spaces = in.sizes(g.Group)
+			if g.content.Spaces = in.sizes(g.Group); !in.sampleJobs(ctx, g.Group, g.content) {
+				g.content = nil
+			}
 		}
 		if g.State == stateDiffers {
 			g.State = overview.StateDiffers

@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/meter"
+	"github.com/spacegrid/spacegrid/internal/overview"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
@@ -20,6 +21,16 @@ var opWords = map[space.OpCode]string{
 	space.OpChange: "change", space.OpRenew: "change", space.OpChangeMatch: "change_match",
 	space.OpRead: "read", space.OpReadMatch: "read_match", space.OpClaim: "claim", space.OpClaimMatch: "claim",
 	space.OpAck: "ack", space.OpNack: "nack", space.OpExtend: "extend", space.OpCancel: "cancel",
+	space.OpWake: "jobs", space.OpReadJobs: "jobs",
+}
+
+func opWord(code space.OpCode) string { return cmp.Or(opWords[code], "transaction") }
+
+// newMonitor returns the monitor of a member, which labels embedded calls as the member port does.
+func newMonitor(n *Node) *overview.Monitor {
+	m := overview.New(inspector{n}, n.log)
+	m.Embedded.Requests, m.Embedded.OpLabel, m.Embedded.ResultLabel = &m.Requests, opWord, resultWord
+	return m
 }
 
 // uncounted is the result of requests that the client's router retries routinely, on this member or
@@ -49,7 +60,7 @@ type meteredService struct {
 func newMeteredService(n *Node) *meteredService {
 	c := &meteredService{Service: &n.front, n: n, commands: sync.Pool{New: func() any { return new(space.Command) }}}
 	for code := range c.ops {
-		c.ops[code] = n.monitor.Requests.Op(meter.Member, cmp.Or(opWords[space.OpCode(code)], "transaction"))
+		c.ops[code] = n.monitor.Requests.Op(meter.Member, opWord(space.OpCode(code)))
 	}
 	return c
 }

@@ -11,6 +11,8 @@ const (
 	HTTP   = "http"
 	RESP   = "resp"
 	Member = "member" // the port for Go programs and the command line
+	// Embedded is no port. It stands for application code inside a member.
+	Embedded = "embedded"
 )
 
 // Results that describe the health of the grid rather than the request. Every result is the name of

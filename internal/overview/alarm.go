@@ -11,7 +11,7 @@ import (
 type Alarm struct {
 	Name    string    `json:"name"`
 	Grave   bool      `json:"grave"`   // somebody has to act now
-	Where   string    `json:"where"`   // "cluster", "member m2", "group 3", "sink shop" or "space carts"
+	Where   string    `json:"where"`   // "cluster", "member m2", "group 3", "sink shop", "space carts" or "queue payments"
 	Says    string    `json:"says"`    // what is, and what that means for the data
 	Do      string    `json:"do"`      // what to do; it leads up to the command
 	Command string    `json:"command"` // for a shell, as it stands
@@ -61,6 +61,9 @@ func Kinds() []Kind {
 		{"collisions-dropped", false, minute, "The full journal of an eventual space drops collisions", eachViewed(collisionsDropped)},
 		{"view-stale", false, 5 * minute, "A member's view of a space is stale", eachViewed(viewStale)},
 		{"space-filling", false, 15 * minute, "A replicated or eventual space is near its maximum size", eachViewed(spaceFilling)},
+		{"jobs-dead", false, minute, "A queue has jobs that are out of attempts", jobsDead},
+		{"jobs-old", false, 5 * minute, "Jobs of a queue are not being claimed in time", jobsOld},
+		{"schedule-late", false, 5 * minute, "A scheduled run keeps failing, or no process runs it", scheduleLate},
 		unitKind("unit-failing", "The processes of a unit keep ending, or do not become ready",
 			"Read that log and fix the cause, or update the program. Restarts go on by themselves. Then check:"),
 		unitKind("scaling-ineffective", "More instances of a unit do not complete more calls",

@@ -46,6 +46,7 @@ func (m *Monitor) gather() *View {
 	asking.Wait()
 	m.keepLines(v, lines)
 	v.sum(m.past.compare(v))
+	v.sumRates(m.past.older)
 	m.keepAlarms(v)
 	m.adoptHistory(ctx, v)
 	m.keepPoint(v)

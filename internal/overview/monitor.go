@@ -36,6 +36,9 @@ type Source interface {
 type Monitor struct {
 	Requests       meter.Requests
 	Commits, Syncs meter.Histogram
+	Embedded       meter.EmbeddedCalls
+	Usage          meter.Usage
+	Ages           Ages
 
 	source  Source
 	life    uint64
@@ -92,8 +95,10 @@ func (m *Monitor) Run(ctx context.Context) {
 func (m *Monitor) Sample(ctx context.Context) (*Sample, error) {
 	return m.sample.Get(ctx, Fresh, func() *Sample {
 		s := m.source.Sample()
+		m.Ages.sweep()
+		m.Embedded.Reset()
 		s.Process = &Process{
-			Life: m.life, Uptime: time.Since(m.started), Memory: readMemory(), Logged: m.log.newest(),
+			Life: m.life, Uptime: time.Since(m.started), Memory: readMemory(), Logged: m.log.newest(), Spaces: s.Operations,
 			Traffic: Traffic{Commits: m.Commits.Read(), Syncs: m.Syncs.Read()},
 		}
 		for key, r := range m.Requests.Read() {

@@ -3,6 +3,7 @@ package overview
 import (
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/jobstate"
 	"github.com/spacegrid/spacegrid/internal/meter"
 )
 
@@ -31,6 +32,8 @@ type Sample struct {
 	Certificate *Certificate `json:"certificate,omitempty"`
 	// Views are those of the first MaxSpaces replicated and eventual spaces, by name.
 	Views []SpaceView `json:"views,omitempty"`
+	// Operations is set by the Source. It crosses the wire as Process.Spaces.
+	Operations map[string]meter.Operations `json:"-"`
 }
 
 // Certificate is how the certificates of a member are.
@@ -58,6 +61,9 @@ type Content struct {
 	Partitions map[int]int64   `json:"partitions"` // entries of each
 	Spaces     map[string]Size `json:"spaces"`     // of the first MaxSpaces, those with entries
 	Waiting    int             `json:"waiting"`    // takes and claims that wait for an entry
+
+	Queues    map[string]Jobs     `json:"queues,omitempty"`
+	Schedules []jobstate.Schedule `json:"schedules,omitempty"`
 }
 
 // Size is how much a space holds.
@@ -96,6 +102,8 @@ type Process struct {
 	Memory  Memory        `json:"memory"`
 	Traffic Traffic       `json:"traffic"`
 	Logged  uint64        `json:"logged"` // the number of the last line of its log
+	// Spaces counts the operations that the member has served since its start. An older release has none.
+	Spaces map[string]meter.Operations `json:"spaces"`
 }
 
 // Memory is that of a process, in bytes.

@@ -29,6 +29,7 @@ func (v *View) sum(ends map[int]uint64) {
 	v.sumViews()
 	if counted {
 		v.sumSpaces(content)
+		v.sumJobs(content)
 	}
 	for i := range v.Members {
 		v.Members[i].sum(leads[v.Members[i].Name])

@@ -3,6 +3,8 @@ package overview
 import (
 	"slices"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/jobstate"
 )
 
 // View is a grid as one member sees it. The member fills in what the cluster has agreed on and
@@ -25,6 +27,9 @@ type View struct {
 	Sinks      []Sink      `json:"sinks"`
 	Readers    []Reader    `json:"readers,omitempty"`
 	Units      []Unit      `json:"units,omitempty"`
+	// Queues and Schedules are absent below level 10, and while no replica of some group answers.
+	Queues    []Queue             `json:"queues,omitempty"`
+	Schedules []jobstate.Schedule `json:"schedules,omitempty"`
 }
 
 // States of a member, and of its replicas.
@@ -107,6 +112,7 @@ type Space struct {
 	MemoryLimit int64  `json:"memory_limit,omitempty"`
 
 	*Size
+	Rates *Rates      `json:"rates,omitempty"`
 	Views *SpaceViews `json:"views,omitempty"` // nil for a partitioned space
 }
 

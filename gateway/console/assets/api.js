@@ -51,7 +51,7 @@ export async function read(address, body) {
 /** Sends a request that changes something. Without an answer its outcome is unknown. */
 export async function change(method, address, options) {
   try {
-    await request(address, { method, ...options });
+    return await request(address, { method, ...options });
   } catch (problem) {
     if (problem.status === 0) problem.hint = 'The request may have taken effect: check before you retry.';
     throw problem;

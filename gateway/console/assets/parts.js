@@ -19,7 +19,7 @@ export const Icon = ({ name }) => html`<svg class="icon" viewBox="0 0 24 24" ari
 const TONES = {
   good: ['ready', 'ok', 'written', 'live', 'following', 'loaded'],
   bad: ['no answer', 'no leader', 'differs', 'away', 'held back', 'taken out', 'error', 'removed', 'dropped'],
-  plain: ['info', 'updated', 'parked', 'connecting'],
+  plain: ['info', 'updated', 'parked', 'connecting', 'waiting', 'running'],
 };
 
 /** A state in a word. Its colour only repeats what the word says. */

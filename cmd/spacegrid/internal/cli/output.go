@@ -27,6 +27,9 @@ func (t *Table) Add(cells ...any) {
 	t.rows = append(t.rows, row)
 }
 
+// Len returns the number of rows.
+func (t *Table) Len() int { return len(t.rows) }
+
 // Quoted returns s, in quotes and with escapes if it would disturb the layout of a terminal.
 func Quoted(s string) string {
 	if !utf8.ValidString(s) || strings.ContainsFunc(s, isControl) {

@@ -8,6 +8,7 @@ import { Empty, Failure, Heading, MemberName, Same, State, Table, Tabs } from '.
 
 const KEPT = 1000;
 const SHOWN = 200;
+const TOGETHER = 10_000;
 const LEVELS = ['info', 'warn', 'error'];
 
 /** Adds new events. A member that has restarted tells old ones again, under other ids. */
@@ -17,11 +18,38 @@ async function more(had = { after: 0, events: [] }) {
   return { after: events.at(-1)?.id ?? had.after, events: [...all.values()].sort((a, b) => new Date(b.at) - new Date(a.at) || b.id - a.id).slice(0, KEPT) };
 }
 
+/** Merges events with the same message and level that are close in time. Events and groups are newest first. */
+function grouped(events) {
+  const groups = [];
+  const open = new Map();
+  for (const e of events) {
+    const kind = [e.level, e.alarm, e.says].join();
+    const group = open.get(kind);
+    if (group && new Date(group.all.at(-1).at) - new Date(e.at) < TOGETHER) {
+      group.all.push(e);
+    } else {
+      groups.push({ ...e, all: [e] });
+      open.set(kind, groups.at(-1));
+    }
+  }
+  return groups;
+}
+
+function Says({ group: { alarm, says, detail, all } }) {
+  const title = html`${alarm && html`<code class="tag">${alarm}</code>`}${says}`;
+  if (all.length === 1) return html`${title} <code class="dim">${detail}</code>`;
+  return html`
+    <details>
+      <summary>${title} <span class="dim">${all.length} times since ${moment(all.at(-1).at)}</span></summary>
+      ${all.map((e) => html`<small><code>${moment(e.at)} ${e.member} ${e.detail}</code></small>`)}
+    </details>`;
+}
+
 export function Events({ view, query: { member = '', level = '', text = '' } }) {
   const { data, error } = useLoad('events', more, POLL);
-  const events = (data?.events ?? []).filter((e) => (!member || e.member === member)
+  const events = grouped((data?.events ?? []).filter((e) => (!member || e.member === member)
     && LEVELS.indexOf(e.level) >= LEVELS.indexOf(level)
-    && [e.says, e.detail, e.alarm].join(' ').toLowerCase().includes(text.toLowerCase()));
+    && [e.says, e.detail, e.alarm].join(' ').toLowerCase().includes(text.toLowerCase())));
   return html`
     <${Heading} title="Events">The logs of all members, and when alarms were raised and cleared.<//>
     <div class="filter">
@@ -32,11 +60,11 @@ export function Events({ view, query: { member = '', level = '', text = '' } }) 
       <${Tabs} label="Level" items=${[['All', ''], ['Warnings', 'warn'], ['Errors', 'error']].map(([label, l]) => [label, here({ level: l }), l === level])} />
     </div>
     <${Failure} error=${error} />
-    ${events.length ? html`<${Table} label="Events" rows=${events.slice(0, SHOWN)} id=${(e) => e.id} columns=${[
+    ${events.length ? html`<${Table} label="Events" rows=${events.slice(0, SHOWN)} id=${(e) => e.all.at(-1).id} columns=${[
       ['Time', (e) => html`<time title=${e.at}>${moment(e.at)}</time>`, 'dim'],
       ['Level', (e) => html`<${State} is=${e.level} />`],
-      ['Member', (e) => e.member && html`<${MemberName} view=${view} name=${e.member} />`],
-      ['Event', (e) => html`${e.alarm && html`<code class="tag">${e.alarm}</code>`}${e.says} <code class="dim">${e.detail}</code>`, 'prose'],
+      ['Member', (e) => html`<div class="row legend">${[...new Set(e.all.map((x) => x.member).filter(Boolean))].sort().map((name) => html`<${MemberName} view=${view} name=${name} />`)}</div>`],
+      ['Event', (e) => html`<${Says} group=${e} />`, 'prose'],
     ]} />` : data && html`<${Empty} title="No matching events"><p>A member keeps the last ${KEPT}.</p><//>`}
     ${events.length > SHOWN && html`<p class="dim">The newest ${SHOWN} of ${events.length}. Filter to see older ones.</p>`}
     <${Same} view=${view} args="events${member && ` --member ${word(member)}`}${level && ` --level ${word(level)}`}" route="GET /v1/events" />`;

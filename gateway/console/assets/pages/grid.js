@@ -10,9 +10,9 @@ import { Plot, useHistory } from '../plot.js';
 const PLOTS = [
   { title: 'Writes', series: { writes: 'per second' }, format: short, hue: 'hue0' },
   { title: 'Reads', series: { reads: 'per second' }, format: short, hue: 'hue1' },
-  { title: 'Latency', series: { p99_ms: 'p99', p50_ms: 'median' }, format: millis, hue: 'hue2' },
+  { title: 'Request latency', series: { p99_ms: 'p99', p50_ms: 'median' }, format: millis, hue: 'hue2' },
   { title: 'Failures', series: { failed: 'per second', unknown: 'outcome unknown' }, format: short, hue: 'bad' },
-  { title: 'Commits', series: { commit_p99_ms: 'p99', sync_p99_ms: 'disk sync' }, format: millis, hue: 'hue3' },
+  { title: 'Commit latency', series: { commit_p99_ms: 'p99', sync_p99_ms: 'disk sync p99' }, format: millis, hue: 'hue3' },
   { title: 'Memory', series: { memory: 'highest of any member' }, format: bytes, binary: true, hue: 'hue4' },
 ];
 
@@ -40,7 +40,7 @@ function Members({ view }) {
     ['Member', (m) => html`<a href=${link('events', { member: m.name })}><${MemberName} view=${view} name=${m.name} /></a>`],
     ['State', (m) => html`<span title=${m.error}><${State} is=${m.state} /> ${m.place && m.place !== 'active' && html`<${State} is=${m.place} />`}</span>`],
     ['Address', (m) => html`<code>${m.peer}</code> ${m.zone}`, 'dim roomy'],
-    ['Leads', (m) => count(m.leads), 'number'],
+    ['Partitions led', (m) => count(m.leads), 'number'],
     ['Entries', (m) => count(m.entries), 'number'],
     ['Memory', (m) => (m.memory ? html`<${Bar} share=${m.memory.used / m.memory.limit} tone=${alarmed(m, 'memory')} />${bytes(m.memory.used)}` : '–')],
     ['Disk', (m) => (m.disk?.total ? html`<${Bar} share=${1 - m.disk.free / m.disk.total} tone=${alarmed(m, 'disk-f')} />${bytes(m.disk.free)} free` : '–')],

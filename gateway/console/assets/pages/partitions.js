@@ -18,18 +18,19 @@ function trouble(group, partition) {
 function Cells({ view }) {
   const groups = new Map(view.groups.map((g) => [g.id, g]));
   const most = Math.max(1, ...view.partitions.map((p) => p.entries ?? 0));
+  const label = (member) => (view.partitions.length > ROOMY ? look(view, member).letters : member ?? 'no leader');
   return html`
     <ol class="cells ${view.partitions.length > ROOMY ? 'dense' : ''}" aria-label="Partitions">
       ${view.partitions.map((p, id) => {
         const group = groups.get(p.group);
-        const { hue, letters } = look(view, group.leader);
+        const { hue } = look(view, group.leader);
         const wrong = trouble(group, id);
         const says = [
           `Partition ${id}: group ${p.group}`, `led by ${group.leader ?? 'no member'}`, some(p.entries, 'entry', 'entries'), wrong, p.to && `moving to group ${p.to}`,
         ].filter(Boolean).join(', ');
         return html`
           <li class="${wrong === 'differs' ? 'bad' : hue} ${p.to ? 'moving' : ''}" title=${says} aria-label=${says}>
-            <b>${letters}${p.to && `→${look(view, groups.get(p.to)?.leader).letters}`}</b><small>${id}</small><span>${short(p.entries)}</span>${wrong && html`<${Icon} name="warn" />`}
+            <b>${label(group.leader)}${p.to && `→${label(groups.get(p.to)?.leader)}`}</b><small>#${id}</small><span>${short(p.entries)} ${p.entries === 1 ? 'entry' : 'entries'}</span>${wrong && html`<${Icon} name="warn" />`}
             <i style=${{ width: `${((p.entries ?? 0) / most) * 100}%` }} />
           </li>`;
       })}
@@ -40,11 +41,11 @@ export function Partitions({ view }) {
   if (!view.formed) return html`<${Heading} title="Partitions" /><${Empty} title="There is no cluster yet"><p>${view.waiting}</p><//>`;
   const name = (member) => html`<${MemberName} view=${view} name=${member} />`;
   return html`
-    <${Heading} title="Partitions">${some(view.partitions.length, 'partition')} in ${some(view.groups.length - 1, 'group')}, each with its leader and its entries.<//>
+    <${Heading} title="Partitions">${some(view.partitions.length, 'partition')} in ${some(view.groups.length - 1, 'group')}. A cell shows the leader, the partition's number and its entries.<//>
     <div class="card map">
       <${Cells} view=${view} />
       <div class="row legend">
-        ${view.members.map((m) => html`<span>${name(m.name)}<span class="dim">${m.leads >= 0 ? `leads ${m.leads}` : m.state}</span></span>`)}
+        ${view.members.map((m) => html`<span>${name(m.name)}<span class="dim">${m.leads >= 0 ? `leads ${some(m.leads, 'partition')}` : m.state}</span></span>`)}
         ${view.groups.some((g) => g.id && trouble(g)) && html`<span class="dim"><${Icon} name="warn" />a replica is away, lagging or diverged</span>`}
       </div>
     </div>

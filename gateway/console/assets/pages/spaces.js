@@ -2,10 +2,11 @@
 
 import { html } from '../third_party/htm-preact.js';
 import { path, read } from '../api.js';
-import { bytes, command, count, some, word } from '../format.js';
+import { bytes, command, count, short, some, word } from '../format.js';
 import { link, useLoad } from '../hooks.js';
 import { Bar, Command, Empty, Failure, Heading, Same, Table, Tabs } from '../parts.js';
 import { Entries } from './entries.js';
+import { HotKeys } from './hotkeys.js';
 import { Live } from './live.js';
 import { Views } from './views.js';
 
@@ -22,6 +23,8 @@ function List({ view }) {
     <${Table} label="Spaces" rows=${spaces} id=${(s) => s.name} columns=${[
       ['Space', (s) => html`<a href=${link('spaces', { space: s.name })}>${s.name}</a>`],
       ['Entries', (s) => count(s.entries), 'number'],
+      ['Reads/s', (s) => short(s.rates?.reads), 'number'],
+      ['Writes/s', (s) => short(s.rates?.writes), 'number'],
       ['Memory', (s) => html`<${Bar} share=${s.bytes / largest} />${bytes(s.bytes)}${s.memory_limit && ` of ${bytes(s.memory_limit)}`}`],
       ['Mode', (s) => s.mode ?? 'partitioned', 'dim'],
       ['Shape', (s) => s.shape, 'dim'],
@@ -53,7 +56,7 @@ function Definition({ view, space }) {
     <${Same} view=${view} args="space describe ${word(name)}" route="GET /v1/spaces/${name}" />`;
 }
 
-const TABS = [['Entries', undefined, Entries], ['Live', 'live', Live], ['Definition', 'definition', Definition]];
+const TABS = [['Entries', undefined, Entries], ['Live', 'live', Live], ['Hot keys', 'hot', HotKeys], ['Definition', 'definition', Definition]];
 
 function Space({ view, query }) {
   const name = query.space;

@@ -1,4 +1,4 @@
-// The load of a processing unit, its instances, and why their number has changed.
+// A processing unit: its functions, queues and schedules, its instances, and why their number has changed.
 
 import { html } from '../third_party/htm-preact.js';
 import { Alarms } from '../alarms.js';
@@ -7,6 +7,7 @@ import { count, millis, moment, short, some, word } from '../format.js';
 import { POLL, link, useLoad } from '../hooks.js';
 import { Empty, Failure, Heading, Same, State, Table, Tabs } from '../parts.js';
 import { Plot } from '../plot.js';
+import { Queues, Schedules } from './jobs.js';
 
 const WINDOW = 15 * 60_000;
 
@@ -28,31 +29,56 @@ async function follow(unit, at, had) {
   const point = { ...load, at: Math.max(at, (before.at(-1)?.at ?? 0) + 1), concurrency: load.running + load.waiting + load.rejected * load.duration };
   // Of the points that are too old the last one stays, since a steady load adds none.
   const first = Math.max(before.findLastIndex((p) => p.at < at - WINDOW), 0);
-  return { load, points: [...before.slice(first), { ...point, list: undefined }].map((p) => ({ ...p, at: Math.max(p.at, at - WINDOW) })) };
+  return { load, points: [...before.slice(first), { ...point, list: undefined, functions: undefined }].map((p) => ({ ...p, at: Math.max(p.at, at - WINDOW) })) };
 }
 
 function summary(load, status, provisioner) {
+  const versions = [...new Set(load?.list.map((i) => i.version).filter(Boolean))];
   return [
+    versions.length && `version ${versions.join(' and ')}`,
     load && `${some(load.instances, 'instance')} running`,
     load?.reason && `${count(load.need)} needed (${load.reason})`,
     status && `provisioner ${provisioner} on ${status.host}, version ${status.version}`,
   ].filter(Boolean).join(' · ');
 }
 
-function Unit({ view, name, theme }) {
+const KINDS = { handler: 'method', claim: 'jobs', every: 'schedule' };
+
+const Functions = ({ functions }) => functions?.length > 0 && html`
+  <h2>Functions</h2>
+  <${Table} label="Functions" rows=${functions} id=${(f) => [f.kind, f.name].join()} columns=${[
+    ['Function', (f) => html`<b>${f.name}</b> <span class="dim">${KINDS[f.kind] ?? f.kind}</span>`],
+    ['Runs/s', (f) => short(f.rate), 'number'],
+    ['Errors/s', (f) => short(f.error_rate), 'number'],
+    ['Mean time', (f) => millis(f.mean_ms), 'number'],
+    ['p99 time', (f) => millis(f.p99_ms), 'number'],
+    ['Runs', (f) => count(f.runs), 'number dim'],
+    ['Refused', (f) => count(f.refused), 'number dim'],
+    ['Errors', (f) => count(f.errors), 'number dim'],
+    ['Sagas undone', (f) => count(f.undone), 'number dim'],
+  ]} />`;
+
+function Unit({ view, name, theme, query, reload }) {
   const { provisioner } = view.units?.find((u) => u.name === name) ?? {};
   // Points are on the member's clock, as those of the history are.
   const skew = new Date(view.at) - Date.now();
   const { data: { load, points = [] } = {}, error } = useLoad(name, (had) => follow(name, Date.now() + skew, had), POLL);
   const { data: status } = useLoad(name, () => stored('status', name), POLL);
   const { update, decisions = [] } = status ?? {};
+  // Without an instance, it is unknown which queues are the unit's.
+  const queues = (view.queues ?? []).filter((q) => !load?.list.length || q.name === query.queue || load.list.some((i) => i.job_spaces?.includes(q.name)));
+  const schedules = (view.schedules ?? []).filter((s) => s.unit === name);
+  const places = [`unit ${name}`, ...queues.map((q) => `queue ${q.name}`), ...schedules.map((s) => `schedule ${name}/${s.name}`)];
   return html`
     <${Heading} title=${name}>${summary(load, status, provisioner)}<//>
     <${Failure} error=${error} />
-    <${Alarms} view=${view} alarms=${view.alarms.filter((a) => a.where === `unit ${name}`)} />
+    <${Alarms} view=${view} alarms=${view.alarms.filter((a) => places.includes(a.where))} />
     ${update && html`<p class="notice plain">Update from ${update.from} to ${update.to ?? 'a new version'}, ${update.state}: ${update.detail}.</p>`}
     <h2 class="unseen">Charts</h2>
     <div class="plots">${PLOTS.map((plot) => html`<${Plot} ...${plot} points=${points} theme=${theme} />`)}</div>
+    <${Functions} functions=${load?.functions} />
+    <${Queues} queues=${queues} query=${query} onChange=${reload} />
+    <${Schedules} schedules=${schedules} onChange=${reload} />
     ${decisions.length > 0 && html`
       <h2>Decisions</h2>
       <${Table} label="Decisions" rows=${decisions.toReversed().slice(0, 20)} id=${(d) => [d.at, d.members].join()} columns=${[
@@ -76,17 +102,20 @@ function Unit({ view, name, theme }) {
     <${Same} view=${view} args="unit status ${word(name)}" route=${path`GET /v1/units/${name}/load`} />`;
 }
 
-export function Units({ view, query, theme }) {
-  const { data, error } = useLoad('units', () => read('units'), 5 * POLL);
-  const names = [...new Set([...view.units?.map((u) => u.name) ?? [], ...data?.functions?.map((f) => f.unit) ?? []])].sort();
+export function Units({ view, query, theme, reload }) {
+  const { data, error } = useLoad('units', () => read('units?all=true'), 5 * POLL);
+  const names = [...new Set([
+    ...data?.units ?? [], ...view.units?.map((u) => u.name) ?? [], ...[...data?.functions ?? [], ...view.schedules ?? []].map((f) => f.unit),
+  ])].filter(Boolean).sort();
   const name = query.unit ?? names[0];
   if (!name) {
     return html`
       <${Heading} title="Units" />
       <${Failure} error=${error} />
-      ${data && html`<${Empty} title="No units"><p>Run one with <code>spacegrid unit run FILE</code>.</p><//>`}`;
+      ${data && html`<${Empty} title="No units"><p>Run one with <code>spacegrid unit run FILE</code>.</p><//>`}
+      <${Queues} queues=${view.queues ?? []} query=${query} onChange=${reload} />`;
   }
   return html`
     ${names.length > 1 && html`<${Tabs} label="Units" items=${names.map((n) => [n, link('units', { unit: n }), n === name])} />`}
-    <${Unit} key=${name} ...${{ view, name, theme }} />`;
+    <${Unit} key=${name} ...${{ view, name, theme, query, reload }} />`;
 }

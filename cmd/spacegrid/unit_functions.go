@@ -1,0 +1,91 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/dispatch"
+	"github.com/spacegrid/spacegrid/internal/unitload"
+)
+
+// unitSummary is a row of unit list.
+type unitSummary struct {
+	Unit      string   `json:"unit"`
+	Members   int      `json:"members"`
+	Workers   int      `json:"workers"`
+	Versions  []string `json:"versions"` // of the application
+	Rate      float64  `json:"rate"`     // runs per second, of all functions
+	ErrorRate float64  `json:"error_rate"`
+}
+
+func (a *app) unitListCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "List the running units with their instances, versions and rates", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
+				signals, err := unitload.All(ctx, g)
+				if err != nil {
+					return err
+				}
+				all, t := []unitSummary{}, &cli.Table{Header: []string{"UNIT", "MEMBERS", "WORKERS", "VERSION", "RUNS/S", "ERRORS/S"}}
+				for _, unit := range slices.Sorted(maps.Keys(signals)) {
+					u := summarizeUnit(unit, signals[unit])
+					all = append(all, u)
+					t.Add(u.Unit, u.Members, u.Workers, strings.Join(u.Versions, ", "), fmt.Sprintf("%.1f", u.Rate), fmt.Sprintf("%.1f", u.ErrorRate))
+				}
+				return a.Show(all, t)
+			})
+		},
+	}
+}
+
+func summarizeUnit(unit string, s unitload.Signal) unitSummary {
+	u := unitSummary{Unit: unit, Members: s.Load.OnMembers, Workers: s.Load.Instances - s.Load.OnMembers, Versions: []string{}}
+	for _, in := range s.Instances {
+		if in.Version != "" && !slices.Contains(u.Versions, in.Version) {
+			u.Versions = append(u.Versions, in.Version)
+		}
+	}
+	for _, f := range s.Functions {
+		u.Rate, u.ErrorRate = u.Rate+f.Rate, u.ErrorRate+f.ErrorRate
+	}
+	return u
+}
+
+// addJobs adds the unit's queues and schedules to a report. They are left out if the overview lacks them.
+func (a *app) addJobs(ctx context.Context, r *unitReport) {
+	v, err := a.jobsOverview(ctx)
+	if err != nil {
+		a.Notef("queues and schedules are not shown: %v", err)
+		return
+	}
+	for _, q := range v.Queues {
+		if slices.ContainsFunc(r.Instances, func(in dispatch.Instance) bool { return slices.Contains(in.JobSpaces, q.Name) }) {
+			r.Queues = append(r.Queues, q)
+		}
+	}
+	for _, s := range v.Schedules {
+		if s.Unit == r.Unit {
+			r.Schedules = append(r.Schedules, s)
+		}
+	}
+}
+
+func functionTable(functions []dispatch.Function) *cli.Table {
+	t := &cli.Table{Header: []string{"KIND", "FUNCTION", "RUNS/S", "MEAN", "P99", "ERRORS/S", "RUNS", "REFUSED", "ERRORS", "UNDONE"}}
+	for _, f := range functions {
+		mean, slowest := "-", "-"
+		if f.Rate > 0 {
+			mean, slowest = fmt.Sprintf("%.2fms", f.Mean), fmt.Sprintf("%.2fms", f.P99)
+		}
+		t.Add(f.Kind, f.Name, fmt.Sprintf("%.1f", f.Rate), mean, slowest, fmt.Sprintf("%.1f", f.ErrorRate), f.Runs, f.Refused, f.Errors, f.Undone)
+	}
+	return t
+}
