@@ -15,6 +15,7 @@ func (b *Batch) runDirectly(ctx context.Context, node *cluster.Node) bool {
 		return false
 	}
 	defer b.direct.Close()
+	call := sampleCall(ctx, &node.Monitor().Embedded)
 	b.prefetch()
 	for i := range b.lookups {
 		if l := &b.lookups[i]; !b.direct.Get(&l.Get, &l.Found) {
@@ -29,6 +30,7 @@ func (b *Batch) runDirectly(ctx context.Context, node *cluster.Node) bool {
 			b.outbox.pack(b, first, false)
 		}
 	}
+	b.countDirect(&call)
 	return true
 }
 

@@ -58,7 +58,7 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 	}
 	g.views, g.snapshots = m.Node.Views(), cluster.NewSnapshots(g.unguarded, g.node)
 	g.host.SetDispatcher(m.Node.Dispatcher())
-	g.router = handlerGuard{viewRoutes{g.router, g.views}}
+	g.router = handlerGuard{meteredRoutes{viewRoutes{g.router, g.views}, &m.Node.Monitor().Embedded}}
 	m.StartReaders(readers.Config{
 		Grid: g, Kinds: c.Readers, Cluster: cmp.Or(c.Cluster, "spacegrid"), MaxLag: cmp.Or(c.Alarms.Lag, datapump.DefaultAlarmLag), Logger: c.Logger,
 	})

@@ -72,7 +72,7 @@ Try it:
 		a.importCommand(), a.exportCommand(), a.storeCommand(), a.pumpCommand(), a.sinkCommand(), a.readerCommand(), a.writerCommand(), bench.Command(a.App), chaos.Command(a.App), a.upgradeCommand(), a.versionCommand(),
 		a.userCommand(), a.tokenCommand(), a.joinTokenCommand(), a.certCommand(),
 	)
-	root.AddCommand(a.memberCommand(), a.scaleCommand(), a.unitCommand())
+	root.AddCommand(a.memberCommand(), a.scaleCommand(), a.unitCommand(), a.jobsCommand(), a.topCommand())
 	cli.ExplainArgs(root)
 	return root
 }

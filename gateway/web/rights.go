@@ -62,6 +62,11 @@ var routeRights = map[string]access.Right{
 
 	"PATCH /v1/spaces/{space}": access.Own, "DELETE /v1/spaces/{space}": access.Own,
 
+	"GET /v1/spaces/{space}/hot-keys": access.Read, "GET /v1/spaces/{space}/jobs": access.Read,
+	"POST /v1/spaces/{space}/jobs/cancel": access.Take, "POST /v1/spaces/{space}/jobs/retry": access.Write,
+	"POST /v1/spaces/{space}/jobs/reschedule":  access.Write,
+	"POST /v1/schedules/{unit}/{schedule}/run": access.Operate, "DELETE /v1/schedules/{unit}/{schedule}": access.Operate,
+
 	"GET /v1/units/{unit}/load":       access.Monitor,
 	"POST /v1/units/{unit}/{handler}": access.Call,
 }

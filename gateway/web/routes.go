@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 	"github.com/spacegrid/spacegrid/internal/manage"
 	"github.com/spacegrid/spacegrid/internal/meter"
 )
@@ -97,6 +99,14 @@ func routes() []route {
 		{"POST", "/v1/spaces/{space}/aggregate", "aggregate", (*Server).aggregate, false},
 		{"POST", "/v1/spaces/{space}/explain", "explain", (*Server).explain, false},
 
+		{"GET", "/v1/spaces/{space}/hot-keys", "inspect", (*Server).hotKeys, false},
+		{"GET", "/v1/spaces/{space}/jobs", "jobs", (*Server).listJobs, false},
+		{"POST", "/v1/spaces/{space}/jobs/retry", "jobs", (*Server).retryJobs, false},
+		{"POST", "/v1/spaces/{space}/jobs/cancel", "jobs", (*Server).cancelJobs, false},
+		{"POST", "/v1/spaces/{space}/jobs/reschedule", "jobs", (*Server).rescheduleJob, false},
+		{"POST", "/v1/schedules/{unit}/{schedule}/run", "jobs", (*Server).runSchedule, false},
+		{"DELETE", "/v1/schedules/{unit}/{schedule}", "jobs", (*Server).forgetSchedule, false},
+
 		{"GET", "/v1/units", "inspect", (*Server).listUnits, false},
 		{"GET", "/v1/units/{unit}/load", "inspect", (*Server).unitLoad, false},
 		{"POST", "/v1/units/{unit}/{handler}", "invoke", (*Server).invoke, false},
@@ -151,13 +161,15 @@ func allowHeader(methods map[string]route) string {
 // run answers one request of a route and counts it.
 func (s *Server) run(rt route, w http.ResponseWriter, r *http.Request) {
 	began := time.Now()
+	ctx := hosting.WithUncounted(r.Context())
 	if !rt.stream {
-		ctx, cancel := s.withTimeout(r.Context(), s.limits.RequestTimeout)
+		var cancel context.CancelFunc
+		ctx, cancel = s.withTimeout(ctx, s.limits.RequestTimeout)
 		defer cancel()
-		r = r.WithContext(ctx)
 		// A recorder in a test has no deadlines; a connection always has.
 		_ = http.NewResponseController(w).SetWriteDeadline(began.Add(s.limits.RequestTimeout + s.limits.BodyTimeout))
 	}
+	r = r.WithContext(ctx)
 	r.Body = http.MaxBytesReader(w, r.Body, s.limits.BodyBytes)
 	r, err := s.authorize(&rt, r)
 	if err == nil {

@@ -31,6 +31,7 @@ func (n *Node) Aggregate(ctx context.Context, g GroupID, level Level, q Aggregat
 	if h == nil {
 		return Aggregated{}, &NotLeaderError{Group: g}
 	}
+	n.monitor.Usage.Read(q.Space, nil)
 	l := h.serving()
 	if level == Linearizable && l == nil {
 		return Aggregated{}, h.notLeader()

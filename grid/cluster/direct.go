@@ -197,6 +197,7 @@ func (d *Direct) Get(get *Get, found *Found) bool {
 	if p == nil || !d.readsAlone() || get.Settled || (!d.writes || d.logs) && p.Archives() { // the regular path tracks accesses for eviction
 		return false
 	}
+	d.node.monitor.Usage.Read(get.Space, get.Key)
 	if get.Observe {
 		before := p.Observe(get.Key)
 		found.Entry, found.Code = p.Get(get.Space, get.Key)
@@ -236,6 +237,7 @@ func (d *Direct) Do(id space.PartitionID, ops []space.Op, results []space.Result
 	if d.held.locks.blockedOp(space.TxnID{}, ops, false) >= 0 {
 		return false // the regular path waits for the lock
 	}
+	d.node.monitor.Usage.Ops(ops, false)
 	p.lock.Lock()
 	defer func() {
 		if broken := recover(); broken != nil {

@@ -17,7 +17,9 @@ func newHotKeyScheduler(h *groupReplica) *hotkey.Scheduler {
 	return hotkey.NewScheduler(h.ctx, hotkey.Config{
 		Group: h.id, Logger: h.log, State: n.control.State, Refresh: n.agree, AdmitDeadline: n.backpressureDeadline,
 		Invoke: func(ctx context.Context, call *Invocation, v *hotkey.View) ([]space.Op, error) {
-			return n.cfg.Handlers.Invoke(ctx, call, v)
+			ops, err := n.cfg.Handlers.Invoke(ctx, call, v)
+			n.monitor.Usage.Ops(ops, true)
+			return ops, err
 		},
 	})
 }

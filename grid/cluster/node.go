@@ -217,7 +217,7 @@ func OpenNode(ctx context.Context, cfg NodeConfig) (*Node, error) {
 	n.cfg.Retention = cmp.Or(n.cfg.Retention, DefaultRetention)
 	n.cfg.VerifyEvery = cmp.Or(n.cfg.VerifyEvery, DefaultVerifyEvery)
 	n.cfg.RetentionBytes = cmp.Or(n.cfg.RetentionBytes, DefaultRetentionBytes)
-	n.monitor = overview.New(inspector{n}, n.log)
+	n.monitor = newMonitor(n)
 	if n.cfg.Logs.OnSync == nil {
 		n.cfg.Logs.OnSync = n.monitor.Syncs.Observe
 	}

@@ -119,6 +119,7 @@ func (n *Node) Submit(ctx context.Context, g GroupID, subs []Submission) []Outco
 		if outs[i].Reply = gate.pass(i, &sub, &c); outs[i].Reply != nil {
 			continue
 		}
+		n.monitor.Usage.Ops(c.Ops, false)
 		good, places = append(good, sub), append(places, i)
 		if c.Ops[0].Wait > 0 {
 			ids = append(ids, waitingCommand{sub.Partition, c.Session, c.Sequence})
@@ -188,6 +189,9 @@ func isStep(o space.Op) bool { return o.Code == space.OpStep }
 // Read implements Service.
 func (n *Node) Read(ctx context.Context, g GroupID, level Level, gets []Get) ([]Found, error) {
 	found, err := n.readAt(ctx, g, level, gets)
+	for i := range found {
+		n.monitor.Usage.Read(gets[i].Space, gets[i].Key)
+	}
 	rejectMisdirected(gets, found, len(n.control.State().Table))
 	return found, err
 }
@@ -269,6 +273,7 @@ func (n *Node) peek(g GroupID, get *Get, found *Found) bool {
 		return false
 	}
 	found.Entry, found.Code = p.Get(get.Space, get.Key)
+	n.monitor.Usage.Read(get.Space, get.Key)
 	absent := found.Code == space.CodeNotFound && space.PartitionOf(get.Key, len(n.control.State().Table)) == get.Partition
 	return (found.Code == space.OK || absent) && p.logged(found)
 }
@@ -428,6 +433,7 @@ func (n *Node) Match(ctx context.Context, g GroupID, level Level, q Match) (Matc
 	if level == Local {
 		l = nil // read the locally applied state, ignoring the leader's clock
 	}
+	n.monitor.Usage.Read(q.Space, nil)
 	m := Matched{Next: q.From}
 	room := maxFoundBytes
 	for i := 0; i < len(q.Partitions) && len(m.Entries) < min(q.Limit, rpc.MaxMatched) && room > 0; i++ {

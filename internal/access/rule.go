@@ -41,6 +41,8 @@ const (
 	AnswerSpace = systemSpaces + "answers"
 	// unitSpace has the declarations of units. Monitor includes reading it, and Operate owning it.
 	unitSpace = systemSpaces + "units"
+	// taskSpace has the state of schedules. Operate includes writing it.
+	taskSpace = systemSpaces + "tasks"
 
 	maxRuleBytes = 512
 )
@@ -186,6 +188,8 @@ func (r *Rule) impliedLevel(space string) Right {
 	switch {
 	case r.Right == Operate && space == unitSpace:
 		return Own
+	case r.Right == Operate && space == taskSpace:
+		return Write
 	case r.Right == Monitor && space == unitSpace:
 		return Read
 	}

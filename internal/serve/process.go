@@ -18,6 +18,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access"
 	"github.com/spacegrid/spacegrid/internal/collector"
 	"github.com/spacegrid/spacegrid/internal/dispatch"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 	"github.com/spacegrid/spacegrid/internal/overview"
 	"github.com/spacegrid/spacegrid/internal/pace"
 	"github.com/spacegrid/spacegrid/internal/sinkkinds"
@@ -185,11 +186,14 @@ func (p *Process) monitor(ctx context.Context, g *grid.Grid) (stop func()) {
 	}
 	m := g.Node().Monitor()
 	m.Extend(func(s *overview.Sample) {
+		g.Host().TakeReadings()
 		if s.Stopping = ctx.Err() != nil; s.Disk != nil {
 			s.Disk.CopyEvery = p.backupEvery
 		}
 	})
-	m.WatchUnits(func(ctx context.Context) ([]overview.Unit, error) { return unitstore.Units(ctx, g) })
+	m.WatchUnits(func(ctx context.Context) ([]overview.Unit, error) {
+		return unitstore.Units(hosting.WithUncounted(ctx), g)
+	})
 	watching, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { m.Run(watching) })

@@ -90,6 +90,7 @@ var layers = []layer{
 	{pkg: "internal/access/accesstest", may: []string{"grid", "grid/space", "internal/..."}},
 	{pkg: "internal/unitload", may: []string{"grid", "internal/..."}},
 	{pkg: "internal/jobs", may: []string{"grid", "grid/space", "internal/..."}},
+	{pkg: "internal/hotkeys", may: []string{"grid", "internal/..."}},
 	{pkg: "internal/manage", may: []string{"grid", "grid/space", "grid/cluster", "internal/scale"}},
 	{pkg: "internal/unitstore", may: []string{"grid", "grid/space", "internal/autoscale", "internal/overview"}},
 	{pkg: "internal/sinkkinds", may: []string{"grid", "internal/source", "reader/postgres", "datapump/...", "writer/postgres", "internal/kafka", "writer/nats", "internal/broker", "internal/producer"}},

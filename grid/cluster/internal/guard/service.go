@@ -186,9 +186,14 @@ func (s *service) HandOver(ctx context.Context, g control.GroupID) error {
 }
 
 func (s *service) Inspect(ctx context.Context, what string) ([]byte, error) {
-	word, _, _ := strings.Cut(what, " ")
+	word, name, _ := strings.Cut(what, " ")
 	if err := s.has(inspectRights[word], "inspect "+word); err != nil {
 		return nil, err
+	}
+	if word == "hot-keys" {
+		if err := s.Check(access.Need{Right: access.Read, Name: name}); err != nil {
+			return nil, err
+		}
 	}
 	return s.inner.Inspect(ctx, what)
 }
