@@ -43,8 +43,14 @@ func jobsOld(v *View, raise func(Alarm)) {
 }
 
 func scheduleLate(v *View, raise func(Alarm)) {
+	now := v.At
+	for _, m := range v.Members {
+		if m.Name == v.By {
+			now = now.Add(m.ahead) // schedules run by the member's wall clock, which a program may replace
+		}
+	}
 	for _, s := range v.Schedules {
-		late := v.At.Sub(s.Next)
+		late := now.Sub(s.Next)
 		if s.Next.IsZero() || late < LateRun || s.Running && s.Attempts == 0 {
 			continue
 		}

@@ -76,6 +76,7 @@ func TestEachConditionRaisesItsAlarm(t *testing.T) {
 	}
 	maps.Copy(conditions, viewConditions)
 	maps.Copy(conditions, unitConditions)
+	maps.Copy(conditions, jobConditions)
 	tried := map[string]bool{}
 	for want, bring := range conditions {
 		var state alarms

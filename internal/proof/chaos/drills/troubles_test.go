@@ -21,6 +21,7 @@ var released = flag.String("released", "", "the program of an earlier release")
 
 // troubles bring the alarms about, by their names. The first member is the one that is looked at.
 var troubles = map[string]func(*testing.T) trouble{
+	"jobs-dead": jobsDead, "jobs-old": jobsOld, "schedule-late": scheduleLate,
 	"not-formed": func(t *testing.T) trouble {
 		s := plan(t, 3)
 		s.must(s.Member(0).Start())

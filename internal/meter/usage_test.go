@@ -1,0 +1,44 @@
+package meter
+
+import (
+	"strconv"
+	"testing"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+func anySpace(space.ID) bool { return true }
+
+// Counts are exact at a low rate and close at a high one, and a hot key stands out among more cold ones
+// than are kept.
+func TestUsageEstimates(t *testing.T) {
+	var u Usage
+	for range 1000 {
+		u.Ops([]space.Op{{Code: space.OpCheck, Space: 1}, {Code: space.OpWrite, Space: 1}}, false)
+	}
+	if got := u.Spaces(anySpace)[1]; got != (Operations{Writes: 1000}) {
+		t.Errorf("at a low rate: %+v", got)
+	}
+	const reads = 400_000
+	for i := range reads / 2 {
+		u.Read(2, strconv.AppendInt(nil, int64(i), 10))
+		u.Read(2, []byte("hot"))
+	}
+	if got := u.Spaces(anySpace)[2].Reads; got < reads*0.8 || got > reads*1.2 {
+		t.Errorf("%d reads are estimated as %d", reads, got)
+	}
+	if hot := u.HotKeys(2); len(hot) != MaxHotKeys || string(hot[0].Key) != "hot" || len(u.current.counts) > maxKeys {
+		t.Errorf("hot keys %v of %d", hot, len(u.current.counts))
+	}
+}
+
+// BenchmarkUsage is what sampling adds to a read on each of the two paths that sample it.
+func BenchmarkUsage(b *testing.B) {
+	var u Usage
+	key := []byte("key")
+	b.RunParallel(func(pb *testing.PB) {
+		for pb.Next() {
+			u.Read(1, key)
+		}
+	})
+}
