@@ -146,6 +146,9 @@ counts: ## compare what clients of every port count with the metrics
 console: $(BROWSER_TOOLS) ## use the console in a browser (needs Node and Chromium)
 	@$(call drill,TestConsole)
 
+console-jobs: $(BROWSER_TOOLS) ## let the payments of the ticket shop die, and retry them in the console
+	@$(call drill,TestConsoleRetriesDeadJobs)
+
 console-shots: $(BROWSER_TOOLS) ## save screenshots of every page in bin/shots
 	@rm -rf bin/shots; $(call drill,TestConsoleShots,-shots $(CURDIR)/bin/shots)
 
