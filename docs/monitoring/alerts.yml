@@ -192,6 +192,27 @@ groups:
         annotations:
           summary: "A replicated or eventual space is near its maximum size"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridJobsDead
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="jobs-dead"}) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A queue has jobs that are out of attempts"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridJobsOld
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="jobs-old"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Jobs of a queue are not being claimed in time"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridScheduleLate
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="schedule-late"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A scheduled run keeps failing, or no process runs it"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridUnitFailing
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="unit-failing"}) == 1
         for: 5m

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/access"
 	"github.com/spacegrid/spacegrid/internal/hotkeys"
 	"github.com/spacegrid/spacegrid/internal/jobs"
 )
@@ -38,9 +39,17 @@ type jobRequest struct {
 	All bool            `json:"all"`
 }
 
+// readJobRequest reads the body of a request that takes a right on the whole queue, as claims do.
+func readJobRequest(r *http.Request, right access.Right, body any) error {
+	if err := access.From(r.Context()).Check(access.Need{Right: right, Name: r.PathValue("space")}); err != nil {
+		return err
+	}
+	return readJSON(r, body)
+}
+
 func (s *Server) retryJobs(w http.ResponseWriter, r *http.Request) error {
 	var in jobRequest
-	if err := readJSON(r, &in); err != nil {
+	if err := readJobRequest(r, access.Write, &in); err != nil {
 		return err
 	}
 	return s.onJobs(w, r, in, (*jobs.Queue).Retry, (*jobs.Queue).RetryAll)
@@ -51,7 +60,7 @@ func (s *Server) cancelJobs(w http.ResponseWriter, r *http.Request) error {
 		jobRequest
 		Dead bool `json:"dead"`
 	}
-	switch err := readJSON(r, &in); {
+	switch err := readJobRequest(r, access.Take, &in); {
 	case err != nil:
 		return err
 	case in.Dead:
@@ -68,7 +77,7 @@ func (s *Server) rescheduleJob(w http.ResponseWriter, r *http.Request) error {
 		At  time.Time       `json:"at"`
 		In  string          `json:"in"`
 	}
-	if err := readJSON(r, &in); err != nil {
+	if err := readJobRequest(r, access.Write, &in); err != nil {
 		return err
 	}
 	if delay, err := time.ParseDuration(in.In); err == nil && delay >= 0 && in.At.IsZero() {

@@ -112,7 +112,7 @@ func TestEmbeddedCallsAreCounted(t *testing.T) {
 			d.expect("", "GET", "/metrics", "", http.StatusOK, `spacegrid_ops_total{door="embedded",op="write",result="ok"} 5`,
 				`spacegrid_ops_total{door="embedded",op="read",result="ok"} 5`, `spacegrid_ops_total{door="embedded",op="invoke",result="ok"} 5`)
 			d.expect("", "GET", "/v1/spaces/mails/hot-keys", "", http.StatusOK, `{"keys":[{"key":"hot"`, `"cold"`, `"missing":[]`)
-			d.expect("", "GET", "/v1/overview", "", http.StatusOK, `"rates":{"reads":1.3,"writes":2.8}`) // 5 and 11 in 4 s
+			d.expect("", "GET", "/v1/overview", "", http.StatusOK, `"rates":{"reads":2.5,"writes":5.5}`) // 5 and 11 in 2 s
 		})
 	}
 }
