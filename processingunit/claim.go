@@ -21,7 +21,8 @@ import (
 // NAME-dead. A failed attempt is recorded in the entry's field _failure, which T never sees. An entry
 // that does not decode into T is left for other versions of the program, and does not use up an attempt.
 func Claim[T any](u *Unit, jobs *grid.Space[T], work func(ctx context.Context, job *Job[T]) error, o WorkOptions) {
-	name, o := u.spaceName(jobs), o.withDefaults()
+	name, final, o := u.spaceName(jobs), o.FinalRefusals, o.withDefaults()
+	o.FinalRefusals = final
 	code := func(ctx context.Context, j *Job[T]) error {
 		if err := decode(j.claim.Entry, &j.Value); err != nil {
 			return err

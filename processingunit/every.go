@@ -40,7 +40,6 @@ func Every(u *Unit, name, schedule string, work func(ctx context.Context, job *J
 		panic(fmt.Sprintf("processingunit: schedule %q of unit %q: %v", name, u.name, err))
 	}
 	key, o := jobstate.ScheduleKey(u.name, name), o.withDefaults()
-	o.FinalRefusals = false
 	u.add("schedule", name, func() {
 		u.setups = append(u.setups, func(ctx context.Context, g *grid.Grid) error { return ensureTask(ctx, g, key) })
 		u.workers = append(u.workers, func(c *workerPool) {

@@ -6,6 +6,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
 const (
@@ -73,7 +74,7 @@ func (f *jobFetcher) claim(wait time.Duration) bool {
 	}
 	// A claim request that is cancelled in flight may be granted without a holder, which costs its
 	// entry an attempt.
-	ctx := f.working
+	ctx := hosting.WithUncounted(f.working)
 	if wait > 0 {
 		ctx = f.taking
 	}

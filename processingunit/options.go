@@ -33,12 +33,11 @@ type WorkOptions struct {
 // minLease leaves time to extend a claim.
 const minLease = 100 * time.Millisecond
 
-// withDefaults returns the options with their defaults.
+// withDefaults returns the options with their defaults, and without FinalRefusals, which only Claim has.
 func (o WorkOptions) withDefaults() WorkOptions {
 	o = WorkOptions{
 		Workers: cmp.Or(o.Workers, 8), Attempts: cmp.Or(o.Attempts, 10),
 		Pause: cmp.Or(o.Pause, time.Second), Timeout: cmp.Or(o.Timeout, time.Minute), Lease: cmp.Or(o.Lease, 10*time.Second),
-		FinalRefusals: o.FinalRefusals,
 	}
 	if min(o.Workers, o.Attempts) < 0 || o.Attempts > space.MaxAttempts ||
 		min(o.Pause, o.Timeout) < 0 || o.Lease < minLease || max(o.Pause, o.Lease) > space.MaxClaimLease {

@@ -171,7 +171,8 @@ func (a *app) onJobs(
 		}
 		switch {
 		case err != nil && o.Done > 0:
-			return fmt.Errorf("%s %d, but not the others: %w", verb, o.Done, err)
+			a.Notef("%s %d, but not the others", verb, o.Done)
+			return err
 		case err != nil:
 			return err
 		case a.Flags.Output == cli.OutputJSON:

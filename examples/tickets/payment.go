@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"net/http"
@@ -32,7 +33,7 @@ func askBank(ctx context.Context, what, id string, o order) error {
 	req.Header.Set("Idempotency-Key", id)
 	res, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return err
+		return fmt.Errorf("the bank is unreachable: %w", errors.Unwrap(err)) // without the URL: it has the card, and alarms quote errors
 	}
 	defer res.Body.Close()
 	switch res.StatusCode {

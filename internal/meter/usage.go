@@ -18,6 +18,8 @@ const (
 	// maxKeys limits the keys of a window. A new key then evicts the coldest of evictAmong random ones.
 	maxKeys    = 1024
 	evictAmong = 4
+	// maxSpaces limits the spaces that are counted between two calls of Spaces, because a client can name any.
+	maxSpaces = 1 << 16
 )
 
 // Operations counts the operations on a space.
@@ -49,7 +51,7 @@ type spaceKey struct {
 
 type keyCounts struct {
 	since  time.Time
-	counts map[spaceKey]int
+	counts map[spaceKey]*uint64
 }
 
 // Read counts a read. The key is nil for a search.
@@ -82,7 +84,7 @@ func (u *Usage) add(id space.ID, key []byte, n Operations) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.spaces == nil {
-		u.spaces, u.current = map[space.ID]Operations{}, keyCounts{time.Now(), map[spaceKey]int{}}
+		u.spaces, u.current = map[space.ID]Operations{}, keyCounts{time.Now(), map[spaceKey]*uint64{}}
 	}
 	sum, known := u.spaces[id]
 	if !known && len(u.spaces) >= maxSpaces {
@@ -92,21 +94,24 @@ func (u *Usage) add(id space.ID, key []byte, n Operations) {
 	if len(key) == 0 || len(key) > space.MaxKeyBytes {
 		return
 	}
-	if u.current.counts[spaceKey{id, string(key)}] += int(n.Reads + n.Writes); len(u.current.counts) > maxKeys {
-		u.current.evict()
+	count := u.current.counts[spaceKey{id, string(key)}] // a lookup does not copy the key
+	if count == nil {
+		if len(u.current.counts) >= maxKeys {
+			u.current.evict()
+		}
+		count = new(uint64)
+		u.current.counts[spaceKey{id, string(key)}] = count
 	}
+	*count += n.Reads + n.Writes
 }
-
-// maxSpaces limits the spaces that are counted between two calls of Spaces, because a client can name any.
-const maxSpaces = 1 << 16
 
 // evict relies on the random order of map iteration.
 func (k *keyCounts) evict() {
 	var coldest spaceKey
-	least, seen := 0, 0
+	least, seen := uint64(0), 0
 	for key, n := range k.counts {
-		if seen == 0 || n < least {
-			coldest, least = key, n
+		if seen == 0 || *n < least {
+			coldest, least = key, *n
 		}
 		if seen++; seen == evictAmong {
 			break
@@ -122,7 +127,7 @@ func (u *Usage) Spaces(exists func(space.ID) bool) map[space.ID]Operations {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if now := time.Now(); u.spaces != nil && now.Sub(u.current.since) >= keyWindow {
-		u.previous, u.current = u.current, keyCounts{now, map[spaceKey]int{}}
+		u.previous, u.current = u.current, keyCounts{now, map[spaceKey]*uint64{}}
 	}
 	maps.DeleteFunc(u.spaces, func(id space.ID, _ Operations) bool { return !exists(id) })
 	return maps.Clone(u.spaces)
@@ -137,7 +142,7 @@ func (u *Usage) HotKeys(id space.ID) []HotKey {
 	for _, window := range []*keyCounts{&u.previous, &u.current} {
 		for k, n := range window.counts {
 			if k.space == id {
-				keys = append(keys, HotKey{[]byte(k.key), float64(n) / seconds})
+				keys = append(keys, HotKey{[]byte(k.key), float64(*n) / seconds})
 			}
 		}
 	}

@@ -35,6 +35,12 @@ function grouped(events) {
   return groups;
 }
 
+function Members({ view, group }) {
+  const names = [...new Set(group.all.map((e) => e.member).filter(Boolean))].sort();
+  if (names.length > 1) return html`<span title=${names.join(', ')}>${names.length} members</span>`;
+  return names[0] && html`<${MemberName} view=${view} name=${names[0]} />`;
+}
+
 function Says({ group: { alarm, says, detail, all } }) {
   const title = html`${alarm && html`<code class="tag">${alarm}</code>`}${says}`;
   if (all.length === 1) return html`${title} <code class="dim">${detail}</code>`;
@@ -63,7 +69,7 @@ export function Events({ view, query: { member = '', level = '', text = '' } }) 
     ${events.length ? html`<${Table} label="Events" rows=${events.slice(0, SHOWN)} id=${(e) => e.all.at(-1).id} columns=${[
       ['Time', (e) => html`<time title=${e.at}>${moment(e.at)}</time>`, 'dim'],
       ['Level', (e) => html`<${State} is=${e.level} />`],
-      ['Member', (e) => html`<div class="row legend">${[...new Set(e.all.map((x) => x.member).filter(Boolean))].sort().map((name) => html`<${MemberName} view=${view} name=${name} />`)}</div>`],
+      ['Member', (e) => html`<${Members} view=${view} group=${e} />`],
       ['Event', (e) => html`<${Says} group=${e} />`, 'prose'],
     ]} />` : data && html`<${Empty} title="No matching events"><p>A member keeps the last ${KEPT}.</p><//>`}
     ${events.length > SHOWN && html`<p class="dim">The newest ${SHOWN} of ${events.length}. Filter to see older ones.</p>`}

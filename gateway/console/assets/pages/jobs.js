@@ -13,7 +13,7 @@ const post = (queue, verb, body) => change('POST', path`spaces/${queue}/jobs/${v
 const when = (at) => (at ? moment(at) : '–');
 const failure = (f) => f && html`${clip(f.error, 300)}<small>${moment(f.last)}, attempt ${f.attempts}</small>`;
 
-/** The jobs of a queue in one state. A listing goes through the log, so it is repeated only when the count changes. */
+/** The jobs of a queue in one state. A listing goes through the log, so only that of dead jobs follows their count. */
 function Jobs({ queue, state, onChange }) {
   const { data, error, reload } = useLoad([queue.name, state, state === 'dead' && queue.dead].join(),
     () => read(path`spaces/${queue.name}/jobs?state=${state}&limit=${SHOWN}`));

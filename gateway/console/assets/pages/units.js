@@ -44,12 +44,14 @@ function summary(load, status, provisioner) {
 
 const KINDS = { handler: 'method', claim: 'jobs', every: 'schedule' };
 
+const perSecond = (rate) => short(Math.round(rate * 100) / 100);
+
 const Functions = ({ functions }) => functions?.length > 0 && html`
   <h2>Functions</h2>
   <${Table} label="Functions" rows=${functions} id=${(f) => [f.kind, f.name].join()} columns=${[
     ['Function', (f) => html`<b>${f.name}</b> <span class="dim">${KINDS[f.kind] ?? f.kind}</span>`],
-    ['Runs/s', (f) => short(f.rate), 'number'],
-    ['Errors/s', (f) => short(f.error_rate), 'number'],
+    ['Runs/s', (f) => perSecond(f.rate), 'number'],
+    ['Errors/s', (f) => perSecond(f.error_rate), 'number'],
     ['Mean time', (f) => millis(f.mean_ms), 'number'],
     ['p99 time', (f) => millis(f.p99_ms), 'number'],
     ['Runs', (f) => count(f.runs), 'number dim'],
@@ -74,10 +76,10 @@ function Unit({ view, name, theme, query, reload }) {
     <${Failure} error=${error} />
     <${Alarms} view=${view} alarms=${view.alarms.filter((a) => places.includes(a.where))} />
     ${update && html`<p class="notice plain">Update from ${update.from} to ${update.to ?? 'a new version'}, ${update.state}: ${update.detail}.</p>`}
+    <${Queues} queues=${queues} query=${query} onChange=${reload} />
     <h2 class="unseen">Charts</h2>
     <div class="plots">${PLOTS.map((plot) => html`<${Plot} ...${plot} points=${points} theme=${theme} />`)}</div>
     <${Functions} functions=${load?.functions} />
-    <${Queues} queues=${queues} query=${query} onChange=${reload} />
     <${Schedules} schedules=${schedules} onChange=${reload} />
     ${decisions.length > 0 && html`
       <h2>Decisions</h2>

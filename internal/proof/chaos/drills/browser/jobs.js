@@ -16,8 +16,7 @@ await drive(CONSOLE, async ({ page, open, audit, shoot }) => {
   await page.click('button:text-is("Retry all")');
   await page.waitForSelector('.toast :text("12 jobs of payments retried")');
   await page.waitForSelector('[aria-label=Alarms]', { state: 'detached' });
-  await page.waitForSelector('.tabs a:text-is("0 running")');
-  await page.waitForSelector('.tabs a:text-is("0 ready")');
+  await page.waitForFunction(() => ['running', 'ready', 'waiting'].every((s) => document.querySelector('[aria-label="Job state"]').innerText.match(`\\b0 ${s}`)));
 
   await page.click('[aria-label=Schedules] button:text-is("Run now")');
   await page.waitForSelector('[aria-label=Schedules] td:nth-child(3):has-text(":")');
