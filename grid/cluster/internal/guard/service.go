@@ -187,13 +187,8 @@ func (s *service) HandOver(ctx context.Context, g control.GroupID) error {
 
 func (s *service) Inspect(ctx context.Context, what string) ([]byte, error) {
 	word, name, _ := strings.Cut(what, " ")
-	if err := s.has(inspectRights[word], "inspect "+word); err != nil {
+	if err := s.Check(access.Need{Right: inspectRights[word], Name: name, For: "inspect " + word}); err != nil {
 		return nil, err
-	}
-	if word == "hot-keys" {
-		if err := s.Check(access.Need{Right: access.Read, Name: name}); err != nil {
-			return nil, err
-		}
 	}
 	return s.inner.Inspect(ctx, what)
 }

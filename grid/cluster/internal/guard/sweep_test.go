@@ -237,7 +237,7 @@ func (s *sweep) methods(svc rpc.Service) {
 	try("Follow for a view", access.Read, r.OnSome, svc.Follow(ctx, forView, func(rpc.FollowItem) error { return io.EOF }))
 	try("HandOver", access.Operate, 0, svc.HandOver(ctx, 7))
 	for _, what := range append(slices.Collect(maps.Keys(guard.InspectRights)), "unknown") {
-		try("Inspect "+what, guard.InspectRights[what], 0, failure(svc.Inspect(ctx, what)))
+		try("Inspect "+what, guard.InspectRights[what], s.role.OnAll, failure(svc.Inspect(ctx, what+" "+accesstest.Space)))
 	}
 	for _, do := range append(slices.Collect(maps.Keys(guard.OperateRights)), "unknown") {
 		try("Operate "+do, guard.OperateRights[do], 0, failure(svc.Operate(ctx, fmt.Appendf(nil, `{"do":"durable","DO":%q,"request":{"verb":"whoami"}}`, do))))

@@ -9,7 +9,7 @@ var inspectRights = map[string]access.Right{
 	"overview": access.Monitor, "sample": access.Monitor, "history": access.Monitor, "scale": access.Monitor, "views": access.Monitor,
 	// Lines of the log may name keys.
 	"events": access.Operate, "log": access.Operate,
-	"hot-keys": access.LoggedIn, // and to read the space that it names
+	"hot-keys": access.Read, // on the whole space that follows the word
 	// These go through all data.
 	"digest": access.Operate, "verify": access.Operate,
 }
