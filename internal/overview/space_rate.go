@@ -1,6 +1,9 @@
 package overview
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // Rates are the operations per second on a space, over the last few seconds. They are counted where they
 // are served, and estimated from samples under load.
@@ -10,11 +13,17 @@ type Rates struct {
 }
 
 // sumRates gives the spaces their rates since an earlier view, which may be nil. They stay absent if
-// no member has answered both views.
+// no member has answered both views, or if one runs a release that does not count operations.
 func (v *View) sumRates(before *View) {
-	for i := 0; before != nil && i < len(v.Members); i++ {
+	older := func(m Member) bool {
+		return m.sample != nil && (m.sample.Process == nil || m.sample.Process.Spaces == nil)
+	}
+	if before == nil || slices.ContainsFunc(v.Members, older) {
+		return
+	}
+	for i := range v.Members {
 		was, is := sameLife(before.sampleOf(v.Members[i].Name), v.Members[i].sample)
-		if is == nil || is.Spaces == nil {
+		if is == nil {
 			continue
 		}
 		add := func(rate *float64, from, to uint64) {
