@@ -25,12 +25,15 @@ type WorkOptions struct {
 	// Lease is how long it takes for a dead process's work to pass to another one; default 10 seconds,
 	// from 100 ms to an hour. It is renewed while the work is running.
 	Lease time.Duration
+	// FinalRefusals makes a job of a Claim a dead letter at once if its function returns a [Refusal] or a
+	// [Refuse] error. By default a refusal is retried like any other error. It needs a grid at level 10.
+	FinalRefusals bool
 }
 
 // minLease leaves time to extend a claim.
 const minLease = 100 * time.Millisecond
 
-// withDefaults returns the options with their defaults.
+// withDefaults returns the options with their defaults, and without FinalRefusals, which only Claim has.
 func (o WorkOptions) withDefaults() WorkOptions {
 	o = WorkOptions{
 		Workers: cmp.Or(o.Workers, 8), Attempts: cmp.Or(o.Attempts, 10),

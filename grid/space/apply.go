@@ -280,6 +280,8 @@ func (p *Partition) prepareOp(o *Op, i int) Code {
 		return p.prepareCheckMatch(sp, o)
 	case OpStructure:
 		return p.prepareStructure(sp, o, i)
+	case OpWake, OpReadJobs:
+		return p.prepareJobOp(sp, o, i)
 	case OpCheckValue:
 		if p.knows(o) {
 			return p.prepareCheckValue(sp, o, i)
