@@ -202,6 +202,14 @@ func (s *sweep) kinds(conn *wire.Conn) {
 		if kind == rpc.CallDispatch {
 			continue
 		}
+		if kind == rpc.CallChannels { // an empty message and a subscription, for the channel with the empty name
+			s.tally(&s.role, "publish", s.role.May(access.Publish, 0), served(failure(conn.Call(s.Context(), kind, []byte{0, 0, 0}))))
+			stream, err := conn.Stream(s.Context(), kind, []byte{0, 0})
+			must(s, err)
+			s.tally(&s.role, "subscribe", s.role.May(access.Subscribe, 0), served(failure(stream.Recv(s.Context()))))
+			must(s, stream.Close())
+			continue
+		}
 		if kind > rpc.CallBrowse && kind != rpc.CallOperate && kind != rpc.CallAgreed && kind != rpc.CallView && kind != rpc.CallSnapshot {
 			s.tally(&s.role, fmt.Sprint("request ", kind), false, served(failure(conn.Call(s.Context(), kind, nil))))
 		}
