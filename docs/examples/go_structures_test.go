@@ -7,7 +7,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-type Mail struct {
+type Letter struct {
 	To      string `grid:"to"`
 	Subject string `grid:"subject"`
 }
@@ -15,8 +15,8 @@ type Mail struct {
 // A list is a queue, and Pop waits for its next value.
 func Example_typedList() {
 	inNewGrid(func(ctx context.Context, g *grid.Grid, _ *grid.Space[Seat]) error {
-		outbox := grid.ListOf[Mail](g, grid.DefaultSpace, "outbox")
-		if _, err := outbox.Push(ctx, Mail{To: "ann", Subject: "Your tickets"}); err != nil {
+		outbox := grid.ListOf[Letter](g, grid.DefaultSpace, "outbox")
+		if _, err := outbox.Push(ctx, Letter{To: "ann", Subject: "Your tickets"}); err != nil {
 			return err
 		}
 		mail, err := outbox.Pop(ctx) // waits for a value, or until ctx ends
@@ -50,9 +50,9 @@ func Example_typedSortedSet() {
 
 // A consumer of a group acknowledges each entry once it is done.
 func Example_typedStream() {
-	consume := func(ctx context.Context, g *grid.Grid, send func(Mail)) error {
-		mails := grid.StreamOf[Mail](g, grid.DefaultSpace, "mails")
-		if _, err := mails.Append(ctx, Mail{To: "ann", Subject: "Your tickets"}); err != nil {
+	consume := func(ctx context.Context, g *grid.Grid, send func(Letter)) error {
+		mails := grid.StreamOf[Letter](g, grid.DefaultSpace, "mails")
+		if _, err := mails.Append(ctx, Letter{To: "ann", Subject: "Your tickets"}); err != nil {
 			return err
 		}
 		if err := mails.CreateGroup(ctx, "senders", grid.StreamID{}); err != nil {
@@ -72,7 +72,7 @@ func Example_typedStream() {
 	inNewGrid(func(ctx context.Context, g *grid.Grid, _ *grid.Space[Seat]) error {
 		ctx, stop := context.WithCancel(ctx)
 		defer stop()
-		err := consume(ctx, g, func(m Mail) {
+		err := consume(ctx, g, func(m Letter) {
 			fmt.Println("sent to", m.To)
 			stop()
 		})

@@ -36,11 +36,14 @@ func TestCommandsSurviveArguments(t *testing.T) {
 			for range n % 6 {
 				args = append(args, junk[s.IntN(len(junk))])
 			}
-			if err := p.send(args...); err != nil {
-				t.Fatalf("%q: %v", args, err)
+			commands := [][]string{args}
+			if h.Table().byName[name[0]].Flags&blocking != 0 { // it does not wait in a transaction
+				commands = [][]string{{"MULTI"}, args, {"EXEC"}}
 			}
-			if _, err := showReply(p.r); err != nil {
-				t.Fatalf("%q: %v", args, err)
+			for _, c := range commands {
+				if _, err := p.call(c...); err != nil {
+					t.Fatalf("%q: %v", args, err)
+				}
 			}
 			if strings.HasSuffix(name[0], "subscribe") {
 				framesSoFar(t, p) // there is a reply for each channel

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/structure"
 )
 
 const (
@@ -72,7 +73,7 @@ func (u *Usage) Ops(ops []space.Op, handler bool) {
 			if handler {
 				u.add(o.Space, o.Key, Operations{Reads: weight})
 			}
-		case o.Code == space.OpRead, o.Code == space.OpReadMatch:
+		case o.Code == space.OpRead, o.Code == space.OpReadMatch, o.Code == space.OpStructure && structure.IsRead(o.Value):
 			u.add(o.Space, o.Key, Operations{Reads: weight})
 		default:
 			u.add(o.Space, o.Key, Operations{Writes: weight})
