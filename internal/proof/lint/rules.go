@@ -109,7 +109,7 @@ var layers = []layer{
 	{pkg: "grid/internal/view", may: []string{"grid/space", "grid/internal/pending", "internal/..."}},
 	// The light client, which must not reach grid/cluster or grid/replica.
 	{pkg: "grid/cluster/bridge", may: []string{"grid/space/...", "grid/cluster/internal/...", "internal/..."}},
-	{pkg: "grid/internal/typed", may: []string{"grid/space/...", "internal/gocodec", "internal/declared", "internal/msgp"}},
+	{pkg: "grid/internal/typed", may: []string{"grid/space/...", "internal/gocodec", "internal/declared", "internal/msgp", "internal/structure"}},
 	{pkg: "grid/internal/handle", may: []string{"grid/space/...", "grid/cluster/bridge", "grid/internal/typed", "internal/..."}},
 	{pkg: "grid/client", may: []string{"grid/space/...", "grid/cluster/bridge", "grid/internal/typed", "grid/internal/handle", "internal/..."}},
 	{pkg: "grid/cluster/...", may: []string{"grid/space/...", "grid/replica/...", "grid/internal/view", "grid/internal/pending", "internal/..."}},
