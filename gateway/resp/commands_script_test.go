@@ -150,6 +150,7 @@ func TestScriptsHaveTheCallersRights(t *testing.T) {
 		`EVAL "return redis.call('set','a',redis.call('get','r'))" 3 a r secret`: `^\+OK`,
 		`EVAL "return redis.call('get','secret')" 2 a secret`:                    `^-NOPERM`,
 		`EVAL "return redis.call('set','r',2)" 0;GET r`:                          `^-NOPERM.*\$1..1`,
+		`EVAL "redis.pcall('set','r',2) return redis.call('set','a',1)" 0`:       `^\+OK`,
 		`EVAL "return redis.call('copy','secret','a2')" 0`:                       `^-NOPERM`,
 		`EVAL "redis.call('select',1) return redis.call('set','a',1)" 0`:         `^-NOPERM`,
 		`EVAL "return redis.call('keys','[rs]*')" 0`:                             `^\*1..\$1..r`,

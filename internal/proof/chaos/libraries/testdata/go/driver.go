@@ -78,7 +78,14 @@ func useRueidis(address string) {
 			return must(r.ToString()) == value && r.IsCacheHit()
 		})
 	}
-	locker := must(rueidislock.NewLocker(rueidislock.LockerOption{ClientOption: options}))
+	useRueidisLock(options)
+}
+
+func useRueidisLock(options rueidis.ClientOption) {
+	// By default an attempt may take 20 ms, which a busy machine exceeds. The locker then waits for ever.
+	locker := must(rueidislock.NewLocker(rueidislock.LockerOption{ClientOption: options, TryNextAfter: 2 * time.Second}))
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
 	for range 2 {
 		_, unlock, err := locker.WithContext(ctx, "rueidis")
 		check(err == nil, err)
