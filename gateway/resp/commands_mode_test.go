@@ -3,6 +3,7 @@ package resp
 import (
 	"bufio"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -147,7 +148,10 @@ func TestEveryCommandOnAnEventualDatabase(t *testing.T) {
 		p.expect(state, regexp.QuoteMeta(before))
 		p.expect("KEYS *", `-CLUSTERDOWN.*`)
 		for name, spec := range commandTable.byName {
-			if spec.Keys.First > 0 && !p.sent[spec] && name != "space.call" && spec.Group != pubsubGroup {
+			// The keys of these commands name no entry of the database.
+			elsewhere := spec.Group == pubsubGroup ||
+				slices.Contains([]string{"space.call", "space.lock", "space.renew", "space.unlock", "space.holders", "space.leader", "space.allow"}, name)
+			if spec.Keys.First > 0 && !p.sent[spec] && !elsewhere {
 				t.Errorf("%s is not tried", name)
 			}
 		}

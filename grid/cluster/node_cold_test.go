@@ -287,9 +287,8 @@ func (r *storedRows) apply(c space.Change) {
 	case space.Removed:
 		delete(r.Spaces[c.Space], key)
 	case space.Defined:
-		p := space.New(0, space.History{})
-		p.Apply(0, &space.Command{Ops: []space.Op{{Code: space.OpDefine, Space: c.Space, Value: c.Value}}})
-		r.Defs = append(slices.DeleteFunc(r.Defs, func(d space.Definition) bool { return d.ID == c.Space }), p.Definitions()...)
+		def, _ := space.DecodeDefinition(c.Value)
+		r.Defs = append(slices.DeleteFunc(r.Defs, func(d space.Definition) bool { return d.ID == c.Space }), def)
 		if r.Spaces[c.Space] == nil {
 			r.Spaces[c.Space] = map[string]space.Entry{}
 		}

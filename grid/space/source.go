@@ -215,7 +215,7 @@ func (p *Partition) absence(sp *entries, key []byte) Code {
 func (p *Partition) prepareSourced(sp *entries, o *Op, i int) (code Code, done bool) {
 	source := &sp.def.Source
 	switch {
-	case o.ofReader():
+	case o.ofReader(), o.Code == OpLoadRow:
 		return p.prepareRow(sp, o, i), true
 	case source.ReadOnly && !o.readOnly():
 		return CodeReadOnly, true
