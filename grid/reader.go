@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/internal/readers"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
 	"github.com/spacegrid/spacegrid/internal/overview"
 	"github.com/spacegrid/spacegrid/internal/source"
 )
@@ -96,7 +97,7 @@ func (g *Grid) WaitReader(ctx context.Context, name string) error {
 				return nil
 			}
 		}
-		if !sleepFor(ctx, operateRetryInterval) {
+		if !backoff.Pause(ctx, operateRetryInterval) {
 			return fmt.Errorf("grid: reader %s is still %s: %w", name, last.Describe(), ctx.Err())
 		}
 	}
@@ -140,7 +141,7 @@ func (g *Grid) RemoveReader(ctx context.Context, name string, force bool) error 
 				last = all[at]
 			}
 		}
-		if !sleepFor(ctx, operateRetryInterval) {
+		if !backoff.Pause(ctx, operateRetryInterval) {
 			return fmt.Errorf("grid: reader %s has stopped, and its removal goes on; it is %s: %w", name, last.Describe(), ctx.Err())
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/assembly"
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
 // SinkDefinition is the cluster-wide definition of a sink.
@@ -115,17 +116,6 @@ func (g *Grid) ResyncSink(ctx context.Context, name string) error {
 
 const operateRetryInterval = 50 * time.Millisecond
 
-func sleepFor(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 // DeadLetters returns up to limit dead letters of a sink that follow the given id. The zero
 // DeadLetterID starts at the beginning. Large letters make a page shorter, so only an empty page
 // marks the end.
@@ -170,7 +160,7 @@ func (g *Grid) WaitDurable(ctx context.Context, p space.PartitionID, version spa
 			}
 			return nil
 		}
-		if err = asUnavailable(ctx, err); !errors.Is(err, ErrUnavailable) || !sleepFor(ctx, operateRetryInterval) {
+		if err = asUnavailable(ctx, err); !errors.Is(err, ErrUnavailable) || !backoff.Pause(ctx, operateRetryInterval) {
 			return err
 		}
 	}

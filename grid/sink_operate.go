@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/assembly"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backoff"
 )
 
 // operateAll sends a request to all members, and retries until every partition has been handled by
@@ -44,7 +45,7 @@ func (g *Grid) operateAll(ctx context.Context, r *assembly.SinkRequest) error {
 			return err
 		case len(left) == 0:
 			return nil
-		case !sleepFor(ctx, operateRetryInterval):
+		case !backoff.Pause(ctx, operateRetryInterval):
 			return fmt.Errorf("grid: %d partitions were not reached: %w", len(left), errors.Join(err, ctx.Err()))
 		}
 	}

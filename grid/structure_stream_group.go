@@ -1,6 +1,7 @@
 package grid
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -163,7 +164,7 @@ func (c *groupConsumer) deliver(ctx context.Context, look bool) ([]structure.Ele
 func (c *groupConsumer) isBehind(ctx context.Context) (bool, error) {
 	groups, err := c.do(ctx, &structure.Groups{})
 	for _, x := range groups.Elements {
-		if g, _ := structure.ParseGroup(x); string(g.Name) == string(c.group) {
+		if g, _ := structure.ParseGroup(x); bytes.Equal(g.Name, c.group) {
 			r, err := c.do(ctx, &structure.Count{Kind: c.kind, Span: structure.Span{By: structure.ByID, Min: boundAfter(StreamID(g.Last))}})
 			return r.Count > 0, err
 		}

@@ -105,6 +105,10 @@ func ExampleEvery() {
 		fmt.Println("invoices for", job.Value.At.Month())
 		return nil
 	}, processingunit.WorkOptions{Timeout: time.Hour})
+
+	g := deploy(context.Background(), u)
+	fmt.Println(g.Close())
+	// Output: <nil>
 }
 
 // A service runs on any instance of its unit, and is not a transaction.

@@ -10,7 +10,7 @@ import (
 )
 
 func writeReport(ctx context.Context, token uint64) error {
-	fmt.Println("writing with a token:", token > 0)
+	fmt.Println("writing with a token:", token > 0) //nolint:forbidigo // the example checks this output
 	return ctx.Err()
 }
 

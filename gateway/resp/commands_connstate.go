@@ -322,11 +322,10 @@ func (cs *connState) run(o opBatch) {
 }
 
 // addReply registers the reply callback of a command whose n operations start at index at.
-func (cs *connState) addReply(c Command, at, n int, reply func(*connState, *pendingReply)) *pendingReply {
+func (cs *connState) addReply(c Command, at, n int, reply func(*connState, *pendingReply)) {
 	cs.pending = append(cs.pending, pendingReply{})
 	p := &cs.pending[len(cs.pending)-1]
 	p.reply, p.at, p.n, p.c, p.ref = reply, at, n, c, cs.counts.deferred()
-	return p
 }
 
 // refuse writes an error reply, or queues it after the pending replies to keep the order.

@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"bytes"
 	"cmp"
 	"math/rand/v2"
 	"slices"
@@ -131,7 +132,7 @@ func moveMember(cs *connState, c Command) {
 		cs.replyBool(false, err)
 		return
 	}
-	if string(from) != string(to) {
+	if !bytes.Equal(from, to) {
 		_, removing := cs.request(from, &structure.Remove{Kind: structure.Set, IDs: member})
 		_, adding := cs.request(to, &structure.Put{Kind: structure.Set, Elements: []structure.Element{{ID: member[0]}}})
 		err = cs.allOrNothing(cmp.Or(removing, adding))

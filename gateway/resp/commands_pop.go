@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 	"time"
@@ -166,7 +167,7 @@ func (f moveForm) onOverlay(cs *connState, c Command) {
 	var r structure.Result
 	if err = cmp.Or(err, found[0].check(structure.List), found[1].check(structure.List)); err == nil {
 		pop := popRequest(structure.List, 1, fromEnd)
-		if string(from) == string(to) && found[0].Len == 1 { // popping it would remove the key, and its expiry
+		if bytes.Equal(from, to) && found[0].Len == 1 { // popping it would remove the key, and its expiry
 			r, err = cs.request(from, (*structure.Read)(pop))
 		} else if r, err = cs.request(from, pop); err == nil {
 			_, err = cs.request(to, &structure.Push{Values: valuesOf(r.Elements), Front: !toEnd})

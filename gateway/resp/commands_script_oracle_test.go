@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -179,7 +180,7 @@ func (s luaStream) commandScript() []string {
 	source, args := "local r = {} ", []string{}
 	for range 1 + s.IntN(5) {
 		command := s.command()
-		if strings.Contains("HKEYS HVALS HGETALL HSCAN TTL EXPIRETIME", command[0]) {
+		if slices.Contains(strings.Fields("KEYS SCAN TIME HKEYS HVALS HGETALL HSCAN TTL PTTL EXPIRETIME PEXPIRETIME"), command[0]) {
 			continue
 		}
 		source += fmt.Sprintf("r[#r+1] = redis.%s(unpack(ARGV,%d,%d)) ", s.of("pcall", "pcall", "call"), len(args)+1, len(args)+len(command))

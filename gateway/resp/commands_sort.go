@@ -171,7 +171,7 @@ func (cs *connState) byPattern(pattern, item []byte) ([]byte, error) {
 		suffix = after
 	}
 	key := slices.Concat(before, item, suffix)
-	if checkKey(key) != nil {
+	if len(key) == 0 || len(key) > space.MaxKeyBytes { // no entry has such a key
 		return nil, nil
 	}
 	if len(field) == 0 {

@@ -3,7 +3,6 @@ package resp
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -79,7 +78,7 @@ func spaceLock(cs *connState, c Command) {
 	}
 	o := grid.LockOptions{
 		Lease: milliseconds(a.numbers["LEASE"]), Wait: milliseconds(a.numbers["WAIT"]),
-		Permits: saturated(a.numbers["PERMITS"]), Value: cmp.Or(a.text, fmt.Sprint(cs.session.Client().Remote)),
+		Permits: saturated(a.numbers["PERMITS"]), Value: cmp.Or(a.text, cs.session.Client().Remote.String()),
 	}
 	ctx, done := cs.waitContext(o.Wait)
 	l, err := lockport.Acquire(ctx, cs.commands.grid, string(c.Args[1]), o)

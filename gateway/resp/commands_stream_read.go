@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"time"
@@ -178,7 +179,7 @@ func (x *streamRead) position(cs *connState, at int, blocked bool) (newest, deli
 // findGroup picks the command's group from the outcome of a Groups request.
 func (x *streamRead) findGroup(r structure.Result, err error) (structure.GroupInfo, error) {
 	for _, element := range r.Elements {
-		if g, _ := structure.ParseGroup(element); string(g.Name) == string(x.group) {
+		if g, _ := structure.ParseGroup(element); bytes.Equal(g.Name, x.group) {
 			return g, nil
 		}
 	}

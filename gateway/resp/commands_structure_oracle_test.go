@@ -120,7 +120,7 @@ func withoutTimes(name string, r reply) reply {
 	r.elements = slices.Clone(r.elements)
 	for i, x := range r.elements {
 		before := r.elements[max(i-1, 0)].text
-		if name == "XPENDING" && i == 2 && x.text[0] == ':' || len(x.text) > len(":1000000000000")-1 && x.text[0] == ':' ||
+		if name == "XPENDING" && i == 2 && x.text[0] == ':' || len(x.text) >= len(":1000000000000") && x.text[0] == ':' ||
 			before == "$3 lag" && (x.text[0] != ':' || x.text[1] == '-') || // see differences
 			strings.HasSuffix(before, " idle") || strings.Contains(before, " radix-tree-") {
 			r.elements[i] = reply{text: "masked"}

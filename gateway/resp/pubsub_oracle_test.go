@@ -123,9 +123,9 @@ func comparePushes(t *testing.T, path string, clients []twins, settle func()) {
 		want := map[*peer][]string{actor.theirs: framesSoFar(t, actor.theirs)}
 		for i, c := range clients {
 			frames := append(want[c.theirs], framesSoFar(t, c.theirs)...)
-			got := make([]string, len(frames))
-			for j := range got {
-				got[j] = readFrame(t, c.ours.r)
+			var got []string
+			for range frames {
+				got = append(got, readFrame(t, c.ours.r))
 			}
 			if got = append(got, framesSoFar(t, c.ours)...); !slices.Equal(pushesLast(got), pushesLast(frames)) {
 				t.Errorf("%s: %c gets\n%q, and from Redis\n%q", line, 'a'+i, got, frames)

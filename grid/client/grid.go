@@ -110,11 +110,11 @@ func (g *Grid) run(ctx context.Context, ops ...space.Op) ([]space.Result, error)
 	if g.remote.Do(ctx, []*bridge.Call{c}); c.Err != nil {
 		return nil, c.Err
 	}
-	for i, r := range c.Reply.Results {
-		switch r.Code {
+	for i := range min(len(ops), len(c.Reply.Results)) {
+		switch r := &c.Reply.Results[i]; r.Code {
 		case space.OK, space.CodeAborted: // by the failure of another operation
 		case space.CodeReadOnly:
-			return nil, g.handle.ReadOnlyError(&ops[i])
+			return nil, g.handle.ReadOnlyError(&c.Ops[i])
 		default:
 			return nil, r.Code.Err()
 		}

@@ -197,8 +197,8 @@ func isStep(o space.Op) bool { return o.Code == space.OpStep }
 // Read implements Service.
 func (n *Node) Read(ctx context.Context, g GroupID, level Level, gets []Get) ([]Found, error) {
 	found, err := n.readAt(ctx, g, level, gets)
-	for i := range found {
-		n.monitor.Usage.Read(gets[i].Space, gets[i].Key)
+	for _, get := range gets[:len(found)] {
+		n.monitor.Usage.Read(get.Space, get.Key)
 	}
 	rejectMisdirected(gets, found, len(n.control.State().Table))
 	return found, err

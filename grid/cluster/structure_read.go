@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"slices"
 	"sync"
@@ -91,7 +92,7 @@ func (h *groupReplica) answerQuery(ctx context.Context, p *hostedPartition, get 
 	if q.Version != 0 && space.Seq(q.Version) != found.Entry.Version {
 		*found = Found{Code: space.CodeConflict}
 		// The comparison of the key keeps a user to the structures that it may read.
-		if pin := h.pins.find(get.Partition, space.Seq(q.Version)); pin != nil && pin.space == get.Space && string(pin.entry.Key) == string(get.Key) {
+		if pin := h.pins.find(get.Partition, space.Seq(q.Version)); pin != nil && pin.space == get.Space && bytes.Equal(pin.entry.Key, get.Key) {
 			*found = Found{Entry: pin.entry, Answer: new(q.Run(pin.elements))}
 		}
 		return nil

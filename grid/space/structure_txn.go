@@ -10,8 +10,8 @@ import (
 // commits. The key is locked meanwhile, so they have the same outcome. The value of such a preparedKey is a byte
 // that says whether they start from nothing, followed by the requests.
 
-func appendRequests(dst []byte, replaces bool, requests ...[]byte) []byte {
-	dst = append(dst, boolByte(replaces))
+func encodeRequests(replaces bool, requests ...[]byte) []byte {
+	dst := []byte{boolByte(replaces)}
 	for _, r := range requests {
 		dst = appendBytes(dst, r)
 	}
@@ -24,9 +24,9 @@ func (e *effect) keptValue() []byte {
 	case !e.entry.Kind.IsStructure():
 		return append([]byte{}, e.entry.Value...)
 	case e.elements == nil:
-		return appendRequests(nil, false)
+		return encodeRequests(false)
 	}
-	return appendRequests(nil, e.replaced, e.elements.requests...)
+	return encodeRequests(e.replaced, e.elements.requests...)
 }
 
 // stageRequests repeats the requests of a key. deadline is that of a structure that they create.

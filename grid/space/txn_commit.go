@@ -111,9 +111,9 @@ func (p *Partition) stepsOf(c *Command) (steps []stepWrite, ok bool) {
 		case OpWrite:
 			k.exists, k.kind, k.value, k.granted = true, o.Kind, o.Value, o.Flags&FlagKeepLease == 0
 		case OpStructure: // any kind of structure marks a value of requests
-			k.exists, k.kind, k.value = true, KindList, appendRequests(nil, false, o.Value)
+			k.exists, k.kind, k.value = true, KindList, encodeRequests(false, o.Value)
 		case OpRenew:
-			k.exists, k.kind, k.value, k.granted = true, KindList, appendRequests(nil, false), true
+			k.exists, k.kind, k.value, k.granted = true, KindList, encodeRequests(false), true
 		default:
 			return nil, false
 		}

@@ -8,8 +8,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// KeepLease, as the lease of a write in a port's transaction, leaves the lease of an entry that the
-// transaction has read as it is.
+// KeepLease is the lease of a write in a port's transaction that keeps the lease of an entry which the
+// transaction has read.
 const KeepLease time.Duration = math.MinInt64
 
 // The limits of a port's transaction. Its share in one partition must also fit into one command.

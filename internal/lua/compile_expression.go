@@ -259,7 +259,7 @@ func (c *compiler) variable(name string) *expr {
 		return &expr{
 			variable: variable{"global", name},
 			eval:     func(f *frame) Value { return f.global(p, key) },
-			store:    func(f *frame, p position, _, _, _ Value) { f.failAt(p, textReadOnly) },
+			store:    func(f *frame, p position, _, _, _ Value) { f.failAtf(p, textReadOnly) },
 		}
 	case !where.fromSlot:
 		return &expr{

@@ -219,7 +219,7 @@ func (c *compiler) numericLoop(line int, name string) statement {
 		for i, v := range [3]Value{bounds[0](f), bounds[1](f), bounds[2](f)} {
 			var ok bool
 			if numbers[i], ok = f.toNumber(v); !ok {
-				f.failAt(p, "'for' %s must be a number", [3]string{"initial value", "limit", "step"}[i])
+				f.failAtf(p, "'for' %s must be a number", [3]string{"initial value", "limit", "step"}[i])
 			}
 		}
 		limit, step := numbers[1], numbers[2]

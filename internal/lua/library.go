@@ -79,10 +79,11 @@ func (s *State) anyArg(args []Value, i int) Value {
 	return args[i]
 }
 
-func (s *State) tableArg(args []Value, i int) *Table {
-	t, ok := at(args, i).(*Table)
+// tableArg returns the first argument, which must be a table.
+func (s *State) tableArg(args []Value) *Table {
+	t, ok := at(args, 0).(*Table)
 	if !ok {
-		s.argTypeError(args, i, "table")
+		s.argTypeError(args, 0, "table")
 	}
 	return t
 }
@@ -123,18 +124,18 @@ func baseLibrary() *Table {
 		"unpack": baseUnpack, "loadstring": baseLoadstring,
 		"tostring": func(s *State, args []Value) []Value { return one(s.toString(s.anyArg(args, 0))) },
 		"type":     func(s *State, args []Value) []Value { return one(String(typeOf(s.anyArg(args, 0)))) },
-		"pairs":    func(s *State, args []Value) []Value { return []Value{next, s.tableArg(args, 0), nil} },
-		"ipairs":   func(s *State, args []Value) []Value { return []Value{nextInList, s.tableArg(args, 0), Number(0)} },
+		"pairs":    func(s *State, args []Value) []Value { return []Value{next, s.tableArg(args), nil} },
+		"ipairs":   func(s *State, args []Value) []Value { return []Value{nextInList, s.tableArg(args), Number(0)} },
 		"rawequal": func(s *State, args []Value) []Value {
 			s.scan(s.anyArg(args, 0))
 			return one(Bool(args[0] == s.anyArg(args, 1)))
 		},
 		"rawget": func(s *State, args []Value) []Value {
 			s.scan(at(args, 1))
-			return one(s.tableArg(args, 0).Get(s.anyArg(args, 1)))
+			return one(s.tableArg(args).Get(s.anyArg(args, 1)))
 		},
 		"rawset": func(s *State, args []Value) []Value {
-			s.Set(s.tableArg(args, 0), s.anyArg(args, 1), s.anyArg(args, 2))
+			s.Set(s.tableArg(args), s.anyArg(args, 1), s.anyArg(args, 2))
 			return args[:1]
 		},
 		// Go collects the garbage.
@@ -226,7 +227,7 @@ func baseGetmetatable(s *State, args []Value) []Value {
 }
 
 func baseSetmetatable(s *State, args []Value) []Value {
-	t := s.tableArg(args, 0)
+	t := s.tableArg(args)
 	meta, ok := at(args, 1).(*Table)
 	switch {
 	case len(args) < 2 || !ok && args[1] != nil:
@@ -276,11 +277,11 @@ func baseTonumber(s *State, args []Value) []Value {
 }
 
 func baseNext(s *State, args []Value) []Value {
-	t, i := s.tableArg(args, 0), 0
+	t, i := s.tableArg(args), 0
 	if key := at(args, 1); key != nil {
 		s.scan(key)
 		if i = t.positionOf(key) + 1; i == 0 {
-			s.failAt(position{}, "invalid key to 'next'")
+			s.failAtf(position{}, "invalid key to 'next'")
 		}
 	}
 	for ; i < t.positions(); i++ {
@@ -294,14 +295,14 @@ func baseNext(s *State, args []Value) []Value {
 
 func baseNextInList(s *State, args []Value) []Value {
 	i := s.intArg(args, 1) + 1
-	if v := s.tableArg(args, 0).At(i); v != nil {
+	if v := s.tableArg(args).At(i); v != nil {
 		return []Value{Number(i), v}
 	}
 	return nil
 }
 
 func baseUnpack(s *State, args []Value) []Value {
-	t := s.tableArg(args, 0)
+	t := s.tableArg(args)
 	first, last := s.optionalIntArg(args, 1, 1), s.optionalIntArg(args, 2, t.length())
 	n := max(last-first+1, 0)
 	if n+len(args) > maxResults {
@@ -331,7 +332,7 @@ func baseLoadstring(s *State, args []Value) []Value {
 	case short != name:
 		name = fmt.Sprintf(`[string "%s..."]`, short)
 	default:
-		name = fmt.Sprintf(`[string "%s"]`, short)
+		name = `[string "` + short + `"]`
 	}
 	p, err := Compile(name, source)
 	if err != nil {

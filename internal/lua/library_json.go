@@ -188,7 +188,7 @@ func (d *jsonDecoder) decode(depth int) Value {
 func (d *jsonDecoder) advance() {
 	rest := strings.TrimLeft(d.text[d.offset:], " \t\r\n")
 	d.start, d.value = len(d.text)-len(rest), nil
-	size := 0
+	var size int
 	switch c := byteAt(rest, 0); {
 	case c == '"':
 		d.offset = d.start + 1

@@ -4,7 +4,7 @@ func tableLibrary() *Table {
 	return NewLibrary(map[string]Native{
 		"concat": tableConcat, "insert": tableInsert, "remove": tableRemove, "sort": tableSort, "maxn": tableMaxn,
 		"foreach": tableForeach, "foreachi": tableForeachi,
-		"getn": func(s *State, args []Value) []Value { return one(Number(s.tableArg(args, 0).length())) },
+		"getn": func(s *State, args []Value) []Value { return one(Number(s.tableArg(args).length())) },
 	})
 }
 
@@ -13,7 +13,7 @@ func tableConcat(s *State, args []Value) []Value {
 	if at(args, 1) != nil {
 		separator = s.stringArg(args, 1)
 	}
-	t, b := s.tableArg(args, 0), builder{s: s}
+	t, b := s.tableArg(args), builder{s: s}
 	for i, last := s.optionalIntArg(args, 2, 1), s.optionalIntArg(args, 3, t.length()); i <= last; i++ {
 		s.Step(formatSteps)
 		text, ok := Text(t.At(i))
@@ -28,7 +28,7 @@ func tableConcat(s *State, args []Value) []Value {
 }
 
 func tableInsert(s *State, args []Value) []Value {
-	t := s.tableArg(args, 0)
+	t := s.tableArg(args)
 	end := t.length() + 1
 	switch len(args) {
 	case 2:
@@ -53,7 +53,7 @@ func tableInsert(s *State, args []Value) []Value {
 }
 
 func tableRemove(s *State, args []Value) []Value {
-	t := s.tableArg(args, 0) // a read-only table has no list
+	t := s.tableArg(args) // a read-only table has no list
 	last := t.length()
 	i := s.optionalIntArg(args, 1, last)
 	if i < 1 || i > last {
@@ -68,7 +68,7 @@ func tableRemove(s *State, args []Value) []Value {
 
 func tableMaxn(s *State, args []Value) []Value {
 	var largest Number
-	for key := range s.Pairs(s.tableArg(args, 0)) {
+	for key := range s.Pairs(s.tableArg(args)) {
 		if n, ok := key.(Number); ok {
 			largest = max(largest, n)
 		}
@@ -85,7 +85,7 @@ func (s *State) functionArg(args []Value, i int) *Function {
 }
 
 func tableForeach(s *State, args []Value) []Value {
-	t, visit := s.tableArg(args, 0), s.functionArg(args, 1)
+	t, visit := s.tableArg(args), s.functionArg(args, 1)
 	for key, v := range s.Pairs(t) {
 		if result := s.callFirst(visit, key, v); result != nil {
 			return one(result)
@@ -95,7 +95,7 @@ func tableForeach(s *State, args []Value) []Value {
 }
 
 func tableForeachi(s *State, args []Value) []Value {
-	t, visit := s.tableArg(args, 0), s.functionArg(args, 1)
+	t, visit := s.tableArg(args), s.functionArg(args, 1)
 	for i := range t.length() {
 		if result := s.callFirst(visit, Number(i+1), t.At(i+1)); result != nil {
 			return one(result)
@@ -105,7 +105,7 @@ func tableForeachi(s *State, args []Value) []Value {
 }
 
 func tableSort(s *State, args []Value) []Value {
-	q := sorter{s: s, t: s.tableArg(args, 0)}
+	q := sorter{s: s, t: s.tableArg(args)}
 	if at(args, 1) != nil {
 		q.order = s.functionArg(args, 1)
 	}

@@ -12,14 +12,13 @@ import (
 
 var testLimits = Limits{Steps: 200_000, Bytes: 1 << 20}
 
-// run returns the result of a script that has one global variable, input.
-func run(source, input string) (result Value, err error) {
+// run runs a script that has one global variable, input.
+func run(source, input string) error {
 	p, err := Compile("test", source)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	err = p.Run(Config{Limits: testLimits, Globals: NewRecord("input", String(input))}, func(_ *State, v Value) { result = v })
-	return result, err
+	return p.Run(Config{Limits: testLimits, Globals: NewRecord("input", String(input))}, func(*State, Value) {})
 }
 
 // A script that loops or allocates without end is stopped at its limit, even inside pcall, and has
@@ -57,7 +56,7 @@ func TestLimitsEndAScript(t *testing.T) {
 	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		_, err := run("pcall(function() "+source+" end)", "")
+		err := run("pcall(function() "+source+" end)", "")
 		runtime.ReadMemStats(&after)
 		if allocated := after.TotalAlloc - before.TotalAlloc; !errors.Is(err, want) || allocated > 24<<20 {
 			t.Errorf("%s: %v after allocating %d bytes, want %v", source, err, allocated, want)
@@ -89,7 +88,7 @@ func TestDepthIsBounded(t *testing.T) {
 		`return type` + strings.Repeat("()", 1e5):                                              "too many syntax levels",
 		strings.Repeat("do ", 1e5):                                                             "too many syntax levels",
 	} {
-		if _, err := run(source, ""); err == nil || !strings.Contains(err.Error(), want) {
+		if err := run(source, ""); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.80s: %v, want %s", source, err, want)
 		}
 	}
@@ -101,7 +100,7 @@ func TestRunsShareNothing(t *testing.T) {
 		`x = 1`, `_G.x = 1`, `string.len = nil`, `rawset(_G, 'x', 1)`, `table.insert(math, 1)`, `table.insert(bit, 1, 1)`,
 		`getmetatable('').__index = {}`, `setmetatable(cjson, {})`, `setmetatable({}, {__newindex = struct}).x = 1`,
 	} {
-		if _, err := run(source, ""); err == nil || !strings.Contains(err.Error(), textReadOnly) {
+		if err := run(source, ""); err == nil || !strings.Contains(err.Error(), textReadOnly) {
 			t.Errorf("%s: %v", source, err)
 		}
 	}
@@ -113,8 +112,8 @@ func FuzzScript(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, input string) {
-		_, _ = run(input, input)
-		_, err := run(`pcall(cjson.decode, input) pcall(cmsgpack.unpack, input) pcall(string.gsub, input, input, input)
+		_ = run(input, input)
+		err := run(`pcall(cjson.decode, input) pcall(cmsgpack.unpack, input) pcall(string.gsub, input, input, input)
 			pcall(struct.unpack, input, input) pcall(struct.pack, input, 1, input) pcall(string.format, input, 1, input)`, input)
 		if err != nil && !errors.Is(err, ErrSteps) && !errors.Is(err, ErrMemory) {
 			t.Error(err)

@@ -22,9 +22,9 @@ type variable struct {
 
 func (s *State) typeError(p position, action string, v Value, from variable) {
 	if from.kind == "" {
-		s.failAt(p, "attempt to %s a %s value", action, typeOf(v))
+		s.failAtf(p, "attempt to %s a %s value", action, typeOf(v))
 	}
-	s.failAt(p, "attempt to %s %s '%s' (a %s value)", action, from.kind, from.name, typeOf(v))
+	s.failAtf(p, "attempt to %s %s '%s' (a %s value)", action, from.kind, from.name, typeOf(v))
 }
 
 func metamethod(v Value, event String) Value {
@@ -54,7 +54,7 @@ func (s *State) global(p position, name Value) Value {
 		return v
 	}
 	if name != String("_G") {
-		s.failAt(p, "Script attempted to access nonexistent global variable '%s'", Describe(name))
+		s.failAtf(p, "Script attempted to access nonexistent global variable '%s'", Describe(name))
 	}
 	all := s.NewTable()
 	for _, t := range []*Table{s.library.globals, s.globals} {
@@ -91,7 +91,7 @@ func (s *State) index(p position, object, key Value, from variable) Value {
 			object, from = handler, variable{}
 		}
 	}
-	s.failAt(p, "loop in gettable")
+	s.failAtf(p, "loop in gettable")
 	return nil
 }
 
@@ -115,7 +115,7 @@ func (s *State) setIndex(p position, object, key, v Value, from variable) {
 		}
 		object, from = handler, variable{}
 	}
-	s.failAt(p, "loop in settable")
+	s.failAtf(p, "loop in settable")
 }
 
 // Set is rawset for a [Native] function. It charges for the growth of t.
@@ -125,11 +125,11 @@ func (s *State) rawSet(p position, t *Table, key, v Value) {
 	n, isNumber := key.(Number)
 	switch {
 	case t.readOnly:
-		s.failAt(p, textReadOnly)
+		s.failAtf(p, textReadOnly)
 	case key == nil:
-		s.failAt(p, "table index is nil")
+		s.failAtf(p, "table index is nil")
 	case isNumber && math.IsNaN(float64(n)):
-		s.failAt(p, "table index is NaN")
+		s.failAtf(p, "table index is NaN")
 	}
 	s.scan(key)
 	s.Allocate(t.Set(key, v))
@@ -270,9 +270,9 @@ func (s *State) less(p position, a, b Value, orEqual bool) bool {
 		return result
 	}
 	if typeOf(a) == typeOf(b) {
-		s.failAt(p, "attempt to compare two %s values", typeOf(a))
+		s.failAtf(p, "attempt to compare two %s values", typeOf(a))
 	}
-	s.failAt(p, "attempt to compare %s with %s", typeOf(a), typeOf(b))
+	s.failAtf(p, "attempt to compare %s with %s", typeOf(a), typeOf(b))
 	return false
 }
 

@@ -180,9 +180,9 @@ func (s *State) raiseAt(p position, v Value) {
 }
 
 // Errorf raises a message, after the position of the call, from a [Native] function. It does not return.
-func (s *State) Errorf(format string, args ...any) { s.failAt(s.caller(1).position, format, args...) }
+func (s *State) Errorf(format string, args ...any) { s.failAtf(s.caller(1).position, format, args...) }
 
-func (s *State) failAt(p position, format string, args ...any) {
+func (s *State) failAtf(p position, format string, args ...any) {
 	message := p.prefix() + fmt.Sprintf(format, args...)
 	s.Allocate(len(message))
 	s.raiseAt(p, String(message))
@@ -231,7 +231,7 @@ func (s *State) call(callee Value, args []Value, site callSite) (results []Value
 
 func (s *State) growStack(size int, p position) {
 	if size > maxStack {
-		s.failAt(p, "stack overflow")
+		s.failAtf(p, "stack overflow")
 	}
 	s.stack = size
 }

@@ -173,7 +173,7 @@ func (t *Table) positionOf(key Value) int {
 func (s *State) Pairs(t *Table) func(yield func(key, v Value) bool) {
 	return func(yield func(key, v Value) bool) {
 		s.Step(t.positions())
-		for i := 0; i < t.positions(); i++ {
+		for i := 0; i < t.positions(); i++ { //nolint:intrange // the body may change the table
 			if key, v := t.entryAt(i); v != nil && !yield(key, v) {
 				return
 			}

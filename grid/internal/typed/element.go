@@ -72,13 +72,14 @@ func DecodeElement[T any](b []byte) (value T, err error) {
 		return DecodeValue[T](b)
 	}
 	if err != nil {
-		return unfitElement[T](b)
+		return *new(T), errUnfitElement[T](b)
 	}
 	return value, nil
 }
 
-func unfitElement[T any](b []byte) (none T, _ error) {
-	return none, &space.Error{
+func errUnfitElement[T any](b []byte) error {
+	var none T
+	return &space.Error{
 		Code: space.CodeWrongKind, Detail: fmt.Sprintf("the element %.32q does not fit %T", b, none), Hint: "read it as a string or as []byte",
 	}
 }
@@ -87,7 +88,7 @@ func unfitElement[T any](b []byte) (none T, _ error) {
 // client has stored, are ErrWrongKind.
 func DecodeValue[T any](b []byte) (v T, err error) {
 	if msgp.Check(b) != nil {
-		return unfitElement[T](b)
+		return *new(T), errUnfitElement[T](b)
 	}
 	err = gocodec.Unmarshal(b, &v)
 	return v, err

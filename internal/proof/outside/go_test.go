@@ -17,9 +17,9 @@ const lightClientBytes = 9_000_000
 
 var (
 	// block matches a fenced block, with the name of the file that the text before it gives.
-	block    = regexp.MustCompile("(?ms)(?:Save this as `([^`]+)`:\n\n)?^```(\\w+)\n(.*?)^```$")
+	block    = regexp.MustCompile("(?s)(?:Save this as `([^`]+)`:\n)?\n```(\\w+)\n(.*?\n)```")
 	version  = regexp.MustCompile(` +\d+ +\{`)
-	pagePort = regexp.MustCompile(`\b74[0-2]\d\b`)
+	pagePort = regexp.MustCompile(`\b74[012]\d\b`)
 )
 
 // withPorts moves the ports 7400 to 7429 of a page to those from base on.

@@ -48,7 +48,8 @@ func (d drawer) keyed(kind structure.Kind) []structure.Request {
 		x := structure.Element{ID: d.word()}
 		if kind == structure.SortedSet {
 			x.Value = structure.Score(float64(d.IntN(5) - 2))
-		} else if kind == structure.Map {
+		}
+		if kind == structure.Map {
 			x.Value = msgp.AppendString(nil, d.word())
 		}
 		put.Elements = append(put.Elements, x)

@@ -8,11 +8,8 @@ const (
 	CallRelay    uint8 = 70 // between members: messages and counts
 )
 
-// Channels is a member's pub/sub, as clients use it.
-type Channels interface {
-	Call(ctx context.Context, request []byte) ([]byte, error)
-	Stream(ctx context.Context, request []byte, each func([]byte) error) error
-}
+// Channels is a member's pub/sub, as clients use it. Like views, it has opaque requests and streams.
+type Channels = Views
 
 // ChannelsOf returns the pub/sub of the member behind r.
 func ChannelsOf(r *Remote) Channels { return remoteChannels{r} }

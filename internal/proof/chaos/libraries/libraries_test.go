@@ -5,7 +5,6 @@ package libraries
 import (
 	"context"
 	"flag"
-	"fmt"
 	"log"
 	"net"
 	"os"
@@ -59,7 +58,7 @@ var libraries = []library{
 // The libraries are installed first, because the tests run in a private network.
 func TestMain(m *testing.M) {
 	if os.Getenv(selectEnv) == "" {
-		fmt.Println("SKIPPED: set " + selectEnv + ", or run make redis-libraries")
+		log.Println("SKIPPED: set " + selectEnv + ", or run make redis-libraries")
 		return
 	}
 	selected, err := regexp.Compile("^(" + os.Getenv(selectEnv) + ")$")
