@@ -52,6 +52,8 @@ type connState struct {
 		// hashLimits has the Limit of a change of a hash. It is 0 where there can be no structures.
 		hashLimits [Databases]uint16
 	}
+	// metMap says that a read of a hash has found a map: see readOfSmallHash.
+	metMap bool
 	// popBacklog says that the last pop over several keys has left elements in the first one.
 	popBacklog bool
 	// readOnly is set by READONLY: reads by key from a replicated space may be stale.

@@ -21,8 +21,8 @@ func hashActions() map[string]commandAction {
 	return map[string]commandAction{
 		"hdel":         {stage: stageHDel},
 		"hexists":      {stage: stageHExists},
-		"hget":         {stage: stageHGet},
-		"hgetall":      {stage: stageHGetAll},
+		"hget":         {stage: stageHGet, unbatched: readOfSmallHash(answerHGet)},
+		"hgetall":      {stage: stageHGetAll, unbatched: readOfSmallHash(answerHGetAll)},
 		"hincrby":      {stage: stageHIncrBy},
 		"hincrbyfloat": {stage: stageHIncrByFloat},
 		"hkeys":        {stage: stageHKeys},
@@ -175,14 +175,14 @@ func stageHLen(cs *connState, c Command) {
 	})
 }
 
-func stageHGetAll(cs *connState, c Command) {
-	cs.stageWholeHash(c, func(fields []byte) {
-		cs.out.Map(fieldCount(fields))
-		for name, value := range msgp.EachField(fields) {
-			cs.out.Bulk(name)
-			cs.text(value)
-		}
-	})
+func stageHGetAll(cs *connState, c Command) { cs.stageWholeHash(c, cs.allFields) }
+
+func (cs *connState) allFields(fields []byte) {
+	cs.out.Map(fieldCount(fields))
+	for name, value := range msgp.EachField(fields) {
+		cs.out.Bulk(name)
+		cs.text(value)
+	}
 }
 
 func stageHKeys(cs *connState, c Command) {

@@ -58,6 +58,9 @@ func TestHashesOutgrowTheirEntry(t *testing.T) {
 				t.Errorf("database %d: %d fields in %d steps", db, len(seen), steps)
 			}
 		}
+		// A connection that has met no map yet keeps the order of its pipeline too.
+		portOf(t, c.Member(0))().expect("HGET h m9;HSET h m9 x;HGET h m9", `"9";0;"x"`)
+		portOf(t, c.Member(0))().expect("HGETALL h;DEL h;HGETALL h", `\[("m\d+" "\w+" ?){513}\];1;\[\]`)
 		// Where it would have been refused, it becomes a map too.
 		for i := range 2 {
 			p.fill("HSET h", "m# "+strings.Repeat("x", 600_000), i, i+1)
