@@ -32,8 +32,12 @@ install: ## put spacegrid into GOBIN
 test: ## run the tests, except the slow suites
 	$(GO) test ./...
 
-proof: ## run the slow suites: the packages that have tests with the build tag proof
-	$(GO) test -tags proof $$(grep -rl --include='*_test.go' '^//go:build proof' . | xargs -n1 dirname | sort -u)
+# The other tests of these packages are part of make test.
+PROOF_FILES = grep -rl --include='*_test.go' '^//go:build proof' .
+PROOF_TESTS = $$($(PROOF_FILES) | xargs grep -hoE '^func (Test|Fuzz|Example)[[:alnum:]_]*' | cut -c6- | sort -u | paste -sd '|')
+
+proof: ## run the slow suites: the tests with the build tag proof
+	@$(GO) test -tags proof -run "^($(PROOF_TESTS))$$" $$($(PROOF_FILES) | xargs -n1 dirname | sort -u)
 
 # These packages have no concurrency, or run the program in separate processes, which the race
 # detector does not see, or measure it.
