@@ -115,6 +115,8 @@ func runJobs(t *testing.T, l library, n int) {
 		victim.Kill()
 	}
 	j.follow(producer, worker, n+1)
+	// A child of Celery that is stopped before its parent has read its last result waits for 30 seconds.
+	time.Sleep(2 * time.Second)
 	must(t, worker.Stop())
 	refused := len(j.refusals)
 	if j.refusals = nil; members != nil {
