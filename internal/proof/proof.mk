@@ -44,6 +44,10 @@ redis-diff: ## compare random commands with redis-server, and print the known di
 bugs: ## apply each seeded bug and check that a test catches it
 	$(GO) test -tags proof ./internal/proof/chaos/bugs -count=1 -timeout 0 -v -run '^TestBugsAreCaught$$' -bugs.catch $(ARGS)
 
+.PHONY: outside
+outside: ## install from git and npm into empty directories, and follow the first pages of the manual
+	$(GO) test -tags proof ./internal/proof/outside -count=1 -timeout 0 -v -outside $(ARGS)
+
 trial: ## run the acceptance trial
 	scripts/trial $(ARGS)
 

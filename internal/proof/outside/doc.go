@@ -1,5 +1,5 @@
 // Package outside tests Spacegrid as its users get it: from a git URL into an empty module, and from npm
-// pack into an empty directory. It has only tests, which need the build tag proof, git, and for JavaScript
+// pack into an empty directory. It has only tests, which `make outside` runs. They need git, and for JavaScript
 // Node 20.10 or later with npm.
 //
 // The repository is a local copy of the working tree. Its tag never changes, so Go's build cache serves

@@ -4,6 +4,7 @@ package outside
 
 import (
 	"context"
+	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,6 +22,8 @@ const (
 	patience = 9 * time.Minute
 )
 
+var enabled = flag.Bool("outside", false, "install the module as a user does, which compiles all of it again")
+
 // machine is the environment of a user who has Go and has never seen this module.
 type machine struct {
 	root string // of the checkout
@@ -29,6 +32,9 @@ type machine struct {
 
 // Everything that the manual tells a user to install can be installed, and works.
 func TestFromOutside(t *testing.T) {
+	if !*enabled {
+		t.Skip("run it with make outside")
+	}
 	m := newMachine(t)
 	m.run(t, t.TempDir(), "go install "+module+"/cmd/spacegrid@latest")
 	t.Run("FirstService", func(t *testing.T) {
