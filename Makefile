@@ -50,10 +50,12 @@ RACE    := -race -tags proof -gcflags=all=-dwarf=false
 # little coverage: the detector checks happens-before relations, not timing.
 RACING   = CGO_ENABLED=1 $(GO) test $(RACE) -short -timeout 20m -cpu 1
 RACED    = $$($(GO) list ./... | grep -vE '$(UNRACED)')
-# These tests take long under the detector, and call the product from one goroutine.
+# These tests take long under the detector, and call the product from one goroutine. make race runs them.
 ALONE   := TableIsAMapWithOrders FillGrowsFullSegments OrdersCostWhatTheyHold AStoreAndMemoryMakeOneAnswer \
 	DirectEqualsApply EveryCodeIsCompared ArchivingChangesNoAnswer ModelForLong OneCommandTouchesSoMuch \
-	LogStorageSurvivesACrashAfterEveryWrite LogStoresFollowAModel RecentIsWhatTheDiskHas ArrivalsAreSeldomWrittenAgain
+	LogStorageSurvivesACrashAfterEveryWrite LogStoresFollowAModel RecentIsWhatTheDiskHas ArrivalsAreSeldomWrittenAgain \
+	ScriptBeyondItsLimits RemovalOfALongRange LargeStructures StructuresAgainstRedis AgainstRedis \
+	ASpaceLargerThanItsMemory PagesHaveTheArchive AQueryCanIncludeTheArchive AnAggregateCanIncludeTheArchive
 PRODUCT  = $$($(GO) list ./... | grep -vE '$(UNRACED)|$(WHOLES)')
 
 race-build:

@@ -76,6 +76,8 @@ type Commands struct {
 	meters   opMeters
 	scripts  scriptCache
 	buffers  sync.Pool // of *pipelineBuffer
+	// scriptTimeout is scriptTime, except in tests, whose results must not depend on the speed of the machine.
+	scriptTimeout time.Duration
 
 	bus  *pubsub.Bus // nil if the grid is remote
 	feed keyFeed
@@ -137,7 +139,7 @@ func NewCommands(config CommandsConfig) *Commands {
 		config.Version = "dev"
 	}
 	orDefault(&config.Port, 7379)
-	h := &Commands{config: config, grid: config.Grid, table: NewTable(), started: time.Now(), runID: newRunID()}
+	h := &Commands{config: config, grid: config.Grid, table: NewTable(), started: time.Now(), runID: newRunID(), scriptTimeout: scriptTime}
 	h.blocked.waiters.Poll = config.Grid.Router().PollStructure
 	h.meters = metersOf(config.Grid)
 	h.gate = config.Grid.Gate()

@@ -170,7 +170,7 @@ func (r *scriptRunner) call(s *lua.State, args []lua.Value) (reply lua.Value, fa
 	if refusal != "" {
 		return newRecord(s, fieldError, lua.String(refusal)), true
 	}
-	if time.Since(r.started) > scriptTime {
+	if time.Since(r.started) >= r.cs.commands.scriptTimeout {
 		s.Abort(errScriptTime)
 	}
 	out, errorReplies, held := cs.out, len(cs.overlay.errorReplies), cs.overlay.held

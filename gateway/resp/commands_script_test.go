@@ -24,7 +24,8 @@ func (p *peer) expectPrefix(t *testing.T, want string, args ...string) {
 // A script beyond a limit gets an error that it cannot catch. Neither it nor the transaction around it has
 // any effect.
 func TestScriptBeyondItsLimits(t *testing.T) {
-	_, address := startCommands(t, CommandsConfig{})
+	h, address := startCommands(t, CommandsConfig{})
+	h.scriptTimeout = time.Hour
 	p := dialPeer(t, address)
 	for source, want := range map[string]string{
 		`local s = ('x'):rep(2^20) while true do pcall(string.find, s, 'y', 1, true) end`: "-ERR the script exceeded 50 million steps",
@@ -44,6 +45,17 @@ func TestScriptBeyondItsLimits(t *testing.T) {
 	p.expectPrefix(t, "[[[[", "EVAL", "local t = {} t[1] = t return t", "0")
 	p.check(t, "3000", "EVAL", "for i = 1, 3000 do redis.call('incr', i) end return redis.call('dbsize')", "0")
 	p.check(t, "3000", "DBSIZE")
+}
+
+func TestScriptBeyondItsTime(t *testing.T) {
+	h, address := startCommands(t, CommandsConfig{})
+	h.scriptTimeout = 0
+	p := dialPeer(t, address)
+	reply, err := p.transaction([]string{"SET", "b", "1"}, []string{"EVAL", "pcall(redis.call, 'set', 'a', 1)", "0"})
+	if err != nil || reply != "-ERR "+errScriptTime.Error() {
+		t.Errorf("%s, %v", reply, err)
+	}
+	p.check(t, "0", "DBSIZE")
 }
 
 // The grid holds a bounded number of loaded scripts, and a member a bounded number of compiled ones.
