@@ -167,15 +167,13 @@ func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission
 	if err := checkPlacement(p, len(h.n.control.State().Table), c.Ops); err != nil {
 		return err
 	}
-	if views := h.n.views.Table(); views != nil {
-		if err := views.Admit(c.Ops); err != nil {
-			return err
-		}
-	}
 	if err := h.awaitCapacity(ctx, sub.Partition, c, len(sub.Command), until); err != nil {
 		return err
 	}
 	if err := h.ensureAllDefined(ctx, l, p, c.Ops); err != nil {
+		return err
+	}
+	if err := h.checkModes(p, c.Ops); err != nil {
 		return err
 	}
 	for i := range c.Ops {
@@ -188,6 +186,27 @@ func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission
 	}
 	if p.Archives() {
 		return h.archiver.awaitMemory(ctx, p, c, until)
+	}
+	return nil
+}
+
+// checkModes applies the rules of replicated and eventual spaces. Call it after ensureAllDefined: a member has no
+// view of a space that it has not heard of.
+func (h *groupReplica) checkModes(p *hostedPartition, ops []space.Op) error {
+	last := h.n.control.State().LastSpace
+	for i := range ops {
+		if ops[i].Space <= last {
+			continue
+		}
+		// An earlier leader has defined the space in the partition, and this member's control state lags.
+		for _, def := range p.Definitions() {
+			if err := def.CheckMode(&ops[i]); err != nil && def.ID == ops[i].Space {
+				return err
+			}
+		}
+	}
+	if views := h.n.views.Table(); views != nil {
+		return views.Admit(ops)
 	}
 	return nil
 }
