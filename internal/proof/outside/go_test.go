@@ -71,7 +71,7 @@ func (m *machine) checkGettingStarted(t *testing.T) {
 	t.Helper()
 	_, page, _ := strings.Cut(m.page(t, "start.md"), "## Spaces and entries")
 	page, _, _ = strings.Cut(page, "## The command line")
-	m.follow(t, "```sh\n"+`
+	m.follow(t, "\n```sh\n"+`
 		spacegrid dev --port-base 7400 &
 		export SPACEGRID_ADDR=127.0.0.1:7402
 		spacegrid space create seats --key id
