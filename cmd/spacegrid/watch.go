@@ -173,10 +173,6 @@ func (a *app) printEvent(e grid.Event, at grid.Cursor) error {
 		v.Cursor = at
 		return a.JSON(v)
 	}
-	if e.Kind == grid.SnapshotEnd {
-		_, err := fmt.Fprintf(a.Out, "%-12s (changes follow as they happen)\n", v.Op)
-		return err
-	}
 	key := v.Key.String()
 	if v.Space != "" {
 		key = v.Space + "/" + key
