@@ -54,7 +54,7 @@ RACED    = $$($(GO) list ./... | grep -vE '$(UNRACED)')
 ALONE   := TableIsAMapWithOrders FillGrowsFullSegments OrdersCostWhatTheyHold AStoreAndMemoryMakeOneAnswer \
 	DirectEqualsApply EveryCodeIsCompared ArchivingChangesNoAnswer ModelForLong OneCommandTouchesSoMuch \
 	LogStorageSurvivesACrashAfterEveryWrite LogStoresFollowAModel RecentIsWhatTheDiskHas ArrivalsAreSeldomWrittenAgain \
-	ScriptBeyondItsLimits RemovalOfALongRange LargeStructures StructuresAgainstRedis AgainstRedis \
+	ScriptBeyondItsLimits RemovalOfALongRange LargeStructures StructuresAgainstRedis AgainstRedis CommandsOnVeryManyKeys \
 	ASpaceLargerThanItsMemory PagesHaveTheArchive AQueryCanIncludeTheArchive AnAggregateCanIncludeTheArchive
 PRODUCT  = $$($(GO) list ./... | grep -vE '$(UNRACED)|$(WHOLES)')
 
