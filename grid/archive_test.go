@@ -39,7 +39,8 @@ func openVault(t *testing.T, change ...func(*grid.Config)) *vault {
 	// for room as long as the stores of a slow machine take.
 	tune := func(n *cluster.NodeConfig) { n.RetentionBytes, n.HoldBackWait = 64<<10, time.Minute }
 	x := newTrio(t, append(change, func(c *grid.Config) { c.Tune = tune })...)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	// The timeout only ends a test that hangs. Under the race detector on a busy machine, one takes minutes.
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	t.Cleanup(cancel)
 	v := &vault{trio: x, ctx: ctx, want: map[string]string{}}
 	def := space.Definition{Name: "vault", Shape: space.ShapeBytes, MemoryLimit: vaultLimit}
