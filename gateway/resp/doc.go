@@ -59,5 +59,6 @@
 //     commands work in both cases.
 //   - The SUBSCRIBE family cannot be queued in MULTI. Keyspace events and invalidations come from
 //     the changelog, a moment after the reply to the write.
-//   - Lists, sets, sorted sets, streams and scripts are not implemented. Their commands are unknown.
+//   - Lists, sets, sorted sets, streams and bits need a grid at level 10.
+//   - There are no functions, modules, geo or HyperLogLog commands.
 package resp
