@@ -52,6 +52,10 @@ const (
 	// one by one. It also brings publish/subscribe, rate limits, ordered queries and the history of jobs.
 	LevelStructures Level = 10
 
+	// LevelOperations lets the control state hold a target number of members, and lets calls of
+	// handlers carry a trace context.
+	LevelOperations Level = 11
+
 	// NewestLevel is the highest one that this program knows.
-	NewestLevel = LevelStructures
+	NewestLevel = LevelOperations
 )
