@@ -88,6 +88,7 @@ type pipelineBuffer struct {
 	// returning counts towards pipelineMaxReturning.
 	returning int
 	last      resolvedCommand
+	elements  elementScratch
 }
 
 // endBatch resets the bookkeeping for the current batch.
@@ -171,7 +172,9 @@ func (cs *connState) releaseBuffer() {
 	if buf.batch != nil && buf.batch.Len() > 0 {
 		buf.batch.Reset()
 	}
-	buf.pending = cs.pending
+	if buf.pending = cs.pending; buf.elements.args.cs != nil {
+		buf.elements = elementScratch{} // it refers to the connection
+	}
 	buf.endBatch()
 	if cap(cs.keys) > pipelineKeepReplies {
 		cs.keys = nil

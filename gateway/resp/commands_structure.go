@@ -61,25 +61,35 @@ type elementCommand struct {
 	refusals *refusalReplies // may be nil
 }
 
+// elementScratch saves allocations while one elementCommand is parsed or answered.
+type elementScratch struct {
+	args   argReader
+	coder  structure.Coder
+	result structure.Result
+}
+
 // refusalReplies are the error replies of a command for the refusals of its request.
 type refusalReplies struct{ notFound, exists, unmet, outOfRange string }
 
-// onStructure returns the action of a command whose first argument is its key. parse gets the other arguments.
+// onStructure returns the action of a command whose first argument is its key. parse gets the other arguments,
+// and must not keep their reader.
 func onStructure(parse func(a *argReader) elementCommand) commandAction {
 	return onStructureAt(1, parse)
 }
 
 func onStructureAt(key int, parse func(a *argReader) elementCommand) commandAction {
 	return commandAction{stage: func(cs *connState, c Command) {
-		a := &argReader{cs: cs, command: c, key: c.Args[key], rest: c.Args[key+1:]}
+		a := &cs.buf.elements.args
+		*a = argReader{cs: cs, command: c, key: c.Args[key], rest: c.Args[key+1:]}
 		switch x := parse(a); {
 		case a.refusal == "":
 			cs.addReply(c, cs.doRequest(a.key, x.request), 1, func(cs *connState, p *pendingReply) {
 				r, err := cs.requestResult(p.at, x.request)
-				x.answer(cs, &r, err)
+				cs.buf.elements.result = r
+				x.answer(cs, &cs.buf.elements.result, err)
 			})
 		case a.probe != nil:
-			cs.stageProbe(c, a, x)
+			cs.stageProbe(c, new(*a), x)
 		default:
 			cs.refuse(a.refusal)
 		}
@@ -141,7 +151,7 @@ func (e replyError) Error() string { return string(e) }
 
 // doRequest stages a request for the structure under a key, and returns its index in the batch.
 func (cs *connState) doRequest(key []byte, req structure.Request) int {
-	op := structop.Op(key, req)
+	op := structop.OpWith(&cs.buf.elements.coder, key, req)
 	if len(op.Value) > maxRequestBytes || structure.Validate(req) != nil {
 		return cs.decline(errRequestSize)
 	}

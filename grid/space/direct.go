@@ -24,7 +24,7 @@ func (p *Partition) takesDirectly(ops []Op) bool {
 	}
 	for i := range ops {
 		// What is not valid is refused with its reason where everybody's commands are.
-		if sp := p.space(ops[i].Space); sp == nil || sp.archives() || sp.def.Mode != Partitioned || sp.def.Source.ReadOnly || sp.def.Source.OnMiss || !ops[i].direct() || ops[i].validate(p.predicates.decode) != nil {
+		if sp := p.space(ops[i].Space); sp == nil || sp.archives() || sp.def.Mode != Partitioned || sp.def.Source.ReadOnly || sp.def.Source.OnMiss || !ops[i].direct() || ops[i].validate(p.predicates.decode, p.prep.requests.Decode) != nil {
 			return false
 		}
 		if ops[i].Code == OpStructure && p.Level() < LevelStructures {

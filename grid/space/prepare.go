@@ -51,10 +51,11 @@ type prepared struct {
 
 	// The first editing of editors are in use. work is what their requests have cost, and cut says that the
 	// result of the last one did not fit into a page.
-	editors []*elementEdits
-	editing int
-	work    structure.Work
-	cut     bool
+	editors  []*elementEdits
+	editing  int
+	work     structure.Work
+	cut      bool
+	requests structure.Coder
 }
 
 // effect is one entry as the command leaves it.
@@ -363,7 +364,7 @@ func (pr *prepared) dropEffects() {
 
 func (pr *prepared) reset() {
 	pr.dropEffects()
-	if pr.editing > 0 {
+	if pr.requests.Reset(); pr.editing > 0 {
 		pr.resetEdits()
 	}
 	clear(pr.results)

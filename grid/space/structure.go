@@ -28,8 +28,19 @@ type elementEdits struct {
 // readsStructure reports whether an operation is an OpStructure that changes nothing.
 func (o *Op) readsStructure() bool { return o.Code == OpStructure && structure.IsRead(o.Value) }
 
-func (o *Op) validateStructure() *Error {
-	switch _, err := structure.Decode(o.Value); {
+// decodeRequest is structure.Decode, or what reuses its memory.
+type decodeRequest func([]byte) (structure.Request, error)
+
+// requestDecoder returns a decoder that the operations of a command share.
+func (c *Command) requestDecoder() decodeRequest {
+	if len(c.Ops) > 1 && c.Ops[0].Code == OpStructure {
+		return new(structure.Coder).Decode
+	}
+	return structure.Decode
+}
+
+func (o *Op) validateStructure(decode decodeRequest) *Error {
+	switch _, err := decode(o.Value); {
 	case errors.Is(err, structure.ErrTooLarge):
 		return &Error{Code: CodeTooLarge, Detail: err.Error(), Hint: "nothing was changed; split it"}
 	case err != nil:
@@ -56,7 +67,7 @@ func (d *Definition) holdsStructures() bool {
 }
 
 func (p *Partition) prepareStructure(sp *entries, o *Op, i int) Code {
-	req, err := structure.Decode(o.Value)
+	req, err := p.prep.requests.Decode(o.Value)
 	switch {
 	case err != nil || p.Level() < LevelStructures:
 		return CodeInvalid

@@ -20,6 +20,16 @@ func (p *Partition) prepareMapChange(e *effect, o *Op, i, n int, deadline Time) 
 	if len(o.Mutations) > structure.MaxEdits || p.prep.work.Exhausted() {
 		return CodeTooLarge
 	}
+	if m := o.setsOneField(); m != nil {
+		put := &structure.Put{Kind: structure.Map, Elements: []structure.Element{{ID: []byte(m.Field), Value: m.Arg}}}
+		if structure.Validate(put) == nil {
+			done, code := p.edit(e, put, deadline)
+			if r := &p.prep.results[i]; code == OK {
+				r.Count, r.Version, p.prep.made[i] = done.Count, e.version(), n
+			}
+			return code
+		}
+	}
 	get := &structure.Get{Kind: structure.Map}
 	for j := range o.Mutations {
 		get.IDs = append(get.IDs, []byte(o.Mutations[j].Field))
@@ -44,6 +54,18 @@ func (p *Partition) prepareMapChange(e *effect, o *Op, i, n int, deadline Time) 
 		r.Entries = p.prep.list(Entry{Key: o.Key, Kind: KindFields, Value: after, Version: unnumbered, Deadline: e.entry.Deadline})
 	}
 	return OK
+}
+
+// setsOneField returns the mutation of an OpChange that needs nothing of the stored fields, as most HSETs do, or nil.
+func (o *Op) setsOneField() *Mutation {
+	if len(o.Mutations) != 1 || o.Flags&FlagReturn != 0 {
+		return nil
+	}
+	m := &o.Mutations[0]
+	if m.Code != MutSet || len(m.Path) > 0 || m.Field == "" || len(m.Field) > MaxKeyBytes || len(m.Arg) > MaxValueBytes/2 {
+		return nil
+	}
+	return m
 }
 
 func hasNoFields(kind Kind, value []byte) bool {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/structure"
 )
 
 // MaxEventualBytes bounds a value of an eventual space, and one encoded [Update]. It leaves room for
@@ -121,7 +122,7 @@ func (u *Update) Validate(def *Definition) error {
 		!slices.Contains([]OpCode{OpWrite, OpTake, OpChange, OpRenew}, o.Code) {
 		return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("not a write to the eventual space %q", def.Name)}
 	}
-	if err := o.validate(predicate.Decode); err != nil {
+	if err := o.validate(predicate.Decode, structure.Decode); err != nil {
 		return err
 	}
 	return def.CheckMode(o)

@@ -19,14 +19,14 @@ func (c *Command) Validate() error {
 	if err := c.validateWait(); err != nil {
 		return err
 	}
-	searches := 0
+	searches, requests := 0, c.requestDecoder()
 	for i := range c.Ops {
 		if c.Ops[i].searches() {
 			if searches++; searches > MaxSearches {
 				return &Error{Code: CodeTooLarge, Detail: fmt.Sprintf("more than %d searches", MaxSearches), Hint: "ask one search for several entries, or send several commands"}
 			}
 		}
-		if err := c.Ops[i].validate(predicate.Decode); err != nil {
+		if err := c.Ops[i].validate(predicate.Decode, requests); err != nil {
 			err.Detail = fmt.Sprintf("operation %d: %s", i, err.Detail)
 			return err
 		}
@@ -40,7 +40,7 @@ func (c *Command) Validate() error {
 // decodePredicate is predicate.Decode, or what remembers its results.
 type decodePredicate func([]byte) (*predicate.Predicate, error)
 
-func (o *Op) validate(decode decodePredicate) *Error {
+func (o *Op) validate(decode decodePredicate, requests decodeRequest) *Error {
 	if o.Code == OpCancel {
 		return nil // see validateWait
 	}
@@ -54,7 +54,7 @@ func (o *Op) validate(decode decodePredicate) *Error {
 	case len(o.Key) > MaxKeyBytes:
 		return &Error{Code: CodeTooLarge, Detail: fmt.Sprintf("the key has %d bytes", len(o.Key)), Hint: fmt.Sprintf("at most %d", MaxKeyBytes)}
 	case o.Code == OpStructure:
-		return o.validateStructure()
+		return o.validateStructure(requests)
 	case len(o.Value) > MaxValueBytes:
 		return &Error{Code: CodeTooLarge, Detail: fmt.Sprintf("the value has %d bytes", len(o.Value)), Hint: fmt.Sprintf("at most %d: split it over several entries", MaxValueBytes)}
 	case o.Lease < Forever:

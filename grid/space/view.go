@@ -5,6 +5,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/structure"
 )
 
 // ViewLong is View for a read that takes long: steady tells it whether going on
@@ -58,7 +59,7 @@ type Filter struct {
 func NewFilter(template, condition []byte) (Filter, error) {
 	// What a search would be refused for is refused here.
 	search := Op{Code: OpReadMatch, Template: template, Predicate: condition}
-	if err := search.validate(predicate.Decode); err != nil {
+	if err := search.validate(predicate.Decode, structure.Decode); err != nil {
 		return Filter{}, err
 	}
 	f, code := newFilter(template, condition)

@@ -8,6 +8,14 @@ type codec struct {
 	b       []byte
 	reading bool
 	failed  bool
+	// room, unless it is nil, backs the first short slice that is decoded.
+	room *sliceRoom
+}
+
+// sliceRoom has space for the arguments of most requests.
+type sliceRoom struct {
+	strings  [2][]byte
+	elements [2]Element
 }
 
 func (c *codec) fail() { c.b, c.failed = nil, true }
@@ -88,28 +96,41 @@ func (c *codec) streamID(id *StreamID) {
 	c.uint64(&id.Seq)
 }
 
-// sized codes the length of a slice, and returns the slice, which it allocates when reading.
-func sized[T any](c *codec, s *[]T) []T {
-	if n := c.length(len(*s)); c.reading && n > 0 {
+// sized codes the length of a slice, and returns the slice. When reading it takes it from room if it fits, and
+// otherwise allocates it.
+func sized[T any](c *codec, s *[]T, room []T) []T {
+	switch n := c.length(len(*s)); {
+	case !c.reading || n == 0:
+	case n <= len(room):
+		*s, c.room = room[:n:n], nil
+	default:
 		*s = make([]T, n)
 	}
 	return *s
 }
 
 func (c *codec) strings(s *[][]byte) {
-	for i := range sized(c, s) {
+	var room [][]byte
+	if c.room != nil {
+		room = c.room.strings[:]
+	}
+	for i := range sized(c, s, room) {
 		c.bytes(&(*s)[i])
 	}
 }
 
 func (c *codec) streamIDs(s *[]StreamID) {
-	for i := range sized(c, s) {
+	for i := range sized(c, s, nil) {
 		c.streamID(&(*s)[i])
 	}
 }
 
 func (c *codec) elements(s *[]Element) {
-	for i := range sized(c, s) {
+	var room []Element
+	if c.room != nil {
+		room = c.room.elements[:]
+	}
+	for i := range sized(c, s, room) {
 		c.bytes(&(*s)[i].ID)
 		c.bytes(&(*s)[i].Value)
 	}

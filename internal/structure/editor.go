@@ -6,7 +6,6 @@ import (
 	"math"
 
 	"github.com/spacegrid/spacegrid/internal/msgp"
-	"github.com/spacegrid/spacegrid/internal/structure/internal/btree"
 )
 
 // EditOp says what an edit does. The numbers are those of space.ChangeOp.
@@ -31,17 +30,24 @@ type Editor struct {
 	// Edits are the modifications so far. They alias the requests. The caller may truncate the slice.
 	Edits []Edit
 
-	s     Structure
-	owner *btree.Owner // nil while all nodes may be shared
-	key   []byte       // scratch
+	s      Structure
+	key    []byte // scratch
+	result Result // of the request that is running, which saves an allocation
 }
 
 // Reset makes the editor start from s, which may be nil.
 func (e *Editor) Reset(s *Structure) {
 	clear(e.Edits)
-	if e.Edits, e.s, e.owner = e.Edits[:0], (Structure{}), nil; s != nil {
+	if e.Edits, e.s, e.result = e.Edits[:0], (Structure{}), (Result{}); s != nil {
 		e.s = *s
+		e.fork()
 	}
+}
+
+// fork makes further requests leave the copies of e.s as they are.
+func (e *Editor) fork() {
+	e.s.byID.Fork()
+	e.s.byScore.Fork()
 }
 
 // Exists reports whether there is a structure after the requests so far.
@@ -59,7 +65,7 @@ func (e *Editor) Structure() *Structure {
 		return nil
 	}
 	s := e.s
-	e.owner = nil
+	e.fork()
 	return &s
 }
 
@@ -74,21 +80,15 @@ func (e *Editor) do(req Request, skip int) (Result, Refusal) {
 	case kind != e.s.kind:
 		return Result{}, WrongKind
 	}
-	r := Result{Existed: e.Exists(), skip: skip}
+	r := &e.result
+	*r = Result{Existed: e.Exists(), skip: skip}
 	edits, state := len(e.Edits), e.s.stream
-	if refusal := req.run(e, &r); refusal != Accepted {
+	if refusal := req.run(e, r); refusal != Accepted {
 		return Result{Work: r.Work}, refusal
 	}
 	r.Work.edits = len(e.Edits) - edits
 	r.Len, r.Changed = e.s.Len(), len(e.Edits) > edits || e.s.stream != state
-	return r, Accepted
-}
-
-func (e *Editor) owned() *btree.Owner {
-	if e.owner == nil {
-		e.owner = new(btree.Owner)
-	}
-	return e.owner
+	return *r, Accepted
 }
 
 // find returns the value of an element, and its rank by ID.
@@ -104,14 +104,23 @@ func (e *Editor) scoreKey(member, score []byte) []byte {
 
 // put adds or replaces an element.
 func (e *Editor) put(id, value []byte) {
+	var old []byte
 	if e.s.kind == SortedSet {
-		if old, _, found := e.find(id); found {
+		old, _, _ = e.find(id)
+	}
+	e.replace(id, old, value)
+}
+
+// replace is put for a caller that has looked the element up. old is its value, or nil if it is absent.
+func (e *Editor) replace(id, old, value []byte) {
+	if e.s.kind == SortedSet {
+		if old != nil {
 			e.unindex(id, old)
 		}
-		e.s.byScore.Put(e.owned(), e.scoreKey(id, value), nil)
+		e.s.byScore.Put(e.scoreKey(id, value), nil)
 	}
 	e.key = e.s.kind.key(e.key[:0], id)
-	e.s.byID.Put(e.owned(), e.key, value)
+	e.s.byID.Put(e.key, value)
 	e.Edits = append(e.Edits, Edit{ElementPut, Element{id, value}})
 }
 
@@ -121,7 +130,7 @@ func (e *Editor) remove(id []byte) bool {
 	if !found {
 		return false
 	}
-	if e.s.byID.Cut(e.owned(), rank, rank+1); e.s.kind == SortedSet {
+	if e.s.byID.Cut(rank, rank+1); e.s.kind == SortedSet {
 		e.unindex(id, old)
 	}
 	e.Edits = append(e.Edits, Edit{ElementRemoved, Element{ID: id}})
@@ -130,7 +139,7 @@ func (e *Editor) remove(id []byte) bool {
 
 func (e *Editor) unindex(member, score []byte) {
 	rank := e.s.byScore.Rank(e.scoreKey(member, score))
-	e.s.byScore.Cut(e.owned(), rank, rank+1)
+	e.s.byScore.Cut(rank, rank+1)
 }
 
 // cut removes a range of ranks from a list or stream, with one edit.
@@ -143,7 +152,7 @@ func (e *Editor) cut(lo, hi int) {
 		edit.Op = ElementsRemoved
 		edit.Value, _ = e.s.byID.At(hi - 1)
 	}
-	e.s.byID.Cut(e.owned(), lo, hi)
+	e.s.byID.Cut(lo, hi)
 	e.Edits = append(e.Edits, edit)
 }
 

@@ -3,6 +3,7 @@ package structure
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 )
 
@@ -140,22 +141,48 @@ func validateElements(kind Kind, elements []Element) error {
 }
 
 // Encode appends the binary form of a request, which Decode reads.
-func Encode(dst []byte, r Request) []byte {
-	c := codec{b: append(dst, r.code())}
-	r.fields(&c)
-	return c.b
-}
+func Encode(dst []byte, r Request) []byte { return new(Coder).Encode(dst, r) }
 
 // Decode reads and validates a request, which aliases b.
-func Decode(b []byte) (Request, error) {
+func Decode(b []byte) (Request, error) { return new(Coder).Decode(b) }
+
+// Coder is [Encode] and [Decode] for a caller that handles one request after another, and reuses their memory. The
+// zero value is ready. It is not safe for concurrent use.
+type Coder struct {
+	encoder, decoder codec
+	last             Request
+	room             sliceRoom
+}
+
+// Encode is [Encode].
+func (k *Coder) Encode(dst []byte, r Request) []byte {
+	k.encoder.b = append(dst, r.code())
+	r.fields(&k.encoder)
+	dst, k.encoder.b = k.encoder.b, nil
+	return dst
+}
+
+// Decode is [Decode]. The request is valid until the next Decode or Reset.
+func (k *Coder) Decode(b []byte) (Request, error) {
 	if len(b) == 0 || int(b[0]) >= len(requestTypes) || requestTypes[b[0]] == nil {
 		return nil, ErrMalformed
 	}
-	r, c := requestTypes[b[0]](), codec{b: b[1:], reading: true}
-	if r.fields(&c); !c.done() {
+	if k.Reset(); k.last == nil || k.last.code() != b[0] {
+		k.last = requestTypes[b[0]]()
+	}
+	k.decoder = codec{b: b[1:], reading: true, room: &k.room}
+	if k.last.fields(&k.decoder); !k.decoder.done() {
 		return nil, ErrMalformed
 	}
-	return r, Validate(r)
+	return k.last, Validate(k.last)
+}
+
+// Reset drops all references to the bytes that were decoded last.
+func (k *Coder) Reset() {
+	if k.decoder.reading {
+		reflect.ValueOf(k.last).Elem().SetZero()
+		k.decoder, k.room = codec{}, sliceRoom{}
+	}
 }
 
 // Refusal says why a request had no effect. The numbers are those of space.Code, as which callers see it.
@@ -244,7 +271,7 @@ func (r *Result) fields(c *codec) {
 	c.flags(&r.Existed, &r.Changed, &r.More)
 	c.int(&r.Len)
 	c.int(&r.Count)
-	for i := range sized(c, &r.Numbers) {
+	for i := range sized(c, &r.Numbers, nil) {
 		c.int64(&r.Numbers[i])
 	}
 	c.elements(&r.Elements)

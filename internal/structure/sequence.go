@@ -52,19 +52,21 @@ func (q *Sequence) validate() error {
 }
 
 func (q *Sequence) run(e *Editor, r *Result) Refusal {
-	before, edits := e.s, len(e.Edits)
-	e.owner = nil // so that before stays as it is
+	before, edits, total := e.s, len(e.Edits), *r
+	defer func() { *r = total }() // each step overwrites it
+	e.fork()
 	for i, req := range q.decoded {
 		step, refusal := e.Do(req)
 		switch {
 		case refusal != Accepted:
-		case r.Work.Exhausted():
+		case total.Work.Exhausted():
 			refusal = TooLarge
 		case step.Existed && !e.Exists() && i < len(q.decoded)-1:
 			refusal = Invalid
 		}
-		if r.Work = r.Work.Add(step.Work); refusal != Accepted {
-			e.s, e.Edits, e.owner = before, e.Edits[:edits], nil
+		if total.Work = total.Work.Add(step.Work); refusal != Accepted {
+			e.s, e.Edits = before, e.Edits[:edits]
+			e.fork()
 			return refusal
 		}
 	}

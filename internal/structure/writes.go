@@ -49,12 +49,12 @@ func (q *Put) run(e *Editor, r *Result) Refusal {
 		}
 		switch order := bytes.Compare(x.Value, old); {
 		case !found:
-			e.put(x.ID, x.Value)
+			e.replace(x.ID, nil, x.Value)
 			r.Count++
 		case q.IfGreater && order <= 0, q.IfLess && order >= 0:
 			continue
 		case order != 0:
-			e.put(x.ID, x.Value)
+			e.replace(x.ID, old, x.Value)
 			replaced++
 		}
 		if q.Add {
@@ -128,10 +128,10 @@ func (e *Editor) removeRanks(lo, hi int) {
 	}
 	for x := range e.s.walk(e.s.byScore, lo, hi, false) {
 		_, rank, _ := e.find(x.ID)
-		e.s.byID.Cut(e.owned(), rank, rank+1)
+		e.s.byID.Cut(rank, rank+1)
 		e.Edits = append(e.Edits, Edit{ElementRemoved, Element{ID: x.ID}})
 	}
-	e.s.byScore.Cut(e.owned(), lo, hi)
+	e.s.byScore.Cut(lo, hi)
 }
 
 // RemoveRange removes the elements of a span from a list or sorted set. Count is their number. More than

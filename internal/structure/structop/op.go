@@ -14,9 +14,12 @@ import (
 
 // Op returns the operation that runs a request on the structure under a key. The caller sets its Space, and may
 // set its Lease, which applies if the request creates the structure.
-func Op(key []byte, r structure.Request) space.Op {
-	const usualBytes = 128
-	return space.Op{Code: space.OpStructure, Key: key, Value: structure.Encode(make([]byte, 0, usualBytes), r)}
+func Op(key []byte, r structure.Request) space.Op { return OpWith(new(structure.Coder), key, r) }
+
+// OpWith is Op with the caller's coder.
+func OpWith(k *structure.Coder, key []byte, r structure.Request) space.Op {
+	const usualBytes = 160
+	return space.Op{Code: space.OpStructure, Key: key, Value: k.Encode(make([]byte, 0, usualBytes), r)}
 }
 
 // Fields returns the entry that a read of a map has found, if that is an entry of fields: a small hash.

@@ -2,15 +2,14 @@
 //
 // A write copies the path from the root to its leaf (path copying), so a copy of a [Tree] costs O(1) and
 // can be read by any goroutine while the original changes. To amortize that, every node records the
-// [Owner] that made it, and further writes of that owner modify it in place. A tree must not be shared
-// before its owner has been dropped.
+// generation of the tree that made it, and further writes of that generation modify it in place.
+// [Tree.Fork] starts a new generation.
 //
-// A leaf is one packed byte slice, so the garbage collector sees a pointer for each leaf and not for
-// each item. Bytes in a leaf are never overwritten: keys and values that a tree returns stay valid.
+// The items of a leaf and the bounds of a branch are one packed byte slice each, so the garbage collector does
+// not see a pointer for each key. Bytes in a leaf are never overwritten: keys and values that a tree returns stay valid.
 package btree
 
 import (
-	"bytes"
 	"iter"
 	"slices"
 )
@@ -20,26 +19,29 @@ const (
 	maxLeafBytes = 1024
 	maxChildren  = 32
 	// nodeBytes estimates the memory of a leaf beyond its items, with its share of the branches.
-	nodeBytes = 160
+	nodeBytes = 112
 )
 
-// Owner identifies a sequence of writes. It must not have size zero, because its address is the identity.
-type Owner struct{ _ byte }
-
 // Tree maps keys to values, ordered by key. The zero value is empty.
-type Tree struct{ root *node }
+type Tree struct {
+	root *node
+	gen  generation // no node has a higher one
+}
+
+type generation uint64
+
+// Fork makes further writes to t leave its earlier copies as they are. Call it before writing to a copy,
+// and on the original after taking one.
+func (t *Tree) Fork() { t.gen++ }
 
 // node is a leaf, or a branch if it has children. No node is empty.
 type node struct {
-	owner *Owner
+	gen   generation
 	count int // of the items below
 	size  int // of the packed items below, in bytes
-	items []byte
-
+	// data has the bounds of a branch. In a leaf it ends with the items, and has free room before them.
+	data     []byte
 	children []child
-	// bounds[i] is above all keys of children[i], and at most the first key of children[i+1]. Copies of a
-	// branch share the slice, so it is replaced and never modified.
-	bounds [][]byte
 }
 
 // child repeats the count of a node, so that a search by rank does not visit the nodes that it skips.
@@ -79,7 +81,7 @@ func (t Tree) Find(key []byte) (value []byte, rank int, found bool) {
 		}
 		n = n.children[i].node
 	}
-	at := seek(n.items, key)
+	at := seek(n.items(), key)
 	return at.value, rank + at.rank, at.end > at.start
 }
 
@@ -99,7 +101,7 @@ func (t Tree) At(rank int) (key, value []byte) {
 		}
 		n = n.children[i].node
 	}
-	key, value, _ = next(n.items[offset(n.items, rank):])
+	key, value, _ = next(n.items()[offset(n.items(), rank):])
 	return key, value
 }
 
@@ -114,7 +116,7 @@ func (t Tree) Range(lo, hi int, reverse bool) iter.Seq2[[]byte, []byte] {
 
 func (n *node) walk(lo, hi int, reverse bool, yield func(key, value []byte) bool) bool {
 	if n.children == nil {
-		return walkLeaf(n.items, max(lo, 0), min(hi, n.count), reverse, yield)
+		return walkLeaf(n.items(), max(lo, 0), min(hi, n.count), reverse, yield)
 	}
 	if reverse {
 		first := n.count
@@ -134,20 +136,15 @@ func (n *node) walk(lo, hi int, reverse bool, yield func(key, value []byte) bool
 	return true
 }
 
-func (n *node) childFor(key []byte) int {
-	i, exact := slices.BinarySearchFunc(n.bounds, key, bytes.Compare)
-	if exact {
-		i++
-	}
-	return i
-}
-
 // ownedBy returns the node if it may be modified in place, and otherwise a copy.
-func (n *node) ownedBy(o *Owner) *node {
-	if n.owner == o {
+func (n *node) ownedBy(g generation) *node {
+	switch {
+	case n.gen == g:
 		return n
+	case n.children == nil:
+		return newLeaf(g, slices.Clip(n.items()), n.count)
 	}
-	return &node{owner: o, count: n.count, size: n.size, items: slices.Clip(n.items), children: slices.Clone(n.children), bounds: n.bounds}
+	return &node{gen: g, count: n.count, size: n.size, data: n.data, children: slices.Clone(n.children)}
 }
 
 // recount recomputes the totals of a branch.

@@ -11,6 +11,11 @@ import (
 
 type pair struct{ key, value string }
 
+type returnedValue struct {
+	value []byte
+	was   string
+}
+
 func items(t Tree, lo, hi int, reverse bool) (all []pair) {
 	for k, v := range t.Range(lo, hi, reverse) {
 		all = append(all, pair{string(k), string(v)})
@@ -22,14 +27,14 @@ func items(t Tree, lo, hi int, reverse bool) (all []pair) {
 func checkNode(t *testing.T, n *node, low, high []byte) int {
 	t.Helper()
 	if n.children == nil {
-		first, _, _ := next(n.items)
-		last, _, _ := next(n.items[offset(n.items, n.count-1):])
-		if offset(n.items, n.count) != n.size || len(n.items) != n.size || bytes.Compare(first, low) < 0 || high != nil && bytes.Compare(last, high) >= 0 {
+		first, _, _ := next(n.items())
+		last, _, _ := next(n.items()[offset(n.items(), n.count-1):])
+		if offset(n.items(), n.count) != n.size || bytes.Compare(first, low) < 0 || high != nil && bytes.Compare(last, high) >= 0 {
 			t.Fatalf("a leaf from %.20q to %.20q between %.20q and %.20q is damaged", first, last, low, high)
 		}
 		return 1
 	}
-	bounds, depths := slices.Concat([][]byte{low}, n.bounds, [][]byte{high}), map[int]bool{}
+	bounds, depths := slices.Concat([][]byte{low}, n.appendBounds(nil), [][]byte{high}), map[int]bool{}
 	depth := 0
 	for i, c := range n.children {
 		depth = checkNode(t, c.node, bounds[i], bounds[i+1])
@@ -37,13 +42,13 @@ func checkNode(t *testing.T, n *node, low, high []byte) int {
 			t.Fatalf("a child of %d items is counted as %d", c.count, c.rankSpan)
 		}
 	}
-	if sum := (&node{children: n.children}).recount(); sum.count != n.count || sum.size != n.size || len(depths) != 1 || len(n.bounds) != len(n.children)-1 {
+	if sum := (&node{children: n.children}).recount(); sum.count != n.count || sum.size != n.size || len(depths) != 1 {
 		t.Fatalf("a branch has %d items of %d bytes and says %d of %d; depths %v", sum.count, sum.size, n.count, n.size, depths)
 	}
 	return depth + 1
 }
 
-// A tree answers like a sorted slice, and its earlier copies never change.
+// A tree answers like a sorted slice, and its earlier copies and the values that it has returned never change.
 func TestTreeIsASortedSliceWithCheapCopies(t *testing.T) {
 	type version struct {
 		tree  Tree
@@ -54,20 +59,24 @@ func TestTreeIsASortedSliceWithCheapCopies(t *testing.T) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	var now version
 	var kept []version
-	owner := new(Owner)
+	var returned []returnedValue
 	for step := range 12_000 {
-		key := fmt.Sprintf("%06d", []int{r.IntN(100_000), 100_000 + step}[r.IntN(2)])
+		key := fmt.Sprintf("%06d", []int{20_000 + r.IntN(80_000), 100_000 + step, 20_000 - step}[(step/50+r.IntN(2))%3])
 		at, found := slices.BinarySearchFunc(now.model, key, func(p pair, k string) int { return strings.Compare(p.key, k) })
 		if value, rank, ok := now.tree.Find([]byte(key)); rank != at || ok != found || ok && string(value) != now.model[at].value {
 			t.Fatalf("Find(%s) = %d, %v; want %d, %v", key, rank, ok, at, found)
 		}
 		if cuts := r.IntN(100) < 5+50*(step/9000); cuts {
 			end := min(at+1+r.IntN([]int{1, 1, 1, 3, 60}[r.IntN(5)]), len(now.model))
-			now.tree.Cut(owner, at, end)
+			if at < end {
+				_, value := now.tree.At(at)
+				returned = append(returned, returnedValue{value, string(value)})
+			}
+			now.tree.Cut(at, end)
 			now.model = slices.Delete(now.model, at, end)
 		} else {
 			p := pair{key, strings.Repeat(string(rune('a'+step%26)), r.IntN([]int{5, 300, 300, 2500}[r.IntN(4)]))}
-			if now.tree.Put(owner, []byte(p.key), []byte(p.value)); !found {
+			if now.tree.Put([]byte(p.key), []byte(p.value)); !found {
 				now.model = slices.Insert(now.model, at, p)
 			}
 			now.model[at] = p
@@ -76,7 +85,12 @@ func TestTreeIsASortedSliceWithCheapCopies(t *testing.T) {
 			kept = append(kept, version{now.tree, slices.Clone(now.model)})
 		}
 		if step%1000 == 999 || r.IntN(4) == 0 {
-			owner = new(Owner)
+			now.tree.Fork()
+		}
+	}
+	for _, r := range returned {
+		if string(r.value) != r.was {
+			t.Fatalf("a value that was returned has changed from %.20q to %.20q", r.was, r.value)
 		}
 	}
 	depth := 0

@@ -81,32 +81,24 @@ func walkLeaf(items []byte, lo, hi int, reverse bool, yield func(key, value []by
 	return true
 }
 
-func newLeaf(o *Owner, items []byte, count int) *node {
-	return &node{owner: o, count: count, size: len(items), items: items}
+func newLeaf(g generation, items []byte, count int) *node {
+	return &node{gen: g, count: count, size: len(items), data: items}
 }
 
+func (n *node) items() []byte { return n.data[len(n.data)-n.size:] }
+
 // putInLeaf is put for a leaf.
-func (n *node) putInLeaf(o *Owner, key, value []byte) (left, right *node) {
-	at, size := seek(n.items, key), itemSize(key, value)
+func (n *node) putInLeaf(g generation, key, value []byte) (left, right *node) {
+	old := n.items()
+	at, size := seek(old, key), itemSize(key, value)
 	added := at.start == at.end
-	// A full leaf that is extended at one end stays as it is, so queues fill their leaves completely and
-	// a large item is not copied for its neighbours.
-	if added && n.size+size > maxLeafBytes && (at.start == 0 || at.start == n.size) {
-		single := newLeaf(o, appendItem(make([]byte, 0, size), key, value), 1)
-		if at.start == 0 {
-			return single, n
-		}
-		return n, single
+	if added && (at.start == 0 || at.start == n.size) {
+		return n.extendLeaf(g, at.start == 0, key, value)
 	}
-	inPlace := n.owner == o && at.start == n.size
-	n = n.ownedBy(o)
-	if inPlace {
-		n.items = appendItem(n.items, key, value)
-	} else {
-		items := append(make([]byte, 0, n.size+size-(at.end-at.start)), n.items[:at.start]...)
-		n.items = append(appendItem(items, key, value), n.items[at.end:]...)
-	}
-	if n.size = len(n.items); added {
+	items := append(make([]byte, 0, n.size+size-(at.end-at.start)), old[:at.start]...)
+	items = append(appendItem(items, key, value), old[at.end:]...)
+	n = n.ownedBy(g)
+	if n.data, n.size = items, len(items); added {
 		n.count++
 	}
 	if n.size <= maxLeafBytes || n.count == 1 {
@@ -114,34 +106,62 @@ func (n *node) putInLeaf(o *Owner, key, value []byte) (left, right *node) {
 	}
 	cut, rank := 0, 0
 	for ; rank == 0 || cut < n.size/2 && rank < n.count-1; rank++ {
-		_, _, size := next(n.items[cut:])
+		_, _, size := next(items[cut:])
 		cut += size
 	}
-	return newLeaf(o, bytes.Clone(n.items[:cut]), rank), newLeaf(o, bytes.Clone(n.items[cut:]), n.count-rank)
+	return newLeaf(g, bytes.Clone(items[:cut]), rank), newLeaf(g, bytes.Clone(items[cut:]), n.count-rank)
+}
+
+// extendLeaf adds an item at one end of a leaf. A full leaf stays as it is, so queues fill their leaves completely
+// and a large item is not copied for its neighbours. If the generation has written to the leaf before, more items
+// are likely to follow, and it reserves room for them.
+func (n *node) extendLeaf(g generation, front bool, key, value []byte) (left, right *node) {
+	size, room := itemSize(key, value), 0
+	if n.size+size > maxLeafBytes {
+		if n.gen == g && size <= maxLeafBytes/2 {
+			room = maxLeafBytes
+		}
+		single := newLeaf(g, nil, 0)
+		if single.addAtEnd(front, room, key, value); front {
+			return single, n
+		}
+		return n, single
+	}
+	if n.gen == g {
+		room = min(2*(n.size+size), maxLeafBytes)
+	}
+	n = n.ownedBy(g)
+	n.addAtEnd(front, room, key, value)
+	return n, nil
+}
+
+// addAtEnd adds a first or last item to an owned leaf. If that needs a new buffer, it has at least room bytes.
+func (n *node) addAtEnd(front bool, room int, key, value []byte) {
+	size := itemSize(key, value)
+	switch room = max(room, n.size+size); {
+	case front && len(n.data)-n.size < size:
+		n.data = append(make([]byte, room-n.size, room), n.items()...)
+	case !front && cap(n.data)-len(n.data) < size:
+		n.data = append(make([]byte, 0, room), n.items()...)
+	}
+	if n.count, n.size = n.count+1, n.size+size; front {
+		appendItem(n.items()[:0], key, value)
+	} else {
+		n.data = appendItem(n.data, key, value)
+	}
 }
 
 // cutFromLeaf removes some but not all items of an owned leaf. At the ends that needs no copy.
 func (n *node) cutFromLeaf(lo, hi int) {
-	from := offset(n.items, lo)
-	switch to := from + offset(n.items[from:], hi-lo); {
+	items := n.items()
+	from := offset(items, lo)
+	switch to := from + offset(items[from:], hi-lo); {
 	case to-from <= maxLeafBytes && from == 0:
-		n.items = n.items[to:]
+		n.data = items[to:]
 	case to-from <= maxLeafBytes && to == n.size:
-		n.items = n.items[:from:from]
+		n.data = items[:from:from]
 	default:
-		n.items = slices.Concat(n.items[:from], n.items[to:])
+		n.data = slices.Concat(items[:from], items[to:])
 	}
-	n.count, n.size = n.count-(hi-lo), len(n.items)
-}
-
-// boundBetween returns the shortest key that is above all keys of a leaf, and at most the first key of the
-// next one.
-func boundBetween(left, right *node) []byte {
-	last, _, _ := next(left.items[offset(left.items, left.count-1):])
-	first, _, _ := next(right.items)
-	n := 0
-	for n < len(last) && last[n] == first[n] {
-		n++
-	}
-	return bytes.Clone(first[:n+1])
+	n.count, n.size = n.count-(hi-lo), len(n.data)
 }
