@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -16,7 +17,7 @@ import (
 // follower applies a stream of items to a view. Its plain fields belong to the goroutine of run.
 type follower struct {
 	v       *View
-	indexes *space.Definition // the last definition in the stream
+	indexes *space.Definition // whose indexes new mirrors get: see followIndexes
 	loading []*loading        // by partition; nil unless a snapshot is being received
 	sizes   []int64           // by partition, as counted in View.bytes
 	items   int               // applied so far
@@ -118,6 +119,9 @@ func (f *follower) apply(it *Item) error {
 		f.lastPage.Store(now)
 	}
 	f.items++
+	if err := f.followIndexes(); err != nil {
+		return err
+	}
 	if it.Kind == Reset || l == nil && (p.mirror == nil || it.Kind == Page) {
 		l = f.newLoading()
 		f.loading[it.Partition] = l
@@ -140,6 +144,34 @@ func (f *follower) apply(it *Item) error {
 		return nil
 	}
 	return f.checkSize(it.Partition)
+}
+
+// followIndexes gives all mirrors the indexes of the space's current definition, if those have changed. The stream
+// alone does not tell: a snapshot has no definition, and may have been taken after the change.
+func (f *follower) followIndexes() error {
+	def, err := f.v.set.cfg.Cluster.Space(f.v.def.ID)
+	if err != nil || slices.EqualFunc(def.Indexes, f.indexes.Indexes, sameIndex) {
+		return nil //nolint:nilerr // The stream reports a space that is gone.
+	}
+	f.indexes = def
+	for id := range f.v.parts {
+		if l := f.loading[id]; l != nil {
+			l.mirror.Redefine(def)
+		}
+		if p := &f.v.parts[id]; p.mirror != nil {
+			p.mu.Lock()
+			p.mirror.Redefine(def)
+			p.mu.Unlock()
+		}
+		if err := f.checkSize(space.PartitionID(id)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func sameIndex(a, b space.Index) bool {
+	return a.Name == b.Name && a.Ordered == b.Ordered && slices.Equal(a.Fields, b.Fields)
 }
 
 // applyLive applies changes to the partition that is being served, all under one lock.
@@ -205,7 +237,6 @@ func (f *follower) redefine(m *space.Mirror, encoded []byte) error {
 	if err := f.v.noteDefinition(&def); err != nil {
 		return err
 	}
-	f.indexes = &def
 	m.Redefine(&def)
 	return nil
 }

@@ -285,6 +285,12 @@ func TestSizeLimits(t *testing.T) {
 			t.Errorf("write %d was refused", n)
 		}
 		time.Sleep(time.Second)
+		// The index was added while the members were loading their views. Each must have it in every partition.
+		for i := range 3 {
+			if st := statsOf(t, c.Member(i)); st.Bytes != statsOf(t, c.Member(0)).Bytes || st.Bytes < st.MaxSize {
+				t.Errorf("member %d has %+v, and the first one %d bytes", i, st, statsOf(t, c.Member(0)).Bytes)
+			}
+		}
 		wantError(t, errorOf(small.Read(ctx, "0")), grid.ErrTooLarge, "MaxBytes")
 		wantError(t, errorOf(grid.OpenView[price](ctx, g, "prices", grid.ViewOptions{MaxBytes: 1 << 10})), grid.ErrTooLarge, "1024 bytes")
 		wantError(t, errorOf(s.Change(ctx, "0", grid.Set("shop", long+long))), grid.ErrTooLarge, "")
