@@ -12,6 +12,14 @@ import (
 
 // SORT and SORT_RO. They run on an overlay, and each key that a pattern names counts towards its limits.
 
+// The limits of a result. Each GET pattern multiplies it, so those of the input do not bound it.
+const (
+	maxSortValues = 16 << 20
+	maxSortBytes  = 512 << 20
+)
+
+const errSortSize = replyError("ERR SORT returns at most 16,777,216 values and 512 MiB (nothing was changed; use LIMIT)")
+
 type sortOptions struct {
 	by                []byte // nil: by the items themselves
 	unsorted          bool   // BY has no *
@@ -67,14 +75,8 @@ func (cs *connState) sort(c Command, mayStore bool) {
 		items = items[:min(o.count, int64(len(items)))]
 	}
 	var rows []structure.Element
-	if len(o.gets) == 0 {
-		o.gets = [][]byte{[]byte("#")}
-	}
-	for _, x := range items {
-		for _, pattern := range o.gets {
-			value, failed := cs.byPattern(pattern, x.item)
-			rows, err = append(rows, structure.Element{Value: value}), cmp.Or(err, failed)
-		}
+	if err == nil {
+		rows, err = o.rows(cs, items)
 	}
 	switch {
 	case err != nil:
@@ -87,6 +89,30 @@ func (cs *connState) sort(c Command, mayStore bool) {
 			cs.bulkOrNull(x.Value)
 		}
 	}
+}
+
+// rows returns the values that the GET patterns name for each item.
+func (o *sortOptions) rows(cs *connState, items []sortItem) (rows []structure.Element, err error) {
+	if len(o.gets) == 0 {
+		o.gets = [][]byte{[]byte("#")}
+	}
+	if len(items)*len(o.gets) > maxSortValues {
+		return nil, errSortSize
+	}
+	size := 0
+	for _, x := range items {
+		for _, pattern := range o.gets {
+			value, err := cs.byPattern(pattern, x.item)
+			if err != nil {
+				return nil, err
+			}
+			if size += len(value); size > maxSortBytes {
+				return nil, errSortSize
+			}
+			rows = append(rows, structure.Element{Value: value})
+		}
+	}
+	return rows, nil
 }
 
 func (cs *connState) bulkOrNull(value []byte) {
@@ -162,7 +188,10 @@ func (cs *connState) byPattern(pattern, item []byte) ([]byte, error) {
 	before, after, ok := bytes.Cut(pattern, []byte("*"))
 	switch {
 	case string(pattern) == "#":
-		return append([]byte{}, item...), nil
+		if item == nil {
+			return []byte{}, nil
+		}
+		return item, nil
 	case !ok:
 		return nil, nil
 	}

@@ -96,6 +96,9 @@ func TestLargeStructures(t *testing.T) {
 			}
 		}
 
+		p.expect("SORT l BY nosort"+strings.Repeat(" GET #", 300), `-ERR SORT returns at most .*`)
+		p.expect("SORT s BY nosort"+strings.Repeat(" GET #", 5000), `-ERR SORT returns at most .*`)
+
 		p.ask("SPACE.CREATE db2 MODE replicated;SELECT 2;SET s kept;SELECT 0")
 		p.expect("COPY s s DB 2 REPLACE;SELECT 2;GET s;LLEN l;BLPOP l 0;RPUSH l a", `-ERR .*cannot hold.*;\+OK;"kept";0;(-ERR .*cannot hold.*){2}`)
 	}, smallGrid)
