@@ -61,10 +61,14 @@ PRODUCT  = $$($(GO) list ./... | grep -vE '$(UNRACED)|$(WHOLES)')
 race-build:
 	CGO_ENABLED=1 $(ROOMY) $(GO) list -export -test -f '{{""}}' $(RACE) $(PRODUCT)
 
-race-smoke: ## run the tests of the product's packages under the race detector
-	@$(RACING) -skip "^Test($$(echo $(ALONE) | tr ' ' '|'))$$" $(PRODUCT)
+# The detector makes tests ten times slower, so each commit runs half of them: those whose names end with one of these
+# letters, or the others. The commit's hash decides which.
+HALF ?= $(if $(shell git rev-parse HEAD 2>/dev/null | grep '[0-7]$$'),[a-n],[^a-n])
 
-race: ## the same with the long ones, and those of the command, the examples and the simulator (15 minutes)
+race-smoke: ## run half of the tests of the product's packages under the race detector; HALF=. runs both
+	@$(RACING) -run '$(HALF)$$' -skip "^Test($$(echo $(ALONE) | tr ' ' '|'))$$" $(PRODUCT)
+
+race: ## all of them with the long ones, and those of the command, the examples and the simulator (15 minutes)
 	@$(RACING) $(RACED)
 
 fuzz: ## fuzz every target for FUZZTIME, all of them for FUZZBUDGET seconds at most
