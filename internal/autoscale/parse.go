@@ -13,6 +13,8 @@ import (
 	"unicode"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/spacegrid/spacegrid/internal/yamlfile"
 )
 
 // MaxFileBytes is the size of the largest file that [Parse] accepts.
@@ -148,7 +150,7 @@ func mapping(known fields) valueReader {
 			key, value := pair[0], pair[1]
 			read, ok := known[key.Value]
 			if !ok {
-				return errorAt(key, "unknown key %.64q: did you mean %q? The keys here are %s", key.Value, nearest(key.Value, names), strings.Join(names, ", "))
+				return errorAt(key, "unknown key %.64q: did you mean %q? The keys here are %s", key.Value, yamlfile.Nearest(key.Value, names), strings.Join(names, ", "))
 			}
 			if line, twice := seen[key.Value]; twice {
 				return errorAt(key, "the key %q was already given on line %d", key.Value, line)
@@ -239,29 +241,4 @@ func describe(n *yaml.Node) string {
 
 func errorAt(n *yaml.Node, format string, args ...any) error {
 	return fmt.Errorf("line %d: %s", n.Line, fmt.Sprintf(format, args...))
-}
-
-// nearest returns the name with the smallest edit distance to word.
-func nearest(word string, names []string) string {
-	word = strings.ToLower(word)
-	return slices.MinFunc(names, func(a, b string) int { return editDistance(word, a) - editDistance(word, b) })
-}
-
-// editDistance returns the Levenshtein distance, keeping one row of the table.
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0]++
-		for j := range len(b) {
-			if a[i] != b[j] {
-				diagonal++
-			}
-			diagonal, row[j+1] = row[j+1], min(diagonal, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }
