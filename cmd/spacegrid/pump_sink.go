@@ -135,7 +135,7 @@ See docs/postgres.md, docs/writers.md, docs/kafka.md and docs/nats.md for all se
 				return err
 			}
 			if !c.Flags().Changed("required") {
-				d.Required = sinkkinds.Hosted(d.Kind) || sinkkinds.UsesExistingTables(d.Kind, d.Config)
+				d.Required = sinkkinds.RequiredByDefault(d.Kind, d.Config)
 			}
 			if err := checkSink(d.Kind, d.Config); err != nil {
 				return err
@@ -247,14 +247,8 @@ func checkSink(kind, config string) error {
 
 // checkSinkLevel refuses settings that older members of the cluster could not read.
 func checkSinkLevel(g *grid.Grid, kind, config string) error {
-	if g.Router().State().Level < space.LevelOrigins && sinkkinds.Hosted(kind) {
-		return cli.Usagef("sinks of kind %s need level %d, since older members cannot feed them; nothing is changed (finish the upgrade first: spacegrid upgrade finish)", kind, space.LevelOrigins)
-	}
-	if g.Router().State().Level < space.LevelOrigins && sinkkinds.UsesExistingTables(kind, config) {
-		return cli.Usagef("existing and delete_on need level %d, since older members cannot read them; nothing is changed (finish the upgrade first: spacegrid upgrade finish)", space.LevelOrigins)
-	}
-	if g.Router().State().Level < space.LevelAtomic && sinkkinds.SetsForeignRows(kind, config) {
-		return cli.Usagef("foreign_rows needs level %d, since older members cannot read it; nothing is changed (finish the upgrade first: spacegrid upgrade finish)", space.LevelAtomic)
+	if err := sinkkinds.CheckLevel(g.Router().State().Level, kind, config); err != nil {
+		return cli.Usagef("%v", err)
 	}
 	return nil
 }

@@ -27,7 +27,8 @@ const (
 	List        Verb = "list"
 	AddUser     Verb = "user add" // with a token if it has no password
 	AlterUser   Verb = "user alter"
-	PutUser     Verb = "user put" // alter, or add as disabled: as ACL SETUSER does
+	PutUser     Verb = "user put"     // alter, or add as disabled: as ACL SETUSER does
+	DeclareUser Verb = "user declare" // add or alter, but only what differs
 	RemoveUser  Verb = "user remove"
 	AddToken    Verb = "token add"
 	RemoveToken Verb = "token remove"
@@ -38,6 +39,7 @@ const (
 var VerbRights = map[Verb]Right{
 	WhoAmI: LoggedIn, CertStatus: Monitor,
 	List: Grant, AddUser: Grant, AlterUser: Grant, PutUser: Grant, RemoveUser: Grant, AddToken: Grant, RemoveToken: Grant, Invite: Grant,
+	DeclareUser: Grant,
 }
 
 // Request is what an administrator asks of a member.
@@ -55,6 +57,11 @@ type Request struct {
 	AddsPassword bool `json:"-"`
 	// RevokeChannels revokes all rules for channels, as resetchannels of ACL SETUSER does.
 	RevokeChannels bool `json:"-"`
+
+	// Tokens replace those that DeclareUser has given the user before. Nil leaves them.
+	Tokens []string `json:"tokens,omitzero"`
+	// DryRun makes DeclareUser only report what it would change.
+	DryRun bool `json:"dry_run,omitempty"`
 
 	Life time.Duration `json:"life,omitempty"` // of a token; 0: no end
 	Note string        `json:"note,omitempty"`
@@ -80,6 +87,8 @@ type Answer struct {
 	Secret string       `json:"token,omitempty"` // returned only this once
 	Cert   *cert.Status `json:"cert,omitempty"`
 	Gossip string       `json:"join,omitempty"` // the address at which the new process joins
+	// Changes describes what DeclareUser has changed, without secrets.
+	Changes []string `json:"changes,omitempty"`
 	// Unreached are the members that have not confirmed a change.
 	Unreached []string `json:"unreached,omitempty"`
 }
@@ -135,6 +144,8 @@ func (w *Who) Administer(ctx context.Context, q Request) (a Answer, err error) {
 		if a.Secret, err = g.Certs().Invite(cert.Role(q.Name), q.Uses, q.Life); err != nil {
 			err = invalid(err.Error(), "")
 		}
+	case DeclareUser:
+		return w.declare(ctx, &q)
 	default:
 		a, err = w.edit(ctx, &q)
 	}
@@ -151,17 +162,8 @@ func (w *Who) edit(ctx context.Context, q *Request) (a Answer, err error) {
 	}
 	var takes bool
 	err = w.gate.change(ctx, func(r *userTable) (err error) {
-		// Check again: the version of the table being edited may have revoked the permission.
-		w.gate.Sync()
-		if err := w.May(Need{Right: Grant}); err != nil {
+		if err := w.mayEdit(q); err != nil {
 			return err
-		}
-		level := w.gate.cfg.Level
-		if level != nil && level() < space.LevelSnapshots && slices.ContainsFunc(q.Grant, func(r Rule) bool { return r.Right == Run }) {
-			return invalid(fmt.Sprintf("a rule run:UNIT needs a grid at level %d", space.LevelSnapshots), "finish the upgrade: see spacegrid upgrade status")
-		}
-		if level != nil && level() < space.LevelStructures && slices.ContainsFunc(q.Grant, Rule.OnChannels) {
-			return invalid(fmt.Sprintf("a rule for channels needs a grid at level %d", space.LevelStructures), "upgrade all members, then run spacegrid upgrade finish")
 		}
 		takes = q.takesAway(r)
 		switch q.Verb {
@@ -186,6 +188,23 @@ func (w *Who) edit(ctx context.Context, q *Request) (a Answer, err error) {
 	}
 	a.Unreached, err = w.gate.spread(ctx, takes)
 	return a, err
+}
+
+// mayEdit refuses an edit that w or the level of the grid does not allow.
+func (w *Who) mayEdit(q *Request) error {
+	// Check again: the version of the table being edited may have revoked the permission.
+	w.gate.Sync()
+	if err := w.May(Need{Right: Grant}); err != nil {
+		return err
+	}
+	level := w.gate.cfg.Level
+	if level != nil && level() < space.LevelSnapshots && slices.ContainsFunc(q.Grant, func(r Rule) bool { return r.Right == Run }) {
+		return invalid(fmt.Sprintf("a rule run:UNIT needs a grid at level %d", space.LevelSnapshots), "finish the upgrade: see spacegrid upgrade status")
+	}
+	if level != nil && level() < space.LevelStructures && slices.ContainsFunc(q.Grant, Rule.OnChannels) {
+		return invalid(fmt.Sprintf("a rule for channels needs a grid at level %d", space.LevelStructures), "upgrade all members, then run spacegrid upgrade finish")
+	}
+	return nil
 }
 
 // takesAway reports whether the request may reduce a user's access.

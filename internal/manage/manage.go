@@ -74,13 +74,22 @@ func Member(ctx context.Context, g *grid.Grid, do, name string, copiesMayShrink 
 
 // Set changes the settings that are not empty.
 func Set(ctx context.Context, g *grid.Grid, s scale.Settings) error {
+	c, err := SetCommand(s)
+	if err != nil {
+		return err
+	}
+	return order(ctx, g, c)
+}
+
+// SetCommand returns the command that changes the settings that are not empty.
+func SetCommand(s scale.Settings) (*cluster.SetScale, error) {
 	c := &cluster.SetScale{CopyRate: s.CopyRate}
 	switch n, err := strconv.Atoi(s.Groups); {
 	case s.Groups == "":
 	case s.Groups == scale.Auto:
 		c.Groups = -1
 	case err != nil || n < 1:
-		return invalidf("groups %q: write a number, or auto", s.Groups)
+		return nil, invalidf("groups %q: write a number, or auto", s.Groups)
 	default:
 		c.Groups = n
 	}
@@ -89,15 +98,15 @@ func Set(ctx context.Context, g *grid.Grid, s scale.Settings) error {
 	case scale.Auto, scale.Manual:
 		c.Manual = new(s.Moves == scale.Manual)
 	default:
-		return invalidf("moves %q: write auto or manual", s.Moves)
+		return nil, invalidf("moves %q: write auto or manual", s.Moves)
 	}
 	if s.LostAfter == scale.Never {
 		c.LostAfter, s.LostAfter = -1, ""
 	}
 	if err := cmp.Or(delay(&c.LostAfter, s.LostAfter), delay(&c.GrowAfter, s.GrowAfter), delay(&c.ShrinkAfter, s.ShrinkAfter)); err != nil {
-		return err
+		return nil, err
 	}
-	return order(ctx, g, c)
+	return c, nil
 }
 
 func delay(into *time.Duration, text string) (err error) {
