@@ -241,6 +241,13 @@ groups:
         annotations:
           summary: "The provisioner of a unit has died or hangs"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridApplyFailed
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="apply-failed"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A member cannot apply its --apply file"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridDiskFilling
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="disk-filling"}) == 1
         for: 15m

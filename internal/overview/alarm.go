@@ -71,6 +71,7 @@ func Kinds() []Kind {
 		unitKind("unit-no-signal", "A provisioner cannot read the load of its unit",
 			"Start a majority of the members, fix the network, or finish the upgrade. Then check:"),
 		{"provisioner-away", false, 5 * minute, "The provisioner of a unit has died or hangs", provisionerAway},
+		{"apply-failed", false, 5 * minute, "A member cannot apply its --apply file", eachMember(applyFailed)},
 		{"disk-filling", false, 15 * minute, "Less than a tenth of a member's disk is free", eachMember(diskFilling)},
 		{"disk-slow", false, 5 * minute, "A member's disk is slow to sync", eachMember(diskSlow)},
 		{"clocks-apart", false, 10 * minute, "A member's clock differs from the others'", clocksApart},

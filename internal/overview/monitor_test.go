@@ -59,6 +59,7 @@ func TestEachConditionRaisesItsAlarm(t *testing.T) {
 		"upgrade-unfinished cluster":    func(v *View, _ *Member) { v.Level-- },
 		"certificate-trouble member m2": func(_ *View, m *Member) { m.sample.Certificate = &Certificate{Trouble: "it expires"} },
 		"move-blocked member m2":        func(_ *View, m *Member) { m.Problem = "no room" },
+		"apply-failed member m2":        func(_ *View, m *Member) { m.sample.ApplyError = "grid.yaml: line 3: unknown key" },
 		"copies-short cluster":          func(v *View, _ *Member) { v.Copies = 5 },
 		"sink-held-back sink shop":      func(_ *View, m *Member) { m.sample.Sinks[0].Alarms = []string{"held back"} },
 		"sink-away sink shop":           func(_ *View, m *Member) { m.sample.Sinks[0].Alarms = []string{"away", "behind"} },

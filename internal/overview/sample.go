@@ -28,6 +28,8 @@ type Sample struct {
 	Twins    map[string]string `json:"twins,omitempty"` // gossip addresses of second processes, by the name that they use
 	Process  *Process          `json:"process,omitempty"`
 	Disk     *Disk             `json:"disk,omitempty"` // nil without a data directory
+	// ApplyError says why the file of --apply is not in force. It is empty if it is.
+	ApplyError string `json:"apply_error,omitempty"`
 	// Certificate is nil in an open grid.
 	Certificate *Certificate `json:"certificate,omitempty"`
 	// Views are those of the first MaxSpaces replicated and eventual spaces, by name.

@@ -197,6 +197,11 @@ var troubles = map[string]func(*testing.T) trouble{
 		s.must(s.Member(0).SetClock(time.Minute))
 		return trouble{s, "member m1", func() { s.must(s.Member(0).SetClock(0)) }}
 	},
+	"apply-failed": func(t *testing.T) trouble {
+		file := t.TempDir() + "/grid.yaml"
+		s := start(t, 1, "--apply", file)
+		return trouble{s, "member m1", func() { s.run("echo 'spaces: {orders: {key: id}}' > " + file) }}
+	},
 	"backup-old": func(t *testing.T) trouble { return trouble{start(t, 1, "--alarm-backup", "24h"), "member m1", nil} },
 	"versions-differ": func(t *testing.T) trouble {
 		s, upgrade := withOlder(t)
