@@ -30,9 +30,12 @@ import (
 // Main parses the command line and runs the program until SIGINT or SIGTERM, then returns. It exits
 // the process with status 1 after a failure, and with status 2 after a usage error.
 //
+// A flag that is not given is read from the variable SPACEGRID_<FLAG>, or else from the YAML file
+// that --config names.
+//
 // Main also parses the flags that the program has defined with package flag, before any function of
 // a unit runs, so do not call flag.Parse. These flags take two hyphens, and override a member's
-// flag of the same name.
+// flag of the same name. They are not read from the environment or the file.
 func Main(units ...*processingunit.Unit) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	p := &serve.Program{Units: units}
@@ -41,11 +44,12 @@ func Main(units ...*processingunit.Unit) {
 	if err == nil {
 		return
 	}
-	fmt.Fprintln(os.Stderr, "error:", err)
-	status := 1
+	status, advice := 1, ""
 	if _, usage := errors.AsType[serve.UsageError](err); usage || !p.Begun {
-		fmt.Fprintln(os.Stderr, "  --help lists the flags")
-		status = 2
+		status, advice = 2, "  --help lists the flags\n"
+	}
+	if !p.LogFailure(err) {
+		fmt.Fprintf(os.Stderr, "error: %v\n%s", err, advice)
 	}
 	os.Exit(status) //nolint:revive // it stands for the program's main
 }

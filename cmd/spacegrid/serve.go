@@ -13,13 +13,24 @@ import (
 
 func (a *app) serveCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:     "serve",
-		Short:   "Run a member of a grid",
-		Example: `  spacegrid serve --name m1 --dir data/m1 --expect 3 --port-base 7400 --join 127.0.0.1:7413,127.0.0.1:7423`,
-		Args:    cobra.NoArgs,
+		Use:   "serve",
+		Short: "Run a member of a grid",
+		Example: `  spacegrid serve --name m1 --dir data/m1 --expect 3 --port-base 7400 --join 127.0.0.1:7413,127.0.0.1:7423
+  spacegrid serve --config /etc/spacegrid/spacegrid.yaml`,
+		Args: cobra.NoArgs,
 	}
-	run := a.member(c)
-	c.RunE = func(c *cobra.Command, _ []string) error { return run(c.Context(), nil) }
+	p := configurable(c)
+	p.Out = a.Err
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		err := p.Settings.Load()
+		if err == nil {
+			err = p.Settings.Explain(p.RunMember(c.Context()))
+		}
+		if err = asUsage(err); p.LogFailure(err) {
+			return cli.Exit(cli.ExitCode(err))
+		}
+		return err
+	}
 	return c
 }
 

@@ -2,9 +2,7 @@ package serve
 
 import (
 	"context"
-	"errors"
 	"flag"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,8 +14,10 @@ import (
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
+const workerFlag = "worker"
+
 // workerFlags are the flags that apply with --worker.
-var workerFlags = []string{"worker", "addr", "name", "app", "http", "allow-origin", "drain-delay", "insecure", "log-level"}
+var workerFlags = []string{workerFlag, configFlag, "log-format", "addr", "name", "app", "http", "allow-origin", "drain-delay", "insecure", "log-level"}
 
 // Program is a member or a worker that runs processing units: see package member.
 type Program struct {
@@ -31,22 +31,46 @@ type Program struct {
 
 // Command returns the program's command line. It includes the flags that were defined with package flag.
 func (p *Program) Command() *cobra.Command {
+	if p.Out == nil {
+		p.Out = os.Stderr
+	}
 	var ours cobra.Command
 	p.Register(&ours)
 	p.Login.Register(ours.Flags())
-	ours.Flags().BoolVar(&p.worker, "worker", false, "hold no data: run services, routes, jobs, schedules and watches for the members at --addr")
+	ours.Flags().BoolVar(&p.worker, workerFlag, false, "hold no data: run services, routes, jobs, schedules and watches for the members at --addr")
 	ours.Flags().StringSliceVar(&p.addrs, "addr", []string{"127.0.0.1:7381"}, "with --worker: peer address of a member, or several")
 	ours.Flags().StringVar(&p.app, "app", "", "address for the HTTP routes of the units, without the grid's TLS and logins (default: none)")
+	p.Settings.Register(ours.Flags())
+	p.Settings.ignores = p.ignoresVariable
 	c := &cobra.Command{
 		Use: filepath.Base(os.Args[0]), Short: "Run a member of a grid, or a worker, with the processing units of this program",
 		Args: cobra.NoArgs, SilenceUsage: true, SilenceErrors: true,
-		PreRunE: func(*cobra.Command, []string) error { return p.check(ours.Flags()) },
-		RunE:    func(c *cobra.Command, _ []string) error { return p.run(c.Context()) },
+		PreRunE: func(*cobra.Command, []string) error {
+			if err := p.Settings.Load(); err != nil {
+				return err
+			}
+			return p.Settings.Explain(p.check(ours.Flags()))
+		},
+		RunE: func(c *cobra.Command, _ []string) error { return p.Settings.Explain(p.run(c.Context())) },
 	}
 	// Add the program's flags first, so that a flag of a later release cannot shadow one.
 	c.Flags().AddGoFlagSet(flag.CommandLine)
 	c.Flags().AddFlagSet(ours.Flags())
 	return c
+}
+
+// ignoresVariable reports whether a flag's variable is meant for another role. Members, workers and
+// the command line often share an environment, so that is not an error.
+func (p *Program) ignoresVariable(flag string) bool {
+	switch {
+	case flag == "addr":
+		// SPACEGRID_ADDR is commonly set for the command line. With the flag --worker it has never
+		// replaced the default, and must not start to send a local worker to another grid.
+		return !p.worker || p.Settings.loaded[workerFlag].origin == originFlag
+	case p.worker:
+		return !slices.Contains(workerFlags, flag) && !slices.Contains(CredentialFlags, flag)
+	}
+	return slices.Contains(CredentialFlags, flag)
 }
 
 // check refuses flags that would have no effect.
@@ -55,12 +79,12 @@ func (p *Program) check(flags *pflag.FlagSet) (err error) {
 		switch {
 		case slices.Contains(CredentialFlags, f.Name):
 			if f.Changed && !p.worker {
-				err = fmt.Errorf("--%s is for --worker; a member joins with --join-token-file", f.Name)
+				err = usagef("--%s is for --worker; a member joins with --join-token-file", f.Name)
 			}
 		case f.Changed && p.worker && !slices.Contains(workerFlags, f.Name):
-			err = fmt.Errorf("--%s is for members; a worker finds them with --addr", f.Name)
+			err = usagef("--%s is for members; a worker finds them with --addr", f.Name)
 		case f.Changed && !p.worker && f.Name == "addr":
-			err = errors.New("--addr is for --worker; a member finds the others with --join")
+			err = usagef("--addr is for --worker; a member finds the others with --join")
 		}
 	})
 	return err
@@ -68,9 +92,6 @@ func (p *Program) check(flags *pflag.FlagSet) (err error) {
 
 func (p *Program) run(ctx context.Context) error {
 	p.Begun, p.Ready = true, p.deploy
-	if p.Out == nil {
-		p.Out = os.Stderr
-	}
 	if p.worker {
 		p.Opened = p.expect
 		return p.RunWorker(ctx, p.addrs)

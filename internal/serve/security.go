@@ -135,9 +135,10 @@ func (p *Process) introduceSecured(g *grid.Grid) {
 	if !p.security.createsCA {
 		return
 	}
-	// Print a token only if --expect asks for more members, because it would end up in a log.
+	// Print a token only if --expect asks for more members, because it would end up in a log. A JSON
+	// log is meant to be collected, so it never gets one.
 	token, err := g.Gate().Certs().Invite(cert.Member, c.Expect-1, cert.JoinTime)
-	if err != nil {
+	if err != nil || p.logFormat == logJSON {
 		p.notef("made a certificate authority; for more members: spacegrid join-token --admin %s", c.Dir)
 		return
 	}
