@@ -65,16 +65,17 @@ Try it:
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return cli.Usagef("%w", err) })
 	a.Flags.Register(root)
 	root.AddCommand(
-		a.devCommand(), a.serveCommand(), demo.Command(a.App, a.member), trial.Command(a.App),
+		a.devCommand(), a.serveCommand(), isolated(demo.Command(a.App, a.member)), isolated(trial.Command(a.App)),
 		a.statusCommand(), a.doctorCommand(), a.eventsCommand(), a.membersCommand(), a.spacesCommand(), a.spaceCommand(), a.collisionsCommand(),
 		a.writeCommand(), a.readCommand(), a.takeCommand(), a.queryCommand(), a.watchCommand(),
 		a.changeCommand(), a.claimCommand(), a.ackCommand(), a.nackCommand(), a.extendCommand(), a.aggregateCommand(), a.explainCommand(), a.callCommand(),
-		a.importCommand(), a.exportCommand(), a.storeCommand(), a.pumpCommand(), a.sinkCommand(), a.readerCommand(), a.writerCommand(), bench.Command(a.App), chaos.Command(a.App), a.upgradeCommand(), a.versionCommand(),
+		a.importCommand(), a.exportCommand(), a.storeCommand(), a.pumpCommand(), a.sinkCommand(), a.readerCommand(), a.writerCommand(), isolated(bench.Command(a.App)), isolated(chaos.Command(a.App)), a.upgradeCommand(), a.versionCommand(),
 		a.userCommand(), a.tokenCommand(), a.joinTokenCommand(), a.certCommand(),
 	)
 	root.AddCommand(a.memberCommand(), a.scaleCommand(), a.unitCommand(), a.jobsCommand(), a.topCommand())
 	root.AddCommand(a.lockCommand(), a.leaderCommand(), a.allowCommand())
 	root.AddCommand(a.publishCommand(), a.subscribeCommand())
+	root.AddCommand(a.configCommand(), a.applyCommand())
 	cli.ExplainArgs(root)
 	return root
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/cert"
 	"github.com/spacegrid/spacegrid/internal/collector"
 	"github.com/spacegrid/spacegrid/internal/dispatch"
 	"github.com/spacegrid/spacegrid/internal/hosting"
@@ -37,6 +38,8 @@ const revisionVariable = "SPACEGRID_UNIT_VERSION"
 // Process is a member or a worker, with its client ports.
 type Process struct {
 	Flags
+	// Settings holds the sources of the flags, if the command has registered it.
+	Settings Settings
 	// Login is the worker's login for a secured grid.
 	Login Credentials
 	// Out receives the log and the messages for the operator.
@@ -57,7 +60,14 @@ func (p *Process) RunMember(ctx context.Context) error {
 		c := p.Config
 		c.Logger, c.Sinks, c.OnFatal, c.Early, c.Version = log, sinkkinds.All(c.Cluster), p.fatal, true, version.Program
 		c.Readers = sinkkinds.Readers()
+		var err error
+		if c.Zone, err = p.zone(ctx, serviceAccountDir, log); err != nil {
+			return nil, err
+		}
 		if c.Security != nil {
+			if p.security.Token != "" && !cert.Present(p.security.Certs) {
+				notifySystemd(systemdReady, log) // opening waits for the member that issued the token
+			}
 			return p.openSecured(ctx, c)
 		}
 		return grid.Open(ctx, c)
@@ -93,6 +103,7 @@ func (p *Process) RunWorker(ctx context.Context, addrs []string) error {
 		return err
 	}
 	return p.run(ctx, func(log *slog.Logger) (*grid.Grid, error) {
+		notifySystemd(systemdReady, log)
 		log.Info("waiting for a member", "addr", addrs)
 		g, err := grid.DialWith(ctx, dial, addrs...)
 		switch {
@@ -108,7 +119,7 @@ func (p *Process) RunWorker(ctx context.Context, addrs []string) error {
 func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, error)) (err error) {
 	start := time.Now()
 	OutliveReaders()
-	log, err := Logger(p.Out, p.logLevel)
+	log, err := p.newLogger(p.Out)
 	if err != nil {
 		return err
 	}
@@ -117,6 +128,8 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 		return err
 	}
 	log = overview.Record(log)
+	p.Settings.logSources(log)
+	defer notifyStopping(ctx, log)()
 	logFileLimit(log)
 	ports.secure(p.security.portTLS)
 	ports.answerProbes(log)
@@ -152,10 +165,12 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 		ports.close(closing)
 	}()
 	p.introduce(g)
+	notifySystemd(systemdReady, log)
 	if err = g.Ready(ctx); err == nil && p.Ready != nil {
 		err = p.Ready(ctx, g)
 	}
 	if err == nil {
+		defer p.startApply(ctx, g, log)()
 		err = ports.serveApp(g, p.app, log)
 	}
 	switch {
@@ -215,7 +230,7 @@ func (p *Process) introduce(g *grid.Grid) {
 	}
 }
 
-func (p *Process) notef(format string, args ...any) { fmt.Fprintf(p.Out, format+"\n", args...) }
+func (p *Process) notef(format string, args ...any) { p.note(fmt.Sprintf(format, args...)) }
 
 func orNone(s string) string {
 	if s == "" {
