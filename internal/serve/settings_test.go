@@ -115,6 +115,7 @@ func TestFilesAsPeopleWriteThem(t *testing.T) {
 		"port-base: 1\n\nport_base: 2":    `f.yaml: line 3: the key "port-base" is repeated; it first appears on line 1`,
 		"alarm_lag: 5":                    "f.yaml: line 1: alarm-lag: the duration 5 has no unit: write 5s, 5m or 5h",
 		"drain-delay: 5":                  "f.yaml: line 1: drain-delay: the duration 5 has no unit: write 5s, 5m or 5h",
+		"a: b\nc:\u00a0d\ne: f":           "f.yaml: line 2: could not find expected ':' (the file has a no-break space, U+00A0: replace it with a plain one)",
 		"expect: three":                   `f.yaml: line 1: expect: "three" is not a whole number`,
 		"secure: maybe":                   `f.yaml: line 1: secure: "maybe" is neither true nor false`,
 		"zone: [a, b]":                    "f.yaml: line 1: zone: expected one value, not a list or a mapping",

@@ -48,7 +48,7 @@ func Parse(data []byte) (Entry, error) {
 		case errors.Is(err, io.EOF):
 			return root, nil
 		case err != nil:
-			return root, syntaxError(err)
+			return root, syntaxError(err, data)
 		case isNull(doc.Content[0]):
 		case !isNull(root.node):
 			return root, fmt.Errorf("line %d: a second YAML document begins; the file must have only one", doc.Line)
@@ -59,11 +59,15 @@ func Parse(data []byte) (Entry, error) {
 }
 
 // syntaxError adds the usual remedy to an error of the YAML parser.
-func syntaxError(err error) error {
+func syntaxError(err error, data []byte) error {
 	text := strings.TrimPrefix(err.Error(), "yaml: ")
 	switch {
 	case strings.Contains(text, "UTF-"), strings.Contains(text, "control characters"):
 		return fmt.Errorf("%s (save the file as UTF-8)", text)
+	case bytes.ContainsRune(data, '\u00a0'):
+		return fmt.Errorf("%s (the file has a no-break space, U+00A0: replace it with a plain one)", text)
+	case bytes.HasPrefix(data, []byte("```")):
+		return errors.New("line 1: remove the Markdown fence, which is not YAML")
 	case strings.Contains(text, "anchor"): // the parser would quote the value
 		return errors.New("a value that starts with * refers to no YAML anchor: put it in quotes")
 	}
