@@ -31,6 +31,9 @@ func (s *Server) checks() []check {
 	if s.grid.Node() == nil || s.grid.Host().Dispatcher().HasUnits() {
 		all = append(all, check{"units", (*Server).unitsReady})
 	}
+	if starting := s.grid.Host().Starting; starting != nil {
+		all = append(all, check{"apply", func(*Server, context.Context) error { return starting() }})
+	}
 	return all
 }
 

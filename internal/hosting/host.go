@@ -20,6 +20,10 @@ type Host struct {
 	broker     pubsub.Broker
 	keyspace   pubsub.Keyspace
 
+	// Starting, if not nil, is a check of /readyz for work that the process does once at its start.
+	// It is set before the HTTP port is served.
+	Starting func() error
+
 	mu       sync.Mutex
 	log      *slog.Logger
 	expected map[string]bool

@@ -156,6 +156,7 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 			return errors.Join(err, ports.closeListeners())
 		}
 	}
+	startApply := p.prepareApply(g, log)
 	if err := ports.serve(g, &p.Flags, log); err != nil {
 		return errors.Join(err, ports.closeListeners())
 	}
@@ -170,7 +171,7 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 		err = p.Ready(ctx, g)
 	}
 	if err == nil {
-		defer p.startApply(ctx, g, log)()
+		defer startApply(ctx)()
 		err = ports.serveApp(g, p.app, log)
 	}
 	switch {
