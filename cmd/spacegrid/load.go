@@ -93,12 +93,20 @@ type loader struct {
 
 // load writes the named spaces of an origin into the grid that the flags name, or all.
 func (a *app) load(ctx context.Context, from origin, names []string, replace bool) error {
+	return a.loadAs(ctx, from, names, replace, "")
+}
+
+// loadAs is load for which as, unless it is empty, is the name in the grid of the only space.
+func (a *app) loadAs(ctx context.Context, from origin, names []string, replace bool, as string) error {
 	l := loader{a: a, from: from, names: map[space.ID]string{}}
 	if !replace {
 		l.mode = space.ModeInsert
 	}
 	if err := l.survey(ctx, names); err != nil {
 		return err
+	}
+	if as != "" {
+		l.spaces[0].Name, l.spaces[0].stored.Name = as, as
 	}
 	var err error
 	if l.g, err = a.Dial(ctx); err != nil {

@@ -21,11 +21,42 @@ const clocksFormat = 1
 // the other members that the grid had; without one, it starts with any members. After an error, discard
 // the store.
 func Restore(ctx context.Context, r io.Reader, s *store.Store, member string) error {
+	x := restorer{store: s, member: member, clocks: []byte{clocksFormat}}
+	if err := x.read(ctx, r); err != nil {
+		return err
+	}
+	account, err := x.account.restored(member, x.header.Moment)
+	if err == nil {
+		err = s.SetMeta(store.MetaClocks, x.clocks)
+	}
+	if err != nil {
+		return err
+	}
+	return s.SetMeta(store.MetaCluster, account) // last, because no member starts from a store without it
+}
+
+// Load reads the partitions of a backup into an empty store, and returns its account without writing it.
+func Load(ctx context.Context, r io.Reader, s *store.Store) (*Account, error) {
+	x := restorer{store: s}
+	err := x.read(ctx, r)
+	return x.account, err
+}
+
+// Check reads a backup to its end, and checks the checksums of its frames.
+func Check(r io.Reader) error {
+	var chain frameChain
+	err := readMagic(r)
+	for kind := byte(0); err == nil && kind != frameEnd; {
+		kind, _, err = chain.read(r)
+	}
+	return err
+}
+
+func (x *restorer) read(ctx context.Context, r io.Reader) error {
 	in := bufio.NewReader(r)
 	if err := readMagic(in); err != nil {
 		return err
 	}
-	x := restorer{store: s, clocks: []byte{clocksFormat}}
 	for ctx.Err() == nil {
 		kind, content, err := x.chain.read(in)
 		switch {
@@ -34,7 +65,7 @@ func Restore(ctx context.Context, r io.Reader, s *store.Store, member string) er
 		case (kind == frameHeader) != (x.account == nil):
 			return damaged("frames are out of order")
 		case kind == frameHeader:
-			err = x.begin(content, member)
+			err = x.begin(content)
 		case kind == framePartition:
 			err = x.partition(content)
 		case kind == frameSpace:
@@ -73,35 +104,25 @@ type restorer struct {
 	store   *store.Store
 	chain   frameChain
 	header  header
-	account []byte
+	member  string
+	account *Account
 	clocks  []byte
 
 	partitions int          // begun so far; the last is the current one
 	space      *store.Space // the current one, or nil
 }
 
-func (x *restorer) begin(content []byte, member string) error {
-	var account map[string]json.RawMessage
-	if json.Unmarshal(content, &x.header) != nil || json.Unmarshal(x.header.Account, &account) != nil || account == nil {
+func (x *restorer) begin(content []byte) (err error) {
+	if json.Unmarshal(content, &x.header) != nil {
 		return damaged("the header does not read")
 	}
-	var members []string
-	if err := json.Unmarshal(account["members"], &members); err != nil {
-		return damaged("the list of members does not read")
+	if x.account, err = ParseAccount(x.header.Account); err != nil {
+		return err
 	}
-	if member == "" {
-		delete(account, "members")
-	} else if !slices.Contains(members, member) {
-		return fmt.Errorf("backup: the grid had no member %q, only %q (name one of them, or none to start with any members)", member, members)
+	if members := x.account.known.Members; x.member != "" && !slices.Contains(members, x.member) {
+		return fmt.Errorf("backup: the grid had no member %q, only %q (name one of them, or none to start with any members)", x.member, members)
 	}
-	var err error
-	for name, value := range map[string]string{"owner": member, "moment": x.header.Moment} {
-		if account[name], err = json.Marshal(value); err != nil {
-			return fmt.Errorf("backup: %w", err)
-		}
-	}
-	x.account, err = json.Marshal(account)
-	return err
+	return nil
 }
 
 func (x *restorer) partition(content []byte) error {
@@ -165,7 +186,6 @@ func (x *restorer) elements(content []byte) error {
 	})
 }
 
-// end writes the account last, because no member starts from a store without one.
 func (x *restorer) end(in io.ByteReader) error {
 	switch _, err := in.ReadByte(); {
 	case x.partitions != x.header.Partitions:
@@ -175,8 +195,5 @@ func (x *restorer) end(in io.ByteReader) error {
 	case !errors.Is(err, io.EOF):
 		return cutShort(err)
 	}
-	if err := x.store.SetMeta(store.MetaClocks, x.clocks); err != nil {
-		return err
-	}
-	return x.store.SetMeta(store.MetaCluster, x.account)
+	return nil
 }

@@ -1,0 +1,68 @@
+package assembly
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/backups"
+	"github.com/spacegrid/spacegrid/internal/store"
+)
+
+// restoringAccount is the account of a store while a backup is restored into it. It names no cluster.
+const restoringAccount = "{}"
+
+// errRestoring keeps another member from forming the cluster meanwhile.
+var errRestoring = fmt.Errorf("%w: it is restoring a backup", cluster.ErrUnavailable)
+
+// StartBackups lets the member host backups and answer requests about them. It sets c.Node and c.Account.
+func (m *Member) StartBackups(c backups.Config) {
+	c.Node, c.Account = m.Node, m.sinks.backupAccount
+	m.sinks.backups.Store(backups.Start(c))
+}
+
+func (s *sinks) operateBackups(ctx context.Context, request []byte) ([]byte, error) {
+	if m := s.backups.Load(); m != nil {
+		return m.Operate(ctx, request)
+	}
+	return nil, cluster.ErrUnavailable
+}
+
+// storeRestore is the restore of a backup into the store of a running member.
+type storeRestore struct {
+	fill    func(context.Context, *store.Store) error // nil: there is no backup to restore
+	running atomic.Bool
+}
+
+// Restorer returns the function that fills the empty store from a backup, or nil if there is none.
+func (r *record) Restorer() func(context.Context) error {
+	if r.restore.fill == nil {
+		return nil
+	}
+	return func(ctx context.Context) error {
+		r.restore.running.Store(true)
+		defer r.restore.running.Store(false)
+		if err := r.store.SetMeta(store.MetaCluster, []byte(restoringAccount)); err != nil {
+			return err
+		}
+		return errors.Join(r.restore.fill(ctx, r.store), r.discardRestore())
+	}
+}
+
+// discardRestore removes the partitions of a restore that failed or was interrupted.
+func (r *record) discardRestore() error {
+	account, err := r.store.Meta(store.MetaCluster)
+	if errors.Is(err, store.ErrNoMeta) || err == nil && string(account) != restoringAccount {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	positions, err := r.reader.Positions()
+	for i := 0; i < len(positions) && err == nil; i++ {
+		err = r.Forget(positions[i].Partition)
+	}
+	return err
+}

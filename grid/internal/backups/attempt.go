@@ -1,0 +1,291 @@
+package backups
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backup"
+	"github.com/spacegrid/spacegrid/internal/backup/repo"
+	"github.com/spacegrid/spacegrid/internal/backup/schedule"
+	"github.com/spacegrid/spacegrid/internal/connector"
+	"github.com/spacegrid/spacegrid/internal/snapshot"
+)
+
+const (
+	// idleMarkEvery is the interval between marks while nothing changes.
+	idleMarkEvery = time.Minute
+	// noSpace is an ID that no space has. A cut of it has positions and no entries, so that writers
+	// copy no pages for it.
+	noSpace space.ID = math.MaxUint32
+)
+
+// attempt writes a backup from the head of its log until the first error. One goroutine owns it. Beside that
+// run the stream of changes, and one job at a time: a snapshot, or the deletion of what has been pruned.
+type attempt struct {
+	*run
+	repository *repo.Repository
+	writer     *repo.Writer
+	changes    *changeStream
+	running    sync.WaitGroup
+
+	marked   repo.Mark // the last one, with the account even if that was left out
+	version  uint64    // of the control state at that mark
+	sweepDue bool
+
+	job      chan jobResult // nil unless a job is running
+	complete jobResult      // of a snapshot that is not in the catalog yet
+}
+
+// jobResult is the end of a job.
+type jobResult struct {
+	snapshot *repo.Snapshot // nil after a sweep
+	begun    time.Time
+	err      error
+}
+
+func (r *run) attempt(ctx context.Context) (err error) {
+	a := &attempt{run: r, sweepDue: true}
+	defer a.running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for err = a.open(ctx); err == nil; {
+		if err = a.mark(ctx); err == nil {
+			err = a.startJob(ctx)
+		}
+		if err == nil {
+			err = a.wait(ctx)
+		}
+	}
+	if gap, ok := errors.AsType[gapError](err); ok {
+		if failed := a.endSpan(ctx, gap); failed != nil {
+			return failed
+		}
+	}
+	return err
+}
+
+// open reads the head of the log, and follows the changes from there, or from now in a new span.
+func (a *attempt) open(ctx context.Context) (err error) {
+	if a.repository, err = a.Manager.open(a.def.To); err != nil {
+		return err
+	}
+	head, err := a.repository.Head(ctx)
+	if err == nil {
+		err = a.checkOwner(a.repository, &head, a.def.Name, a.def.TakenFrom)
+	}
+	if err != nil {
+		return err
+	}
+	if head.Term > a.term {
+		return &connector.SupersededError{Term: head.Term}
+	}
+	a.update(func(p *progress) { p.spans = head.Spans })
+	a.writer = a.repository.Append(head, a.router.State().Cluster.String(), a.term)
+	switch {
+	case head.Spans.Open() == nil:
+		at, _, err := a.cut(ctx)
+		if err != nil {
+			return err
+		}
+		a.writer.Begin(at)
+	case len(head.Seqs) != len(a.router.State().Table):
+		return errNewHistory
+	}
+	a.changes = follow(ctx, a.router, a.writer, &a.running)
+	return nil
+}
+
+// cut returns the positions of all partitions at one moment, and its time.
+func (a *attempt) cut(ctx context.Context) (at []space.Position, when time.Time, err error) {
+	s, err := a.Snapshots.Take(ctx, noSpace)
+	if err != nil {
+		return nil, when, err
+	}
+	defer s.Release()
+	when = a.timeOfCut()
+	parts, err := s.Describe(ctx)
+	for i := range parts {
+		at = append(at, parts[i].Position)
+	}
+	return at, when, err
+}
+
+// timeOfCut returns the time of a cut that has just been made. It is rounded up to a millisecond, so that a
+// time can be restored as it is printed.
+func (a *attempt) timeOfCut() time.Time {
+	return a.Wall().UTC().Add(time.Millisecond - 1).Truncate(time.Millisecond)
+}
+
+// mark makes everything up to now restorable. A cut finishes the transactions that it finds committed, so
+// all their parts are inside a second cut. The log must reach that one.
+func (a *attempt) mark(ctx context.Context) error {
+	a.version = a.router.State().Version
+	at, when, err := a.cut(ctx)
+	if err != nil {
+		return err
+	}
+	account, err := a.Account(ctx)
+	if err != nil {
+		return err
+	}
+	through, _, err := a.cut(ctx)
+	if err == nil {
+		err = a.changes.reach(ctx, through)
+	}
+	if err != nil {
+		return err
+	}
+	m := repo.Mark{At: when}
+	for _, x := range at {
+		m.Seqs = append(m.Seqs, x.Seq)
+	}
+	if !bytes.Equal(account, a.marked.Account) {
+		m.Account = account
+	}
+	pruned, err := a.writer.Mark(ctx, m, a.complete.snapshot, when.Add(-a.def.Keep))
+	if err != nil {
+		return err
+	}
+	a.marked, a.marked.Account, a.sweepDue = m, account, a.sweepDue || pruned
+	a.committed()
+	return nil
+}
+
+// committed publishes the progress after a mark, or after the end of a span.
+func (a *attempt) committed() {
+	var recovered bool
+	a.update(func(p *progress) {
+		recovered, p.spans, p.trouble = p.trouble != nil, a.writer.Catalog(), nil
+		if a.complete.snapshot != nil {
+			p.snapshotBegun, p.snapshotTrouble = a.complete.begun, nil
+		}
+	})
+	if recovered {
+		a.log.Info("a backup continues")
+	}
+	if s := a.complete.snapshot; s != nil {
+		a.log.Info("a backup has a new snapshot", "at", s.At, "bytes", s.Bytes)
+	}
+	a.complete = jobResult{}
+}
+
+// wait takes changes until the next mark is due.
+func (a *attempt) wait(ctx context.Context) error {
+	tick := time.NewTicker(a.def.Interval)
+	defer tick.Stop()
+	for {
+		select {
+		case first := <-a.changes.sections:
+			if err := a.changes.takeBatch(ctx, first); err != nil {
+				return err
+			}
+		case err := <-a.changes.ended:
+			return err
+		case a.complete = <-a.job:
+			a.job = nil
+			return a.snapshotFailed(a.complete.err)
+		case <-a.requested:
+			return nil
+		case <-tick.C:
+			changed := !slices.Equal(a.writer.Seqs(), a.marked.Seqs) || a.version != a.router.State().Version
+			if changed || a.Wall().Sub(a.marked.At).Abs() >= idleMarkEvery || a.job == nil && a.snapshotDue() {
+				return nil
+			}
+		}
+	}
+}
+
+func (a *attempt) snapshotDue() bool {
+	p, taken := a.current(), a.writer.Catalog().Open().Snapshots
+	return len(taken) == 0 || a.Wall().Sub(taken[len(taken)-1].At) >= a.def.Every || p.snapshotBegun.Before(p.requestedAt)
+}
+
+func (a *attempt) snapshotFailed(err error) error {
+	if err != nil {
+		err = fmt.Errorf("snapshot: %w", err)
+		a.update(func(p *progress) { p.snapshotTrouble = err })
+	}
+	return err
+}
+
+// startJob starts the job that is due, if none is running. It follows a mark, so the snapshot that it may
+// take is named by a number that no other writer uses.
+func (a *attempt) startJob(ctx context.Context) error {
+	catalog, last, done := a.writer.Catalog(), a.writer.Last(), make(chan jobResult, 1)
+	switch {
+	case a.job != nil:
+	case a.sweepDue:
+		a.job, a.sweepDue = done, false
+		a.running.Go(func() {
+			if err := a.repository.Sweep(ctx, catalog, last); err != nil && ctx.Err() == nil {
+				a.log.Warn("old objects of a backup stay until it is pruned again", "err", err)
+			}
+			done <- jobResult{}
+		})
+	case !a.snapshotDue():
+	case len(catalog.Snapshots()) >= schedule.MaxSnapshots:
+		return a.snapshotFailed(fmt.Errorf("there are %d already (shorten --keep)", schedule.MaxSnapshots))
+	default:
+		begun := a.Wall()
+		s, err := a.Snapshots.Take(ctx)
+		if err != nil {
+			return a.snapshotFailed(err)
+		}
+		at := a.timeOfCut()
+		a.job = done
+		a.running.Go(func() {
+			defer s.Release()
+			written, err := a.writeSnapshot(ctx, s, last, at)
+			done <- jobResult{written, begun, err}
+		})
+	}
+	return nil
+}
+
+func (a *attempt) writeSnapshot(ctx context.Context, s *snapshot.Snapshot, after uint64, at time.Time) (*repo.Snapshot, error) {
+	// The metadata is read after the cut, so that it names every space that has entries.
+	encoded, err := a.Account(ctx)
+	if err != nil {
+		return nil, err
+	}
+	account, err := backup.ParseAccount(encoded)
+	if err != nil {
+		return nil, err
+	}
+	parts, err := s.Describe(ctx)
+	if err != nil {
+		return nil, err
+	}
+	index := make([]space.SnapshotInfo, len(parts))
+	for i := range parts {
+		index[i] = parts[i].SnapshotInfo
+	}
+	written, err := a.repository.WriteSnapshot(ctx, after, at, index, func(w io.Writer) error {
+		return backup.Write(ctx, w, s, encoded, account.SpaceIDs())
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &written, nil
+}
+
+// endSpan records a gap. It first lets a running snapshot finish, so that a grid whose changes are always too
+// many to follow still has snapshots.
+func (a *attempt) endSpan(ctx context.Context, gap gapError) error {
+	if a.job != nil {
+		a.complete = <-a.job
+	}
+	if err := a.writer.End(ctx, string(gap), a.complete.snapshot); err != nil {
+		return err
+	}
+	a.committed()
+	return nil
+}

@@ -1,0 +1,118 @@
+package repo
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// TimeFormat is how messages print a time: RFC 3339 with milliseconds.
+const TimeFormat = "2006-01-02T15:04:05.000Z07:00"
+
+// ErrNoBackup means that a repository has no complete snapshot.
+var ErrNoBackup = errors.New("backup: there is no complete backup")
+
+// Snapshot is a complete snapshot in the catalog.
+type Snapshot struct {
+	// Log is the first log object that can have later changes. It also names the snapshot.
+	Log   uint64    `json:"log"`
+	At    time.Time `json:"at"`
+	Parts uint64    `json:"parts"`
+	Bytes int64     `json:"bytes"` // before compression
+}
+
+// Span is an unbroken range of the log. It can be restored to any time from its first snapshot to Until.
+type Span struct {
+	Snapshots []Snapshot `json:"snapshots"` // oldest first; empty while the first is being written
+	Until     time.Time  `json:"until"`     // the time of the last mark
+	Last      uint64     `json:"last"`      // the log object with that mark
+	// Gap says why the span has ended. It is empty for the one that is being written.
+	Gap string `json:"gap,omitempty"`
+}
+
+// Catalog lists the spans of a repository, oldest first. Only the last can be without a snapshot. It is
+// copied on write, so a Catalog can be shared.
+type Catalog []Span
+
+// Restorable returns the spans that have a snapshot.
+func (c Catalog) Restorable() Catalog {
+	if n := len(c); n > 0 && len(c[n-1].Snapshots) == 0 {
+		return c[:n-1]
+	}
+	return c
+}
+
+// Open returns the span that is being written, or nil.
+func (c Catalog) Open() *Span {
+	if n := len(c); n > 0 && c[n-1].Gap == "" {
+		return &c[n-1]
+	}
+	return nil
+}
+
+// Snapshots returns the snapshots of all spans, oldest first.
+func (c Catalog) Snapshots() (all []Snapshot) {
+	for i := range c {
+		all = append(all, c[i].Snapshots...)
+	}
+	return all
+}
+
+// find returns the span that has a time, and the snapshot to start from. The zero time means the latest.
+func (c Catalog) find(at time.Time) (span *Span, from Snapshot, to time.Time, err error) {
+	if c = c.Restorable(); len(c) == 0 {
+		return nil, from, at, ErrNoBackup
+	}
+	if at.IsZero() {
+		at = c[len(c)-1].Until
+	}
+	for i := range slices.Backward(c) {
+		for _, s := range slices.Backward(c[i].Snapshots) {
+			if !at.Before(s.At) && !at.After(c[i].Until) {
+				return &c[i], s, at, nil
+			}
+		}
+	}
+	return nil, from, at, fmt.Errorf("backup: %s is outside every span; %s", at.UTC().Format(TimeFormat), c.describe())
+}
+
+func (c Catalog) describe() string {
+	spans := make([]string, len(c))
+	for i := range c {
+		spans[i] = c[i].Snapshots[0].At.UTC().Format(TimeFormat) + " to " + c[i].Until.UTC().Format(TimeFormat)
+	}
+	return "these times can be restored: " + strings.Join(spans, ", ")
+}
+
+// pruned returns the catalog without what only times before cutoff need. The newest snapshot always stays.
+func (c Catalog) pruned(cutoff time.Time) Catalog {
+	for len(c.Restorable()) > 1 && c[0].Until.Before(cutoff) {
+		c = c[1:]
+	}
+	c = slices.Clone(c)
+	for len(c) > 0 && len(c[0].Snapshots) > 1 && !c[0].Snapshots[1].At.After(cutoff) {
+		c[0].Snapshots = c[0].Snapshots[1:]
+	}
+	return c
+}
+
+// ParseTime reads a time in RFC 3339. It refuses one without a zone, which would depend on the machine.
+func ParseTime(text string) (time.Time, error) {
+	at, err := time.Parse(time.RFC3339, strings.Replace(text, " ", "T", 1))
+	if err != nil || at.IsZero() {
+		return at, fmt.Errorf("backup: %q is not a time with a zone, such as 2026-12-29T11:47:00Z or 2026-12-29T12:47:00+01:00", text)
+	}
+	return at, nil
+}
+
+// resolve is find for a time as a user has written it, or "". Its errors list the spans.
+func (c Catalog) resolve(text string) (span *Span, from Snapshot, to time.Time, err error) {
+	if text != "" && len(c.Restorable()) > 0 {
+		if to, err = ParseTime(text); err != nil {
+			return nil, from, to, fmt.Errorf("%w; %s", err, c.Restorable().describe())
+		}
+	}
+	return c.find(to)
+}

@@ -1,0 +1,213 @@
+package repo
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spacegrid/spacegrid/datapump"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/backup"
+	"github.com/spacegrid/spacegrid/internal/store"
+	"github.com/spacegrid/spacegrid/writer"
+)
+
+// applyChanges is the number of changes after which a restore writes to the store.
+const applyChanges = 64 << 10
+
+// RestoreOptions say what to restore.
+type RestoreOptions struct {
+	// To is a time as ParseTime reads it. Empty means the latest.
+	To string
+	// Now is the clock by which leases have run on since that time. If nil, they have not.
+	Now func() time.Time
+	// Unsecured refuses the backup of a secured grid, with access.ErrSecuredGrid.
+	Unsecured bool
+}
+
+// Restore fills an empty store with the grid as it was at a time, and returns that time. The store belongs
+// to a new cluster, whose sinks and backups are paused. Its account is written last; after an error,
+// discard its partitions.
+func (r *Repository) Restore(ctx context.Context, s *store.Store, o RestoreOptions) (time.Time, error) {
+	head, err := r.Head(ctx)
+	if err != nil {
+		return time.Time{}, err
+	}
+	span, from, to, err := head.Spans.resolve(o.To)
+	if errors.Is(err, ErrNoBackup) {
+		err = fmt.Errorf("%w in %s (check the URL)", err, r.Place)
+	}
+	if err != nil {
+		return to, err
+	}
+	x := &replay{store: s}
+	if x.index, err = r.readIndex(ctx, from); err != nil {
+		return to, err
+	}
+	err = r.readSnapshot(ctx, from, func(in io.Reader) (err error) {
+		x.account, err = backup.Load(ctx, in, s)
+		return err
+	})
+	if err == nil {
+		err = x.begin()
+	}
+	if err == nil && from.Log <= span.Last {
+		err = r.replay(ctx, x, from.Log, span.Last, to)
+	}
+	if err == nil {
+		err = x.updateAccount()
+	}
+	switch {
+	case err != nil:
+		return to, err
+	case o.Unsecured && x.account.Secured():
+		return to, access.ErrSecuredGrid
+	case o.Now != nil:
+		return to, x.end(to, o.Now())
+	}
+	return to, x.end(to, to)
+}
+
+// replay applies the log objects from first on, until it has reached a time.
+func (r *Repository) replay(ctx context.Context, x *replay, first, last uint64, to time.Time) error {
+	cut, number := newCutter(x.index, to.UnixNano(), x.add), first
+	for content, err := range r.getAll(ctx, last-first+1, func(i uint64) string { return logName(first + i) }) {
+		if err != nil {
+			return err
+		}
+		h, sections, err := r.decodeLog(number, content)
+		if err != nil {
+			return err
+		}
+		done, err := x.object(cut, &h, sections, to)
+		if errors.Is(err, errBrokenLog) {
+			return r.damaged(logName(number), err.Error())
+		}
+		if err == nil && (done || x.queued >= applyChanges) {
+			err = x.flush(ctx)
+		}
+		if number++; err != nil || done {
+			return err
+		}
+	}
+	return r.damaged(logName(last), "does not reach the time that the catalog names")
+}
+
+// replay writes the changes that a cutter emits into a store that holds a snapshot.
+type replay struct {
+	store   *store.Store
+	index   []space.SnapshotInfo
+	account *backup.Account
+	// absent reports the spaces that were dropped too soon after the cut to be in the snapshot.
+	absent func(space.ID) bool
+
+	next   []datapump.Section // for each partition, what has not been written yet
+	queued int
+
+	// The log decides which spaces exist, since only it is exact. The rest is from the last account.
+	altered []space.Change
+	latest  []byte
+}
+
+// begin gives each partition a new history at the snapshot's position. The changes that follow skip some
+// seqs, so the result is no position of the old one.
+func (x *replay) begin() error {
+	if len(x.index) != x.account.Partitions() {
+		return fmt.Errorf("%w: the index of the snapshot has %d partitions, not %d", backup.ErrDamaged, len(x.index), x.account.Partitions())
+	}
+	x.absent = x.account.Dropped()
+	for p, info := range x.index {
+		s := datapump.Section{Partition: space.PartitionID(p), Epoch: info.Epoch, After: info.Position.Seq, Through: info.Position.Seq, Clock: info.Clock}
+		rand.Read(s.History[:])
+		x.next = append(x.next, s)
+	}
+	return x.setMarks()
+}
+
+func (x *replay) setMarks() error {
+	return x.store.UpdateSoon(func(tx *store.Tx) error {
+		for i := range x.next {
+			s := &x.next[i]
+			if err := tx.SetMark(s.Partition, &store.Mark{History: s.History, Seq: s.Through, Epoch: s.Epoch, Clock: s.Clock}); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// object passes one log object to the cutter, and reports whether the time has been reached.
+func (x *replay) object(cut *cutter, h *Head, sections []Section, to time.Time) (done bool, err error) {
+	m := h.Mark
+	if err := cut.object(h, sections); err != nil || m == nil {
+		return false, err
+	}
+	if !m.At.After(to) && m.Account != nil {
+		x.latest = m.Account
+	}
+	if m.At.Before(to) {
+		return false, nil
+	}
+	return true, cut.finish()
+}
+
+func (x *replay) add(p space.PartitionID, c *space.Change, zero int64) {
+	s := &x.next[p]
+	s.Through, s.Clock, x.index[p].Zero = c.Seq, max(s.Clock, c.At), zero
+	if x.absent(c.Space) {
+		return
+	}
+	s.Changes, x.queued = append(s.Changes, *c), x.queued+1
+	if c.Op == space.Defined || c.Op == space.Dropped {
+		x.altered = append(x.altered, space.Change{Op: c.Op, Space: c.Space, Value: slices.Clone(c.Value)})
+	}
+}
+
+func (x *replay) flush(ctx context.Context) error {
+	if err := writer.New(x.store, nil).Apply(ctx, &datapump.Batch{Sections: x.next}); err != nil {
+		return fmt.Errorf("backup: apply changes: %w", err)
+	}
+	for i := range x.next {
+		x.next[i].After, x.next[i].Changes = x.next[i].Through, nil
+	}
+	x.queued = 0
+	return nil
+}
+
+func (x *replay) updateAccount() error {
+	for i := range x.altered {
+		if err := x.account.Apply(&x.altered[i]); err != nil {
+			return err
+		}
+	}
+	if x.latest == nil {
+		return nil
+	}
+	return x.account.Update(x.latest)
+}
+
+// end moves the partitions' clocks on to now, and writes the account.
+func (x *replay) end(to, now time.Time) error {
+	for p, info := range x.index {
+		s := &x.next[p]
+		if n := len(info.Included); n > 0 {
+			s.Through = max(s.Through, info.Included[n-1])
+		}
+		if info.Zero != 0 {
+			s.Clock = max(s.Clock, space.Time(now.UnixNano()-info.Zero))
+		}
+	}
+	account, err := x.account.ForNewCluster(to.UTC().Format(TimeFormat))
+	if err == nil {
+		err = x.setMarks()
+	}
+	if err != nil {
+		return err
+	}
+	return x.store.SetMeta(store.MetaCluster, account)
+}
