@@ -331,6 +331,9 @@ func (p *Pump) refusedLocked(f *feed, err error) bool {
 		// has applied what its sink has long had. An alarm tells if changes pile up.
 		level = slog.LevelDebug
 	}
+	if foreign, ok := errors.AsType[*ForeignError](err); ok && p.cfg.Takeover && foreign.Stored.History.IsZero() {
+		level = slog.LevelDebug // an empty store is filled, as on most members after a restore
+	}
 	if f.state != before && f.state != Fencing {
 		p.cfg.Logger.Log(context.Background(), level, "datapump: "+f.state.String(), "sink", p.cfg.Name, "partition", f.id,
 			"epoch", f.epoch, "seq", f.last, "error", err)
