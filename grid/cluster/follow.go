@@ -308,8 +308,9 @@ func (s *followStream) advance(ctx context.Context, pl *followCursor) (ahead boo
 		case len(s.buf) == 0:
 			return false, s.reportMissedDrop(pl, p)
 		}
-		pl.at.Seq = s.buf[len(s.buf)-1].Seq
-		wanted, concerned := s.pick(pl, s.buf)
+		read := p.epochInfo.Load().sameZero(s.buf) // an item has one time of day
+		pl.at.Seq = read[len(read)-1].Seq
+		wanted, concerned := s.pick(pl, read)
 		clear(s.buf)
 		if concerned {
 			if err := s.changes(pl, wanted, p); err != nil {
@@ -338,7 +339,7 @@ func (s *followStream) changes(pl *followCursor, changes []space.Change, p *host
 	pl.told, pl.since = pl.at.Seq, time.Now()
 	it := FollowItem{Kind: FollowChanges, Partition: pl.id, Position: pl.at, Changes: changes}
 	if n := len(changes); n > 0 {
-		if wall := p.epochInfo.Load().wall; wall != 0 {
+		if wall := p.epochInfo.Load().zeroAt(changes[n-1].Seq); wall != 0 {
 			it.Wall = wall + int64(changes[n-1].At)
 		}
 	}

@@ -94,6 +94,7 @@ type epochInfo struct {
 	// wall is the wall-clock time at which the partition's clock was zero, in Unix nanoseconds, as
 	// estimated by the epoch's leader. 0 means unknown.
 	wall int64
+	past []pastZero // oldest first
 }
 
 func newHostedPartition(p *space.Partition) *hostedPartition {
@@ -106,7 +107,7 @@ func newHostedPartition(p *space.Partition) *hostedPartition {
 // refreshEpochInfo publishes the current epochInfo. Only the apply goroutine may call it.
 func (c *hostedPartition) refreshEpochInfo() {
 	st := c.Status()
-	c.epochInfo.Store(&epochInfo{origin: st.Origin, epoch: st.Epoch, wall: c.Zero()})
+	c.epochInfo.Store(&epochInfo{origin: st.Origin, epoch: st.Epoch, wall: c.Zero(), past: c.epochInfo.Load().pastZeros(st.Seq, c.Zero())})
 }
 
 func newGroupFSM(g GroupID, applied func([]space.PartitionID), restored func(), granted func(space.PartitionID, []space.Grant)) *groupFSM {
