@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/internal/backup/schedule"
 )
 
 // Config configures the member that [Open] starts. The zero value is a single-member, in-memory
@@ -79,6 +80,9 @@ type Config struct {
 	// Readers are the kinds of readers that this program supports, by name. Every member needs the kinds
 	// of readers that load on a miss. Readers themselves are defined grid-wide: see [Grid.AddReader].
 	Readers map[string]ReaderKind
+	// Backups lets the member write scheduled backups and restore one. It is set by spacegrid serve and
+	// by package member.
+	Backups schedule.Hosting
 	// Units names the processing units that the program will deploy. The member may become a leader
 	// before they are deployed. Calls to these units then wait instead of failing with
 	// ErrUnknownHandler.

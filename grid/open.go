@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/assembly"
+	"github.com/spacegrid/spacegrid/grid/internal/backups"
 	"github.com/spacegrid/spacegrid/grid/internal/readers"
 	"github.com/spacegrid/spacegrid/grid/replica"
 )
@@ -47,7 +48,7 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 		c.Tune(&node)
 	}
 	m, err := assembly.Open(ctx, assembly.Config{
-		Dir: c.Dir, AcceptLoss: c.AcceptLoss, Sinks: c.Sinks, Alarms: c.Alarms, Logger: c.Logger, OnFatal: c.OnFatal,
+		Dir: c.Dir, AcceptLoss: c.AcceptLoss, Sinks: c.Sinks, Alarms: c.Alarms, Logger: c.Logger, OnFatal: c.OnFatal, Backups: c.Backups,
 	}, node)
 	if err != nil {
 		return nil, fmt.Errorf("grid: %w", err)
@@ -64,6 +65,7 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 	m.StartReaders(readers.Config{
 		Grid: g, Kinds: c.Readers, Cluster: cmp.Or(c.Cluster, "spacegrid"), MaxLag: cmp.Or(c.Alarms.Lag, datapump.DefaultAlarmLag), Logger: c.Logger,
 	})
+	m.StartBackups(backups.Config{Open: c.Backups.Open, Snapshots: g.snapshots, Wall: g.Wall, Logger: c.Logger})
 	if c.Expect <= 1 && len(c.Join) == 0 && !c.Early {
 		if err := g.Ready(ctx); err != nil {
 			return nil, errors.Join(err, g.Close())

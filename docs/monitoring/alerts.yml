@@ -267,7 +267,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "A member's backup is overdue"
+          summary: "A backup is overdue, failing or has a gap"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridVersionsDiffer
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="versions-differ"}) == 1

@@ -179,7 +179,7 @@ func (f bootstrapper) bootstrap(ctx context.Context) error {
 		}
 		level, stored[p.Member] = max(level, grid.Level), grid
 	}
-	if err := checkMoments(stored); err != nil {
+	if err := cmp.Or(checkMoments(stored), f.restoreIfEmpty(form)); err != nil {
 		return err
 	}
 	for _, p := range peers {
@@ -263,6 +263,8 @@ type knownMembers struct {
 	access  string // the users of a secured grid
 	readers []Reader
 	there   map[MemberID]bool
+
+	settings string // see State.Settings
 }
 
 // markPresent records that a member and its store are present. The store's original owner counts as
@@ -275,6 +277,7 @@ func (r *knownMembers) markPresent(m MemberID, g *StoredGrid) {
 	r.there[g.Owner] = true
 	if len(r.members) == 0 || g.Version > r.version {
 		r.version, r.members, r.access, r.readers = g.Version, g.Members, g.Access, g.Readers
+		r.settings = g.Settings
 	}
 }
 
@@ -314,6 +317,9 @@ func (f bootstrapper) bootstrapWith(ctx context.Context, form *Form, level space
 		first.Spaces[0].LargeHashes = level >= space.LevelStructures
 	}
 	first = control.WithReaders(control.WithAccess(first, roll.access), roll.readers)
+	if first, err = control.WithSettings(first, roll.settings); err != nil {
+		return err
+	}
 	// Another member may have formed a cluster first. State that its control group has applied here
 	// must not be overwritten, either now or by the rollback below.
 	var put bool

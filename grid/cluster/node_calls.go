@@ -201,14 +201,17 @@ func encodeStored(g *StoredGrid) []byte {
 	if g.Level > space.LevelFirst {
 		e.Uint(uint64(g.Level)) // a program without levels rejects this, and so forms no cluster from it
 	}
-	if g.Access != "" || len(g.Readers) > 0 || g.Moment != "" {
+	if g.Access != "" || len(g.Readers) > 0 || g.Moment+g.Settings != "" {
 		e.String(g.Access)
 	}
-	if len(g.Readers) > 0 || g.Moment != "" {
+	if len(g.Readers) > 0 || g.Moment+g.Settings != "" {
 		control.PutReaders(e, g.Readers)
 	}
-	if g.Moment != "" {
+	if g.Moment+g.Settings != "" {
 		e.String(g.Moment)
+	}
+	if g.Settings != "" {
+		e.String(g.Settings)
 	}
 	return e.B
 }
@@ -248,6 +251,9 @@ func decodeStored(b []byte) (StoredGrid, error) {
 	}
 	if d.More() {
 		g.Moment = d.String(rpc.MaxNameBytes)
+	}
+	if d.More() {
+		g.Settings = d.String(control.MaxSettingsBytes)
 	}
 	return g, rpc.Damaged(d.Done())
 }

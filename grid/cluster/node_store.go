@@ -85,6 +85,8 @@ type StoredGrid struct {
 	Readers []Reader
 	// Moment names the backup that the store was restored from, until all partitions have served.
 	Moment string
+	// Settings are those of State.Settings, as opaque text.
+	Settings string
 }
 
 // StoredPartition is a store's progress on one partition.

@@ -129,7 +129,7 @@ func (k *replicaReconciler) bindStore(s *State) error {
 	members, begun := keptMembers(s), allBegun(s)
 	if k.n.cfg.Store == nil || !s.Formed() ||
 		b != nil && (b.Begun && b.Moment == "" || !begun) && b.Level == s.Level && b.Access == control.Access(s) && sameList(b.Spaces, s.Spaces) && sameList(b.Sinks, s.Sinks) &&
-			sameList(b.Readers, s.Readers) && slices.Equal(b.Members, members) {
+			sameList(b.Readers, s.Readers) && b.Settings == s.Settings() && slices.Equal(b.Members, members) {
 		return nil
 	}
 	if b == nil {
@@ -157,7 +157,7 @@ func (k *replicaReconciler) bindStore(s *State) error {
 	b = &StoredGrid{
 		Cluster: s.Cluster, Version: s.Version, Level: s.Level, Owner: k.n.name, Members: members, Count: len(s.Table),
 		Begun: begun, Spaces: s.Spaces, LastSpace: s.LastSpace, Sinks: s.Sinks, Access: control.Access(s), Readers: s.Readers,
-		Moment: moment,
+		Moment: moment, Settings: s.Settings(),
 	}
 	if err := k.n.cfg.Store.Bind(k.n.ctx, *b); err != nil {
 		return fmt.Errorf("cluster: bind the store: %w", err)

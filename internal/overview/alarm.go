@@ -74,7 +74,7 @@ func Kinds() []Kind {
 		{"disk-filling", false, 15 * minute, "Less than a tenth of a member's disk is free", eachMember(diskFilling)},
 		{"disk-slow", false, 5 * minute, "A member's disk is slow to sync", eachMember(diskSlow)},
 		{"clocks-apart", false, 10 * minute, "A member's clock differs from the others'", clocksApart},
-		{"backup-old", false, time.Hour, "A member's backup is overdue", eachMember(backupOld)},
+		{"backup-old", false, time.Hour, "A backup is overdue, failing or has a gap", backupsOld},
 		{"versions-differ", false, time.Hour, "The members run different releases", versionsDiffer},
 		{"upgrade-unfinished", false, 24 * time.Hour, "All members support a higher level than the cluster uses", upgradeUnfinished},
 	}

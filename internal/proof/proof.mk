@@ -174,6 +174,7 @@ bin/chaos:
 	$(GO) build -o bin/chaos ./cmd/spacegrid
 
 include internal/proof/autoscale.mk
+include internal/proof/backups.mk
 include internal/proof/connectors.mk
 include internal/proof/fencing.mk
 include internal/proof/libraries.mk

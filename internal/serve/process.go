@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,16 +48,19 @@ type Process struct {
 }
 
 // RunMember runs a member until ctx ends. If its disk fails it ends the process.
-func (p *Process) RunMember(ctx context.Context) error {
-	if err := p.complete(p.completeAddresses); err != nil {
+func (p *Process) RunMember(ctx context.Context) (err error) {
+	if err := cmp.Or(p.complete(p.completeAddresses), p.backups.check(p.Config.Dir)); err != nil {
 		return err
 	}
+	ctx, restoreFailed := p.backups.untilRestoreFails(ctx)
+	defer func() { err = cmp.Or(restoreFailed(), err) }()
 	return p.run(ctx, func(log *slog.Logger) (*grid.Grid, error) {
 		collector.Tune(ctx, log)
 		pace.MonitorCPU()
 		c := p.Config
 		c.Logger, c.Sinks, c.OnFatal, c.Early, c.Version = log, sinkkinds.All(c.Cluster), p.fatal, true, version.Program
 		c.Readers = sinkkinds.Readers()
+		c.Backups = p.hostBackups(log)
 		if c.Security != nil {
 			return p.openSecured(ctx, c)
 		}

@@ -41,3 +41,6 @@ func below(root, path string) bool {
 	whole, err := filepath.Abs(path)
 	return rootErr == nil && err == nil && strings.HasPrefix(whole, strings.TrimSuffix(root, slash)+slash) && !slices.Contains(strings.Split(path, slash), "..")
 }
+
+// Below is below, for the backups of a secured grid.
+func Below(root, path string) bool { return below(root, path) }

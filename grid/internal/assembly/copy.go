@@ -52,7 +52,7 @@ func (s *sinks) backupAccount(ctx context.Context) ([]byte, error) {
 	state := node.Router().State()
 	g := cluster.StoredGrid{
 		Cluster: state.Cluster, Version: state.Version, Level: state.Level, Count: len(state.Table), Begun: true,
-		Spaces: state.Spaces, LastSpace: state.LastSpace, Sinks: state.Sinks, Readers: state.Readers,
+		Spaces: state.Spaces, LastSpace: state.LastSpace, Sinks: state.Sinks, Readers: state.Readers, Settings: state.Settings(),
 	}
 	for i := range state.Members {
 		if m := &state.Members[i]; m.State != cluster.Lost {

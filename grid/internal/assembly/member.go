@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/internal/backup/schedule"
 	"github.com/spacegrid/spacegrid/internal/folder"
 	"github.com/spacegrid/spacegrid/internal/store"
 )
@@ -27,6 +28,7 @@ type Config struct {
 	Alarms     datapump.AlarmLimits
 	Logger     *slog.Logger
 	OnFatal    func(error)
+	Backups    schedule.Hosting
 }
 
 // Member is a node with its store and the pumps of its sinks.
@@ -61,7 +63,7 @@ func Open(ctx context.Context, c Config, node cluster.NodeConfig) (*Member, erro
 				return nil, errors.Join(err, m.record.close())
 			}
 		}
-		node.Store = m.record
+		node.Store, m.record.restore.fill = m.record, c.Backups.Restore
 	}
 	m.sinks = newSinks(&c, m.record)
 	node.Sinks = m.sinks

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/readers"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/backup/schedule"
 )
 
 // What one may ask of the sinks of a member.
@@ -68,6 +69,8 @@ func (s *sinks) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		return nil, access.ErrOpen
 	case readers.DoCheck, readers.DoStatus, readers.DoVerify:
 		return s.operateReaders(ctx, request)
+	case schedule.DoAdd, schedule.DoRemove, schedule.DoPause, schedule.DoResume, schedule.DoNow, schedule.DoStatus, schedule.DoCheck:
+		return s.operateBackups(ctx, request)
 	case DoCopy:
 		return nil, s.copyStore(ctx, r.Dir)
 	case DoBackup:

@@ -25,12 +25,13 @@ import (
 type record struct {
 	// aside is the damaged store that this one has replaced, until it holds
 	// everything again; nil or "" if there is none.
-	aside  atomic.Pointer[string]
-	store  *store.Store
-	pump   *datapump.Pump
-	writer *writer.Writer
-	reader *reader.Reader
-	node   atomic.Pointer[cluster.Node] // nil until the member is open
+	aside   atomic.Pointer[string]
+	store   *store.Store
+	pump    *datapump.Pump
+	writer  *writer.Writer
+	reader  *reader.Reader
+	node    atomic.Pointer[cluster.Node] // nil until the member is open
+	restore storeRestore
 }
 
 var (
@@ -57,7 +58,7 @@ func openRecord(cfg store.Config, acceptLoss bool, alarms datapump.AlarmLimits) 
 		return nil, errors.Join(fmt.Errorf("%s: %w", cfg.Dir, err), s.Close())
 	}
 	r := &record{store: s, reader: reader.New(s)}
-	if err := r.lookAside(&cfg, acceptLoss); err != nil {
+	if err := errors.Join(r.discardRestore(), r.lookAside(&cfg, acceptLoss)); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	if err := r.checkRoom(); err != nil {
@@ -185,6 +186,7 @@ type boundGrid struct {
 	Access    string             `json:"access,omitempty"`
 	Readers   []cluster.Reader   `json:"readers,omitempty"`
 	Moment    string             `json:"moment,omitempty"`
+	Settings  string             `json:"settings,omitempty"`
 }
 
 type boundSink struct {
@@ -223,6 +225,7 @@ func encodeAccount(g *cluster.StoredGrid) ([]byte, error) {
 	bound := boundGrid{
 		Cluster: g.Cluster, Version: g.Version, Level: g.Level, Owner: g.Owner, Members: g.Members,
 		Count: g.Count, Begun: g.Begun, LastSpace: g.LastSpace, Access: g.Access, Readers: g.Readers, Moment: g.Moment,
+		Settings: g.Settings,
 	}
 	for i := range g.Spaces {
 		bound.Spaces = append(bound.Spaces, space.AppendDefinition(nil, &g.Spaces[i]))
@@ -239,6 +242,9 @@ func encodeAccount(g *cluster.StoredGrid) ([]byte, error) {
 
 // Stored implements cluster.Store.
 func (r *record) Stored(context.Context) (cluster.StoredGrid, error) {
+	if r.restore.running.Load() {
+		return cluster.StoredGrid{}, errRestoring
+	}
 	if aside := r.aside.Load(); aside != nil {
 		return cluster.StoredGrid{}, fmt.Errorf("%w: it is in %s (restore it, or accept the loss of what only it has: AcceptLoss, --accept-loss)", cluster.ErrStoreLost, *aside)
 	}
@@ -300,6 +306,7 @@ func DecodeAccount(b []byte) (cluster.StoredGrid, error) {
 	g := cluster.StoredGrid{
 		Cluster: bound.Cluster, Version: bound.Version, Level: bound.Level, Owner: bound.Owner, Members: bound.Members,
 		Count: bound.Count, Begun: bound.Begun, LastSpace: bound.LastSpace, Access: bound.Access, Readers: bound.Readers, Moment: bound.Moment,
+		Settings: bound.Settings,
 	}
 	for _, b := range bound.Spaces {
 		def, err := space.DecodeDefinition(b)

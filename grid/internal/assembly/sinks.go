@@ -14,6 +14,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/backups"
 	"github.com/spacegrid/spacegrid/grid/internal/readers"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -27,6 +28,7 @@ type sinks struct {
 	record  *record // the embedded store, for status; may be nil
 	node    atomic.Pointer[cluster.Node]
 	readers atomic.Pointer[readers.Manager] // nil until the member is open
+	backups atomic.Pointer[backups.Manager] // likewise
 	copied  atomic.Pointer[time.Time]       // when the store was last copied
 	// fed are the pumps, for those who come by after every command. The slice is
 	// replaced, never changed.

@@ -306,6 +306,8 @@ func decodeFields(d *codec.Decoder, kind commandKind) Command {
 		return &SetDiverged{Partition: readPartition(d), Diverged: d.Bool()}
 	case kindSetKeyEvents:
 		return &SetKeyEvents{Flags: d.String(maxKeyEventsBytes)}
+	case kindSetBackups:
+		return decodeSetBackups(d)
 	case kindClaimHost:
 		return &ClaimHost{Host: readHost(d), Before: d.Uint(maxTerm)}
 	case kindReleaseHost:

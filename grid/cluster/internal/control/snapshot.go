@@ -170,6 +170,9 @@ func PutState(e *codec.Encoder, s *State) {
 	if s.keyEvents != "" {
 		e.Field(fieldKeyEvents, func(e *codec.Encoder) { e.B = append(e.B, s.keyEvents...) })
 	}
+	if s.backups != "" {
+		e.Field(fieldBackups, func(e *codec.Encoder) { e.B = append(e.B, s.backups...) })
+	}
 }
 
 // Numbers of the fields behind all others: never reused.
@@ -197,6 +200,8 @@ func (s *State) decodeNumbered(d *codec.Decoder) {
 			d.Err = value.Err
 		case fieldAccess:
 			s.access = string(value.B)
+		case fieldBackups:
+			s.backups = string(value.B)
 		case fieldKeyEvents:
 			s.keyEvents = string(value.B)
 		}

@@ -333,6 +333,7 @@ type State struct {
 	hosting  hostTable           // see Hosts
 
 	keyEvents string // see KeyEvents
+	backups   string // see Backups
 }
 
 // Formed reports whether the cluster has been formed.

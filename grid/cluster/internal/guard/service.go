@@ -72,7 +72,7 @@ func (s *service) known(state *control.State, err error) (*control.State, error)
 		return nil, err
 	}
 	rules := s.Pass().Rules
-	state = control.WithSpaces(control.WithAccess(state, ""), rules.Know)
+	state = control.WithSpaces(control.WithAccess(control.WithoutBackups(state), ""), rules.Know)
 	switch {
 	case rules.Allow(access.Need{Right: access.Operate}):
 	case rules.Allow(access.Need{Right: access.Monitor}):
@@ -213,7 +213,7 @@ func (s *service) Operate(ctx context.Context, request []byte) ([]byte, error) {
 			return nil, err
 		}
 		return json.Marshal(a) //nolint:gosec // a new token is what was asked for
-	case "reader-status": // it changes nothing, and is polled
+	case "reader-status", "backup-status": // it changes nothing, and is polled
 		return s.inner.Operate(ctx, request)
 	case "durable":
 		return s.withoutReason(s.inner.Operate(ctx, request))

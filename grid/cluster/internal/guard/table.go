@@ -21,6 +21,9 @@ var operateRights = map[string]access.Right{
 	"backup":        access.Grant, // it has the hashes of all passwords
 	"backed-up":     access.Grant,
 	"reader-status": access.Monitor, "reader-check": access.Operate, "reader-verify": access.Operate,
+	"backup-add":    access.Grant, // it sends all data and the hashes of all passwords elsewhere
+	"backup-status": access.Operate, "backup-now": access.Operate, "backup-pause": access.Operate, "backup-resume": access.Operate,
+	"backup-remove": access.Operate, "backup-check": membersOnly,
 	"durable": access.LoggedIn,
 	access.Do: access.LoggedIn, // and what access.VerbRights says
 }
@@ -43,4 +46,5 @@ var controlRights = map[string]access.Right{
 	"DecideMove": membersOnly, "AbortMove": membersOnly, "FinishMove": membersOnly, "SetAbsence": membersOnly,
 	"GiveUpMember": membersOnly, "AddGroup": membersOnly, "RetireGroup": membersOnly, "SetUneven": membersOnly,
 	"SetDiverged": membersOnly, "ClaimHost": membersOnly, "ReleaseHost": membersOnly,
+	"SetBackups": membersOnly,
 }
