@@ -92,7 +92,7 @@ func (f *Flags) Register(c *cobra.Command) {
 	p.BoolVar(&f.insecure, "insecure", false, "listen beyond loopback without TLS and users")
 	p.StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")
 	p.StringVar(&f.logFormat, "log-format", logText, "text, or json for one object per line")
-	p.StringVar(&f.applyFile, "apply", "", "YAML `file` with spaces, users, sinks and scale settings, applied once the cluster is formed and whenever it changes; nothing is pruned")
+	p.StringVar(&f.applyFile, "apply", "", "YAML `file` with spaces, users, sinks, backups and scale settings, applied once the cluster is formed and whenever it changes; nothing is pruned")
 	p.StringVar(&f.zoneNode, "zone-from-node", "", "Kubernetes `node` whose label "+zoneLabel+" is the zone, unless --zone is set")
 	if err := p.MarkHidden("clock"); err != nil {
 		panic(err) // there is no such flag
