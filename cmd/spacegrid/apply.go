@@ -21,9 +21,9 @@ func (a *app) applyCommand() *cobra.Command {
 	var flags applyFlags
 	c := &cobra.Command{
 		Use:   "apply FILE",
-		Short: "Make the spaces, users, sinks and scale settings match a file",
+		Short: "Make the spaces, users, sinks, backups and scale settings match a file",
 		Long: `Make the grid match a YAML file, and print what differed. The keys are the flags of
-space create, sink add and scale set. What the file leaves out stays as it is.
+space create, sink add, backup add and scale set. What the file leaves out stays as it is.
 
   spaces:
     orders: {key: id, index: [customer], ordered: ["customer,total"]}
@@ -31,6 +31,8 @@ space create, sink add and scale set. What the file leaves out stays as it is.
     shop: {rules: ["own:orders"], password-file: shop.password}
   sinks:
     pg: {kind: postgres, required: true, config: {dsn: "env:SHOP_DSN"}}
+  backups:
+    nightly: {to: "s3://bucket/shop", every: 24h, keep: 14d}
   scale:
     lost-after: 30m
 

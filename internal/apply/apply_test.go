@@ -16,7 +16,10 @@ import (
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/internal/access"
 	"github.com/spacegrid/spacegrid/internal/access/accesstest"
+	"github.com/spacegrid/spacegrid/internal/backup/location"
+	"github.com/spacegrid/spacegrid/internal/backup/schedule"
 	"github.com/spacegrid/spacegrid/internal/cert"
+	"github.com/spacegrid/spacegrid/internal/manage"
 )
 
 const (
@@ -102,6 +105,30 @@ func TestSequenceOfFiles(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A backup is created, altered and pruned like the rest, and a file does not resume it.
+func TestBackups(t *testing.T) {
+	t.Chdir(t.TempDir())
+	url := "file://" + t.TempDir()
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		client := manage.Backups{Grid: c.Member(0)}
+		expect := func(file, want string) {
+			t.Helper()
+			if got := run(t, Target{Grid: c.Member(0)}, strings.ReplaceAll(file, "URL", url), true); got != want {
+				t.Errorf("%s\n got %s\nwant %s", file, got, want)
+			}
+		}
+		expect("backups: {b: {to: URL, keep: 7d}}", "create backup b")
+		accesstest.Must(t, client.Pause(t.Context(), "b"))
+		expect("backups: {b: {to: URL, every: 6h}}", "alter backup b: every 1d -> 6h")
+		if all, err := client.Status(t.Context()); err != nil || !all[0].Paused || all[0].Keep != 7*24*time.Hour {
+			t.Errorf("%+v, %v", all, err)
+		}
+		expect("backups: {b: {keep: 7d}}", "f: line 1: b: a backup needs the key to, with the URL of its storage")
+		expect("backups: {b: {to: URL, interval: 1h}}", "f: line 1: b: space: invalid: the interval of a backup is from 100ms to 5m0s, not 1h0m0s")
+		expect("backups: {}", "drop backup b")
+	}, func(c *grid.Config) { c.Backups = schedule.Hosting{Open: location.Opener{}.Open} })
 }
 
 // secured starts a secured cluster whose members share their certificates.

@@ -24,6 +24,7 @@ type File struct {
 	spaces   []*spaceSpec
 	users    []*userSpec
 	sinks    []*sinkSpec
+	backups  []*backupSpec
 	scale    []scaleSpec
 }
 
@@ -45,10 +46,11 @@ func (f *File) load() error {
 	root, err := yamlfile.Parse(data)
 	if err == nil {
 		f.sections, err = decode(root, decoders{
-			"spaces": named(&f.spaces, parseSpace),
-			"users":  named(&f.users, f.parseUser),
-			"sinks":  named(&f.sinks, parseSink),
-			"scale":  f.parseScale,
+			"spaces":  named(&f.spaces, parseSpace),
+			"users":   named(&f.users, f.parseUser),
+			"sinks":   named(&f.sinks, parseSink),
+			"backups": named(&f.backups, parseBackup),
+			"scale":   f.parseScale,
 		})
 	}
 	if err = cmp.Or(err, f.missing); err != nil {

@@ -24,7 +24,7 @@ const (
 // Change is one difference between the file and the grid.
 type Change struct {
 	Action  string   `json:"action"`
-	Kind    string   `json:"kind"` // space, user, sink or scale
+	Kind    string   `json:"kind"` // space, user, sink, backup or scale
 	Name    string   `json:"name,omitempty"`
 	Details []string `json:"details,omitempty"`
 }
@@ -74,8 +74,8 @@ func NewPlan(ctx context.Context, t Target, f *File, prune bool) (*Plan, error) 
 		return nil, err
 	}
 	// Sinks name spaces, so they are added after spaces and dropped before them. Users come before
-	// sinks, because a broker that is down must not keep a new grid from getting its administrator.
-	for _, plan := range []func(context.Context, *File) error{p.spaces, p.scale, p.users, p.sinks, p.pruneSinks, p.pruneSpaces} {
+	// sinks and backups, so that a new grid gets its administrator while a broker or a bucket is down.
+	for _, plan := range []func(context.Context, *File) error{p.spaces, p.scale, p.users, p.sinks, p.backups, p.pruneSinks, p.pruneSpaces} {
 		if err := plan(ctx, f); err != nil {
 			return nil, fmt.Errorf("%s: %w", f.path, err)
 		}

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -20,6 +21,9 @@ const originDefault = "default"
 // urlLogin matches the user and password of a URL.
 var urlLogin = regexp.MustCompile(`://[^/?#:@]*:[^@]*@`)
 
+// urlKey matches a parameter of a URL that should refer to a secret, as env:NAME or file:PATH.
+var urlKey = regexp.MustCompile(`[?&][a-z-]+-key=[^&]*`)
+
 // Shown is a setting as config show prints it.
 type Shown struct {
 	Name   string   `json:"name"`
@@ -29,8 +33,7 @@ type Shown struct {
 	list bool
 }
 
-// Show returns the settings after Load, ordered by name. No flag takes a secret, but a token or the
-// password in a URL is redacted if one was given anyway.
+// Show returns the settings after Load, ordered by name.
 func (s *Settings) Show() (all []Shown) {
 	s.flags.VisitAll(func(f *pflag.Flag) {
 		x, given := s.loaded[f.Name]
@@ -42,11 +45,23 @@ func (s *Settings) Show() (all []Shown) {
 		}
 		values := make([]string, len(x.items))
 		for i, item := range x.items {
-			values[i] = token.ReplaceAllString(urlLogin.ReplaceAllString(item, "://REDACTED@"), "REDACTED")
+			values[i] = redact(item)
 		}
 		all = append(all, Shown{f.Name, values, x.origin, isList(f)})
 	})
 	return all
+}
+
+// redact hides tokens, and secrets in a URL. No flag takes those, but they may be given by mistake.
+func redact(value string) string {
+	value = token.ReplaceAllString(urlLogin.ReplaceAllString(value, "://REDACTED@"), "REDACTED")
+	return urlKey.ReplaceAllStringFunc(value, func(parameter string) string {
+		name, secret, _ := strings.Cut(parameter, "=")
+		if strings.HasPrefix(secret, "env:") || strings.HasPrefix(secret, "file:") {
+			return parameter
+		}
+		return name + "=REDACTED"
+	})
 }
 
 // YAML returns the setting as a line of a configuration file. A default is a comment, because some
@@ -75,7 +90,7 @@ func (x Shown) YAML(withOrigin bool) string {
 // It also checks the file of --apply, and returns a note if that or one of its secrets is missing.
 func (p *Process) Check() (note string, err error) {
 	if _, err = p.newLogger(io.Discard); err == nil {
-		err = p.complete(p.completeAddresses)
+		err = cmp.Or(p.complete(p.completeAddresses), p.backups.check(p.Config.Dir))
 	}
 	if err != nil {
 		return "", p.Settings.Explain(UsageError{err})
