@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"sync"
 	"testing"
@@ -42,9 +43,9 @@ func run(t *testing.T, target Target, file string, prune bool) string {
 	if err != nil {
 		return err.Error()
 	}
-	before := target.Grid.Router().State().Version
+	before := target.Grid.Router().State()
 	plan, err := NewPlan(t.Context(), target, f, prune)
-	if target.Grid.Router().State().Version != before {
+	if after := target.Grid.Router().State(); !reflect.DeepEqual(after.Spaces, before.Spaces) || !reflect.DeepEqual(after.Sinks, before.Sinks) {
 		t.Errorf("planning has changed the grid: %s", file)
 	}
 	if err != nil {
