@@ -235,7 +235,7 @@ func TestWatchersOnThreeMembers(t *testing.T) {
 		}
 		accesstest.Must(t, c.Member(1).DropSpace(ctx, "orders"))
 		c.Await("the retry", func() bool { return w.Failure() == "" })
-		if def, err := c.Member(2).Describe(ctx, "orders"); def.Key != "number" {
+		if def, err := w.Grid.Describe(ctx, "orders"); def.Key != "number" {
 			t.Errorf("%+v, %v", def, err)
 		}
 	})
