@@ -37,11 +37,15 @@ type Flags struct {
 	portBase   int
 	insecure   bool
 	logLevel   string
+	logFormat  string
+	applyFile  string
+	zoneNode   string
 	origins    []string
 	app        string         // the address for the routes of units; empty: none
 	DrainDelay *time.Duration // nil until the flag or complete sets it
 
 	security    security
+	backups     backupFlags
 	hosts       []string
 	backupEvery time.Duration
 	atomicMSET  bool
@@ -84,8 +88,12 @@ func (f *Flags) Register(c *cobra.Command) {
 	p.DurationVar(&f.backupEvery, "alarm-backup", 0, "raise an alarm when the store has not been backed up for this long (default: never)")
 	p.StringVar(&f.clock, "clock", "", "file that contains an offset, such as -5s, to apply to the wall clock")
 	f.security.register(p)
+	f.backups.register(p)
 	p.BoolVar(&f.insecure, "insecure", false, "listen beyond loopback without TLS and users")
 	p.StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")
+	p.StringVar(&f.logFormat, "log-format", logText, "text, or json for one object per line")
+	p.StringVar(&f.applyFile, "apply", "", "YAML `file` with spaces, users, sinks, backups and scale settings, applied once the cluster is formed and whenever it changes; nothing is pruned")
+	p.StringVar(&f.zoneNode, "zone-from-node", "", "Kubernetes `node` whose label "+zoneLabel+" is the zone, unless --zone is set")
 	if err := p.MarkHidden("clock"); err != nil {
 		panic(err) // there is no such flag
 	}
