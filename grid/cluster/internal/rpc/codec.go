@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/tracing"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
@@ -347,11 +348,15 @@ func appendInvocation(dst []byte, g control.GroupID, c *Invocation) []byte {
 	dst = binary.AppendUvarint(dst, c.Acked)
 	dst = binary.AppendVarint(dst, int64(c.Deadline))
 	dst = wire.AppendBool(dst, c.Repeat)
-	if c.ID != "" || len(c.Scatter) > 0 {
+	traced := c.trace.IsValid()
+	if c.ID != "" || len(c.Scatter) > 0 || traced {
 		dst = wire.AppendString(dst, c.ID)
 	}
-	if len(c.Scatter) > 0 {
+	if len(c.Scatter) > 0 || traced {
 		dst = wire.AppendBytes(dst, c.Scatter)
+	}
+	if traced {
+		dst = tracing.Append(dst, c.trace)
 	}
 	return dst
 }
@@ -370,6 +375,9 @@ func parseInvocation(b []byte) (control.GroupID, Invocation, error) {
 	}
 	if p.Len() > 1 {
 		c.Scatter = p.Bytes(MaxRequestBytes)
+	}
+	if p.Len() > 1 {
+		c.trace = tracing.Parse(p.Bytes(tracing.MaxBytes))
 	}
 	return g, c, p.End()
 }

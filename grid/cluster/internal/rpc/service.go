@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/snapshot"
@@ -96,6 +98,8 @@ type Submission struct {
 type Outcome struct {
 	Reply []byte
 	Err   error
+
+	index uint64 // of the log entry, for traces
 }
 
 // Get names one entry.
@@ -176,6 +180,8 @@ type Invocation struct {
 	// Scatter, if not empty, makes the call a read-only request of a scatter, which has no key and no
 	// identity. It is empty below level 9.
 	Scatter []byte
+
+	trace trace.SpanContext // of the caller; not valid below level 11
 }
 
 // Refused is the Count that marks the last result of a reply as a handler's rejection instead of
