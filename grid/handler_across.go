@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/tracing"
 )
 
 // A handler that may use any partition runs in Transact, on the member that leads the partition of its
@@ -53,6 +54,8 @@ func (h *handlerRegistry) InvokeAcross(ctx context.Context, call *cluster.Invoca
 	if x.named = *call; call.ID == "" {
 		x.named.ID, x.keep = fmt.Sprintf("\x00%x.%x", call.Session, call.Sequence), left+recordMargin
 	}
+	x.trace = tracing.NewCall(ctx, call.Unit, call.Handler, string(g.node.Name()))
+	defer x.trace.End()
 	go func() { x.answer <- acrossError(g.Transact(ctx, x.run)) }()
 	select {
 	case err := <-x.answer:
@@ -62,6 +65,7 @@ func (h *handlerRegistry) InvokeAcross(ctx context.Context, call *cluster.Invoca
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: %s", ErrIndeterminate, context.Cause(ctx).Error())
 	}
+	x.trace.Commit("")
 	ops := x.record.appendTo(nil)
 	ops[len(ops)-1].Match = x.written
 	return ops, nil
@@ -76,6 +80,7 @@ type acrossCall struct {
 	// answer gets the result of the transaction, and before that the error of a run that is abandoned.
 	answer    chan error
 	abandoned atomic.Bool
+	trace     *tracing.Call
 
 	// record and written are the outcome of the last run, and the spaces that it wrote: see markWritten.
 	record  dedupRecord
@@ -98,7 +103,7 @@ func (x *acrossCall) run(tx *Tx) error {
 		x.written = ^space.Seq(0) >> 1 // the first attempt may have written any space
 		return err
 	}
-	x.record.Response, err = x.handler.run(tx, x.abandon)
+	x.record.Response, err = x.attempt(tx)
 	switch {
 	case tx.broken != nil:
 		return tx.broken
@@ -120,6 +125,18 @@ func (x *acrossCall) run(tx *Tx) error {
 		return err
 	}
 	return tx.Write(answerSpace, Entry{Key: key, Value: value, Kind: Fields, Lease: x.keep})
+}
+
+// attempt runs the handler once.
+func (x *acrossCall) attempt(tx *Tx) ([]byte, error) {
+	outer, errorType := tx.ctx, ""
+	tx.ctx = x.trace.BeginAttempt(outer)
+	response, err := x.handler.run(tx, x.abandon)
+	if tx.ctx = outer; err != nil {
+		errorType = tracing.HandlerError
+	}
+	x.trace.EndAttempt(errorType)
+	return response, err
 }
 
 // abandon answers the call while its handler still runs. No run commits after that.

@@ -145,7 +145,10 @@ func (h *raftGroup) propose(ctx context.Context, l *leadership, subs []Submissio
 			if err == nil && len(reply) == 0 {
 				err = &NotLeaderError{Group: h.id} // the partition is not here
 			}
-			w.finish(i, reply, err)
+			// The next entry is not proposed before this returns, so the last applied entry is the command's.
+			out := rpc.Applied(reply, h.group.Applied())
+			out.Err = err
+			w.finish(i, out)
 		})
 	}
 	outs := w.wait(ctx)
@@ -182,10 +185,10 @@ type outcomeCollector struct {
 	done chan struct{}
 }
 
-func (w *outcomeCollector) finish(i int, reply []byte, err error) {
+func (w *outcomeCollector) finish(i int, out Outcome) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.outs[i] = Outcome{Reply: reply, Err: err}
+	w.outs[i] = out
 	if w.left--; w.left == 0 {
 		close(w.done)
 	}

@@ -15,7 +15,7 @@ var _ View = (*hotkey.View)(nil)
 func newHotKeyScheduler(h *groupReplica) *hotkey.Scheduler {
 	n := h.n
 	return hotkey.NewScheduler(h.ctx, hotkey.Config{
-		Group: h.id, Logger: h.log, State: n.control.State, Refresh: n.agree, AdmitDeadline: n.backpressureDeadline, Bus: n.bus,
+		Group: h.id, Member: string(n.name), Logger: h.log, State: n.control.State, Refresh: n.agree, AdmitDeadline: n.backpressureDeadline, Bus: n.bus,
 		Invoke: func(ctx context.Context, call *Invocation, v *hotkey.View) ([]space.Op, error) {
 			ops, err := n.cfg.Handlers.Invoke(ctx, call, v)
 			n.monitor.Usage.Ops(ops, true)
@@ -27,7 +27,7 @@ func newHotKeyScheduler(h *groupReplica) *hotkey.Scheduler {
 // invoke runs a handler call and returns the reply of its command. See [hotkey.Scheduler.Invoke].
 func (h *groupReplica) invoke(ctx context.Context, l *leadership, p *hostedPartition, call *Invocation) ([]byte, error) {
 	if invoker := h.n.across(call); invoker != nil {
-		return invokeAcross(ctx, invoker, l, p, call)
+		return invokeAcross(withTrace(ctx, call), invoker, l, p, call)
 	}
 	return h.hotKeys.Invoke(ctx, &l.hotKeys, p, call)
 }

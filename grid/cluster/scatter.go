@@ -6,6 +6,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/scatter"
+	"github.com/spacegrid/spacegrid/internal/tracing"
 )
 
 // scatter answers an Invocation that is a request of a scatter. As for any linearizable read, the
@@ -19,9 +20,13 @@ func (h *groupReplica) scatter(ctx context.Context, l *leadership, call *Invocat
 	if err != nil {
 		return nil, rpc.Malformed(err)
 	}
-	answer, err := runner.RunScatter(ctx, call.Unit, call.Handler, call.Body, &q, func(ctx context.Context, id space.PartitionID) (*scatter.Snapshot, error) {
+	ctx = withTrace(ctx, call)
+	traced := tracing.NewCall(ctx, call.Unit, call.Handler, string(h.n.name))
+	defer traced.End()
+	answer, err := runner.RunScatter(traced.BeginAttempt(ctx), call.Unit, call.Handler, call.Body, &q, func(ctx context.Context, id space.PartitionID) (*scatter.Snapshot, error) {
 		return h.scatterSnapshot(ctx, l, id)
 	})
+	traced.EndAttempt(rpc.ErrorType(err))
 	// A refusal may rest on stale data too.
 	if stale := h.confirm(ctx, l); stale != nil {
 		return nil, stale

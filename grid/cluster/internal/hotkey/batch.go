@@ -279,7 +279,7 @@ func (r *callBatch) serve(q *queuedCall, now space.Time, c *space.Command) (s ex
 	sc, l := r.sc, r.queue.l
 	since := r.p.Changelog().Last()
 	v := &View{ctx: q.ctx, sc: sc, l: l, q: q, p: r.p, now: now, overlay: &r.overlay, scratch: r.ops[:0]}
-	ops, err := sc.cfg.Invoke(q.ctx, q.call, v)
+	ops, err := sc.attempt(q, v)
 	if errors.Is(err, errNextBatch) || v.sawOverlayValue.Load() && r.p.Level() < space.LevelRows && !errors.Is(err, rpc.ErrUnavailable) {
 		// The call runs in the next batch: its search needs this batch applied, or it read an
 		// uncommitted value, for which there is no check below space.LevelRows.
@@ -362,6 +362,7 @@ func (r *callBatch) finish() (whole bool) {
 	beaten, whole := len(subs)+retried > 0, retried == 0
 	for i, out := range l.Submit(sc.ctx, subs) {
 		q := of[i].q
+		sc.traceCommit(q, out)
 		sc.publishHeld(q, out)
 		v := decideRetry(out, of[i].command, stamp)
 		whole = whole && out.Err == nil && !space.Aborted(out.Reply)

@@ -23,6 +23,8 @@ import (
 // error says that the outcome is unknown.
 func (sc *Scheduler) Invoke(ctx context.Context, l Leader, p Partition, call *rpc.Invocation) ([]byte, error) {
 	q := sc.newCall(ctx, call)
+	q.answer = make(chan rpc.Outcome, 1)
+	defer q.trace.End()
 	behind := call.Key
 	if !sc.exists(l, p.ID(), behind) {
 		behind = nil
@@ -38,15 +40,17 @@ func (sc *Scheduler) Enqueue(ctx context.Context, l Leader, call *rpc.Invocation
 	if p == nil || !sc.exists(l, p.ID(), call.Key) {
 		return false
 	}
-	q := &queuedCall{ctx: ctx, call: call, number: sc.arrivals.Add(1)}
+	q := sc.newCall(ctx, call)
 	q.callback = func(out rpc.Outcome) {
 		if !errors.Is(out.Err, errEvicted) {
+			q.trace.End()
 			answer(out)
 			return
 		}
-		alone := &queuedCall{ctx: ctx, call: call, number: q.number, attempt: q.attempt, answer: make(chan rpc.Outcome, 1)}
+		alone := &queuedCall{ctx: q.ctx, call: call, number: q.number, attempt: q.attempt, trace: q.trace, answer: make(chan rpc.Outcome, 1)}
 		go func() {
 			reply, err := sc.runCall(l, p, alone, nil, true)
+			q.trace.End()
 			answer(rpc.Outcome{Reply: reply, Err: err})
 		}()
 	}
@@ -143,6 +147,7 @@ func (sc *Scheduler) runAlone(l Leader, p Partition, q *queuedCall, passed bool)
 	}
 	stamp := l.Clock(p.ID(), time.Now())
 	out := l.Submit(ctx, []rpc.Submission{sub})[0]
+	sc.traceCommit(q, out)
 	sc.publishHeld(q, out)
 	v := decideRetry(out, sub.Command, stamp)
 	if !v.final && !q.nextAttempt(v.deduplicated) {
@@ -237,14 +242,14 @@ type abandonedError struct{ error }
 // the lease may be renewed before that. A transaction needs no second run, because its command is
 // stamped later than the handler's view.
 func (sc *Scheduler) handle(l Leader, p Partition, q *queuedCall) ([]space.Op, error) {
-	ctx, call := q.ctx, q.call
+	ctx := q.ctx
 	v := &View{ctx: ctx, sc: sc, l: l, q: q, p: p, now: l.Clock(p.ID(), time.Now())}
-	ops, err := sc.cfg.Invoke(ctx, call, v)
+	ops, err := sc.attempt(q, v)
 	if err != nil && v.hid.Load() && !errors.Is(err, rpc.ErrUnavailable) {
 		if err := l.Tick(ctx, p.ID()); err != nil {
 			return nil, err
 		}
-		ops, err = sc.cfg.Invoke(ctx, call, v)
+		ops, err = sc.attempt(q, v)
 	}
 	if err != nil {
 		return ops, refusal(err)

@@ -16,6 +16,7 @@ import (
 // Config is what a [Scheduler] needs from its member. All fields are required.
 type Config struct {
 	Group  control.GroupID
+	Member string // its name, for traces
 	Logger *slog.Logger
 	// Invoke runs a handler once against v and returns the operations of its transaction. If the
 	// handler fails, Invoke returns the error together with the checks of what the handler read.

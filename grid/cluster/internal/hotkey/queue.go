@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/keylock"
+	"github.com/spacegrid/spacegrid/internal/tracing"
 )
 
 // queuedCall is the state of one handler call. The call joins a queue when it contends for a key.
@@ -30,6 +31,8 @@ type queuedCall struct {
 	searches atomic.Bool
 	// held has the messages of the last run that had any.
 	held atomic.Pointer[heldMessages]
+	// trace is nil unless the call is sampled.
+	trace *tracing.Call
 }
 
 // States of a queuedCall.
@@ -116,6 +119,7 @@ func byNumber(a, b *queuedCall) int { return cmp.Compare(a.number, b.number) }
 
 // join inserts a call in arrival order.
 func (kq *keyQueue) join(q *queuedCall) {
+	q.trace.Enqueue()
 	n := len(kq.calls)
 	if n > 0 && kq.calls[n-1].number > q.number {
 		n, _ = slices.BinarySearchFunc(kq.calls, q, byNumber)

@@ -75,11 +75,6 @@ func (sc *Scheduler) Queues(p space.PartitionID) []QueueStats {
 	return stats
 }
 
-// newCall assigns the next arrival number to a call.
-func (sc *Scheduler) newCall(ctx context.Context, call *rpc.Invocation) *queuedCall {
-	return &queuedCall{ctx: ctx, call: call, number: sc.arrivals.Add(1), answer: make(chan rpc.Outcome, 1)}
-}
-
 // queueKeyFor returns the key of the queue that a call with these operations must join, or nil if no
 // queue uses its entries.
 func (sc *Scheduler) queueKeyFor(l Leader, p space.PartitionID, ops []space.Op) []byte {

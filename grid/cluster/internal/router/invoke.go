@@ -7,6 +7,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/tracing"
 )
 
 // pendingInvocation is a call of a handler that is in progress.
@@ -46,6 +47,9 @@ func (r *Router) InvokeOnce(ctx context.Context, id, unit, handler string, p spa
 		group:      table[p], call: Call{Partition: p},
 	}
 	defer r.release(&x.call)
+	if span := r.startSpan(ctx, &x.Invocation); span != nil {
+		defer func() { tracing.End(span, x.call.errorType()) }()
+	}
 	load := r.keyLoads.of(key)
 	load.calls.Add(1)
 	defer load.calls.Add(-1)
