@@ -4,6 +4,8 @@ import (
 	"context"
 	"net"
 
+	"go.opentelemetry.io/otel"
+
 	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/view"
@@ -18,7 +20,9 @@ func (n *Node) Dispatcher() *dispatch.Dispatcher { return n.dispatch.Dispatcher 
 
 // NewDispatcher returns the dispatcher of a client that uses r. It is exported for package grid.
 func NewDispatcher(r *Router, dial wire.Dialer, views *view.Set) *dispatch.Dispatcher {
-	return dispatch.New(bridge.DispatchConfig(r, dial, views.AwaitCopies))
+	cfg := bridge.DispatchConfig(r, dial, views.AwaitCopies)
+	cfg.TracerProvider = otel.GetTracerProvider
+	return dispatch.New(cfg)
 }
 
 // memberDispatch is a member's dispatcher, and implements dispatch.Self for it.
@@ -29,7 +33,7 @@ type memberDispatch struct {
 
 func (m *memberDispatch) open(n *Node) {
 	cfg := bridge.DispatchConfig(n.router, n.dial, n.views.AwaitCopies)
-	cfg.Self, m.n = m, n
+	cfg.Self, cfg.TracerProvider, m.n = m, otel.GetTracerProvider, n
 	cfg.Pool.(*rpc.Links).Relays = n.links.Relays
 	m.Dispatcher = dispatch.New(cfg)
 }

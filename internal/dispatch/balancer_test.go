@@ -96,7 +96,7 @@ func TestTheMeterAveragesOverTime(t *testing.T) {
 
 // FuzzDecoders: no input makes a decoder panic, and a reply that is valid survives encoding.
 func FuzzDecoders(f *testing.F) {
-	f.Add((&call{unit: "shop", id: "1", body: []byte{1}}).encode(f.Context(), kindCall, "m1")[1:])
+	f.Add((&call{unit: "shop", id: "1", body: []byte{1}}).encode(f.Context(), kindCall, "m1", false)[1:])
 	f.Add(Reply{Status: Refused, Code: "sold-out", Body: []byte("none left")}.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		parseCall(b)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/tracing"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
@@ -44,6 +45,8 @@ const (
 	kindPoll     kind = 6
 	kindReport   kind = 7
 	kindStopHere kind = 8
+	// kindTraced precedes a kindCall or a kindForward: see trace.go.
+	kindTraced kind = 9
 )
 
 // Status says what became of a request. The numbers are part of the protocol.
@@ -112,15 +115,22 @@ type call struct {
 	// emit passes on a part of a route's response, and emitted says that it has. It is nil for a service.
 	emit    func([]byte) error
 	emitted bool
+	carrier tracing.Carrier // the context of a call that has arrived with a trace
+	trace   *tracing.Call
 }
 
-// encode returns the call as a request that carries the time left until the deadline of ctx.
-func (c *call) encode(ctx context.Context, k kind, sender string) []byte {
+// encode returns the call as a request that carries the time left until the deadline of ctx, and its
+// trace if the receiver understands traces.
+func (c *call) encode(ctx context.Context, k kind, sender string, traces bool) []byte {
 	var timeout time.Duration
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = max(time.Until(deadline), 1)
 	}
-	b := append(make([]byte, 0, 128+len(c.body)), k)
+	b := make([]byte, 0, 160+len(c.body))
+	if traces {
+		b = appendTrace(ctx, b)
+	}
+	b = append(b, k)
 	for _, s := range [...]string{sender, c.unit, c.handler, c.id} {
 		b = wire.AppendString(b, s)
 	}
@@ -193,6 +203,8 @@ type runContext struct {
 	d     *Dispatcher
 	id    string
 	wrote atomic.Bool // to an eventual space, since the last wait for a second copy
+
+	carrier tracing.Carrier
 }
 
 type runKey struct{}

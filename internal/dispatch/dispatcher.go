@@ -14,8 +14,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/tracing"
 	"github.com/spacegrid/spacegrid/internal/wake"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
@@ -40,7 +43,11 @@ type Config struct {
 	Dial wire.Dialer
 	// AwaitCopies blocks until another process has this one's eventual writes, or ctx ends.
 	AwaitCopies func(context.Context)
-	Errors      Errors
+	// Traces reports whether the grid's level lets a client send trace contexts. It does not block.
+	Traces func() bool
+	// TracerProvider returns the provider for calls that arrive. Only members and workers call it.
+	TracerProvider func() trace.TracerProvider
+	Errors         Errors
 }
 
 // Pool keeps one connection to each address.
@@ -173,11 +180,18 @@ func (d *Dispatcher) Call(ctx context.Context, unit, service, id string, request
 		id = d.newID()
 	}
 	c := &call{demand: demand{handler: servicePrefix + service}, unit: unit, id: id, body: request}
+	r := Reply{Status: Unavailable} // unless the call is sent
+	ctx, span, _ := tracing.StartCall(ctx, unit, service)
+	if span != nil {
+		defer func() { tracing.End(span, r.Status.errorType()) }()
+	}
 	return d.request(ctx, func(ctx context.Context) Reply {
 		c.body = bytes.Clone(request) // an abandoned run may read it later
-		return d.admit(ctx, c)
+		r = d.admit(ctx, c)
+		return r
 	}, func(ctx context.Context) Reply {
-		return d.askAny(ctx, ctx.Value(idempotentKey{}) != nil, func() []byte { return c.encode(ctx, kindCall, "") })
+		r = d.askAny(ctx, ctx.Value(idempotentKey{}) != nil, func() []byte { return c.encode(ctx, kindCall, "", d.cfg.Traces()) })
+		return r
 	})
 }
 

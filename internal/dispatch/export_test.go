@@ -13,7 +13,7 @@ var Rights = map[kind]access.Right{kindCall: access.Call, kindCensus: access.Log
 // SampleRequest returns a well-formed request of a kind.
 func SampleRequest(k kind, unit string) []byte {
 	if k == kindCall || k == kindForward {
-		return (&call{demand: demand{handler: servicePrefix + "s"}, unit: unit}).encode(context.Background(), k, "")
+		return (&call{demand: demand{handler: servicePrefix + "s"}, unit: unit}).encode(context.Background(), k, "", false)
 	}
 	return append([]byte{k}, "null"...)
 }

@@ -204,11 +204,12 @@ func (h *Hosted) run(caller context.Context, c *call) Reply {
 	h.d.mu.Unlock()
 	if x := c.exchange; x != nil {
 		defer h.finish()
-		x.Serve(&runContext{Context: caller, d: h.d, id: c.id}, c.body)
+		x.Serve(&runContext{Context: c.trace.BeginAttempt(caller), d: h.d, id: c.id}, c.body)
+		c.trace.EndAttempt("")
 		return Reply{}
 	}
 
-	// The code sees none of the caller's values, such as its user, wherever it runs.
+	// The code sees none of the caller's values but the trace: not its user, wherever it runs.
 	ctx, cancel := context.WithCancel(h.d.ctx)
 	defer cancel()
 	serve := func(ctx context.Context) Reply { return h.serveForwarded(ctx, c) }
@@ -220,9 +221,11 @@ func (h *Hosted) run(caller context.Context, c *call) Reply {
 		}
 	}
 	run, done := &runContext{Context: ctx, d: h.d, id: c.id}, make(chan Reply, 1)
+	run.inheritTrace(caller, c)
 	go func() {
 		r := Reply{Status: Indeterminate, Body: goexit}
 		defer func() {
+			c.trace.EndAttempt(r.Status.errorType())
 			h.finish()
 			done <- r
 		}()

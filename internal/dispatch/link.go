@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/access"
@@ -36,6 +37,8 @@ type link struct {
 	conn *wire.Conn
 	kind uint8
 	who  *access.Who // a worker's user; nil for a peer, and in an open grid
+	// traces is what the last offers have said.
+	traces atomic.Bool
 
 	// Guarded by d.mu.
 	targets map[string]*target  // by unit
@@ -167,6 +170,7 @@ func (l *link) poll(again func() bool) {
 // update applies the answer to a poll. The caller holds d.mu.
 func (l *link) update(got *offers) {
 	d, changed := l.d, false
+	l.traces.Store(got.Traces)
 	l.leaving, l.samples = got.Leaving, map[string]Instance{}
 	for name := range got.Units {
 		if !l.mayRun(name) {
@@ -224,7 +228,7 @@ func (l *link) send(ctx context.Context, c *call) Reply {
 	if !l.mayRun(c.unit) {
 		return failure(statusDeclined, "the worker has lost its right")
 	}
-	request := c.encode(ctx, kindForward, l.d.cfg.Self.Name())
+	request := c.encode(ctx, kindForward, l.d.cfg.Self.Name(), l.traces.Load())
 	if c.emit == nil {
 		return roundTrip(ctx, l.conn, l.kind, request)
 	}

@@ -26,6 +26,7 @@ type pollRequest struct {
 type offers struct {
 	Generation uint64           `json:"generation"`
 	Leaving    bool             `json:"leaving,omitempty"` // a worker asks the member to hang up
+	Traces     bool             `json:"traces,omitempty"`  // it understands kindTraced
 	Units      map[string]offer `json:"units"`
 }
 
@@ -61,7 +62,7 @@ func (d *Dispatcher) answerPoll(ctx context.Context, q pollRequest, s *session) 
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	all := offers{Generation: d.generation, Leaving: s != nil && s.leaving, Units: map[string]offer{}}
+	all := offers{Generation: d.generation, Leaving: s != nil && s.leaving, Traces: true, Units: map[string]offer{}}
 	for name, u := range d.units {
 		o := offer{Handlers: map[string]bool{}, Waiting: u.waiting}
 		for _, t := range u.targets {

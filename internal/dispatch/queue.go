@@ -66,6 +66,8 @@ func (d *Dispatcher) dispatch(ctx context.Context, u *unit, c *call) Reply {
 	if deadline, ok := ctx.Deadline(); ok {
 		patience = time.Until(deadline) / 2
 	}
+	c.trace = d.traceCall(ctx, c)
+	defer c.trace.End()
 	queueUntil, lost := d.now()+patience, 0
 	for retried := false; ; retried = true {
 		t, r := d.acquire(ctx, u, c, queueUntil, retried)
@@ -77,6 +79,7 @@ func (d *Dispatcher) dispatch(ctx context.Context, u *unit, c *call) Reply {
 		case t.link == nil:
 			return t.hosted.run(ctx, c)
 		}
+		c.trace.Dequeue()
 		r = t.link.send(ctx, c)
 		d.mu.Lock()
 		idempotent := t.handlers[c.handler] || c.exchange != nil && c.exchange.Idempotent()
@@ -121,6 +124,7 @@ func (d *Dispatcher) acquire(ctx context.Context, u *unit, c *call, until time.D
 	now := d.now()
 	u.meter.advance(now)
 	u.meter.waiting++
+	c.trace.Enqueue()
 	w, timer := u.enqueue(&c.demand, retried), time.NewTimer(until-now)
 	defer timer.Stop()
 

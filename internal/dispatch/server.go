@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"strings"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/spacegrid/spacegrid/internal/access"
 )
 
@@ -20,6 +22,7 @@ func (d *Dispatcher) answer(ctx context.Context, request []byte, send func([]byt
 	if err := who.Ended(); err != nil {
 		return replyOf(err)
 	}
+	parent, request := cutTrace(request)
 	if len(request) == 0 {
 		return failure(statusInvalid, "the request is empty")
 	}
@@ -29,7 +32,7 @@ func (d *Dispatcher) answer(ctx context.Context, request []byte, send func([]byt
 	}
 	switch {
 	case k == kindForward, k == kindCall && s == nil:
-		return d.answerCall(ctx, k, body, send)
+		return d.answerCall(ctx, parent, k, body, send)
 	case k == kindPoll:
 		return answerJSON(body, func(q pollRequest) Reply { return replyJSON(d.answerPoll(ctx, q, s)) })
 	case k == kindStopHere && s != nil:
@@ -49,11 +52,12 @@ func (d *Dispatcher) answer(ctx context.Context, request []byte, send func([]byt
 	return failure(statusInvalid, "unknown request %d about services (is the other side newer?)", k)
 }
 
-func (d *Dispatcher) answerCall(ctx context.Context, k kind, body []byte, send func([]byte) error) Reply {
+func (d *Dispatcher) answerCall(ctx context.Context, parent trace.SpanContext, k kind, body []byte, send func([]byte) error) Reply {
 	c, sender, timeout, err := parseCall(body)
 	if err != nil {
 		return failure(statusInvalid, "malformed call: %v", err)
 	}
+	ctx = c.carrier.With(ctx, parent, d.cfg.TracerProvider())
 	if timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, timeout)

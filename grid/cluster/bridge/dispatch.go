@@ -40,6 +40,7 @@ func DispatchConfig(r *Router, dial wire.Dialer, awaitCopies func(context.Contex
 				Hint: "finish the upgrade: see spacegrid upgrade status",
 			}
 		},
+		Traces:  func() bool { return r.State().Level >= space.LevelOperations },
 		Refresh: r.Refresh, Pool: &links, Kind: rpc.CallDispatch, Dial: dial, AwaitCopies: awaitCopies,
 		Errors: dispatch.Errors{
 			Unavailable: ErrUnavailable, Indeterminate: ErrIndeterminate, UnknownHandler: ErrUnknownHandler, Closed: ErrRouterClosed,

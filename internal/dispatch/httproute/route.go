@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/dispatch"
+	"github.com/spacegrid/spacegrid/internal/tracing/porttrace"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
@@ -85,6 +86,9 @@ type exchange struct {
 func (t *Table) route(pattern string) http.Handler {
 	handler := t.handlers[pattern]
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		ctx, span := porttrace.Start(r, pattern, true)
+		defer span.End()
+		w = span.Observe(w)
 		x := &exchange{w: w, r: r, handler: handler}
 		c := dispatch.RouteCall{Pattern: pattern, ID: r.Header.Get("Idempotency-Key"), Pinned: !t.hosted.Forwards() || !forwardable(r), Exchange: x}
 		if len(c.ID) > dispatch.MaxIDBytes {
@@ -98,7 +102,7 @@ func (t *Table) route(pattern string) http.Handler {
 				return
 			}
 		}
-		x.finish(t.hosted.Dispatch(r.Context(), c))
+		x.finish(t.hosted.Dispatch(ctx, c))
 	})
 }
 
