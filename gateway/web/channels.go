@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/access"
 	"github.com/spacegrid/spacegrid/internal/msgp"
 	"github.com/spacegrid/spacegrid/internal/pubsub"
+	"github.com/spacegrid/spacegrid/internal/tracing/porttrace"
 )
 
 // Pub/sub: the route that publishes, and the WebSocket messages subscribe and publish.
@@ -62,11 +63,13 @@ func parsePayload(text json.RawMessage) ([]byte, error) {
 func (c *socket) publish(f *clientFrame) error {
 	ctx, cancel := c.server.withTimeout(access.With(c.server.ctx, c.who), c.server.limits.RequestTimeout)
 	defer cancel()
+	ctx, span := porttrace.StartMessage(ctx, "WebSocket publish", f.Traceparent, f.Tracestate)
 	payload, err := parsePayload(f.Payload)
 	receivers := 0
 	if err == nil {
 		receivers, err = c.server.grid.Publish(ctx, f.Channel, payload)
 	}
+	endMessageSpan(span, err)
 	if err != nil {
 		return c.answer(newErrorFrame(f.ID, problemOf(err)))
 	}

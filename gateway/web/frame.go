@@ -62,6 +62,7 @@ type clientFrame struct {
 	Space  string `json:"space"`
 	filterRequest
 	channelFrame
+	traceFrame
 	Before   bool   `json:"before"`   // with the values that changes replaced
 	Claims   bool   `json:"claims"`   // claims and releases too
 	Elements bool   `json:"elements"` // the elements of structures too
