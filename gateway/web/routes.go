@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/hosting"
 	"github.com/spacegrid/spacegrid/internal/manage"
 	"github.com/spacegrid/spacegrid/internal/meter"
+	"github.com/spacegrid/spacegrid/internal/tracing/porttrace"
 )
 
 // portName is this port's value for the metric label "door".
@@ -169,7 +170,9 @@ func allowHeader(methods map[string]route) string {
 // run answers one request of a route and counts it.
 func (s *Server) run(rt route, w http.ResponseWriter, r *http.Request) {
 	began := time.Now()
-	ctx := hosting.WithUncounted(r.Context())
+	ctx, span := porttrace.Start(r, rt.path, rt.startsTraces())
+	defer span.End()
+	ctx = hosting.WithUncounted(ctx)
 	if !rt.stream {
 		var cancel context.CancelFunc
 		ctx, cancel = s.withTimeout(ctx, s.limits.RequestTimeout)
@@ -179,6 +182,7 @@ func (s *Server) run(rt route, w http.ResponseWriter, r *http.Request) {
 	}
 	r = r.WithContext(ctx)
 	r.Body = http.MaxBytesReader(w, r.Body, s.limits.BodyBytes)
+	w = span.Observe(w)
 	r, err := s.authorize(&rt, r)
 	if err == nil {
 		err = checkBody(w, r)
