@@ -90,7 +90,7 @@ var layers = []layer{
 	{pkg: "internal/proof/sim/...", may: []string{"grid/...", "datapump/...", "writer/...", "reader/...", "processingunit/...", "gateway/...", "internal/..."}},
 	{pkg: "internal/proof/chaos/...", may: []string{"grid/...", "datapump/...", "writer/...", "reader/...", "processingunit/...", "gateway/...", "internal/..."}},
 	// A member as a process, for cmd and for the programs of users.
-	{pkg: "internal/serve", may: []string{"grid", "grid/cluster", "datapump", "processingunit", "gateway/...", "internal/..."}},
+	{pkg: "internal/serve", may: []string{"grid", "grid/cluster", "datapump", "processingunit", "gateway/...", "telemetry", "internal/..."}},
 	{pkg: "internal/access/accesstest", may: []string{"grid", "grid/space", "internal/..."}},
 	{pkg: "internal/unitload", may: []string{"grid", "internal/..."}},
 	{pkg: "internal/lockport", may: []string{"grid"}},
@@ -132,10 +132,11 @@ var layers = []layer{
 	{pkg: "gateway/web", may: []string{"grid", "grid/space/...", "gateway/form", "gateway/console", "internal/..."}},
 	{pkg: "gateway/...", may: []string{"grid", "grid/space/...", "gateway/form", "internal/..."}},
 	{pkg: "bench/...", may: []string{"grid", "grid/cluster", "grid/space/...", "datapump/...", "writer/...", "reader/...", "processingunit/...", "gateway/...", "internal/..."}},
+	{pkg: "telemetry", may: []string{"internal/tracing"}},
 	{pkg: "member", may: []string{"grid", "processingunit", "internal/serve"}},
 	{pkg: "examples/internal/rigtest", may: []string{"grid", "writer/postgres/pgtest", "internal/ports"}},
 	{pkg: "examples/...", may: []string{"member", "grid", "grid/space", "processingunit/...", "datapump", "writer", "reader"}},
-	{pkg: "docs/...", may: []string{"member", "grid", "grid/client", "grid/space", "processingunit/...", "datapump", "writer", "reader"}},
+	{pkg: "docs/...", may: []string{"member", "grid", "grid/client", "grid/space", "processingunit/...", "datapump", "writer", "reader", "telemetry"}},
 
 	// Only cmd joins everything. What its subcommands share knows the grid and none of them.
 	{pkg: "cmd/spacegrid/internal/cli/...", may: []string{"grid", "grid/space", "grid/cluster", "gateway/form", "internal/wire", "internal/access", "internal/backoff", "internal/serve"}},
@@ -193,6 +194,10 @@ var owners = []owner{
 		"it reads and writes single frames, for a port whose idle connections have no goroutine"},
 	{"github.com/redis/go-redis", []string{"bench/...", "examples/..."}, true,
 		"a Redis client is a peer to measure and to test with, not a part"},
+	{"go.opentelemetry.io/otel/sdk", []string{"telemetry", "cmd/..."}, true,
+		"the grid uses only the API of OpenTelemetry; a program chooses its SDK, or calls package telemetry"},
+	{"go.opentelemetry.io/otel/exporters", []string{"telemetry", "cmd/..."}, true,
+		"the grid uses only the API of OpenTelemetry; a program chooses its exporter, or calls package telemetry"},
 	{"github.com/spf13/cobra", []string{"cmd/...", "member", "internal/serve"}, false,
 		"only programs read the command line"},
 	{"github.com/anishathalye/porcupine", []string{"internal/proof/check/...", "internal/proof/sim/...", "internal/proof/chaos/..."}, true,
