@@ -118,6 +118,7 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 	}
 	log = overview.Record(log)
 	logFileLimit(log)
+	defer p.startTraces(ctx, log)()
 	ports.secure(p.security.portTLS)
 	ports.answerProbes(log)
 	g, err := open(log)
