@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/gossip"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/tcp"
@@ -34,6 +35,7 @@ type peerServer struct {
 	dial    wire.Dialer
 	links   rpc.Links
 	gossip  *Gossip                     // nil without a listener
+	keys    gossip.Keyring              // of gossip; empty in an open grid
 	peering wake.Notifier               // signals a change in gossip's view of the members
 	twin    atomic.Pointer[logThrottle] // where and when another process last used this member's name
 }
@@ -83,7 +85,7 @@ func (ps *peerServer) openGossip() error {
 		return nil
 	}
 	var err error
-	ps.gossip, err = StartGossip(GossipConfig{
+	ps.gossip, err = StartGossip(ps.keys.Secure(GossipConfig{
 		Meta: ps.describe(), Cluster: ps.cfg.ClusterName, Bind: ps.cfg.GossipAddr, Advertise: ps.cfg.GossipAdvertise,
 		Seeds: ps.cfg.Seeds, Key: ps.cfg.GossipKey, Source: ps.cfg.Source, Transport: ps.cfg.Network.Gossip,
 		Logger:   ps.cfg.Logger, // gossip adds the member's name itself
@@ -92,7 +94,7 @@ func (ps *peerServer) openGossip() error {
 			ps.twin.Store(&logThrottle{c.Other.String(), time.Now()})
 			ps.log.Error("another process uses this member's name", "err", c)
 		},
-	})
+	}))
 	return err
 }
 

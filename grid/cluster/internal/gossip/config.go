@@ -71,6 +71,8 @@ type GossipConfig struct {
 	// OnConflict is called, from the same goroutine as OnChange, when another
 	// process uses this member's name; see [ConflictError].
 	OnConflict func(*ConflictError)
+
+	ring *memberlist.Keyring // replaces Key: see [Keyring.Secure]
 }
 
 // MaxSeeds bounds the addresses that a member is told to join by.
@@ -146,7 +148,7 @@ func (g *Gossip) listConfig() (*memberlist.Config, error) {
 	c.GossipToTheDeadTime, c.DeadNodeReclaimTime = gossipToTheDeadTime, reclaimTime
 	c.HandoffQueueDepth = handoffDepth
 	c.EnableCompression = false // its decoder is one more way in, and messages are small
-	c.SecretKey = g.cfg.Key
+	c.SecretKey, c.Keyring = g.cfg.Key, g.cfg.ring
 	c.Logger = log.New(&logBridge{g.log}, "", 0)
 	c.Merge = (*delegate)(g)
 	c.Delegate, c.Events, c.Alive, c.Conflict, c.Ping = (*delegate)(g), (*delegate)(g), (*delegate)(g), (*delegate)(g), (*delegate)(g)
