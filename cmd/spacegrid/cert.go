@@ -32,7 +32,11 @@ read-only.`,
 			}
 			s, t := answer.Cert, cli.Table{Header: []string{"MEMBER", "ISSUER", "EXPIRES", "RENEWS", "HOSTS"}}
 			t.Add(s.Name, s.Issuer, s.Expires.Format(time.RFC3339), s.Renews, strings.Join(s.Hosts, " "))
-			if err := a.Show(s, &t); err != nil || s.Alarm == "" {
+			err = a.Show(s, &t)
+			if len(s.GossipKeys) > 0 && a.Flags.Output != cli.OutputJSON {
+				a.Notef("gossip keys: %s", strings.Join(s.GossipKeys, " "))
+			}
+			if err != nil || s.Alarm == "" {
 				return err
 			}
 			return errors.New(s.Alarm)

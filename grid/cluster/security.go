@@ -85,6 +85,7 @@ func (ms *memberSecurity) securePort(ctx context.Context, l net.Listener) (net.L
 		Dir: s.Certs, Self: cert.Identity{Role: cert.Member, Cluster: cmp.Or(ms.cfg.ClusterName, "spacegrid"), Name: string(ms.identity.name)},
 		Hosts: cert.Hosts(s.Hosts, ms.network.addr, ms.cfg.Listen, ms.cfg.RESP, ms.cfg.HTTP),
 		Token: s.JoinToken, Create: s.NewAuthority, Dial: ms.network.dial, Members: ms.network.memberAddrs, Logger: ms.log,
+		OnGossipKeys: ms.network.keys.Set,
 	})
 	if err != nil {
 		return nil, err
@@ -98,7 +99,7 @@ func (ms *memberSecurity) securePort(ctx context.Context, l net.Listener) (net.L
 		Level:  func() space.Level { return ms.network.state().Level },
 		Spaces: func() []space.Definition { return ms.network.state().Spaces },
 	})
-	ms.gate, ms.network.dial, ms.cfg.GossipKey = gate, certs.Dialer(cert.Member), certs.GossipKey()
+	ms.gate, ms.network.dial = gate, certs.Dialer(cert.Member)
 	return certs.Listener(l, gate.Desk()), nil
 }
 

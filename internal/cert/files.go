@@ -1,12 +1,10 @@
 package cert
 
 import (
-	"encoding/base64"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 )
 
 // DefaultDir is the default subdirectory for certificates in a data directory.
@@ -45,15 +43,6 @@ func readFiles(dir string) (files, error) {
 		f[name] = string(b)
 	}
 	return f, nil
-}
-
-// gossipKey returns the decoded gossip key, or nil if it is missing or malformed.
-func (f files) gossipKey() []byte {
-	key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(f[gossipFile]))
-	if err != nil || len(key) != gossipKeyBytes {
-		return nil
-	}
-	return key
 }
 
 // write replaces the files that f has, each as a whole, and returns when they are on disk.

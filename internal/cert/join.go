@@ -132,7 +132,7 @@ func (k *Keeper) admitJoiner(h *certState, o *Opening) (files, error) {
 		return k.forWriter(h, hex.EncodeToString(sum[:4]), key)
 	}
 	return files{
-		AuthorityFile: h.files[AuthorityFile], authorityKeyFile: h.files[authorityKeyFile], gossipFile: base64.StdEncoding.EncodeToString(k.gossip) + "\n",
+		AuthorityFile: h.files[AuthorityFile], authorityKeyFile: h.files[authorityKeyFile], gossipFile: h.gossip.file(),
 	}, nil
 }
 

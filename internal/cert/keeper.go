@@ -1,7 +1,6 @@
 package cert
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/ecdsa"
@@ -42,13 +41,15 @@ type Config struct {
 	Dial   wire.Dialer
 	// Members returns the addresses of the members, this one's first. Nil for a writer.
 	Members func() []string
-	Logger  *slog.Logger
+	// OnGossipKeys, if not nil, gets a member's gossip keys at Open and whenever they change. The first one
+	// encrypts. Calls do not overlap.
+	OnGossipKeys func([][]byte)
+	Logger       *slog.Logger
 }
 
 // Keeper has the certificates of one process. All methods may be called concurrently.
 type Keeper struct {
 	cfg      Config
-	gossip   []byte
 	state    atomic.Pointer[certState]
 	portPair atomic.Pointer[portKeyPair] // nil: the client ports present the member's certificate
 	trouble  atomic.Pointer[string]      // why the files were refused when they were read last
@@ -66,6 +67,9 @@ type certState struct {
 	pair   tls.Certificate
 	// expiring is the certificate whose expiry ends the validity of pair: its leaf or an issuer.
 	expiring *x509.Certificate
+	// gossip is a member's keys in use. If they are not those of files, gossipErr says why.
+	gossip    gossipKeys
+	gossipErr error
 }
 
 // Open loads the certificate directory, and populates it first if necessary. With a token, it waits
@@ -113,18 +117,30 @@ func (k *Keeper) load() error {
 
 func (k *Keeper) take(f files, old *certState) error {
 	h, err := k.try(f)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case old == nil && h.self.Role == Member:
-		if k.gossip = f.gossipKey(); k.gossip == nil {
-			return fmt.Errorf("%s needs %d bytes in base64, the same on all members (openssl rand -base64 32)", gossipFile, gossipKeyBytes)
-		}
+	}
+	var before gossipKeys
+	if old != nil {
+		before = old.gossip
+	}
+	if h.self.Role == Member {
+		h.gossip, h.gossipErr = before.next(f[gossipFile])
+	}
+	switch {
+	case old == nil && h.gossipErr != nil:
+		return h.gossipErr
 	case old == nil:
 	case !shareAuthority(h.roots, old.roots):
 		return fmt.Errorf("%s has none of the authorities in use (add the new one on all members before the old one goes)", AuthorityFile)
 	case !h.pair.Leaf.Equal(old.pair.Leaf):
 		k.cfg.Logger.Info("a new certificate is in use", "expires", h.expiring.NotAfter)
+	}
+	if !slices.Equal(before, h.gossip) {
+		k.announceGossipKeys(h.gossip)
+		if old != nil {
+			k.cfg.Logger.Info("new gossip keys are in use", "fingerprints", h.gossip.fingerprints())
+		}
 	}
 	k.state.Store(h)
 	return nil
@@ -228,6 +244,8 @@ type Status struct {
 	Renews  bool      `json:"renews"`  // it signs its own
 	Expires time.Time `json:"expires"` // the earliest expiry in its own chain and in that of the client ports
 	Alarm   string    `json:"alarm,omitempty"`
+	// GossipKeys has the fingerprints of a member's gossip keys. The first one encrypts.
+	GossipKeys []string `json:"gossip_keys,omitempty"`
 }
 
 // Status does not block.
@@ -242,10 +260,9 @@ func (k *Keeper) Status() Status {
 	if port := k.portPair.Load(); port != nil && port.expiring.NotAfter.Before(first.NotAfter) {
 		first = port.expiring
 	}
-	s.Expires = first.NotAfter
-	if k.gossip != nil && !bytes.Equal(k.gossip, h.files.gossipKey()) {
-		s.Alarm = gossipFile + " has changed, but the old key stays in use until the next start, after which this member " +
-			"cannot reach those that have the old one (put it back, or change it on all members and restart them together)"
+	s.Expires, s.GossipKeys = first.NotAfter, h.gossip.fingerprints()
+	if h.gossipErr != nil {
+		s.Alarm = gossipFile + " has changed, but the old keys stay in use: " + h.gossipErr.Error()
 	}
 	// One that is made to last a day is not about to expire all its life.
 	if time.Until(s.Expires) < min(alarmBefore, s.Expires.Sub(first.NotBefore)/5) {
@@ -256,6 +273,3 @@ func (k *Keeper) Status() Status {
 	}
 	return s
 }
-
-// GossipKey returns the key that was in the directory at Open. The caller must not modify it.
-func (k *Keeper) GossipKey() []byte { return k.gossip }
