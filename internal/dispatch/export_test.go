@@ -18,6 +18,9 @@ func SampleRequest(k kind, unit string) []byte {
 	return append([]byte{k}, "null"...)
 }
 
+// Traced returns a request with an empty trace context.
+func Traced(request []byte) []byte { return append([]byte{kindTraced, 0}, request...) }
+
 // Served reports whether the request of an encoded reply was known, and passed the permission check.
 func Served(reply []byte) bool {
 	r := parseReply(reply)

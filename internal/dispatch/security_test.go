@@ -73,8 +73,11 @@ func TestSweepOfServices(t *testing.T) {
 			continue
 		}
 		for kind := range byte(32) {
-			reply := must(conn.Call(ctx, callDispatch, dispatch.SampleRequest(kind, accesstest.Unit)))
+			request := dispatch.SampleRequest(kind, accesstest.Unit)
+			reply := must(conn.Call(ctx, callDispatch, request))
 			tally(&role, fmt.Sprint("request ", kind), role.May(dispatch.Rights[kind], 0), dispatch.Served(reply))
+			reply = must(conn.Call(ctx, callDispatch, dispatch.Traced(request)))
+			tally(&role, fmt.Sprint("traced request ", kind), role.May(dispatch.Rights[kind], 0), dispatch.Served(reply))
 		}
 		conn.Close()
 	}

@@ -22,13 +22,18 @@ func appendTrace(ctx context.Context, dst []byte) []byte {
 	return dst
 }
 
-// cutTrace splits a request into its trace context, if it has one, and the rest.
+// cutTrace splits a request into its trace context, if it has one, and the rest. A malformed one is
+// returned whole, and then refused as unknown.
 func cutTrace(request []byte) (trace.SpanContext, []byte) {
 	if len(request) == 0 || request[0] != kindTraced {
 		return trace.SpanContext{}, request
 	}
 	p := wire.NewParser(request[1:])
-	return tracing.Parse(p.Bytes(tracing.MaxBytes)), p.Rest()
+	sc, rest := tracing.Parse(p.Bytes(tracing.MaxBytes)), p.Rest()
+	if len(rest) == 0 {
+		return trace.SpanContext{}, request
+	}
+	return sc, rest
 }
 
 // traceCall returns the recorder of a call that this process queues or runs, or nil if it is not sampled.
