@@ -219,14 +219,19 @@ func TestBatchedCallsKeepTheirTraces(t *testing.T) {
 		g := c.Dial()
 		must(buy.Call(t.Context(), g, order{ID: key})) // to connect
 		var callers sync.WaitGroup
+		answered := make(chan struct{}, calls)
 		for n := 1; n <= calls; n++ {
 			header := sampled(n)
 			if n%4 == 0 {
 				header = unsampled(n)
 			}
-			callers.Go(func() { ranIn(t, n, must(buy.Call(in(t.Context(), header), g, order{ID: key, Do: "linger"}))) })
-			if n == unbatched {
-				time.Sleep(1500 * time.Microsecond) // these have lost a conflict, so the key has a queue
+			callers.Go(func() {
+				ranIn(t, n, must(buy.Call(in(t.Context(), header), g, order{ID: key, Do: "linger"})))
+				answered <- struct{}{}
+			})
+			if n == unbatched { // The second answer comes from the key's queue, which a batch needs.
+				<-answered
+				<-answered
 			}
 		}
 		callers.Wait()
