@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -271,12 +272,12 @@ func TestTraceReachesAWorker(t *testing.T) {
 			ranIn(t, n, must(quote.Call(in(ctx, sampled(n)), g, order{ID: key})))
 		}
 		twice := func(first int, call func(traceparent string)) {
+			time.Sleep(time.Second) // until the worker has offered its slot again
 			var earlier sync.WaitGroup
 			earlier.Go(func() { call(sampled(first)) })
 			time.Sleep(600 * time.Millisecond)
 			call(sampled(first + 1))
 			earlier.Wait()
-			time.Sleep(time.Second) // until the worker has offered its slot again
 		}
 		twice(4, func(traceparent string) { must(quote.Call(in(ctx, traceparent), c.Member(0), order{Do: "linger"})) })
 
@@ -285,15 +286,20 @@ func TestTraceReachesAWorker(t *testing.T) {
 		twice(6, func(traceparent string) { send(u, http.MethodGet, "/orders/"+key, "", "traceparent", traceparent) })
 	})
 	otlp.flush()
-	const direct = "{call shop/quote {handler shop/quote w {own}}}"
-	otlp.expect(map[int]string{
-		1: direct, 2: direct, 3: direct, 4: direct,
-		5: "{call shop/quote {handler shop/quote w {own}, queue m1}}",
-		9: "",
-	})
+	// Any call may wait for a moment, until its member has a current offer.
+	withoutWaits := func(n int) string { return regexp.MustCompile(`, queue m\d`).ReplaceAllString(otlp.tree(traceID(n)), "") }
+	for n := 1; n <= 5; n++ {
+		if got := withoutWaits(n); got != "{call shop/quote {handler shop/quote w {own}}}" {
+			t.Errorf("trace %d is %s", n, got)
+		}
+	}
+	if got := otlp.tree(traceID(5)); !strings.Contains(got, "queue m1") {
+		t.Errorf("the call that had to wait is %s", got)
+	}
+	otlp.expect(map[int]string{9: ""})
 	// Which request the worker gets depends on the member that it has attached to.
 	const route = "{GET /orders/{id} 503 503 {handler shop/GET /orders/{id} "
-	if got := slices.Sorted(slices.Values([]string{otlp.tree(traceID(6)), otlp.tree(traceID(7))})); !slices.Equal(got, []string{route + "m1 {own}}}", route + "w {own}}}"}) {
+	if got := slices.Sorted(slices.Values([]string{withoutWaits(6), withoutWaits(7)})); !slices.Equal(got, []string{route + "m1 {own}}}", route + "w {own}}}"}) {
 		t.Errorf("the requests for the route are %q", got)
 	}
 }
@@ -307,6 +313,7 @@ func TestClientsOfASecuredGrid(t *testing.T) {
 	worker := must(grid.DialWith(ctx, grid.Login{CAFile: ca, Token: admin}.Dial, m.Node().Addr()))
 	defer worker.Close()
 	deployWorker(t, worker, m)
+	must(buy.Call(ctx, m, order{ID: key})) // so that no later call has to be retried
 	for i, rules := range []string{"call:shop", "call:other"} {
 		g := must(client.DialWith(ctx, client.Login{CAFile: ca, Token: accesstest.Add(t, m, fmt.Sprint("user", i), rules)}.Dial, m.Node().Addr()))
 		client.Method[order, string](buy).Call(in(ctx, sampled(10*i+1)), g, order{ID: key})
