@@ -287,7 +287,9 @@ func TestTraceReachesAWorker(t *testing.T) {
 	})
 	otlp.flush()
 	// Any call may wait for a moment, until its member has a current offer.
-	withoutWaits := func(n int) string { return regexp.MustCompile(`, queue m\d`).ReplaceAllString(otlp.tree(traceID(n)), "") }
+	withoutWaits := func(n int) string {
+		return regexp.MustCompile(`, queue m\d`).ReplaceAllString(otlp.tree(traceID(n)), "")
+	}
 	for n := 1; n <= 5; n++ {
 		if got := withoutWaits(n); got != "{call shop/quote {handler shop/quote w {own}}}" {
 			t.Errorf("trace %d is %s", n, got)
