@@ -13,10 +13,13 @@ var Rights = map[kind]access.Right{kindCall: access.Call, kindCensus: access.Log
 // SampleRequest returns a well-formed request of a kind.
 func SampleRequest(k kind, unit string) []byte {
 	if k == kindCall || k == kindForward {
-		return (&call{demand: demand{handler: servicePrefix + "s"}, unit: unit}).encode(context.Background(), k, "")
+		return (&call{demand: demand{handler: servicePrefix + "s"}, unit: unit}).encode(context.Background(), k, "", false)
 	}
 	return append([]byte{k}, "null"...)
 }
+
+// Traced returns a request with an empty trace context.
+func Traced(request []byte) []byte { return append([]byte{kindTraced, 0}, request...) }
 
 // Served reports whether the request of an encoded reply was known, and passed the permission check.
 func Served(reply []byte) bool {

@@ -135,6 +135,7 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 	p.Settings.logSources(log)
 	defer notifyStopping(ctx, log)()
 	logFileLimit(log)
+	defer p.startTraces(ctx, log)()
 	ports.secure(p.security.portTLS)
 	ports.answerProbes(log)
 	g, err := open(log)
