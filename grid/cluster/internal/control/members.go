@@ -47,6 +47,9 @@ func (c *AdmitMember) apply(d *draft) Reply {
 	}
 	i, known := d.memberAt(m.ID)
 	if !known {
+		if d.target.Excludes(m.ID) {
+			return d.target.refusal(m.ID)
+		}
 		if len(d.Members) == MaxMembers {
 			return refuse(CodeLimit, "%d members", MaxMembers)
 		}
@@ -87,6 +90,8 @@ func (c *DrainMember) apply(d *draft) Reply {
 	want := Active
 	if c.Drain {
 		want = Leaving
+	} else if d.target.Excludes(m.ID) {
+		return d.target.refusal(m.ID)
 	}
 	if m.State != want {
 		m.State = want
@@ -109,6 +114,7 @@ func (c *RemoveMember) apply(d *draft) Reply {
 		}
 	}
 	d.Members = slices.Delete(slices.Clone(d.Members), i, i+1)
+	d.target.noteRemoval(c.Member)
 	d.changed = true
 	for g := range d.Groups {
 		// If it ever comes back it does with another incarnation, and counts anew.

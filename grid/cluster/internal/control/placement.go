@@ -2,7 +2,12 @@ package control
 
 import (
 	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/space"
 )
+
+// zoneVoters is the number of voters that outlasts any zone if there are three zones or more.
+const zoneVoters = 3
 
 // fewPartitions is enough for each of MaxGroups groups to have the same share.
 const fewPartitions = 64
@@ -31,7 +36,7 @@ func GroupsFor(members, partitions int) int {
 // than two, since an even number survives no more losses than one less. The
 // result is in the order of preference for leadership.
 func InitialVoters(members []Member) []MemberID {
-	return newLayout(members, 1).chooseVoters()
+	return newLayout(members, 1).chooseVoters(MaxVoters)
 }
 
 // DesiredVoters chooses who should vote in the control group from now on: as
@@ -39,6 +44,9 @@ func InitialVoters(members []Member) []MemberID {
 // or lost, or zones can be better apart. It returns nil when no member is
 // active. The shell changes raft's configuration one voter at a time and records
 // the result by [SetVoters].
+//
+// From space.LevelOperations on it chooses three voters if that lets the group outlast any zone and five
+// would not, as with zones of three, one and one members.
 func DesiredVoters(s *State) []MemberID {
 	l := newLayout(s.Members, 1)
 	l.markAbsent(s)
@@ -47,11 +55,14 @@ func DesiredVoters(s *State) []MemberID {
 			l.add(0, m)
 		}
 	}
-	return l.chooseVoters()
+	if s.Level >= space.LevelOperations && !l.outlastsZone(MaxVoters) && l.outlastsZone(zoneVoters) {
+		return l.chooseVoters(zoneVoters)
+	}
+	return l.chooseVoters(MaxVoters)
 }
 
-func (l *layout) chooseVoters() []MemberID {
-	n := min(len(l.ids), MaxVoters)
+func (l *layout) chooseVoters(most int) []MemberID {
+	n := min(len(l.ids), most)
 	if n > 2 && n%2 == 0 {
 		n--
 	}
@@ -60,6 +71,7 @@ func (l *layout) chooseVoters() []MemberID {
 	}
 	l.shrink(0, n)
 	l.fill(0, n)
+	l.keepQuorum(0)
 	l.spreadZones(0)
 	var ids []MemberID
 	for _, m := range l.groups[0] {

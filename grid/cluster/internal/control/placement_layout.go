@@ -3,6 +3,8 @@ package control
 import (
 	"cmp"
 	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/space"
 )
 
 // layout is a placement in the making: which of the active members hold which
@@ -16,12 +18,17 @@ type layout struct {
 	absent       []bool  // of each member: it is the last choice for a replica
 	load         []int   // replicas of each member
 	groups       [][]int // members of each group, the preferred leader first
+
+	// availability is that of each member. Below space.LevelOperations all are memberUp, so that the
+	// plan equals that of earlier releases.
+	availability []availability
 }
 
 func newLayout(members []Member, groups int) *layout {
 	active := slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.State != Active })
 	slices.SortFunc(active, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	l := &layout{groups: make([][]int, groups), load: make([]int, len(active)), absent: make([]bool, len(active))}
+	l.availability = make([]availability, len(active))
 	names := map[string]int{}
 	for _, m := range active {
 		l.ids = append(l.ids, m.ID)
@@ -54,6 +61,9 @@ func (s *State) layout(groups int) *layout {
 func (l *layout) markAbsent(s *State) {
 	for m, id := range l.ids {
 		_, l.absent[m] = AbsenceOf(s, id)
+		if s.Level >= space.LevelOperations {
+			l.availability[m] = availabilityOf(s, id)
+		}
 	}
 }
 
@@ -98,7 +108,7 @@ func (l *layout) inZone(g, zone int) (n int) {
 }
 
 // arrange makes the layout what it should be, in the order of importance: enough
-// replicas, zones apart, replicas even, leaders even.
+// replicas, a quorum that stays, zones apart, replicas even, leaders even.
 func (l *layout) arrange(copies int) {
 	want := min(copies, len(l.ids))
 	if want == 0 {
@@ -107,6 +117,7 @@ func (l *layout) arrange(copies int) {
 	for g := range l.groups {
 		l.shrink(g, want)
 		l.fill(g, want)
+		l.keepQuorum(g)
 		l.spreadZones(g)
 	}
 	if !slices.Contains(l.absent, true) {
@@ -122,6 +133,7 @@ func (l *layout) shrink(g, want int) {
 		worst := slices.MaxFunc(l.groups[g], func(a, b int) int {
 			return cmp.Or(
 				compareBools(l.absent[a], l.absent[b]),
+				cmp.Compare(l.availability[a], l.availability[b]),
 				cmp.Compare(l.inZone(g, l.zone[a]), l.inZone(g, l.zone[b])),
 				cmp.Compare(l.load[a], l.load[b]),
 				cmp.Compare(slices.Index(l.groups[g], a), slices.Index(l.groups[g], b)),

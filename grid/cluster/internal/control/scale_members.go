@@ -163,6 +163,7 @@ func (c *SetAbsence) apply(d *draft) Reply {
 
 // tidyScale forgets what a command has made untrue of members.
 func (d *draft) tidyScale() {
+	d.enforceTarget()
 	var away []Absence
 	var departing []MemberID
 	for _, m := range d.Members {
