@@ -29,6 +29,7 @@ type (
 	SetSink        = control.SetSink
 	DismissMember  = control.DismissMember
 	SetScale       = control.SetScale
+	ScaleTo        = control.ScaleTo
 	MovePartition  = control.MovePartition
 	CancelMove     = control.CancelMove
 	RaiseLevel     = control.RaiseLevel

@@ -175,6 +175,9 @@ func (in inspector) agreedMembers(s *State) []overview.Member {
 	for _, m := range s.Members {
 		if m.State != Lost {
 			absence, _ := control.AbsenceOf(s, m.ID)
+			if absence.Problem == control.Stopping {
+				absence.Problem = "" // no cause for an alarm
+			}
 			members = append(members, overview.Member{
 				Name: string(m.ID), Place: m.State.String(), Problem: absence.Problem, Peer: m.Peer, RESP: m.RESP, HTTP: m.HTTP, Zone: m.Zone,
 			})

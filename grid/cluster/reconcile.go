@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -104,6 +105,9 @@ func (g *controlReconciler) admit(ctx context.Context) error {
 		known, ok := g.plane.control.State().Member(p.Member)
 		if ok && known.Incarnation == p.Incarnation && known.Boot == p.Boot && known.Peer == p.Peer &&
 			known.RESP == p.RESP && known.HTTP == p.HTTP && known.Zone == p.Zone {
+			continue
+		}
+		if !ok && control.TargetOf(g.plane.control.State()).Excludes(p.Member) {
 			continue
 		}
 		if err := g.network.tooOld(&p); err != nil {

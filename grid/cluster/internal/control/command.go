@@ -304,6 +304,8 @@ func decodeFields(d *codec.Decoder, kind commandKind) Command {
 		return decodeSetAccess(d)
 	case kindSetDiverged:
 		return &SetDiverged{Partition: readPartition(d), Diverged: d.Bool()}
+	case kindScaleTo:
+		return &ScaleTo{Members: int(d.Int()), CopiesMayShrink: d.Bool()}
 	case kindSetKeyEvents:
 		return &SetKeyEvents{Flags: d.String(maxKeyEventsBytes)}
 	case kindClaimHost:

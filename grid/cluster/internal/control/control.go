@@ -114,7 +114,7 @@ func (s *State) allows(command Command) Reply {
 		reply.Version = s.Version
 		return reply
 	}
-	return Reply{}
+	return s.allowsTarget(command)
 }
 
 // Proposable refuses an encoded command that a member might not be able to read: nothing of

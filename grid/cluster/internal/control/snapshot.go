@@ -170,6 +170,9 @@ func PutState(e *codec.Encoder, s *State) {
 	if s.keyEvents != "" {
 		e.Field(fieldKeyEvents, func(e *codec.Encoder) { e.B = append(e.B, s.keyEvents...) })
 	}
+	if s.target.Members > 0 {
+		e.Field(fieldTarget, s.target.encode)
+	}
 }
 
 // Numbers of the fields behind all others: never reused.
@@ -182,6 +185,9 @@ func (s *State) decodeNumbered(d *codec.Decoder) {
 		switch number, value := d.Field(); number {
 		case fieldScale:
 			s.scale = readScale(value)
+			d.Err = value.Err
+		case fieldTarget:
+			s.target = readTarget(value)
 			d.Err = value.Err
 		case fieldLevel:
 			s.Level = codec.Level(value)

@@ -329,6 +329,7 @@ type State struct {
 
 	access   string // see Access
 	scale    Scale
+	target   Target              // see TargetOf
 	diverged []space.PartitionID // see Diverged
 	hosting  hostTable           // see Hosts
 
