@@ -69,6 +69,8 @@ func (st *membershipController) trackAbsences(ctx context.Context) error {
 		}
 		switch {
 		case m.State == Lost:
+		case a.Problem == control.Stopping && n.seemsAlive(m.ID):
+			wg.Go(func() { failed[i] = st.endStop(ctx, a) })
 		case listed && (a.Problem == "" || now.Sub(absent[a]) >= stallTime):
 			wg.Go(func() {
 				if a.Problem != "" || answers(ctx, n, m.ID) {
@@ -91,6 +93,15 @@ func (st *membershipController) trackAbsences(ctx context.Context) error {
 	wg.Wait()
 	st.unseen, st.absent = unseen, absent
 	return errors.Join(failed...)
+}
+
+// endStop clears the absence of a stopping member once it has been restarted.
+func (st *membershipController) endStop(ctx context.Context, a control.Absence) error {
+	its, err := askMember[memberSurvey](ctx, st.n, a.Member, rpc.CallSurvey, nil)
+	if err != nil || its.Stopping {
+		return err
+	}
+	return st.n.decideOrFail(ctx, &control.SetAbsence{Absence: a, Over: true})
 }
 
 // silent reports whether a quorum of the voters fails to reach a member, and no voter reaches it.
@@ -142,6 +153,10 @@ func (st *membershipController) removeDeparted(ctx context.Context) (failed erro
 	for _, p := range n.peers() {
 		s := n.control.State()
 		m, known := s.Member(p.Member)
+		if target := control.TargetOf(s); !known && p.Flags&FlagAdmitted == 0 && target.Excludes(p.Member) {
+			_, err := askMember[bool](ctx, n, p.Member, rpc.CallFarewell, removalNotice{Target: target.Members})
+			failed = errors.Join(failed, err)
+		}
 		// A lost member deletes its logs on this notice, so wait until all copies have been rebuilt.
 		lost := known && m.State == Lost && m.Incarnation == p.Incarnation && control.Repairing(s) == 0
 		if (lost || !known && p.Flags&FlagAdmitted != 0) && n.agree(ctx) == nil && n.control.State() == s {

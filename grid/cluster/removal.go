@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
@@ -21,6 +22,8 @@ type removalNotice struct {
 	Version     uint64    `json:"version"` // of the control state that records it
 	Incarnation uint64    `json:"incarnation"`
 	Lost        bool      `json:"lost"` // otherwise it was removed
+	// Target is set, and nothing else, in a notice to a new process that the target keeps out.
+	Target int `json:"target,omitempty"`
 }
 
 // removalHandler shuts down a member that the cluster has removed or declared lost.
@@ -28,6 +31,10 @@ type removalHandler struct {
 	n    *Node
 	once sync.Once
 	why  chan error // capacity 1
+
+	ended    atomic.Bool // the member has been dismissed
+	stopping atomic.Bool // see Node.PrepareStop
+	keptOut  sync.Once   // logs that the target excludes this member
 }
 
 // Dismissed delivers [ErrRemoved] or [ErrOutlived], once, when the cluster continues without this
@@ -35,9 +42,27 @@ type removalHandler struct {
 // minute after ErrRemoved. It still forwards requests during that minute.
 func (n *Node) Dismissed() <-chan error { return n.dismissal.why }
 
+// PeerAddrs returns the peer addresses of the other members that gossip sees. Unlike those in
+// [Node.State], they stay current after this member has been removed.
+func (n *Node) PeerAddrs() []string {
+	var addrs []string
+	for _, p := range n.peers() {
+		if p.Member != n.name {
+			addrs = append(addrs, p.Peer)
+		}
+	}
+	return addrs
+}
+
 // handleNotice reports whether a removal notice applies to this member, and if so shuts it down.
 func (d *removalHandler) handleNotice(f removalNotice) bool {
 	n := d.n
+	if f.Target > 0 {
+		d.keptOut.Do(func() {
+			n.log.Warn("this member is not admitted until spacegrid scale to raises the number of members", "members", f.Target)
+		})
+		return false
+	}
 	if s := n.control.State(); !s.Formed() || s.Cluster != f.Cluster || s.Version > f.Version || n.incarnation != f.Incarnation {
 		return false
 	}
@@ -69,6 +94,7 @@ func (d *removalHandler) end(why error) {
 		} else {
 			d.n.log.Error("this member must not go on", "err", why)
 		}
+		d.ended.Store(true)
 		d.why <- why
 		// Close waits for the calling goroutine, so it needs a new one. The owner gets the error from
 		// its own call of Close.

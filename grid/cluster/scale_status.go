@@ -49,6 +49,8 @@ func scaleStatus(s *State, all surveys, agreed bool) *scale.Status {
 	for i := range s.Members {
 		r.member(&s.Members[i])
 	}
+	r.safety(agreed)
+	r.target(agreed)
 	r.planReplicas()
 	r.planPartitions(weights)
 	r.Hot = control.Hot(len(s.Groups), weights)
@@ -171,6 +173,38 @@ func (r *scaleReport) member(m *Member) {
 		v.Received = its.Received
 	}
 	r.Members = append(r.Members, v)
+}
+
+// safety works out which members may be stopped. None may while a group has no leader, because only a
+// leader knows which voters are up to date.
+func (r *scaleReport) safety(agreed bool) {
+	led := agreed && !slices.ContainsFunc(r.Groups, func(g scale.Group) bool { return g.Leader == "" })
+	r.Safe = led
+	for i := range r.Members {
+		m := &r.Members[i]
+		m.NeededBy = r.all.neededBy(r.s, MemberID(m.Name))
+		m.MayStop = led && len(m.NeededBy) == 0
+		r.Safe = r.Safe && m.MayStop
+	}
+}
+
+func (r *scaleReport) target(agreed bool) {
+	t := control.TargetOf(r.s)
+	if t.Members == 0 {
+		return
+	}
+	r.Target = &scale.Target{Members: t.Members, Prefix: t.Prefix, Leaving: []string{}, Awaited: []string{}}
+	for _, m := range r.s.Members {
+		if t.Excludes(m.ID) {
+			r.Target.Leaving = append(r.Target.Leaving, string(m.ID))
+		}
+	}
+	if awaited := control.Awaited(r.s); agreed && len(awaited) > 0 { // a waiting process acts on this
+		for _, id := range awaited {
+			r.Target.Awaited = append(r.Target.Awaited, string(id))
+		}
+		r.notef("the cluster is scaled to %d members, and %v have not joined yet", t.Members, awaited)
+	}
 }
 
 func (r *scaleReport) planReplicas() {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/scale"
 )
@@ -20,16 +21,32 @@ type memberSurvey struct {
 	Leads     map[GroupID]groupSurvey `json:"leads"`
 	Snapshots map[GroupID]scale.Copy  `json:"snapshots"`
 	Received  int64                   `json:"received"`
+	Stopping  bool                    `json:"stopping"` // see Node.PrepareStop
 }
 
 type groupSurvey struct {
 	Term    uint64                               `json:"term"`
 	Weights map[space.PartitionID]control.Weight `json:"weights"`
-	Voters  []string                             `json:"voters"` // according to raft's configuration
-	Waits   string                               `json:"waits"`  // why changes of its replicas are blocked
+	Voters  []string                             `json:"voters"`  // according to raft's configuration
+	Current []string                             `json:"current"` // the voters that are up to date
+	Waits   string                               `json:"waits"`   // why changes of its replicas are blocked
 	Leaving scale.Copy                           `json:"leaving"`
 
 	leader MemberID
+}
+
+// addVoters fills in the voters of a raft group that self leads.
+func (led *groupSurvey) addVoters(g *replica.Group, self replica.ServerID) {
+	for _, m := range g.Status().Members {
+		if !m.Voter {
+			continue
+		}
+		led.Voters = append(led.Voters, m.ID.Member)
+		if m.ID == self || g.CaughtUp(m.ID) {
+			led.Current = append(led.Current, m.ID.Member)
+		}
+	}
+	slices.Sort(led.Voters)
 }
 
 // loadMeter measures the size and command rate of a leadership's partitions. It is accessed only
@@ -67,6 +84,12 @@ type surveyCollector struct{ n *Node }
 func (sv surveyCollector) own(ctx context.Context) *memberSurvey {
 	n := sv.n
 	own := &memberSurvey{Leads: map[GroupID]groupSurvey{}, Snapshots: map[GroupID]scale.Copy{}, Received: n.copyThrottle.received.Load()}
+	own.Stopping = n.dismissal.stopping.Load()
+	if term, leads := n.cgroup.Leading(); leads {
+		led := groupSurvey{Term: term}
+		led.addVoters(n.cgroup, n.controlID)
+		own.Leads[ControlGroup] = led
+	}
 	for _, g := range n.control.State().Groups {
 		if r, ok := g.Replica(n.name); ok && r.Role == Learner {
 			own.Snapshots[g.ID] = n.copyThrottle.snapshots[g.ID].view()
@@ -76,12 +99,7 @@ func (sv surveyCollector) own(ctx context.Context) *memberSurvey {
 			continue
 		}
 		led := groupSurvey{Term: l.term, Weights: l.loadMeter.weigh(ctx, h), Leaving: h.mover.progress.view()}
-		for id, votes := range h.members() {
-			if votes {
-				led.Voters = append(led.Voters, id.Member)
-			}
-		}
-		slices.Sort(led.Voters)
+		led.addVoters(h.group, h.self)
 		if why := l.loop.exchange.waits.Load(); why != nil {
 			led.Waits = *why
 		}

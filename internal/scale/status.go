@@ -8,8 +8,12 @@ import (
 // Status is a member's answer to Inspect("scale"). It is about the whole cluster.
 type Status struct {
 	// Settled says that nobody is away, and that nothing is under way or planned.
-	Settled  bool     `json:"settled"`
+	Settled bool `json:"settled"`
+	// Safe says that any one member may be stopped.
+	Safe     bool     `json:"safe"`
 	Settings Settings `json:"settings"`
+	// Target is nil until the number of members has been set.
+	Target *Target `json:"target,omitempty"`
 	// WantedCopies is how many voters each group is to have.
 	WantedCopies int      `json:"wanted_copies"`
 	Members      []Member `json:"members"`
@@ -22,6 +26,17 @@ type Status struct {
 	Notes []string `json:"notes"`
 	// Moved counts the moves of partitions since the cluster was formed or started cold.
 	Moved uint64 `json:"moved"`
+}
+
+// Target is the number of members that an operator has set. It covers the names Prefix-0 up to
+// Prefix-(Members-1), and excludes those with higher ordinals.
+type Target struct {
+	Members int    `json:"members"`
+	Prefix  string `json:"prefix"`
+	// Leaving are the excluded members that have not left yet.
+	Leaving []string `json:"leaving"`
+	// Awaited are the covered names that have yet to join.
+	Awaited []string `json:"awaited"`
 }
 
 // Settings are those of the whole cluster, as operators write them. In a request, an empty
@@ -55,6 +70,10 @@ type Member struct {
 	Leads    []int  `json:"leads"`
 	// Received counts the bytes of snapshots and partitions sent to it since its start.
 	Received int64 `json:"received_bytes"`
+	// NeededBy lists the groups that have no quorum without it; 0 is the control group. MayStop says
+	// that there are none, and that every group has a leader.
+	NeededBy []int `json:"needed_by"`
+	MayStop  bool  `json:"may_stop"`
 }
 
 // States of a Member.
