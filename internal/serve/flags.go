@@ -42,6 +42,7 @@ type Flags struct {
 	DrainDelay *time.Duration // nil until the flag or complete sets it
 
 	security    security
+	departure   departure
 	hosts       []string
 	backupEvery time.Duration
 	atomicMSET  bool
@@ -84,6 +85,7 @@ func (f *Flags) Register(c *cobra.Command) {
 	p.DurationVar(&f.backupEvery, "alarm-backup", 0, "raise an alarm when the store has not been backed up for this long (default: never)")
 	p.StringVar(&f.clock, "clock", "", "file that contains an offset, such as -5s, to apply to the wall clock")
 	f.security.register(p)
+	f.departure.register(p)
 	p.BoolVar(&f.insecure, "insecure", false, "listen beyond loopback without TLS and users")
 	p.StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")
 	if err := p.MarkHidden("clock"); err != nil {
@@ -116,7 +118,7 @@ func (f *Flags) complete(addresses func() error) error {
 	if f.Config.Expect < 1 {
 		return usagef("--expect %d: a cluster is formed by 1 member or more", f.Config.Expect)
 	}
-	if err := f.checkLimits(); err != nil {
+	if err := cmp.Or(f.checkLimits(), f.departure.check()); err != nil {
 		return err
 	}
 	for _, origin := range f.origins {

@@ -51,7 +51,7 @@ func (p *Process) RunMember(ctx context.Context) error {
 	if err := p.complete(p.completeAddresses); err != nil {
 		return err
 	}
-	return p.run(ctx, func(log *slog.Logger) (*grid.Grid, error) {
+	err := p.run(ctx, func(log *slog.Logger) (*grid.Grid, error) {
 		collector.Tune(ctx, log)
 		pace.MonitorCPU()
 		c := p.Config
@@ -62,6 +62,7 @@ func (p *Process) RunMember(ctx context.Context) error {
 		}
 		return grid.Open(ctx, c)
 	})
+	return p.standBy(ctx, err)
 }
 
 // fatal exits the process after a disk failure, or when the cluster has committed something that
@@ -171,7 +172,9 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 	case <-ctx.Done():
 		p.notef("stopping")
 		stopping.Go(func() { g.Host().Stop(context.WithoutCancel(ctx)) }) // jobs stop while the ports drain
+		handedOver := p.departure.handOverVotes(g, log)
 		ports.announceClose(*p.DrainDelay, log)
+		handedOver()
 		return nil
 	case err := <-ports.failed:
 		return err
