@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/manage"
 	"github.com/spacegrid/spacegrid/internal/scale"
 )
@@ -28,9 +30,10 @@ member is permanently gone, declare it "lost" and then remove it.`,
 		a.scaleView("list", "Show what each member holds and leads, and which members are away", a.showMembers),
 		a.memberChange(manage.Drain, "Move a member's replicas to other members, but keep it in the cluster"),
 		a.memberChange(manage.Undrain, "Let a drained or leaving member hold replicas again"),
-		a.memberChange(manage.Leave, "Drain a member and remove it; its process then exits"),
+		a.memberChange(manage.Leave, "Drain a member and remove it; its process then exits, or waits with --after-leave wait"),
 		a.memberChange(manage.Lost, "Declare a member permanently lost, so that its replicas are rebuilt"),
 		a.memberChange(manage.Remove, "Remove a drained or lost member that holds no replicas"),
+		a.mayStopCommand(),
 	)
 	return c
 }
@@ -45,6 +48,46 @@ func (a *app) showMembers(s *scale.Status) error {
 		t.Add(m.Name, m.State, m.Voter, commaList(m.Replicas), commaList(m.Leads), away)
 	}
 	return a.Show(s.Members, t)
+}
+
+func (a *app) mayStopCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "may-stop MEMBER", Short: "Check that every group has a quorum without a member; the exit status is 5 if not", Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
+				s, err := manage.Status(ctx, g)
+				if err != nil {
+					return err
+				}
+				i := slices.IndexFunc(s.Members, func(m scale.Member) bool { return m.Name == args[0] })
+				switch {
+				case i < 0:
+					return &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("there is no member %q", args[0]), Hint: "spacegrid member list shows those there are"}
+				case s.Members[i].MayStop:
+					a.Notef("member %s may stop", args[0])
+					return nil
+				}
+				a.noteAll(append(s.Notes, stopBlockers(s.Members[i])...))
+				return cli.Exit(cli.ExitConflict)
+			})
+		},
+	}
+}
+
+// stopBlockers says for each member that may not stop why that is so.
+func stopBlockers(members ...scale.Member) (lines []string) {
+	for _, m := range members {
+		switch {
+		case m.MayStop:
+		case m.NeededBy == nil:
+			return []string{"the member that answers runs an earlier release, and cannot tell which members may stop"}
+		case len(m.NeededBy) == 0:
+			lines = append(lines, fmt.Sprintf("member %s may not stop while a group has no leader", m.Name))
+		default:
+			lines = append(lines, fmt.Sprintf("member %s may not stop: groups %s have no quorum without it", m.Name, commaList(m.NeededBy)))
+		}
+	}
+	return lines
 }
 
 func commaList[T any](list []T) string {

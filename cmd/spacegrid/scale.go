@@ -26,6 +26,7 @@ func (a *app) scaleCommand() *cobra.Command {
 		Use:   "scale",
 		Short: "Monitor and control the rebalancing of groups and partitions",
 		Example: `  spacegrid scale plan
+  spacegrid scale to 3 --wait
   spacegrid scale wait 10m
   spacegrid scale set --lost-after 30m --copy-rate 200MiB`,
 	}
@@ -33,18 +34,8 @@ func (a *app) scaleCommand() *cobra.Command {
 		a.scaleView("status", "Show the groups, the copies in progress, and what they are waiting for", a.showScale),
 		a.scaleView("plan", "Show the planned rebalancing steps", a.showPlan),
 		a.scaleSetCommand(),
-		&cobra.Command{
-			Use: "wait DURATION", Short: "Wait until no member is away and no rebalancing is running or planned", Args: cobra.ExactArgs(1),
-			RunE: func(c *cobra.Command, args []string) error {
-				limit, err := time.ParseDuration(args[0])
-				if err != nil || limit <= 0 {
-					return cli.Usagef("%q is not a duration: write 90s or 10m", args[0])
-				}
-				return a.manage(c, func(_ context.Context, g *grid.Grid) error {
-					return a.awaitScale(c.Context(), g, limit, func(s *scale.Status) bool { return s.Settled })
-				})
-			},
-		},
+		a.scaleToCommand(),
+		a.scaleWaitCommand(),
 		&cobra.Command{
 			Use: "move PARTITION GROUP", Short: "Start moving a partition to another group", Args: cobra.ExactArgs(2),
 			RunE: func(c *cobra.Command, args []string) error {
@@ -62,6 +53,30 @@ func (a *app) scaleCommand() *cobra.Command {
 			},
 		},
 	)
+	return c
+}
+
+func (a *app) scaleWaitCommand() *cobra.Command {
+	var safe bool
+	c := &cobra.Command{
+		Use: "wait DURATION", Short: "Wait until no member is away and no rebalancing is running or planned", Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			limit, err := time.ParseDuration(args[0])
+			if err != nil || limit <= 0 {
+				return cli.Usagef("%q is not a duration: write 90s or 10m", args[0])
+			}
+			return a.manage(c, func(_ context.Context, g *grid.Grid) error {
+				return a.awaitScale(c.Context(), g, limit, func(s *scale.Status) bool {
+					if !safe {
+						return s.Settled
+					}
+					s.Notes = append(s.Notes, stopBlockers(s.Members...)...)
+					return s.Safe
+				})
+			})
+		},
+	}
+	c.Flags().BoolVar(&safe, "safe", false, "wait only until any one member may be stopped")
 	return c
 }
 
@@ -110,6 +125,9 @@ func (a *app) showScale(s *scale.Status) error {
 	x := &s.Settings
 	a.Notef("groups %s, moves %s, lost-after %s, grow-after %s, shrink-after %s, copy-rate %s",
 		x.Groups, x.Moves, x.LostAfter, x.GrowAfter, x.ShrinkAfter, humanize.IBytes(uint64(x.CopyRate)))
+	if t := s.Target; t != nil {
+		a.Notef("scaled to %d members: %s-%[1]d and higher are kept out", t.Members, t.Prefix)
+	}
 	a.noteAll(copyLines(s))
 	if len(s.Plan) > 0 {
 		a.Notef("more is planned: spacegrid scale plan")
