@@ -150,6 +150,13 @@ groups:
         annotations:
           summary: "There are fewer members than configured copies"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridZoneRisk
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="zone-risk"}) == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The loss of one zone would stop a group"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridMoveBlocked
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="move-blocked"}) == 1
         for: 2m

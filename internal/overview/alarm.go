@@ -55,6 +55,7 @@ func Kinds() []Kind {
 		{"reader-reloaded", false, minute, "A reader has lost its position and loaded its tables again", eachReader(readerReloaded)},
 		{"replica-behind", false, 15 * minute, "A member's replicas are out of sync", eachMember(replicaBehind)},
 		{"copies-short", false, 15 * minute, "There are fewer members than configured copies", copiesShort},
+		{"zone-risk", false, time.Hour, "The loss of one zone would stop a group", zoneRisk},
 		{"move-blocked", false, 2 * minute, "A member cannot accept a replica", eachMember(moveBlocked)},
 		{"writes-pending", false, 2 * minute, "Writes to an eventual space are not being committed", eachViewed(writesPending)},
 		{"writes-held", false, 2 * minute, "Writes to an eventual space are held back because a clock is ahead", eachViewed(writesHeld)},

@@ -60,6 +60,7 @@ func TestEachConditionRaisesItsAlarm(t *testing.T) {
 		"certificate-trouble member m2": func(_ *View, m *Member) { m.sample.Certificate = &Certificate{Trouble: "it expires"} },
 		"move-blocked member m2":        func(_ *View, m *Member) { m.Problem = "no room" },
 		"copies-short cluster":          func(v *View, _ *Member) { v.Copies = 5 },
+		"zone-risk cluster":             inZones("a", "a", "b"),
 		"sink-held-back sink shop":      func(_ *View, m *Member) { m.sample.Sinks[0].Alarms = []string{"held back"} },
 		"sink-away sink shop":           func(_ *View, m *Member) { m.sample.Sinks[0].Alarms = []string{"away", "behind"} },
 		"sink-behind sink shop":         func(_ *View, m *Member) { m.sample.Sinks[0].Alarms = []string{"behind"} },

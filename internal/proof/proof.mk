@@ -179,5 +179,6 @@ include internal/proof/fencing.mk
 include internal/proof/libraries.mk
 include internal/proof/provisioner.mk
 include internal/proof/queries.mk
+include internal/proof/scale.mk
 include internal/proof/structures.mk
 include internal/proof/transactions.mk

@@ -192,6 +192,16 @@ var troubles = map[string]func(*testing.T) trouble{
 		s.must(s.StartAll())
 		return trouble{s, "cluster", func() { s.join("m3", "--dir", t.TempDir()) }}
 	},
+	"zone-risk": func(t *testing.T) trouble {
+		s := plan(t, 3)
+		for i, zone := range []string{"a", "b", "b"} {
+			s.must(s.Member(i).Start("--zone", zone))
+		}
+		return trouble{s, "cluster", func() {
+			s.must(s.Member(2).Stop())
+			s.must(s.Member(2).Start("--zone", "c"))
+		}}
+	},
 	"clocks-apart": func(t *testing.T) trouble {
 		s := start(t, 3)
 		s.must(s.Member(0).SetClock(time.Minute))
