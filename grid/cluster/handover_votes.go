@@ -29,10 +29,11 @@ func (n *Node) PrepareStop(ctx context.Context) error {
 	// Each member sets its flag before it reads those of the others. Of two that stop at once, at least
 	// one therefore sees the other.
 	n.dismissal.stopping.Store(true)
+	// A handover takes two members that go, and enough others for all copies.
 	if s := n.control.State(); s.Copies < fewestVoters || len(keptMembers(s)) < s.Copies+2 || n.dismissal.ended.Load() {
 		return nil
 	}
-	// Both outcomes are acted on only when two surveys in a row agree. That gives the other members of
+	// The member hands over, or gives up, only when two surveys in a row agree. That gives the others in
 	// a cluster that stops as a whole time to say so, and keeps one late answer from ending a handover.
 	for round, was := 0, false; ; round++ {
 		s := n.control.State()

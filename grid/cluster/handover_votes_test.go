@@ -85,6 +85,24 @@ func TestAnOrderlyStopLeavesAQuorum(t *testing.T) {
 	})
 }
 
+// A rolling restart of three members waits for nothing and moves no replica.
+func TestARollingRestartMovesNothing(t *testing.T) {
+	inRig(t, 3, NodeConfig{Dir: "data", Groups: 1, Partitions: 1}, func(t *testing.T, g *rig, r *Router) {
+		before := r.State().Groups[0].Version
+		for _, name := range sortedKeys(g.nodes) {
+			if took := g.terminate(name); took > 0 {
+				t.Errorf("%s has waited for %v", name, took)
+			}
+			g.start(name)
+			g.ready()
+			g.until("the next may stop", func(s *scale.Status) bool { return s.Safe })
+		}
+		if after := g.nodes["a"].control.State().Groups[0].Version; after != before {
+			t.Errorf("the group has changed from version %d to %d", before, after)
+		}
+	})
+}
+
 // A member may stop exactly when every group has a quorum without it. That holds again once the
 // replicas of a lost member are rebuilt, long before the surplus group is retired.
 func TestWhichMembersMayStop(t *testing.T) {

@@ -79,6 +79,9 @@ func loseEachZone(t *testing.T, sizes []int) {
 		}
 	}, func(config *grid.Config) {
 		config.Security, config.Partitions = &grid.Security{Certs: certs, NewAuthority: true}, len(zoneOf)
+		if !*allSplits {
+			config.Groups = 1 // saves time; the control group is the one at risk
+		}
 		config.Tune = func(n *cluster.NodeConfig) { n.Zone = zoneNames[n.Name] }
 	})
 }
