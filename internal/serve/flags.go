@@ -46,6 +46,7 @@ type Flags struct {
 
 	security    security
 	backups     backupFlags
+	departure   departure
 	hosts       []string
 	backupEvery time.Duration
 	atomicMSET  bool
@@ -89,6 +90,7 @@ func (f *Flags) Register(c *cobra.Command) {
 	p.StringVar(&f.clock, "clock", "", "file that contains an offset, such as -5s, to apply to the wall clock")
 	f.security.register(p)
 	f.backups.register(p)
+	f.departure.register(p)
 	p.BoolVar(&f.insecure, "insecure", false, "listen beyond loopback without TLS and users")
 	p.StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")
 	p.StringVar(&f.logFormat, "log-format", logText, "text, or json for one object per line")
@@ -124,7 +126,7 @@ func (f *Flags) complete(addresses func() error) error {
 	if f.Config.Expect < 1 {
 		return usagef("--expect %d: a cluster is formed by 1 member or more", f.Config.Expect)
 	}
-	if err := f.checkLimits(); err != nil {
+	if err := cmp.Or(f.checkLimits(), f.departure.check()); err != nil {
 		return err
 	}
 	for _, origin := range f.origins {

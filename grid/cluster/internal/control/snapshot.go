@@ -170,6 +170,9 @@ func PutState(e *codec.Encoder, s *State) {
 	if s.keyEvents != "" {
 		e.Field(fieldKeyEvents, func(e *codec.Encoder) { e.B = append(e.B, s.keyEvents...) })
 	}
+	if s.target.Members > 0 {
+		e.Field(fieldTarget, s.target.encode)
+	}
 	if s.backups != "" {
 		e.Field(fieldBackups, func(e *codec.Encoder) { e.B = append(e.B, s.backups...) })
 	}
@@ -185,6 +188,9 @@ func (s *State) decodeNumbered(d *codec.Decoder) {
 		switch number, value := d.Field(); number {
 		case fieldScale:
 			s.scale = readScale(value)
+			d.Err = value.Err
+		case fieldTarget:
+			s.target = readTarget(value)
 			d.Err = value.Err
 		case fieldLevel:
 			s.Level = codec.Level(value)
