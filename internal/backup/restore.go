@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -14,8 +15,12 @@ import (
 	"github.com/spacegrid/spacegrid/internal/store"
 )
 
-// clocksFormat is the first byte of the record store.MetaClocks.
-const clocksFormat = 1
+const (
+	// clocksFormat is the first byte of the record store.MetaClocks.
+	clocksFormat = 1
+	// sortBytes is how much of a space is sorted and written at a time.
+	sortBytes = 16 << 20
+)
 
 // Restore reads a backup into an empty store. With a member's name, the store waits at its start for
 // the other members that the grid had; without one, it starts with any members. After an error, discard
@@ -59,6 +64,9 @@ func (x *restorer) read(ctx context.Context, r io.Reader) error {
 	}
 	for ctx.Err() == nil {
 		kind, content, err := x.chain.read(in)
+		if err == nil && kind != frameEntries && kind != frameElements {
+			err = x.flush()
+		}
 		switch {
 		case err != nil:
 			return err
@@ -110,6 +118,9 @@ type restorer struct {
 
 	partitions int          // begun so far; the last is the current one
 	space      *store.Space // the current one, or nil
+
+	unsorted      []space.Entry // of that space, not written yet
+	unsortedBytes int
 }
 
 func (x *restorer) begin(content []byte) (err error) {
@@ -145,25 +156,44 @@ func (x *restorer) define(content []byte) error {
 		return damaged("a definition does not read")
 	}
 	x.space = &store.Space{Definition: def}
-	return x.entries(nil)
+	return nil
 }
 
 func (x *restorer) entries(content []byte) error {
 	if x.space == nil {
 		return damaged("entries precede their space")
 	}
+	for x.unsortedBytes += len(content); len(content) > 0; {
+		e, rest, err := space.DecodeEntry(content)
+		if err != nil {
+			return damaged("an entry of partition %d does not read", x.partitions-1)
+		}
+		x.unsorted, content = append(x.unsorted, e), rest
+	}
+	if x.unsortedBytes < sortBytes {
+		return nil
+	}
+	return x.flush()
+}
+
+// flush writes the current space and its entries so far. A backup has them in the order of their first
+// writes, and the store takes them much faster in that of their keys.
+func (x *restorer) flush() error {
+	if x.space == nil {
+		return nil
+	}
+	sorted := make([]*space.Entry, len(x.unsorted))
+	for i := range sorted {
+		sorted[i] = &x.unsorted[i]
+	}
+	slices.SortFunc(sorted, func(a, b *space.Entry) int { return bytes.Compare(a.Key, b.Key) })
 	p := space.PartitionID(x.partitions - 1)
+	x.space.Entries, x.unsorted, x.unsortedBytes = x.space.Entries+uint64(len(sorted)), x.unsorted[:0], 0
 	return x.store.UpdateSoon(func(tx *store.Tx) error {
-		for len(content) > 0 {
-			e, rest, err := space.DecodeEntry(content)
-			if err != nil {
-				return damaged("an entry of partition %d does not read", p)
-			}
-			if err := tx.Put(p, 0, x.space.Definition.ID, e.Key, new(store.RowOf(&e))); err != nil {
+		for _, e := range sorted {
+			if err := tx.Put(p, 0, x.space.Definition.ID, e.Key, new(store.RowOf(e))); err != nil {
 				return err
 			}
-			content = rest
-			x.space.Entries++
 		}
 		return tx.SetSpace(p, 0, x.space)
 	})

@@ -1,1 +1,11 @@
+# Scheduled backups with real processes and a real S3 server. proof.mk includes this file.
 
+WEED    ?= weed# in backups: the program of SeaweedFS, such as conda-forge's package seaweedfs has
+ENTRIES ?= 5000000# in backups-bench: the entries to restore
+
+.PHONY: backups backups-bench
+backups: ## back up transfers to SeaweedFS while leaders and the bucket fail, and restore to 20 drawn times (4 minutes)
+	$(GO) test -tags proof ./internal/proof/chaos/backups -count=1 -timeout 0 -v -backups.weed=$(WEED) $(ARGS)
+
+backups-bench: ## measure writes with and without a backup, in pairs, and a restore beside a cold start
+	$(GO) test -tags proof ./internal/proof/chaos/backups -timeout 0 -run '^$$' -bench . -benchtime 1x -backups.weed=$(WEED) -backups.entries=$(ENTRIES) $(ARGS)

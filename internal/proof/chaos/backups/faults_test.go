@@ -1,0 +1,225 @@
+//go:build proof
+
+package backups
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/backup/repo"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+)
+
+const (
+	accounts      = 100
+	callers       = 4
+	transferPause = 20 * time.Millisecond
+	killPause     = 6 * time.Second
+	// faultTime is how long leaders are killed, before the bucket is away and after.
+	faultTime = 25 * time.Second
+	// slack is how far from the restored time a transfer may be on the wrong side.
+	slack = time.Second
+)
+
+var (
+	away     = flag.Duration("backups.away", time.Minute, "how long the bucket does not answer")
+	restores = flag.Int("backups.restores", 20, "the number of times to restore to")
+)
+
+// entry is an account, or the receipt that a transfer writes in the same transaction.
+type entry struct {
+	ID      string `grid:"id,key"`
+	Balance int64  `grid:"balance"`
+}
+
+// transfer is what its caller knows of one.
+type transfer struct {
+	id                  string
+	begun, acknowledged time.Time // acknowledged is zero if it failed, or if its outcome is unknown
+}
+
+// Transfers across partitions run while leaders are killed and the bucket is away. A restore to any time, into
+// another number of members, has a sum of 0, the transfers that were acknowledged before, and none that began
+// after. Damage is found by name, and wrong settings are named.
+func TestRestoresUnderFaults(t *testing.T) {
+	s3 := startS3(t)
+	url := s3.url("shop")
+	var transfers []transfer
+	// Grids use the same addresses, so each one ends, with its subtest, before the next begins.
+	if !t.Run("transfers", func(t *testing.T) { transfers = backUpTransfers(t, s3, url) }) {
+		return
+	}
+	listed, err := backup(t.Context(), "list", "--from", url, "-o", "json")
+	must(t, err)
+	var spans repo.Catalog
+	if must(t, json.Unmarshal([]byte(listed), &spans)); len(spans) != 1 {
+		t.Fatalf("the changelogs have outlasted the faults, and yet there are gaps: %s", listed)
+	}
+	from := spans[0].Snapshots[0].At
+	t.Logf("%d transfers, %d snapshots in %s", len(transfers), len(spans[0].Snapshots), spans[0].Until.Sub(from))
+	for i := range *restores {
+		at, members := from.Add(rand.N(spans[0].Until.Sub(from))), []int{1, 2, 1, 4, 5}[i%5]
+		t.Run(fmt.Sprintf("%s into %d", at.Sub(from).Round(time.Millisecond), members), func(t *testing.T) {
+			s := newStage(t, members, "--restore-from", url, "--restore-to", at.Format(time.RFC3339Nano))
+			audit(t, s, at, transfers)
+			if warnings := regexp.MustCompile(`.*level=(WARN|ERROR).*`).FindAllString(s.logs(t), -1); len(warnings) > members {
+				t.Errorf("%d warnings, such as %s", len(warnings), warnings[0])
+			}
+		})
+	}
+	t.Run("another cluster", func(t *testing.T) { refusals(t, s3, url) })
+	t.Run("damage", func(t *testing.T) { damage(t, s3, url, spans[0].Snapshots[0].Log) })
+}
+
+func backUpTransfers(t *testing.T, s3 *s3Server, url string) (all []transfer) {
+	s := newStage(t, 3)
+	must(t, s.AwaitWhole(t.Context()))
+	g := s.dial(t)
+	bank, err := grid.OpenSpace[entry](t.Context(), g, "bank")
+	must(t, err)
+	s.addBackup(t, url, "--every", "30s", "--keep", "1h")
+
+	running, stop := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer stop()
+	made := make([][]transfer, callers)
+	for c := range made {
+		wg.Go(func() {
+			for backoff.Pause(running, transferPause) {
+				x := transfer{id: fmt.Sprintf("receipt-%d-%d", c, len(made[c])), begun: time.Now()}
+				if g.Transact(t.Context(), func(tx *grid.Tx) error { return move(tx, bank, x.id) }) == nil {
+					x.acknowledged = time.Now()
+				}
+				made[c] = append(made[c], x)
+			}
+		})
+	}
+	s.killLeaders(t)
+	gone := time.Now()
+	must(t, s3.process.Signal(syscall.SIGSTOP))
+	time.Sleep(*away)
+	back := time.Now()
+	must(t, s3.process.Signal(syscall.SIGCONT))
+	s.killLeaders(t)
+	stop()
+	wg.Wait()
+	_, err = s.backup(t.Context(), "now", "b")
+	must(t, err)
+
+	var slowest time.Duration
+	for _, some := range made {
+		all = append(all, some...)
+		for _, x := range some {
+			if x.begun.After(gone) && x.begun.Before(back) {
+				slowest = max(slowest, x.acknowledged.Sub(x.begun))
+			}
+		}
+	}
+	t.Logf("the slowest transfer while the bucket was away took %s", slowest)
+	if logs := s.logs(t); strings.Contains(logs, secretKey) || strings.Contains(logs, encryptionKey) || strings.Contains(logs, accessKey) {
+		t.Error("a log has a secret")
+	}
+	return all
+}
+
+func move(tx *grid.Tx, bank *grid.Space[entry], receipt string) error {
+	amount := 1 + rand.Int64N(1000)
+	for _, account := range rand.Perm(accounts)[:2] {
+		id := strconv.Itoa(account)
+		e, err := bank.In(tx).Read(id)
+		if err != nil && !errors.Is(err, grid.ErrNotFound) {
+			return err
+		}
+		if err := bank.In(tx).Write(entry{id, e.Balance + amount}); err != nil {
+			return err
+		}
+		amount = -amount
+	}
+	return bank.In(tx).Write(entry{ID: receipt})
+}
+
+// killLeaders kills one member after another for faultTime. Each leads a group, and one hosts the backup.
+func (s stage) killLeaders(t *testing.T) {
+	for i, began := 0, time.Now(); time.Since(began) < faultTime; i++ {
+		time.Sleep(killPause)
+		m := s.Member(i % s.Members())
+		m.Kill()
+		must(t, errors.Join(lab.Poll(t.Context(), patience, "every group has a new leader", s.Led), m.Start(), s.AwaitWhole(t.Context())))
+	}
+}
+
+func audit(t *testing.T, s stage, at time.Time, transfers []transfer) {
+	bank, err := grid.OpenSpace[entry](t.Context(), s.dial(t), "bank")
+	must(t, err)
+	sum, has := int64(0), map[string]bool{}
+	for e, err := range bank.Query(t.Context(), nil) {
+		must(t, err)
+		sum, has[e.ID] = sum+e.Balance, true
+	}
+	if sum != 0 {
+		t.Errorf("the sum is %d", sum)
+	}
+	var worst time.Duration
+	for _, x := range transfers {
+		if has[x.id] {
+			worst = max(worst, x.begun.Sub(at))
+		} else if !x.acknowledged.IsZero() {
+			worst = max(worst, at.Sub(x.acknowledged))
+		}
+	}
+	if t.Logf("%d entries, exact to %s", len(has), worst); worst > slack {
+		t.Errorf("a transfer is on the wrong side by %s", worst)
+	}
+}
+
+func refusals(t *testing.T, s3 *s3Server, url string) {
+	t.Setenv("WRONG", "neither-a-key-nor-the-encryption-key")
+	s := newStage(t, 1)
+	for to, want := range map[string]string{
+		url: "backups of another cluster",
+		strings.Replace(url, "BACKUP_KEY", "WRONG", 1):                           "wrong encryption key",
+		s3.url("new") + "&access-key=env:WRONG&secret-key=env:WRONG":             "access key is unknown",
+		s3.url("new") + "&access-key=env:AWS_ACCESS_KEY_ID&secret-key=env:WRONG": "secret key is wrong",
+	} {
+		if _, err := s.backup(t.Context(), "add", "b", "--to", to); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%v, want %q", err, want)
+		}
+	}
+	if _, err := backup(t.Context(), "list", "--from", strings.Replace(url, bucket, "absent", 1)); !strings.Contains(fmt.Sprint(err), "no bucket") {
+		t.Errorf("an absent bucket: %v", err)
+	}
+}
+
+func damage(t *testing.T, s3 *s3Server, url string, first uint64) {
+	ctx := t.Context()
+	_, err := backup(ctx, "verify", "--from", url)
+	must(t, err)
+	changed, missing := fmt.Sprintf("shop/snapshots/%012d/000001", first), fmt.Sprintf("shop/log/000000000/%03d", first+2)
+	object, err := s3.client.GetObject(ctx, bucket, changed, minio.GetObjectOptions{})
+	must(t, err)
+	b, err := io.ReadAll(object)
+	must(t, errors.Join(err, object.Close()))
+	b[len(b)/2]++
+	must(t, errors.Join(s3.put(ctx, changed, string(b)), s3.client.RemoveObject(ctx, bucket, missing, minio.RemoveObjectOptions{})))
+	_, err = backup(ctx, "verify", "--from", url)
+	if said := fmt.Sprint(err); !strings.Contains(said, changed+" does not match") || !strings.Contains(said, missing+" is missing") {
+		t.Errorf("verify: %v", err)
+	}
+}

@@ -1,0 +1,170 @@
+//go:build proof
+
+package backups
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
+)
+
+const (
+	// patience bounds every wait for a condition.
+	patience = 3 * time.Minute
+
+	bucket        = "backups"
+	accessKey     = "test-access-key"
+	secretKey     = "test-secret-key"
+	encryptionKey = "test-encryption-key-of-32-characters"
+)
+
+var weed = flag.String("backups.weed", "", "the program of SeaweedFS; without it nothing runs")
+
+func TestMain(m *testing.M) {
+	if flag.Parse(); *weed != "" {
+		labtest.Main(m)
+	}
+	m.Run()
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func await(t testing.TB, what string, done func(context.Context) error) {
+	t.Helper()
+	must(t, lab.Poll(t.Context(), patience, what, done))
+}
+
+// s3Server is SeaweedFS on loopback, with one bucket.
+type s3Server struct {
+	dir, addr string
+	command   []string
+	process   *lab.Process
+	client    *minio.Client
+}
+
+// startS3 starts the server, and sets the credentials for the processes that the test starts.
+func startS3(t testing.TB) *s3Server {
+	if *weed == "" {
+		t.Skip("run by make backups and make backups-bench")
+	}
+	t.Setenv("AWS_ACCESS_KEY_ID", accessKey)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", secretKey)
+	t.Setenv("BACKUP_KEY", encryptionKey)
+	s := &s3Server{dir: t.TempDir()}
+	users := filepath.Join(s.dir, "users.json")
+	must(t, os.WriteFile(users, fmt.Appendf(nil,
+		`{"identities":[{"name":"test","credentials":[{"accessKey":%q,"secretKey":%q}],"actions":["Admin","Read","Write","List"]}]}`, accessKey, secretKey), 0o600))
+	s.command = []string{*weed, "server", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-dir=" + s.dir, "-s3", "-s3.config=" + users, "-master.telemetry=false", "-s3.port.iceberg=0"}
+	addrs, err := lab.FreePorts(t.Context(), 8)
+	must(t, err)
+	for i, name := range []string{"s3.port", "s3.port.grpc", "master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc"} {
+		_, port, _ := net.SplitHostPort(addrs[i])
+		s.command = append(s.command, "-"+name+"="+port)
+	}
+	s.addr = addrs[0]
+	s.client, err = minio.New(s.addr, &minio.Options{Creds: credentials.NewStaticV4(accessKey, secretKey, ""), MaxRetries: 1})
+	must(t, err)
+	s.process, err = lab.Start("weed", filepath.Join(s.dir, "weed.log"), nil, s.command...)
+	must(t, err)
+	t.Cleanup(func() {
+		if s.process.Kill(); t.Failed() {
+			t.Log(s.process.Tail())
+		}
+	})
+	await(t, "make a bucket", func(ctx context.Context) error { return s.client.MakeBucket(ctx, bucket, minio.MakeBucketOptions{}) })
+	await(t, "write an object", func(ctx context.Context) error { return s.put(ctx, "first", "object") })
+	return s
+}
+
+func (s *s3Server) put(ctx context.Context, name, content string) error {
+	_, err := s.client.PutObject(ctx, bucket, name, strings.NewReader(content), int64(len(content)), minio.PutObjectOptions{})
+	return err
+}
+
+func (s *s3Server) url(prefix string) string {
+	return "s3://" + bucket + "/" + prefix + "?endpoint=http://" + s.addr + "&encryption-key=env:BACKUP_KEY"
+}
+
+// stage is a grid of member processes with data directories.
+type stage struct{ *lab.Lab }
+
+// newStage starts members with flags, and waits until they are ready.
+func newStage(t testing.TB, members int, flags ...string) stage {
+	l, err := lab.Open(t.Context(), lab.Config{Folder: t.TempDir(), Binary: labtest.Binary(), Members: members, DiskBytes: -1, Flags: flags})
+	must(t, err)
+	t.Cleanup(func() { must(t, l.End()) })
+	s := stage{l}
+	s.start(t)
+	return s
+}
+
+func (s stage) start(t testing.TB) {
+	must(t, s.StartAll())
+	await(t, "the members are ready", func(ctx context.Context) error {
+		must(t, s.Died())
+		_, err := s.Leaders(ctx)
+		return err
+	})
+}
+
+// dial returns a remote handle, which is closed with the test.
+func (s stage) dial(t testing.TB) (g *grid.Grid) {
+	await(t, "connect", func(ctx context.Context) (err error) {
+		g, err = s.Connect(ctx)
+		return err
+	})
+	t.Cleanup(func() { g.Close() })
+	return g
+}
+
+// backup runs a subcommand of spacegrid backup against the members.
+func (s stage) backup(ctx context.Context, args ...string) (string, error) {
+	return backup(ctx, append(args, "--addr", strings.Join(s.Addrs(), ","))...)
+}
+
+// backup runs a subcommand of spacegrid backup. Its error has what the command has printed.
+func backup(ctx context.Context, args ...string) (string, error) {
+	out, err := exec.CommandContext(ctx, labtest.Binary(), append([]string{"backup"}, args...)...).Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		err = fmt.Errorf("%w: %s", err, exit.Stderr)
+	}
+	return string(out), err
+}
+
+// addBackup defines a backup and waits for a snapshot.
+func (s stage) addBackup(t testing.TB, url string, flags ...string) {
+	_, err := s.backup(t.Context(), append([]string{"add", "b", "--to", url}, flags...)...)
+	must(t, err)
+	_, err = s.backup(t.Context(), "now", "b")
+	must(t, err)
+}
+
+// logs returns the logs of all members.
+func (s stage) logs(t testing.TB) (all string) {
+	for _, m := range s.All() {
+		b, err := os.ReadFile(m.Process().Log())
+		must(t, err)
+		all += string(b)
+	}
+	return all
+}
