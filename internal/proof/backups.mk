@@ -1,4 +1,4 @@
-# Scheduled backups with real processes and a real S3 server. proof.mk includes this file.
+# Scheduled backups with real processes and real S3 storage. proof.mk includes this file.
 
 WEED    ?= weed# in backups: the program of SeaweedFS, such as conda-forge's package seaweedfs has
 ENTRIES ?= 5000000# in backups-bench: the entries to restore

@@ -119,22 +119,25 @@ func start(t *testing.T, g *grid.Grid, def schedule.Definition) (manage.Backups,
 	return b, s
 }
 
-// restored returns the keys of a restore with their values, and the number of elements.
-func (r rig) restored(t *testing.T, at time.Time) (entries map[string][]byte, elements int) {
+// restored restores a time, so much later. It returns the keys whose leases have not ended, and the number of
+// elements.
+func (r rig) restored(t *testing.T, at time.Time, later time.Duration) (entries map[string]bool, elements int) {
 	s, err := store.Open(store.Config{Dir: "store", FS: vfs.NewMem(), MemTableBytes: 1 << 20, CacheBytes: 1 << 20})
 	must(t, err)
 	defer s.Close()
-	_, err = r.Restore(t.Context(), s, repo.RestoreOptions{To: at.Format(time.RFC3339Nano)})
+	_, err = r.Restore(t.Context(), s, repo.RestoreOptions{To: at.Format(time.RFC3339Nano), Now: func() time.Time { return at.Add(later) }})
 	must(t, err)
 	n, err := s.Snapshot()
 	must(t, err)
 	defer n.Close()
-	entries = map[string][]byte{}
-	must(t, n.Marks(func(p space.PartitionID, _ store.Mark) error {
+	entries = map[string]bool{}
+	must(t, n.Marks(func(p space.PartitionID, m store.Mark) error {
 		spaces, err := n.Spaces(p, 0)
 		for i := range spaces {
 			must(t, n.Browse(t.Context(), p, 0, spaces[i].Definition.ID, nil, func(key []byte, row *store.Row) bool {
-				entries[string(key)] = slices.Clone(row.Value)
+				if row.Deadline == space.Never || row.Deadline > m.Clock {
+					entries[string(key)] = true
+				}
 				return true
 			}))
 		}
@@ -205,13 +208,12 @@ func TestRestoreToAnyTime(t *testing.T) {
 		times = append(times, from.Add(time.Duration(draw.Int64N(int64(span.Until.Sub(from))))))
 	}
 	for _, at := range times {
-		entries, elements := r.restored(t, at)
+		entries, elements := r.restored(t, at, 0)
 		if len(entries) != 2*elements+1 {
 			t.Errorf("at %v: %d entries and %d elements", at, len(entries), elements)
 		}
 		for i, x := range transfers {
-			_, a := entries["a"+strconv.Itoa(i)]
-			_, b := entries["b"+strconv.Itoa(i)]
+			a, b := entries["a"+strconv.Itoa(i)], entries["b"+strconv.Itoa(i)]
 			const slack = 10 * time.Millisecond
 			if a != b || a && x.begun.After(at.Add(slack)) || !a && !x.acknowledged.IsZero() && x.acknowledged.Before(at.Add(-slack)) {
 				t.Errorf("at %v: transaction %d, %+v, has the parts %v and %v", at, i, x, a, b)
@@ -245,7 +247,8 @@ func (r rig) checkDamage(t *testing.T) {
 }
 
 // A bucket that is away for longer than the changelogs reach ends the span and raises the alarm, and a new
-// snapshot follows by itself. Pruning then deletes the old span and nothing that the new one needs.
+// snapshot follows by itself. Pruning then deletes the old span and nothing that the new one needs. A lease
+// keeps its end over a restore.
 func TestGapAndPruning(t *testing.T) {
 	r := newRig(t)
 	var until time.Time
@@ -268,7 +271,7 @@ func TestGapAndPruning(t *testing.T) {
 			})
 		}
 		r.bucket.away.Store(true)
-		_, err = records.Write(ctx, record{"in the gap"})
+		_, err = records.Write(ctx, record{"in the gap"}, grid.WithLease(time.Hour))
 		must(t, err)
 		awaitAlarm("the bucket is away")
 		r.bucket.away.Store(false)
@@ -277,13 +280,13 @@ func TestGapAndPruning(t *testing.T) {
 			all, err := backups.Status(ctx)
 			return err == nil && len(all[0].Spans) == 2
 		})
-		old := slices.Collect(maps.Keys(r.snapshotOfBucket()))
+		old := slices.Collect(maps.Keys(r.objects()))
 		time.Sleep(20 * time.Second)
 		status, err := backups.Now(ctx, "b")
 		must(t, err)
 		awaitAlarm("")
 		first := slices.Min(old)
-		c.Await("old objects are deleted", func() bool { return r.snapshotOfBucket()[first] == nil })
+		c.Await("old objects are deleted", func() bool { return r.objects()[first] == nil })
 		if until = status.Spans[0].Snapshots[0].At; len(status.Spans) != 1 {
 			t.Errorf("spans: %+v", status.Spans)
 		}
@@ -294,12 +297,14 @@ func TestGapAndPruning(t *testing.T) {
 	if must(t, err); len(report.Damage) > 0 || report.Objects != uint64(len(r.bucket.objects)) {
 		t.Errorf("%+v, of %q", report, slices.Sorted(maps.Keys(r.bucket.objects)))
 	}
-	if entries, _ := r.restored(t, until); len(entries) != 1 {
-		t.Errorf("the new span begins with %q", entries)
+	for later, want := range map[time.Duration]bool{55 * time.Minute: true, time.Hour: false} {
+		if entries, _ := r.restored(t, until, later); entries["in the gap"] != want {
+			t.Errorf("restored %s later, the new span begins with %v", later, entries)
+		}
 	}
 }
 
-func (r rig) snapshotOfBucket() map[string][]byte {
+func (r rig) objects() map[string][]byte {
 	r.bucket.mu.Lock()
 	defer r.bucket.mu.Unlock()
 	return maps.Clone(r.bucket.objects)

@@ -71,7 +71,7 @@ func throughput(b *testing.B, g *grid.Grid) float64 {
 }
 
 // BenchmarkWrites compares writes to three members with and without an encrypted backup, in alternating
-// order, and reports the medians. The S3 server shares the machine.
+// order, and reports the medians. The S3 storage shares the machine.
 func BenchmarkWrites(b *testing.B) {
 	s3, s := startS3(b), newStage(b, 3)
 	g := s.dial(b)
@@ -98,7 +98,7 @@ func BenchmarkWrites(b *testing.B) {
 	}
 }
 
-// BenchmarkRestore compares a restore from the S3 server with a cold start of the same entries, each from the
+// BenchmarkRestore compares a restore from S3 storage with a cold start of the same entries, each from the
 // start of the processes until the members are ready.
 func BenchmarkRestore(b *testing.B) {
 	s3 := startS3(b)
