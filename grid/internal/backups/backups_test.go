@@ -153,7 +153,7 @@ type record struct {
 	ID string `grid:"id,key"`
 }
 
-// transfer is one transaction, which writes two entries and pushes to a list.
+// transfer is a single write, and then a transaction that writes two entries and pushes to a list.
 type transfer struct{ begun, acknowledged time.Time }
 
 // Transactions run across partitions while the backup's host, a leader, is killed and the bucket is away. The
@@ -172,7 +172,8 @@ func TestRestoreToAnyTime(t *testing.T) {
 		run := func(count int) {
 			for range count {
 				id, x := strconv.Itoa(len(transfers)), transfer{begun: time.Now()}
-				if g.Transact(ctx, func(tx *grid.Tx) error {
+				_, err := records.Write(ctx, record{"single" + id})
+				if err == nil && g.Transact(ctx, func(tx *grid.Tx) error {
 					_, err := list.In(tx).Push(ctx, 1)
 					return errors.Join(err, records.In(tx).Write(record{"a" + id}), records.In(tx).Write(record{"b" + id}))
 				}) == nil {
@@ -209,15 +210,20 @@ func TestRestoreToAnyTime(t *testing.T) {
 	}
 	for _, at := range times {
 		entries, elements := r.restored(t, at, 0)
-		if len(entries) != 2*elements+1 {
-			t.Errorf("at %v: %d entries and %d elements", at, len(entries), elements)
-		}
 		for i, x := range transfers {
 			a, b := entries["a"+strconv.Itoa(i)], entries["b"+strconv.Itoa(i)]
+			single := entries["single"+strconv.Itoa(i)]
 			const slack = 10 * time.Millisecond
-			if a != b || a && x.begun.After(at.Add(slack)) || !a && !x.acknowledged.IsZero() && x.acknowledged.Before(at.Add(-slack)) {
-				t.Errorf("at %v: transaction %d, %+v, has the parts %v and %v", at, i, x, a, b)
+			early, late := !x.acknowledged.IsZero() && x.acknowledged.Before(at.Add(-slack)), x.begun.After(at.Add(slack))
+			if a != b || late && (a || single) || early && (!a || !single) {
+				t.Errorf("at %v: transfer %d, %+v, has the single write %v and the parts %v and %v", at, i, x, single, a, b)
 			}
+			if a {
+				elements--
+			}
+		}
+		if elements != 0 {
+			t.Errorf("at %v: the list is off by %d", at, elements)
 		}
 	}
 	r.checkDamage(t)
