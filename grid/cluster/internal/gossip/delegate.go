@@ -110,6 +110,9 @@ func (d *delegate) put(n *memberlist.Node, status Status) {
 	}
 	p.Meta, p.Gossip = m, addrOf(n)
 	d.mu.peers[n.Name] = p
+	if t, claimed := d.mu.twins[n.Name]; claimed && (compareLives(&m, &t.meta) > 0 || t.meta.Boot == m.Boot && t.addr == p.Gossip) {
+		delete(d.mu.twins, n.Name)
+	}
 	d.mu.Unlock()
 	wake.Signal(d.changed)
 }
@@ -131,8 +134,8 @@ func (d *delegate) displaceLocked() bool {
 // remembered of its former life; that is not reported unless it lasts.
 func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
 	if existing.Name != string(d.cfg.Meta.Member) {
-		d.noteTwin(other)
-		return // for those two to sort out
+		d.noteTwin(existing, other)
+		return
 	}
 	theirs, err := decodeMeta(other.Meta)
 	if err != nil {
@@ -144,8 +147,7 @@ func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
 	if err != nil {
 		return
 	}
-	former := theirs.Incarnation < mine.Incarnation ||
-		theirs.Incarnation == mine.Incarnation && theirs.Boot < mine.Boot
+	former := compareLives(&theirs, &mine) < 0
 	now := time.Now()
 	if former && now.Sub(d.born) < conflictGrace || now.Sub(d.mu.clashed) < conflictInterval {
 		return

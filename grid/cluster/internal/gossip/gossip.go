@@ -23,7 +23,8 @@ var ErrClosed = errors.New("cluster: gossip is closed")
 // Gossip tells which members seem to be alive and how to reach them. It is the
 // member's ear and voice among the others; nothing it says is agreed upon.
 //
-// Its own goroutines are three: one joins, one announces, one calls back. What
+// Its own goroutines are three: one joins, one announces, one calls back. Others
+// follow a member to a new address, and end within seconds. What
 // it knows of others is kept by itself, from the notifications of the library
 // below, because the library's own list may not be read while it changes.
 type Gossip struct {
@@ -41,6 +42,7 @@ type Gossip struct {
 	conflicts chan *ConflictError // something for OnConflict; one slot
 	announce  chan struct{}       // new meta to be spread; one slot
 	rejoin    chan struct{}       // new seeds; one slot
+	moves     chan twin           // later lives of members at new addresses, for followMove
 	joined    chan struct{}       // closed when another member has been reached
 
 	mu struct {
@@ -75,6 +77,7 @@ func StartGossip(cfg GossipConfig) (*Gossip, error) {
 		conflicts: make(chan *ConflictError, 1),
 		announce:  make(chan struct{}, 1),
 		rejoin:    make(chan struct{}, 1),
+		moves:     make(chan twin, joinTargetsMax),
 		joined:    make(chan struct{}),
 		turn:      make(chan struct{}, 1),
 	}
@@ -84,7 +87,7 @@ func StartGossip(cfg GossipConfig) (*Gossip, error) {
 	g.log = g.log.With("member", string(cfg.Meta.Member))
 	g.mu.meta = meta
 	g.mu.seeds = slices.Clone(cfg.Seeds)
-	g.mu.peers = map[string]Peer{}
+	g.mu.peers, g.mu.twins = map[string]Peer{}, map[string]twin{}
 	g.stop, g.cancel = context.WithCancel(context.Background())
 
 	conf, err := g.listConfig()
@@ -242,6 +245,8 @@ func (g *Gossip) callBack() {
 			if g.cfg.OnChange != nil {
 				g.cfg.OnChange()
 			}
+		case t := <-g.moves:
+			g.wg.Go(func() { g.followMove(t) })
 		case c := <-g.conflicts:
 			if g.cfg.OnConflict != nil {
 				g.cfg.OnConflict(c)

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/wake"
@@ -145,25 +147,39 @@ func (g *Gossip) joinOnce() bool {
 	if found > 0 && !elsewhere {
 		reached = true
 	}
-	targets = slices.DeleteFunc(targets, func(a netip.AddrPort) bool { return present[a] || a == g.self })
+	return g.exchange(slices.DeleteFunc(targets, func(a netip.AddrPort) bool { return present[a] })) || reached
+}
+
+// Recall contacts addresses at which members were seen before a restart, once and in the background. It
+// finds the cluster while the seeds are outdated, as a cached DNS answer is after a rolling restart.
+// It must not be called concurrently with Close.
+func Recall(g *Gossip, addrs []netip.AddrPort) {
+	g.wg.Go(func() { g.exchange(addrs) })
+}
+
+// exchange has a full exchange with up to joinTargetsMax of the targets, and reports whether any
+// succeeded. They run in parallel, because an abandoned address takes streamTimeout to fail.
+func (g *Gossip) exchange(targets []netip.AddrPort) bool {
+	targets = slices.Compact(slices.SortedFunc(slices.Values(targets), netip.AddrPort.Compare))
+	targets = slices.DeleteFunc(targets, func(a netip.AddrPort) bool { return a == g.self || g.stop.Err() != nil })
 	rand.Shuffle(len(targets), func(i, j int) { targets[i], targets[j] = targets[j], targets[i] })
-	for i, a := range targets {
-		if g.stop.Err() != nil || i == joinTargetsMax {
-			break
-		}
-		if slices.Contains(targets[:i], a) {
-			continue
-		}
-		if _, err := g.list.Join([]string{a.String()}); err != nil {
+	var reached atomic.Bool
+	var running sync.WaitGroup
+	for _, a := range targets[:min(len(targets), joinTargetsMax)] {
+		running.Go(func() {
+			_, err := g.list.Join([]string{a.String()})
+			if err == nil {
+				reached.Store(true)
+				return
+			}
 			g.log.Debug("not reached", "address", a, "err", err)
 			if strings.Contains(err.Error(), "crypt") { // the library has no type for it
 				g.log.Warn("a seed has another gossip key, or only one of the two is secured: to join a secured grid, start the member with a join token, without --insecure", "address", a)
 			}
-			continue
-		}
-		reached = true
+		})
 	}
-	return reached
+	running.Wait()
+	return reached.Load()
 }
 
 // resolve returns the addresses of a seed. A name that does not resolve has

@@ -19,6 +19,8 @@ const (
 	FlagDisk     Flags = 1 << 1 // it has a data directory
 	FlagDraining Flags = 1 << 2 // it is handing over what it holds
 	FlagLeaving  Flags = 1 << 3 // it goes now; set by Gossip.Leave
+	// FlagSameHost says that Meta.Peer is on the IP address of its gossip, so others need not resolve it.
+	FlagSameHost Flags = 1 << 4
 )
 
 // MaxVersionBytes bounds the version of the program in [Meta].
