@@ -76,12 +76,13 @@ type peerConn struct {
 	w      *wire.Writer
 	nc     net.Conn
 	member raft.ServerAddress // empty until the handshake
+	opened time.Time
 }
 
 // serveLink reads requests from a control or bulk connection. It only decodes and queues them, in
 // order of arrival; raft replies asynchronously.
 func (t *Transport) serveLink(nc net.Conn) {
-	a := &peerConn{t: t, nc: nc, w: wire.NewWriter(nc, t.cfg.MaxFrame)}
+	a := &peerConn{t: t, nc: nc, w: wire.NewWriter(nc, t.cfg.MaxFrame), opened: time.Now()}
 	defer a.w.Close()
 	idle := max(minIdle, 4*t.cfg.RPCTimeout)
 	frames := wire.NewFrameReader(&stallConn{Conn: nc, timeout: idle}, t.cfg.MaxFrame)
@@ -135,7 +136,7 @@ func (a *peerConn) handle(f wire.Frame) error {
 	}
 	g, err := a.t.lookupTarget(group, target)
 	if err != nil {
-		return a.w.Fail(f.ID, encodeError(err))
+		return a.reject(f.ID, target, err)
 	}
 	if report, ok := cmd.(leaderLossReport); ok {
 		a.handleLossReport(g, f.ID, report)
@@ -160,6 +161,17 @@ func (a *peerConn) handle(f wire.Frame) error {
 	}
 	g.enqueue(d)
 	return nil
+}
+
+// reject fails a request for a replica that is not here. If it is for another member, which had this address
+// before, reject also ends the link, so that the sender resolves the address again. It does so only after
+// redialMax, which limits the rate of those dials.
+func (a *peerConn) reject(id uint64, target raft.ServerID, why error) error {
+	to, err := ParseServerID(string(target))
+	if err == nil && to.Member != string(a.t.cfg.Self) && time.Since(a.opened) >= redialMax {
+		return fmt.Errorf("replica: the link is meant for member %s: %w", to.Member, why)
+	}
+	return a.w.Fail(id, encodeError(why))
 }
 
 // answerHeartbeat answers a heartbeat on raft's behalf while raft is busy with an earlier request.
