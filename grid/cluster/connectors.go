@@ -98,11 +98,12 @@ func (c *connectorPlane) answer(ctx context.Context, body []byte) ([]byte, error
 
 // Dial implements connector.Cluster.
 func (c *connectorPlane) Dial(ctx context.Context, member string) (net.Conn, error) {
-	addr, err := c.n.peerAddr(member)
-	if err != nil {
+	if err := c.n.checkLevel(MemberID(member)); err != nil {
 		return nil, err
 	}
-	return wire.Open(ctx, c.n.dial, addr, wire.PurposeConnector)
+	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
+	defer cancel()
+	return wire.Open(ctx, c.n.dialMember, member, wire.PurposeConnector)
 }
 
 // sinkChecker is a Sinks that can refuse the definition of a sink before it is proposed.

@@ -278,3 +278,6 @@ type topology struct{ plane *controlPlane }
 func (t topology) State() *State                     { return t.plane.control.State() }
 func (t topology) Refresh(ctx context.Context) error { return t.plane.refresh(ctx) }
 func (t topology) Agree(ctx context.Context) error   { return t.plane.agree(ctx) }
+
+// DialsByName tells the router that its dialer is peerServer.dialMember.
+func (topology) DialsByName() {}

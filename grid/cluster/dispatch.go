@@ -28,7 +28,7 @@ type memberDispatch struct {
 }
 
 func (m *memberDispatch) open(n *Node) {
-	cfg := bridge.DispatchConfig(n.router, n.dial, n.views.AwaitCopies)
+	cfg := bridge.DispatchConfig(n.router, n.dialMember, n.views.AwaitCopies)
 	cfg.Self, m.n = m, n
 	cfg.Pool.(*rpc.Links).Relays = n.links.Relays
 	m.Dispatcher = dispatch.New(cfg)

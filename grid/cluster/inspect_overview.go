@@ -56,7 +56,7 @@ func (in inspector) Ask(ctx context.Context, m *overview.Member, what string) ([
 	if m.Name == string(in.n.name) {
 		return in.n.Inspect(ctx, what)
 	}
-	svc, err := in.n.links.Service(ctx, m.Peer)
+	svc, err := in.n.links.Service(ctx, m.Name)
 	if err != nil {
 		return nil, err
 	}

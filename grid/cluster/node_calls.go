@@ -325,11 +325,7 @@ func (ps *peerServer) importFrom(ctx context.Context, m MemberID, p space.Partit
 
 // exportOf opens an export stream of a partition on another member. The caller must close it.
 func (ps *peerServer) exportOf(ctx context.Context, m MemberID, p space.PartitionID) (*streamReader, error) {
-	addr, err := ps.peerAddr(string(m))
-	if err != nil {
-		return nil, err
-	}
-	conn, err := ps.links.Connect(ctx, addr)
+	conn, err := ps.connect(ctx, m)
 	if err != nil {
 		return nil, err
 	}

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/gossip"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/tcp"
@@ -32,7 +34,7 @@ type peerServer struct {
 	addr    string // the advertised address
 	mux     *wire.Mux
 	dial    wire.Dialer
-	links   rpc.Links
+	links   rpc.Links                   // keyed by member name
 	gossip  *Gossip                     // nil without a listener
 	peering wake.Notifier               // signals a change in gossip's view of the members
 	twin    atomic.Pointer[logThrottle] // where and when another process last used this member's name
@@ -67,7 +69,7 @@ func (ps *peerServer) listen(ctx context.Context, secure func(context.Context, n
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
-	ps.links = rpc.NewLinks(ps.dial)
+	ps.links = rpc.NewLinks(ps.dialMember)
 	// Without certificates, the relay flag is what lets a member connect to a port that clients
 	// have filled.
 	ps.links.Relays = func() bool { return ps.cfg.Security == nil }
@@ -82,9 +84,12 @@ func (ps *peerServer) openGossip() error {
 	if ps.cfg.Listen == "" {
 		return nil
 	}
+	// With the cluster's identity from the start, the member never merges with another cluster's gossip.
+	meta, recalled := ps.describe(), ps.recalledPeers()
+	meta.Cluster = recalled.Cluster
 	var err error
 	ps.gossip, err = StartGossip(GossipConfig{
-		Meta: ps.describe(), Cluster: ps.cfg.ClusterName, Bind: ps.cfg.GossipAddr, Advertise: ps.cfg.GossipAdvertise,
+		Meta: meta, Cluster: ps.cfg.ClusterName, Bind: ps.cfg.GossipAddr, Advertise: ps.cfg.GossipAdvertise,
 		Seeds: ps.cfg.Seeds, Key: ps.cfg.GossipKey, Source: ps.cfg.Source, Transport: ps.cfg.Network.Gossip,
 		Logger:   ps.cfg.Logger, // gossip adds the member's name itself
 		OnChange: ps.peering.Notify,
@@ -93,6 +98,9 @@ func (ps *peerServer) openGossip() error {
 			ps.log.Error("another process uses this member's name", "err", c)
 		},
 	})
+	if err == nil {
+		gossip.Recall(ps.gossip, recalled.Gossip)
+	}
 	return err
 }
 
@@ -121,22 +129,23 @@ func (ps *peerServer) describe() Meta {
 	if ps.disk.storage != nil {
 		meta.Flags |= FlagDisk
 	}
+	if ps.sameHost() {
+		meta.Flags |= gossip.FlagSameHost
+	}
 	return meta
+}
+
+// known returns all members that gossip knows, including this one and those that are gone.
+func (ps *peerServer) known() []Peer {
+	if ps.gossip == nil {
+		return []Peer{{Meta: ps.describe(), Status: Alive}}
+	}
+	return ps.gossip.Members()
 }
 
 // peers returns the members that gossip considers alive or suspect, including this one.
 func (ps *peerServer) peers() []Peer {
-	if ps.gossip == nil {
-		return []Peer{{Meta: ps.describe(), Status: Alive}}
-	}
-	all := ps.gossip.Members()
-	alive := all[:0]
-	for _, p := range all {
-		if p.Status == Alive || p.Status == Suspect {
-			alive = append(alive, p)
-		}
-	}
-	return alive
+	return slices.DeleteFunc(ps.known(), func(p Peer) bool { return p.Status != Alive && p.Status != Suspect })
 }
 
 func (ps *peerServer) gossipAddr() string {
@@ -159,33 +168,38 @@ func (ps *peerServer) memberAddrs() []string {
 	return addrs
 }
 
-// peerAddr resolves a member's name to its peer address, preferring gossip to the control state. It
-// fails for a member whose program does not support the cluster's level.
-func (ps *peerServer) peerAddr(id string) (string, error) {
-	if m, ok := ps.state().Member(MemberID(id)); ok && m.Peer != "" && ps.gossip == nil {
-		return m.Peer, nil
-	}
+// checkLevel fails for a member whose program does not support the cluster's level.
+func (ps *peerServer) checkLevel(id MemberID) error {
 	for _, p := range ps.peers() {
-		if string(p.Member) == id && p.Peer != "" {
-			if err := ps.tooOld(&p); err != nil {
-				return "", fmt.Errorf("%w: %w", ErrUnavailable, err)
-			}
-			return p.Peer, nil
+		if p.Member != id {
+			continue
+		}
+		if err := ps.tooOld(&p); err != nil {
+			return fmt.Errorf("%w: %w", ErrUnavailable, err)
 		}
 	}
-	if m, ok := ps.state().Member(MemberID(id)); ok && m.Peer != "" {
-		return m.Peer, nil
+	return nil
+}
+
+// peerAddr resolves a member's name for the raft transport. It fails as checkLevel does.
+func (ps *peerServer) peerAddr(id string) (string, error) {
+	if err := ps.checkLevel(MemberID(id)); err != nil {
+		return "", err
 	}
-	return "", fmt.Errorf("%w: member %s has no address", ErrUnavailable, id)
+	return ps.locate(MemberID(id))
+}
+
+// connect returns the pooled connection to a member. It fails as checkLevel does.
+func (ps *peerServer) connect(ctx context.Context, to MemberID) (*wire.Conn, error) {
+	if err := ps.checkLevel(to); err != nil {
+		return nil, err
+	}
+	return ps.links.Connect(ctx, string(to))
 }
 
 // call sends a request to another member and waits for the response.
 func (ps *peerServer) call(ctx context.Context, to MemberID, kind uint8, body []byte) ([]byte, error) {
-	addr, err := ps.peerAddr(string(to))
-	if err != nil {
-		return nil, err
-	}
-	conn, err := ps.links.Connect(ctx, addr)
+	conn, err := ps.connect(ctx, to)
 	if err != nil {
 		return nil, err
 	}

@@ -58,7 +58,7 @@ func pubsubEnv(r *Router, self MemberID) pubsub.Env {
 }
 
 func newMemberBus(n *Node) *pubsub.Bus {
-	relay := &relayLinks{peers: &n.peerServer, links: rpc.NewLinks(n.dial), boots: map[string]uint64{}}
+	relay := &relayLinks{peers: &n.peerServer, links: rpc.NewLinks(n.dialMember), boots: map[string]uint64{}}
 	relay.links.Relays, relay.links.NoPings = n.links.Relays, true
 	return pubsub.New(pubsub.Config{
 		Env: pubsubEnv(n.router, n.name), Self: string(n.name), Refresh: n.router.Agree,
@@ -89,14 +89,13 @@ type relayLinks struct {
 }
 
 func (r *relayLinks) call(ctx context.Context, member string, request []byte) ([]byte, error) {
-	addr, err := r.peers.peerAddr(member)
-	if err != nil {
+	if err := r.peers.checkLevel(MemberID(member)); err != nil {
 		return nil, err
 	}
-	conn, err := r.links.Connect(ctx, addr)
+	conn, err := r.links.Connect(ctx, member)
 	if r.restarted(member) && err == nil {
 		_ = conn.Close()
-		conn, err = r.links.Connect(ctx, addr)
+		conn, err = r.links.Connect(ctx, member)
 	}
 	if err != nil {
 		return nil, err

@@ -155,10 +155,11 @@ func (ms *memberSecurity) serveRequests(s *rpc.Server) func(net.Conn) {
 func (ms *memberSecurity) admitOperator(ctx context.Context, nc net.Conn) (*wire.Peer, error) {
 	peer := &wire.Peer{Conn: nc}
 	return peer, access.AcceptAdmin(nc, func(addr string) (err error) {
-		switch {
+		members := ms.network.state().Members
+		switch i := slices.IndexFunc(members, func(m Member) bool { return m.Peer == addr }); {
 		case addr == access.ThisMember, addr == ms.network.addr:
-		case slices.Contains(ms.network.memberAddrs(), addr):
-			peer.Client, err = ms.network.links.Connect(ctx, addr)
+		case i >= 0:
+			peer.Client, err = ms.network.links.Connect(ctx, string(members[i].ID))
 		default:
 			err = fmt.Errorf("cluster: no member listens at %s", addr)
 		}

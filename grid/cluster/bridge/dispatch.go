@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/dispatch"
@@ -23,7 +24,7 @@ func DispatchConfig(r *Router, dial wire.Dialer, awaitCopies func(context.Contex
 			}
 			for _, m := range r.State().Members {
 				if m.State != control.Lost {
-					all = append(all, dispatch.Address{Name: string(m.ID), Addr: m.Peer})
+					all = append(all, dispatch.Address{Name: string(m.ID), Addr: router.DialTarget(r, &m)})
 				}
 			}
 			return all

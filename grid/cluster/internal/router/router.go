@@ -543,16 +543,32 @@ func (r *Router) memberOver(ctx context.Context, over *rpc.Links, id control.Mem
 	if !ok || m.Peer == "" {
 		return nil, fmt.Errorf("%w: member %s has no address", rpc.ErrUnavailable, id)
 	}
-	svc, err := over.Service(ctx, m.Peer)
+	svc, err := over.Service(ctx, DialTarget(r, m))
 	if t, ok := r.cfg.Topology.(*RemoteTopology); ok && err == nil {
 		r.refresher.onRequest(t, svc.(*rpc.Remote))
 	}
 	return svc, err
 }
 
+// DialTarget returns what a router's dialer takes to reach m. A client dials the advertised address. A
+// member's dialer takes the name, and finds the address itself.
+func DialTarget(r *Router, m *control.Member) string {
+	if _, byName := r.cfg.Topology.(interface{ DialsByName() }); byName {
+		return string(m.ID)
+	}
+	return m.Peer
+}
+
 // Member returns the service of one member, for requests about that member itself.
 func (r *Router) Member(ctx context.Context, id control.MemberID) (rpc.Service, error) {
-	return r.member(ctx, id)
+	svc, err := r.member(ctx, id)
+	if err != nil && r.cfg.Local == nil {
+		// The member may have restarted at another address, which a client learns only by asking.
+		if known := r.State(); r.Refresh(ctx) == nil && r.State() != known {
+			return r.member(ctx, id)
+		}
+	}
+	return svc, err
 }
 
 // Agree brings State up to date with everything that the control group had committed when Agree was
