@@ -265,7 +265,7 @@ func (n *Node) open(ctx context.Context) error {
 			return err
 		}
 	}
-	n.router = NewRouter(RouterConfig{Topology: topology{&n.controlPlane}, Self: n.name, Local: &n.front, Peek: n.peek, Dial: n.dial})
+	n.router = NewRouter(RouterConfig{Topology: topology{&n.controlPlane}, Self: n.name, Local: &n.front, Peek: n.peek, Dial: n.dialMember})
 	n.front = router.Forwarder{Service: n, Router: n.router}
 	n.views = newMemberViews(n)
 	n.cuts = newSnapshotServer(n)
@@ -285,6 +285,7 @@ func (n *Node) open(ctx context.Context) error {
 	n.wg.Go(n.views.Run)
 	n.wg.Go(n.resolve)
 	n.wg.Go(n.watchClocks)
+	n.wg.Go(n.followPeers)
 	if n.spill != nil {
 		n.wg.Go(n.spillLogs)
 	}

@@ -173,6 +173,7 @@ $(BROWSER_TOOLS): $(dir $(BROWSER_TOOLS))package.json
 bin/chaos:
 	$(GO) build -o bin/chaos ./cmd/spacegrid
 
+include internal/proof/addresses.mk
 include internal/proof/autoscale.mk
 include internal/proof/connectors.mk
 include internal/proof/fencing.mk
