@@ -34,6 +34,8 @@ type Config struct {
 	Command []string
 	// Members is how many there are, 1 to 100.
 	Members int
+	// Spare is the number of further addresses, which are seeds too: see Lab.Move.
+	Spare int
 	// Doors gives the members doors for Redis and HTTP clients.
 	Doors bool
 	// Flags are given to every member after those that the lab gives.
@@ -54,6 +56,7 @@ type Lab struct {
 	config  Config
 	private bool // inside of namespaces of its own
 	members []*Member
+	pool    []addresses // the members' first ones, and then the spare ones
 	rights  Rights
 	all     processes
 	holds   holds
@@ -89,7 +92,8 @@ func Open(ctx context.Context, c Config) (*Lab, error) {
 	for _, a := range addrs {
 		seeds = append(seeds, a.gossip)
 	}
-	for i, a := range addrs {
+	l.pool = addrs
+	for i, a := range addrs[:c.Members] {
 		m := &Member{lab: l, index: i, name: "m" + strconv.Itoa(i+1), addresses: a, binary: c.Binary}
 		m.plan(strings.Join(seeds, ","))
 		l.members = append(l.members, m)
@@ -116,7 +120,7 @@ const (
 func PeerIP(i int) string { return "127.0.1." + strconv.Itoa(i+1) }
 
 func (l *Lab) addresses(ctx context.Context) ([]addresses, error) {
-	all := make([]addresses, l.config.Members)
+	all := make([]addresses, l.config.Members+l.config.Spare)
 	if l.private {
 		for i := range all {
 			ip := PeerIP(i)
