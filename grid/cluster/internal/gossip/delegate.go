@@ -56,7 +56,7 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	if string(m.Member) != n.Name {
 		return fmt.Errorf("cluster: member %q describes itself as %q", n.Name, m.Member)
 	}
-	return d.foreign(&m)
+	return d.refuseForeign(n, &m)
 }
 
 // NotifyMerge refuses to join, or be joined by, members of which all that belong to a cluster
@@ -64,20 +64,12 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 func (d *delegate) NotifyMerge(theirs []*memberlist.Node) (err error) {
 	for _, n := range theirs {
 		if m, unread := decodeMeta(n.Meta); unread == nil && !m.Cluster.IsZero() {
-			if err = d.foreign(&m); err == nil {
+			if err = d.refuseForeign(n, &m); err == nil {
 				break
 			}
 		}
 	}
 	return err
-}
-
-func (d *delegate) foreign(m *Meta) error {
-	mine, err := decodeMeta(d.NodeMeta(0))
-	if err != nil || mine.Cluster.IsZero() || m.Cluster.IsZero() || m.Cluster == mine.Cluster {
-		return err
-	}
-	return fmt.Errorf("cluster: member %q at %s belongs to cluster %s, this one to %s (check the addresses to join)", m.Member, m.Peer, m.Cluster, mine.Cluster)
 }
 
 // NotifyJoin is called when a member is alive that was not.

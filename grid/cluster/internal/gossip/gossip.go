@@ -47,11 +47,12 @@ type Gossip struct {
 
 	mu struct {
 		sync.Mutex
-		meta    []byte          // encoded, what NodeMeta returns
-		seeds   []string        // at most MaxSeeds
-		peers   map[string]Peer // by name; at most MaxMembers, Status never Suspect
-		clashed time.Time       // of the last conflict that was reported
-		twins   map[string]twin // by the name of one of peers
+		meta    []byte               // encoded, what NodeMeta returns
+		seeds   []string             // at most MaxSeeds
+		peers   map[string]Peer      // by name; at most MaxMembers, Status never Suspect
+		clashed time.Time            // of the last conflict that was reported
+		twins   map[string]twin      // by the name of one of peers
+		foreign map[string]time.Time // when each member of another cluster was last heard of; at most MaxMembers
 	}
 	// turn has one token, for the calls of list that must not meet: UpdateNode,
 	// Leave and Shutdown. They wait for others, which a mutex held meanwhile
@@ -87,7 +88,7 @@ func StartGossip(cfg GossipConfig) (*Gossip, error) {
 	g.log = g.log.With("member", string(cfg.Meta.Member))
 	g.mu.meta = meta
 	g.mu.seeds = slices.Clone(cfg.Seeds)
-	g.mu.peers, g.mu.twins = map[string]Peer{}, map[string]twin{}
+	g.mu.peers, g.mu.twins, g.mu.foreign = map[string]Peer{}, map[string]twin{}, map[string]time.Time{}
 	g.stop, g.cancel = context.WithCancel(context.Background())
 
 	conf, err := g.listConfig()
