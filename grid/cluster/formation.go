@@ -85,10 +85,11 @@ type bootstrapper struct {
 	identity *memberIdentity
 	network  *peerServer
 	plane    *controlPlane
+	waiting  *admissionWait
 }
 
 func newBootstrapper(cp *controlPlane) bootstrapper {
-	return bootstrapper{nodeEnv: cp.nodeEnv, identity: cp.identity, network: cp.network, plane: cp}
+	return bootstrapper{nodeEnv: cp.nodeEnv, identity: cp.identity, network: cp.network, plane: cp, waiting: &admissionWait{}}
 }
 
 // run loops until this member is part of a cluster, and then updates its gossip metadata to say so.
@@ -147,15 +148,13 @@ func (f bootstrapper) bootstrap(ctx context.Context) error {
 	peers := f.network.peers()
 	for _, p := range peers {
 		if p.Flags&FlagAdmitted != 0 {
-			return fmt.Errorf("member %s belongs to a cluster, which will admit this one", p.Member)
+			return f.waiting.explain(ctx, f.network, p.Member)
 		}
 	}
-	switch {
-	case len(peers) == 0:
-		return fmt.Errorf("this member does not see itself yet")
-	case len(peers) < f.cfg.Expect:
-		return fmt.Errorf("%d of %d members are there", len(peers), f.cfg.Expect)
-	case slices.MinFunc(peers, func(a, b Peer) int { return cmp.Compare(a.Member, b.Member) }).Member != f.identity.name:
+	if err := f.plane.disk.checkPresent(peers); err != nil {
+		return err
+	}
+	if slices.MinFunc(peers, func(a, b Peer) int { return cmp.Compare(a.Member, b.Member) }).Member != f.identity.name {
 		return fmt.Errorf("another member is to form the cluster")
 	}
 	form := &Form{

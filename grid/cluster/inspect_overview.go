@@ -73,7 +73,7 @@ func (in inspector) Sample() *overview.Sample {
 		s.Entries = new(int64(status.Entries))
 	}
 	if in.n.gossip != nil {
-		s.Twins = gossip.Twins(in.n.gossip)
+		s.Twins, s.Foreign, s.Emptied = gossip.Twins(in.n.gossip), gossip.Foreign(in.n.gossip), in.n.emptiedByGossip()
 		if own := in.n.twin.Load(); own != nil && time.Since(own.at) < gossip.TwinTime {
 			s.Twins[string(in.n.name)] = own.text
 		}
@@ -195,6 +195,9 @@ func (in inspector) agreedMembers(s *State) []overview.Member {
 		if i := slices.IndexFunc(members, func(m overview.Member) bool { return m.Name == string(p.Member) }); i >= 0 {
 			m := &members[i]
 			m.Version, m.Level, m.Gossip, m.Heard = p.Version, new(int(p.Newest)), p.Status.String(), p.LastAck
+			if p.Status == Alive || p.Status == Suspect { // without a leader, the control state keeps old addresses
+				m.Peer, m.RESP, m.HTTP = p.Peer, p.RESP, p.HTTP
+			}
 		}
 	}
 	return members

@@ -51,7 +51,7 @@ func (g *controlReconciler) sources(s *State, group *Group, stored map[MemberID]
 	if g.cfg.Store == nil || len(lost) == 0 { // without stores, no data outlives its group
 		return from, nil
 	}
-	if g.cfg.AcceptLoss {
+	if g.plane.disk.acceptsLoss() {
 		g.log.Warn("partitions begin empty, since no store has them; what they held is lost", "group", group.ID, "partitions", nameSome(lost))
 		return from, nil
 	}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -121,6 +122,10 @@ func (n *Node) memberCall(ctx context.Context, kind uint8, body []byte) ([]byte,
 		}
 	case rpc.CallArrival, rpc.CallRoom, rpc.CallSurvey, rpc.CallReach, rpc.CallFarewell, rpc.CallKept:
 		return scaleCalls{n}.answer(ctx, kind, body)
+	case rpc.CallCondition:
+		return json.Marshal(n.condition())
+	case rpc.CallRecover:
+		return n.obeyRecovery(body)
 	case rpc.CallConnector:
 		return n.connectors.answer(ctx, body)
 	case rpc.CallRelay:

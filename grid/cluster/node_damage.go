@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/spacegrid/spacegrid/grid/replica"
 )
@@ -24,7 +25,8 @@ var ErrStoreLost = errors.New("cluster: the store was set aside as damaged and i
 type memberStorage struct {
 	*nodeEnv
 
-	storage *replica.LogStorage // nil without a data directory
+	storage  *replica.LogStorage           // nil without a data directory
+	recovery atomic.Pointer[recoveryOrder] // nil unless the member takes part in a recovery
 }
 
 // openStorage verifies and opens the logs and snapshots. If they are damaged, it moves them aside,
@@ -37,7 +39,10 @@ func (m *memberStorage) openStorage() error {
 	if replica.IsDamage(err) {
 		err = m.resetDamaged(err)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return m.resumeRecovery()
 }
 
 // logs returns the configuration of the log storage.

@@ -54,6 +54,12 @@ func (id *memberIdentity) identify() error {
 		if id.name == "" {
 			id.name = MemberID(kept)
 		}
+		if id.name == "" {
+			// The store outlasts the logs, and a cold start waits for the names in the stores. If it cannot be
+			// read, the cold start reports that.
+			store, _ := id.stored(id.ctx)
+			id.name = store.Owner
+		}
 		if len(kept) > 0 && string(kept) != string(id.name) {
 			return fmt.Errorf("cluster: the directory %s belongs to member %q, not %q (use that name, or another directory)", id.cfg.Dir, kept, id.name)
 		}
@@ -198,7 +204,7 @@ func (id *memberIdentity) learnIncarnation(known uint64, blank func() bool) {
 // checkLostLogs returns an error if this member must not help form a cluster because its logs were
 // damaged. They may have held acknowledged writes that exist nowhere else.
 func (id *memberIdentity) checkLostLogs() error {
-	if id.aside == "" || id.cfg.AcceptLoss {
+	if id.aside == "" || id.disk.acceptsLoss() {
 		return nil
 	}
 	return fmt.Errorf("%w: the logs of this member were damaged and are in %s: it waits for a majority of its cluster "+

@@ -98,6 +98,9 @@ func (ps *peerServer) openGossip() error {
 			ps.log.Error("another process uses this member's name", "err", c)
 		},
 	})
+	if order := ps.disk.recovery.Load(); order != nil {
+		recalled.Gossip = append(recalled.Gossip, order.Gossip...)
+	}
 	if err == nil {
 		gossip.Recall(ps.gossip, recalled.Gossip)
 	}

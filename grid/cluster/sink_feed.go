@@ -49,6 +49,9 @@ func (h *groupReplica) stopFeedingSinks() {
 
 // Operate forwards a request about sinks to NodeConfig.Sinks. It fails if that is nil.
 func (n *Node) Operate(ctx context.Context, request []byte) ([]byte, error) {
+	if answer, handled, err := n.operateRecovery(ctx, request); handled {
+		return answer, err
+	}
 	if n.cfg.Sinks == nil {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: "this member feeds no sinks", Hint: "ask another member"}
 	}

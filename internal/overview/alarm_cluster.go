@@ -64,7 +64,7 @@ func noLeader(v *View, raise func(Alarm)) {
 		voters, silent := g.votes()
 		do := "Make sure that its members can reach each other at their --listen addresses. Then check:"
 		if 2*len(silent) >= voters {
-			do = fmt.Sprintf("Start %s again: a leader needs %d of %d votes. Then check:", list(silent), voters/2+1, voters)
+			do = fmt.Sprintf("Start %s again, with an empty data directory if the data is lost: a leader needs %d of %d votes. Then check:", list(silent), voters/2+1, voters)
 		}
 		raise(Alarm{
 			Where: fmt.Sprintf("group %d", g.ID), after: settleTime,

@@ -25,6 +25,9 @@ func (sink *Sink) has(alarm string) bool { return len(sink.alarms[alarm]) > 0 }
 
 // lacks says how far the sink is behind.
 func (sink *Sink) lacks() string {
+	if sink.BacklogChanges == 0 { // the lag is that of a snapshot, which is not counted in changes
+		return "has not been up to date for " + rough(time.Duration(sink.LagMillis)*time.Millisecond)
+	}
 	return fmt.Sprintf("is behind by %s, with a lag of %s", some(sink.BacklogChanges, "change"), rough(time.Duration(sink.LagMillis)*time.Millisecond))
 }
 

@@ -73,7 +73,12 @@ func TestEachConditionRaisesItsAlarm(t *testing.T) {
 			v.Sinks[0].Paused, m.sample.Sinks[0].Alarms = true, []string{"away", "behind"}
 		},
 		"member-unreachable member m2, member-away member m2": func(v *View, m *Member) { m.sample, m.Gossip, m.Heard = nil, "alive", v.At },
-		"no-leader group 1": leaderless,
+		"no-leader group 1":    leaderless,
+		"two-clusters cluster": func(_ *View, m *Member) { m.sample.Foreign = []string{"m4 at 10.0.0.4:7381"} },
+		"majority-lost cluster": func(v *View, m *Member) {
+			leaderless(v, m)
+			m.sample.Emptied, v.Members[2].sample = []string{"m1", "m3"}, nil
+		},
 	}
 	maps.Copy(conditions, viewConditions)
 	maps.Copy(conditions, unitConditions)

@@ -28,6 +28,10 @@ type Sample struct {
 	Twins    map[string]string `json:"twins,omitempty"` // gossip addresses of second processes, by the name that they use
 	Process  *Process          `json:"process,omitempty"`
 	Disk     *Disk             `json:"disk,omitempty"` // nil without a data directory
+	// Foreign are the members of other clusters that gossip has met, each as "NAME at ADDRESS".
+	Foreign []string `json:"foreign,omitempty"`
+	// Emptied are the voters that have returned without data, if some group has no majority without them.
+	Emptied []string `json:"emptied,omitempty"`
 	// Certificate is nil in an open grid.
 	Certificate *Certificate `json:"certificate,omitempty"`
 	// Views are those of the first MaxSpaces replicated and eventual spaces, by name.

@@ -1,0 +1,133 @@
+package cluster
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/internal/folder"
+	"github.com/spacegrid/spacegrid/internal/recovery"
+)
+
+// metaRecovery is the key of the metadata record that holds a recoveryOrder. It is empty once that is done.
+const metaRecovery = "recovery"
+
+// recoveryOrder is a member's part in a recovery. It is persisted, and lasts until every group serves again.
+// Until then the member accepts partitions that no store has, and forms no cluster without all of Members.
+type recoveryOrder struct {
+	Members []MemberID       `json:"members"`
+	Gossip  []netip.AddrPort `json:"gossip"` // their addresses, for a member without seeds
+	// Retire says that the logs are still those of the old cluster. The next start sets them aside.
+	Retire bool `json:"retire"`
+}
+
+// obeyRecovery answers rpc.CallRecover. A member that has logs stops, to be started again.
+func (n *Node) obeyRecovery(body []byte) ([]byte, error) {
+	var order recoveryOrder
+	if err := json.Unmarshal(body, &order); err != nil {
+		return nil, rpc.Malformed(err)
+	}
+	order.Retire = !n.blank()
+	if err := n.saveRecovery(&order); err != nil {
+		return nil, err
+	}
+	n.log.Warn("an operator has accepted the loss of data; the cluster cold starts from the remaining stores", "members", order.Members)
+	if order.Retire {
+		n.dismissal.end(recovery.ErrRestart)
+	}
+	return json.Marshal(true)
+}
+
+// saveRecovery makes an order the current one. A nil order ends the recovery.
+func (m *memberStorage) saveRecovery(order *recoveryOrder) (err error) {
+	var b []byte
+	if order != nil {
+		b, err = json.Marshal(order)
+	}
+	if err == nil && m.storage != nil {
+		err = m.storage.SetMeta(metaRecovery, b)
+	}
+	if err == nil {
+		m.recovery.Store(order)
+	}
+	return err
+}
+
+// resumeRecovery loads the order of an earlier run, and sets the old logs aside if that is still to be done. A
+// crash in between loses the order, which leaves an ordinary cold start.
+func (m *memberStorage) resumeRecovery() error {
+	if m.storage == nil {
+		return nil
+	}
+	b, err := m.meta(metaRecovery)
+	if err != nil || len(b) == 0 {
+		return err
+	}
+	order := &recoveryOrder{}
+	if err := json.Unmarshal(b, order); err != nil {
+		return &CorruptError{What: "record " + metaRecovery + " of the member", Err: err}
+	}
+	if order.Retire {
+		if err := m.retireLogs(); err != nil {
+			return fmt.Errorf("cluster: set the logs aside for the recovery: %w", err)
+		}
+		order.Retire = false
+	}
+	return m.saveRecovery(order)
+}
+
+// retireLogs replaces the logs by empty ones.
+func (m *memberStorage) retireLogs() error {
+	old := m.storage
+	m.storage = nil
+	if err := old.Close(); err != nil {
+		return err
+	}
+	aside, err := folder.Retire(m.cfg.Logs.FS, m.cfg.Dir)
+	if err != nil {
+		return err
+	}
+	m.log.Warn("the logs are set aside for the recovery; delete them once you have checked the data", "aside", aside)
+	return m.openLogs()
+}
+
+// finishRecovery drops the order once all groups of the new cluster have begun to serve.
+func (m *memberStorage) finishRecovery(s *State) {
+	if order := m.recovery.Load(); order == nil || order.Retire || !allBegun(s) {
+		return
+	}
+	if err := m.saveRecovery(nil); err != nil {
+		m.log.Warn("the end of the recovery is not recorded", "err", err)
+	}
+}
+
+// acceptsLoss reports whether the operator has accepted the loss of what no store has.
+func (m *memberStorage) acceptsLoss() bool { return m.cfg.AcceptLoss || m.recovery.Load() != nil }
+
+// retiring reports whether the member is stopping for a recovery. It must then admit nobody to the old cluster.
+func (m *memberStorage) retiring() bool {
+	order := m.recovery.Load()
+	return order != nil && order.Retire
+}
+
+// checkPresent returns an error if too few peers are there to form a cluster.
+func (m *memberStorage) checkPresent(peers []Peer) error {
+	order := m.recovery.Load()
+	switch {
+	case len(peers) == 0:
+		return errors.New("this member does not see itself yet")
+	case order == nil && len(peers) < m.cfg.Expect:
+		return fmt.Errorf("%d of %d members are there", len(peers), m.cfg.Expect)
+	case order == nil:
+		return nil
+	}
+	for _, want := range order.Members {
+		if !slices.ContainsFunc(peers, func(p Peer) bool { return p.Member == want }) {
+			return fmt.Errorf("the recovery waits for member %s to start", want)
+		}
+	}
+	return nil
+}
