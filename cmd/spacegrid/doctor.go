@@ -96,6 +96,9 @@ func checkCluster(v *overview.View) finding {
 			ready, result = ready-1, foundWarning
 		}
 	}
+	if ready == 0 {
+		result = foundGrave
+	}
 	return finding{"cluster", result, fmt.Sprintf("%d of %d members are ready, says %s", ready, len(v.Members), v.By)}
 }
 

@@ -78,6 +78,20 @@ func (f *Flags) completeSecurity(exposed error) error {
 	return nil
 }
 
+// securingAdvice says how a member without certificates gets them. Advising --secure to one that joins or has
+// been restored would create a second authority, which the other members do not trust.
+func (f *Flags) securingAdvice() string {
+	const rejoin = "to join or rejoin a secured grid, give it --certs or a token from spacegrid join-token --admin DIR, which works without a majority"
+	_, err := os.Stat(filepath.Join(f.Config.Dir, "store"))
+	switch {
+	case f.Config.Dir != "" && err == nil:
+		return rejoin + "; if no member has its certificates any more, as after a restore, start the first one with --secure"
+	case len(f.Config.Join) > 0:
+		return rejoin + "; for a new grid, give the first member --dir and --secure, and the others its join token"
+	}
+	return "give the first member --dir and --secure, and the others its join token"
+}
+
 // secure wraps the listeners in TLS. It does nothing if certs is nil.
 func (p *clientPorts) secure(certs *cert.PortTLS) {
 	if certs != nil && p.respListener != nil {

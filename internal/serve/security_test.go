@@ -33,6 +33,7 @@ func TestWhichMembersAreClosed(t *testing.T) {
 		"--secure":                           "--dir",
 		"--dir old --advertise m":            "--secure",
 		"--dir new --advertise m --join n:1": "join token",
+		"--dir old --advertise m --join n:1": "spacegrid join-token --admin DIR",
 		"--dir new --tls-cert c --tls-key k": "add --secure",
 		"--dir joined --insecure":            "cannot turn that off",
 	} {

@@ -28,6 +28,11 @@ func (e *refusedError) Error() string {
 // Is makes the error a grid.ErrUnavailable.
 func (e *refusedError) Is(target error) bool { return target == grid.ErrUnavailable }
 
+// dialError says that no member was reached, as opposed to a request that a member could not serve.
+type dialError struct{ error }
+
+func (e *dialError) Unwrap() error { return e.error }
+
 // dialMembers connects to a grid. It fails before ctx ends if every address has refused
 // all connections for refusedFor.
 func dialMembers(ctx context.Context, dial wire.Dialer, addrs []string) (*grid.Grid, error) {
@@ -47,7 +52,7 @@ func dialMembers(ctx context.Context, dial wire.Dialer, addrs []string) (*grid.G
 	case tries.only():
 		return nil, &refusedError{addrs}
 	}
-	return nil, fmt.Errorf("connect to %v: %w", addrs, err)
+	return nil, &dialError{fmt.Errorf("connect to %v: %w", addrs, err)}
 }
 
 // refusals tells whether connections were refused and nothing else. An address that

@@ -116,17 +116,30 @@ func (a *App) Report(c *cobra.Command, err error) {
 		hint = "a secured grid needs --ca with --token-file, or with --user and --password-file; on a member's machine, use --admin DIR"
 	case errors.As(err, new(*wire.WrongPortError)):
 		hint = "name it with --addr or " + AddrVariable
-	case errors.Is(err, grid.ErrUnavailable):
+	case errors.As(err, new(*dialError)) && errors.Is(err, grid.ErrUnavailable), errors.As(err, new(*refusedError)):
 		hint = "is a member running at this address? start one with: spacegrid dev"
+	case errors.Is(err, grid.ErrUnavailable):
+		hint = "spacegrid doctor shows what is wrong, and what to do"
 	}
 	// Errors that are several have one on each line.
-	a.Notef("error: %s", Printable(strings.ReplaceAll(message, "\n", "; ")))
+	a.Notef("error: %s", Printable(strings.ReplaceAll(withoutRepeats(message), "\n", "; ")))
 	for line := range strings.Lines(mark) {
 		a.Notef("  %s", Printable(strings.TrimSuffix(line, "\n")))
 	}
 	if hint != "" {
 		a.Notef("  %s", Printable(hint))
 	}
+}
+
+// withoutRepeats keeps only the first of the clauses that every failed attempt adds to a message.
+func withoutRepeats(message string) string {
+	for _, err := range []error{grid.ErrUnavailable, wire.ErrUnreachable} {
+		clause := err.Error() + ": "
+		if before, after, found := strings.Cut(message, clause); found {
+			message = before + clause + strings.ReplaceAll(after, clause, "")
+		}
+	}
+	return message
 }
 
 // Printable keeps control characters of foreign data, except tabs, off the terminal.

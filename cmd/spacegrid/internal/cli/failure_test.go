@@ -2,10 +2,13 @@ package cli
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/spacegrid/spacegrid/grid"
 )
 
 // TestReport: an error is one line, whatever it is made of, and control bytes in it do not
@@ -16,7 +19,11 @@ func TestReport(t *testing.T) {
 		want string
 	}{
 		"several errors": {errors.Join(errors.New("first"), errors.New("second")), "error: first; second\n"},
-		"foreign bytes":  {errors.New("key \x1b[2J"), "error: key \ufffd[2J\n"},
+		"no majority": {
+			fmt.Errorf("%w: %w", grid.ErrUnavailable, errors.Join(fmt.Errorf("%w: a", grid.ErrUnavailable), fmt.Errorf("%w: b", grid.ErrUnavailable))),
+			"error: " + grid.ErrUnavailable.Error() + ": a; b\n  spacegrid doctor shows what is wrong, and what to do\n",
+		},
+		"foreign bytes": {errors.New("key \x1b[2J"), "error: key \ufffd[2J\n"},
 	} {
 		var out strings.Builder
 		(&App{Err: &out}).Report(&cobra.Command{Use: "spacegrid"}, x.err)
