@@ -22,6 +22,22 @@ var released = flag.String("released", "", "the program of an earlier release")
 // troubles bring the alarms about, by their names. The first member is the one that is looked at.
 var troubles = map[string]func(*testing.T) trouble{
 	"jobs-dead": jobsDead, "jobs-old": jobsOld, "schedule-late": scheduleLate,
+	"majority-lost": func(t *testing.T) trouble {
+		s := start(t, 3)
+		s.Kill(s.Member(1), s.Member(2))
+		s.run("rm -r m2/data m3/data")
+		s.must(s.StartAll())
+		return trouble{s, "cluster", nil}
+	},
+	"two-clusters": func(t *testing.T) trouble {
+		s := start(t, 1)
+		at := s.free(2)
+		serve := []string{s.Binary(), "serve", "--dir", s.Folder() + "/other", "--resp", "-", "--http", "-", "--listen", at[0], "--gossip", at[1]}
+		other := s.beside("other", serve...)
+		s.run("spacegrid write default k v --addr " + at[0])
+		s.must(other.Stop())
+		return trouble{s, "cluster", s.beside("other", append(serve, "--join", s.Member(0).Flag("--gossip"))...).Kill}
+	},
 	"not-formed": func(t *testing.T) trouble {
 		s := plan(t, 3)
 		s.must(s.Member(0).Start())
