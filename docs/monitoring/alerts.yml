@@ -3,6 +3,20 @@
 groups:
   - name: spacegrid
     rules:
+      - alert: SpacegridMajorityLost
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="majority-lost"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A majority of a group has lost its data"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridTwoClusters
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="two-clusters"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Two clusters are behind the same seeds"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridNotFormed
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="not-formed"}) == 1
         for: 5m

@@ -92,5 +92,6 @@ func (n *Node) openControl() error {
 // stateChanged runs after every change of the control state, and wakes the goroutines that wait for one.
 func (n *Node) stateChanged() {
 	n.security.checkSecured(n.control.State())
+	n.finishRecovery(n.control.State())
 	n.states.Notify()
 }

@@ -63,7 +63,7 @@ func (g *controlReconciler) run() {
 	for g.ctx.Err() == nil {
 		states, roles, peering := g.plane.states.Changed(), g.plane.roleChanged.Changed(), g.network.peering.Changed()
 		wait := governIdle
-		if _, leads := g.plane.cgroup.Leading(); leads && g.plane.control.State().Formed() {
+		if _, leads := g.plane.cgroup.Leading(); leads && g.plane.control.State().Formed() && !g.plane.disk.retiring() {
 			ctx, cancel := context.WithTimeout(g.ctx, governTime)
 			if err := g.round(ctx); err != nil {
 				wait = governEvery

@@ -12,7 +12,7 @@ import (
 // callMember is like Node.call, but also works for this member itself.
 func callMember(ctx context.Context, n *Node, to MemberID, kind uint8, body []byte) ([]byte, error) {
 	if to == n.name {
-		return scaleCalls{n}.answer(ctx, kind, body)
+		return n.memberCall(ctx, kind, body)
 	}
 	return n.call(ctx, to, kind, body)
 }

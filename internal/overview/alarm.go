@@ -34,6 +34,8 @@ type Kind struct {
 func Kinds() []Kind {
 	const minute = time.Minute
 	return []Kind{
+		{kindMajorityLost, true, minute, "A majority of a group has lost its data", majorityLost},
+		{"two-clusters", true, minute, "Two clusters are behind the same seeds", twoClusters},
 		{"not-formed", true, 5 * minute, "The members have not formed a cluster", notFormed},
 		{"partitions-missing", true, minute, "Some partitions are missing from every store", partitionsMissing},
 		{"no-leader", true, minute, "A group has no leader", noLeader},
@@ -133,6 +135,9 @@ func (s *alarms) judge(v *View) (begun, ended []Alarm) {
 	since := map[place]time.Time{}
 	v.Alarms = []Alarm{}
 	for _, k := range Kinds() {
+		if v.survivor() != nil && explainedByLostMajority(k.Name) {
+			continue
+		}
 		k.find(v, func(a Alarm) {
 			at := place{k.Name, a.Where}
 			since[at] = cmp.Or(s.since[at], v.At)

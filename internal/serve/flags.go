@@ -172,7 +172,7 @@ func (f *Flags) completeAddresses() error {
 		if _, _, err := net.SplitHostPort(*addr); err != nil {
 			return usagef("address %q is not host:port", *addr)
 		}
-		exposed = cmp.Or(exposed, CheckExposure(*addr, f.insecure, "give the first member --dir and --secure, and the others its join token"))
+		exposed = cmp.Or(exposed, CheckExposure(*addr, f.insecure, f.securingAdvice()))
 	}
 	if err := f.completeSecurity(exposed); err != nil {
 		return err

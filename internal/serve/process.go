@@ -62,7 +62,7 @@ func (p *Process) RunMember(ctx context.Context) error {
 		}
 		return grid.Open(ctx, c)
 	})
-	return p.standBy(ctx, err)
+	return p.standBy(ctx, p.restartForRecovery(ctx, err))
 }
 
 // fatal exits the process after a disk failure, or when the cluster has committed something that

@@ -19,6 +19,7 @@ var operateRights = map[string]access.Right{
 	"flush": access.Operate, "resync": access.Operate, "dead": access.Operate, "replay": access.Operate, "drop": access.Operate,
 	"copy":          access.Operate,
 	"backup":        access.Grant, // it has the hashes of all passwords
+	"recover":       access.Grant, // it can lose acknowledged writes
 	"backed-up":     access.Grant,
 	"reader-status": access.Monitor, "reader-check": access.Operate, "reader-verify": access.Operate,
 	"durable": access.LoggedIn,
