@@ -3,6 +3,7 @@ package cluster
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -121,6 +122,10 @@ func (n *Node) memberCall(ctx context.Context, kind uint8, body []byte) ([]byte,
 		}
 	case rpc.CallArrival, rpc.CallRoom, rpc.CallSurvey, rpc.CallReach, rpc.CallFarewell, rpc.CallKept:
 		return scaleCalls{n}.answer(ctx, kind, body)
+	case rpc.CallCondition:
+		return json.Marshal(n.condition())
+	case rpc.CallRecover:
+		return n.obeyRecovery(body)
 	case rpc.CallConnector:
 		return n.connectors.answer(ctx, body)
 	case rpc.CallRelay:
@@ -331,11 +336,7 @@ func (ps *peerServer) importFrom(ctx context.Context, m MemberID, p space.Partit
 
 // exportOf opens an export stream of a partition on another member. The caller must close it.
 func (ps *peerServer) exportOf(ctx context.Context, m MemberID, p space.PartitionID) (*streamReader, error) {
-	addr, err := ps.peerAddr(string(m))
-	if err != nil {
-		return nil, err
-	}
-	conn, err := ps.links.Connect(ctx, addr)
+	conn, err := ps.connect(ctx, m)
 	if err != nil {
 		return nil, err
 	}

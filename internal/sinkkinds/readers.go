@@ -20,7 +20,7 @@ func Readers() map[string]source.Kind {
 // refer only to files under the directory secrets.
 func SecuredReaders(secrets string) map[string]source.Kind {
 	return map[string]source.Kind{Postgres: pgreader.Kind(func(from string) (string, error) {
-		if path, isFile := strings.CutPrefix(from, "file:"); isFile && !below(secrets, path) {
+		if path, isFile := strings.CutPrefix(from, "file:"); isFile && !Below(secrets, path) {
 			return "", fmt.Errorf("a secured grid reads connection strings only from files below %s (put it there, or start the members with --secrets-dir)", secrets)
 		}
 		return loadDSN(from)

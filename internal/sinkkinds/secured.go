@@ -19,28 +19,25 @@ func Secured(cluster, secrets string, dial func(context.Context, string) (net.Co
 		kindWriter: {Open: openWriter(cluster, dial)},
 		Postgres: {EveryChange: true, Open: func(ctx context.Context, from grid.SinkSettings) (datapump.Sink, error) {
 			if s, err := parsePostgres(from.Config); err == nil {
-				if path, isFile := strings.CutPrefix(s.DSN, "file:"); isFile && !below(secrets, path) {
+				if path, isFile := strings.CutPrefix(s.DSN, "file:"); isFile && !Below(secrets, path) {
 					return nil, fmt.Errorf("a secured grid reads connection strings only from files below %s (put it there, or start member %s with --secrets-dir)", secrets, from.Member)
 				}
 			}
 			return openPostgres(ctx, from)
 		}},
 	}, cluster, func(path string) error {
-		if !below(secrets, path) {
+		if !Below(secrets, path) {
 			return fmt.Errorf("a secured grid reads secrets only from files below %s (put it there, or start the members with --secrets-dir)", secrets)
 		}
 		return nil
 	})
 }
 
-// below reports whether path is under root. It compares only the names, so the result does not
+// Below reports whether path is under root. It compares only the names, so the result does not
 // reveal which files exist.
-func below(root, path string) bool {
+func Below(root, path string) bool {
 	const slash = string(filepath.Separator)
 	root, rootErr := filepath.Abs(root)
 	whole, err := filepath.Abs(path)
 	return rootErr == nil && err == nil && strings.HasPrefix(whole, strings.TrimSuffix(root, slash)+slash) && !slices.Contains(strings.Split(path, slash), "..")
 }
-
-// Below is below, for the backups of a secured grid.
-func Below(root, path string) bool { return below(root, path) }

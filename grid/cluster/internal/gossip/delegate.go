@@ -56,7 +56,7 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	if string(m.Member) != n.Name {
 		return fmt.Errorf("cluster: member %q describes itself as %q", n.Name, m.Member)
 	}
-	return d.foreign(&m)
+	return d.refuseForeign(n, &m)
 }
 
 // NotifyMerge refuses to join, or be joined by, members of which all that belong to a cluster
@@ -64,20 +64,12 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 func (d *delegate) NotifyMerge(theirs []*memberlist.Node) (err error) {
 	for _, n := range theirs {
 		if m, unread := decodeMeta(n.Meta); unread == nil && !m.Cluster.IsZero() {
-			if err = d.foreign(&m); err == nil {
+			if err = d.refuseForeign(n, &m); err == nil {
 				break
 			}
 		}
 	}
 	return err
-}
-
-func (d *delegate) foreign(m *Meta) error {
-	mine, err := decodeMeta(d.NodeMeta(0))
-	if err != nil || mine.Cluster.IsZero() || m.Cluster.IsZero() || m.Cluster == mine.Cluster {
-		return err
-	}
-	return fmt.Errorf("cluster: member %q at %s belongs to cluster %s, this one to %s (check the addresses to join)", m.Member, m.Peer, m.Cluster, mine.Cluster)
 }
 
 // NotifyJoin is called when a member is alive that was not.
@@ -110,6 +102,9 @@ func (d *delegate) put(n *memberlist.Node, status Status) {
 	}
 	p.Meta, p.Gossip = m, addrOf(n)
 	d.mu.peers[n.Name] = p
+	if t, claimed := d.mu.twins[n.Name]; claimed && (compareLives(&m, &t.meta) > 0 || t.meta.Boot == m.Boot && t.addr == p.Gossip) {
+		delete(d.mu.twins, n.Name)
+	}
 	d.mu.Unlock()
 	wake.Signal(d.changed)
 }
@@ -131,8 +126,8 @@ func (d *delegate) displaceLocked() bool {
 // remembered of its former life; that is not reported unless it lasts.
 func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
 	if existing.Name != string(d.cfg.Meta.Member) {
-		d.noteTwin(other)
-		return // for those two to sort out
+		d.noteTwin(existing, other)
+		return
 	}
 	theirs, err := decodeMeta(other.Meta)
 	if err != nil {
@@ -144,8 +139,7 @@ func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
 	if err != nil {
 		return
 	}
-	former := theirs.Incarnation < mine.Incarnation ||
-		theirs.Incarnation == mine.Incarnation && theirs.Boot < mine.Boot
+	former := compareLives(&theirs, &mine) < 0
 	now := time.Now()
 	if former && now.Sub(d.born) < conflictGrace || now.Sub(d.mu.clashed) < conflictInterval {
 		return
