@@ -62,6 +62,9 @@ type Config struct {
 	// If the members share a machine, a single group gives the highest write throughput. A group has
 	// at most Copies members.
 	Groups int
+	// Together keeps all keys of [DefaultSpace] in one partition: see space.Definition. It applies only when a
+	// new grid is formed, so give it to all founding members.
+	Together bool
 	// AcceptLoss lets a cold start proceed without members that do not report, provided that more than
 	// half do. Data that only the missing members had is lost. Partitions that are in no store start
 	// empty.

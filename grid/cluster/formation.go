@@ -311,7 +311,7 @@ func (f bootstrapper) bootstrapWith(ctx context.Context, form *Form, level space
 		return err
 	}
 	if len(form.Spaces) == 0 { // the commands above run before the state has its level
-		first.Spaces[0].LargeHashes = level >= space.LevelStructures
+		control.SetUpDefault(first, f.cfg.Together)
 	}
 	first = control.WithReaders(control.WithAccess(first, roll.access), roll.readers)
 	// Another member may have formed a cluster first. State that its control group has applied here

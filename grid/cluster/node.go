@@ -85,6 +85,8 @@ type NodeConfig struct {
 	Expect int
 	// Partitions, Copies and Groups apply to a cluster that this member forms; see Form.
 	Partitions, Copies, Groups int
+	// Together sets that field in the definition of DefaultSpace, if this member forms a new cluster.
+	Together bool
 	// AcceptLoss lets a cold start proceed without the stores of unreachable members, losing any
 	// data that only they held. Partitions that no store has start empty.
 	AcceptLoss bool

@@ -164,13 +164,13 @@ func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission
 	if p.Level() < space.LevelStructures && slices.ContainsFunc(c.Ops, func(o space.Op) bool { return o.Code == space.OpStructure || o.Label != nil }) {
 		return fmt.Errorf("%w: structures and labels need level %d", ErrUnavailable, space.LevelStructures)
 	}
-	if err := checkPlacement(p, len(h.n.control.State().Table), c.Ops); err != nil {
-		return err
-	}
 	if err := h.awaitCapacity(ctx, sub.Partition, c, len(sub.Command), until); err != nil {
 		return err
 	}
 	if err := h.ensureAllDefined(ctx, l, p, c.Ops); err != nil {
+		return err
+	}
+	if err := checkPlacement(h.n.control.State(), p, c.Ops); err != nil {
 		return err
 	}
 	if err := h.checkModes(p, c.Ops); err != nil {
@@ -219,7 +219,9 @@ func (n *Node) Read(ctx context.Context, g GroupID, level Level, gets []Get) ([]
 	for _, get := range gets[:len(found)] {
 		n.monitor.Usage.Read(get.Space, get.Key)
 	}
-	rejectMisdirected(gets, found, len(n.control.State().Table))
+	if err := n.rejectMisdirected(g, gets, found); err != nil {
+		return nil, err
+	}
 	return found, err
 }
 
@@ -307,7 +309,7 @@ func (n *Node) peek(g GroupID, get *Get, found *Found) bool {
 	}
 	found.Entry, found.Code = p.Get(get.Space, get.Key)
 	n.monitor.Usage.Read(get.Space, get.Key)
-	absent := found.Code == space.CodeNotFound && space.PartitionOf(get.Key, len(n.control.State().Table)) == get.Partition
+	absent := found.Code == space.CodeNotFound && belongs(n.control.State(), p, get)
 	return (found.Code == space.OK || absent) && p.logged(found) && (get.Query == nil || p.answerAtOnce(get, found))
 }
 

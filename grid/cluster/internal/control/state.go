@@ -315,7 +315,8 @@ type State struct {
 	// Spaces are sorted by ID. LastSpace is the greatest ID ever given.
 	Spaces    []space.Definition
 	LastSpace space.ID
-	named     map[string]int // where in Spaces each name is: routing asks for every command
+	named     map[string]int      // where in Spaces each name is: routing asks for every command
+	together  map[space.ID]uint16 // the slot of each space that is Together
 	// Sinks are sorted by ID. LastSink is the greatest ID ever given.
 	Sinks    []Sink
 	LastSink space.SinkID
@@ -358,7 +359,7 @@ func (s *State) Space(name string) (*space.Definition, bool) {
 
 // setSpaces replaces the definitions, which are sorted by ID.
 func (s *State) setSpaces(defs []space.Definition) {
-	s.Spaces, s.named = defs, make(map[string]int, len(defs))
+	s.Spaces, s.named, s.together = defs, make(map[string]int, len(defs)), togetherSlots(defs)
 	for i := range defs {
 		s.named[defs[i].Name] = i
 	}
