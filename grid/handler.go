@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/access"
 	"github.com/spacegrid/spacegrid/internal/hosting"
 )
 
@@ -46,6 +47,7 @@ type handlerRegistry struct {
 	grid   atomic.Pointer[Grid]
 
 	scatterSlots chan struct{}
+	port         atomic.Pointer[Handler] // of access.PortUnit
 }
 
 var _ cluster.Invoker = (*handlerRegistry)(nil)
@@ -69,6 +71,11 @@ func (g *Grid) Host() *hosting.Host { return &g.host }
 func (g *Grid) Handle(unit, name string, h Handler) error {
 	if g.node == nil {
 		return &space.Error{Code: space.CodeInvalid, Detail: "a remote handle hosts no handlers", Hint: "open a member with grid.Open"}
+	}
+	if unit == access.PortUnit {
+		g.handlers.grid.Store(g)
+		g.handlers.port.Store(new(h))
+		return nil
 	}
 	g.handlers.mu.Lock()
 	defer g.handlers.mu.Unlock()
@@ -103,6 +110,9 @@ func (g *Grid) Unhandle(unit, name string) {
 
 // Invoke implements cluster.Invoker.
 func (h *handlerRegistry) Invoke(ctx context.Context, call *cluster.Invocation, v cluster.View) ([]space.Op, error) {
+	if call.Unit == access.PortUnit {
+		return h.invokePort(ctx, call, v)
+	}
 	handler := h.find(call)
 	if handler == nil {
 		if h.host.Expected(call.Unit) {
@@ -139,6 +149,9 @@ func (h *handlerRegistry) find(call *cluster.Invocation) *hostedHandler {
 func (g *Grid) Call(ctx context.Context, unit, handler string, key, request []byte) ([]byte, error) {
 	if len(key) == 0 {
 		return g.callService(ctx, "", unit, handler, request)
+	}
+	if unit == access.PortUnit {
+		return g.callPort(ctx, handler, key, request)
 	}
 	return g.handle.Call(ctx, unit, handler, key, request)
 }

@@ -158,6 +158,7 @@ func (c *memberCollector) Collect(out chan<- prometheus.Metric) {
 	s.collectUnits(out)
 	s.collectSecurity(out)
 	s.collectChannels(out)
+	s.collectRedisTransactions(out)
 	if s.config.Self == "" {
 		return
 	}

@@ -44,7 +44,7 @@ type auditLog struct {
 // Audit logs an action of w and its result. Neither may contain a secret or a value. Only refusals
 // are rate limited.
 func (w *Who) Audit(what string, err error) {
-	if w == nil {
+	if w == nil || w.delegated != nil {
 		return
 	}
 	a := &w.gate.audit

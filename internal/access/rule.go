@@ -181,7 +181,7 @@ func (r *Rule) allows(n *Need) bool {
 		return r.Right.IsLevel() && r.Right >= n.Right && r.Names(n.Name) &&
 			(n.Some || len(n.Key) >= len(r.Prefix) && string(n.Key[:len(r.Prefix)]) == r.Prefix)
 	case n.Right == Call:
-		return r.Right == Call && (n.Some || r.Names(n.Name))
+		return r.Right == Call && n.Name != PortUnit && (n.Some || r.Names(n.Name))
 	case n.Right == Run, n.Right == Subscribe, n.Right == Publish:
 		// Grant includes it, so that admin does without a rule that older members cannot read.
 		return r.Right == Grant || r.Right == n.Right && (n.Some || r.Names(n.Name))

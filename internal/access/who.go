@@ -25,6 +25,7 @@ type Who struct {
 	credential string // hash of the password or token; see edition.passes
 	last       atomic.Pointer[Pass]
 	spare      atomic.Pointer[activity] // that has stopped
+	delegated  *Pass                    // see Gate.Delegate
 }
 
 // Pass is an immutable snapshot of a login's permissions. As long as a Who returns the same Pass,
@@ -101,6 +102,9 @@ func (w *Who) Pass() *Pass {
 }
 
 func (w *Who) lookUp() *Pass {
+	if w.delegated != nil {
+		return w.delegated
+	}
 	if w.IsOperator() {
 		return operatorPass
 	}

@@ -92,9 +92,10 @@ func (e *batchResult) pending() bool {
 
 // executedCall is a call whose handler has run in a batch.
 type executedCall struct {
-	q       *queuedCall
-	command []byte
-	refused *pendingRefusal // set instead of command
+	q         *queuedCall
+	command   []byte
+	refused   *pendingRefusal // set instead of command
+	predicted []prediction
 }
 
 // serveQueue runs the batches of a queue until the queue closes, or until another goroutine takes
@@ -202,6 +203,10 @@ func (r *callBatch) add(s executedCall, ops []space.Op, now space.Time) bool {
 	}
 	r.mu.served = append(r.mu.served, s)
 	r.bytes += len(s.command)
+	if s.predicted != nil {
+		r.overlay.addPredicted(s.predicted)
+		return true
+	}
 	r.full = !r.overlay.add(ops, now, r.sc.leaseOf)
 	return true
 }
@@ -314,7 +319,7 @@ func (r *callBatch) serve(q *queuedCall, now space.Time, c *space.Command) (s ex
 		q.finish(rpc.Outcome{Err: err})
 		return s, false
 	}
-	return executedCall{q: q, command: sub.Command}, q.propose()
+	return executedCall{q: q, command: sub.Command, predicted: v.predicted}, q.propose()
 }
 
 // leaseOf returns the default lease of a space.

@@ -73,7 +73,7 @@ func (r *callBatch) blocked() (some bool) {
 // blockedKey returns a key that ops write and that a transaction has locked, or nil.
 func blockedKey(locks *keylock.Table, ops []space.Op) []byte {
 	for i := 0; i < len(ops) && locks.Len() > 0; i++ {
-		if o := &ops[i]; (o.Code == space.OpWrite || o.Code == space.OpTake) && locks.Blocked(space.TxnID{}, o.Space, o.Key, keylock.Write) {
+		if o := &ops[i]; (o.Code == space.OpWrite || o.Code == space.OpTake || o.Code == space.OpStructure) && locks.Blocked(space.TxnID{}, o.Space, o.Key, keylock.Write) {
 			return o.Key
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/pubsub"
+	"github.com/spacegrid/spacegrid/internal/structure"
 )
 
 // writeOverlay holds the uncommitted writes of a batch. Each handler reads through it, so it runs
@@ -15,6 +17,8 @@ type writeOverlay struct {
 	// under holds the writes of the batch in flight, or is nil. It is immutable and has no further
 	// layer under it.
 	under *writeOverlay
+	// receivers is used only by the goroutine that runs the handlers: see View.Receivers.
+	receivers map[pubsub.Topic]receiverCount
 }
 
 // successor returns an empty overlay on top of x's own writes, for the next batch.
@@ -34,7 +38,9 @@ type entryKey struct {
 type overlayEntry struct {
 	entry       space.Entry // Version is 0: the change has no sequence number yet
 	present     bool
-	fingerprint []byte // of the value; nil until a check needs it
+	elements    *structure.Structure // of a predicted structure
+	writer      *markedRun           // of a predicted entry
+	fingerprint []byte               // of the value; nil until a check needs it
 }
 
 // shortLease is the threshold below which a lease may expire before its batch is applied. A write
@@ -141,6 +147,8 @@ func (x *writeOverlay) bind(ops []space.Op) {
 		case at == nil:
 		case !at.present:
 			o.Match = 0
+		case at.writer != nil:
+			*o = space.Op{Code: space.OpCheckValue, Space: o.Space, Key: o.Key, Txn: at.writer.command, Value: at.writer.mark[:]}
 		default:
 			if at.fingerprint == nil {
 				at.fingerprint = space.Fingerprint(at.entry.Value)

@@ -28,6 +28,7 @@ type queuedCall struct {
 	calledBack atomic.Bool
 	// searches is set once the handler has searched with a filter.
 	searches atomic.Bool
+	runs     atomic.Int32 // see View.CountRun
 	// held has the messages of the last run that had any.
 	held atomic.Pointer[heldMessages]
 }

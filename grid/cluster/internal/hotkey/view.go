@@ -28,6 +28,8 @@ type View struct {
 	overlay                     *writeOverlay
 	sawOverlay, sawOverlayValue atomic.Bool
 	scratch                     []space.Op
+	predicted                   []prediction
+	run                         *markedRun // set by Predict
 }
 
 // Partitions returns the number of partitions in the grid.
@@ -83,9 +85,12 @@ func (v *View) Get(id space.ID, key []byte) (space.Entry, space.Code) {
 // Level returns the level of the partition.
 func (v *View) Level() space.Level { return v.p.Level() }
 
-// Elements returns the applied structure under a key, or nil if there is none or a command is just changing it. The
+// Elements returns the structure under a key, or nil if there is none or a command is just changing it. The
 // check of the entry's version fails in that case.
 func (v *View) Elements(id space.ID, key []byte) *structure.Structure {
+	if at := v.overlay.get(id, key); at != nil {
+		return at.elements
+	}
 	e, _ := v.p.Get(id, key)
 	return v.p.Elements(id, &e)
 }
