@@ -152,6 +152,7 @@ func (tx *Tx) elementsOf(x *txEntry, kind structure.Kind) (*txElements, error) {
 		d.tried = slices.Clip(d.tried)
 	case inHandler: // if it has changed since its entry was read, the commit fails and the handler runs again
 		d.local = v.Elements(x.key.space, x.entry.Key)
+		x.torn = tx.port != nil && tx.tornAt(x, d.local)
 	case tx.local():
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: "a scatter cannot read the elements of a structure", Hint: "read them in the caller"}
 	default:
@@ -177,7 +178,7 @@ func (tx *Tx) try(x *txEntry, d *txElements, req structure.Request, encoded []by
 		return a, nil
 	}
 	l := &cluster.Lookup{Get: cluster.Get{
-		Partition: space.PartitionOf(x.entry.Key, tx.g.Partitions()), Space: x.key.space, Key: x.entry.Key,
+		Partition: tx.g.partitionOf(x.key.space, x.entry.Key), Space: x.key.space, Key: x.entry.Key,
 		Query: &structure.Query{Requests: append(slices.Clip(d.tried), encoded), Version: uint64(d.base)},
 	}}
 	if tx.g.router.Read(tx.ctx, bridge.Tentative, []*cluster.Lookup{l}); !structure.Writes(req) {

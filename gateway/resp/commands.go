@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/hosting"
 	"github.com/spacegrid/spacegrid/internal/pubsub"
 )
 
@@ -78,6 +79,11 @@ type Commands struct {
 	buffers  sync.Pool // of *pipelineBuffer
 	// scriptTimeout is scriptTime, except in tests, whose results must not depend on the speed of the machine.
 	scriptTimeout time.Duration
+	// forwarded caches the scripts that other members have sent here, apart from those that clients can name.
+	forwarded scriptCache
+	// scriptsInPort turns off running scripts on leaders, for tests and benchmarks of the general route.
+	scriptsInPort bool
+	transactions  *hosting.PortCounts
 
 	bus  *pubsub.Bus // nil if the grid is remote
 	feed keyFeed
@@ -108,7 +114,7 @@ type commandAction struct {
 	// steps. A multi-step command without it cannot be queued in MULTI.
 	onOverlay func(cs *connState, c Command)
 	// inScript replaces the other forms when a script calls the command. It must reply at once, and
-	// defers any effect outside the overlay with afterCommit.
+	// has no effect outside the overlay.
 	inScript func(cs *connState, c Command)
 	// stepwise chooses between standalone (true) and stage (false) for a command that has both.
 	stepwise func(c Command) bool
@@ -145,6 +151,10 @@ func NewCommands(config CommandsConfig) *Commands {
 	h.gate = config.Grid.Gate()
 	h.bus, _ = h.grid.Host().PubSub().(*pubsub.Bus)
 	h.feed = keyFeed{grid: h.grid, bus: h.bus, keyspace: h.grid.Host().Keyspace()}
+	h.transactions = h.grid.Host().PortCounts()
+	if h.grid.Node() != nil {
+		_ = h.grid.Handle(access.PortUnit, "", leaderScripts{h}) // it replaces an earlier port's, and cannot fail on a member
+	}
 	needs, checks := needsByName(), modeChecks()
 	h.actions = map[*Spec]commandAction{}
 	for _, actions := range []map[string]commandAction{

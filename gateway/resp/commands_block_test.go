@@ -155,27 +155,29 @@ func TestRevokedRightEndsAWait(t *testing.T) {
 	})
 }
 
+// logEntries returns the length of the logs of a member.
+func logEntries(t *testing.T, g *grid.Grid) (entries uint64) {
+	var status struct {
+		Groups []struct {
+			Last uint64 `json:"last"`
+		} `json:"groups"`
+	}
+	b, err := g.Node().Inspect(t.Context(), "status")
+	accesstest.Must(t, err)
+	accesstest.Must(t, json.Unmarshal(b, &status))
+	for _, g := range status.Groups {
+		entries += g.Last
+	}
+	return entries
+}
+
 // Workers that poll empty lists and streams write next to nothing to the log.
 func TestIdleWorkersWriteNothing(t *testing.T) {
 	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		const workers, seconds = 100, 3
-		logged := func() (entries uint64) {
-			var status struct {
-				Groups []struct {
-					Last uint64 `json:"last"`
-				} `json:"groups"`
-			}
-			b, err := c.Member(0).Node().Inspect(t.Context(), "status")
-			accesstest.Must(t, err)
-			accesstest.Must(t, json.Unmarshal(b, &status))
-			for _, g := range status.Groups {
-				entries += g.Last
-			}
-			return entries
-		}
 		ports := []func() *portClient{portOf(t, c.Member(0)), portOf(t, c.Member(1)), portOf(t, c.Member(2))}
 		ports[0]().expect("XGROUP CREATE s g $ MKSTREAM", `\+OK`)
-		before := logged()
+		before := logEntries(t, c.Member(0))
 		var wg sync.WaitGroup
 		for i := range workers {
 			p, line := ports[i%3](), "BRPOP q0 q1 q2 q3 1"
@@ -190,7 +192,7 @@ func TestIdleWorkersWriteNothing(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		if n := logged() - before; before == 0 || n >= 5*seconds {
+		if n := logEntries(t, c.Member(0)) - before; before == 0 || n >= 5*seconds {
 			t.Errorf("%d entries in %d seconds", n, seconds)
 		}
 	}, smallGrid)

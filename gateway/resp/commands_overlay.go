@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/declared"
 	"github.com/spacegrid/spacegrid/internal/hosting"
+	"github.com/spacegrid/spacegrid/internal/pubsub"
 )
 
 // A transaction that does not fit into one command of one partition uses optimistic concurrency
@@ -54,8 +55,8 @@ type txnOverlay struct {
 	failed error
 	// errorReplies are the error replies so far. They are counted only if the transaction commits.
 	errorReplies []string
-	// effects run once, in order, if the transaction commits.
-	effects []func()
+	// messages are published once, in order, if the transaction commits.
+	messages []*pubsub.Message
 	// wall is the time that a script has seen, if it has asked.
 	wall time.Time
 	// held is the sum of the copies' peak sizes, which a script is charged for.
@@ -260,7 +261,7 @@ func (ov *txnOverlay) copy(at entryKey) (*entryCopy, error) {
 		c.structure, op.Kind = op.Kind, space.KindBytes
 	}
 	if c.found.Deadline != space.Never {
-		left, err := ov.cs.timeUntil(c.key, c.found.Deadline)
+		left, err := ov.cs.timeUntil(c.space, c.key, c.found.Deadline)
 		if err != nil {
 			return c, err
 		}
@@ -309,6 +310,15 @@ func (ov *txnOverlay) finish() error {
 	return nil
 }
 
+// spansPartitions reports whether the overlay has used keys of several partitions.
+func (ov *txnOverlay) spansPartitions() bool {
+	var s partitionSet
+	for _, c := range ov.order {
+		s.add(ov.cs.partitionOf(c.space, c.key))
+	}
+	return s.several
+}
+
 // passOn passes the change of one entry to the backend, unless it has that already.
 func (ov *txnOverlay) passOn(c *entryCopy) (err error) {
 	e, code := ov.scratch.Get(c.space, c.key)
@@ -331,7 +341,7 @@ func (ov *txnOverlay) write(c *entryCopy, e *space.Entry) (err error) {
 	switch {
 	case e.Deadline == space.Never:
 	case kept: // recomputed, because time has passed since the read
-		lease, err = ov.cs.timeUntil(c.key, c.found.Deadline)
+		lease, err = ov.cs.timeUntil(c.space, c.key, c.found.Deadline)
 	default:
 		lease = e.Deadline.Sub(overlayClock)
 	}

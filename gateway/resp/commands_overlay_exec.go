@@ -7,6 +7,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/hosting"
+	"github.com/spacegrid/spacegrid/internal/pubsub"
 )
 
 // execTries limits the attempts to commit a single-partition overlay transaction. After optimisticTries, it
@@ -20,7 +21,8 @@ type txnReplies struct {
 	// reply here, because it runs after the commit.
 	ends         []int
 	errorReplies []string
-	effects      []func()
+	messages     []*pubsub.Message
+	across       bool // the transaction has used several partitions
 }
 
 // Write implements io.Writer.
@@ -79,7 +81,7 @@ func (cs *connState) replyTxnError(err error) {
 // commit runs a transaction on an overlay, retries it after conflicts, and returns the replies of
 // the attempt that committed. After an error other than ErrIndeterminate, nothing has taken effect.
 func (cs *connState) commit(commands []Command, watches []watchedKey) (x *txnReplies, err error) {
-	if !cs.hasScript(commands) && cs.samePartition(cs.keysOf(commands, watches)) {
+	if _, same := cs.locate(commands, watches); same && !cs.hasScript(commands) {
 		x, err = cs.commitInPartition(commands, watches)
 	} else {
 		x, err = cs.commitAcross(commands, watches)
@@ -87,25 +89,21 @@ func (cs *connState) commit(commands []Command, watches []watchedKey) (x *txnRep
 	if err != nil {
 		return nil, err
 	}
+	cs.commands.transactions.Count(x.across)
+	cs.afterCommit(x)
+	return x, nil
+}
+
+// afterCommit has the effects outside the grid, which an attempt must not have because it may be discarded.
+func (cs *connState) afterCommit(x *txnReplies) {
 	for _, text := range x.errorReplies {
 		cs.commands.errors.count(text)
 		cs.counts.fail(&cs.commands.meters, cs.counts.deferred(), text)
 	}
-	for _, effect := range x.effects {
-		effect()
+	for _, m := range x.messages {
+		// Wait fails only if the connection or the member is closing, and then nobody gets the reply.
+		_, _ = cs.commands.bus.Send(m).Wait(cs.ctx)
 	}
-	return x, nil
-}
-
-// afterCommit defers an effect outside the grid, such as publishing a message. An attempt on an
-// overlay may be discarded, so there the effect runs only after the commit, before the reply. Without
-// an overlay it runs at once. It must not write a reply.
-func (cs *connState) afterCommit(effect func()) {
-	if cs.overlay == nil {
-		effect()
-		return
-	}
-	cs.overlay.effects = append(cs.overlay.effects, effect)
 }
 
 // commitInPartition commits with one atomic command, which is cheaper than a transaction of the grid.
@@ -121,7 +119,7 @@ func (cs *connState) commitInPartition(commands []Command, watches []watchedKey)
 		if x, err = cs.buildOverlay(part, commands, watches); err == nil {
 			err = part.runCommit()
 		}
-		if errors.Is(err, errNeedsTransact) {
+		if errors.Is(err, errNeedsTransact) || errors.Is(err, grid.ErrCrossPartition) { // such as MOVE to a database that is Together
 			return cs.commitAcross(commands, watches)
 		}
 		if !errors.Is(err, errTxnConflict) {
@@ -172,7 +170,7 @@ func (cs *connState) buildOverlay(from txnBackend, commands []Command, watches [
 		}
 		replies.ends = append(replies.ends, len(replies.encoded))
 	}
-	replies.errorReplies, replies.effects = x.errorReplies, x.effects
+	replies.errorReplies, replies.messages, replies.across = x.errorReplies, x.messages, x.spansPartitions()
 	return replies, x.finish()
 }
 

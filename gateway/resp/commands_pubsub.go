@@ -150,10 +150,9 @@ func publishAfterScript(cs *connState, c Command) {
 		cs.fail(err)
 		return
 	}
-	n, err := bus.Receivers(cs.ctx, m.To)
+	n, err := cs.receivers(m.To)
 	if err == nil {
-		// Wait fails only if the connection or the member is closing, and then nobody gets the reply.
-		cs.afterCommit(func() { _, _ = bus.Send(m).Wait(cs.ctx) })
+		cs.overlay.messages = append(cs.overlay.messages, m)
 	}
 	cs.answerCounted(int64(n), err)
 }

@@ -11,8 +11,9 @@ import (
 
 // EVAL and SCRIPT.
 //
-// A script runs in this port, on the overlay of a transaction, and only its effects enter the log. So it
-// may use any keys, need not be deterministic, and runs again if it loses a conflict.
+// A script runs on the overlay of a transaction, and only its effects enter the log. So it may use any
+// keys, need not be deterministic, and runs again if it loses a conflict. It runs in this port, unless the
+// leader of its keys can run it: see commands_script_leader.go.
 
 // scripting is the group of EVAL and SCRIPT.
 const scripting Group = "scripting"
@@ -40,7 +41,7 @@ func scriptCommands() []Spec {
 }
 
 func scriptActions() map[string]commandAction {
-	eval := commandAction{standalone: (*connState).execOneOnOverlay, onOverlay: evalOnOverlay}
+	eval := commandAction{standalone: evalStandalone, onOverlay: evalOnOverlay}
 	return map[string]commandAction{
 		"eval": eval, "eval_ro": eval, "evalsha": eval, "evalsha_ro": eval,
 		"script|exists": {standalone: scriptExists, onOverlay: scriptExists},
@@ -113,13 +114,7 @@ func evalOnOverlay(cs *connState, c Command) {
 		cs.error(refusal)
 		return
 	}
-	var s *script
-	var err error
-	if strings.HasPrefix(spec.Name, "evalsha") {
-		s, err = cs.findScript(strings.ToLower(string(c.Args[1])))
-	} else {
-		s, err = cs.commands.scripts.compile(c.Args[1])
-	}
+	s, err := cs.scriptOf(spec, c)
 	switch readOnly := spec.Flags&ReadOnly != 0; {
 	case err != nil:
 		cs.failScript(err)
@@ -130,6 +125,17 @@ func evalOnOverlay(cs *connState, c Command) {
 	default:
 		cs.runScript(s, keys, args, readOnly || s.noWrites)
 	}
+}
+
+// scriptOf returns the script of EVAL or EVALSHA, or nil if it is not loaded.
+func (cs *connState) scriptOf(spec *Spec, c Command) (*script, error) {
+	switch {
+	case cs.forwarded != nil:
+		return cs.forwarded, nil
+	case strings.HasPrefix(spec.Name, "evalsha"):
+		return cs.findScript(strings.ToLower(string(c.Args[1])))
+	}
+	return cs.commands.scripts.compile(c.Args[1])
 }
 
 // failScript replies with the reason why a script cannot be compiled, stored or fetched.

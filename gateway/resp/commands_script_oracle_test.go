@@ -33,14 +33,19 @@ func (c twins) differ(command ...string) {
 }
 
 // Each script of testdata/scripts.txt gives the same reply as in Redis and leaves the same data, in both
-// protocols. So do the other commands about scripts.
+// protocols and by both routes. So do the other commands about scripts.
 func TestScriptsAgainstRedis(t *testing.T) {
+	inPort, onLeader := startBothRoutes(t)
+	t.Run("port", func(t *testing.T) { compareScripts(t, inPort) })
+	t.Run("leader", func(t *testing.T) { compareScripts(t, onLeader) })
+}
+
+func compareScripts(t *testing.T, member string) {
 	scripts, err := os.ReadFile("testdata/scripts.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
 	redis := startRedis(t)
-	_, member := startCommands(t, CommandsConfig{})
 	for _, protocol := range []string{"2", "3"} {
 		c := dialTwins(t, redis, member, protocol)
 		for source := range strings.SplitSeq(string(scripts), "\n") {
@@ -190,13 +195,13 @@ func (s luaStream) commandScript() []string {
 	return append(append([]string{source + "return r", strconv.Itoa(len(keys))}, keys...), args...)
 }
 
-// Drawn programs, inputs of the libraries and scripts of commands give the same replies as in Redis.
+// Drawn programs, inputs of the libraries and scripts of commands give the same replies as in Redis, by either route.
 func TestDrawnScriptsAgainstRedis(t *testing.T) {
 	redis := startRedis(t)
-	_, member := startCommands(t, CommandsConfig{})
+	inPort, onLeader := startBothRoutes(t)
 	for seed := range *redisSeeds {
 		s := luaStream{stream{Rand: rand.New(rand.NewPCG(seed, 0)), apart: seed%2 == 1}}
-		c := dialTwins(t, redis, member, []string{"2", "3"}[seed/2%2])
+		c := dialTwins(t, redis, []string{inPort, onLeader}[(seed+seed/2+seed/4)%2], []string{"2", "3"}[seed/2%2])
 		c.differ("FLUSHALL")
 		for range 30 {
 			c.differ(append([]string{"EVAL"}, s.script()...)...)

@@ -61,6 +61,9 @@ func (cs *connState) runScript(s *script, keys, args [][]byte, readOnly bool) {
 	r.globals.Set(lua.String("ARGV"), listOf(args))
 	db := cs.session.DB()
 	config := lua.Config{Limits: lua.Limits{Steps: scriptSteps, Bytes: scriptBytes}, Globals: r.globals, Seed: rand.Int32()}
+	if cs.forwarded != nil {
+		config.Limits.Steps = leaderScriptSteps
+	}
 	err := s.program.Run(config, r.reply)
 	cs.session.Select(db)
 	r.scriptRun = scriptRun{}
@@ -166,6 +169,11 @@ func (r *scriptRunner) call(s *lua.State, args []lua.Value) (reply lua.Value, fa
 	var spec *Spec
 	if refusal == "" {
 		spec, refusal = r.admit(c)
+	}
+	if cs.forwarded != nil {
+		if err := leaderDeclines(spec, refusal); err != nil {
+			s.Abort(err)
+		}
 	}
 	if refusal != "" {
 		return newRecord(s, fieldError, lua.String(refusal)), true

@@ -39,12 +39,15 @@ func (e *invalidScriptError) Error() string { return "resp: " + e.reason }
 // script is a compiled script.
 type script struct {
 	digest  string // the SHA-1 of the source, in lower case
+	source  string
 	program *lua.Program
 	size    int // in the cache
 	// hasShebang means that the source starts with #!lua, and noWrites that it has the flag no-writes there.
 	hasShebang, noWrites bool
 	// stored means that the source has been in scriptSpace.
 	stored atomic.Bool
+	// portRuns is the number of its next runs that do not try a leader.
+	portRuns atomic.Int32
 }
 
 func digestOf(source []byte) string {
@@ -107,8 +110,8 @@ func (sc *scriptCache) compile(source []byte) (*script, error) {
 	if s := sc.get(digest); s != nil {
 		return s, nil
 	}
-	s := &script{digest: digest, size: len(source) + scriptOverhead}
-	body, err := s.cutShebang(string(source))
+	s := &script{digest: digest, source: string(source), size: len(source) + scriptOverhead}
+	body, err := s.cutShebang(s.source)
 	if err != nil {
 		return nil, err
 	}

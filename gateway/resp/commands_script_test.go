@@ -6,10 +6,14 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
+	"github.com/spacegrid/spacegrid/internal/access"
 	"github.com/spacegrid/spacegrid/internal/access/accesstest"
 )
 
@@ -84,10 +88,15 @@ func TestLoadedScriptsAreBounded(t *testing.T) {
 	p.expectPrefix(t, `"`, "SCRIPT", "LOAD", "return 2")
 }
 
-// Scripts on three members move amounts between undeclared keys, beside a plain writer. Each succeeds and
-// sees one state, and the sum holds. A script that one member has loaded runs on the others, also when
-// that member is gone.
+// Scripts on three members move amounts between undeclared keys, beside plain writers of a declared and an
+// undeclared key. Each succeeds and sees one state, and the sum holds. A script that one member has loaded runs on
+// the others, also when that member is gone.
 func TestScriptsOnThreeMembers(t *testing.T) {
+	t.Run("port", func(t *testing.T) { transferByScripts(t, false) })
+	t.Run("leader", func(t *testing.T) { transferByScripts(t, true) })
+}
+
+func transferByScripts(t *testing.T, together bool) {
 	const rounds, transfer = 8, `
 		local from, to = 'account' .. ARGV[1] % 3, 'account' .. (ARGV[1] + 1) % 3
 		redis.call('decr', from) redis.call('incr', to) redis.call('incr', KEYS[1])
@@ -95,14 +104,24 @@ func TestScriptsOnThreeMembers(t *testing.T) {
 		for i = 0, 2 do sum = sum + (redis.call('get', 'account' .. i) or 0) end
 		assert(sum == 0, 'a torn view')
 		return redis.status_reply('OK')`
-	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+	synctest.Test(t, func(t *testing.T) {
+		links, slow := slowLinks()
+		c := gridtest.New(t, 3, smallGrid, slow, func(c *grid.Config) { c.Together = together })
 		first := dialInMemory(t, c.Member(0))
 		first.expectPrefix(t, `"`, "SCRIPT", "LOAD", transfer)
 		first.expectPrefix(t, `"`, "SCRIPT", "LOAD", "return 7")
-		var clients sync.WaitGroup
+		var clients, writers sync.WaitGroup
+		var done atomic.Bool
+		for n := range 2 { // they never pause while the scripts run
+			p := dialInMemory(t, c.Member(n))
+			writers.Go(func() {
+				for !done.Load() {
+					p.expectPrefix(t, "", "INCRBY", "account1", "0")
+				}
+			})
+		}
 		for n := range 7 {
 			p := dialInMemory(t, c.Member(n%3))
-			c.Slow(n%3, time.Millisecond)
 			clients.Go(func() {
 				for i := range rounds {
 					if n == 6 {
@@ -114,7 +133,13 @@ func TestScriptsOnThreeMembers(t *testing.T) {
 			})
 		}
 		clients.Wait()
+		done.Store(true)
+		writers.Wait()
+		if first.expectPrefix(t, "7", "EVAL", "return 7", "0"); (c.Member(0).Host().PortCounts().Leader.Load() > 0) != together {
+			t.Error("scripts take the other route")
+		}
 		first.check(t, fmt.Sprintf(`["%d" "0" "0" "0"]`, 7*rounds), "MGET", "calls", "account0", "account1", "account2")
+		links.Crash(c.Name(0))
 		c.Kill(0)
 		p := dialInMemory(t, c.Member(1))
 		c.Await("the script runs without its member", func() bool {
@@ -152,9 +177,15 @@ func TestScriptsAndTime(t *testing.T) {
 	})
 }
 
-// A script has the rights of its caller, who needs none on the space of loaded scripts.
+// A script has the rights of its caller, who needs none on the space of loaded scripts. No user can make the call
+// that takes a script to a leader, since that states its own rights.
 func TestScriptsHaveTheCallersRights(t *testing.T) {
-	g, connect := closedDoor(t)
+	t.Run("port", func(t *testing.T) { checkScriptRights(t, false) })
+	t.Run("leader", func(t *testing.T) { checkScriptRights(t, true) })
+}
+
+func checkScriptRights(t *testing.T, together bool) {
+	g, connect := securedPort(t, grid.Config{Together: together})
 	root, ann := connect(), connect()
 	root("AUTH " + accesstest.Add(t, g, "root", "admin") + ";SET r 1;SET secret 2;ACL SETUSER ann on >long-enough ~a* %R~r* +@all")
 	ann("AUTH ann long-enough")
@@ -163,6 +194,7 @@ func TestScriptsHaveTheCallersRights(t *testing.T) {
 		`EVAL "return redis.call('get','secret')" 2 a secret`:                    `^-NOPERM`,
 		`EVAL "return redis.call('set','r',2)" 0;GET r`:                          `^-NOPERM.*\$1..1`,
 		`EVAL "redis.pcall('set','r',2) return redis.call('set','a',1)" 0`:       `^\+OK`,
+		`EVAL "return redis.call('copy','r','a3','db',1)" 0`:                     `^-NOPERM`,
 		`EVAL "return redis.call('copy','secret','a2')" 0`:                       `^-NOPERM`,
 		`EVAL "redis.call('select',1) return redis.call('set','a',1)" 0`:         `^-NOPERM`,
 		`EVAL "return redis.call('keys','[rs]*')" 0`:                             `^\*1..\$1..r`,
@@ -172,6 +204,12 @@ func TestScriptsHaveTheCallersRights(t *testing.T) {
 		if got := ann(line); !regexp.MustCompile("(?s)" + want).MatchString(got) {
 			t.Errorf("%s: %q", line, got)
 		}
+	}
+	if together && g.Host().PortCounts().Leader.Load() == 0 {
+		t.Error("no script has run on the leader")
+	}
+	if got := root("SPACE.CALL " + access.PortUnit + " default a {}"); !strings.HasPrefix(got, "-NOPERM") {
+		t.Errorf("an administrator's call of the port's handler: %q", got)
 	}
 }
 

@@ -91,6 +91,13 @@ func startThree(t *testing.T) []string {
 // startThreeAround is startThree that calls early while the first member waits for the others.
 func startThreeAround(t *testing.T, early func(address string)) (addresses []string) {
 	t.Helper()
+	_, addresses = startThreePorts(t, early)
+	return addresses
+}
+
+// startThreePorts is startThreeAround that also returns the handlers.
+func startThreePorts(t testing.TB, early func(address string)) (handlers []*Commands, addresses []string) {
+	t.Helper()
 	const members = 3
 	ports := freeAddresses(t, 2*members)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -107,7 +114,8 @@ func startThreeAround(t *testing.T, early func(address string)) (addresses []str
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = g.Close() })
-		_, address := startCommands(t, CommandsConfig{Grid: g})
+		h, address := startCommands(t, CommandsConfig{Grid: g})
+		handlers = append(handlers, h)
 		if grids, addresses = append(grids, g), append(addresses, address); i == 0 {
 			early(address)
 		}
@@ -117,7 +125,7 @@ func startThreeAround(t *testing.T, early func(address string)) (addresses []str
 			t.Fatal(err)
 		}
 	}
-	return addresses
+	return handlers, addresses
 }
 
 // freeAddresses returns loopback addresses that are currently unused.

@@ -22,7 +22,12 @@ import (
 // closedDoor serves a secured grid on loopback and returns a function that opens a connection. A
 // connection sends a line of commands separated by ; and returns their raw replies.
 func closedDoor(t *testing.T) (*grid.Grid, func() func(string) string) {
-	g, _ := accesstest.Open(t, grid.Config{})
+	return securedPort(t, grid.Config{})
+}
+
+// securedPort is closedDoor with further settings.
+func securedPort(t *testing.T, config grid.Config) (*grid.Grid, func() func(string) string) {
+	g, _ := accesstest.Open(t, config)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	accesstest.Must(t, err)
 	s := New(Config{Handler: NewCommands(CommandsConfig{Grid: g}), AuthTimeout: time.Hour})

@@ -570,7 +570,7 @@ func (p *Partition) prepareCheckValue(sp *entries, o *Op, i int) Code {
 	if code != OK {
 		return code
 	}
-	if !e.exists || e.hidden || e.entry.Kind != o.Kind || !sameContent(o.Value, e.entry.Value) {
+	if !e.exists || e.hidden || !p.passesCheck(o, &e.entry) {
 		return CodeConflict
 	}
 	p.prep.results[i].Version = e.version()

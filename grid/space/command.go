@@ -84,7 +84,7 @@ const (
 	OpDecide  OpCode = 20 // write the outcome of Txn, unless there is one, and return it
 	OpFinish  OpCode = 21 // carry out or give up what was prepared for Txn
 
-	OpCheckValue OpCode = 22 // fail unless the entry under Key has the Kind and the content whose [Fingerprint] is Value; from LevelRows on
+	OpCheckValue OpCode = 22 // fail unless the entry under Key has the Kind and the content whose [Fingerprint] is Value; from LevelRows on. With Txn, unless that command wrote it last
 
 	OpStep OpCode = 23 // behind OpPrepare: the writes before it are installed apart from those after it; from LevelSnapshots on
 	// OpLock asks a leader for advisory locks for Txn, and for the entries: exclusive locks on the keys of

@@ -61,3 +61,35 @@ func TestCheckByContentNeedsItsLevel(t *testing.T) {
 		}
 	}
 }
+
+// A check by writer passes only after the named command has committed with the given mark, and until the entry
+// changes again, even to the same value.
+func TestCheckByWriter(t *testing.T) {
+	p, key, mark := space.New(0, space.History{1}), []byte("k"), space.Fingerprint([]byte("mark"))
+	for _, c := range []space.Command{space.LevelCommand(space.LevelStructures), space.DefineCommand(&space.Definition{ID: 1, Name: "s"})} {
+		p.Apply(1, &c)
+	}
+	sequence := uint64(0)
+	commits := func(ops ...space.Op) bool {
+		sequence++
+		reply, err := space.DecodeReply(p.Apply(1, &space.Command{History: space.History{1}, Session: 7, Sequence: sequence, Deadline: 100, Ops: ops}))
+		return err == nil && reply.Code == space.OK
+	}
+	writtenBy := func(number uint64, mark []byte) bool {
+		return commits(space.Op{Code: space.OpCheckValue, Space: 1, Key: key, Txn: space.TxnID{Session: 7, Number: number}, Value: mark})
+	}
+	write := space.Op{Code: space.OpWrite, Space: 1, Key: key, Value: []byte("v")}
+	marked := []space.Op{write, {Code: space.OpRespond, Value: mark}, {Code: space.OpRespond, Value: []byte("response")}}
+	if !commits(marked...) || commits(append([]space.Op{{Code: space.OpCheck, Space: 1, Key: key}}, marked...)...) {
+		t.Fatal("the first command must commit, and the second abort")
+	}
+	if !writtenBy(1, mark) {
+		t.Error("the check of the writer fails")
+	}
+	if writtenBy(1, space.Fingerprint(nil)) || writtenBy(2, mark) || writtenBy(99, mark) {
+		t.Error("a check passes with another mark, an aborted command or an unknown one")
+	}
+	if !commits(write) || writtenBy(1, mark) {
+		t.Error("the check passes after another write")
+	}
+}

@@ -19,6 +19,7 @@ type Host struct {
 	dispatcher *dispatch.Dispatcher
 	broker     pubsub.Broker
 	keyspace   pubsub.Keyspace
+	portCounts PortCounts
 
 	mu       sync.Mutex
 	log      *slog.Logger

@@ -21,6 +21,14 @@ func (h *Handle) Call(ctx context.Context, unit, handler string, key, request []
 	return responseOf(h.Router.Invoke(ctx, unit, handler, space.PartitionOf(key, h.Partitions()), key, request))
 }
 
+// CallIn is Call with the partition of a key of the given space.
+func (h *Handle) CallIn(ctx context.Context, id space.ID, unit, handler string, key, request []byte) ([]byte, error) {
+	if err := h.CheckCall(key); err != nil {
+		return nil, err
+	}
+	return responseOf(h.Router.Invoke(ctx, unit, handler, h.PartitionOf(id, key), key, request))
+}
+
 // CallOnce is Call with an idempotency key: see grid.Grid.CallOnce.
 func (h *Handle) CallOnce(ctx context.Context, id, unit, handler string, key, request []byte) ([]byte, error) {
 	if err := h.CheckCall(key); err != nil {
