@@ -7,4 +7,6 @@
 //	LIBRARY ADDRESS                    to use the library once, and fail if anything is wrong;
 //	LIBRARY ADDRESS produce FROM TO    to enqueue these jobs, and print "ack N" or "error TEXT" for each;
 //	LIBRARY ADDRESS work               to print "done N" for each job that it runs, until SIGTERM.
+//
+// That of Celery also takes await-idle, and then exits once its worker has no jobs.
 package libraries

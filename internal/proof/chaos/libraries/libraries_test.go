@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -25,34 +26,46 @@ const selectEnv = "SPACEGRID_LIBRARIES"
 // roundTime limits one use of a library, on a busy machine.
 const roundTime = 3 * time.Minute
 
-var onRedis = flag.Bool("libraries.redis", false, "check the drivers against redis-server, without faults")
+var (
+	onRedis  = flag.Bool("libraries.redis", false, "check the drivers against redis-server, without faults")
+	together = flag.Bool("libraries.together", false, "keep all keys of database 0 in one partition")
+)
 
 // library is a library that a driver knows by its name.
 type library struct {
 	name     string
 	language *language
-	queue    bool // its driver can produce and work
+	queue    queueKind
 }
 
+// queueKind says whether a driver can produce and work, and how its worker gets a job.
+type queueKind int
+
+const (
+	noQueue queueKind = iota
+	popped            // the job leaves the server
+	leased            // the job stays there until the worker has done it
+)
+
 var libraries = []library{
-	{"redis-py-lock", python, false},
-	{"django-redis", python, false},
-	{"python-redis-lock", python, false},
-	{"limits", python, false},
-	{"channels-redis", python, false},
-	{"rq", python, false},
-	{"celery", python, true},
-	{"redlock", node, false},
-	{"rate-limiter-flexible", node, false},
-	{"socket.io", node, false},
-	{"bullmq", node, true},
-	{"sidekiq", ruby, true},
-	{"redsync", golang, false},
-	{"redis-rate", golang, false},
-	{"rueidis", golang, false},
-	{"asynq", golang, true},
-	{"redisson", java, false},
-	{"spring-session", java, false},
+	{"redis-py-lock", python, noQueue},
+	{"django-redis", python, noQueue},
+	{"python-redis-lock", python, noQueue},
+	{"limits", python, noQueue},
+	{"channels-redis", python, noQueue},
+	{"rq", python, noQueue},
+	{"celery", python, popped},
+	{"redlock", node, noQueue},
+	{"rate-limiter-flexible", node, noQueue},
+	{"socket.io", node, noQueue},
+	{"bullmq", node, leased},
+	{"sidekiq", ruby, popped},
+	{"redsync", golang, noQueue},
+	{"redis-rate", golang, noQueue},
+	{"rueidis", golang, noQueue},
+	{"asynq", golang, leased},
+	{"redisson", java, noQueue},
+	{"spring-session", java, noQueue},
 }
 
 // The libraries are installed first, because the tests run in a private network.
@@ -122,7 +135,7 @@ func startServers(t *testing.T) (l *lab.Lab, addresses []string) {
 		}))
 		return nil, addresses
 	}
-	l = labtest.Open(t, lab.Config{Members: 3, Doors: true, DiskBytes: -1})
+	l = labtest.Open(t, lab.Config{Members: 3, Doors: true, DiskBytes: -1, Flags: []string{"--together=" + strconv.FormatBool(*together)}})
 	must(t, l.StartAll())
 	must(t, l.AwaitWhole(t.Context()))
 	return l, []string{l.Door("resp", 0), l.Door("resp", 1), l.Door("resp", 2)}

@@ -113,10 +113,15 @@ def celery(url, mode=None, *bounds):
     os.environ["BROKER"] = url
     worker = ["bin/celery", "--app", "tasks", "worker"]
     if mode == "work":
-        os.execv(worker[0], worker + ["--concurrency", "4"])
+        os.execv(worker[0], worker + ["--concurrency", "16"])
     from celery import chord
-    from tasks import add, report, total
+    from tasks import add, app, report, total
 
+    if mode == "await-idle":
+        inspect = app.control.inspect(timeout=PATIENCE, limit=1)
+        while any(any(ask().values()) for ask in (inspect.reserved, inspect.active)):
+            time.sleep(0.1)
+        return
     if mode == "produce":
         for n in range(*map(int, bounds)):
             try:
