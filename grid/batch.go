@@ -173,7 +173,7 @@ func (b *Batch) Do(op space.Op) int {
 	if v := b.eventualView(op.Space); v != nil && len(op.Key) > 0 {
 		return b.addLocal(v, &op)
 	}
-	*b.add(space.PartitionOf(op.Key, b.partitions)) = op
+	*b.add(b.g.partitionOf(op.Space, op.Key)) = op
 	return len(b.steps) - 1
 }
 
@@ -184,7 +184,7 @@ func (b *Batch) Do(op space.Op) int {
 // entry that an older release misplaced there.
 func (b *Batch) DoIn(p space.PartitionID, op space.Op) int {
 	// The leader would reject the partition's whole command; this rejects only the one operation.
-	if op.Code != space.OpRead && op.Code != space.OpTake && b.formed() {
+	if op.Code != space.OpRead && op.Code != space.OpTake && b.formed() && !b.g.together(op.Space) {
 		if err := op.CheckPartition(p, b.partitions); err != nil {
 			return b.refuseUnfit(err)
 		}
@@ -206,7 +206,7 @@ func (b *Batch) Set(id space.ID, key, value []byte) int {
 	if v := b.eventualView(id); v != nil {
 		return b.addLocal(v, &space.Op{Code: space.OpWrite, Space: id, Key: key, Value: value})
 	}
-	op := b.add(space.PartitionOf(key, b.partitions))
+	op := b.add(b.g.partitionOf(id, key))
 	op.Code, op.Space, op.Key, op.Kind, op.Value = space.OpWrite, id, key, space.KindBytes, value
 	return len(b.steps) - 1
 }
@@ -240,7 +240,7 @@ func (b *Batch) Get(id space.ID, key []byte) int {
 	if v := b.eventualView(id); v != nil {
 		return b.addLocal(v, &space.Op{Code: space.OpRead, Space: id, Key: key})
 	}
-	p := space.PartitionOf(key, b.partitions)
+	p := b.g.partitionOf(id, key)
 	if b.atomic || b.lasts[p] > 0 && len(b.joined.ranges) == 0 {
 		return b.DoIn(p, space.Op{Code: space.OpRead, Space: id, Key: key})
 	}

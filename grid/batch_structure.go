@@ -34,7 +34,7 @@ func (b *Batch) doStructure(op *space.Op) int {
 		return b.refuseUnfit(errUnformed)
 	}
 	err := b.g.checkStructures(op.Space)
-	p := space.PartitionOf(op.Key, b.partitions)
+	p := b.g.partitionOf(op.Space, op.Key)
 	switch reads := structure.IsRead(op.Value); {
 	case !reads && err != nil:
 		return b.refuseUnfit(err)

@@ -117,7 +117,7 @@ func (g *Grid) releaseClaims(ctx context.Context, cs []*Claim) {
 	defer cancel()
 	b := g.NewBatch()
 	for _, c := range cs {
-		b.DoIn(space.PartitionOf(c.Entry.Key, g.Partitions()), space.Op{Code: space.OpNack, Space: c.space, Token: c.Token, Flags: space.FlagUncounted})
+		b.DoIn(g.partitionOf(c.space, c.Entry.Key), space.Op{Code: space.OpNack, Space: c.space, Token: c.Token, Flags: space.FlagUncounted})
 	}
 	_ = g.Run(ctx, b)
 }

@@ -127,6 +127,17 @@ func (g *Grid) Close() error {
 // member has learned that the grid is formed: see [Grid.Ready].
 func (g *Grid) Partitions() int { return len(g.router.State().Table) }
 
+// partitionOf returns the partition that holds a key of a space. The grid must be formed.
+func (g *Grid) partitionOf(id space.ID, key []byte) space.PartitionID {
+	return g.unguarded.State().PartitionOf(id, key)
+}
+
+// together reports whether a space keeps all its keys in one partition.
+func (g *Grid) together(id space.ID) bool {
+	_, ok := g.unguarded.State().Home(id)
+	return ok
+}
+
 // Spaces returns the definitions of all spaces, sorted by name. It returns ErrUnavailable until the
 // grid is formed.
 func (g *Grid) Spaces(ctx context.Context) ([]space.Definition, error) {

@@ -21,7 +21,7 @@ func (tx *Tx) AllowPartialQuery(spaceName string) {
 // warnOfPartialSearch warns, once for each handler and space, of a search that silently misses
 // the matches in other partitions. With a routing field such a search is refused instead.
 func (tx *Tx) warnOfPartialSearch(def *space.Definition) {
-	if def.Routing != "" || tx.scope.Scatter || slices.Contains(tx.partial, def.Name) {
+	if def.Routing != "" || def.Together || tx.scope.Scatter || slices.Contains(tx.partial, def.Name) {
 		return
 	}
 	topic := hosting.Topic{Space: def.Name}
@@ -40,20 +40,33 @@ func (e *crossPartitionError) Error() string { return e.text }
 func (e *crossPartitionError) Unwrap() error { return ErrCrossPartition }
 
 // foreignKey is the error for a key outside the partition of the handler's request.
-func (tx *Tx) foreignKey(spaceName string, key []byte) error {
-	if tx.scope.Scatter {
-		return tx.foreignToPart(spaceName, key)
+func (tx *Tx) foreignKey(def *space.Definition, key []byte) error {
+	switch {
+	case tx.scope.Scatter:
+		return tx.foreignToPart(def.Name, key)
+	case def.Together:
+		return tx.foreignSpace(def)
 	}
 	return &crossPartitionError{fmt.Sprintf(
 		"grid: key %.128q of space %q lies in another partition than the request's key %.128q, and %s can use only that one "+
 			"(give both the same routing value or {tag}, pass the value in the request, add the method with HandleAcross, or use Transact in the caller or in a job)",
-		key, spaceName, tx.call.Key, tx.scope.Task)}
+		key, def.Name, tx.call.Key, tx.scope.Task)}
 }
 
 // foreignSearch is the error for a filter whose matches may lie in other partitions.
 func (tx *Tx) foreignSearch(def *space.Definition) error {
+	if def.Together {
+		return tx.foreignSpace(def)
+	}
 	return &crossPartitionError{fmt.Sprintf(
 		"grid: matches in space %q may lie in another partition than the request's key %.128q, and %s can search only that one "+
 			"(fix the routing field %q to the request's value in the filter, or use Transact in the caller or in a job)",
 		def.Name, tx.call.Key, tx.scope.Task, def.Routing)}
+}
+
+// foreignSpace is the error for a space whose keys are kept together in another partition.
+func (tx *Tx) foreignSpace(def *space.Definition) error {
+	return &crossPartitionError{fmt.Sprintf(
+		"grid: space %[1]q keeps its keys together in another partition than the request's key %.128[2]q, and a handler can use only that one "+
+			"(put {%[1]s} into the request's key, or add the method with HandleAcross)", def.Name, tx.call.Key)}
 }

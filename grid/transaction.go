@@ -119,6 +119,7 @@ type txEntry struct {
 
 	elements  *txElements   // if entry is a structure whose elements the transaction has used
 	inherited *elementState // of a speculative structure
+	torn      bool          // a handler has read the entry and the elements of different versions
 }
 
 // found records the stored state. The transaction keeps seeing its own writes.
@@ -400,8 +401,8 @@ func (tx *Tx) touch(spaceName string, key []byte) (*txEntry, error) {
 		return nil, def.CheckMode(&space.Op{Code: space.OpCheck})
 	}
 	if tx.local() {
-		if space.PartitionOf(key, tx.view.Partitions()) != tx.call.Partition {
-			return nil, tx.foreignKey(spaceName, key)
+		if def.PartitionOf(key, tx.view.Partitions()) != tx.call.Partition {
+			return nil, tx.foreignKey(def, key)
 		}
 	} else if len(key) == 0 || len(key) > space.MaxKeyBytes {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("a key of %d bytes", len(key)), Hint: fmt.Sprintf("1 to %d", space.MaxKeyBytes)}

@@ -61,7 +61,7 @@ func (tx *Tx) parts(writes bool) (parts map[space.PartitionID]*cluster.TxnPart, 
 	}
 	var ops []space.Op
 	for _, x := range tx.order {
-		p := space.PartitionOf(x.entry.Key, tx.g.Partitions())
+		p := tx.g.partitionOf(x.key.space, x.entry.Key)
 		ops = x.appendOps(ops[:0], writes)
 		for _, op := range ops {
 			add(p, op)

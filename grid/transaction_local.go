@@ -74,7 +74,7 @@ func (tx *Tx) fetchLocal(x *txEntry) error {
 // whose matches may lie elsewhere.
 func (tx *Tx) searchLocal(def *space.Definition, q txQuery, limit int) ([]space.Entry, []txQuery, error) {
 	q.partition = tx.call.Partition
-	if p, ok := handle.RoutedAmong(tx.view.Partitions(), def, q.template, q.condition); def.Routing != "" && (!ok || p != q.partition) && !tx.scope.Scatter {
+	if p, ok := handle.RoutedAmong(tx.view.Partitions(), def, q.template, q.condition); (def.Routing != "" || def.Together) && (!ok || p != q.partition) && !tx.scope.Scatter {
 		return nil, nil, tx.foreignSearch(def)
 	}
 	tx.warnOfPartialSearch(def)

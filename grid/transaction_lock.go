@@ -29,14 +29,15 @@ func (l *batchLocks) acquire(ctx context.Context, r *txBatch, keys map[txnKey]bo
 	if barrier {
 		first.Flags = space.FlagConfirm
 	}
-	table := l.to.State().Table
+	state := l.to.State()
+	table := state.Table
 	byPartition, byGroup := map[space.PartitionID]*cluster.Call{}, map[cluster.GroupID][]*cluster.Call{}
 	for k, exclusive := range keys {
 		op := space.Op{Code: space.OpCheck, Space: k.space, Key: []byte(k.key)}
 		if exclusive {
 			op.Code = space.OpRead
 		}
-		p := space.PartitionOf(op.Key, len(table))
+		p := state.PartitionOf(op.Space, op.Key)
 		if byPartition[p] == nil {
 			byPartition[p] = &cluster.Call{Partition: p, Ops: []space.Op{first}, Once: true}
 			byGroup[table[p]] = append(byGroup[table[p]], byPartition[p])

@@ -28,7 +28,7 @@ func (tx *Tx) prefetch() error {
 				continue
 			}
 		}
-		get := cluster.Get{Partition: space.PartitionOf(key, tx.g.Partitions()), Space: tx.port.Space, Key: key, Settled: true}
+		get := cluster.Get{Partition: tx.g.partitionOf(tx.port.Space, key), Space: tx.port.Space, Key: key, Settled: true}
 		lookups = append(lookups, &cluster.Lookup{Get: get})
 	}
 	if len(lookups) > 0 {
@@ -47,6 +47,6 @@ func (tx *Tx) readSettled(x *txEntry) (cluster.Found, error) {
 	if found := tx.prefetched[x.key]; found != nil {
 		return *found, nil
 	}
-	p := space.PartitionOf(x.entry.Key, tx.g.Partitions())
+	p := tx.g.partitionOf(x.key.space, x.entry.Key)
 	return tx.g.router.ReadSettled(tx.ctx, cluster.Get{Partition: p, Space: x.key.space, Key: x.entry.Key})
 }

@@ -127,7 +127,7 @@ func (tx *Tx) expectedDeadline(id space.ID, e *overlayEntry) (space.Time, error)
 	if lease <= 0 {
 		return e.Deadline, nil
 	}
-	now, err := tx.g.router.Clock(tx.ctx, space.PartitionOf(e.Key, tx.g.Partitions()))
+	now, err := tx.g.router.Clock(tx.ctx, tx.g.partitionOf(id, e.Key))
 	return now.Add(lease), err
 }
 

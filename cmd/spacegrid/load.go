@@ -338,7 +338,7 @@ func (l *loader) write(ctx context.Context, s *loadedSpace, ops []space.Op) (err
 	b := l.g.NewBatch()
 	for _, op := range ops {
 		// As it was stored, also where it is older than what its space declares.
-		b.DoIn(space.PartitionOf(op.Key, l.g.Partitions()), op)
+		b.DoIn(l.g.Router().State().PartitionOf(op.Space, op.Key), op)
 	}
 	if err := l.g.Run(ctx, b); err != nil {
 		return err

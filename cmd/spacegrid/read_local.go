@@ -18,7 +18,7 @@ func (a *app) readLocal(ctx context.Context, name string, keys []string) error {
 		lookups := make([]*cluster.Lookup, len(keys))
 		for i, k := range keys {
 			l := &cluster.Lookup{}
-			l.Partition, l.Space, l.Key = space.PartitionOf([]byte(k), g.Partitions()), def.ID, []byte(k)
+			l.Partition, l.Space, l.Key = def.PartitionOf([]byte(k), g.Partitions()), def.ID, []byte(k)
 			lookups[i] = l
 		}
 		g.Router().Read(ctx, cluster.Local, lookups)

@@ -172,10 +172,14 @@ func (a *app) spaceCreateCommand() *cobra.Command {
 	c.Flags().StringVar(&def.Key, "key", "", "field that supplies an entry's key")
 	c.Flags().StringVar(&def.Group, "group", "", "FIFO group field: takes and claims return entries with the same value in order, one at a time; pass it as --routing too")
 	c.Flags().StringVar(&def.Routing, "routing", "", "field whose text is the {tag} of every key, so that equal values share a partition")
+	c.Flags().BoolVar(&def.Together, "together", false, "keep all keys in one partition: any transaction or script is one command, and one leader serves them all")
+	c.Flags().BoolVar(&def.LargeHashes, "large-hashes", false, largeHashesUsage)
 	c.Flags().DurationVar(&def.Lease, "lease", 0, "default lease of entries; 0 means no expiry")
 	terms.register(c)
 	return c
 }
+
+const largeHashesUsage = "keep a Redis hash of over 512 fields or 64KiB as a map: cheap to write, but hidden from queries"
 
 // alterable are the flags that say what to alter.
 var alterable = []string{"index", "ordered", "field", "claim-lease", "max-attempts", "dead-letter", "memory-limit", "max-size", "offline-for", "drop-index", "drop-field", "lease", "large-hashes"}
@@ -238,7 +242,7 @@ name and the mode of a space cannot be changed.`,
 	}
 	terms.register(c)
 	c.Flags().DurationVar(&lease, "lease", 0, "default lease of entries that are written from now on; 0 means no expiry")
-	c.Flags().BoolVar(&largeHashes, "large-hashes", false, "keep a Redis hash of over 512 fields or 64KiB as a map: cheap to write, but hidden from queries")
+	c.Flags().BoolVar(&largeHashes, "large-hashes", false, largeHashesUsage)
 	c.Flags().StringArrayVar(&change.DropIndexes, "drop-index", nil, "drop the index with this name (repeatable)")
 	c.Flags().StringArrayVar(&change.DropFields, "drop-field", nil, "remove the declaration of a field (repeatable)")
 	return c
@@ -263,6 +267,9 @@ func (a *app) describe(ctx context.Context, g *grid.Grid, d *space.Definition) e
 	line("group", v.Group)
 	line("routing", v.Routing)
 	line("warning", v.Warning)
+	if d.Together {
+		t.Add("keys", "together in one partition")
+	}
 	if d.LargeHashes {
 		t.Add("large hashes", "as maps")
 	}

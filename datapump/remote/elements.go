@@ -13,7 +13,7 @@ import (
 
 // errOldWriter makes a partition wait. Leaving its structures out would make the writer's store incomplete for good.
 var errOldWriter = errors.New("remote: the writer is too old for lists, sets, sorted sets, maps and streams, " +
-	"so this partition waits (upgrade spacegrid writer; it continues where it stopped)")
+	"and for spaces that keep their keys together, so this partition waits (upgrade spacegrid writer; it continues where it stopped)")
 
 // TakesElements implements datapump.ElementSink, with what the far sink has answered to the last Fence.
 func (s *Sink) TakesElements() bool { return !s.omits.Load() }
@@ -26,15 +26,24 @@ func (s *Sink) checkElements(ctx context.Context, p space.PartitionID) error {
 	return &datapump.PartitionError{Partition: p, Err: errOldWriter}
 }
 
-// checkBatch is checkElements for the first section that has a structure.
+// checkBatch is checkElements for the first section that has a structure, or defines a space that is Together.
 func (s *Sink) checkBatch(ctx context.Context, b *datapump.Batch) error {
 	for i := range b.Sections {
 		x := &b.Sections[i]
-		if structchange.Any(x.Changes) || slices.ContainsFunc(x.Dead, ofStructure) {
+		if structchange.Any(x.Changes) || slices.ContainsFunc(x.Changes, definesTogether) || slices.ContainsFunc(x.Dead, ofStructure) {
 			return s.checkElements(ctx, x.Partition)
 		}
 	}
 	return nil
+}
+
+// definesTogether finds a space whose rows an earlier release would assign to other partitions.
+func definesTogether(c space.Change) bool {
+	if c.Op != space.Defined {
+		return false
+	}
+	def, _ := space.DecodeDefinition(c.Value) // the writer refuses one that is damaged
+	return def.Together
 }
 
 func ofStructure(l datapump.DeadLetter) bool {

@@ -21,7 +21,8 @@ func connectTo(t *testing.T, n *wire.Network) *Sink {
 	return s
 }
 
-// A writer that cannot read structures is sent none: their partition waits, with an error that says why.
+// A writer that cannot read structures is sent none, and no space that is Together: the partition waits, with an
+// error that says why.
 func TestAnOldWriterIsSentNoStructure(t *testing.T) {
 	n := wire.NewNetwork()
 	l, err := n.Listen("writer:1")
@@ -38,10 +39,14 @@ func TestAnOldWriterIsSentNoStructure(t *testing.T) {
 		}
 		return nil, nil
 	}}).Serve)
-	changes := []space.Change{{Seq: 1, Op: space.Removed, Kind: space.KindList, Space: 1, Key: []byte("k")}}
-	err = connectTo(t, n).Apply(t.Context(), &datapump.Batch{Sections: []datapump.Section{{Partition: 3, Through: 1, Changes: changes}}})
-	if about, ok := errors.AsType[*datapump.PartitionError](err); !ok || about.Partition != 3 || !errors.Is(err, errOldWriter) {
-		t.Errorf("Apply: %v", err)
+	for _, c := range []space.Change{
+		{Seq: 1, Op: space.Removed, Kind: space.KindList, Space: 1, Key: []byte("k")},
+		{Seq: 1, Op: space.Defined, Space: 1, Value: space.AppendDefinition(nil, &space.Definition{ID: 1, Name: "s", Together: true})},
+	} {
+		err = connectTo(t, n).Apply(t.Context(), &datapump.Batch{Sections: []datapump.Section{{Partition: 3, Through: 1, Changes: []space.Change{c}}}})
+		if about, ok := errors.AsType[*datapump.PartitionError](err); !ok || about.Partition != 3 || !errors.Is(err, errOldWriter) {
+			t.Errorf("Apply: %v", err)
+		}
 	}
 }
 

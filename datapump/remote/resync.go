@@ -38,7 +38,7 @@ func (r *resync) call(ctx context.Context, kind uint8, body wire.Body) error {
 
 // Write implements datapump.Resync.
 func (r *resync) Write(ctx context.Context, def *space.Definition, entries []space.Entry) error {
-	if slices.ContainsFunc(entries, func(e space.Entry) bool { return e.Kind.IsStructure() }) {
+	if def.Together || slices.ContainsFunc(entries, func(e space.Entry) bool { return e.Kind.IsStructure() }) {
 		if err := r.s.checkElements(ctx, r.partition); err != nil {
 			return err
 		}

@@ -23,6 +23,10 @@ type Definition struct {
 	ScanLimit int     `json:"scan_limit,omitempty"` // 0 is the default, negative is none
 	Group     string  `json:"group,omitempty"`      // the field by which entries are handed out in order
 	Routing   string  `json:"routing,omitempty"`    // the field whose text is the {tag} of every key
+	// Together keeps all keys in one partition.
+	Together bool `json:"together,omitempty"`
+	// LargeHashes lets the Redis port keep a large hash as a map.
+	LargeHashes bool `json:"large_hashes,omitempty"`
 	// ClaimLease is how long a claim lasts that asks for no time of its own.
 	ClaimLease  string `json:"claim_lease,omitempty"`
 	MaxAttempts int    `json:"max_attempts,omitempty"`
@@ -75,7 +79,7 @@ func DefinitionOf(g *grid.Grid, d *space.Definition) Definition {
 	out := Definition{
 		Name: d.Name, Shape: d.Shape.String(), Key: d.Key, ScanLimit: d.ScanLimit, Group: d.Group, Routing: d.Routing,
 		Lease: leaseText(d.Lease), ClaimLease: leaseText(d.ClaimLease), MaxAttempts: d.MaxAttempts, Consistency: consistencyOf(d.Mode),
-		MemoryLimit: d.MemoryLimit, MaxSize: d.SizeLimit(),
+		MemoryLimit: d.MemoryLimit, MaxSize: d.SizeLimit(), Together: d.Together, LargeHashes: d.LargeHashes,
 	}
 	if d.Mode != space.Partitioned {
 		out.Mode = d.Mode.String()
@@ -123,6 +127,7 @@ func leaseText(d time.Duration) string {
 // Parse validates and returns the definition, and resolves its dead-letter space.
 func (d *Definition) Parse(ctx context.Context, g *grid.Grid) (space.Definition, error) {
 	out := space.Definition{Name: d.Name, Key: d.Key, ScanLimit: d.ScanLimit, Group: d.Group, Routing: d.Routing, MaxAttempts: d.MaxAttempts, MemoryLimit: d.MemoryLimit}
+	out.Together, out.LargeHashes = d.Together, d.LargeHashes
 	err := d.parseMode(&out)
 	if err != nil {
 		return out, err
@@ -250,11 +255,12 @@ type Alteration struct {
 	MaxSize     *int64   `json:"max_size"`     // 0: the default
 	OfflineFor  *string  `json:"offline_for"`  // empty: the default; see Definition
 	Lease       *string  `json:"lease"`        // empty: none
+	LargeHashes *bool    `json:"large_hashes"`
 }
 
 // Parse returns the alteration.
 func (a *Alteration) Parse() (grid.Alteration, error) {
-	out := grid.Alteration{AddIndexes: indexes(a.AddIndexes), DropIndexes: a.DropIndexes, DropFields: a.DropFields, MaxAttempts: a.MaxAttempts, DeadLetter: a.DeadLetter, MemoryLimit: a.MemoryLimit, MaxSize: a.MaxSize}
+	out := grid.Alteration{AddIndexes: indexes(a.AddIndexes), DropIndexes: a.DropIndexes, DropFields: a.DropFields, MaxAttempts: a.MaxAttempts, DeadLetter: a.DeadLetter, MemoryLimit: a.MemoryLimit, MaxSize: a.MaxSize, LargeHashes: a.LargeHashes}
 	var err error
 	if out.AddFields, err = fields(a.AddFields); err != nil {
 		return out, err

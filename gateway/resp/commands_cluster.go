@@ -108,6 +108,9 @@ func (h *Commands) ownership(ctx context.Context) []slotRange {
 	var runs []slotRange
 	last := 0
 	for p, g := range state.Table {
+		if def, ok := state.Space(grid.DefaultSpace); ok && def.Together { // every slot leads to its partition
+			g = state.Table[def.PartitionOf(nil, len(state.Table))]
+		}
 		lo, hi := space.SlotRange(space.PartitionID(p), len(state.Table))
 		if n := len(runs); n > 0 && int(g) == last {
 			runs[n-1].last = hi
@@ -298,7 +301,10 @@ func countKeysInSlot(cs *connState, c Command) {
 		cs.replyNoSpace(err, func() { cs.out.Int(0) })
 		return
 	}
-	home := space.PartitionOfSlot(uint16(slot), cs.commands.grid.Partitions())
+	home, together := cs.commands.grid.Router().State().Home(id)
+	if !together {
+		home = space.PartitionOfSlot(uint16(slot), cs.commands.grid.Partitions())
+	}
 	n := int64(0)
 	from := grid.Bookmark{Partition: home}
 	for done := false; !done && from.Partition == home; {

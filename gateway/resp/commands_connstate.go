@@ -41,7 +41,9 @@ type connState struct {
 	// is that overlay.
 	batch   opBatch
 	overlay *txnOverlay
-	pending []pendingReply
+	// forwarded is the script that this connState runs for another port, as the leader of its keys.
+	forwarded *script
+	pending   []pendingReply
 	// emptied lists hashes that lost their last field and must be removed.
 	emptied []emptiedHash
 	// spaces caches the space ID and mode of each database, for one version of the cluster state.
@@ -52,6 +54,8 @@ type connState struct {
 		// hashLimits has the Limit of a change of a hash. It is 0 where there can be no structures.
 		hashLimits [Databases]uint16
 	}
+	// namedSpace is the space of the SPACE command that is running.
+	namedSpace space.ID
 	// metMap says that a read of a hash has found a map: see readOfSmallHash.
 	metMap bool
 	// popBacklog says that the last pop over several keys has left elements in the first one.

@@ -161,18 +161,22 @@ func (cs *connState) update(key []byte, change func(*space.Entry) (op space.Op, 
 	cs.error(textTryAgain)
 }
 
-// leaseLeft returns the remaining lease of an entry, which must have a deadline.
+// leaseLeft returns the remaining lease of an entry of the selected database, which must have a deadline.
 func (cs *connState) leaseLeft(e *space.Entry) (time.Duration, error) {
 	if cs.overlay != nil {
 		return max(e.Deadline.Sub(overlayClock), 0), nil
 	}
-	return cs.timeUntil(e.Key, e.Deadline)
+	id, err := cs.spaceOf(cs.session.DB())
+	if err != nil {
+		return 0, err
+	}
+	return cs.timeUntil(id, e.Key, e.Deadline)
 }
 
 // timeUntil returns the time until deadline on the clock of key's partition, or 0 if the deadline
 // has passed.
-func (cs *connState) timeUntil(key []byte, deadline space.Time) (time.Duration, error) {
-	clock, err := cs.commands.grid.Clock(cs.ctx, space.PartitionOf(key, cs.commands.grid.Partitions()))
+func (cs *connState) timeUntil(id space.ID, key []byte, deadline space.Time) (time.Duration, error) {
+	clock, err := cs.commands.grid.Clock(cs.ctx, cs.partitionOf(id, key))
 	return max(deadline.Sub(clock), 0), err
 }
 

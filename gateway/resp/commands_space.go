@@ -277,6 +277,7 @@ func (cs *connState) parseSpaceCommand(c Command, allowed ...string) (def space.
 		cs.fail(err)
 		return def, a, false
 	}
+	cs.namedSpace = def.ID
 	return def, a, true
 }
 

@@ -47,6 +47,9 @@ func (cs *connState) describe(def *space.Definition) {
 	if def.Mode != space.Partitioned {
 		pairs += 3
 	}
+	if def.Together {
+		pairs++
+	}
 	if warning := declared.Warning(def, cs.commands.grid.Partitions()); warning != "" {
 		pairs++
 		defer cs.pair("warning", warning) // last, so that the other fields keep their positions
@@ -88,6 +91,9 @@ func (cs *connState) describe(def *space.Definition) {
 	}
 	if def.Mode != space.Partitioned {
 		cs.describeMode(def)
+	}
+	if def.Together {
+		cs.number("together", 1)
 	}
 }
 
@@ -197,6 +203,11 @@ func (p *definitionParser) parse(args [][]byte, words []string) (refusal string)
 		return slices.ContainsFunc(words, func(w string) bool { return isWord(arg, w) })
 	}
 	for len(args) > 0 {
+		// TOGETHER has no value, and is no word that ends the fields of an index: it may be one of them.
+		if isWord(args[0], "TOGETHER") && slices.Equal(words, createWords) {
+			p.def.Together, p.def.LargeHashes, args = true, true, args[1:]
+			continue
+		}
 		if !is(args[0]) || len(args) < 2 {
 			return textSyntax
 		}

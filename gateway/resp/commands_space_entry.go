@@ -36,7 +36,7 @@ func (cs *connState) writeEntries(all []entryReply, array bool, cut error) {
 		e := &all[i].entry
 		all[i].lease = -1
 		if e.Deadline != space.Never {
-			left, err := cs.leaseLeft(&space.Entry{Key: e.Key, Deadline: e.Deadline})
+			left, err := cs.timeUntil(cs.namedSpace, e.Key, e.Deadline)
 			if err != nil {
 				cs.fail(err)
 				return

@@ -19,7 +19,7 @@ var spaceSyntax = map[string][]string{
 	"space.change":    {"space KEY key [CREATE] " + ifSyntax + " mutation ...", "space " + filterSyntax + " [LIMIT n] [ALLOWSCAN]\nmutation ..."},
 	"space.claim":     {"space KEY key [LEASE ms] [WAIT ms]", "space " + filterSyntax + " [LIMIT n] [ALLOWSCAN]\n[LEASE ms] [WAIT ms]"},
 	"space.count":     {"space " + filterSyntax + " [ALLOWSCAN] [ARCHIVE]\n[CONSISTENT]"},
-	"space.create":    {"space [SHAPE any|fields|bytes] [KEY field] [LEASE ms] [SCANLIMIT n] [GROUP field]\n[ROUTING field] [MODE partitioned|replicated|eventual]\n" + termsSyntax},
+	"space.create":    {"space [TOGETHER] [SHAPE any|fields|bytes] [KEY field] [LEASE ms] [SCANLIMIT n]\n[GROUP field] [ROUTING field] [MODE partitioned|replicated|eventual]\n" + termsSyntax},
 	"space.describe":  {"space"},
 	"space.drop":      {"space YES"},
 	"space.explain":   {"space " + filterSyntax + " [LIMIT n] [ALLOWSCAN]"},

@@ -136,7 +136,10 @@ func execute(cs *connState, _ Command) {
 	commands := queue.Commands()
 	switch {
 	case cs.isOneCommand(commands, watches) && cs.transact(commands, watches):
+		cs.commands.transactions.Count(false)
 	case cs.onlyReads(commands) && cs.takeSnapshot(commands, watches):
+		_, same := cs.locate(commands, watches)
+		cs.commands.transactions.Count(!same)
 	default:
 		cs.execOnOverlay(commands, watches)
 	}
@@ -150,33 +153,8 @@ func (cs *connState) isOneCommand(commands []Command, watches []watchedKey) bool
 			return false
 		}
 	}
-	keys := cs.keysOf(commands, watches)
-	return len(keys) <= space.MaxOps && cs.samePartition(keys)
-}
-
-// keysOf returns the keys of a transaction, in scratch memory.
-func (cs *connState) keysOf(commands []Command, watches []watchedKey) [][]byte {
-	cs.keys = cs.keys[:0]
-	for _, c := range commands {
-		spec, _ := cs.commands.table.Resolve(c)
-		cs.keys = spec.AppendKeys(cs.keys, c)
-	}
-	for _, w := range watches {
-		cs.keys = append(cs.keys, w.key)
-	}
-	return cs.keys
-}
-
-// samePartition reports whether all keys are in one partition. Until the grid has formed, the
-// partition count is unknown, so it requires them to be in one slot.
-func (cs *connState) samePartition(keys [][]byte) bool {
-	n := cmp.Or(cs.commands.grid.Partitions(), space.Slots)
-	for _, key := range keys {
-		if space.PartitionOf(key, n) != space.PartitionOf(keys[0], n) {
-			return false
-		}
-	}
-	return true
+	keys, same := cs.locate(commands, watches)
+	return keys <= space.MaxOps && same
 }
 
 // transact sends a transaction as one command and replies. If that command is aborted and the

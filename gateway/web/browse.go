@@ -40,7 +40,7 @@ func (s *Server) browse(w http.ResponseWriter, r *http.Request) error {
 		if body, err = appendEntry(body, &entries[i]); err != nil {
 			return err
 		}
-		if body, err = s.withLease(r.Context(), body, &entries[i]); err != nil {
+		if body, err = s.withLease(r.Context(), body, &def, &entries[i]); err != nil {
 			return err
 		}
 	}

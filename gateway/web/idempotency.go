@@ -153,16 +153,17 @@ func (id *idempotent) writeOnce(ctx context.Context, op space.Op, generated bool
 			return nil, space.Result{}, err
 		}
 	}
-	named := op.Key
+	named, state := op.Key, g.Router().State()
+	_, together := state.Home(op.Space)
 	if generated {
 		named = nil
-		// All attempts must meet in one partition. A routing tag sees to that; otherwise the key is
+		// All attempts must meet in one partition. A routing tag or the space sees to that; otherwise the key is
 		// varied until it leads to the partition of the id.
-		for home := id.home(); op.Key[0] != '{' && space.PartitionOf(op.Key, g.Partitions()) != home; {
+		for home := id.home(); !together && op.Key[0] != '{' && space.PartitionOf(op.Key, g.Partitions()) != home; {
 			op.Key[rand.N(len(op.Key))] = keyAlphabet[rand.N(len(keyAlphabet))]
 		}
 	}
-	key := id.recordKey(space.PartitionOf(op.Key, g.Partitions()), named)
+	key := id.recordKey(state.PartitionOf(op.Space, op.Key), named)
 	record := dedupRecord{Request: id.fingerprint, Key: op.Key}
 	b, err := id.write(ctx, key, &record, space.ModeInsert, op)
 	if errors.Is(err, grid.ErrExists) {

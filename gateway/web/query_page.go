@@ -66,7 +66,7 @@ func (s *Server) collectPage(r *http.Request, o grid.QueryOptions, f grid.Filter
 			if err := a.add(e); err != nil {
 				return nil, err
 			}
-			if a.body, err = s.withLease(ctx, a.body, e); err != nil {
+			if a.body, err = s.withLease(ctx, a.body, &def, e); err != nil {
 				return nil, err
 			}
 		}
@@ -78,11 +78,11 @@ func (s *Server) collectPage(r *http.Request, o grid.QueryOptions, f grid.Filter
 }
 
 // withLease adds "lease_ms", the time that an entry has left, to the entry's object at the end of dst.
-func (s *Server) withLease(ctx context.Context, dst []byte, e *grid.Entry) ([]byte, error) {
+func (s *Server) withLease(ctx context.Context, dst []byte, def *space.Definition, e *grid.Entry) ([]byte, error) {
 	if e.Deadline == space.Never {
 		return dst, nil
 	}
-	now, err := s.grid.Clock(ctx, space.PartitionOf(e.Key, s.grid.Partitions()))
+	now, err := s.grid.Clock(ctx, def.PartitionOf(e.Key, s.grid.Partitions()))
 	return fmt.Appendf(dst[:len(dst)-1], `,"lease_ms":%d}`, max(e.Deadline.Sub(now), 0).Milliseconds()), err
 }
 

@@ -104,7 +104,7 @@ func (g *Grid) run(ctx context.Context, ops ...space.Op) ([]space.Result, error)
 		}
 	}
 	c := &bridge.Call{
-		Partition: space.PartitionOf(ops[0].Key, g.handle.Partitions()), Ops: ops,
+		Partition: g.handle.PartitionOf(ops[0].Space, ops[0].Key), Ops: ops,
 		Independent: len(ops) == 1, Isolated: len(ops) > 1 && g.remote.State().Level >= space.LevelAtomic,
 	}
 	if g.remote.Do(ctx, []*bridge.Call{c}); c.Err != nil {
@@ -144,7 +144,7 @@ func (g *Grid) get(ctx context.Context, id space.ID, key []byte) (space.Entry, e
 	if len(key) > space.MaxKeyBytes {
 		return space.Entry{}, handle.LongKey(key)
 	}
-	l := &bridge.Lookup{Get: bridge.Get{Partition: space.PartitionOf(key, g.handle.Partitions()), Space: id, Key: key}}
+	l := &bridge.Lookup{Get: bridge.Get{Partition: g.handle.PartitionOf(id, key), Space: id, Key: key}}
 	g.remote.Read(ctx, bridge.Linearizable, []*bridge.Lookup{l})
 	l.Found.Entry.Key = key
 	return l.Found.Entry, cmp.Or(l.Err, l.Found.Code.Err())

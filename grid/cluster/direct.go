@@ -218,7 +218,7 @@ func (d *Direct) Get(get *Get, found *Found) bool {
 	case space.OK:
 		return !past(&found.Entry, p.base.Add(d.since))
 	case space.CodeNotFound:
-		return space.PartitionOf(get.Key, len(d.table)) == get.Partition
+		return belongs(d.node.control.State(), p.hostedPartition, get)
 	default:
 		return false
 	}
@@ -232,8 +232,9 @@ func (d *Direct) Do(id space.PartitionID, ops []space.Op, results []space.Result
 	if p == nil || !d.writes {
 		return false
 	}
+	state := d.node.control.State()
 	for i := range ops {
-		if space.PartitionOf(ops[i].Key, len(d.table)) != id {
+		if state.PartitionOf(ops[i].Space, ops[i].Key) != id {
 			return false // the regular path's admission check decides, and reports why
 		}
 	}

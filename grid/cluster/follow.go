@@ -164,6 +164,9 @@ func (n *Node) Follow(ctx context.Context, req FollowRequest, send func(FollowIt
 	}
 	s.mu.dirty = map[space.PartitionID]struct{}{}
 	if req.View != nil {
+		if err := checkViewPlacement(n.control.State(), &req); err != nil {
+			return err
+		}
 		var err error
 		if s.view, err = newViewFilter(req.Space, req.View); err != nil {
 			return err

@@ -120,16 +120,16 @@ func (h *groupReplica) acquire(ctx context.Context, l *leadership, owner space.T
 			request.Release()
 		}
 	}()
-	partitions := len(h.control.State().Table)
+	state := h.control.State()
 	for k := range keys {
 		if barrier {
-			err = h.tick(ctx, l, space.PartitionOf([]byte(k.Key), partitions))
+			err = h.tick(ctx, l, state.PartitionOf(k.Space, []byte(k.Key)))
 		}
 		break // the partitions of a group share one log
 	}
 	for err == nil {
 		finished, prepared := h.locks.finished.Changed(), false
-		if err = h.inspect(ctx, func() { prepared = h.anyPrepared(keys, partitions) }); !prepared {
+		if err = h.inspect(ctx, func() { prepared = h.anyPrepared(keys, state) }); !prepared {
 			break
 		}
 		select {
@@ -144,10 +144,10 @@ func (h *groupReplica) acquire(ctx context.Context, l *leadership, owner space.T
 }
 
 // anyPrepared reports whether a prepared transaction would stop a commit that uses the keys.
-func (h *groupReplica) anyPrepared(keys map[keylock.Key]keylock.Mode, partitions int) bool {
+func (h *groupReplica) anyPrepared(keys map[keylock.Key]keylock.Mode, state *State) bool {
 	for k, mode := range keys {
 		key := []byte(k.Key)
-		p := h.fsm.partition(space.PartitionOf(key, partitions))
+		p := h.fsm.partition(state.PartitionOf(k.Space, key))
 		if p != nil && (p.AboutToChange(k.Space, key) || mode == keylock.Exclusive && p.Locked(k.Space, key)) {
 			return true
 		}

@@ -9,7 +9,7 @@ import (
 // matchSorted answers a Match that has a Sort. If l is not nil and a result has expired by the leader's
 // clock, it commits the expiry as match does, once for each partition, and searches again.
 func (h *groupReplica) matchSorted(ctx context.Context, l *leadership, q *Match) (Matched, error) {
-	partitions := len(h.n.control.State().Table)
+	state := h.n.control.State()
 	ticked := map[space.PartitionID]bool{}
 	for {
 		m, err := h.rank(ctx, q)
@@ -19,7 +19,7 @@ func (h *groupReplica) matchSorted(ctx context.Context, l *leadership, q *Match)
 		before := len(ticked)
 		for i := 0; l != nil && i < len(m.Entries); i++ {
 			e := &m.Entries[i]
-			if id := space.PartitionOf(e.Key, partitions); e.Deadline != space.Never && !ticked[id] && h.fsm.partition(id) != nil && past(e, l.now(id)) {
+			if id := state.PartitionOf(q.Space, e.Key); e.Deadline != space.Never && !ticked[id] && h.fsm.partition(id) != nil && past(e, l.now(id)) {
 				ticked[id] = true
 				if err := h.tick(ctx, l, id); err != nil {
 					return Matched{}, err

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/pace"
@@ -12,12 +13,23 @@ import (
 //
 // Older releases could store an entry in the wrong partition. Such an entry may still be read and
 // removed where it is.
-func checkPlacement(p *hostedPartition, count int, ops []space.Op) error {
+//
+// Call it after ensureAllDefined, because the space decides where a key belongs.
+func checkPlacement(s *State, p *hostedPartition, ops []space.Op) error {
 	for i := range ops {
 		o := &ops[i]
-		err := o.CheckPartition(p.ID(), count)
+		if home, together := homeOf(s, p, o.Space); together {
+			if home != p.ID() && needsHome(o) {
+				return togetherError(o.Space, home)
+			}
+			continue
+		}
+		err := o.CheckPartition(p.ID(), len(s.Table))
 		if err == nil {
 			continue
+		}
+		if _, exists := s.SpaceByID(o.Space); !exists && o.Space != 0 && o.Space <= s.LastSpace {
+			return space.CodeNoSpace.Err() // it may have been Together
 		}
 		if o.Code != space.OpRead && o.Code != space.OpTake {
 			return err
@@ -29,14 +41,78 @@ func checkPlacement(p *hostedPartition, count int, ops []space.Op) error {
 	return nil
 }
 
-// rejectMisdirected turns "not found" into CodeInvalid for keys that were looked up in the wrong
-// partition, where absence proves nothing. Hits cost no hash.
-func rejectMisdirected(gets []Get, found []Found, count int) {
-	for i := range found {
-		if found[i].Code == space.CodeNotFound && space.PartitionOf(gets[i].Key, count) != gets[i].Partition {
-			found[i].Code = space.CodeInvalid
+// homeOf is [State.Home], also for a space that p knows before this member's control state does. p may be nil.
+func homeOf(s *State, p *hostedPartition, id space.ID) (space.PartitionID, bool) {
+	if id > s.LastSpace && p != nil {
+		for _, def := range p.Definitions() {
+			if def.ID == id && def.Together {
+				return def.PartitionOf(nil, len(s.Table)), true
+			}
 		}
 	}
+	return s.Home(id)
+}
+
+// needsHome reports whether an operation on a space that is Together is refused in other partitions. Earlier
+// releases find the partition of a match or a claim by its key, and would take "not found" for the answer.
+func needsHome(o *space.Op) bool {
+	switch o.Code {
+	case space.OpTakeMatch, space.OpClaimMatch, space.OpChangeMatch, space.OpAck, space.OpNack, space.OpExtend:
+		return true
+	default:
+		return len(o.Key) > 0
+	}
+}
+
+func togetherError(id space.ID, home space.PartitionID) error {
+	return &space.Error{
+		Code: space.CodeInvalid, Detail: fmt.Sprintf("space %d keeps all its keys together in partition %d; nothing was done", id, home),
+		Hint: "upgrade the client: 0.4.6 and earlier cannot use such a space",
+	}
+}
+
+// checkViewPlacement refuses a view of a space that is Together to an earlier release, which would look for keys in other
+// partitions. Later ones identify themselves with Elements, which means nothing else to a view.
+func checkViewPlacement(s *State, req *FollowRequest) error {
+	if home, together := s.Home(req.Space); together && !req.Elements {
+		return togetherError(req.Space, home)
+	}
+	return nil
+}
+
+// belongs reports whether a lookup was sent to the partition of its key. p is that partition, or nil.
+func belongs(s *State, p *hostedPartition, get *Get) bool {
+	home, together := homeOf(s, p, get.Space)
+	if !together {
+		home = space.PartitionOf(get.Key, len(s.Table))
+	}
+	return home == get.Partition
+}
+
+// rejectMisdirected turns "not found" into CodeInvalid for keys that were looked up in the wrong
+// partition, where absence proves nothing. Hits cost no hash. In a space that is Together the whole request
+// fails instead, so that the error can give the reason. Callers that have shared it retry alone.
+func (n *Node) rejectMisdirected(g GroupID, gets []Get, found []Found) error {
+	s := n.control.State()
+	for i := range found {
+		if found[i].Code != space.CodeNotFound {
+			continue
+		}
+		var p *hostedPartition
+		if gets[i].Space > s.LastSpace {
+			if h := n.replicaOf(g); h != nil {
+				p = h.fsm.partition(gets[i].Partition)
+			}
+		}
+		if belongs(s, p, &gets[i]) {
+			continue
+		}
+		if home, together := homeOf(s, p, gets[i].Space); together {
+			return togetherError(gets[i].Space, home)
+		}
+		found[i].Code = space.CodeInvalid
+	}
+	return nil
 }
 
 // misplacedStep is how many keys countMisplaced hashes before it yields to requests.
@@ -58,7 +134,7 @@ func (h *groupReplica) countMisplaced(ctx context.Context, id space.PartitionID)
 	seen, misplaced := 0, 0
 	for _, def := range img.Definitions() {
 		img.Scan(def.ID, func(e space.Entry) bool {
-			if space.PartitionOf(e.Key, count) != id {
+			if def.PartitionOf(e.Key, count) != id {
 				misplaced++
 			}
 			if seen++; seen%misplacedStep != 0 {

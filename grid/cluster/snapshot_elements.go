@@ -16,7 +16,7 @@ func (r *snapshotRead) elements() error {
 	}
 	for i, skip := 0, r.Limit; i < len(r.Keys) && len(r.reply.Partial) < structure.PageBytes; i, skip = i+1, 0 {
 		k := r.Keys[i]
-		c, err := r.capture(space.PartitionOf(k.Key, len(r.state.Table)), k.Space)
+		c, err := r.capture(r.partitionOf(k), k.Space)
 		if err != nil {
 			return err
 		}

@@ -97,6 +97,18 @@ func (r *snapshotRead) capture(p space.PartitionID, id space.ID) (*capture, erro
 	return c, nil
 }
 
+// partitionOf returns the partition of a key. The captures may know its space before the control state does.
+func (r *snapshotRead) partitionOf(k snapshot.Key) space.PartitionID {
+	if k.Space > r.state.LastSpace {
+		for _, c := range r.captures {
+			if def, _ := c.Space(k.Space); def != nil {
+				return def.PartitionOf(k.Key, len(r.state.Table))
+			}
+		}
+	}
+	return r.state.PartitionOf(k.Space, k.Key)
+}
+
 func (r *snapshotRead) describe() error {
 	for _, p := range r.Partitions {
 		c, err := r.capture(p, 0)
@@ -118,7 +130,7 @@ func (r *snapshotRead) describe() error {
 
 func (r *snapshotRead) get(ctx context.Context) error {
 	for i := 0; i < len(r.Keys) && r.bytes < maxFoundBytes; i++ {
-		get := Get{Partition: space.PartitionOf(r.Keys[i].Key, len(r.state.Table)), Space: r.Keys[i].Space, Key: r.Keys[i].Key}
+		get := Get{Partition: r.partitionOf(r.Keys[i]), Space: r.Keys[i].Space, Key: r.Keys[i].Key}
 		c, err := r.capture(get.Partition, get.Space)
 		if err != nil {
 			return err

@@ -169,9 +169,9 @@ func (h *groupReplica) awaitStructure(ctx context.Context, p *hostedPartition, g
 // Elements returns the structure under a key if this member has a replica with that version of it, and otherwise
 // nil. It does not block. Applications do not need it.
 func (n *Node) Elements(id space.ID, key []byte, version space.Seq) *structure.Structure {
-	table := n.control.State().Table
-	partition := space.PartitionOf(key, len(table))
-	if h := n.replicaOf(table[partition]); h != nil {
+	state := n.control.State()
+	partition := state.PartitionOf(id, key)
+	if h := n.replicaOf(state.Table[partition]); h != nil {
 		if p := h.fsm.partition(partition); p != nil {
 			if e, _ := p.Get(id, key); e.Version == version {
 				return p.Elements(id, &e)

@@ -69,7 +69,7 @@ func (c viewCluster) Connect(ctx context.Context, member string, about space.ID)
 }
 
 func (c viewCluster) Follow(ctx context.Context, req *view.FollowRequest, apply func(*view.Item) error) error {
-	follow := FollowRequest{Space: req.Space.ID, View: &rpc.ViewOptions{Template: req.Template, Predicate: req.Predicate, FirstReplica: req.Attempt}}
+	follow := FollowRequest{Space: req.Space.ID, Elements: req.Space.Together, View: &rpc.ViewOptions{Template: req.Template, Predicate: req.Predicate, FirstReplica: req.Attempt}}
 	if req.Watermarks {
 		follow.View.Origins = req.Space.Origins
 	}

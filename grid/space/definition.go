@@ -145,6 +145,10 @@ type Definition struct {
 	// space has indexes or declared fields. Otherwise a hash becomes a map only beyond MaxValueBytes.
 	// It needs LevelStructures.
 	LargeHashes bool
+	// Together keeps all keys of the space in one partition, so that any transaction on them is one command.
+	// That is the partition of the space's name, taken as a key. One leader then serves the whole space, and
+	// it cannot outgrow a member. It is fixed when the space is created, and needs LevelStructures.
+	Together bool
 	// Source is set by the grid while a reader fills the space.
 	Source Source
 	// Extra are numbered fields that later programs know. They are kept as they are, from
@@ -213,6 +217,8 @@ func (d *Definition) Validate() error {
 		return bad("its numbered fields do not read, or have more than %d bytes", MaxExtraBytes)
 	case d.distributionProblem() != "":
 		return bad("%s", d.distributionProblem())
+	case d.Together && (d.Mode != Partitioned || d.Routing != "" || d.MemoryLimit != 0 || d.DeadLetter != 0):
+		return bad("a space whose keys are kept together has no other mode, routing field, memory limit or dead letters")
 	case d.MemoryLimit < 0:
 		return bad("a memory limit must not be negative")
 	case d.MemoryLimit > 0 && d.Group != "":

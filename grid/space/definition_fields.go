@@ -14,6 +14,7 @@ const (
 	fieldCollisions  = 19
 	fieldOrigins     = 20
 	fieldLargeHashes = 21
+	fieldTogether    = 25
 	fieldSource      = 32
 )
 
@@ -25,6 +26,7 @@ func (d *Definition) numberedFields() []byte {
 	b = appendIntField(b, fieldCollisions, int64(d.Collisions))
 	b = appendIntField(b, fieldOrigins, int64(d.Origins))
 	b = appendIntField(b, fieldLargeHashes, int64(boolByte(d.LargeHashes)))
+	b = appendIntField(b, fieldTogether, int64(boolByte(d.Together)))
 	return append(d.Source.appendField(b), d.Extra...)
 }
 
@@ -48,6 +50,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 			d.Origins = ID(value.varint())
 		case fieldLargeHashes:
 			d.LargeHashes = value.varint() != 0
+		case fieldTogether:
+			d.Together = value.varint() != 0
 		case fieldSource:
 			d.Source = value.source()
 		default:
@@ -64,7 +68,7 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 // Level returns the lowest level at which a grid accepts the definition.
 func (d *Definition) Level() Level {
 	switch {
-	case d.LargeHashes:
+	case d.LargeHashes, d.Together:
 		return LevelStructures
 	case len(d.numberedFields()) > len(d.Extra):
 		return LevelOrigins
@@ -79,7 +83,7 @@ func (d *Definition) Level() Level {
 func (d *Definition) Bare() Definition {
 	bare := *d
 	bare.Mode, bare.MaxSize, bare.OfflineFor, bare.Collisions, bare.Origins, bare.Extra = Partitioned, 0, 0, 0, 0, nil
-	bare.Source, bare.LargeHashes = Source{}, false
+	bare.Source, bare.LargeHashes, bare.Together = Source{}, false, false
 	return bare
 }
 

@@ -85,9 +85,17 @@ const MaxPartitions = Slots
 func Slot(key []byte) uint16 { return crc16(hashTag(key)) % Slots }
 
 // PartitionOf returns the partition that holds a key in a grid of count
-// partitions. A partition is a contiguous range of slots.
+// partitions, unless its space is [Definition.Together]. A partition is a contiguous range of slots.
 func PartitionOf(key []byte, count int) PartitionID {
 	return PartitionOfSlot(Slot(key), count)
+}
+
+// PartitionOf returns the partition that holds a key of this space in a grid of count partitions.
+func (d *Definition) PartitionOf(key []byte, count int) PartitionID {
+	if d.Together {
+		key = []byte(d.Name)
+	}
+	return PartitionOf(key, count)
 }
 
 // PartitionOfSlot returns the partition that holds a slot in a grid of count

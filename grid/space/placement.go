@@ -4,7 +4,8 @@ import "fmt"
 
 // CheckPartition returns an *Error with CodeInvalid if o addresses an entry by a key that does
 // not belong to partition p of a grid with count partitions. Operations without a key, such as
-// searches and acknowledgements, are valid in every partition.
+// searches and acknowledgements, are valid in every partition. It does not know of
+// [Definition.Together].
 func (o *Op) CheckPartition(p PartitionID, count int) error {
 	if !o.addressesKey() || len(o.Key) == 0 { // Validate reports an empty key
 		return nil

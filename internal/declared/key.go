@@ -28,7 +28,7 @@ func Route(def *space.Definition, key, fields []byte) []byte {
 // Scattered returns a warning if the entries of a group may lie in several of a grid's
 // partitions, each of which keeps an order of its own; otherwise "".
 func Scattered(def *space.Definition, partitions int) string {
-	if def.Group == "" || def.Group == def.Routing || partitions == 1 {
+	if def.Group == "" || def.Group == def.Routing || def.Together || partitions == 1 {
 		return ""
 	}
 	return fmt.Sprintf("entries with the same %[1]s are handed out in order only if their keys have the same {tag}: "+

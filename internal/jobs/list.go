@@ -142,7 +142,7 @@ func (q *Queue) parts(s Selection) (parts []*part) {
 			continue
 		}
 		for p := range space.PartitionID(q.g.Partitions()) {
-			if s.Key == nil || p == space.PartitionOf(s.Key, q.g.Partitions()) {
+			if s.Key == nil || p == q.def.PartitionOf(s.Key, q.g.Partitions()) {
 				parts = append(parts, &part{state: state, partition: p})
 			}
 		}

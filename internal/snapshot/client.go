@@ -150,12 +150,12 @@ var errIncomplete = errors.New("grid: a member's answer about a snapshot does no
 
 // Get returns the entries under keys. A missing entry has version 0.
 func (s *Snapshot) Get(ctx context.Context, keys []Key) ([]space.Entry, error) {
-	found, partitions := make([]space.Entry, len(keys)), len(s.c.Cluster.Table())
+	found := make([]space.Entry, len(keys))
 	_, err := fanOut(ctx, s.holders, func(ctx context.Context, h Holder) (*Reply, error) {
 		var at []int
 		var own []Key
 		for i, k := range keys {
-			if _, ok := slices.BinarySearch(h.Partitions, space.PartitionOf(k.Key, partitions)); ok {
+			if _, ok := slices.BinarySearch(h.Partitions, s.c.Cluster.PartitionOf(k.Space, k.Key)); ok {
 				at, own = append(at, i), append(own, k)
 			}
 		}

@@ -50,7 +50,7 @@ func (s *Snapshot) fetchElements(ctx context.Context, id space.ID, entries []spa
 			q.Keys, q.Tickets = append(q.Keys, Key{id, e.Key}), append(q.Tickets, e.Order)
 		}
 	}
-	p := space.PartitionOf(entries[0].Key, len(s.c.Cluster.Table()))
+	p := s.c.Cluster.PartitionOf(id, entries[0].Key)
 	at := slices.IndexFunc(s.holders, func(h Holder) bool { return slices.Contains(h.Partitions, p) })
 	if at < 0 {
 		return nil, errIncomplete

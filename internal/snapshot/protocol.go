@@ -23,6 +23,7 @@ type Cluster interface {
 	Level() space.Level
 	// Table returns the group of each partition, as far as it is known.
 	Table() []uint32
+	PartitionOf(id space.ID, key []byte) space.PartitionID
 	// AskLeader sends a request to the leader of q.Group, and retries until ctx ends.
 	AskLeader(ctx context.Context, q *Request) (*Reply, error)
 	// AskMember sends a request to a member. If that cannot be reached, the reply says Lost.

@@ -173,20 +173,19 @@ func (v *verifier) row(k, value []byte) error {
 	if part == nil || part.Mark.History.IsZero() || part.Mark.Generation != generation {
 		return nil // of a replacement that never ended
 	}
-	if v.partitions > 0 && space.PartitionOf(key, v.partitions) != p {
+	at := slices.IndexFunc(part.Spaces, func(s Space) bool { return s.Definition.ID == id })
+	if at < 0 {
+		return bad("the space is not defined")
+	}
+	if home := part.Spaces[at].Definition.PartitionOf(key, v.partitions); v.partitions > 0 && home != p {
 		if !v.countMisplaced {
-			return bad(fmt.Sprintf("its key belongs to partition %d (a misplaced entry, which does not prevent a restore)", space.PartitionOf(key, v.partitions)))
+			return bad(fmt.Sprintf("its key belongs to partition %d (a misplaced entry, which does not prevent a restore)", home))
 		}
 		v.survey.Misplaced++
 	}
 	if r.Version == 0 || r.Version > part.Mark.Seq {
 		return bad(fmt.Sprintf("version %d, and the partition has come to %d", r.Version, part.Mark.Seq))
 	}
-	for i := range part.Spaces {
-		if part.Spaces[i].Definition.ID == id {
-			part.Spaces[i].Entries++
-			return v.root(k, &r)
-		}
-	}
-	return bad("the space is not defined")
+	part.Spaces[at].Entries++
+	return v.root(k, &r)
 }

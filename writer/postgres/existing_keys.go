@@ -94,8 +94,9 @@ func (l *layout) deleteKeys(s *session, keys [][]byte) error {
 }
 
 // deleteAbsent deletes the rows of an existing table whose keys belong to the partitions, except
-// those in keep. It scans the table, because only the key tells a row's partition.
-func (l *layout) deleteAbsent(s *session, partitions []int16, keep map[string]bool) error {
+// those in keep. It scans the table, because only the key tells a row's partition. def is empty
+// if the space is gone.
+func (l *layout) deleteAbsent(s *session, def *space.Definition, partitions []int16, keep map[string]bool) error {
 	count := s.w.cfg.Partitions
 	if count == 0 {
 		return errors.New("postgres: delete_on [all] for an existing table needs Config.Partitions")
@@ -103,7 +104,7 @@ func (l *layout) deleteAbsent(s *session, partitions []int16, keep map[string]bo
 	var keys [][]byte
 	err := s.selectText(fmt.Sprintf("SELECT %s FROM %s t", l.keySelection(), l.table.quoted()), nil, func(row [][]byte) {
 		key := l.keyOf(row)
-		if key != nil && !keep[string(key)] && (count == 1 || slices.Contains(partitions, int16(space.PartitionOf(key, count)))) {
+		if key != nil && !keep[string(key)] && (count == 1 || slices.Contains(partitions, int16(def.PartitionOf(key, count)))) {
 			keys = append(keys, key)
 		}
 	})
@@ -112,6 +113,14 @@ func (l *layout) deleteAbsent(s *session, partitions []int16, keep map[string]bo
 	}
 	s.w.log.Info("postgres: deleting rows that have no entry, as delete_on says", "sink", s.w.cfg.Name, "table", l.table.String(), "rows", len(keys))
 	return l.deleteKeys(s, keys)
+}
+
+// succeededTogether reports whether a space that is Together has taken the place of a dropped one. Its rows
+// may be in the table already, and the partitions that their keys hash to must not delete them.
+func (l *layout) succeededTogether(s *session, dropped space.ID) (bool, error) {
+	name := l.existing.mapping.Space
+	defs, err := s.definitions(space.PartitionOf([]byte(name), s.w.cfg.Partitions))
+	return slices.ContainsFunc(defs, func(d space.Definition) bool { return d.Name == name && d.Together && d.ID > dropped }), err
 }
 
 // selectText calls fn with the text forms of each row of a query. The settings that fix those forms

@@ -200,6 +200,28 @@ func TestDeleteOn(t *testing.T) {
 	}
 }
 
+// The rows of a space that is Together belong to its one partition, whatever their keys hash to. Only a snapshot of
+// that partition deletes them.
+func TestExistingRowsOfASpaceTogether(t *testing.T) {
+	t.Parallel()
+	dsn := shared.Server(t).NewDatabase(t)
+	db, def := look(t, dsn), &space.Definition{ID: 1, Name: "s", Together: true}
+	db.exec("CREATE TABLE t (id integer PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 20)")
+	w := open(t, postgres.Config{DSN: postgres.DSN(dsn), Partitions: 2, Mappings: []postgres.Mapping{{Space: "s", Table: "t", Existing: true, DeleteOn: []string{"all"}}}})
+	home := def.PartitionOf(nil, 2)
+	for i, p := range []space.PartitionID{1 - home, home} {
+		fence := datapump.Fence{Partition: p, History: space.History{1}, Epoch: 1}
+		_, _ = w.Fence(t.Context(), fence) // it asks for the snapshot
+		r, err := w.BeginResync(t.Context(), datapump.Target{Fence: fence, Seq: 1})
+		if err == nil {
+			err = errors.Join(r.Write(t.Context(), def, nil), r.Finish(t.Context(), nil))
+		}
+		if n := one[int64](db, "SELECT count(*) FROM t"); n != []int64{20, 0}[i] || err != nil {
+			t.Errorf("after a snapshot of partition %d the table has %d rows: %v", p, n, err)
+		}
+	}
+}
+
 // A new sink does not replay what happened to a key before it was added, and a snapshot does not
 // lose a delete that waits as a dead letter.
 func TestExistingSnapshots(t *testing.T) {

@@ -141,11 +141,11 @@ func (r *resync) deleteForeign(s *session, l *layout, id space.ID) error {
 	if err != nil {
 		return err
 	}
-	partitions := cmp.Or(r.w.cfg.Partitions, s.grid)
+	partitions, def := cmp.Or(r.w.cfg.Partitions, s.grid), r.defs[id]
 	var key []byte
 	var keys [][]byte
 	_, err = pgx.ForEachRow(rows, []any{&key}, func() error {
-		if partitions == 0 || space.PartitionOf(key, partitions) == r.to.Partition {
+		if partitions == 0 || def.PartitionOf(key, partitions) == r.to.Partition {
 			keys = append(keys, slices.Clone(key))
 		}
 		return nil

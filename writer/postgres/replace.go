@@ -117,7 +117,7 @@ func (r *resync) clearExisting(s *session, l *layout, id space.ID) error {
 	if _, err := pgx.ForEachRow(rows, []any{&key}, func() error { keep[string(key)] = true; return nil }); err != nil {
 		return err
 	}
-	return l.deleteAbsent(s, []int16{int16(r.to.Partition)}, keep)
+	return l.deleteAbsent(s, new(r.defs[id]), []int16{int16(r.to.Partition)}, keep)
 }
 
 // absent returns the statement that removes the stamped rows of a partition from a mapped

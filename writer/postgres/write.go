@@ -89,6 +89,13 @@ func (s *session) writeSpaces(items []item, known places) error {
 		if l.keeps || l.existing != nil && known.uses(at.partition, l) {
 			continue
 		}
+		if l.existing != nil {
+			if succeeded, err := l.succeededTogether(s, at.space); err != nil {
+				return err
+			} else if succeeded {
+				continue
+			}
+		}
 		if emptied[l] == nil {
 			order, emptied[l] = append(order, l), &drops{}
 		}
@@ -98,7 +105,7 @@ func (s *session) writeSpaces(items []item, known places) error {
 	for _, l := range order {
 		var err error
 		if l.existing != nil {
-			err = l.deleteAbsent(s, emptied[l].partitions, nil)
+			err = l.deleteAbsent(s, &space.Definition{}, emptied[l].partitions, nil)
 		} else {
 			_, err = s.tx.Exec(s.ctx, l.clear, emptied[l].partitions, emptied[l].seqs)
 		}

@@ -40,6 +40,11 @@ func (c SnapshotCluster) Table() []uint32 {
 	return groups
 }
 
+// PartitionOf implements snapshot.Cluster.
+func (c SnapshotCluster) PartitionOf(id space.ID, key []byte) space.PartitionID {
+	return c.Router.State().PartitionOf(id, key)
+}
+
 // AskLeader implements snapshot.Cluster.
 func (c SnapshotCluster) AskLeader(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
 	ctx, cancel := router.Bounded(ctx)

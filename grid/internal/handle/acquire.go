@@ -81,7 +81,7 @@ func (h *Handle) acquireBlocking(ctx context.Context, op space.Op) ([]space.Entr
 	c.Reply, c.Err = h.Router.WaitAny(ctx, op)
 	es, err := callEntries(c)
 	if err == nil {
-		h.hints.hit(hintKey(&op), space.PartitionOf(es[0].Key, h.Partitions()))
+		h.hints.hit(hintKey(&op), h.PartitionOf(op.Space, es[0].Key))
 	}
 	return es, err
 }
@@ -129,14 +129,17 @@ func callEntries(c *bridge.Call) ([]space.Entry, error) {
 	return c.Reply.Results[0].Entries, nil
 }
 
-// Routed returns the only partition that can hold matches, if the filter fixes the space's routing
-// field to one value.
+// Routed returns the only partition that can hold matches, if the space is Together or the filter
+// fixes its routing field to one value.
 func (h *Handle) Routed(def *space.Definition, template, condition []byte) (space.PartitionID, bool) {
 	return RoutedAmong(h.Partitions(), def, template, condition)
 }
 
 // RoutedAmong is routed for a given partition count.
 func RoutedAmong(partitions int, def *space.Definition, template, condition []byte) (space.PartitionID, bool) {
+	if def.Together {
+		return def.PartitionOf(nil, partitions), true
+	}
 	if def.Routing == "" {
 		return 0, false
 	}
@@ -262,7 +265,7 @@ func (s *matchSearch) findMatch(ctx context.Context, partitions []space.Partitio
 	if err != nil || len(m.Entries) == 0 {
 		return matchLocation{err: err}
 	}
-	x := matchLocation{at: space.PartitionOf(m.Entries[0].Key, s.h.Partitions()), seen: true}
+	x := matchLocation{at: s.h.PartitionOf(s.op.Space, m.Entries[0].Key), seen: true}
 	if i := slices.Index(partitions, x.at); i >= 0 {
 		x.rest = partitions[i+1:]
 	}
@@ -294,7 +297,7 @@ func (h *Handle) TakeKey(ctx context.Context, op space.Op, key any) (e space.Ent
 	if op.Wait, err = WaitOf(op.Wait); err != nil {
 		return e, err
 	}
-	es, err := h.AcquireIn(ctx, space.PartitionOf(op.Key, h.Partitions()), op)
+	es, err := h.AcquireIn(ctx, h.PartitionOf(op.Space, op.Key), op)
 	if err != nil {
 		return e, WaitError(ctx, op.Wait, err)
 	}

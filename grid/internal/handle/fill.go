@@ -49,7 +49,7 @@ func (h *Handle) AcquireMany(ctx context.Context, def *space.Definition, op spac
 	if op.Code == space.OpClaimMatch { // the leases of the first claims are already running
 		f.until = time.Now().Add(cmp.Or(op.Lease, def.ClaimLease, space.DefaultClaimLease) / 4)
 	}
-	first, again := space.PartitionOf(es[0].Key, h.Partitions()), f.add(es)
+	first, again := def.PartitionOf(es[0].Key, h.Partitions()), f.add(es)
 	groups := h.Router.Groups()
 	if _, ok := h.Routed(def, op.Template, op.Predicate); ok {
 		groups = [][]space.PartitionID{{first}}
@@ -101,7 +101,7 @@ func (f *limitFiller) from(ctx context.Context, rest []space.PartitionID) error 
 		}
 		shares := map[space.PartitionID]int{}
 		for i := range m.Entries {
-			shares[space.PartitionOf(m.Entries[i].Key, f.h.Partitions())]++
+			shares[f.h.PartitionOf(f.op.Space, m.Entries[i].Key)]++
 		}
 		if m.Done == 0 { // the first one may have enough by itself
 			m.Done, shares[rest[0]] = 1, wanted

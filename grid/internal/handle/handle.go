@@ -67,6 +67,11 @@ type Handle struct {
 // Partitions returns the number of partitions, or 0 until the grid is formed.
 func (h *Handle) Partitions() int { return len(h.Router.State().Table) }
 
+// PartitionOf returns the partition that holds a key of a space. The grid must be formed.
+func (h *Handle) PartitionOf(id space.ID, key []byte) space.PartitionID {
+	return h.Router.State().PartitionOf(id, key)
+}
+
 // CopiesFor reports whether results must be copied for this caller. A remote handle has read them
 // from a connection, and the grid's own ports never modify them.
 func (h *Handle) CopiesFor(ctx context.Context) bool { return h.Embedded && !hosting.ZeroCopy(ctx) }

@@ -112,8 +112,8 @@ func (w *Watcher) trySnapshot(ctx context.Context, send func(bridge.FollowItem) 
 // sendPage sends a page as one item for each of its partitions.
 func (w *Watcher) sendPage(id space.ID, page []space.Entry, send func(bridge.FollowItem) error) error {
 	for len(page) > 0 {
-		p, n := space.PartitionOf(page[0].Key, len(w.positions)), 1
-		for n < len(page) && space.PartitionOf(page[n].Key, len(w.positions)) == p {
+		p, n := w.h.PartitionOf(id, page[0].Key), 1
+		for n < len(page) && w.h.PartitionOf(id, page[n].Key) == p {
 			n++
 		}
 		if err := send(bridge.FollowItem{Kind: bridge.FollowEntries, Partition: p, Space: id, Entries: page[:n]}); err != nil {

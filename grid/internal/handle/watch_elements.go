@@ -90,7 +90,7 @@ func (w *Watcher) sendElements(ctx context.Context, s *GridSnapshot, id space.ID
 		return nil
 	}
 	return s.Held.Expand(ctx, id, page, func(*space.Entry) error { return nil }, func(root *space.Entry, elements []structure.Element) error {
-		it := bridge.FollowItem{Kind: bridge.FollowEntries, Partition: space.PartitionOf(root.Key, len(w.positions)), Space: id}
+		it := bridge.FollowItem{Kind: bridge.FollowEntries, Partition: w.h.PartitionOf(id, root.Key), Space: id}
 		for _, x := range elements {
 			it.Changes = append(it.Changes, structchange.Put(id, root, x))
 		}

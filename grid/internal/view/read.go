@@ -56,6 +56,9 @@ func (v *View) Get(ctx context.Context, key []byte, c Consistency) (e space.Entr
 	}
 	slot := space.Slot(key)
 	p := &v.parts[space.PartitionOfSlot(slot, len(v.parts))]
+	if v.def.Together {
+		p = &v.parts[v.def.PartitionOf(key, len(v.parts))]
+	}
 	if c.OwnWrites && v.behind(p) {
 		if err := v.awaitOwn(ctx, p, v.own.wantFor(p, slot)); err != nil {
 			return e, false, err

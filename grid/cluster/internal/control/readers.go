@@ -149,6 +149,8 @@ func (d *draft) bindSpace(def *space.Definition) Reply {
 		problem = "holds bytes, not fields"
 	case old.Key != "" && old.Key != def.Key, old.Routing != def.Routing:
 		problem = "takes its keys from other fields than the table"
+	case old.Together:
+		problem = "keeps its keys together"
 	case old.MemoryLimit > 0:
 		problem = "has a memory limit; lift it, and use load: on-miss for a table that is too large"
 	case old.Mode == space.Eventual:

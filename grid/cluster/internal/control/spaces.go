@@ -199,6 +199,9 @@ func (d *draft) checkDeadLetter(def *space.Definition) Reply {
 	if dead.Mode == space.Eventual {
 		return refuse(CodeInvalid, "space %q: dead letters cannot go to the eventual space %q, from which nothing can be taken", def.Name, dead.Name)
 	}
+	if dead.Together { // an entry becomes a dead letter within its partition
+		return refuse(CodeInvalid, "space %q: dead letters cannot go to %q, whose keys are kept together", def.Name, dead.Name)
+	}
 	if dead.Source != (space.Source{}) {
 		return refuse(CodeInvalid, "space %q: dead letters cannot go to %q, which a reader fills", def.Name, dead.Name)
 	}

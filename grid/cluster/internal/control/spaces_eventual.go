@@ -26,7 +26,7 @@ func (d *draft) addEventual(def *space.Definition) Reply {
 		switch {
 		case !ok:
 			missing++
-		case old.Shape != space.ShapeFields || old.Key != needed[i].Key || old.Mode != space.Partitioned || old.MemoryLimit != 0 || old.Routing != "",
+		case old.Shape != space.ShapeFields || old.Key != needed[i].Key || old.Mode != space.Partitioned || old.MemoryLimit != 0 || old.Routing != "" || old.Together,
 			old.Source != space.Source{}:
 			return refuse(CodeInvalid, "the eventual space %q needs the name %q, which a space with other settings has", def.Name, old.Name)
 		default:

@@ -27,9 +27,14 @@ type layoutHistory struct {
 }
 
 // spaceIdentity is the part of a definition that never changes and decides where an entry goes.
-type spaceIdentity struct{ name, key, routing string }
+type spaceIdentity struct {
+	name, key, routing string
+	together           bool
+}
 
-func identityOf(d *space.Definition) spaceIdentity { return spaceIdentity{d.Name, d.Key, d.Routing} }
+func identityOf(d *space.Definition) spaceIdentity {
+	return spaceIdentity{d.Name, d.Key, d.Routing, d.Together}
+}
 
 // replacedError ends a client whose cluster is gone. It matches rpc.ErrAfterClose, which stops retries.
 type replacedError struct{ reason string }
@@ -88,6 +93,8 @@ func (h *layoutHistory) conflictLocked(known, next *control.State) string {
 		case !ok || old == identityOf(d):
 		case old.name != d.Name:
 			return fmt.Sprintf("space %q now has the number that %q had", d.Name, old.name)
+		case old.together != d.Together:
+			return fmt.Sprintf("the keys of space %q now lie in other partitions", d.Name)
 		default:
 			return fmt.Sprintf("space %q now has another key or routing field", d.Name)
 		}

@@ -17,7 +17,7 @@ func (r *Router) PollStructure(ctx context.Context, id space.ID, key []byte, ver
 		return space.Entry{}, rpc.ErrUnavailable
 	}
 	l := &Lookup{Get: rpc.Get{
-		Partition: space.PartitionOf(key, len(state.Table)), Space: id, Key: key, Query: &structure.Query{Version: uint64(version), Await: true},
+		Partition: state.PartitionOf(id, key), Space: id, Key: key, Query: &structure.Query{Version: uint64(version), Await: true},
 	}}
 	ctx, cancel := Bounded(ctx)
 	defer cancel()
