@@ -313,7 +313,7 @@ func (f bootstrapper) bootstrapWith(ctx context.Context, form *Form, level space
 		return err
 	}
 	if len(form.Spaces) == 0 { // the commands above run before the state has its level
-		first.Spaces[0].LargeHashes = level >= space.LevelStructures
+		control.SetUpDefault(first, f.cfg.Together)
 	}
 	first = control.WithReaders(control.WithAccess(first, roll.access), roll.readers)
 	if first, err = control.WithSettings(first, roll.settings); err != nil {

@@ -19,6 +19,7 @@ type Host struct {
 	dispatcher *dispatch.Dispatcher
 	broker     pubsub.Broker
 	keyspace   pubsub.Keyspace
+	portCounts PortCounts
 
 	// Starting, if not nil, is a check of /readyz for work that the process does once at its start.
 	// It is set before the HTTP port is served.
