@@ -125,9 +125,3 @@ func (tx *Tx) predict(v batchView, state *cluster.State) {
 		v.Predict(x.key.space, e, x.present, elements)
 	}
 }
-
-// tornAt reports whether elements, which were just read from the view, may not belong to the entry that was read before.
-func (tx *Tx) tornAt(x *txEntry, elements *structure.Structure) bool {
-	e, _ := tx.view.Get(x.key.space, x.entry.Key)
-	return elements == nil || e.Version != x.version
-}

@@ -152,6 +152,39 @@ func TestTypedStructuresAgreeEverywhere(t *testing.T) {
 	})
 }
 
+// emptiedMeanwhile is a handler that refuses a list which exists without elements. Its first run calls between
+// after it has read the list's entry.
+type emptiedMeanwhile struct {
+	list    grid.List[int]
+	between func()
+}
+
+func (h emptiedMeanwhile) Serve(ctx context.Context, tx *grid.Txn, _ []byte) ([]byte, error) {
+	if _, err := tx.Read(grid.DefaultSpace, tx.Key()); err != nil {
+		return []byte("absent"), nil
+	}
+	h.between()
+	if n, err := h.list.In(tx.Tx).Len(ctx); err != nil || n > 0 {
+		return []byte("filled"), err
+	}
+	return nil, errors.New("an empty list exists")
+}
+
+// A handler's refusal never rests on the entry of one version of a structure and the elements of another.
+func TestNoRefusalRestsOnATornStructure(t *testing.T) {
+	g, ctx := open(t, grid.Config{Partitions: 1})
+	list := grid.ListOf[int](g, grid.DefaultSpace, "list")
+	printsAs(list.Push(ctx, 1))(t, "1")
+	must(t, g.Handle("unit", "look", emptiedMeanwhile{list, func() {
+		if err := list.Delete(ctx); err != nil {
+			t.Error(err)
+		}
+	}}))
+	if answer, err := g.Call(ctx, "unit", "look", []byte("list"), nil); string(answer) != "absent" {
+		t.Errorf("%q, %v", answer, err)
+	}
+}
+
 // While elements come and go between its pages, an iterator yields each one that stays exactly once,
 // and in order where there is one. The scores have long runs of ties.
 func TestStructureIteratorsSurviveWrites(t *testing.T) {

@@ -152,7 +152,7 @@ func (tx *Tx) elementsOf(x *txEntry, kind structure.Kind) (*txElements, error) {
 		d.tried = slices.Clip(d.tried)
 	case inHandler: // if it has changed since its entry was read, the commit fails and the handler runs again
 		d.local = v.Elements(x.key.space, x.entry.Key)
-		x.torn = tx.port != nil && tx.tornAt(x, d.local)
+		x.torn = tx.tornAt(x, d.local)
 	case tx.local():
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: "a scatter cannot read the elements of a structure", Hint: "read them in the caller"}
 	default:
@@ -166,6 +166,12 @@ func (tx *Tx) elementsOf(x *txEntry, kind structure.Kind) (*txElements, error) {
 	}
 	d.editor.Reset(d.local)
 	return d, nil
+}
+
+// tornAt reports whether elements, which were just read from the view, may not belong to the entry that was read before.
+func (tx *Tx) tornAt(x *txEntry, elements *structure.Structure) bool {
+	e, _ := tx.view.Get(x.key.space, x.entry.Key)
+	return elements == nil || e.Version != x.version
 }
 
 // try returns the outcome of a request after the transaction's earlier ones.
