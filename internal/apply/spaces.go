@@ -45,6 +45,7 @@ func parseSpace(e yamlfile.Entry) (_ *spaceSpec, err error) {
 		"max-size":     value(&d.MaxSize, parseMaxSize),
 		"offline-for":  value(&d.OfflineFor, parseOfflineFor),
 		"large-hashes": value(&d.LargeHashes, yamlfile.Bool),
+		"together":     value(&d.Together, yamlfile.Bool),
 		"index":        list(s.addIndex(false)),
 		"ordered":      list(s.addIndex(true)),
 		"field":        list(s.addField),
@@ -146,6 +147,7 @@ func (p *planner) alterSpace(s *spaceSpec, have *space.Definition) error {
 	fixed(d, "key", have.Key, want.Key)
 	fixed(d, "group", have.Group, want.Group)
 	fixed(d, "routing", have.Routing, want.Routing)
+	fixed(d, "together", have.Together, want.Together)
 	c := cluster.AlterSpace{
 		Space:       have.ID,
 		Lease:       changed(d, "lease", have.Lease, want.Lease),
