@@ -75,7 +75,7 @@ func (r *Ranking) Add(e Entry) {
 			return
 		}
 	}
-	if r.after != nil && r.compare(&x, r.after) <= 0 || r.full() && r.compare(&x, r.heap[0]) > 0 {
+	if r.passed(&x) || r.full() && r.compare(&x, r.heap[0]) > 0 {
 		return
 	}
 	later := func(a, b *rankedEntry) bool { return r.compare(a, b) > 0 }
@@ -87,6 +87,12 @@ func (r *Ranking) Add(e Entry) {
 		r.heap[0], r.heap = r.heap[last], r.heap[:last]
 		siftDown(r.heap, later)
 	}
+}
+
+// passed reports whether an entry is not after the cursor. The cursor's own entry counts whatever its order
+// number is by now, because a pending write of an eventual space gets one only when it is committed.
+func (r *Ranking) passed(x *rankedEntry) bool {
+	return r.after != nil && (r.compare(x, r.after) <= 0 || bytes.Equal(x.Key, r.after.Key) && bytes.Equal(x.by, r.after.by))
 }
 
 func (r *Ranking) compare(a, b *rankedEntry) int {

@@ -160,3 +160,20 @@ func TestExtendedPredicatesNeedTheirLevel(t *testing.T) {
 		t.Errorf("at the level: %+v", r)
 	}
 }
+
+// The last entry of a page is not on the next one, even if it has got another order number meanwhile.
+func TestAPageDoesNotRepeatItsCursor(t *testing.T) {
+	page := func(after []byte, orderOfA uint64) ([]Entry, []byte) {
+		r, err := NewRanking(Sort{Limit: 1, After: after})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Add(Entry{Key: []byte("a"), Order: orderOfA})
+		r.Add(Entry{Key: []byte("b"), Order: 9})
+		return r.Page()
+	}
+	_, next := page(nil, 0)
+	if entries, _ := page(next, 5); len(entries) != 1 || string(entries[0].Key) != "b" {
+		t.Errorf("the second page is %+v", entries)
+	}
+}
