@@ -66,6 +66,7 @@ var (
 	descLoadJobs      = prometheus.NewDesc("spacegrid_unit_load_jobs", "Jobs of a unit that are due or claimed.", []string{"unit"}, nil)
 	descLoadInstances = prometheus.NewDesc("spacegrid_unit_load_instances", "Members and workers that have a unit.", []string{"unit"}, nil)
 	descLoadNeed      = prometheus.NewDesc("spacegrid_unit_load_need", "Instances that the load of a declared unit calls for.", []string{"unit"}, nil)
+	descLoadWorkers   = prometheus.NewDesc("spacegrid_unit_load_workers", "Workers that the load of a declared unit calls for, besides the members that have it.", []string{"unit"}, nil)
 )
 
 // collectLoads publishes what unitLoad says, on a member that has units or workers. Without a signal the
@@ -87,7 +88,7 @@ func (s *Server) collectLoads(out chan<- prometheus.Metric) {
 			descLoadCPU: l.CPU, descLoadJobs: float64(l.Jobs), descLoadInstances: float64(l.Instances),
 		}
 		if a, _ := s.loadAnswerOf(ctx, unit, &signal); a.Need != nil { // after an error it is left out
-			values[descLoadNeed] = float64(a.Need.Need)
+			values[descLoadNeed], values[descLoadWorkers] = float64(a.Need.Need), float64(a.Need.Workers)
 		}
 		for desc, v := range values {
 			out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, v, strings.ToValidUTF8(unit, "?"))

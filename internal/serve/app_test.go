@@ -138,7 +138,7 @@ func TestServicesAndLoadAtThePorts(t *testing.T) {
 	b.Set(units.ID, []byte(autoscale.DeclarationKey("shop")), must(json.Marshal(autoscale.Declaration{Unit: "shop", Instances: autoscale.Range{Min: 4, Max: 9}})))
 	must(0, g.Run(ctx, b))
 	has(load(), `"need":4,"workers":3,"reason":"min"`, `"name":"w","worker":true,"member":"m"`)
-	has(fetch("GET", a[1], "/metrics", ""), `spacegrid_unit_load_need{unit="shop"} 4`, `spacegrid_unit_load_instances{unit="shop"} 2`)
+	has(fetch("GET", a[1], "/metrics", ""), `spacegrid_unit_load_need{unit="shop"} 4`, `spacegrid_unit_load_workers{unit="shop"} 3`, `spacegrid_unit_load_instances{unit="shop"} 2`)
 
 	must(0, g.Host().Dispatcher().StopWorker(ctx, "w"))
 	await(t, func() bool { return strings.Contains(fetch("GET", a[6], "/healthz", ""), "refused") })
