@@ -85,9 +85,10 @@ fmt: ## check that the Go files are in their standard form
 vet: ## run go vet
 	$(GO) vet -tags proof ./...
 
-verify: ## check the downloaded modules against go.sum, in both modules
+verify: ## check the downloaded modules against go.sum, in all modules
 	$(GO) mod verify
 	cd tools && $(GO) mod verify
+	cd tools/dist && $(GO) mod verify
 
 rules: ## check the import rules and the rest of internal/proof/lint
 	$(GO) test -count=1 ./internal/proof/lint
@@ -107,4 +108,5 @@ ci: ## do everything CI does, and say how long each step took
 clean: ## remove the built programs
 	rm -rf bin
 
+include deploy/deploy.mk
 include internal/proof/proof.mk

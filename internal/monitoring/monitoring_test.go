@@ -10,12 +10,14 @@ import (
 	"github.com/spacegrid/spacegrid/internal/overview"
 )
 
-var update = flag.Bool("update", false, "write the files in docs/monitoring")
+var update = flag.Bool("update", false, "write the files in docs/monitoring, and the chart's rules")
 
 // The files that users take are what the table says.
 func TestFilesFollowTheTable(t *testing.T) {
-	for name, want := range map[string][]byte{"alerts.yml": Rules(), "dashboard.json": Dashboard()} {
-		path := "../../docs/monitoring/" + name
+	for name, want := range map[string][]byte{
+		"docs/monitoring/alerts.yml": Rules(), "docs/monitoring/dashboard.json": Dashboard(), "deploy/chart/alerts.yml": Rules(),
+	} {
+		path := "../../" + name
 		if *update {
 			os.WriteFile(path, want, 0o644)
 		}
