@@ -1,0 +1,41 @@
+{{- define "spacegrid.scalePod" -}}
+metadata:
+  labels:
+    {{- include "spacegrid.selector" (list . "scale") | nindent 4 }}
+spec:
+  restartPolicy: Never
+  containers:
+    - name: spacegrid
+      command: [spacegrid]
+      args:
+        - scale
+        - to
+        - {{ int .Values.replicas | quote }}
+        - --wait
+        - --addr={{ .Release.Name }}:7381
+        - --ca=/etc/spacegrid/login/ca.crt
+        - --token-file=/etc/spacegrid/login/token
+      resources:
+        requests: {cpu: 10m, memory: 64Mi}
+        limits: {memory: 256Mi}
+      volumeMounts:
+        - {name: login, mountPath: /etc/spacegrid/login, readOnly: true}
+  volumes:
+    - {{- include "spacegrid.loginVolume" (list . "operator") | nindent 6 }}
+{{- end }}
+
+{{- if .Values.scaleHook.enabled -}}
+# Members hand over their data before the StatefulSet stops their pods. If this fails, the upgrade
+# does not begin, and the Job stays for its log.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "spacegrid.metadata" (list . "-scale") | nindent 2 }}
+  annotations:
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 1
+  template:
+    {{- include "spacegrid.pod" (list . "spacegrid.scalePod" .Values.scaleHook.podPatch) | nindent 4 }}
+{{- end }}

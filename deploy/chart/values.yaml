@@ -1,0 +1,89 @@
+# The manual has examples for these values: docs/kubernetes.md.
+
+image:
+  repository: spacegrid # there is no public image: build one with `make image`
+  tag: "" # default: the chart's appVersion
+  pullPolicy: IfNotPresent
+  pullSecrets: [] # names of Secrets
+
+# The command of a program with units, such as [shop]. Empty: members run `spacegrid serve`.
+program: []
+# The port of the units' own HTTP routes, on the members and the Service. 0: none.
+appPort: 0
+
+# The number of members. Change it with `helm upgrade`, not with `kubectl scale`.
+replicas: 3
+# A member's entries must fit in its memory limit.
+resources:
+  requests: {cpu: 250m, memory: 1Gi}
+  limits: {memory: 1Gi}
+# The volume of each member. Kubernetes does not let an upgrade change these.
+storage:
+  size: 10Gi
+  className: "" # default: the cluster's default class
+
+# The members' configuration file. Its keys are the flags of `spacegrid serve`. A change restarts the members.
+config: {}
+# Spaces, users, sinks and scale settings, as for `spacegrid apply`. A change restarts nothing.
+apply: {}
+# Environment variables of members and workers, as in a container.
+env: []
+envFrom: []
+
+certs:
+  # A Secret with ca.crt, ca.key and gossip.key. Empty: the chart generates one.
+  existingSecret: ""
+  # A Secret with a certificate authority in tls.crt and tls.key, as cert-manager writes it.
+  # It takes the place of ca.crt and ca.key.
+  authoritySecret: ""
+users:
+  # A Secret with the tokens admin, operator, monitor and worker. Empty: the chart generates one.
+  existingSecret: ""
+files:
+  # A Secret that members see at /etc/spacegrid/secrets, for `apply` and `backup` to refer to.
+  existingSecret: ""
+
+backup:
+  to: "" # the URL of a bucket. Empty: no backups
+  every: 24h
+  keep: 14d
+
+# Read each member's zone from its node's label. This needs a ClusterRole that may get nodes.
+zoneFromNode: true
+
+# The Service for clients.
+service:
+  type: ClusterIP
+  annotations: {}
+networkPolicy:
+  enabled: true
+  # The peers that may reach the client ports, besides this release's pods. Empty: all.
+  clients: []
+
+# Before an upgrade or a rollback, a Job runs `spacegrid scale to REPLICAS --wait`.
+scaleHook:
+  enabled: true
+  podPatch: {}
+
+# Objects for the Prometheus Operator.
+metrics:
+  podMonitor: false
+  rules: false
+  labels: {} # by which your Prometheus selects them
+
+# Workers run `program` without holding data.
+workers:
+  units: [] # the names of the program's units. Empty: no workers
+  spaces: ["*"] # the spaces that workers own
+  replicas: 1 # not used with KEDA
+  resources:
+    requests: {cpu: 250m, memory: 512Mi}
+    limits: {cpu: "1", memory: 512Mi} # a unit's target.cpu is a share of this limit
+  keda:
+    prometheus: "" # the URL of the Prometheus that scrapes the members. Empty: no KEDA
+    maxReplicas: 100 # only a ceiling: the unit's declaration has the limits
+  podPatch: {}
+
+# Merged into the members' pod template. Maps are merged and lists replaced, except that volumes and
+# containers are added. The container named spacegrid is merged too, and its volumeMounts are added.
+podPatch: {}
