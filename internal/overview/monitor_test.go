@@ -61,6 +61,7 @@ func TestEachConditionRaisesItsAlarm(t *testing.T) {
 		"move-blocked member m2":        func(_ *View, m *Member) { m.Problem = "no room" },
 		"apply-failed member m2":        func(_ *View, m *Member) { m.sample.ApplyError = "grid.yaml: line 3: unknown key" },
 		"copies-short cluster":          func(v *View, _ *Member) { v.Copies = 5 },
+		"zone-risk cluster":             inZones("a", "a", "b"),
 		"sink-held-back sink shop":      func(_ *View, m *Member) { m.sample.Sinks[0].Alarms = []string{"held back"} },
 		"sink-away sink shop":           func(_ *View, m *Member) { m.sample.Sinks[0].Alarms = []string{"away", "behind"} },
 		"sink-behind sink shop":         func(_ *View, m *Member) { m.sample.Sinks[0].Alarms = []string{"behind"} },
