@@ -18,6 +18,7 @@ import (
 const (
 	counters       = 16 // each has its own key and connection
 	incrementEvery = 250 * time.Millisecond
+	connectionLife = 10 * time.Second // so that the connections spread over members that have returned
 	requestTimeout = 15 * time.Second
 )
 
@@ -47,11 +48,12 @@ func startLoad(t *testing.T, r *release) *counterLoad {
 	for i := range counters {
 		writers.Go(func() {
 			for t.Context().Err() == nil {
-				err := l.increment(t.Context(), i)
-				l.mu.Lock()
-				l.failures[fmt.Sprint(err)]++
-				l.mu.Unlock()
-				time.Sleep(time.Second)
+				if err := l.increment(t.Context(), i); err != nil {
+					l.mu.Lock()
+					l.failures[err.Error()]++
+					l.mu.Unlock()
+					time.Sleep(time.Second)
+				}
 			}
 		})
 	}
@@ -60,7 +62,7 @@ func startLoad(t *testing.T, r *release) *counterLoad {
 	return l
 }
 
-// increment raises a counter over one connection, until something fails.
+// increment raises a counter over one connection, until its time is up or something fails.
 func (l *counterLoad) increment(ctx context.Context, i int) error {
 	conn, err := (&tls.Dialer{NetDialer: &net.Dialer{Timeout: 3 * time.Second}, Config: l.tls}).DialContext(ctx, "tcp", l.addr)
 	if err != nil {
@@ -83,7 +85,8 @@ func (l *counterLoad) increment(ctx context.Context, i int) error {
 	if _, err := call("AUTH", l.token); err != nil {
 		return err
 	}
-	for c := &l.counters[i]; ctx.Err() == nil; time.Sleep(incrementEvery) {
+	c := &l.counters[i]
+	for end := time.Now().Add(connectionLife); time.Now().Before(end) && ctx.Err() == nil; time.Sleep(incrementEvery) {
 		reply, err := call("INCR", fmt.Sprint("counter:", i))
 		l.mu.Lock()
 		c.sent++
@@ -95,7 +98,7 @@ func (l *counterLoad) increment(ctx context.Context, i int) error {
 			return err
 		}
 	}
-	return ctx.Err()
+	return nil
 }
 
 func (l *counterLoad) record(i int, reply string) {

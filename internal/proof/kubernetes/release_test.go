@@ -92,7 +92,7 @@ func (r *release) expectMembers(t *testing.T, n int) {
 	t.Helper()
 	r.await(t, fmt.Sprintf(`[ "$(kubectl get pods -l app.kubernetes.io/component=member --no-headers | awk '{ printf "%%s %%s,", $2, $3 }')" = %q ]`,
 		strings.Repeat("1/1 Running,", n)))
-	r.await(t, fmt.Sprintf(`spacegrid scale wait 1m; members=$(spacegrid members); echo "$members"; [ "$(grep -c ' alive' <<<"$members")" = %d ]`, n))
+	r.await(t, fmt.Sprintf(`spacegrid scale wait 1m --safe; members=$(spacegrid members); echo "$members"; [ "$(grep -c ' alive' <<<"$members")" = %d ]`, n))
 }
 
 // podIDs returns the ids of the first three members' pods.
