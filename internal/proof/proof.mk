@@ -175,6 +175,7 @@ bin/chaos:
 
 include internal/proof/addresses.mk
 include internal/proof/autoscale.mk
+include internal/proof/backups.mk
 include internal/proof/connectors.mk
 include internal/proof/fencing.mk
 include internal/proof/libraries.mk

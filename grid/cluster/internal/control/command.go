@@ -308,6 +308,8 @@ func decodeFields(d *codec.Decoder, kind commandKind) Command {
 		return &ScaleTo{Members: int(d.Int()), CopiesMayShrink: d.Bool()}
 	case kindSetKeyEvents:
 		return &SetKeyEvents{Flags: d.String(maxKeyEventsBytes)}
+	case kindSetBackups:
+		return decodeSetBackups(d)
 	case kindClaimHost:
 		return &ClaimHost{Host: readHost(d), Before: d.Uint(maxTerm)}
 	case kindReleaseHost:

@@ -173,6 +173,9 @@ func PutState(e *codec.Encoder, s *State) {
 	if s.target.Members > 0 {
 		e.Field(fieldTarget, s.target.encode)
 	}
+	if s.backups != "" {
+		e.Field(fieldBackups, func(e *codec.Encoder) { e.B = append(e.B, s.backups...) })
+	}
 }
 
 // Numbers of the fields behind all others: never reused.
@@ -203,6 +206,8 @@ func (s *State) decodeNumbered(d *codec.Decoder) {
 			d.Err = value.Err
 		case fieldAccess:
 			s.access = string(value.B)
+		case fieldBackups:
+			s.backups = string(value.B)
 		case fieldKeyEvents:
 			s.keyEvents = string(value.B)
 		}
