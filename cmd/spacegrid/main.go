@@ -77,6 +77,7 @@ Try it:
 	root.AddCommand(a.publishCommand(), a.subscribeCommand())
 	root.AddCommand(a.backupCommand())
 	root.AddCommand(a.configCommand(), a.applyCommand())
+	root.AddCommand(a.recoverCommand())
 	cli.ExplainArgs(root)
 	return root
 }

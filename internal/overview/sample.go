@@ -31,6 +31,10 @@ type Sample struct {
 	Disk     *Disk             `json:"disk,omitempty"` // nil without a data directory
 	// ApplyError says why the file of --apply is not in force. It is empty if it is.
 	ApplyError string `json:"apply_error,omitempty"`
+	// Foreign are the members of other clusters that gossip has met, each as "NAME at ADDRESS".
+	Foreign []string `json:"foreign,omitempty"`
+	// Emptied are the voters that have returned without data, if some group has no majority without them.
+	Emptied []string `json:"emptied,omitempty"`
 	// Certificate is nil in an open grid.
 	Certificate *Certificate `json:"certificate,omitempty"`
 	// Views are those of the first MaxSpaces replicated and eventual spaces, by name.
