@@ -3,6 +3,20 @@
 groups:
   - name: spacegrid
     rules:
+      - alert: SpacegridMajorityLost
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="majority-lost"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A majority of a group has lost its data"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridTwoClusters
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="two-clusters"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Two clusters are behind the same seeds"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridNotFormed
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="not-formed"}) == 1
         for: 5m
@@ -150,6 +164,13 @@ groups:
         annotations:
           summary: "There are fewer members than configured copies"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridZoneRisk
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="zone-risk"}) == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The loss of one zone would stop a group"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridMoveBlocked
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="move-blocked"}) == 1
         for: 2m
@@ -241,6 +262,13 @@ groups:
         annotations:
           summary: "The provisioner of a unit has died or hangs"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridApplyFailed
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="apply-failed"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A member cannot apply its --apply file"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridDiskFilling
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="disk-filling"}) == 1
         for: 15m
@@ -267,7 +295,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "A member's backup is overdue"
+          summary: "A backup is overdue, failing or has a gap"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridVersionsDiffer
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="versions-differ"}) == 1

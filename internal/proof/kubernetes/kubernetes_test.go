@@ -32,7 +32,10 @@ var events = []struct {
 var scenarios = []struct {
 	name string
 	run  func(*testing.T)
-}{{"manual", followManual}, {"plain", applyPlainFile}, {"previous", upgradeFromPrevious}, {"workers", runWorkers}, {"backup", backUpAndRestore}}
+}{
+	{"manual", followManual}, {"plain", applyPlainFile}, {"previous", upgradeFromPrevious},
+	{"workers", runWorkers}, {"backup", backUpAndRestore}, {"recover", reinstallAndRecover},
+}
 
 // Nothing that Kubernetes ordinarily does needs an operator: after each event the grid has all of
 // its members and every acknowledged write, no container has restarted by itself, and no log has a secret.
@@ -233,9 +236,22 @@ func backUpAndRestore(t *testing.T) {
 	source := newRelease(t, "backup")
 	install(source, "--set backup.to="+place)
 	source.run(t, "spacegrid write default greeting hello")
-	source.await(t, "spacegrid backup load --from "+place+" default --as copy_$RANDOM | grep -w 1")
+	source.await(t, "copy=copy$RANDOM; spacegrid backup load --from "+place+" default --as $copy; spacegrid read $copy greeting")
 	target := newRelease(t, "restore")
 	install(target, "--set replicas=1,config.restore-from="+place)
 	target.run(t, "spacegrid read default greeting | grep hello")
 	target.upgrade(t, "") // the hook accepts a grid with fewer members than copies
+}
+
+// The data outlives the release, and one command recovers it from the last of three volumes.
+func reinstallAndRecover(t *testing.T) {
+	const read = "spacegrid read default greeting | grep hello"
+	r := newRelease(t, "recover")
+	r.install(t, chart, "")
+	r.run(t, "spacegrid write default greeting hello; helm uninstall spacegrid --wait --cascade foreground")
+	r.install(t, chart, "")
+	r.run(t, read+"; kubectl delete pvc/data-spacegrid-{1,2} pod/spacegrid-{1,2}")
+	r.await(t, "spacegrid recover --accept-loss")
+	r.expectMembers(t, 3)
+	r.run(t, read)
 }
