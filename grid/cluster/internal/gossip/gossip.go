@@ -280,4 +280,11 @@ func (g *Gossip) announceOnce() {
 	if err := g.list.UpdateNode(announceTimeout); err != nil {
 		g.log.Debug("announcing takes long", "err", err)
 	}
+	// The library silently drops the update if it refutes a message about this member at the same
+	// moment, as it does after a restart. Then our own record is unchanged, and the update is retried.
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if want, err := decodeMeta(g.mu.meta); err == nil && g.stop.Err() == nil && g.mu.peers[string(want.Member)].Meta != want {
+		wake.Signal(g.announce)
+	}
 }
