@@ -38,7 +38,7 @@ func newRelease(t *testing.T, namespace string) *release {
 			t.Log(out)
 		}
 		r.logs.check(t, r.secrets(t))
-		r.run(t, "kubectl delete statefulsets,deployments,jobs --all --cascade=orphan; kubectl delete pods --all --now")
+		r.run(t, "kubectl delete statefulsets,deployments,replicasets,jobs --all --cascade=orphan; kubectl delete pods --all --now")
 	})
 	return r
 }
