@@ -160,7 +160,7 @@ type emptiedMeanwhile struct {
 }
 
 func (h emptiedMeanwhile) Serve(ctx context.Context, tx *grid.Txn, _ []byte) ([]byte, error) {
-	if _, err := tx.Read(grid.DefaultSpace, tx.Key()); err != nil {
+	if _, err := tx.Read(grid.DefaultSpace, tx.Key()); errors.Is(err, grid.ErrNotFound) {
 		return []byte("absent"), nil
 	}
 	h.between()

@@ -77,7 +77,7 @@ func (cs *connState) evalOnLeader(c Command) (*txnReplies, error) {
 	if who := cs.login.who; who != nil {
 		pass := who.Pass()
 		if pass.Err != nil {
-			return nil, nil
+			return nil, nil //nolint:nilerr // the port reports it
 		}
 		request.User = who.User()
 		for _, rule := range pass.Rules {

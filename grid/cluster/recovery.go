@@ -28,7 +28,7 @@ type recoveryCoordinator struct {
 func (n *Node) operateRecovery(ctx context.Context, request []byte) (answer []byte, handled bool, err error) {
 	var q recovery.Request
 	if json.Unmarshal(request, &q) != nil || q.Do != recovery.Do {
-		return nil, false, nil
+		return nil, false, nil //nolint:nilerr // it is another kind of request
 	}
 	c := &recoveryCoordinator{n: n, stored: map[MemberID]StoredGrid{}, conditions: map[MemberID]memberCondition{}}
 	plan, err := c.plan(ctx)

@@ -57,6 +57,22 @@ func Check(r io.Reader) error {
 	return err
 }
 
+// restorer writes the frames of a backup into a store.
+type restorer struct {
+	store   *store.Store
+	chain   frameChain
+	header  header
+	member  string
+	account *Account
+	clocks  []byte
+
+	partitions int          // begun so far; the last is the current one
+	space      *store.Space // the current one, or nil
+
+	unsorted      []space.Entry // of that space, not written yet
+	unsortedBytes int
+}
+
 func (x *restorer) read(ctx context.Context, r io.Reader) error {
 	in := bufio.NewReader(r)
 	if err := readMagic(in); err != nil {
@@ -105,22 +121,6 @@ func readMagic(in io.Reader) error {
 		return fmt.Errorf("backup: %w: the backup has format %q, and this program reads up to %q", store.ErrNewerFormat, line[len(magic)], formatStructures)
 	}
 	return nil
-}
-
-// restorer writes the frames of a backup into a store.
-type restorer struct {
-	store   *store.Store
-	chain   frameChain
-	header  header
-	member  string
-	account *Account
-	clocks  []byte
-
-	partitions int          // begun so far; the last is the current one
-	space      *store.Space // the current one, or nil
-
-	unsorted      []space.Entry // of that space, not written yet
-	unsortedBytes int
 }
 
 func (x *restorer) begin(content []byte) (err error) {

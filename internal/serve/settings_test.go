@@ -68,7 +68,7 @@ func TestEveryFlagRoundTrips(t *testing.T) {
 				t.Fatalf("%s=%s: %v", f.Name, text, err)
 			}
 			for _, p := range []*Process{byFile, byVariable} {
-				if shown(&p.Settings, false) != shown(&byFlag.Settings, false) || !reflect.DeepEqual(p.Flags, byFlag.Flags) {
+				if shown(&p.Settings, false) != shown(&byFlag.Settings, false) || !reflect.DeepEqual(p.Flags, byFlag.Flags) { //nolint:govet // the flags hold no error here
 					t.Errorf("--%s=%s shows as %s, and came back as %s", f.Name, text, given(&byFlag.Settings, true), given(&p.Settings, true))
 				}
 			}

@@ -103,9 +103,10 @@ func (p *Process) serveProbes(ctx context.Context, wg *sync.WaitGroup) error {
 	server := &http.Server{
 		ReadHeaderTimeout: startupHeaderTimeout, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Path == "/readyz" || !answerProbe(w, r) {
-				http.Error(w, "[-] member failed: it has left its cluster, and waits for spacegrid scale to\nnot ready", http.StatusServiceUnavailable)
+			if r.URL.Path != "/readyz" && answerProbe(w, r) {
+				return
 			}
+			http.Error(w, "[-] member failed: it has left its cluster, and waits for spacegrid scale to\nnot ready", http.StatusServiceUnavailable)
 		}),
 	}
 	server.SetKeepAlivesEnabled(false)

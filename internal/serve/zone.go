@@ -58,7 +58,7 @@ func nodeLabels(ctx context.Context, node, accountDir string) (map[string]string
 
 	ctx, cancel := context.WithTimeout(ctx, zoneTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+net.JoinHostPort(host, port)+"/api/v1/nodes/"+url.PathEscape(node), http.NoBody)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+net.JoinHostPort(host, port)+"/api/v1/nodes/"+url.PathEscape(node), http.NoBody) //nolint:gosec // the address is that of the pod's API server
 	if err != nil {
 		return nil, err
 	}

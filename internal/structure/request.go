@@ -156,7 +156,7 @@ type Coder struct {
 
 // Encode is [Encode].
 func (k *Coder) Encode(dst []byte, r Request) []byte {
-	k.encoder.b = append(dst, r.code())
+	k.encoder = codec{b: append(dst, r.code())}
 	r.fields(&k.encoder)
 	dst, k.encoder.b = k.encoder.b, nil
 	return dst

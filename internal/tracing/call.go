@@ -78,7 +78,7 @@ func (c *Call) BeginAttempt(ctx context.Context) context.Context {
 		}
 		c.attempts, c.returned, c.failure = c.attempts+1, time.Time{}, abandoned
 		c.span.AddEvent("attempt", trace.WithAttributes(attribute.Int("spacegrid.attempt", c.attempts)))
-		ctx = trace.ContextWithSpan(ctx, c.span)
+		ctx = trace.ContextWithSpan(ctx, c.span) //nolint:fatcontext // the function runs once
 	})
 	return ctx
 }

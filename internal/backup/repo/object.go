@@ -106,7 +106,7 @@ func (r *Repository) put(ctx context.Context, name string, content []byte) error
 		b = append(b, packed...)
 	} else {
 		b[objectPrefix-1] = objectEncrypted
-		b = r.aead.Seal(b, nil, packed, []byte(name))
+		b = r.aead.Seal(b, nil, packed, []byte(name)) //nolint:gosec // this AEAD draws its own nonce, and takes none
 	}
 	if err := r.bucket.Put(ctx, name, binary.LittleEndian.AppendUint32(b, checksum(name, b))); err != nil {
 		return fmt.Errorf("backup: write %s/%s: %w", r.Place, name, err)

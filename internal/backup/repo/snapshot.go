@@ -21,7 +21,7 @@ func partName(snapshot, part uint64) string {
 // catalog. after is the last log object written before the cut. It blocks as the bucket does.
 func (r *Repository) WriteSnapshot(ctx context.Context, after uint64, at time.Time, index []space.SnapshotInfo, write func(io.Writer) error) (Snapshot, error) {
 	w := &partWriter{ctx: ctx, r: r, Snapshot: Snapshot{Log: after + 1, At: at}}
-	b, err := json.Marshal(index)
+	b, err := json.Marshal(index) //nolint:musttag // the names of its fields are public, and so fixed
 	if err == nil {
 		err = r.put(ctx, partName(w.Log, 0), b)
 	}

@@ -120,7 +120,7 @@ func (l *counterLoad) check(t *testing.T) {
 	eventually(t, func() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		for i, c := range l.counters {
+		for i, c := range &l.counters {
 			if c.repliedAt.Before(since) {
 				return fmt.Errorf("counter %d gets no reply: %v", i, l.failures)
 			}
@@ -130,7 +130,7 @@ func (l *counterLoad) check(t *testing.T) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var sum, sent, acknowledged int
-	for _, c := range l.counters {
+	for _, c := range &l.counters {
 		sum, sent, acknowledged = sum+c.value, sent+c.sent, acknowledged+c.acknowledged
 	}
 	t.Logf("sum %d, acknowledged %d, sent %d; longest pause %v; failures %v", sum, acknowledged, sent, l.pause.Round(time.Millisecond), l.failures)

@@ -78,7 +78,7 @@ func (s *State) Settings() string {
 	if s.Level < space.LevelOperations || stored == (storedSettings{}) {
 		return ""
 	}
-	b, err := json.Marshal(stored)
+	b, err := json.Marshal(stored) //nolint:musttag // the names of Pace's fields are released, and so fixed
 	if err != nil {
 		panic(err) // it has only strings and numbers
 	}
@@ -91,7 +91,7 @@ func WithSettings(s *State, text string) (*State, error) {
 		return s, nil
 	}
 	var stored storedSettings
-	if err := json.Unmarshal([]byte(text), &stored); err != nil {
+	if err := json.Unmarshal([]byte(text), &stored); err != nil { //nolint:musttag // as in Settings
 		return nil, fmt.Errorf("cluster: the settings in the stores do not read: %w", err)
 	}
 	next := *s
