@@ -141,13 +141,25 @@ func TestJavaDecodesEveryFormat(t *testing.T) {
 
 	seen := map[string]string{} // by sink and key
 	resets := map[string][3]int{}
+	type message struct {
+		row        string
+		resets     int  // in its partition of the topic, so far
+		afterReset bool // one of them came since the key's previous message
+	}
+	last := map[string]message{}
 	for _, r := range broker.ConsumeInJava(t, topics...) {
 		sink := strings.TrimPrefix(r.Topic, s.topic(""))
 		if n := resets[sink]; r.Op == "m" {
 			n[r.Partition]++
 			resets[sink] = n
 		}
-		seen[sink+" "+r.Key] += strings.TrimPrefix(r.Op, "spacegrid.entry.") + r.Value + " "
+		// A snapshot that is interrupted starts again with another reset, so its rows may come once after each.
+		key, row := sink+" "+r.Key, strings.TrimPrefix(r.Op, "spacegrid.entry.")+r.Value+" "
+		before, known := last[key]
+		now := message{row, resets[sink][r.Partition], known && before.resets < resets[sink][r.Partition]}
+		if last[key] = now; !now.afterReset || !before.afterReset || before.row != row {
+			seen[key] += row
+		}
 	}
 	const (
 		plain = `{"all":[{"a":null}],"b":"aGk=","i":"Infinity","t":"2026-01-02T03:04:05Z","total":9007199254740993,"u":"18446744073709551615","y":true}`
