@@ -24,7 +24,10 @@ func TestContractWithExistingTables(t *testing.T) {
 		names := []string{"space-1_3", "space-2_3", "space-3_3", "space-1_4", "space-2_4", "space-3_4", "jobs_4"}
 		var late []datapump.Fence
 		if strings.Contains(t.Name(), "poison") { // the only check with further partitions
-			late = []datapump.Fence{{Partition: 14, History: space.History{14}}, {Partition: 15, History: space.History{5}}}
+			late = []datapump.Fence{
+				{Partition: 4, History: space.History{4}}, {Partition: 5, History: space.History{5}}, // either may begin after the other has written
+				{Partition: 14, History: space.History{14}}, {Partition: 15, History: space.History{5}},
+			}
 			names = append(names, "space-1_5", "space-2_5", "space-3_5", "space-1_14", "space-1_15", "space-2_15", "space-3_15")
 		}
 		for _, name := range names {
