@@ -58,7 +58,7 @@ func (w *partWriter) flush() error {
 
 func (r *Repository) readIndex(ctx context.Context, s Snapshot) (index []space.SnapshotInfo, err error) {
 	b, err := r.get(ctx, partName(s.Log, 0))
-	if err == nil && json.Unmarshal(b, &index) != nil {
+	if err == nil && json.Unmarshal(b, &index) != nil { //nolint:musttag // as in WriteSnapshot
 		err = r.damaged(partName(s.Log, 0), "does not read")
 	}
 	return index, err
