@@ -285,7 +285,11 @@ func makeWith(fsys vfs.FS, dir string, mode fs.FileMode) error {
 }
 
 // Sync makes the names in dir durable.
+// A nil fsys is the operating system's.
 func Sync(fsys vfs.FS, dir string) error {
+	if fsys == nil {
+		fsys = vfs.Default
+	}
 	d, err := fsys.OpenDir(dir)
 	if err != nil {
 		return err

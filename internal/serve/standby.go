@@ -18,6 +18,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/internal/backoff"
 	"github.com/spacegrid/spacegrid/internal/cert"
+	"github.com/spacegrid/spacegrid/internal/folder"
 	"github.com/spacegrid/spacegrid/internal/manage"
 	"github.com/spacegrid/spacegrid/internal/wire"
 )
@@ -174,20 +175,12 @@ func (p *Process) setAside(now time.Time) error {
 		if err := os.Rename(filepath.Join(dir, name), filepath.Join(aside, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		if err := syncDir(dir); err != nil {
+		if err := folder.Sync(nil, dir); err != nil {
 			return err
 		}
 	}
 	p.notef("its old data is in %s, which can be deleted", aside)
 	return nil
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // pruneLeft makes room for one more subdirectory with old data.

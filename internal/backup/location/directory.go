@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
+	"github.com/spacegrid/spacegrid/internal/folder"
 )
 
 // directory is a repo.Bucket of files, which only their owner may read.
@@ -36,7 +37,7 @@ func (d directory) Put(ctx context.Context, name string, data []byte) error {
 	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
 		err = os.Link(f.Name(), d.path(name))
 	}
-	return errors.Join(err, os.Remove(f.Name()), syncDir(dir))
+	return errors.Join(err, os.Remove(f.Name()), folder.Sync(nil, dir))
 }
 
 // makeDir creates a directory and its parents durably.
@@ -50,15 +51,7 @@ func makeDir(dir string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	return syncDir(filepath.Dir(dir))
-}
-
-func syncDir(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
+	return folder.Sync(nil, filepath.Dir(dir))
 }
 
 func (d directory) Get(ctx context.Context, name string) ([]byte, error) {
