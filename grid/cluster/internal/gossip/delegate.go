@@ -102,7 +102,7 @@ func (d *delegate) put(n *memberlist.Node, status Status) {
 	}
 	p.Meta, p.Gossip = m, addrOf(n)
 	d.mu.peers[n.Name] = p
-	if t, claimed := d.mu.twins[n.Name]; claimed && (compareLives(&m, &t.meta) > 0 || t.meta.Boot == m.Boot && t.addr == p.Gossip) {
+	if t, claimed := d.mu.twins[n.Name]; claimed && (compareRuns(&m, &t.meta) > 0 || t.meta.Boot == m.Boot && t.addr == p.Gossip) {
 		delete(d.mu.twins, n.Name)
 	}
 	d.mu.Unlock()
@@ -139,7 +139,7 @@ func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
 	if err != nil {
 		return
 	}
-	former := compareLives(&theirs, &mine) < 0
+	former := compareRuns(&theirs, &mine) < 0
 	now := time.Now()
 	if former && now.Sub(d.born) < conflictGrace || now.Sub(d.mu.clashed) < conflictInterval {
 		return

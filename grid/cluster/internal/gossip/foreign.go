@@ -30,7 +30,7 @@ func (d *delegate) refuseForeign(n *memberlist.Node, m *Meta) error {
 		}
 	}
 	// The two may have met before one of them had a cluster. Once it is no peer, it is contacted as a seed.
-	if p, known := d.mu.peers[n.Name]; known && p.Gossip == addrOf(n) && compareLives(&p.Meta, m) == 0 {
+	if p, known := d.mu.peers[n.Name]; known && p.Gossip == addrOf(n) && compareRuns(&p.Meta, m) == 0 {
 		delete(d.mu.peers, n.Name)
 		wake.Signal(d.changed)
 	}

@@ -42,7 +42,7 @@ type Gossip struct {
 	conflicts chan *ConflictError // something for OnConflict; one slot
 	announce  chan struct{}       // new meta to be spread; one slot
 	rejoin    chan struct{}       // new seeds; one slot
-	moves     chan twin           // later lives of members at new addresses, for followMove
+	moves     chan twin           // later runs of members at new addresses, for followMove
 	joined    chan struct{}       // closed when another member has been reached
 
 	mu struct {

@@ -27,12 +27,12 @@ type twin struct {
 	succeeds     bool // the process at the known address is gone, so the name moves to addr
 }
 
-// compareLives orders two runs of one member.
-func compareLives(a, b *Meta) int {
+// compareRuns orders two runs of one member.
+func compareRuns(a, b *Meta) int {
 	return cmp.Or(cmp.Compare(a.Incarnation, b.Incarnation), cmp.Compare(a.Boot, b.Boot))
 }
 
-// noteTwin handles a claim to another member's name, unless it is an echo of that member's former life.
+// noteTwin handles a claim to another member's name, unless it is an echo of an earlier run of that member.
 //
 // memberlist accepts a new address only after the name has been dead for reclaimTime, and has no call
 // to change one. So once followMove has confirmed a restart, the address is overwritten in existing.
@@ -42,12 +42,12 @@ func (d *delegate) noteTwin(existing, other *memberlist.Node) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	p, known := d.mu.peers[other.Name]
-	order := compareLives(&theirs, &p.Meta)
+	order := compareRuns(&theirs, &p.Meta)
 	if err != nil || !known || order < 0 || order == 0 && addrOf(other) == p.Gossip {
 		return
 	}
 	t, now := d.mu.twins[other.Name], time.Now()
-	if t.addr != addrOf(other) || compareLives(&theirs, &t.meta) > 0 || now.Sub(t.heard) > TwinTime {
+	if t.addr != addrOf(other) || compareRuns(&theirs, &t.meta) > 0 || now.Sub(t.heard) > TwinTime {
 		t = twin{meta: theirs, addr: addrOf(other), first: now}
 		if order > 0 {
 			select {
@@ -63,7 +63,7 @@ func (d *delegate) noteTwin(existing, other *memberlist.Node) {
 	d.mu.twins[other.Name] = t
 }
 
-// followMove moves a member's name to the address of its later life, as soon as the earlier one is gone.
+// followMove moves a member's name to the address of its later run, as soon as the earlier one is gone.
 func (g *Gossip) followMove(t twin) {
 	name := string(t.meta.Member)
 	if !g.awaitVacancy(&t) {
@@ -79,7 +79,7 @@ func (g *Gossip) followMove(t twin) {
 	// our outdated record of it, which it refutes with a higher sequence number. Echoes can undo either.
 	for range followExchanges {
 		g.exchange([]netip.AddrPort{t.addr})
-		if p := g.peer(name); compareLives(&p.Meta, &t.meta) >= 0 || !g.pause() {
+		if p := g.peer(name); compareRuns(&p.Meta, &t.meta) >= 0 || !g.pause() {
 			return
 		}
 	}
@@ -94,7 +94,7 @@ func (g *Gossip) awaitVacancy(t *twin) bool {
 	name := string(t.meta.Member)
 	for pinged := false; time.Since(t.first) < conflictGrace; pinged = true {
 		switch p := g.peer(name); {
-		case compareLives(&t.meta, &p.Meta) <= 0:
+		case compareRuns(&t.meta, &p.Meta) <= 0:
 			return false // the move is already known
 		case p.Status != Alive:
 			return true
