@@ -1,6 +1,18 @@
 package replica
 
-import "github.com/hashicorp/raft"
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// StallLoop blocks the run loop and its timers, as a pause of the process does.
+func (g *Group) StallLoop(d time.Duration) {
+	_ = g.runInLoop(func() error {
+		time.Sleep(d)
+		return nil
+	})
+}
 
 // HearGone reports a member's process as gone, as the transport does.
 func (g *Group) HearGone(member string) { g.postHint(leaderHint{gone: raft.ServerAddress(member)}) }

@@ -13,6 +13,9 @@ import (
 // failover to raft's election timers.
 const maxHints = 64
 
+// silentBeats is how many heartbeats a leader must miss to count as lost.
+const silentBeats = 4
+
 // leaderHint is evidence that the leader may be lost: a member's process is gone, another voter has
 // sent a report, or this replica has refused its vote to a candidate.
 type leaderHint struct {
@@ -34,7 +37,7 @@ type candidateInfo struct {
 //
 //   - The leader's process is gone: all its connections have closed and its address refuses new
 //     ones.
-//   - The leader has been silent for 1.5 heartbeat timeouts, for example because it is partitioned
+//   - The leader has been silent for 0.8 heartbeat timeouts, for example because it is partitioned
 //     or paused, or its host has disappeared.
 //
 // Raft's own timers handle both cases too, but slowly. Each follower's timer fires at a random
@@ -44,6 +47,8 @@ type candidateInfo struct {
 type earlyCampaigner struct {
 	g            *Group
 	timer        *time.Timer
+	due          time.Time // when the timer should fire
+	resumed      time.Time // when this process was last found to have been paused
 	quorum       *leaderLossQuorum
 	gone         raft.ServerAddress // member whose process appears to be gone; empty if none
 	last         leaderTerm
@@ -70,7 +75,7 @@ type leaderLoss struct {
 
 func newEarlyCampaigner(g *Group) *earlyCampaigner {
 	return &earlyCampaigner{
-		g: g, timer: time.NewTimer(g.cfg.Timing.Heartbeat),
+		g: g, timer: time.NewTimer(0), due: time.Now(),
 		quorum: newLeaderLossQuorum(g.cfg.Self.raftID(), g.cfg.Timing.Heartbeat/2),
 	}
 }
@@ -78,8 +83,19 @@ func newEarlyCampaigner(g *Group) *earlyCampaigner {
 // reportInterval is how often a replica resends its report while the leader is lost.
 func (s *earlyCampaigner) reportInterval() time.Duration { return s.quorum.reportTTL / 2 }
 
-// silenceTimeout is how long a leader may be silent before it counts as lost.
-func (s *earlyCampaigner) silenceTimeout() time.Duration { return s.g.cfg.Timing.Heartbeat * 3 / 2 }
+// silenceTimeout is how long a leader may be silent before it counts as lost: four heartbeats. It is
+// below raft's own timeout, because a replica whose timer has fired cannot campaign early.
+func (s *earlyCampaigner) silenceTimeout() time.Duration { return silentBeats * s.beat() }
+
+// beat is the interval between heartbeats.
+func (s *earlyCampaigner) beat() time.Duration { return s.g.cfg.Timing.Heartbeat / beatsPerTimeout }
+
+// schedule sets the timer for the next check.
+func (s *earlyCampaigner) schedule(now time.Time, delay time.Duration) {
+	delay = max(delay, time.Millisecond)
+	s.due = now.Add(delay)
+	s.timer.Reset(delay)
+}
 
 // handleHint processes one hint.
 func (s *earlyCampaigner) handleHint(h leaderHint) {
@@ -101,11 +117,14 @@ func (s *earlyCampaigner) handleHint(h leaderHint) {
 // replica's turn.
 func (s *earlyCampaigner) check() {
 	now := time.Now()
+	if now.Sub(s.due) >= s.beat()/2 {
+		s.resumed = now
+	}
 	l, lost := s.loss()
 	if !lost {
 		s.quorum.retract()
 		s.reportedAt = time.Time{}
-		s.timer.Reset(s.nextCheck())
+		s.schedule(now, s.nextCheck())
 		return
 	}
 	voters := l.in.voters()
@@ -125,20 +144,22 @@ func (s *earlyCampaigner) check() {
 		s.campaignedAt, s.against = now, l.leaderTerm
 		s.campaign(l)
 	}
-	s.timer.Reset(max(next.Sub(now), time.Millisecond))
+	s.schedule(now, next.Sub(now))
 }
 
 // nextCheck returns the delay until the next check while the leader is not lost.
 func (s *earlyCampaigner) nextCheck() time.Duration {
-	if s.g.current.Load().raft.State() == raft.Leader {
-		return wake.OnBeat(s.reportInterval())
+	if left := s.untilSilent(); left > 0 && s.g.current.Load().raft.State() != raft.Leader {
+		return left
 	}
-	return max(s.silenceTimeout()-s.silence(), s.reportInterval())
+	return wake.OnBeat(s.reportInterval())
 }
 
-// silence returns the time since the last contact with the leader.
-func (s *earlyCampaigner) silence() time.Duration {
-	return time.Since(s.g.current.Load().raft.LastContact())
+// untilSilent returns how much longer the leader may stay silent. If the timer has fired late, this
+// process or its machine was paused, and heartbeats may be waiting unread. The leader then gets one
+// more beat.
+func (s *earlyCampaigner) untilSilent() time.Duration {
+	return max(s.silenceTimeout()-time.Since(s.g.current.Load().raft.LastContact()), s.beat()-time.Since(s.resumed))
 }
 
 // loss returns the lost leader, if this replica is a voter and has lost the leader it follows.
@@ -161,7 +182,7 @@ func (s *earlyCampaigner) lost(l leaderLoss) bool {
 	if s.gone != "" && s.g.cfg.Transport.connected(s.gone) {
 		s.gone = "" // the member has reconnected; a new probe must show that it is gone
 	}
-	return s.gone == raft.ServerAddress(l.leader.Member) || s.silence() >= s.silenceTimeout()
+	return s.gone == raft.ServerAddress(l.leader.Member) || s.untilSilent() <= 0
 }
 
 // broadcastReport records this replica's report and sends it to the other voters.

@@ -154,7 +154,7 @@ func TestADyingListenerIsAskedAgain(t *testing.T) {
 				}
 				cl.crash(old)
 				_, took := cl.successor(old)
-				if early, _, _ := cl.counts(); (early > 0) != c.early && took < 600*time.Millisecond || (took < 100*time.Millisecond) != c.early {
+				if early, _, _ := cl.counts(); (early > 0) != c.early && took < 300*time.Millisecond || (took < 100*time.Millisecond) != c.early {
 					t.Errorf("leaderless for %v, %d early stands", took, early)
 				}
 			})
@@ -296,8 +296,8 @@ func TestTheLongerLogStands(t *testing.T) {
 	})
 }
 
-// A leader that is paused or cut off is replaced when it has been silent for one
-// and a half heartbeat timeouts, not when the last follower's timer fires.
+// A leader that is paused or cut off is replaced when it has been silent for four
+// heartbeats, not when the last follower's timer fires.
 func TestASilentLeaderIsReplacedInTime(t *testing.T) {
 	for seed := range uint64(5) {
 		simulate(t, func(t *testing.T) {
@@ -310,7 +310,7 @@ func TestASilentLeaderIsReplacedInTime(t *testing.T) {
 			for _, m := range c.others(old) {
 				c.net.Cut(old.name, m.name)
 			}
-			if _, took := c.successor(old); took > time.Second {
+			if _, took := c.successor(old); took > 410*time.Millisecond {
 				t.Errorf("leaderless for %v", took)
 			}
 			if _, _, after := c.counts(); after != term+1 {
@@ -325,7 +325,32 @@ func TestASilentLeaderIsReplacedInTime(t *testing.T) {
 	}
 }
 
-// The same holds if the survivor whose timer fires last lacks an entry: the other one refuses its
+// Followers that were paused themselves, for example with their machine, wait for the heartbeats that
+// are on their way.
+func TestPausedFollowersUnseatNobody(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := newCluster(t, 1, false)
+		defer c.close()
+		threeMembers(t, c)
+		leader := c.leader()
+		_, _, term := c.counts()
+		c.write("k", "v")
+		for _, m := range c.others(leader) {
+			c.net.Cut(leader.name, m.name)
+			c.wg.Go(func() { m.group.StallLoop(470 * time.Millisecond) })
+		}
+		time.Sleep(480 * time.Millisecond)
+		for _, m := range c.others(leader) {
+			c.net.Heal(leader.name, m.name)
+		}
+		time.Sleep(time.Second)
+		if early, _, after := c.counts(); early != 0 || after != term {
+			t.Errorf("%d early campaigns, term %d after %d", early, after, term)
+		}
+	})
+}
+
+// A silent leader is also replaced in time if the survivor whose timer fires last lacks an entry: the other one refuses its
 // vote and campaigns again immediately. The timers are raft's, so the test needs several attempts.
 func TestASilentLeaderIsReplacedByTheLongerLog(t *testing.T) {
 	for seed := range uint64(100) {
