@@ -90,6 +90,7 @@ func (n *Node) openReplica(g *Group) (*groupReplica, error) {
 		ID: uint32(id), Self: h.self, Storage: storage, Transport: n.transport,
 		StateMachine: h.fsm, Timing: n.cfg.Timing, Observer: h, Opening: h.opening, Logger: h.log,
 		Packs:            func() bool { return n.control.State().Level >= space.LevelPacked },
+		ReadIndexNote:    h.appendClocks,
 		OnRolledBack:     func() { wake.Signal(h.wake) },
 		OnStateLost:      h.quarantine,
 		OnCommit:         n.monitor.Commits.Observe,

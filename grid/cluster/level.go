@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/codec"
@@ -335,8 +336,9 @@ func (ps *peerServer) logExcluded() {
 
 // haltState stops a state machine at the first log entry that it cannot decode.
 type haltState struct {
-	err error
-	end func(error) // called once
+	err    error
+	halted atomic.Bool // err is set; for other goroutines
+	end    func(error) // called once
 }
 
 func (h *haltState) halt(err error) {
@@ -347,5 +349,6 @@ func (h *haltState) halt(err error) {
 		err = fmt.Errorf("%w: %w", ErrTooNew, err)
 	}
 	h.err = err
+	h.halted.Store(true)
 	h.end(err)
 }

@@ -38,6 +38,9 @@
 // [Group.Confirm]. If Confirm succeeds, the read saw every command that was acknowledged before the
 // read began.
 //
+// In a group of two or three voters, any voter can read its own state instead, after
+// [Transport.ReadIndex] (follower reads).
+//
 // # Single-member fast path
 //
 // A group with one replica and an in-memory log does not need the log. Its owner may modify the
@@ -48,7 +51,7 @@
 // # Failover
 //
 // A leader whose process dies is replaced within milliseconds. A leader that is partitioned or
-// paused is replaced after 1.5 heartbeat timeouts. In both cases, the voter with the longest log
+// paused is replaced after 0.8 heartbeat timeouts. In both cases, the voter with the longest log
 // campaigns as soon as a quorum of voters reports the leader lost. Until then no voter
 // campaigns early against the leader, so broken connections to a live leader and slow disks do not
 // trigger elections.

@@ -23,6 +23,7 @@ type Group struct {
 	machine *raftFSM
 	queue   *proposalQueue
 	confirm *quorumChecker
+	reads   followerReads
 	acks    *ackTracker // outlives raft restarts
 
 	current atomic.Pointer[instance]

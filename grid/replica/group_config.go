@@ -29,7 +29,7 @@ type Timing struct {
 	// Heartbeat is the heartbeat timeout: a follower that has not heard from its leader for this
 	// long starts an election, in the worst case after three times as long. If a quorum has lost
 	// the leader, the election starts earlier: immediately if the leader's process is gone, and
-	// after 1.5 × Heartbeat if it is silent. Default 500 ms.
+	// after 0.8 × Heartbeat if it is silent. Default 500 ms.
 	Heartbeat time.Duration
 	// Election is how long a candidate waits for votes. Default 500 ms.
 	Election time.Duration
@@ -75,6 +75,10 @@ type GroupConfig struct {
 	// join later, must run a release that can read them. It must not block. Nil disables
 	// compression.
 	Packs func() bool
+	// ReadIndexNote appends to dst what the readers of Transport.ReadIndex need to know from this
+	// replica, which leads in term. It returns false if they must not read, and must not block. Nil
+	// means that they never may.
+	ReadIndexNote func(dst []byte, term uint64) ([]byte, bool)
 	// OnRolledBack is called when a follower is found to be rolled back: see Group.RolledBack. It
 	// must not block, and may be nil.
 	OnRolledBack func()

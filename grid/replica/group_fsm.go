@@ -51,6 +51,7 @@ type raftFSM struct {
 	gate     fastPathGate
 	tail     unsyncedTail
 	applied  atomic.Uint64
+	applying atomic.Uint64 // the last entry whose application has begun
 	covered  atomic.Uint64 // last index in the newest snapshot
 	// replaying is set during replayInBackground. If elected then, the replica could not serve yet.
 	replaying   atomic.Bool
@@ -129,6 +130,7 @@ func (m *raftFSM) unlockState() {
 
 // applyLog applies one entry. The caller holds stateSem.
 func (m *raftFSM) applyLog(l *raft.Log) (response any) {
+	m.applying.Store(l.Index)
 	size := len(l.Data)
 	if l.Type == raft.LogCommand {
 		replies := m.applyEntry(l)

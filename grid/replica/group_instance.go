@@ -77,6 +77,7 @@ func (g *Group) openInstance(held uint64) (*instance, error) {
 		follows:             in.follows,
 		mute:                in.diskHung,
 		declinesTransfer:    g.machine.replaying.Load,
+		group:               g,
 	})
 	if err != nil {
 		return nil, err

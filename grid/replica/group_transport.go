@@ -13,10 +13,11 @@ import (
 // tracks the followers' progress from their replies.
 type raftTransport struct {
 	*GroupTransport
-	self   raft.ServerAddress
-	acks   *ackTracker
-	log    alignedLog
-	timing Timing
+	self    raft.ServerAddress
+	acks    *ackTracker
+	log     alignedLog
+	timing  Timing
+	applied func() uint64 // Group.Applied
 	// rolledBack is called when a follower is found to be rolled back. It must not block.
 	rolledBack func(raft.ServerID)
 	instance   atomic.Pointer[instance] // nil until raft has started
@@ -45,7 +46,7 @@ var (
 func newRaftTransport(e *GroupTransport, g *Group) *raftTransport {
 	return &raftTransport{
 		GroupTransport: e, self: g.cfg.Self.raftAddress(), acks: g.acks, log: g.cfg.Storage.log, timing: g.cfg.Timing, rolledBack: g.foundRolledBack,
-		contacts: make(map[raft.ServerID]followerContact),
+		applied: g.Applied, contacts: make(map[raft.ServerID]followerContact),
 	}
 }
 
@@ -97,6 +98,7 @@ func (t *raftTransport) append(id raft.ServerID, args *raft.AppendEntriesRequest
 	if in := t.instance.Load(); in != nil {
 		ours = in.raft.LastIndex()
 	}
+	t.limitCommit(args)
 	floor, err := t.acks.floor(id, args)
 	if err != nil {
 		return err
@@ -154,6 +156,7 @@ func (t *raftTransport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAdd
 	}
 	var last lastSent
 	p.shouldSkip = func(args *raft.AppendEntriesRequest) bool {
+		t.limitCommit(args) // first, so that a commit that is held back is not recorded as sent
 		if _, there := t.contact(id); !there {
 			last = lastSent{} // send the request, so that the pipeline breaks if the follower is gone
 		}

@@ -39,6 +39,7 @@ type peerLink struct {
 	// and maxAppendBytes. It is halved after a late reply and doubled after a fast one, so that a
 	// slow link only gets what it can carry within StaleAfter.
 	appendBytes atomic.Int64
+	reads       readIndexBatcher // of a control link
 
 	mu struct {
 		sync.Mutex
@@ -54,6 +55,7 @@ type peerLink struct {
 func newPeerLink(t *Transport, member raft.ServerAddress, purpose wire.Purpose) *peerLink {
 	l := &peerLink{t: t, member: member, purpose: purpose}
 	l.appendBytes.Store(maxAppendBytes)
+	l.reads.link = l
 	return l
 }
 
@@ -217,6 +219,7 @@ const (
 	kindInstallSnapshot
 	kindConfirm
 	kindLossReport
+	kindReadIndex // from release 0.5.0 on
 )
 
 // appendAddress appends the prefix of a request: the target group and server id.

@@ -51,6 +51,8 @@ type GroupTransportConfig struct {
 	// declinesTransfer reports whether the replica rejects a leadership transfer to it. Nil means
 	// never.
 	declinesTransfer func() bool
+	// group answers queries for the read index. It may be nil.
+	group *Group
 }
 
 // RestartAfterSnapshot reports whether a raft instance whose log ended at lastBefore must be

@@ -123,6 +123,8 @@ func (a *peerConn) handle(f wire.Frame) error {
 		return a.w.Reply(f.ID, nil)
 	case kindConfirm:
 		return a.confirm(f.ID, p)
+	case kindReadIndex:
+		return a.readIndex(f.ID, p)
 	}
 	group, target := parseAddress(p)
 	var cmd any

@@ -28,15 +28,14 @@ func deadline(ctx context.Context) time.Time {
 // unanswered. The request is sent after all of its callers have arrived, so each read sees every
 // write that was acknowledged before the read began.
 func (r *Router) readBatched(ctx context.Context, level rpc.Level, lookups []*Lookup, end time.Time) []*Lookup {
-	state := r.State()
-	if ctx.Err() != nil || r.closed.Load() || !batchableReads(state, lookups) {
+	if !r.batchable(ctx, lookups) {
 		return lookups
 	}
 	for _, l := range lookups {
 		l.Err = errNotRead
 	}
 	if len(lookups) == 1 {
-		r.readOnce(ctx, level, state.Table[lookups[0].Partition], lookups, end)
+		r.readOnce(ctx, level, r.State().Table[lookups[0].Partition], lookups, end)
 	} else {
 		eachGroup(r, lookups, func(l *Lookup) space.PartitionID { return l.Partition }, func(g control.GroupID, of []*Lookup) {
 			r.readOnce(ctx, level, g, of, end)
@@ -51,10 +50,13 @@ func (r *Router) readBatched(ctx context.Context, level rpc.Level, lookups []*Lo
 	return rest
 }
 
-// batchableReads reports whether the lookups are small enough to batch, and can be answered from
-// memory without waiting.
-func batchableReads(state *control.State, lookups []*Lookup) bool {
-	size, last := 0, space.ID(0)
+// batchable reports whether the lookups may be sent, are small enough to batch, and can be answered
+// from memory without waiting.
+func (r *Router) batchable(ctx context.Context, lookups []*Lookup) bool {
+	if ctx.Err() != nil || r.closed.Load() {
+		return false
+	}
+	state, size, last := r.State(), 0, space.ID(0)
 	for _, l := range lookups {
 		if len(l.Key) > space.MaxKeyBytes || int(l.Partition) >= len(state.Table) {
 			return false

@@ -28,6 +28,11 @@ func (r *Router) Read(ctx context.Context, level rpc.Level, lookups []*Lookup) {
 		return
 	}
 	end := deadline(ctx)
+	if level == rpc.Linearizable && r.readReplicas != nil && r.batchable(ctx, lookups) {
+		if lookups = r.readReplicas(ctx, lookups); len(lookups) == 0 {
+			return
+		}
+	}
 	if level != rpc.Local {
 		if lookups = r.readBatched(ctx, level, lookups, end); len(lookups) == 0 {
 			return
@@ -48,6 +53,13 @@ func (r *Router) Read(ctx context.Context, level rpc.Level, lookups []*Lookup) {
 	if len(behind) > 0 {
 		r.read(ctx, rpc.Linearizable, behind)
 	}
+}
+
+// ReadFromReplicas makes r try linearizable reads on the replicas in its process first. read returns
+// the lookups that it has not answered. Call it before r is used. It is not a part of RouterConfig,
+// which is public.
+func ReadFromReplicas(r *Router, read func(context.Context, []*Lookup) []*Lookup) {
+	r.readReplicas = read
 }
 
 // peek is the fast path of Local reads. It answers lookups directly from the replicas in this

@@ -72,6 +72,8 @@ type Router struct {
 	waits       waitPool
 	txns        *Coordinator
 
+	readReplicas func(context.Context, []*Lookup) []*Lookup // nil in a client: see ReadFromReplicas
+
 	searches  leaderSearches
 	refresher tableRefresher
 	closed    atomic.Bool
