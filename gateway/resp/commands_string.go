@@ -14,14 +14,14 @@ import (
 func stringActions() map[string]commandAction {
 	return map[string]commandAction{
 		"append":      {stage: stageAppend},
-		"decr":        {stage: func(cs *connState, c Command) { cs.stageAdd(c, -1) }},
+		"decr":        {stage: stageAddOf(-1)},
 		"decrby":      {stage: func(cs *connState, c Command) { cs.stageAddArg(c, true) }},
 		"get":         {stage: stageGet},
 		"getdel":      {standalone: getDel, onOverlay: getDel},
 		"getex":       {stage: stageGet, standalone: getEx, onOverlay: getEx, stepwise: func(c Command) bool { return len(c.Args) > 2 }},
 		"getrange":    {stage: stageGetRange},
 		"getset":      {standalone: getSet, onOverlay: getSet},
-		"incr":        {stage: func(cs *connState, c Command) { cs.stageAdd(c, 1) }},
+		"incr":        {stage: stageAddOf(1)},
 		"incrby":      {stage: func(cs *connState, c Command) { cs.stageAddArg(c, false) }},
 		"incrbyfloat": {stage: stageIncrByFloat},
 		"mget":        {stage: stageMGet, unbatched: bulkMGet},
@@ -281,10 +281,18 @@ func stageSetRange(cs *connState, c Command) {
 
 // stageWhole stages a mutation of the string at a key, and creates the key if it is absent.
 func (cs *connState) stageWhole(c Command, m space.Mutation, reply func(*connState, *pendingReply)) {
-	cs.addReply(c, cs.do(space.Op{
-		Code: space.OpChange, Key: c.Args[1], Kind: space.KindBytes,
-		Flags: space.FlagCreate | space.FlagReturn, Mutations: []space.Mutation{m},
-	}), 1, reply)
+	cs.addReply(c, cs.do(changeOp(c.Args[1], []space.Mutation{m})), 1, reply)
+}
+
+// changeOp returns the operation that changes or creates a string, and returns it.
+func changeOp(key []byte, ms []space.Mutation) space.Op {
+	return space.Op{Code: space.OpChange, Key: key, Kind: space.KindBytes, Flags: space.FlagCreate | space.FlagReturn, Mutations: ms}
+}
+
+// stageAddOf is stageAdd for a constant. All commands share its mutation, which saves two allocations.
+func stageAddOf(n int64) func(*connState, Command) {
+	add := []space.Mutation{{Code: space.MutAdd, Arg: msgp.AppendInt(nil, n)}}
+	return func(cs *connState, c Command) { cs.addReply(c, cs.do(changeOp(c.Args[1], add)), 1, answerAdd) }
 }
 
 // changedEntry returns the entry that a mutation of a whole string produced. If the mutation

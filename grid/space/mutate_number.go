@@ -198,3 +198,8 @@ func parseFloat(b []byte) (float64, Code) {
 	}
 	return v, OK
 }
+
+// addsToWhole reports whether a mutation adds to a value that is one number, as INCR does.
+func (m *Mutation) addsToWhole() bool {
+	return m.Field == "" && (m.Code == MutAdd || m.Code == MutAddFloat)
+}

@@ -86,3 +86,35 @@ func TestACheckedWriteTakesNoNewMemory(t *testing.T) {
 		}
 	}
 }
+
+// A counter is incremented in place. What an increment has returned, and what a reader holds, stay as
+// they were.
+func TestAnIncrementTakesNoNewMemory(t *testing.T) {
+	p := newPartition(t)
+	apply(t, p, 0, command(put("n", "10000")))
+	held, _ := p.Get(1, []byte("n"))
+	add := []space.Op{{
+		Code: space.OpChange, Space: 1, Key: []byte("n"), Kind: space.KindBytes, Flags: space.FlagReturn,
+		Mutations: []space.Mutation{{Code: space.MutAdd, Arg: []byte{1}}},
+	}}
+	results := make([]space.Result, 1000)
+	for i := range results {
+		if !p.Direct(0, add, results[i:i+1]) {
+			t.Fatal("the increment was declined")
+		}
+	}
+	for i, r := range results {
+		if e := r.Entries[0]; string(e.Key) != "n" || string(e.Value) != fmt.Sprint(10001+i) {
+			t.Fatalf("increment %d has returned %q = %q", i, e.Key, e.Value)
+		}
+	}
+	if string(held.Value) != "10000" {
+		t.Errorf("the reader holds %q", held.Value)
+	}
+	before := p.Status().Bytes
+	for i := range results {
+		if p.Direct(0, add, results[i:i+1]); p.Status().Bytes != before {
+			t.Fatalf("%d bytes have become %d", before, p.Status().Bytes)
+		}
+	}
+}

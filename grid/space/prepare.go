@@ -255,10 +255,12 @@ func (o *Op) returns() bool {
 	return false
 }
 
-// peeks reports whether an operation neither returns a stored entry nor makes the next one of it.
-// Such are those that commit a handler or a transaction.
+// peeks reports whether neither an operation's result nor the entry that it writes refers to the
+// stored value. That is so for those that commit a handler or a transaction, and for counters.
 func (o *Op) peeks() bool {
 	switch o.Code {
+	case OpChange:
+		return len(o.Mutations) == 1 && o.Mutations[0].addsToWhole()
 	case OpCheck, OpCheckValue, OpRespond:
 		return true
 	case OpPrepare:
