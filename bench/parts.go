@@ -16,6 +16,9 @@ var parts = []struct {
 		}.withDefaults().addTo(ctx, r, c.peers(ctx, r, "nats", "olric")...)
 	}},
 	{"durable", CompareConfig.durableWrites},
+	{"single", CompareConfig.singleMember},
+	{"cluster", CompareConfig.clusterPort},
+	{"disk", CompareConfig.diskCost},
 	{"hot", func(c CompareConfig, ctx context.Context, r *Report) error {
 		return r.include(Hot(ctx, HotConfig{Callers: c.Callers, Redis: c.Redis, Load: c.Load, Runs: c.Runs, Progress: c.Progress}))
 	}},

@@ -41,6 +41,33 @@ func TestPartsWithProcesses(t *testing.T) {
 	}
 }
 
+// The parts on many keys measure every cell without a failure, against Redis where it is installed.
+func TestDeployedParts(t *testing.T) {
+	program, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := Compare(t.Context(), CompareConfig{
+		Parts: []string{"single", "cluster", "disk"}, Start: Start{Program: program, Args: memberArgs}, Clients: 2, Callers: []int{8},
+		Runs: 1, Workload: Workload{Keys: 200}, Load: short,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ours := 0
+	for _, c := range r.Cells {
+		if c.Result.Latency.Max == 0 || c.Result.Failed+c.Result.Missed > 0 {
+			t.Errorf("%s at %s: %+v", c.Name, c.Target, c.Result)
+		}
+		if c.Target == "spacegrid" {
+			ours++
+		}
+	}
+	if ours != 11 || len(r.Ratios) != len(r.Cells)-ours {
+		t.Errorf("%d cells of ours, %d in all, and %d ratios", ours, len(r.Cells), len(r.Ratios))
+	}
+}
+
 // A round counts when every subscriber has all of it, and not when changes stay out.
 func TestAudienceCountsWhatArrives(t *testing.T) {
 	b := &broadcaster{}

@@ -35,6 +35,8 @@ type respClient struct {
 	conn net.Conn
 	r    *bufio.Reader
 	out  []byte
+	// increments makes a write an INCR, which ignores the value.
+	increments bool
 
 	// ctx is the context of the last Do; when it ends, reads and writes do. stop
 	// undoes that; it is safe to call when ctx has ended.
@@ -64,9 +66,12 @@ func (c *respClient) Do(ctx context.Context, ops []Op) (Outcome, error) {
 	c.follow(ctx)
 	c.out = c.out[:0]
 	for i := range ops {
-		if ops[i].Read {
+		switch {
+		case ops[i].Read:
 			c.out = appendCommand(c.out, "GET", ops[i].Key)
-		} else {
+		case c.increments:
+			c.out = appendCommand(c.out, "INCR", ops[i].Key)
+		default:
 			c.out = appendCommand(c.out, "SET", ops[i].Key, ops[i].Value)
 		}
 	}
@@ -142,7 +147,7 @@ func (c *respClient) answer(op *Op, out *Outcome) error {
 			out.Failed++
 			out.Err = fmt.Errorf("bench: read %d bytes where %d were written (other data under these keys?)", reply.size, len(op.Value))
 		}
-	case !op.Read && reply.kind == '+':
+	case !op.Read && reply.kind == '+', c.increments && reply.kind == ':':
 	default:
 		return fmt.Errorf("%w: a reply of type %q", ErrReply, reply.kind)
 	}
