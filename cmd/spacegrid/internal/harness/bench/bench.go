@@ -21,7 +21,7 @@ type flags struct {
 
 func (f *flags) register(c *cobra.Command) {
 	p := c.Flags()
-	p.IntVar(&f.workload.Keys, "keys", 0, "how many keys (default 100000, and more in some parts of compare)")
+	p.IntVar(&f.workload.Keys, "keys", 0, "how many keys; some parts of compare use more unless it is set (default 100000)")
 	p.IntVar(&f.workload.ValueSize, "value-bytes", 0, "bytes of a value (default 100)")
 	p.Float64Var(&f.workload.Zipf, "zipf", 0, "skew of the keys; 0 draws them evenly")
 	p.DurationVar(&f.load.Duration, "duration", 5*time.Second, "how long each cell is measured")
