@@ -75,6 +75,23 @@ func (l *peerLink) get(ctx context.Context) (*wire.Conn, error) {
 	}
 }
 
+// request sends one request and returns the body of its reply.
+func (l *peerLink) request(ctx context.Context, kind uint8, encode func([]byte) []byte) ([]byte, error) {
+	conn, err := l.get(ctx)
+	if err != nil {
+		return nil, err
+	}
+	pending, err := conn.Start(ctx, kind, encode)
+	if err != nil {
+		return nil, err
+	}
+	body, err := pending.Wait(ctx)
+	if err != nil {
+		return nil, decodeError(err)
+	}
+	return body, nil
+}
+
 // current returns the connection, a channel to wait on for the dial in progress, or an error.
 func (l *peerLink) current() (*wire.Conn, <-chan struct{}, error) {
 	l.mu.Lock()

@@ -34,17 +34,9 @@ func (t *Transport) Confirm(ctx context.Context, member raft.ServerAddress, item
 	if err != nil {
 		return nil, err
 	}
-	conn, err := l.get(ctx)
+	body, err := l.request(ctx, kindConfirm, func(dst []byte) []byte { return appendConfirm(dst, items) })
 	if err != nil {
 		return nil, err
-	}
-	pending, err := conn.Start(ctx, kindConfirm, func(dst []byte) []byte { return appendConfirm(dst, items) })
-	if err != nil {
-		return nil, err
-	}
-	body, err := pending.Wait(ctx)
-	if err != nil {
-		return nil, decodeError(err)
 	}
 	return parseConfirmed(body, len(items))
 }

@@ -198,19 +198,9 @@ func callIn[Q, R any](ctx context.Context, g *GroupTransport, id raft.ServerID, 
 	if err != nil {
 		return err
 	}
-	conn, err := l.get(ctx)
+	body, err := l.request(ctx, kind, func(dst []byte) []byte { return encode(appendAddress(dst, g.cfg.ID, id), args) })
 	if err != nil {
 		return err
-	}
-	pending, err := conn.Start(ctx, kind, func(dst []byte) []byte {
-		return encode(appendAddress(dst, g.cfg.ID, id), args)
-	})
-	if err != nil {
-		return err
-	}
-	body, err := pending.Wait(ctx)
-	if err != nil {
-		return decodeError(err)
 	}
 	return parseReply(body, parse, resp)
 }

@@ -41,17 +41,9 @@ func (t *Transport) readIndexBatcher(member raft.ServerAddress) *readIndexBatche
 func (l *peerLink) readIndex(timeout time.Duration, queries []readIndexQuery) ([]readIndexAnswer, error) {
 	ctx, cancel := context.WithTimeout(l.t.ctx, timeout)
 	defer cancel()
-	conn, err := l.get(ctx)
+	body, err := l.request(ctx, kindReadIndex, func(dst []byte) []byte { return appendReadIndexQueries(dst, queries) })
 	if err != nil {
 		return nil, err
-	}
-	pending, err := conn.Start(ctx, kindReadIndex, func(dst []byte) []byte { return appendReadIndexQueries(dst, queries) })
-	if err != nil {
-		return nil, err
-	}
-	body, err := pending.Wait(ctx)
-	if err != nil {
-		return nil, decodeError(err)
 	}
 	return parseReadIndexAnswers(body, len(queries))
 }
