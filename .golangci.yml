@@ -95,8 +95,8 @@ linters:
         - (net.Conn).Close
         - (net.Listener).Close
         - (*github.com/gorilla/websocket.Conn).Close
-        - (*github.com/spacegrid/spacegrid/internal/wire.Conn).Close
-        - (*github.com/spacegrid/spacegrid/internal/wire.Writer).Close
+        - (*github.com/spacegrid/spacegrid/internal/network/wire.Conn).Close
+        - (*github.com/spacegrid/spacegrid/internal/network/wire.Writer).Close
         # Text for a person; where a lost write matters, a bufio.Writer keeps the
         # error until Flush.
         - fmt.Fprint

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/ports"
+	"github.com/spacegrid/spacegrid/internal/sys/ports"
 )
 
 // startTimeout bounds how long a server may take until it answers.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/ports"
-	"github.com/spacegrid/spacegrid/internal/serve"
+	"github.com/spacegrid/spacegrid/internal/server/serve"
+	"github.com/spacegrid/spacegrid/internal/sys/ports"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 

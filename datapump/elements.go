@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/structure/structchange"
+	"github.com/spacegrid/spacegrid/internal/entry/structchange"
 )
 
 // ElementSink is a Sink that may take structures: lists, sets, sorted sets, maps and streams.

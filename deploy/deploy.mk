@@ -1,7 +1,7 @@
 # The image, the packages, the chart and their tests. The Makefile includes this file.
 
 # VERSION and IMAGE are common in the environment, so only the command line overrides these.
-VERSION  := $(shell sed -n 's/^const Program = "\(.*\)"/\1/p' internal/version/*.go)
+VERSION  := $(shell sed -n 's/^const Program = "\(.*\)"/\1/p' internal/sys/version/*.go)
 ARCH     := $(shell $(GO) env GOARCH)
 ARCHES   := $(ARCH)# amd64, arm64 or both
 IMAGE    := spacegrid

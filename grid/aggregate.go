@@ -13,7 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/gocodec"
+	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 )
 
 // AggregateSpec specifies what an aggregate query computes; see package aggregate.

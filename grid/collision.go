@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // ReplayCollision repeats the write that lost a collision in an eventual space, waits until that is

@@ -2,7 +2,7 @@ package grid
 
 import (
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/declared"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 // keepCurrent makes a remote handle track altered definitions from here on, as a member does.

@@ -12,8 +12,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
-	"github.com/spacegrid/spacegrid/internal/access/accesstest"
-	"github.com/spacegrid/spacegrid/internal/cert"
+	"github.com/spacegrid/spacegrid/internal/network/cert"
+	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
 )
 
 // The gossip key is changed member by member, and all of them stay alive in each other's view. Afterwards a

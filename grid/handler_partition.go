@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/hosting"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 // AllowPartialQuery declares that this handler run intends to search a space only in the request's

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/locks"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
 // ErrLockHeld means that a lock was not acquired, because others hold it or wait for it.

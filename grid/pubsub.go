@@ -7,8 +7,8 @@ import (
 	"iter"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/hosting"
-	"github.com/spacegrid/spacegrid/internal/pubsub"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
+	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 )
 
 // ErrMissedMessages ends a [Subscription] that has missed messages, or may have: it was not read, its

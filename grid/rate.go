@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/access"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
 // maxRateWindow limits the time in which a limit refills, far below an overflow of the clock.

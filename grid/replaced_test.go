@@ -12,8 +12,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
-	"github.com/spacegrid/spacegrid/internal/store"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/disk/store"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 // gridSite is one address on a simulated network, at which one single-member grid follows another.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/scatter"
+	"github.com/spacegrid/spacegrid/internal/service/scatter"
 )
 
 // scatterSlice is the time after which a leader starts no more parts for one answer. It limits the work

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/scatter"
+	"github.com/spacegrid/spacegrid/internal/service/scatter"
 )
 
 // scatterLook is the number of entries between two checks of a part's context.

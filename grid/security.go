@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
-	"github.com/spacegrid/spacegrid/internal/access"
-	"github.com/spacegrid/spacegrid/internal/cert"
+	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/network/cert"
 )
 
 // Security holds the settings of a secured grid: see [Config].

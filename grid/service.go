@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
-	"github.com/spacegrid/spacegrid/internal/hosting"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 // callService is Call and CallOnce without a key. An empty id is generated.

@@ -5,7 +5,7 @@ import (
 	"iter"
 
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 // List is a handle to a list of values, which Redis clients see as a list.

@@ -5,7 +5,7 @@ import (
 	"iter"
 
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 // Map is a handle to a map from names to values, which Redis clients see as a hash. See [List] for

@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 // HashSet is a handle to an unordered set of values, which Redis clients see as a set. Values are

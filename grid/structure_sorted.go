@@ -10,7 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 var errNaNScore = &space.Error{Code: space.CodeInvalid, Detail: "a score that is not a number", Hint: "use math.Inf for an open end"}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 // Stream is a handle to an append-only log of values with consumer groups, which Redis clients see as

@@ -6,9 +6,9 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/keylock"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/backoff"
-	"github.com/spacegrid/spacegrid/internal/keylock"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 const (

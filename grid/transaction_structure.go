@@ -10,8 +10,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/structure"
-	"github.com/spacegrid/spacegrid/internal/structure/structop"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+	"github.com/spacegrid/spacegrid/internal/entry/structop"
 )
 
 // A transaction commits its requests for a structure, and not the resulting elements. It tries each out first to get

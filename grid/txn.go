@@ -3,7 +3,7 @@ package grid
 import (
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/declared"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 // Txn is the older form of [Tx]; new code takes a Tx, as a processingunit.Method does. Txn is the

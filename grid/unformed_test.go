@@ -9,7 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/ports"
+	"github.com/spacegrid/spacegrid/internal/sys/ports"
 )
 
 // A member that waits for the others does not know the partitions. It says so instead of answering

@@ -3,7 +3,7 @@ package grid
 import (
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/gocodec"
+	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 )
 
 // Version is an entry's version: the sequence number of the change that wrote it, within its

@@ -23,7 +23,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/spacegrid/spacegrid/internal/serve"
+	"github.com/spacegrid/spacegrid/internal/server/serve"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 

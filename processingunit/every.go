@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/hosting"
-	"github.com/spacegrid/spacegrid/internal/jobstate"
+	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 // clockCheckInterval is how often a waiting schedule checks the wall clock, because a partition's

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/jobstate"
+	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
 )
 
 // unfitPause is how long an entry stays hidden after a worker failed to decode it.

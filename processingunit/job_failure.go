@@ -6,9 +6,9 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/hosting"
-	"github.com/spacegrid/spacegrid/internal/jobs"
-	"github.com/spacegrid/spacegrid/internal/jobstate"
+	"github.com/spacegrid/spacegrid/internal/admin/jobs"
+	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 // isRefusal reports whether application code has returned err on purpose. A timeout or a panic in a

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/jobs"
+	"github.com/spacegrid/spacegrid/internal/admin/jobs"
 )
 
 // Cancel removes a job that is ready, snoozed or waiting for a retry from the space queue. The key is

@@ -7,9 +7,9 @@ import (
 	"runtime/debug"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/dispatch"
-	"github.com/spacegrid/spacegrid/internal/gocodec"
-	"github.com/spacegrid/spacegrid/internal/hosting"
+	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+	"github.com/spacegrid/spacegrid/internal/service/dispatch"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 // Service names a handler that runs on any instance of its unit, member or worker, and the types of its

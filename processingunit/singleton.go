@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/jobstate"
+	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
 )
 
 // taskSpace has an entry for each schedule and watch. The claim on it works as a leader election:

@@ -10,9 +10,9 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/gocodec"
-	"github.com/spacegrid/spacegrid/internal/jobstate"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
 )
 
 // Step is one step of a saga: see [Steps].

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/store"
+	"github.com/spacegrid/spacegrid/internal/disk/store"
 )
 
 // Browse calls fn for the stored entries of a space behind a key, in the order of keys,

@@ -2,7 +2,7 @@ package reader
 
 import (
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/store"
+	"github.com/spacegrid/spacegrid/internal/disk/store"
 )
 
 // element adds an element to the open frame, as a change that has no key and no seq.

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/store"
+	"github.com/spacegrid/spacegrid/internal/disk/store"
 )
 
 // ErrNotStored is returned for a partition that the store holds nothing of.

@@ -7,7 +7,7 @@ import (
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
-	"github.com/spacegrid/spacegrid/internal/tracing"
+	"github.com/spacegrid/spacegrid/internal/network/tracing"
 )
 
 // spanQueue is the SDK's batch processor with a count of every span that is lost. That processor does not

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/spacegrid/spacegrid/grid/gridtest"
-	"github.com/spacegrid/spacegrid/internal/tracing"
+	"github.com/spacegrid/spacegrid/internal/network/tracing"
 )
 
 // Without a usable address of a collector, nothing is installed and no goroutine starts. A setting that

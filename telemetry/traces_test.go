@@ -24,10 +24,10 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/client"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
-	"github.com/spacegrid/spacegrid/internal/access/accesstest"
-	"github.com/spacegrid/spacegrid/internal/cert"
-	"github.com/spacegrid/spacegrid/internal/dispatch"
-	"github.com/spacegrid/spacegrid/internal/tracing"
+	"github.com/spacegrid/spacegrid/internal/network/cert"
+	"github.com/spacegrid/spacegrid/internal/network/tracing"
+	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
+	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 

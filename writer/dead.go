@@ -10,7 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/store"
+	"github.com/spacegrid/spacegrid/internal/disk/store"
 )
 
 // parkedFlag marks the record of a change that waits.

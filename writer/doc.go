@@ -16,5 +16,5 @@
 //
 // It keeps no state of its own: two writers over one store, of two pumps, are
 // kept apart by the store's transactions. It does not decide when to write
-// (datapump), nor how it is stored (internal/store).
+// (datapump), nor how it is stored (internal/disk/store).
 package writer

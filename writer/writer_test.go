@@ -13,7 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/datapump/sinktest"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/store"
+	"github.com/spacegrid/spacegrid/internal/disk/store"
 	"github.com/spacegrid/spacegrid/writer"
 	"github.com/spacegrid/spacegrid/writer/writertest"
 )

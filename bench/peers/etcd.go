@@ -5,7 +5,7 @@ import (
 
 	etcd "go.etcd.io/etcd/client/v3"
 
-	"github.com/spacegrid/spacegrid/internal/ports"
+	"github.com/spacegrid/spacegrid/internal/sys/ports"
 )
 
 func startEtcd(ctx context.Context, s *servers) (c client, err error) {

@@ -10,7 +10,7 @@ import (
 	"github.com/olric-data/olric"
 	"github.com/olric-data/olric/config"
 
-	"github.com/spacegrid/spacegrid/internal/ports"
+	"github.com/spacegrid/spacegrid/internal/sys/ports"
 )
 
 const aboutOlric = "0.7.0, three members in the measuring process, one synchronous backup"

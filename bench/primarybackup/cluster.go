@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 // backupsMax bounds a cluster to what can be compared with: a primary and this

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 // queueMax bounds the writes that wait for their batch; connections are not

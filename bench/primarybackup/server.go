@@ -5,7 +5,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 // server accepts connections and runs one goroutine for each, until it is

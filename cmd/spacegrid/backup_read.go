@@ -14,8 +14,8 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/internal/backup/location"
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
-	"github.com/spacegrid/spacegrid/internal/broker"
-	"github.com/spacegrid/spacegrid/internal/store"
+	"github.com/spacegrid/spacegrid/internal/connect/broker"
+	"github.com/spacegrid/spacegrid/internal/disk/store"
 )
 
 // backupReader completes a subcommand that reads the storage at --from, with this process's own credentials.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/msgp"
-	"github.com/spacegrid/spacegrid/internal/scatter"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/service/scatter"
 )
 
 func (a *app) callCommand() *cobra.Command {

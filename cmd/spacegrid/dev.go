@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/serve"
-	"github.com/spacegrid/spacegrid/internal/version"
+	"github.com/spacegrid/spacegrid/internal/server/serve"
+	"github.com/spacegrid/spacegrid/internal/sys/version"
 )
 
 func (a *app) devCommand() *cobra.Command {

@@ -12,10 +12,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/fdlimit"
-	"github.com/spacegrid/spacegrid/internal/folder"
-	"github.com/spacegrid/spacegrid/internal/overview"
-	"github.com/spacegrid/spacegrid/internal/serve"
+	"github.com/spacegrid/spacegrid/internal/disk/folder"
+	"github.com/spacegrid/spacegrid/internal/server/serve"
+	"github.com/spacegrid/spacegrid/internal/status/overview"
+	"github.com/spacegrid/spacegrid/internal/sys/fdlimit"
 )
 
 // syncTries is how many syncs are timed.

@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/spacegrid/spacegrid/internal/overview"
+	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
 // A cluster in which no member is ready is a grave finding, and one with some ready members a warning.

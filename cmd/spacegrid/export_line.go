@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // The names in a line that has an entry's key beside its value:

@@ -7,7 +7,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/spacegrid/spacegrid/internal/table"
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/table"
 )
 
 // check is a dry run of the import. It takes every row that can be read twice through the

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spacegrid/spacegrid/internal/table"
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/table"
 )
 
 // The sample of a pipe ends at its limit in bytes, however few rows that is.

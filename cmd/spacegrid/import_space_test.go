@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/table"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/table"
 )
 
 // The path that a column is declared with leads to the one field of its name,

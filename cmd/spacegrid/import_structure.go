@@ -8,8 +8,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/structure"
-	"github.com/spacegrid/spacegrid/internal/structure/structjson"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+	"github.com/spacegrid/spacegrid/internal/entry/structjson"
 )
 
 // structureLine is a line of a structure: its entry, or some of its elements.

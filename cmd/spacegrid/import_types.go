@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/table"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/table"
 )
 
 // cellText is the type of a column whose cells are kept as they are written.

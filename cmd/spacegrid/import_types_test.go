@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/table"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/table"
 )
 
 // A column is read as the space declares it, whatever its cells look like.

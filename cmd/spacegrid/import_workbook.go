@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
-	"github.com/spacegrid/spacegrid/internal/workbook"
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/workbook"
 )
 
 // convertWorkbook replaces an input that is a workbook with the CSV text of one sheet, and sets the

@@ -11,7 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/jobs"
+	"github.com/spacegrid/spacegrid/internal/admin/jobs"
 )
 
 func (a *app) jobsCommand() *cobra.Command {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/jobstate"
-	"github.com/spacegrid/spacegrid/internal/overview"
+	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
+	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
 // jobsOverview returns the overview, or an error if it cannot have the queues and schedules.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/lockport"
+	"github.com/spacegrid/spacegrid/internal/admin/lockport"
 )
 
 func (a *app) lockCommand() *cobra.Command {

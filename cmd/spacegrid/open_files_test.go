@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/fdlimit"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
-	"github.com/spacegrid/spacegrid/internal/serve"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/server/serve"
+	"github.com/spacegrid/spacegrid/internal/sys/fdlimit"
 )
 
 // idleConns is more than a limitedMember has descriptors.

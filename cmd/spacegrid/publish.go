@@ -9,7 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/pubsub"
+	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 )
 
 func (a *app) publishCommand() *cobra.Command {

@@ -15,7 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/datapump/filter"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // maxListed is how many dead letters a member gives at a time: a larger limit would

@@ -14,7 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/sinkkinds"
+	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 )
 
 // maxConfigBytes bounds a file of settings.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/overview"
+	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
 // sinkLine is one sink over all members.

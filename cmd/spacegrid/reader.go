@@ -13,9 +13,9 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/overview"
-	"github.com/spacegrid/spacegrid/internal/sinkkinds"
-	"github.com/spacegrid/spacegrid/internal/source"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
+	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
 func (a *app) readerCommand() *cobra.Command {

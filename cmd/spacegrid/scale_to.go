@@ -11,8 +11,8 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
-	"github.com/spacegrid/spacegrid/internal/manage"
-	"github.com/spacegrid/spacegrid/internal/scale"
+	"github.com/spacegrid/spacegrid/internal/admin/manage"
+	"github.com/spacegrid/spacegrid/internal/status/scale"
 )
 
 func (a *app) scaleToCommand() *cobra.Command {

@@ -18,7 +18,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/spacegrid/spacegrid/internal/pgtable/pgtabletest"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable/pgtabletest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/sinkkinds"
+	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 )
 
 // sinkStartTimeout bounds how long sink add and sink alter wait for a sink to start.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/hotkeys"
-	"github.com/spacegrid/spacegrid/internal/overview"
+	"github.com/spacegrid/spacegrid/internal/admin/hotkeys"
+	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
 func (a *app) topCommand() *cobra.Command {

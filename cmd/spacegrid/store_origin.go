@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/store"
+	"github.com/spacegrid/spacegrid/internal/disk/store"
 	"github.com/spacegrid/spacegrid/writer"
 )
 

@@ -12,9 +12,9 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/provision"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/autoscale"
-	"github.com/spacegrid/spacegrid/internal/serve"
-	"github.com/spacegrid/spacegrid/internal/unitstore"
+	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
+	"github.com/spacegrid/spacegrid/internal/admin/unitstore"
+	"github.com/spacegrid/spacegrid/internal/server/serve"
 )
 
 func (a *app) unitCommand() *cobra.Command {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/dispatch"
-	"github.com/spacegrid/spacegrid/internal/unitload"
+	"github.com/spacegrid/spacegrid/internal/admin/unitload"
+	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 )
 
 // unitSummary is a row of unit list.

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
-	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
 func (a *app) userCommand() *cobra.Command {

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
-	"github.com/spacegrid/spacegrid/internal/version"
+	"github.com/spacegrid/spacegrid/internal/sys/version"
 )
 
 type versionInfo struct {

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
-	"github.com/spacegrid/spacegrid/internal/version"
+	"github.com/spacegrid/spacegrid/internal/sys/version"
 )
 
 // The program says its release in one word, to people and to programs.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/datapump/remote"
-	"github.com/spacegrid/spacegrid/internal/folder"
-	"github.com/spacegrid/spacegrid/internal/serve"
-	"github.com/spacegrid/spacegrid/internal/sinkkinds"
-	"github.com/spacegrid/spacegrid/internal/store"
+	"github.com/spacegrid/spacegrid/internal/disk/folder"
+	"github.com/spacegrid/spacegrid/internal/disk/store"
+	"github.com/spacegrid/spacegrid/internal/server/serve"
+	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 	"github.com/spacegrid/spacegrid/writer"
 )
 

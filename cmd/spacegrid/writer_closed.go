@@ -6,9 +6,9 @@ import (
 	"net"
 	"sync"
 
-	"github.com/spacegrid/spacegrid/internal/access"
-	"github.com/spacegrid/spacegrid/internal/cert"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/network/cert"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 // closePort lets only the members of a closed grid reach a writer, if it belongs to one. Its

@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"github.com/spacegrid/spacegrid/datapump/remote"
-	"github.com/spacegrid/spacegrid/internal/store"
+	"github.com/spacegrid/spacegrid/internal/disk/store"
 )
 
 // checkWriterFolder refuses a member's data directory before anything in it is touched: the

@@ -15,7 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/datapump/filter"
 	"github.com/spacegrid/spacegrid/datapump/sinktest"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // The model of a transform works on decoded maps.

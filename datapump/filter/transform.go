@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // Path leads to a field: names between dots, those with a dot or quote in them in

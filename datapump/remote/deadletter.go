@@ -7,7 +7,7 @@ import (
 	"io"
 
 	"github.com/spacegrid/spacegrid/datapump"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 // List implements datapump.DeadLetters.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/structure/structchange"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/entry/structchange"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 // errOldWriter makes a partition wait. Leaving its structures out would make the writer's store incomplete for good.

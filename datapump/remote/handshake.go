@@ -7,7 +7,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 // Protocol versions. The version is the first field of the handshake, and a writer accepts all of

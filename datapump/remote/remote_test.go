@@ -12,8 +12,8 @@ import (
 	"github.com/spacegrid/spacegrid/datapump/remote"
 	"github.com/spacegrid/spacegrid/datapump/sinktest"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/store"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/disk/store"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 	"github.com/spacegrid/spacegrid/writer"
 	"github.com/spacegrid/spacegrid/writer/writertest"
 )

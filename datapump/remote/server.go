@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/spacegrid/spacegrid/datapump"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/datapump/remote"
 	"github.com/spacegrid/spacegrid/datapump/sinktest"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 // stub is a sink that a test gives a say in a call.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/datapump"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/structure/structchange"
+	"github.com/spacegrid/spacegrid/internal/entry/structchange"
 )
 
 // Content is what readers can see of a partition: the encoded definition of each

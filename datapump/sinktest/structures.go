@@ -12,10 +12,10 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/msgp"
-	"github.com/spacegrid/spacegrid/internal/structure"
-	"github.com/spacegrid/spacegrid/internal/structure/structop"
-	"github.com/spacegrid/spacegrid/internal/structure/structuretest"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure/structuretest"
+	"github.com/spacegrid/spacegrid/internal/entry/structop"
 )
 
 // RunStructures checks a datapump.ElementSink with lists, sets, sorted sets, maps and streams. open returns an empty

@@ -1,5 +1,5 @@
 # Alerts for Spacegrid. Scrape each cluster as a separate job whose name starts with "spacegrid".
-# Written by: go test ./internal/monitoring -update
+# Written by: go test ./internal/status/monitoring -update
 groups:
   - name: spacegrid
     rules:

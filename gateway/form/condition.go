@@ -6,11 +6,11 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/spacegrid/spacegrid/gateway/internal/strictjson"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/msgp"
-	"github.com/spacegrid/spacegrid/internal/strictjson"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // ConditionError says what is wrong with the text of a condition, and where.

@@ -4,10 +4,10 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/spacegrid/spacegrid/gateway/internal/strictjson"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/msgp"
-	"github.com/spacegrid/spacegrid/internal/strictjson"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // MaxMutations bounds the mutations of one change: a record has tens of fields,

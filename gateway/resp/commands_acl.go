@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
 // aclActions returns the commands that manage the users of a secured grid. An unsecured grid has a

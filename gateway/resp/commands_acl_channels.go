@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
 // channelRules returns the rules that the channel modifiers of ACL SETUSER grant, and whether they first

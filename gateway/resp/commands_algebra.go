@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 // Unions, intersections and differences of sets and sorted sets. An intersection reads only its smallest input, and a

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"math"
 
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 const (

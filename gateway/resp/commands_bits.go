@@ -7,7 +7,7 @@ import (
 	"math/bits"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/bitfield"
+	"github.com/spacegrid/spacegrid/internal/encoding/bitfield"
 )
 
 // Commands on the bits of a string. Writes are one mutation, so they never conflict. Reads get the whole string.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/pubsub"
+	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 )
 
 // Commands on the connection itself.

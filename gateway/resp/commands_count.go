@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/meter"
+	"github.com/spacegrid/spacegrid/internal/status/meter"
 )
 
 // Request metrics. Each command is counted once, with the result of its own reply. A command that

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/pubsub"
+	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 )
 
 // redisVersion is the Redis version whose commands and replies this server follows. Some clients

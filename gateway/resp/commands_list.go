@@ -1,6 +1,6 @@
 package resp
 
-import "github.com/spacegrid/spacegrid/internal/structure"
+import "github.com/spacegrid/spacegrid/internal/encoding/structure"
 
 // Commands on one list. Those that choose between keys, or move an element, are in commands_pop.go.
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
 // loginState is the authentication state of a connection to a secured grid.

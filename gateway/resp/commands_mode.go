@@ -7,7 +7,7 @@ import (
 	"math"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/hosting"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 // Commands on replicated and eventual spaces.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/snapshot"
+	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 )
 
 // Multi-key commands outside MULTI: MSET, DEL, EXISTS and MGET.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // integer parses an integer as strictly as Redis does: no plus sign, no leading zero and no spaces.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/hosting"
-	"github.com/spacegrid/spacegrid/internal/pubsub"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
+	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 )
 
 // execTries limits the attempts to commit a single-partition overlay transaction. After optimisticTries, it

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 // Commands that pop from the first of several keys that has elements, or move an element between lists. Each has a

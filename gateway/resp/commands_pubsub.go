@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/access"
-	"github.com/spacegrid/spacegrid/internal/pubsub"
+	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 )
 
 // PUBLISH and PUBSUB. Their counts cover the whole grid, because a plain client asks only one member.

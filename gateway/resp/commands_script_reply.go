@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"strconv"
 
-	"github.com/spacegrid/spacegrid/internal/lua"
+	"github.com/spacegrid/spacegrid/gateway/internal/lua"
 )
 
 // Conversions between replies and Lua values.

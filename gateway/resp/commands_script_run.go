@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/lua"
+	"github.com/spacegrid/spacegrid/gateway/internal/lua"
 )
 
 // The limits of one run of a script. A script that exceeds one has no effect.

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/spacegrid/spacegrid/gateway/internal/lua"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/lua"
 )
 
 // SCRIPT LOAD stores a script's source in a system space, so that every member can run it. EVAL only puts

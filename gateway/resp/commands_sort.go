@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 // SORT and SORT_RO. They run on an overlay, and each key that a pattern names counts towards its limits.

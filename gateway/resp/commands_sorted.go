@@ -6,7 +6,7 @@ import (
 	"math"
 	"strconv"
 
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 // Commands on one sorted set.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // spaceCall calls a handler of a processing unit. An empty key calls a service. The request and the

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // entryReply is an entry prepared for encoding in a reply.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/lockport"
+	"github.com/spacegrid/spacegrid/internal/admin/lockport"
 )
 
 // The commands of locks, elections and rate limits. They use the system spaces, whichever database

@@ -5,8 +5,8 @@ import (
 	"math"
 	"strconv"
 
-	"github.com/spacegrid/spacegrid/internal/msgp"
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 // Commands on the entries of a stream. An entry is stored as a msgpack array of its names and values.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // Commands on strings, which are entries of opaque bytes.

@@ -8,8 +8,8 @@ import (
 	"maps"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/structure"
-	"github.com/spacegrid/spacegrid/internal/structure/structop"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+	"github.com/spacegrid/spacegrid/internal/entry/structop"
 )
 
 // What the commands on lists, sets, sorted sets and streams have in common.

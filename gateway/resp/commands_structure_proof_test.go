@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid/gridtest"
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 // A range of more members than one request changes is removed in steps, before the next command of the pipeline. In a

@@ -3,7 +3,7 @@ package resp
 import (
 	"slices"
 
-	"github.com/spacegrid/spacegrid/internal/pubsub"
+	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 )
 
 // The SUBSCRIBE family. Its commands answer with one push for each channel, so they cannot be part of

@@ -1,6 +1,6 @@
 package resp
 
-import "github.com/spacegrid/spacegrid/internal/glob"
+import "github.com/spacegrid/spacegrid/internal/encoding/glob"
 
 // Glob is a compiled pattern for KEYS and SCAN. * matches any run of bytes, ? matches any byte,
 // [abc], [a-z] and [^a] match one byte of a set, and \ escapes the next byte. A Glob is immutable

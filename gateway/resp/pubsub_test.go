@@ -14,9 +14,9 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/access/accesstest"
-	"github.com/spacegrid/spacegrid/internal/structure"
-	"github.com/spacegrid/spacegrid/internal/structure/structop"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+	"github.com/spacegrid/spacegrid/internal/entry/structop"
+	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
 )
 
 // pushes returns all that arrives until the connection has been quiet for a second, in simulated time.

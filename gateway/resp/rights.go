@@ -3,7 +3,7 @@ package resp
 import (
 	"strings"
 
-	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
 // rightScope says which resources a command needs its right on.

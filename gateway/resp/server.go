@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/fdlimit"
-	"github.com/spacegrid/spacegrid/internal/hosting"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
+	"github.com/spacegrid/spacegrid/internal/sys/fdlimit"
 )
 
 const (

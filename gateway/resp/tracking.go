@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spacegrid/spacegrid/gateway/internal/strictjson"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/strictjson"
 )
 
 // The media types of bodies.

@@ -4,10 +4,10 @@ import (
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/gateway/form"
+	"github.com/spacegrid/spacegrid/gateway/internal/strictjson"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/strictjson"
 )
 
 const (

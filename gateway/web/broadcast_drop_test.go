@@ -6,7 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/access/accesstest"
+	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
 )
 
 // Subscriptions that share a watch are each told when their space is dropped.

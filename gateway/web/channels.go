@@ -12,10 +12,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/access"
-	"github.com/spacegrid/spacegrid/internal/msgp"
-	"github.com/spacegrid/spacegrid/internal/pubsub"
-	"github.com/spacegrid/spacegrid/internal/tracing/porttrace"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/network/tracing/porttrace"
+	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 )
 
 // Pub/sub: the route that publishes, and the WebSocket messages subscribe and publish.

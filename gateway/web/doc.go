@@ -8,7 +8,7 @@
 // # Entries
 //
 // An entry with fields is a JSON object. Integers stay integers, and values that JSON cannot
-// represent use the reserved objects of internal/msgp. An entry of opaque bytes is
+// represent use the reserved objects of internal/encoding/msgp. An entry of opaque bytes is
 // application/octet-stream, or {"$bytes": "…"} inside JSON. An entry's version is its ETag, so
 // If-Match and If-None-Match make a write conditional.
 //

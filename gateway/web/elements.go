@@ -8,9 +8,9 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/structure"
-	"github.com/spacegrid/spacegrid/internal/structure/structjson"
-	"github.com/spacegrid/spacegrid/internal/structure/structop"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+	"github.com/spacegrid/spacegrid/internal/entry/structjson"
+	"github.com/spacegrid/spacegrid/internal/entry/structop"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"github.com/spacegrid/spacegrid/gateway/form"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/hosting"
-	"github.com/spacegrid/spacegrid/internal/structure/structjson"
+	"github.com/spacegrid/spacegrid/internal/entry/structjson"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 // space returns the definition of the space that the path names.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
 // readyTimeout bounds the checks of /readyz, so that a load balancer that asks

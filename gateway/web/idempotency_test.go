@@ -12,7 +12,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
-	"github.com/spacegrid/spacegrid/internal/access/accesstest"
+	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
 )
 
 const addOne = `[{"op":"add","path":"n","value":1}]`

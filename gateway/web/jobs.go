@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/access"
-	"github.com/spacegrid/spacegrid/internal/hotkeys"
-	"github.com/spacegrid/spacegrid/internal/jobs"
+	"github.com/spacegrid/spacegrid/internal/admin/hotkeys"
+	"github.com/spacegrid/spacegrid/internal/admin/jobs"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
 func (s *Server) listJobs(w http.ResponseWriter, r *http.Request) error {

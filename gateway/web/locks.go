@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/access"
-	"github.com/spacegrid/spacegrid/internal/lockport"
+	"github.com/spacegrid/spacegrid/internal/admin/lockport"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
 var codeLockHeld = Code{"E2100", "LOCK_HELD", http.StatusLocked, true, "Another client holds the lock.", "Repeat it later, or queue for the lock with wait_ms."}

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/access/accesstest"
+	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
 )
 
 // A 401 has the challenge of RFC 6750, with an error only if a token was sent.

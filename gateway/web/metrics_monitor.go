@@ -7,8 +7,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/spacegrid/spacegrid/internal/meter"
-	"github.com/spacegrid/spacegrid/internal/overview"
+	"github.com/spacegrid/spacegrid/internal/status/meter"
+	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
 // Descriptions of what the member's monitor knows.

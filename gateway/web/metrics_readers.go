@@ -3,7 +3,7 @@ package web
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/spacegrid/spacegrid/internal/overview"
+	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
 // Descriptions of the metrics of readers. All but the look-ups come from the reader's host.

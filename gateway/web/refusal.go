@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/spacegrid/spacegrid/internal/fdlimit"
+	"github.com/spacegrid/spacegrid/internal/sys/fdlimit"
 )
 
 // admits reports whether there is room for a new connection: below Limits.Connections, and

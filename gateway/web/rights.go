@@ -1,6 +1,6 @@
 package web
 
-import "github.com/spacegrid/spacegrid/internal/access"
+import "github.com/spacegrid/spacegrid/internal/network/access"
 
 // routeRights lists the right that each route requires on a secured grid. A route without a row is
 // rejected. An access level is required on at least some keys of the space in the path; the grid's

@@ -19,8 +19,8 @@ import (
 	"github.com/spacegrid/spacegrid/gateway/web/wsclient"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/access"
-	"github.com/spacegrid/spacegrid/internal/access/accesstest"
+	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
 )
 
 type securedServer struct {

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/spacegrid/spacegrid/internal/manage"
-	"github.com/spacegrid/spacegrid/internal/scale"
+	"github.com/spacegrid/spacegrid/internal/admin/manage"
+	"github.com/spacegrid/spacegrid/internal/status/scale"
 )
 
 func (s *Server) scaleStatus(w http.ResponseWriter, r *http.Request) error {

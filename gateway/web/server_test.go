@@ -16,7 +16,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/gateway/web"
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/version"
+	"github.com/spacegrid/spacegrid/internal/sys/version"
 )
 
 // quiet is a logger for servers whose log is not looked at.

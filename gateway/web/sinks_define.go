@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
 // requireSecuredGrid rejects a route on an open grid; on a secured grid the route's right applies.

@@ -17,7 +17,7 @@ import (
 	"github.com/gobwas/ws"
 	"github.com/gorilla/websocket"
 
-	"github.com/spacegrid/spacegrid/internal/access/accesstest"
+	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
 )
 
 // bare is a client that writes and reads frames, and has no buffer.

@@ -12,7 +12,7 @@ import (
 	"github.com/gorilla/websocket"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/tcp"
+	"github.com/spacegrid/spacegrid/internal/network/tcp"
 )
 
 // Clients disconnected by a drain wait a random time in this range, in milliseconds, so that they

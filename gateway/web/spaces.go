@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"github.com/spacegrid/spacegrid/gateway/form"
-	"github.com/spacegrid/spacegrid/internal/declared"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 func (s *Server) listSpaces(w http.ResponseWriter, r *http.Request) error {

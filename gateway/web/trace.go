@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/spacegrid/spacegrid/internal/tracing"
+	"github.com/spacegrid/spacegrid/internal/network/tracing"
 )
 
 // traceFrame holds the W3C trace context of a client's message, since a browser cannot set the headers of a

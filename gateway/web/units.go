@@ -14,8 +14,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/msgp"
-	"github.com/spacegrid/spacegrid/internal/unitload"
+	"github.com/spacegrid/spacegrid/internal/admin/unitload"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // invoke calls a handler of a unit: request and response are JSON here and

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 
-	"github.com/spacegrid/spacegrid/internal/scatter"
+	"github.com/spacegrid/spacegrid/internal/service/scatter"
 )
 
 // scatterEach answers a call that has the parameter each, with a JSON line for each partition. The status is

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/gateway/web"
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // echo answers with its request and leaves it under the call's key; a request of

@@ -3,8 +3,8 @@ package client
 import (
 	"context"
 
-	"github.com/spacegrid/spacegrid/internal/dispatch"
-	"github.com/spacegrid/spacegrid/internal/gocodec"
+	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 )
 
 // Method names a handler of a processing unit, and the types of its request and response. Request is a

@@ -18,7 +18,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/access/accesstest"
+	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 

@@ -3,7 +3,7 @@ package client
 import (
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/gocodec"
+	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 )
 
 // Where parses a condition in the syntax of package predicate, such as Where("price < ?", 20). The call

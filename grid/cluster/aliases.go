@@ -1,11 +1,11 @@
 package cluster
 
 import (
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/gossip"
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 // Types of package [control], which documents them.

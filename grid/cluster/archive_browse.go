@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 // A store has every entry of its partitions, whether archived or in memory. A query that includes the

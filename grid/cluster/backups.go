@@ -6,7 +6,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 

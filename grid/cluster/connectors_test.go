@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/connector"
+	"github.com/spacegrid/spacegrid/internal/connect/connector"
 )
 
 // hostedRuns records the runs of one connector on all members of a rig.

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/codec"
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/codec"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 )
 
 // The members' control states are compared by digest, like partition replicas. The state rarely

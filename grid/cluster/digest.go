@@ -5,10 +5,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/pace"
-	"github.com/spacegrid/spacegrid/internal/wake"
+	"github.com/spacegrid/spacegrid/internal/sys/pace"
+	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
 
 // maxCuts limits the partition snapshots that wait to be hashed, not counting the one in progress,

@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/structure/structchange"
+	"github.com/spacegrid/spacegrid/internal/entry/structchange"
 )
 
 // snapshotElements follows a page of a snapshot with the elements of its structures, if the subscriber wants them.

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 // raftGroup is the bottom layer of a groupReplica: the raft group, its state machine and the replica's

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
-	"github.com/spacegrid/spacegrid/internal/scale"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/internal/status/scale"
 )
 
 // terminate stops members at the same moment, as SIGTERM does, and returns the longest time that one

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
+	"github.com/spacegrid/spacegrid/grid/internal/keylock"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/keylock"
 )
 
 var _ View = (*hotkey.View)(nil)

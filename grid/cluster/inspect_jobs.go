@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/jobstate"
-	"github.com/spacegrid/spacegrid/internal/meter"
-	"github.com/spacegrid/spacegrid/internal/overview"
+	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
+	"github.com/spacegrid/spacegrid/internal/status/meter"
+	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
 // queuesOf returns the first overview.MaxSpaces spaces that limit attempts, as every queue of a unit

@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/keylock"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/keylock"
-	"github.com/spacegrid/spacegrid/internal/structure"
-	"github.com/spacegrid/spacegrid/internal/wake"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
 
 // This file applies the advisory locks of package keylock to the commands that a leader receives.

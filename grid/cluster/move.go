@@ -6,11 +6,11 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/backoff"
-	"github.com/spacegrid/spacegrid/internal/scale"
-	"github.com/spacegrid/spacegrid/internal/wake"
+	"github.com/spacegrid/spacegrid/internal/status/scale"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
+	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
 
 // A partition moves between groups in nine steps. Each step is in a log before the next starts, so

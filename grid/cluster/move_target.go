@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/codec"
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
-	"github.com/spacegrid/spacegrid/internal/scale"
+	"github.com/spacegrid/spacegrid/grid/internal/codec"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/internal/status/scale"
 )
 
 // arrivalRequest is a request from the source's leader to the target's leader.

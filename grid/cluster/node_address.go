@@ -10,8 +10,8 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/gossip"
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 // An address is a hint, and never an identity: a member may restart at any address, including one that

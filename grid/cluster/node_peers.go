@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/gossip"
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/tcp"
-	"github.com/spacegrid/spacegrid/internal/wake"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/network/tcp"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
+	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
 
 // aloneAddr is the address of a member without a listener, on a private in-memory network.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/pace"
+	"github.com/spacegrid/spacegrid/internal/sys/pace"
 )
 
 // checkPlacement rejects operations on keys of other partitions. It runs at admission, not in

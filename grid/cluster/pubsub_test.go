@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/pubsub"
+	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 )
 
 // Pub/sub and keyspace events are refused until the upgrade is finished, since older members would miss

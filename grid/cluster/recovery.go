@@ -8,9 +8,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/recovery"
+	"github.com/spacegrid/spacegrid/internal/status/recovery"
 )
 
 // recoveryCoordinator carries out one recovery.Request: it turns a cluster that has lost a quorum for good

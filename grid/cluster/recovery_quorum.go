@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 )
 
 // memberCondition answers rpc.CallCondition.

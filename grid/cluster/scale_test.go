@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/scale"
+	"github.com/spacegrid/spacegrid/internal/status/scale"
 )
 
 // inRig runs a test with a whole cluster, and with a's router.

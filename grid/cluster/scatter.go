@@ -3,10 +3,10 @@ package cluster
 import (
 	"context"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/scatter"
-	"github.com/spacegrid/spacegrid/internal/tracing"
+	"github.com/spacegrid/spacegrid/internal/network/tracing"
+	"github.com/spacegrid/spacegrid/internal/service/scatter"
 )
 
 // scatter answers an Invocation that is a request of a scatter. As for any linearizable read, the

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/codec"
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/codec"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/access"
-	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 // userRegistry implements access.Register. It stores the users of a secured grid in the control

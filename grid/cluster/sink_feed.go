@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 // feedSinks connects the member's sinks to the partitions of a group that this replica leads. It is

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/snapshot"
+	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 )
 
 // NewSnapshots returns the snapshot client of a handle that uses r. n is the member in its process, or

@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 var errNoSuchStructure = &space.Error{Code: space.CodeInvalid, Detail: "the snapshot has no such structure"}

@@ -14,9 +14,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/snapshot"
+	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 )
 
 // snapshotValues returns the values of keys in a new snapshot.

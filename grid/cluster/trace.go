@@ -5,8 +5,8 @@ import (
 
 	"go.opentelemetry.io/otel"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
-	"github.com/spacegrid/spacegrid/internal/tracing"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
+	"github.com/spacegrid/spacegrid/internal/network/tracing"
 )
 
 // withTrace returns ctx with the trace of a call that does not go through package hotkey.

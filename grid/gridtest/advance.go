@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/jobs"
-	"github.com/spacegrid/spacegrid/internal/jobstate"
+	"github.com/spacegrid/spacegrid/internal/admin/jobs"
+	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
 )
 
 // Advance sets the members' wall clocks forward by d, and stops at each time at which a schedule is

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spacegrid/spacegrid/internal/wake"
+	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
 
 // maxHints limits the hints queued for the run loop. Further hints are dropped, which leaves

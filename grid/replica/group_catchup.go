@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spacegrid/spacegrid/internal/pace"
+	"github.com/spacegrid/spacegrid/internal/sys/pace"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spacegrid/spacegrid/internal/pace"
+	"github.com/spacegrid/spacegrid/internal/sys/pace"
 )
 
 // A snapshot is format(1) | applied (8, big endian) | what Image.Export writes.

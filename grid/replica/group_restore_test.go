@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/pace"
+	"github.com/spacegrid/spacegrid/internal/sys/pace"
 )
 
 // slowly is a reader of which every byte takes a millisecond.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 // moments notes when something is written to connections.

@@ -10,8 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/spacegrid/spacegrid/internal/fdlimit"
-	"github.com/spacegrid/spacegrid/internal/folder"
+	"github.com/spacegrid/spacegrid/internal/disk/folder"
+	"github.com/spacegrid/spacegrid/internal/sys/fdlimit"
 )
 
 const (

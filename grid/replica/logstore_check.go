@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/spacegrid/spacegrid/internal/folder"
+	"github.com/spacegrid/spacegrid/internal/disk/folder"
 )
 
 // OpenCheckedLogStorage calls OpenLogStorage and then Check with the snapshots in root. identity

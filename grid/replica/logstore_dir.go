@@ -1,6 +1,6 @@
 package replica
 
-import "github.com/spacegrid/spacegrid/internal/folder"
+import "github.com/spacegrid/spacegrid/internal/disk/folder"
 
 // logFormat is the format of the directory, which covers the keys, the values and the Pebble files.
 var logFormat = folder.Format{File: "RAFTLOG", Text: "spacegrid raft log, format ", Version: 2, Ledger: 2}

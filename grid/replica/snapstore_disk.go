@@ -16,8 +16,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"github.com/spacegrid/spacegrid/internal/folder"
-	"github.com/spacegrid/spacegrid/internal/pace"
+	"github.com/spacegrid/spacegrid/internal/disk/folder"
+	"github.com/spacegrid/spacegrid/internal/sys/pace"
 )
 
 const (

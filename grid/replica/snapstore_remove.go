@@ -3,7 +3,7 @@ package replica
 import (
 	"fmt"
 
-	"github.com/spacegrid/spacegrid/internal/folder"
+	"github.com/spacegrid/spacegrid/internal/disk/folder"
 )
 
 // RemoveSnapshots removes cfg.Dir with all snapshots in it. Call it after LogStorage.DropGroup has

@@ -3,7 +3,7 @@ package replica
 import (
 	"errors"
 
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 var (

@@ -13,7 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/spacegrid/spacegrid/grid/replica"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 // host is one member of a simulated cluster: a listener, a Transport and the

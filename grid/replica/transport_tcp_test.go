@@ -12,7 +12,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/spacegrid/spacegrid/grid/replica"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 // realMember is a member on loopback TCP.

@@ -7,7 +7,7 @@ import (
 	"sort"
 	"sync/atomic"
 
-	"github.com/spacegrid/spacegrid/internal/prefetch"
+	"github.com/spacegrid/spacegrid/internal/sys/prefetch"
 )
 
 // ErrTrimmed is returned when the changes asked for are no longer in the

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // CheckFilter reports why a template or a predicate, both as in Op, could match

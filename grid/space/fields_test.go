@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // TestFiltersAreHeldAgainstDeclaredFields: what could match nothing is refused

@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // filter is a parsed template and predicate, both of which must hold. The zero

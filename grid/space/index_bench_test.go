@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // ticket is an entry of eight fields, some 130 bytes. One in 5000 has a given

@@ -4,7 +4,7 @@ import (
 	"unsafe"
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
-	"github.com/spacegrid/spacegrid/internal/prefetch"
+	"github.com/spacegrid/spacegrid/internal/sys/prefetch"
 )
 
 // Lookahead brings entries that are about to be used into the processor's cache, several at a time

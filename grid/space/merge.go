@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // A partition commits the updates of an eventual space with OpMerge. An update may be proposed any

@@ -3,7 +3,7 @@ package space
 import (
 	"errors"
 
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 const (

@@ -3,11 +3,11 @@ package space
 import (
 	"slices"
 
-	"github.com/spacegrid/spacegrid/internal/bitfield"
+	"github.com/spacegrid/spacegrid/internal/encoding/bitfield"
 )
 
 // MutBits reads and writes bit fields of an entry of bytes, for the Redis port. It is the only mutation of its OpChange,
-// has no Field, and needs LevelStructures. Arg holds operations of package internal/bitfield. The value grows with
+// has no Field, and needs LevelStructures. Arg holds operations of package internal/encoding/bitfield. The value grows with
 // zeros as far as they write. The Value of the result's one entry holds their results.
 const MutBits MutationCode = 15
 

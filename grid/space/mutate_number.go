@@ -5,7 +5,7 @@ import (
 	"math"
 	"strconv"
 
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // Arithmetic works on numbers and on decimal text alike, and keeps what it

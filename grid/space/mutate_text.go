@@ -1,6 +1,6 @@
 package space
 
-import "github.com/spacegrid/spacegrid/internal/msgp"
+import "github.com/spacegrid/spacegrid/internal/encoding/msgp"
 
 // textAt changes the string or bytes in a place, or makes a string.
 func (m *Mutation) textAt(dst []byte, at *msgp.Place) ([]byte, Code) {

@@ -3,7 +3,7 @@ package space
 import (
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // MutThrottle decides a request against a rate limit, by the generic cell rate algorithm (GCRA). It

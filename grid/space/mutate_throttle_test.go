@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // A throttle is refused below its level, as older members refuse it. It overwrites no other entry,

@@ -3,7 +3,7 @@ package space
 import (
 	"fmt"
 
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // validate checks what can be said of a mutation without the entry. Apply relies

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
 	"github.com/spacegrid/spacegrid/grid/space/internal/pairtree"
-	"github.com/spacegrid/spacegrid/internal/prefetch"
+	"github.com/spacegrid/spacegrid/internal/sys/prefetch"
 )
 
 // Partition is all that one partition holds: entries, indexes, changelog, kept

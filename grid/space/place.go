@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // place is where a value stands in an ordered index: 96 bits that grow with the

@@ -5,8 +5,8 @@ import (
 	"hash/maphash"
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
-	"github.com/spacegrid/spacegrid/internal/msgp"
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 // prepared is what the operations of one command come to before any of it is in

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 // scanBelow is the number of entries below which a snapshot scans a space without asking an index.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // A reader fills spaces from the tables of a database. All of its state in a partition is ordinary

@@ -5,10 +5,10 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
-// From LevelStructures on, an entry may be the root of a structure: see package internal/structure. This file
+// From LevelStructures on, an entry may be the root of a structure: see package internal/encoding/structure. This file
 // prepares and installs operations on its elements. Everything else treats the root as an ordinary entry.
 //
 // A command edits a private copy of the structure, so an abort has nothing to undo. Its edits become changes,

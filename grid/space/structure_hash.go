@@ -1,8 +1,8 @@
 package space
 
 import (
-	"github.com/spacegrid/spacegrid/internal/msgp"
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 // A Redis hash is an entry of fields while it is small, and a map beyond that. The same OpChange works on both,

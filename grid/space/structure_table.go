@@ -3,7 +3,7 @@ package space
 import (
 	"sync/atomic"
 
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 const (

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/msgp"
-	"github.com/spacegrid/spacegrid/internal/structure"
-	"github.com/spacegrid/spacegrid/internal/structure/structop"
-	"github.com/spacegrid/spacegrid/internal/structure/structuretest"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure/structuretest"
+	"github.com/spacegrid/spacegrid/internal/entry/structop"
 )
 
 func structurePartition(t *testing.T) *space.Partition {

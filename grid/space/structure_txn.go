@@ -3,7 +3,7 @@ package space
 import (
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 // A prepared transaction keeps the requests for a structure instead of its value, and repeats them when it

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/msgp"
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 // MaxEventualBytes bounds a value of an eventual space, and one encoded [Update]. It leaves room for

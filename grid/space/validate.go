@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // Validate checks a client's command before it is proposed: limits, operation

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // Bounds of what one space may be waited for with, because each entry that

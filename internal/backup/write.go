@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/snapshot"
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 )
 
 // Write writes the given spaces of a snapshot to w. account is the grid's metadata, as a store keeps it.

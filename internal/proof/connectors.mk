@@ -12,12 +12,12 @@ connectors-nats: ## increment counters while members and nats-server fail; a con
 .PHONY: connectors-kafka kafka-jars
 connectors: connectors-kafka
 connectors-kafka: kafka-jars ## raise counters while members and Kafka are killed, and check each key's order with Java's consumer
-	$(GO) test -tags proof ./internal/kafka -count=1 -timeout 0 -v -run '^TestCountersUnderFaults$$' -brokers.rounds=3 $(ARGS)
+	$(GO) test -tags proof ./internal/connect/kafka -count=1 -timeout 0 -v -run '^TestCountersUnderFaults$$' -brokers.rounds=3 $(ARGS)
 
-kafka-jars: bin/kafka ## fetch Kafka for the tests of internal/kafka (needs Java 17 and Maven)
+kafka-jars: bin/kafka ## fetch Kafka for the tests of internal/connect/kafka (needs Java 17 and Maven)
 
 # Maven's own settings choose the repository and the cache.
-bin/kafka: internal/kafka/testdata/pom.xml
+bin/kafka: internal/connect/kafka/testdata/pom.xml
 	rm -rf $@ $@.new
 	mvn --batch-mode --quiet --file $< dependency:copy-dependencies -DoutputDirectory="$(CURDIR)/$@.new"
 	mv $@.new $@

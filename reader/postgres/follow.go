@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/spacegrid/spacegrid/internal/source"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/pgtable/pgtabletest"
-	"github.com/spacegrid/spacegrid/internal/source"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable/pgtabletest"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
 

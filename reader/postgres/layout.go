@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/spacegrid/spacegrid/internal/pgtable"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 )
 
 // layoutQuery fingerprints the table $1, whose name is $2, its columns $3 and its part in publication $4.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/spacegrid/spacegrid/internal/pgtable"
-	"github.com/spacegrid/spacegrid/internal/source"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
 // plannedPublication is the name that a plan suggests if the role cannot create a publication.

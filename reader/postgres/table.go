@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/spacegrid/spacegrid/internal/pgtable"
-	"github.com/spacegrid/spacegrid/internal/source"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
 // treeQuery selects the table $1 with its partitions or children. Unlike pg_partition_tree, it

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/natstest"
-	"github.com/spacegrid/spacegrid/internal/producer"
+	"github.com/spacegrid/spacegrid/internal/connect/natstest"
+	"github.com/spacegrid/spacegrid/internal/connect/producer"
 )
 
 // BenchmarkPublish compares the sink with a bare publisher of atomic batches, on a stream on disk. An

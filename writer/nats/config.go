@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/datapump"
-	"github.com/spacegrid/spacegrid/internal/broker"
-	"github.com/spacegrid/spacegrid/internal/producer"
+	"github.com/spacegrid/spacegrid/internal/connect/broker"
+	"github.com/spacegrid/spacegrid/internal/connect/producer"
 )
 
 var (

@@ -12,10 +12,10 @@ import (
 
 	natsgo "github.com/nats-io/nats.go"
 
-	"github.com/spacegrid/spacegrid/internal/broker"
-	"github.com/spacegrid/spacegrid/internal/connector"
-	"github.com/spacegrid/spacegrid/internal/producer"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/connect/broker"
+	"github.com/spacegrid/spacegrid/internal/connect/connector"
+	"github.com/spacegrid/spacegrid/internal/connect/producer"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 const (

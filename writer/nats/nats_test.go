@@ -17,12 +17,12 @@ import (
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/datapump/sinktest"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/broker"
-	"github.com/spacegrid/spacegrid/internal/connector"
-	"github.com/spacegrid/spacegrid/internal/natstest"
-	"github.com/spacegrid/spacegrid/internal/producer"
-	"github.com/spacegrid/spacegrid/internal/producer/producertest"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/connect/broker"
+	"github.com/spacegrid/spacegrid/internal/connect/connector"
+	"github.com/spacegrid/spacegrid/internal/connect/natstest"
+	"github.com/spacegrid/spacegrid/internal/connect/producer"
+	"github.com/spacegrid/spacegrid/internal/connect/producer/producertest"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 func configFor(s *natstest.Server, stream string, term uint64) Config {

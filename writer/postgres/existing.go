@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/spacegrid/spacegrid/internal/pgtable"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 )
 
 // catalogStamp changes with every change to a column of the table $1.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // maxInserts bounds the INSERT clauses of one statement.

@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/msgp"
-	"github.com/spacegrid/spacegrid/internal/pgtable"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // tableName names a table; an empty schema is found by the search_path.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump/sinktest"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/store"
-	"github.com/spacegrid/spacegrid/internal/structure/structchange"
+	"github.com/spacegrid/spacegrid/internal/disk/store"
+	"github.com/spacegrid/spacegrid/internal/entry/structchange"
 	"github.com/spacegrid/spacegrid/reader"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/datapump/remote"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/connector"
+	"github.com/spacegrid/spacegrid/internal/connect/connector"
 )
 
 // A hosted sink (SinkKind.Hosted) is opened on one member, as a connector. That member serves it with

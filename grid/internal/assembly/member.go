@@ -10,8 +10,8 @@ import (
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
-	"github.com/spacegrid/spacegrid/internal/folder"
-	"github.com/spacegrid/spacegrid/internal/store"
+	"github.com/spacegrid/spacegrid/internal/disk/folder"
+	"github.com/spacegrid/spacegrid/internal/disk/store"
 )
 
 // Folders of a member inside of its data directory.

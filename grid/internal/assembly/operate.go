@@ -12,8 +12,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/readers"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/access"
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
 // What one may ask of the sinks of a member.

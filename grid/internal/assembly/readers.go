@@ -9,7 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/readers"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/source"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
 // StartReaders lets the member host readers and answer requests about them. It sets c.Node.

@@ -15,8 +15,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backup"
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
-	"github.com/spacegrid/spacegrid/internal/connector"
-	"github.com/spacegrid/spacegrid/internal/snapshot"
+	"github.com/spacegrid/spacegrid/internal/connect/connector"
+	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 )
 
 const (

@@ -13,9 +13,9 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
-	"github.com/spacegrid/spacegrid/internal/connector"
-	"github.com/spacegrid/spacegrid/internal/overview"
-	"github.com/spacegrid/spacegrid/internal/snapshot"
+	"github.com/spacegrid/spacegrid/internal/connect/connector"
+	"github.com/spacegrid/spacegrid/internal/service/snapshot"
+	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
 const (

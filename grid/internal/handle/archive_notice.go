@@ -5,7 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/declared"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 // warnMemoryOnly logs, once per space and handle, that a search skipped the archive. Iterators and

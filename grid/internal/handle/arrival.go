@@ -10,7 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/hosting"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 // EachArrival watches a space. It calls arrived once the watch is established, so that no earlier

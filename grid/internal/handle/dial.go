@@ -12,9 +12,9 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/access"
-	"github.com/spacegrid/spacegrid/internal/backoff"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 const (

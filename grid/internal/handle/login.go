@@ -9,9 +9,9 @@ import (
 	"net"
 	"os"
 
-	"github.com/spacegrid/spacegrid/internal/access"
-	"github.com/spacegrid/spacegrid/internal/cert"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/network/cert"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 // Login holds a client's credentials for a secured grid:

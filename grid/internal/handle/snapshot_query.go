@@ -5,7 +5,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/snapshot"
+	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 )
 
 // ErrConsistentLocal refuses a read that asks to be both consistent and local.

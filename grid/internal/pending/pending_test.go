@@ -10,7 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/pending"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 var long = flag.Bool("pending.long", false, "simulate 1,000 instances, and count over 1,000 collisions for each size of grid")

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/overview"
-	"github.com/spacegrid/spacegrid/internal/source"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/source"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
 // A view never reports a row as missing because the reader has not loaded it yet, whether it was

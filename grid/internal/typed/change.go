@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/gocodec"
+	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 )
 
 // ChangePart is one argument of a change: a mutation ([Set], [Add], [Push], …), or a condition or

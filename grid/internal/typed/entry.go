@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // Version is an entry's version.

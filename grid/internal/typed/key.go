@@ -9,8 +9,8 @@ import (
 	"strconv"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/gocodec"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 )
 
 // keyHint lists the types that keyable accepts.

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/gocodec"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 )
 
 // zeroField is a field with the tag option orzero. Filters treat it as zero where an entry lacks it, as a

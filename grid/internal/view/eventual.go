@@ -13,7 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/pending"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/wake"
+	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
 
 // MaxPendingBytes bounds the pending writes of one space at which this process's own writes wait

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/pending"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 // follower applies a stream of items to a view. Its plain fields belong to the goroutine of run.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/pending"
-	"github.com/spacegrid/spacegrid/internal/access"
-	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 // A link exchanges pending writes between two processes. It opens with both version vectors. Each end

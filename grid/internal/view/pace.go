@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/backoff"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 const (

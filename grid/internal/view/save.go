@@ -7,8 +7,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/pending"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/backoff"
-	"github.com/spacegrid/spacegrid/internal/recordfile"
+	"github.com/spacegrid/spacegrid/internal/disk/recordfile"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/recordfile"
+	"github.com/spacegrid/spacegrid/internal/disk/recordfile"
 )
 
 // closeTimeout is how long Close waits for the process's own writes to be committed.

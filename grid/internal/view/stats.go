@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/overview"
+	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
 // droppingFor is how long a journal is reported as dropping after its last drop. It is long enough

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/recordfile"
+	"github.com/spacegrid/spacegrid/internal/disk/recordfile"
 )
 
 // A member restores its file of pending writes. Stamps and watermarks come back from the store at a

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/pending"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/access"
-	"github.com/spacegrid/spacegrid/internal/wake"
+	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // Append appends the binary form of p, which DecodePartial reads: groups and

@@ -7,7 +7,7 @@ import (
 	"math/big"
 	"slices"
 
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // Result is the finished answer.

@@ -4,7 +4,7 @@ import (
 	"math"
 	"math/bits"
 
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // number is the value of a computation: an int64, a float64 or unknown.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // tickets are entries as a ticket shop would keep them, some 170 bytes each.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // Bound is a necessary condition that a predicate puts on one field: what

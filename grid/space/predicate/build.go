@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // The constructors of this file are the only source of conditions and terms.

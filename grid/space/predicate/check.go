@@ -1,6 +1,6 @@
 package predicate
 
-import "github.com/spacegrid/spacegrid/internal/msgp"
+import "github.com/spacegrid/spacegrid/internal/encoding/msgp"
 
 // Type is what a space declares of a field. Whatever it is, a field may be
 // absent.

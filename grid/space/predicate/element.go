@@ -3,7 +3,7 @@ package predicate
 import (
 	"strings"
 
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // elementName is the name of the element itself in the condition of an `any`.

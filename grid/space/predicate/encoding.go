@@ -3,7 +3,7 @@ package predicate
 import (
 	"bytes"
 
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // The encoding is one byte of version and the condition. A condition is its

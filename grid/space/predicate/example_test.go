@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // An entry is matched as it rests, encoded.

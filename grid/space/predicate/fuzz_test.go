@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // FuzzParse: no text makes Parse panic, and what it accepts comes back from

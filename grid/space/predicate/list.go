@@ -1,7 +1,7 @@
 package predicate
 
 import (
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // in reads the members behind `in`: constants in parentheses, or one list.

@@ -3,7 +3,7 @@ package predicate
 import (
 	"bytes"
 
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // numberRoom holds the encoding of a computed number.

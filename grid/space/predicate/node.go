@@ -1,7 +1,7 @@
 package predicate
 
 import (
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // condOp is what a condition asks. The numbers are part of the encoding: never

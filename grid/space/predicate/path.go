@@ -3,7 +3,7 @@ package predicate
 import (
 	"strings"
 
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // path leads to a field: one step for each map on the way. It is immutable.

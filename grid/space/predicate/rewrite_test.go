@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // A rewritten test holds for any replacement of its constant, and its negation for none.

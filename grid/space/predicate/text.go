@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // String returns the predicate as text, in normal form, which Parse reads back

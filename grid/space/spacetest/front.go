@@ -9,7 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // Front is whatever offers spaces to users: a library, a door, a partition. The

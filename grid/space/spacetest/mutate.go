@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // Mutate is what mutations mean, computed on decoded values: it returns the new

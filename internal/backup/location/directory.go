@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
-	"github.com/spacegrid/spacegrid/internal/folder"
+	"github.com/spacegrid/spacegrid/internal/disk/folder"
 )
 
 // directory is a repo.Bucket of files, which only their owner may read.

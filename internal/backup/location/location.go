@@ -15,7 +15,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
-	"github.com/spacegrid/spacegrid/internal/broker"
+	"github.com/spacegrid/spacegrid/internal/connect/broker"
 )
 
 // The parameters of a URL.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spacegrid/spacegrid/internal/broker"
+	"github.com/spacegrid/spacegrid/internal/connect/broker"
 )
 
 const secret = "hunter2"

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spacegrid/spacegrid/internal/version"
+	"github.com/spacegrid/spacegrid/internal/sys/version"
 )
 
 var (

@@ -6,52 +6,6 @@ import (
 	"strings"
 )
 
-func checkLayers(t *Tree) []Finding {
-	var found []Finding
-	for _, pkg := range t.Packages {
-		i := slices.IndexFunc(layers, func(l layer) bool { return within(pkg.Dir, []string{l.pkg}) })
-		if i < 0 && !testSupport(pkg.Dir) && slices.ContainsFunc(pkg.Files, shipped) {
-			found = append(found, Finding{Path: pkg.Dir,
-				Text: "this package has no row in the import table: decide in internal/proof/lint/rules.go what it may know"})
-			continue
-		}
-		if i < 0 || testSupport(pkg.Dir) {
-			continue
-		}
-		row := layers[i]
-		for _, file := range pkg.Files {
-			if file.Test {
-				continue
-			}
-			for _, imp := range file.Imports {
-				if text := t.breaks(row, pkg.Dir, imp.Path); text != "" {
-					found = append(found, Finding{Path: file.Path, Line: imp.Line, Text: text})
-				}
-			}
-		}
-	}
-	return found
-}
-
-// breaks says how an import offends against the row of the importing package,
-// or nothing.
-func (t *Tree) breaks(row layer, from, importPath string) string {
-	dir, ours := t.own(importPath)
-	switch {
-	case !ours && row.stdOnly && thirdParty(importPath):
-		return fmt.Sprintf("%s takes only the standard library, not %s", from, importPath)
-	case !ours || testSupport(dir): // test support has its own rule
-		return ""
-	case within(dir, []string{from + "/..."}) || within(dir, row.may):
-		return ""
-	case len(row.may) == 0:
-		return fmt.Sprintf("%s may not import %s: it imports nothing of this module", from, dir)
-	default:
-		return fmt.Sprintf("%s may not import %s: only %s; declare an interface for what it needs and let cmd join them",
-			from, dir, strings.Join(row.may, ", "))
-	}
-}
-
 func checkOwners(t *Tree) []Finding {
 	var found []Finding
 	for _, pkg := range t.Packages {

@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -94,26 +96,19 @@ func TestEveryRuleIsProved(t *testing.T) {
 	}
 }
 
-// Every row of the layer table that names a part of this module keeps the parts
-// acyclic: if one layer may import another, the other may not import it back.
-func TestLayersHaveNoCycle(t *testing.T) {
-	parts := []string{"grid", "grid/space", "grid/replica", "grid/cluster", "internal/msgp", "internal/store",
-		"datapump", "writer", "reader", "processingunit", "gateway/resp", "gateway/web", "bench", "cmd/spacegrid"}
-	may := func(from, to string) bool {
-		for _, row := range layers {
-			if within(from, []string{row.pkg}) {
-				return within(to, row.may)
-			}
-		}
-		t.Fatalf("%s has no row", from)
-		return false
+// The picture in ARCHITECTURE.md shows the layers that the rule enforces, in the same order.
+func TestArchitectureShowsTheLayers(t *testing.T) {
+	page, err := os.ReadFile("../../../ARCHITECTURE.md")
+	if err != nil {
+		t.Fatal(err)
 	}
-	for i, a := range parts {
-		for _, b := range parts[i+1:] {
-			if may(a, b) && may(b, a) {
-				t.Errorf("%s and %s may import each other", a, b)
-			}
-		}
+	var drawn []string
+	for _, row := range regexp.MustCompile(`(?m)^[a-z ]+│ (\S+)/ `).FindAllStringSubmatch(string(page), -1) {
+		drawn = append(drawn, row[1])
+	}
+	slices.Reverse(drawn)
+	if !slices.Equal(drawn, layers) {
+		t.Errorf("from the bottom up, the page has\n%v\nand the rule\n%v", drawn, layers)
 	}
 }
 

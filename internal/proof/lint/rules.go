@@ -32,7 +32,7 @@ func (f Finding) String() string {
 // Rules lists every rule, in the order they are reported.
 func Rules() []Rule {
 	return []Rule{
-		{"layers", "Imports within the module point towards grid/space; only cmd joins everything.", checkLayers},
+		{"layers", "A package imports only its own layer and those below it.", checkLayers},
 		{"owners", "A third-party library is imported only by the packages that own it.", checkOwners},
 		{"test-support", "Test support is not linked into the product.", checkTestSupport},
 		{"pure", "The core has no goroutine, clock, randomness, I/O, log or lock.", checkPure},
@@ -63,88 +63,6 @@ func Check(t *Tree) []Finding {
 	return all
 }
 
-// layer is a row of the import table: what the packages that match pkg may
-// import of this module. A package may always import those below itself.
-type layer struct {
-	pkg     string
-	may     []string
-	stdOnly bool // no third-party import at all
-}
-
-// layers is the import table. The first row that matches a package decides; a
-// package that no row matches is a finding, so that a new package
-// gets its layer by decision and not by accident. Test files are free: what may
-// not be built upon may still be tested against.
-var layers = []layer{
-	// The core. It imports no other layer.
-	{pkg: "grid/space/predicate/...", may: []string{"internal/msgp"}, stdOnly: true},
-	{pkg: "grid/space/...", may: []string{"grid/space/...", "internal/bitfield", "internal/msgp", "internal/prefetch", "internal/structure"}, stdOnly: true},
-	{pkg: "internal/structure/structchange", may: []string{"grid/space", "internal/structure"}, stdOnly: true},
-	{pkg: "internal/structure/structjson", may: []string{"grid/space", "internal/structure", "internal/msgp"}, stdOnly: true},
-	{pkg: "internal/structure/structop", may: []string{"grid/space", "internal/structure", "internal/backoff"}},
-	{pkg: "internal/structure/...", may: []string{"internal/msgp"}, stdOnly: true},
-	{pkg: "internal/msgp/...", stdOnly: true},
-	{pkg: "internal/prefetch", stdOnly: true},
-
-	// The whole-cluster simulator and the fault injector drive the real parts.
-	{pkg: "internal/proof/sim/...", may: []string{"grid/...", "datapump/...", "writer/...", "reader/...", "processingunit/...", "gateway/...", "internal/..."}},
-	{pkg: "internal/proof/chaos/...", may: []string{"grid/...", "datapump/...", "writer/...", "reader/...", "processingunit/...", "gateway/...", "internal/..."}},
-	// A member as a process, for cmd and for the programs of users.
-	{pkg: "internal/serve", may: []string{"grid", "grid/cluster", "datapump", "processingunit", "gateway/...", "telemetry", "internal/..."}},
-	{pkg: "internal/access/accesstest", may: []string{"grid", "grid/space", "internal/..."}},
-	{pkg: "internal/unitload", may: []string{"grid", "internal/..."}},
-	{pkg: "internal/lockport", may: []string{"grid"}},
-	{pkg: "internal/jobs", may: []string{"grid", "grid/space", "internal/..."}},
-	{pkg: "internal/hotkeys", may: []string{"grid", "internal/..."}},
-	{pkg: "internal/manage", may: []string{"grid", "grid/space", "grid/cluster", "internal/scale", "internal/backoff", "internal/backup/schedule"}},
-	{pkg: "internal/apply", may: []string{"grid", "grid/space", "grid/cluster", "gateway/form", "internal/..."}},
-	{pkg: "internal/unitstore", may: []string{"grid", "grid/space", "internal/autoscale", "internal/overview"}},
-	{pkg: "internal/sinkkinds", may: []string{"grid", "grid/space", "internal/source", "reader/postgres", "datapump/...", "writer/postgres", "internal/kafka", "writer/nats", "internal/broker", "internal/producer"}},
-	{pkg: "internal/backup/repo", may: []string{"grid/space", "datapump", "writer", "internal/..."}},
-	{pkg: "internal/producer/...", may: []string{"grid/space/...", "datapump/...", "internal/..."}},
-	{pkg: "internal/...", may: []string{"grid/space/...", "internal/..."}},
-
-	// The cluster, from the inside out. The root wires the parts together, and
-	// with them the pump, writer and reader of the embedded default; no part
-	// knows the root. Handlers reach the grid through a seam that it declares.
-	{pkg: "grid/replica/...", may: []string{"grid/space/...", "internal/..."}},
-	{pkg: "grid/cluster/internal/control", may: []string{"grid/space/...", "grid/cluster/internal/codec"}, stdOnly: true},
-	{pkg: "grid/cluster/internal/...", may: []string{"grid/space/...", "grid/cluster/internal/...", "internal/..."}},
-	{pkg: "grid/internal/pending", may: []string{"grid/space"}, stdOnly: true},
-	{pkg: "grid/internal/view", may: []string{"grid/space", "grid/internal/pending", "internal/..."}},
-	// The light client, which must not reach grid/cluster or grid/replica.
-	{pkg: "grid/cluster/bridge", may: []string{"grid/space/...", "grid/cluster/internal/...", "internal/..."}},
-	{pkg: "grid/internal/typed", may: []string{"grid/space/...", "internal/gocodec", "internal/declared", "internal/msgp", "internal/structure"}},
-	{pkg: "grid/internal/handle", may: []string{"grid/space/...", "grid/cluster/bridge", "grid/internal/typed", "internal/..."}},
-	{pkg: "grid/client", may: []string{"grid/space/...", "grid/cluster/bridge", "grid/internal/typed", "grid/internal/handle", "internal/..."}},
-	{pkg: "grid/cluster/...", may: []string{"grid/space/...", "grid/replica/...", "grid/internal/view", "grid/internal/pending", "internal/..."}},
-	{pkg: "grid/gridtest", may: []string{"grid/...", "processingunit", "internal/..."}},
-	{pkg: "grid/...", may: []string{"grid/...", "datapump/...", "writer/...", "reader/...", "internal/..."}},
-
-	// The outward flow and the way back know entries and changes, not clusters.
-	{pkg: "datapump/filter/...", may: []string{"grid/space/...", "datapump", "internal/msgp"}},
-	{pkg: "datapump/remote/...", may: []string{"grid/space/...", "datapump", "internal/wire", "internal/structure/structchange"}},
-	{pkg: "datapump/...", may: []string{"grid/space/...", "internal/..."}},
-	{pkg: "writer/...", may: []string{"grid/space/...", "datapump/...", "internal/..."}},
-	{pkg: "reader/...", may: []string{"grid/space/...", "internal/..."}},
-
-	// What serves people and programs uses the grid's public API.
-	{pkg: "processingunit/...", may: []string{"grid", "grid/space/...", "internal/..."}},
-	{pkg: "gateway/console", stdOnly: true},
-	{pkg: "gateway/web", may: []string{"grid", "grid/space/...", "gateway/form", "gateway/console", "internal/..."}},
-	{pkg: "gateway/...", may: []string{"grid", "grid/space/...", "gateway/form", "internal/..."}},
-	{pkg: "bench/...", may: []string{"grid", "grid/cluster", "grid/space/...", "datapump/...", "writer/...", "reader/...", "processingunit/...", "gateway/...", "internal/..."}},
-	{pkg: "telemetry", may: []string{"internal/tracing"}},
-	{pkg: "member", may: []string{"grid", "processingunit", "internal/serve"}},
-	{pkg: "examples/internal/rigtest", may: []string{"grid", "writer/postgres/pgtest", "internal/ports"}},
-	{pkg: "examples/...", may: []string{"member", "grid", "grid/space", "processingunit/...", "datapump", "writer", "reader"}},
-	{pkg: "docs/...", may: []string{"member", "grid", "grid/client", "grid/space", "processingunit/...", "datapump", "writer", "reader", "telemetry"}},
-
-	// Only cmd joins everything. What its subcommands share knows the grid and none of them.
-	{pkg: "cmd/spacegrid/internal/cli/...", may: []string{"grid", "grid/space", "grid/cluster", "gateway/form", "internal/wire", "internal/access", "internal/backoff", "internal/serve"}},
-	{pkg: "cmd/...", may: []string{"..."}},
-}
-
 // owner is a row of the ownership table: the only packages that may import a
 // third-party library, so that it can be replaced, or its traps be guarded
 // against, in one place.
@@ -166,30 +84,30 @@ var owners = []owner{
 		"logs are written with log/slog; only the libraries that speak hclog get an adapter"},
 	{"github.com/hashicorp/go-metrics", []string{"grid/replica/...", "grid/cluster/..."}, true,
 		"metrics are published through one registry; only the libraries that need this one get a sink"},
-	{"github.com/cockroachdb/pebble", []string{"internal/folder", "internal/spill", "internal/recordfile", "internal/store/...", "grid/replica/...", "writer/...", "reader/...", "internal/proof/sim/...", "bench/..."}, true,
-		"folders belong to internal/folder, keys and formats on disk to internal/store, the group logs to grid/replica"},
+	{"github.com/cockroachdb/pebble", []string{"internal/disk/folder", "internal/disk/spill", "internal/disk/recordfile", "internal/disk/store/...", "grid/replica/...", "writer/...", "reader/...", "internal/proof/sim/...", "bench/..."}, true,
+		"folders belong to internal/disk/folder, keys and formats on disk to internal/disk/store, the group logs to grid/replica"},
 	{"github.com/klauspost/compress", []string{"grid/replica", "internal/backup/repo"}, false,
 		"entries of a group's log, and the objects of backups, are packed where they are made"},
 	{"github.com/minio/minio-go", []string{"internal/backup/location"}, true,
 		"buckets are reached in one place, which package grid does not link and which asks no metadata service unless told to"},
-	{"github.com/jackc/pgx", []string{"writer/postgres/...", "reader/postgres", "internal/pgtable", "bench/..."}, true,
+	{"github.com/jackc/pgx", []string{"writer/postgres/...", "reader/postgres", "internal/connect/pgtable", "bench/..."}, true,
 		"PostgreSQL is written by writer/postgres and read by reader/postgres"},
 	{"github.com/jackc/pglogrepl", []string{"reader/postgres"}, false,
 		"logical replication is followed by reader/postgres"},
-	{"github.com/twmb/franz-go", []string{"internal/kafka"}, false,
-		"Kafka is written by internal/kafka, and tests check it with the Java client"},
+	{"github.com/twmb/franz-go", []string{"internal/connect/kafka"}, false,
+		"Kafka is written by internal/connect/kafka, and tests check it with the Java client"},
 	{"github.com/nats-io/nats.go", []string{"writer/nats"}, false,
 		"NATS is written by writer/nats, and tests read it without this library"},
-	{"go.yaml.in/yaml", []string{"datapump/filter", "reader/postgres", "internal/sinkkinds", "internal/autoscale", "internal/yamlfile", "cmd/..."}, true,
+	{"go.yaml.in/yaml", []string{"datapump/filter", "reader/postgres", "internal/server/sinkkinds", "internal/admin/autoscale", "internal/encoding/yamlfile", "cmd/..."}, true,
 		"configuration is read where it comes in"},
-	{"golang.org/x/crypto", []string{"internal/access"}, false,
+	{"golang.org/x/crypto", []string{"internal/network/access"}, false,
 		"passwords are hashed in one place, which bounds what that costs"},
-	{"golang.org/x/text", []string{"internal/table"}, true,
+	{"golang.org/x/text", []string{"cmd/spacegrid/internal/table"}, true,
 		"files in other encodings become UTF-8 where they are read"},
-	{"github.com/xuri/excelize", []string{"internal/workbook"}, false,
+	{"github.com/xuri/excelize", []string{"cmd/spacegrid/internal/workbook"}, false,
 		"workbooks become CSV in one place, which only the command line links"},
-	{"github.com/vmihailenco/msgpack", []string{"grid", "internal/gocodec", "processingunit/...", "gateway/web/...", "bench/...", "examples/...", "cmd/..."}, true,
-		"it may decode only what internal/msgp has scanned, at the typed edges"},
+	{"github.com/vmihailenco/msgpack", []string{"grid", "internal/entry/gocodec", "processingunit/...", "gateway/web/...", "bench/...", "examples/...", "cmd/..."}, true,
+		"it may decode only what internal/encoding/msgp has scanned, at the typed edges"},
 	{"github.com/tidwall/redcon", nil, false,
 		"small hostile inputs stop it; gateway/resp has its own bounded scanner"},
 	{"github.com/gorilla/websocket", []string{"gateway/web/...", "internal/proof/chaos/workload", "bench/...", "examples/...", "cmd/..."}, true,
@@ -202,7 +120,7 @@ var owners = []owner{
 		"the grid uses only the API of OpenTelemetry; a program chooses its SDK, or calls package telemetry"},
 	{"go.opentelemetry.io/otel/exporters", []string{"telemetry", "cmd/..."}, true,
 		"the grid uses only the API of OpenTelemetry; a program chooses its exporter, or calls package telemetry"},
-	{"github.com/spf13/cobra", []string{"cmd/...", "member", "internal/serve"}, false,
+	{"github.com/spf13/cobra", []string{"cmd/...", "member", "internal/server/serve"}, false,
 		"only programs read the command line"},
 	{"github.com/anishathalye/porcupine", []string{"internal/proof/check/...", "internal/proof/sim/...", "internal/proof/chaos/..."}, true,
 		"histories are checked by internal/proof/check"},
@@ -224,7 +142,7 @@ var peers = []string{"writer/postgres/pgtest"}
 
 // core lists the packages that must give the same answer for the same input on
 // every replica, today and on replay.
-var core = []string{"grid/space/...", "internal/msgp/...", "internal/prefetch", "grid/internal/pending"}
+var core = []string{"grid/space/...", "internal/encoding/msgp/...", "internal/sys/prefetch", "grid/internal/pending"}
 
 // impureImports may not be imported by the core. sync/atomic may: reads run
 // beside the one writer.

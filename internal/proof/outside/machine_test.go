@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/ports"
+	"github.com/spacegrid/spacegrid/internal/sys/ports"
 )
 
 const (

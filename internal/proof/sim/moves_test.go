@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/proof/sim"
-	"github.com/spacegrid/spacegrid/internal/scale"
+	"github.com/spacegrid/spacegrid/internal/status/scale"
 )
 
 var strikeRounds = flag.Int("sim.strikes", 0, "strike at each step of a move, with each victim, so often")

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/autoscale"
-	"github.com/spacegrid/spacegrid/internal/manage"
-	"github.com/spacegrid/spacegrid/internal/scale"
+	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
+	"github.com/spacegrid/spacegrid/internal/admin/manage"
+	"github.com/spacegrid/spacegrid/internal/status/scale"
 )
 
 // Offsets of a member's ports from its port base.

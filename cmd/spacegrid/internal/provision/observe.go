@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/access"
-	"github.com/spacegrid/spacegrid/internal/autoscale"
-	"github.com/spacegrid/spacegrid/internal/dispatch"
-	"github.com/spacegrid/spacegrid/internal/unitload"
-	"github.com/spacegrid/spacegrid/internal/unitstore"
+	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
+	"github.com/spacegrid/spacegrid/internal/admin/unitload"
+	"github.com/spacegrid/spacegrid/internal/admin/unitstore"
+	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 )
 
 const (

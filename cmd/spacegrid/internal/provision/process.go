@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/autoscale"
+	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
 )
 
 // versionVariable tells an instance the version that it reports to the grid.

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/spacegrid/spacegrid/internal/autoscale"
+	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
 )
 
 // From nothing, a unit starts its grid, follows its load up and down without a failed call, and

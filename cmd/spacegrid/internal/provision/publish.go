@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/autoscale"
-	"github.com/spacegrid/spacegrid/internal/unitstore"
+	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
+	"github.com/spacegrid/spacegrid/internal/admin/unitstore"
 )
 
 // noSignalTime is how long the signal may be missing before that is an alarm. It outlasts an election.

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/autoscale"
-	"github.com/spacegrid/spacegrid/internal/dispatch"
+	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
+	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 )
 
 const (

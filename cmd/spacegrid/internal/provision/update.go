@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
-	"github.com/spacegrid/spacegrid/internal/autoscale"
-	"github.com/spacegrid/spacegrid/internal/unitstore"
+	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
+	"github.com/spacegrid/spacegrid/internal/admin/unitstore"
 )
 
 // chooseVersion sets the current version at the start. That is the program in the file, unless

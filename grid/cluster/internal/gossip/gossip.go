@@ -13,8 +13,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
-	"github.com/spacegrid/spacegrid/internal/wake"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
 
 // ErrClosed is returned by a [Gossip] that has been closed.

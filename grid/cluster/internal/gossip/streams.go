@@ -3,7 +3,7 @@ package gossip
 import (
 	"net"
 
-	"github.com/spacegrid/spacegrid/internal/fdlimit"
+	"github.com/spacegrid/spacegrid/internal/sys/fdlimit"
 )
 
 // StreamCh returns the incoming connections, after limitStreams has seen them.

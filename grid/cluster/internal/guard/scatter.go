@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
-	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
 // Scatter takes the right to call the unit, as InvokeOnce does.

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
-	"github.com/spacegrid/spacegrid/internal/access"
-	"github.com/spacegrid/spacegrid/internal/snapshot"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
+	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 )
 
 // askSnapshot carries out a request about a snapshot.

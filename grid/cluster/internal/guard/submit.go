@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/access"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
 // Submit refuses commands one by one: a client sends those of many callers together.

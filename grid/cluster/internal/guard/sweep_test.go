@@ -15,15 +15,15 @@ import (
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/control"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/guard"
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/router"
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
-	"github.com/spacegrid/spacegrid/internal/access"
-	"github.com/spacegrid/spacegrid/internal/access/accesstest"
-	"github.com/spacegrid/spacegrid/internal/wire"
+	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
+	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
 )
 
 var must = accesstest.Must
@@ -49,7 +49,7 @@ func TestSweepHasEveryRow(t *testing.T) {
 		files, pattern string
 		table          map[string]access.Right
 	}{
-		{"../control/*.go", `func \(\w* ?\*(\w+)\) kind\(\)`, guard.ControlRights},
+		{"../../../internal/control/*.go", `func \(\w* ?\*(\w+)\) kind\(\)`, guard.ControlRights},
 		{"../../../internal/assembly/operate.go", `\tDo\w+ += "(\w+)"`, guard.OperateRights},
 		{"../../../internal/readers/manager.go", `\tDo\w+ += "([\w-]+)"`, guard.OperateRights},
 		{"../../inspect*.go", `\n\tcase "(\w+)":`, guard.InspectRights},

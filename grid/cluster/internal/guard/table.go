@@ -1,6 +1,6 @@
 package guard
 
-import "github.com/spacegrid/spacegrid/internal/access"
+import "github.com/spacegrid/spacegrid/internal/network/access"
 
 // inspectRights has what it takes to ask a member about itself.
 var inspectRights = map[string]access.Right{

@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/keylock"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/backoff"
-	"github.com/spacegrid/spacegrid/internal/keylock"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 // A queue is served in batches, like group commit. The handlers of a batch run one after another,

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/keylock"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/backoff"
-	"github.com/spacegrid/spacegrid/internal/keylock"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 // Invoke runs a handler until its transaction commits on the state that it read, and returns the

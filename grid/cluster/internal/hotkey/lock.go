@@ -1,8 +1,8 @@
 package hotkey
 
 import (
+	"github.com/spacegrid/spacegrid/grid/internal/keylock"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/keylock"
 )
 
 // A queue takes turns with the transactions of clients through the leader's advisory locks. A batch that

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/pubsub"
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 )
 
 // writeOverlay holds the uncommitted writes of a batch. Each handler reads through it, so it runs

@@ -4,7 +4,7 @@ import (
 	"crypto/rand"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 // The outcome of an operation on a structure does not follow from the operation alone, so it ends a batch. But

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"crypto/rand"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/pubsub"
+	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 )
 
 // heldMessages are the messages of a handler's run, which wait for its commit.

@@ -1,6 +1,6 @@
 package hotkey
 
-import "github.com/spacegrid/spacegrid/internal/pubsub"
+import "github.com/spacegrid/spacegrid/internal/service/pubsub"
 
 // receiverCount is the number of a channel's receivers, as of a moment after the given number of calls had arrived.
 type receiverCount struct {

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/structure"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
 // View is a partition as one run of a handler sees it: the applied state, under the uncommitted

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"unsafe"
 
-	"github.com/spacegrid/spacegrid/internal/prefetch"
+	"github.com/spacegrid/spacegrid/internal/sys/prefetch"
 )
 
 const (

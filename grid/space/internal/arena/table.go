@@ -8,7 +8,7 @@ import (
 	"iter"
 	"sync/atomic"
 
-	"github.com/spacegrid/spacegrid/internal/prefetch"
+	"github.com/spacegrid/spacegrid/internal/sys/prefetch"
 )
 
 // Table holds the entries of one space in one partition.

@@ -7,7 +7,7 @@ import (
 	"log"
 	"testing"
 
-	"github.com/spacegrid/spacegrid/internal/natstest"
+	"github.com/spacegrid/spacegrid/internal/connect/natstest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 )
 

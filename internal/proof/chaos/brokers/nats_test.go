@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/natstest"
+	"github.com/spacegrid/spacegrid/internal/connect/natstest"
 )
 
 // A consumer of NATS sees every increment once and in order, although members, the host and the server

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/monitoring"
+	"github.com/spacegrid/spacegrid/internal/status/monitoring"
 )
 
 // Each alert fires in time and not before, every panel has data, and a real Prometheus alerts when

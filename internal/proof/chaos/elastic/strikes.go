@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/manage"
+	"github.com/spacegrid/spacegrid/internal/admin/manage"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
-	"github.com/spacegrid/spacegrid/internal/scale"
+	"github.com/spacegrid/spacegrid/internal/status/scale"
 )
 
 const (

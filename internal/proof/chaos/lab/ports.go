@@ -3,7 +3,7 @@ package lab
 import (
 	"context"
 
-	"github.com/spacegrid/spacegrid/internal/ports"
+	"github.com/spacegrid/spacegrid/internal/sys/ports"
 )
 
 // FreePorts returns loopback addresses for members: see [ports.Free].

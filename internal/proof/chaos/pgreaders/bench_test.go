@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/sinkkinds"
-	"github.com/spacegrid/spacegrid/internal/source"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 )
 
 var liveBytes = regexp.MustCompile(`(?m)^spacegrid_memory_live_bytes\S* (\S+)$`)

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/pgtable/pgtabletest"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable/pgtabletest"
 )
 
 // The commands of the manual lead from pgbench's unaltered tables to a first read.

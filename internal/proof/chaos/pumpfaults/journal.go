@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/store"
+	"github.com/spacegrid/spacegrid/internal/disk/store"
 )
 
 // keepJournal makes the store of a member that has not started yet, one that keeps a

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/store"
+	"github.com/spacegrid/spacegrid/internal/disk/store"
 )
 
 // In a journal it shows what is applied twice, though the rows are right, and what is

@@ -19,11 +19,11 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/manage"
+	"github.com/spacegrid/spacegrid/internal/admin/manage"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/fault"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
-	"github.com/spacegrid/spacegrid/internal/scale"
+	"github.com/spacegrid/spacegrid/internal/status/scale"
 )
 
 const (

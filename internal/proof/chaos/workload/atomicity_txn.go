@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/hosting"
 	"github.com/spacegrid/spacegrid/internal/proof/check"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 // Unit names the handlers of [Host]. A member lists it in grid.Config.Units, so that calls wait

@@ -16,8 +16,8 @@ import (
 	"github.com/spacegrid/spacegrid/gateway/web"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
-	"github.com/spacegrid/spacegrid/internal/wire"
 )
 
 // place is a cluster in this process, with doors on a network in memory.

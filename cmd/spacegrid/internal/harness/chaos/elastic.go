@@ -12,7 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/elastic"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
-	"github.com/spacegrid/spacegrid/internal/serve"
+	"github.com/spacegrid/spacegrid/internal/server/serve"
 )
 
 func elasticCommand(a *cli.App) *cobra.Command {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/examples/shop/storefront"
-	"github.com/spacegrid/spacegrid/internal/serve"
+	"github.com/spacegrid/spacegrid/internal/server/serve"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
-	"github.com/spacegrid/spacegrid/internal/unitstore"
+	"github.com/spacegrid/spacegrid/internal/admin/unitstore"
 )
 
 // The schedule of the demo, in seconds. The last phase ends as soon as the workers are gone.

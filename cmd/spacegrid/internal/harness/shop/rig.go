@@ -17,9 +17,9 @@ import (
 	"github.com/spacegrid/spacegrid/examples/shop/storefront"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/ports"
+	"github.com/spacegrid/spacegrid/internal/admin/unitload"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
-	"github.com/spacegrid/spacegrid/internal/unitload"
+	"github.com/spacegrid/spacegrid/internal/sys/ports"
 )
 
 const (

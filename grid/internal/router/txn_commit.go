@@ -1,0 +1,117 @@
+package router
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/internal/keylock"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+const (
+	// minPrepareLease is how long participants wait for the outcome before they abort a transaction, and
+	// so about how long a dead coordinator keeps its keys locked. A coordinator whose transactions are slow
+	// asks for leaseFactor times their duration instead, up to TxnTime.
+	minPrepareLease = 400 * time.Millisecond
+	leaseFactor     = 4
+	// durationDecay is the share of the recent duration that is forgotten with each transaction.
+	durationDecay = 8
+)
+
+// newID returns the ID of a transaction: the owner of its locks, if it has any.
+func (t *Coordinator) newID(ctx context.Context) space.TxnID {
+	if owner := keylock.Owner(ctx); owner != (space.TxnID{}) {
+		return owner
+	}
+	return space.TxnID{Session: t.r.mu.session, Number: t.number.Add(1)}
+}
+
+// commitOne commits a transaction within one partition.
+func (t *Coordinator) commitOne(ctx context.Context, p *TxnPart) error {
+	if t.r.State().Level < space.LevelSnapshots || len(p.Ops) >= space.MaxOps || onlyChecks(p) {
+		c := &Call{Partition: p.Partition, Ops: p.Ops, Once: true}
+		t.r.Do(ctx, []*Call{c})
+		p.Results = c.Reply.Results
+		return Failure(c)
+	}
+	// As a commit, the command does not wait behind a lock whose holder is about to invalidate its reads.
+	return t.commitAtHome(ctx, &Call{Partition: p.Partition}, space.Op{Txn: t.newID(ctx)}, p)
+}
+
+// commitAtHome sends the command that validates, decides and installs a part. first has the fields that
+// describe the transaction.
+func (t *Coordinator) commitAtHome(ctx context.Context, c *Call, first space.Op, p *TxnPart) error {
+	first.Code, first.Flags = space.OpPrepare, space.FlagCommit
+	c.Ops, c.Once = append(append(make([]space.Op, 0, 1+len(p.Ops)), first), p.Ops...), true
+	t.r.Do(ctx, []*Call{c})
+	err := Failure(c)
+	switch {
+	case errors.Is(err, ErrBegunAnew) && !errors.Is(err, rpc.ErrIndeterminate):
+		return fmt.Errorf("%w: %w", rpc.ErrUnavailable, err)
+	case c.Err != nil:
+	case len(c.Reply.Results) == len(c.Ops) && !errors.Is(err, errUnprepared):
+		p.Results = c.Reply.Results[1:]
+	case c.Reply.Code == space.CodeAborted: // by a participant that gave up, or in an attempt that met a lock
+		return ErrTxnTooSlow
+	}
+	return err
+}
+
+// decideLast prepares all parts but the first, and then commits that one in the home partition together
+// with the decision (the last-agent optimization). It returns the participants that are left to finish.
+func (t *Coordinator) decideLast(ctx context.Context, ref TxnRef, parts []*TxnPart) (prepared TxnRef, err error) {
+	began, recent := time.Now(), time.Duration(t.recent.Load())
+	defer func() { t.recent.Store(int64(max(time.Since(began), recent-recent/durationDecay))) }()
+	prepared = ref
+	prepared.Partitions, prepared.Histories = ref.Partitions[1:], ref.Histories[1:]
+	if err := t.prepare(ctx, ref, parts[1:], min(max(leaseFactor*recent, minPrepareLease), TxnTime)); err != nil {
+		return prepared, err
+	}
+	first := space.Op{Txn: ref.ID, Home: ref.Home, Target: uint64(ref.Until), Value: space.AppendPartitions(nil, prepared.Partitions)}
+	return prepared, t.commitAtHome(ctx, &Call{Partition: ref.Home, in: ref.Histories[0]}, first, parts[0])
+}
+
+// decideApart prepares all parts, and then records the decision with a command of its own. It is for
+// grids below space.LevelSnapshots.
+func (t *Coordinator) decideApart(ctx context.Context, ref TxnRef, parts []*TxnPart) (prepared TxnRef, err error) {
+	if err := t.Prepare(ctx, ref, parts); err != nil {
+		return ref, err
+	}
+	commit, err := t.Decide(ctx, ref)
+	if err == nil && !commit {
+		err = ErrTxnTooSlow
+	}
+	return ref, err
+}
+
+// onlyChecks reports whether a part only validates reads of entries that exist, or searches.
+func onlyChecks(p *TxnPart) bool {
+	return !slices.ContainsFunc(p.Ops, func(o space.Op) bool {
+		return o.Code != space.OpCheckMatch && (o.Code != space.OpCheck || o.Match == 0)
+	})
+}
+
+// validate runs the checks of all parts concurrently, without locks. Versions never repeat, so each read
+// held from when it was made until its check, and all of them held when validate was called. A check
+// also fails if a prepared transaction is about to change the entry. That an entry is absent proves
+// nothing about the time in between, so such reads need two-phase commit.
+func (t *Coordinator) validate(ctx context.Context, parts []*TxnPart) error {
+	calls := make([]*Call, len(parts))
+	for i, p := range parts {
+		calls[i] = &Call{Partition: p.Partition, Ops: p.Ops, Once: true}
+	}
+	t.r.Do(ctx, calls)
+	for i, c := range calls {
+		parts[i].Results = c.Reply.Results
+		if err := Failure(c); errors.Is(err, rpc.ErrIndeterminate) {
+			return fmt.Errorf("%w: %w", rpc.ErrUnavailable, rpc.WithoutDoubt(err))
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}

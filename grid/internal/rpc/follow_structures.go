@@ -1,0 +1,95 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
+)
+
+// CallFollowStructures is CallFollow for a client that knows structures. The request begins with
+// FollowRequest.Elements. An item is cut into frames, since the elements of one command may exceed one. Each frame
+// begins with whether another follows.
+//
+// A client tries it first and falls back to CallFollow, because the level may be raised while a stream is open.
+const CallFollowStructures uint8 = 30
+
+const followFrameBytes = 4 << 20
+
+var errNoStructures = errors.New("cluster: the member knows no structures")
+
+// serveFollow answers a stream of either kind.
+func (s *Server) serveFollow(ctx context.Context, kind uint8, body []byte, send func([]byte) error) error {
+	each := func(it FollowItem) error { return send(appendFollowItem(nil, asBytes(&it))) }
+	p, elements := wire.NewParser(body), false
+	if kind == CallFollowStructures {
+		each, elements = func(it FollowItem) error { return sendInFrames(appendFollowItem([]byte{0}, &it), send) }, p.Bool()
+	}
+	req, err := parseFollow(p.Rest())
+	if err != nil {
+		return Malformed(err)
+	}
+	req.Elements = elements
+	if err := s.Service.Follow(ctx, req, each); err != nil {
+		return ToWire(err)
+	}
+	return nil
+}
+
+// sendInFrames sends an item that follows a zero byte.
+func sendInFrames(b []byte, send func([]byte) error) error {
+	for ; len(b) > followFrameBytes; b = b[followFrameBytes-1:] {
+		if err := send(append([]byte{1}, b[1:followFrameBytes]...)); err != nil {
+			return err
+		}
+		b[followFrameBytes-1] = 0
+	}
+	return send(b)
+}
+
+// asBytes turns the entries of structures into entries of bytes, for a client that would find them damaged.
+func asBytes(it *FollowItem) *FollowItem {
+	it.Entries, it.Changes = slices.Clone(it.Entries), slices.Clone(it.Changes)
+	for i := range it.Entries {
+		if e := &it.Entries[i]; e.Kind.IsStructure() {
+			e.Kind = space.KindBytes
+		}
+	}
+	for i := range it.Changes {
+		if c := &it.Changes[i]; c.Kind.IsStructure() {
+			c.Kind = space.KindBytes
+		}
+	}
+	return it
+}
+
+// Follow implements Service.
+func (r *Remote) Follow(ctx context.Context, req FollowRequest, send func(FollowItem) error) error {
+	err := r.follow(ctx, CallFollowStructures, appendFollow(wire.AppendBool(nil, req.Elements), &req), send)
+	if errors.Is(err, errNoStructures) {
+		return r.follow(ctx, CallFollow, appendFollow(nil, &req), send)
+	}
+	return err
+}
+
+// receiveItem returns the next item of a stream, encoded.
+func receiveItem(ctx context.Context, kind uint8, recv func(context.Context) ([]byte, error)) (item []byte, err error) {
+	for {
+		b, err := recv(ctx)
+		said, _ := errors.AsType[*wire.Error](err)
+		switch {
+		case kind == CallFollowStructures && said != nil && strings.HasPrefix(said.Message, "unknown stream"):
+			return nil, errNoStructures
+		case err != nil || kind == CallFollow || len(b) == 0:
+			return b, FromWire(err)
+		case b[0] == 0 && item == nil:
+			return b[1:], nil
+		}
+		if item = append(item, b[1:]...); b[0] == 0 {
+			return item, nil
+		}
+	}
+}

@@ -1,0 +1,193 @@
+package jobs
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
+)
+
+// The default and the maximum number of jobs in a listing.
+const (
+	DefaultLimit = 100
+	MaxLimit     = space.MaxOps
+)
+
+// State is the state of a job.
+type State string
+
+// The states of a job.
+const (
+	Dead    State = "dead"    // in the dead-letter space
+	Running State = "running" // claimed by a worker
+	Waiting State = "waiting" // snoozed, rescheduled, or backing off before a retry
+	Ready   State = "ready"   // due, and not claimed yet
+)
+
+// states is the order of a listing.
+var states = []State{Dead, Running, Waiting, Ready}
+
+var claimStates = map[State]space.JobState{Dead: space.JobReady, Running: space.JobRunning, Waiting: space.JobDelayed, Ready: space.JobReady}
+
+// Job is one job of a listing.
+type Job struct {
+	Key   json.RawMessage `json:"key"` // as in the HTTP API
+	State State           `json:"state"`
+	// Attempts counts the failed attempts. For a dead job it is 0 unless a worker has recorded them.
+	Attempts int               `json:"attempts"`
+	Due      time.Time         `json:"due,omitzero"` // of a waiting job
+	Failure  *jobstate.Failure `json:"failure,omitempty"`
+	Value    json.RawMessage   `json:"value"` // without the reserved fields
+}
+
+// Listing is the size of a queue, and some of its jobs.
+type Listing struct {
+	Counts map[State]int `json:"counts"`
+	Jobs   []Job         `json:"jobs"`
+}
+
+// Selection narrows a listing. The zero value only counts.
+type Selection struct {
+	State State  // empty for all states
+	Key   []byte // nil for all keys
+	Limit int    // at most MaxLimit
+}
+
+// Queue is an open queue.
+type Queue struct {
+	g   *grid.Grid
+	def space.Definition
+}
+
+// Open returns the queue in a space.
+func Open(ctx context.Context, g *grid.Grid, name string) (*Queue, error) {
+	def, err := g.Describe(ctx, name)
+	if err == nil && !Supported(g) {
+		err = g.Router().Agree(ctx) // this handle may be the last to learn the level
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case !Supported(g):
+		return nil, invalid(fmt.Sprintf("managing jobs needs a grid at level %d", space.LevelStructures), "upgrade all members, then run spacegrid upgrade finish")
+	case def.Mode == space.Eventual:
+		return nil, invalid(fmt.Sprintf("space %q is eventual, so it is no queue", name), "")
+	}
+	return &Queue{g, def}, nil
+}
+
+// Supported reports whether the grid's level allows jobs to be recorded and managed.
+func Supported(g *grid.Grid) bool { return g.Router().State().Level >= space.LevelStructures }
+
+func invalid(detail, hint string) error {
+	return &space.Error{Code: space.CodeInvalid, Detail: detail, Hint: hint}
+}
+
+// part is the jobs of one state in one partition.
+type part struct {
+	state     State
+	partition space.PartitionID
+	limit     int
+	result    space.Result
+}
+
+// List counts the jobs in each selected state, and returns up to s.Limit of them: by state, then by
+// partition, then oldest first. It returns fewer if those of a partition exceed 4 MiB.
+func (q *Queue) List(ctx context.Context, s Selection) (*Listing, error) {
+	switch {
+	case s.State != "" && !slices.Contains(states, s.State):
+		return nil, invalid(fmt.Sprintf("there is no job state %q", s.State), "use ready, running, waiting or dead")
+	case s.Limit < 0 || s.Limit > MaxLimit:
+		return nil, invalid(fmt.Sprintf("a listing has 0 to %d jobs", MaxLimit), "narrow it by state or key")
+	}
+	parts := q.parts(s)
+	if err := q.read(ctx, parts, s.Key); err != nil {
+		return nil, err
+	}
+	// The counts say which partitions to ask for how many jobs.
+	l, left := &Listing{Counts: map[State]int{}, Jobs: []Job{}}, s.Limit
+	for _, p := range parts {
+		l.Counts[p.state] += p.result.Count
+		p.limit = min(p.result.Count, left)
+		left -= p.limit
+	}
+	parts = slices.DeleteFunc(parts, func(p *part) bool { return p.limit == 0 })
+	for _, state := range states { // one state at a time, so that each has the whole size of a reply
+		some := slices.DeleteFunc(slices.Clone(parts), func(p *part) bool { return p.state != state })
+		if err := q.read(ctx, some, s.Key); err != nil {
+			return nil, err
+		}
+	}
+	for _, p := range parts {
+		for i := range p.result.Entries {
+			job, err := jobOf(&p.result.Entries[i], p.state, q.g.Wall())
+			if err != nil {
+				return nil, err
+			}
+			l.Jobs = append(l.Jobs, job)
+		}
+	}
+	return l, nil
+}
+
+func (q *Queue) parts(s Selection) (parts []*part) {
+	for _, state := range states {
+		if s.State != "" && s.State != state {
+			continue
+		}
+		for p := range space.PartitionID(q.g.Partitions()) {
+			if s.Key == nil || p == q.def.PartitionOf(s.Key, q.g.Partitions()) {
+				parts = append(parts, &part{state: state, partition: p})
+			}
+		}
+	}
+	return parts
+}
+
+// read fills in the results of parts, with one command per partition.
+func (q *Queue) read(ctx context.Context, parts []*part, key []byte) (err error) {
+	if q.def.DeadLetter == 0 {
+		parts = slices.DeleteFunc(slices.Clone(parts), func(p *part) bool { return p.state == Dead })
+	}
+	b := q.g.NewBatch()
+	for _, p := range parts {
+		op := space.Op{Code: space.OpReadJobs, Space: q.def.ID, Key: key, Target: uint64(claimStates[p.state]), Limit: p.limit}
+		if p.state == Dead {
+			op.Space = q.def.DeadLetter
+		}
+		b.DoIn(p.partition, op)
+	}
+	if len(parts) > 0 {
+		err = q.g.Run(ctx, b)
+	}
+	for i := 0; i < len(parts) && err == nil; i++ {
+		parts[i].result, err = b.Result(i)
+	}
+	return err
+}
+
+func jobOf(e *space.Entry, state State, now time.Time) (j Job, err error) {
+	j = Job{State: state, Attempts: e.Attempts}
+	value := msgp.AppendBytes(nil, e.Value)
+	if e.Kind == space.KindFields {
+		value, j.Failure, j.Due = jobstate.Strip(e.Value), jobstate.FailureOf(e.Value), jobstate.DueOf(e.Value)
+	}
+	if state == Dead && j.Failure != nil {
+		j.Attempts = j.Failure.Attempts
+	}
+	if state != Waiting {
+		j.Due = time.Time{}
+	} else if returns := now.Add(time.Duration(e.Deadline)); returns.After(j.Due) {
+		j.Due = returns.UTC().Truncate(time.Millisecond)
+	}
+	if j.Key, err = msgp.AppendJSON(nil, msgp.AppendString(nil, e.Key)); err == nil {
+		j.Value, err = msgp.AppendJSON(nil, value)
+	}
+	return j, err
+}

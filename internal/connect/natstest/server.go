@@ -1,0 +1,103 @@
+// Package natstest runs a real nats-server for tests, and reads from it with a client of its own that
+// speaks the text protocol. What the tests see therefore does not depend on the library that the sink
+// uses. The server is built from the module in the directory server, which takes a minute the first time.
+package natstest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/sys/ports"
+)
+
+// patience limits every wait for the server.
+const patience = time.Minute
+
+// Build builds the server unless it is cached, and returns its path. Start calls it too.
+var Build = sync.OnceValues(func() (string, error) {
+	run := func(dir string, args ...string) (string, error) {
+		cmd := exec.CommandContext(context.Background(), "go", args...) //nolint:gosec // the arguments are constants
+		cmd.Dir, cmd.Stderr = dir, os.Stderr
+		out, err := cmd.Output()
+		return strings.TrimSpace(string(out)), err
+	}
+	mod, err := run("", "env", "GOMOD")
+	if err != nil {
+		return "", err
+	}
+	return run(filepath.Join(filepath.Dir(mod), "internal", "connect", "natstest", "server"), "tool", "-n", "nats-server")
+})
+
+// Server is a nats-server with JetStream on the loopback interface. It ends with its test.
+type Server struct {
+	// Addr is its host and port.
+	Addr string
+
+	t   testing.TB
+	dir string
+	cmd *exec.Cmd
+}
+
+// Start starts a server and waits until it accepts connections. config is added to its configuration
+// file, and jetstream to the block of that name.
+func Start(t testing.TB, config, jetstream string) *Server {
+	t.Helper()
+	addrs, err := ports.Free(t.Context(), 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &Server{Addr: addrs[0], t: t, dir: t.TempDir()}
+	config = fmt.Sprintf("listen: %q\nlog_file: %q\njetstream {\nstore_dir: %q\n%s\n}\n%s\n", s.Addr, filepath.Join(s.dir, "log"), s.dir, jetstream, config)
+	if err := os.WriteFile(filepath.Join(s.dir, "config"), []byte(config), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.Kill)
+	s.Restart()
+	return s
+}
+
+// URL returns the server's address for a sink.
+func (s *Server) URL() string { return "nats://" + s.Addr }
+
+// Kill ends the server with SIGKILL, if it runs, and waits for it.
+func (s *Server) Kill() {
+	if s.cmd != nil {
+		_ = errors.Join(s.cmd.Process.Kill(), s.cmd.Wait()) // Wait reports the signal
+		s.cmd = nil
+	}
+}
+
+// Restart starts a server that was killed, with its data, and waits until it accepts connections.
+func (s *Server) Restart() {
+	s.t.Helper()
+	path, err := Build()
+	if err != nil {
+		s.t.Fatalf("build nats-server: %v", err)
+	}
+	cmd := exec.CommandContext(s.t.Context(), path, "-c", filepath.Join(s.dir, "config")) //nolint:gosec // built above
+	cmd.Stderr = os.Stderr
+	if err := cmd.Start(); err != nil {
+		s.t.Fatal(err)
+	}
+	s.cmd = cmd
+	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+		nc, err := new(net.Dialer).DialContext(s.t.Context(), "tcp", s.Addr)
+		if err == nil {
+			nc.Close()
+			return
+		}
+		if time.Now().After(deadline) {
+			log, _ := os.ReadFile(filepath.Join(s.dir, "log"))
+			s.t.Fatalf("nats-server does not start: %v\n%s", err, log)
+		}
+	}
+}

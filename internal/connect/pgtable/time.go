@@ -1,0 +1,83 @@
+package pgtable
+
+import (
+	"bytes"
+	"errors"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+)
+
+var (
+	// PostgreSQL has microseconds, so no finite timestamp maps to these two.
+	infinity         = time.Date(9999, 12, 31, 23, 59, 59, 999_999_999, time.UTC)
+	negativeInfinity = time.Date(0, 1, 1, 0, 0, 0, 1, time.UTC)
+
+	// These match the text forms under Settings. Other text is parsed here and not by the server,
+	// which would accept "now", and guess the zone or the order of day and month.
+	textForms = map[kind]*regexp.Regexp{
+		kindDate:        regexp.MustCompile(`^(-?infinity|\d{4,7}-\d\d-\d\d( BC)?)$`),
+		kindTimestamp:   regexp.MustCompile(`^(-?infinity|\d{4,6}-\d\d-\d\d[ T]\d\d:\d\d(:\d\d(\.\d{1,6})?)?( BC)?)$`),
+		kindTimestamptz: regexp.MustCompile(`^(-?infinity|\d{4,6}-\d\d-\d\d \d\d:\d\d:\d\d(\.\d{1,6})?\+00( BC)?)$`),
+	}
+)
+
+// parseTimestamp reads the text form of a timestamp in UTC. It fails outside the years 1 to 9999.
+func parseTimestamp(text []byte) (time.Time, bool) {
+	switch string(text) {
+	case "infinity":
+		return infinity, true
+	case "-infinity":
+		return negativeInfinity, true
+	}
+	at, err := time.Parse(time.DateTime, string(bytes.TrimSuffix(text, []byte("+00"))))
+	return at, err == nil
+}
+
+// ParseZonedTime reads an ISO 8601 time that states its zone. A blank may replace the T.
+func ParseZonedTime(text []byte) (time.Time, bool) {
+	s := strings.Replace(strings.ToUpper(string(text)), " ", "T", 1)
+	for _, clock := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04"} {
+		for _, zone := range []string{"Z07:00", "Z07", "Z0700", "Z07:00:00", " Z0700", " Z07:00", " UTC"} {
+			if at, err := time.Parse(clock+zone, s); err == nil {
+				return at, true
+			}
+		}
+	}
+	return time.Time{}, false
+}
+
+func (t *Type) appendTimeText(dst, value []byte) ([]byte, error) {
+	at, _, err := msgp.ReadTime(value)
+	if err != nil {
+		text, _, err := msgp.ReadString(value)
+		if err != nil {
+			return dst, t.mismatch(value)
+		}
+		if textForms[t.kind].Match(text) {
+			return append(dst, text...), nil
+		}
+		var ok bool
+		if at, ok = ParseZonedTime(text); !ok && t.kind == kindDate {
+			return dst, errors.New("the text is not a date such as 2024-01-02")
+		} else if !ok {
+			return dst, errors.New("the text is not a time with a zone, such as 2024-01-02T03:04:05Z")
+		}
+	}
+	layout := "2006-01-02 15:04:05.999999"
+	switch at = at.UTC(); {
+	case at.Equal(infinity):
+		return append(dst, "infinity"...), nil
+	case at.Equal(negativeInfinity):
+		return append(dst, "-infinity"...), nil
+	case t.kind == kindTimestamptz:
+		layout += "+00"
+	case t.kind == kindDate && !at.Equal(at.Truncate(24*time.Hour)):
+		return dst, errors.New("the time is not midnight UTC, so it is not a date")
+	case t.kind == kindDate:
+		layout = time.DateOnly
+	}
+	return at.AppendFormat(dst, layout), nil
+}

@@ -1,0 +1,128 @@
+package access
+
+import (
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+)
+
+// OpRule is what an operation takes.
+type OpRule struct {
+	Right Right
+	// Keyed says that it touches only the entry under its key, so that a rule with a prefix will do.
+	Keyed bool
+}
+
+// OpRules has a row for every operation that a client may send. A claim is settled by its token
+// alone, which says nothing of the key: so claims take a right on the whole space.
+var OpRules = [256]OpRule{
+	space.OpRead: {Read, true}, space.OpCheck: {Read, true}, space.OpCheckValue: {Read, true},
+	space.OpReadMatch: {Read, false}, space.OpCheckMatch: {Read, false},
+
+	space.OpTake: {Take, true}, space.OpTakeMatch: {Take, false},
+	space.OpClaim: {Take, false}, space.OpClaimMatch: {Take, false},
+	space.OpAck: {Take, false}, space.OpNack: {Take, false}, space.OpExtend: {Take, false},
+	space.OpWake: {Take, false}, space.OpReadJobs: {Read, false},
+
+	space.OpWrite: {Write, true}, space.OpChange: {Write, true}, space.OpRenew: {Write, true}, space.OpStructure: {Write, true},
+	space.OpChangeMatch: {Write, false}, space.OpClear: {Write, false},
+
+	// These touch no entry. They name a session or a transaction by a number that is its owner's secret.
+	space.OpRespond: {Right: LoggedIn}, space.OpPrepare: {Right: LoggedIn}, space.OpDecide: {Right: LoggedIn},
+	space.OpFinish: {Right: LoggedIn}, space.OpStep: {Right: LoggedIn}, space.OpLock: {Right: LoggedIn},
+	space.OpCancel: {Right: LoggedIn},
+}
+
+// Spaces knows the spaces by their numbers.
+type Spaces interface {
+	SpaceByID(space.ID) (*space.Definition, bool)
+}
+
+// Checker checks the operations of one request, on one goroutine. For all but the first on a
+// space that is covered as a whole, that is a comparison of two numbers.
+type Checker struct {
+	who    *Who
+	pass   *Pass
+	spaces Spaces
+
+	id    space.ID // of the last operation
+	name  string
+	whole Right
+}
+
+// Checker returns a Checker with the rights that w has now.
+func (w *Who) Checker(spaces Spaces) Checker { return Checker{who: w, pass: w.Pass(), spaces: spaces} }
+
+// Ops returns the first refusal of any of the operations.
+func (c *Checker) Ops(ops []space.Op) error {
+	for i := range ops {
+		o := &ops[i]
+		rule := OpRules[o.Code]
+		if rule.Right.IsLevel() && len(o.Mutations) > 0 {
+			rule.Right = Write // a nack may change what it gives back
+		}
+		if o.Code == space.OpStructure {
+			rule.Right = structureRight(o.Value)
+		}
+		var err error
+		switch {
+		case !rule.Right.IsLevel():
+			err = c.who.Check(Need{Right: rule.Right})
+		case o.Space == c.id && rule.Right <= c.whole:
+		case rule.Keyed:
+			err = c.Key(rule.Right, o.Space, o.Key)
+		default:
+			err = c.Key(rule.Right, o.Space, nil)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// structureRight returns the level that an encoded request for a structure needs.
+func structureRight(request []byte) Right {
+	switch {
+	case structure.IsRead(request):
+		return Read
+	case structure.Consumes(request):
+		return Take
+	}
+	return Write
+}
+
+// Key checks a level on one key, or on all if key is nil. It fails as Who.Check does, or with
+// space.ErrNoSpace.
+func (c *Checker) Key(level Right, id space.ID, key []byte) error {
+	if id != c.id || id == 0 {
+		if _, err := c.Space(id); err != nil {
+			return err
+		}
+	}
+	if level <= c.whole {
+		return nil
+	}
+	return c.who.Check(Need{Right: level, Name: c.name, Key: key})
+}
+
+// Space returns the name of a space, if the user may know it.
+func (c *Checker) Space(id space.ID) (string, error) {
+	def, ok := c.spaces.SpaceByID(id)
+	switch {
+	case c.pass.Err != nil && (!ok || !c.pass.Offline(def.Name)):
+		return "", c.pass.Err
+	case !ok:
+		return "", space.ErrNoSpace
+	}
+	whole := c.pass.Rules.Whole(def.Name)
+	if whole == 0 && !c.pass.Rules.Know(def.Name) {
+		err := c.who.lacks("the use of this space")
+		c.who.Audit("use "+def.Name, err)
+		return "", err
+	}
+	if c.pass.Err != nil {
+		whole = min(whole, Write)
+	}
+	c.id, c.name, c.whole = id, def.Name, whole
+	return def.Name, nil
+}

@@ -1,0 +1,43 @@
+package sinkkinds
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spacegrid/spacegrid/internal/connect/source"
+	pgreader "github.com/spacegrid/spacegrid/reader/postgres"
+	"github.com/spacegrid/spacegrid/writer/postgres"
+)
+
+// Readers returns the kinds of readers that every member program knows.
+func Readers() map[string]source.Kind {
+	return map[string]source.Kind{Postgres: pgreader.Kind(loadDSN)}
+}
+
+// SecuredReaders is [Readers] for a member of a secured grid, where the settings of a reader may
+// refer only to files under the directory secrets.
+func SecuredReaders(secrets string) map[string]source.Kind {
+	return map[string]source.Kind{Postgres: pgreader.Kind(func(from string) (string, error) {
+		if path, isFile := strings.CutPrefix(from, "file:"); isFile && !Below(secrets, path) {
+			return "", fmt.Errorf("a secured grid reads connection strings only from files below %s (put it there, or start the members with --secrets-dir)", secrets)
+		}
+		return loadDSN(from)
+	})}
+}
+
+// PlanReader returns the settings of a reader for tables of a PostgreSQL database, as YAML. from
+// says where the connection string is: env:NAME or file:path.
+func PlanReader(ctx context.Context, from string, tables []string, owner source.Owner) (string, error) {
+	dsn, err := loadDSN(from)
+	if err != nil {
+		return "", err
+	}
+	return pgreader.Plan(ctx, dsn, from, tables, owner)
+}
+
+func loadDSN(from string) (string, error) {
+	dsn, err := postgres.LoadDSN(from, os.LookupEnv)
+	return string(dsn), err
+}

@@ -1,0 +1,28 @@
+package dispatch
+
+import (
+	"bytes"
+	"context"
+
+	"github.com/spacegrid/spacegrid/internal/network/access"
+)
+
+// Rights has what each kind of request takes. The other kinds are for members.
+var Rights = map[kind]access.Right{kindCall: access.Call, kindCensus: access.LoggedIn, kindLoads: access.Monitor, kindStop: access.Operate}
+
+// SampleRequest returns a well-formed request of a kind.
+func SampleRequest(k kind, unit string) []byte {
+	if k == kindCall || k == kindForward {
+		return (&call{demand: demand{handler: servicePrefix + "s"}, unit: unit}).encode(context.Background(), k, "", false)
+	}
+	return append([]byte{k}, "null"...)
+}
+
+// Traced returns a request with an empty trace context.
+func Traced(request []byte) []byte { return append([]byte{kindTraced, 0}, request...) }
+
+// Served reports whether the request of an encoded reply was known, and passed the permission check.
+func Served(reply []byte) bool {
+	r := parseReply(reply)
+	return r.Status != statusLogin && r.Status != statusDenied && !bytes.HasPrefix(r.Body, []byte("unknown request"))
+}

@@ -1,0 +1,76 @@
+package overview
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
+)
+
+const (
+	// OldJob is how long a job may be ready without being claimed.
+	OldJob = 5 * time.Minute
+	// LateRun is how long after its time a scheduled run may still be failing, or not have begun.
+	LateRun = 30 * time.Second
+	// maxQuotedError limits the characters of an error in an alarm.
+	maxQuotedError = 300
+)
+
+func jobsDead(v *View, raise func(Alarm)) {
+	for _, q := range v.Queues {
+		if q.Dead > 0 {
+			raise(Alarm{
+				Where: "queue " + q.Name,
+				Says:  fmt.Sprintf("Queue %s has %s, which will not run again. %s", q.Name, some(q.Dead, "dead job"), lastError(q.Failure)),
+				Do:    "Fix the cause, and retry them; spacegrid jobs list shows each one, and jobs cancel removes it. To retry all:", Command: v.command("jobs retry " + shellWord(q.Name) + " --all"),
+			})
+		}
+	}
+}
+
+func jobsOld(v *View, raise func(Alarm)) {
+	for _, q := range v.Queues {
+		if age := time.Duration(q.OldestSeconds * float64(time.Second)); age >= OldJob {
+			raise(Alarm{
+				Where: "queue " + q.Name,
+				Says: fmt.Sprintf("Queue %s has %s and %d running, and one has been ready for at least %s.",
+					q.Name, some(q.Ready, "ready job"), q.Running, rough(age)),
+				Do:      "Start more workers, or look for a slow job or one that holds up its group. To see the jobs and their errors:",
+				Command: v.command("jobs list " + shellWord(q.Name)),
+			})
+		}
+	}
+}
+
+func scheduleLate(v *View, raise func(Alarm)) {
+	now := v.At
+	for _, m := range v.Members {
+		if m.Name == v.By {
+			now = now.Add(m.ahead) // schedules run by the member's wall clock, which a program may replace
+		}
+	}
+	for _, s := range v.Schedules {
+		late := now.Sub(s.Next)
+		if s.Next.IsZero() || late < LateRun || s.Running && s.Attempts == 0 {
+			continue
+		}
+		a := Alarm{
+			Where: "schedule " + s.Unit + "/" + s.Name, Command: v.command("jobs schedules"),
+			Says: fmt.Sprintf("Schedule %s of unit %s is %s late, and no process runs it.", s.Name, s.Unit, rough(late)),
+			Do:   "Start the unit. If the program no longer has this schedule, remove it with spacegrid jobs forget. Then check:",
+		}
+		if s.Attempts > 0 {
+			a.Says = fmt.Sprintf("Schedule %s of unit %s is %s late after %s, and later runs wait. %s",
+				s.Name, s.Unit, rough(late), some(s.Attempts, "failed attempt"), lastError(s.Failure))
+			a.Do, a.Command = "Fix the cause. The run is retried within a minute, or at once with:", v.command("jobs run "+shellWord(s.Unit)+" "+shellWord(s.Name))
+		}
+		raise(a)
+	}
+}
+
+func lastError(f *jobstate.Failure) string {
+	if f == nil {
+		return "No error is recorded: the worker has died, or is not a unit's."
+	}
+	return fmt.Sprintf("Last error: %.*s.", maxQuotedError, f.Error)
+}
