@@ -2,7 +2,7 @@ package grid
 
 import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -32,7 +32,7 @@ func (tx *Tx) prefetch() error {
 		lookups = append(lookups, &cluster.Lookup{Get: get})
 	}
 	if len(lookups) > 0 {
-		tx.g.router.Read(tx.ctx, bridge.Tentative, lookups)
+		tx.g.router.Read(tx.ctx, rpc.Tentative, lookups)
 	}
 	for _, l := range lookups {
 		if l.Err == nil && (l.Found.Code == space.OK || l.Found.Code == space.CodeNotFound) {

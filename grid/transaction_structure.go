@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/structop"
@@ -187,8 +187,8 @@ func (tx *Tx) try(x *txEntry, d *txElements, req structure.Request, encoded []by
 		Partition: tx.g.partitionOf(x.key.space, x.entry.Key), Space: x.key.space, Key: x.entry.Key,
 		Query: &structure.Query{Requests: append(slices.Clip(d.tried), encoded), Version: uint64(d.base)},
 	}}
-	if tx.g.router.Read(tx.ctx, bridge.Tentative, []*cluster.Lookup{l}); !structure.Writes(req) {
-		tx.g.readPages(tx.ctx, bridge.Tentative, l)
+	if tx.g.router.Read(tx.ctx, rpc.Tentative, []*cluster.Lookup{l}); !structure.Writes(req) {
+		tx.g.readPages(tx.ctx, rpc.Tentative, l)
 	}
 	switch {
 	case l.Err == nil && l.Found.Answer == nil, errors.Is(l.Err, errPageLost):

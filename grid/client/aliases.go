@@ -1,8 +1,9 @@
 package client
 
 import (
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
@@ -35,7 +36,7 @@ type (
 	Event        = handle.Event
 	EventKind    = handle.EventKind
 
-	HandlerError = bridge.HandlerError
+	HandlerError = rpc.HandlerError
 )
 
 // Forever is a lease that never expires, or a wait that lasts until the context ends.
@@ -71,12 +72,12 @@ var (
 	ErrClaimed     = space.ErrClaimed     // a worker has claimed the entry
 	ErrLocked      = space.ErrLocked      // a transaction is committing the entry
 
-	ErrSpaceConflict  = bridge.ErrSpaceConflict  // the space exists with another definition
-	ErrUnknownHandler = bridge.ErrUnknownHandler // no unit of that name has such a handler
-	ErrLineFull       = bridge.ErrLineFull       // too many calls are queued for the key; retry later
-	ErrUnavailable    = bridge.ErrUnavailable    // no member served the request in time; it had no effect
-	ErrIndeterminate  = bridge.ErrIndeterminate  // the request may or may not have taken effect
-	ErrClosed         = bridge.ErrRouterClosed   // the Grid was closed, or its cluster was replaced
+	ErrSpaceConflict  = control.ErrSpaceConflict // the space exists with another definition
+	ErrUnknownHandler = rpc.ErrUnknownHandler    // no unit of that name has such a handler
+	ErrLineFull       = rpc.ErrLineFull          // too many calls are queued for the key; retry later
+	ErrUnavailable    = rpc.ErrUnavailable       // no member served the request in time; it had no effect
+	ErrIndeterminate  = rpc.ErrIndeterminate     // the request may or may not have taken effect
+	ErrClosed         = rpc.ErrRouterClosed      // the Grid was closed, or its cluster was replaced
 	ErrPartial        = handle.ErrPartial        // a change by filter succeeded in some partitions only
 
 	ErrLogin  = access.ErrLogin  // the user, password or token is missing, wrong or not valid any more

@@ -8,8 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
@@ -45,10 +46,10 @@ func DialWith(ctx context.Context, dial func(ctx context.Context, addr string) (
 	if err != nil {
 		return nil, err
 	}
-	g := &Grid{remote: remote, dispatcher: dispatch.New(bridge.DispatchConfig(remote.Router, dial, nil))}
+	g := &Grid{remote: remote, dispatcher: dispatch.New(router.DispatchConfig(remote.Router, dial, nil))}
 	g.handle = handle.Handle{
 		Router: remote, Closed: &g.closed, Host: new(hosting.Host), Secured: remote.LoggedIn,
-		Snapshots: &snapshot.Client{Cluster: bridge.RemoteSnapshots(remote.Router), Unavailable: ErrUnavailable},
+		Snapshots: &snapshot.Client{Cluster: router.RemoteSnapshots(remote.Router), Unavailable: ErrUnavailable},
 	}
 	return g, nil
 }
@@ -103,11 +104,11 @@ func (g *Grid) run(ctx context.Context, ops ...space.Op) ([]space.Result, error)
 			return nil, err
 		}
 	}
-	c := &bridge.Call{
+	c := &router.Call{
 		Partition: g.handle.PartitionOf(ops[0].Space, ops[0].Key), Ops: ops,
 		Independent: len(ops) == 1, Isolated: len(ops) > 1 && g.remote.State().Level >= space.LevelAtomic,
 	}
-	if g.remote.Do(ctx, []*bridge.Call{c}); c.Err != nil {
+	if g.remote.Do(ctx, []*router.Call{c}); c.Err != nil {
 		return nil, c.Err
 	}
 	for i := range min(len(ops), len(c.Reply.Results)) {
@@ -144,8 +145,8 @@ func (g *Grid) get(ctx context.Context, id space.ID, key []byte) (space.Entry, e
 	if len(key) > space.MaxKeyBytes {
 		return space.Entry{}, handle.LongKey(key)
 	}
-	l := &bridge.Lookup{Get: bridge.Get{Partition: g.handle.PartitionOf(id, key), Space: id, Key: key}}
-	g.remote.Read(ctx, bridge.Linearizable, []*bridge.Lookup{l})
+	l := &router.Lookup{Get: rpc.Get{Partition: g.handle.PartitionOf(id, key), Space: id, Key: key}}
+	g.remote.Read(ctx, rpc.Linearizable, []*router.Lookup{l})
 	l.Found.Entry.Key = key
 	return l.Found.Entry, cmp.Or(l.Err, l.Found.Code.Err())
 }

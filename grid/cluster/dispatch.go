@@ -6,7 +6,7 @@ import (
 
 	"go.opentelemetry.io/otel"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/view"
 	"github.com/spacegrid/spacegrid/internal/network/access"
@@ -20,7 +20,7 @@ func (n *Node) Dispatcher() *dispatch.Dispatcher { return n.dispatch.Dispatcher 
 
 // NewDispatcher returns the dispatcher of a client that uses r. It is exported for package grid.
 func NewDispatcher(r *Router, dial wire.Dialer, views *view.Set) *dispatch.Dispatcher {
-	cfg := bridge.DispatchConfig(r, dial, views.AwaitCopies)
+	cfg := router.DispatchConfig(r, dial, views.AwaitCopies)
 	cfg.TracerProvider = otel.GetTracerProvider
 	return dispatch.New(cfg)
 }
@@ -32,7 +32,7 @@ type memberDispatch struct {
 }
 
 func (m *memberDispatch) open(n *Node) {
-	cfg := bridge.DispatchConfig(n.router, n.dialMember, n.views.AwaitCopies)
+	cfg := router.DispatchConfig(n.router, n.dialMember, n.views.AwaitCopies)
 	cfg.Self, cfg.TracerProvider, m.n = m, otel.GetTracerProvider, n
 	cfg.Pool.(*rpc.Links).Relays = n.links.Relays
 	m.Dispatcher = dispatch.New(cfg)

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
@@ -18,11 +18,11 @@ func NewSnapshots(r *Router, n *Node) *snapshot.Client {
 }
 
 // snapshotCluster returns the snapshot.Cluster of a router. n is the member in its process, or nil.
-func snapshotCluster(r *Router, n *Node) bridge.SnapshotCluster {
+func snapshotCluster(r *Router, n *Node) router.SnapshotCluster {
 	if n == nil {
-		return bridge.RemoteSnapshots(r)
+		return router.RemoteSnapshots(r)
 	}
-	return bridge.SnapshotCluster{Router: r, Ask: n.askSnapshot}
+	return router.SnapshotCluster{Router: r, Ask: n.askSnapshot}
 }
 
 // askSnapshot sends a request to a member. In a secured grid, it checks the rights of the context's user.

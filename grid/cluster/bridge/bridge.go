@@ -1,13 +1,17 @@
-// Package bridge gives package grid/client the router without the rest of package cluster, which links
-// raft and Pebble. It is exported only because Go's rule for internal packages requires it. It is not for
-// applications, and any release may change it.
+// Package bridge has aliases of the router's types, and functions that forward to it.
+//
+// Deprecated: It was never meant for applications, and nothing in this module uses it. Use package
+// grid/client, or the same names in package grid/cluster.
 package bridge
 
 import (
+	"context"
+
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
+	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 )
 
 // Types that package cluster publishes under the same names.
@@ -73,3 +77,14 @@ func NewRemoteTopology(dial wire.Dialer, addrs []string) *RemoteTopology {
 func NewRouter(topology *RemoteTopology, dial wire.Dialer) *Router {
 	return router.NewRouter(router.RouterConfig{Topology: topology, Dial: dial})
 }
+
+// DispatchConfig is [router.DispatchConfig].
+func DispatchConfig(r *Router, dial wire.Dialer, awaitCopies func(context.Context)) dispatch.Config {
+	return router.DispatchConfig(r, dial, awaitCopies)
+}
+
+// SnapshotCluster is [router.SnapshotCluster].
+type SnapshotCluster = router.SnapshotCluster
+
+// RemoteSnapshots is [router.RemoteSnapshots].
+func RemoteSnapshots(r *Router) SnapshotCluster { return router.RemoteSnapshots(r) }

@@ -11,7 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
@@ -75,9 +76,9 @@ func (h *Handle) acquire(ctx context.Context, def *space.Definition, op space.Op
 // match.
 func (h *Handle) acquireBlocking(ctx context.Context, op space.Op) ([]space.Entry, error) {
 	if h.Closed.Load() {
-		return nil, bridge.ErrRouterClosed
+		return nil, rpc.ErrRouterClosed
 	}
-	c := &bridge.Call{}
+	c := &router.Call{}
 	c.Reply, c.Err = h.Router.WaitAny(ctx, op)
 	es, err := callEntries(c)
 	if err == nil {
@@ -89,7 +90,7 @@ func (h *Handle) acquireBlocking(ctx context.Context, op space.Op) ([]space.Entr
 // WaitError translates the error of a cancelled wait into the cause of the cancellation, provided
 // that the error proves that the operation had no effect.
 func WaitError(ctx context.Context, wait time.Duration, err error) error {
-	if wait > 0 && ctx.Err() != nil && (errors.Is(err, space.ErrCancelled) || errors.Is(err, bridge.ErrUnavailable)) {
+	if wait > 0 && ctx.Err() != nil && (errors.Is(err, space.ErrCancelled) || errors.Is(err, rpc.ErrUnavailable)) {
 		return fmt.Errorf("grid: the wait was given up: %w", context.Cause(ctx))
 	}
 	if errors.Is(err, space.ErrCancelled) {
@@ -102,24 +103,24 @@ func WaitError(ctx context.Context, wait time.Duration, err error) error {
 // the entries.
 func (h *Handle) AcquireIn(ctx context.Context, p space.PartitionID, op space.Op) ([]space.Entry, error) {
 	if h.Closed.Load() {
-		return nil, bridge.ErrRouterClosed
+		return nil, rpc.ErrRouterClosed
 	}
 	if def, ok := h.Router.State().SpaceByID(op.Space); ok { // the leader would refuse too, but may be unreachable
 		if err := def.CheckMode(&op); err != nil {
 			return nil, err
 		}
 	}
-	c := &bridge.Call{Partition: p, Ops: []space.Op{op}}
+	c := &router.Call{Partition: p, Ops: []space.Op{op}}
 	if op.Wait > 0 {
 		h.Router.Wait(ctx, c)
 	} else {
-		h.Router.Do(ctx, []*bridge.Call{c})
+		h.Router.Do(ctx, []*router.Call{c})
 	}
 	return callEntries(c)
 }
 
 // callEntries returns the entries or the error of a finished call.
-func callEntries(c *bridge.Call) ([]space.Entry, error) {
+func callEntries(c *router.Call) ([]space.Entry, error) {
 	if c.Err != nil {
 		return nil, c.Err
 	}
@@ -218,7 +219,7 @@ func (s *matchSearch) run(ctx context.Context) ([]space.Entry, error) {
 		return nil, space.ErrNotFound
 	}
 	es, failed := s.acquireAt(ctx, s.findMatch(ctx, rotateRandomly(groups[0])))
-	if len(es) > 0 || errors.Is(failed, bridge.ErrIndeterminate) {
+	if len(es) > 0 || errors.Is(failed, rpc.ErrIndeterminate) {
 		return es, failed
 	}
 	seen := make([]matchLocation, len(groups)-1)
@@ -229,7 +230,7 @@ func (s *matchSearch) run(ctx context.Context) ([]space.Entry, error) {
 	wg.Wait()
 	for _, x := range seen {
 		es, err := s.acquireAt(ctx, x)
-		if len(es) > 0 || errors.Is(err, bridge.ErrIndeterminate) {
+		if len(es) > 0 || errors.Is(err, rpc.ErrIndeterminate) {
 			return es, err
 		}
 		if failed == nil {
@@ -255,7 +256,7 @@ func (s *matchSearch) findMatch(ctx context.Context, partitions []space.Partitio
 	if len(partitions) == 0 {
 		return matchLocation{}
 	}
-	m, err := s.h.Router.Match(ctx, bridge.Linearizable, bridge.Match{
+	m, err := s.h.Router.Match(ctx, rpc.Linearizable, rpc.Match{
 		Space: s.op.Space, Template: s.op.Template, Predicate: s.op.Predicate, Partitions: partitions,
 		Limit: 1, AllowScan: s.op.Flags&space.FlagAllowScan != 0, Whole: true,
 	})

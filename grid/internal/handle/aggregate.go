@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
@@ -13,7 +13,7 @@ import (
 // AggregateQuery is an aggregate with its options.
 type AggregateQuery struct {
 	Spec       aggregate.Spec
-	Level      bridge.Level
+	Level      rpc.Level
 	Archive    bool
 	Consistent bool
 }
@@ -22,7 +22,7 @@ type AggregateQuery struct {
 func (h *Handle) Aggregate(ctx context.Context, def *space.Definition, template, condition []byte, q *AggregateQuery) (*aggregate.Result, error) {
 	countsAll := q.Spec.CountsOnly() && len(template) == 0 && len(condition) == 0
 	memoryOnly := !q.Archive && !countsAll && !h.complete(def.ID)
-	total, err := h.aggregateTotal(ctx, q, bridge.Aggregate{
+	total, err := h.aggregateTotal(ctx, q, rpc.Aggregate{
 		Space: def.ID, Template: template, Predicate: condition, Spec: &q.Spec,
 		Archive: q.Archive, Whole: !q.Archive && !memoryOnly,
 	}, countsAll)
@@ -40,9 +40,9 @@ func (h *Handle) Aggregate(ctx context.Context, def *space.Definition, template,
 // aggregateTotal runs an aggregate on a snapshot if it asks for one. Otherwise it is optimistic: it reads
 // the partitions independently, and falls back to a snapshot only if a transaction across partitions
 // was under way. A grid without such transactions therefore never pauses for an aggregate.
-func (h *Handle) aggregateTotal(ctx context.Context, q *AggregateQuery, a bridge.Aggregate, countsAll bool) (total *aggregate.Partial, err error) {
+func (h *Handle) aggregateTotal(ctx context.Context, q *AggregateQuery, a rpc.Aggregate, countsAll bool) (total *aggregate.Partial, err error) {
 	if !q.Consistent {
-		if q.Level == bridge.Local || countsAll || a.Archive || !h.Snapshots.Supported() {
+		if q.Level == rpc.Local || countsAll || a.Archive || !h.Snapshots.Supported() {
 			return h.Router.Aggregate(ctx, q.Level, a)
 		}
 		if !h.Snapshots.Busy() {

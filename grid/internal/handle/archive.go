@@ -3,7 +3,7 @@ package handle
 import (
 	"context"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -31,7 +31,7 @@ func (h *Handle) MemoryLimited(id space.ID) bool {
 }
 
 // browse yields the matches in memory and in the archive, partition by partition.
-func (h *Handle) browse(ctx context.Context, q bridge.Browse, o QueryOptions, yield func(Entry, error) bool) {
+func (h *Handle) browse(ctx context.Context, q rpc.Browse, o QueryOptions, yield func(Entry, error) bool) {
 	left := o.Limit
 	for p := range h.Router.State().Table {
 		q.Partition = space.PartitionID(p)
@@ -44,7 +44,7 @@ func (h *Handle) browse(ctx context.Context, q bridge.Browse, o QueryOptions, yi
 
 // browsePartition yields the matches in one partition, including archived entries, a page at a
 // time. It returns their number and whether to continue.
-func (h *Handle) browsePartition(ctx context.Context, q bridge.Browse, o QueryOptions, limit int, yield func(Entry, error) bool) (int, bool) {
+func (h *Handle) browsePartition(ctx context.Context, q rpc.Browse, o QueryOptions, limit int, yield func(Entry, error) bool) (int, bool) {
 	n := 0
 	for more := true; more; more = len(q.Behind) > 0 && (o.Limit == 0 || n < limit) {
 		q.Limit = BrowsePage
@@ -60,7 +60,7 @@ func (h *Handle) browsePartition(ctx context.Context, q bridge.Browse, o QueryOp
 			return n, false
 		}
 		if b.InMemory {
-			m := bridge.Match{Space: q.Space, Template: q.Template, Predicate: q.Predicate, AllowScan: true, Partitions: []space.PartitionID{q.Partition}}
+			m := rpc.Match{Space: q.Space, Template: q.Template, Predicate: q.Predicate, AllowScan: true, Partitions: []space.PartitionID{q.Partition}}
 			return h.queryGroup(ctx, m, o, limit, yield)
 		}
 		for _, e := range b.Entries {
@@ -76,7 +76,7 @@ func (h *Handle) browsePartition(ctx context.Context, q bridge.Browse, o QueryOp
 
 // MatchesInMemory returns up to o.Limit matching entries that are in memory.
 func (h *Handle) MatchesInMemory(ctx context.Context, def *space.Definition, f typed.Filter, o QueryOptions) (found []Entry, err error) {
-	q := bridge.Match{Space: def.ID, AllowScan: o.AllowScan}
+	q := rpc.Match{Space: def.ID, AllowScan: o.AllowScan}
 	if q.Template, q.Predicate, err = typed.FilterFor(def, f); err != nil {
 		return nil, err
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
@@ -26,7 +26,7 @@ func (h *Handle) EachArrival(ctx context.Context, def *space.Definition, f typed
 		return err
 	}
 	if p, ok := h.Routed(def, template, condition); ok {
-		w.req.From = slices.DeleteFunc(w.req.From, func(x bridge.FollowFrom) bool { return x.Partition != p })
+		w.req.From = slices.DeleteFunc(w.req.From, func(x rpc.FollowFrom) bool { return x.Partition != p })
 	}
 	waiting, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()

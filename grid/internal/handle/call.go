@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
@@ -49,7 +49,7 @@ func (h *Handle) CallOnce(ctx context.Context, id, unit, handler string, key, re
 // CheckCall rejects a call with this routing key that cannot be sent.
 func (h *Handle) CheckCall(key []byte) error {
 	if h.Closed.Load() {
-		return bridge.ErrRouterClosed
+		return rpc.ErrRouterClosed
 	}
 	if len(key) == 0 || len(key) > space.MaxKeyBytes {
 		return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("the routing key has %d bytes", len(key)), Hint: fmt.Sprintf("1 to %d", space.MaxKeyBytes)}
@@ -92,9 +92,9 @@ func responseOf(reply space.Reply, err error) ([]byte, error) {
 	last := reply.Results[len(reply.Results)-1]
 	switch {
 	case len(last.Entries) != 1:
-		return nil, fmt.Errorf("%w: the answer has no response", bridge.ErrIndeterminate)
-	case last.Count == bridge.Refused:
-		refusal := &bridge.HandlerError{Message: string(last.Entries[0].Value)}
+		return nil, fmt.Errorf("%w: the answer has no response", rpc.ErrIndeterminate)
+	case last.Count == rpc.Refused:
+		refusal := &rpc.HandlerError{Message: string(last.Entries[0].Value)}
 		if n := len(reply.Results); n > 1 && len(reply.Results[n-2].Entries) == 1 {
 			refusal.Code = string(reply.Results[n-2].Entries[0].Value)
 		}

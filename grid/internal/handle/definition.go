@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/network/access"
@@ -25,7 +25,7 @@ func (h *Handle) CreateSpace(ctx context.Context, def space.Definition) (space.D
 	if err := def.CheckIndexes(); err != nil {
 		return space.Definition{}, err
 	}
-	reply, err := h.Router.Control(ctx, &bridge.CreateSpace{Definition: def})
+	reply, err := h.Router.Control(ctx, &control.CreateSpace{Definition: def})
 	if err != nil {
 		return space.Definition{}, AsRefusal(err)
 	}
@@ -80,7 +80,7 @@ func (h *Handle) KnownSpaces(ctx context.Context) []space.Definition {
 }
 
 // AlterSpace commits a change of the named space's definition, and returns the new one.
-func (h *Handle) AlterSpace(ctx context.Context, name string, c *bridge.AlterSpace) (space.Definition, error) {
+func (h *Handle) AlterSpace(ctx context.Context, name string, c *control.AlterSpace) (space.Definition, error) {
 	if c.Lease != nil {
 		if err := h.NeedLevel(ctx, space.LevelStructures, "altering the lease of a space"); err != nil {
 			return space.Definition{}, err
@@ -116,7 +116,7 @@ func (h *Handle) checkMemoryLimit(name string, limit int64) error {
 // AsRefusal converts the control group's error for an invalid definition into the *space.Error that
 // the same mistake causes elsewhere.
 func AsRefusal(err error) error {
-	if refused, ok := errors.AsType[*bridge.Error](err); ok && refused.Code == bridge.CodeInvalid {
+	if refused, ok := errors.AsType[*control.Error](err); ok && refused.Code == control.CodeInvalid {
 		return &space.Error{Code: space.CodeInvalid, Detail: strings.TrimPrefix(refused.Detail, "space: invalid: ")}
 	}
 	return err

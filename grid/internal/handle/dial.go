@@ -10,7 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
@@ -32,14 +33,14 @@ func Dial(ctx context.Context, dial wire.Dialer, addrs []string) (*Remote, error
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: "no address to dial", Hint: "give the peer address of a member, such as 127.0.0.1:7381"}
 	}
 	var loggedIn atomic.Bool
-	topology := bridge.NewRemoteTopology(func(ctx context.Context, addr string) (net.Conn, error) {
+	topology := router.NewRemoteTopology(func(ctx context.Context, addr string) (net.Conn, error) {
 		nc, err := dial(ctx, addr)
 		if _, shown := nc.(*wire.Peer); shown {
 			loggedIn.Store(true)
 		}
 		return nc, err
 	}, addrs)
-	r := &Remote{Router: bridge.NewRouter(topology, dial), topology: topology}
+	r := &Remote{Router: router.NewRouter(router.RouterConfig{Topology: topology, Dial: dial}), topology: topology}
 	if err := awaitMembers(ctx, r.Ready, dial, addrs); err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
@@ -71,7 +72,7 @@ func awaitMembers(ctx context.Context, ready func(context.Context) error, dial w
 		return fmt.Errorf("grid: %w", wrong)
 	case wrong != nil:
 		return &dialError{fmt.Errorf("grid: %w (%s)", wrong, whichPort)}
-	case errors.Is(err, bridge.ErrIndeterminate) && ctx.Err() != nil: // a read has no outcome that could be unknown
+	case errors.Is(err, rpc.ErrIndeterminate) && ctx.Err() != nil: // a read has no outcome that could be unknown
 		return &dialError{fmt.Errorf("grid: something listens at %s, but no member of a formed cluster has answered (%s): %w",
 			strings.Join(addrs, " or "), whichPort, ctx.Err())}
 	}
@@ -94,4 +95,4 @@ func wrongPorts(ctx context.Context, dial wire.Dialer, addrs []string) (all erro
 // dialError is an ErrUnavailable without that error's advice to try again.
 type dialError struct{ error }
 
-func (e *dialError) Unwrap() []error { return []error{e.error, bridge.ErrUnavailable} }
+func (e *dialError) Unwrap() []error { return []error{e.error, rpc.ErrUnavailable} }

@@ -9,7 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -60,7 +61,7 @@ func (h *Handle) AcquireMany(ctx context.Context, def *space.Definition, op spac
 			continue
 		}
 		switch err := f.from(ctx, rotateRandomly(rest)); {
-		case errors.Is(err, bridge.ErrIndeterminate):
+		case errors.Is(err, rpc.ErrIndeterminate):
 			return f.entries, fmt.Errorf("grid: after %d entries: %w", len(f.entries), err)
 		case err != nil && op.Code == space.OpChangeMatch:
 			// Do not wrap the cause: callers would take it to mean that nothing has changed.
@@ -106,11 +107,11 @@ func (f *limitFiller) from(ctx context.Context, rest []space.PartitionID) error 
 		if m.Done == 0 { // the first one may have enough by itself
 			m.Done, shares[rest[0]] = 1, wanted
 		}
-		var calls []*bridge.Call
+		var calls []*router.Call
 		for _, p := range rest[:m.Done] {
 			if op := f.op; shares[p] > 0 {
 				op.Limit = shares[p]
-				calls = append(calls, &bridge.Call{Partition: p, Ops: []space.Op{op}})
+				calls = append(calls, &router.Call{Partition: p, Ops: []space.Op{op}})
 			}
 		}
 		rest = rest[m.Done:]
@@ -121,7 +122,7 @@ func (f *limitFiller) from(ctx context.Context, rest []space.PartitionID) error 
 			if f.add(es) {
 				rest = append(rest, c.Partition)
 			}
-			if err != nil && !errors.Is(err, space.ErrNotFound) && !errors.Is(failed, bridge.ErrIndeterminate) {
+			if err != nil && !errors.Is(err, space.ErrNotFound) && !errors.Is(failed, rpc.ErrIndeterminate) {
 				failed = err
 			}
 		}
@@ -133,7 +134,7 @@ func (f *limitFiller) from(ctx context.Context, rest []space.PartitionID) error 
 }
 
 // findMatches reads the first matches in partitions of one group.
-func (f *limitFiller) findMatches(ctx context.Context, partitions []space.PartitionID, limit int) (bridge.Matched, error) {
+func (f *limitFiller) findMatches(ctx context.Context, partitions []space.PartitionID, limit int) (rpc.Matched, error) {
 	if f.op.Code != space.OpChangeMatch {
 		timeout := fillTimeout
 		if !f.until.IsZero() {
@@ -143,13 +144,13 @@ func (f *limitFiller) findMatches(ctx context.Context, partitions []space.Partit
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	m, err := f.h.Router.Match(ctx, bridge.Linearizable, bridge.Match{
+	m, err := f.h.Router.Match(ctx, rpc.Linearizable, rpc.Match{
 		Space: f.op.Space, Template: f.op.Template, Predicate: f.op.Predicate, Partitions: partitions,
 		Limit: limit, AllowScan: f.op.Flags&space.FlagAllowScan != 0, Whole: true,
 	})
 	switch {
-	case errors.Is(err, bridge.ErrIndeterminate): // a read has no effect
-		return m, bridge.ErrUnavailable
+	case errors.Is(err, rpc.ErrIndeterminate): // a read has no effect
+		return m, rpc.ErrUnavailable
 	case err != nil:
 		return m, err
 	}

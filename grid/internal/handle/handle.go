@@ -2,7 +2,7 @@
 // searches and takes across partitions, snapshots, watches and calls of handlers.
 //
 // Packages grid and grid/client share it, and publish some of its types as aliases. It must not import
-// grid/cluster, which links raft and Pebble: it reaches the router through grid/cluster/bridge.
+// grid/cluster, which links raft and Pebble.
 package handle
 
 import (
@@ -11,7 +11,9 @@ import (
 	"log/slog"
 	"sync/atomic"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
@@ -20,7 +22,7 @@ import (
 )
 
 // ErrUnformed is returned by calls that need the partition count before the member knows it.
-var ErrUnformed = fmt.Errorf("%w: this member is in no formed cluster yet", bridge.ErrUnavailable)
+var ErrUnformed = fmt.Errorf("%w: this member is in no formed cluster yet", rpc.ErrUnavailable)
 
 // Entry is an untyped entry.
 type Entry = typed.Entry
@@ -32,22 +34,22 @@ type Version = typed.Version
 //
 //nolint:interfacebloat // all that this package asks of a router
 type Router interface {
-	State() *bridge.State
+	State() *control.State
 	Groups() [][]space.PartitionID
 	Agree(context.Context) error
 
-	Do(context.Context, []*bridge.Call)
-	Wait(context.Context, *bridge.Call)
+	Do(context.Context, []*router.Call)
+	Wait(context.Context, *router.Call)
 	WaitAny(context.Context, space.Op) (space.Reply, error)
 	Invoke(ctx context.Context, unit, handler string, p space.PartitionID, key, body []byte) (space.Reply, error)
 	InvokeOnce(ctx context.Context, id, unit, handler string, p space.PartitionID, key, body []byte) (space.Reply, error)
 
-	Match(context.Context, bridge.Level, bridge.Match) (bridge.Matched, error)
-	Browse(context.Context, bridge.Level, bridge.Browse) (bridge.Browsed, error)
-	Aggregate(context.Context, bridge.Level, bridge.Aggregate) (*aggregate.Partial, error)
-	Follow(context.Context, bridge.FollowRequest, func(bridge.FollowItem) error) error
+	Match(context.Context, rpc.Level, rpc.Match) (rpc.Matched, error)
+	Browse(context.Context, rpc.Level, rpc.Browse) (rpc.Browsed, error)
+	Aggregate(context.Context, rpc.Level, rpc.Aggregate) (*aggregate.Partial, error)
+	Follow(context.Context, rpc.FollowRequest, func(rpc.FollowItem) error) error
 
-	Control(context.Context, bridge.Command) (bridge.Reply, error)
+	Control(context.Context, control.Command) (control.Reply, error)
 }
 
 // Handle runs operations through a router. Its owner sets the exported fields before the first use, and

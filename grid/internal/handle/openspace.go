@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -36,7 +36,7 @@ func (h *Handle) OpenSpace(ctx context.Context, c *typed.Layout, name string, o 
 		}
 		wanted.Mode = mode
 		def, err = h.CreateSpace(ctx, wanted)
-		if errors.Is(err, bridge.ErrSpaceConflict) { // created concurrently
+		if errors.Is(err, control.ErrSpaceConflict) { // created concurrently
 			def, err = h.Describe(ctx, name)
 		}
 	}
@@ -50,7 +50,7 @@ func (h *Handle) OpenSpace(ctx context.Context, c *typed.Layout, name string, o 
 	undeclared := slices.DeleteFunc(slices.Clone(wanted.Fields), func(f space.Field) bool {
 		return slices.ContainsFunc(def.Fields, func(has space.Field) bool { return has.Path == f.Path })
 	})
-	alter := &bridge.AlterSpace{Space: def.ID, AddIndexes: missing, AddFields: undeclared}
+	alter := &control.AlterSpace{Space: def.ID, AddIndexes: missing, AddFields: undeclared}
 	if o.MemoryLimit != 0 && o.MemoryLimit != def.MemoryLimit {
 		alter.MemoryLimit = &o.MemoryLimit
 	}
@@ -83,8 +83,8 @@ func missingIndexes(l *typed.Layout, def, wanted *space.Definition) ([]space.Ind
 		if role.has != "" {
 			has = fmt.Sprintf("%q", role.has)
 		}
-		return nil, &bridge.Error{
-			Code:   bridge.CodeSpaceConflict,
+		return nil, &control.Error{
+			Code:   control.CodeSpaceConflict,
 			Detail: fmt.Sprintf("the %s of space %q is %s, that of %s is %q", role.name, def.Name, has, l.GoType, role.want),
 		}
 	}

@@ -3,7 +3,7 @@ package handle
 import (
 	"context"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
@@ -45,11 +45,11 @@ type QueryOptions struct {
 	After string
 }
 
-func (o *QueryOptions) level() bridge.Level {
+func (o *QueryOptions) level() rpc.Level {
 	if o.Local {
-		return bridge.Local
+		return rpc.Local
 	}
-	return bridge.Linearizable
+	return rpc.Linearizable
 }
 
 // Query yields the entries that match an encoded filter. An error ends the iteration.
@@ -67,10 +67,10 @@ func (h *Handle) Query(ctx context.Context, def *space.Definition, template, con
 		return
 	}
 	if o.Archive {
-		h.browse(ctx, bridge.Browse{Space: def.ID, Template: template, Predicate: condition}, o, yield)
+		h.browse(ctx, rpc.Browse{Space: def.ID, Template: template, Predicate: condition}, o, yield)
 		return
 	}
-	q := bridge.Match{Space: def.ID, Template: template, Predicate: condition, AllowScan: o.AllowScan, Whole: h.complete(def.ID)}
+	q := rpc.Match{Space: def.ID, Template: template, Predicate: condition, AllowScan: o.AllowScan, Whole: h.complete(def.ID)}
 	left := o.Limit
 	for _, partitions := range h.Router.Groups() {
 		if len(partitions) == 0 {
@@ -91,7 +91,7 @@ func (h *Handle) Query(ctx context.Context, def *space.Definition, template, con
 
 // queryGroup yields the matches in one group's partitions, a page at a time. It returns their
 // number and whether to continue.
-func (h *Handle) queryGroup(ctx context.Context, q bridge.Match, o QueryOptions, limit int, yield func(Entry, error) bool) (int, bool) {
+func (h *Handle) queryGroup(ctx context.Context, q rpc.Match, o QueryOptions, limit int, yield func(Entry, error) bool) (int, bool) {
 	n := 0
 	for len(q.Partitions) > 0 {
 		q.Limit = QueryPage
@@ -118,7 +118,7 @@ func (h *Handle) queryGroup(ctx context.Context, q bridge.Match, o QueryOptions,
 		}
 		q.Partitions, q.From = q.Partitions[m.Done:], m.Next
 		if archived && (o.Limit == 0 || n < limit) {
-			b := bridge.Browse{Space: q.Space, Partition: q.Partitions[0], Template: q.Template, Predicate: q.Predicate}
+			b := rpc.Browse{Space: q.Space, Partition: q.Partitions[0], Template: q.Template, Predicate: q.Predicate}
 			found, more := h.browsePartition(ctx, b, o, limit-n, yield)
 			if n += found; !more {
 				return n, false

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
 	"github.com/spacegrid/spacegrid/grid/internal/keyset"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
@@ -125,7 +125,7 @@ func (q *sortedQuery) partitions() []space.PartitionID {
 
 // rankMemory lets the members sort. With whole, it falls back to the archive if that still has entries.
 func (q *sortedQuery) rankMemory(ctx context.Context, ranking *space.Ranking, partitions []space.PartitionID, allowScan, whole bool) error {
-	m, err := q.h.Router.Match(ctx, q.options.level(), bridge.Match{
+	m, err := q.h.Router.Match(ctx, q.options.level(), rpc.Match{
 		Space: q.def.ID, Template: q.template, Predicate: q.condition, Partitions: partitions, AllowScan: allowScan, Whole: whole, Sort: &q.Sort,
 	})
 	if err == nil && m.Code == space.CodeArchived {
@@ -139,7 +139,7 @@ func (q *sortedQuery) rankMemory(ctx context.Context, ranking *space.Ranking, pa
 
 func (q *sortedQuery) rankArchive(ctx context.Context, ranking *space.Ranking) error {
 	for _, p := range q.partitions() {
-		request := bridge.Browse{Space: q.def.ID, Partition: p, Template: q.template, Predicate: q.condition, Limit: BrowsePage}
+		request := rpc.Browse{Space: q.def.ID, Partition: p, Template: q.template, Predicate: q.condition, Limit: BrowsePage}
 		for more := true; more; more = len(request.Behind) > 0 {
 			b, err := q.h.Router.Browse(ctx, q.options.level(), request)
 			if err := cmp.Or(err, b.Code.Err()); err != nil {

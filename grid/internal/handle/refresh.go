@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
 )
 
 // refreshEvery limits how long a remote handle validates writes against a definition that another
@@ -21,7 +21,7 @@ type definitionRefresher struct {
 }
 
 // begin starts the refresher, unless it has been started or closed.
-func (r *definitionRefresher) begin(router *bridge.Router) {
+func (r *definitionRefresher) begin(router *router.Router) {
 	r.once.Do(func() {
 		ctx, cancel := context.WithCancel(context.Background())
 		r.cancel = cancel

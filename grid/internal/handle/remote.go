@@ -4,7 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -12,11 +13,11 @@ import (
 // first claim, transaction or versioned write is sent: tokens and versions repeat in another
 // cluster, where they would match entries that the caller has never seen.
 type Remote struct {
-	*bridge.Router
+	*router.Router
 	// LoggedIn says that the grid is secured.
 	LoggedIn bool
 
-	topology  *bridge.RemoteTopology
+	topology  *router.RemoteTopology
 	refresher definitionRefresher
 }
 
@@ -40,7 +41,7 @@ func (r *Remote) pinFor(ops ...space.Op) {
 }
 
 // Do pins the handle if an operation has a version or a token.
-func (r *Remote) Do(ctx context.Context, calls []*bridge.Call) {
+func (r *Remote) Do(ctx context.Context, calls []*router.Call) {
 	for _, c := range calls {
 		r.pinFor(c.Ops...)
 	}
@@ -48,7 +49,7 @@ func (r *Remote) Do(ctx context.Context, calls []*bridge.Call) {
 }
 
 // Wait pins the handle if an operation has a version or a token.
-func (r *Remote) Wait(ctx context.Context, c *bridge.Call) {
+func (r *Remote) Wait(ctx context.Context, c *router.Call) {
 	r.pinFor(c.Ops...)
 	r.Router.Wait(ctx, c)
 }
@@ -60,20 +61,20 @@ func (r *Remote) WaitAny(ctx context.Context, op space.Op) (space.Reply, error) 
 }
 
 // Transact pins the handle.
-func (r *Remote) Transact(ctx context.Context, parts []*bridge.TxnPart) error {
+func (r *Remote) Transact(ctx context.Context, parts []*router.TxnPart) error {
 	r.topology.Pin()
 	return r.Router.Transact(ctx, parts)
 }
 
 // ReadSettled pins the handle.
-func (r *Remote) ReadSettled(ctx context.Context, get bridge.Get) (bridge.Found, error) {
+func (r *Remote) ReadSettled(ctx context.Context, get rpc.Get) (rpc.Found, error) {
 	r.topology.Pin()
 	return r.Router.ReadSettled(ctx, get)
 }
 
 // Agree fails at once when the grid has been replaced; the router would retry until its timeout.
 func (r *Remote) Agree(ctx context.Context) error {
-	if err := r.topology.Agree(ctx); err == nil || errors.Is(err, bridge.ErrRouterClosed) {
+	if err := r.topology.Agree(ctx); err == nil || errors.Is(err, rpc.ErrRouterClosed) {
 		return err
 	}
 	return r.Router.Agree(ctx)

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
@@ -122,7 +122,7 @@ func (s *watchScope) onlyName() string {
 
 // unwatchedArchives returns the spaces with a memory limit that a watch of several leaves
 // out. Members send such a watch all spaces, and need not read these from disk for it.
-func (s *watchScope) unwatchedArchives(state *bridge.State) (ids []space.ID) {
+func (s *watchScope) unwatchedArchives(state *control.State) (ids []space.ID) {
 	if s.all || s.single() != 0 || state.Level < space.LevelAtomic {
 		return nil
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -16,9 +16,9 @@ func TestASpaceThatNeverReachedAPartitionLeavesTheCursor(t *testing.T) {
 	scope.named = true
 	scope.addAll([]space.Definition{old, other})
 	w := &Watcher{scope: scope, positions: make([]watchPosition, 2)}
-	w.req.From = make([]bridge.FollowFrom, 2)
+	w.req.From = make([]rpc.FollowFrom, 2)
 	deliver := func(p space.PartitionID, changes ...space.Change) []space.ID {
-		w.changes(t.Context(), bridge.FollowItem{Partition: p, Changes: changes}, func(Event) bool { return true })
+		w.changes(t.Context(), rpc.FollowItem{Partition: p, Changes: changes}, func(Event) bool { return true })
 		return scope.ids()
 	}
 	defined := space.Change{Op: space.Defined, Space: successor.ID, Value: space.DefineCommand(&successor).Ops[0].Value}

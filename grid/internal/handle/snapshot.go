@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
@@ -31,7 +31,7 @@ type GridSnapshot struct {
 // that was acknowledged before the call. Release it after use.
 func (h *Handle) TakeSnapshot(ctx context.Context, spaces ...space.ID) (*GridSnapshot, error) {
 	if h.Closed.Load() {
-		return nil, bridge.ErrRouterClosed
+		return nil, rpc.ErrRouterClosed
 	}
 	if !h.Snapshots.Supported() && h.Router.Agree(ctx) == nil && !h.Snapshots.Supported() { // the level may have been raised
 		return nil, ErrNoSnapshots

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
@@ -13,7 +13,7 @@ import (
 
 // follow is Follow for the watcher's request. With WatchOptions.Consistent, the entries come from a
 // snapshot of the grid, and the changes continue from its positions.
-func (w *Watcher) follow(ctx context.Context, send func(bridge.FollowItem) error) error {
+func (w *Watcher) follow(ctx context.Context, send func(rpc.FollowItem) error) error {
 	if !w.consistent {
 		return w.h.Router.Follow(ctx, w.req, send)
 	}
@@ -22,25 +22,25 @@ func (w *Watcher) follow(ctx context.Context, send func(bridge.FollowItem) error
 		return err
 	}
 	req := w.req
-	req.From = make([]bridge.FollowFrom, len(parts))
+	req.From = make([]rpc.FollowFrom, len(parts))
 	for p := range parts {
 		part := &parts[p]
-		req.From[p] = bridge.FollowFrom{Partition: part.Partition, After: part.Position}
+		req.From[p] = rpc.FollowFrom{Partition: part.Partition, After: part.Position}
 		if n := len(part.Included); n > 0 {
 			w.positions[p].last = part.Included[n-1]
 		}
-		if err := send(bridge.FollowItem{Kind: bridge.FollowReady, Partition: part.Partition, Position: part.Position}); err != nil {
+		if err := send(rpc.FollowItem{Kind: rpc.FollowReady, Partition: part.Partition, Position: part.Position}); err != nil {
 			return err
 		}
 	}
-	return w.h.Router.Follow(ctx, req, func(it bridge.FollowItem) error {
+	return w.h.Router.Follow(ctx, req, func(it rpc.FollowItem) error {
 		part := &parts[it.Partition]
 		if n := len(part.Included); n > 0 {
 			it.Changes = slices.DeleteFunc(slices.Clone(it.Changes), func(c space.Change) bool {
 				_, included := slices.BinarySearch(part.Included, c.Seq)
 				return included
 			})
-			if it.Kind == bridge.FollowReset || it.Position.Seq >= part.Included[n-1] {
+			if it.Kind == rpc.FollowReset || it.Position.Seq >= part.Included[n-1] {
 				part.Included = nil
 			}
 		}
@@ -50,14 +50,14 @@ func (w *Watcher) follow(ctx context.Context, send func(bridge.FollowItem) error
 
 // sendSnapshot sends the entries of a snapshot, and returns its partitions. If the snapshot is lost, it
 // resets the partitions that it has begun and starts again, as a watch does when it loses a member.
-func (w *Watcher) sendSnapshot(ctx context.Context, send func(bridge.FollowItem) error) ([]snapshot.Part, error) {
+func (w *Watcher) sendSnapshot(ctx context.Context, send func(rpc.FollowItem) error) ([]snapshot.Part, error) {
 	for wait := backoff.Min; ; wait = backoff.Next(wait) {
 		begun := make([]bool, len(w.positions))
-		parts, err := w.trySnapshot(ctx, func(it bridge.FollowItem) error {
+		parts, err := w.trySnapshot(ctx, func(it rpc.FollowItem) error {
 			begun[it.Partition] = true
 			return send(it)
 		})
-		if !errors.Is(err, bridge.ErrUnavailable) || errors.Is(err, bridge.ErrRouterClosed) {
+		if !errors.Is(err, rpc.ErrUnavailable) || errors.Is(err, rpc.ErrRouterClosed) {
 			return parts, err
 		}
 		if !backoff.Pause(ctx, wait) {
@@ -67,14 +67,14 @@ func (w *Watcher) sendSnapshot(ctx context.Context, send func(bridge.FollowItem)
 			if !begun[p] {
 				continue
 			}
-			if err := send(bridge.FollowItem{Kind: bridge.FollowReset, Partition: space.PartitionID(p), Reason: "interrupted"}); err != nil {
+			if err := send(rpc.FollowItem{Kind: rpc.FollowReset, Partition: space.PartitionID(p), Reason: "interrupted"}); err != nil {
 				return nil, err
 			}
 		}
 	}
 }
 
-func (w *Watcher) trySnapshot(ctx context.Context, send func(bridge.FollowItem) error) ([]snapshot.Part, error) {
+func (w *Watcher) trySnapshot(ctx context.Context, send func(rpc.FollowItem) error) ([]snapshot.Part, error) {
 	var spaces []space.ID
 	if !w.scope.all {
 		spaces = w.scope.ids()
@@ -110,13 +110,13 @@ func (w *Watcher) trySnapshot(ctx context.Context, send func(bridge.FollowItem) 
 }
 
 // sendPage sends a page as one item for each of its partitions.
-func (w *Watcher) sendPage(id space.ID, page []space.Entry, send func(bridge.FollowItem) error) error {
+func (w *Watcher) sendPage(id space.ID, page []space.Entry, send func(rpc.FollowItem) error) error {
 	for len(page) > 0 {
 		p, n := w.h.PartitionOf(id, page[0].Key), 1
 		for n < len(page) && w.h.PartitionOf(id, page[n].Key) == p {
 			n++
 		}
-		if err := send(bridge.FollowItem{Kind: bridge.FollowEntries, Partition: p, Space: id, Entries: page[:n]}); err != nil {
+		if err := send(rpc.FollowItem{Kind: rpc.FollowEntries, Partition: p, Space: id, Entries: page[:n]}); err != nil {
 			return err
 		}
 		page = page[n:]

@@ -6,7 +6,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -103,7 +103,7 @@ type Watcher struct {
 	scope     *watchScope
 	filter    space.Filter
 	claims    bool
-	req       bridge.FollowRequest
+	req       rpc.FollowRequest
 	positions []watchPosition // by partition
 	ready     int             // number of positions that are ready
 	settled   settledPosition
@@ -154,11 +154,11 @@ func (h *Handle) newWatcher(of *watchScope, filter space.Filter, o WatchOptions)
 			return nil, err
 		}
 	}
-	w.req = bridge.FollowRequest{Space: of.single(), From: make([]bridge.FollowFrom, len(w.positions))}
+	w.req = rpc.FollowRequest{Space: of.single(), From: make([]rpc.FollowFrom, len(w.positions))}
 	w.req.Elements = o.Elements && filter.All()
 	w.req.SkipArchive = of.unwatchedArchives(h.Router.State())
 	for p := range w.positions {
-		w.req.From[p] = bridge.FollowFrom{Partition: space.PartitionID(p), After: w.positions[p].at, Now: o.Now}
+		w.req.From[p] = rpc.FollowFrom{Partition: space.PartitionID(p), After: w.positions[p].at, Now: o.Now}
 	}
 	w.settled.positions = slices.Clone(w.positions)
 	return w, nil
@@ -174,7 +174,7 @@ func (w *Watcher) Events(ctx context.Context) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		yield = w.h.yieldOwnEvents(ctx, yield)
 		left := false // the consumer has left the loop
-		err := w.follow(ctx, func(it bridge.FollowItem) error {
+		err := w.follow(ctx, func(it rpc.FollowItem) error {
 			left = left || !w.item(ctx, it, func(e Event) bool { return yield(e, nil) })
 			if left {
 				return errLeft
@@ -198,16 +198,16 @@ func (w *Watcher) Events(ctx context.Context) iter.Seq2[Event, error] {
 var errLeft = errors.New("grid: the loop over a watch was left")
 
 // item turns one item into events.
-func (w *Watcher) item(ctx context.Context, it bridge.FollowItem, yield func(Event) bool) bool {
+func (w *Watcher) item(ctx context.Context, it rpc.FollowItem, yield func(Event) bool) bool {
 	p, x := it.Partition, &w.positions[it.Partition]
 	switch it.Kind {
-	case bridge.FollowReset:
+	case rpc.FollowReset:
 		if x.ready {
 			w.ready--
 		}
 		*x = watchPosition{}
 		return yield(Event{Kind: Reset, Partition: p, Cause: it.Reason})
-	case bridge.FollowEntries:
+	case rpc.FollowEntries:
 		about, ok := w.spaceInfo(ctx, it.Space)
 		if !ok {
 			about, ok = w.recreatedSpaceInfo(ctx, it.Space)
@@ -222,7 +222,7 @@ func (w *Watcher) item(ctx context.Context, it bridge.FollowItem, yield func(Eve
 			}
 		}
 		return snapshotElements(&it, about.name, yield)
-	case bridge.FollowReady:
+	case rpc.FollowReady:
 		again := x.ready // the stream has resumed on another member
 		*x = watchPosition{at: it.Position, last: max(x.last, it.Position.Seq), known: true, ready: true}
 		if again {
@@ -231,13 +231,13 @@ func (w *Watcher) item(ctx context.Context, it bridge.FollowItem, yield func(Eve
 		if w.ready++; w.ready == len(w.req.From) { // the request may cover only some partitions
 			return yield(Event{Kind: SnapshotEnd, Partition: p})
 		}
-	case bridge.FollowChanges:
+	case rpc.FollowChanges:
 		return w.changes(ctx, it, yield)
 	}
 	return true
 }
 
-func (w *Watcher) changes(ctx context.Context, it bridge.FollowItem, yield func(Event) bool) bool {
+func (w *Watcher) changes(ctx context.Context, it rpc.FollowItem, yield func(Event) bool) bool {
 	events := w.classifyAll(ctx, it.Changes)
 	x, reported := &w.positions[it.Partition], false
 	for i := range it.Changes {

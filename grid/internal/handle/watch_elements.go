@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"context"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/bridge"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/structchange"
@@ -74,7 +74,7 @@ func (w *Watcher) classifyStructure(c *space.Change) (EventKind, bool) {
 }
 
 // snapshotElements yields the elements in a page of a snapshot.
-func snapshotElements(it *bridge.FollowItem, spaceName string, yield func(Event) bool) bool {
+func snapshotElements(it *rpc.FollowItem, spaceName string, yield func(Event) bool) bool {
 	for i := range it.Changes {
 		e := Event{Kind: SnapshotElement, Space: spaceName, Partition: it.Partition, Seq: it.Changes[i].Seq}
 		if e.setElement(&it.Changes[i]); !yield(e) {
@@ -85,12 +85,12 @@ func snapshotElements(it *bridge.FollowItem, spaceName string, yield func(Event)
 }
 
 // sendElements follows a page of a consistent snapshot with the elements of its structures, if the watch wants them.
-func (w *Watcher) sendElements(ctx context.Context, s *GridSnapshot, id space.ID, page []space.Entry, send func(bridge.FollowItem) error) error {
+func (w *Watcher) sendElements(ctx context.Context, s *GridSnapshot, id space.ID, page []space.Entry, send func(rpc.FollowItem) error) error {
 	if !w.req.Elements {
 		return nil
 	}
 	return s.Held.Expand(ctx, id, page, func(*space.Entry) error { return nil }, func(root *space.Entry, elements []structure.Element) error {
-		it := bridge.FollowItem{Kind: bridge.FollowEntries, Partition: w.h.PartitionOf(id, root.Key), Space: id}
+		it := rpc.FollowItem{Kind: rpc.FollowEntries, Partition: w.h.PartitionOf(id, root.Key), Space: id}
 		for _, x := range elements {
 			it.Changes = append(it.Changes, structchange.Put(id, root, x))
 		}

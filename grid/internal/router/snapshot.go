@@ -1,4 +1,4 @@
-package bridge
+package router
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/internal/control"
-	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
@@ -47,16 +46,16 @@ func (c SnapshotCluster) PartitionOf(id space.ID, key []byte) space.PartitionID 
 
 // AskLeader implements snapshot.Cluster.
 func (c SnapshotCluster) AskLeader(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
-	ctx, cancel := router.Bounded(ctx)
+	ctx, cancel := Bounded(ctx)
 	defer cancel()
-	return router.Ask(ctx, c.Router, control.GroupID(q.Group), Linearizable, func(ctx context.Context, svc rpc.Service) (*snapshot.Reply, error) {
+	return Ask(ctx, c.Router, control.GroupID(q.Group), rpc.Linearizable, func(ctx context.Context, svc rpc.Service) (*snapshot.Reply, error) {
 		return c.Ask(ctx, svc, q)
 	})
 }
 
 // AskMember implements snapshot.Cluster.
 func (c SnapshotCluster) AskMember(ctx context.Context, member string, q *snapshot.Request) (*snapshot.Reply, error) {
-	ctx, cancel := router.Bounded(ctx)
+	ctx, cancel := Bounded(ctx)
 	defer cancel()
 	for wait := backoff.Min; ; wait = backoff.Next(wait) {
 		var reply *snapshot.Reply
@@ -65,11 +64,11 @@ func (c SnapshotCluster) AskMember(ctx context.Context, member string, q *snapsh
 			reply, err = c.Ask(ctx, svc, q)
 		}
 		switch {
-		case err == nil || !rpc.Repeatable(err) || errors.Is(err, ErrRouterClosed):
+		case err == nil || !rpc.Repeatable(err) || errors.Is(err, rpc.ErrRouterClosed):
 			return reply, err
 		case errors.Is(err, rpc.ErrOverloaded) && backoff.Pause(ctx, wait):
 		case ctx.Err() != nil:
-			return nil, fmt.Errorf("%w: member %s has not answered: %w", ErrUnavailable, member, context.Cause(ctx))
+			return nil, fmt.Errorf("%w: member %s has not answered: %w", rpc.ErrUnavailable, member, context.Cause(ctx))
 		default:
 			if _, known := c.Router.State().Member(control.MemberID(member)); !known {
 				_ = c.Router.Refresh(ctx) // it may have just joined; if this fails, so does the next snapshot

@@ -1,11 +1,10 @@
-package bridge
+package router
 
 import (
 	"context"
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/internal/control"
-	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
@@ -24,7 +23,7 @@ func DispatchConfig(r *Router, dial wire.Dialer, awaitCopies func(context.Contex
 			}
 			for _, m := range r.State().Members {
 				if m.State != control.Lost {
-					all = append(all, dispatch.Address{Name: string(m.ID), Addr: router.DialTarget(r, &m)})
+					all = append(all, dispatch.Address{Name: string(m.ID), Addr: DialTarget(r, &m)})
 				}
 			}
 			return all
@@ -44,8 +43,8 @@ func DispatchConfig(r *Router, dial wire.Dialer, awaitCopies func(context.Contex
 		Traces:  func() bool { return r.State().Level >= space.LevelOperations },
 		Refresh: r.Refresh, Pool: &links, Kind: rpc.CallDispatch, Dial: dial, AwaitCopies: awaitCopies,
 		Errors: dispatch.Errors{
-			Unavailable: ErrUnavailable, Indeterminate: ErrIndeterminate, UnknownHandler: ErrUnknownHandler, Closed: ErrRouterClosed,
-			Refusal: func(code, message string) error { return &HandlerError{Code: code, Message: message} },
+			Unavailable: rpc.ErrUnavailable, Indeterminate: rpc.ErrIndeterminate, UnknownHandler: rpc.ErrUnknownHandler, Closed: rpc.ErrRouterClosed,
+			Refusal: func(code, message string) error { return &rpc.HandlerError{Code: code, Message: message} },
 		},
 	}
 }
