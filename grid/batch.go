@@ -273,7 +273,7 @@ func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 	// Running a batch again resends the same requests, which is harmless.
 	if !b.staged {
 		b.staged, b.copies = true, !b.borrowed && g.copiesFor(ctx)
-		if !b.borrowed && !b.atomic && len(b.lookups) > 0 && len(b.ops) == 0 && hosting.LocalReads(ctx) != 0 {
+		if !b.borrowed && !b.atomic && len(b.lookups) > 0 && len(b.ops) == 0 && hosting.OptionsOf(ctx).LocalReads != 0 {
 			return g.runLocal(ctx, b)
 		}
 		if g.gate != nil && !b.permitted(access.From(ctx)) {

@@ -218,7 +218,7 @@ func TestPortsReadWithoutCopies(t *testing.T) {
 		b := g.NewBatch()
 		id := openNotes(t, g).Definition().ID
 		first, again := b.Get(id, []byte(copiedKey)), b.Get(id, []byte(copiedKey))
-		must(t, g.Run(hosting.WithZeroCopy(t.Context()), b))
+		must(t, g.Run(hosting.WithOptions(t.Context(), hosting.Options{ZeroCopy: true}), b))
 		x, err := b.Entry(first)
 		y, failed := b.Entry(again)
 		if must(t, errors.Join(err, failed)); &x.Value[0] != &y.Value[0] {

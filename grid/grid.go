@@ -89,7 +89,7 @@ func DialWith(ctx context.Context, dial func(ctx context.Context, addr string) (
 }
 
 // Router returns the low-level router, for gateways and tools that address partitions and
-// operations directly.
+// operations directly. On a member it checks no permissions, whichever user the context has.
 func (g *Grid) Router() *cluster.Router { return g.unguarded }
 
 // Node returns the member in this process, nil for a remote handle.

@@ -74,7 +74,7 @@ func (h *handlerRegistry) invokePort(ctx context.Context, call *cluster.Invocati
 		return nil, &HandlerError{Code: codePortBusy}
 	}
 	tx := &Tx{ctx: ctx, call: call, view: v, port: &hosting.PortTxn{Receivers: v.Receivers}}
-	response, err := (*handler).Serve(hosting.WithPortTxn(ctx, tx.port), &Txn{tx}, call.Body)
+	response, err := (*handler).Serve(hosting.WithOptions(ctx, hosting.Options{Txn: tx.port}), &Txn{tx}, call.Body)
 	if slices.ContainsFunc(tx.order, func(x *txEntry) bool { return x.torn }) {
 		// The checks abort this command, and the call runs again in the queue of that key.
 		return append(tx.command(false), respond(nil)), nil

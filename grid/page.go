@@ -73,7 +73,7 @@ func (g *Grid) Page(ctx context.Context, id space.ID, from Bookmark, limit int) 
 
 // Clock estimates the current time on a partition's clock, which Entry.Deadline refers to.
 func (g *Grid) Clock(ctx context.Context, p space.PartitionID) (space.Time, error) {
-	if v := g.localView(hosting.LocalReads(ctx), true); v != nil {
+	if v := g.localView(hosting.OptionsOf(ctx).LocalReads, true); v != nil {
 		return v.Clock(p), nil
 	}
 	return g.router.Clock(ctx, p)

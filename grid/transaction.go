@@ -183,10 +183,10 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 		ctx, cancel = context.WithTimeout(ctx, cluster.DefaultTimeout)
 		defer cancel()
 	}
+	options := hosting.OptionsOf(ctx)
 	var before error // why the previous attempt failed
 	for wait, state, run := transactionWait, g.newQueueState(ctx), (*Tx).run; ; {
-		tx := &Tx{g: g, ctx: ctx, queueState: txQueueState{txRetryState: state}, retried: before != nil, unversioned: hosting.Unversioned(ctx)}
-		tx.port = hosting.PortTxnOf(ctx)
+		tx := &Tx{g: g, ctx: ctx, queueState: txQueueState{txRetryState: state}, retried: before != nil, unversioned: options.Unversioned, port: options.Txn}
 		err := run(tx, f)
 		switch {
 		case err == nil:

@@ -44,7 +44,7 @@ func (tx *Tx) commit(writes bool) error {
 // the first write, -1 if there is none.
 func (tx *Tx) parts(writes bool) (parts map[space.PartitionID]*cluster.TxnPart, home int) {
 	parts, home = map[space.PartitionID]*cluster.TxnPart{}, -1
-	label := hosting.LabelerOf(tx.ctx)
+	label := hosting.OptionsOf(tx.ctx).Labeler
 	add := func(p space.PartitionID, op space.Op) {
 		if label != nil && opWrites(op) {
 			op.Label = label(op.Space, op.Key)

@@ -74,7 +74,7 @@ func (f *jobFetcher) claim(wait time.Duration) bool {
 	}
 	// A claim request that is cancelled in flight may be granted without a holder, which costs its
 	// entry an attempt.
-	ctx := hosting.WithUncounted(f.working)
+	ctx := hosting.WithOptions(f.working, hosting.Options{Uncounted: true})
 	if wait > 0 {
 		ctx = f.taking
 	}

@@ -155,7 +155,7 @@ func (w *watchWorker) follow(ctx context.Context) error {
 			w.save(tasks, watcher)
 		}
 	}()
-	for e, err := range watcher.Events(hosting.WithZeroCopy(reading)) {
+	for e, err := range watcher.Events(hosting.WithOptions(reading, hosting.Options{ZeroCopy: true})) {
 		if err == nil {
 			err = reading.Err()
 		}

@@ -50,7 +50,7 @@ func startWorkerPool(u *Unit, g *grid.Grid) *workerPool {
 	c := &workerPool{unit: u, g: g, done: make(chan struct{})}
 	c.leaving, c.endLeaving = context.WithCancelCause(context.Background())
 	c.working, c.endWorking = context.WithCancelCause(c.leaving)
-	c.taking, c.endTaking = context.WithCancelCause(hosting.WithUncounted(c.working)) // polls are not traffic
+	c.taking, c.endTaking = context.WithCancelCause(hosting.WithOptions(c.working, hosting.Options{Uncounted: true})) // polls are not traffic
 	if len(u.workers) > 0 && g.Host().OnStop(c.stop) {
 		for _, start := range u.workers {
 			start(c)

@@ -85,7 +85,7 @@ func (cs *connState) checkValues(c Command) error {
 // A port without a member has no views, and reads an eventual space from the leaders as it writes it.
 func (cs *connState) readContext(id space.ID, mode space.Distribution) context.Context {
 	if mode == space.Replicated && cs.readOnly || mode == space.Eventual && cs.commands.grid.Node() != nil {
-		return hosting.WithLocalReads(cs.ctx, id)
+		return hosting.WithOptions(cs.ctx, hosting.Options{LocalReads: id})
 	}
 	return cs.ctx
 }

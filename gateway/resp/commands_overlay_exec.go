@@ -131,11 +131,11 @@ func (cs *connState) commitInPartition(commands []Command, watches []watchedKey)
 
 // commitAcross commits with a transaction of the grid, which may use any keys.
 func (cs *connState) commitAcross(commands []Command, watches []watchedKey) (x *txnReplies, err error) {
-	ctx := hosting.WithPortTxn(cs.ctx, cs.portTxn(commands))
-	if len(watches) == 0 {
-		ctx = hosting.WithUnversioned(ctx)
+	options := hosting.Options{Txn: cs.portTxn(commands), Unversioned: len(watches) == 0}
+	if cs.labelsWrites() {
+		options.Labeler = cs.overlayLabel
 	}
-	err = cs.commands.grid.Transact(cs.withOverlayLabels(ctx), func(tx *grid.Tx) (err error) {
+	err = cs.commands.grid.Transact(hosting.WithOptions(cs.ctx, options), func(tx *grid.Tx) (err error) {
 		x, err = cs.buildOverlay(crossPartitionTxn{tx}, commands, watches)
 		return err
 	})

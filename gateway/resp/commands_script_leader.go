@@ -171,7 +171,7 @@ func (h leaderScripts) Serve(ctx context.Context, tx *grid.Txn, body []byte) (re
 	}
 	session := &Session{Out: NewWriter(&txnReplies{}), client: Client{DB: request.DB}}
 	session.SetProto(request.Proto)
-	cs, port := newConnState(h.Commands, session), hosting.PortTxnOf(ctx)
+	cs, port := newConnState(h.Commands, session), hosting.OptionsOf(ctx).Txn
 	if h.gate != nil {
 		rules, err := access.ParseRules(request.Rules...)
 		if err != nil {
@@ -223,7 +223,7 @@ func (h leaderScripts) script(r *scriptRequest) (*script, error) {
 // receivers counts the subscribers that a script's message would reach.
 func (cs *connState) receivers(to pubsub.Topic) (int, error) {
 	if cs.forwarded != nil {
-		return hosting.PortTxnOf(cs.ctx).Receivers(to)
+		return hosting.OptionsOf(cs.ctx).Txn.Receivers(to)
 	}
 	return cs.commands.bus.Receivers(cs.ctx, to)
 }

@@ -284,7 +284,7 @@ func (cs *connState) parseSpaceCommand(c Command, allowed ...string) (def space.
 // spaceContext is readContext for a SPACE command.
 func (cs *connState) spaceContext(def *space.Definition, a *spaceArgs) context.Context {
 	if a.local {
-		return hosting.WithLocalReads(cs.ctx, def.ID)
+		return hosting.WithOptions(cs.ctx, hosting.Options{LocalReads: def.ID})
 	}
 	return cs.readContext(def.ID, def.Mode)
 }

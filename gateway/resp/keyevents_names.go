@@ -2,14 +2,12 @@ package resp
 
 import (
 	"bytes"
-	"context"
 	"iter"
 	"slices"
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
-	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 // A change has the resulting value, and does not say which command made it. So while keyspace events are on,
@@ -237,12 +235,4 @@ func (cs *connState) beginAttempt() {
 // overlayLabel returns the label for the commit of an overlay's changes to a key, or nil.
 func (cs *connState) overlayLabel(id space.ID, key []byte) *space.Label {
 	return cs.labels.overlay[entryKey{id, string(key)}]
-}
-
-// withOverlayLabels makes a transaction of the grid use overlayLabel.
-func (cs *connState) withOverlayLabels(ctx context.Context) context.Context {
-	if !cs.labelsWrites() {
-		return ctx
-	}
-	return hosting.WithLabeler(ctx, cs.overlayLabel)
 }

@@ -116,7 +116,7 @@ type trackedConn struct {
 func New(config Config) *Server {
 	s := &Server{config: config.withDefaults()}
 	s.refuser = fdlimit.NewRefuser(func([]byte) string { return textMaxClients })
-	s.ctx, s.cancel = context.WithCancel(hosting.WithZeroCopy(context.Background()))
+	s.ctx, s.cancel = context.WithCancel(hosting.WithOptions(context.Background(), hosting.Options{ZeroCopy: true}))
 	s.mu.listeners = map[net.Listener]struct{}{}
 	s.mu.conns = map[uint64]*trackedConn{}
 	s.mu.perAddr = map[netip.Addr]int{}

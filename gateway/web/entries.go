@@ -59,7 +59,7 @@ func (s *Server) execute(r *http.Request, op space.Op, generated bool) ([]byte, 
 	var at int
 	if op.Code == space.OpRead {
 		if at = b.Get(op.Space, op.Key); queryFlag(r, "local") {
-			ctx = hosting.WithLocalReads(ctx, op.Space)
+			ctx = hosting.WithOptions(ctx, hosting.Options{LocalReads: op.Space})
 		}
 	} else if id := idempotentOf(r); id != nil {
 		return id.writeOnce(ctx, op, generated)

@@ -50,7 +50,7 @@ func (s *Server) collectPage(r *http.Request, o grid.QueryOptions, f grid.Filter
 	}
 	ctx := r.Context()
 	if o.Local || def.Mode == space.Eventual {
-		ctx = hosting.WithLocalReads(ctx, def.ID) // for the clocks of leases
+		ctx = hosting.WithOptions(ctx, hosting.Options{LocalReads: def.ID}) // for the clocks of leases
 	}
 	for o.Limit = min(cmp.Or(o.Limit, usualQueryPage), s.limits.QueryEntries); ; {
 		page, err := s.grid.QueryPage(ctx, def.Name, f, o)

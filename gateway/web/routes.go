@@ -172,7 +172,7 @@ func (s *Server) run(rt route, w http.ResponseWriter, r *http.Request) {
 	began := time.Now()
 	ctx, span := porttrace.Start(r, rt.path, rt.startsTraces())
 	defer span.End()
-	ctx = hosting.WithUncounted(ctx)
+	ctx = hosting.WithOptions(ctx, hosting.Options{Uncounted: true})
 	if !rt.stream {
 		var cancel context.CancelFunc
 		ctx, cancel = s.withTimeout(ctx, s.limits.RequestTimeout)

@@ -107,7 +107,7 @@ func New(config Config) (*Server, error) {
 	if gate := s.grid.Gate(); gate != nil && gate.Certs() != nil {
 		s.guard.certified = gate.Certs().Names
 	}
-	s.ctx, s.cancel = context.WithCancel(hosting.WithZeroCopy(context.Background()))
+	s.ctx, s.cancel = context.WithCancel(hosting.WithOptions(context.Background(), hosting.Options{ZeroCopy: true}))
 	s.leaving, s.leave = context.WithCancel(s.ctx)
 	s.mu.servers = map[*http.Server]struct{}{}
 	s.topics.by = map[topic]*topicSubscribers{}

@@ -30,7 +30,7 @@ func (h *Handle) EachArrival(ctx context.Context, def *space.Definition, f typed
 	}
 	waiting, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	for e, err := range w.Events(hosting.WithZeroCopy(waiting)) {
+	for e, err := range w.Events(hosting.WithOptions(waiting, hosting.Options{ZeroCopy: true})) {
 		switch {
 		case err == nil:
 		case ctx.Err() != nil:

@@ -216,7 +216,7 @@ func (p *Process) monitor(ctx context.Context, g *grid.Grid) (stop func()) {
 		}
 	})
 	m.WatchUnits(func(ctx context.Context) ([]overview.Unit, error) {
-		return unitstore.Units(hosting.WithUncounted(ctx), g)
+		return unitstore.Units(hosting.WithOptions(ctx, hosting.Options{Uncounted: true}), g)
 	})
 	watching, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup

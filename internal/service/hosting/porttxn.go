@@ -1,7 +1,6 @@
 package hosting
 
 import (
-	"context"
 	"errors"
 	"math"
 	"sync/atomic"
@@ -60,16 +59,3 @@ func (c *PortCounts) Count(across bool) {
 
 // PortCounts returns the counters of the handle's Redis port.
 func (h *Host) PortCounts() *PortCounts { return &h.portCounts }
-
-type portTxnKey struct{}
-
-// WithPortTxn marks the context of a port's transaction, which has higher limits.
-func WithPortTxn(ctx context.Context, t *PortTxn) context.Context {
-	return context.WithValue(ctx, portTxnKey{}, t)
-}
-
-// PortTxnOf returns the argument of WithPortTxn, or nil.
-func PortTxnOf(ctx context.Context) *PortTxn {
-	t, _ := ctx.Value(portTxnKey{}).(*PortTxn)
-	return t
-}
