@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"slices"
@@ -12,7 +13,6 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
-	"github.com/spacegrid/spacegrid/grid/internal/assembly"
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/internal/view"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -35,7 +35,7 @@ type Grid struct {
 	// handlers are those of the member; nil: remote.
 	handlers  *handlerRegistry
 	host      hosting.Host
-	member    *assembly.Member // node with its store and sinks; nil: remote
+	member    io.Closer // node with its store and sinks; nil: remote
 	views     *view.Set
 	snapshots *snapshot.Client
 	keyQueues txKeyQueues

@@ -25,8 +25,7 @@ const (
 	viewTries = 2
 )
 
-// Aggregate implements Service.
-func (n *Node) Aggregate(ctx context.Context, g GroupID, level Level, q Aggregate) (Aggregated, error) {
+func (n *localNode) Aggregate(ctx context.Context, g GroupID, level Level, q Aggregate) (Aggregated, error) {
 	h := n.replicaOf(g)
 	if h == nil {
 		return Aggregated{}, &NotLeaderError{Group: g}

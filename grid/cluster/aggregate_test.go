@@ -332,7 +332,7 @@ func FuzzBrowseFrames(f *testing.F) {
 // BenchmarkAggregate measures a grouped sum over 100,000 entries of 16 partitions,
 // and the count of them.
 func BenchmarkAggregate(b *testing.B) {
-	n, err := OpenNode(b.Context(), NodeConfig{Partitions: 16})
+	n, err := openNode(b.Context(), NodeConfig{Partitions: 16})
 	if err != nil {
 		b.Fatal(err)
 	}

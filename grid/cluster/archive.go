@@ -76,7 +76,7 @@ func (a *archiver) beginTerm() {
 }
 
 // lookup reads entries from a member's store.
-func (n *Node) lookup(ctx context.Context, m MemberID, gets []Get) ([]Found, space.Position, error) {
+func (n *localNode) lookup(ctx context.Context, m MemberID, gets []Get) ([]Found, space.Position, error) {
 	if m == n.name {
 		archive, ok := n.cfg.Store.(Archive)
 		if !ok {
@@ -95,7 +95,7 @@ func (n *Node) lookup(ctx context.Context, m MemberID, gets []Get) ([]Found, spa
 }
 
 // answerLookup serves another member's lookup.
-func (n *Node) answerLookup(ctx context.Context, body []byte) ([]byte, error) {
+func (n *localNode) answerLookup(ctx context.Context, body []byte) ([]byte, error) {
 	_, _, gets, err := rpc.ParseRead(body)
 	if err == nil && len(gets) == 0 {
 		err = wire.ErrMalformed
@@ -376,7 +376,7 @@ func (s *storeSource) readAny(ctx context.Context, archive Archive, p *hostedPar
 }
 
 // readStore passes a member's export of a partition to read.
-func (n *Node) readStore(ctx context.Context, m MemberID, p space.PartitionID, read func(io.Reader) error) error {
+func (n *localNode) readStore(ctx context.Context, m MemberID, p space.PartitionID, read func(io.Reader) error) error {
 	if m != n.name {
 		stream, err := n.exportOf(ctx, m, p)
 		if err != nil {

@@ -23,8 +23,7 @@ const (
 	browseBytes = 16 << 20
 )
 
-// Browse implements Service.
-func (n *Node) Browse(ctx context.Context, g GroupID, level Level, q Browse) (Browsed, error) {
+func (n *localNode) Browse(ctx context.Context, g GroupID, level Level, q Browse) (Browsed, error) {
 	h := n.replicaOf(g)
 	if h == nil {
 		return Browsed{}, &NotLeaderError{Group: g}
@@ -122,7 +121,7 @@ func (h *groupReplica) refresh(ctx context.Context, l *leadership, p *hostedPart
 }
 
 // browse scans one page of a member's store.
-func (n *Node) browse(ctx context.Context, m MemberID, q *Browse) (Browsed, space.Position, error) {
+func (n *localNode) browse(ctx context.Context, m MemberID, q *Browse) (Browsed, space.Position, error) {
 	if m != n.name {
 		bare := *q
 		bare.Spec = nil // the requester must refresh the entries before it aggregates them
@@ -149,7 +148,7 @@ func (n *Node) browse(ctx context.Context, m MemberID, q *Browse) (Browsed, spac
 }
 
 // answerBrowse serves another member's browse request.
-func (n *Node) answerBrowse(ctx context.Context, body []byte) ([]byte, error) {
+func (n *localNode) answerBrowse(ctx context.Context, body []byte) ([]byte, error) {
 	_, _, q, err := rpc.ParseBrowse(body)
 	if err != nil {
 		return nil, rpc.Malformed(err)

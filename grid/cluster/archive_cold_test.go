@@ -31,7 +31,7 @@ func fillLimited(t *testing.T, r *Router) space.ID {
 }
 
 // resident returns what a space takes in the memory of a member's partitions.
-func (n *Node) resident(id space.ID) (bytes int64) {
+func (n *localNode) resident(id space.ID) (bytes int64) {
 	for i := range n.groups {
 		if h := n.groups[i].Load(); h != nil {
 			for _, p := range h.fsm.all() {

@@ -16,9 +16,7 @@ const maxPastZeros = 16
 // errRestored makes the bootstrapper read the stores again.
 var errRestored = errors.New("the backup has been restored; the cluster is formed from it next")
 
-// SetBackups replaces the definitions of the scheduled backups, if State.Backups still returns before.
-// Applications do not need it.
-func (n *Node) SetBackups(ctx context.Context, before, text string) error {
+func (n *localNode) SetBackups(ctx context.Context, before, text string) error {
 	return n.decideOrFail(ctx, &control.SetBackups{Before: sha256.Sum256([]byte(before)), Text: text})
 }
 

@@ -41,7 +41,7 @@ const storeRefBaseBytes = 8
 
 // storeRefs returns the references for a group's first snapshot, and the sources of the partitions
 // that cannot use one.
-func (n *Node) storeRefs(sources []Source) (places []storeRef, others []Source, err error) {
+func (n *localNode) storeRefs(sources []Source) (places []storeRef, others []Source, err error) {
 	stands := map[space.PartitionID]StoredPartition{}
 	if slices.ContainsFunc(sources, fromEveryStore) {
 		stored, err := n.stored(n.ctx)
@@ -287,7 +287,7 @@ func (h *groupReplica) snapshotAfterColdStart() {
 }
 
 // loadingFromStore reports whether a replica here is still reading the store.
-func (n *Node) loadingFromStore() bool {
+func (n *localNode) loadingFromStore() bool {
 	for i := range n.groups {
 		if h := n.groups[i].Load(); h != nil && h.fsm.loading.Load() {
 			return true
@@ -305,10 +305,7 @@ func (h *groupReplica) snapshotLoaded(ctx context.Context) error {
 	return h.group.Snapshot(ctx)
 }
 
-// Settle makes every group on this member feed the store, including those that have just been
-// loaded from it. A Flush after Settle therefore leaves the store complete. Settle blocks while
-// snapshots are written.
-func (n *Node) Settle(ctx context.Context) error {
+func (n *localNode) Settle(ctx context.Context) error {
 	var failed error
 	for i := range n.groups {
 		if h := n.groups[i].Load(); h != nil {

@@ -13,7 +13,7 @@ import (
 // second, and is exact as a JSON number until the year 2255.
 //
 // Below space.LevelAtomic it is 0, because older members could not read such a history.
-func (n *Node) historyBase() space.Seq {
+func (n *localNode) historyBase() space.Seq {
 	if n.control.State().Level < space.LevelAtomic {
 		return 0
 	}
@@ -22,7 +22,7 @@ func (n *Node) historyBase() space.Seq {
 
 // emptyBase returns the base for the partitions of g that begin empty: 0 in a new grid, whose
 // versions count from 1, and historyBase if the grid may have had them before.
-func (n *Node) emptyBase(ctx context.Context, g *Group) space.Seq {
+func (n *localNode) emptyBase(ctx context.Context, g *Group) space.Seq {
 	base := n.historyBase()
 	if base == 0 || !slices.ContainsFunc(g.Bootstrap.Sources, func(s Source) bool { return s.Kind == FromNothing }) {
 		return 0
@@ -35,7 +35,7 @@ func (n *Node) emptyBase(ctx context.Context, g *Group) space.Seq {
 
 // storesHaveBegun reports whether any store records that all partitions have served. A member that
 // does not answer is treated as having no store.
-func (n *Node) storesHaveBegun(ctx context.Context) bool {
+func (n *localNode) storesHaveBegun(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
 	defer cancel()
 	return slices.ContainsFunc(n.control.State().Members, func(m Member) bool {

@@ -14,18 +14,16 @@ import (
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
-// Connectors returns the part of the member that hosts readers and the producers of brokers.
-// Applications do not need it.
-func (n *Node) Connectors() *connector.Host { return n.connectors.host }
+func (n *localNode) Connectors() *connector.Host { return n.connectors.host }
 
 // connectorPlane runs a member's connector.Host, and is its access to the control group.
 type connectorPlane struct {
-	n    *Node
+	n    *localNode
 	host *connector.Host
 	stop func() // stops the connectors, releases them and waits; nil until start
 }
 
-func (c *connectorPlane) start(n *Node) {
+func (c *connectorPlane) start(n *localNode) {
 	c.n, c.host = n, connector.NewHost(c, n.log)
 	ctx, cancel := context.WithCancel(n.ctx)
 	n.mux.Handle(wire.PurposeConnector, func(nc net.Conn) { c.host.Serve(ctx, nc) })

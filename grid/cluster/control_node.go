@@ -26,7 +26,7 @@ type controlPlane struct {
 	identity    *memberIdentity
 	disk        *memberStorage
 	network     *peerServer
-	roleChanged *wake.Notifier // Node.roles
+	roleChanged *wake.Notifier // localNode.roles
 
 	control  *Control
 	cgroup   *replica.Group
@@ -116,9 +116,7 @@ func (o controlObserver) Leading(uint64) { o.roles.Notify() }
 // Following implements replica.Observer.
 func (o controlObserver) Following(replica.ServerID, uint64) { o.roles.Notify() }
 
-// Control implements Service. It rejects the internal commands that members use to manage
-// membership and placement.
-func (n *Node) Control(ctx context.Context, c Command) (Reply, error) {
+func (n *localNode) Control(ctx context.Context, c Command) (Reply, error) {
 	own := control.MembersOwn(c)
 	switch c := c.(type) {
 	case *DismissMember:

@@ -26,7 +26,7 @@ const (
 // their progress. It throttles the receiver because several throttled senders could still overwhelm
 // one receiver together.
 type copyThrottle struct {
-	n         *Node
+	n         *localNode
 	received  atomic.Int64
 	snapshots [control.GroupLimit + 1]copyProgress
 	begun     [control.GroupLimit + 1]atomic.Bool // this replica has received a snapshot before

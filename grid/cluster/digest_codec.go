@@ -62,7 +62,7 @@ func decodeDigest(b []byte) (state [16]byte, known bool, err error) {
 }
 
 // replicaForRequest decodes a digestRequest and returns the replica that it addresses.
-func (n *Node) replicaForRequest(body []byte) (*groupReplica, digestRequest, error) {
+func (n *localNode) replicaForRequest(body []byte) (*groupReplica, digestRequest, error) {
 	q, err := decodeDigestRequest(body)
 	if err != nil {
 		return nil, q, rpc.Malformed(err)
@@ -75,7 +75,7 @@ func (n *Node) replicaForRequest(body []byte) (*groupReplica, digestRequest, err
 }
 
 // answerDigest serves a digest request. It waits up to verifyTime for the digest.
-func (n *Node) answerDigest(ctx context.Context, body []byte) ([]byte, error) {
+func (n *localNode) answerDigest(ctx context.Context, body []byte) ([]byte, error) {
 	h, q, err := n.replicaForRequest(body)
 	if err != nil {
 		return nil, err
@@ -87,7 +87,7 @@ func (n *Node) answerDigest(ctx context.Context, body []byte) ([]byte, error) {
 }
 
 // answerQuarantine quarantines this member's replica of a group.
-func (n *Node) answerQuarantine(body []byte) error {
+func (n *localNode) answerQuarantine(body []byte) error {
 	h, _, err := n.replicaForRequest(body)
 	if err == nil {
 		h.quarantine(errDiffers)

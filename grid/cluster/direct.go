@@ -16,15 +16,9 @@ import (
 // entries, snapshots and whole-partition queries. That many take about a millisecond.
 const directTurn = 512
 
-// Direct is the single-member fast path. When one member is the whole grid, there are no other
-// replicas to agree with, so a caller in its process can operate on the partitions in place,
-// without command identities or a hand-off to another goroutine. An in-memory member also skips the
-// log: see [Node.Direct]. A member with a data directory applies first and logs afterwards: see
-// [Node.DirectLogged]. Whatever the fast path declines goes through the [Router].
-//
-// A Direct is used by one goroutine between Node.Direct and Close, and can be reused.
-type Direct struct {
-	node    *Node
+// directAccess is the state behind a [Direct], where its exported methods are documented.
+type directAccess struct {
+	node    *localNode
 	table   []GroupID
 	held    *groupReplica // the entered group, or nil
 	solo    *directState
@@ -78,23 +72,18 @@ func (h *groupReplica) directState(l *leadership) *directState {
 	return a
 }
 
-// Direct prepares d and reports whether the fast path may be available, which requires this member
-// to be the whole grid. If it returns true, Close d after use. The member may be unable to apply
-// anything else until then, so do not make blocking requests in between. With a data directory, d
-// can only read.
-func (n *Node) Direct(d *Direct) bool {
+func (n *localNode) Direct(d *directAccess) bool {
 	d.node, d.table, d.touched = n, n.control.State().Table, d.touched[:0]
 	return len(d.table) > 0 && d.enter(d.table[0])
 }
 
-// Close releases the group and notifies the readers of its changelogs.
-func (d *Direct) Close() {
+func (d *directAccess) Close() {
 	d.leave()
 	d.node, d.table, d.ctx, d.first = nil, nil, nil, nil
 }
 
 // enter acquires a group for direct access, and reports whether that is possible.
-func (d *Direct) enter(g GroupID) bool {
+func (d *directAccess) enter(g GroupID) bool {
 	h := d.node.replicaOf(g)
 	if h == nil {
 		return false
@@ -133,12 +122,12 @@ func (h *groupReplica) singleVoter() bool {
 // acknowledged so far, and whatever it applies later is committed. So any value read from here on
 // was current at some point since. Raft is consulted on the first read only, which saves the cost
 // for a batch of writes.
-func (d *Direct) readsAlone() bool {
+func (d *directAccess) readsAlone() bool {
 	d.alone = d.alone || d.held.group.LeadsAlone(d.solo.term)
 	return d.alone
 }
 
-func (d *Direct) leave() {
+func (d *directAccess) leave() {
 	h := d.held
 	if h == nil {
 		return
@@ -156,7 +145,7 @@ func (d *Direct) leave() {
 }
 
 // part returns a partition, or nil if the fast path is not available for it.
-func (d *Direct) part(p space.PartitionID) *directPartition {
+func (d *directAccess) part(p space.PartitionID) *directPartition {
 	if int(p) >= len(d.table) {
 		return nil
 	}
@@ -172,13 +161,9 @@ func (d *Direct) part(p space.PartitionID) *directPartition {
 	return &d.solo.parts[p]
 }
 
-// Writes reports whether Do may succeed. If it is false, only Get can.
-func (d *Direct) Writes() bool { return d.writes }
+func (d *directAccess) Writes() bool { return d.writes }
 
-// Expect announces that an entry is about to be read or written. Fetch prefetches all announced
-// entries into the processor's cache together, which is faster than one cache miss after another.
-// key is retained until then.
-func (d *Direct) Expect(p space.PartitionID, id space.ID, key []byte, writes bool) {
+func (d *directAccess) Expect(p space.PartitionID, id space.ID, key []byte, writes bool) {
 	if (d.writes || !writes) && int(p) < len(d.solo.parts) && d.solo.parts[p].hostedPartition != nil {
 		if writes {
 			prefetch.Write(d.solo.parts[p].lock, 1)
@@ -187,12 +172,9 @@ func (d *Direct) Expect(p space.PartitionID, id space.ID, key []byte, writes boo
 	}
 }
 
-// Fetch prefetches the entries announced by Expect.
-func (d *Direct) Fetch() { d.ahead.Run() }
+func (d *directAccess) Fetch() { d.ahead.Run() }
 
-// Get looks up an entry and reports whether it could. If not, the read must go through the
-// [Router].
-func (d *Direct) Get(get *Get, found *Found) bool {
+func (d *directAccess) Get(get *Get, found *Found) bool {
 	p := d.part(get.Partition)
 	if p == nil || !d.readsAlone() || get.Settled || (!d.writes || d.logs) && p.Archives() { // the regular path tracks accesses for eviction
 		return false
@@ -224,10 +206,7 @@ func (d *Direct) Get(get *Get, found *Found) bool {
 	}
 }
 
-// Do runs operations on keys of one partition, and reports whether it did. If not, they had no
-// effect and must go through the [Router]. results gets one result for each operation, which the
-// caller owns as with [space.Partition.Direct].
-func (d *Direct) Do(id space.PartitionID, ops []space.Op, results []space.Result) bool {
+func (d *directAccess) Do(id space.PartitionID, ops []space.Op, results []space.Result) bool {
 	p := d.part(id)
 	if p == nil || !d.writes {
 		return false
@@ -265,7 +244,7 @@ func endProcess(id space.PartitionID, broken any) {
 }
 
 // release unlocks a partition after Do.
-func (d *Direct) release(id space.PartitionID, p *directPartition) {
+func (d *directAccess) release(id space.PartitionID, p *directPartition) {
 	if d.logs { // notifications wait until the change is in the log
 		p.lock.Unlock()
 		return

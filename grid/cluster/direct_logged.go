@@ -16,11 +16,7 @@ import (
 // maxDirectCommand limits the size of the command buffer that a Direct keeps for reuse.
 const maxDirectCommand = 64 << 10
 
-// DirectLogged is like [Node.Direct], but can also write on a member with a data directory. The
-// results of Get and Do are provisional until [Direct.Logged], called after Close, confirms them.
-// ops are the operations that will be passed to Do. If there are any, this call and the following
-// ones may block on a disk write, until ctx ends at the latest.
-func (n *Node) DirectLogged(ctx context.Context, d *Direct, ops []space.Op) bool {
+func (n *localNode) DirectLogged(ctx context.Context, d *directAccess, ops []space.Op) bool {
 	if d.ctx = ctx; len(ops) > 0 {
 		d.first = &ops[0]
 	}
@@ -34,7 +30,7 @@ func (n *Node) DirectLogged(ctx context.Context, d *Direct, ops []space.Op) bool
 
 // likelyDirect reports whether an operation is likely enough to qualify for the fast path to be
 // worth waiting for the group.
-func (n *Node) likelyDirect(o *space.Op) bool {
+func (n *localNode) likelyDirect(o *space.Op) bool {
 	switch o.Code {
 	case space.OpWrite, space.OpTake, space.OpChange, space.OpRenew, space.OpStructure:
 		def, ok := n.control.State().SpaceByID(o.Space)
@@ -45,7 +41,7 @@ func (n *Node) likelyDirect(o *space.Op) bool {
 }
 
 // doLogged is Do for a partition with a log. The caller holds the partition's lock.
-func (d *Direct) doLogged(p *directPartition, ops []space.Op, results []space.Result) bool {
+func (d *directAccess) doLogged(p *directPartition, ops []space.Op, results []space.Result) bool {
 	now := p.base.Add(d.since)
 	done := p.DirectLogged(&d.scratch, now, ops, results, func(command []byte) bool {
 		d.command = appendCommand(d.command[:0], p.ID(), now, command)
@@ -64,17 +60,13 @@ func (d *Direct) doLogged(p *directPartition, ops []space.Op, results []space.Re
 }
 
 // expect adds a sync future for Logged to wait on. r may be nil.
-func (d *Direct) expect(r *replica.Receipt) {
+func (d *directAccess) expect(r *replica.Receipt) {
 	if r != nil && !slices.Contains(d.receipts, r) {
 		d.receipts = append(d.receipts, r)
 	}
 }
 
-// Logged blocks until everything that d has written and read since [Direct.Forget] is on disk. It
-// gives up when ctx ends, or after 10 seconds if ctx has no deadline. It then returns an
-// ErrUnavailable as the outcome of all those reads, and an ErrIndeterminate as the outcome of all
-// those writes, and may be called again.
-func (d *Direct) Logged(ctx context.Context) (read, write error) {
+func (d *directAccess) Logged(ctx context.Context) (read, write error) {
 	for _, r := range d.receipts {
 		if err := d.await(ctx, r); err != nil {
 			return unloggedRead(err), rpc.Indeterminate(err)
@@ -84,13 +76,12 @@ func (d *Direct) Logged(ctx context.Context) (read, write error) {
 	return nil, nil
 }
 
-// Forget discards the sync futures that Logged would wait on.
-func (d *Direct) Forget() {
+func (d *directAccess) Forget() {
 	clear(d.receipts)
 	d.receipts = d.receipts[:0]
 }
 
-func (d *Direct) await(ctx context.Context, r *replica.Receipt) error {
+func (d *directAccess) await(ctx context.Context, r *replica.Receipt) error {
 	select {
 	case <-r.Done():
 		return r.Err()

@@ -12,7 +12,7 @@ import (
 
 // put writes an entry on the fast path if possible, and on the regular path otherwise. It reports
 // which one it used.
-func put(t *testing.T, n *Node, d *Direct, id space.ID, key, value string) (direct bool) {
+func put(t *testing.T, n *localNode, d *directAccess, id space.ID, key, value string) (direct bool) {
 	t.Helper()
 	ops := []space.Op{{Code: space.OpWrite, Space: id, Key: []byte(key), Value: []byte(value)}}
 	if n.Direct(d) {
@@ -42,7 +42,7 @@ func TestJoiningMembersHaveWhatWasWrittenDirectly(t *testing.T) {
 		var direct, logged, last [writers]int
 		for w := range writers {
 			wg.Go(func() {
-				var d Direct
+				var d directAccess
 				for i := 1; ; i++ {
 					select {
 					case <-stop:
@@ -65,7 +65,7 @@ func TestJoiningMembersHaveWhatWasWrittenDirectly(t *testing.T) {
 		g.ready()
 		g.eventually("the cluster is whole", g.whole)
 		time.Sleep(time.Second)
-		var d Direct
+		var d directAccess
 		if put(t, n, &d, id, "k", "v") {
 			t.Error("a member among others applies what they do not hear of")
 		}
@@ -94,7 +94,7 @@ func TestDirectAndLoggedAreOne(t *testing.T) {
 		n := alone(t, NodeConfig{})
 		r := n.Router()
 		id := defaultSpace(t, r)
-		var d Direct
+		var d directAccess
 		if !put(t, n, &d, id, "a", "1") {
 			t.Fatal("a lone member in memory does not apply directly")
 		}
@@ -153,7 +153,7 @@ func TestALoneMemberWithAFolderReadsDirectly(t *testing.T) {
 		n := g.nodes["a"]
 		r := n.Router()
 		id := defaultSpace(t, r)
-		var d Direct
+		var d directAccess
 		get := func(key string) (string, bool) {
 			if !n.Direct(&d) {
 				return "", false

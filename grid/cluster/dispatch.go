@@ -15,8 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
-// Dispatcher returns the part of the member that balances calls of services. It is exported for package grid.
-func (n *Node) Dispatcher() *dispatch.Dispatcher { return n.dispatch.Dispatcher }
+func (n *localNode) Dispatcher() *dispatch.Dispatcher { return n.dispatch.Dispatcher }
 
 // NewDispatcher returns the dispatcher of a client that uses r. It is exported for package grid.
 func NewDispatcher(r *Router, dial wire.Dialer, views *view.Set) *dispatch.Dispatcher {
@@ -28,10 +27,10 @@ func NewDispatcher(r *Router, dial wire.Dialer, views *view.Set) *dispatch.Dispa
 // memberDispatch is a member's dispatcher, and implements dispatch.Self for it.
 type memberDispatch struct {
 	*dispatch.Dispatcher
-	n *Node
+	n *localNode
 }
 
-func (m *memberDispatch) open(n *Node) {
+func (m *memberDispatch) open(n *localNode) {
 	cfg := router.DispatchConfig(n.router, n.dialMember, n.views.AwaitCopies)
 	cfg.Self, cfg.TracerProvider, m.n = m, otel.GetTracerProvider, n
 	cfg.Pool.(*rpc.Links).Relays = n.links.Relays

@@ -7,8 +7,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// Explain implements Service.
-func (n *Node) Explain(ctx context.Context, g GroupID, q Match) (Explained, error) {
+func (n *localNode) Explain(ctx context.Context, g GroupID, q Match) (Explained, error) {
 	h := n.replicaOf(g)
 	if h == nil {
 		return Explained{}, &NotLeaderError{Group: g}

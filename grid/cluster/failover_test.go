@@ -57,7 +57,7 @@ func TestMemberProcess(t *testing.T) {
 	if err := json.Unmarshal([]byte(env), &p); err != nil {
 		t.Fatal(err)
 	}
-	n, err := OpenNode(t.Context(), NodeConfig{
+	n, err := openNode(t.Context(), NodeConfig{
 		Name: MemberID(p.Name), Dir: p.Dir, Listen: p.Listen, GossipAddr: p.Gossip, Seeds: p.Seeds, Expect: 3, Timing: p.Timing,
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, nil)),
 	})

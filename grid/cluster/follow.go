@@ -156,8 +156,7 @@ func (s *followStream) take() []space.PartitionID {
 // errFollowMoved ends a stream after the subscriber has been sent FollowMoved.
 var errFollowMoved = errors.New("cluster: a partition moved away")
 
-// Follow implements Service.
-func (n *Node) Follow(ctx context.Context, req FollowRequest, send func(FollowItem) error) error {
+func (n *localNode) Follow(ctx context.Context, req FollowRequest, send func(FollowItem) error) error {
 	s := &followStream{
 		space: req.Space, skipArchive: req.SkipArchive, elements: req.Elements && req.View == nil, control: n.control.State,
 		send: send, at: make(map[space.PartitionID]*followCursor, len(req.From)), wake: make(chan struct{}, 1),

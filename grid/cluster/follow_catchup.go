@@ -16,7 +16,7 @@ import (
 const catchUpTime = 750 * time.Millisecond
 
 // catchUpAll lets replicas catch up concurrently, for catchUpTime at most.
-func (n *Node) catchUpAll(ctx context.Context, replicas iter.Seq[*groupReplica]) {
+func (n *localNode) catchUpAll(ctx context.Context, replicas iter.Seq[*groupReplica]) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -29,7 +29,7 @@ func (n *Node) catchUpAll(ctx context.Context, replicas iter.Seq[*groupReplica])
 // catchUp waits until a replica has applied everything that its leader has applied so far. The
 // leader acknowledges a write before the followers learn that it is committed, so without this a
 // client could miss its own write in a snapshot or a poll.
-func (n *Node) catchUp(ctx context.Context, h *groupReplica) {
+func (n *localNode) catchUp(ctx context.Context, h *groupReplica) {
 	for h.serving() == nil {
 		if index, ok := h.hub.leader.get(ctx, func() (uint64, bool) { return n.leaderApplied(ctx, h) }); ok {
 			_ = h.group.WaitApplied(ctx, index) // after a timeout, the rest arrives as changes
@@ -43,7 +43,7 @@ func (n *Node) catchUp(ctx context.Context, h *groupReplica) {
 
 // leaderApplied asks a group's leader for its applied index. It uses the status, in which members
 // of every release report it.
-func (n *Node) leaderApplied(ctx context.Context, h *groupReplica) (index uint64, ok bool) {
+func (n *localNode) leaderApplied(ctx context.Context, h *groupReplica) (index uint64, ok bool) {
 	name := MemberID(h.group.Status().Leader.Member)
 	if name == "" {
 		return 0, false

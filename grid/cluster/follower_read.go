@@ -17,7 +17,7 @@ const usualReadGroups = 8
 // waits until the member's own replicas are current, and answers from them: see
 // replica.Transport.ReadIndex. It returns the lookups that the leaders have to answer, which are all
 // of them unless the member has a replica of each one's group.
-func (n *Node) readReplicas(ctx context.Context, lookups []*Lookup) (rest []*Lookup) {
+func (n *localNode) readReplicas(ctx context.Context, lookups []*Lookup) (rest []*Lookup) {
 	state := n.control.State()
 	if state.Level < space.LevelOperations {
 		return lookups

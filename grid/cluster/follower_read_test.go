@@ -18,7 +18,7 @@ func threeWhole(t *testing.T) (*rig, space.ID) {
 	return g, defaultSpace(t, g.nodes["a"].Router())
 }
 
-func lookupOf(n *Node, id space.ID, key string) *Lookup {
+func lookupOf(n *localNode, id space.ID, key string) *Lookup {
 	return &Lookup{Get: Get{Partition: at(n.Router(), key), Space: id, Key: []byte(key)}}
 }
 

@@ -25,7 +25,7 @@ type raftGroup struct {
 	log     *slog.Logger
 	ctx     context.Context     // ends when the replica closes
 	control *Control            // the member's copy of the control state
-	staying func(MemberID) bool // see Node.staying
+	staying func(MemberID) bool // see localNode.staying
 
 	fsm    *groupFSM
 	group  *replica.Group

@@ -21,7 +21,7 @@ import (
 // while the replica leads, a leaderLoop. Its leader goroutine is in leader.go.
 type groupReplica struct {
 	raftGroup
-	n        *Node
+	n        *localNode
 	life     uint64 // of the replica; see control.ReplicaLife
 	hub      followHub
 	callers  waiterRegistry
@@ -55,7 +55,7 @@ type groupReplica struct {
 }
 
 // openReplica opens the replica on its storage, which may be empty, and starts its goroutines.
-func (n *Node) openReplica(g *Group) (*groupReplica, error) {
+func (n *localNode) openReplica(g *Group) (*groupReplica, error) {
 	id := g.ID
 	h := &groupReplica{
 		raftGroup: raftGroup{

@@ -5,9 +5,7 @@ import (
 	"fmt"
 )
 
-// HandOver implements Service. It transfers a group's leadership to an up-to-date replica, and
-// blocks for at most two seconds. The preferred leader regains the group within seconds.
-func (n *Node) HandOver(ctx context.Context, g GroupID) error {
+func (n *localNode) HandOver(ctx context.Context, g GroupID) error {
 	ctx, cancel := context.WithTimeout(ctx, handOverTime)
 	defer cancel()
 	if g == ControlGroup {
@@ -28,7 +26,7 @@ func (n *Node) HandOver(ctx context.Context, g GroupID) error {
 
 // awaitStepDown waits until this member has observed the end of a transferred leadership, which
 // happens slightly after raft reports the transfer.
-func (n *Node) awaitStepDown(ctx context.Context, g GroupID, taken bool, ended func() bool) error {
+func (n *localNode) awaitStepDown(ctx context.Context, g GroupID, taken bool, ended func() bool) error {
 	for taken {
 		changed := n.roles.Changed()
 		if ended() {

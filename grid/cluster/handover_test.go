@@ -80,7 +80,7 @@ func TestHandOver(t *testing.T) {
 // A member reports the configured wall clock, and derives its incarnation from it.
 func TestWall(t *testing.T) {
 	then := time.Date(2046, 1, 1, 0, 0, 0, 0, time.UTC)
-	n, err := OpenNode(t.Context(), NodeConfig{Wall: func() time.Time { return then }})
+	n, err := openNode(t.Context(), NodeConfig{Wall: func() time.Time { return then }})
 	if err != nil {
 		t.Fatal(err)
 	}

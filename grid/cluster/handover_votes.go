@@ -18,14 +18,7 @@ const (
 	fewestVoters = 3
 )
 
-// PrepareStop blocks until every group has a quorum without this member and without all others that
-// are stopping or down. If necessary, it has replicas copied to members that stay. Call it before
-// Close, with a deadline; the member keeps serving meanwhile.
-//
-// It returns nil without waiting if no group needs the member, and also if waiting cannot help: with
-// fewer than three copies, or if fewer members stay than there are copies, as when the whole cluster
-// stops. An error means that groups will have no quorum once the member is closed.
-func (n *Node) PrepareStop(ctx context.Context) error {
+func (n *localNode) PrepareStop(ctx context.Context) error {
 	// Each member sets its flag before it reads those of the others. Of two that stop at once, at least
 	// one therefore sees the other.
 	n.dismissal.stopping.Store(true)
@@ -60,7 +53,7 @@ func (n *Node) PrepareStop(ctx context.Context) error {
 
 // announceStop records in the control state that this member is stopping, which makes the leaders
 // replace replicas. The membershipController clears the record when the member is back.
-func (n *Node) announceStop(ctx context.Context, s *State, needed []int) {
+func (n *localNode) announceStop(ctx context.Context, s *State, needed []int) {
 	if a, _ := control.AbsenceOf(s, n.name); a.Problem != "" {
 		return
 	}

@@ -162,7 +162,7 @@ func TestEveryCallerOfAHotEntryCountsOnce(t *testing.T) {
 // up in order.
 type queueing struct {
 	t  *testing.T
-	n  *Node
+	n  *localNode
 	r  *Router
 	c  *turnstile
 	wg sync.WaitGroup
@@ -181,7 +181,7 @@ func newQueueing(t *testing.T, c *turnstile) *queueing {
 }
 
 // queueingAt is newQueueing at the leader of a grid of one partition.
-func queueingAt(t *testing.T, leader *Node, c *turnstile) *queueing {
+func queueingAt(t *testing.T, leader *localNode, c *turnstile) *queueing {
 	t.Helper()
 	x := &queueing{t: t, n: leader, r: leader.Router(), c: c}
 	met, during := false, c.during

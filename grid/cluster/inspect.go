@@ -118,11 +118,7 @@ type digestView struct {
 	State     string            `json:"state"`
 }
 
-// Inspect implements Service. The topics about this member are "status", "members", "partitions",
-// "table", "digest", "verify", "pump", "sinks", "spaces", "scale" and "upgrade". Those about the
-// whole grid are "overview", "history" and "events". All are read-only except "verify", which
-// compares the replicas of the partitions that this member leads.
-func (n *Node) Inspect(ctx context.Context, what string) ([]byte, error) {
+func (n *localNode) Inspect(ctx context.Context, what string) ([]byte, error) {
 	limit := inspectTime
 	if what == "verify" {
 		limit = verifyAllTime
@@ -174,7 +170,7 @@ func (n *Node) Inspect(ctx context.Context, what string) ([]byte, error) {
 }
 
 // inspector builds the views that Inspect returns.
-type inspector struct{ n *Node }
+type inspector struct{ n *localNode }
 
 // statusView returns an error if a group is too busy to be inspected, together with the rest of the
 // view.

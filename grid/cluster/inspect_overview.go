@@ -18,9 +18,7 @@ import (
 // reported as unknown.
 const sampleTime = 300 * time.Millisecond
 
-// Monitor returns the member's meters and its view of the grid, for use by this module's ports.
-// Applications get the view as JSON from Inspect("overview").
-func (n *Node) Monitor() *overview.Monitor { return n.monitor }
+func (n *localNode) Monitor() *overview.Monitor { return n.monitor }
 
 // monitored answers the Inspect topics that belong to the monitor, and returns nil for others.
 func (in inspector) monitored(ctx context.Context, question string) (any, error) {

@@ -18,7 +18,7 @@ type acrossInvoker interface {
 }
 
 // across returns the invoker of a call whose handler may use any partition, and nil for other calls.
-func (n *Node) across(call *Invocation) acrossInvoker {
+func (n *localNode) across(call *Invocation) acrossInvoker {
 	if invoker, ok := n.cfg.Handlers.(acrossInvoker); ok && invoker.Across(call) {
 		return invoker
 	}

@@ -39,7 +39,7 @@ func (h commitHook) Submit(ctx context.Context, g GroupID, subs []Submission) []
 	return submit()
 }
 
-func hookedRouter(n *Node, commit func(submit func() []Outcome) []Outcome) *Router {
+func hookedRouter(n *localNode, commit func(submit func() []Outcome) []Outcome) *Router {
 	return NewRouter(RouterConfig{Topology: topology{&n.controlPlane}, Self: n.name, Local: commitHook{n, commit}})
 }
 

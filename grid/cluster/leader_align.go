@@ -214,12 +214,12 @@ func (lp *leaderLoop) prefer(ctx context.Context, g *Group, members map[replica.
 }
 
 // seemsAlive reports whether gossip has not declared a member dead.
-func (n *Node) seemsAlive(m MemberID) bool {
+func (n *localNode) seemsAlive(m MemberID) bool {
 	return slices.ContainsFunc(n.peers(), func(p Peer) bool { return p.Member == m })
 }
 
 // staying reports whether gossip sees a member as alive and neither draining nor leaving.
-func (n *Node) staying(m MemberID) bool {
+func (n *localNode) staying(m MemberID) bool {
 	for _, p := range n.peers() {
 		if p.Member == m {
 			return p.Status == Alive && p.Flags&(FlagDraining|FlagLeaving) == 0

@@ -109,7 +109,7 @@ func (t *changelogTrimmer) floor(p *hostedPartition, now time.Time, keep time.Du
 }
 
 // logShare returns how many bytes of changelog each partition on this member may keep.
-func (n *Node) logShare() int64 {
+func (n *localNode) logShare() int64 {
 	count := 0
 	for i := range n.groups {
 		if h := n.groups[i].Load(); h != nil {

@@ -17,7 +17,7 @@ import (
 // then, the store that a partition is loaded from has the current value of every entry. After the
 // lookup, the control group is asked to confirm that the group was still loading. Reads that the
 // store cannot answer alone wait for the partition, as writes do.
-func (n *Node) readLoading(ctx context.Context, id GroupID, gets []Get) ([]Found, error) {
+func (n *localNode) readLoading(ctx context.Context, id GroupID, gets []Get) ([]Found, error) {
 	g, attempt, ok := n.loading(id)
 	if !ok || len(gets) == 0 {
 		return nil, &NotLeaderError{Group: id}
@@ -50,7 +50,7 @@ func (n *Node) readLoading(ctx context.Context, id GroupID, gets []Get) ([]Found
 }
 
 // loading returns a group that is bootstrapping, and the number of the attempt.
-func (n *Node) loading(id GroupID) (g *Group, attempt uint64, ok bool) {
+func (n *localNode) loading(id GroupID) (g *Group, attempt uint64, ok bool) {
 	g, ok = n.control.State().Group(id)
 	if !ok || g.Stage != Bootstrapping {
 		return nil, 0, false
@@ -60,7 +60,7 @@ func (n *Node) loading(id GroupID) (g *Group, attempt uint64, ok bool) {
 
 // missesRow reports whether a store lacks a key of a reader's space. Only the partition can tell
 // whether that means "not found".
-func (n *Node) missesRow(gets []Get, found []Found) bool {
+func (n *localNode) missesRow(gets []Get, found []Found) bool {
 	for i := range found {
 		if def, ok := n.control.State().SpaceByID(gets[i].Space); ok && def.Source.Number != 0 && found[i].Code != space.OK {
 			return true

@@ -28,14 +28,14 @@ const (
 //
 // Delays are measured on this member's monotonic clock, and restart under the next leader.
 type membershipController struct {
-	n        *Node
+	n        *localNode
 	unseen   map[MemberID]time.Time        // when gossip first missed each member
 	absent   map[control.Absence]time.Time // when this controller first saw each absence
 	spreader groupBalancer
 }
 
 // runMembershipController runs the controller on the calling goroutine until the member is closed.
-func runMembershipController(n *Node) {
+func runMembershipController(n *localNode) {
 	var st *membershipController
 	for n.ctx.Err() == nil {
 		states, roles := n.states.Changed(), n.roles.Changed()

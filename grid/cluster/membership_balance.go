@@ -27,7 +27,7 @@ const (
 // groupBalancer adjusts the number of groups to the number of members, and balances the partitions
 // over the groups. It belongs to a membershipController, and takes one step per round.
 type groupBalancer struct {
-	n *Node
+	n *localNode
 
 	want   int       // the wanted number of groups
 	steady time.Time // when want last changed

@@ -27,7 +27,7 @@ var opWords = map[space.OpCode]string{
 func opWord(code space.OpCode) string { return cmp.Or(opWords[code], "transaction") }
 
 // newMonitor returns the monitor of a member, which labels embedded calls as the member port does.
-func newMonitor(n *Node) *overview.Monitor {
+func newMonitor(n *localNode) *overview.Monitor {
 	m := overview.New(inspector{n}, n.log)
 	m.Embedded.Requests, m.Embedded.OpLabel, m.Embedded.ResultLabel = &m.Requests, opWord, resultWord
 	return m
@@ -52,12 +52,12 @@ var codeWords = [256]string{
 // meteredService wraps a Node's service to record metrics for client requests on the member port.
 type meteredService struct {
 	Service
-	n        *Node
+	n        *localNode
 	ops      [256]*meter.Op // by space.OpCode
 	commands sync.Pool      // of *space.Command
 }
 
-func newMeteredService(n *Node) *meteredService {
+func newMeteredService(n *localNode) *meteredService {
 	c := &meteredService{Service: &n.front, n: n, commands: sync.Pool{New: func() any { return new(space.Command) }}}
 	for code := range c.ops {
 		c.ops[code] = n.monitor.Requests.Op(meter.Member, opWord(space.OpCode(code)))

@@ -151,14 +151,13 @@ type Network struct {
 	Gossip *MemTransport
 }
 
-// Node is one member of a cluster. It takes part in the control group, hosts group replicas, and
-// serves requests from its own process and, through its listener, from others.
+// localNode is the state behind a [Node], where its exported methods are documented.
 //
 // Its background goroutines form or join a cluster, open and close replicas to match the placement
 // table, and sweep the store. While the member leads the control group, they also reconcile the
 // cluster's membership and groups. Each replica has further goroutines of its own.
-type Node struct {
-	// Each part owns its state, and none holds the Node. newNode connects them.
+type localNode struct {
+	// Each part owns its state, and none holds the node. newNode connects them.
 	nodeEnv
 	memberStorage
 	memberIdentity
@@ -199,9 +198,7 @@ type Node struct {
 	failed  error // the result of Close
 }
 
-// OpenNode starts a member and returns once it is running. Use [Node.Ready] to wait until the
-// cluster serves requests. It fails if the data directory or the addresses cannot be used.
-func OpenNode(ctx context.Context, cfg NodeConfig) (*Node, error) {
+func openNode(ctx context.Context, cfg NodeConfig) (*localNode, error) {
 	n := newNode(cfg)
 	n.feeds.init(cfg.Store, cfg.Sinks)
 	n.copyThrottle.n, n.dismissal.n, n.dismissal.why = n, n, make(chan error, 1)
@@ -233,8 +230,8 @@ func OpenNode(ctx context.Context, cfg NodeConfig) (*Node, error) {
 }
 
 // newNode connects the parts of a Node. It opens nothing.
-func newNode(cfg NodeConfig) *Node {
-	n := &Node{holding: make(chan struct{}, 1), closing: make(chan struct{}, 1)}
+func newNode(cfg NodeConfig) *localNode {
+	n := &localNode{holding: make(chan struct{}, 1), closing: make(chan struct{}, 1)}
 	n.nodeEnv = nodeEnv{cfg: cfg, log: cfg.Logger, shutdown: n.Close}
 	env := &n.nodeEnv
 	n.memberStorage = memberStorage{nodeEnv: env}
@@ -253,7 +250,7 @@ func newNode(cfg NodeConfig) *Node {
 
 // open starts all parts, beginning with storage. Close releases whatever it started, even if it
 // failed partway.
-func (n *Node) open(ctx context.Context) error {
+func (n *localNode) open(ctx context.Context) error {
 	if n.cfg.Durability == Disk && n.cfg.Dir == "" {
 		return errors.New("cluster: durability disk needs a data directory (set Dir, or choose memory)")
 	}
@@ -295,29 +292,20 @@ func (n *Node) open(ctx context.Context) error {
 	return nil
 }
 
-// Name returns the member's name.
-func (n *Node) Name() MemberID { return n.name }
+func (n *localNode) Name() MemberID { return n.name }
 
-// Addr returns the address advertised to other members and remote clients, or "" if there is no
-// listener.
-func (n *Node) Addr() string {
+func (n *localNode) Addr() string {
 	if n.cfg.Listen == "" {
 		return ""
 	}
 	return n.addr
 }
 
-// GossipAddr returns the address that other members can use as a seed, or "" if there is no
-// listener.
-func (n *Node) GossipAddr() string { return n.gossipAddr() }
+func (n *localNode) GossipAddr() string { return n.gossipAddr() }
 
-// Router returns the router that reaches all partitions through this member. Closing the Node
-// closes it.
-func (n *Node) Router() *Router { return n.router }
+func (n *localNode) Router() *Router { return n.router }
 
-// Ready blocks until the cluster is formed, every group has a serving leader and this member's
-// control state is up to date. It fails if ctx ends first.
-func (n *Node) Ready(ctx context.Context) error {
+func (n *localNode) Ready(ctx context.Context) error {
 	if err := n.router.Ready(ctx); err != nil {
 		return err
 	}
@@ -345,7 +333,7 @@ func (n *Node) Ready(ctx context.Context) error {
 }
 
 // replicaOf returns this member's replica of a group, or nil if it has none or it is quarantined.
-func (n *Node) replicaOf(g GroupID) *groupReplica {
+func (n *localNode) replicaOf(g GroupID) *groupReplica {
 	if int64(g) >= int64(len(n.groups)) {
 		return nil
 	}
@@ -363,10 +351,7 @@ const (
 	leaveTime    = time.Second
 )
 
-// Close shuts the member down gracefully. It waits for its writes to eventual spaces, transfers its
-// leaderships, announces its departure and flushes its store, each with a timeout, and then stops.
-// It is safe to call more than once.
-func (n *Node) Close() error {
+func (n *localNode) Close() error {
 	n.closing <- struct{}{}
 	defer func() { <-n.closing }()
 	n.closed.Do(func() {
@@ -386,7 +371,7 @@ func (n *Node) Close() error {
 
 // feedStoreInTime waits up to flushTime for the store to catch up after a cold start. On a timeout,
 // the changes that the store lacks remain in the logs.
-func (n *Node) feedStoreInTime() {
+func (n *localNode) feedStoreInTime() {
 	ctx, cancel := context.WithTimeout(n.ctx, flushTime)
 	defer cancel()
 	if err := n.Settle(ctx); err != nil {
@@ -395,7 +380,7 @@ func (n *Node) feedStoreInTime() {
 }
 
 // flush waits up to flushTime until the store has every change applied on this member.
-func (n *Node) flush() error {
+func (n *localNode) flush() error {
 	if n.cfg.Store == nil || n.router == nil {
 		return nil
 	}
@@ -406,7 +391,7 @@ func (n *Node) flush() error {
 
 // leave flushes the stopped replicas to the store, and also saves their unfinished transactions,
 // which do not appear in the changelog.
-func (n *Node) leave(ended []*groupReplica) error {
+func (n *localNode) leave(ended []*groupReplica) error {
 	if n.cfg.Store == nil || n.router == nil {
 		return nil
 	}
@@ -438,7 +423,7 @@ func (n *Node) leave(ended []*groupReplica) error {
 }
 
 // handOver transfers this member's leaderships to other members where possible, and leaves gossip.
-func (n *Node) handOver() {
+func (n *localNode) handOver() {
 	if n.gossip != nil {
 		// Advertise draining, so that other members do not transfer the leaderships back.
 		meta := n.describe()
@@ -469,7 +454,7 @@ func (n *Node) handOver() {
 // stop shuts everything down, in the reverse order of open. It calls leave with the replicas once
 // they can no longer apply or answer anything, but still feed the store. A nil leave simulates a
 // crash.
-func (n *Node) stop(leave func([]*groupReplica) error) error {
+func (n *localNode) stop(leave func([]*groupReplica) error) error {
 	var failed error
 	note := func(err error) { failed = errors.Join(failed, err) }
 	n.cancel()

@@ -126,7 +126,7 @@ func (ps *peerServer) checkIdentity(ctx context.Context, addr string, want Membe
 
 // followPeers reacts to changed addresses until the member closes. It closes the raft links to a member that
 // has moved, which may lead to the address's next owner, and keeps the peerRecord up to date.
-func (n *Node) followPeers() {
+func (n *localNode) followPeers() {
 	addrs, recorded := map[MemberID]string{}, ""
 	for n.gossip != nil && n.ctx.Err() == nil {
 		states, peering := n.states.Changed(), n.peering.Changed()

@@ -26,7 +26,7 @@ func (g *rig) startAt(name, host string, advertise bool) {
 		g.disks[name] = vfs.NewCrashableMem()
 	}
 	cfg.Logs.FS, cfg.Snapshots.FS, cfg.Logs.MemTableBytes = g.disks[name], g.disks[name], 1<<20
-	n, err := OpenNode(g.t.Context(), cfg)
+	n, err := openNode(g.t.Context(), cfg)
 	if err != nil {
 		g.t.Fatalf("start %s at %s: %v", name, host, err)
 	}

@@ -10,7 +10,7 @@ import (
 
 // Writes and reads through the router of a single member, in memory.
 func BenchmarkAlone(b *testing.B) {
-	n, err := OpenNode(b.Context(), NodeConfig{})
+	n, err := openNode(b.Context(), NodeConfig{})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -72,7 +72,7 @@ func decodeProbed(b []byte) (p probeResponse, err error) {
 }
 
 // memberCall dispatches a request from another member.
-func (n *Node) memberCall(ctx context.Context, kind uint8, body []byte) ([]byte, error) {
+func (n *localNode) memberCall(ctx context.Context, kind uint8, body []byte) ([]byte, error) {
 	switch kind {
 	case rpc.CallPropose:
 		return n.proposeControl(ctx, body)
@@ -264,7 +264,7 @@ func decodeStored(b []byte) (StoredGrid, error) {
 }
 
 // report returns the store's watermark for each partition of a group, in partition order.
-func (n *Node) report(g GroupID) []space.Watermark {
+func (n *localNode) report(g GroupID) []space.Watermark {
 	h := n.replicaOf(g)
 	if h == nil || n.cfg.Store == nil {
 		return nil

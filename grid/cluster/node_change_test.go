@@ -168,9 +168,9 @@ func TestARolledBackDiskIsRefused(t *testing.T) {
 
 // Members form a cluster over real sockets as they do in memory.
 func TestMembersMeetOverTCP(t *testing.T) {
-	start := func(cfg NodeConfig) *Node {
+	start := func(cfg NodeConfig) *localNode {
 		cfg.Listen, cfg.GossipAddr, cfg.Partitions = "127.0.0.1:0", "127.0.0.1:0", 8
-		n, err := OpenNode(t.Context(), cfg)
+		n, err := openNode(t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)
 		}

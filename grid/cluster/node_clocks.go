@@ -67,7 +67,7 @@ func (c *partitionClocks) reading(p space.PartitionID) (clockReading, bool) {
 }
 
 // loadZeros loads the zero points from the store. It runs before any replica is opened.
-func (n *Node) loadZeros() {
+func (n *localNode) loadZeros() {
 	store, ok := n.cfg.Store.(clockStore)
 	if !ok {
 		return
@@ -98,7 +98,7 @@ func decodeZeros(b []byte) (map[space.PartitionID]storedZero, error) {
 }
 
 // watchClocks keeps the readings and the persisted zero points up to date until the member closes.
-func (n *Node) watchClocks() {
+func (n *localNode) watchClocks() {
 	type asked struct {
 		epoch space.Epoch
 		at    time.Time
@@ -127,7 +127,7 @@ func (n *Node) watchClocks() {
 }
 
 // readClocks asks a group's leader for its clocks, and reports whether it answered.
-func (n *Node) readClocks(g GroupID) bool {
+func (n *localNode) readClocks(g GroupID) bool {
 	ctx, cancel := context.WithTimeout(n.ctx, clocksEvery)
 	defer cancel()
 	greetings, err := router.Ask(ctx, n.router, g, Linearizable, func(ctx context.Context, s Service) ([]Greeting, error) {
@@ -144,7 +144,7 @@ func (n *Node) readClocks(g GroupID) bool {
 }
 
 // answerClocks handles the request that borrowReadings sends.
-func (n *Node) answerClocks() []byte {
+func (n *localNode) answerClocks() []byte {
 	var list []Greeting
 	for p := range n.control.State().Table {
 		if r, ok := n.clocks.reading(space.PartitionID(p)); ok {
@@ -162,7 +162,7 @@ func (n *Node) answerClocks() []byte {
 
 // borrowReadings fills in missing readings from the first other replica of the group that has any.
 // It blocks for at most clocksEvery.
-func (n *Node) borrowReadings(ctx context.Context, id GroupID) {
+func (n *localNode) borrowReadings(ctx context.Context, id GroupID) {
 	s := n.control.State()
 	g, ok := s.Group(id)
 	if !ok {
@@ -200,7 +200,7 @@ func (n *Node) borrowReadings(ctx context.Context, id GroupID) {
 
 // persistZeros writes the replicas' zero points to the store if any has changed. After a failure,
 // the next call retries.
-func (n *Node) persistZeros(all []*groupReplica) {
+func (n *localNode) persistZeros(all []*groupReplica) {
 	store, ok := n.cfg.Store.(clockStore)
 	if !ok {
 		return

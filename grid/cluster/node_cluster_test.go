@@ -26,7 +26,7 @@ type rig struct {
 	cfg    NodeConfig
 	seeds  []string
 	disks  map[string]*vfs.MemFS
-	nodes  map[string]*Node
+	nodes  map[string]*localNode
 	stores map[string]*memoryStore // of members that have one
 }
 
@@ -35,7 +35,7 @@ type rig struct {
 func newRig(t *testing.T, members int, cfg NodeConfig) *rig {
 	g := &rig{
 		t: t, net: wire.NewNetwork(), gossip: NewMemNet(1), cfg: cfg,
-		disks: map[string]*vfs.MemFS{}, nodes: map[string]*Node{},
+		disks: map[string]*vfs.MemFS{}, nodes: map[string]*localNode{},
 	}
 	g.cfg.Expect = members
 	if g.cfg.Partitions == 0 {
@@ -81,7 +81,7 @@ func (g *rig) start(names ...string) {
 		if os.Getenv("RIG_LOG") != "" {
 			cfg.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
 		}
-		n, err := OpenNode(g.t.Context(), cfg)
+		n, err := openNode(g.t.Context(), cfg)
 		if err != nil {
 			g.t.Fatalf("start %s: %v", name, err)
 		}
@@ -94,7 +94,7 @@ func (g *rig) crash(name string) { g.cutOff(name).stop(nil) }
 
 // cutOff disconnects a member from its networks and disk, and returns its node, which keeps
 // running.
-func (g *rig) cutOff(name string) *Node {
+func (g *rig) cutOff(name string) *localNode {
 	n := g.nodes[name]
 	g.gossip.Isolate(name)
 	g.net.Crash(name)

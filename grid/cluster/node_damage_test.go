@@ -249,7 +249,7 @@ func TestALoneDamagedMemberRefuses(t *testing.T) {
 		}
 		before := files(t, disk, damageDir)
 		for range 2 {
-			_, err := OpenNode(t.Context(), cfg)
+			_, err := openNode(t.Context(), cfg)
 			if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), damageDir) || !strings.Contains(err.Error(), "accept") {
 				t.Fatalf("a lone member with a damaged log: %v", err)
 			}
@@ -260,7 +260,7 @@ func TestALoneDamagedMemberRefuses(t *testing.T) {
 			t.Error("the folder has changed")
 		}
 		cfg.AcceptLoss = true
-		n, err := OpenNode(t.Context(), cfg)
+		n, err := openNode(t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)
 		}

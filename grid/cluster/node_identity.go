@@ -124,7 +124,7 @@ func (id *memberIdentity) persistIdentity(control uint64) error {
 
 // outlive raises a fresh member's incarnation above any that its reachable peers know for it.
 // Otherwise a clock that was set back would give it a lower one, which they would reject forever.
-func (n *Node) outlive() error {
+func (n *localNode) outlive() error {
 	if !n.fresh || n.gossip == nil || len(n.cfg.Seeds) == 0 {
 		return nil
 	}
@@ -154,7 +154,7 @@ func (id *memberIdentity) supersede(former uint64) error {
 
 // formerIncarnation asks every reachable member of a cluster which incarnation it knows for this
 // member, and returns the greatest.
-func (n *Node) formerIncarnation(ctx context.Context) uint64 {
+func (n *localNode) formerIncarnation(ctx context.Context) uint64 {
 	var mu sync.Mutex
 	var greatest uint64
 	var wg sync.WaitGroup

@@ -167,7 +167,7 @@ func (s slowStore) Stored(ctx context.Context) (StoredGrid, error) {
 // A member does not form a cluster if its peers voted for another one while it read their stores.
 func TestConsentThatRanOutIsAskedForAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, err := OpenNode(t.Context(), NodeConfig{Store: slowStore{newMemoryStore()}})
+		n, err := openNode(t.Context(), NodeConfig{Store: slowStore{newMemoryStore()}})
 		if err != nil {
 			t.Fatal(err)
 		}

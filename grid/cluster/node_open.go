@@ -19,7 +19,7 @@ const (
 )
 
 // serve starts answering requests. The control group and the router must be open.
-func (n *Node) serve() {
+func (n *localNode) serve() {
 	n.opened.Store(true)
 	s := &rpc.Server{Service: newMeteredService(n), MemberCall: n.memberCall, Export: n.exportTo, Views: n.views, Dispatch: n.dispatch.Answer}
 	s.Channels = n.bus
@@ -31,7 +31,7 @@ func (n *Node) serve() {
 	n.wg.Go(n.logExcluded)
 }
 
-func (n *Node) openTransport() error {
+func (n *localNode) openTransport() error {
 	var err error
 	cfg := replica.TransportConfig{
 		Mux: n.mux, Dial: n.dial, HeartbeatTimeout: n.cfg.Timing.Heartbeat, Log: n.log, Receive: n.copyThrottle.snapshot,
@@ -61,7 +61,7 @@ func resolveBy[T ~string](field *func(T) (string, error), resolve func(string) (
 }
 
 // hasDurableLog reports whether a partition group's log is kept on disk.
-func (n *Node) hasDurableLog(g GroupID) bool {
+func (n *localNode) hasDurableLog(g GroupID) bool {
 	durable := n.cfg.Durability == Disk
 	if st, ok := n.control.State().Group(g); ok {
 		durable = st.Durability == Disk
@@ -70,7 +70,7 @@ func (n *Node) hasDurableLog(g GroupID) bool {
 }
 
 // groupStorage opens the log and snapshot storage of a group.
-func (n *Node) groupStorage(g GroupID) (replica.GroupStorage, error) {
+func (n *localNode) groupStorage(g GroupID) (replica.GroupStorage, error) {
 	if n.storage == nil || g != ControlGroup && !n.hasDurableLog(g) {
 		return replica.MemoryStorage(replica.MemoryStorageConfig{}, uint32(g))
 	}
@@ -78,7 +78,7 @@ func (n *Node) groupStorage(g GroupID) (replica.GroupStorage, error) {
 }
 
 // openControl opens the control group's replica, restoring any state that it has on disk.
-func (n *Node) openControl() error {
+func (n *localNode) openControl() error {
 	storage, err := n.groupStorage(ControlGroup)
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func (n *Node) openControl() error {
 }
 
 // stateChanged runs after every change of the control state, and wakes the goroutines that wait for one.
-func (n *Node) stateChanged() {
+func (n *localNode) stateChanged() {
 	n.security.checkSecured(n.control.State())
 	n.finishRecovery(n.control.State())
 	n.states.Notify()

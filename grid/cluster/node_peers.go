@@ -23,7 +23,7 @@ const aloneAddr = "alone:1"
 
 // peerServer is the member's connection to the other members. It owns the listener, the outgoing
 // connections and gossip, resolves member names to addresses, and sends requests. Incoming requests
-// concern all parts of a Node, so Node.memberCall dispatches them.
+// concern all parts of a Node, so localNode.memberCall dispatches them.
 type peerServer struct {
 	*nodeEnv
 

@@ -19,7 +19,7 @@ func TestACutLeaderAnswersNoRead(t *testing.T) {
 		g.eventually("the cluster is whole", g.whole)
 		id := defaultSpace(t, g.nodes["a"].Router())
 		write(t, g.nodes["a"].Router(), id, "k", "v")
-		var leader *Node
+		var leader *localNode
 		for _, n := range g.nodes {
 			if h := n.replicaOf(n.control.State().Table[at(n.Router(), "k")]); h.serving() != nil {
 				leader = n

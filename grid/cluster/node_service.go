@@ -16,13 +16,11 @@ const (
 	maxFoundBytes = 4 << 20
 )
 
-var _ Service = (*Node)(nil)
+var _ Service = (*localNode)(nil)
 
-// State implements Service.
-func (n *Node) State(context.Context) (*State, error) { return n.control.State(), nil }
+func (n *localNode) State(context.Context) (*State, error) { return n.control.State(), nil }
 
-// AgreedState implements Service.
-func (n *Node) AgreedState(ctx context.Context) (*State, error) {
+func (n *localNode) AgreedState(ctx context.Context) (*State, error) {
 	if err := n.agree(ctx); err != nil {
 		return nil, err
 	}
@@ -31,7 +29,7 @@ func (n *Node) AgreedState(ctx context.Context) (*State, error) {
 
 // leading returns the local replica of a group and its leadership, or an error if this member is
 // not the serving leader.
-func (n *Node) leading(g GroupID) (*groupReplica, *leadership, error) {
+func (n *localNode) leading(g GroupID) (*groupReplica, *leadership, error) {
 	h := n.replicaOf(g)
 	if h == nil {
 		return nil, nil, &NotLeaderError{Group: g}
@@ -43,8 +41,7 @@ func (n *Node) leading(g GroupID) (*groupReplica, *leadership, error) {
 	return h, l, nil
 }
 
-// Hello implements Service.
-func (n *Node) Hello(_ context.Context, g GroupID) ([]Greeting, error) {
+func (n *localNode) Hello(_ context.Context, g GroupID) ([]Greeting, error) {
 	h, l, err := n.leading(g)
 	if err != nil {
 		return nil, err
@@ -67,9 +64,7 @@ func (n *Node) Hello(_ context.Context, g GroupID) ([]Greeting, error) {
 	return gs, nil
 }
 
-// Await implements Service. It is a long poll that returns after rpc.WaitSlice at the latest, so
-// that a caller has to show that it is still there.
-func (n *Node) Await(ctx context.Context, g GroupID) error {
+func (n *localNode) Await(ctx context.Context, g GroupID) error {
 	timer := time.NewTimer(rpc.WaitSlice)
 	defer timer.Stop()
 	for {
@@ -93,8 +88,7 @@ func (n *Node) Await(ctx context.Context, g GroupID) error {
 	}
 }
 
-// Submit implements Service.
-func (n *Node) Submit(ctx context.Context, g GroupID, subs []Submission) []Outcome {
+func (n *localNode) Submit(ctx context.Context, g GroupID, subs []Submission) []Outcome {
 	outs := make([]Outcome, len(subs))
 	h, l, err := n.leading(g)
 	if err != nil {
@@ -213,8 +207,7 @@ func (h *groupReplica) checkModes(p *hostedPartition, ops []space.Op) error {
 
 func isStep(o space.Op) bool { return o.Code == space.OpStep }
 
-// Read implements Service.
-func (n *Node) Read(ctx context.Context, g GroupID, level Level, gets []Get) ([]Found, error) {
+func (n *localNode) Read(ctx context.Context, g GroupID, level Level, gets []Get) ([]Found, error) {
 	found, err := n.readAt(ctx, g, level, gets)
 	for _, get := range gets[:len(found)] {
 		n.monitor.Usage.Read(get.Space, get.Key)
@@ -225,7 +218,7 @@ func (n *Node) Read(ctx context.Context, g GroupID, level Level, gets []Get) ([]
 	return found, err
 }
 
-func (n *Node) readAt(ctx context.Context, g GroupID, level Level, gets []Get) ([]Found, error) {
+func (n *localNode) readAt(ctx context.Context, g GroupID, level Level, gets []Get) ([]Found, error) {
 	if level == Local {
 		return n.readLocal(ctx, g, gets)
 	}
@@ -269,7 +262,7 @@ func (n *Node) readAt(ctx context.Context, g GroupID, level Level, gets []Get) (
 	return found, nil
 }
 
-func (n *Node) readLocal(ctx context.Context, g GroupID, gets []Get) ([]Found, error) {
+func (n *localNode) readLocal(ctx context.Context, g GroupID, gets []Get) ([]Found, error) {
 	h := n.replicaOf(g)
 	if h == nil {
 		return nil, &NotLeaderError{Group: g}
@@ -298,7 +291,7 @@ func (n *Node) readLocal(ctx context.Context, g GroupID, gets []Get) ([]Found, e
 
 // peek is the fast path of readLocal, for an entry that is in memory or known to be absent. It
 // reports whether found is usable.
-func (n *Node) peek(g GroupID, get *Get, found *Found) bool {
+func (n *localNode) peek(g GroupID, get *Get, found *Found) bool {
 	h := n.replicaOf(g)
 	if h == nil {
 		return false
@@ -444,8 +437,7 @@ func (h *groupReplica) confirmLead(ctx context.Context, l *leadership) error {
 	return nil
 }
 
-// Match implements Service.
-func (n *Node) Match(ctx context.Context, g GroupID, level Level, q Match) (Matched, error) {
+func (n *localNode) Match(ctx context.Context, g GroupID, level Level, q Match) (Matched, error) {
 	h := n.replicaOf(g)
 	if h == nil {
 		return Matched{}, &NotLeaderError{Group: g}
@@ -545,8 +537,7 @@ func (h *groupReplica) match(ctx context.Context, l *leadership, q *Match, id sp
 	return more, nil
 }
 
-// Invoke implements Service.
-func (n *Node) Invoke(ctx context.Context, g GroupID, call Invocation) ([]byte, error) {
+func (n *localNode) Invoke(ctx context.Context, g GroupID, call Invocation) ([]byte, error) {
 	h, l, err := n.leading(g)
 	if err != nil {
 		return nil, err
@@ -564,9 +555,7 @@ func (n *Node) Invoke(ctx context.Context, g GroupID, call Invocation) ([]byte, 
 	return h.invoke(ctx, l, p, &call)
 }
 
-// Refresh implements Topology. It blocks until this member has applied everything that the control
-// group had committed at the time of the call, and fails after one second.
-func (n *Node) Refresh(ctx context.Context) error { return n.refresh(ctx) }
+func (n *localNode) Refresh(ctx context.Context) error { return n.refresh(ctx) }
 
 // checkCommand decodes and validates a client's command before it is proposed, so that a malicious
 // client cannot violate the assumptions that replicas make when they apply it.

@@ -14,9 +14,9 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // alone opens a grid of one member in memory, closed with the test.
-func alone(t *testing.T, cfg NodeConfig) *Node {
+func alone(t *testing.T, cfg NodeConfig) *localNode {
 	t.Helper()
-	n, err := OpenNode(t.Context(), cfg)
+	n, err := openNode(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

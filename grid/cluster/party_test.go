@@ -21,7 +21,7 @@ const loners = 16
 
 // threeAt starts three members with one partition at a level, and returns them, the leader, and a
 // client that has found it.
-func threeAt(t *testing.T, level space.Level, c *turnstile) (*rig, *Node, *Router) {
+func threeAt(t *testing.T, level space.Level, c *turnstile) (*rig, *localNode, *Router) {
 	t.Helper()
 	g := newRig(t, 3, NodeConfig{Dir: "data", Partitions: 1, Groups: 1, Handlers: c})
 	g.startEarly("a", "b", "c")

@@ -92,7 +92,7 @@ func belongs(s *State, p *hostedPartition, get *Get) bool {
 // rejectMisdirected turns "not found" into CodeInvalid for keys that were looked up in the wrong
 // partition, where absence proves nothing. Hits cost no hash. In a space that is Together the whole request
 // fails instead, so that the error can give the reason. Callers that have shared it retry alone.
-func (n *Node) rejectMisdirected(g GroupID, gets []Get, found []Found) error {
+func (n *localNode) rejectMisdirected(g GroupID, gets []Get, found []Found) error {
 	s := n.control.State()
 	for i := range found {
 		if found[i].Code != space.CodeNotFound {

@@ -15,8 +15,7 @@ import (
 
 var errChangesSkipped = errors.New("cluster: the changelog no longer has the next changes")
 
-// PubSub returns the member's channels, and its source of keyspace events. It is exported for package grid.
-func (n *Node) PubSub() (*pubsub.Bus, pubsub.Keyspace) { return n.bus, memberKeyspace{n} }
+func (n *localNode) PubSub() (*pubsub.Bus, pubsub.Keyspace) { return n.bus, memberKeyspace{n} }
 
 // NewPubSub returns the channels of a client that uses r. It is exported for package grid.
 func NewPubSub(r *Router) *pubsub.Client {
@@ -57,7 +56,7 @@ func pubsubEnv(r *Router, self MemberID) pubsub.Env {
 	}
 }
 
-func newMemberBus(n *Node) *pubsub.Bus {
+func newMemberBus(n *localNode) *pubsub.Bus {
 	relay := &relayLinks{peers: &n.peerServer, links: rpc.NewLinks(n.dialMember), boots: map[string]uint64{}}
 	relay.links.Relays, relay.links.NoPings = n.links.Relays, true
 	return pubsub.New(pubsub.Config{
@@ -135,7 +134,7 @@ func (c userChannels) Stream(ctx context.Context, request []byte, each func([]by
 }
 
 // memberKeyspace implements pubsub.Keyspace.
-type memberKeyspace struct{ n *Node }
+type memberKeyspace struct{ n *localNode }
 
 func (k memberKeyspace) Events() string { return control.KeyEvents(k.n.control.State()) }
 

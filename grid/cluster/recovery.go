@@ -19,13 +19,13 @@ import (
 // Every member must answer, with or without data. That proves that no majority goes on behind a network
 // partition, and that no newer store is left out.
 type recoveryCoordinator struct {
-	n          *Node
+	n          *localNode
 	stored     map[MemberID]StoredGrid
 	conditions map[MemberID]memberCondition
 }
 
 // operateRecovery answers a request of Operate, if it is a recovery.Request.
-func (n *Node) operateRecovery(ctx context.Context, request []byte) (answer []byte, handled bool, err error) {
+func (n *localNode) operateRecovery(ctx context.Context, request []byte) (answer []byte, handled bool, err error) {
 	var q recovery.Request
 	if json.Unmarshal(request, &q) != nil || q.Do != recovery.Do {
 		return nil, false, nil //nolint:nilerr // it is another kind of request

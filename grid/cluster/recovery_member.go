@@ -25,7 +25,7 @@ type recoveryOrder struct {
 }
 
 // obeyRecovery answers rpc.CallRecover. A member that has logs stops, to be started again.
-func (n *Node) obeyRecovery(body []byte) ([]byte, error) {
+func (n *localNode) obeyRecovery(body []byte) ([]byte, error) {
 	var order recoveryOrder
 	if err := json.Unmarshal(body, &order); err != nil {
 		return nil, rpc.Malformed(err)

@@ -17,10 +17,10 @@ type memberCondition struct {
 	Blank       bool      `json:"blank"`
 	Store       bool      `json:"store"`
 	Led         []GroupID `json:"led"`     // the groups whose leader it knows
-	Emptied     []string  `json:"emptied"` // see Node.emptiedByGossip
+	Emptied     []string  `json:"emptied"` // see localNode.emptiedByGossip
 }
 
-func (n *Node) condition() memberCondition {
+func (n *localNode) condition() memberCondition {
 	return memberCondition{
 		Incarnation: n.incarnation, Control: n.controlID.Incarnation, Blank: n.blank(), Store: n.cfg.Store != nil,
 		Led: n.ledGroups(), Emptied: n.emptiedByGossip(),
@@ -39,7 +39,7 @@ func (ps *peerServer) conditionOf(ctx context.Context, m MemberID) (c memberCond
 }
 
 // ledGroups returns the groups whose leader this member knows, including the control group.
-func (n *Node) ledGroups() (led []GroupID) {
+func (n *localNode) ledGroups() (led []GroupID) {
 	if _, _, ok := n.cgroup.Leader(); ok {
 		led = append(led, ControlGroup)
 	}
@@ -59,7 +59,7 @@ func (n *Node) ledGroups() (led []GroupID) {
 //
 // The partition table is consulted only while the control group has a leader, because it may be outdated
 // otherwise.
-func (n *Node) emptiedVoters(led []GroupID, replaced func(g GroupID, voter Replica) bool) []string {
+func (n *localNode) emptiedVoters(led []GroupID, replaced func(g GroupID, voter Replica) bool) []string {
 	groups := map[GroupID][]Replica{}
 	for _, m := range n.cgroup.Status().Members {
 		if m.Voter {
@@ -88,7 +88,7 @@ func (n *Node) emptiedVoters(led []GroupID, replaced func(g GroupID, voter Repli
 
 // emptiedByGossip is emptiedVoters by what this member knows, without asking others. Gossip does not carry
 // the incarnation in the control group, which is intact in a member that says it is admitted.
-func (n *Node) emptiedByGossip() []string {
+func (n *localNode) emptiedByGossip() []string {
 	known := n.known()
 	return n.emptiedVoters(n.ledGroups(), func(g GroupID, voter Replica) bool {
 		if g != ControlGroup && n.replicaOf(g) == nil {

@@ -172,7 +172,7 @@ func TestAGeneratedNameOutlastsTheLogs(t *testing.T) {
 		g.crash("a")
 		disk := vfs.NewCrashableMem()
 		cfg.Name, cfg.Listen, cfg.Logs.FS, cfg.Snapshots.FS = "", "", disk, disk
-		n, err := OpenNode(t.Context(), cfg)
+		n, err := openNode(t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)
 		}

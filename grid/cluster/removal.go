@@ -28,7 +28,7 @@ type removalNotice struct {
 
 // removalHandler shuts down a member that the cluster has removed or declared lost.
 type removalHandler struct {
-	n    *Node
+	n    *localNode
 	once sync.Once
 	why  chan error // capacity 1
 
@@ -37,14 +37,9 @@ type removalHandler struct {
 	keptOut  sync.Once   // logs that the target excludes this member
 }
 
-// Dismissed delivers [ErrRemoved] or [ErrOutlived], once, when the cluster continues without this
-// member. Close the member then. Otherwise it closes itself: immediately after ErrOutlived, and one
-// minute after ErrRemoved. It still forwards requests during that minute.
-func (n *Node) Dismissed() <-chan error { return n.dismissal.why }
+func (n *localNode) Dismissed() <-chan error { return n.dismissal.why }
 
-// PeerAddrs returns the peer addresses of the other members that gossip sees. Unlike those in
-// [Node.State], they stay current after this member has been removed.
-func (n *Node) PeerAddrs() []string {
+func (n *localNode) PeerAddrs() []string {
 	var addrs []string
 	for _, p := range n.peers() {
 		if p.Member != n.name {

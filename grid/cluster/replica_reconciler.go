@@ -35,7 +35,7 @@ var errRaising = errors.New("cluster: a new group waits for its other replicas")
 // replicaReconciler is the reconciliation loop that makes a member's replicas match the table. It
 // runs on one goroutine.
 type replicaReconciler struct {
-	n     *Node
+	n     *localNode
 	bound *StoredGrid // what was last passed to Store.Bind
 }
 
@@ -98,7 +98,7 @@ var ErrOutlived = errors.New("cluster: this life of the member is over (start it
 // cluster. The check also could not distinguish a copy made during the last boot from an ordinary
 // restart, since both start under the next boot number. Such a copy is detected by what the member
 // had acknowledged; see replica.Group.RolledBack.
-func (n *Node) outlived() error {
+func (n *localNode) outlived() error {
 	m, ok := n.control.State().Member(n.name)
 	switch {
 	case !ok || m.Incarnation < n.incarnation:

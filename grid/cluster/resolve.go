@@ -21,7 +21,7 @@ const (
 // resolve is the recovery loop of two-phase commit. Until the member is closed, it completes the
 // transactions that coordinators have abandoned in the partitions that this member leads. Failures
 // are retried in the next round.
-func (n *Node) resolve() {
+func (n *localNode) resolve() {
 	timer := time.NewTimer(resolveEvery)
 	defer timer.Stop()
 	for {

@@ -81,7 +81,7 @@ func TestTransactIsAllOrNothing(t *testing.T) {
 
 // expectNoTransactions fails if a member holds something of a transaction that is
 // not settled.
-func expectNoTransactions(t *testing.T, n *Node) {
+func expectNoTransactions(t *testing.T, n *localNode) {
 	t.Helper()
 	for i := range n.groups {
 		h := n.groups[i].Load()

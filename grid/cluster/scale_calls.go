@@ -9,8 +9,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// callMember is like Node.call, but also works for this member itself.
-func callMember(ctx context.Context, n *Node, to MemberID, kind uint8, body []byte) ([]byte, error) {
+// callMember is like localNode.call, but also works for this member itself.
+func callMember(ctx context.Context, n *localNode, to MemberID, kind uint8, body []byte) ([]byte, error) {
 	if to == n.name {
 		return n.memberCall(ctx, kind, body)
 	}
@@ -19,7 +19,7 @@ func callMember(ctx context.Context, n *Node, to MemberID, kind uint8, body []by
 
 // askMember sends a request that the member answers from memory. Such requests are rare, and are
 // encoded as JSON so that later releases can add fields.
-func askMember[T any](ctx context.Context, n *Node, to MemberID, kind uint8, question any) (answer T, err error) {
+func askMember[T any](ctx context.Context, n *localNode, to MemberID, kind uint8, question any) (answer T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
 	defer cancel()
 	b, err := json.Marshal(question)
@@ -42,7 +42,7 @@ func answerWith[Q, A any](body []byte, answer func(Q) A) ([]byte, error) {
 }
 
 // scaleCalls handles the requests between members about copies and absences.
-type scaleCalls struct{ n *Node }
+type scaleCalls struct{ n *localNode }
 
 func (c scaleCalls) answer(ctx context.Context, kind uint8, body []byte) ([]byte, error) {
 	n := c.n
@@ -89,7 +89,7 @@ func (c scaleCalls) kept(p space.PartitionID) (a storeProgress) {
 
 // storeReaches reports whether a member's store has a partition up to seq, and whether the member
 // has a store. A member that does not answer is assumed to have one.
-func storeReaches(ctx context.Context, n *Node, m MemberID, p space.PartitionID, seq space.Seq) (has, keeps bool) {
+func storeReaches(ctx context.Context, n *localNode, m MemberID, p space.PartitionID, seq space.Seq) (has, keeps bool) {
 	a, err := askMember[storeProgress](ctx, n, m, rpc.CallKept, p)
 	return err == nil && a.Fed && a.Seq >= seq, err != nil || a.Store
 }
@@ -98,7 +98,7 @@ func storeReaches(ctx context.Context, n *Node, m MemberID, p space.PartitionID,
 const reachTime = time.Second
 
 // answers probes a member of this cluster, and reports whether it responds.
-func answers(ctx context.Context, n *Node, id MemberID) bool {
+func answers(ctx context.Context, n *localNode, id MemberID) bool {
 	ctx, cancel := context.WithTimeout(ctx, reachTime)
 	defer cancel()
 	a, err := n.probe(ctx, id, probeRequest{})

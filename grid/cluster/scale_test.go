@@ -272,7 +272,7 @@ func TestDirectWritesMove(t *testing.T) {
 		for i := range 20 {
 			time.Sleep(50 * time.Millisecond)
 			op := space.Op{Code: space.OpWrite, Space: id, Key: fmt.Append(nil, "{k}", i), Value: []byte("v")}
-			var d Direct
+			var d directAccess
 			direct = n.Direct(&d) && d.Do(p, []space.Op{op}, make([]space.Result, 1))
 			if d.Close(); !direct {
 				one(t, r, "k", op)

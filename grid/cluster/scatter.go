@@ -65,7 +65,7 @@ func (h *groupReplica) scatterSnapshot(ctx context.Context, l *leadership, id sp
 // scatterCatalog implements scatter.Catalog with the control state.
 type scatterCatalog struct {
 	ctx context.Context
-	n   *Node
+	n   *localNode
 }
 
 func (c scatterCatalog) Partitions() int { return len(c.n.control.State().Table) }

@@ -67,9 +67,7 @@ type memberSecurity struct {
 	missing sync.Once // stops a member that lacks Security in a secured grid
 }
 
-// Guard returns the authorizing path to the partitions, or nil in an open grid. It is exported for
-// package grid.
-func (n *Node) Guard() *guard.Guard { return n.security.guard }
+func (n *localNode) Guard() *guard.Guard { return n.security.guard }
 
 // securePort loads or obtains the member's certificates, and wraps the listener in TLS. It also
 // replaces the member's dialer and gossip key. In an open grid it returns l unchanged.

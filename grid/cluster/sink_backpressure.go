@@ -87,9 +87,7 @@ func (b *backpressureState) refuses(p space.PartitionID, c *space.Command, backl
 	return nil
 }
 
-// HoldsBack reports whether this member is applying backpressure to writes because the named sink
-// lags. Only groups that it currently leads count.
-func (n *Node) HoldsBack(sink string) bool {
+func (n *localNode) HoldsBack(sink string) bool {
 	for i := range n.groups {
 		h := n.groups[i].Load()
 		if h == nil || h.serving() == nil {

@@ -47,8 +47,7 @@ func (h *groupReplica) stopFeedingSinks() {
 	h.n.feeds.sinks.offer(h, false, nil)
 }
 
-// Operate forwards a request about sinks to NodeConfig.Sinks. It fails if that is nil.
-func (n *Node) Operate(ctx context.Context, request []byte) ([]byte, error) {
+func (n *localNode) Operate(ctx context.Context, request []byte) ([]byte, error) {
 	if answer, handled, err := n.operateRecovery(ctx, request); handled {
 		return answer, err
 	}
@@ -58,9 +57,7 @@ func (n *Node) Operate(ctx context.Context, request []byte) ([]byte, error) {
 	return n.cfg.Sinks.Operate(ctx, request)
 }
 
-// Watermark returns a sink's replicated watermark for a partition, or 0 if the replicas do not know
-// the sink. It fails with a *NotLeaderError if this member does not host the partition.
-func (n *Node) Watermark(ctx context.Context, p space.PartitionID, sink space.SinkID) (seq space.Seq, err error) {
+func (n *localNode) Watermark(ctx context.Context, p space.PartitionID, sink space.SinkID) (seq space.Seq, err error) {
 	s := n.control.State()
 	if int(p) >= len(s.Table) {
 		return 0, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("there is no partition %d", p)}
@@ -90,11 +87,7 @@ func (n *Node) Watermark(ctx context.Context, p space.PartitionID, sink space.Si
 // durableEvery is how often AwaitDurable polls. Watermarks advance when changelogs are trimmed.
 const durableEvery = 20 * time.Millisecond
 
-// AwaitDurable blocks until the replicated watermarks show that a change is durable in every
-// required sink, or until ctx ends. This member must lead the partition. The list of sinks comes
-// from the control state at the given version or later, because a partition learns of a new sink
-// slightly after the client that added it.
-func (n *Node) AwaitDurable(ctx context.Context, p space.PartitionID, seq space.Seq, version uint64) error {
+func (n *localNode) AwaitDurable(ctx context.Context, p space.PartitionID, seq space.Seq, version uint64) error {
 	if err := n.reach(ctx, version); err != nil {
 		return err
 	}

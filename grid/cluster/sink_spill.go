@@ -52,7 +52,7 @@ func (b *changeBacklog) openSpill() (err error) {
 
 // changelogs returns the changelogs of all partitions on this member, and their memory use in
 // bytes.
-func (n *Node) changelogs() (logs []*space.Changelog, memory int64) {
+func (n *localNode) changelogs() (logs []*space.Changelog, memory int64) {
 	for i := range n.groups {
 		if h := n.groups[i].Load(); h != nil {
 			for _, p := range h.fsm.all() {

@@ -14,11 +14,11 @@ import (
 // NewSnapshots returns the snapshot client of a handle that uses r. n is the member in its process, or
 // nil. It is exported for package grid.
 func NewSnapshots(r *Router, n *Node) *snapshot.Client {
-	return &snapshot.Client{Cluster: snapshotCluster(r, n), Unavailable: ErrUnavailable}
+	return &snapshot.Client{Cluster: snapshotCluster(r, localOf(n)), Unavailable: ErrUnavailable}
 }
 
 // snapshotCluster returns the snapshot.Cluster of a router. n is the member in its process, or nil.
-func snapshotCluster(r *Router, n *Node) router.SnapshotCluster {
+func snapshotCluster(r *Router, n *localNode) router.SnapshotCluster {
 	if n == nil {
 		return router.RemoteSnapshots(r)
 	}
@@ -26,7 +26,7 @@ func snapshotCluster(r *Router, n *Node) router.SnapshotCluster {
 }
 
 // askSnapshot sends a request to a member. In a secured grid, it checks the rights of the context's user.
-func (n *Node) askSnapshot(ctx context.Context, svc Service, q *snapshot.Request) (*snapshot.Reply, error) {
+func (n *localNode) askSnapshot(ctx context.Context, svc Service, q *snapshot.Request) (*snapshot.Reply, error) {
 	ask := func(q *snapshot.Request) (*snapshot.Reply, error) {
 		if remote, ok := svc.(*Remote); ok {
 			return rpc.AskSnapshot(ctx, remote, q)
@@ -60,13 +60,13 @@ func (c *meteredService) Snapshot(ctx context.Context, q *snapshot.Request) (*sn
 // group 1, pauses the groups that the member leads (snapshot_cut.go), and serves reads of their
 // captures (snapshot_read.go).
 type snapshotServer struct {
-	n           *Node
+	n           *localNode
 	coordinator *snapshot.Coordinator
 	pauses      pauseTable
 	registry    snapshot.Registry[*capture]
 }
 
-func newSnapshotServer(n *Node) *snapshotServer {
+func newSnapshotServer(n *localNode) *snapshotServer {
 	return &snapshotServer{n: n, coordinator: snapshot.NewCoordinator(snapshotCluster(n.router, n))}
 }
 

@@ -166,9 +166,7 @@ func (h *groupReplica) awaitStructure(ctx context.Context, p *hostedPartition, g
 	return h.inspect(context.WithoutCancel(ctx), stop)
 }
 
-// Elements returns the structure under a key if this member has a replica with that version of it, and otherwise
-// nil. It does not block. Applications do not need it.
-func (n *Node) Elements(id space.ID, key []byte, version space.Seq) *structure.Structure {
+func (n *localNode) Elements(id space.ID, key []byte, version space.Seq) *structure.Structure {
 	state := n.control.State()
 	partition := state.PartitionOf(id, key)
 	if h := n.replicaOf(state.Table[partition]); h != nil {

@@ -79,7 +79,7 @@ func (m *loadMeter) weigh(ctx context.Context, h *groupReplica) (weights map[spa
 }
 
 // surveyCollector collects surveys from the members.
-type surveyCollector struct{ n *Node }
+type surveyCollector struct{ n *localNode }
 
 func (sv surveyCollector) own(ctx context.Context) *memberSurvey {
 	n := sv.n

@@ -20,7 +20,7 @@ type sweptStore interface {
 // storeSweeper is a garbage collector. It deletes partitions that have left this member from the
 // store, and members that have left the cluster from gossip. It runs on one goroutine.
 type storeSweeper struct {
-	n     *Node
+	n     *localNode
 	stray map[space.PartitionID]bool // found by the previous sweep
 	table uint64                     // the last table version at which there were no strays
 }

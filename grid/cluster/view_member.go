@@ -23,10 +23,9 @@ import (
 // pendingDir is where a member saves writes to eventual spaces, below NodeConfig.Dir.
 const pendingDir = "pending"
 
-// Views returns the member's views. It is exported for package grid.
-func (n *Node) Views() *view.Set { return n.views }
+func (n *localNode) Views() *view.Set { return n.views }
 
-func newMemberViews(n *Node) *view.Set {
+func newMemberViews(n *localNode) *view.Set {
 	cfg := view.Config{
 		Cluster: viewCluster{n.router}, Member: memberViews{n}, Instance: string(n.name),
 		Unavailable: ErrUnavailable, Closed: rpc.ErrAfterClose, Logger: n.log,
@@ -38,7 +37,7 @@ func newMemberViews(n *Node) *view.Set {
 }
 
 // memberViews implements view.Member. It has no state of its own.
-type memberViews struct{ n *Node }
+type memberViews struct{ n *localNode }
 
 func (m memberViews) Name() string { return string(m.n.name) }
 

@@ -76,4 +76,6 @@ func (h *Handle) PartitionOf(id space.ID, key []byte) space.PartitionID {
 
 // CopiesFor reports whether results must be copied for this caller. A remote handle has read them
 // from a connection, and the grid's own ports never modify them.
-func (h *Handle) CopiesFor(ctx context.Context) bool { return h.Embedded && !hosting.OptionsOf(ctx).ZeroCopy }
+func (h *Handle) CopiesFor(ctx context.Context) bool {
+	return h.Embedded && !hosting.OptionsOf(ctx).ZeroCopy
+}
