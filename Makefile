@@ -1,11 +1,11 @@
 # The daily tasks. `make` lists them, followed by the long-running ones in internal/proof/proof.mk.
 # CI runs `make ci` and nothing else.
 
-# All targets except the race tests use the flags of the released program, so they share one
+# scripts/env has the settings of the go command, so that make and the README's commands share one
 # build cache. The linters include go vet, so the tests skip it.
 GO                 ?= go
 export CGO_ENABLED ?= 0
-export GOFLAGS     := -trimpath -vet=off $(filter-out -trimpath -vet=off,$(shell $(GO) env GOFLAGS))
+export GOFLAGS     := $(shell . scripts/env && echo "$$GOFLAGS")
 
 # The compiler and the linters run faster with less garbage collection. Tests keep the defaults.
 ROOMY    := GOGC=400 GOMEMLIMIT=6GiB
