@@ -19,7 +19,13 @@ const (
 //
 // Put, Delete, Redefine and Content need exclusive access. The other methods may run concurrently
 // with each other. Entries that a mirror returns never change.
-type Mirror struct{ sp *entries }
+type Mirror struct {
+	// entries is always an *entries. The API reaches mirrors through views, and with that type here, each of
+	// its importers would compile the generic code of the indexes again.
+	entries any
+}
+
+func mirrored(m *Mirror) *entries { return m.entries.(*entries) }
 
 // NewMirror returns an empty mirror with the indexes of a definition.
 func NewMirror(def *Definition) *Mirror {
@@ -38,40 +44,40 @@ func (m *Mirror) Put(e *Entry) error {
 	if len(e.Key) == 0 || len(e.Key) > MaxKeyBytes || len(e.Value) > MaxValueBytes || e.Order == 0 {
 		return &CorruptError{What: "entry for a view"}
 	}
-	old, existed := m.sp.table.Peek(e.Key)
+	old, existed := mirrored(m).table.Peek(e.Key)
 	if existed && old.Order() != e.Order {
-		m.sp.remove(old)
+		mirrored(m).remove(old)
 		existed = false
 	}
-	if !existed && e.Order < m.sp.nextOrder {
-		if _, taken := m.sp.table.ByOrder(e.Order); taken {
+	if !existed && e.Order < mirrored(m).nextOrder {
+		if _, taken := mirrored(m).table.ByOrder(e.Order); taken {
 			return &CorruptError{What: "entry for a view: its order number is taken"}
 		}
 	}
-	m.sp.put(e, old, existed, nil)
+	mirrored(m).put(e, old, existed, nil)
 	return nil
 }
 
 // Delete removes the entry under a key, if there is one.
 func (m *Mirror) Delete(key []byte) {
-	if old, ok := m.sp.table.Peek(key); ok {
-		m.sp.remove(old)
+	if old, ok := mirrored(m).table.Peek(key); ok {
+		mirrored(m).remove(old)
 	}
 }
 
 // Redefine changes the indexes to those of a definition. It builds new ones before it returns.
 func (m *Mirror) Redefine(def *Definition) {
-	m.sp = m.sp.redefine(indexesOf(def))
-	for _, x := range m.sp.indexes {
+	m.entries = mirrored(m).redefine(indexesOf(def))
+	for _, x := range mirrored(m).indexes {
 		if !x.built() {
-			m.sp.extend(x, math.MaxInt)
+			mirrored(m).extend(x, math.MaxInt)
 		}
 	}
 }
 
 // Get returns the entry under a key.
 func (m *Mirror) Get(key []byte) (Entry, bool) {
-	r, ok := m.sp.table.Get(key)
+	r, ok := mirrored(m).table.Get(key)
 	if !ok {
 		return Entry{}, false
 	}
@@ -81,13 +87,13 @@ func (m *Mirror) Get(key []byte) (Entry, bool) {
 // Match calls fn for the entries that match a filter, in the order of their first write, until fn
 // returns false. It scans all entries if no index applies.
 func (m *Mirror) Match(f *Filter, fn func(Entry) bool) {
-	m.sp.match(&f.f, 0, true, func(r arena.Record) bool { return fn(entryOf(r)) })
+	mirrored(m).match(&f.f, 0, true, func(r arena.Record) bool { return fn(entryOf(r)) })
 }
 
 // Count returns the number of entries whose lease has not ended at now.
 func (m *Mirror) Count(now Time) int {
-	n := m.sp.table.Len()
-	m.sp.leases.AscendFrom(0, 0, func(deadline, _ uint64) bool {
+	n := mirrored(m).table.Len()
+	mirrored(m).leases.AscendFrom(0, 0, func(deadline, _ uint64) bool {
 		if Time(deadline) > now {
 			return false
 		}
@@ -99,8 +105,8 @@ func (m *Mirror) Count(now Time) int {
 
 // Bytes estimates the memory that the entries and their indexes take, without garbage.
 func (m *Mirror) Bytes() int64 {
-	return int64(m.sp.table.Bytes().Live + m.sp.table.Len()*(directoryBytes+indexBytes*len(m.sp.indexes)))
+	return int64(mirrored(m).table.Bytes().Live + mirrored(m).table.Len()*(directoryBytes+indexBytes*len(mirrored(m).indexes)))
 }
 
 // Content returns a snapshot of the entries, which stays readable while the mirror changes.
-func (m *Mirror) Content() *Content { return &Content{table: m.sp.table.Image()} }
+func (m *Mirror) Content() *Content { return &Content{table: mirrored(m).table.Image()} }

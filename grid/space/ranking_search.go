@@ -33,7 +33,7 @@ func (p *Partition) Rank(r *Ranking, id ID, template, pred []byte, allowScan boo
 
 // Rank is [Partition.Rank] without a scan limit, for the entries that keep accepts.
 func (m *Mirror) Rank(r *Ranking, f *Filter, keep func(Entry) bool) {
-	s := rankSearch{sp: m.sp, f: &f.f, ranking: r, allowScan: true, keep: func(x arena.Record) bool { return keep(entryOf(x)) }}
+	s := rankSearch{sp: mirrored(m), f: &f.f, ranking: r, allowScan: true, keep: func(x arena.Record) bool { return keep(entryOf(x)) }}
 	s.run()
 }
 

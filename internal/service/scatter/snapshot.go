@@ -19,7 +19,8 @@ type Catalog interface {
 type Snapshot struct {
 	Catalog
 
-	image  *space.Image
+	// scan is the Scan of a space.Image. As a field, that type would make the API's importers compile its generic code.
+	scan   func(space.ID, func(space.Entry) bool)
 	now    space.Time
 	counts map[space.ID]int
 	// incomplete has, for each space whose entries are not all in the image, the reason.
@@ -31,7 +32,7 @@ type Snapshot struct {
 // Take cuts a snapshot. Only the goroutine that applies commands may call it. spaces are the
 // definitions in the control state, which may be ahead of those in the partition.
 func Take(p *space.Partition, c Catalog, spaces []space.Definition) *Snapshot {
-	s := &Snapshot{Catalog: c, image: p.Image(), now: p.Clock(), counts: map[space.ID]int{}, incomplete: map[space.ID]space.Code{}}
+	s := &Snapshot{Catalog: c, scan: p.Image().Scan, now: p.Clock(), counts: map[space.ID]int{}, incomplete: map[space.ID]space.Code{}}
 	for _, def := range slices.Concat(spaces, p.Definitions()) {
 		s.counts[def.ID] = p.Count(def.ID)
 		switch _, code := p.Get(def.ID, nil); {
@@ -64,7 +65,7 @@ func (s *Snapshot) Scan(id space.ID, fn func(space.Entry) bool) space.Code {
 	if code, refused := s.incomplete[id]; refused {
 		return code
 	}
-	s.image.Scan(id, func(e space.Entry) bool { return s.hides(&e) || fn(e) })
+	s.scan(id, func(e space.Entry) bool { return s.hides(&e) || fn(e) })
 	return space.OK
 }
 
@@ -74,7 +75,7 @@ func (s *Snapshot) Get(id space.ID, key []byte) (space.Entry, space.Code) {
 	entries, built := s.byKey[id]
 	if !built {
 		entries = map[string]space.Entry{}
-		s.image.Scan(id, func(e space.Entry) bool {
+		s.scan(id, func(e space.Entry) bool {
 			entries[string(e.Key)] = e
 			return true
 		})
