@@ -173,7 +173,7 @@ var impureCalls = map[string][]string{
 // partition. A single member's memory can be ahead of its log (see unlogged.go there), so each of
 // these either waits for the log or returns nothing that it read to a client.
 var partitionReaders = []string{
-	"aggregate.go", "archive.go", "archive_browse.go", "archive_miss.go", "archive_refill.go", "direct.go", "follower_read.go", "node_service.go", "placement.go",
+	"aggregate.go", "archive.go", "archive_browse.go", "archive_miss.go", "archive_refill.go", "direct.go", "direct_api.go", "follower_read.go", "node_service.go", "placement.go",
 	"scatter.go", "unlogged.go", "snapshot_read.go", "structure_read.go", "view_member.go",
 }
 
