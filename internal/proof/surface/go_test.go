@@ -74,7 +74,7 @@ func namesIn(t *testing.T, fsys fs.FS) []string {
 	}
 	var all []string
 	for dir, p := range packages {
-		if !slices.Contains(strings.Split(dir, "/"), "internal") && !strings.HasPrefix(dir, "examples/") && dir != "grid/cluster/bridge" {
+		if !slices.Contains(strings.Split(dir, "/"), "internal") && !strings.HasPrefix(dir, "examples/") {
 			all = append(all, p.list(packages)...)
 		}
 	}
@@ -88,7 +88,7 @@ type pkg struct {
 	types   map[string]*ast.TypeSpec
 	methods map[string][]*ast.FuncDecl // by the name of the receiver's type
 	items   map[string][]string        // by the name that they are about
-	moved   map[string]string          // names declared in a package below dir/internal, and that package
+	moved   map[string]string          // names declared in an internal package, and that package
 }
 
 func (p *pkg) addf(name, format string, args ...any) {
@@ -123,7 +123,7 @@ var qualified = regexp.MustCompile(`\w+\.\w+`)
 // fields, methods and value: as if it were declared here.
 func (p *pkg) list(packages map[string]*pkg) (all []string) {
 	for name, items := range p.items {
-		if to := packages[p.dir+"/internal/"+p.moved[name]]; to != nil {
+		if to := p.declaring(name, packages); to != nil {
 			items = to.items[name]
 		}
 		for _, item := range items {
@@ -136,6 +136,16 @@ func (p *pkg) list(packages map[string]*pkg) (all []string) {
 		}
 	}
 	return all
+}
+
+// declaring returns the package to which a name has moved, in the nearest internal directory, or nil.
+func (p *pkg) declaring(name string, packages map[string]*pkg) *pkg {
+	for dir := p.dir; dir != "."; dir = path.Dir(dir) {
+		if to := packages[dir+"/internal/"+p.moved[name]]; to != nil {
+			return to
+		}
+	}
+	return nil
 }
 
 func (p *pkg) read(file *ast.File) {
