@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	collectorpb "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	commonpb "go.opentelemetry.io/proto/otlp/common/v1"
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
@@ -67,7 +66,7 @@ func newCollector(t *testing.T, environment ...string) *collector {
 }
 
 func (c *collector) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
-	body, request := must(io.ReadAll(r.Body)), &collectorpb.ExportTraceServiceRequest{}
+	body, request := must(io.ReadAll(r.Body)), &tracepb.TracesData{}
 	if err := proto.Unmarshal(body, request); err != nil || r.URL.Path != "/v1/traces" {
 		c.t.Errorf("request for %s: %v", r.URL.Path, err)
 	}

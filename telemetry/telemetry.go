@@ -8,10 +8,8 @@ package telemetry
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -21,10 +19,12 @@ import (
 
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
+	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+
+	"github.com/spacegrid/spacegrid/telemetry/internal/otlphttp"
 )
 
 // flushTime limits how long a stop waits for the collector.
@@ -56,16 +56,20 @@ func start(ctx context.Context, c Config, flush time.Duration) (stop func(), err
 	if _, own := previous.(*sdktrace.TracerProvider); own {
 		return stop, nil
 	}
-	collector, err := collectorHost()
-	if collector == "" {
+	if on, err := enabled(); !on {
 		return stop, err
 	}
 	log := cmp.Or(c.Logger, slog.Default())
-	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { log.Warn("OpenTelemetry reports an error", "err", err) }))
-	exporter, err := otlptracehttp.New(context.WithoutCancel(ctx))
+	collector, err := otlphttp.ReadConfig(variable, log)
 	if err != nil {
-		return stop, fmt.Errorf("telemetry: %w (check the OTEL_EXPORTER_OTLP_* variables)", err)
+		return stop, fmt.Errorf("telemetry: %w", err)
 	}
+	collector.UserAgent = "OTel OTLP Exporter Go/" + otlptrace.Version()
+	exporter, err := otlptrace.New(ctx, otlphttp.NewClient(collector))
+	if err != nil {
+		return stop, fmt.Errorf("telemetry: start the exporter: %w", err)
+	}
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { log.Warn("OpenTelemetry reports an error", "err", err) }))
 	size := positive("OTEL_BSP_MAX_QUEUE_SIZE", sdktrace.DefaultMaxQueueSize)
 	queue := newSpanQueue(exporter, size, log,
 		sdktrace.WithMaxExportBatchSize(min(size, positive("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", sdktrace.DefaultMaxExportBatchSize))),
@@ -75,7 +79,7 @@ func start(ctx context.Context, c Config, flush time.Duration) (stop func(), err
 	if len(otel.GetTextMapPropagator().Fields()) == 0 {
 		otel.SetTextMapPropagator(propagation.NewCompositeTextMapPropagator(propagation.TraceContext{}, propagation.Baggage{}))
 	}
-	log.Info("sending traces", "collector", collector)
+	log.Info("sending traces", "collector", collector.URL.Host)
 	return sync.OnceFunc(func() {
 		otel.SetTracerProvider(previous)
 		defer time.AfterFunc(flush, queue.abort).Stop()
@@ -94,24 +98,17 @@ func positive(name string, otherwise int) int {
 	return otherwise
 }
 
-// collectorHost returns the host of the configured collector, or "" if tracing is off. It validates the
-// endpoint, because the exporter would fall back to localhost if it could not parse it.
-func collectorHost() (string, error) {
+// enabled reports whether the variables ask for traces over OTLP.
+func enabled() (bool, error) {
 	exporter := strings.ToLower(variable("OTEL_TRACES_EXPORTER"))
 	endpoint := cmp.Or(variable("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"), variable("OTEL_EXPORTER_OTLP_ENDPOINT"))
-	protocol := cmp.Or(variable("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"), variable("OTEL_EXPORTER_OTLP_PROTOCOL"), "http/protobuf")
-	u, err := url.Parse(endpoint)
 	switch {
 	case strings.EqualFold(variable("OTEL_SDK_DISABLED"), "true"), exporter == "none", exporter == "" && endpoint == "":
-		return "", nil
+		return false, nil
 	case exporter != "" && exporter != "otlp":
-		return "", fmt.Errorf("telemetry: the exporter %q is not supported (set OTEL_TRACES_EXPORTER to otlp or none)", exporter)
-	case protocol != "http/protobuf" && protocol != "http/json":
-		return "", fmt.Errorf("telemetry: the protocol %q is not supported (set OTEL_EXPORTER_OTLP_TRACES_PROTOCOL to http/protobuf, and use the collector's HTTP port)", protocol)
-	case err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https": // not quoted: it may have a password
-		return "", errors.New("telemetry: the collector's address is missing or malformed (set OTEL_EXPORTER_OTLP_ENDPOINT to a URL such as http://collector:4318)")
+		return false, fmt.Errorf("telemetry: the exporter %q is not supported (set OTEL_TRACES_EXPORTER to otlp or none)", exporter)
 	}
-	return u.Host, nil
+	return true, nil
 }
 
 // describe returns the resource of this process. The environment overrides the defaults.
