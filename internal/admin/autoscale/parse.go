@@ -110,7 +110,7 @@ func document(text []byte) (*yaml.Node, error) {
 	case next.Content[0].Tag != "!!null":
 		return nil, errorAt(&next, "a second document begins: a file declares one unit")
 	}
-	return doc.Content[0], nil
+	return yamlfile.Expand(doc.Content[0])
 }
 
 func validUnit(name string) bool {
@@ -156,9 +156,6 @@ func mapping(known fields) valueReader {
 				return errorAt(key, "the key %q was already given on line %d", key.Value, line)
 			}
 			seen[key.Value] = key.Line
-			if value.Alias != nil {
-				value = value.Alias
-			}
 			if err := read(value, strings.TrimPrefix(path+"."+key.Value, ".")); err != nil {
 				return err
 			}

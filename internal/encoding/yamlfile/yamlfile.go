@@ -39,7 +39,8 @@ func Read(path string) ([]byte, error) {
 	return data, err
 }
 
-// Parse returns the one document of a file. An empty file is an empty mapping.
+// Parse returns the one document of a file. An empty file is an empty mapping. Its entries resolve
+// aliases and merge keys.
 func Parse(data []byte) (Entry, error) {
 	root := Entry{Line: 1, node: &yaml.Node{}}
 	for d := yaml.NewDecoder(bytes.NewReader(data)); ; {
@@ -53,6 +54,9 @@ func Parse(data []byte) (Entry, error) {
 		case !isNull(root.node):
 			return root, fmt.Errorf("line %d: a second YAML document begins; the file must have only one", doc.Line)
 		default:
+			if err := checkAliases(&doc); err != nil {
+				return root, err
+			}
 			root.node, root.Line = doc.Content[0], doc.Content[0].Line
 		}
 	}
@@ -76,13 +80,6 @@ func syntaxError(err error, data []byte) error {
 
 func isNull(n *yaml.Node) bool { return n.ShortTag() == "!!null" }
 
-func resolve(n *yaml.Node) *yaml.Node {
-	if n.Kind == yaml.AliasNode {
-		return n.Alias
-	}
-	return n
-}
-
 // Errorf returns an error that starts with the entry's line and key.
 func (e Entry) Errorf(format string, args ...any) error {
 	if e.Key == "" {
@@ -93,7 +90,7 @@ func (e Entry) Errorf(format string, args ...any) error {
 
 // Named returns the entries of a mapping whose keys are names that the user chooses.
 func (e Entry) Named() ([]Entry, error) {
-	return e.entries(func(key string) string { return key })
+	return e.entries(verbatim)
 }
 
 // Settings returns the entries of a mapping whose keys must be among known. An underscore in a key
@@ -112,16 +109,24 @@ func (e Entry) entries(normalize func(string) string) (entries []Entry, err erro
 	if e.node.Kind != yaml.MappingNode && !isNull(e.node) {
 		return nil, e.Errorf(`expected lines of the form "key: value", with a space after the colon`)
 	}
+	pairs, err := mergedPairs(e.node, normalize)
+	if err != nil {
+		return nil, err
+	}
 	lines := map[string]int{}
-	for pair := range slices.Chunk(e.node.Content, 2) {
+	for pair := range slices.Chunk(pairs, 2) {
 		x := Entry{Key: normalize(resolve(pair[0]).Value), Line: pair[0].Line, node: resolve(pair[1])}
 		if first, repeated := lines[x.Key]; repeated {
-			return nil, fmt.Errorf("line %d: the key %.40q is repeated; it first appears on line %d", x.Line, x.Key, first)
+			return nil, repeatedKey(x.Key, x.Line, first)
 		}
 		lines[x.Key] = x.Line
 		entries = append(entries, x)
 	}
 	return entries, nil
+}
+
+func repeatedKey(key string, line, first int) error {
+	return fmt.Errorf("line %d: the key %.40q is repeated; it first appears on line %d", line, key, first)
 }
 
 // IsList reports whether the value is a list.
@@ -137,10 +142,7 @@ func (e Entry) Text() (string, error) {
 
 // List returns the items of a list. A single value is a list of one.
 func (e Entry) List() ([]string, error) {
-	items := []*yaml.Node{e.node}
-	if e.IsList() {
-		items = e.node.Content
-	}
+	items := itemsOf(e.node)
 	texts := make([]string, len(items))
 	for i, item := range items {
 		if item = resolve(item); item.Kind != yaml.ScalarNode || isNull(item) {
@@ -151,11 +153,22 @@ func (e Entry) List() ([]string, error) {
 	return texts, nil
 }
 
+func itemsOf(n *yaml.Node) []*yaml.Node {
+	if n.Kind == yaml.SequenceNode {
+		return n.Content
+	}
+	return []*yaml.Node{n}
+}
+
 // Document returns a nested mapping as a YAML document of its own, and a single value as it is.
 func (e Entry) Document() (string, error) {
 	if e.node.Kind == yaml.ScalarNode {
 		return e.node.Value, nil
 	}
-	text, err := yaml.Marshal(e.node)
+	node, err := expand(e.node)
+	if err != nil {
+		return "", err
+	}
+	text, err := yaml.Marshal(node)
 	return string(text), err
 }
