@@ -1,6 +1,7 @@
 package workbook
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -16,10 +17,11 @@ import (
 type format uint8
 
 const (
-	plain  format = iota
-	date          // days since the workbook's epoch
-	clock         // a time of day or a duration, in days
-	padded        // a code with leading zeros
+	plain     format = iota
+	date             // days since the workbook's epoch
+	clock            // a time of day or a duration, in days
+	padded           // a code with leading zeros
+	undefined        // the workbook lacks the style
 )
 
 const (
@@ -36,74 +38,74 @@ var literals = regexp.MustCompile(`"[^"]*"|[\\_*].|\[[^\]]*[^\]hms][^\]]*\]|gene
 // cellReader converts the raw values of a sheet to text.
 type cellReader struct {
 	file     *excelize.File
-	sheet    string
+	sheet    *worksheet
+	scratch  *excelize.File // has one cell, for display
 	date1904 bool
 	formats  map[int]format // by style
 
-	points []bool    // by column: a number has a decimal point
-	clocks []bool    // by column: a date has a time of day
-	days   []dayCell // dates at midnight
+	points []bool  // by column: a number has a decimal point
+	clocks []bool  // by column: a date has a time of day
+	days   []*cell // dates at midnight
 }
 
-type dayCell struct{ row, column int }
-
-func newCellReader(file *excelize.File, sheet string, width int) (*cellReader, error) {
+func newCellReader(file *excelize.File, sheet *worksheet) (*cellReader, error) {
 	props, err := file.GetWorkbookProps()
 	return &cellReader{
 		file: file, sheet: sheet, date1904: props.Date1904 != nil && *props.Date1904,
-		formats: map[int]format{}, points: make([]bool, width), clocks: make([]bool, width),
+		formats: map[int]format{}, points: make([]bool, sheet.width), clocks: make([]bool, sheet.width),
 	}, err
 }
 
 // convert replaces the raw values in place.
-func (c *cellReader) convert(rows [][]string) error {
-	for y, row := range rows {
-		for x, raw := range row {
-			name, err := excelize.CoordinatesToCellName(x+1, y+1)
-			if err == nil {
-				row[x], err = c.text(name, raw, y, x)
+func (c *cellReader) convert() (err error) {
+	merged, columnStyles := newMergeSweep(c.sheet), c.sheet.columnStyles()
+	for _, r := range c.sheet.rows {
+		merged.advance(r.number)
+		for i := range r.cells {
+			own := &r.cells[i]
+			column, shown := int(own.column), own
+			if m := merged.covering(column); m != nil {
+				shown = &m.first
 			}
-			if err != nil {
-				return fmt.Errorf("cell %s: %w", name, err)
+			if own.value, err = c.text(own, shown, r.number, cmp.Or(own.style, r.style, columnStyles[column])); err != nil {
+				return fmt.Errorf("cell %s: %w", cellName(column, r.number), err)
 			}
 		}
 	}
 	// A column has one type, so among times a date is the time at midnight.
 	for _, day := range c.days {
-		if c.clocks[day.column] {
-			rows[day.row][day.column] += " 00:00:00"
+		if c.clocks[day.column-1] {
+			day.value += " 00:00:00"
 		}
 	}
 	return nil
 }
 
-func (c *cellReader) text(name, raw string, row, column int) (string, error) {
-	if raw == "" {
-		return "", c.checkEmpty(name)
-	}
+// text converts a cell. shown decides its type: the cell itself, or the first one of its merged range.
+func (c *cellReader) text(own, shown *cell, row, style int) (string, error) {
+	raw, column := own.value, own.column-1
 	x, notNumeric := strconv.ParseFloat(raw, 64)
-	if notNumeric != nil {
+	switch {
+	case shown.lacksResult: // as libraries write formulas
+		return "", errors.New("its formula has no saved result: " + repair)
+	case notNumeric != nil, shown.kind == textCell:
 		return raw, nil //nolint:nilerr // it is text
-	}
-	switch kind, err := c.file.GetCellType(c.sheet, name); {
-	case kind == excelize.CellTypeBool:
+	case shown.kind == boolCell:
 		return strconv.FormatBool(x != 0), nil
-	case err != nil || kind != excelize.CellTypeUnset && kind != excelize.CellTypeNumber:
-		return raw, err
 	}
-	f, err := c.formatOf(name)
+	f := c.formatOf(style)
 	switch inRange := x >= 0 && math.Floor(x) <= lastDay; {
-	case err != nil:
-		return "", err
+	case f == undefined:
+		c.sheet.missingStyle.add(int(own.column), row)
 	case f == padded && x == math.Trunc(x):
-		return c.file.GetCellValue(c.sheet, name, excelize.Options{})
+		return c.display(shown)
 	case inRange && (f == clock || f == date && x < 1 && !c.date1904):
 		seconds := int64(math.Round(x * 24 * 60 * 60))
 		return fmt.Sprintf("%02d:%02d:%02d", seconds/3600, seconds/60%60, seconds%60), nil
 	case inRange && f == date:
 		at := c.timeOf(x)
 		if at.Equal(at.Truncate(24 * time.Hour)) {
-			c.days = append(c.days, dayCell{row, column})
+			c.days = append(c.days, own)
 			return at.Format(time.DateOnly), nil
 		}
 		c.clocks[column] = true
@@ -133,40 +135,36 @@ func (c *cellReader) timeOf(days float64) time.Time {
 	return epoch.AddDate(0, 0, int(whole)).Add(time.Duration(fraction * float64(24*time.Hour))).Round(time.Millisecond)
 }
 
-// checkEmpty rejects a formula without a saved result, as libraries write them.
-func (c *cellReader) checkEmpty(name string) error {
-	formula, err := c.file.GetCellFormula(c.sheet, name)
-	if err != nil || formula == "" {
-		return err
+// display returns a number as a spreadsheet shows it. excelize formats only cells of a sheet that it
+// has decoded, so the number is put into an empty workbook with the same styles.
+func (c *cellReader) display(number *cell) (string, error) {
+	const sheet, name = "Sheet1", "A1"
+	if c.scratch == nil {
+		c.scratch = excelize.NewFile()
+		c.scratch.Styles = c.file.Styles
 	}
-	// In a merged range these describe the first cell, which may have a result.
-	kind, err := c.file.GetCellType(c.sheet, name)
-	if err != nil || kind == excelize.CellTypeFormula { // its result is the empty text
-		return err
+	if err := errors.Join(c.scratch.SetCellDefault(sheet, name, number.value), c.scratch.SetCellStyle(sheet, name, name, number.style)); err != nil {
+		return "", err
 	}
-	if value, err := c.file.GetCellValue(c.sheet, name, excelize.Options{RawCellValue: true}); err != nil || value != "" {
-		return err
-	}
-	return errors.New("its formula has no saved result: open the workbook in a spreadsheet and save it again")
+	return c.scratch.GetCellValue(sheet, name)
 }
 
-func (c *cellReader) formatOf(name string) (format, error) {
-	id, err := c.file.GetCellStyle(c.sheet, name)
-	if f, known := c.formats[id]; known || err != nil {
-		return f, err
+func (c *cellReader) formatOf(id int) format {
+	if f, known := c.formats[id]; known {
+		return f
 	}
 	style, err := c.file.GetStyle(id)
 	switch {
 	case err != nil && id == 0: // a workbook need not have styles
 		c.formats[id] = plain
 	case err != nil:
-		return plain, err
+		c.formats[id] = undefined
 	case style.CustomNumFmt != nil:
 		c.formats[id] = customFormat(*style.CustomNumFmt)
 	default:
 		c.formats[id] = builtInFormat(style.NumFmt)
 	}
-	return c.formats[id], nil
+	return c.formats[id]
 }
 
 // builtInFormat classifies the predefined formats, including those of East Asian and Thai locales.

@@ -15,13 +15,16 @@ import (
 // Magic is how a workbook begins, like any zip archive.
 const Magic = "PK\x03\x04"
 
-// A sheet is decoded in memory, where it takes many times the size of its XML.
+// The unpacked workbook, the filled cells of the sheet and its CSV text are held in memory.
 const (
 	maxBytes = 128 << 20 // of a workbook, packed or unpacked
 	maxCells = 16 << 20  // of the rows that are not blank, including their empty cells
 )
 
-const advice = "save the sheet as CSV (UTF-8)"
+const (
+	advice = "save the sheet as CSV (UTF-8)"
+	repair = "open the workbook in a spreadsheet and save it again"
+)
 
 // Sheet is a converted sheet.
 type Sheet struct {
@@ -73,43 +76,34 @@ func (s *Sheet) choose(file *excelize.File, asked string) (string, error) {
 }
 
 func (s *Sheet) convert(file *excelize.File, name string) error {
-	rows, err := file.GetRows(name, excelize.Options{RawCellValue: true})
+	sheet, err := decodeSheet(file, name)
 	if err != nil {
 		return err
 	}
-	// GetRows stops silently at damaged XML. This call decodes the whole sheet, and reports it.
-	merged, err := file.GetMergeCells(name, true)
+	cells, err := newCellReader(file, sheet)
 	if err != nil {
 		return err
 	}
-	if len(merged) > 0 {
-		s.Notes = append(s.Notes, fmt.Sprintf("%d ranges of cells are merged, such as %s:%s; only the first cell of each has the value", len(merged), merged[0].GetStartAxis(), merged[0].GetEndAxis()))
-	}
-	width, filled := 0, 0
-	for _, row := range rows {
-		width, filled = max(width, len(row)), filled+min(len(row), 1)
-	}
-	if width*filled > maxCells {
-		return fmt.Errorf("%d rows of %d columns are more than %d cells: %s", filled, width, maxCells, advice)
-	}
-	cells, err := newCellReader(file, name, width)
-	if err != nil {
+	if err := cells.convert(); err != nil {
 		return err
 	}
-	if err := cells.convert(rows); err != nil {
-		return err
-	}
+	s.Notes = append(s.Notes, sheet.notes()...)
 	text := bytes.NewBufferString("\ufeff")
-	w, record := csv.NewWriter(text), make([]string, width)
-	for _, row := range rows {
-		out := row
-		if len(row) > 0 {
-			clear(record[copy(record, row):])
-			out = record
+	w, record, written := csv.NewWriter(text), make([]string, sheet.width), 0
+	for _, r := range sheet.rows {
+		for range r.number - written - 1 {
+			if err := w.Write(nil); err != nil {
+				return err
+			}
 		}
-		if err := w.Write(out); err != nil {
+		clear(record)
+		for _, c := range r.cells {
+			record[c.column-1] = c.value
+		}
+		if err := w.Write(record); err != nil {
 			return err
 		}
+		written = r.number
 	}
 	w.Flush()
 	s.CSV, s.Points = text.Bytes(), cells.points
