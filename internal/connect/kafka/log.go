@@ -58,7 +58,8 @@ type route struct {
 // transactionalLog implements producer.Log.
 type transactionalLog struct {
 	cfg     Config
-	claimed bool // the marks topic has had this host's record
+	claimed bool        // the marks topic has had this host's record
+	reader  marksReader // zero unless a takeover is unfinished
 
 	// topicNames memoizes Config.topicOf, which otherwise takes a third of the time for each message.
 	topicNames map[string]string
@@ -101,7 +102,7 @@ func (l *transactionalLog) takeOver(ctx context.Context) (map[string][]byte, err
 	if err := l.transact(ctx, probe); err != nil {
 		return nil, err
 	}
-	records, err := readMarks(ctx, &l.cfg, probe[0].Offset)
+	records, err := l.reader.read(ctx, &l.cfg, l.topics[l.marks.topic], probe[0].Offset)
 	if err != nil {
 		return nil, err
 	}
@@ -145,7 +146,7 @@ func (l *transactionalLog) takeOver(ctx context.Context) (map[string][]byte, err
 	if err := l.transact(ctx, claim); err != nil {
 		return nil, err
 	}
-	l.claimed = true
+	l.claimed, l.reader = true, marksReader{}
 	return state, nil
 }
 

@@ -78,33 +78,59 @@ func (m *marksCodec) decode(records map[string][]byte) map[string][]byte {
 	return state
 }
 
-// readMarks returns the latest committed value of each record key up to the offset last, which must be
+// marksReader reads the marks topic. It keeps its position between the attempts at a takeover, so that
+// a long topic is read although each attempt has a deadline.
+type marksReader struct {
+	topicID    [16]byte
+	began      time.Time
+	next, last int64 // offsets
+	records    map[string][]byte
+}
+
+// canContinue reports whether what has been read is still valid for an attempt that ends at deadline.
+// It is not if the topic was replaced or truncated, or if compaction may remove the tombstone of a
+// record that has been read.
+func (m *marksReader) canContinue(t topicInfo, last int64, deadline time.Time) bool {
+	return m.records != nil && m.topicID == t.id && m.last < last && deadline.Sub(m.began) < t.retention
+}
+
+// read returns the latest committed value of each record key up to the offset last, which must be
 // that of a committed record.
-func readMarks(ctx context.Context, c *Config, last int64) (map[string][]byte, error) {
-	topic := c.marksTopic()
-	client, err := c.newClient(kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(fetchWait),
-		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
+func (m *marksReader) read(ctx context.Context, c *Config, t topicInfo, last int64) (map[string][]byte, error) {
+	topic, from := c.marksTopic(), kgo.NewOffset().At(m.next)
+	if deadline, ok := ctx.Deadline(); !ok || !m.canContinue(t, last, deadline) {
+		*m, from = marksReader{topicID: t.id, began: time.Now(), records: map[string][]byte{}}, kgo.NewOffset().AtStart()
+	}
+	m.last = last
+	// Control records advance the position where compaction has left only transaction markers.
+	client, err := c.newClient(kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.FetchMaxWait(fetchWait),
+		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: from}}))
 	if err != nil {
 		return nil, err
 	}
 	defer client.Close()
-	records := map[string][]byte{}
 	for {
 		fetches := client.PollFetches(ctx)
 		if ctx.Err() != nil {
-			return nil, fmt.Errorf("read the marks topic %s: %w (check that it is being compacted and that no other producer writes to it)", topic, ctx.Err())
+			return nil, fmt.Errorf("read the marks topic %s, at offset %d of %d: %w (the sink tries again; check that the topic is being compacted, "+
+				"with %s=%d, and that no other producer writes to it)", topic, m.next, last, ctx.Err(), retentionSetting, marksRetention.Milliseconds())
 		}
 		if err := fetches.Err(); err != nil {
+			*m = marksReader{} // the error may be that the log has lost records
 			return nil, topicError(topic, err)
 		}
 		for r := range fetches.RecordsAll() {
-			if r.Value == nil {
-				delete(records, string(r.Key))
-			} else {
-				records[string(r.Key)] = bytes.Clone(r.Value) // so that the fetch's buffer can be freed
+			m.next = r.Offset + 1
+			switch {
+			case r.Attrs.IsControl():
+				continue
+			case r.Value == nil:
+				delete(m.records, string(r.Key))
+			default:
+				m.records[string(r.Key)] = bytes.Clone(r.Value) // so that the fetch's buffer can be freed
 			}
 			if r.Offset >= last {
-				return records, nil
+				return m.records, nil
 			}
 		}
 	}
