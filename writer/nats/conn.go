@@ -26,9 +26,15 @@ const (
 	codeNoMessage     = 10037
 	codeNoStream      = 10059
 	codeWrongSequence = 10071
+	codeNotStored     = 10077 // for example, because the stream is full
+	codeSizeRequired  = 10113
 	codeInFlight      = 10164 // the expected sequence is being changed
 	codeBatchTooLarge = 10199
 )
+
+// codesNoRoom say that a stream's size cannot be reserved: in the account, on enough peers, in the cluster,
+// in memory, on disk, or under the account's limit for one stream.
+var codesNoRoom = []int{10002, 10005, 10023, 10028, 10047, 10122}
 
 // apiError is an error that JetStream has answered.
 type apiError struct {
@@ -80,6 +86,12 @@ type streamConfig struct {
 	Sealed      bool            `json:"sealed,omitempty"`
 	Transform   json.RawMessage `json:"subject_transform,omitempty"`
 	Sources     json.RawMessage `json:"sources,omitempty"`
+
+	MaxBytes          int    `json:"max_bytes,omitempty"`
+	MaxMsgs           int    `json:"max_msgs,omitempty"`
+	MaxMsgsPerSubject int    `json:"max_msgs_per_subject,omitempty"`
+	Discard           string `json:"discard,omitempty"`
+	DiscardPerSubject bool   `json:"discard_new_per_subject,omitempty"`
 }
 
 // check reports why a stream cannot keep the sink's guarantee.
@@ -91,6 +103,8 @@ func (s *streamConfig) check(subject string) error {
 		return fmt.Errorf("must serve this sink alone: the one subject %s.>, no sources and no subject transform (it has the subjects %v)", subject, s.Subjects)
 	case s.Sealed || s.NoAck:
 		return errors.New("is sealed, or does not acknowledge messages (use another stream)")
+	case s.capacity().messages < 1, s.capacity().bytes > 0 && s.MaxBytes < minMessageBytes:
+		return fmt.Errorf("has no room for a message beside the sink's marks (raise max_msgs to at least %d, and max_bytes to at least %d)", marksPerBatch+1, minMessageBytes)
 	case !s.AllowAtomic || !s.AllowRollup:
 		return fmt.Errorf("must allow atomic batches and rollups (nats stream edit %s --allow-batch --allow-rollup)", s.Name)
 	}

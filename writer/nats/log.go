@@ -3,7 +3,6 @@ package nats
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -43,6 +42,8 @@ type streamLog struct {
 
 	messageBytes int // the limit of the server or the stream, whichever is lower
 	batchHalved  int // how often the server has refused a batch as too large
+	capacity     capacity
+	fitting      int // how many messages are expected to fit capacity.bytes; 0 until a batch has not
 }
 
 var _ producer.Log = (*streamLog)(nil)
@@ -108,6 +109,7 @@ func (l *streamLog) describe(ctx context.Context) (*streamInfo, error) {
 	if l.messageBytes < minMessageBytes {
 		return nil, fmt.Errorf("nats: stream %s takes messages of up to %d bytes (raise max_msg_size and max_payload to at least %d)", l.cfg.Stream, l.messageBytes, minMessageBytes)
 	}
+	l.capacity = r.Config.capacity()
 	return &r.streamInfo, nil
 }
 
@@ -167,34 +169,12 @@ func (l *streamLog) openStateStream(ctx context.Context, main *streamConfig) err
 	name := l.cfg.stateStream()
 	r, err := l.conn.streamAPI(ctx, "INFO", name, nil)
 	if hasCode(err, codeNoStream) {
-		var config []byte
-		config, err = json.Marshal(streamConfig{
-			Name: name, Description: "The state of Spacegrid's " + l.cfg.owner(), Subjects: []string{l.cfg.chainSubject(), l.cfg.checkpointSubject()},
-			Retention: "limits", Storage: main.Storage, Replicas: main.Replicas, AllowRollup: true,
-		})
-		if err == nil {
-			r, err = l.conn.streamAPI(ctx, "CREATE", name, config)
-		}
+		r, err = l.createStateStream(ctx, main)
 	}
 	if err == nil {
 		l.chainBytes = r.State.Bytes
 	}
 	return err
-}
-
-// MaxMessages implements producer.Log.
-func (l *streamLog) MaxMessages() int { return max(2, maxBatch>>l.batchHalved-1) }
-
-// Check implements producer.Log.
-func (l *streamLog) Check(m *producer.Message) error {
-	size := len(m.Value) + len(broker.Escape(string(m.EntryKey))) + batchHeaderBytes
-	for _, h := range m.Headers {
-		size += len(h.Name) + len(h.Value) + len(": \r\n")
-	}
-	if size > l.messageBytes {
-		return fmt.Errorf("the message has about %d bytes, and stream %s takes %d (raise max_payload of the servers or max_msg_size of the stream)", size, l.cfg.Stream, l.messageBytes)
-	}
-	return nil
 }
 
 // Commit implements producer.Log.
@@ -205,7 +185,7 @@ func (l *streamLog) Commit(ctx context.Context, messages []producer.Message, upd
 	maps.Copy(m.recent, updates)
 	l.state.apply(updates) // a failure is followed by Load
 	var keepFrom uint64    // the start of a new chain, if one is written
-	if m.recent.size() > min(maxMarkBytes, l.messageBytes/2) || updates == nil {
+	if m.recent.size() > l.markLimit() || updates == nil {
 		anew := m.head.seq == 0 || l.chainIsBloated()
 		if anew {
 			m.head, m.recent, l.chainBytes = link{}, l.state, 0
@@ -219,6 +199,7 @@ func (l *streamLog) Commit(ctx context.Context, messages []producer.Message, upd
 		}
 	}
 	seq, err := l.publish(ctx, messages, &m)
+	l.fitBatches(messages, err)
 	if hasCode(err, codeBatchTooLarge) {
 		l.batchHalved++ // the server has a lower limit, which it does not advertise
 	}
@@ -298,7 +279,7 @@ func (l *streamLog) Poll(ctx context.Context) ([]string, error) {
 	}
 	_, err = l.conn.request(ctx, &natsgo.Msg{Subject: l.cfg.checkpointSubject(), Header: natsgo.Header{"Nats-Rollup": {"sub"}}, Data: l.last.encode()})
 	if err != nil {
-		return nil, fmt.Errorf("nats: write to stream %s: %w", l.cfg.stateStream(), err)
+		return nil, l.stateWriteError(err)
 	}
 	l.checkpointed = l.last.seq
 	return nil, nil

@@ -320,6 +320,7 @@ func TestCheck(t *testing.T) {
 	for name, config := range map[string]natstest.Fields{
 		"queue": {"retention": "workqueue"}, "interest": {"retention": "interest"}, "plain": {"allow_atomic": false},
 		"shared": {"subjects": []string{"shared.>", "more"}}, "tiny": {"max_msg_size": 1000}, "good": nil,
+		"short": {"discard": "new", "max_msgs": 2},
 	} {
 		r.server.CreateStream(name, config)
 	}
@@ -330,6 +331,7 @@ func TestCheck(t *testing.T) {
 		"policy interest":           stream("interest"),
 		"--allow-batch":             stream("plain"),
 		"serve this sink alone":     stream("shared"),
+		"max_msgs to at least 3":    stream("short"),
 		"up to 1000 bytes":          stream("tiny"),
 		"there is no stream absent": stream("absent"),
 		"belongs to sink events":    func(c *Config) { c.Name = "other" },
@@ -347,7 +349,7 @@ func TestCheck(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
-	if names := r.server.API("STREAM.NAMES", nil); names["total"] != 8.0 {
+	if names := r.server.API("STREAM.NAMES", nil); names["total"] != 9.0 {
 		t.Errorf("the streams are %v", names["streams"])
 	}
 }

@@ -130,7 +130,7 @@ func (l *streamLog) appendChain(ctx context.Context, head link, r records) (_ li
 		data := append(head.appendTo(nil), chunk...)
 		ack, err := l.conn.request(ctx, &natsgo.Msg{Subject: l.cfg.chainSubject(), Data: data})
 		if err != nil {
-			return link{}, 0, fmt.Errorf("nats: write to stream %s: %w", l.cfg.stateStream(), err)
+			return link{}, 0, l.stateWriteError(err)
 		}
 		head = link{ack.Seq, crc32.ChecksumIEEE(data)}
 		if l.chainBytes += len(data); first == 0 {

@@ -20,7 +20,7 @@ type Log interface {
 	// returns the state, which the caller may keep but does not modify. It fails with a
 	// *connector.SupersededError if a host with a higher term has written.
 	Load(ctx context.Context) (map[string][]byte, error)
-	// MaxMessages returns how many messages one Commit may have: at least 2.
+	// MaxMessages returns how many messages one Commit may have: at least those of one change.
 	MaxMessages() int
 	// Check returns an error if the broker would never accept a message, which then becomes a dead
 	// letter. It does not block.
