@@ -216,7 +216,7 @@ func (db *database) estimate(ctx context.Context, t *table) (rows, bytes int64, 
 	}
 	var sampled int64
 	err = pgx.BeginFunc(ctx, db.pool, func(tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, beginReading()); err != nil {
+		if _, err := tx.Exec(ctx, beginReading(tx.Conn().PgConn())); err != nil {
 			return err
 		}
 		if err := tx.QueryRow(ctx, "EXPLAIN (FORMAT JSON) "+t.selectRows()).Scan(&plans); err != nil {

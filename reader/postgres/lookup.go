@@ -120,7 +120,7 @@ func (db *database) queryKeys(ctx context.Context, t *table, query string, keys 
 		params = append(params, array)
 	}
 	var batch pgconn.Batch
-	batch.ExecParams(beginReading(), nil, nil, nil, nil)
+	batch.ExecParams(beginReading(conn.Conn().PgConn()), nil, nil, nil, nil)
 	batch.ExecParams(query, params, nil, []int16{pgtype.BinaryFormatCode}, nil)
 	results := conn.Conn().PgConn().ExecBatch(ctx, &batch)
 	for first := true; results.NextResult(); first = false {

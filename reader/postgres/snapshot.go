@@ -102,7 +102,7 @@ func (s *snapshot) begin(ctx context.Context, db *database, exported string) (er
 	if exported != "" {
 		sql += "SET TRANSACTION SNAPSHOT '" + exported + "'; "
 	}
-	if _, err := s.conn.Exec(ctx, sql+limitLockWait+beginReading()); err != nil {
+	if _, err := s.conn.Exec(ctx, sql+limitLockWait+beginReading(s.conn.PgConn())); err != nil {
 		return fmt.Errorf("begin a snapshot: %w", err)
 	}
 	if s.tables, err = db.describeTables(ctx, s.conn, anyTable); err != nil {

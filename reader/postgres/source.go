@@ -116,10 +116,14 @@ func (db *database) connectReplication(ctx context.Context) (*pgconn.PgConn, err
 	maps.Copy(c.RuntimeParams, pgtable.Settings)
 	c.RuntimeParams["replication"] = "database"
 	c.RuntimeParams["wal_sender_timeout"] = senderTimeout
-	c.RuntimeParams["idle_in_transaction_session_timeout"] = "0"
 	conn, err := pgconn.ConnectConfig(ctx, &c)
 	if err != nil {
 		return nil, fmt.Errorf("open a replication connection: %w", err)
+	}
+	// Creating a slot and decoding run in transactions. The server's version is known only now.
+	if err := conn.Exec(ctx, "SELECT "+pgtable.NoTimeouts(conn, false)).Close(); err != nil {
+		disconnect(conn)
+		return nil, fmt.Errorf("turn off the timeouts of a replication connection: %w", err)
 	}
 	return conn, nil
 }
@@ -139,9 +143,8 @@ func disconnect(conn *pgconn.PgConn) {
 
 // beginReading returns the statement that prepares a transaction for reading rows. Without
 // row_security, a policy makes a query fail instead of hiding rows that replication would send.
-func beginReading() string {
-	return pgtable.SetLocal() + `, set_config('transaction_read_only', 'on', true), set_config('row_security', 'off', true),
-	set_config('statement_timeout', '0', true), set_config('idle_in_transaction_session_timeout', '0', true)`
+func beginReading(conn *pgconn.PgConn) string {
+	return pgtable.SetLocal() + `, set_config('transaction_read_only', 'on', true), set_config('row_security', 'off', true), ` + pgtable.NoTimeouts(conn, true)
 }
 
 // sqlState returns the SQLSTATE of an error from the server, or "".

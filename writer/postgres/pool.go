@@ -7,6 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 )
 
 // unprepared is how statements are sent through a pooler, which may give every transaction
@@ -47,5 +49,10 @@ func (w *Writer) begin(ctx context.Context, modes string, fn func(pgx.Tx) error)
 		// Existing tables get money in text form, and floats are compared in theirs.
 		sql += "; SET LOCAL lc_monetary = 'C'; SET LOCAL extra_float_digits = 3"
 	}
-	return pgx.BeginTxFunc(ctx, w.pool, pgx.TxOptions{BeginQuery: sql}, fn)
+	return w.pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error {
+		if pgtable.HasTransactionTimeout(conn.Conn().PgConn()) {
+			sql += "; SET LOCAL transaction_timeout = 0" // it would end every attempt at a long load or resync
+		}
+		return pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: sql}, fn)
+	})
 }

@@ -41,7 +41,7 @@ func OpenScanner(ctx context.Context, dsn, table, query string) (_ *Scanner, err
 		return nil, err
 	}
 	// The server's timeouts would count the time that the caller spends on the rows.
-	_, err = s.conn.Exec(ctx, "BEGIN READ ONLY; SET LOCAL statement_timeout = 0; SET LOCAL idle_in_transaction_session_timeout = 0; "+SetLocal())
+	_, err = s.conn.Exec(ctx, "BEGIN READ ONLY; "+SetLocal()+", "+NoTimeouts(s.conn.PgConn(), true))
 	switch {
 	case err != nil:
 	case table != "":
