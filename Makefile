@@ -11,65 +11,65 @@ export GOFLAGS     := $(shell . scripts/env && echo "$$GOFLAGS")
 ROOMY    := GOGC=400 GOMEMLIMIT=6GiB
 LINT     := $(ROOMY) $(GO) tool -modfile=tools/go.mod golangci-lint
 COMMAND  := $(GO) run ./cmd/spacegrid
+# This fills the build cache, and links nothing.
+COMPILE  := $(ROOMY) $(GO) list -export -f '{{""}}'
 
 FUZZTIME   ?= 10s# for each fuzz target
 FUZZBUDGET ?= 150# seconds for all of them; targets get less when there are many
 ARGS       ?=# extra arguments for targets that run a program, such as demo and bench
 
 .DEFAULT_GOAL := help
-.PHONY: help build install test proof race race-smoke race-build fuzz lint fmt format vet verify rules readme demo bench ci clean
+.PHONY: help build bin/spacegrid install test proof race race-smoke race-build fuzz lint fmt format vet verify rules readme demo bench ci clean
 
 help: ## list the tasks
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z\/-]+:.*## / { printf "  %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-build: ## compile everything, and bin/spacegrid, without cgo
-	$(ROOMY) $(GO) build ./...
-	mkdir -p bin && $(GO) build -o bin/ ./cmd/...
+build: bin/spacegrid ## compile everything, and link bin/spacegrid
+	$(COMPILE) ./...
+
+# Always rebuilt: go build tracks what has changed.
+bin/spacegrid: ## build the command
+	$(ROOMY) $(GO) build -o $@ ./cmd/spacegrid
 
 install: ## put spacegrid into GOBIN
 	$(GO) install ./cmd/spacegrid
 
-test: ## run the tests, except the slow suites
+# The tests that start the command share one link of it.
+test proof race race-smoke: export SPACEGRID_LAB_BINARY = $(CURDIR)/bin/spacegrid
+
+test: bin/spacegrid ## run the tests, except the slow suites
+	@$(COMPILE) -test ./...
 	$(GO) test ./...
 
 # The other tests of these packages are part of make test.
 PROOF_FILES = grep -rl --include='*_test.go' '^//go:build proof' .
+PROOF_PACKAGES = $$($(PROOF_FILES) | xargs -n1 dirname | sort -u)
 PROOF_TESTS = $$($(PROOF_FILES) | xargs grep -hoE '^func (Test|Fuzz|Example)[[:alnum:]_]*' | cut -c6- | sort -u | paste -sd '|')
 
-proof: ## run the slow suites: the tests with the build tag proof
-	@$(GO) test -tags proof -run "^($(PROOF_TESTS))$$" $$($(PROOF_FILES) | xargs -n1 dirname | sort -u)
+proof: bin/spacegrid ## run the slow suites: the tests with the build tag proof
+	@$(COMPILE) -test -tags proof $(PROOF_PACKAGES)
+	@$(GO) test -tags proof -run "^($(PROOF_TESTS))$$" $(PROOF_PACKAGES)
 
-# These packages have no concurrency, or run the program in separate processes, which the race
+# These packages test and measure the product, and are no part of it.
+HARNESS := /(internal/proof|harness|bench|examples|deploy)(/|$$)
+PRODUCT  = $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' -tags proof ./... | grep -vE '$(HARNESS)')
+# Of those, these have no concurrency, or run the program in separate processes, which the race
 # detector does not see, or measure it.
-UNRACED := /(lint|surface|released|msgp|check|bugs|table|predicate|aggregate|pairtree|fault|lab|pumpfaults|bench|kafka)$$
-# These run whole clusters or programs, whose code the other packages already test for races.
-WHOLES  := /(cmd|examples|chaos)(/|$$)|/(sim|member|spacetest|failover|primarybackup)$$
-RACE    := -race -tags proof -gcflags=all=-dwarf=false
+UNRACED := /(lint|surface|released|weight|check|bugs|fault|lab|pumpfaults|bench)$$
 # In Go 1.26 the timers of a synctest bubble share one context of the detector, which crashes when
 # two threads run them at once (golang/go#78156). So each package gets one processor. That costs
 # little coverage: the detector checks happens-before relations, not timing.
-RACING   = CGO_ENABLED=1 $(GO) test $(RACE) -short -timeout 20m -cpu 1
-RACED    = $$($(GO) list ./... | grep -vE '$(UNRACED)')
-# These tests take long under the detector, and call the product from one goroutine. make race runs them.
-ALONE   := TableIsAMapWithOrders FillGrowsFullSegments OrdersCostWhatTheyHold AStoreAndMemoryMakeOneAnswer \
-	DirectEqualsApply EveryCodeIsCompared ArchivingChangesNoAnswer ModelForLong OneCommandTouchesSoMuch \
-	LogStorageSurvivesACrashAfterEveryWrite LogStoresFollowAModel RecentIsWhatTheDiskHas ArrivalsAreSeldomWrittenAgain \
-	ScriptBeyondItsLimits RemovalOfALongRange LargeStructures StructuresAgainstRedis AgainstRedis CommandsOnVeryManyKeys \
-	ASpaceLargerThanItsMemory PagesHaveTheArchive AQueryCanIncludeTheArchive AnAggregateCanIncludeTheArchive
-PRODUCT  = $$($(GO) list ./... | grep -vE '$(UNRACED)|$(WHOLES)')
+# The detector makes tests ten times slower, so with -short a sweep or a property runs fewer cases.
+RACING   = CGO_ENABLED=1 $(GO) test -race -tags proof -short -timeout 20m -cpu 1
 
 race-build:
-	CGO_ENABLED=1 $(ROOMY) $(GO) list -export -test -f '{{""}}' $(RACE) $(PRODUCT)
+	@CGO_ENABLED=1 $(COMPILE) -test -race -tags proof $(PRODUCT)
 
-# The detector makes tests ten times slower, so each commit runs half of them: those whose names end with one of these
-# letters, or the others. The commit's hash decides which.
-HALF ?= $(if $(shell git rev-parse HEAD 2>/dev/null | grep '[0-7]$$'),[a-n],[^a-n])
+race-smoke: race-build bin/spacegrid ## run every test of the product's packages under the race detector
+	@$(RACING) $(PRODUCT)
 
-race-smoke: ## run half of the tests of the product's packages under the race detector; HALF=. runs both
-	@$(RACING) -run '$(HALF)$$' -skip "^Test($$(echo $(ALONE) | tr ' ' '|'))$$" $(PRODUCT)
-
-race: ## all of them with the long ones, and those of the command, the examples and the simulator (15 minutes)
-	@$(RACING) $(RACED)
+race: bin/spacegrid ## the same with the examples, the simulator and the fault harness
+	@$(RACING) $$($(GO) list ./... | grep -vE '$(UNRACED)')
 
 fuzz: ## fuzz every target for FUZZTIME, all of them for FUZZBUDGET seconds at most
 	@.ci/fuzz $(FUZZTIME) $(FUZZBUDGET)

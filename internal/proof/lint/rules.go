@@ -120,6 +120,8 @@ var owners = []owner{
 		"the grid uses only the API of OpenTelemetry; a program chooses its SDK, or calls package telemetry"},
 	{"go.opentelemetry.io/otel/exporters", []string{"telemetry", "cmd/..."}, true,
 		"the grid uses only the API of OpenTelemetry; a program chooses its exporter, or calls package telemetry"},
+	{"google.golang.org/grpc", nil, false,
+		"it keeps the linker from dropping unused methods; package telemetry sends spans with net/http"},
 	{"github.com/spf13/cobra", []string{"cmd/...", "member", "internal/server/serve"}, false,
 		"only programs read the command line"},
 	{"github.com/anishathalye/porcupine", []string{"internal/proof/check/...", "internal/proof/sim/...", "internal/proof/chaos/..."}, true,
