@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/codec"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 // Raising the cluster's level (its feature version) works as follows. Each member gossips the
@@ -190,12 +191,24 @@ func (u levelUpgrader) persistLevel(ctx context.Context, level space.Level) erro
 	for {
 		changed := u.plane.states.Changed()
 		if u.plane.control.State().Level >= level {
-			return u.plane.cgroup.Snapshot(ctx)
+			return u.snapshotControl(ctx)
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
 			return fmt.Errorf("%w: this member has not heard of level %d yet", ErrUnavailable, level)
+		}
+	}
+}
+
+// snapshotControl takes a snapshot of the control group. It retries for up to sealTime, because raft refuses one
+// while a change of membership is not applied yet.
+func (u levelUpgrader) snapshotControl(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, sealTime)
+	defer cancel()
+	for wait := backoff.Min; ; wait = backoff.Next(wait) {
+		if err := u.plane.cgroup.Snapshot(ctx); err == nil || !backoff.Pause(ctx, wait) {
+			return err
 		}
 	}
 }
