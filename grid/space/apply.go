@@ -475,6 +475,9 @@ func (p *Partition) prepareChange(sp *entries, o *Op, i int) Code {
 		return p.prepareMapChange(e, o, i, n, deadline)
 	}
 	changed, count, code := p.prep.mutate(p.Level(), kind, value, o.Mutations)
+	if code == CodeTooLarge && p.prep.mutated > maxMutated && i > 0 && p.Level() >= LevelStrict {
+		return code // the command is too large, not the hash
+	}
 	hash := kind == KindFields && p.changesHash(sp, o)
 	outgrown := hash && (code == CodeTooLarge || code == OK && structure.Outgrown(changed, o.Limit))
 	if outgrown {
@@ -578,26 +581,6 @@ func (p *Partition) prepareCheckValue(sp *entries, o *Op, i int) Code {
 	return OK
 }
 
-func (p *Partition) prepareClear(sp *entries, o *Op, i int) Code {
-	f, code := p.filter(o.Template, o.Predicate)
-	if code != OK {
-		return code
-	}
-	found, code := p.findAmong(sp, &f, p.prep.room(o), true, true, true)
-	if code != OK {
-		return code
-	}
-	for j := range found {
-		e, _, code := p.touch(sp, found[j].Key)
-		if code != OK {
-			panic("space: an entry that was found cannot be touched")
-		}
-		e.remove(Cleared)
-	}
-	p.prep.results[i].Count = len(found)
-	return OK
-}
-
 // grant returns the deadline that a requested lease gets.
 func (p *Partition) grant(sp *entries, lease time.Duration) (Time, Code) {
 	return sp.def.leaseEnd(lease, p.clock)
@@ -627,6 +610,8 @@ func (p *Partition) install() {
 
 // installEffects is the part of install that changes entries.
 func (p *Partition) installEffects() {
+	p.readers.markInstall(len(p.prep.effects))
+	defer p.readers.markInstall(len(p.prep.effects))
 	left := 0
 	for j := range p.prep.effects {
 		x := &p.prep.effects[j]
@@ -681,6 +666,7 @@ func (p *Partition) installEffect(x *effect, left int) {
 	x.entry.Version = p.seq
 	if x.space.def.Mode == Eventual {
 		p.stampEffect(x)
+		x.space.expired.forget(ch.Key)
 	}
 	switch {
 	case !x.existed:
@@ -712,6 +698,9 @@ func (p *Partition) installEffect(x *effect, left int) {
 func (p *Partition) expire(limit int) {
 	limit = p.endClaims(limit)
 	for _, sp := range p.spaces.Load().all {
+		if sp.def.Mode == Eventual {
+			sp.expired.trim(&sp.def, p.clock)
+		}
 		for limit > 0 {
 			d, order, ok := sp.leases.Min()
 			if !ok || Time(d) > p.clock {
@@ -739,6 +728,10 @@ func (p *Partition) expireEntry(sp *entries, r arena.Record) {
 	p.log.append(&ch)
 	p.readers.removing(p.seq)
 	p.removed(sp, ch.Key)
+	if sp.def.Mode == Eventual && p.Level() >= LevelStrict {
+		sp.expired.add(entryOf(r))
+		sp.expired.trim(&sp.def, p.clock)
+	}
 	sp.remove(r)
 	p.offerHeads(sp)
 }

@@ -2,7 +2,8 @@ package space
 
 // prepareChangeMatch applies the mutations to the first entries that match, to
 // all of them or, if one does not take them, to none. Like every search it stops
-// early at entries of maxReplyBytes.
+// early at entries of maxReplyBytes. It skips locked entries, but from LevelStrict on only if
+// it reaches its limit without them.
 func (p *Partition) prepareChangeMatch(sp *entries, o *Op, i int) Code {
 	f, code := p.filter(o.Template, o.Predicate)
 	if code != OK {
@@ -11,6 +12,10 @@ func (p *Partition) prepareChangeMatch(sp *entries, o *Op, i int) Code {
 	found, code := p.find(sp, &f, p.prep.room(o), o.Flags&FlagAllowScan != 0, true)
 	if code != OK {
 		return code
+	}
+	affected := func(k *preparedKey) bool { return k.matchesEither(sp, &f) }
+	if p.Level() >= LevelStrict && len(found) < p.prep.room(o) && p.anyLocked(sp, affected) {
+		return CodeLocked
 	}
 	if len(found) == 0 {
 		return CodeNotFound

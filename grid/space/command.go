@@ -68,7 +68,7 @@ const (
 	OpCheck     OpCode = 6  // fail unless the entry under Key has version Match (0: is absent, or with a condition any)
 	OpRead      OpCode = 7  // return the entry under Key
 	OpReadMatch OpCode = 8  // return the first Limit entries that match Template
-	OpClear     OpCode = 9  // remove up to Limit entries, those that match if there is a filter
+	OpClear     OpCode = 9  // remove up to Limit entries, those that match if there is a filter; see clear.go
 	OpRespond   OpCode = 10 // return Value, Limit and Match: the response of a handler, kept with the answer
 
 	OpClaim       OpCode = 11 // hide the entry under Key for Lease and return it
@@ -174,7 +174,8 @@ type Op struct {
 	Token Token // OpAck, OpNack, OpExtend
 	// Target is, of OpCancel, a sequence of the session; of OpPrepare and
 	// OpDecide, the moment on the home's clock from which on it does not commit;
-	// of OpDigest, the mark; of an operation that waits, its owner: see [Waiter].
+	// of OpDigest, the mark; of an operation that waits, its owner: see [Waiter];
+	// of OpClear, 0 or the Result.Version of the first one in a series.
 	Target uint64
 	Txn    TxnID       // OpPrepare, OpDecide, OpFinish; of OpTakeMatch: it reserves what it is granted
 	Home   PartitionID // OpPrepare: the partition that decides

@@ -14,7 +14,7 @@ import "bytes"
 // the caller's to read for as long as it likes, as those that Get returns are. What Apply asks
 // of its callers holds here too: one at a time.
 func (p *Partition) Direct(now Time, ops []Op, results []Result) bool {
-	return p.takesDirectly(ops) && p.direct(now, &Command{Independent: true, Isolated: len(ops) > 1, Ops: ops}, results)
+	return p.takesDirectly(ops) && p.direct(now, &Command{Independent: true, Isolated: len(ops) > 1 || len(p.txns.locks) > 0, Ops: ops}, results)
 }
 
 // takesDirectly reports whether Direct may try the operations.

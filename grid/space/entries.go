@@ -18,6 +18,7 @@ type entries struct {
 	indexes    []*fieldIndex // as in def.Indexes
 	archived   *archived
 	structures *structureTable
+	expired    *expiredEntries // empty unless the space is eventual
 	seed       maphash.Seed
 }
 
@@ -25,7 +26,7 @@ func newEntries(def Definition, seed maphash.Seed) *entries {
 	sp := &entries{
 		def: def, table: arena.New(seed), nextOrder: 1, seed: seed,
 		leases: new(pairtree.Tree), hidden: new(hiddenRuns), groups: newGroups(&def, seed), archived: new(archived),
-		structures: new(structureTable),
+		structures: new(structureTable), expired: new(expiredEntries),
 	}
 	sp.indexes = make([]*fieldIndex, len(def.Indexes))
 	for i, x := range def.Indexes {

@@ -31,6 +31,7 @@ const (
 	sectionTxns     = 8
 	sectionArchive  = 9
 	sectionElements = 10 // among the entries of their space; from LevelStructures on
+	sectionExpired  = 11 // after the entries of their space; from LevelStrict on
 	sectionEnd      = 15
 )
 
@@ -62,6 +63,7 @@ type imageSpace struct {
 	places     []byte
 	table      *arena.Image
 	structures *trieNode
+	expired    []*Entry
 }
 
 // Image cuts the partition. Only the goroutine that applies may call it; the
@@ -75,6 +77,7 @@ func (p *Partition) Image() *Image {
 	for _, sp := range p.spaces.Load().all {
 		img.spaces = append(img.spaces, imageSpace{
 			def: sp.def.Clone(), places: sp.appendPlaces(nil), table: sp.table.Image(), structures: sp.structures.freeze(),
+			expired: sp.expired.freeze(),
 		})
 	}
 	img.changes = newChangelog(p.seq)
@@ -161,6 +164,10 @@ func (img *Image) Export(w io.Writer) error {
 			}
 		}
 		s.flush(sectionEntries)
+		for _, e := range sp.expired {
+			s.add(sectionExpired, func(dst []byte) []byte { return AppendEntry(dst, e) })
+		}
+		s.flush(sectionExpired)
 	}
 	err := img.eachChange(func(c *Change) {
 		s.add(sectionChanges, c.Append)
@@ -269,6 +276,10 @@ func (img *Image) DigestInSteps(step func()) Digest {
 	state.Write(img.header)
 	for i := range img.spaces {
 		state.Write(img.spaces[i].places)
+		for _, e := range img.spaces[i].expired {
+			buf = AppendEntry(buf[:0], e)
+			state.Write(buf)
+		}
 	}
 	err := img.eachChange(func(c *Change) {
 		buf = c.Append(buf[:0])

@@ -56,6 +56,11 @@ const (
 	// handlers carry a trace context.
 	LevelOperations Level = 11
 
+	// LevelStrict makes changes and clears by filter wait for locked matches instead of skipping them, and lets
+	// a clear end at an order number. An eventual space keeps expired entries for writes that arrive late.
+	// Changes of bits in one value share a copy, and count once against the budget of their command.
+	LevelStrict Level = 12
+
 	// NewestLevel is the highest one that this program knows.
-	NewestLevel = LevelOperations
+	NewestLevel = LevelStrict
 )

@@ -131,6 +131,11 @@ func (p *Partition) applyMerge(o *Op) Reply {
 	m.writeWatermarks()
 	dropped := m.journal.trim()
 	p.prep.merging, p.prep.apart = true, true
+	for i := range p.prep.effects {
+		if x := &p.prep.effects[i]; x.dirty && !x.exists { // the delete of an expired entry installs nothing
+			x.space.expired.forget(x.entry.Key)
+		}
+	}
 	p.install()
 	r := p.reply(OK)
 	r.Results = []Result{{Count: done}, {Count: m.journal.added}, {Count: dropped}}
@@ -148,15 +153,12 @@ func (m *merger) merge(u *Update) Code {
 	if code != OK {
 		return code
 	}
-	var current *Entry
-	if before := x.entry; x.exists {
-		current = &before
-	}
 	age, merged := time.Duration(m.now-min(u.Stamp, m.now)), Merged{collision: tooLate}
+	current := m.entryAt(x, m.p.clock.Add(-age))
 	if age <= maxUpdateAge {
 		merged = u.Merge(&m.space.def, current, m.p.clock.Add(-age))
 	}
-	if e := &merged.Entry; age > backlogGrace && e.Deadline != Never && e.Deadline != x.entry.Deadline {
+	if e := &merged.Entry; age > backlogGrace && e.Deadline != Never && (current == nil || e.Deadline != current.Deadline) {
 		e.Deadline = max(e.Deadline, m.p.clock.Add(backlogGrace))
 	}
 	switch {
@@ -171,6 +173,21 @@ func (m *merger) merge(u *Update) Code {
 		m.journal.add(u, current, &merged)
 	}
 	return OK
+}
+
+// entryAt returns the entry that an update of the given time meets, or nil. From LevelStrict on, that time decides
+// whether the entry has expired, as it did for the update's writer.
+func (m *merger) entryAt(x *effect, written Time) (e *Entry) {
+	switch {
+	case x.exists:
+		e = new(x.entry)
+	case !x.dirty:
+		e = m.space.expired.get(x.entry.Key)
+	}
+	if e != nil && e.Deadline != Never && e.Deadline <= written && m.p.Level() >= LevelStrict {
+		return nil
+	}
+	return e
 }
 
 // markOf returns the watermark of an origin. It fails if a client has claimed or locked its entry.

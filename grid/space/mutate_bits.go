@@ -28,7 +28,8 @@ func (o *Op) changesBits() bool {
 	return ok
 }
 
-// prepareBits is the end of prepareChange for a MutBits. n is the index of the effect.
+// prepareBits is the end of prepareChange for a MutBits. n is the index of the effect. Consecutive changes of one
+// value, as a Bloom filter makes them, share one copy of it.
 func (p *Partition) prepareBits(e *effect, o *Op, i, n int) Code {
 	var value []byte
 	if e.exists {
@@ -41,13 +42,21 @@ func (p *Partition) prepareBits(e *effect, o *Op, i, n int) Code {
 		return CodeInvalid
 	case e.exists && e.entry.Kind != KindBytes:
 		return CodeWrongKind
-	case size > MaxValueBytes || p.prep.mutated+int(size) > maxMutated:
+	case size > MaxValueBytes:
 		return CodeTooLarge
 	}
-	start := len(p.prep.values)
-	p.prep.values = append(append(p.prep.values, value...), make([]byte, int(size)-len(value))...)
-	value, p.prep.mutated = slices.Clip(p.prep.values[start:]), p.prep.mutated+int(size)
-	results := bitfield.Run(value, ops)
+	private, growth := e.exists && e.privateUntil > p.prep.listed, int(size)-len(value)
+	if !p.chargeBits(int(size), growth, private) {
+		return CodeTooLarge
+	}
+	if private {
+		value = append(value, make([]byte, growth)...)
+	} else {
+		start := len(p.prep.values)
+		p.prep.values = append(append(p.prep.values, value...), make([]byte, growth)...)
+		value = slices.Clip(p.prep.values[start:])
+	}
+	// The checks of a value of bytes depend only on its length, so they can precede the change.
 	deadline, code := e.entry.Deadline, p.checkChanged(e.space, o.Key, KindBytes, value)
 	if code == OK && !e.exists {
 		deadline, code = p.grant(e.space, o.Lease)
@@ -55,9 +64,24 @@ func (p *Partition) prepareBits(e *effect, o *Op, i, n int) Code {
 	if code != OK {
 		return code
 	}
-	e.entry.Deadline = deadline
+	results := bitfield.Run(value, ops)
 	e.write(KindBytes, value)
+	e.entry.Deadline, e.privateUntil = deadline, p.prep.listed+1
 	r := &p.prep.results[i]
-	r.Version, r.Entries, p.prep.made[i] = unnumbered, p.prep.list(Entry{Value: results}), n
+	r.Version, r.Entries, p.prep.made[i] = unnumbered, []Entry{{Value: results}}, n
+	p.prep.returned += len(results)
 	return OK
+}
+
+// chargeBits charges a change of bits to the command's budget, and reports whether it fits. Below LevelStrict one
+// that does not fit is not charged, so it fails alone even in an isolated command.
+func (p *Partition) chargeBits(size, growth int, private bool) bool {
+	switch strict := p.Level() >= LevelStrict; {
+	case strict && private:
+		size = growth
+	case !strict && p.prep.mutated+size > maxMutated:
+		return false
+	}
+	p.prep.mutated += size
+	return p.prep.mutated <= maxMutated
 }

@@ -16,7 +16,9 @@ type readerState struct {
 	// commits is raised before and after a transaction over several partitions installs its writes, so
 	// it is odd meanwhile, like a seqlock.
 	commits atomic.Uint64
-	removed atomic.Uint64 // the last change that removed or hid an entry
+	// installs is the same for any command that changes several entries.
+	installs atomic.Uint64
+	removed  atomic.Uint64 // the last change that removed or hid an entry
 	// locks counts the keys that prepared transactions write, and buckets counts them by hash. It is
 	// allocated with the first lock.
 	locks   atomic.Int32
@@ -29,6 +31,13 @@ type readerState struct {
 
 // removing must be called before the removal becomes visible.
 func (r *readerState) removing(seq Seq) { r.removed.Store(uint64(seq)) }
+
+// markInstall must be called before and after a command installs the given number of effects.
+func (r *readerState) markInstall(effects int) {
+	if effects > 1 {
+		r.installs.Add(1)
+	}
+}
 
 // loaded offers an entry that has come back from the archive to the snapshots, before a command can
 // change it.
@@ -64,6 +73,9 @@ type Observation struct {
 	Commits uint64
 	// Locked is true if such a transaction is about to write the key. It may also be true if none is.
 	Locked bool
+	// Installs is odd while a command installs several entries, so that only some of them may be visible. It
+	// changes when that is complete.
+	Installs uint64
 }
 
 // Observe returns an observation of a key, or of all keys if key is nil. Any goroutine may call it
@@ -73,7 +85,7 @@ func (p *Partition) Observe(key []byte) Observation {
 	locked := r.locks.Load() > 0 && (key == nil || p.lockBucket(key).Load() > 0)
 	// A commit releases its locks before it installs its writes, so this must be loaded second.
 	commits := r.commits.Load()
-	return Observation{Seq: p.log.Last(), Removed: Seq(r.removed.Load()), Commits: commits, Locked: locked || commits%2 == 1}
+	return Observation{Seq: p.log.Last(), Removed: Seq(r.removed.Load()), Commits: commits, Locked: locked || commits%2 == 1, Installs: r.installs.Load()}
 }
 
 // InDoubt returns the transactions that are prepared here, and the commits that were decided here and

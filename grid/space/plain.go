@@ -30,10 +30,12 @@ func (p *Partition) writePlainly(c *Command, results []Result) bool {
 	}
 	if plain {
 		pr.apart = c.apart()
+		p.readers.markInstall(len(c.Ops))
 		for i := range pr.effects {
 			p.installEffect(&pr.effects[i], len(c.Ops)-1-i)
 			results[i] = Result{Version: p.seq}
 		}
+		p.readers.markInstall(len(c.Ops))
 	}
 	clear(pr.effects)
 	pr.effects, pr.hashes, pr.apart = pr.effects[:0], pr.hashes[:0], false

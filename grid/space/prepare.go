@@ -23,9 +23,10 @@ type prepared struct {
 	values  []byte // backing of values that mutations computed
 	// returned counts the bytes of the entries in results.
 	returned int
-	mutated  int // bytes that mutations went through
-	searches int // operations that search so far
-	checked  int // changes and prepared entries that they went through
+	listed   uint32 // calls of list, each of which may keep the value of an effect
+	mutated  int    // bytes that mutations went through
+	searches int    // operations that search so far
+	checked  int    // changes and prepared entries that they went through
 	edits    []msgp.FieldEdit
 	reply    []byte
 	standIn  arena.StandIn
@@ -80,6 +81,8 @@ type effect struct {
 	replaced  bool          // the command has overwritten or removed the stored value
 	elements  *elementEdits // if it has changed the elements of the structure that it leaves
 	recreated bool          // the removal of the stored structure has been published, and its record has yet to be overwritten
+	// While prepared.listed is below privateUntil, the value is a copy that no result refers to.
+	privateUntil uint32
 }
 
 // unnumbered stands for the version of an entry that the command has written:
@@ -131,7 +134,7 @@ func (e *effect) before() Seq {
 func (e *effect) write(kind Kind, value []byte) {
 	e.entry.Kind, e.entry.Value, e.entry.Version = kind, value, unnumbered
 	e.exists, e.dirty, e.cause = true, true, NoCause
-	e.replaced, e.elements = true, nil
+	e.replaced, e.elements, e.privateUntil = true, nil, 0
 }
 
 func (e *effect) remove(cause Cause) {
@@ -231,6 +234,7 @@ func (pr *prepared) find(sp *entries, key []byte) *effect {
 
 // list makes the entries of a result and counts their bytes.
 func (pr *prepared) list(es ...Entry) []Entry {
+	pr.listed++
 	for i := range es {
 		pr.returned += len(es[i].Key) + len(es[i].Value)
 	}
@@ -376,7 +380,7 @@ func (pr *prepared) reset() {
 	pr.preparing, pr.txn, pr.apart, pr.peeks, pr.isolated = false, TxnID{}, false, false, false
 	pr.merging, pr.committing, pr.stepped, pr.validated = false, false, false, false
 	pr.results, pr.made, pr.returned = pr.results[:0], pr.made[:0], 0
-	pr.mutated, pr.searches, pr.checked = 0, 0, 0
+	pr.mutated, pr.searches, pr.checked, pr.listed = 0, 0, 0, 0
 	if cap(pr.edits) > maxScratchEdits {
 		pr.edits = nil
 	}

@@ -36,7 +36,7 @@ func RestoreSpilling(r io.Reader, spill func(*Changelog)) (*Partition, error) {
 			return nil, &CorruptError{What: "export: sections out of order"}
 		}
 		// Spaces and their entries alternate.
-		if kind != sectionEntries && kind != sectionElements {
+		if kind != sectionEntries && kind != sectionElements && kind != sectionExpired {
 			b.last = kind
 		}
 		if err := b.section(kind, content); err != nil {
@@ -117,6 +117,8 @@ func (b *restorer) section(kind byte, content []byte) error {
 		return b.readEntries(&d)
 	case sectionElements:
 		return b.elements.readSection(&d)
+	case sectionExpired:
+		return b.readExpired(&d)
 	case sectionChanges:
 		for len(d.b) > 0 {
 			var c Change

@@ -39,7 +39,8 @@ import (
 // serial order. A command of one partition is the same with all its locks taken
 // and given back in one Apply: its checks fail on keys that a prepared
 // transaction changes. So do its reads if it is Isolated; otherwise they see the
-// content from before.
+// content from before. Reads outside the log wait for the outcome: see
+// [Partition.PreparedWriters].
 //
 // # Who asks whom, and what may be forgotten
 //

@@ -26,6 +26,8 @@ type overlayKey struct {
 	exists bool
 	offset time.Duration // with which the deadlines were computed
 	stale  bool          // writes has committed ones
+	// expired is the committed entry, if that has expired while writes were pending.
+	expired *space.Entry
 }
 
 // Len returns the number of keys with pending writes.
@@ -72,14 +74,24 @@ func (o *Overlay) Remove(committed []*Write) {
 // Invalidate notes that the committed entry under a key has changed.
 func (o *Overlay) Invalidate(key []byte) {
 	if k := o.keys[string(key)]; k != nil {
-		k.merged = 0
+		k.merged, k.expired = 0, nil
+	}
+}
+
+// KeepExpired must follow Invalidate if the change is an expiry, before the entry leaves committed. Pending writes
+// from before the deadline still apply to the entry, as they will in the partition.
+func (o *Overlay) KeepExpired(committed *space.Mirror, key []byte) {
+	if k := o.keys[string(key)]; k != nil {
+		if e, ok := committed.Get(key); ok {
+			k.expired = &e
+		}
 	}
 }
 
 // InvalidateAll notes that the committed entries have been replaced.
 func (o *Overlay) InvalidateAll() {
 	for _, k := range o.keys {
-		k.merged = 0
+		k.merged, k.expired = 0, nil
 	}
 }
 
@@ -92,7 +104,9 @@ func (o *Overlay) Get(def *space.Definition, committed *space.Mirror, key []byte
 	}
 	// The offset is an estimate that jitters. Only a jump is worth merging again.
 	if k.merged == 0 || (k.offset-offset).Abs() > time.Second {
-		k.entry, k.exists = committed.Get(key)
+		if k.entry, k.exists = committed.Get(key); k.expired != nil {
+			k.entry, k.exists = *k.expired, true
+		}
 		k.merged, k.offset = 0, offset
 	}
 	var u space.Update

@@ -216,6 +216,9 @@ func (f *follower) applyChanges(m *space.Mirror, overlay *pending.Overlay, chang
 				Key: c.Key, Value: c.Value, Kind: c.Kind, Version: c.Seq, Order: c.Order, Deadline: c.Deadline, Attempts: c.Attempts, Stamp: c.Stamp,
 			})
 		case space.Removed, space.Claimed:
+			if c.Cause == space.Expired {
+				overlay.KeepExpired(m, c.Key)
+			}
 			m.Delete(c.Key)
 		case space.Defined:
 			err = f.redefine(m, c.Value)

@@ -165,6 +165,9 @@ func (g *Commands) search() space.Op {
 	if rapid.Bool().Draw(t, "template") {
 		o.Template = encode(DrawFields(t))
 	}
+	if o.Code == space.OpClear {
+		o.Target = rapid.Uint64Range(0, 8).Draw(t, "end")
+	}
 	if o.Code == space.OpChangeMatch {
 		o.Flags = rapid.SampledFrom([]space.OpFlags{0, space.FlagReturn}).Draw(t, "return")
 		o.Mutations = drawMutations(t, rapid.SampledFrom([]space.Kind{space.KindBytes, space.KindFields}).Draw(t, "kind"))

@@ -339,15 +339,7 @@ func (m *Model) op(o *space.Op, touched *[]place) space.Result {
 	case space.OpChangeMatch:
 		return m.changeMatch(s, o, touched)
 	case space.OpClear:
-		keys := slices.DeleteFunc(s.inOrder(), func(k string) bool {
-			return m.txns.holds(o.Space, k) || !space.MatchesBoth(o.Template, o.Predicate, s.entries[k].Kind, s.entries[k].Value)
-		})
-		keys = keys[:min(len(keys), max(o.Limit, 1))]
-		for _, k := range keys {
-			*touched = append(*touched, place{o.Space, k})
-			s.remove(k)
-		}
-		return space.Result{Count: len(keys)}
+		return m.clear(s, o, touched)
 	}
 	key := string(o.Key)
 	if key == "" || o.Code == space.OpCheckValue && m.level < space.LevelRows {
@@ -515,6 +507,43 @@ func (m *Model) match(s *table, o *space.Op, touched *[]place) space.Result {
 		}
 	}
 	return r
+}
+
+func (m *Model) clear(s *table, o *space.Op, touched *[]place) (r space.Result) {
+	keys := s.matching(o)
+	if m.level >= space.LevelStrict {
+		end := min(cmp.Or(o.Target, s.nextOrder), s.nextOrder)
+		keys, r.Version = slices.DeleteFunc(keys, func(k string) bool { return s.entries[k].Order >= end }), space.Seq(end)
+	}
+	matches := len(keys)
+	if keys = slices.DeleteFunc(keys, func(k string) bool { return m.txns.holds(o.Space, k) }); len(keys) == 0 && matches > 0 && m.level >= space.LevelStrict {
+		return space.Result{Code: space.CodeLocked}
+	}
+	r.Count = min(len(keys), max(o.Limit, 1))
+	for _, k := range keys[:r.Count] {
+		*touched = append(*touched, place{o.Space, k})
+		s.remove(k)
+	}
+	return r
+}
+
+// matching returns the keys of the visible entries that match the filter of an operation.
+func (s *table) matching(o *space.Op) []string {
+	return slices.DeleteFunc(s.inOrder(), func(k string) bool {
+		return !space.MatchesBoth(o.Template, o.Predicate, s.entries[k].Kind, s.entries[k].Value)
+	})
+}
+
+// locksAMatch reports whether a prepared transaction holds an entry that matches, or would make one.
+func (m *Model) locksAMatch(s *table, o *space.Op) bool {
+	for _, t := range m.txns.prepared {
+		for _, k := range t.keys {
+			if k.space == o.Space && k.write && k.exists && space.MatchesBoth(o.Template, o.Predicate, k.entry.Kind, k.entry.Value) {
+				return true
+			}
+		}
+	}
+	return slices.ContainsFunc(s.matching(o), func(k string) bool { return m.txns.holds(o.Space, k) })
 }
 
 func fits(tmpl map[string]any, e space.Entry) bool {

@@ -312,6 +312,9 @@ func numberText(sum any) string {
 // changeMatch changes the first entries that match, or none of them.
 func (m *Model) changeMatch(s *table, o *space.Op, touched *[]place) space.Result {
 	found := m.match(s, o, nil)
+	if m.level >= space.LevelStrict && len(found.Entries) < max(o.Limit, 1) && m.locksAMatch(s, o) {
+		return space.Result{Code: space.CodeLocked}
+	}
 	if found.Code != space.OK {
 		return found
 	}
