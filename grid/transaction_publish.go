@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -30,7 +31,8 @@ type publishingView interface {
 
 // Publish publishes a message after the transaction has committed, as [Grid.Publish] does. A run that is
 // retried, refused or aborted publishes nothing. The messages of a transaction have at most 4 MiB
-// together, and arrive in order.
+// together, and arrive in order. Publish fails with ErrDenied if the user may not publish there, which a
+// dialled handle asks a member once for each channel of the transaction.
 //
 // The message is not part of the commit. It is lost if the process stops just after the commit, or if
 // the outcome is unknown. A failure to send it is logged, and does not fail the transaction.
@@ -49,11 +51,23 @@ func (tx *Tx) Publish(channel string, payload []byte) error {
 	if err := broker.Check(ctx, m); err != nil {
 		return err
 	}
+	if client, ok := broker.(*pubsub.Client); ok && tx.mustAuthorize(m.To) {
+		if err := client.Authorize(ctx, m.To); err != nil {
+			return err
+		}
+	}
 	if tx.messages.bytes+m.Size() > maxTxMessageBytes {
 		return &space.Error{Code: space.CodeTooLarge, Detail: fmt.Sprintf("a transaction publishes more than %d MiB", maxTxMessageBytes>>20), Hint: "split it"}
 	}
 	tx.messages = txMessages{append(tx.messages.list, m), tx.messages.bytes + m.Size()}
 	return nil
+}
+
+// mustAuthorize reports whether a dialled handle has to ask a member for its user's right to a channel. After the
+// commit, a refusal could only drop the message.
+func (tx *Tx) mustAuthorize(to pubsub.Topic) bool {
+	return tx.g.remote.LoggedIn && tx.g.router.State().Level >= space.LevelStrict &&
+		!slices.ContainsFunc(tx.messages.list, func(m *pubsub.Message) bool { return m.To == to })
 }
 
 // appendMessages hands a handler's messages to the member, and appends the operation by which that

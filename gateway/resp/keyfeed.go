@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -18,7 +19,7 @@ const (
 	// feedStartTimeout limits how long a command waits for the feed to reach every partition.
 	feedStartTimeout = 10 * time.Second
 	// feedProbe is the interval and the timeout of the probes by which a member with tracking clients
-	// notices that it is cut off.
+	// notices that it is cut off from a leader, or lags behind one.
 	feedProbe = time.Second
 )
 
@@ -153,14 +154,16 @@ func (f *keyFeed) follow(ctx context.Context, afterLoss bool) (lost bool) {
 	defer probing.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	probing.Go(func() { f.probe(ctx) })
-	ready := func() {
+	var proof atomic.Pointer[pubsub.CatchUp]
+	probing.Go(func() { f.probe(ctx, &proof) })
+	ready := func(catchUp pubsub.CatchUp) {
+		proof.Store(&catchUp)
 		if f.live = true; afterLoss {
 			f.tracked.invalidateAll() // of the keys that were read meanwhile
 		}
 		f.changed.Notify()
 	}
-	err := f.keyspace.Follow(ctx, func() { f.locked(ctx, ready) }, func(changes []space.Change) {
+	err := f.keyspace.Follow(ctx, func(catchUp pubsub.CatchUp) { f.locked(ctx, func() { ready(catchUp) }) }, func(changes []space.Change) {
 		f.locked(ctx, func() {
 			if f.apply(changes); !f.wanted() {
 				f.live = false
@@ -171,15 +174,16 @@ func (f *keyFeed) follow(ctx context.Context, afterLoss bool) (lost bool) {
 	return !errors.Is(err, context.Canceled)
 }
 
-// probe invalidates all caches while the member is cut off, since it hears of no changes then.
-func (f *keyFeed) probe(ctx context.Context) {
+// probe invalidates all caches while the feed cannot show that it has the changes of every group. proof is
+// nil until every partition is followed.
+func (f *keyFeed) probe(ctx context.Context, proof *atomic.Pointer[pubsub.CatchUp]) {
 	for backoff.Pause(ctx, feedProbe) {
 		tracking := false
 		if f.locked(ctx, func() { tracking = len(f.tracked.clients) > 0 }); !tracking {
 			continue
 		}
 		bounded, cancel := context.WithTimeout(ctx, feedProbe)
-		if f.grid.Router().Agree(bounded) != nil {
+		if catchUp := proof.Load(); catchUp == nil || (*catchUp)(bounded) != nil {
 			f.locked(ctx, f.tracked.invalidateAll)
 		}
 		cancel()

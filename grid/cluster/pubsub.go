@@ -13,8 +13,6 @@ import (
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 )
 
-var errChangesSkipped = errors.New("cluster: the changelog no longer has the next changes")
-
 func (n *localNode) PubSub() (*pubsub.Bus, pubsub.Keyspace) { return n.bus, memberKeyspace{n} }
 
 // NewPubSub returns the channels of a client that uses r. It is exported for package grid.
@@ -152,29 +150,4 @@ func (k memberKeyspace) SetEvents(ctx context.Context, flags string) error {
 	}
 	_ = k.n.bus.Refresh(ctx) // the setting is committed, and reaches a slow member a moment later
 	return nil
-}
-
-func (k memberKeyspace) Follow(ctx context.Context, ready func(), each func([]space.Change)) error {
-	if err := k.n.router.Ready(ctx); err != nil {
-		return err
-	}
-	var req FollowRequest
-	waiting := map[space.PartitionID]bool{}
-	for p := range k.n.control.State().Table {
-		req.From = append(req.From, FollowFrom{Partition: space.PartitionID(p), Now: true})
-		waiting[space.PartitionID(p)] = true
-	}
-	return k.n.router.Follow(ctx, req, func(it FollowItem) error {
-		switch {
-		case it.Kind == FollowReset:
-			return errChangesSkipped
-		case it.Kind == FollowChanges:
-			each(it.Changes)
-		case it.Kind == FollowReady && waiting[it.Partition]:
-			if delete(waiting, it.Partition); len(waiting) == 0 {
-				ready()
-			}
-		}
-		return nil
-	})
 }

@@ -53,12 +53,24 @@ func NewClient(env Env, connect func(ctx context.Context, member string) (Remote
 	return c
 }
 
-// Check implements Broker. Only the member knows the user's rights.
+// Check implements Broker. Only the member knows the user's rights: see Authorize.
 func (c *Client) Check(ctx context.Context, m *Message) error {
 	if err := m.validate(); err != nil {
 		return err
 	}
 	return c.env.Ready(ctx)
+}
+
+// Authorize asks a member whether the user may publish to a channel, and publishes nothing. It needs
+// space.LevelStrict.
+func (c *Client) Authorize(ctx context.Context, to Topic) error {
+	return c.anyMember(ctx, func(ctx context.Context, r Remote) error {
+		_, err := r.Call(ctx, wire.AppendBool(appendMessage(nil, &Message{To: to}), true))
+		if errors.Is(err, c.env.Indeterminate) {
+			return c.env.Unavailable // the question has no effect
+		}
+		return err
+	})
 }
 
 // Publish implements Broker. A message that may have arrived is not sent again.

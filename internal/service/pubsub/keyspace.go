@@ -18,5 +18,9 @@ type Keyspace interface {
 	// Follow passes the changes of all spaces from now on to each, in commit order within a partition. It
 	// calls ready once every partition is followed. It returns when ctx ends, or when it would have to
 	// skip changes. Calls of ready and each are serialized.
-	Follow(ctx context.Context, ready func(), each func([]space.Change)) error
+	Follow(ctx context.Context, ready func(CatchUp), each func([]space.Change)) error
 }
+
+// CatchUp blocks until [Keyspace.Follow] has passed on every change that was acknowledged before the call. It
+// fails if ctx ends first.
+type CatchUp func(ctx context.Context) error

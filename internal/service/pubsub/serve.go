@@ -41,11 +41,15 @@ func (b *Bus) AnswerMember(ctx context.Context, request []byte) ([]byte, error) 
 func (b *Bus) Call(ctx context.Context, request []byte) ([]byte, error) {
 	p := wire.NewParser(request)
 	m := parseMessage(p)
+	onlyCheck := p.Len() > 0 && p.Bool()
 	if err := p.End(); err != nil {
 		return nil, malformed(err)
 	}
 	if b.ctx.Err() != nil {
 		return nil, b.cfg.Unavailable // the client's own handle is not closed
+	}
+	if onlyCheck {
+		return nil, b.Check(ctx, m)
 	}
 	n, err := b.Publish(ctx, m)
 	return binary.AppendUvarint(nil, uint64(n)), err
