@@ -95,8 +95,33 @@ func (b *Batch) readJoined(ctx context.Context) {
 		for i := range b.lookups {
 			b.joined.since = append(b.joined.since, b.lookups[i].Found.Observation.Since)
 		}
+		if round == 0 && scope == nil && !b.awaitLocked(ctx, ranges) {
+			break
+		}
 	}
 	b.readSnapshot(ctx, b.lookups[first:])
+}
+
+// awaitLocked waits for the transactions that had locked keys in the first round, for ranges within one partition,
+// and reports whether it could. Such a range cannot see a transaction in part, but it could miss one that is visible
+// elsewhere. A plain read waits for the outcome, and costs less than a snapshot.
+func (b *Batch) awaitLocked(ctx context.Context, ranges []lookupRange) bool {
+	var locked []*cluster.Lookup
+	for _, r := range ranges {
+		lookups := b.lookups[r.from:r.to]
+		if slices.ContainsFunc(lookups, func(l cluster.Lookup) bool { return l.Partition != lookups[0].Partition }) {
+			continue
+		}
+		for i := range lookups {
+			if l := &lookups[i]; l.Found.Observation.Locked || !l.Found.Observation.Valid {
+				locked = append(locked, &cluster.Lookup{Get: cluster.Get{Partition: l.Partition, Space: l.Space, Key: l.Key}})
+			}
+		}
+	}
+	if len(locked) > 0 {
+		b.g.router.Read(ctx, cluster.Linearizable, locked)
+	}
+	return !slices.ContainsFunc(locked, func(l *cluster.Lookup) bool { return l.Err != nil })
 }
 
 // readRound reads each key once.
@@ -145,11 +170,11 @@ func (b *Batch) consistent(r lookupRange, took time.Duration, exact, again bool)
 	}
 	switch {
 	case len(lookups) == 1 && !exact:
-		return true
+		return unlocked || again
 	case !b.joined.atomicInPartitions(lookups, b.partitions):
 		return false
 	case onePartition:
-		return unlocked || !exact
+		return unlocked || again && !exact // see awaitLocked
 	}
 	return unlocked && (unchanged || quiet && !exact)
 }

@@ -122,7 +122,8 @@ func (b *Batch) groupSize(i int) (ops, bytes int) {
 //
 // A command of several operations is isolated: a lock aborts all of it, so that no operation
 // overtakes another. If it has to stay whole, the router retries it until the lock is gone.
-// If it may be split, it is sent once, and retryInParts takes over.
+// If it may be split, it is sent once, and retryInParts takes over. A lone read is isolated too,
+// because it would otherwise ignore a prepared write.
 //
 // Below LevelAtomic a lock fails the operation alone. The router retries that one, except in a
 // joint batch, where it would take effect apart from the others.
@@ -130,6 +131,7 @@ func (b *Batch) assign(c *cluster.Call, i int) {
 	x := &b.links[i]
 	x.call, x.at = c, len(c.Ops)
 	if c.Ops = append(c.Ops, b.ops[i]); len(c.Ops) == 1 {
+		c.Isolated = !opWrites(c.Ops[0]) && b.g.router.State().Level >= space.LevelAtomic
 		return
 	}
 	if len(c.Ops) == 2 {

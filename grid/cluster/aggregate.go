@@ -57,6 +57,10 @@ func (n *localNode) Aggregate(ctx context.Context, g GroupID, level Level, q Agg
 	}
 	if level == Local {
 		l = nil // use the applied state, regardless of the leader's clock
+	} else if rpc.CountsAll(&q) || q.Archive || n.control.State().Level < space.LevelSnapshots { // otherwise the client turns to a snapshot
+		if err := h.awaitMatches(ctx, q.Partitions, q.Space, q.Template, q.Predicate); err != nil {
+			return Aggregated{}, err
+		}
 	}
 	total, done, err := h.aggregate(ctx, l, &q)
 	if err == nil {

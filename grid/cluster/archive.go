@@ -82,6 +82,9 @@ func (n *localNode) lookup(ctx context.Context, m MemberID, gets []Get) ([]Found
 		if !ok {
 			return nil, space.Position{}, fmt.Errorf("%w: member %s keeps no archive", ErrUnavailable, n.name)
 		}
+		if err := n.checkNothingUnfinished(ctx, gets[0].Partition); err != nil {
+			return nil, space.Position{}, err
+		}
 		return archive.Lookup(ctx, gets, maxLookupBytes)
 	}
 	b, err := n.call(ctx, m, rpc.CallLookup, rpc.AppendRead(nil, 0, Local, gets))

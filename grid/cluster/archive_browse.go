@@ -43,6 +43,8 @@ func (n *localNode) Browse(ctx context.Context, g GroupID, level Level, q Browse
 	}
 	if level == Local {
 		l = nil // read the locally applied state and ignore the leader's clock
+	} else if err := h.awaitMatches(ctx, []space.PartitionID{q.Partition}, q.Space, q.Template, q.Predicate); err != nil {
+		return Browsed{}, err
 	}
 	if _, code := p.Get(q.Space, nil); code == space.CodeLoading {
 		return Browsed{Code: code}, nil

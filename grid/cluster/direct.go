@@ -179,6 +179,9 @@ func (d *directAccess) Get(get *Get, found *Found) bool {
 	if p == nil || !d.readsAlone() || get.Settled || (!d.writes || d.logs) && p.Archives() { // the regular path tracks accesses for eviction
 		return false
 	}
+	if p.mayBePrepared(get.Key) && !get.Observe {
+		return false
+	}
 	d.node.monitor.Usage.Read(get.Space, get.Key)
 	if get.Observe {
 		before := p.Observe(get.Key)

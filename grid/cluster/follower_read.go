@@ -71,6 +71,9 @@ func (h *groupReplica) readCurrent(get *Get, found *Found, clocks leaderClocks) 
 	if p == nil || p.Archives() { // the leader tracks accesses for eviction
 		return false
 	}
+	if p.mayBePrepared(get.Key) {
+		return false
+	}
 	*found = Found{}
 	found.Entry, found.Code = p.Get(get.Space, get.Key)
 	switch found.Code {

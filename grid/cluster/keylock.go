@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/keylock"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
 
@@ -18,6 +19,8 @@ import (
 //
 //   - OpLock takes locks for a transaction, and returns the entries. It never reaches the log.
 //   - A plain write waits for its turn.
+//   - A command that has met a prepared transaction locks all its keys for its retry, so that no further one is
+//     prepared. A change or clear by filter cannot name them, and locks the empty key, which stands for its space.
 //   - A prepare or commit never waits, because its transaction may hold other locks. It is aborted with
 //     CodeLocked, and its client then locks that key too.
 //
@@ -29,7 +32,7 @@ const (
 	maxLockRequests = 16384
 	// retryReservation is how long a plain write that keeps meeting prepared transactions keeps new ones
 	// away from its keys. It covers the backoff until its next attempt.
-	retryReservation = 50 * time.Millisecond
+	retryReservation = 2 * backoff.Max
 	// Optimistic writers, such as compare-and-swap loops and the transactions of earlier releases, take no
 	// locks, and lose as long as a key is never free. For optimistMemory after one of them has met a lock, a
 	// leader grants none during the first freeTime of every freePeriod. These follow the wall clock, so the
@@ -193,6 +196,9 @@ func (k *keyLocks) blockedOp(owner space.TxnID, ops []space.Op, prepared bool) i
 		if mode, locks := lockMode(&ops[i], prepared); locks && k.Blocked(owner, ops[i].Space, ops[i].Key, mode) {
 			return i
 		}
+		if prepared && i > 0 && ops[i].Space != ops[i-1].Space && k.Blocked(owner, ops[i].Space, nil, keylock.Exclusive) {
+			return i
+		}
 	}
 	return -1
 }
@@ -221,7 +227,8 @@ func (g *lockGate) pass(place int, sub *Submission, c *space.Command) (reply []b
 	case space.OpFinish:
 		g.ending, g.finishes = append(g.ending, first.Txn), true
 	default:
-		if retried := c.Attempt > 0 && (c.Isolated || !c.Independent); retried {
+		retried := c.Attempt > 0 && (c.Isolated || !c.Independent)
+		if retried {
 			g.retry = space.TxnID{Session: c.Session, Number: c.Sequence}
 		} else if g.locks.blockedOp(space.TxnID{}, c.Ops, false) < 0 {
 			return nil
@@ -229,7 +236,7 @@ func (g *lockGate) pass(place int, sub *Submission, c *space.Command) (reply []b
 		if slices.ContainsFunc(c.Ops, restsOnARead) && g.locks.blockedOp(space.TxnID{}, c.Ops, false) >= 0 {
 			g.locks.optimist.Store(time.Now().UnixNano())
 		}
-		g.addWrites(c.Ops)
+		g.addWrites(c.Ops, retried)
 	}
 	return nil
 }
@@ -268,9 +275,10 @@ func (g *lockGate) passPrepare(place int, sub *Submission, c *space.Command) (re
 	return nil
 }
 
-func (g *lockGate) addWrites(ops []space.Op) {
+func (g *lockGate) addWrites(ops []space.Op, retried bool) {
 	for i := range ops {
-		if _, locks := lockMode(&ops[i], false); locks {
+		byFilter := ops[i].Code == space.OpChangeMatch || ops[i].Code == space.OpClear
+		if mode, locks := lockMode(&ops[i], false); locks || retried && (byFilter || mode == keylock.Read) {
 			if g.writes == nil {
 				g.writes = map[keylock.Key]keylock.Mode{}
 			}

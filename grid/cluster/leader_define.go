@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -116,7 +117,7 @@ func definitionBytes(d *space.Definition) []byte { return space.DefineCommand(d)
 
 // ensureDefined applies the definition of a space to a partition before a command that uses the space
 // is proposed. It does nothing if the partition has the space or the space was deleted. If the
-// definition does not reach this member within definitionWait, it fails with ErrUnavailable and the
+// definition does not reach the partition within definitionWait, it fails with ErrUnavailable and the
 // request can be retried.
 func (h *groupReplica) ensureDefined(ctx context.Context, l *leadership, p *hostedPartition, id space.ID) error {
 	if id == 0 || p.Has(id) {
@@ -130,8 +131,9 @@ func (h *groupReplica) ensureDefined(ctx context.Context, l *leadership, p *host
 		changed := h.n.states.Changed()
 		s := h.n.control.State()
 		if def, ok := s.SpaceByID(id); ok {
-			// If this fails, the command that follows reports the missing space.
-			_ = h.proposeSystem(ctx, l, defining(p.Partition, s, def))
+			if err := h.proposeSystem(ctx, l, defining(p.Partition, s, def)); err != nil {
+				return fmt.Errorf("%w: space %q is not defined in partition %d yet: %w", ErrUnavailable, def.Name, p.ID(), rpc.WithoutDoubt(err))
+			}
 			return nil
 		}
 		if id <= s.LastSpace {

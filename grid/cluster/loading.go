@@ -37,7 +37,7 @@ func (n *localNode) readLoading(ctx context.Context, id GroupID, gets []Get) ([]
 	}
 	// Only the partition's clock can tell whether a lease has expired.
 	leased := slices.ContainsFunc(found, func(f Found) bool { return f.Entry.Deadline != space.Never })
-	if leased || n.missesRow(gets, found) || stands != (space.Position{History: src.History, Seq: src.Seq}) {
+	if leased || needsElements(gets, found) || n.missesRow(gets, found) || stands != (space.Position{History: src.History, Seq: src.Seq}) {
 		return nil, &NotLeaderError{Group: id}
 	}
 	if err := n.agree(ctx); err != nil {
@@ -67,4 +67,36 @@ func (n *localNode) missesRow(gets []Get, found []Found) bool {
 		}
 	}
 	return false
+}
+
+// needsElements reports whether a read asks for the elements of a structure, or waits for some. A store's
+// lookup returns only the entry.
+func needsElements(gets []Get, found []Found) bool {
+	for i := range found {
+		if q := gets[i].Query; q != nil && (q.Await || found[i].Entry.Kind.IsStructure()) {
+			return true
+		}
+	}
+	return false
+}
+
+// checkNothingUnfinished fails while a partition is loading if this member's store has transactions for it that
+// were unfinished at the stop. The stored entries lack their writes, which other partitions may show.
+func (n *localNode) checkNothingUnfinished(ctx context.Context, p space.PartitionID) error {
+	if table := n.control.State().Table; int(p) < len(table) {
+		if g, ok := n.control.State().Group(table[p]); ok && g.Stage == Serving {
+			return nil
+		}
+	}
+	if n.storedAtStart.Load() == nil {
+		stored, err := n.stored(ctx)
+		if err != nil {
+			return err
+		}
+		n.storedAtStart.Store(&stored)
+	}
+	if slices.ContainsFunc(n.storedAtStart.Load().Partitions, func(s StoredPartition) bool { return s.ID == p && s.Unfinished != 0 }) {
+		return fmt.Errorf("%w: partition %d has transactions to finish first", ErrUnavailable, p)
+	}
+	return nil
 }

@@ -189,6 +189,8 @@ type localNode struct {
 	hashing sync.Mutex // limits the member to computing one digest at a time, across all groups
 
 	monitor *overview.Monitor
+	// storedAtStart caches the description of the store for the reads during a cold start.
+	storedAtStart atomic.Pointer[StoredGrid]
 
 	opened  atomic.Bool // set once cgroup and router exist
 	cancel  context.CancelFunc

@@ -229,6 +229,11 @@ func (n *localNode) readAt(ctx context.Context, g GroupID, level Level, gets []G
 		}
 		return nil, err
 	}
+	if level != rpc.Tentative {
+		if gets, err = h.awaitKeys(ctx, gets); err != nil {
+			return nil, err
+		}
+	}
 	if len(gets) >= aheadLeast {
 		h.fsm.fetch(gets)
 	}
@@ -462,6 +467,8 @@ func (n *localNode) Match(ctx context.Context, g GroupID, level Level, q Match) 
 	}
 	if level == Local {
 		l = nil // read the locally applied state, ignoring the leader's clock
+	} else if err := h.awaitMatches(ctx, q.Partitions, q.Space, q.Template, q.Predicate); err != nil {
+		return Matched{}, err
 	}
 	n.monitor.Usage.Read(q.Space, nil)
 	if q.Sort != nil {

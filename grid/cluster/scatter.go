@@ -40,6 +40,12 @@ func (h *groupReplica) scatter(ctx context.Context, l *leadership, call *Invocat
 // scatterSnapshot cuts a partition between two commands. It returns nil if the partition has left the
 // group. Leases and claims that are due on the leader's clock are expired first, through the log.
 func (h *groupReplica) scatterSnapshot(ctx context.Context, l *leadership, id space.PartitionID) (s *scatter.Snapshot, err error) {
+	if err := h.awaitMatches(ctx, []space.PartitionID{id}, 0, nil, nil); err != nil {
+		if h.fsm.partition(id) == nil {
+			err = nil
+		}
+		return nil, err
+	}
 	spaces, due := h.n.control.State().Spaces, false
 	cut := func() {
 		p := h.fsm.partition(id)

@@ -20,6 +20,13 @@ func (r *Router) retryIfLocked(c *Call) error {
 	switch {
 	case c.Once:
 		return nil
+	case c.Independent && !c.Isolated && c.part == nil && len(c.Reply.Results) == 1 && c.Reply.Results[0].Code == space.CodeLocked &&
+		r.State().Level >= space.LevelAtomic:
+		// An isolated command keeps its identity over its retries, so the leader can reserve its key for it.
+		r.release(c)
+		c.Isolated, c.begun, c.maybeApplied = true, false, false
+		c.attempt++
+		return errMetLock
 	case c.Independent && !c.Isolated:
 		if r.lockedPart(c) {
 			return errMetLock
