@@ -29,7 +29,9 @@ const (
 type Batch struct {
 	g      *Grid
 	atomic bool
-	unfit  bool // an operation on a key was rejected when it was added
+	unfit  int // the first operation on a key that was rejected when it was added, 1-based; 0: none
+	// withheld is why Run has sent nothing: space.ErrAborted because of unfit, or the error of every operation.
+	withheld error
 	// partitions is the grid's partition count, or 0 if not known yet. A batch may be created before
 	// its grid is formed.
 	partitions int
@@ -102,8 +104,16 @@ func (b *Batch) growPartitions(partitions int) {
 
 // refuseUnfit is Refuse for an error that fails an atomic batch as a whole.
 func (b *Batch) refuseUnfit(err error) int {
-	b.unfit = true
+	b.unfit = cmp.Or(b.unfit, len(b.steps)+1)
 	return b.Refuse(err)
+}
+
+// refuseAll makes err the outcome of the batch and of all its operations.
+func (b *Batch) refuseAll(err error) {
+	b.withheld = err
+	for i := range b.steps {
+		b.steps[i].refuse = err
+	}
 }
 
 // borrow returns an empty batch from the pool, for a few operations. Release it after reading its
@@ -144,7 +154,7 @@ func (b *Batch) Reset() {
 	b.local, b.views, b.viewsKnown = b.local[:0], nil, false
 	b.steps, b.lookups, b.ops, b.links = b.steps[:0], b.lookups[:0], b.ops[:0], b.links[:0]
 	b.results, b.firsts, b.staged = b.results[:0], b.firsts[:0], false
-	b.unfit, b.syncErr.read, b.syncErr.write = false, nil, nil
+	b.unfit, b.withheld, b.syncErr.read, b.syncErr.write = 0, nil, nil, nil
 	b.joined.ranges, b.queries = b.joined.ranges[:0], false
 	b.direct.Forget()
 	b.outbox.reset()
@@ -262,9 +272,11 @@ func (g *Grid) Run(ctx context.Context, b *Batch) error { return g.run(ctx, b, f
 // run implements Run. The operations of a joint batch share one command but may fail independently.
 func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 	if b.atomic && len(b.firsts) > 1 {
+		b.withheld = ErrCrossPartition
 		return ErrCrossPartition
 	}
-	if b.unfit && b.atomic && !joint {
+	if b.unfit > 0 && b.atomic && !joint {
+		b.withheld = space.ErrAborted
 		for i := range b.steps {
 			b.steps[i].refuse = cmp.Or(b.steps[i].refuse, space.ErrAborted)
 		}

@@ -25,6 +25,42 @@ func (b *Batch) Result(at int) (space.Result, error) {
 	return r, err
 }
 
+// Outcome reports whether an atomic batch has taken effect, after [Grid.Run] or [Grid.RunJoint]. Use it instead of
+// inferring that from the results: a read can report an error although its batch took effect, and the reverse.
+//
+//   - -1 and nil: it has taken effect. Operations of a joint batch may have failed by themselves.
+//   - The index of an operation and its error: that operation has aborted the batch, which had no effect.
+//   - -1 and an error: the batch has failed as a whole, without effect unless the error is [ErrIndeterminate].
+func (b *Batch) Outcome() (failed int, err error) {
+	switch {
+	case !b.atomic:
+		return -1, errors.New("grid: only an atomic batch has one outcome (see NewAtomicBatch)")
+	case errors.Is(b.withheld, space.ErrAborted):
+		return b.unfit - 1, b.steps[b.unfit-1].refuse
+	case b.withheld != nil:
+		return -1, b.withheld
+	case !b.staged:
+		return -1, errors.New("grid: the batch has no outcome yet (call Run first)")
+	case len(b.local) == 1 && len(b.steps) == 1:
+		if _, err := b.stepResult(&b.steps[0]); err != nil {
+			return 0, err
+		}
+	}
+	if len(b.ops) == 0 {
+		return -1, nil
+	}
+	c := b.links[0].call
+	if c.Err != nil || c.Reply.Code != space.CodeAborted {
+		return -1, cmp.Or(c.Err, c.Reply.Code.Err())
+	}
+	failed = slices.IndexFunc(b.steps, func(s batchStep) bool { return s.op > 0 && b.links[s.op-1].at == c.Reply.Failed })
+	if failed < 0 {
+		return -1, space.ErrAborted
+	}
+	_, err = b.stepResult(&b.steps[failed])
+	return failed, err
+}
+
 // Entry returns the entry found by the read at an index, or its error. It is Result for reads, with
 // fewer allocations.
 func (b *Batch) Entry(at int) (space.Entry, error) {
@@ -52,7 +88,7 @@ func (b *Batch) stepResult(s *batchStep) (space.Result, error) {
 	var r space.Result
 	switch {
 	case s.refuse != nil:
-		if refused, ok := errors.AsType[*space.Error](s.refuse); ok && b.unfit {
+		if refused, ok := errors.AsType[*space.Error](s.refuse); ok && b.unfit > 0 {
 			r.Code = refused.Code
 		}
 		return r, s.refuse

@@ -25,7 +25,8 @@ var (
 	errLongRead = &space.Error{
 		Code: space.CodeTooLarge, Detail: fmt.Sprintf("a read of more than %d MiB of elements", maxStructureRead>>20), Hint: "read it in ranges, or scan it",
 	}
-	errPageLost = fmt.Errorf("%w: a structure has changed between two pages of a read, whose leader has gone", ErrUnavailable)
+	errNoElements = fmt.Errorf("%w: the elements of the structure cannot be read yet", ErrUnavailable)
+	errPageLost   = fmt.Errorf("%w: a structure has changed between two pages of a read, whose leader has gone", ErrUnavailable)
 )
 
 // doStructure is Do for an OpStructure.
@@ -76,6 +77,8 @@ func structureResult(q *structure.Query, answer *structure.Answer, r space.Resul
 		answer = &structure.Answer{Refusal: structure.Invalid}
 	case err != nil:
 		answer = new(q.Run(nil))
+	case answer == nil && r.Entries[0].Kind == space.Kind(structure.KindOf(req)):
+		return space.Result{}, errNoElements
 	case answer == nil:
 		answer = &structure.Answer{Refusal: structure.WrongKind}
 	}
@@ -129,5 +132,6 @@ func (b *Batch) readOutsideLog(ctx context.Context, c *cluster.Call) {
 	alone := b.g.NewBatch()
 	at := alone.Do(*op)
 	_ = b.g.Run(ctx, alone) // it is not atomic
+	c.Reply.Code, c.Reply.Failed = space.OK, -1
 	c.Reply.Results[0], c.Err = alone.Result(at)
 }

@@ -63,9 +63,7 @@ func (b *Batch) runLocalOps(ctx context.Context, joint bool) bool {
 			Code: space.CodeInvalid, Detail: fmt.Sprintf("space %q is eventual, and does not support atomic batches", b.local[0].view.Name()),
 			Hint: "nothing was changed; send the operations independently",
 		}
-		for i := range b.steps {
-			b.steps[i].refuse = err
-		}
+		b.refuseAll(err)
 		return false
 	}
 	run := hosting.RunOf(ctx)

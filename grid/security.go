@@ -51,8 +51,6 @@ func (b *Batch) permitted(who *access.Who) bool {
 	if err == nil {
 		return true
 	}
-	for i := range b.steps {
-		b.steps[i].refuse = err
-	}
+	b.refuseAll(err)
 	return false
 }

@@ -34,10 +34,11 @@ type txElements struct {
 	editor       structure.Editor
 	kind         structure.Kind
 
-	before []space.Op    // what the transaction has done to the key until then
-	writes [][]byte      // the requests that have changed something
-	lease  time.Duration // if they create the structure
-	renews bool          // the lease of the txEntry is granted afterwards
+	before []space.Op     // what the transaction has done to the key until then
+	writes [][]byte       // the requests that have changed something
+	work   structure.Work // what those have cost
+	lease  time.Duration  // if they create the structure
+	renews bool           // the lease of the txEntry is granted afterwards
 }
 
 // Do runs an operation on a structure in the transaction, as [Batch.Do] would, and returns its result. It takes
@@ -111,6 +112,9 @@ func (tx *Tx) request(x *txEntry, req structure.Request, op *space.Op) (structur
 	if err != nil {
 		return structure.Result{}, err
 	}
+	if structure.Writes(req) && d.work.Exhausted() { // as the commit would refuse it
+		return structure.Result{}, structop.ErrTooManyEdits
+	}
 	a, err := tx.try(x, d, req, op.Value)
 	if err = cmp.Or(err, space.Code(a.Refusal).Err()); err != nil || !a.Result.Changed {
 		if x.present && x.entry.Kind.IsStructure() {
@@ -118,6 +122,7 @@ func (tx *Tx) request(x *txEntry, req structure.Request, op *space.Op) (structur
 		}
 		return a.Result, err
 	}
+	d.work = d.work.Add(a.Result.Work)
 	if d.writes, tx.bytes = append(d.writes, op.Value), tx.bytes+len(op.Value); d.base != 0 {
 		d.tried = append(d.tried, op.Value)
 	}

@@ -77,6 +77,8 @@ type Commands struct {
 	meters   opMeters
 	scripts  scriptCache
 	buffers  sync.Pool // of *pipelineBuffer
+	// scriptsEvicted logs the first eviction of a loaded script.
+	scriptsEvicted sync.Once
 	// scriptTimeout is scriptTime, except in tests, whose results must not depend on the speed of the machine.
 	scriptTimeout time.Duration
 	// forwarded caches the scripts that other members have sent here, apart from those that clients can name.

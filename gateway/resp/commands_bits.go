@@ -15,12 +15,12 @@ import (
 func bitActions() map[string]commandAction {
 	return map[string]commandAction{
 		"bitcount":    {stage: stageBitCount},
-		"bitfield":    {stage: func(cs *connState, c Command) { cs.stageBitField(c, true) }},
+		"bitfield":    {stage: func(cs *connState, c Command) { cs.stageBitField(c, true) }, unbatched: limitBits},
 		"bitfield_ro": {stage: func(cs *connState, c Command) { cs.stageBitField(c, false) }},
 		"bitop":       transactional(combineBits),
 		"bitpos":      {stage: stageBitPos},
 		"getbit":      {stage: stageOneBit},
-		"setbit":      {stage: stageOneBit},
+		"setbit":      {stage: stageOneBit, unbatched: limitBits},
 	}
 }
 
@@ -98,6 +98,7 @@ func (cs *connState) stageBits(c Command, a *argReader, ops []bitfield.Op, sever
 		cs.stageString(c, func(value []byte, _ bool) { cs.writeBitFields(bitfield.Run(value, ops), several) })
 		return
 	}
+	cs.buf.changesBits = true
 	m := space.Mutation{Code: space.MutBits}
 	for _, op := range ops {
 		m.Arg = op.Append(m.Arg)
@@ -282,4 +283,16 @@ func (cs *connState) readString(key []byte) ([]byte, error) {
 		return nil, space.ErrWrongKind
 	}
 	return e.Value, err
+}
+
+// maxOpsBeforeBits is how many operations on the largest values leave room for one more in the budget of a command.
+const maxOpsBeforeBits = 16
+
+// limitBits keeps a pipeline's batch short below space.LevelStrict, where a partition fails a change of bits by
+// itself once the command has used up its budget. It never runs the command.
+func limitBits(cs *connState, _ Command) bool {
+	if cs.batch != nil && cs.batch.Len() >= maxOpsBeforeBits && cs.commands.grid.Router().State().Level < space.LevelStrict {
+		cs.flush()
+	}
+	return false
 }

@@ -91,14 +91,16 @@ type pipelineBuffer struct {
 	reads slotSet
 	// returning counts towards pipelineMaxReturning.
 	returning int
-	last      resolvedCommand
-	elements  elementScratch
+	// changesBits says that the batch has a change of bits.
+	changesBits bool
+	last        resolvedCommand
+	elements    elementScratch
 }
 
 // endBatch resets the bookkeeping for the current batch.
 func (buf *pipelineBuffer) endBatch() {
 	buf.reads.clear()
-	buf.returning = 0
+	buf.returning, buf.changesBits = 0, false
 }
 
 // resolvedCommand caches the table lookup for a command name and argument count. Consecutive
@@ -452,7 +454,6 @@ func (cs *connState) set(key, value []byte) int {
 func (cs *connState) decline(err error) int {
 	at := cs.current().Refuse(err)
 	if buf := cs.declined; buf != nil {
-		buf.places = append(buf.places, at)
 		buf.note(err)
 	}
 	return at

@@ -121,7 +121,7 @@ func expireIf(cs *connState, c Command) {
 		cs.error(refusal)
 		return
 	}
-	cs.update(c.Args[1], func(e *space.Entry) (space.Op, bool, error) {
+	cs.update(c, func(e *space.Entry) (space.Op, bool, error) {
 		left := time.Duration(0)
 		if e.Deadline != space.Never {
 			var err error
@@ -134,7 +134,7 @@ func expireIf(cs *connState, c Command) {
 }
 
 func persist(cs *connState, c Command) {
-	cs.update(c.Args[1], func(e *space.Entry) (space.Op, bool, error) {
+	cs.update(c, func(e *space.Entry) (space.Op, bool, error) {
 		return space.Op{Code: space.OpRenew, Key: c.Args[1], Lease: space.Forever}, e.Deadline != space.Never, nil
 	})
 }
@@ -142,9 +142,9 @@ func persist(cs *connState, c Command) {
 // update is an optimistic read-modify-write: it applies the operation that change returns, and
 // retries if the entry has changed meanwhile. It replies 1, or 0 if the entry is absent or change
 // returns false.
-func (cs *connState) update(key []byte, change func(*space.Entry) (op space.Op, wanted bool, err error)) {
-	for range stepTries {
-		e, ok, err := cs.lookup(key)
+func (cs *connState) update(c Command, change func(*space.Entry) (op space.Op, wanted bool, err error)) {
+	for range optimisticTries {
+		e, ok, err := cs.lookup(c.Args[1])
 		var op space.Op
 		if ok && err == nil {
 			op, ok, err = change(&e)
@@ -158,7 +158,7 @@ func (cs *connState) update(key []byte, change func(*space.Entry) (op space.Op, 
 		cs.replyBool(ok, err)
 		return
 	}
-	cs.error(textTryAgain)
+	cs.queueContended(c)
 }
 
 // leaseLeft returns the remaining lease of an entry of the selected database, which must have a deadline.

@@ -195,7 +195,7 @@ func (cs *connState) rename(c Command, onlyNew bool) {
 		cs.execOneOnOverlay(c)
 		return
 	}
-	for range stepTries {
+	for range optimisticTries {
 		e, write, ok := cs.prepareRename(from, to, onlyNew)
 		if !ok {
 			return
@@ -210,25 +210,19 @@ func (cs *connState) rename(c Command, onlyNew bool) {
 		b := cs.commands.grid.NewAtomicBatch()
 		remove := space.Op{Code: space.OpTake, Space: write.Space, Key: from, Match: e.Version}
 		remove.Label, write.Label = cs.labelOf(&remove), cs.labelOf(&write)
-		take, at := b.Do(remove), b.Do(write)
-		if err := cs.commands.grid.Run(cs.ctx, b); err != nil {
-			cs.fail(err)
+		b.Do(remove)
+		b.Do(write)
+		_ = cs.commands.grid.Run(cs.ctx, b) // Outcome has its error too
+		switch _, err := b.Outcome(); {
+		case err == nil, errors.Is(err, space.ErrExists):
+			cs.renamed(onlyNew, err == nil)
 			return
-		}
-		taken, _ := b.Result(take)
-		switch r, err := b.Result(at); {
-		case err == nil:
-			cs.renamed(onlyNew, true)
-			return
-		case r.Code == space.CodeExists:
-			cs.renamed(onlyNew, false)
-			return
-		case taken.Code != space.CodeConflict && taken.Code != space.CodeNotFound:
+		case !errors.Is(err, space.ErrConflict) && !isNotFound(err):
 			cs.fail(err)
 			return
 		}
 	}
-	cs.error(textTryAgain)
+	cs.queueContended(c)
 }
 
 func (cs *connState) renameWithin(c Command, onlyNew bool) {
@@ -422,8 +416,8 @@ func flushMode(cs *connState, c Command) bool {
 // clearPage is how many entries of a partition one command removes.
 const clearPage = 512
 
-// clearDatabase removes the entries of a database, one partition at a time. It is not atomic, so
-// concurrent writes may survive.
+// clearDatabase removes the entries of a database, each partition by itself. It is not atomic, so
+// keys that are created meanwhile may survive.
 func (cs *connState) clearDatabase(db int) error {
 	id, err := cs.spaceOf(db)
 	switch {
@@ -441,11 +435,11 @@ func (cs *connState) clearSpace(id space.ID) error {
 		left[p] = space.PartitionID(p)
 	}
 	b := cs.commands.grid.NewBatch()
-	cleared := false
+	cleared, ends := false, make([]uint64, len(left)) // the first round tells at which order number each partition ends
 	for len(left) > 0 {
 		b.Reset()
 		for _, p := range left {
-			b.DoIn(p, space.Op{Code: space.OpClear, Space: id, Limit: clearPage})
+			b.DoIn(p, space.Op{Code: space.OpClear, Space: id, Limit: clearPage, Target: ends[p]})
 		}
 		if err := cs.commands.grid.Run(cs.ctx, b); err != nil {
 			return err
@@ -457,7 +451,7 @@ func (cs *connState) clearSpace(id space.ID) error {
 			case err != nil:
 				failed = worseError(failed, err)
 			case r.Count > 0:
-				again, cleared = append(again, p), true
+				again, cleared, ends[p] = append(again, p), true, uint64(r.Version)
 			}
 		}
 		if failed != nil {

@@ -74,6 +74,9 @@ func (cs *connState) writeCopy(db int, key []byte, write space.Op) error {
 	}
 	kind, target := structure.Kind(write.Kind), cs.session.DB()
 	root, _ := structop.Root(write.Kind, write.Value)
+	if root.Elements > structure.MaxEditsTogether {
+		return cs.allOrNothing(structop.ErrTooManyEdits)
+	}
 	err := cs.removeKey(write.Key)
 	for copied, more := 0, true; more && err == nil; more = copied < root.Elements {
 		var r structure.Result

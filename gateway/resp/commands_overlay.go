@@ -28,6 +28,8 @@ const (
 	txnReplyBytes = 64 << 20
 	// overlayLogBytes limits the changelog of an overlay's private partition, which has no reader.
 	overlayLogBytes = 4 << 20
+	// usualReadTime is the part of a read that does not count as waiting, so that very many reads add up.
+	usualReadTime = 5 * time.Millisecond
 )
 
 var (
@@ -61,6 +63,8 @@ type txnOverlay struct {
 	wall time.Time
 	// held is the sum of the copies' peak sizes, which a script is charged for.
 	held int
+	// waited is the time that reads have spent waiting for a leader or a key, which a script is not charged for.
+	waited time.Duration
 }
 
 // entryKey identifies an entry across spaces.
@@ -247,6 +251,7 @@ func (ov *txnOverlay) add(at entryKey, c *entryCopy) {
 
 // copy loads an entry from the backend into the overlay.
 func (ov *txnOverlay) copy(at entryKey) (*entryCopy, error) {
+	defer ov.noteWait(time.Now())
 	c := &entryCopy{wasRead: true}
 	ov.add(at, c)
 	var err error
@@ -274,6 +279,8 @@ func (ov *txnOverlay) copy(at entryKey) (*entryCopy, error) {
 	c.version, c.end = e.Version, e.Deadline
 	return c, nil
 }
+
+func (ov *txnOverlay) noteWait(began time.Time) { ov.waited += max(time.Since(began)-usualReadTime, 0) }
 
 // checkWatch returns errWatched if a watched key has changed.
 func (ov *txnOverlay) checkWatch(w watchedKey) error {
@@ -434,21 +441,10 @@ func (o *singlePartitionTxn) runCommit() error {
 	if o.writes == 0 && o.commit.Len() < 2 {
 		return nil // a single read is already atomic
 	}
-	if err := o.cs.commands.grid.Run(o.cs.ctx, o.commit); err != nil {
-		return err
+	_ = o.cs.commands.grid.Run(o.cs.ctx, o.commit) // Outcome has its error too
+	failed, err := o.commit.Outcome()
+	if failed >= 0 && (errors.Is(err, space.ErrConflict) || errors.Is(err, space.ErrLocked) || isNotFound(err)) {
+		return errTxnConflict
 	}
-	for at := range o.commit.Len() {
-		r, err := o.commit.Result(at)
-		switch r.Code {
-		case space.OK, space.CodeAborted:
-			if err != nil && r.Code == space.OK {
-				return err
-			}
-		case space.CodeConflict, space.CodeNotFound, space.CodeLocked, space.CodeTrimmed:
-			return errTxnConflict
-		default:
-			return err
-		}
-	}
-	return nil
+	return err
 }

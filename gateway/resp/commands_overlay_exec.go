@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/structop"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 )
@@ -55,8 +56,19 @@ func (cs *connState) execOnOverlay(commands []Command, watches []watchedKey) {
 }
 
 // execOneOnOverlay runs one command that must be atomic as its own transaction.
-func (cs *connState) execOneOnOverlay(c Command) {
-	x, err := cs.commit([]Command{c}, nil)
+func (cs *connState) execOneOnOverlay(c Command) { cs.replyOne(cs.commit([]Command{c}, nil)) }
+
+// queueContended runs a command whose compare-and-swap keeps losing as a transaction, which waits for its turn.
+func (cs *connState) queueContended(c Command) {
+	if cs.overlay != nil || cs.inEventual() {
+		cs.error(textTryAgain)
+		return
+	}
+	cs.replyOne(cs.committed(cs.commitAcross([]Command{c}, nil)))
+}
+
+// replyOne replies for a transaction of one command.
+func (cs *connState) replyOne(x *txnReplies, err error) {
 	if err != nil {
 		cs.replyTxnError(err)
 		return
@@ -82,10 +94,13 @@ func (cs *connState) replyTxnError(err error) {
 // the attempt that committed. After an error other than ErrIndeterminate, nothing has taken effect.
 func (cs *connState) commit(commands []Command, watches []watchedKey) (x *txnReplies, err error) {
 	if _, same := cs.locate(commands, watches); same && !cs.hasScript(commands) {
-		x, err = cs.commitInPartition(commands, watches)
-	} else {
-		x, err = cs.commitAcross(commands, watches)
+		return cs.committed(cs.commitInPartition(commands, watches))
 	}
+	return cs.committed(cs.commitAcross(commands, watches))
+}
+
+// committed completes a transaction, unless its commit has failed.
+func (cs *connState) committed(x *txnReplies, err error) (*txnReplies, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -139,7 +154,10 @@ func (cs *connState) commitAcross(commands []Command, watches []watchedKey) (x *
 		x, err = cs.buildOverlay(crossPartitionTxn{tx}, commands, watches)
 		return err
 	})
-	if e, ok := errors.AsType[*space.Error](err); ok && e.Code == space.CodeTooLarge && e.Detail != "" {
+	if e, ok := errors.AsType[*space.Error](err); ok && e.Code == space.CodeTooLarge {
+		if e.Detail == "" { // the overlay has checked the sizes of values, so this is about elements
+			return x, structop.ErrTooManyEdits
+		}
 		err = &space.Error{Code: e.Code, Detail: e.Detail, Hint: "split it; nothing was changed"}
 	}
 	return x, err

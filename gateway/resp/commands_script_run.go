@@ -16,7 +16,8 @@ import (
 const (
 	scriptSteps = 50_000_000
 	scriptBytes = 64 << 20
-	// scriptTime limits the time until its last call of a command, which the steps do not bound.
+	// scriptTime limits the time until its last call of a command, which the steps do not bound. Waits for
+	// a leader or a key do not count; the deadline of the transaction bounds them.
 	scriptTime = 5 * time.Second
 	// commandSteps is the cost of calling a command.
 	commandSteps = 200
@@ -56,6 +57,7 @@ var scriptRunners = sync.Pool{New: func() any {
 func (cs *connState) runScript(s *script, keys, args [][]byte, readOnly bool) {
 	r := scriptRunners.Get().(*scriptRunner)
 	r.scriptRun = scriptRun{cs: cs, readOnly: readOnly, started: time.Now()}
+	cs.overlay.waited = 0
 	r.writer = NewWriter(&r.replies)
 	r.globals.Set(lua.String("KEYS"), listOf(keys))
 	r.globals.Set(lua.String("ARGV"), listOf(args))
@@ -178,7 +180,7 @@ func (r *scriptRunner) call(s *lua.State, args []lua.Value) (reply lua.Value, fa
 	if refusal != "" {
 		return newRecord(s, fieldError, lua.String(refusal)), true
 	}
-	if time.Since(r.started) >= r.cs.commands.scriptTimeout {
+	if time.Since(r.started)-cs.overlay.waited >= r.cs.commands.scriptTimeout {
 		s.Abort(errScriptTime)
 	}
 	out, errorReplies, held := cs.out, len(cs.overlay.errorReplies), cs.overlay.held

@@ -214,17 +214,36 @@ func (cs *connState) writeScript(digest string, source []byte) error {
 	if err != nil {
 		return err
 	}
-	switch n, err := g.CountAll(cs.ctx, def.ID); {
-	case err != nil:
+	n, err := g.CountAll(cs.ctx, def.ID)
+	if err == nil && n >= maxStoredScripts {
+		err = cs.evictScripts(def.ID, cs.partitionOf(def.ID, []byte(digest)), int(n)-maxStoredScripts+1)
+	}
+	if err != nil {
 		return err
-	case n >= maxStoredScripts:
-		return &invalidScriptError{fmt.Sprintf("the grid holds %d loaded scripts and this one was not loaded (use EVAL, or SCRIPT FLUSH)", maxStoredScripts)}
 	}
 	b := g.NewBatch()
 	at := b.Set(def.ID, []byte(digest), source)
 	cs.run(b)
 	_, err = b.Result(at)
 	return err
+}
+
+// evictScripts removes up to n of the oldest scripts in a partition, or in the next one that has any. A refusal
+// instead would let one client stop SCRIPT LOAD for all. Clients load a script again when they get NOSCRIPT.
+func (cs *connState) evictScripts(id space.ID, from space.PartitionID, n int) error {
+	g := cs.commands.grid
+	cs.commands.scriptsEvicted.Do(func() {
+		cs.commands.config.Logger.Warn("SCRIPT LOAD now evicts old scripts; pass data as arguments instead of loading a script for each value", "limit", maxStoredScripts)
+	})
+	for i := range g.Partitions() {
+		b := g.NewBatch()
+		at := b.DoIn(space.PartitionID((int(from)+i)%g.Partitions()), space.Op{Code: space.OpClear, Space: id, Limit: min(n, clearPage)})
+		cs.run(b)
+		if r, err := b.Result(at); err != nil || r.Count > 0 {
+			return err
+		}
+	}
+	return nil
 }
 
 // clearScripts removes the loaded scripts and empties this member's cache.

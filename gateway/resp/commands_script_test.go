@@ -75,7 +75,8 @@ func TestLoadedScriptsAreBounded(t *testing.T) {
 		b.Set(def.ID, []byte(strconv.Itoa(i)), nil)
 	}
 	accesstest.Must(t, h.grid.Run(t.Context(), b))
-	p.expectPrefix(t, "-ERR the grid holds 4096 loaded scripts", "SCRIPT", "LOAD", "return 2")
+	p.check(t, strconv.Quote(digestOf([]byte("return 2"))), "SCRIPT", "LOAD", "return 2")
+	p.check(t, strconv.Itoa(maxStoredScripts), "SPACE.COUNT", scriptSpace)
 	p.check(t, strconv.Quote(first), "SCRIPT", "LOAD", "return 1")
 	for i := range scriptCacheBytes/maxScriptBytes + 2 {
 		h.scripts.add(&script{digest: strconv.Itoa(i), size: maxScriptBytes})

@@ -10,10 +10,6 @@ import (
 
 // SET and related commands, which write strings with conditions and expiries.
 
-// stepTries limits the attempts of a multi-step command whose key other clients keep changing
-// between its steps.
-const stepTries = 64
-
 // setOptions are the options of SET and GETEX.
 type setOptions struct {
 	mode    space.Mode
@@ -220,7 +216,7 @@ func setGet(cs *connState, c Command) {
 		cs.error(refusal)
 		return
 	}
-	cs.exchange(c.Args[1], func(old *space.Entry) (space.Op, bool) {
+	cs.exchange(c, func(old *space.Entry) (space.Op, bool) {
 		if old == nil && o.mode == space.ModeUpdate || old != nil && o.mode == space.ModeInsert {
 			return space.Op{}, false
 		}
@@ -232,11 +228,11 @@ func setGet(cs *connState, c Command) {
 }
 
 func getSet(cs *connState, c Command) {
-	cs.exchange(c.Args[1], func(*space.Entry) (space.Op, bool) { return setOp(c.Args[1], c.Args[2]), true })
+	cs.exchange(c, func(*space.Entry) (space.Op, bool) { return setOp(c.Args[1], c.Args[2]), true })
 }
 
 func getDel(cs *connState, c Command) {
-	cs.exchange(c.Args[1], func(old *space.Entry) (space.Op, bool) {
+	cs.exchange(c, func(old *space.Entry) (space.Op, bool) {
 		return space.Op{Code: space.OpTake, Key: c.Args[1]}, old != nil
 	})
 }
@@ -255,7 +251,7 @@ func getEx(cs *connState, c Command) {
 		cs.flush()
 		return
 	}
-	cs.exchange(c.Args[1], func(old *space.Entry) (space.Op, bool) {
+	cs.exchange(c, func(old *space.Entry) (space.Op, bool) {
 		switch {
 		case old == nil, o.persist && old.Deadline == space.Never:
 			return space.Op{}, false
@@ -279,12 +275,12 @@ func answerRefusal(cs *connState, p *pendingReply) {
 	}
 }
 
-// exchange atomically replies with the string at key and applies the operation that change returns.
+// exchange atomically replies with the string at c's key and applies the operation that change returns.
 // change returns false for no operation, and old is nil if the key is absent. exchange retries if
 // another client changes the key in between.
-func (cs *connState) exchange(key []byte, change func(old *space.Entry) (space.Op, bool)) {
-	for range stepTries {
-		e, ok, err := cs.lookup(key)
+func (cs *connState) exchange(c Command, change func(old *space.Entry) (space.Op, bool)) {
+	for range optimisticTries {
+		e, ok, err := cs.lookup(c.Args[1])
 		switch {
 		case err != nil:
 			cs.fail(err)
@@ -314,7 +310,7 @@ func (cs *connState) exchange(key []byte, change func(old *space.Entry) (space.O
 		}
 		return
 	}
-	cs.error(textTryAgain)
+	cs.queueContended(c)
 }
 
 // runIfUnchanged is a compare-and-swap: it runs op only if the key still matches old, where nil

@@ -27,7 +27,7 @@ import (
 // but a lock or a size limit aborts all of it. With watched keys, or below space.LevelAtomic, it is
 // an atomic batch that starts by checking the watched versions, and any failure aborts it. If a
 // check fails, the reply is null. After any other abort nothing has taken effect, and the
-// transaction runs on an overlay.
+// transaction runs on an overlay. Only [grid.Batch.Outcome] says which of these has happened.
 
 // maxWatchedKeys limits the keys that one session watches.
 const maxWatchedKeys = 1024
@@ -202,7 +202,8 @@ func (cs *connState) transact(commands []Command, watches []watchedKey) bool {
 // effect. An error applies to the whole batch.
 func (cs *connState) runAtomically(b *grid.Batch, joint bool) (failed int, err error) {
 	g := cs.commands.grid
-	joint = joint && g.Router().State().Level >= space.LevelAtomic
+	level := g.Router().State().Level
+	joint = joint && level >= space.LevelAtomic && (level >= space.LevelStrict || !cs.buf.changesBits) // see limitBits
 	switch {
 	case cs.declined.outage != nil:
 		err = cs.declined.outage
@@ -214,30 +215,14 @@ func (cs *connState) runAtomically(b *grid.Batch, joint bool) (failed int, err e
 	if err != nil {
 		return -1, err
 	}
-	failed, aborted := -1, !joint
-	for at := range b.Len() {
-		if cs.declined.has(at) {
-			continue
-		}
-		switch r, err := b.Result(at); {
-		case err == nil:
-		case r.Code == space.CodeAborted:
-			aborted = true
-		case r.Code == space.OK, r.Code == space.CodeLocked:
-			return -1, err
-		case failed < 0:
-			failed = at
-		}
-	}
-	if !aborted {
-		return -1, nil
+	if failed, err = b.Outcome(); failed < 0 || errors.Is(err, space.ErrLocked) {
+		return -1, err
 	}
 	return failed, nil
 }
 
-// declinedOps records the operations of a transaction that failed before they were sent.
+// declinedOps records why operations of a transaction failed before they were sent.
 type declinedOps struct {
-	places []int // indexes in the batch, ascending
 	// outage is the first error that the command itself did not cause, such as a failed lookup of
 	// the database. It fails the whole transaction.
 	outage error
@@ -248,11 +233,6 @@ func (x *declinedOps) note(err error) {
 	if _, refused := errors.AsType[*space.Error](err); !refused && x.outage == nil {
 		x.outage = err
 	}
-}
-
-func (x *declinedOps) has(at int) bool {
-	_, found := slices.BinarySearch(x.places, at)
-	return found
 }
 
 // stageQueued stages a command that MULTI has queued.

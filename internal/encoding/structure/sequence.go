@@ -3,15 +3,15 @@ package structure
 // Budgets of one command, or one query. They bound how long it holds up a partition, at some tenths of a second.
 // A request that starts below them runs to its end.
 const (
-	maxEditsTogether = 4 * MaxEdits
-	maxScanned       = 16 << 20
+	MaxEditsTogether = 4 * MaxEdits
+	MaxScanned       = 16 << 20
 )
 
 // Work is what requests have cost so far.
 type Work struct{ edits, scanned int }
 
 // Exhausted reports whether no further request may start.
-func (w Work) Exhausted() bool { return w.edits >= maxEditsTogether || w.scanned >= maxScanned }
+func (w Work) Exhausted() bool { return w.edits >= MaxEditsTogether || w.scanned >= MaxScanned }
 
 // Add returns the sum.
 func (w Work) Add(other Work) Work { return Work{w.edits + other.edits, w.scanned + other.scanned} }

@@ -74,3 +74,39 @@ func TestLocksBelowLevelAtomic(t *testing.T) {
 		t.Errorf("the keys are %s, want %s", got, want)
 	}
 }
+
+// At the level of every release, a MULTI takes effect once and as a whole, whatever its reads reply.
+func TestMultiAtEarlierLevels(t *testing.T) {
+	for _, release := range []string{"3d75f7a", "1d9831c", "427538a1"} {
+		g := open(t, filepath.Join(unpack(t, "testdata/"+release+".tar.gz"), "data"))
+		t.Cleanup(func() { g.Close() })
+		client, ctx := redisClient(t, g), t.Context()
+		client.Set(ctx, "{u}text", "x", 0)
+		for _, read := range [][]any{{"HGET", "{u}text", "f"}, {"HGETALL", "{u}absent"}, {"HEXISTS", "{u}absent", "f"}, {"LRANGE", "{u}text", 0, -1}} {
+			client.Del(ctx, "{u}n")
+			multi := client.TxPipeline()
+			count, inside := multi.Incr(ctx, "{u}n"), multi.Do(ctx, read...)
+			_, _ = multi.Exec(ctx) // each command has its own error
+			if alone, n := client.Do(ctx, read...), client.Get(ctx, "{u}n"); count.Val() != 1 || n.Val() != "1" || inside.String() != alone.String() {
+				t.Errorf("%s: %v; %v; then %v", release, count, inside, n)
+			}
+		}
+	}
+}
+
+// At the level of 0.5.0, a partition fails single changes of bits once their command has used up its budget.
+// A MULTI and a pipeline succeed as a whole all the same.
+func TestManyBitsAtTheLevelOfTheirRelease(t *testing.T) {
+	g := open(t, filepath.Join(unpack(t, "testdata/427538a1.tar.gz"), "data"))
+	t.Cleanup(func() { g.Close() })
+	client, ctx := redisClient(t, g), t.Context()
+	for key, commands := range map[string]redis.Pipeliner{"multi": client.TxPipeline(), "pipeline": client.Pipeline()} {
+		client.SetBit(ctx, key, 8_000_000, 1)
+		for i := range int64(200) {
+			commands.SetBit(ctx, key, i, 1)
+		}
+		if _, err := commands.Exec(ctx); err != nil || client.BitCount(ctx, key, nil).Val() != 201 {
+			t.Errorf("%v: %v", client.BitCount(ctx, key, nil), err)
+		}
+	}
+}
