@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os/exec"
-	"strings"
 	"syscall"
 )
 
@@ -41,12 +41,11 @@ func measurePeer(ctx context.Context, program, name string, w Workload, l Load) 
 
 func askPeers(ctx context.Context, program string, args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, program, args...) //nolint:gosec // those who measure say which program
-	said := &tail{}
-	cmd.Stderr, cmd.WaitDelay = said, stopTimeout
+	cmd.WaitDelay = stopTimeout
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // it has servers to end
 	out, err := cmd.Output()
-	if err != nil {
-		return nil, fmt.Errorf("%w: %s", err, strings.TrimSpace(said.String()))
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		return nil, fmt.Errorf("%w: %s", err, bytes.TrimSpace(exit.Stderr))
 	}
-	return bytes.TrimSpace(out), nil
+	return bytes.TrimSpace(out), err
 }

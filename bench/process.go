@@ -7,27 +7,20 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"sync"
 	"syscall"
 	"time"
+
+	launcher "github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
-const (
-	// stopTimeout is how long a process may take to end by itself after it was
-	// asked to, before it is killed.
-	stopTimeout = 5 * time.Second
-	// outputMax is how much of a process's last output is kept, for errors.
-	outputMax = 4 << 10
-)
+// stopTimeout is how long a process may take to end by itself after it was
+// asked to, before it is killed.
+const stopTimeout = 5 * time.Second
 
 // process is a server that a run has started, with a folder of its own.
 type process struct {
-	name string
-	cmd  *exec.Cmd
-	dir  string // removed by stop
-	out  *tail
-	done chan struct{} // closed when it has ended
-	err  error         // how it ended; valid after done
+	*launcher.Process
+	dir string // removed by stop
 	// patience is how long stop waits before it kills.
 	patience time.Duration
 }
@@ -47,39 +40,23 @@ func startProcess(name, program string, args func(dir string) []string) (*proces
 	if err != nil {
 		return nil, fmt.Errorf("bench: start %s: %w", name, err)
 	}
-	p := &process{name: name, dir: dir, out: &tail{}, done: make(chan struct{}), patience: stopTimeout}
 	// The process is ended by stop, politely first, where a context would kill it.
 	//nolint:gosec // which program is started is for those to say who measure it
-	p.cmd = exec.CommandContext(context.Background(), path, args(dir)...)
-	p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = dir, p.out, p.out
-	// A child of it that keeps the output open must not hold up the end.
-	p.cmd.WaitDelay = time.Second
-	if err := p.cmd.Start(); err != nil {
-		return nil, errors.Join(fmt.Errorf("bench: start %s: %w", name, err), os.RemoveAll(dir))
+	cmd := exec.CommandContext(context.Background(), path, args(dir)...)
+	cmd.Dir = dir
+	p, err := launcher.StartCommand(name, filepath.Join(dir, "output.log"), cmd)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("bench: %w", err), os.RemoveAll(dir))
 	}
-	go func() {
-		p.err = p.cmd.Wait()
-		close(p.done)
-	}()
-	return p, nil
+	return &process{Process: p, dir: dir, patience: stopTimeout}, nil
 }
 
-func (p *process) pid() int { return p.cmd.Process.Pid }
+func (p *process) pid() int { return p.PID() }
 
 // stop asks the process to end, kills it if it does not, waits for it and
 // removes its folder. How it ended says nothing about what was measured.
 func (p *process) stop() error {
-	select {
-	case <-p.done: // its number may be somebody else's by now
-	default:
-		_ = p.cmd.Process.Signal(syscall.SIGTERM) // fails only if it has just ended
-	}
-	select {
-	case <-p.done:
-	case <-time.After(p.patience):
-		_ = p.cmd.Process.Kill() // as above
-		<-p.done
-	}
+	_ = p.End(syscall.SIGTERM, p.patience)
 	return os.RemoveAll(p.dir)
 }
 
@@ -91,35 +68,11 @@ func (p *process) await(ctx context.Context, ready func(context.Context) error) 
 			return nil
 		}
 		select {
-		case <-p.done:
-			return fmt.Errorf("bench: %s ended at once: %w; its last words: %s", p.name, p.err, p.out)
+		case <-p.Ended():
+			return fmt.Errorf("bench: %s ended at once: %w; its last words: %s", p.Name(), p.Err(), p.Tail())
 		case <-ctx.Done():
-			return fmt.Errorf("bench: %s does not answer: %w; its last words: %s", p.name, err, p.out)
+			return fmt.Errorf("bench: %s does not answer: %w; its last words: %s", p.Name(), err, p.Tail())
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
-}
-
-// tail keeps the end of what is written to it.
-type tail struct {
-	mu struct {
-		sync.Mutex
-		b []byte // at most outputMax
-	}
-}
-
-// Write keeps the last bytes.
-func (t *tail) Write(b []byte) (int, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.mu.b = append(t.mu.b, b[max(0, len(b)-outputMax):]...)
-	t.mu.b = t.mu.b[max(0, len(t.mu.b)-outputMax):]
-	return len(b), nil
-}
-
-// String returns what was kept.
-func (t *tail) String() string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return string(t.mu.b)
 }

@@ -74,9 +74,9 @@ func TestProcessByRelativePath(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	<-p.done
-	if p.err != nil || p.out.String() != "there\n" {
-		t.Errorf("%v, %q", p.err, p.out)
+	<-p.Ended()
+	if p.Err() != nil || p.Logged() != "there\n" {
+		t.Errorf("%v, %q", p.Err(), p.Logged())
 	}
 	if err := p.stop(); err != nil {
 		t.Error(err)
@@ -91,14 +91,14 @@ func TestProcessIsKilled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for p.out.String() == "" {
+	for p.Logged() == "" {
 		time.Sleep(time.Millisecond)
 	}
 	p.patience = 50 * time.Millisecond
 	if err := p.stop(); err != nil {
 		t.Fatal(err)
 	}
-	if p.cmd.ProcessState == nil || p.cmd.ProcessState.Success() {
-		t.Errorf("it ended with %v", p.cmd.ProcessState)
+	if !p.Killed() {
+		t.Errorf("it ended with %v", p.Err())
 	}
 }

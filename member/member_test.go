@@ -3,7 +3,6 @@
 package member_test
 
 import (
-	"bufio"
 	"fmt"
 	"io"
 	"net/http"
@@ -14,10 +13,12 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 func must[T any](v T, err error) T {
@@ -54,20 +55,15 @@ func build(t *testing.T) string {
 
 // start returns when a program is ready.
 func start(t *testing.T, program string, args ...string) (stop func()) {
-	cmd := exec.CommandContext(t.Context(), program, args...)
-	log := must(cmd.StderrPipe())
-	must(0, cmd.Start())
-	t.Cleanup(func() { cmd.Wait() })
-	var said []string
-	for lines := bufio.NewScanner(log); !strings.HasPrefix(lines.Text(), "ready in"); said = append(said, lines.Text()) {
-		if !lines.Scan() {
-			t.Fatalf("it has ended: %q", said)
+	p := must(process.Start("shop", filepath.Join(t.TempDir(), "log"), nil, append([]string{program}, args...)...))
+	t.Cleanup(p.Kill)
+	for !strings.Contains("\n"+p.Logged(), "\nready in") {
+		if time.Sleep(20 * time.Millisecond); !p.Running() {
+			t.Fatalf("it has ended: %s", p.Logged())
 		}
 	}
-	go io.Copy(io.Discard, log)
 	return func() {
-		must(0, cmd.Process.Signal(syscall.SIGTERM))
-		if err := cmd.Wait(); err != nil {
+		if err := p.End(syscall.SIGTERM, 3*time.Minute); err != nil {
 			t.Error(err)
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
 	"github.com/spacegrid/spacegrid/internal/network/cert"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 var standby = flag.Bool("standby", false, "run the test of --after-leave wait")
@@ -37,8 +38,8 @@ func TestAMemberThatHasLeftWaits(t *testing.T) {
 	}))
 	defer first.Close()
 	log := filepath.Join(t.TempDir(), "log")
-	run := func() *lab.Process {
-		return must(lab.Start("sg-1", log, nil, program, "--name", "sg-1", "--dir", dir, "--certs", certs, "--after-leave", "wait",
+	run := func() *process.Process {
+		return must(process.Start("sg-1", log, nil, program, "--name", "sg-1", "--dir", dir, "--certs", certs, "--after-leave", "wait",
 			"--resp", "-", "--http", addrs[2], "--listen", addrs[3], "--gossip", addrs[4], "--join", addrs[1]))
 	}
 	roots := x509.NewCertPool()

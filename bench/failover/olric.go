@@ -12,7 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 // olricMembers is how many members a cluster has.
@@ -31,11 +31,11 @@ type olricMember struct {
 	addr    string
 	command []string
 	log     string
-	process *lab.Process
+	process *process.Process
 }
 
 func (m *olricMember) start() (err error) {
-	m.process, err = lab.Start("olric "+m.addr, m.log, nil, m.command...)
+	m.process, err = process.Start("olric "+m.addr, m.log, nil, m.command...)
 	return err
 }
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 // RedisCluster is three masters with a replica each, everything in memory.
@@ -31,13 +31,13 @@ type redisMember struct {
 	host, port string
 	command    []string
 	log        string
-	process    *lab.Process
+	process    *process.Process
 }
 
 func (m *redisMember) addr() string { return m.host + ":" + m.port }
 
 func (m *redisMember) start() (err error) {
-	m.process, err = lab.Start("redis "+m.addr(), m.log, nil, m.command...)
+	m.process, err = process.Start("redis "+m.addr(), m.log, nil, m.command...)
 	return err
 }
 

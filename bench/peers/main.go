@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/bench"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 const startTimeout = time.Minute
@@ -133,30 +134,30 @@ func (client) Close() error { return nil }
 // servers are the processes of a peer, and their folder.
 type servers struct {
 	program, dir string
-	running      []*exec.Cmd
+	running      []*process.Process
 }
 
 func (s *servers) start(args ...string) error {
 	cmd := exec.Command(s.program, args...)
 	cmd.Dir = s.dir
-	err := cmd.Start()
+	p, err := process.StartCommand(s.program, os.DevNull, cmd)
 	if err == nil {
-		s.running = append(s.running, cmd)
+		s.running = append(s.running, p)
 	}
 	return err
 }
 
 func (s *servers) pids() (pids []int) {
-	for _, cmd := range s.running {
-		pids = append(pids, cmd.Process.Pid)
+	for _, p := range s.running {
+		pids = append(pids, p.PID())
 	}
 	return pids
 }
 
 // close ends them. How they end says nothing about what was measured.
 func (s *servers) close() {
-	for _, cmd := range s.running {
-		_, _ = cmd.Process.Kill(), cmd.Wait()
+	for _, p := range s.running {
+		p.Kill()
 	}
 	_ = os.RemoveAll(s.dir)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/server/serve"
 	"github.com/spacegrid/spacegrid/internal/sys/fdlimit"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 // idleConns is more than a limitedMember has descriptors.
@@ -39,21 +40,15 @@ func startLimitedMember(t *testing.T, name string, flags ...string) *limitedMemb
 		t.Fatal(err)
 	}
 	m := &limitedMember{t, t.TempDir(), addrs[0], addrs[1], addrs[2], addrs[3]}
-	log, err := os.Create(filepath.Join(m.dir, "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
 	args := append([]string{
 		"-c", `ulimit -n 1024 && exec spacegrid serve "$@"`, "sh", "--name", name, "--dir", filepath.Join(m.dir, "data"), "--partitions", "4",
 		"--resp", m.redis, "--http", m.http, "--listen", m.members, "--gossip", m.gossip,
 	}, flags...)
-	c := exec.CommandContext(t.Context(), "sh", args...)
-	c.Stdout, c.Stderr = log, log
-	if err := c.Start(); err != nil {
+	p, err := process.StartCommand(name, filepath.Join(m.dir, "log"), exec.CommandContext(t.Context(), "sh", args...))
+	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = c.Wait() }) // killed with the test's context
+	t.Cleanup(p.Kill)
 	for end := time.Now().Add(scriptPatience); !strings.Contains(m.log(), "ready in"); time.Sleep(scriptPause) {
 		if time.Now().After(end) {
 			t.Fatalf("%s is not ready:\n%s", name, m.log())

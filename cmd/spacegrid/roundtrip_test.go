@@ -13,7 +13,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -28,6 +27,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 var (
@@ -244,9 +244,9 @@ func newTrip(t *testing.T) *trip {
 	addrs, err := lab.FreePorts(t.Context(), portsPerMember)
 	x.must(err)
 	x.http, x.peer = addrs[1], addrs[2]
-	member := exec.CommandContext(t.Context(), "spacegrid", "dev", "--partitions=4", "--resp", addrs[0], "--http", x.http, "--listen", x.peer, "--gossip", addrs[3])
-	x.must(member.Start())
-	t.Cleanup(func() { member.Wait() })
+	member, err := process.Start("member", os.DevNull, nil, "spacegrid", "dev", "--partitions=4", "--resp", addrs[0], "--http", x.http, "--listen", x.peer, "--gossip", addrs[3])
+	x.must(err)
+	t.Cleanup(member.Kill)
 	x.says("query", "default", "--allow-scan")
 	x.g, err = grid.Dial(t.Context(), x.peer)
 	x.must(err)

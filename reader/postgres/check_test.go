@@ -13,6 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/sys/ports"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 // createdQuery counts the slots and publications of the database.
@@ -175,9 +176,9 @@ func TestPooler(t *testing.T) {
 	}
 	file := filepath.Join(t.TempDir(), "pgbouncer.ini")
 	f.must(os.WriteFile(file, []byte(settings), 0o600))
-	pooler := exec.CommandContext(t.Context(), program, file)
-	f.must(pooler.Start())
-	t.Cleanup(func() { pooler.Wait() })
+	pooler, err := process.Start("pgbouncer", file+".log", nil, program, file)
+	f.must(err)
+	t.Cleanup(pooler.Kill)
 	f.dsn += " host=127.0.0.1 port=" + port
 	f.eventually("PgBouncer", func() bool {
 		conn, err := pgx.Connect(t.Context(), f.dsn)

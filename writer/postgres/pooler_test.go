@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 	"github.com/spacegrid/spacegrid/writer/postgres"
 )
 
@@ -39,12 +40,14 @@ func pgBouncer(t *testing.T, dsn, mode string) string {
 	if err := os.WriteFile(file, []byte(settings), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(t.Context(), program, file)
-	cmd.Stderr = t.Output()
-	if err := cmd.Start(); err != nil {
+	pooler, err := process.Start("pgbouncer", file+".log", nil, program, file)
+	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { cmd.Wait() })
+	t.Cleanup(func() {
+		pooler.Kill()
+		t.Log(pooler.Tail())
+	})
 	dsn = fmt.Sprintf("%s host=127.0.0.1 port=%d", dsn, port)
 	eventually(t, "PgBouncer", func() bool {
 		conn, err := pgx.Connect(t.Context(), dsn)

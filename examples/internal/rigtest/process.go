@@ -1,16 +1,16 @@
 package rigtest
 
 import (
-	"bytes"
-	"context"
-	"os"
+	"fmt"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/sys/ports"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 // patience is how long the rig waits for what has to happen.
@@ -57,55 +57,46 @@ func FreeAddrs(t *testing.T, n int) []string {
 
 // Process is a program that can be ended and started again. It ends with the test.
 type Process struct {
-	t    *testing.T
-	args []string
-	log  string // of its present life
-	cmd  *exec.Cmd
+	t     *testing.T
+	args  []string
+	life  *process.Process // the latest, with a log of its own
+	ended bool             // end was called for it
 }
 
 // Start starts a program.
 func Start(t *testing.T, args ...string) *Process {
-	p := &Process{t: t, args: args, log: filepath.Join(t.TempDir(), "log")}
+	p := &Process{t: t, args: args}
 	p.start()
 	t.Cleanup(func() {
 		p.end(syscall.SIGKILL)
-		if log := p.said(); t.Failed() {
-			t.Logf("the end of the log of %v:\n%s", args[1:], log[max(0, len(log)-2000):])
+		if t.Failed() {
+			t.Logf("the end of the log of %v:\n%s", args[1:], p.life.Tail())
 		}
 	})
 	return p
 }
 
 func (p *Process) start() {
-	log, err := os.Create(p.log)
+	life, err := process.Start(fmt.Sprint(p.args[1:]), filepath.Join(p.t.TempDir(), "log"), nil, p.args...)
 	Check(p.t, err)
-	defer log.Close()
-	p.cmd = exec.CommandContext(context.Background(), p.args[0], p.args[1:]...) //nolint:gosec // what the test has built
-	p.cmd.Stderr = log
-	Check(p.t, p.cmd.Start())
-}
-
-func (p *Process) said() []byte {
-	log, err := os.ReadFile(p.log)
-	Check(p.t, err)
-	return log
+	p.life, p.ended = life, false
 }
 
 // AwaitReady waits until the process says that it is.
 func (p *Process) AwaitReady() {
 	Await(p.t, "a process is ready", func() bool {
-		return bytes.Contains(p.said(), []byte("ready in ")) || bytes.Contains(p.said(), []byte("ready at "))
+		log := p.life.Logged()
+		return strings.Contains(log, "ready in ") || strings.Contains(log, "ready at ")
 	})
 }
 
 // end sends a signal and waits. One that is asked to stop has ten seconds, and must not fail.
 func (p *Process) end(signal syscall.Signal) {
-	process := p.cmd.Process
-	if process.Signal(signal) != nil {
-		return // it was ended before
+	if p.ended {
+		return
 	}
-	defer time.AfterFunc(10*time.Second, func() { _ = process.Kill() }).Stop()
-	if err := p.cmd.Wait(); err != nil && (signal != syscall.SIGKILL || p.cmd.ProcessState.Exited()) {
-		p.t.Errorf("%v: %v\n%s", p.args[1:], err, p.said())
+	p.ended = true
+	if err := p.life.End(signal, 10*time.Second); err != nil {
+		p.t.Error(err)
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -29,12 +30,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/spacegrid/spacegrid/internal/sys/ports"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 const (
 	jars     = "../../../bin/kafka" // filled by `make kafka-jars`
-	Patience = 3 * time.Minute   // for anything that a test waits for
-	password = "correct-horse"   // of every user
+	Patience = 3 * time.Minute      // for anything that a test waits for
+	password = "correct-horse"      // of every user
 )
 
 // serverProperties describe one process that is both broker and controller. Clients of the plain and
@@ -73,7 +75,7 @@ type Server struct {
 	dir                 string // has cert.pem and key.pem, which serve as authority, server and client
 	Plain, sasl, mutual string // the addresses of the listeners
 	admin               *kgo.Client
-	cmd                 *exec.Cmd
+	process             *process.Process
 }
 
 var shared struct {
@@ -123,7 +125,7 @@ func java(ctx context.Context, args ...string) *exec.Cmd {
 		flags = append(flags, "-XX:TieredStopAtLevel=1")
 	}
 	cmd := exec.CommandContext(ctx, "java", append(flags, args...)...)
-	cmd.SysProcAttr = endWithParent()
+	cmd.SysProcAttr = process.EndWithParent(syscall.SIGKILL)
 	return cmd
 }
 
@@ -178,21 +180,16 @@ func selfSigned() (cert, key []byte, err error) {
 
 // Start runs the broker and waits until it answers.
 func (s *Server) Start() error {
-	log, err := os.Create(s.path("log"))
+	ctx, cancel := context.WithTimeout(context.Background(), Patience)
+	defer cancel()
+	p, err := process.StartCommand("kafka", s.path("log"), java(context.Background(), "kafka.Kafka", s.path("server.properties")))
 	if err != nil {
 		return err
 	}
-	defer log.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), Patience)
-	defer cancel()
-	s.cmd = java(context.Background(), "kafka.Kafka", s.path("server.properties"))
-	s.cmd.Stdout, s.cmd.Stderr = log, log
-	if err := s.cmd.Start(); err != nil {
-		return err
-	}
+	s.process = p
 	for s.admin.Ping(ctx) != nil {
-		if out, _ := os.ReadFile(log.Name()); ctx.Err() != nil || bytes.Contains(out, []byte("Exiting Kafka")) {
-			return fmt.Errorf("the broker did not start:\n%s", out)
+		if ctx.Err() != nil || !p.Running() {
+			return fmt.Errorf("the broker did not start:\n%s", p.Logged())
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
@@ -201,9 +198,8 @@ func (s *Server) Start() error {
 
 // Kill ends the broker with SIGKILL.
 func (s *Server) Kill() {
-	if s.cmd != nil && s.cmd.Process != nil {
-		s.cmd.Process.Kill()
-		s.cmd.Wait()
+	if s.process != nil {
+		s.process.Kill()
 	}
 }
 

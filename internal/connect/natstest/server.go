@@ -5,7 +5,6 @@ package natstest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/sys/ports"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 // patience limits every wait for the server.
@@ -42,9 +42,9 @@ type Server struct {
 	// Addr is its host and port.
 	Addr string
 
-	t   testing.TB
-	dir string
-	cmd *exec.Cmd
+	t       testing.TB
+	dir     string
+	process *process.Process
 }
 
 // Start starts a server and waits until it accepts connections. config is added to its configuration
@@ -56,7 +56,7 @@ func Start(t testing.TB, config, jetstream string) *Server {
 		t.Fatal(err)
 	}
 	s := &Server{Addr: addrs[0], t: t, dir: t.TempDir()}
-	config = fmt.Sprintf("listen: %q\nlog_file: %q\njetstream {\nstore_dir: %q\n%s\n}\n%s\n", s.Addr, filepath.Join(s.dir, "log"), s.dir, jetstream, config)
+	config = fmt.Sprintf("listen: %q\njetstream {\nstore_dir: %q\n%s\n}\n%s\n", s.Addr, s.dir, jetstream, config)
 	if err := os.WriteFile(filepath.Join(s.dir, "config"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -70,9 +70,8 @@ func (s *Server) URL() string { return "nats://" + s.Addr }
 
 // Kill ends the server with SIGKILL, if it runs, and waits for it.
 func (s *Server) Kill() {
-	if s.cmd != nil {
-		_ = errors.Join(s.cmd.Process.Kill(), s.cmd.Wait()) // Wait reports the signal
-		s.cmd = nil
+	if s.process != nil {
+		s.process.Kill()
 	}
 }
 
@@ -84,11 +83,9 @@ func (s *Server) Restart() {
 		s.t.Fatalf("build nats-server: %v", err)
 	}
 	cmd := exec.CommandContext(s.t.Context(), path, "-c", filepath.Join(s.dir, "config")) //nolint:gosec // built above
-	cmd.Stderr = os.Stderr
-	if err := cmd.Start(); err != nil {
+	if s.process, err = process.StartCommand("nats-server", filepath.Join(s.dir, "log"), cmd); err != nil {
 		s.t.Fatal(err)
 	}
-	s.cmd = cmd
 	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
 		nc, err := new(net.Dialer).DialContext(s.t.Context(), "tcp", s.Addr)
 		if err == nil {
@@ -96,8 +93,7 @@ func (s *Server) Restart() {
 			return
 		}
 		if time.Now().After(deadline) {
-			log, _ := os.ReadFile(filepath.Join(s.dir, "log"))
-			s.t.Fatalf("nats-server does not start: %v\n%s", err, log)
+			s.t.Fatalf("nats-server does not start: %v\n%s", err, s.process.Tail())
 		}
 	}
 }

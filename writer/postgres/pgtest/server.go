@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -21,13 +20,13 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/spacegrid/spacegrid/internal/sys/ports"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 const (
 	startLimit = 30 * time.Second // for a server to accept connections, recovery included
 	stopLimit  = 20 * time.Second // for a server to end after it was told to
 	probePause = 10 * time.Millisecond
-	logTail    = 4096 // bytes of the server's log in an error
 )
 
 // Server is a running PostgreSQL. Its methods may be called concurrently, those
@@ -39,8 +38,7 @@ type Server struct {
 	port  int
 	next  atomic.Int64 // number of the next database
 
-	cmd  *exec.Cmd
-	done chan struct{} // closed when the process has ended
+	process *process.Process // the latest; nil before the first
 }
 
 // Start runs a new server and fails if it does not accept connections soon. The
@@ -124,8 +122,7 @@ func freePort(ctx context.Context) (int, error) {
 // prepare makes cmd run as the server's user and end with the test's process.
 func (s *Server) prepare(cmd *exec.Cmd) {
 	cmd.Dir = s.dir
-	cmd.SysProcAttr = &syscall.SysProcAttr{}
-	endWithParent(cmd.SysProcAttr)
+	cmd.SysProcAttr = process.EndWithParent(syscall.SIGQUIT)
 	if s.owner != nil {
 		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: s.owner.uid, Gid: s.owner.gid}
 	}
@@ -134,32 +131,14 @@ func (s *Server) prepare(cmd *exec.Cmd) {
 // Restart starts a server that was stopped and waits until it accepts
 // connections; what it finds after a crash it recovers first.
 func (s *Server) Restart() error {
-	log, err := os.OpenFile(s.log(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	defer log.Close()
 	// It is ended by Kill, Stop or Close.
 	cmd := exec.CommandContext(context.Background(), filepath.Join(s.bin, "postgres"), "-D", s.data()) //nolint:gosec // as in create
 	s.prepare(cmd)
-	cmd.Stdout, cmd.Stderr = log, log
-	started, done := make(chan error), make(chan struct{})
-	go func() {
-		// A child that is to end with its parent ends with the thread that
-		// started it: the thread has to stay.
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		defer close(done)
-		err := cmd.Start()
-		started <- err
-		if err == nil {
-			_ = cmd.Wait() // how it ended is in its log
-		}
-	}()
-	if err := <-started; err != nil {
+	p, err := process.StartCommand("postgres", s.log(), cmd)
+	if err != nil {
 		return fmt.Errorf("pgtest: %w", err)
 	}
-	s.cmd, s.done = cmd, done
+	s.process = p
 	return s.ready()
 }
 
@@ -173,21 +152,13 @@ func (s *Server) ready() error {
 			return conn.Close(ctx)
 		}
 		select {
-		case <-s.done:
-			return fmt.Errorf("pgtest: the server ended at once:\n%s", s.logEnd())
+		case <-s.process.Ended():
+			return fmt.Errorf("pgtest: the server ended at once:\n%s", s.process.Tail())
 		case <-ctx.Done():
-			return fmt.Errorf("pgtest: the server does not answer: %w\n%s", err, s.logEnd())
+			return fmt.Errorf("pgtest: the server does not answer: %w\n%s", err, s.process.Tail())
 		case <-time.After(probePause):
 		}
 	}
-}
-
-func (s *Server) logEnd() []byte {
-	b, err := os.ReadFile(s.log())
-	if err != nil {
-		return []byte(err.Error())
-	}
-	return b[max(0, len(b)-logTail):]
 }
 
 // DSN returns the connection string of a database of the server, through its
@@ -241,12 +212,7 @@ func (s *Server) Save() (restore func() error, err error) {
 
 // Running reports whether the server has not ended.
 func (s *Server) Running() bool {
-	select {
-	case <-s.done:
-		return false
-	default:
-		return true
-	}
+	return s.process.Running()
 }
 
 // Kill ends the server as a crash does: every connection is cut, transactions
@@ -259,23 +225,14 @@ func (s *Server) Kill() error { return s.stop(syscall.SIGQUIT) }
 func (s *Server) Stop() error { return s.stop(syscall.SIGINT) }
 
 func (s *Server) stop(how syscall.Signal) error {
-	if s.cmd == nil {
+	if s.process == nil || !s.process.Running() {
 		return nil
 	}
-	select {
-	case <-s.done:
-		return nil
-	default:
+	// Any exit status will do, as long as the server ends by itself.
+	if err := s.process.End(how, stopLimit); err != nil && (s.process.Running() || s.process.Killed()) {
+		return fmt.Errorf("pgtest: %w", err)
 	}
-	if err := s.cmd.Process.Signal(how); err != nil {
-		return err
-	}
-	select {
-	case <-s.done:
-		return nil
-	case <-time.After(stopLimit):
-		return fmt.Errorf("pgtest: the server does not end:\n%s", s.logEnd())
-	}
+	return nil
 }
 
 // Close ends the server and removes its folder. It is safe to call twice.

@@ -171,7 +171,7 @@ func TestClaimHasOneHolder(t *testing.T) {
 	r.awaitAlarm(autoscale.AlarmAway, false)
 	r.must(first.Process.Signal(syscall.SIGCONT))
 	first.awaitLine("another provisioner holds the claim")
-	if n := len(r.pids()); n != 3 || strings.Count(second.output(), "adopted worker") != 2 {
+	if n := len(r.pids()); n != 3 || strings.Count(second.Logged(), "adopted worker") != 2 {
 		t.Fatalf("%d processes", n)
 	}
 	r.expect("unit scale app --min 1 --max 2 --for 1h", 0, "until")

@@ -23,6 +23,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
@@ -129,42 +130,34 @@ func (r *rig) expect(line string, status int, text string) {
 
 // provisioner is a running "unit run".
 type provisioner struct {
-	*exec.Cmd
-	r   *rig
-	log string
+	*process.Process
+	r     *rig
+	ended bool // end was called
 }
 
 func (r *rig) run(flags string) *provisioner {
-	out, err := os.CreateTemp(r.dir, "run-*.log")
+	started, err := process.StartCommand("unit run", filepath.Join(r.TempDir(), "log"), r.command("unit run app.yaml "+flags))
 	r.must(err)
-	defer out.Close()
-	p := &provisioner{r.command("unit run app.yaml " + flags), r, out.Name()}
-	p.Stderr = out
-	r.must(p.Start())
+	p := &provisioner{Process: started, r: r}
 	r.Cleanup(func() {
-		if p.ProcessState == nil {
-			p.Process.Signal(syscall.SIGCONT)
+		if !p.ended {
+			p.Signal(syscall.SIGCONT)
 			p.end(syscall.SIGINT)
 		}
-		r.Log(p.output())
+		r.Log(p.Logged())
 	})
 	return p
 }
 
-func (p *provisioner) output() string {
-	text, _ := os.ReadFile(p.log)
-	return string(text)
-}
-
 func (p *provisioner) awaitLine(text string) {
 	p.r.Helper()
-	p.r.await(text, func() bool { return strings.Contains(p.output(), text) })
+	p.r.await(text, func() bool { return strings.Contains(p.Logged(), text) })
 }
 
 func (p *provisioner) end(signal syscall.Signal) {
-	p.Process.Signal(signal)
-	if err := p.Wait(); err != nil && signal != syscall.SIGKILL {
-		p.r.Errorf("unit run: %v", err)
+	p.ended = true
+	if err := p.End(signal, patience); err != nil {
+		p.r.Error(err)
 	}
 }
 

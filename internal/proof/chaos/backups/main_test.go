@@ -21,6 +21,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 const (
@@ -58,7 +59,7 @@ func await(t testing.TB, what string, done func(context.Context) error) {
 type s3Server struct {
 	dir, addr string
 	command   []string
-	process   *lab.Process
+	process   *process.Process
 	client    *minio.Client
 }
 
@@ -84,7 +85,7 @@ func startS3(t testing.TB) *s3Server {
 	s.addr = addrs[0]
 	s.client, err = minio.New(s.addr, &minio.Options{Creds: credentials.NewStaticV4(accessKey, secretKey, ""), MaxRetries: 1})
 	must(t, err)
-	s.process, err = lab.Start("weed", filepath.Join(s.dir, "weed.log"), nil, s.command...)
+	s.process, err = process.Start("weed", filepath.Join(s.dir, "weed.log"), nil, s.command...)
 	must(t, err)
 	t.Cleanup(func() {
 		if s.process.Kill(); t.Failed() {

@@ -121,8 +121,7 @@ func cutOff(t *testing.T, all []*process, round int, count func(error)) time.Dur
 		t.Fatal("the user is not served to begin with")
 	}
 	users := desk.admin("user list")
-	killed.cmd.Process.Kill()
-	killed.cmd.Wait()
+	killed.child.Kill()
 	// The command waits for the dead member. The time counts from when the others have agreed.
 	command := desk.command([]string{"user disable " + name, "user revoke " + name + " write:default"}[round%2])
 	gone := time.Now()

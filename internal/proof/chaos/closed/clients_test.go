@@ -15,12 +15,14 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/spacegrid/spacegrid/grid"
+	launcher "github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 // Clients log in over TLS with user and password as they would anywhere. Each writes a key of its
@@ -79,9 +81,9 @@ func (p *process) browse(address string, told <-chan string) string {
 	cmd := exec.Command("chromium", "--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking", "--no-proxy-server",
 		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--user-data-dir="+p.TempDir(),
 		"--ignore-certificate-errors-spki-list="+base64.StdEncoding.EncodeToString(key[:]), address)
-	must(p, cmd.Start())
-	defer cmd.Wait()
-	defer cmd.Process.Signal(os.Interrupt)
+	browser, err := launcher.StartCommand("chromium", os.DevNull, cmd)
+	must(p, err)
+	defer browser.End(syscall.SIGINT, time.Minute)
 	select {
 	case said := <-told:
 		said, _ = url.QueryUnescape(said)

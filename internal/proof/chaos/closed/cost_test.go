@@ -78,7 +78,7 @@ func TestWrongPasswords(t *testing.T) {
 
 // processorTime returns the nanoseconds for which the threads of the process have run.
 func (p *process) processorTime() (sum float64) {
-	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", p.cmd.Process.Pid))
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", p.child.PID()))
 	for _, file := range threads {
 		var ns float64
 		fmt.Sscan(string(p.read(file)), &ns)

@@ -25,6 +25,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
 	"github.com/spacegrid/spacegrid/internal/sys/ports"
+	launcher "github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 var (
@@ -43,7 +44,7 @@ type process struct {
 	dir                      string
 	resp, http, peer, gossip string
 	line                     []string
-	cmd                      *exec.Cmd
+	child                    *launcher.Process
 }
 
 func place(t *testing.T) *process {
@@ -62,17 +63,16 @@ func (p *process) serve(program string, flags ...string) *process {
 }
 
 func (p *process) start(line ...string) *process {
-	cmd, log := exec.Command(line[0], line[1:]...), new(bytes.Buffer)
-	p.line, p.cmd, cmd.Stderr = line, cmd, log
-	must(p, cmd.Start())
+	child, err := launcher.Start(line[1], filepath.Join(p.TempDir(), "log"), nil, line...)
+	must(p, err)
+	p.line, p.child = line, child
 	p.Cleanup(func() {
-		cmd.Process.Kill()
-		cmd.Wait()
-		if strings.Contains(log.String(), password) || strings.Contains(log.String(), "sgt_") {
+		child.Kill()
+		if log := child.Logged(); strings.Contains(log, password) || strings.Contains(log, "sgt_") {
 			p.Error("a secret is in the log")
 		}
 		if p.Failed() {
-			p.Logf("%v:\n%s", line, log.Bytes()[max(0, log.Len()-1500):])
+			p.Logf("%v:\n%s", line, child.Tail())
 		}
 	})
 	return p

@@ -24,7 +24,7 @@ func (m *Member) Pause(ctx context.Context) error {
 	if err := p.Signal(syscall.SIGSTOP); err != nil {
 		return err
 	}
-	return Poll(ctx, freezeTime, "freeze "+m.name, func(context.Context) error { return p.frozen() })
+	return Poll(ctx, freezeTime, "freeze "+m.name, func(context.Context) error { return frozen(p) })
 }
 
 // Resume lets a frozen member go on.
@@ -42,16 +42,16 @@ func (m *Member) Frozen() error {
 	if p == nil {
 		return fmt.Errorf("lab: member %s was never started", m.name)
 	}
-	return p.frozen()
+	return frozen(p)
 }
 
-func (p *Process) frozen() error {
+func frozen(p *Process) error {
 	threads, err := filepath.Glob("/proc/" + strconv.Itoa(p.PID()) + "/task/*/stat")
 	if err != nil {
 		return err
 	}
 	if len(threads) == 0 {
-		return fmt.Errorf("lab: %s has ended", p.name)
+		return fmt.Errorf("lab: %s has ended", p.Name())
 	}
 	for _, path := range threads {
 		b, err := os.ReadFile(path)
@@ -63,7 +63,7 @@ func (p *Process) frozen() error {
 		}
 		// The state is behind the name, which is in brackets and may have any in it.
 		if state := bytes.Fields(b[bytes.LastIndexByte(b, ')')+1:])[0]; string(state) != "T" && string(state) != "t" {
-			return fmt.Errorf("lab: a thread of %s is in state %s", p.name, state)
+			return fmt.Errorf("lab: a thread of %s is in state %s", p.Name(), state)
 		}
 	}
 	return nil

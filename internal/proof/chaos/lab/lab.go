@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/internal/network/wire"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 const (
@@ -205,7 +206,7 @@ func (l *Lab) Majority() int { return len(l.members)/2 + 1 }
 // Start runs a program beside the members; it ends with the lab at the latest. Its
 // standard error goes to a file of the lab's folder.
 func (l *Lab) Start(name string, command ...string) (*Process, error) {
-	p, err := Start(name, filepath.Join(l.config.Folder, name+".log"), nil, command...)
+	p, err := process.Start(name, filepath.Join(l.config.Folder, name+".log"), nil, command...)
 	if err == nil {
 		l.all.add(p)
 	}
@@ -244,7 +245,7 @@ func (l *Lab) Kill(members ...*Member) {
 	for _, m := range members {
 		if p := m.Process(); p != nil {
 			// The one error there can be is that it has ended already.
-			_ = p.cmd.Process.Kill()
+			_ = p.Signal(os.Kill)
 		}
 	}
 	for _, m := range members {

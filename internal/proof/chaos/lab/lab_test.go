@@ -275,35 +275,3 @@ func TestOpenRefuses(t *testing.T) {
 		}
 	}
 }
-
-// A process is seen to its end, whatever that is.
-func TestProcess(t *testing.T) {
-	log := filepath.Join(t.TempDir(), "log")
-	run := func(script string) *lab.Process {
-		p, err := lab.Start("script", log, []string{"WORD=hello"}, "sh", "-c", script)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(p.Kill)
-		return p
-	}
-	if lines, err := run("echo $WORD; echo there").Output(t.Context()); err != nil || strings.Join(lines, " ") != "hello there" {
-		t.Errorf("%q, %v", lines, err)
-	}
-	if _, err := run("echo no good >&2; exit 3").Output(t.Context()); err == nil || !strings.Contains(err.Error(), "no good") {
-		t.Errorf("a bad end: %v", err)
-	}
-	polite := run("trap 'exit 0' TERM; echo ready; while :; do sleep 0.01; done")
-	if err := errors.Join(polite.AwaitLine(t.Context(), "ready"), polite.Stop()); err != nil {
-		t.Errorf("stopped: %v", err)
-	}
-	p := run("sleep 60")
-	if p.Kill(); !p.Killed() || p.Running() {
-		t.Error("it was not killed")
-	}
-	if p := run("cat; echo over"); p.Dismiss() != nil {
-		t.Error("its input could not be closed")
-	} else if lines, err := p.Output(t.Context()); err != nil || len(lines) != 1 {
-		t.Errorf("it went on without input: %q, %v", lines, err)
-	}
-}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 // askTime bounds one question to one member.
@@ -143,7 +144,7 @@ func (m *Member) Start(more ...string) error {
 		return err
 	}
 	c := &m.lab.config
-	p, err := Start(m.name, filepath.Join(c.Folder, m.name+".log"), c.Env, slices.Concat([]string{m.binary}, m.command, more)...)
+	p, err := process.Start(m.name, filepath.Join(c.Folder, m.name+".log"), c.Env, slices.Concat([]string{m.binary}, m.command, more)...)
 	if err != nil {
 		return err
 	}
@@ -178,7 +179,7 @@ func (m *Member) Died() error {
 	case p.Running():
 		return nil
 	}
-	return fmt.Errorf("lab: member %s ended: %w: %s", m.name, errors.Join(ErrEnded, p.err), p.Tail())
+	return fmt.Errorf("lab: member %s ended: %w: %s", m.name, errors.Join(ErrEnded, p.Err()), p.Tail())
 }
 
 // ErrEnded is there because a process may end well when it should not end at all.

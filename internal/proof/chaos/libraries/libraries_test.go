@@ -17,6 +17,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 // selectEnv is a regular expression for the names of the libraries to run. Without it, the tests are
@@ -98,8 +99,8 @@ func must(t *testing.T, err error) {
 }
 
 // start starts a process that ends with the test at the latest.
-func start(t *testing.T, name string, env []string, command ...string) *lab.Process {
-	p, err := lab.Start(name, filepath.Join(t.TempDir(), "log"), env, command...)
+func start(t *testing.T, name string, env []string, command ...string) *process.Process {
+	p, err := process.Start(name, filepath.Join(t.TempDir(), "log"), env, command...)
 	must(t, err)
 	t.Cleanup(func() {
 		_ = p.Stop()
@@ -111,7 +112,7 @@ func start(t *testing.T, name string, env []string, command ...string) *lab.Proc
 }
 
 // start starts the library's driver.
-func (l library) start(t *testing.T, address string, args ...string) *lab.Process {
+func (l library) start(t *testing.T, address string, args ...string) *process.Process {
 	source, dir, err := l.language.paths()
 	must(t, err)
 	script := `cd "$INSTALLED" && ` + l.language.driver + ` "$@"`

@@ -177,7 +177,7 @@ func kills(t *testing.T, base setup) {
 	s.awaitProcesses(20, 20)
 	s.await("the new provisioner has every process", func(ctx context.Context) error {
 		status, err := unitstore.Status(ctx, s.grid, unitName)
-		if err != nil || status.PID != s.provisioner.Process.Pid {
+		if err != nil || status.PID != s.provisioner.PID() {
 			return errors.Join(errors.New("it has not taken over"), err)
 		}
 		running := s.processes()

@@ -20,6 +20,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/admin/unitload"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/sys/ports"
+	launcher "github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 const (
@@ -54,7 +55,7 @@ type rig struct {
 	dir          string
 	portBase     int
 	releasePorts func()
-	provisioner  *exec.Cmd // nil if none runs
+	provisioner  *launcher.Process // nil if none runs
 }
 
 // openRig starts the provisioner, waits for its members and fills the catalogue. Close the rig even after an
@@ -137,19 +138,10 @@ func (r *rig) command(ctx context.Context, args ...string) *exec.Cmd {
 	return c
 }
 
-func (r *rig) startProvisioner() error {
-	log, err := os.OpenFile(filepath.Join(r.dir, "provisioner.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	defer log.Close()
+func (r *rig) startProvisioner() (err error) {
 	c := r.command(context.Background(), child("unit", "run", r.file())...)
-	c.Stdout, c.Stderr = log, log
-	if err := c.Start(); err != nil {
-		return err
-	}
-	r.provisioner = c
-	return nil
+	r.provisioner, err = launcher.StartCommand("the provisioner", filepath.Join(r.dir, "provisioner.log"), c)
+	return err
 }
 
 func (r *rig) provisionerLog() string {
@@ -164,12 +156,7 @@ func (r *rig) stopProvisioner(signal syscall.Signal) error {
 		return nil
 	}
 	r.provisioner = nil
-	defer time.AfterFunc(patience, func() { _ = c.Process.Kill() }).Stop() // Wait reports it
-	_ = c.Process.Signal(signal)                                           // likewise if it has ended
-	if err := c.Wait(); err != nil && signal != syscall.SIGKILL {
-		return fmt.Errorf("the provisioner: %w\n%s", err, r.provisionerLog())
-	}
-	return nil
+	return c.End(signal, patience)
 }
 
 // instances returns the number of instances that the grid knows.
