@@ -17,13 +17,13 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/sys/version"
 )
 
 var (
-	helm      = flag.String("helm", "", "the helm program")
-	spacegrid = flag.String("spacegrid", "", "the spacegrid program")
-	update    = flag.Bool("update", false, "write spacegrid.yaml")
+	helm   = flag.String("helm", "", "the helm program")
+	update = flag.Bool("update", false, "write spacegrid.yaml")
 )
 
 const plainHeader = `# Spacegrid for kubectl and kustomize: docs/kubernetes.md. It needs the namespace spacegrid, and in
@@ -33,6 +33,13 @@ const plainHeader = `# Spacegrid for kubectl and kustomize: docs/kubernetes.md. 
 
 // everything turns on each optional part of the chart.
 var everything = []string{"--values", "testdata/everything.yaml"}
+
+func TestMain(m *testing.M) {
+	if flag.Parse(); *helm != "" {
+		os.Exit(binarytest.Share(m.Run))
+	}
+	m.Run()
+}
 
 // objects holds rendered documents by KIND/NAME.
 type objects map[string]any
@@ -121,10 +128,10 @@ func TestChartPassesTheChecks(t *testing.T) {
 		must(t, err)
 		file := filepath.Join(t.TempDir(), "spacegrid.yaml")
 		must(t, os.WriteFile(file, []byte(render(t, flags...).at("ConfigMap/spacegrid", "data spacegrid.yaml").(string)), 0o644))
-		_, err = run(t, *spacegrid, "config", "check", file, "--name=spacegrid-0", "--advertise=127.0.0.1")
+		_, err = run(t, binarytest.Path(t), "config", "check", file, "--name=spacegrid-0", "--advertise=127.0.0.1")
 		must(t, err)
 	}
-	_, err := run(t, *spacegrid, "config", "check", "linux/spacegrid.yaml")
+	_, err := run(t, binarytest.Path(t), "config", "check", "linux/spacegrid.yaml")
 	must(t, err)
 }
 

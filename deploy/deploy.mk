@@ -36,12 +36,11 @@ dist-check: dist ## test the image's builder, and install, run and purge the pac
 	cd tools/dist && $(GO) test ./...
 	internal/proof/packages bin/dist $(VERSION)
 
-chart: ## lint and render the Helm chart; gets helm with micromamba if there is none
+chart: $(if $(PREBUILT),,bin/spacegrid) ## lint and render the Helm chart; gets helm with micromamba if there is none
 	@if [ -z "$(HELM)" ] && command -v micromamba >/dev/null; then $(CONDA) "$(CURDIR)/bin/helm" $(HELM_CONDA); fi
 	@helm="$(or $(HELM),$(CURDIR)/bin/helm/bin/helm)"; \
 	if [ -z "$(HELM)" ] && [ ! -x "$$helm" ]; then echo "skipped: the chart's tests need helm, or micromamba to install it"; exit; fi; \
-	$(if $(PREBUILT),,$(GO) build -o bin/ ./cmd/spacegrid &&) \
-	$(GO) test ./deploy -count=1 -helm "$$helm" -spacegrid "$(abspath $(or $(PREBUILT),bin))/spacegrid" $(ARGS)
+	SPACEGRID_LAB_BINARY="$(abspath $(or $(PREBUILT),bin))/spacegrid" $(GO) test ./deploy -count=1 -helm "$$helm" $(ARGS)
 
 chart-update: ## render deploy/spacegrid.yaml from the chart
 	@$(MAKE) --no-print-directory chart ARGS=-update

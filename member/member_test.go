@@ -45,7 +45,7 @@ func build(t *testing.T) string {
 	for name, text := range files {
 		must(0, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
-	cmd := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-ldflags=-s -w")
+	cmd := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false")
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -10,7 +10,7 @@ DATA   ?=# the input file of queries and cities
 .PHONY: model sim sim-atomicity sim-alone security security-faults security-cost security-clients redis-diff bugs trial takes claims
 .PHONY: archive queries cities tickets mistakes auction chaos-smoke chaos power damage pump-faults soak upgrade upgrade-smoke elastic
 .PHONY: elastic-faults elastic-throughput sim-moves mixed failover compare alarms alarms-calm counts console console-shots console-cost
-.PHONY: replicated console-large alerts bin/chaos
+.PHONY: replicated console-large alerts
 
 model: ## compare a partition with its model for TIME or ten million operations, from SEED
 	$(GO) test -C grid/space -count=1 -timeout 0 -run '^TestModelForLong$$' -model.time=$(TIME) -model.seed=$(SEED)
@@ -57,8 +57,8 @@ takes: ## take entries while leaders are killed, and check that each was returne
 claims: ## claim entries of ordered groups while leaders and holders are killed
 	scripts/work claims $(ARGS)
 
-archive: ## fill a space with 5 million entries and a memory limit of 64 MiB, and check that none is missing
-	$(COMMAND) trial archive $(ARGS)
+archive: bin/spacegrid ## fill a space with 5 million entries and a memory limit of 64 MiB, and check that none is missing
+	bin/spacegrid trial archive $(ARGS)
 
 queries: ## compare the answers about the CSV file DATA (birdstrikes.csv, whole) with those of SQLite
 	@[ -f "$(DATA)" ] || { echo "give a file: make queries DATA=/path/to/birdstrikes.csv"; exit 1; }
@@ -77,17 +77,17 @@ mistakes: ## the ticket shop with three mistakes, which its check must find
 auction: ## the auction under load, restarts and kills; receipts, grid and PostgreSQL must agree
 	$(GO) test -tags proof ./examples/auction -count=1 -v -run '^TestUnderLoad$$' -load 30s -peak 500 $(ARGS)
 
-chaos-smoke: bin/chaos ## real processes under each family of faults, once (5 minutes)
-	bin/chaos chaos matrix --smoke --rounds 1 --under 8s
+chaos-smoke: bin/spacegrid ## real processes under each family of faults, once (5 minutes)
+	bin/spacegrid chaos matrix --smoke --rounds 1 --under 8s
 
-chaos: bin/chaos ## every workload under every family of faults, for 60 minutes; resumes if interrupted
-	bin/chaos chaos matrix --time 60m --out bin/chaos-results --page bin/chaos-results/README.md $(ARGS)
+chaos: bin/spacegrid ## every workload under every family of faults, for 60 minutes; resumes if interrupted
+	bin/spacegrid chaos matrix --time 60m --out bin/chaos-results --page bin/chaos-results/README.md $(ARGS)
 
-power: bin/chaos ## power failure of all members at once, 50 times under load
-	bin/chaos chaos run --workload set --fault power-all --times 10 --strikes 5 $(ARGS)
+power: bin/spacegrid ## power failure of all members at once, 50 times under load
+	bin/spacegrid chaos run --workload set --fault power-all --times 10 --strikes 5 $(ARGS)
 
-damage: bin/chaos ## every kind of damage to every kind of file of one member
-	bin/chaos chaos damage $(ARGS)
+damage: bin/spacegrid ## every kind of damage to every kind of file of one member
+	bin/spacegrid chaos damage $(ARGS)
 
 pump-faults: ## run eight fault scenarios against the data pump; prints a line of JSON for each store
 	$(GO) test -tags proof ./internal/proof/chaos/pumpfaults -count=1 -timeout 0 -v -run '^TestPumpFaults$$' -pump.rate=100 -pump.down=$(DOWN) -pump.burst=$(BURST) $(ARGS)
@@ -95,44 +95,44 @@ pump-faults: ## run eight fault scenarios against the data pump; prints a line o
 replicated: ## views and eventual spaces: eight runs with real processes and in simulation (10 minutes); ends with a line of JSON
 	@GO=$(GO) scripts/replicated
 
-soak: bin/chaos ## run an hour of load without faults, and check for leaks
-	bin/chaos chaos soak --time 1h $(ARGS)
+soak: bin/spacegrid ## run an hour of load without faults, and check for leaks
+	bin/spacegrid chaos soak --time 1h $(ARGS)
 
-upgrade: bin/chaos ## from each release to this build under load, member by member, back, and forward again; then in ORDERS random orders
+upgrade: bin/spacegrid ## from each release to this build under load, member by member, back, and forward again; then in ORDERS random orders
 	@programs=$$(scripts/released) && for from in $$programs; do \
-		bin/chaos chaos upgrade --from $$from $(ARGS) && \
-		bin/chaos chaos upgrade --from $$from --under 1s --orders $(ORDERS) $(ARGS) || exit 1; done
+		bin/spacegrid chaos upgrade --from $$from $(ARGS) && \
+		bin/spacegrid chaos upgrade --from $$from --under 1s --orders $(ORDERS) $(ARGS) || exit 1; done
 
-upgrade-smoke: bin/chaos ## the same in one random order, from the first release and the last (two minutes)
+upgrade-smoke: bin/spacegrid ## the same in one random order, from the first release and the last (two minutes)
 	@programs=$$(scripts/released --ends) && for from in $$programs; do \
-		bin/chaos chaos upgrade --from $$from --under 1s --orders 1 $(ARGS) || exit 1; done
+		bin/spacegrid chaos upgrade --from $$from --under 1s --orders 1 $(ARGS) || exit 1; done
 
-elastic: bin/chaos ## from 3 members to 5, 4 and 3 under load, with 1 GiB in the grid
-	bin/chaos chaos elastic grow --bytes 1GiB --baseline 5m $(ARGS)
+elastic: bin/spacegrid ## from 3 members to 5, 4 and 3 under load, with 1 GiB in the grid
+	bin/spacegrid chaos elastic grow --bytes 1GiB --baseline 5m $(ARGS)
 
-elastic-faults: bin/chaos ## losses, restarts, kills at each step of a move, clients of each release; ARGS='--quiet 10m'
-	@for scene in loss restarts strikes; do bin/chaos chaos elastic $$scene $(ARGS) || exit 1; done
+elastic-faults: bin/spacegrid ## losses, restarts, kills at each step of a move, clients of each release; ARGS='--quiet 10m'
+	@for scene in loss restarts strikes; do bin/spacegrid chaos elastic $$scene $(ARGS) || exit 1; done
 	@programs=$$(scripts/released) && for from in $$programs; do \
-		bin/chaos chaos elastic released --from $$from $(ARGS) || exit 1; done
+		bin/spacegrid chaos elastic released --from $$from $(ARGS) || exit 1; done
 
-elastic-throughput: bin/chaos ## writes with 3 to 6 members, each with a processor quota of its own
-	bin/chaos chaos elastic throughput $(ARGS)
+elastic-throughput: bin/spacegrid ## writes with 3 to 6 members, each with a processor quota of its own
+	bin/spacegrid chaos elastic throughput $(ARGS)
 
 sim-moves: ## in memory: moves under all faults for TIME, then 20 crashes of each leader at each step
 	$(GO) test -tags proof ./internal/proof/sim -count=1 -timeout 0 -v -run '^TestMovesUnderFaults$$' -sim.time=$(TIME) -sim.seed=$(SEED)
 	$(GO) test -tags proof ./internal/proof/sim -count=1 -timeout 0 -v -run '^TestCrashesAtEachStep$$' -sim.strikes=20 -sim.seed=$(SEED)
 
-mixed: bin/chaos ## the demo and the trial with members of each release beside those of this build
+mixed: bin/spacegrid ## the demo and the trial with members of each release beside those of this build
 	@programs=$$(scripts/released) && for from in $$programs; do \
-		bin/chaos demo --released $$from && BROKEN=0 scripts/trial --released $$from $(ARGS) || exit 1; done
+		bin/spacegrid demo --released $$from && BROKEN=0 scripts/trial --released $$from $(ARGS) || exit 1; done
 
-failover: bin/chaos ## how long clients cannot write after a member is killed, frozen or cut off, beside Redis and Olric
+failover: bin/spacegrid ## how long clients cannot write after a member is killed, frozen or cut off, beside Redis and Olric
 	cd bench/failover/olricd && $(GO) build -o ../../../bin/olricd .
-	bin/chaos bench failover --olricd bin/olricd $(ARGS)
+	bin/spacegrid bench failover --olricd bin/olricd $(ARGS)
 
-compare: bin/chaos ## every comparison, with NATS, etcd, Olric and Valkey where they are installed
+compare: bin/spacegrid ## every comparison, with NATS, etcd, Olric and Valkey where they are installed
 	$(GO) build -C bench/peers -o ../../bin/peers .
-	bin/chaos bench compare --peers bin/peers $(or $(ARGS),--only all)
+	bin/spacegrid bench compare --peers bin/peers $(or $(ARGS),--only all)
 
 # Monitoring, tested with real processes: see internal/proof/chaos/drills.
 BROWSER_TOOLS := internal/proof/chaos/drills/browser/node_modules
@@ -169,9 +169,12 @@ alerts: ## test the alert rules and the dashboard (needs Prometheus)
 $(BROWSER_TOOLS): $(dir $(BROWSER_TOOLS))package.json
 	cd $(dir $@) && npm install --no-package-lock --no-audit --no-fund --ignore-scripts && touch node_modules
 
-# Always rebuilt: go build tracks what has changed.
-bin/chaos:
-	$(GO) build -o bin/chaos ./cmd/spacegrid
+# The tests of these targets run the command: see internal/proof/binarytest.
+WITH_BINARY := addresses alarms alarms-calm alerts autoscale backups backups-bench connectors-kafka connectors-nats \
+	connectors-postgres connectors-postgres-bench connectors-readers console console-cost console-jobs console-large \
+	console-shots counts fencing provisioner pump-faults redis-libraries replicated transactions
+$(WITH_BINARY): bin/spacegrid
+$(WITH_BINARY): export SPACEGRID_LAB_BINARY ?= $(CURDIR)/bin/spacegrid
 
 include internal/proof/addresses.mk
 include internal/proof/autoscale.mk

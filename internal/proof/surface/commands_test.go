@@ -1,13 +1,12 @@
 package surface
 
 import (
-	"io/fs"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 )
 
 var (
@@ -17,23 +16,7 @@ var (
 
 // commands lists command lines and flags as the program's own help has them.
 func commands(t *testing.T) []string {
-	// The go command repeats a test when a file has changed that the test itself has
-	// looked at. Those that the build reads are not among them.
-	err := filepath.WalkDir(root, func(name string, _ fs.DirEntry, err error) error {
-		if err == nil && strings.HasSuffix(name, ".go") {
-			_, err = os.Stat(name)
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	program := filepath.Join(t.TempDir(), "spacegrid")
-	build := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", program, "./cmd/spacegrid")
-	build.Dir = root
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	program := binarytest.Path(t)
 	var items []string
 	todo := [][]string{nil}
 	for len(todo) > 0 {

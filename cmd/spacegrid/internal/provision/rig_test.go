@@ -22,6 +22,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 	"github.com/spacegrid/spacegrid/internal/sys/process"
 	"github.com/spacegrid/spacegrid/processingunit"
@@ -32,18 +33,22 @@ const patience = 3 * time.Minute
 
 var (
 	long = flag.Bool("provision.long", false, "also run the tests that take a minute")
-	bin  string // the directory with the programs spacegrid and app
+	bin  string // the directory with the program app
 	work = processingunit.Service[int64, string]{Unit: "app", Name: "work"}
 )
 
 func TestMain(m *testing.M) {
+	os.Exit(binarytest.Share(func() int { return runWithApp(m) }))
+}
+
+func runWithApp(m *testing.M) int {
 	flag.Set("test.parallel", "4") // the tests mostly wait
 	bin, _ = os.MkdirTemp("", "provision-")
 	defer os.RemoveAll(bin)
-	if out, err := exec.Command("go", "build", "-o", bin, "../..", "./testdata/app").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-o", bin, "./testdata/app").CombinedOutput(); err != nil {
 		panic(fmt.Sprintf("%v: %s", err, out))
 	}
-	m.Run()
+	return m.Run()
 }
 
 // rig is a directory with the file of the unit "app", used through the command line.
@@ -114,7 +119,7 @@ func (r *rig) pids() (pids []int) {
 func (r *rig) addr() string { return fmt.Sprint("127.0.0.1:", r.portBase+2) }
 
 func (r *rig) command(line string) *exec.Cmd {
-	c := exec.Command(filepath.Join(bin, "spacegrid"), strings.Fields(line)...)
+	c := exec.Command(binarytest.Path(r), strings.Fields(line)...)
 	c.Dir, c.Env = r.dir, append(os.Environ(), "SPACEGRID_ADDR="+r.addr())
 	return c
 }

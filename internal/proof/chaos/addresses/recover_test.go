@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 )
@@ -63,9 +64,9 @@ func TestSecuredGridRecoversInPlace(t *testing.T) {
 }
 
 // spacegrid runs the program, and returns its standard output, its standard error and its exit status.
-func spacegrid(ctx context.Context, args []string) (out, said string, status int) {
+func spacegrid(ctx context.Context, t *testing.T, args []string) (out, said string, status int) {
 	var stderr strings.Builder
-	c := exec.CommandContext(ctx, labtest.Binary(), args...)
+	c := exec.CommandContext(ctx, binarytest.Path(t), args...)
 	c.Stderr = &stderr
 	b, _ := c.Output() // the status tells
 	return string(b), stderr.String(), c.ProcessState.ExitCode()
@@ -74,7 +75,7 @@ func spacegrid(ctx context.Context, args []string) (out, said string, status int
 // expect runs the program once, and fails unless it ends with a status and says a text.
 func expect(t *testing.T, status int, text string, args []string) {
 	t.Helper()
-	out, said, got := spacegrid(t.Context(), args)
+	out, said, got := spacegrid(t.Context(), t, args)
 	if t.Log(args[:2], "\n", out, said); got != status || !strings.Contains(said, text) {
 		t.Fatalf("status %d, want %d and %q", got, status, text)
 	}
@@ -86,7 +87,7 @@ func eventually(t *testing.T, text string, args []string) (out string) {
 	must(t, lab.Poll(t.Context(), patience, fmt.Sprint(args), func(ctx context.Context) error {
 		var said string
 		var status int
-		if out, said, status = spacegrid(ctx, args); !strings.Contains(out, text) || text == "" && status != 0 {
+		if out, said, status = spacegrid(ctx, t, args); !strings.Contains(out, text) || text == "" && status != 0 {
 			return errors.New(out + said)
 		}
 		return nil

@@ -65,7 +65,7 @@ func TestRestoresUnderFaults(t *testing.T) {
 	if !t.Run("transfers", func(t *testing.T) { transfers = backUpTransfers(t, s3, url) }) {
 		return
 	}
-	listed, err := backup(t.Context(), "list", "--from", url, "-o", "json")
+	listed, err := backup(t, "list", "--from", url, "-o", "json")
 	must(t, err)
 	var spans repo.Catalog
 	if must(t, json.Unmarshal([]byte(listed), &spans)); len(spans) != 1 {
@@ -120,7 +120,7 @@ func backUpTransfers(t *testing.T, s3 *s3Server, url string) (all []transfer) {
 	s.killLeaders(t)
 	stop()
 	wg.Wait()
-	_, err = s.backup(t.Context(), "now", "b")
+	_, err = s.backup(t, "now", "b")
 	must(t, err)
 
 	var slowest time.Duration
@@ -198,18 +198,18 @@ func refusals(t *testing.T, s3 *s3Server, url string) {
 		s3.url("new") + "&access-key=env:WRONG&secret-key=env:WRONG":             "access key is unknown",
 		s3.url("new") + "&access-key=env:AWS_ACCESS_KEY_ID&secret-key=env:WRONG": "secret key is wrong",
 	} {
-		if _, err := s.backup(t.Context(), "add", "b", "--to", to); !strings.Contains(fmt.Sprint(err), want) {
+		if _, err := s.backup(t, "add", "b", "--to", to); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
-	if _, err := backup(t.Context(), "list", "--from", strings.Replace(url, bucket, "absent", 1)); !strings.Contains(fmt.Sprint(err), "no bucket") {
+	if _, err := backup(t, "list", "--from", strings.Replace(url, bucket, "absent", 1)); !strings.Contains(fmt.Sprint(err), "no bucket") {
 		t.Errorf("an absent bucket: %v", err)
 	}
 }
 
 func damage(t *testing.T, s3 *s3Server, url string, first uint64) {
 	ctx := t.Context()
-	_, err := backup(ctx, "verify", "--from", url)
+	_, err := backup(t, "verify", "--from", url)
 	must(t, err)
 	changed, missing := fmt.Sprintf("shop/snapshots/%012d/000001", first), fmt.Sprintf("shop/log/000000000/%03d", first+2)
 	object, err := s3.client.GetObject(ctx, bucket, changed, minio.GetObjectOptions{})
@@ -218,7 +218,7 @@ func damage(t *testing.T, s3 *s3Server, url string, first uint64) {
 	must(t, errors.Join(err, object.Close()))
 	b[len(b)/2]++
 	must(t, errors.Join(s3.put(ctx, changed, string(b)), s3.client.RemoveObject(ctx, bucket, missing, minio.RemoveObjectOptions{})))
-	_, err = backup(ctx, "verify", "--from", url)
+	_, err = backup(t, "verify", "--from", url)
 	if said := fmt.Sprint(err); !strings.Contains(said, changed+" does not match") || !strings.Contains(said, missing+" is missing") {
 		t.Errorf("verify: %v", err)
 	}

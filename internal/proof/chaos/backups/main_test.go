@@ -19,6 +19,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 	"github.com/spacegrid/spacegrid/internal/sys/process"
@@ -111,7 +112,7 @@ type stage struct{ *lab.Lab }
 
 // newStage starts members with flags, and waits until they are ready.
 func newStage(t testing.TB, members int, flags ...string) stage {
-	l, err := lab.Open(t.Context(), lab.Config{Folder: t.TempDir(), Binary: labtest.Binary(), Members: members, DiskBytes: -1, Flags: flags})
+	l, err := lab.Open(t.Context(), lab.Config{Folder: t.TempDir(), Binary: binarytest.Path(t), Members: members, DiskBytes: -1, Flags: flags})
 	must(t, err)
 	t.Cleanup(func() { must(t, l.End()) })
 	s := stage{l}
@@ -139,13 +140,13 @@ func (s stage) dial(t testing.TB) (g *grid.Grid) {
 }
 
 // backup runs a subcommand of spacegrid backup against the members.
-func (s stage) backup(ctx context.Context, args ...string) (string, error) {
-	return backup(ctx, append(args, "--addr", strings.Join(s.Addrs(), ","))...)
+func (s stage) backup(t testing.TB, args ...string) (string, error) {
+	return backup(t, append(args, "--addr", strings.Join(s.Addrs(), ","))...)
 }
 
 // backup runs a subcommand of spacegrid backup. Its error has what the command has printed.
-func backup(ctx context.Context, args ...string) (string, error) {
-	out, err := exec.CommandContext(ctx, labtest.Binary(), append([]string{"backup"}, args...)...).Output()
+func backup(t testing.TB, args ...string) (string, error) {
+	out, err := exec.CommandContext(t.Context(), binarytest.Path(t), append([]string{"backup"}, args...)...).Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		err = fmt.Errorf("%w: %s", err, exit.Stderr)
 	}
@@ -154,9 +155,9 @@ func backup(ctx context.Context, args ...string) (string, error) {
 
 // addBackup defines a backup and waits for a snapshot.
 func (s stage) addBackup(t testing.TB, url string, flags ...string) {
-	_, err := s.backup(t.Context(), append([]string{"add", "b", "--to", url}, flags...)...)
+	_, err := s.backup(t, append([]string{"add", "b", "--to", url}, flags...)...)
 	must(t, err)
-	_, err = s.backup(t.Context(), "now", "b")
+	_, err = s.backup(t, "now", "b")
 	must(t, err)
 }
 

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 )
 
 // runTime bounds one run of a catcher, without its compilation. It is far above
@@ -79,7 +81,7 @@ func buildTest(ctx context.Context, r *Runner, c Catcher, overlay, dir string) (
 	if err != nil {
 		return nil, err
 	}
-	return []*exec.Cmd{r.command(ctx, c.Args[0], program, "-test.run", c.Args[1])}, nil
+	return []*exec.Cmd{r.command(ctx, c.Args[0], program, overlay, "-test.run", c.Args[1])}, nil
 }
 
 const simPackage = "./internal/proof/sim"
@@ -95,7 +97,7 @@ func buildSim(ctx context.Context, r *Runner, c Catcher, overlay, dir string) ([
 	}
 	var runs []*exec.Cmd
 	for seed := first; seed <= last; seed++ {
-		runs = append(runs, r.command(ctx, simPackage, program, "-test.run", "^TestClusters$", "-sim.seed", strconv.FormatUint(seed, 10)))
+		runs = append(runs, r.command(ctx, simPackage, program, overlay, "-test.run", "^TestClusters$", "-sim.seed", strconv.FormatUint(seed, 10)))
 	}
 	return runs, nil
 }
@@ -117,7 +119,7 @@ func buildUpgrade(ctx context.Context, r *Runner, c Catcher, overlay, dir string
 	}
 	released := strings.Fields(string(out))
 	program := filepath.Join(dir, "spacegrid")
-	args := []string{"build", "-ldflags=-s -w", "-o", program}
+	args := []string{"build", "-o", program}
 	if overlay != "" {
 		args = append(args, "-overlay", overlay)
 	}
@@ -139,7 +141,7 @@ func buildUpgrade(ctx context.Context, r *Runner, c Catcher, overlay, dir string
 // compile makes the test program of a package.
 func (r *Runner) compile(ctx context.Context, pkg, overlay, dir string) (string, error) {
 	program := filepath.Join(dir, filepath.Base(pkg)+".test")
-	args := []string{"test", "-c", "-tags=proof", "-ldflags=-s -w", "-o", program}
+	args := []string{"test", "-c", "-tags=proof", "-o", program}
 	if overlay != "" {
 		args = append(args, "-overlay", overlay)
 	}
@@ -155,10 +157,15 @@ func (r *Runner) compile(ctx context.Context, pkg, overlay, dir string) (string,
 // compilerEnv lets the compiler collect less: most of a bug's time goes into building it.
 func compilerEnv() []string { return append(os.Environ(), "GOGC=400") }
 
-func (r *Runner) command(ctx context.Context, pkg, program string, args ...string) *exec.Cmd {
+func (r *Runner) command(ctx context.Context, pkg, program, overlay string, args ...string) *exec.Cmd {
 	//nolint:gosec // compile has made it
 	cmd := exec.CommandContext(ctx, program, append(args, "-test.count=1", "-test.timeout", runTime.String())...)
 	cmd.Dir = filepath.Join(r.Root, filepath.FromSlash(pkg))
+	// A command that was built beforehand lacks the bug. A test that needs one builds it, with the overlay.
+	cmd.Env = append(cmd.Environ(), binarytest.Env+"=")
+	if overlay != "" {
+		cmd.Env = append(cmd.Env, "GOFLAGS="+os.Getenv("GOFLAGS")+" '-overlay="+overlay+"'")
+	}
 	return cmd
 }
 

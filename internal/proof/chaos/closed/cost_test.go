@@ -17,12 +17,14 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 )
 
 // A thousand wrong passwords a second at most double the 99th percentile of somebody else. As
 // many requests that cost nothing show what is due to clients and member sharing a machine.
 func TestWrongPasswords(t *testing.T) {
-	p := place(t).serve(*program, "--secure").ready()
+	p := place(t).serve(binarytest.Path(t), "--secure").ready()
 	for _, name := range []string{"other", "u0"} {
 		p.admin("user add " + name + " write:default --password-stdin")
 	}
@@ -105,7 +107,7 @@ func TestCost(t *testing.T) {
 	var members [4]*process
 	var conns [4][]net.Conn
 	for way := range ways {
-		p, token := place(t).serve(*program, "--durability=memory", fmt.Sprint("--secure=", way >= 2)).ready(), ""
+		p, token := place(t).serve(binarytest.Path(t), "--durability=memory", fmt.Sprint("--secure=", way >= 2)).ready(), ""
 		if members[way] = p; way >= 2 {
 			token = p.admin("user add app read:orders* write:default")
 		}

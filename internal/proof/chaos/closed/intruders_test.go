@@ -17,6 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 )
 
 // Kinds of requests that are meant for members.
@@ -160,10 +161,10 @@ func (x *intruder) session() error {
 func TestIntruders(t *testing.T) {
 	plain, _ := wire.TCPDialer("")
 	old := intruder{process: place(t).serve(*released, "--name=m").ready(), writer: place(t), plain: plain}
-	now := intruder{process: place(t).serve(*program, "--name=m", "--secure").ready(), writer: place(t), plain: plain}
+	now := intruder{process: place(t).serve(binarytest.Path(t), "--name=m", "--secure").ready(), writer: place(t), plain: plain}
 	old.owner, now.owner = old.handle(plain), now.handle(access.AdminDialer(now.dir))
 	old.writer.start(*released, "writer", "--dir", old.writer.dir, "--listen", old.writer.peer)
-	now.writer.start(*program, "writer", "--dir", now.writer.dir, "--listen", now.writer.peer, now.invite("writer"))
+	now.writer.start(binarytest.Path(t), "writer", "--dir", now.writer.dir, "--listen", now.writer.peer, now.invite("writer"))
 	for _, g := range []*grid.Grid{old.owner, now.owner} {
 		must(t, errors.Join(write(t.Context(), g, "a"), g.FlushSink(t.Context(), "store")))
 	}

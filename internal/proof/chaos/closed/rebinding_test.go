@@ -9,6 +9,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 )
 
 // ownNetwork is set for a test that runs again in a network namespace of its own.
@@ -20,7 +22,7 @@ func TestRebinding(t *testing.T) {
 	old, now := place(t), place(t)
 	if os.Getenv(ownNetwork) == "" {
 		again := exec.Command("unshare", "--map-root-user", "--net", os.Args[0],
-			"-test.v", "-test.run=^TestRebinding$", "-program", *program, "-released", *released)
+			"-test.v", "-test.run=^TestRebinding$", "-closed", "-released", *released)
 		again.Env = append(os.Environ(), ownNetwork+"=1")
 		if out, err := again.CombinedOutput(); err != nil {
 			t.Fatalf("%v:\n%s", err, out)
@@ -49,7 +51,7 @@ func TestRebinding(t *testing.T) {
 	if status := put(old, &http.Transport{}, "http://", "page.example", ""); status/100 != 2 {
 		t.Errorf("the release answers %d", status)
 	}
-	now.serve(*program, "--secure", everywhere(now)).ready()
+	now.serve(binarytest.Path(t), "--secure", everywhere(now)).ready()
 	token, secure := now.admin("user add ann write:default"), &http.Transport{TLSClientConfig: now.trust()}
 	secure.TLSClientConfig.ServerName = "localhost"
 	if own, foreign := put(now, secure, "https://", address, token), put(now, secure, "https://", "page.example", token); own/100 != 2 || foreign != http.StatusForbidden {

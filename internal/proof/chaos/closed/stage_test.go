@@ -24,12 +24,13 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/sys/ports"
 	launcher "github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 var (
-	program  = flag.String("program", "", "the program; without one nothing is run")
+	wanted   = flag.Bool("closed", false, "run the tests of secured grids")
 	released = flag.String("released", "", "the first release")
 	clients  = flag.String("clients", "", "the folder into which scripts/security has installed the clients")
 )
@@ -37,6 +38,13 @@ var (
 var must = accesstest.Must
 
 const password = "correct-horse"
+
+func TestMain(m *testing.M) {
+	if flag.Parse(); *wanted {
+		os.Exit(binarytest.Share(m.Run))
+	}
+	m.Run()
+}
 
 // process is a member or a writer.
 type process struct {
@@ -48,7 +56,7 @@ type process struct {
 }
 
 func place(t *testing.T) *process {
-	if *program == "" {
+	if !*wanted {
 		t.Skip("run by make security")
 	}
 	at, err := ports.Free(t.Context(), 4)
@@ -99,7 +107,7 @@ func (p *process) ready() *process {
 }
 
 func (p *process) command(line string) *exec.Cmd {
-	return exec.Command(*program, append(strings.Fields(line), "--admin", p.dir)...)
+	return exec.Command(binarytest.Path(p), append(strings.Fields(line), "--admin", p.dir)...)
 }
 
 // admin runs a command as the operator and returns its output.
@@ -130,7 +138,7 @@ func three(t *testing.T, flags ...string) []*process {
 			within(time.Minute, func() bool { _, err := os.Stat(filepath.Join(all[0].dir, "admin")); return err == nil })
 			how = all[0].invite("member")
 		}
-		p.serve(*program, append(flags, how, "--expect=3", fmt.Sprint("--name=m", i), "--join="+all[(i+1)%3].gossip+","+all[(i+2)%3].gossip)...)
+		p.serve(binarytest.Path(p), append(flags, how, "--expect=3", fmt.Sprint("--name=m", i), "--join="+all[(i+1)%3].gossip+","+all[(i+2)%3].gossip)...)
 	}
 	for _, p := range all {
 		p.ready()

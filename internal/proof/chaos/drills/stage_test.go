@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
@@ -58,7 +59,7 @@ type stage struct {
 
 // plan returns members that are not started.
 func plan(t *testing.T, members int, flags ...string) *stage {
-	t.Setenv("PATH", filepath.Dir(labtest.Binary())+":"+os.Getenv("PATH"))
+	t.Setenv("PATH", filepath.Dir(binarytest.Path(t))+":"+os.Getenv("PATH"))
 	return &stage{
 		t: t, Lab: labtest.Open(t, lab.Config{Members: members, Doors: true, Flags: flags, DiskBytes: 6 << 30}),
 		client: &http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 64}},

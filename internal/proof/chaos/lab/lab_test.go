@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 )
@@ -99,7 +100,7 @@ func TestMemberWithAnotherProgram(t *testing.T) {
 	l := started(t)
 	ctx := t.Context()
 	other := filepath.Join(t.TempDir(), "other")
-	if err := os.WriteFile(other, []byte("#!/bin/sh\necho another program\nexec "+labtest.Binary()+` "$@"`+"\n"), 0o700); err != nil {
+	if err := os.WriteFile(other, []byte("#!/bin/sh\necho another program\nexec "+binarytest.Path(t)+` "$@"`+"\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	m := l.Member(1)

@@ -20,6 +20,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
@@ -35,35 +36,18 @@ var (
 	rounds = flag.Int("readers.rounds", 0, "how often every fault is injected; 0 runs the short form")
 	only   = flag.String("readers.fault", "", "inject only the faults whose name contains this")
 	scale  = flag.Int("readers.scale", 1, "pgbench's scale factor")
-	binary = flag.String("readers.binary", "", "the program to test; by default it is built")
 
 	pgbenchTables = []string{"pgbench_accounts", "pgbench_branches", "pgbench_tellers"}
 	postgres      = pgtest.Shared{Settings: []string{"wal_level = logical", "shared_preload_libraries = pg_stat_statements"}}
 )
 
 func TestMain(m *testing.M) {
-	flag.Parse()
-	code, err := run(m)
-	if err = errors.Join(err, postgres.Close()); err != nil {
+	code := binarytest.Share(m.Run)
+	if err := postgres.Close(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		code = 1
 	}
 	os.Exit(code)
-}
-
-func run(m *testing.M) (int, error) {
-	if *binary == "" {
-		dir, err := os.MkdirTemp("", "pgreaders")
-		if err != nil {
-			return 1, err
-		}
-		defer os.RemoveAll(dir)
-		*binary = filepath.Join(dir, "spacegrid")
-		if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", *binary, "github.com/spacegrid/spacegrid/cmd/spacegrid").CombinedOutput(); err != nil {
-			return 1, fmt.Errorf("build the program: %w: %s", err, out)
-		}
-	}
-	return m.Run(), nil
 }
 
 // rig is a database of its own, and member processes that can reach it.
@@ -84,7 +68,7 @@ func newRig(tb testing.TB) *rig {
 func (r *rig) startGrid(members int, env ...string) {
 	r.Helper()
 	l, err := lab.Open(r.Context(), lab.Config{
-		Folder: r.TempDir(), Binary: *binary, Members: members, Doors: true, DiskBytes: -1, Env: append(env, dsnEnv+"="+r.dsn),
+		Folder: r.TempDir(), Binary: binarytest.Path(r), Members: members, Doors: true, DiskBytes: -1, Env: append(env, dsnEnv+"="+r.dsn),
 	})
 	r.must(err)
 	r.members = l
@@ -131,7 +115,7 @@ func (r *rig) execute(cmd *exec.Cmd) (string, error) {
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	cmd.Env = append(os.Environ(), dsnEnv+"="+r.dsn, "SPACEGRID_ADDR="+strings.Join(r.members.Addrs(), ","),
-		"PATH="+filepath.Dir(*binary)+string(os.PathListSeparator)+os.Getenv("PATH"))
+		"PATH="+filepath.Dir(r.members.Binary())+string(os.PathListSeparator)+os.Getenv("PATH"))
 	if err := cmd.Run(); err != nil {
 		return out.String(), fmt.Errorf("%.200s: %w: %.2000s%s", strings.Join(cmd.Args[1:], " "), err, &out, &errs)
 	}
@@ -139,7 +123,7 @@ func (r *rig) execute(cmd *exec.Cmd) (string, error) {
 }
 
 func (r *rig) try(args ...string) (string, error) {
-	return r.execute(exec.CommandContext(r.Context(), *binary, append(args, "--timeout", patience.String())...))
+	return r.execute(exec.CommandContext(r.Context(), r.members.Binary(), append(args, "--timeout", patience.String())...))
 }
 
 // cli runs a command of the program, which must succeed.

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/pumpfaults"
 )
@@ -33,7 +34,7 @@ func TestPumpFaults(t *testing.T) {
 		asked /= 2
 	}
 	lines, err := pumpfaults.Run(t.Context(), pumpfaults.Config{
-		Folder: t.TempDir(), Binary: labtest.Binary(), Rate: asked, Down: *down, Burst: *burst, Seed: *seed,
+		Folder: t.TempDir(), Binary: binarytest.Path(t), Rate: asked, Down: *down, Burst: *burst, Seed: *seed,
 		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	})
 	if err != nil {

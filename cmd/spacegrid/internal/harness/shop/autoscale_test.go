@@ -28,6 +28,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
 	"github.com/spacegrid/spacegrid/internal/admin/unitstore"
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
 
@@ -43,7 +44,7 @@ const (
 // Load starts workers, which answer calls, and its end stops them without a failed call. Receipts, grid
 // and stores agree, and so does a scatter. Nothing here depends on the speed of the machine.
 func TestWorkersFollowTheLoad(t *testing.T) {
-	s := newStage(t, setup{program: buildProgram(t), items: 1000, most: 5, downAfter: time.Second})
+	s := newStage(t, setup{program: binarytest.Path(t), items: 1000, most: 5, downAfter: time.Second})
 	l := s.startLoad(260) // just above what three instances carry
 	s.await("a worker answers", func(context.Context) error {
 		for _, p := range s.processes() {
@@ -71,7 +72,7 @@ func TestAutoscale(t *testing.T) {
 	if !*long {
 		t.Skip("it takes minutes: make autoscale")
 	}
-	base := setup{program: buildProgram(t), items: 100_000, most: 20, downAfter: 15 * time.Second}
+	base := setup{program: binarytest.Path(t), items: 100_000, most: 20, downAfter: 15 * time.Second}
 	for _, run := range []struct {
 		name string
 		run  func(*testing.T, setup)

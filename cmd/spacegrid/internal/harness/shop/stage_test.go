@@ -8,8 +8,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,22 +20,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 )
 
-var (
-	long  = flag.Bool("autoscale.long", false, "run the acceptance runs, which take minutes and need a quiet machine")
-	built = flag.String("autoscale.program", "", "absolute path of a spacegrid to test, instead of building one")
-)
-
-// buildProgram builds spacegrid from this tree.
-func buildProgram(t *testing.T) string {
-	if *built != "" {
-		return *built
-	}
-	program := filepath.Join(t.TempDir(), "spacegrid")
-	if said, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, "github.com/spacegrid/spacegrid/cmd/spacegrid").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, said)
-	}
-	return program
-}
+var long = flag.Bool("autoscale.long", false, "run the acceptance runs, which take minutes and need a quiet machine")
 
 // process is an instance as the operating system knows it.
 type process struct {

@@ -10,70 +10,39 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"testing"
 
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 )
 
-const (
-	binaryEnv = "SPACEGRID_LAB_BINARY"
-	program   = "github.com/spacegrid/spacegrid/cmd/spacegrid"
-)
-
-// Main is the TestMain of a package: it builds the program, enters the namespaces,
+// Main is the TestMain of a package: it builds the program if need be, enters the namespaces,
 // runs the tests and ends the process. m is a *testing.M, or a wrapper that cleans up after it.
 func Main(m interface{ Run() int }) {
-	status, err := run(m)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		status = 1
-	}
-	os.Exit(status) //nolint:revive // as every TestMain
+	os.Exit(binarytest.Share(func() int { return run(m) })) //nolint:revive // as every TestMain
 }
 
-func run(m interface{ Run() int }) (status int, err error) {
-	ctx := context.Background() // go test ends the process when it has had its time
-	if os.Getenv(binaryEnv) == "" {
-		dir, err := os.MkdirTemp("", "spacegrid-lab-")
-		if err != nil {
-			return 1, err
-		}
-		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-		binary := filepath.Join(dir, "spacegrid")
-		//nolint:gosec // our own program, to a folder of our own
-		build := exec.CommandContext(ctx, "go", "build", "-o", binary, program)
-		build.Env = append(os.Environ(), "CGO_ENABLED=0") // as it is released, also under the race detector
-		if said, err := build.CombinedOutput(); err != nil {
-			return 1, fmt.Errorf("labtest: build the members: %w: %s", err, said)
-		}
-		if err := os.Setenv(binaryEnv, binary); err != nil {
-			return 1, err
-		}
-	}
-	in, status, err := lab.Enter(ctx)
+func run(m interface{ Run() int }) int {
+	in, status, err := lab.Enter(context.Background()) // go test ends the process when it has had its time
 	var refused *lab.RightsError
 	switch {
 	case errors.As(err, &refused):
 		fmt.Fprintln(os.Stderr, refused)
-		return m.Run(), nil
+		return m.Run()
 	case err != nil:
-		return 1, err
+		fmt.Fprintln(os.Stderr, err)
+		return 1
 	case in:
-		return m.Run(), nil
+		return m.Run()
 	}
-	return status, nil
+	return status
 }
-
-// Binary returns the path of the program that Main has built.
-func Binary() string { return os.Getenv(binaryEnv) }
 
 // Open opens a lab whose members are this tree's, in a folder of the test, and ends
 // it with the test.
-func Open(t *testing.T, c lab.Config) *lab.Lab {
+func Open(t testing.TB, c lab.Config) *lab.Lab {
 	t.Helper()
-	c.Folder, c.Binary = t.TempDir(), Binary()
+	c.Folder, c.Binary = t.TempDir(), binarytest.Path(t)
 	l, err := lab.Open(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)
