@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -23,6 +22,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
 	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 	"github.com/spacegrid/spacegrid/internal/sys/process"
 	"github.com/spacegrid/spacegrid/processingunit"
@@ -92,9 +92,7 @@ func (r *rig) needLong() {
 
 func (r *rig) must(err error) {
 	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
+	labtest.Must(r, err)
 }
 
 // declare writes the file, with arguments for the program and further keys.
@@ -212,33 +210,30 @@ func (r *rig) awaitAlarm(name string, raised bool) {
 func (r *rig) load(callers, perSecond int) (stop func() []error) {
 	g, err := grid.Dial(r.Context(), r.addr())
 	r.must(err)
-	var stopped atomic.Bool
 	var mu sync.Mutex
 	var errs []error
 	var next time.Time
-	var wg sync.WaitGroup
+	load := labtest.NewLoad(r)
 	for range callers {
-		wg.Go(func() {
-			for !stopped.Load() {
-				mu.Lock()
-				if perSecond > 0 {
-					next = time.Now().Add(max(time.Until(next), 0) + time.Second/time.Duration(perSecond))
-				}
-				notBefore := max(next.UnixMilli(), 0)
-				mu.Unlock()
-				ctx, cancel := context.WithTimeout(context.Background(), patience)
-				_, err := work.Call(ctx, g, notBefore)
-				if cancel(); err != nil {
-					mu.Lock()
-					errs = append(errs, err)
-					mu.Unlock()
-				}
+		load.Repeat(0, func(int) error {
+			mu.Lock()
+			if perSecond > 0 {
+				next = time.Now().Add(max(time.Until(next), 0) + time.Second/time.Duration(perSecond))
 			}
+			notBefore := max(next.UnixMilli(), 0)
+			mu.Unlock()
+			ctx, cancel := context.WithTimeout(context.Background(), patience)
+			_, err := work.Call(ctx, g, notBefore)
+			if cancel(); err != nil {
+				mu.Lock()
+				errs = append(errs, err)
+				mu.Unlock()
+			}
+			return nil
 		})
 	}
 	stop = sync.OnceValue(func() []error {
-		stopped.Store(true)
-		wg.Wait()
+		load.Stop()
 		g.Close()
 		return errs
 	})

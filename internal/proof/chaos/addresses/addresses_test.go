@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -42,8 +41,7 @@ func TestMembersRestartAtOtherAddresses(t *testing.T) {
 	if *older != "" {
 		l.Member(0).Use(*older)
 	}
-	must(t, l.StartAll())
-	must(t, l.AwaitWhole(t.Context()))
+	labtest.StartWhole(t, l)
 	load := startLoad(t, l)
 	random := rand.New(rand.NewPCG(*seed, 0))
 	at := map[*lab.Member]int{l.Member(0): 0, l.Member(1): 1, l.Member(2): 2}
@@ -98,39 +96,27 @@ type counter struct {
 
 // counterLoad increments one counter per writer, through one client, and never repeats an increment.
 type counterLoad struct {
+	*labtest.Load
 	counters *grid.Space[counter]
-	end      func()
 	tallies  [writers]struct{ acknowledged, unknown atomic.Int64 }
 }
 
 func startLoad(t *testing.T, l *lab.Lab) *counterLoad {
 	t.Helper()
-	g, err := l.Connect(t.Context())
+	counters, err := grid.OpenSpace[counter](t.Context(), labtest.Dial(t, l.Connect), "counters")
 	must(t, err)
-	t.Cleanup(func() { g.Close() })
-	c := &counterLoad{}
-	c.counters, err = grid.OpenSpace[counter](t.Context(), g, "counters")
-	must(t, err)
-	var ended atomic.Bool
-	var running sync.WaitGroup
+	c := &counterLoad{Load: labtest.NewLoad(t), counters: counters}
 	for i := range writers {
-		running.Go(func() {
-			for !ended.Load() {
-				_, err := c.counters.Change(t.Context(), strconv.Itoa(i), grid.Add("n", 1), grid.OrCreate())
-				if err == nil {
-					c.tallies[i].acknowledged.Add(1)
-				} else if errors.Is(err, grid.ErrIndeterminate) {
-					c.tallies[i].unknown.Add(1)
-				}
-				time.Sleep(5 * time.Millisecond)
+		c.Repeat(5*time.Millisecond, func(int) error {
+			_, err := c.counters.Change(t.Context(), strconv.Itoa(i), grid.Add("n", 1), grid.OrCreate())
+			if err == nil {
+				c.tallies[i].acknowledged.Add(1)
+			} else if errors.Is(err, grid.ErrIndeterminate) {
+				c.tallies[i].unknown.Add(1)
 			}
+			return nil
 		})
 	}
-	c.end = func() {
-		ended.Store(true)
-		running.Wait()
-	}
-	t.Cleanup(c.end)
 	c.awaitProgress(t)
 	return c
 }
@@ -142,20 +128,20 @@ func (c *counterLoad) awaitProgress(t *testing.T) {
 	for i := range before {
 		before[i] = c.tallies[i].acknowledged.Load()
 	}
-	must(t, lab.Poll(t.Context(), patience, "wait for the writers", func(context.Context) (err error) {
+	await(t, "wait for the writers", func(context.Context) (err error) {
 		for i := range before {
 			if c.tallies[i].acknowledged.Load() == before[i] {
 				err = cmp.Or(err, fmt.Errorf("writer %d is stuck", i))
 			}
 		}
 		return err
-	}))
+	})
 }
 
 // check ends the load, and compares the counters with what the writers were told.
 func (c *counterLoad) check(t *testing.T) {
 	t.Helper()
-	c.end()
+	c.Stop()
 	for i := range c.tallies {
 		got, err := c.counters.Read(t.Context(), strconv.Itoa(i))
 		must(t, err)
@@ -167,9 +153,4 @@ func (c *counterLoad) check(t *testing.T) {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must, await = labtest.Must, labtest.AwaitWithin(patience)

@@ -84,14 +84,14 @@ func expect(t *testing.T, status int, text string, args []string) {
 // eventually repeats a command until it prints a text, or succeeds if that is empty. It returns the output.
 func eventually(t *testing.T, text string, args []string) (out string) {
 	t.Helper()
-	must(t, lab.Poll(t.Context(), patience, fmt.Sprint(args), func(ctx context.Context) error {
+	await(t, fmt.Sprint(args), func(ctx context.Context) error {
 		var said string
 		var status int
 		if out, said, status = spacegrid(ctx, t, args); !strings.Contains(out, text) || text == "" && status != 0 {
 			return errors.New(out + said)
 		}
 		return nil
-	}))
+	})
 	return out
 }
 

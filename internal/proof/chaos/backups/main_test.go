@@ -4,12 +4,10 @@ package backups
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -44,17 +42,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func await(t testing.TB, what string, done func(context.Context) error) {
-	t.Helper()
-	must(t, lab.Poll(t.Context(), patience, what, done))
-}
+var must, await = labtest.Must, labtest.AwaitWithin(patience)
 
 // s3Server is SeaweedFS on loopback, with one bucket.
 type s3Server struct {
@@ -112,32 +100,14 @@ type stage struct{ *lab.Lab }
 
 // newStage starts members with flags, and waits until they are ready.
 func newStage(t testing.TB, members int, flags ...string) stage {
-	l, err := lab.Open(t.Context(), lab.Config{Folder: t.TempDir(), Binary: binarytest.Path(t), Members: members, DiskBytes: -1, Flags: flags})
-	must(t, err)
-	t.Cleanup(func() { must(t, l.End()) })
-	s := stage{l}
+	s := stage{labtest.Open(t, lab.Config{Members: members, DiskBytes: -1, Flags: flags})}
 	s.start(t)
 	return s
 }
 
-func (s stage) start(t testing.TB) {
-	must(t, s.StartAll())
-	await(t, "the members are ready", func(ctx context.Context) error {
-		must(t, s.Died())
-		_, err := s.Leaders(ctx)
-		return err
-	})
-}
+func (s stage) start(t testing.TB) { labtest.StartReady(t, s.Lab) }
 
-// dial returns a remote handle, which is closed with the test.
-func (s stage) dial(t testing.TB) (g *grid.Grid) {
-	await(t, "connect", func(ctx context.Context) (err error) {
-		g, err = s.Connect(ctx)
-		return err
-	})
-	t.Cleanup(func() { g.Close() })
-	return g
-}
+func (s stage) dial(t testing.TB) *grid.Grid { return labtest.Dial(t, s.Connect) }
 
 // backup runs a subcommand of spacegrid backup against the members.
 func (s stage) backup(t testing.TB, args ...string) (string, error) {
@@ -146,10 +116,7 @@ func (s stage) backup(t testing.TB, args ...string) (string, error) {
 
 // backup runs a subcommand of spacegrid backup. Its error has what the command has printed.
 func backup(t testing.TB, args ...string) (string, error) {
-	out, err := exec.CommandContext(t.Context(), binarytest.Path(t), append([]string{"backup"}, args...)...).Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = fmt.Errorf("%w: %s", err, exit.Stderr)
-	}
+	out, err := labtest.Run(t.Context(), binarytest.Path(t), append([]string{"backup"}, args...)...)
 	return string(out), err
 }
 

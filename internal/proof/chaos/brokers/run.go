@@ -112,14 +112,12 @@ func Run(t *testing.T, b Broker, faults []Fault) {
 
 func (r *run) must(err error) {
 	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
+	labtest.Must(r, err)
 }
 
 func (r *run) await(what string, yes func(context.Context) error) {
 	r.Helper()
-	r.must(lab.Poll(r.Context(), patience, what, yes))
+	labtest.Await(r, patience, what, yes)
 }
 
 // start forms the grid, adds the sink with the program, and writes 1 to each counter.

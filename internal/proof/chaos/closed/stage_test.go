@@ -3,7 +3,6 @@
 package closed
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -23,8 +22,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
-	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
 	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 	"github.com/spacegrid/spacegrid/internal/sys/ports"
 	launcher "github.com/spacegrid/spacegrid/internal/sys/process"
 )
@@ -35,7 +34,7 @@ var (
 	clients  = flag.String("clients", "", "the folder into which scripts/security has installed the clients")
 )
 
-var must = accesstest.Must
+var must = labtest.Must
 
 const password = "correct-horse"
 
@@ -113,12 +112,10 @@ func (p *process) command(line string) *exec.Cmd {
 // admin runs a command as the operator and returns its output.
 func (p *process) admin(line string) string {
 	p.Helper()
-	cmd, said := p.command(line), new(bytes.Buffer)
-	cmd.Stdin, cmd.Stderr = strings.NewReader(password), said
-	out, err := cmd.Output()
-	if err != nil {
-		p.Fatalf("%s: %v: %s", line, err, said)
-	}
+	cmd := p.command(line)
+	cmd.Stdin = strings.NewReader(password)
+	out, err := labtest.Output(cmd)
+	must(p, err)
 	return strings.TrimSpace(string(out))
 }
 

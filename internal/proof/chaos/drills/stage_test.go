@@ -12,7 +12,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -71,17 +70,13 @@ func start(t *testing.T, members int, flags ...string) *stage { return plan(t, m
 
 func (s *stage) up() *stage {
 	s.t.Helper()
-	s.must(s.StartAll())
-	s.must(s.AwaitReady(s.t.Context()))
-	s.must(s.AwaitWhole(s.t.Context()))
+	labtest.StartWhole(s.t, s.Lab)
 	return s
 }
 
 func (s *stage) must(err error) {
 	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	labtest.Must(s.t, err)
 }
 
 // need skips the test for a reason, if there is one.
@@ -171,8 +166,7 @@ func (s *stage) view(member int) (v overview.View, err error) {
 // repeat calls do with 0, 1, 2 and so on, at most once in every, until the test ends.
 func (s *stage) repeat(every time.Duration, do func(i int)) {
 	ctx := s.t.Context()
-	var running sync.WaitGroup
-	running.Go(func() {
+	labtest.NewLoad(s.t).Go(func() {
 		tick := time.Tick(every)
 		for i := 0; ctx.Err() == nil; i++ {
 			do(i)
@@ -182,7 +176,6 @@ func (s *stage) repeat(every time.Duration, do func(i int)) {
 			}
 		}
 	})
-	s.t.Cleanup(running.Wait)
 }
 
 // trickle writes through the first member until the test ends.

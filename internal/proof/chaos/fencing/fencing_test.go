@@ -46,11 +46,8 @@ func TestMain(m *testing.M) {
 // still has the lock, so tokens grow in the order in which the lock is held.
 func TestStaleHolderIsRefused(t *testing.T) {
 	l := labtest.Open(t, lab.Config{Members: 3, DiskBytes: -1, Flags: []string{"--partitions", "2"}})
-	must(t, l.StartAll())
-	must(t, l.AwaitWhole(t.Context()))
-	g, err := l.Connect(t.Context())
-	must(t, err)
-	defer g.Close()
+	labtest.StartWhole(t, l)
+	g := labtest.Dial(t, l.Connect)
 	c, address := serveCounter(t)
 	program, err := os.Executable()
 	must(t, err)
@@ -61,7 +58,7 @@ func TestStaleHolderIsRefused(t *testing.T) {
 	}
 	await := func(what string, done func(*tally) bool) {
 		t.Helper()
-		must(t, lab.Poll(t.Context(), patience, what, func(context.Context) error {
+		labtest.Await(t, patience, what, func(context.Context) error {
 			for _, p := range workers {
 				if !p.Running() {
 					t.Fatalf("%s has ended: %s", p.Name(), p.Tail())
@@ -71,7 +68,7 @@ func TestStaleHolderIsRefused(t *testing.T) {
 				return fmt.Errorf("%+v", now)
 			}
 			return nil
-		}))
+		})
 	}
 	bothWrite := func() {
 		t.Helper()
@@ -107,15 +104,10 @@ func TestStaleHolderIsRefused(t *testing.T) {
 	t.Logf("%d increments, %d leaders killed, %d holders frozen, %d stale holders refused", end.value, l.Killed(), *rounds, len(end.fenced))
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = labtest.Must
 
 func leaderOfLock(t *testing.T, l *lab.Lab, g *grid.Grid) (leader *lab.Member) {
-	must(t, lab.Poll(t.Context(), patience, "find the lock's leader", func(ctx context.Context) error {
+	labtest.Await(t, patience, "find the lock's leader", func(ctx context.Context) error {
 		group := int(g.Router().State().Table[space.PartitionOf([]byte(lockName), g.Partitions())])
 		led := l.Leading(ctx)
 		for _, leader = range l.All() {
@@ -124,7 +116,7 @@ func leaderOfLock(t *testing.T, l *lab.Lab, g *grid.Grid) (leader *lab.Member) {
 			}
 		}
 		return errors.New("there is none")
-	}))
+	})
 	return leader
 }
 

@@ -91,12 +91,7 @@ func TestMain(m *testing.M) {
 	labtest.Main(m)
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = labtest.Must
 
 // start starts a process that ends with the test at the latest.
 func start(t *testing.T, name string, env []string, command ...string) *process.Process {
@@ -137,8 +132,7 @@ func startServers(t *testing.T) (l *lab.Lab, addresses []string) {
 		return nil, addresses
 	}
 	l = labtest.Open(t, lab.Config{Members: 3, Doors: true, DiskBytes: -1, Flags: []string{"--together=" + strconv.FormatBool(*together)}})
-	must(t, l.StartAll())
-	must(t, l.AwaitWhole(t.Context()))
+	labtest.StartWhole(t, l)
 	return l, []string{l.Door("resp", 0), l.Door("resp", 1), l.Door("resp", 2)}
 }
 

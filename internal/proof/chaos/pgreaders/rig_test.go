@@ -3,7 +3,6 @@
 package pgreaders
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,6 +21,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
 
@@ -67,59 +67,37 @@ func newRig(tb testing.TB) *rig {
 // startGrid starts new members, which end with the test.
 func (r *rig) startGrid(members int, env ...string) {
 	r.Helper()
-	l, err := lab.Open(r.Context(), lab.Config{
-		Folder: r.TempDir(), Binary: binarytest.Path(r), Members: members, Doors: true, DiskBytes: -1, Env: append(env, dsnEnv+"="+r.dsn),
-	})
-	r.must(err)
-	r.members = l
-	r.Cleanup(func() {
-		r.must(l.End())
-		for _, m := range l.All() {
-			if r.Failed() && m.Process() != nil {
-				r.Logf("%s: %s", m.Name(), m.Process().Tail())
-			}
-		}
-	})
+	r.members = labtest.Open(r.TB, lab.Config{Members: members, Doors: true, DiskBytes: -1, Env: append(env, dsnEnv+"="+r.dsn)})
 	r.startMembers()
 }
 
 // startMembers starts the members that do not run.
 func (r *rig) startMembers() {
 	r.Helper()
-	r.must(r.members.StartAll())
-	r.must(r.members.AwaitReady(r.Context()))
+	labtest.StartReady(r.TB, r.members)
 }
 
 func (r *rig) must(err error) {
 	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
+	labtest.Must(r.TB, err)
 }
 
 func (r *rig) eventually(what string, try func() error) {
 	r.Helper()
-	r.must(lab.Poll(r.Context(), patience, what, func(context.Context) error { return try() }))
+	labtest.Await(r.TB, patience, what, func(context.Context) error { return try() })
 }
 
 func (r *rig) dial() *grid.Grid {
 	r.Helper()
-	g, err := grid.Dial(r.Context(), r.members.Addrs()...)
-	r.must(err)
-	r.Cleanup(func() { g.Close() })
-	return g
+	return labtest.Dial(r.TB, r.members.Connect)
 }
 
 // execute runs a program with the addresses of the grid and the database, and returns its output.
 func (r *rig) execute(cmd *exec.Cmd) (string, error) {
-	var out, errs bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &errs
 	cmd.Env = append(os.Environ(), dsnEnv+"="+r.dsn, "SPACEGRID_ADDR="+strings.Join(r.members.Addrs(), ","),
 		"PATH="+filepath.Dir(r.members.Binary())+string(os.PathListSeparator)+os.Getenv("PATH"))
-	if err := cmd.Run(); err != nil {
-		return out.String(), fmt.Errorf("%.200s: %w: %.2000s%s", strings.Join(cmd.Args[1:], " "), err, &out, &errs)
-	}
-	return out.String(), nil
+	out, err := labtest.Output(cmd)
+	return string(out), err
 }
 
 func (r *rig) try(args ...string) (string, error) {

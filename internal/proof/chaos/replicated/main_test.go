@@ -11,13 +11,11 @@ import (
 	"iter"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -77,8 +75,7 @@ func TestReplicated(t *testing.T) {
 		{"split", func(t *testing.T) { ledger = s.split(t) }},
 		{"nothing_silent", func(t *testing.T) { s.nothingSilent(t, ledger) }},
 	} {
-		must(t, s.lab.StartAll()) // a run that failed may have left a member down
-		await(t, "all replicas vote", s.lab.Whole)
+		labtest.StartWhole(t, s.lab) // a run that failed may have left a member down
 		t.Run(run.name, run.run)
 	}
 }
@@ -114,8 +111,7 @@ func newStage(t *testing.T) *stage {
 	s.roots.AppendCertsFromPEM(value(os.ReadFile(filepath.Join(s.authority(), cert.AuthorityFile)))(t))
 	s.start(t)
 	s.adminToken, s.workerToken = s.addUser(t, "operator1", "admin"), s.addUser(t, "worker", "write:*")
-	s.admin = value(s.lab.Connect(within(t)))(t)
-	t.Cleanup(func() { s.admin.Close() })
+	s.admin = labtest.Dial(t, s.lab.Connect)
 	must(t, manage.Set(within(t), s.admin, scale.Settings{Moves: scale.Manual}))
 	return s
 }
@@ -134,10 +130,7 @@ func (s *stage) start(t *testing.T) {
 func (s *stage) addUser(t *testing.T, name, rule string) string {
 	var token []byte
 	await(t, "add a user", func(ctx context.Context) (err error) {
-		token, err = exec.CommandContext(ctx, s.lab.Binary(), "user", "add", name, rule, "--admin", s.lab.Member(0).Dir()).Output()
-		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-			err = fmt.Errorf("%w: %s", err, exit.Stderr)
-		}
+		token, err = labtest.Run(ctx, s.lab.Binary(), "user", "add", name, rule, "--admin", s.lab.Member(0).Dir())
 		return err
 	})
 	return strings.TrimSpace(string(token))
@@ -269,53 +262,13 @@ func cut(t *testing.T, some, others []string) (heal func()) {
 	return heal
 }
 
-// load repeats functions until it is stopped.
-type load struct {
-	wg      sync.WaitGroup
-	stopped atomic.Bool
-}
-
-func newLoad(t *testing.T) *load {
-	l := &load{}
-	t.Cleanup(l.stop)
-	return l
-}
-
-// repeat calls step with 1, 2 and so on. Its first error fails the test and ends the loop.
-func (l *load) repeat(t *testing.T, pause time.Duration, step func(n int) error) {
-	l.wg.Go(func() {
-		for n := 1; !l.stopped.Load(); n++ {
-			if err := step(n); err != nil {
-				t.Error(err)
-				return
-			}
-			time.Sleep(pause)
-		}
-	})
-}
-
-func (l *load) stop() {
-	l.stopped.Store(true)
-	l.wg.Wait()
-}
-
-func await(t *testing.T, what string, done func(context.Context) error) {
-	t.Helper()
-	must(t, lab.Poll(t.Context(), patience, what, done))
-}
-
 func within(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must, await = labtest.Must, labtest.AwaitWithin(patience)
 
 // value returns a function that ends the test at an error, so that a call can be its only argument.
 func value[T any](v T, err error) func(*testing.T) T {

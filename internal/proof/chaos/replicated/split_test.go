@@ -22,6 +22,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/fault"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
 	"github.com/spacegrid/spacegrid/internal/status/scale"
 )
@@ -103,9 +104,9 @@ func (s *stage) split(t *testing.T) *ledger {
 		must(t, workers[0].Write(t.Context(), entry{ID: fmt.Sprint("counter", i)}))
 	}
 	s.converge(t, workers)
-	l, work := &ledger{adds: map[string]int{}, ids: map[string]string{}}, newLoad(t)
+	l, work := &ledger{adds: map[string]int{}, ids: map[string]string{}}, labtest.NewLoad(t)
 	for i, w := range workers {
-		work.repeat(t, 20*time.Millisecond, func(n int) error { return l.step(context.Background(), w, i, n) })
+		work.Repeat(20*time.Millisecond, func(n int) error { return l.step(context.Background(), w, i, n) })
 	}
 	time.Sleep(size(0, 3*time.Second))
 
@@ -131,7 +132,7 @@ func (s *stage) split(t *testing.T) *ledger {
 	}
 	figure(t, "committed_after_heal_ms", time.Since(healed).Milliseconds())
 	finishMove()
-	work.stop()
+	work.Stop()
 	s.converge(t, workers)
 	await(t, "pending writes survive the restart of their member", func(context.Context) error {
 		if got := s.scan(t, "saved"); len(got) != savedEntries {

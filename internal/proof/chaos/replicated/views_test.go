@@ -15,6 +15,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 )
 
 // While all members are frozen, a view answers reads and queries until MaxStale and then fails with
@@ -157,7 +158,7 @@ func (s *stage) neverOlderThanAge(t *testing.T) {
 	writer, away, readers := s.dial(t), s.dial(t), []client{s.dial(t), s.dial(t)}
 	var checks [2]ageCheck
 	var views []*grid.View[entry]
-	work := newLoad(t)
+	work := labtest.NewLoad(t)
 	for i, mode := range []space.Distribution{space.Replicated, space.Partitioned} {
 		a, name := &checks[i], mode.String()
 		s.create(t, name, mode)
@@ -172,11 +173,11 @@ func (s *stage) neverOlderThanAge(t *testing.T) {
 			c := &counter{key: string(space.TagOf(space.PartitionID(p), partitions)) + name}
 			a.counters = append(a.counters, c)
 			value(own.Space().Write(within(t), entry{ID: c.key}))(t)
-			work.repeat(t, 30*time.Millisecond, func(n int) error { return a.write(own, c, n) })
+			work.Repeat(30*time.Millisecond, func(n int) error { return a.write(own, c, n) })
 		}
 		for _, c := range append(readers, away) {
 			view, seen := open(c), map[string]int{}
-			work.repeat(t, 10*time.Millisecond, func(int) error { return a.read(context.Background(), view, seen) })
+			work.Repeat(10*time.Millisecond, func(int) error { return a.read(context.Background(), view, seen) })
 		}
 	}
 
@@ -202,7 +203,7 @@ func (s *stage) neverOlderThanAge(t *testing.T) {
 			await(t, "sync a view", view.Sync)
 		}
 	}
-	work.stop()
+	work.Stop()
 	for i := range checks {
 		a, mode := &checks[i], views[i*len(views)/2].Space().Definition().Name
 		if a.ownReads.Load() == 0 || a.behind.Load() == 0 {

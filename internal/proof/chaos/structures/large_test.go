@@ -22,6 +22,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/structop"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 )
 
 var elements = flag.Int("structures.elements", 20_000, "the length of the list")
@@ -43,9 +44,7 @@ type rig struct {
 
 func (r *rig) must(err error) {
 	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
+	labtest.Must(r, err)
 }
 
 func (r *rig) start() {
@@ -107,26 +106,18 @@ func (r *rig) do(op space.Op) (space.Result, error) {
 
 // phase runs a step beside a writer of the same partition, none of whose writes may fail, and logs the slowest.
 func (r *rig) phase(name string, step func()) {
-	began, done := time.Now(), make(chan struct{})
+	began, writer := time.Now(), labtest.NewLoad(r)
 	var slowest time.Duration
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for {
-			start := time.Now()
-			if _, err := r.do(space.Op{Code: space.OpWrite, Key: []byte("{" + key + "}beside")}); err != nil {
-				r.Errorf("%s: a write beside it: %v", name, err)
-			}
-			slowest = max(slowest, time.Since(start))
-			select {
-			case <-done:
-				return
-			case <-time.After(10 * time.Millisecond):
-			}
+	writer.Repeat(10*time.Millisecond, func(int) error {
+		start := time.Now()
+		if _, err := r.do(space.Op{Code: space.OpWrite, Key: []byte("{" + key + "}beside")}); err != nil {
+			r.Errorf("%s: a write beside it: %v", name, err)
 		}
+		slowest = max(slowest, time.Since(start))
+		return nil
 	})
 	defer func() {
-		close(done)
-		wg.Wait()
+		writer.Stop()
 		r.Logf("%-8s %v; the slowest write beside it took %v", name, time.Since(began).Round(time.Millisecond), slowest.Round(time.Millisecond))
 	}()
 	step()

@@ -53,7 +53,7 @@ func multiBesideWriters(t *testing.T) {
 	}
 	// The full time is longer than a member tries a MULTI before it replies TRYAGAIN.
 	time.Sleep(sized(15 * time.Second))
-	l.stop()
+	l.Stop()
 	a, b := value(ports[0].Get(t.Context(), "a").Int64())(t), value(ports[0].Get(t.Context(), "b").Int64())(t)
 	if a != incrs.Load()+multis.Load() || b != multis.Load() {
 		t.Errorf("a is %d and b is %d, after %d INCR and %d MULTI", a, b, incrs.Load(), multis.Load())

@@ -8,8 +8,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -89,19 +87,13 @@ func newStage(t *testing.T) *stage {
 
 // start starts the members that do not run, and waits until all replicas vote.
 func (s *stage) start(t *testing.T) {
-	must(t, s.StartAll())
-	await(t, "all replicas vote", s.Whole)
+	labtest.StartWhole(t, s.Lab)
 }
 
 // dial returns a new remote handle, which is closed with the test.
-func (s *stage) dial(t *testing.T) (g *grid.Grid) {
+func (s *stage) dial(t *testing.T) *grid.Grid {
 	s.clients++
-	await(t, "connect", func(ctx context.Context) (err error) {
-		g, err = s.Dial(ctx, s.clients, -1)
-		return err
-	})
-	t.Cleanup(func() { g.Close() })
-	return g
+	return labtest.Dial(t, func(ctx context.Context) (*grid.Grid, error) { return s.Dial(ctx, s.clients, -1) })
 }
 
 // redis returns a client of one member's Redis port. It never retries, so every error shows.
@@ -113,21 +105,12 @@ func (s *stage) redis(t *testing.T, member int) *redis.Client {
 	return c
 }
 
-// run runs a program to its end, and returns its standard output.
-func run(ctx context.Context, program string, args ...string) ([]byte, error) {
-	out, err := exec.CommandContext(ctx, program, args...).Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = fmt.Errorf("%v: %w: %s%s", args, err, exit.Stderr, out)
-	}
-	return out, err
-}
-
 // killLeaders kills the member that leads the most groups and starts it again, until l stops. It
 // returns the count of the kills.
 func (s *stage) killLeaders(l *load) *atomic.Int64 {
 	var kills atomic.Int64
-	l.wg.Go(func() {
-		for backoff.Pause(l.running, killPause) {
+	l.Go(func() {
+		for backoff.Pause(l.Running(), killPause) {
 			ctx := l.t.Context()
 			leader := s.Busiest(s.Leading(ctx))
 			leader.Kill()
@@ -142,42 +125,21 @@ func (s *stage) killLeaders(l *load) *atomic.Int64 {
 	return &kills
 }
 
-// load repeats functions until it is stopped. Requests in progress then finish.
+// load is a background load whose steps are requests.
 type load struct {
-	t       *testing.T
-	running context.Context
-	cancel  context.CancelFunc
-	wg      sync.WaitGroup
+	*labtest.Load
+	t *testing.T
 }
 
-// newLoad returns a load that stops with the test at the latest.
-func newLoad(t *testing.T) *load {
-	l := &load{t: t}
-	l.running, l.cancel = context.WithCancel(t.Context())
-	t.Cleanup(l.stop)
-	return l
-}
+func newLoad(t *testing.T) *load { return &load{labtest.NewLoad(t), t} }
 
-// repeat calls step again and again, with a pause in between. Its first error fails the test and ends
-// the loop.
+// repeat is Repeat with requestTime for each step.
 func (l *load) repeat(pause time.Duration, step func(context.Context) error) {
-	l.wg.Go(func() {
-		for l.running.Err() == nil {
-			ctx, cancel := context.WithTimeout(l.t.Context(), requestTime)
-			err := step(ctx)
-			cancel()
-			if err != nil && l.t.Context().Err() == nil {
-				l.t.Error(err)
-				return
-			}
-			time.Sleep(pause)
-		}
+	l.Repeat(pause, func(int) error {
+		ctx, cancel := context.WithTimeout(l.t.Context(), requestTime)
+		defer cancel()
+		return step(ctx)
 	})
-}
-
-func (l *load) stop() {
-	l.cancel()
-	l.wg.Wait()
 }
 
 // longest keeps the maximum of durations that several goroutines measure.
@@ -191,17 +153,7 @@ func (l *longest) since(began time.Time) {
 
 func (l *longest) milliseconds() int64 { return time.Duration(l.ns.Load()).Milliseconds() }
 
-func await(t *testing.T, what string, done func(context.Context) error) {
-	t.Helper()
-	must(t, lab.Poll(t.Context(), patience, what, done))
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must, await, run = labtest.Must, labtest.AwaitWithin(patience), labtest.Run
 
 // value returns a function that ends the test at an error, so that a call can be its only argument.
 func value[T any](v T, err error) func(*testing.T) T {

@@ -107,7 +107,7 @@ func readsOfOneMoment(t *testing.T) {
 		for _, kit := range slices.Repeat(kits, k.readers) {
 			readers.repeat(0, func(ctx context.Context) error {
 				// A kind that has its count goes on slowly, so that it meets every kill.
-				if k.answered.Load() < k.wanted || backoff.Pause(readers.running, time.Second) {
+				if k.answered.Load() < k.wanted || backoff.Pause(readers.Running(), time.Second) {
 					k.step(ctx, kit)
 				}
 				return nil
@@ -129,8 +129,8 @@ func readsOfOneMoment(t *testing.T) {
 		t.Error(err)
 	}
 	b.awaitTransfers(t, 10) // beside the readers
-	readers.stop()
-	transfers.stop()
+	readers.Stop()
+	transfers.Stop()
 	for _, k := range kinds {
 		figure(t, k.name+"_reads", k.answered.Load())
 		figure(t, k.name+"_wrong", k.wrong.Load())
@@ -273,7 +273,7 @@ func makeBackups(t *testing.T, dir string) (backups []backup) {
 		b.mostEntries, b.mostStrings = bank.entries.begun.Load(), bank.strings.begun.Load()
 		backups = append(backups, b)
 	}
-	transfers.stop()
+	transfers.Stop()
 	figure(t, "backups_failed", failed)
 	figure(t, "backups_kills", kills.Load())
 	figure(t, "backups_transfers", bank.entries.acknowledged.Load()+bank.strings.acknowledged.Load())

@@ -136,12 +136,12 @@ func coldStart(t *testing.T) {
 			g := s.dial(t)
 			decided, undecided := abandon(t, g, 2*round, true), abandon(t, g, 2*round+1, false)
 			must(t, s.StopAll())
-			transfers.cancel()
+			transfers.Cancel()
 			for _, m := range s.All() {
 				must(t, m.RemoveLogs())
 			}
 			s.start(t)
-			transfers.stop()
+			transfers.Stop()
 			b.audit(t, s)
 			port := s.redis(t, 0)
 			for keys, want := range map[[2]string]int64{decided: 2, undecided: 1} {

@@ -53,7 +53,7 @@ func oldMember(t *testing.T) {
 	if _, err := consistent(); !errors.Is(err, grid.ErrInvalid) {
 		t.Errorf("a consistent query beside an old member: %v, want ErrInvalid", err)
 	}
-	transfers.stop()
+	transfers.Stop()
 	b.audit(t, s)
 
 	transfers = b.transfer(t, s)
@@ -69,7 +69,7 @@ func oldMember(t *testing.T) {
 		must(t, b.entries.verify(consistent))
 	}
 	b.awaitTransfers(t, 10)
-	transfers.stop()
+	transfers.Stop()
 	b.audit(t, s)
 	figure(t, "old_member_execs", byOld)
 	figure(t, "old_member_reads_after_upgrade", reads)
@@ -138,7 +138,7 @@ func oldClient(t *testing.T) {
 	history := filepath.Join(t.TempDir(), "history.jsonl")
 	out, err := run(t.Context(), program, "chaos", "probe", "--workload", "bank", "--addr", strings.Join(s.Addrs(), ","),
 		"--time", max(sized(10*time.Second), 2*time.Second).String(), "--out", history)
-	l.stop()
+	l.Stop()
 	must(t, err)
 	t.Logf("the old client: %s", out)
 	if rewrites.Load() == 0 {

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
-	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 )
 
 var long = flag.Bool("autoscale.long", false, "run the acceptance runs, which take minutes and need a quiet machine")
@@ -136,7 +136,7 @@ func (s *stage) startLoad(rate int) *load {
 
 func (s *stage) await(what string, done func(context.Context) error) {
 	s.t.Helper()
-	must(s.t, lab.Poll(s.t.Context(), patience, what, done))
+	labtest.Await(s.t, patience, what, done)
 }
 
 // awaitProcesses waits until the number of processes is in a range, and all are attached.
@@ -223,9 +223,4 @@ func within(t *testing.T, name string, took, limit time.Duration) {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = labtest.Must

@@ -1,5 +1,6 @@
 // Package labtest runs the tests of a package inside of the private namespaces of
-// package lab, against members that are built from this very tree.
+// package lab, against members that are built from this very tree. It also has what such
+// tests share: starting members, waiting, dialing, running commands, and a background [Load].
 //
 // Where this process may not make namespaces the tests run where they are, and find
 // out from the lab's rights what they cannot have.
