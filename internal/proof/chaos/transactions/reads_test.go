@@ -29,6 +29,8 @@ const (
 	exportsWanted = 500
 	backupsWanted = 20
 	killsWanted   = 5
+	// shortReads is the most reads of one kind that the short form waits for.
+	shortReads = 50
 	// readsTime bounds the time for all reads.
 	readsTime = 150 * time.Second
 	// failurePause follows a read that got no answer.
@@ -104,6 +106,9 @@ func readsOfOneMoment(t *testing.T) {
 	kills := s.killLeaders(transfers)
 	readers := newLoad(t)
 	for _, k := range kinds {
+		if short() {
+			k.readers, k.wanted = 1, min(k.wanted, shortReads)
+		}
 		for _, kit := range slices.Repeat(kits, k.readers) {
 			readers.repeat(0, func(ctx context.Context) error {
 				// A kind that has its count goes on slowly, so that it meets every kill.
@@ -119,6 +124,9 @@ func readsOfOneMoment(t *testing.T) {
 			if k.answered.Load() < k.wanted {
 				return fmt.Errorf("%s has %d answers of %d", k.name, k.answered.Load(), k.wanted)
 			}
+		}
+		if short() && plain.wrong.Load() == 0 {
+			return errors.New("no plain query has seen a part of a transfer")
 		}
 		if kills.Load() < int64(sized(killsWanted)) {
 			return fmt.Errorf("%d kills", kills.Load())
