@@ -15,14 +15,16 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
@@ -31,18 +33,22 @@ const patience = 3 * time.Minute
 
 var (
 	long = flag.Bool("provision.long", false, "also run the tests that take a minute")
-	bin  string // the directory with the programs spacegrid and app
+	bin  string // the directory with the program app
 	work = processingunit.Service[int64, string]{Unit: "app", Name: "work"}
 )
 
 func TestMain(m *testing.M) {
+	os.Exit(binarytest.Share(func() int { return runWithApp(m) }))
+}
+
+func runWithApp(m *testing.M) int {
 	flag.Set("test.parallel", "4") // the tests mostly wait
 	bin, _ = os.MkdirTemp("", "provision-")
 	defer os.RemoveAll(bin)
-	if out, err := exec.Command("go", "build", "-o", bin, "../..", "./testdata/app").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-o", bin, "./testdata/app").CombinedOutput(); err != nil {
 		panic(fmt.Sprintf("%v: %s", err, out))
 	}
-	m.Run()
+	return m.Run()
 }
 
 // rig is a directory with the file of the unit "app", used through the command line.
@@ -86,9 +92,7 @@ func (r *rig) needLong() {
 
 func (r *rig) must(err error) {
 	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
+	labtest.Must(r, err)
 }
 
 // declare writes the file, with arguments for the program and further keys.
@@ -113,7 +117,7 @@ func (r *rig) pids() (pids []int) {
 func (r *rig) addr() string { return fmt.Sprint("127.0.0.1:", r.portBase+2) }
 
 func (r *rig) command(line string) *exec.Cmd {
-	c := exec.Command(filepath.Join(bin, "spacegrid"), strings.Fields(line)...)
+	c := exec.Command(binarytest.Path(r), strings.Fields(line)...)
 	c.Dir, c.Env = r.dir, append(os.Environ(), "SPACEGRID_ADDR="+r.addr())
 	return c
 }
@@ -129,42 +133,34 @@ func (r *rig) expect(line string, status int, text string) {
 
 // provisioner is a running "unit run".
 type provisioner struct {
-	*exec.Cmd
-	r   *rig
-	log string
+	*process.Process
+	r     *rig
+	ended bool // end was called
 }
 
 func (r *rig) run(flags string) *provisioner {
-	out, err := os.CreateTemp(r.dir, "run-*.log")
+	started, err := process.StartCommand("unit run", filepath.Join(r.TempDir(), "log"), r.command("unit run app.yaml "+flags))
 	r.must(err)
-	defer out.Close()
-	p := &provisioner{r.command("unit run app.yaml " + flags), r, out.Name()}
-	p.Stderr = out
-	r.must(p.Start())
+	p := &provisioner{Process: started, r: r}
 	r.Cleanup(func() {
-		if p.ProcessState == nil {
-			p.Process.Signal(syscall.SIGCONT)
+		if !p.ended {
+			p.Signal(syscall.SIGCONT)
 			p.end(syscall.SIGINT)
 		}
-		r.Log(p.output())
+		r.Log(p.Logged())
 	})
 	return p
 }
 
-func (p *provisioner) output() string {
-	text, _ := os.ReadFile(p.log)
-	return string(text)
-}
-
 func (p *provisioner) awaitLine(text string) {
 	p.r.Helper()
-	p.r.await(text, func() bool { return strings.Contains(p.output(), text) })
+	p.r.await(text, func() bool { return strings.Contains(p.Logged(), text) })
 }
 
 func (p *provisioner) end(signal syscall.Signal) {
-	p.Process.Signal(signal)
-	if err := p.Wait(); err != nil && signal != syscall.SIGKILL {
-		p.r.Errorf("unit run: %v", err)
+	p.ended = true
+	if err := p.End(signal, patience); err != nil {
+		p.r.Error(err)
 	}
 }
 
@@ -214,33 +210,30 @@ func (r *rig) awaitAlarm(name string, raised bool) {
 func (r *rig) load(callers, perSecond int) (stop func() []error) {
 	g, err := grid.Dial(r.Context(), r.addr())
 	r.must(err)
-	var stopped atomic.Bool
 	var mu sync.Mutex
 	var errs []error
 	var next time.Time
-	var wg sync.WaitGroup
+	load := labtest.NewLoad(r)
 	for range callers {
-		wg.Go(func() {
-			for !stopped.Load() {
-				mu.Lock()
-				if perSecond > 0 {
-					next = time.Now().Add(max(time.Until(next), 0) + time.Second/time.Duration(perSecond))
-				}
-				notBefore := max(next.UnixMilli(), 0)
-				mu.Unlock()
-				ctx, cancel := context.WithTimeout(context.Background(), patience)
-				_, err := work.Call(ctx, g, notBefore)
-				if cancel(); err != nil {
-					mu.Lock()
-					errs = append(errs, err)
-					mu.Unlock()
-				}
+		load.Repeat(0, func(int) error {
+			mu.Lock()
+			if perSecond > 0 {
+				next = time.Now().Add(max(time.Until(next), 0) + time.Second/time.Duration(perSecond))
 			}
+			notBefore := max(next.UnixMilli(), 0)
+			mu.Unlock()
+			ctx, cancel := context.WithTimeout(context.Background(), patience)
+			_, err := work.Call(ctx, g, notBefore)
+			if cancel(); err != nil {
+				mu.Lock()
+				errs = append(errs, err)
+				mu.Unlock()
+			}
+			return nil
 		})
 	}
 	stop = sync.OnceValue(func() []error {
-		stopped.Store(true)
-		wg.Wait()
+		load.Stop()
 		g.Close()
 		return errs
 	})

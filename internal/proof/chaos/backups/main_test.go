@@ -4,12 +4,10 @@ package backups
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -19,8 +17,10 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 const (
@@ -33,32 +33,17 @@ const (
 	encryptionKey = "test-encryption-key-of-32-characters"
 )
 
-var weed = flag.String("backups.weed", "", "the program of SeaweedFS; without it nothing runs")
+var weed = flag.String("backups.weed", "", "the program of SeaweedFS; without it only the short form runs")
 
-func TestMain(m *testing.M) {
-	if flag.Parse(); *weed != "" {
-		labtest.Main(m)
-	}
-	m.Run()
-}
+func TestMain(m *testing.M) { labtest.Main(m) }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func await(t testing.TB, what string, done func(context.Context) error) {
-	t.Helper()
-	must(t, lab.Poll(t.Context(), patience, what, done))
-}
+var must, await = labtest.Must, labtest.AwaitWithin(patience)
 
 // s3Server is SeaweedFS on loopback, with one bucket.
 type s3Server struct {
 	dir, addr string
 	command   []string
-	process   *lab.Process
+	process   *process.Process
 	client    *minio.Client
 }
 
@@ -84,7 +69,7 @@ func startS3(t testing.TB) *s3Server {
 	s.addr = addrs[0]
 	s.client, err = minio.New(s.addr, &minio.Options{Creds: credentials.NewStaticV4(accessKey, secretKey, ""), MaxRetries: 1})
 	must(t, err)
-	s.process, err = lab.Start("weed", filepath.Join(s.dir, "weed.log"), nil, s.command...)
+	s.process, err = process.Start("weed", filepath.Join(s.dir, "weed.log"), nil, s.command...)
 	must(t, err)
 	t.Cleanup(func() {
 		if s.process.Kill(); t.Failed() {
@@ -110,52 +95,31 @@ type stage struct{ *lab.Lab }
 
 // newStage starts members with flags, and waits until they are ready.
 func newStage(t testing.TB, members int, flags ...string) stage {
-	l, err := lab.Open(t.Context(), lab.Config{Folder: t.TempDir(), Binary: labtest.Binary(), Members: members, DiskBytes: -1, Flags: flags})
-	must(t, err)
-	t.Cleanup(func() { must(t, l.End()) })
-	s := stage{l}
+	s := stage{labtest.Open(t, lab.Config{Members: members, DiskBytes: -1, Flags: flags})}
 	s.start(t)
 	return s
 }
 
-func (s stage) start(t testing.TB) {
-	must(t, s.StartAll())
-	await(t, "the members are ready", func(ctx context.Context) error {
-		must(t, s.Died())
-		_, err := s.Leaders(ctx)
-		return err
-	})
-}
+func (s stage) start(t testing.TB) { labtest.StartReady(t, s.Lab) }
 
-// dial returns a remote handle, which is closed with the test.
-func (s stage) dial(t testing.TB) (g *grid.Grid) {
-	await(t, "connect", func(ctx context.Context) (err error) {
-		g, err = s.Connect(ctx)
-		return err
-	})
-	t.Cleanup(func() { g.Close() })
-	return g
-}
+func (s stage) dial(t testing.TB) *grid.Grid { return labtest.Dial(t, s.Connect) }
 
 // backup runs a subcommand of spacegrid backup against the members.
-func (s stage) backup(ctx context.Context, args ...string) (string, error) {
-	return backup(ctx, append(args, "--addr", strings.Join(s.Addrs(), ","))...)
+func (s stage) backup(t testing.TB, args ...string) (string, error) {
+	return backup(t, append(args, "--addr", strings.Join(s.Addrs(), ","))...)
 }
 
 // backup runs a subcommand of spacegrid backup. Its error has what the command has printed.
-func backup(ctx context.Context, args ...string) (string, error) {
-	out, err := exec.CommandContext(ctx, labtest.Binary(), append([]string{"backup"}, args...)...).Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = fmt.Errorf("%w: %s", err, exit.Stderr)
-	}
+func backup(t testing.TB, args ...string) (string, error) {
+	out, err := labtest.Run(t.Context(), binarytest.Path(t), append([]string{"backup"}, args...)...)
 	return string(out), err
 }
 
 // addBackup defines a backup and waits for a snapshot.
 func (s stage) addBackup(t testing.TB, url string, flags ...string) {
-	_, err := s.backup(t.Context(), append([]string{"add", "b", "--to", url}, flags...)...)
+	_, err := s.backup(t, append([]string{"add", "b", "--to", url}, flags...)...)
 	must(t, err)
-	_, err = s.backup(t.Context(), "now", "b")
+	_, err = s.backup(t, "now", "b")
 	must(t, err)
 }
 

@@ -3,7 +3,6 @@
 package closed
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -23,19 +22,28 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
-	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 	"github.com/spacegrid/spacegrid/internal/sys/ports"
+	launcher "github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 var (
-	program  = flag.String("program", "", "the program; without one nothing is run")
+	wanted   = flag.Bool("closed", false, "run the tests of secured grids")
 	released = flag.String("released", "", "the first release")
 	clients  = flag.String("clients", "", "the folder into which scripts/security has installed the clients")
 )
 
-var must = accesstest.Must
+var must = labtest.Must
 
 const password = "correct-horse"
+
+func TestMain(m *testing.M) {
+	if flag.Parse(); *wanted {
+		os.Exit(binarytest.Share(m.Run))
+	}
+	m.Run()
+}
 
 // process is a member or a writer.
 type process struct {
@@ -43,11 +51,11 @@ type process struct {
 	dir                      string
 	resp, http, peer, gossip string
 	line                     []string
-	cmd                      *exec.Cmd
+	child                    *launcher.Process
 }
 
 func place(t *testing.T) *process {
-	if *program == "" {
+	if !*wanted {
 		t.Skip("run by make security")
 	}
 	at, err := ports.Free(t.Context(), 4)
@@ -62,17 +70,16 @@ func (p *process) serve(program string, flags ...string) *process {
 }
 
 func (p *process) start(line ...string) *process {
-	cmd, log := exec.Command(line[0], line[1:]...), new(bytes.Buffer)
-	p.line, p.cmd, cmd.Stderr = line, cmd, log
-	must(p, cmd.Start())
+	child, err := launcher.Start(line[1], filepath.Join(p.TempDir(), "log"), nil, line...)
+	must(p, err)
+	p.line, p.child = line, child
 	p.Cleanup(func() {
-		cmd.Process.Kill()
-		cmd.Wait()
-		if strings.Contains(log.String(), password) || strings.Contains(log.String(), "sgt_") {
+		child.Kill()
+		if log := child.Logged(); strings.Contains(log, password) || strings.Contains(log, "sgt_") {
 			p.Error("a secret is in the log")
 		}
 		if p.Failed() {
-			p.Logf("%v:\n%s", line, log.Bytes()[max(0, log.Len()-1500):])
+			p.Logf("%v:\n%s", line, child.Tail())
 		}
 	})
 	return p
@@ -99,18 +106,16 @@ func (p *process) ready() *process {
 }
 
 func (p *process) command(line string) *exec.Cmd {
-	return exec.Command(*program, append(strings.Fields(line), "--admin", p.dir)...)
+	return exec.Command(binarytest.Path(p), append(strings.Fields(line), "--admin", p.dir)...)
 }
 
 // admin runs a command as the operator and returns its output.
 func (p *process) admin(line string) string {
 	p.Helper()
-	cmd, said := p.command(line), new(bytes.Buffer)
-	cmd.Stdin, cmd.Stderr = strings.NewReader(password), said
-	out, err := cmd.Output()
-	if err != nil {
-		p.Fatalf("%s: %v: %s", line, err, said)
-	}
+	cmd := p.command(line)
+	cmd.Stdin = strings.NewReader(password)
+	out, err := labtest.Output(cmd)
+	must(p, err)
 	return strings.TrimSpace(string(out))
 }
 
@@ -130,7 +135,7 @@ func three(t *testing.T, flags ...string) []*process {
 			within(time.Minute, func() bool { _, err := os.Stat(filepath.Join(all[0].dir, "admin")); return err == nil })
 			how = all[0].invite("member")
 		}
-		p.serve(*program, append(flags, how, "--expect=3", fmt.Sprint("--name=m", i), "--join="+all[(i+1)%3].gossip+","+all[(i+2)%3].gossip)...)
+		p.serve(binarytest.Path(p), append(flags, how, "--expect=3", fmt.Sprint("--name=m", i), "--join="+all[(i+1)%3].gossip+","+all[(i+2)%3].gossip)...)
 	}
 	for _, p := range all {
 		p.ready()

@@ -12,10 +12,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
@@ -27,14 +27,14 @@ var (
 	result = flag.String("result", "", "file for the line of JSON")
 )
 
-func TestMain(m *testing.M) {
-	if flag.Parse(); *wanted {
-		labtest.Main(m)
-	}
-}
+func TestMain(m *testing.M) { labtest.Main(m) }
 
-// figures returns a map that is written as the drill's line of JSON when it ends.
+// figures begins a drill, or skips it without -drills. It returns a map that is written as the
+// drill's line of JSON when it ends.
 func figures(t *testing.T) map[string]any {
+	if !*wanted {
+		t.Skip("it takes -drills")
+	}
 	all := map[string]any{}
 	t.Cleanup(func() {
 		all["ok"] = !t.Failed()
@@ -58,9 +58,13 @@ type stage struct {
 
 // plan returns members that are not started.
 func plan(t *testing.T, members int, flags ...string) *stage {
-	t.Setenv("PATH", filepath.Dir(labtest.Binary())+":"+os.Getenv("PATH"))
+	t.Setenv("PATH", filepath.Dir(binarytest.Path(t))+":"+os.Getenv("PATH"))
+	diskBytes := int64(-1) // the short form fills no disk
+	if *wanted {
+		diskBytes = 6 << 30
+	}
 	return &stage{
-		t: t, Lab: labtest.Open(t, lab.Config{Members: members, Doors: true, Flags: flags, DiskBytes: 6 << 30}),
+		t: t, Lab: labtest.Open(t, lab.Config{Members: members, Doors: true, Flags: flags, DiskBytes: diskBytes}),
 		client: &http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 64}},
 	}
 }
@@ -70,17 +74,13 @@ func start(t *testing.T, members int, flags ...string) *stage { return plan(t, m
 
 func (s *stage) up() *stage {
 	s.t.Helper()
-	s.must(s.StartAll())
-	s.must(s.AwaitReady(s.t.Context()))
-	s.must(s.AwaitWhole(s.t.Context()))
+	labtest.StartWhole(s.t, s.Lab)
 	return s
 }
 
 func (s *stage) must(err error) {
 	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	labtest.Must(s.t, err)
 }
 
 // need skips the test for a reason, if there is one.
@@ -170,8 +170,7 @@ func (s *stage) view(member int) (v overview.View, err error) {
 // repeat calls do with 0, 1, 2 and so on, at most once in every, until the test ends.
 func (s *stage) repeat(every time.Duration, do func(i int)) {
 	ctx := s.t.Context()
-	var running sync.WaitGroup
-	running.Go(func() {
+	labtest.NewLoad(s.t).Go(func() {
 		tick := time.Tick(every)
 		for i := 0; ctx.Err() == nil; i++ {
 			do(i)
@@ -181,7 +180,6 @@ func (s *stage) repeat(every time.Duration, do func(i int)) {
 			}
 		}
 	})
-	s.t.Cleanup(running.Wait)
 }
 
 // trickle writes through the first member until the test ends.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 // selectEnv is a regular expression for the names of the libraries to run. Without it, the tests are
@@ -90,16 +91,11 @@ func TestMain(m *testing.M) {
 	labtest.Main(m)
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = labtest.Must
 
 // start starts a process that ends with the test at the latest.
-func start(t *testing.T, name string, env []string, command ...string) *lab.Process {
-	p, err := lab.Start(name, filepath.Join(t.TempDir(), "log"), env, command...)
+func start(t *testing.T, name string, env []string, command ...string) *process.Process {
+	p, err := process.Start(name, filepath.Join(t.TempDir(), "log"), env, command...)
 	must(t, err)
 	t.Cleanup(func() {
 		_ = p.Stop()
@@ -111,7 +107,7 @@ func start(t *testing.T, name string, env []string, command ...string) *lab.Proc
 }
 
 // start starts the library's driver.
-func (l library) start(t *testing.T, address string, args ...string) *lab.Process {
+func (l library) start(t *testing.T, address string, args ...string) *process.Process {
 	source, dir, err := l.language.paths()
 	must(t, err)
 	script := `cd "$INSTALLED" && ` + l.language.driver + ` "$@"`
@@ -136,8 +132,7 @@ func startServers(t *testing.T) (l *lab.Lab, addresses []string) {
 		return nil, addresses
 	}
 	l = labtest.Open(t, lab.Config{Members: 3, Doors: true, DiskBytes: -1, Flags: []string{"--together=" + strconv.FormatBool(*together)}})
-	must(t, l.StartAll())
-	must(t, l.AwaitWhole(t.Context()))
+	labtest.StartWhole(t, l)
 	return l, []string{l.Door("resp", 0), l.Door("resp", 1), l.Door("resp", 2)}
 }
 

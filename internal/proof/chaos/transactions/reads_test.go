@@ -29,6 +29,8 @@ const (
 	exportsWanted = 500
 	backupsWanted = 20
 	killsWanted   = 5
+	// shortReads is the most reads of one kind that the short form waits for.
+	shortReads = 50
 	// readsTime bounds the time for all reads.
 	readsTime = 150 * time.Second
 	// failurePause follows a read that got no answer.
@@ -104,10 +106,13 @@ func readsOfOneMoment(t *testing.T) {
 	kills := s.killLeaders(transfers)
 	readers := newLoad(t)
 	for _, k := range kinds {
+		if short() {
+			k.readers, k.wanted = 1, min(k.wanted, shortReads)
+		}
 		for _, kit := range slices.Repeat(kits, k.readers) {
 			readers.repeat(0, func(ctx context.Context) error {
 				// A kind that has its count goes on slowly, so that it meets every kill.
-				if k.answered.Load() < k.wanted || backoff.Pause(readers.running, time.Second) {
+				if k.answered.Load() < k.wanted || backoff.Pause(readers.Running(), time.Second) {
 					k.step(ctx, kit)
 				}
 				return nil
@@ -120,6 +125,9 @@ func readsOfOneMoment(t *testing.T) {
 				return fmt.Errorf("%s has %d answers of %d", k.name, k.answered.Load(), k.wanted)
 			}
 		}
+		if short() && plain.wrong.Load() == 0 {
+			return errors.New("no plain query has seen a part of a transfer")
+		}
 		if kills.Load() < int64(sized(killsWanted)) {
 			return fmt.Errorf("%d kills", kills.Load())
 		}
@@ -129,8 +137,8 @@ func readsOfOneMoment(t *testing.T) {
 		t.Error(err)
 	}
 	b.awaitTransfers(t, 10) // beside the readers
-	readers.stop()
-	transfers.stop()
+	readers.Stop()
+	transfers.Stop()
 	for _, k := range kinds {
 		figure(t, k.name+"_reads", k.answered.Load())
 		figure(t, k.name+"_wrong", k.wrong.Load())
@@ -273,7 +281,7 @@ func makeBackups(t *testing.T, dir string) (backups []backup) {
 		b.mostEntries, b.mostStrings = bank.entries.begun.Load(), bank.strings.begun.Load()
 		backups = append(backups, b)
 	}
-	transfers.stop()
+	transfers.Stop()
 	figure(t, "backups_failed", failed)
 	figure(t, "backups_kills", kills.Load())
 	figure(t, "backups_transfers", bank.entries.acknowledged.Load()+bank.strings.acknowledged.Load())

@@ -8,8 +8,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,25 +17,10 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
-	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 )
 
-var (
-	long  = flag.Bool("autoscale.long", false, "run the acceptance runs, which take minutes and need a quiet machine")
-	built = flag.String("autoscale.program", "", "absolute path of a spacegrid to test, instead of building one")
-)
-
-// buildProgram builds spacegrid from this tree.
-func buildProgram(t *testing.T) string {
-	if *built != "" {
-		return *built
-	}
-	program := filepath.Join(t.TempDir(), "spacegrid")
-	if said, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, "github.com/spacegrid/spacegrid/cmd/spacegrid").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, said)
-	}
-	return program
-}
+var long = flag.Bool("autoscale.long", false, "run the acceptance runs, which take minutes and need a quiet machine")
 
 // process is an instance as the operating system knows it.
 type process struct {
@@ -153,7 +136,7 @@ func (s *stage) startLoad(rate int) *load {
 
 func (s *stage) await(what string, done func(context.Context) error) {
 	s.t.Helper()
-	must(s.t, lab.Poll(s.t.Context(), patience, what, done))
+	labtest.Await(s.t, patience, what, done)
 }
 
 // awaitProcesses waits until the number of processes is in a range, and all are attached.
@@ -240,9 +223,4 @@ func within(t *testing.T, name string, took, limit time.Duration) {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = labtest.Must
