@@ -22,7 +22,11 @@ func (m *Mutation) validate() *Error {
 		return err
 	}
 	if m.takesValue() {
-		if !msgp.IsCanonical(m.Arg) {
+		switch {
+		case msgp.IsCanonical(m.Arg):
+		case len(m.Arg) > MaxValueBytes:
+			return m.refuse(CodeTooLarge, fmt.Sprintf("the argument has %d bytes", len(m.Arg)), fmt.Sprintf("at most %d", MaxValueBytes))
+		default:
 			return m.refuse(CodeInvalid, "the argument is not canonical msgpack", "")
 		}
 		outer := 1 + len(m.Path)
