@@ -140,8 +140,8 @@ type txQuery struct {
 }
 
 // Transact runs f as a transaction and commits its writes atomically, across any spaces and
-// partitions. Transactions are serializable with respect to each other. Readers outside
-// transactions see the writes partition by partition, and all of them once Transact has returned.
+// partitions. Transactions are strictly serializable, with each other and with linearizable reads by
+// key: once any reply or event has shown one of the writes, every later read or query sees all of them.
 //
 // Concurrency control is optimistic. f reads and writes through tx, and sees its own writes. Writes
 // are buffered until f returns. The commit then validates everything that f read, found absent or

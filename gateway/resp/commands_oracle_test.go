@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 // startRedis runs a Redis server until the end of the test and returns its
@@ -26,13 +28,11 @@ func startRedis(t testing.TB) string {
 	address := freeAddresses(t, 1)[0]
 	_, port, _ := net.SplitHostPort(address)
 	command := exec.Command(program, "--port", port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--dir", t.TempDir())
-	if err := command.Start(); err != nil {
+	server, err := process.StartCommand("redis-server", t.TempDir()+"/log", command)
+	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		_ = command.Process.Kill()
-		_ = command.Wait()
-	})
+	t.Cleanup(server.Kill)
 	for range 200 {
 		if c, err := net.Dial("tcp", address); err == nil {
 			c.Close()

@@ -10,7 +10,6 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,6 +22,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 	"github.com/spacegrid/spacegrid/internal/sys/ports"
+	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
 var (
@@ -41,8 +41,7 @@ type memberProcess struct {
 	Seeds  []string       `json:"seeds"`
 	Timing replica.Timing `json:"timing"`
 
-	cmd *exec.Cmd
-	in  io.WriteCloser
+	child *process.Process
 }
 
 // TestMemberProcess is a member in a process of its own, for the tests that start
@@ -93,10 +92,10 @@ func startProcesses(t testing.TB, timing replica.Timing) *processes {
 	}
 	t.Cleanup(func() {
 		for _, m := range p.members {
-			m.in.Close()
+			m.child.Dismiss()
 		}
 		for _, m := range p.members {
-			if err := m.cmd.Wait(); err != nil {
+			if _, err := m.child.Output(context.Background()); err != nil {
 				t.Errorf("%s: %v", m.Name, err)
 			}
 		}
@@ -144,17 +143,7 @@ func (p *processes) start(m *memberProcess) {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	log, err := os.OpenFile(p.logFile(m), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	defer log.Close()
-	m.cmd = exec.Command(os.Args[0], "-test.run=^TestMemberProcess$")
-	m.cmd.Env = append(os.Environ(), memberEnv+"="+string(env))
-	m.cmd.Stdout, m.cmd.Stderr = log, log
-	if m.in, err = m.cmd.StdinPipe(); err == nil {
-		err = m.cmd.Start()
-	}
+	m.child, err = process.Start("member", p.logFile(m), []string{memberEnv + "=" + string(env)}, os.Args[0], "-test.run=^TestMemberProcess$")
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -325,7 +314,7 @@ func TestClientsOutliveALeader(t *testing.T) {
 	p := startProcesses(t, replica.Timing{})
 	signal := func(s syscall.Signal) func(*memberProcess) {
 		return func(m *memberProcess) {
-			if err := m.cmd.Process.Signal(s); err != nil {
+			if err := m.child.Signal(s); err != nil {
 				t.Error(err)
 			}
 		}
@@ -333,10 +322,7 @@ func TestClientsOutliveALeader(t *testing.T) {
 	var killed, paused []time.Duration
 	for range *failoverRounds {
 		killed = append(killed, p.disturb(func(m *memberProcess) {
-			if err := m.cmd.Process.Kill(); err != nil {
-				t.Error(err)
-			}
-			_ = m.cmd.Wait() // It was killed.
+			m.child.Kill()
 		}, 500*time.Millisecond, p.start)...)
 		paused = append(paused, p.disturb(signal(syscall.SIGSTOP), 1800*time.Millisecond, signal(syscall.SIGCONT))...)
 	}
@@ -362,20 +348,13 @@ func BenchmarkLeadersUnderLoad(b *testing.B) {
 		b.Run(fmt.Sprint("lease=", lease), func(b *testing.B) {
 			p := startProcesses(b, replica.Timing{Lease: lease})
 			p.steady()
-			var burners []*exec.Cmd
 			for range 16 {
-				burn := exec.Command("sh", "-c", "while :; do :; done")
-				if err := burn.Start(); err != nil {
+				burner, err := process.Start("burner", os.DevNull, nil, "sh", "-c", "while :; do :; done")
+				if err != nil {
 					b.Fatal(err)
 				}
-				burners = append(burners, burn)
+				b.Cleanup(burner.Kill)
 			}
-			defer func() {
-				for _, burn := range burners {
-					_ = burn.Process.Kill()
-					_ = burn.Wait() // It was killed.
-				}
-			}()
 			before := p.elections()
 			var worst time.Duration
 			for b.Loop() {
