@@ -120,11 +120,14 @@ type txEntry struct {
 	elements  *txElements   // if entry is a structure whose elements the transaction has used
 	inherited *elementState // of a speculative structure
 	torn      bool          // a handler has read the entry and the elements of different versions
+	// storedStructure means that the commit cannot take the stored entry, even if the transaction has overwritten it.
+	storedStructure bool
 }
 
 // found records the stored state. The transaction keeps seeing its own writes.
 func (x *txEntry) found(e *space.Entry, present bool) {
 	x.looked, x.stored, x.version = true, present, e.Version
+	x.storedStructure = present && e.Kind.IsStructure()
 	if present && !x.written {
 		x.entry, x.present = entryOf(*e), true
 	}

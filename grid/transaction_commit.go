@@ -115,7 +115,7 @@ func (x *txEntry) appendWrite(ops []space.Op, writes bool) []space.Op {
 		if x.keepsLease {
 			op.Flags = space.FlagKeepLease
 		}
-	case !x.deleted:
+	case !x.deleted && !x.storedStructure:
 		op.Flags = space.FlagReturn
 	}
 	return append(ops, op)

@@ -2,6 +2,7 @@ package resp
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -429,7 +430,7 @@ func (cs *connState) do(op space.Op) int {
 		return cs.decline(err)
 	}
 	if op.Space = id; op.Code == space.OpChange && op.Kind == space.KindFields {
-		op.Limit = int(cs.spaces.hashLimits[cs.session.DB()])
+		op.Limit = cmp.Or(int(cs.spaces.hashLimits[cs.session.DB()]), op.Limit)
 	}
 	if cs.labels.name != "" {
 		return cs.doLabelled(op)

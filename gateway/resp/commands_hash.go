@@ -364,8 +364,10 @@ func stageHDel(cs *connState, c Command) {
 		cs.addReply(c, cs.decline(err), 1, answerHDel)
 		return
 	}
-	if cs.spaces.hashLimits[cs.session.DB()] > 0 { // the partition removes an emptied hash
-		cs.addReply(c, cs.do(changeHash(c.Args[1], 0, mutations)), 1, answerHDel)
+	if cs.spaces.hashLimits[cs.session.DB()] > 0 || !cs.inEventual() && cs.commands.grid.Router().State().Level >= space.LevelStrict {
+		op := changeHash(c.Args[1], 0, mutations)
+		op.Limit = structure.WhenTooLarge // with a limit, the partition removes an emptied hash
+		cs.addReply(c, cs.do(op), 1, answerHDel)
 		return
 	}
 	cs.addReply(c, cs.do(changeHash(c.Args[1], space.FlagReturn, mutations)), 1, answerHDel)

@@ -500,7 +500,7 @@ func (p *Partition) prepareChange(sp *entries, o *Op, i int) Code {
 	if o.Flags&FlagReturn != 0 {
 		p.prep.results[i].Entries = p.prep.list(e.entry)
 	}
-	if p.prep.made[i] = n; hash && hasNoFields(kind, changed) {
+	if p.prep.made[i] = n; (hash || o.Limit > 0 && p.Level() >= LevelStrict) && hasNoFields(kind, changed) {
 		e.remove(Deleted)
 	}
 	return OK

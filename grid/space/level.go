@@ -58,7 +58,8 @@ const (
 
 	// LevelStrict makes changes and clears by filter wait for locked matches instead of skipping them, and lets
 	// a clear end at an order number. An eventual space keeps expired entries for writes that arrive late.
-	// Changes of bits in one value share a copy, and count once against the budget of their command.
+	// Changes of bits in one value share a copy, and count once against the budget of their command. A hash
+	// that loses its last field is removed at once in any space.
 	LevelStrict Level = 12
 
 	// NewestLevel is the highest one that this program knows.

@@ -8,6 +8,7 @@ import (
 // A Redis hash is an entry of fields while it is small, and a map beyond that. The same OpChange works on both,
 // since its sender cannot know which one it meets. An OpChange with a Limit is that of a hash: from
 // LevelStructures on it converts an entry that outgrows the limit, and removes one that loses its last field.
+// From LevelStrict on it does the latter in a space that cannot hold structures too.
 
 // changesHash reports whether an OpChange is that of a hash.
 func (p *Partition) changesHash(sp *entries, o *Op) bool {
