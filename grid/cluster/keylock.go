@@ -292,6 +292,11 @@ func (g *lockGate) wait(ctx context.Context) error {
 	if g.writes == nil || g.locks.Len() >= maxLockRequests {
 		return nil
 	}
+	// A transaction gives up these locks at its commit, before its participants have finished. A retry that queued
+	// again would get its turn at that moment each time, and meet a prepared transaction again.
+	if g.request = g.locks.Renew(g.retry); g.request != nil {
+		return nil
+	}
 	if g.request = g.locks.Request(g.retry, g.writes); !g.request.Wait(ctx) {
 		return fmt.Errorf("%w: the caller gave up while transactions had locked its keys", ErrUnavailable)
 	}

@@ -123,8 +123,9 @@ func TestPlainWritesWaitForALock(t *testing.T) {
 			t.Fatalf("a write passes the lock: %v", err)
 		default:
 		}
-		if got, ok := read(t, r, id, keys[0]); ok {
-			t.Fatalf("a reader sees %q before the outcome", got)
+		l := &Lookup{Get: Get{Partition: at(r, keys[0]), Space: id, Key: []byte(keys[0])}}
+		if r.Read(t.Context(), Local, []*Lookup{l}); l.Err != nil || l.Found.Code != space.CodeNotFound {
+			t.Fatalf("a local reader sees %+v before the outcome", l)
 		}
 		if committed, err := router.CoordinatorOf(r).Decide(t.Context(), ref); !committed || err != nil {
 			t.Fatal(committed, err)

@@ -99,6 +99,19 @@ func (t *Table) Request(owner space.TxnID, keys map[Key]Mode) *Request {
 	return r
 }
 
+// Renew returns the request of an owner with a new lease, or nil if it has none that is granted. Unlike another
+// Request, it lets no waiter go first.
+func (t *Table) Renew(owner space.TxnID) *Request {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r := t.mu.owned[owner]
+	if r == nil || r.expiry == nil {
+		return nil
+	}
+	r.expiry.Reset(Lease)
+	return r
+}
+
 // advance marks the compatible entries at the head of a queue as ready.
 func advance(queue []queueEntry) {
 	for i := range queue {

@@ -20,19 +20,18 @@ func (r *Router) retryIfLocked(c *Call) error {
 	switch {
 	case c.Once:
 		return nil
-	case c.Independent && !c.Isolated && c.part == nil && len(c.Reply.Results) == 1 && c.Reply.Results[0].Code == space.CodeLocked &&
-		r.State().Level >= space.LevelAtomic:
-		// An isolated command keeps its identity over its retries, so the leader can reserve its key for it.
-		r.release(c)
-		c.Isolated, c.begun, c.maybeApplied = true, false, false
-		c.attempt++
-		return errMetLock
 	case c.Independent && !c.Isolated:
 		if r.lockedPart(c) {
 			return errMetLock
 		}
 		return nil
 	case c.Reply.Code != space.CodeAborted || c.attempt == space.FinalAttempt || !errors.Is(c.Reply.Err(), space.ErrLocked):
+		if c.part != nil { // lockedPart has isolated it
+			if len(c.Reply.Results) == 1 {
+				c.part.results[c.part.at[0]] = c.Reply.Results[0]
+			}
+			c.part.end(c)
+		}
 		return nil
 	}
 	c.attempt++
@@ -91,6 +90,8 @@ func (r *Router) lockedPart(c *Call) bool {
 	}
 	r.release(c)
 	c.begun, c.maybeApplied = false, false
+	// An isolated command keeps its identity over its retries, so the leader can reserve its key for it.
+	c.Isolated = len(again) == 1 && r.State().Level >= space.LevelAtomic
 	return true
 }
 
@@ -103,6 +104,6 @@ func readsKeyOf(o *space.Op, others []*space.Op) bool {
 
 // end restores the call's full list of operations and results, and marks the call as executed.
 func (t *callPart) end(c *Call) {
-	c.Ops, c.part = t.ops, nil
+	c.Ops, c.part, c.Isolated = t.ops, nil, false
 	c.Reply.Code, c.Reply.Failed, c.Reply.Results = space.OK, -1, t.results
 }
