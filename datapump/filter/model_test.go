@@ -16,6 +16,7 @@ import (
 	"github.com/spacegrid/spacegrid/datapump/sinktest"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
 // The model of a transform works on decoded maps.
@@ -259,7 +260,7 @@ steps:
   - drop: [secret]
 `
 	for _, every := range []bool{false, true} {
-		for seed := range uint64(20) {
+		for seed := range sweeptest.Count(uint64(20)) {
 			p := pipe(t, text)
 			src := sinktest.NewSource(4, space.History{4})
 			for id := range space.ID(3) {

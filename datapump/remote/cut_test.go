@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/datapump/remote"
 	"github.com/spacegrid/spacegrid/datapump/sinktest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
 // cutter dials connections that break after a random number of bytes, in the middle
@@ -239,7 +240,7 @@ func (r *steadyResync) Abort() {
 // does what it does after a call without an answer.
 func TestContractWhileConnectionsBreak(t *testing.T) {
 	cuts := 0
-	for seed := range uint64(8) {
+	for seed := range sweeptest.Count(uint64(8)) {
 		sinktest.Run(t, func(t *testing.T) sinktest.Opened {
 			c := newCutter(seed, 16<<10)
 			f := serveStore(t, remote.ServerConfig{})

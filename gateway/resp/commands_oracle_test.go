@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
@@ -371,7 +372,7 @@ func TestAgainstRedis(t *testing.T) {
 	redis := startRedis(t)
 	_, one := startCommands(t, CommandsConfig{})
 	for _, members := range [][]string{{one}, startThree(t)} {
-		for seed := range *redisSeeds / uint64(len(members)) {
+		for seed := range sweeptest.Count(*redisSeeds / uint64(len(members))) {
 			t.Run(fmt.Sprintf("members=%d/seed=%d", len(members), seed), func(t *testing.T) {
 				s := stream{Rand: rand.New(rand.NewPCG(seed, uint64(len(members)))), apart: seed%2 == 1}
 				protocol := []string{"2", "3"}[seed/2%2]

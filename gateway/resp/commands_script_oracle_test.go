@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
 // showValues is Lua that defines show, which returns its arguments as text with their types. The keys of
@@ -199,7 +201,7 @@ func (s luaStream) commandScript() []string {
 func TestDrawnScriptsAgainstRedis(t *testing.T) {
 	redis := startRedis(t)
 	inPort, onLeader := startBothRoutes(t)
-	for seed := range *redisSeeds {
+	for seed := range sweeptest.Count(*redisSeeds) {
 		s := luaStream{stream{Rand: rand.New(rand.NewPCG(seed, 0)), apart: seed%2 == 1}}
 		c := dialTwins(t, redis, []string{inPort, onLeader}[(seed+seed/2+seed/4)%2], []string{"2", "3"}[seed/2%2])
 		c.differ("FLUSHALL")

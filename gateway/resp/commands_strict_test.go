@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
+	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
 // eachLayout runs a test in virtual time on one member, and on three with one group and with three. The links
@@ -210,6 +211,18 @@ func TestManyChangesOfLargeValues(t *testing.T) {
 	}, smallGrid)
 }
 
+// A key may change its kind several times in one transaction, and a hash ends with its last field in every
+// database that has transactions.
+func TestKeysThatEndInATransaction(t *testing.T) {
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		p := portOf(t, c.Member(0))()
+		p.expect("LPUSH l a;MULTI;SET l 1;GETEX other EX 9;LSET l 0 x;DEL l;EXEC;EXISTS l", `.*\[\+OK nil -WRONGTYPE .* 1\];0`)
+		p.ask("SPACE.CREATE db1 MODE replicated;SELECT 1;HSET h f 1;EXPIRE h 1000;SET {h}text x")
+		p.expect("MULTI;HDEL h f;HSET h g 1;TTL h;EXEC", `.*\[1 1 -1\]`)
+		p.expect("WATCH h;MULTI;INCR {h}n;HGET {h}text f;EXEC;GET {h}n", `.*\[1 -WRONGTYPE .*\];"1"`)
+	}, smallGrid)
+}
+
 // A transaction that changes too many elements fails as a whole, with an error that names the limit.
 func TestTooManyElementsInATransaction(t *testing.T) {
 	_, address := startCommands(t, CommandsConfig{})
@@ -227,7 +240,7 @@ func TestTooManyElementsInATransaction(t *testing.T) {
 
 // A member that does not hear the leader of some group drops its clients' caches, whichever link is cut.
 func TestTrackingOverACutLink(t *testing.T) {
-	for _, m := range [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
+	for _, m := range sweeptest.Cases([][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}}) {
 		gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 			reader, writer := portOf(t, c.Member(m[0]))(), portOf(t, c.Member(m[2]))()
 			keys := strings.Fields("a b c d e f g h i j k l")

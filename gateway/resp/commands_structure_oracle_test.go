@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
 // structurePools are the words for each placeholder of testdata/structures.txt. %rarely is nothing most of the time.
@@ -142,7 +144,7 @@ func TestStructuresAgainstRedis(t *testing.T) {
 		grids = append(grids, startThree(t))
 	}
 	for _, members := range grids {
-		for seed := range *redisSeeds / uint64(3*len(members)) {
+		for seed := range sweeptest.Count(*redisSeeds / uint64(3*len(members))) {
 			t.Run(fmt.Sprintf("members=%d/seed=%d", len(members), seed), func(t *testing.T) {
 				d := &structureDraw{Rand: rand.New(rand.NewPCG(seed, uint64(len(members)))), forms: forms, tag: []string{"", "{t}"}[seed%2]}
 				if first := d.IntN(len(forms)); seed >= 4 { // neighbours in the file work on the same keys

@@ -308,9 +308,6 @@ func (p *processes) print(since time.Time) {
 // client that writes all the while is not kept waiting for long. The times are
 // printed; the bounds here only tell a grid that works from one that does not.
 func TestClientsOutliveALeader(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
 	p := startProcesses(t, replica.Timing{})
 	signal := func(s syscall.Signal) func(*memberProcess) {
 		return func(m *memberProcess) {

@@ -19,6 +19,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
 const damageDir = "/m/data"
@@ -125,7 +126,7 @@ func kindOf(at string) string {
 // Without -every-damage, each kind of file gets three kinds of damage: removal, and two that vary
 // with the kind of file.
 func TestADamagedMemberIsRebuiltFromTheOthers(t *testing.T) {
-	for i, kind := range []string{".log", ".sst", "MANIFEST", "marker.manifest", "marker.format-version", "OPTIONS", "RAFTLOG", "LEDGER", "LOCK", ".snap"} {
+	for i, kind := range sweeptest.Cases([]string{".log", ".sst", "MANIFEST", "marker.manifest", "marker.format-version", "OPTIONS", "RAFTLOG", "LEDGER", "LOCK", ".snap"}) {
 		t.Run(kind, func(t *testing.T) {
 			chosen := damages
 			if !*everyDamage {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
+	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
 // counts adds up over the members that are there.
@@ -353,7 +354,7 @@ func TestPausedFollowersUnseatNobody(t *testing.T) {
 // A silent leader is also replaced in time if the survivor whose timer fires last lacks an entry: the other one refuses its
 // vote and campaigns again immediately. The timers are raft's, so the test needs several attempts.
 func TestASilentLeaderIsReplacedByTheLongerLog(t *testing.T) {
-	for seed := range uint64(100) {
+	for seed := range sweeptest.Count(uint64(100)) {
 		simulate(t, func(t *testing.T) {
 			c := newCluster(t, seed, true)
 			defer c.close()

@@ -19,6 +19,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/hashicorp/raft"
+
+	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
 // durableState is what one group and the member have on disk, as far as the calls that returned say.
@@ -178,7 +180,7 @@ func TestLogStorageSurvivesCrashes(t *testing.T) {
 			if len(c.mu.points) < crashPointsMax/2 {
 				t.Fatalf("only %d crash points", len(c.mu.points))
 			}
-			for i, point := range c.mu.points {
+			for i, point := range sweeptest.Cases(c.mu.points) {
 				t.Run(fmt.Sprint(i), func(t *testing.T) { checkCrashPoint(t, point) })
 			}
 		})

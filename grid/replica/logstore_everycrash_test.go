@@ -8,6 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/hashicorp/raft"
+
+	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
 // everyCrash takes a crash point before each operation that changes the file
@@ -48,7 +50,7 @@ func TestLogStorageSurvivesACrashAfterEveryWrite(t *testing.T) {
 			if len(c.mu.points) < 60 {
 				t.Fatalf("only %d crashes: the script does not reach the disk", len(c.mu.points))
 			}
-			for _, p := range c.mu.points {
+			for _, p := range sweeptest.Cases(c.mu.points) {
 				if checkCrashPoint(t, p); t.Failed() {
 					return // one is enough, and it has said which
 				}

@@ -16,6 +16,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
 var simSeed = flag.Uint64("sim.seed", 0, "run the simulation with this seed alone; 0 runs the usual ones")
@@ -40,7 +41,7 @@ func TestSimulationIsLinearizable(t *testing.T) {
 		seeds = []uint64{*simSeed}
 	}
 	for _, disk := range []bool{true, false} {
-		for _, seed := range seeds {
+		for _, seed := range sweeptest.Cases(seeds) {
 			t.Run(fmt.Sprintf("disk=%v,seed=%d", disk, seed), func(t *testing.T) {
 				simulate(t, func(t *testing.T) { runSimulation(t, seed, disk) })
 			})

@@ -9,13 +9,14 @@ import (
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
 // TestArchivingChangesNoAnswer: a partition that archives entries at any moment, and
 // brings them back from stores that may be behind, answers every command by key like
 // one that keeps everything, to the byte, and ends with the same entries.
 func TestArchivingChangesNoAnswer(t *testing.T) {
-	for seed := range uint64(60) {
+	for seed := range sweeptest.Count(uint64(60)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			pair := newArchivePair(t, rand.New(rand.NewPCG(seed, 1)))
 			for range 400 {
@@ -296,7 +297,7 @@ func TestAStoreAndMemoryMakeOneAnswer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for seed := range uint64(40) {
+	for seed := range sweeptest.Count(uint64(40)) {
 		pair := newArchivePair(t, rand.New(rand.NewPCG(seed, 3)))
 		for range 300 {
 			pair.step()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
 // mergeStart is the stamp at which the tests of merges begin.
@@ -119,7 +120,7 @@ func (w *modelWrite) merge(now modelCart, stamp space.Stamp) (modelCart, space.S
 // update once however often it is proposed, and also from a replica that went through a snapshot.
 func TestMergesFollowTheRules(t *testing.T) {
 	const origins, keys, steps = 3, 2, 300
-	for seed := range uint64(10) {
+	for seed := range sweeptest.Count(uint64(10)) {
 		r, p := rand.New(rand.NewPCG(seed, 0)), newEventualPartition(t)
 		var history [keys][]modelCart
 		var stamps [keys]space.Stamp

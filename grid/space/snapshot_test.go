@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
 func snapshotOf(p *space.Partition) *space.Snapshot {
@@ -151,7 +152,7 @@ func TestASnapshotKeepsALockedEntryPastItsLease(t *testing.T) {
 // they have been loaded, changed and archived again.
 func TestASnapshotKeepsArchivedEntries(t *testing.T) {
 	kept := 0
-	for seed := range uint64(40) {
+	for seed := range sweeptest.Count(uint64(40)) {
 		a := newArchivePair(t, rand.New(rand.NewPCG(seed, 2)))
 		for range 150 {
 			a.step()

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
 // Whatever transactions write, remove and give up: the next one reads the marks and
@@ -35,7 +36,7 @@ func TestRecentIsWhatTheDiskHas(t *testing.T) {
 		def := space.Definition{ID: id, Name: fmt.Sprint("space-", rng.IntN(9))}
 		return tx.SetSpace(p, g, &Space{Definition: def, Entries: rng.Uint64N(1000)})
 	}
-	for round := range 2000 {
+	for round := range sweeptest.Count(2000) {
 		err := s.Update(func(tx *Tx) error { return errors.Join(some(tx), some(tx)) })
 		if err != nil && !errors.Is(err, refused) {
 			t.Fatal(err)

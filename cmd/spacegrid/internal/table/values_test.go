@@ -11,6 +11,8 @@ import (
 
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/unicode"
+
+	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
 // readValues reads a whole file of JSON, with a comma too many here and there.
@@ -97,7 +99,7 @@ func TestValues(t *testing.T) {
 
 // Values are the same however they are laid out.
 func TestValuesLaidOut(t *testing.T) {
-	for seed := range uint64(300) {
+	for seed := range sweeptest.Count(uint64(300)) {
 		r := rand.New(rand.NewPCG(seed, 2))
 		var want []any
 		for range 1 + r.IntN(6) {

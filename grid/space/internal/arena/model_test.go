@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
 // entry is what the model knows of an entry.
@@ -323,7 +325,7 @@ func TestTableIsAMapWithOrders(t *testing.T) {
 
 // No program of writes makes table and model differ, or the table's accounts wrong.
 func FuzzTable(f *testing.F) {
-	for seed := range uint64(4) {
+	for seed := range sweeptest.Count(uint64(4)) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		program := make([]byte, 3000)
 		for i := range program {

@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
 func number(i int) []byte { return binary.BigEndian.AppendUint64(nil, uint64(i)) }
@@ -414,7 +416,7 @@ func TestFillRefusesWhatComesTwice(t *testing.T) {
 
 // Where hashes crowd a segment, it grows while the table is filled.
 func TestFillGrowsFullSegments(t *testing.T) {
-	for n := range 3000 {
+	for n := range sweeptest.Count(3000) {
 		table := New(maphash.MakeSeed())
 		f := table.Fill()
 		for i := range n {
