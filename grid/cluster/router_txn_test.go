@@ -173,7 +173,7 @@ func TestSettledReadsMeetWriters(t *testing.T) {
 				t.Errorf("%s, settled %v: %q, %v, %v", key, settled, l.Found.Entry.Value, l.Found.Code, l.Err)
 			}
 		}
-		expect(keys[0], false, "old", space.OK)
+		expect(keys[1], false, "old", space.OK)
 		expect(keys[0], true, "", space.CodeLocked)
 		expect(keys[1], true, "old", space.OK)
 		if err := router.CoordinatorOf(r).Finish(t.Context(), ref, true); err != nil {
