@@ -11,9 +11,10 @@ import (
 	"io"
 	"math/rand/v2"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -23,7 +24,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
-	"github.com/spacegrid/spacegrid/internal/sys/backoff"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 )
 
 const (
@@ -65,19 +66,14 @@ func TestRestoresUnderFaults(t *testing.T) {
 	if !t.Run("transfers", func(t *testing.T) { transfers = backUpTransfers(t, s3, url) }) {
 		return
 	}
-	listed, err := backup(t, "list", "--from", url, "-o", "json")
-	must(t, err)
-	var spans repo.Catalog
-	if must(t, json.Unmarshal([]byte(listed), &spans)); len(spans) != 1 {
-		t.Fatalf("the changelogs have outlasted the faults, and yet there are gaps: %s", listed)
-	}
+	spans := listOneSpan(t, url)
 	from := spans[0].Snapshots[0].At
 	t.Logf("%d transfers, %d snapshots in %s", len(transfers), len(spans[0].Snapshots), spans[0].Until.Sub(from))
 	for i := range *restores {
 		at, members := from.Add(rand.N(spans[0].Until.Sub(from))), []int{1, 2, 1, 4, 5}[i%5]
 		t.Run(fmt.Sprintf("%s into %d", at.Sub(from).Round(time.Millisecond), members), func(t *testing.T) {
 			s := newStage(t, members, "--restore-from", url, "--restore-to", at.Format(time.RFC3339Nano))
-			audit(t, s, at, transfers)
+			audit(t, s, at, transfers, slack)
 			if warnings := regexp.MustCompile(`.*level=(WARN|ERROR).*`).FindAllString(s.logs(t), -1); len(warnings) > members {
 				t.Errorf("%d warnings, such as %s", len(warnings), warnings[0])
 			}
@@ -87,30 +83,95 @@ func TestRestoresUnderFaults(t *testing.T) {
 	t.Run("damage", func(t *testing.T) { damage(t, s3, url, spans[0].Snapshots[0].Log) })
 }
 
-func backUpTransfers(t *testing.T, s3 *s3Server, url string) (all []transfer) {
-	s := newStage(t, 3)
-	must(t, s.AwaitWhole(t.Context()))
+// The short form backs up to a directory while one leader is killed. A restore to the middle has a sum of 0,
+// and a restore to the end also has every acknowledged transfer. How exact the middle is depends on the
+// machine's load, so only the long form checks that.
+func TestRestoresFromADirectory(t *testing.T) {
+	t.Setenv("BACKUP_KEY", encryptionKey)
+	url := "file://" + t.TempDir() + "?encryption-key=env:BACKUP_KEY"
+	var transfers []transfer
+	if !t.Run("transfers", func(t *testing.T) {
+		s := newStage(t, 3)
+		load := s.startTransfers(t, url)
+		load.awaitProgress(t)
+		s.restart(t, s.Busiest(s.Leading(t.Context())))
+		load.awaitProgress(t)
+		transfers = load.finish()
+		_, err := s.backup(t, "now", "b")
+		must(t, err)
+	}) {
+		return
+	}
+	_, err := backup(t, "verify", "--from", url)
+	must(t, err)
+	span := listOneSpan(t, url)[0]
+	t.Run("middle", func(t *testing.T) {
+		at := span.Until.Add(-span.Until.Sub(span.Snapshots[0].At) / 2)
+		audit(t, newStage(t, 1, "--restore-from", url, "--restore-to", at.Format(time.RFC3339Nano)), at, transfers, patience)
+	})
+	t.Run("end", func(t *testing.T) { audit(t, newStage(t, 2, "--restore-from", url), time.Now(), transfers, 0) })
+}
+
+// listOneSpan returns the catalog of a backup, which must have no gaps.
+func listOneSpan(t *testing.T, url string) (spans repo.Catalog) {
+	listed, err := backup(t, "list", "--from", url, "-o", "json")
+	must(t, err)
+	if must(t, json.Unmarshal([]byte(listed), &spans)); len(spans) != 1 {
+		t.Fatalf("the changelogs have outlasted the faults, and yet there are gaps: %s", listed)
+	}
+	return spans
+}
+
+// transferLoad makes transfers in the background.
+type transferLoad struct {
+	*labtest.Load
+	made         [callers][]transfer
+	acknowledged atomic.Int64
+}
+
+// startTransfers adds a backup to url, and starts the callers.
+func (s stage) startTransfers(t *testing.T, url string) *transferLoad {
+	labtest.StartWhole(t, s.Lab)
 	g := s.dial(t)
 	bank, err := grid.OpenSpace[entry](t.Context(), g, "bank")
 	must(t, err)
 	s.addBackup(t, url, "--every", "30s", "--keep", "1h")
 
-	running, stop := context.WithCancel(t.Context())
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer stop()
-	made := make([][]transfer, callers)
-	for c := range made {
-		wg.Go(func() {
-			for backoff.Pause(running, transferPause) {
-				x := transfer{id: fmt.Sprintf("receipt-%d-%d", c, len(made[c])), begun: time.Now()}
-				if g.Transact(t.Context(), func(tx *grid.Tx) error { return move(tx, bank, x.id) }) == nil {
-					x.acknowledged = time.Now()
-				}
-				made[c] = append(made[c], x)
+	l := &transferLoad{Load: labtest.NewLoad(t)}
+	for c := range callers {
+		l.Repeat(transferPause, func(n int) error {
+			x := transfer{id: fmt.Sprintf("receipt-%d-%d", c, n), begun: time.Now()}
+			if g.Transact(t.Context(), func(tx *grid.Tx) error { return move(tx, bank, x.id) }) == nil {
+				x.acknowledged = time.Now()
+				l.acknowledged.Add(1)
 			}
+			l.made[c] = append(l.made[c], x)
+			return nil
 		})
 	}
+	return l
+}
+
+// awaitProgress waits until as many more transfers are acknowledged as there are accounts.
+func (l *transferLoad) awaitProgress(t *testing.T) {
+	goal := l.acknowledged.Load() + accounts
+	await(t, "transfers go on", func(context.Context) error {
+		if n := l.acknowledged.Load(); n < goal {
+			return fmt.Errorf("%d of %d", n, goal)
+		}
+		return nil
+	})
+}
+
+// finish stops the load and returns its transfers.
+func (l *transferLoad) finish() []transfer {
+	l.Stop()
+	return slices.Concat(l.made[:]...)
+}
+
+func backUpTransfers(t *testing.T, s3 *s3Server, url string) []transfer {
+	s := newStage(t, 3)
+	load := s.startTransfers(t, url)
 	s.killLeaders(t)
 	gone := time.Now()
 	must(t, s3.process.Signal(syscall.SIGSTOP))
@@ -118,18 +179,14 @@ func backUpTransfers(t *testing.T, s3 *s3Server, url string) (all []transfer) {
 	back := time.Now()
 	must(t, s3.process.Signal(syscall.SIGCONT))
 	s.killLeaders(t)
-	stop()
-	wg.Wait()
-	_, err = s.backup(t, "now", "b")
+	all := load.finish()
+	_, err := s.backup(t, "now", "b")
 	must(t, err)
 
 	var slowest time.Duration
-	for _, some := range made {
-		all = append(all, some...)
-		for _, x := range some {
-			if x.begun.After(gone) && x.begun.Before(back) {
-				slowest = max(slowest, x.acknowledged.Sub(x.begun))
-			}
+	for _, x := range all {
+		if x.begun.After(gone) && x.begun.Before(back) {
+			slowest = max(slowest, x.acknowledged.Sub(x.begun))
 		}
 	}
 	t.Logf("the slowest transfer while the bucket was away took %s", slowest)
@@ -159,13 +216,19 @@ func move(tx *grid.Tx, bank *grid.Space[entry], receipt string) error {
 func (s stage) killLeaders(t *testing.T) {
 	for i, began := 0, time.Now(); time.Since(began) < faultTime; i++ {
 		time.Sleep(killPause)
-		m := s.Member(i % s.Members())
-		m.Kill()
-		must(t, errors.Join(lab.Poll(t.Context(), patience, "every group has a new leader", s.Led), m.Start(), s.AwaitWhole(t.Context())))
+		s.restart(t, s.Member(i%s.Members()))
 	}
 }
 
-func audit(t *testing.T, s stage, at time.Time, transfers []transfer) {
+// restart kills a member, and starts it again when others lead its groups.
+func (s stage) restart(t *testing.T, m *lab.Member) {
+	m.Kill()
+	await(t, "every group has a new leader", s.Led)
+	must(t, m.Start())
+	await(t, "all replicas vote", s.Whole)
+}
+
+func audit(t *testing.T, s stage, at time.Time, transfers []transfer, limit time.Duration) {
 	bank, err := grid.OpenSpace[entry](t.Context(), s.dial(t), "bank")
 	must(t, err)
 	sum, has := int64(0), map[string]bool{}
@@ -184,7 +247,7 @@ func audit(t *testing.T, s stage, at time.Time, transfers []transfer) {
 			worst = max(worst, at.Sub(x.acknowledged))
 		}
 	}
-	if t.Logf("%d entries, exact to %s", len(has), worst); worst > slack {
+	if t.Logf("%d entries, exact to %s", len(has), worst); worst > limit {
 		t.Errorf("a transfer is on the wrong side by %s", worst)
 	}
 }

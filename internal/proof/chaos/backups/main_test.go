@@ -33,14 +33,9 @@ const (
 	encryptionKey = "test-encryption-key-of-32-characters"
 )
 
-var weed = flag.String("backups.weed", "", "the program of SeaweedFS; without it nothing runs")
+var weed = flag.String("backups.weed", "", "the program of SeaweedFS; without it only the short form runs")
 
-func TestMain(m *testing.M) {
-	if flag.Parse(); *weed != "" {
-		labtest.Main(m)
-	}
-	m.Run()
-}
+func TestMain(m *testing.M) { labtest.Main(m) }
 
 var must, await = labtest.Must, labtest.AwaitWithin(patience)
 

@@ -42,22 +42,38 @@ func TestAlarms(t *testing.T) {
 				t.Fatal("nothing brings it about")
 			}
 			x := troubles[k.Name](t)
-			raised := x.await(raisedWithin, func() error { return x.is(k.Name, true) })
-			command := x.advice(k.Name)
-			if x.mend != nil {
-				x.mend()
-			} else {
+			raised := x.resolve(k.Name, raisedWithin)
+			if x.mend == nil {
 				byCommand = append(byCommand, k.Name)
 			}
-			_, err := x.shell(command)
-			x.must(err)
-			gone := x.await(goneWithin, func() error { return x.is(k.Name, false) })
-			t.Logf("raised after %.1f s, gone %.1f s after its command", raised.Seconds(), gone.Seconds())
 			seconds[k.Name] = raised.Round(100 * time.Millisecond).Seconds()
 		})
 	}
 	all["kinds"], all["passed"], all["skipped"] = len(overview.Kinds()), len(seconds), skipped
 	all["raised_after_s"], all["ended_by_command_alone"] = seconds, byCommand
+}
+
+// The short form of TestAlarms takes alarms that need neither root nor other programs, and does not
+// check how soon they are raised.
+func TestSomeAlarms(t *testing.T) {
+	for _, name := range []string{"member-away", "apply-failed", "backup-old"} {
+		t.Run(name, func(t *testing.T) { troubles[name](t).resolve(name, goneWithin) })
+	}
+}
+
+// resolve waits up to limit for the alarm, follows its advice, and waits until it is gone. It returns
+// how long the alarm took to be raised.
+func (x trouble) resolve(name string, limit time.Duration) time.Duration {
+	raised := x.await(limit, func() error { return x.is(name, true) })
+	command := x.advice(name)
+	if x.mend != nil {
+		x.mend()
+	}
+	_, err := x.shell(command)
+	x.must(err)
+	gone := x.await(goneWithin, func() error { return x.is(name, false) })
+	x.t.Logf("raised after %.1f s, gone %.1f s after its command", raised.Seconds(), gone.Seconds())
+	return raised
 }
 
 // is fails unless the first member has the alarm at the trouble's place, or has it nowhere.

@@ -2,5 +2,6 @@
 // of requests, the console in Chromium, what looking costs, and the alert rules in Prometheus.
 //
 // They take minutes and need those programs, so go test runs them only with -drills. Each has a
-// target in the Makefile, prints its figures, and ends with one line of JSON.
+// target in the Makefile, prints its figures, and ends with one line of JSON. Without the flag, a
+// short form tries a few alarms.
 package drills

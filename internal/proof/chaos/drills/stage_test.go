@@ -27,14 +27,14 @@ var (
 	result = flag.String("result", "", "file for the line of JSON")
 )
 
-func TestMain(m *testing.M) {
-	if flag.Parse(); *wanted {
-		labtest.Main(m)
-	}
-}
+func TestMain(m *testing.M) { labtest.Main(m) }
 
-// figures returns a map that is written as the drill's line of JSON when it ends.
+// figures begins a drill, or skips it without -drills. It returns a map that is written as the
+// drill's line of JSON when it ends.
 func figures(t *testing.T) map[string]any {
+	if !*wanted {
+		t.Skip("it takes -drills")
+	}
 	all := map[string]any{}
 	t.Cleanup(func() {
 		all["ok"] = !t.Failed()
@@ -59,8 +59,12 @@ type stage struct {
 // plan returns members that are not started.
 func plan(t *testing.T, members int, flags ...string) *stage {
 	t.Setenv("PATH", filepath.Dir(binarytest.Path(t))+":"+os.Getenv("PATH"))
+	diskBytes := int64(-1) // the short form fills no disk
+	if *wanted {
+		diskBytes = 6 << 30
+	}
 	return &stage{
-		t: t, Lab: labtest.Open(t, lab.Config{Members: members, Doors: true, Flags: flags, DiskBytes: 6 << 30}),
+		t: t, Lab: labtest.Open(t, lab.Config{Members: members, Doors: true, Flags: flags, DiskBytes: diskBytes}),
 		client: &http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 64}},
 	}
 }

@@ -30,23 +30,23 @@ const (
 )
 
 var (
-	percent  = flag.Int("transactions.size", 0, "run at this percentage of the full size; 0 runs nothing")
+	percent  = flag.Int("transactions.size", 0, "run at this percentage of the full size; 0 runs the short form")
 	released = flag.String("transactions.released", "", "the program of release 0.4.6")
 )
 
+// short reports whether this is the short form: reads and backups, which check no latency, at one percent.
+func short() bool { return *percent <= 0 }
+
 // sized scales a count or a duration of the full run.
-func sized[N ~int | ~int64](full N) N { return max(1, full*N(*percent)/100) }
+func sized[N ~int | ~int64](full N) N { return max(1, full*N(max(*percent, 1))/100) }
 
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == callerCommand {
 		fmt.Fprintln(os.Stderr, runCaller(os.Args[2:]))
 		os.Exit(1)
 	}
-	if flag.Parse(); *percent > 0 {
-		redis.SetLogger(quietLog{})
-		labtest.Main(m)
-	}
-	m.Run()
+	redis.SetLogger(quietLog{})
+	labtest.Main(m)
 }
 
 // quietLog discards the Redis client's reports of members that are down.
@@ -56,12 +56,12 @@ func (quietLog) Printf(context.Context, string, ...any) {}
 
 // Transactions keep their guarantees under contention and faults. Each part has a grid of its own.
 func TestTransactions(t *testing.T) {
-	if *percent <= 0 {
-		t.Skip("run by make transactions")
-	}
-	t.Run("multi", multiBesideWriters)
 	t.Run("reads", readsOfOneMoment)
 	t.Run("backups", backupsOfOneMoment)
+	if short() {
+		return
+	}
+	t.Run("multi", multiBesideWriters)
 	t.Run("killed_caller", killedCaller)
 	t.Run("cold_start", coldStart)
 	t.Run("old_member", oldMember)

@@ -104,6 +104,9 @@ func readsOfOneMoment(t *testing.T) {
 	kills := s.killLeaders(transfers)
 	readers := newLoad(t)
 	for _, k := range kinds {
+		if short() {
+			k.readers = 1
+		}
 		for _, kit := range slices.Repeat(kits, k.readers) {
 			readers.repeat(0, func(ctx context.Context) error {
 				// A kind that has its count goes on slowly, so that it meets every kill.
@@ -119,6 +122,9 @@ func readsOfOneMoment(t *testing.T) {
 			if k.answered.Load() < k.wanted {
 				return fmt.Errorf("%s has %d answers of %d", k.name, k.answered.Load(), k.wanted)
 			}
+		}
+		if short() && plain.wrong.Load() == 0 {
+			return errors.New("no plain query has seen a part of a transfer")
 		}
 		if kills.Load() < int64(sized(killsWanted)) {
 			return fmt.Errorf("%d kills", kills.Load())
