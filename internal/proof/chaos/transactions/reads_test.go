@@ -29,6 +29,8 @@ const (
 	exportsWanted = 500
 	backupsWanted = 20
 	killsWanted   = 5
+	// shortReads is the most reads of one kind that the short form waits for.
+	shortReads = 50
 	// readsTime bounds the time for all reads.
 	readsTime = 150 * time.Second
 	// failurePause follows a read that got no answer.
@@ -105,7 +107,7 @@ func readsOfOneMoment(t *testing.T) {
 	readers := newLoad(t)
 	for _, k := range kinds {
 		if short() {
-			k.readers = 1
+			k.readers, k.wanted = 1, min(k.wanted, shortReads)
 		}
 		for _, kit := range slices.Repeat(kits, k.readers) {
 			readers.repeat(0, func(ctx context.Context) error {
