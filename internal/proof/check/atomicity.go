@@ -30,6 +30,9 @@ type Step struct {
 	Outcome   Outcome
 	// Length is the length of the list that an append was answered with, 0 if there was none.
 	Length int
+	// Queue says that the key is a queue. An append is then a push, and a read is a pop of one
+	// element or of none.
+	Queue bool
 }
 
 // Request is what a client sent at once: a command, a pipeline or a transaction.
@@ -63,17 +66,15 @@ func (v *AtomicityVerdict) OK() bool {
 
 // Atomicity checks a list-append history in which transactions, pipelines and plain commands
 // share keys. It looks for the anomalies that have a count of their own first, and if there
-// are none, for cycles as [Lists] does, in two kinds of graph:
+// are none, for cycles as [Lists] does. Transactions, refusals, plain appends, plain reads and
+// pops must be strictly serializable over all partitions: once an answer has shown a part of a
+// transaction, every later read shows the rest. Members up to 0.5.0 do not keep that promise.
 //
-//   - Over all partitions, transactions, refusals and plain appends are strictly serializable.
-//     Plain reads are left out, because they may see a commit in one partition before it is
-//     finished in another.
-//   - Within each partition everything is strictly serializable, plain reads included.
-//
-// In both, the commands of a pipeline keep their order within a partition and have none across
+// The commands of a pipeline keep their order within a partition and have none across
 // partitions. A step with an unknown outcome may take effect at any time after its call, or
 // never; what it read is ignored.
 func Atomicity(requests []Request) AtomicityVerdict {
+	requests, poppedTwice := translateQueues(requests)
 	a := atomicityCheck{requests: requests, byLine: map[int]*Request{}, partition: map[string]string{}}
 	var txns []ListTxn
 	for i := range requests {
@@ -88,6 +89,9 @@ func Atomicity(requests []Request) AtomicityVerdict {
 	a.lists.longest()
 	a.lists.check()
 	a.v.ListVerdict = a.lists.v
+	for _, element := range poppedTwice {
+		a.found(&a.v.Duplicated, fmt.Sprintf("element %d was popped twice", element))
+	}
 	for i := range requests {
 		r := &requests[i]
 		a.checkOutcomes(r)
@@ -260,14 +264,11 @@ func (r *Request) misses(t *ListTxn) bool {
 	return false
 }
 
-// checkCycles searches the graph of each partition and the graph over all of them.
+// checkCycles searches the graph over all partitions. It first searches that of each partition,
+// because a cycle there says more about its cause.
 func (a *atomicityCheck) checkCycles() {
-	var global []ListTxn
 	local := map[string][]ListTxn{}
 	for _, t := range a.lists.txns {
-		if a.byLine[t.Line].Isolation == Atomic || t.Ops[0].Append {
-			global = append(global, t)
-		}
 		parts := map[string][]ListOp{}
 		for _, op := range t.Ops {
 			p := a.partition[op.Key]
@@ -282,7 +283,7 @@ func (a *atomicityCheck) checkCycles() {
 		a.checkGraph("in partition "+p, local[p])
 	}
 	if a.v.Cycles == 0 {
-		a.checkGraph("over all partitions", global)
+		a.checkGraph("over all partitions", a.lists.txns)
 	}
 }
 

@@ -15,6 +15,11 @@ func put(key string, element int64) Step { return step(add(key, element)) }
 
 func got(key string, elements ...int64) Step { return step(saw(key, elements...)) }
 
+func (s Step) queued() Step {
+	s.Queue = true
+	return s
+}
+
 func (s Step) with(o Outcome) Step {
 	s.Outcome = o
 	return s
@@ -66,8 +71,15 @@ func TestAtomicityAllows(t *testing.T) {
 		"a pipeline has no order across partitions": {
 			pipe(1, 9, put("a1", 1), put("b1", 2)), multi(2, 8, got("a1"), got("b1", 2)), multi(10, 11, got("a1", 1)),
 		},
-		"plain reads see a commit partition by partition": {
-			multi(1, 9, put("a1", 1), put("b1", 2)), pipe(2, 3, got("a1", 1)), pipe(4, 5, got("b1")), pipe(10, 11, got("b1", 2)),
+		"plain reads that overlap are on either side of a commit": {
+			multi(1, 9, put("a1", 1), put("b1", 2)), pipe(2, 4, got("a1", 1)), pipe(3, 5, got("b1")), pipe(10, 11, got("b1", 2)),
+		},
+		"a queue is empty before a push, and during and after the pop": {
+			pipe(1, 3, got("q").queued()), multi(2, 4, put("q", 1).queued(), put("a1", 2)), pipe(5, 8, got("q", 1).queued()),
+			pipe(6, 7, got("q").queued()), pipe(9, 10, got("q").queued(), got("a1", 2)),
+		},
+		"a pop without an answer takes an element": {
+			multi(1, 2, put("q", 1).queued()), pipe(3, 4, got("q").queued().with(Unknown)), pipe(5, 6, got("q").queued()),
 		},
 		"an unknown transaction never takes effect": {
 			multi(1, 2, put("a1", 1).with(Unknown), put("b1", 2).with(Unknown)), multi(3, 4, got("a1"), got("b1")),
@@ -145,6 +157,22 @@ func TestAtomicityFinds(t *testing.T) {
 		"write skew across partitions": {[]Request{
 			multi(1, 9, got("a1"), put("b1", 1)), multi(1, 9, got("b1"), put("a1", 2)), mget(10, 11, got("a1", 2), got("b1", 1)),
 		}, cycle, "over all partitions"},
+		"plain reads see a commit partition by partition": {[]Request{
+			multi(1, 9, put("a1", 1), put("b1", 2)), pipe(2, 3, got("a1", 1)), pipe(4, 5, got("b1")), pipe(10, 11, got("b1", 2)),
+		}, cycle, "over all partitions"},
+		"a read after a pop misses the rest of the transaction": {[]Request{
+			multi(1, 9, put("q", 1).queued(), put("a1", 2)), pipe(2, 3, got("q", 1).queued()), pipe(4, 5, got("a1")),
+		}, cycle, "over all partitions"},
+		"a pop after a read misses the rest of the transaction": {[]Request{
+			multi(1, 9, put("q", 1).queued(), put("a1", 2)), pipe(2, 3, got("a1", 2)), pipe(4, 5, got("q").queued()),
+			pipe(6, 7, got("q", 1).queued()),
+		}, cycle, "over all partitions"},
+		"an element is popped twice": {[]Request{
+			multi(1, 2, put("q", 1).queued()), pipe(3, 4, got("q", 1).queued()), pipe(3, 4, got("q", 1).queued()),
+		}, AtomicityVerdict{ListVerdict: ListVerdict{Duplicated: 1}}, "popped twice"},
+		"a refused push is popped": {[]Request{
+			multi(1, 2, put("q", 1).queued().with(Refused)), pipe(3, 4, got("q", 1).queued()),
+		}, AtomicityVerdict{ListVerdict: ListVerdict{Phantom: 1}}, "nobody appended"},
 		"a plain read is stale": {[]Request{
 			multi(1, 2, put("a1", 1), put("b1", 2)), mget(3, 4, got("a1")), multi(5, 6, got("a1", 1), got("b1", 2)),
 		}, cycle, "in partition a"},

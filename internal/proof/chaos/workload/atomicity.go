@@ -33,6 +33,8 @@ const (
 	finalOrders = 24
 	// orderPrefix begins every order key. An order key has a hash tag of its own and gets one element.
 	orderPrefix = "{order"
+	// queuePrefix begins the key of a generation's queue, which is a Redis list with a hash tag of its own.
+	queuePrefix = "{queue"
 	recordField = "list"
 )
 
@@ -48,6 +50,12 @@ type requestKind struct {
 	byGo   func(context.Context, *grid.Grid, *Op) error
 	byRESP func(context.Context, *doorConn, *Op) error
 }
+
+// The observer of a burst sends these kinds.
+var (
+	popKind     = requestKind{name: "pop", weight: 1, isolation: check.Pipelined, level: space.LevelStructures, draw: drawPop, byRESP: sendPipeline}
+	hotReadKind = requestKind{name: "hot-read", weight: 1, isolation: check.Pipelined, draw: drawHotRead, byRESP: sendPipeline}
+)
 
 func requestKinds() []requestKind {
 	return []requestKind{
@@ -72,6 +80,9 @@ func requestKinds() []requestKind {
 		{name: "pipeline-pair", weight: 4, isolation: check.Pipelined, hot: true, draw: drawHotPair, byRESP: sendPipeline},
 		{name: "multi-sale", weight: 1, hot: true, draw: drawSale, byRESP: sendMulti},
 		{name: "multi-read", weight: 1, hot: true, draw: oneOf(onRecords(drawAudit), drawAudit), byRESP: sendMulti},
+		{name: "multi-push", weight: 1, level: space.LevelStructures, hot: true, draw: drawPush, byRESP: sendMulti},
+		popKind,
+		hotReadKind,
 		{name: "mget-snapshot", weight: 1, level: space.LevelSnapshots, hot: true, draw: drawAudit, byRESP: sendMGet},
 		{name: "call-sale", weight: 1, level: space.LevelSnapshots, hot: true, draw: drawSale, byGo: listProgram{Across: true}.call},
 		{name: "call-record-sale-once", weight: 1, level: space.LevelSnapshots, hot: true, draw: onRecords(drawSale), byGo: listProgram{Across: true}.callTwice},
@@ -178,6 +189,8 @@ func (a *Atomicity) assign(h *History, drafts []stepDraft) []ListStep {
 			s.Append = a.elements
 		}
 		switch {
+		case d.queue:
+			s.Key = fmt.Sprintf("%s%d}%s", queuePrefix, generation, h.Mark())
 		case !d.order:
 			s.Key = listKey(h, generation, d.tag, d.key)
 		case d.appends:
@@ -204,6 +217,8 @@ func listKey(h *History, generation, tag, key int) string {
 func isRecord(key string) bool {
 	return !strings.HasPrefix(key, orderPrefix) && key[len(hashTag(key))] >= '0'+keysPerTag
 }
+
+func isQueue(key string) bool { return strings.HasPrefix(key, queuePrefix) }
 
 // hashTag returns the part of a list's key that decides its partition.
 func hashTag(key string) string { return key[:strings.IndexByte(key, '}')+1] }
@@ -268,7 +283,7 @@ func requestOf(op *Op, isolation check.Isolation) check.Request {
 		}
 		r.Steps = append(r.Steps, check.Step{
 			ListOp:    check.ListOp{Key: s.Key, Append: s.Append != 0, Element: s.Append, Read: s.Read},
-			Partition: hashTag(s.Key), Outcome: s.Outcome, Length: s.Length,
+			Partition: hashTag(s.Key), Outcome: s.Outcome, Length: s.Length, Queue: isQueue(s.Key),
 		})
 	}
 	return r

@@ -17,6 +17,9 @@ const (
 	// a conflict, so the first requests open it and the later ones are batched.
 	burstCallers  = 4
 	burstRequests = 3
+	// One more caller observes them with this many plain reads and pops, of which one in popPeriod is a pop.
+	observerRequests = 24
+	popPeriod        = 6
 	// One burst in killPeriod ends with the death of its client, at most killDelay after it began.
 	killPeriod = 12
 	killDelay  = 150 * time.Millisecond
@@ -40,12 +43,16 @@ func (a *Atomicity) burst(ctx context.Context, c *client, hot []*requestKind) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	var callers sync.WaitGroup
-	for i := range burstCallers {
+	for i := range burstCallers + 1 {
 		caller := &client{
 			crew: c.crew, id: c.id, label: fmt.Sprintf("%s/%d", c.name(), i), home: c.member, member: c.member,
 			rand: rand.New(rand.NewPCG(c.rand.Uint64(), 0)), doors: map[string]*doorConn{},
 		}
 		callers.Go(func() {
+			if i == burstCallers {
+				a.observe(ctx, caller)
+				return
+			}
 			for n := 0; n < burstRequests && ctx.Err() == nil; n++ {
 				k := usual
 				if caller.rand.IntN(4) == 0 {
@@ -67,4 +74,17 @@ func (a *Atomicity) burst(ctx context.Context, c *client, hot []*requestKind) {
 	callers.Wait()
 	c.life++ // the callers of the next burst have other names
 	c.next = c.next.Add((burstCallers*burstRequests - 1) * c.every)
+}
+
+// observe sends plain reads and pops without a pause, so that two of them can fall between the
+// partitions of one commit. It stops at the first that gets no answer.
+func (a *Atomicity) observe(ctx context.Context, c *client) {
+	defer c.close()
+	for n := 0; n < observerRequests && ctx.Err() == nil && c.life == 0; n++ {
+		k := &hotReadKind
+		if n%popPeriod == 0 && popKind.level <= a.level {
+			k = &popKind
+		}
+		a.send(ctx, c, k)
+	}
 }

@@ -9,6 +9,8 @@ type stepDraft struct {
 	// order selects an order key instead: a new one for an append, and for a read the one that was
 	// drawn key orders before the latest.
 	order bool
+	// queue selects the queue instead: an append is a push, and a read is a pop.
+	queue bool
 }
 
 func drawStep(r *rand.Rand, tag int) stepDraft {
@@ -121,6 +123,17 @@ func drawHotPair(r *rand.Rand) []stepDraft {
 }
 
 func drawHotAppend(r *rand.Rand) []stepDraft { return []stepDraft{{tag: r.IntN(2), appends: true}} }
+
+func drawHotRead(r *rand.Rand) []stepDraft { return []stepDraft{{tag: r.IntN(2)}} }
+
+// drawPush draws a push and appends to both hot keys, in any order, as a job queue stores a job.
+func drawPush(r *rand.Rand) []stepDraft {
+	steps := []stepDraft{{queue: true, appends: true}, {appends: true}, {tag: 1, appends: true}}
+	r.Shuffle(len(steps), func(i, j int) { steps[i], steps[j] = steps[j], steps[i] })
+	return steps
+}
+
+func drawPop(*rand.Rand) []stepDraft { return []stepDraft{{queue: true}} }
 
 // onRecords returns a draw that uses the records of the tags instead of their strings.
 func onRecords(draw func(*rand.Rand) []stepDraft) func(*rand.Rand) []stepDraft {

@@ -7,11 +7,15 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// commandsOf returns a GET, an HGET or an APPEND for each step. No step may append to a record.
+// commandsOf returns the command of each step. No step may append to a record.
 func commandsOf(steps []ListStep) [][]string {
 	commands := make([][]string, len(steps))
 	for i, s := range steps {
 		switch {
+		case isQueue(s.Key) && s.Append != 0:
+			commands[i] = []string{"RPUSH", s.Key, encodeElement(s.Append)}
+		case isQueue(s.Key):
+			commands[i] = []string{"LPOP", s.Key}
 		case s.Append != 0:
 			commands[i] = []string{"APPEND", s.Key, encodeElement(s.Append)}
 		case isRecord(s.Key):
@@ -30,6 +34,8 @@ func answerFromReply(op *Op, s *ListStep, r *reply) error {
 		return r.err
 	case s.Append == 0:
 		s.Read = decodeList(r.text)
+		return nil
+	case isQueue(s.Key): // its length is not the position of the element
 		return nil
 	}
 	length, err := strconv.Atoi(r.text)
