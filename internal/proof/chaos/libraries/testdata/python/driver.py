@@ -7,10 +7,13 @@ import subprocess
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import redis
 
 PATIENCE = 60  # seconds
+RQ_QUEUES = "high", "low"
+RQ_PRODUCERS = RQ_WORKERS = 4
 
 
 def redis_py_lock(url):
@@ -91,7 +94,37 @@ def running(*command):
         worker.wait()
 
 
-def rq(url):
+def rq_work(url):
+    # SimpleWorker runs a job without a fork.
+    os.execv("bin/rq", ["bin/rq", "worker", "--url", url, "--quiet", "--worker-class", "rq.worker.SimpleWorker", *RQ_QUEUES])
+
+
+def rq_produce(url, first, end):
+    from rq import Queue, Worker
+
+    client = redis.Redis.from_url(url)
+    queues = [Queue(name, connection=client) for name in RQ_QUEUES]
+    while len(workers := Worker.all_keys(connection=client)) < RQ_WORKERS:
+        time.sleep(0.1)
+
+    def enqueue(n):
+        queues[n // RQ_PRODUCERS % len(queues)].enqueue("os.write", 1, f"done {n}\n".encode())
+        return n
+
+    jobs = range(int(first), int(end))
+    with ThreadPoolExecutor(RQ_PRODUCERS) as producers:
+        for at in range(0, len(jobs), RQ_PRODUCERS):
+            # An idle worker pops a job as soon as it is pushed.
+            while any(queue.count for queue in queues) or any(client.hget(key, "state") == b"busy" for key in workers):
+                time.sleep(0.02)
+            for n in producers.map(enqueue, jobs[at : at + RQ_PRODUCERS]):
+                print("ack", n, flush=True)
+
+
+def rq(url, mode=None, *bounds):
+    if mode:
+        {"work": rq_work, "produce": rq_produce}[mode](url, *bounds)
+        return
     from rq import Queue
     from rq.results import Result
 
