@@ -1,0 +1,89 @@
+//go:build proof
+
+package replay
+
+import (
+	"slices"
+	"strconv"
+	"time"
+)
+
+// callEach is the script that runs drawn commands. Each is preceded by the number of its arguments.
+const callEach = `local replies, i = {}, 1
+while i <= #ARGV do
+	local n = tonumber(ARGV[i])
+	replies[#replies+1] = redis.pcall(unpack(ARGV, i+1, i+n))
+	i = i+n+1
+end
+return replies`
+
+// client is a connection to one member, for one round.
+type client struct {
+	*conn
+	member int
+	start  time.Time // of the round
+}
+
+// perform sends a request and records its replies and times. It returns an error if the connection broke.
+func (c *client) perform(q *request) error {
+	q.member, q.call = c.member, time.Since(c.start)
+	defer func() { q.end = time.Since(c.start) }()
+	if q.kind == watched {
+		replies, err := c.send([]string{"WATCH", q.guard.keys[0]}, q.guard.args)
+		if q.guard.got = replies[1]; err != nil || replies[0].failed() || outcomeOf(replies[1]) != done {
+			q.kind = multi
+			c.send([]string{"UNWATCH"})
+		}
+	}
+	replies, err := c.send(q.encode()...)
+	if q.kind.atomic() {
+		q.got = replies[len(replies)-1]
+		replies = q.got.items
+	}
+	for i := range min(len(replies), len(q.commands)) {
+		q.commands[i].got = replies[i]
+	}
+	return err
+}
+
+func (q *request) encode() (lines [][]string) {
+	if q.kind == script {
+		var keys, args []string
+		for _, c := range q.commands {
+			if q.declared {
+				keys = append(keys, c.keys...)
+			}
+			args = append(append(args, strconv.Itoa(len(c.args))), c.args...)
+		}
+		slices.Sort(keys)
+		keys = slices.Compact(keys)
+		return [][]string{slices.Concat([]string{"EVAL", callEach, strconv.Itoa(len(keys))}, keys, args)}
+	}
+	for _, c := range q.commands {
+		lines = append(lines, c.args)
+	}
+	switch q.kind {
+	case discarded:
+		return slices.Concat([][]string{{"MULTI"}}, lines, [][]string{{"DISCARD"}})
+	case multi, watched:
+		return slices.Concat([][]string{{"MULTI"}}, lines, [][]string{{"EXEC"}})
+	}
+	return lines
+}
+
+// readWhole returns the command that reads all of a key, by the name that TYPE has for it.
+func readWhole(kind, key string) command {
+	switch kind {
+	case "hash":
+		return keyed("HGETALL", key)
+	case "list":
+		return keyed("LRANGE", key, "0", "-1")
+	case "set":
+		return keyed("SMEMBERS", key)
+	case "zset":
+		return keyed("ZRANGE", key, "0", "-1", "WITHSCORES")
+	case "stream":
+		return keyed("XRANGE", key, "-", "+")
+	}
+	return keyed("GET", key)
+}

@@ -1,0 +1,71 @@
+//go:build proof
+
+package replay
+
+import (
+	"context"
+	"errors"
+	"strconv"
+
+	"github.com/spacegrid/spacegrid/internal/admin/manage"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+)
+
+// roundsPerFault is how many rounds run from the start of a fault until the test waits for the recovery.
+const roundsPerFault = 6
+
+// faults are injected in turn. Each gets the number of its turn, and returns once it has restarted what it stopped.
+var faults = []func(ctx context.Context, l *lab.Lab, turn int) error{killOne, movePartitions, coldStart, killOne, killAll}
+
+// inject runs a fault and waits for the recovery.
+func (s *stage) inject(turn int) {
+	ctx := s.t.Context()
+	err := faults[turn%len(faults)](ctx, s.lab, turn)
+	if err == nil {
+		err = lab.Poll(ctx, patience, "all replicas vote", s.lab.Whole)
+	}
+	if err != nil {
+		s.t.Errorf("fault %d: %v", turn, err)
+	}
+}
+
+func killOne(_ context.Context, l *lab.Lab, turn int) error {
+	l.Member(turn % l.Members()).Kill()
+	return l.StartAll()
+}
+
+func killAll(_ context.Context, l *lab.Lab, _ int) error {
+	l.KillAll()
+	return l.StartAll()
+}
+
+// coldStart restarts the members from their stores alone.
+func coldStart(_ context.Context, l *lab.Lab, _ int) error {
+	err := l.StopAll()
+	for _, m := range l.All() {
+		if err == nil { // otherwise a store may lack acknowledged writes
+			err = m.RemoveLogs()
+		}
+	}
+	return errors.Join(err, l.StartAll())
+}
+
+// movePartitions moves half of the partitions, each to the next group.
+func movePartitions(ctx context.Context, l *lab.Lab, turn int) error {
+	g, err := l.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer g.Close()
+	for p := turn % 2; p < partitions && err == nil; p += 2 {
+		state := g.Router().State()
+		to := int(state.Table[p])%len(state.Groups) + 1
+		err = lab.Poll(ctx, patience, "move a partition", func(ctx context.Context) error {
+			if err := manage.Move(ctx, g, strconv.Itoa(p), to); int(g.Router().State().Table[p]) != to {
+				return errors.Join(errors.New("it has not moved"), err)
+			}
+			return nil
+		})
+	}
+	return err
+}
