@@ -18,8 +18,10 @@ const (
 	writerCount     = 4
 	writerRequests  = 6
 	readerCount     = 2
-	readerRequests  = 60 // at most: readers stop with the last writer
+	readerRequests  = 30
 	requestCommands = 8
+	// Across partitions, readers go on for longer, to read between the parts of a commit. They stop with the last writer.
+	acrossRequests = 300
 	// Some transactions are longer, since each is only one step.
 	transactionCommands = 40
 	// A client that is alone needs no search, so it sends more.
@@ -151,9 +153,13 @@ func (r *round) plan(random *rand.Rand) {
 	for range writerCount {
 		r.writers = append(r.writers, d.requests(writerRequests, kinds, forms, false))
 	}
+	n := acrossRequests
+	if r.tagged || r.db == together {
+		n = readerRequests
+	}
 	for range readerCount {
 		var reads []*request
-		for range readerRequests {
+		for range n {
 			reads = append(reads, &request{kind: single, commands: []command{d.read()}})
 		}
 		r.readers = append(r.readers, reads)

@@ -16,9 +16,6 @@ import (
 // evictionPause gives the members time to evict. A round is valid whether or not they have.
 const evictionPause = 150 * time.Millisecond
 
-// readPause spreads the reads over the round. It is shorter than a commit over several partitions.
-const readPause = 500 * time.Microsecond
-
 // play sends the requests of a round, reads its keys and deletes them. It calls midway once the first writer
 // has had a reply.
 func (s *stage) play(r *round, midway func()) {
@@ -54,7 +51,7 @@ func (s *stage) play(r *round, midway func()) {
 		writers.Go(func() { work(clients[i], requests, midway) })
 	}
 	for i, requests := range r.readers {
-		readers.Go(func() { work(clients[len(r.writers)+i], requests, func() { time.Sleep(readPause) }) })
+		readers.Go(func() { work(clients[len(r.writers)+i], requests, func() {}) })
 	}
 	writers.Wait()
 	writersDone.Store(true)

@@ -10,7 +10,7 @@ import (
 )
 
 // reduceTime limits the reduction of one round.
-const reduceTime = 20 * time.Second
+const reduceTime = 10 * time.Second
 
 // reduce sends the requests of a failed round again from a single client. If they still fail, it removes
 // ever smaller runs of commands while they do, and describes what is left. Otherwise it returns nothing.
