@@ -106,6 +106,9 @@ func (r *round) hasStructures() bool {
 	return r.level >= space.LevelStructures && r.db != replicated && r.db != eventual
 }
 
+// keepsEmptyHashes reports whether a hash is documented to stay for a moment after it has lost its last field.
+func (r *round) keepsEmptyHashes() bool { return !r.hasStructures() && r.level < space.LevelStrict }
+
 // allows reports whether the manual promises the behaviour of Redis for a form in a request.
 func (r *round) allows(f form, q *request) bool {
 	interleaved := !q.kind.atomic() && (!q.alone || r.faults)
@@ -116,6 +119,7 @@ func (r *round) allows(f form, q *request) bool {
 		f.has("plain") && q.kind.atomic(),
 		f.has("noscript") && q.kind == script,
 		f.has("keyspace") && (!q.alone || r.faults || r.db == limited),
+		f.words[0] == "HDEL" && (!q.alone || r.faults) && r.keepsEmptyHashes(),
 		f.has("steps") && interleaved:
 		return false
 	case f.has("partition") && interleaved:
@@ -241,8 +245,7 @@ func (d *drawer) addCommands(q *request, n int, forms []form) {
 		c := d.command(pick(d, forms))
 		c.scripted = q.kind == script
 		q.commands = append(q.commands, c)
-		// Without structures, an empty hash is documented to stay until the end of its MULTI.
-		if c.args[0] == "HDEL" && (q.kind == multi || q.kind == watched) && !d.round.hasStructures() {
+		if c.args[0] == "HDEL" && (q.kind == multi || q.kind == watched) && d.round.keepsEmptyHashes() {
 			return
 		}
 	}

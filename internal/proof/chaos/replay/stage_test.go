@@ -80,7 +80,7 @@ func startStage(t *testing.T, l layout) *stage {
 	if l.secured {
 		must(t, s.lab.StartAll())
 		s.token = s.cli("user", "add", "replay", "own:db*", "--admin", first.Dir())
-		s.level = space.LevelOperations // at least, and no round depends on a later one
+		s.level = space.NewestLevel // as every new grid of this tree
 	} else {
 		labtest.StartWhole(t, s.lab)
 		s.level = labtest.Dial(t, s.lab.Connect).Router().State().Level
