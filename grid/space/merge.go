@@ -25,7 +25,8 @@ const (
 	maxUpdateAge = 24 * time.Hour
 	originLease  = maxUpdateAge + time.Hour
 	// backlogGrace is how long an entry outlives the commit of an old update whose lease is over.
-	// The next command may bring the update that renewed it in time.
+	// The next command may bring the update that renewed it in time. From LevelStrict on that update finds
+	// the expired entry, and deadlines are exact, so that a write after one starts a new entry.
 	backlogGrace = time.Second
 )
 
@@ -158,7 +159,7 @@ func (m *merger) merge(u *Update) Code {
 	if age <= maxUpdateAge {
 		merged = u.Merge(&m.space.def, current, m.p.clock.Add(-age))
 	}
-	if e := &merged.Entry; age > backlogGrace && e.Deadline != Never && (current == nil || e.Deadline != current.Deadline) {
+	if e := &merged.Entry; m.p.Level() < LevelStrict && age > backlogGrace && e.Deadline != Never && e.Deadline != x.entry.Deadline {
 		e.Deadline = max(e.Deadline, m.p.clock.Add(backlogGrace))
 	}
 	switch {
