@@ -86,6 +86,9 @@ type entryCopy struct {
 	peak    int        // the largest size that the copy's value has had
 	// structure is the real kind of the copy if that stands for a structure, and otherwise 0.
 	structure space.Kind
+	// bits is the value after a change of bits. If bitsChanged is set, it is newer than that of the private partition.
+	bits        []byte
+	bitsChanged bool
 }
 
 // opOutcome is the result or the error of one operation.
@@ -186,6 +189,10 @@ func (ov *txnOverlay) execute(op space.Op) (space.Result, error) {
 	if err := declared.Conform(ov.defs[op.Space], &op); err != nil {
 		return space.Result{Code: space.CodeInvalid}, err
 	}
+	if r, ok := ov.copies[at].changeBits(&op); ok {
+		return r, nil
+	}
+	ov.writeBackBits(ov.copies[at])
 	r, err := ov.executeAny(ov.copies[at], op)
 	if err == nil && ov.copies[at] == nil {
 		ov.add(at, &entryCopy{})
@@ -194,6 +201,9 @@ func (ov *txnOverlay) execute(op space.Op) (space.Result, error) {
 		e, _ := ov.scratch.Get(c.space, c.key)
 		peak := max(c.peak, len(c.found.Value), len(e.Value))
 		ov.held, c.peak = ov.held+peak-c.peak, peak
+		if err == nil && changesBits(&op) {
+			c.bits = e.Value
+		}
 	}
 	return r, err
 }
@@ -328,6 +338,7 @@ func (ov *txnOverlay) spansPartitions() bool {
 
 // passOn passes the change of one entry to the backend, unless it has that already.
 func (ov *txnOverlay) passOn(c *entryCopy) (err error) {
+	ov.writeBackBits(c)
 	e, code := ov.scratch.Get(c.space, c.key)
 	switch {
 	case code == space.OK && e.Version == c.version, code != space.OK && c.wasRead && !c.exists:

@@ -203,11 +203,16 @@ func TestManyChangesOfLargeValues(t *testing.T) {
 		for i := range 200 {
 			fmt.Fprintf(&bits, "SETBIT b %d 1;", i)
 		}
-		for _, line := range []string{bits.String(), "MULTI;" + bits.String() + "EXEC;"} {
+		for _, line := range []string{bits.String(), "MULTI;" + bits.String() + "EXEC;", "MULTI;MSET a 1 c 1;" + bits.String() + "EXEC;"} {
 			p.ask("DEL b;SETBIT b 8000000 1")
-			p.expect(line+"BITCOUNT b", "[^-]*;201")
+			if _, bytes := spent(func() { p.expect(line+"BITCOUNT b", "[^-]*;201") }); bytes > 100<<20 {
+				t.Errorf("%.20s: %d bytes were allocated, as if each change had copied the value", line, bytes)
+			}
 		}
-		p.expect("MULTI;SETBIT s 1 1;SETBIT s 7 1;GET s;SETBIT s 6 1;SETBIT s 9 1;GET s;EXEC", `.*\[0 0 "A" 0 0 "C@"\]`)
+		for _, others := range []string{"", "MSET a 1 c 1;"} {
+			p.expect("SET s @ EX 100;MULTI;"+others+"SETBIT s 1 1;SETBIT s 7 1;GET s;SETBIT s 6 1;SETBIT s 9 1;GET s;SETBIT s 15 1;SETBIT s 14 1;EXEC;GET s;TTL s",
+				`.*1 0 "A" 0 0 "C@" 0 0\];"CC";100`)
+		}
 	}, smallGrid)
 }
 
@@ -225,17 +230,18 @@ func TestKeysThatEndInATransaction(t *testing.T) {
 
 // A transaction that changes too many elements fails as a whole, with an error that names the limit.
 func TestTooManyElementsInATransaction(t *testing.T) {
-	_, address := startCommands(t, CommandsConfig{})
-	p, push := dialPeer(t, address), strings.Fields("RPUSH list"+strings.Repeat(" x", 60_000))
-	const want = "-ERR a transaction changes at most 262144 elements"
-	if got, err := p.transaction(push, push, push, push, push, push); !strings.HasPrefix(got, want) {
-		t.Errorf("MULTI: %.200s, %v", got, err)
-	}
-	for i := range 5 {
-		p.check(t, strconv.Itoa((i+1)*60_000), push...)
-	}
-	p.expectPrefix(t, want, "RENAME", "list", "other")
-	p.check(t, "300000", "LLEN", "list")
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		p, push := portOf(t, c.Member(0))(), strings.Fields("RPUSH list"+strings.Repeat(" x", 60_000))
+		const want = "-ERR a transaction changes at most 262144 elements"
+		if got, err := p.transaction(push, push, push, push, push, push); !strings.HasPrefix(got, want) {
+			t.Errorf("MULTI: %.200s, %v", got, err)
+		}
+		for i := range 5 {
+			p.check(t, strconv.Itoa((i+1)*60_000), push...)
+		}
+		p.expectPrefix(t, want, "RENAME", "list", "other")
+		p.check(t, "300000", "LLEN", "list")
+	}, smallGrid)
 }
 
 // A member that does not hear the leader of some group drops its clients' caches, whichever link is cut.
@@ -265,7 +271,8 @@ func TestTrackingOverACutLink(t *testing.T) {
 }
 
 // In an eventual database, what is written or renewed before an entry's deadline keeps the entry, even if the
-// partition hears of it only after the expiry. A delete on the other side still wins.
+// partition hears of it only after the expiry. A delete on the other side still wins, and a write after
+// the deadline starts a new entry.
 func TestRenewalsThatArriveAfterTheExpiry(t *testing.T) {
 	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		p, other := portOf(t, c.Member(0))(), portOf(t, c.Member(1))()
@@ -274,7 +281,9 @@ func TestRenewalsThatArriveAfterTheExpiry(t *testing.T) {
 		time.Sleep(time.Second)
 		c.Isolate(0)
 		other.expect("SELECT 1;DEL deleted", `\+OK;1`)
-		p.expect("SET kept 1;INCR ends;EXPIRE deleted 600", `\+OK;1;1`)
+		p.expect("SET kept 1;INCR ends;EXPIRE deleted 600;SET anew 5 PX 100", `\+OK;1;1;\+OK`)
+		time.Sleep(time.Second)
+		p.expect("INCR anew", "1")
 		for i := 0; i < 120 && !t.Failed(); i++ {
 			p.expect(fmt.Sprintf("HSET cart milk %d;EXPIRE cart 600;SET s %d EX 600;HGET cart tea", i, i), `[01];1;\+OK;"1"`)
 			if time.Sleep(100 * time.Millisecond); i == 60 {
@@ -284,7 +293,7 @@ func TestRenewalsThatArriveAfterTheExpiry(t *testing.T) {
 		p.ask("WAIT 1 0")
 		time.Sleep(2 * time.Second)
 		for _, p := range []*portClient{p, other} {
-			p.expect("HMGET cart tea milk;TTL cart;MGET s kept ends deleted", `\["1" "119"\];59\d;\["119" "1" nil nil\]`)
+			p.expect("HMGET cart tea milk;TTL cart;MGET s kept ends deleted anew", `\["1" "119"\];59\d;\["119" "1" nil nil "1"\]`)
 		}
 		p.expect("SPACE.COUNT db1-collisions", "1")
 	}, smallGrid)

@@ -186,7 +186,7 @@ func dial(t testing.TB, address string) net.Conn {
 	}
 	t.Cleanup(func() { c.Close() })
 	// A test that waits longer than this is stuck.
-	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
+	_ = c.SetDeadline(time.Now().Add(5 * time.Minute)) // it only ends a test that hangs
 	return c
 }
 
