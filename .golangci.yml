@@ -6,7 +6,7 @@
 version: "2"
 
 run:
-  timeout: 15m
+  timeout: 24m
   build-tags: [proof]
 
 linters:

@@ -50,8 +50,9 @@ proof: bin/spacegrid ## run the slow suites: the tests with the build tag proof
 	@$(COMPILE) -test -tags proof $(PROOF_PACKAGES)
 	@$(GO) test -tags proof -run "^($(PROOF_TESTS))$$" $(PROOF_PACKAGES)
 
-# These packages test and measure the product, and are no part of it.
-HARNESS := /(internal/proof|harness|bench|examples|deploy)(/|$$)
+# These packages test and measure the product, and are no part of it. The tests of the command and of the
+# provisioner run whole programs, whose packages are raced by themselves; make race has those too.
+HARNESS := /(internal/proof|harness|bench|examples|deploy)(/|$$)|/(cmd/spacegrid|provision)$$
 PRODUCT  = $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' -tags proof ./... | grep -vE '$(HARNESS)')
 # Of those, these have no concurrency, or run the program in separate processes, which the race
 # detector does not see, or measure it.
@@ -60,7 +61,7 @@ UNRACED := /(lint|surface|released|weight|check|bugs|fault|lab|pumpfaults|transa
 # two threads run them at once (golang/go#78156). So each package gets one processor. That costs
 # little coverage: the detector checks happens-before relations, not timing.
 # The detector makes tests ten times slower, so with -short a sweep or a property runs fewer cases.
-RACING   = CGO_ENABLED=1 $(GO) test -race -tags proof -short -timeout 20m -cpu 1
+RACING   = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -tags proof -short -timeout 20m -cpu 1
 
 race-build:
 	@CGO_ENABLED=1 $(COMPILE) -test -race -tags proof $(PRODUCT)
@@ -68,7 +69,7 @@ race-build:
 race-smoke: race-build bin/spacegrid ## run every test of the product's packages under the race detector
 	@$(RACING) $(PRODUCT)
 
-race: bin/spacegrid ## the same with the examples, the simulator and the fault harness
+race: bin/spacegrid ## the same with the command, the examples, the simulator and the fault harness
 	@$(RACING) $$($(GO) list ./... | grep -vE '$(UNRACED)')
 
 fuzz: ## fuzz every target for FUZZTIME, all of them for FUZZBUDGET seconds at most

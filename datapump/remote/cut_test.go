@@ -248,7 +248,7 @@ func TestContractWhileConnectionsBreak(t *testing.T) {
 			return f.opened(newSteady(f.connect("m1", c.dial)))
 		})
 	}
-	if t.Logf("%d connections were cut", cuts); cuts < 100 {
+	if t.Logf("%d connections were cut", cuts); cuts < sweeptest.Count(100) {
 		t.Error("too few to prove anything")
 	}
 }

@@ -113,7 +113,7 @@ func (c *conn) read() (reply, error) {
 		return reply{}, err
 	}
 	r, rest := reply{kind: line[0], null: line[0] == '_'}, strings.TrimSuffix(line[1:], "\r\n")
-	if !strings.Contains("$=*~%", line[:1]) {
+	if !strings.ContainsAny(line[:1], "$=*~%") {
 		r.text = rest
 		return r, nil
 	}
