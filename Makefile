@@ -59,9 +59,10 @@ PRODUCT  = $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}
 UNRACED := /(lint|surface|released|weight|check|bugs|fault|lab|pumpfaults|transactions|chaos/backups|drills|replay|bench)$$
 # In Go 1.26 the timers of a synctest bubble share one context of the detector, which crashes when
 # two threads run them at once (golang/go#78156). So each package gets one processor. That costs
-# little coverage: the detector checks happens-before relations, not timing.
+# little coverage: the detector checks happens-before relations, not timing. Its tests run one at a
+# time, because several clusters on that processor would miss their heartbeats.
 # The detector makes tests ten times slower, so with -short a sweep or a property runs fewer cases.
-RACING   = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -tags proof -short -timeout 20m -cpu 1
+RACING   = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -tags proof -short -timeout 30m -cpu 1 -parallel 1
 
 race-build:
 	@CGO_ENABLED=1 $(COMPILE) -test -race -tags proof $(PRODUCT)

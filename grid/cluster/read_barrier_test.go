@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/structop"
+	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
 // Readers take no lock. One that has seen the first write of a command sees its last one too.
@@ -30,10 +31,10 @@ func TestReadsSeeACommandWhole(t *testing.T) {
 	defer wg.Wait()
 	wg.Go(func() {
 		defer done.Store(true)
-		for round := 10; round < 50; round++ {
+		for round := range sweeptest.Count(40) {
 			c := &Call{}
 			for i := range 2000 {
-				c.Ops = append(c.Ops, space.Op{Code: space.OpWrite, Space: id, Key: []byte(strconv.Itoa(i)), Value: []byte(strconv.Itoa(round))})
+				c.Ops = append(c.Ops, space.Op{Code: space.OpWrite, Space: id, Key: []byte(strconv.Itoa(i)), Value: []byte(strconv.Itoa(10 + round))})
 			}
 			if r.Do(t.Context(), []*Call{c}); c.Err != nil {
 				t.Error(c.Err)
