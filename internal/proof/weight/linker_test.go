@@ -12,7 +12,10 @@ import (
 // The linker can drop unused methods. It keeps every exported one as soon as reachable code looks up a method
 // by a name that is not constant, as text/template does. The command has all the code of member.Main.
 func TestTheLinkerDropsUnusedMethods(t *testing.T) {
-	link := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -dumpdep", "-o", filepath.Join(t.TempDir(), "spacegrid"), module+"/cmd/spacegrid")
+	// The go command caches the linker's output with package main, and prints it again in later builds. A flag of
+	// the compiler gives this build a package main of its own.
+	link := exec.CommandContext(t.Context(), "go", "build", "-gcflags=-l", "-ldflags=-s -dumpdep",
+		"-o", filepath.Join(t.TempDir(), "spacegrid"), module+"/cmd/spacegrid")
 	out, err := link.CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "main.main -> ") {
 		t.Fatalf("the linker has not listed the dependencies: %v\n%.2000s", err, out)
