@@ -62,6 +62,10 @@ const (
 	// that loses its last field is removed at once in any space.
 	LevelStrict Level = 12
 
+	// LevelOnePhase lets a transaction whose partitions share a raft group commit with one log entry, and lets
+	// a grid keep one group while every member holds all data.
+	LevelOnePhase Level = 13
+
 	// NewestLevel is the highest one that this program knows.
-	NewestLevel = LevelStrict
+	NewestLevel = LevelOnePhase
 )
