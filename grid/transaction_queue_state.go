@@ -132,20 +132,23 @@ func (tx *Tx) expectedDeadline(id space.ID, e *overlayEntry) (space.Time, error)
 }
 
 // awaitCommitted leaves the current batch if that already has members. It blocks until they have
-// their outcomes, and the transaction is first in the next batch. A run that has read from their writes
+// their outcomes, and the transaction is first in a later batch. A run that has read from their writes
 // is retried instead.
 func (tx *Tx) awaitCommitted() error {
-	r := tx.queueState.batch
-	if tx.queueState.speculative {
+	state := &tx.queueState
+	if state.speculative {
 		return tx.retryOnCommitted()
 	}
-	if r == nil || !r.stop() {
-		return nil
+	// The next batch may begin with an older transaction, which this one has overtaken.
+	for state.batch != nil && state.batch.stop() {
+		// Requeue before the batch can end, so that no younger transaction overtakes this one.
+		t, err := tx.g.keyQueues.requeue(tx.ctx, state.batch.queue, state)
+		state.endTurn()
+		if err := tx.awaitAdmission(t, err); err != nil {
+			return err
+		}
 	}
-	// Requeue before the batch can end, so that no other transaction overtakes this one.
-	t, err := tx.g.keyQueues.requeue(tx.ctx, r.queue, &tx.queueState)
-	tx.queueState.endTurn()
-	return tx.awaitAdmission(t, err)
+	return nil
 }
 
 // retryOnCommitted aborts a run that has read speculatively but needs committed data. The retry

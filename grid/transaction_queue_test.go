@@ -343,3 +343,47 @@ func TestAReadOfTheVersionWaitsInLine(t *testing.T) {
 		x.holds(1)
 	})
 }
+
+// A transaction that must be the first of its batch waits again if an older one has got ahead of it. It must be
+// first if it needs a version, and below level 9 if it has several partitions.
+func TestARequeuedTransactionWaitsBehindAnOlderOne(t *testing.T) {
+	const others = 8
+	for _, test := range []struct {
+		level space.Level
+		reads bool
+	}{{space.LevelSnapshots - 1, false}, {space.NewestLevel, true}} {
+		gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+			g := c.Dial()
+			grid.LimitLevel(g, test.level)
+			x := newTill(t, g)
+			x.queue()
+			// The first batch has 10 s, so it passes over the older transaction and admits the younger one.
+			// Both deadlines suit the second batch.
+			transact := func(timeout time.Duration, f func(*grid.Tx) error) {
+				x.come(func() {
+					ctx, cancel := context.WithTimeout(t.Context(), timeout)
+					defer cancel()
+					if err := g.Transact(ctx, f); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			transact(8500*time.Millisecond, func(tx *grid.Tx) error { return x.purses.In(tx).Write(purse{hotPurse, 2}) })
+			transact(9100*time.Millisecond, func(tx *grid.Tx) (err error) {
+				if test.reads {
+					if e, err := tx.Read("purses", []byte(hotPurse)); err == nil && e.Version == 0 {
+						t.Errorf("level %d: an entry without a version", test.level)
+					}
+				}
+				for i := range others {
+					err = errors.Join(err, x.purses.In(tx).Write(purse{fmt.Sprint(i), -1}))
+				}
+				return errors.Join(err, x.purses.In(tx).Write(purse{hotPurse, 3}))
+			})
+			x.holds(3)
+			if n, err := g.Count(t.Context(), "purses", grid.Template{"coins": -1}); n != others || err != nil {
+				t.Errorf("level %d: %d of %d writes to other partitions, %v", test.level, n, others, err)
+			}
+		})
+	}
+}
