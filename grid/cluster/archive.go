@@ -234,13 +234,8 @@ func (c *hostedPartition) unknown(ops []space.Op) map[space.ID][]Get {
 // that need the entries, and submitLoaded retries them.
 func (a *archiver) loads(ctx context.Context, subs []Submission) []Submission {
 	var loads []Submission
-	var c space.Command
-	for i := range subs {
-		p := a.fsm.partition(subs[i].Partition)
-		if p == nil || !p.Archives() || space.DecodeCommand(&c, subs[i].Command) != nil {
-			continue
-		}
-		for id, gets := range p.unknown(c.Ops) {
+	for p, ops := range a.fsm.opsIn(subs, (*hostedPartition).Archives) {
+		for id, gets := range p.unknown(ops) {
 			found, at, err := a.member.lookup(ctx, a.name, gets)
 			if err != nil {
 				continue
@@ -303,22 +298,11 @@ func (a *archiver) fetchLoad(ctx context.Context, p *hostedPartition, gets []Get
 // submitLoaded retries a command that was rejected because it needs archived entries. It proposes the
 // command together with their loads, until the command finds them in memory or ctx ends.
 func (a *archiver) submitLoaded(ctx context.Context, l *leadership, sub Submission) Outcome {
-	var c space.Command
-	if err := space.DecodeCommand(&c, sub.Command); err != nil {
-		return Outcome{Err: err}
-	}
-	p := a.fsm.partition(sub.Partition)
-	for ctx.Err() == nil && p != nil {
+	for ctx.Err() == nil && a.fsm.partition(sub.Partition) != nil {
 		a.misses.loadFor(ctx, l, []Submission{sub})
-		var lot []Submission
-		for _, gets := range p.unknown(c.Ops) {
-			for len(gets) > 0 {
-				load, left, err := a.fetchLoad(ctx, p, gets)
-				if err != nil {
-					return Outcome{Err: err}
-				}
-				lot, gets = append(lot, load), left
-			}
+		lot, err := a.fetchLoads(ctx, sub)
+		if err != nil {
+			return Outcome{Err: err}
 		}
 		// Proposed separately, the entries might be evicted again before the command is applied.
 		out := a.propose(ctx, l, append(lot, sub))[len(lot)]
@@ -327,6 +311,22 @@ func (a *archiver) submitLoaded(ctx context.Context, l *leadership, sub Submissi
 		}
 	}
 	return Outcome{Err: fmt.Errorf("%w: entries go to the archive faster than they are used", ErrUnavailable)}
+}
+
+// fetchLoads returns the commands that load the archived entries needed by sub, from any store that has them.
+func (a *archiver) fetchLoads(ctx context.Context, sub Submission) (loads []Submission, err error) {
+	for p, ops := range a.fsm.opsIn([]Submission{sub}, func(*hostedPartition) bool { return true }) {
+		for _, gets := range p.unknown(ops) {
+			for len(gets) > 0 {
+				load, left, err := a.fetchLoad(ctx, p, gets)
+				if err != nil {
+					return nil, err
+				}
+				loads, gets = append(loads, load), left
+			}
+		}
+	}
+	return loads, nil
 }
 
 // Stored implements StoreSource. It waits up to storedTime for a store that has reached at.

@@ -67,14 +67,9 @@ func (m *missLoader) close() {
 // loadFor loads the rows that commands need, before they are proposed.
 func (m *missLoader) loadFor(ctx context.Context, l *leadership, subs []Submission) {
 	var gets []Get
-	var c space.Command
-	for i := range subs {
-		p := m.fsm.partition(subs[i].Partition)
-		if p == nil || !p.LoadsOnMiss() || space.DecodeCommand(&c, subs[i].Command) != nil {
-			continue
-		}
-		for j := range c.Ops {
-			if o := &c.Ops[j]; p.NeedsRow(o) {
+	for p, ops := range m.fsm.opsIn(subs, (*hostedPartition).LoadsOnMiss) {
+		for j := range ops {
+			if o := &ops[j]; p.NeedsRow(o) {
 				gets = append(gets, Get{Partition: p.ID(), Space: o.Space, Key: o.Key})
 			}
 		}

@@ -47,9 +47,10 @@ type groupFSM struct {
 	// loading is set while the partitions of the latest snapshot are being read from the store.
 	loading atomic.Bool
 
-	moves   fsmMoves
-	touched []space.PartitionID
-	ahead   commandPrefetcher
+	moves    fsmMoves
+	touched  []space.PartitionID
+	ahead    commandPrefetcher
+	onePhase onePhaseScratch
 	haltState
 }
 
@@ -153,9 +154,12 @@ func (h *groupFSM) Apply(_ uint64, commands [][]byte) [][]byte {
 		}
 		p := partitions[id]
 		if p == nil {
-			if id == groupItself {
+			switch id {
+			case groupItself:
 				replies[i] = h.applyStep(b[len(b)-parser.Len():])
 				partitions = h.all()
+			case severalPartitions:
+				replies[i] = h.applyOnePhase(partitions, b[len(b)-parser.Len():])
 			}
 			continue
 		}
@@ -170,11 +174,16 @@ func (h *groupFSM) Apply(_ uint64, commands [][]byte) [][]byte {
 
 // applyDone does the bookkeeping after each command of a partition.
 func (h *groupFSM) applyDone(p *hostedPartition, stamp space.Time, command []byte) {
-	id := p.ID()
-	p.commands++
-	if t := h.moves.tap.Load(); t != nil && t.partition == id {
+	if t := h.moves.tap.Load(); t != nil && t.partition == p.ID() {
 		t.note(stamp, command)
 	}
+	h.noteApplied(p)
+}
+
+// noteApplied is applyDone without the copy of a moving partition.
+func (h *groupFSM) noteApplied(p *hostedPartition) {
+	id := p.ID()
+	p.commands++
 	if err := p.Unread(); err != nil {
 		h.halt(err)
 	}

@@ -139,7 +139,7 @@ func (h *raftGroup) propose(ctx context.Context, l *leadership, subs []Submissio
 	now := time.Now()
 	for i := range subs {
 		at := len(buf)
-		buf = appendCommand(buf, subs[i].Partition, l.at(subs[i].Partition, now), subs[i].Command)
+		buf = l.appendStamped(buf, &subs[i], now)
 		h.group.Submit(buf[at:len(buf):len(buf)], func(reply []byte, err error) {
 			err = h.translate(err)
 			if err == nil && len(reply) == 0 {

@@ -255,24 +255,33 @@ func (g *lockGate) passPrepare(place int, sub *Submission, c *space.Command) (re
 	if failed < 0 {
 		return nil
 	}
-	abort := space.Reply{Code: space.CodeAborted, Failed: failed, Results: slices.Repeat([]space.Result{{Code: space.CodeAborted}}, len(c.Ops))}
-	abort.Results[failed].Code = space.CodeLocked
-	if !commits {
-		if c.Ops[0].Lease == TxnTime { // as from a coordinator below space.LevelSnapshots
-			g.locks.optimist.Store(time.Now().UnixNano())
-		}
-		return abort.Append(nil) // the coordinator aborts, whatever an earlier attempt has prepared
+	if commits {
+		g.abortCommit(place, sub, c, failed, space.CodeLocked)
+		return nil
 	}
-	// An earlier attempt of a commit may have taken effect. So a command with the same identity goes through
-	// the log, and either gets that attempt's reply or is aborted, since OpStep cannot stand alone.
-	substitute := *c
+	if c.Ops[0].Lease == TxnTime { // as from a coordinator below space.LevelSnapshots
+		g.locks.optimist.Store(time.Now().UnixNano())
+	}
+	return abortReply(c, failed, space.CodeLocked) // the coordinator aborts, whatever an earlier attempt has prepared
+}
+
+// abortCommit makes a commit fail at one of its operations. An earlier attempt of it may have taken effect. So a
+// command with the same identity goes through the log, and either gets that attempt's reply or is aborted, since
+// OpStep cannot stand alone.
+func (g *lockGate) abortCommit(place int, sub *Submission, c *space.Command, failed int, code space.Code) {
+	substitute := c.Part(0)
 	substitute.Ops = []space.Op{{Code: space.OpStep}}
 	sub.Command = substitute.Append(nil)
 	if g.aborts == nil {
 		g.aborts = map[int][]byte{}
 	}
-	g.aborts[place] = abort.Append(nil)
-	return nil
+	g.aborts[place] = abortReply(c, failed, code)
+}
+
+func abortReply(c *space.Command, failed int, code space.Code) []byte {
+	abort := space.Reply{Code: space.CodeAborted, Failed: failed, Results: slices.Repeat([]space.Result{{Code: space.CodeAborted}}, len(c.Ops))}
+	abort.Results[failed].Code = code
+	return abort.Append(nil)
 }
 
 func (g *lockGate) addWrites(ops []space.Op, retried bool) {

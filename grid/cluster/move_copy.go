@@ -22,6 +22,9 @@ import (
 // being written faster than it is copied, and the move is aborted.
 const maxTapBytes = 128 << 20
 
+// maxTappedBytes limits one command of a copy. The part of a one-phase commit comes with its reply.
+const maxTappedBytes = 3 * replica.MaxCommandBytes
+
 var errOutrun = errors.New("the partition is written faster than it is copied (raise the copy rate)")
 
 // commandTap buffers the applied commands of one partition until they are sent to the target.
@@ -99,7 +102,7 @@ func (c *stagedCopy) add(h *groupFSM, offset uint64, data []byte) bool {
 	}
 	for c.p != nil {
 		parser := wire.NewParser(c.rest)
-		stamp, command := space.Time(parser.Varint()), parser.Bytes(replica.MaxCommandBytes)
+		stamp, command := space.Time(parser.Varint()), parser.Bytes(maxTappedBytes)
 		if parser.Err() != nil {
 			break // the command continues in the next part
 		}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -103,14 +104,20 @@ func (n *localNode) Submit(ctx context.Context, g GroupID, subs []Submission) []
 	var ids []waitingCommand // the blocking commands
 	until, gate := n.backpressureDeadline(), lockGate{locks: &h.locks}
 	for i, sub := range subs {
-		if outs[i].Err = h.admit(ctx, l, &sub, &c, until); outs[i].Err != nil {
-			if i == 0 && isLockRequest(&c) { // it is no valid command, since it must never be proposed
-				return h.lockKeys(ctx, l, subs)
+		switch err := h.admit(ctx, l, &sub, &c, until); {
+		case err == nil:
+			for id, part := range partsOf(sub.Partition, &c) {
+				h.hotKeys.Yield(ctx, id, part.Ops)
 			}
-			continue
-		}
-		h.hotKeys.Yield(ctx, sub.Partition, c.Ops)
-		if outs[i].Reply = gate.pass(i, &sub, &c); outs[i].Reply != nil {
+			if outs[i].Reply = gate.pass(i, &sub, &c); outs[i].Reply != nil {
+				continue
+			}
+		case errors.Is(err, errPartElsewhere):
+			gate.abortCommit(i, &sub, &c, 0, space.CodeUnprepared)
+		case i == 0 && isLockRequest(&c): // it is no valid command, since it must never be proposed
+			return h.lockKeys(ctx, l, subs)
+		default:
+			outs[i].Err = err
 			continue
 		}
 		n.monitor.Usage.Ops(c.Ops, false)
@@ -148,9 +155,17 @@ func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission
 		return fmt.Errorf("%w: an isolated command needs level %d", ErrUnavailable, space.LevelAtomic)
 	}
 	p := h.fsm.partition(sub.Partition)
-	if p == nil {
+	switch {
+	case p == nil:
 		return &NotLeaderError{Group: h.id}
+	case len(c.Parts) > 0:
+		return h.admitOnePhase(ctx, l, sub, c, until)
 	}
+	return h.admitOps(ctx, l, p, c, len(sub.Command), until)
+}
+
+// admitOps is the part of admit that concerns one partition. size is the command's, in bytes.
+func (h *groupReplica) admitOps(ctx context.Context, l *leadership, p *hostedPartition, c *space.Command, size int, until time.Time) error {
 	if first := &c.Ops[0]; first.Code == space.OpPrepare && p.Level() < space.LevelSnapshots && (first.Flags&space.FlagCommit != 0 || slices.ContainsFunc(c.Ops, isStep)) {
 		// The partition would only prepare it, or refuse it. Its level follows the grid's shortly.
 		return fmt.Errorf("%w: this commit needs level %d", ErrUnavailable, space.LevelSnapshots)
@@ -158,7 +173,7 @@ func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission
 	if p.Level() < space.LevelStructures && slices.ContainsFunc(c.Ops, func(o space.Op) bool { return o.Code == space.OpStructure || o.Label != nil }) {
 		return fmt.Errorf("%w: structures and labels need level %d", ErrUnavailable, space.LevelStructures)
 	}
-	if err := h.awaitCapacity(ctx, sub.Partition, c, len(sub.Command), until); err != nil {
+	if err := h.awaitCapacity(ctx, p.ID(), c, size, until); err != nil {
 		return err
 	}
 	if err := h.ensureAllDefined(ctx, l, p, c.Ops); err != nil {

@@ -14,7 +14,7 @@ import (
 // A read barrier keeps a linearizable read from missing a part of a transaction that another reply has already shown.
 // Readers take no lock, so there are two ways in which a part can be missing:
 //
-//   - A command is still installing its writes. The read yields until that is complete.
+//   - A command is still installing its writes, here or in another partition of the group. The read yields until that is complete.
 //   - A transaction across partitions has committed in its home, and is only prepared here. The leader makes the
 //     read wait for the outcome, and the fast paths leave such a read to the leader.
 //
@@ -36,10 +36,13 @@ var errUndecided = fmt.Errorf("%w: the read waits for the outcome of a transacti
 // reports whether a prepared transaction may write the key, or any key if that is nil.
 func (c *hostedPartition) mayBePrepared(key []byte) bool {
 	o := c.Observe(key)
-	for o.Installs%2 == 1 && c.Observe(nil).Installs == o.Installs {
+	if o.Installs%2 == 0 {
+		return o.Locked
+	}
+	for c.Observe(nil).Installs == o.Installs {
 		runtime.Gosched()
 	}
-	return o.Locked
+	return o.Locked && c.Observe(key).Locked // a one-phase commit has ended by now
 }
 
 // blockedRead is a read in one partition that may have to wait.

@@ -38,17 +38,9 @@ const (
 func (p *Partition) Apply(now Time, c *Command) []byte {
 	p.begin(now)
 	if c.Session != 0 {
-		if c.History != p.history {
-			return p.refuse(CodeHistory)
+		if reply := p.identify(c); reply != nil {
+			return reply
 		}
-		kept, code := p.sessions.lookup(c, p.clock)
-		if kept != nil {
-			return kept
-		}
-		if code != OK {
-			return p.refuse(code)
-		}
-		p.sessions.dropAcked(c)
 	}
 	p.busy.Add(1)
 	p.catchUp()
@@ -57,6 +49,23 @@ func (p *Partition) Apply(now Time, c *Command) []byte {
 	p.log.publish()
 	p.busy.Add(1)
 	return kept
+}
+
+// identify looks a client's command up in the table of kept answers. It returns the reply to a repeat or to an
+// identity that is refused, and nil if the command is to be applied.
+func (p *Partition) identify(c *Command) []byte {
+	if c.History != p.history {
+		return p.refuse(CodeHistory)
+	}
+	kept, code := p.sessions.lookup(c, p.clock)
+	if kept != nil {
+		return kept
+	}
+	if code != OK {
+		return p.refuse(code)
+	}
+	p.sessions.dropAcked(c)
+	return nil
 }
 
 // Scratch is the memory in which commands are worked out. Each partition has its own. A goroutine that
@@ -110,6 +119,8 @@ func (p *Partition) calm() bool {
 func (p *Partition) run(c *Command) []byte {
 	var reply Reply
 	switch {
+	case len(c.Parts) > 0:
+		return p.refuse(CodeInvalid) // see ApplyOnePhase
 	case len(c.Ops) == 1 && c.Ops[0].Code >= OpEpoch:
 		reply = p.applySystem(c)
 	case len(c.Ops) == 1 && c.Ops[0].Code == OpCancel:
@@ -134,6 +145,11 @@ func (p *Partition) run(c *Command) []byte {
 // ApplyBytes decodes a command and applies it. A command that does not decode is
 // refused with its reason; nothing but the clock changes. See Unread.
 func (p *Partition) ApplyBytes(now Time, b []byte) []byte {
+	if len(b) > 0 && b[0] == decidedFormat && p.Level() >= LevelOnePhase {
+		if reply, err := p.applyDecided(now, b); err == nil {
+			return reply
+		}
+	}
 	if err := DecodeCommand(&p.prep.command, b); err != nil {
 		p.begin(now)
 		code := codeOf(err)

@@ -34,6 +34,9 @@ type Command struct {
 	// write locks too. Members accept it from LevelAtomic on.
 	Isolated bool
 	Ops      []Op
+	// Parts, if there are any, make the command a one-phase commit: the operations from the first of them on are
+	// for other partitions. See [ApplyOnePhase]. Members accept it from LevelOnePhase on.
+	Parts []Part
 }
 
 // apart reports whether the changes of c have nothing to do with each other: see
@@ -247,7 +250,11 @@ type Mutation struct {
 	Min, Max []byte
 }
 
-const commandFormat = 1
+const (
+	commandFormat = 1
+	// commandHasParts is the flag of a command whose Parts follow the flags.
+	commandHasParts = 16
+)
 
 // Presence bits of an encoded operation.
 const (
@@ -283,7 +290,11 @@ func (c *Command) Append(dst []byte) []byte {
 	if c.Isolated {
 		flags |= 8
 	}
-	dst = append(dst, flags)
+	if len(c.Parts) > 0 {
+		dst = appendParts(append(dst, flags|commandHasParts), c.Parts)
+	} else {
+		dst = append(dst, flags)
+	}
 	if c.Session != 0 {
 		dst = append(dst, c.History[:]...)
 		dst = binary.LittleEndian.AppendUint64(dst, uint64(c.Session))
@@ -391,7 +402,7 @@ func DecodeCommand(c *Command, b []byte) error {
 	if len(b) > MaxCommandBytes {
 		return &Error{Code: CodeTooLarge, Detail: "command", Hint: "split it"}
 	}
-	ops := c.Ops[:0]
+	ops, parts := c.Ops[:0], c.Parts[:0]
 	*c = Command{}
 	d := decoder{b: b}
 	if v := d.u8(); v != commandFormat {
@@ -399,6 +410,11 @@ func DecodeCommand(c *Command, b []byte) error {
 	}
 	flags := d.u8()
 	c.Independent, c.Isolated = flags&2 != 0, flags&8 != 0
+	if flags&commandHasParts != 0 {
+		if c.Parts = d.parts(parts); len(c.Parts) == 0 {
+			d.fail()
+		}
+	}
 	if flags&1 != 0 {
 		c.History = d.history()
 		c.Session = SessionID(d.u64())
@@ -418,7 +434,7 @@ func DecodeCommand(c *Command, b []byte) error {
 		d.op(&ops[len(ops)-1])
 	}
 	c.Ops = ops
-	if flags > 15 || !d.done() {
+	if flags >= 2*commandHasParts || !d.done() || !c.partsFit() {
 		return &Error{Code: CodeInvalid, Detail: "malformed command"}
 	}
 	return nil

@@ -25,6 +25,7 @@ type readerState struct {
 	buckets atomic.Pointer[[lockBuckets]atomic.Int32]
 
 	// The goroutine that applies owns the rest.
+	onePhase bool                   // between beginOnePhase and endOnePhase
 	archives []*Snapshot            // open snapshots with archived entries
 	notified map[entryKey][]*func() // see Partition.Notify
 }
@@ -34,7 +35,23 @@ func (r *readerState) removing(seq Seq) { r.removed.Store(uint64(seq)) }
 
 // markInstall must be called before and after a command installs the given number of effects.
 func (r *readerState) markInstall(effects int) {
-	if effects > 1 {
+	if effects > 1 && !r.onePhase {
+		r.installs.Add(1)
+	}
+}
+
+// beginOnePhase must be called before a one-phase commit installs a write in any of its partitions.
+func (r *readerState) beginOnePhase() {
+	r.onePhase = true
+	r.installs.Add(1)
+	r.commits.Add(1)
+}
+
+// endOnePhase must be called after it has installed the last one. It does nothing without beginOnePhase.
+func (r *readerState) endOnePhase() {
+	if r.onePhase {
+		r.onePhase = false
+		r.commits.Add(1)
 		r.installs.Add(1)
 	}
 }
@@ -73,8 +90,8 @@ type Observation struct {
 	Commits uint64
 	// Locked is true if such a transaction is about to write the key. It may also be true if none is.
 	Locked bool
-	// Installs is odd while a command installs several entries, so that only some of them may be visible. It
-	// changes when that is complete.
+	// Installs is odd while a command installs several entries, here or in several partitions, so that only some
+	// of them may be visible. It changes when that is complete.
 	Installs uint64
 }
 

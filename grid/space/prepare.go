@@ -346,8 +346,10 @@ func (pr *prepared) left(n int) Entry {
 
 // discard forgets what an aborted command of n operations prepared: its results
 // say only which operation failed and why.
-func (pr *prepared) discard(n, failed int) {
-	code := pr.results[failed].Code
+func (pr *prepared) discard(n, failed int) { pr.abort(n, failed, pr.results[failed].Code) }
+
+// abort is discard with the reason.
+func (pr *prepared) abort(n, failed int, code Code) {
 	pr.results = pr.results[:0]
 	for range n {
 		pr.results = append(pr.results, Result{Code: CodeAborted})

@@ -212,11 +212,7 @@ func (p *Partition) applyTxn(c *Command) Reply {
 		r.Results = p.prep.results
 		return r
 	}
-	p.prep.results = p.prep.results[:0]
-	for range c.Ops {
-		p.prep.results = append(p.prep.results, Result{Code: CodeAborted})
-	}
-	p.prep.results[failed].Code = code
+	p.prep.abort(len(c.Ops), failed, code)
 	r := p.reply(CodeAborted)
 	r.Failed, r.Results = failed, p.prep.results
 	return r

@@ -58,13 +58,18 @@ func (p *Partition) commitTxn(c *Command) (Code, int) {
 		p.readers.commits.Add(1)
 		defer p.readers.commits.Add(1)
 	}
+	p.installCommit(steps)
+	return OK, -1
+}
+
+// installCommit installs a validated commit, step by step if it has steps.
+func (p *Partition) installCommit(steps []stepWrite) {
 	if steps == nil {
 		p.install()
 	} else {
 		p.prep.clearVersions()
 		p.installSteps(steps)
 	}
-	return OK, -1
 }
 
 // mayCommit returns OK if the home partition can record a commit for the transaction of o.
@@ -95,11 +100,11 @@ func (p *Partition) stepsOf(c *Command) (steps []stepWrite, ok bool) {
 			steps[n-1].last = true
 		}
 	}
-	for i := 1; i < len(c.Ops); i++ {
+	for i := range c.Ops {
 		o := &c.Ops[i]
 		k := preparedKey{space: o.Space, key: o.Key, write: true, label: o.Label}
 		switch o.Code {
-		case OpCheck:
+		case OpCheck, OpPrepare:
 			continue
 		case OpStep:
 			endStep()

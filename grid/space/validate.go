@@ -16,6 +16,14 @@ func (c *Command) Validate() error {
 	if len(c.Ops) == 0 || len(c.Ops) > MaxOps {
 		return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("a command has 1 to %d operations, not %d", MaxOps, len(c.Ops))}
 	}
+	if len(c.Parts) > 0 {
+		return c.validateParts()
+	}
+	return c.validateOps()
+}
+
+// validateOps checks the operations for one partition.
+func (c *Command) validateOps() error {
 	if err := c.validateWait(); err != nil {
 		return err
 	}

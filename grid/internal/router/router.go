@@ -172,6 +172,7 @@ type Call struct {
 
 	// in restricts the call to one history of the partition. Zero accepts the current one.
 	in           space.History
+	others       []space.Part // of a one-phase commit
 	id           commandIdentity
 	begun        bool
 	borrowed     bool // id and body belong to a coalesced command, which other callers may also retry
@@ -189,7 +190,7 @@ func (c *Call) encode(session space.SessionID) {
 	}
 	cmd := space.Command{
 		History: history, Session: session, Sequence: c.id.sequence, Acked: c.id.acked,
-		Deadline: c.id.deadline, Attempt: c.attempt, Independent: c.Independent, Isolated: c.Isolated, Ops: c.Ops,
+		Deadline: c.id.deadline, Attempt: c.attempt, Independent: c.Independent, Isolated: c.Isolated, Ops: c.Ops, Parts: c.others,
 	}
 	c.body = cmd.Append(slices.Grow(c.body[:0], c.size()))
 }

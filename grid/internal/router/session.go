@@ -26,6 +26,8 @@ type session struct {
 		// settled[i] is true if command base+i is settled. base is the lowest unsettled number.
 		base    uint64
 		settled []bool
+		// committed are the one-phase commits whose outcomes the partition need not keep any more.
+		committed []space.TxnID
 	}
 }
 

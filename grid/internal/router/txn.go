@@ -30,7 +30,7 @@ type TxnPart struct {
 	Partition space.PartitionID
 	Ops       []space.Op
 	// Results holds the results of Ops once the transaction has committed. The versions of written
-	// entries are included only for a transaction with a single part. If a transaction aborts,
+	// entries are certain to be included only for a transaction with a single part. If a transaction aborts,
 	// the Results of one part show which operation failed.
 	Results []space.Result
 }
@@ -87,7 +87,7 @@ var ErrTxnForgotten = errors.New("cluster: the outcome of the transaction is no 
 //   - ErrTxnTooSlow, or an error that wraps ErrUnavailable: nothing was changed.
 //   - A *[TxnUnknownError].
 //
-// A single part is one command. Several parts use two-phase commit, with the first part's partition
+// Parts that share a raft group are one command. Others use two-phase commit, with the first part's partition
 // as the home: the others are prepared concurrently, the home commits its part together with the
 // decision, and the others are finished concurrently. If the caller's process dies in between, the
 // partition leaders commit or abort the transaction.
@@ -103,6 +103,9 @@ func (r *Router) Transact(ctx context.Context, parts []*TxnPart) error {
 		return &space.Error{Code: space.CodeTooLarge, Detail: fmt.Sprintf("a transaction over %d partitions", n), Hint: fmt.Sprintf("at most %d: give keys that belong together a common {tag}", space.MaxParticipants)}
 	case !slices.ContainsFunc(parts, func(p *TxnPart) bool { return !onlyChecks(p) }):
 		return r.txns.validate(ctx, parts)
+	}
+	if done, err := r.txns.commitInGroup(ctx, parts); done {
+		return err
 	}
 	ref, err := r.txns.Begin(ctx, parts)
 	if err != nil {
