@@ -65,7 +65,7 @@ type Tx struct {
 	partial []string
 	// queueState is the per-key queue state of Transact.
 	queueState txQueueState
-	// retried says that an earlier attempt has failed, and readView that this one has read from a view.
+	// retried says that an earlier attempt has failed, and readView that this one has read from a view or a follower.
 	retried, readView bool
 	// unversioned lets Read and Take return uncommitted entries, whose Version is 0, as in a handler.
 	unversioned bool

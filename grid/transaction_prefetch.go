@@ -1,7 +1,10 @@
 package grid
 
 import (
+	"slices"
+
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -32,7 +35,7 @@ func (tx *Tx) prefetch() error {
 		lookups = append(lookups, &cluster.Lookup{Get: get})
 	}
 	if len(lookups) > 0 {
-		tx.g.router.Read(tx.ctx, rpc.Tentative, lookups)
+		tx.readAll(lookups)
 	}
 	for _, l := range lookups {
 		if l.Err == nil && (l.Found.Code == space.OK || l.Found.Code == space.CodeNotFound) {
@@ -47,6 +50,28 @@ func (tx *Tx) readSettled(x *txEntry) (cluster.Found, error) {
 	if found := tx.prefetched[x.key]; found != nil {
 		return *found, nil
 	}
-	p := tx.g.partitionOf(x.key.space, x.entry.Key)
-	return tx.g.router.ReadSettled(tx.ctx, cluster.Get{Partition: p, Space: x.key.space, Key: x.entry.Key})
+	get := cluster.Get{Partition: tx.g.partitionOf(x.key.space, x.entry.Key), Space: x.key.space, Key: x.entry.Key, Settled: true}
+	if tx.speculates() {
+		l := &cluster.Lookup{Get: get}
+		if tx.readAll([]*cluster.Lookup{l}); l.Err != nil || l.Found.Code != space.CodeLocked {
+			return l.Found, l.Err
+		}
+	}
+	return tx.g.router.ReadSettled(tx.ctx, get)
+}
+
+// speculates reports whether the run reads the replicas of its member. A retry asks the leaders, so that a replica
+// which lags cannot starve it. In a batch it need not, because the request for locks has brought the replicas up to date.
+func (tx *Tx) speculates() bool {
+	return tx.g.node != nil && (!tx.retried || tx.queueState.batch != nil)
+}
+
+// readAll reads entries that the commit will validate.
+func (tx *Tx) readAll(lookups []*cluster.Lookup) {
+	level := rpc.Tentative
+	if tx.speculates() {
+		level = rpc.Speculative
+	}
+	tx.g.router.Read(tx.ctx, level, lookups)
+	tx.readView = tx.readView || slices.ContainsFunc(lookups, router.FromFollower)
 }

@@ -67,6 +67,11 @@ func needsLeader(get *Get) bool {
 // readCurrent reads from a replica that is known to be current, and reports whether found is usable.
 // An entry whose lease has ended is not: only the leader can commit its expiry.
 func (h *groupReplica) readCurrent(get *Get, found *Found, clocks leaderClocks) bool {
+	return h.readReplica(get, found, func(deadline space.Time) bool { return clocks.mayHaveEnded(get.Partition, deadline) })
+}
+
+// readReplica is readCurrent with the test of whether a lease may have ended.
+func (h *groupReplica) readReplica(get *Get, found *Found, mayHaveEnded func(deadline space.Time) bool) bool {
 	p := h.fsm.partition(get.Partition)
 	if p == nil || p.Archives() { // the leader tracks accesses for eviction
 		return false
@@ -78,7 +83,7 @@ func (h *groupReplica) readCurrent(get *Get, found *Found, clocks leaderClocks) 
 	found.Entry, found.Code = p.Get(get.Space, get.Key)
 	switch found.Code {
 	case space.OK:
-		if clocks.mayHaveEnded(get.Partition, found.Entry.Deadline) {
+		if found.Entry.Deadline != space.Never && mayHaveEnded(found.Entry.Deadline) {
 			return false
 		}
 	case space.CodeNotFound:
@@ -114,9 +119,6 @@ func (h *raftGroup) appendClocks(dst []byte, term uint64) ([]byte, bool) {
 
 // mayHaveEnded reports whether a lease in a partition has ended, or the partition's time is unknown.
 func (c leaderClocks) mayHaveEnded(p space.PartitionID, deadline space.Time) bool {
-	if deadline == space.Never {
-		return false
-	}
 	for ; len(c) >= clockRecordBytes; c = c[clockRecordBytes:] {
 		if space.PartitionID(binary.LittleEndian.Uint16(c)) == p {
 			return deadline <= space.Time(binary.LittleEndian.Uint64(c[2:]))

@@ -16,10 +16,13 @@ const (
 	readRouteLife = time.Second
 )
 
-// followerReads is a group's state for Transport.ReadIndex.
+// followerReads is a group's state for Transport.ReadIndex and Group.CatchUp.
 type followerReads struct {
 	route atomic.Pointer[readRoute]
 	lag   movingAverage // the wait for this replica after the leader has answered
+
+	notice      atomic.Pointer[commitNotice] // the latest one
+	behindUntil atomic.Pointer[time.Time]    // CatchUp fails until then
 }
 
 // readRoute says which replica a group asks for the read index. It is immutable.

@@ -18,6 +18,8 @@ type Lookup struct {
 	// Found is valid if Err is nil.
 	Found rpc.Found
 	Err   error
+
+	fromFollower bool
 }
 
 // Read runs the lookups, and blocks until each has an answer or ctx ends. If a Local read reaches a
@@ -26,6 +28,11 @@ type Lookup struct {
 func (r *Router) Read(ctx context.Context, level rpc.Level, lookups []*Lookup) {
 	if level == rpc.Local && ctx.Err() == nil && r.peek(lookups) {
 		return
+	}
+	if level == rpc.Speculative {
+		if level, lookups = rpc.Tentative, r.speculate(ctx, lookups); len(lookups) == 0 {
+			return
+		}
 	}
 	end := deadline(ctx)
 	if level == rpc.Linearizable && r.readReplicas != nil && r.batchable(ctx, lookups) {

@@ -72,7 +72,8 @@ type Router struct {
 	waits       waitPool
 	txns        *Coordinator
 
-	readReplicas func(context.Context, []*Lookup) []*Lookup // nil in a client: see ReadFromReplicas
+	// These are nil in a client: see ReadFromReplicas and SpeculateOnReplicas.
+	readReplicas, readSpeculative func(context.Context, []*Lookup) []*Lookup
 
 	searches  leaderSearches
 	refresher tableRefresher

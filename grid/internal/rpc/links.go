@@ -26,6 +26,8 @@ type Links struct {
 	Relays func() bool
 	// Binding verifies every connection before its first use. It is set before that; nil trusts all.
 	Binding ClusterBinding
+	// Notices gets the commit notices in the replies to commands. It is set before the first use, and may be nil.
+	Notices CommitNotices
 	// NoPings leaves it to the user to close a connection whose other end is silent.
 	NoPings bool
 
@@ -69,7 +71,7 @@ func (l *Links) Service(ctx context.Context, addr string) (Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Remote{conn: conn, binding: l.Binding}, nil
+	return &Remote{conn: conn, binding: l.Binding, notices: l.Notices}, nil
 }
 
 // Connect returns the connection to an address, which was alive a moment ago.

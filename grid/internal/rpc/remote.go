@@ -14,6 +14,7 @@ import (
 type Remote struct {
 	conn    *wire.Conn
 	binding ClusterBinding // nil: space numbers are not checked
+	notices CommitNotices  // nil in a client
 }
 
 var _ Service = (*Remote)(nil)
@@ -74,7 +75,14 @@ func (r *Remote) Submit(ctx context.Context, g control.GroupID, subs []Submissio
 
 func (r *Remote) submit(ctx context.Context, g control.GroupID, subs []Submission) []Outcome {
 	outs := make([]Outcome, len(subs))
-	b, err := r.call(ctx, CallSubmit, appendSubmit(nil, g, subs))
+	asked := g
+	if r.notices != nil && r.notices.Wanted(g) {
+		asked |= wantsNotice
+	}
+	b, err := r.call(ctx, CallSubmit, appendSubmit(nil, asked, subs))
+	if err == nil && asked != g {
+		b = cutNotice(b, r.notices, g)
+	}
 	if err == nil {
 		err = Damaged(parseOutcomes(b, outs))
 	}

@@ -24,6 +24,8 @@ type Server struct {
 	Dispatch func(ctx context.Context, body []byte, send func([]byte) error) []byte
 	// Channels handles publishing and subscribing, and checks their rights. If nil, they are rejected.
 	Channels Channels
+	// Notices may be nil.
+	Notices CommitNotices
 }
 
 func parseGroup(body []byte) (control.GroupID, error) {
@@ -88,7 +90,8 @@ func (s *Server) answer(ctx context.Context, kind uint8, body []byte) ([]byte, e
 		if err != nil {
 			return nil, Malformed(err)
 		}
-		return appendOutcomes(nil, s.Service.Submit(ctx, g, subs)), nil
+		outs := s.Service.Submit(ctx, g&^wantsNotice, subs)
+		return appendOutcomes(appendNotice(nil, s.Notices, g), outs), nil
 	case CallRead:
 		g, level, gets, err := ParseRead(body)
 		if err != nil {

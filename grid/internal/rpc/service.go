@@ -79,6 +79,9 @@ const (
 	// Tentative reads by key are answered by the leader without a quorum check, for a caller that validates
 	// them at its commit. Earlier releases take them as Linearizable.
 	Tentative Level = 2
+	// Speculative reads are Tentative, except that a replica in the caller's process may answer them. Only a
+	// router takes this level, and never sends it.
+	Speculative Level = 3
 )
 
 // Greeting is the handshake data that a client needs before it sends commands to a partition.
