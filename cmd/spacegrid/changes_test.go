@@ -141,7 +141,7 @@ func TestChangesOverAKillAndAColdStart(t *testing.T) {
 	}
 	ctx := t.Context()
 	l, err := lab.Open(ctx, lab.Config{
-		Folder: t.TempDir(), Binary: binary, Members: 3, Doors: true, DiskBytes: harness.NoDisks,
+		Folder: t.TempDir(), Binary: binary, Members: 3, Groups: 3, Doors: true, DiskBytes: harness.NoDisks,
 		Flags: []string{"--durability", "disk", "--partitions", "16"},
 	})
 	if err != nil {

@@ -7,6 +7,8 @@ BURST  ?= 10m# in pump-faults: how long the tenfold load lasts
 ORDERS ?= 20# in upgrade: the number of random orders in which members are replaced
 DATA   ?=# the input file of queries and cities
 
+RAFT_GROUPS ?= 1 3# in transactions and backups: one run for each of these numbers of groups
+
 .PHONY: model sim sim-atomicity sim-alone security security-faults security-cost security-clients redis-diff bugs trial takes claims
 .PHONY: archive queries cities tickets mistakes auction chaos-smoke chaos power damage pump-faults soak upgrade upgrade-smoke elastic
 .PHONY: elastic-faults elastic-throughput sim-moves mixed failover compare alarms alarms-calm counts console console-shots console-cost
@@ -83,7 +85,7 @@ chaos-smoke: bin/spacegrid ## real processes under each family of faults, once (
 chaos: bin/spacegrid ## every workload under every family of faults, for 60 minutes; resumes if interrupted
 	bin/spacegrid chaos matrix --time 60m --out bin/chaos-results --page bin/chaos-results/README.md $(ARGS)
 
-power: bin/spacegrid ## power failure of all members at once, 50 times under load
+power: bin/spacegrid ## power failure of all members at once, 50 times under load; with one group and with three in turn
 	bin/spacegrid chaos run --workload set --fault power-all --times 10 --strikes 5 $(ARGS)
 
 damage: bin/spacegrid ## every kind of damage to every kind of file of one member

@@ -4,5 +4,5 @@ PARTS ?=# in transactions: the parts to run, separated by commas; default all
 SIZE  ?= 100# in transactions: the percentage of the full counts and durations
 
 .PHONY: transactions
-transactions: ## transactions, consistent reads and backups under kills (5 minutes); PARTS=multi,reads SIZE=10; ends with a line of JSON
-	@GO=$(GO) PARTS=$(PARTS) SIZE=$(SIZE) scripts/transactions
+transactions: ## transactions, consistent reads and backups under kills (5 minutes and a line of JSON for each of RAFT_GROUPS); PARTS=multi,reads SIZE=10
+	@for groups in $(RAFT_GROUPS); do GO=$(GO) PARTS=$(PARTS) SIZE=$(SIZE) RAFT_GROUPS=$$groups scripts/transactions || exit 1; done

@@ -36,6 +36,9 @@ type MatrixConfig struct {
 // retries is how often a run that proved nothing is done again.
 const retries = 1
 
+// pairBits is how many low bits of a run's seed number its pair. The others are the seed of the round.
+const pairBits = 8
+
 // Matrix runs every workload under every fault, round by round, until the rounds
 // or the time are over. Results that its folder has already count as done.
 func Matrix(ctx context.Context, cfg MatrixConfig) (*Report, error) {
@@ -68,7 +71,7 @@ func (m *matrix) round(ctx context.Context, seed uint64) (more bool, err error) 
 			return false, nil
 		}
 		// A seed of its own for each pair, so that no two see the same schedule.
-		if err := m.cell(ctx, p, seed<<8|uint64(i)); err != nil {
+		if err := m.cell(ctx, p, seed<<pairBits|uint64(i)); err != nil {
 			return false, err
 		}
 	}

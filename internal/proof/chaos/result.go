@@ -30,6 +30,7 @@ type Result struct {
 	Workload string           `json:"workload"`
 	Fault    string           `json:"fault"` // names, joined by +
 	Seed     uint64           `json:"seed"`
+	Groups   int              `json:"groups,omitempty"` // absent: the grid's default
 	Outcome  Outcome          `json:"outcome"`
 	Reason   string           `json:"reason,omitempty"` // of every outcome but passed
 	Verdict  workload.Verdict `json:"verdict"`

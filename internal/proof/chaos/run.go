@@ -55,6 +55,9 @@ type Config struct {
 	Binary  string
 	Flags   []string
 	Members int
+	// Groups is a fixed number of raft groups. With 0, [Run] chooses by the seed between the grid's
+	// default and one group per member.
+	Groups  int
 	Clients int
 	Rate    float64
 	MinRate float64
@@ -100,8 +103,9 @@ const historyName = "history.jsonl"
 // ended; whatever the run shows, also that it shows nothing, is in the Result.
 func Run(ctx context.Context, cfg Config) (Result, error) {
 	cfg = cfg.withDefaults()
+	setDefault(&cfg.Groups, groupsOfSeed(cfg.Seed, cfg.Members))
 	r := &run{Config: cfg, began: time.Now(), schedule: newSchedule(cfg.Seed, cfg.Column.Faults)}
-	r.result = Result{Workload: cfg.Workload.Name(), Fault: cfg.Column.Name, Seed: cfg.Seed}
+	r.result = Result{Workload: cfg.Workload.Name(), Fault: cfg.Column.Name, Seed: cfg.Seed, Groups: cfg.Groups}
 	if err := os.MkdirAll(cfg.Folder, 0o755); err != nil {
 		return r.result, fmt.Errorf("chaos: %w", err)
 	}
@@ -116,6 +120,15 @@ func Run(ctx context.Context, cfg Config) (Result, error) {
 	}
 	r.result.Folder = cfg.Folder
 	return r.result, nil
+}
+
+// groupsOfSeed returns one group per member or 0, for the grid's default. It alternates from one
+// pair of a matrix to the next, and from one round to the next.
+func groupsOfSeed(seed uint64, members int) int {
+	if (seed>>pairBits+seed)%2 == 0 {
+		return 0
+	}
+	return members
 }
 
 // run is one run under way.
@@ -176,7 +189,7 @@ func openLab(ctx context.Context, c *Config, diskBytes int64) (*lab.Lab, error) 
 		command = []string{"chaos", MemberCommand}
 	}
 	l, err := lab.Open(ctx, lab.Config{
-		Folder: folder, Binary: c.Binary, Command: command, Members: c.Members, DiskBytes: diskBytes, Doors: true, Logger: c.Logger,
+		Folder: folder, Binary: c.Binary, Command: command, Members: c.Members, Groups: c.Groups, DiskBytes: diskBytes, Doors: true, Logger: c.Logger,
 		Flags: append([]string{"--durability", "disk", "--log-level", "warn"}, c.Flags...),
 	})
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 
 // Plain commands, pipelines, MULTI, transactions and handlers on the same few keys keep their
 // guarantees beside each other, under all faults. The usual seeds have a cluster whose partitions
-// move and a single member, and are shortened; with -sim.time one seed follows the other.
+// move, a single member and a cluster with one group, and are shortened; with -sim.time one seed
+// follows the other.
 func TestAtomicity(t *testing.T) {
 	run := func(seed uint64, length time.Duration) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
@@ -29,7 +30,8 @@ func TestAtomicity(t *testing.T) {
 	case *onlySeed != 0:
 		run(*onlySeed, usualLength)
 	default:
-		run(20, min(usualLength, 5*time.Second))
-		run(2, min(usualLength, 4*time.Second))
+		run(20, min(usualLength, 4*time.Second))
+		run(2, min(usualLength, 2*time.Second))
+		run(3, min(usualLength, 3*time.Second))
 	}
 }

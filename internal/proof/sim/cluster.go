@@ -102,7 +102,7 @@ func (w *world) start(m *member) {
 	l := &life{gossip: w.gossip.Transport(m.name)}
 	cfg := grid.Config{
 		Name: m.name, Listen: m.name + ":1", Join: w.seeds, Expect: w.o.Members, Partitions: w.o.Partitions, Copies: w.o.Copies,
-		Logger: slog.New(listener{w.heard}), Sinks: w.sinks,
+		Groups: w.o.groups(), Logger: slog.New(listener{w.heard}), Sinks: w.sinks,
 		// A disk that fails was not asked for.
 		OnFatal: func(err error) {
 			if !l.dead.Load() {

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -74,6 +75,9 @@ func beginMove(g *grid.Grid, rng *rand.Rand) (from, to cluster.GroupID, err erro
 	ctx, cancel := context.WithTimeout(context.Background(), giveUp)
 	defer cancel()
 	s := g.Router().State()
+	if len(s.Groups) == 1 {
+		return 0, 0, errors.New("sim: there is no other group to move to")
+	}
 	p := rng.IntN(len(s.Table))
 	from = s.Table[p]
 	to = cluster.GroupID((int(from)+rng.IntN(len(s.Groups)-1))%len(s.Groups) + 1)
@@ -154,7 +158,7 @@ func (w *world) moveOn() (stop func()) {
 			// What is refused, or gets lost in a fault, is not missed.
 			switch rng.IntN(10) {
 			case 0:
-				_, _ = g.Router().Control(ctx, &cluster.SetScale{Groups: 2 + rng.IntN(w.o.Members)})
+				_, _ = g.Router().Control(ctx, &cluster.SetScale{Groups: 1 + rng.IntN(w.o.Members+1)})
 			case 1:
 				_, _ = g.Router().Control(ctx, &cluster.CancelMove{Partition: space.PartitionID(rng.IntN(w.o.Partitions))})
 			default:

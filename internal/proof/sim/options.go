@@ -12,6 +12,9 @@ type Options struct {
 	Members    int
 	Copies     int
 	Partitions int
+	// DefaultGroups: the grid decides, and so has one group unless there are more members than copies.
+	// Otherwise it starts with a group per member.
+	DefaultGroups bool
 	// Disk: members keep logs and stores on disks and come back with them.
 	// Otherwise everything is in memory and whoever crashes comes back as new.
 	Disk bool
@@ -50,7 +53,7 @@ type Options struct {
 func Derive(seed uint64) Options {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	o := Options{
-		Seed: seed, Members: 3, Copies: 3, Partitions: 6 + rng.IntN(7), Disk: seed%4 != 0,
+		Seed: seed, Members: 3, Copies: 3, Partitions: 6 + rng.IntN(7), Disk: seed%4 != 0, DefaultGroups: seed%3 == 0,
 		Unsynced: []int{0, 50, 100}[rng.IntN(3)], Liveness: rng.IntN(2) == 0,
 		SnapshotLogBytes: int64(8<<10) << rng.IntN(4), Slow: time.Duration(rng.IntN(5)) * time.Millisecond,
 		Lease:     []time.Duration{250 * time.Millisecond, 500 * time.Millisecond}[rng.IntN(2)],
@@ -64,6 +67,14 @@ func Derive(seed uint64) Options {
 	o.Liveness = o.Liveness && o.Copies == o.Members
 	o.ColdStart = o.Disk && rng.IntN(3) > 0
 	return o
+}
+
+// groups returns the value for grid.Config.Groups. Strikes need a second group to move partitions to.
+func (o Options) groups() int {
+	if o.Alone || o.DefaultGroups && o.Strikes == nil {
+		return 0
+	}
+	return o.Members
 }
 
 // String tells the options and how to run them again.
@@ -81,11 +92,11 @@ func (o Options) String() string {
 	}
 	return fmt.Sprintf("%+v\nrepeat with: go test -tags proof ./internal/proof/sim -count=1 -run %s -sim.seed=%d", struct {
 		Members, Copies, Partitions int
-		Disk                        bool
+		DefaultGroups, Disk         bool
 		Unsynced                    int
 		Liveness, ColdStart         bool
 		SnapshotLogBytes            int64
 		Lease                       time.Duration
 		Retention, Slow, Length     time.Duration
-	}{o.Members, o.Copies, o.Partitions, o.Disk, o.Unsynced, o.Liveness, o.ColdStart, o.SnapshotLogBytes, o.Lease, o.Retention, o.Slow, o.Length}, test, o.Seed)
+	}{o.Members, o.Copies, o.Partitions, o.DefaultGroups, o.Disk, o.Unsynced, o.Liveness, o.ColdStart, o.SnapshotLogBytes, o.Lease, o.Retention, o.Slow, o.Length}, test, o.Seed)
 }

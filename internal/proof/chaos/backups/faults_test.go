@@ -91,7 +91,7 @@ func TestRestoresFromADirectory(t *testing.T) {
 	url := "file://" + t.TempDir() + "?encryption-key=env:BACKUP_KEY"
 	var transfers []transfer
 	if !t.Run("transfers", func(t *testing.T) {
-		s := newStage(t, 3)
+		s := newSource(t)
 		load := s.startTransfers(t, url)
 		load.awaitProgress(t)
 		s.restart(t, s.Busiest(s.Leading(t.Context())))
@@ -109,7 +109,9 @@ func TestRestoresFromADirectory(t *testing.T) {
 		at := span.Until.Add(-span.Until.Sub(span.Snapshots[0].At) / 2)
 		audit(t, newStage(t, 1, "--restore-from", url, "--restore-to", at.Format(time.RFC3339Nano)), at, transfers, patience)
 	})
-	t.Run("end", func(t *testing.T) { audit(t, newStage(t, 2, "--restore-from", url), time.Now(), transfers, 0) })
+	t.Run("end", func(t *testing.T) {
+		audit(t, newStage(t, 2, "--restore-from", url, "--groups", "2"), time.Now(), transfers, 0)
+	})
 }
 
 // listOneSpan returns the catalog of a backup, which must have no gaps.
@@ -170,7 +172,7 @@ func (l *transferLoad) finish() []transfer {
 }
 
 func backUpTransfers(t *testing.T, s3 *s3Server, url string) []transfer {
-	s := newStage(t, 3)
+	s := newSource(t)
 	load := s.startTransfers(t, url)
 	s.killLeaders(t)
 	gone := time.Now()
@@ -212,7 +214,7 @@ func move(tx *grid.Tx, bank *grid.Space[entry], receipt string) error {
 	return bank.In(tx).Write(entry{ID: receipt})
 }
 
-// killLeaders kills one member after another for faultTime. Each leads a group, and one hosts the backup.
+// killLeaders kills one member after another for faultTime. With three groups each leads one, and one member hosts the backup.
 func (s stage) killLeaders(t *testing.T) {
 	for i, began := 0, time.Now(); time.Since(began) < faultTime; i++ {
 		time.Sleep(killPause)

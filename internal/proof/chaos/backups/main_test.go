@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -33,7 +34,10 @@ const (
 	encryptionKey = "test-encryption-key-of-32-characters"
 )
 
-var weed = flag.String("backups.weed", "", "the program of SeaweedFS; without it only the short form runs")
+var (
+	weed   = flag.String("backups.weed", "", "the program of SeaweedFS; without it only the short form runs")
+	groups = flag.Int("backups.groups", 1, "raft groups of the grid that is backed up; 1 is the grid's default")
+)
 
 func TestMain(m *testing.M) { labtest.Main(m) }
 
@@ -98,6 +102,14 @@ func newStage(t testing.TB, members int, flags ...string) stage {
 	s := stage{labtest.Open(t, lab.Config{Members: members, DiskBytes: -1, Flags: flags})}
 	s.start(t)
 	return s
+}
+
+// newSource starts the three members whose grid is backed up.
+func newSource(t testing.TB) stage {
+	if *groups == 1 {
+		return newStage(t, 3)
+	}
+	return newStage(t, 3, "--groups", strconv.Itoa(*groups))
 }
 
 func (s stage) start(t testing.TB) { labtest.StartReady(t, s.Lab) }

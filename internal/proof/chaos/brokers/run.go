@@ -94,7 +94,7 @@ type run struct {
 // Run injects the faults in order, under load, and checks what the consumer sees. The package's
 // TestMain must call labtest.Main.
 func Run(t *testing.T, b Broker, faults []Fault) {
-	r := &run{T: t, broker: b, lab: labtest.Open(t, lab.Config{Members: 3, DiskBytes: -1, Flags: []string{"--partitions", "12"}})}
+	r := &run{T: t, broker: b, lab: labtest.Open(t, lab.Config{Members: 3, Groups: 3, DiskBytes: -1, Flags: []string{"--partitions", "12"}})}
 	r.start()
 	stopLoad := r.load()
 	defer stopLoad()

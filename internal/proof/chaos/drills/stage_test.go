@@ -56,7 +56,7 @@ type stage struct {
 	client *http.Client
 }
 
-// plan returns members that are not started.
+// plan returns members that are not started. Each will lead a group, unless the flags have --groups.
 func plan(t *testing.T, members int, flags ...string) *stage {
 	t.Setenv("PATH", filepath.Dir(binarytest.Path(t))+":"+os.Getenv("PATH"))
 	diskBytes := int64(-1) // the short form fills no disk
@@ -64,7 +64,7 @@ func plan(t *testing.T, members int, flags ...string) *stage {
 		diskBytes = 6 << 30
 	}
 	return &stage{
-		t: t, Lab: labtest.Open(t, lab.Config{Members: members, Doors: true, Flags: flags, DiskBytes: diskBytes}),
+		t: t, Lab: labtest.Open(t, lab.Config{Members: members, Groups: members, Doors: true, Flags: flags, DiskBytes: diskBytes}),
 		client: &http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 64}},
 	}
 }

@@ -125,7 +125,11 @@ func Run(ctx context.Context, c Config) (_ *Result, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, r.g.Close()) }()
-	err = inOrder(ctx, r.settled(sc.first), r.set(scale.Settings{GrowAfter: "2s", ShrinkAfter: "2s", CopyRate: c.CopyRate}), r.fill,
+	settings := scale.Settings{GrowAfter: "2s", ShrinkAfter: "2s", CopyRate: c.CopyRate}
+	if c.Scene != "grow" { // which splits and merges the one group of a new grid; the others need several throughout
+		settings.Groups = scale.Auto
+	}
+	err = inOrder(ctx, r.settled(sc.first), r.set(settings), r.settled(sc.first), r.fill,
 		func(ctx context.Context) error { return sc.play(r, ctx) }, r.readBack)
 	if err != nil {
 		r.complainf("%v", err)

@@ -29,7 +29,7 @@ func TestMain(m *testing.M) { labtest.Main(m) }
 // Every fault shows that it has happened, and when it is healed the members are
 // what they were: ready, with the same changes everywhere.
 func TestStrikeAndHeal(t *testing.T) {
-	l := labtest.Open(t, lab.Config{Members: 3, Doors: true, Flags: []string{"--partitions", "16"}})
+	l := labtest.Open(t, lab.Config{Members: 3, Groups: 3, Doors: true, Flags: []string{"--partitions", "16"}})
 	if err := l.StartAll(); err != nil {
 		t.Fatal(err)
 	}

@@ -35,6 +35,8 @@ type Config struct {
 	Command []string
 	// Members is how many there are, 1 to 100.
 	Members int
+	// Groups is a fixed number of raft groups. With 0 the grid decides: three members form one group.
+	Groups int
 	// Spare is the number of further addresses, which are seeds too: see Lab.Move.
 	Spare int
 	// Doors gives the members doors for Redis and HTTP clients.

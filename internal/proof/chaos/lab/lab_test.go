@@ -25,7 +25,7 @@ func TestMain(m *testing.M) { labtest.Main(m) }
 // started is a lab of three members that are ready.
 func started(t *testing.T) *lab.Lab {
 	t.Helper()
-	l := labtest.Open(t, lab.Config{Members: 3, Doors: true, Flags: []string{"--partitions", "16"}})
+	l := labtest.Open(t, lab.Config{Members: 3, Groups: 3, Doors: true, Flags: []string{"--partitions", "16"}})
 	if err := l.StartAll(); err != nil {
 		t.Fatal(err)
 	}

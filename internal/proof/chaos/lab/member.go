@@ -47,6 +47,9 @@ func (m *Member) plan(seeds string) {
 	if m.ip != "" {
 		m.command = append(m.command, "--source", m.ip)
 	}
+	if c.Groups != 0 {
+		m.command = append(m.command, "--groups", strconv.Itoa(c.Groups))
+	}
 	resp, http := "-", "-"
 	if c.Doors {
 		resp, http = m.resp, m.http

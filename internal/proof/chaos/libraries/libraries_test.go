@@ -131,7 +131,7 @@ func startServers(t *testing.T) (l *lab.Lab, addresses []string) {
 		}))
 		return nil, addresses
 	}
-	l = labtest.Open(t, lab.Config{Members: 3, Doors: true, DiskBytes: -1, Flags: []string{"--together=" + strconv.FormatBool(*together)}})
+	l = labtest.Open(t, lab.Config{Members: 3, Groups: 3, Doors: true, DiskBytes: -1, Flags: []string{"--together=" + strconv.FormatBool(*together)}})
 	labtest.StartWhole(t, l)
 	return l, []string{l.Door("resp", 0), l.Door("resp", 1), l.Door("resp", 2)}
 }

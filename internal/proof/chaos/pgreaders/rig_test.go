@@ -67,7 +67,7 @@ func newRig(tb testing.TB) *rig {
 // startGrid starts new members, which end with the test.
 func (r *rig) startGrid(members int, env ...string) {
 	r.Helper()
-	r.members = labtest.Open(r.TB, lab.Config{Members: members, Doors: true, DiskBytes: -1, Env: append(env, dsnEnv+"="+r.dsn)})
+	r.members = labtest.Open(r.TB, lab.Config{Members: members, Groups: members, Doors: true, DiskBytes: -1, Env: append(env, dsnEnv+"="+r.dsn)})
 	r.startMembers()
 }
 

@@ -130,7 +130,7 @@ func (t *trial) open(ctx context.Context) (err error) {
 		return err
 	}
 	t.lab, err = lab.Open(ctx, lab.Config{
-		Folder: folder, Binary: t.Binary, Members: members, DiskBytes: diskBytes, Logger: t.Logger,
+		Folder: folder, Binary: t.Binary, Members: members, Groups: members, DiskBytes: diskBytes, Logger: t.Logger,
 		Flags: []string{"--durability", "disk", "--partitions", "24", "--log-level", "warn"},
 		Env:   []string{dsnEnv + "=" + t.server.DSN(database)},
 	})

@@ -50,13 +50,16 @@ func coldStart(_ context.Context, l *lab.Lab, _ int) error {
 	return errors.Join(err, l.StartAll())
 }
 
-// movePartitions moves half of the partitions, each to the next group.
+// movePartitions moves half of the partitions, each to the next group. With one group it kills a member instead.
 func movePartitions(ctx context.Context, l *lab.Lab, turn int) error {
 	g, err := l.Connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer g.Close()
+	if len(g.Router().State().Groups) == 1 {
+		return killOne(ctx, l, turn)
+	}
 	for p := turn % 2; p < partitions && err == nil; p += 2 {
 		state := g.Router().State()
 		to := int(state.Table[p])%len(state.Groups) + 1

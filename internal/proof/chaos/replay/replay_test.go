@@ -27,8 +27,9 @@ var (
 var layouts = []layout{
 	{name: "one_member", share: 45, rounds: 35, sizes: 8, members: 1, groups: 1},
 	{name: "secured", share: 12, rounds: 7, members: 1, groups: 3, secured: true},
-	{name: "one_group", share: 3, rounds: 7, members: 3, groups: 1},
-	{name: "three_groups", share: 8, rounds: 21, members: 3, groups: 3},
+	{name: "one_group", share: 3, rounds: 7, members: 3},
+	{name: "one_group_faults", share: 1, rounds: roundsPerFault, members: 3, faults: true},
+	{name: "three_groups", share: 7, rounds: 14, members: 3, groups: 3},
 	{name: "faults", share: 2, rounds: 3 * roundsPerFault, members: 3, groups: 3, faults: true},
 	{name: "level_6", share: 12, rounds: 35, members: 1, groups: 1, archive: "1d9831c"},
 	{name: "level_11", share: 18, rounds: 7, sizes: 1, members: 1, groups: 1, archive: "427538a1"},

@@ -48,7 +48,7 @@ type layout struct {
 	share           int // of the commands, in percent
 	rounds          int // at least
 	sizes           int // how many of the sizes its first rounds use
-	members, groups int
+	members, groups int // without groups, the grid decides: three members form one
 	secured         bool
 	faults          bool
 	archive         string // a release whose data directory the member starts from

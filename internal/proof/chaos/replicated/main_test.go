@@ -102,7 +102,7 @@ func newStage(t *testing.T) *stage {
 	s := &stage{postgres: value(pgtest.Start())(t), roots: x509.NewCertPool()}
 	t.Cleanup(func() { must(t, s.postgres.Close()) })
 	s.lab = labtest.Open(t, lab.Config{
-		Members: 3, DiskBytes: -1, Command: []string{"chaos", chaos.MemberCommand},
+		Members: 3, Groups: 3, DiskBytes: -1, Command: []string{"chaos", chaos.MemberCommand},
 		Flags: []string{"--partitions", strconv.Itoa(partitions), "--retention", "500ms"},
 		Env:   []string{dsnEnv + "=" + s.postgres.DSN("postgres")},
 		Login: func(dial wire.Dialer) wire.Dialer { return cert.LoginDialer(dial, s.roots, "", s.adminToken) },

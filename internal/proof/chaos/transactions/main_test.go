@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -21,6 +22,7 @@ import (
 )
 
 const (
+	members = 3
 	// patience bounds every wait for a condition.
 	patience = 90 * time.Second
 	// requestTime bounds one request. It is longer than the members' own timeout, so their errors show.
@@ -31,6 +33,7 @@ const (
 
 var (
 	percent  = flag.Int("transactions.size", 0, "run at this percentage of the full size; 0 runs the short form")
+	groups   = flag.Int("transactions.groups", members, "raft groups of the full form; 1 is the grid's default")
 	released = flag.String("transactions.released", "", "the program of release 0.4.6")
 )
 
@@ -76,7 +79,16 @@ type stage struct {
 
 // planStage returns a stage whose members are not started yet.
 func planStage(t *testing.T) *stage {
-	return &stage{Lab: labtest.Open(t, lab.Config{Members: 3, DiskBytes: -1, Doors: true})}
+	config := lab.Config{Members: members, Groups: *groups, DiskBytes: -1, Doors: true}
+	if oneGroup(t) {
+		config.Groups = 0
+	}
+	return &stage{Lab: labtest.Open(t, config)}
+}
+
+// oneGroup reports whether a part runs with the default of a new grid. In the short form, one of the two does.
+func oneGroup(t *testing.T) bool {
+	return *groups == 1 || short() && strings.HasSuffix(t.Name(), "/backups")
 }
 
 func newStage(t *testing.T) *stage {

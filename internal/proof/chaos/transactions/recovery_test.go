@@ -82,7 +82,7 @@ func killedCaller(t *testing.T) {
 	var transfers int64
 	rounds, locked := 0, 0
 	// A kill may fall between commits. Go on for a while if all of them did.
-	for ; rounds < sized(callersKilled) || locked == 0 && rounds < callersKilled; rounds++ {
+	for ; rounds < sized(callersKilled) || locked == 0 && !oneGroup(t) && rounds < callersKilled; rounds++ {
 		caller := value(s.Start("caller", append([]string{value(os.Executable())(t), callerCommand}, s.Addrs()...)...))(t)
 		must(t, caller.AwaitLine(t.Context(), callerReady))
 		time.Sleep(rand.N(100 * time.Millisecond))
@@ -116,7 +116,7 @@ func killedCaller(t *testing.T) {
 	figure(t, "callers_killed", rounds)
 	figure(t, "callers_that_left_locks", locked)
 	figure(t, "longest_lock_ms", wait.milliseconds())
-	if locked == 0 {
+	if locked == 0 && !oneGroup(t) { // a commit within one group prepares nothing
 		t.Error("no caller left a lock: the run shows nothing")
 	}
 	if wait.milliseconds() > lockLimit.Milliseconds() {

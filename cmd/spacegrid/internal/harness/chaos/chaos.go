@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/bench"
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness"
+	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
@@ -52,6 +53,7 @@ type flags struct {
 	out     string
 	seed    uint64
 	members int
+	groups  int
 	clients int
 	rate    float64
 	minRate float64
@@ -65,6 +67,7 @@ func (f *flags) register(c *cobra.Command) {
 	p.StringVar(&f.out, "out", "", "folder for results, histories and the data of runs that did not pass (default: a new one in the system's folder for such)")
 	p.Uint64Var(&f.seed, "seed", 1, "the same seed draws the same faults and operations")
 	p.IntVar(&f.members, "members", chaos.DefaultMembers, "members of a cluster")
+	p.IntVar(&f.groups, "groups", 0, "raft groups (default: runs under faults alternate between the grid's default and one per member)")
 	p.IntVar(&f.clients, "clients", chaos.DefaultClients, "clients at once")
 	p.Float64Var(&f.rate, "rate", chaos.DefaultRate, "operations a second, of all clients")
 	p.Float64Var(&f.minRate, "min-rate", chaos.DefaultMinRate, "operations done a second for a run to count")
@@ -78,6 +81,9 @@ func (f *flags) model(a *cli.App) (chaos.Config, error) {
 	if f.members < 3 || f.members > 7 {
 		return chaos.Config{}, cli.Usagef("--members %d: 3 to 7", f.members)
 	}
+	if f.groups < 0 || f.groups > cluster.MaxGroups {
+		return chaos.Config{}, cli.Usagef("--groups %d: 1 to %d", f.groups, cluster.MaxGroups)
+	}
 	if f.under < time.Second || f.under > time.Hour {
 		return chaos.Config{}, cli.Usagef("--under %s: one second to one hour", f.under)
 	}
@@ -90,7 +96,7 @@ func (f *flags) model(a *cli.App) (chaos.Config, error) {
 		log = slog.New(slog.NewTextHandler(a.Err, nil))
 	}
 	return chaos.Config{
-		Seed: f.seed, Binary: binary, Members: f.members, Clients: f.clients, Rate: f.rate, MinRate: f.minRate,
+		Seed: f.seed, Binary: binary, Members: f.members, Groups: f.groups, Clients: f.clients, Rate: f.rate, MinRate: f.minRate,
 		Under: f.under, Strikes: f.strikes, Logger: log,
 	}, nil
 }

@@ -36,6 +36,9 @@ to be equal, and no folder set aside.`,
 			if u.Orders < 0 || u.Orders > 1000 {
 				return cli.Usagef("--orders %d: 0 to 1000", u.Orders)
 			}
+			if f.groups == 1 {
+				return cli.Usagef("--groups 1: members of both programs have to lead, which takes two groups or more")
+			}
 			if u.From == "" {
 				return cli.Usagef("say which program the members begin with: --from BINARY")
 			}

@@ -182,7 +182,7 @@ func (d *demo) run(ctx context.Context) error {
 			return err
 		}
 	}
-	if _, err := d.cluster.AwaitSpread(ctx, 2); err != nil {
+	if _, err := d.cluster.AwaitSpread(ctx, 1); err != nil {
 		return err
 	}
 	for range windows {

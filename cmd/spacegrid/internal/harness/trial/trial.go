@@ -110,7 +110,7 @@ func try(ctx context.Context, a *cli.App, data, key string, keep bool, released 
 	if err != nil {
 		return err
 	}
-	lc, err := lab.Open(ctx, lab.Config{Folder: folder, Members: members, Doors: true, Flags: []string{"--durability", "disk"}, DiskBytes: harness.NoDisks})
+	lc, err := lab.Open(ctx, lab.Config{Folder: folder, Members: members, Groups: members, Doors: true, Flags: []string{"--durability", "disk"}, DiskBytes: harness.NoDisks})
 	if err != nil {
 		return errors.Join(err, os.RemoveAll(folder))
 	}

@@ -97,7 +97,7 @@ func runWork(ctx context.Context, a *cli.App, f workFlags, do func(context.Conte
 	if err != nil {
 		return err
 	}
-	lc, err := lab.Open(ctx, lab.Config{Folder: folder, Members: members, Flags: []string{"--durability", "disk", "--log-level", "warn"}, DiskBytes: harness.NoDisks})
+	lc, err := lab.Open(ctx, lab.Config{Folder: folder, Members: members, Groups: members, Flags: []string{"--durability", "disk", "--log-level", "warn"}, DiskBytes: harness.NoDisks})
 	if err != nil {
 		return errors.Join(err, os.RemoveAll(folder))
 	}
