@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 // So many callers insert at once that their writes are coalesced, while a leader is killed. Each
@@ -83,5 +84,5 @@ func TestAThrongWritesWhileALeaderDies(t *testing.T) {
 		if merged == 0 {
 			t.Error("no writes were merged")
 		}
-	})
+	}, groupstest.PerMember)
 }

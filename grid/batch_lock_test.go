@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 func defaultSpaceID(t *testing.T, g *grid.Grid) space.ID {
@@ -24,7 +25,7 @@ func defaultSpaceID(t *testing.T, g *grid.Grid) space.ID {
 // Many callers, whose writes share commands, set two keys to one value beside transactions that lock
 // the second. No reader finds one of the two set without the other.
 func TestJoinedWritesBesideTransactions(t *testing.T) {
-	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+	groupstest.RunBoth(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		g, ctx := c.Dial(), t.Context()
 		id := defaultSpaceID(t, g)
 		var wg sync.WaitGroup

@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
 	"github.com/spacegrid/spacegrid/grid/space/spacetest"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 // repeats cannot be requested from a handle: it retries by itself, which the workload under
@@ -48,7 +49,7 @@ func TestRemoteConforms(t *testing.T) {
 func TestRemoteConformsWhileLeadersDie(t *testing.T) {
 	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		underFailures(t, c, &unhurried{Front: front{c.Dial()}}, func(int) {})
-	})
+	}, groupstest.PerMember)
 }
 
 // The same holds for the members' own handles, between whose requests the members
@@ -61,7 +62,7 @@ func TestEmbeddedConformsWhileLeadersDie(t *testing.T) {
 			defer f.mu.Unlock()
 			f.Front = front{c.Member((victim + 1) % 3)}
 		})
-	})
+	}, groupstest.PerMember)
 }
 
 // A member that comes back with nothing has to become a voter again before the

@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 // numbered creates a space with n entries, each with its number and that modulo 10.
@@ -82,5 +83,5 @@ func TestLimitsAreFilled(t *testing.T) {
 		if es, err := g.TakeMatch(ctx, "heap", nil, grid.TakeOptions{Limit: many}); err != nil || len(es) != many {
 			t.Errorf("%d of one partition, %v", len(es), err)
 		}
-	})
+	}, groupstest.PerMember)
 }

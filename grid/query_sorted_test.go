@@ -18,6 +18,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 var largestSorted = flag.Int("sorted.entries", 100_000, "entries in the larger space of BenchmarkNewest20")
@@ -98,7 +99,7 @@ func TestPagesUnderConcurrentWrites(t *testing.T) {
 				t.Errorf("%s was on %d pages", id, seen[id])
 			}
 		}
-	})
+	}, groupstest.PerMember)
 }
 
 // Leaders, replicas, snapshots, views and iterators give one order and leave out expired entries. An

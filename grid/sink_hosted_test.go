@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 // hostedJournal is a hosted kind that records who opens it.
@@ -97,5 +98,5 @@ func TestAHostedSink(t *testing.T) {
 			t.Errorf("after term %d the sink is opened with %d", future, third.Term)
 		}
 		db.once(t)
-	}, withSinks(map[string]grid.SinkKind{"broker": db.kind()}))
+	}, withSinks(map[string]grid.SinkKind{"broker": db.kind()}), groupstest.PerMember)
 }

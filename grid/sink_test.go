@@ -20,6 +20,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 // journal is a database that all members reach: a sink in memory with a journal
@@ -185,7 +186,7 @@ func TestSinkOverLeaderKills(t *testing.T) {
 		if n != len(have) {
 			t.Errorf("%d writes were acknowledged, the database has %d entries", n, len(have))
 		}
-	}, withSinks(map[string]grid.SinkKind{"journal": kind(db)}))
+	}, withSinks(map[string]grid.SinkKind{"journal": kind(db)}), groupstest.PerMember)
 }
 
 // A write that the database rejects becomes a dead letter: WaitDurable reports it, other changes
@@ -239,7 +240,7 @@ func TestSinkDeadLetters(t *testing.T) {
 		if got := db.keys(g.Partitions(), def.ID); !slices.Equal(got, []string{"{a}1", "{a}2", "{a}3"}) {
 			t.Errorf("the database has %v", got)
 		}
-	}, withSinks(map[string]grid.SinkKind{"journal": kind(poisoned)}))
+	}, withSinks(map[string]grid.SinkKind{"journal": kind(poisoned)}), groupstest.PerMember)
 }
 
 // Any member tells of dead letters, also one that has not yet heard of their space.
@@ -276,7 +277,7 @@ func TestDeadLettersOfANewSpace(t *testing.T) {
 				t.Fatalf("%s tells of no letter of %s", c.Name(late), name)
 			}
 		}
-	}, withSinks(map[string]grid.SinkKind{"journal": kind(sinktest.Poison(newJournal()))}))
+	}, withSinks(map[string]grid.SinkKind{"journal": kind(sinktest.Poison(newJournal()))}), groupstest.PerMember)
 }
 
 // When a required sink is down and the changes kept for it are as many as may be,
@@ -450,7 +451,7 @@ func TestFlushAfterAlterSink(t *testing.T) {
 		if got := len(journals["two"].keys(g.Partitions(), def.ID)); got != 20 {
 			t.Errorf("after the flush the new database has %d of 20 entries", got)
 		}
-	}, withSinks(map[string]grid.SinkKind{"journal": k}))
+	}, withSinks(map[string]grid.SinkKind{"journal": k}), groupstest.PerMember)
 }
 
 // A wait that times out reports the timeout and not an indeterminate outcome, because waiting
@@ -528,7 +529,7 @@ func TestAlterSink(t *testing.T) {
 		if got := db.keys(g.Partitions(), def.ID); !slices.Equal(got, []string{"a"}) {
 			t.Errorf("after it was removed, the sink has %v", got)
 		}
-	}, withSinks(map[string]grid.SinkKind{"journal": k}))
+	}, withSinks(map[string]grid.SinkKind{"journal": k}), groupstest.PerMember)
 }
 
 // inspectSinks returns what a member says of its sinks.

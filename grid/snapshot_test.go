@@ -24,6 +24,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 // wallet is an entry of a space whose amounts always add up to 0.
@@ -162,7 +163,7 @@ func TestReadersSeeAnUnfinishedTransferWhole(t *testing.T) {
 // Under transfers on a network with delays, and while a member is killed, every consistent reader finds
 // the right sum or fails with ErrUnavailable.
 func TestSumsUnderTransfers(t *testing.T) {
-	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+	groupstest.RunBoth(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		wallets, id := openWallets(t, c.Member(0))
 		c.Slow(1, time.Millisecond)
 		c.Slow(2, 3*time.Millisecond)

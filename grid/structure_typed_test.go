@@ -18,6 +18,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 type freight struct {
@@ -149,7 +150,7 @@ func TestTypedStructuresAgreeEverywhere(t *testing.T) {
 		for tag, want := range map[string]string{"committed": "[{c 3}]", "{handler}": "[{c 3}]", "aborted": "[]"} {
 			printsAs(allYielded(grid.SetOf[freight](client, grid.DefaultSpace, tag+"set").All(ctx)))(t, want)
 		}
-	})
+	}, groupstest.PerMember)
 }
 
 // emptiedMeanwhile is a handler that refuses a list which exists without elements. Its first run calls between
@@ -325,7 +326,7 @@ func TestBlockedPopsGetEveryElementOnce(t *testing.T) {
 		consumers.Wait()
 		printsAs(len(popped), nil)(t, "200")
 		printsAs(done.Len(t.Context()))(t, "200")
-	})
+	}, groupstest.PerMember)
 }
 
 // A group's consumers share the entries while the leader is killed, and take over those of a consumer

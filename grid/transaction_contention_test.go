@@ -10,13 +10,14 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 // Queued transactions share one commit also if each writes to another partition, and a watch still sees
 // every write of the hot key.
 func TestABatchSpansPartitions(t *testing.T) {
 	const callers = 100
-	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+	groupstest.RunBoth(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		x := newTill(t, c.Dial())
 		bills, err := grid.OpenSpace[bill](t.Context(), x.g, "bills")
 		if err != nil {
@@ -157,5 +158,5 @@ func TestALongReaderUsesASnapshot(t *testing.T) {
 		if err != nil || runs != 2 || sum != 0 || paid < 10 {
 			t.Errorf("a sum of %d in %d runs, beside %d payments: %v", sum, runs, paid, err)
 		}
-	})
+	}, groupstest.PerMember)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/structop"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 func onDefault(t *testing.T, g *grid.Grid, key string, req structure.Request) space.Op {
@@ -81,7 +82,7 @@ func (itemMover) Serve(_ context.Context, tx *grid.Txn, _ []byte) ([]byte, error
 // Every item is moved once, in order, although a leader is killed.
 func TestTransactionsMoveEveryItemOnce(t *testing.T) {
 	const callers, each = 9, 12
-	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+	groupstest.RunBoth(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		t.Helper()
 		remote, victim := c.Dial(), c.Leader("{a}")
 		member := c.Member((victim + 1) % 3)

@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 // createAndWrite makes sure that a space exists, and writes entries to it.
@@ -83,7 +84,7 @@ func TestAWatchEndsWhenItsSpaceIsDropped(t *testing.T) {
 				t.Errorf("watch %d, again: %+v", i, events)
 			}
 		}
-	})
+	}, groupstest.PerMember)
 }
 
 // A watch that starts reading after the drop never meets that change, and ends all the same.
@@ -157,7 +158,7 @@ func TestAWatchOfSeveralFollowsARecreatedSpace(t *testing.T) {
 		}
 		_, err = admin.WatchSpaces(ctx, names, grid.WatchOptions{From: w.Cursor()})
 		must(t, err)
-	})
+	}, groupstest.PerMember)
 }
 
 // The same holds if drop and creation have left the changelog: the snapshot after the reset

@@ -19,6 +19,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure/structuretest"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 // drawRequests runs random requests on a structure of each kind, and deletes one now and then. Some are refused.
@@ -118,7 +119,7 @@ func TestWatchOfElements(t *testing.T) {
 		if len(entries.elements) > 0 || entries.events == 0 || filtered.events > 0 {
 			t.Errorf("a plain watch has %d elements in %d events, and one with a filter %d events", len(entries.elements), entries.events, filtered.events)
 		}
-	})
+	}, groupstest.PerMember)
 }
 
 // A function gets elements only if it asks for them. Otherwise its status says that structures are left out.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
@@ -71,7 +72,7 @@ func wantCounts(t *testing.T, g *grid.Grid, want map[string]int) {
 // A handler across partitions takes effect exactly once for each call, although its member is killed.
 func TestHandlersAcrossPartitionsCountOnce(t *testing.T) {
 	const callers, each = 40, 5
-	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+	groupstest.RunBoth(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		c.Deploy(carts)
 		g := c.Dial()
 		must(checkout.Call(t.Context(), g, cart{First: "z"}))
@@ -136,7 +137,7 @@ func TestOutcomesOfAHandlerAcrossPartitions(t *testing.T) {
 
 // Every kind of writer gets its turn at two hot keys, which they take in opposite orders.
 func TestNobodyStarvesAtHotKeys(t *testing.T) {
-	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+	groupstest.RunBoth(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		c.Deploy(carts)
 		for i := range 3 {
 			c.Slow(i, 2*time.Millisecond)

@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/admin/jobs"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
@@ -87,7 +88,7 @@ func TestDeadJobsAreReportedAndRetried(t *testing.T) {
 		if v, paid := freshView(t, c.Member(0)), must(counters(t, g, "counters").Read(ctx, "paid")); paid.N != 19 || alarmText(v, "jobs-dead") != "" || v.Queues[0].Waiting != 1 {
 			t.Errorf("%d paid, queues %+v", paid.N, v.Queues)
 		}
-	})
+	}, groupstest.PerMember)
 }
 
 // A snoozed job stays absent for reads, but can be listed, moved and cancelled. A running one cannot.

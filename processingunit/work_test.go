@@ -13,6 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
@@ -70,7 +71,7 @@ func counters(t *testing.T, g *grid.Grid, name string) *grid.Space[counter] {
 // TestTheEffectOfAJobIsThereOnce, in another partition, though members die and are cut off in the
 // middle of their jobs.
 func TestTheEffectOfAJobIsThereOnce(t *testing.T) {
-	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+	groupstest.RunBoth(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		const n = 120
 		var attempts atomic.Int32
 		c.Deploy(workers(options{Lease: 2 * time.Second, Workers: 4}, func(ctx context.Context, j *job) error {

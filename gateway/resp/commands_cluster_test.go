@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 // A single member is a cluster of one if it is told to be, in all that it answers.
@@ -68,7 +69,7 @@ func TestClusterNamesWhoLeadsNow(t *testing.T) {
 		if nodes := ask("NODES"); strings.Count(nodes, "myself") != 1 || strings.Count(nodes, `\n`) != 3 {
 			t.Errorf("the members are %s", nodes)
 		}
-	}, gridtest.WithConfig(func(c *grid.Config) { c.RESP = "0.0.0.0:7379" }))
+	}, gridtest.WithConfig(func(c *grid.Config) { c.RESP = "0.0.0.0:7379" }), groupstest.PerMember)
 }
 
 // A member lists itself among the nodes also when it holds no slot.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/gridtest"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 // With AtomicMSET, a lock in one partition keeps an MSET from all the others.
@@ -20,6 +21,6 @@ func TestAtomicMSETOverPartitions(t *testing.T) {
 			if got := replies(); got[0] != "+OK" || got[1] != `["new" "new"]` {
 				t.Errorf("atomic %v: %s", atomic, got)
 			}
-		})
+		}, groupstest.PerMember)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 // commitHalf commits a transaction that sets a and b, and finishes it only in the partition of a.
@@ -65,5 +66,5 @@ func TestReadsOfSeveralKeysSeeTransactionsWhole(t *testing.T) {
 			p.pipeline(t, "DEL a b c")()
 			time.Sleep(time.Millisecond)
 		}
-	})
+	}, groupstest.PerMember)
 }

@@ -106,7 +106,7 @@ func startThreePorts(t testing.TB, early func(address string)) (handlers []*Comm
 	for i := range members {
 		gossip := ports[members+i]
 		g, err := grid.Open(ctx, grid.Config{
-			Name: fmt.Sprint("m", i+1), Listen: ports[i], Gossip: gossip, Expect: members, Partitions: 32,
+			Name: fmt.Sprint("m", i+1), Listen: ports[i], Gossip: gossip, Expect: members, Groups: members, Partitions: 32,
 			Join:   slices.DeleteFunc(slices.Clone(ports[members:]), func(a string) bool { return a == gossip }),
 			Logger: quiet(),
 		})

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 const addOne = `[{"op":"add","path":"n","value":1}]`
@@ -78,7 +79,7 @@ func TestRetriedWritesTakeEffectOnce(t *testing.T) {
 		}
 		wg.Wait()
 		wantPart(t, b.withID("", "", "GET /s/entries/a", ""), `{"n":3}`)
-	})
+	}, groupstest.PerMember)
 }
 
 // An id belongs to one user and one request, grants no access, and is not spent by a failure.

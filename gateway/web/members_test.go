@@ -11,6 +11,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 // serverOf returns the server of a member, without a listener.
@@ -57,7 +58,7 @@ func TestChangesShowWhatWasAcknowledged(t *testing.T) {
 			check(poll)
 		}
 		c.Heal()
-	})
+	}, groupstest.PerMember)
 }
 
 // Subscribers are sent on to addresses that can be reached, though members listen on all.

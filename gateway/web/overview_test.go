@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
@@ -70,7 +71,7 @@ func TestRequestsAreCountedAtTheirDoor(t *testing.T) {
 		if !maps.Equal(got, want) {
 			t.Errorf("counted %v, want %v", got, want)
 		}
-	})
+	}, groupstest.PerMember)
 }
 
 // The overview counts entries once, names a member that is gone, in the metrics and the events
@@ -102,7 +103,7 @@ func TestOverviewFollowsAMemberThatDies(t *testing.T) {
 		}
 		c.Start(2)
 		c.Await("its end", func() bool { return !away() })
-	})
+	}, groupstest.PerMember)
 }
 
 // Pages have every entry once, and what is wrong with a request is said.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid/gridtest"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 // Operators change the cluster over HTTP, and are told why when they cannot.
@@ -47,5 +48,5 @@ func TestScaleRoutes(t *testing.T) {
 				return right
 			})
 		}
-	})
+	}, groupstest.PerMember)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
@@ -353,7 +354,7 @@ func TestBothClientsOnThreeMembers(t *testing.T) {
 				dial = n.Network.Dial
 			}
 		}
-	}))
+	}), groupstest.PerMember)
 }
 
 // countThroughFailover raises a counter for a second, and expects a watch to see each step once.

@@ -57,7 +57,7 @@ func TestMemberProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	n, err := openNode(t.Context(), NodeConfig{
-		Name: MemberID(p.Name), Dir: p.Dir, Listen: p.Listen, GossipAddr: p.Gossip, Seeds: p.Seeds, Expect: 3, Timing: p.Timing,
+		Name: MemberID(p.Name), Dir: p.Dir, Listen: p.Listen, GossipAddr: p.Gossip, Seeds: p.Seeds, Expect: 3, Groups: 3, Timing: p.Timing,
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, nil)),
 	})
 	if err != nil {

@@ -30,14 +30,23 @@ type rig struct {
 	stores map[string]*memoryStore // of members that have one
 }
 
-// newRig prepares members a, b, c, … that form a cluster together. It runs in a
-// bubble.
+// defaultGroups, as NodeConfig.Groups of a rig, leaves the groups to the policy of a new grid.
+const defaultGroups = -1
+
+// newRig prepares members a, b, c, … that form a cluster together. It runs in a bubble. Unless
+// cfg.Groups says otherwise, each member leads a group.
 func newRig(t *testing.T, members int, cfg NodeConfig) *rig {
 	g := &rig{
 		t: t, net: wire.NewNetwork(), gossip: NewMemNet(1), cfg: cfg,
 		disks: map[string]*vfs.MemFS{}, nodes: map[string]*localNode{},
 	}
 	g.cfg.Expect = members
+	switch {
+	case cfg.Groups == defaultGroups:
+		g.cfg.Groups = 0
+	case cfg.Groups == 0 && members > 1:
+		g.cfg.Groups = min(members, MaxGroups)
+	}
 	if g.cfg.Partitions == 0 {
 		g.cfg.Partitions = 12
 	}

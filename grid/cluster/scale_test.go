@@ -121,7 +121,7 @@ func TestGroupsFollowMembers(t *testing.T) {
 				}
 			})
 		}
-		g.order(&SetScale{GrowAfter: time.Second, ShrinkAfter: time.Second})
+		g.order(&SetScale{Groups: -1, GrowAfter: time.Second, ShrinkAfter: time.Second})
 		g.start("d")
 		g.settled()
 		for _, group := range g.scale().Groups {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 // A slow watcher delays only itself: the clock advances, others keep writing, and it gets every
@@ -51,5 +52,5 @@ func TestAWatcherMaySleepInItsLoop(t *testing.T) {
 		if err := <-written; err != nil {
 			t.Fatal(err)
 		}
-	})
+	}, groupstest.PerMember)
 }

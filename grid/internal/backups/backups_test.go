@@ -25,6 +25,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
 	"github.com/spacegrid/spacegrid/internal/disk/store"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 // memoryBucket is a repo.Bucket for simulated time, which can be away.
@@ -160,6 +161,11 @@ type transfer struct{ begun, acknowledged time.Time }
 // backup keeps one span. A restore to any time has whole transactions, among them those acknowledged before
 // that time, and none that began after it.
 func TestRestoreToAnyTime(t *testing.T) {
+	t.Run("default groups", func(t *testing.T) { restoreToAnyTime(t) })
+	t.Run("group per member", func(t *testing.T) { restoreToAnyTime(t, groupstest.PerMember) })
+}
+
+func restoreToAnyTime(t *testing.T, options ...gridtest.Option) {
 	r := newRig(t)
 	var transfers []transfer
 	var span repo.Span
@@ -201,7 +207,7 @@ func TestRestoreToAnyTime(t *testing.T) {
 		if span = status.Spans[0]; len(status.Spans) != 1 {
 			t.Fatalf("spans: %+v", status.Spans)
 		}
-	}, r.option(time.Hour))
+	}, append(options, r.option(time.Hour))...)
 
 	from := span.Snapshots[0].At
 	times, draw := []time.Time{from, killed.Add(-100 * time.Millisecond), span.Until}, rand.New(rand.NewPCG(1, 2))

@@ -21,6 +21,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
@@ -128,7 +129,7 @@ func TestChangesTakeEffectOnce(t *testing.T) {
 			t.Errorf("%d loads, and the changes %v", d.state().loads, counts)
 		}
 		c.Await("the confirmation", func() bool { s := d.state(); return s.slot == s.head })
-	}, gridtest.WithConfig(d.configure), gridtest.WithConfig(rec.configure))
+	}, gridtest.WithConfig(d.configure), gridtest.WithConfig(rec.configure), groupstest.PerMember)
 }
 
 // A command of an earlier host has no effect once another one has taken over.
@@ -196,7 +197,7 @@ func TestInterruptedLoad(t *testing.T) {
 		c.Kill(hostOf(t, c, g))
 		wantEqual(t, g, d)
 		wantRead(t, items, "11", 0, grid.ErrNotFound)
-	}, gridtest.WithConfig(d.configure))
+	}, gridtest.WithConfig(d.configure), groupstest.PerMember)
 }
 
 func second[T any](_ T, err error) error { return err }
@@ -466,7 +467,7 @@ func TestGridOwnsTheSpace(t *testing.T) {
 		if written := slices.Sorted(slices.Values(d.state().written)); !slices.Equal(written, []string{"1", "2"}) || len(rec.counts(t, g)) != 10 {
 			t.Errorf("the table got %v, and another sink %v", written, rec.counts(t, g))
 		}
-	}, gridtest.WithConfig(d.configure), gridtest.WithConfig(rec.configure))
+	}, gridtest.WithConfig(d.configure), gridtest.WithConfig(rec.configure), groupstest.PerMember)
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
 		g := c.Member(0)
 		items := add(t, g, owned)
@@ -476,7 +477,7 @@ func TestGridOwnsTheSpace(t *testing.T) {
 		if got := d.state().rows["4"]; !slices.Equal(got, encode(row{ID: "4", N: 400})) || len(g.Sinks()) != 1 {
 			t.Errorf("after the removal the row is %q, and the sinks are %v", got, g.Sinks())
 		}
-	}, gridtest.WithConfig(d.configure))
+	}, gridtest.WithConfig(d.configure), groupstest.PerMember)
 }
 
 // A cold start from the store continues at its position. A restore of a copy that is older than what was
@@ -583,7 +584,7 @@ func TestOnMiss(t *testing.T) {
 		wantRead(t, items, "2", 52, nil)
 		wantRead(t, items, "6", 0, grid.ErrNotFound)
 		wantRead(t, items, "21", 21, nil)
-	}, gridtest.WithConfig(d.configure))
+	}, gridtest.WithConfig(d.configure), groupstest.PerMember)
 }
 
 // While the sink is paused, a deleted key stays deleted, and a key whose write has left memory is

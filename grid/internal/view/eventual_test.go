@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 // Both sides of a split go on writing, and each sees its own side's writes. Afterwards all views equal
@@ -83,7 +84,7 @@ func TestBothSidesOfASplitWrite(t *testing.T) {
 			if len(kept) != rounds*len(views) || len(journal) == 0 || counted != len(journal) {
 				t.Errorf("%d of %d ids are left; %d collisions, counted as %d", len(kept), rounds*len(views), len(journal), counted)
 			}
-		})
+		}, groupstest.PerMember)
 	}
 }
 
@@ -133,7 +134,7 @@ func TestMergeRules(t *testing.T) {
 		if all := converged(t, c, major, minor); all["deleted"] != "{deleted minor  0 []}" || all["mixed"] != "{mixed ann minor 1 []}" {
 			t.Errorf("after the replays: %v", all)
 		}
-	})
+	}, groupstest.PerMember)
 }
 
 // Additions count once although leaders die and links change under them.
@@ -165,7 +166,7 @@ func TestAdditionsCountOnce(t *testing.T) {
 		if sum := value(views[0].Aggregate(ctx, nil, grid.Sum("visits")))(t).Rows[0].Values[0]; sum != int64(adds*len(views)) {
 			t.Errorf("%v visits of %d", sum, adds*len(views))
 		}
-	})
+	}, groupstest.PerMember)
 }
 
 // Writes reach their leaders around a link of the tree that is cut, long before gossip notices anything.
@@ -182,7 +183,7 @@ func TestAntiEntropyBridgesTheTree(t *testing.T) {
 		if n := value(carts.Count(t.Context(), nil))(t); n != 30 {
 			t.Errorf("%d of 30 writes are committed", n)
 		}
-	})
+	}, groupstest.PerMember)
 }
 
 // A client that was cut off for an hour brings back nothing that was deleted meanwhile. What it wrote
@@ -283,7 +284,7 @@ func TestLeasesOfPendingWrites(t *testing.T) {
 		}
 		time.Sleep(20 * time.Second)
 		wantError(t, errorOf(v.Read(ctx, "session")), grid.ErrNotFound, "")
-	})
+	}, groupstest.PerMember)
 }
 
 // Writes wait at the limit of pending bytes. Close counts the writes that it could not commit.

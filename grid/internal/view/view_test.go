@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
@@ -229,7 +230,7 @@ func TestNeverOlderThanItSays(t *testing.T) {
 			}
 			stop()
 			wg.Wait()
-		})
+		}, groupstest.PerMember)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/connect/kafka"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 )
 
@@ -34,7 +35,7 @@ type shop struct {
 func newShop(tb testing.TB, broker *kafka.Server) *shop {
 	tb.Helper()
 	s := &shop{TB: tb, name: rand.Text(), broker: broker}
-	s.cluster = gridtest.New(tb, 3, gridtest.WithConfig(func(c *grid.Config) { c.Sinks = sinkkinds.All(s.name) }))
+	s.cluster = gridtest.New(tb, 3, gridtest.WithConfig(func(c *grid.Config) { c.Sinks = sinkkinds.All(s.name) }), groupstest.PerMember)
 	s.Grid = s.cluster.Dial()
 	var err error
 	s.orders, err = s.CreateSpace(tb.Context(), space.Definition{Name: "orders", Shape: space.ShapeFields, Fields: []space.Field{{Path: "total", Type: predicate.Number}}})

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 )
@@ -252,7 +253,7 @@ func TestPublishAfterCommit(t *testing.T) {
 			seen[string(m.Payload)] = true
 		}
 		expect(t, sub, context.DeadlineExceeded)
-	})
+	}, groupstest.PerMember)
 }
 
 // A call whose reply is lost runs its handler again at the next leader. That run does not commit, and

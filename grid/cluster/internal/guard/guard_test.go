@@ -26,6 +26,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/network/cert"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 // closed is three members of a closed grid, in virtual time.
@@ -52,7 +53,7 @@ func eachFace(t *testing.T, body func(*closed)) {
 			}, func(config *grid.Config) {
 				config.Security, config.Partitions = &grid.Security{Certs: dir, NewAuthority: true}, 6
 				config.Tune = func(n *cluster.NodeConfig) { c.dial = n.Network.Dial }
-			})
+			}, groupstest.PerMember)
 		})
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 // desert is a place where nobody answers.
@@ -145,7 +146,7 @@ func TestPatience(t *testing.T) {
 			if n, first := unserved(h); n > 0 != (patience < outage) {
 				t.Errorf("with a patience of %v, %d were not served; the first: %s", patience, n, first)
 			}
-		})
+		}, groupstest.PerMember)
 	}
 }
 

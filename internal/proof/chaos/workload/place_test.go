@@ -18,6 +18,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
 // place is a cluster in this process, with doors on a network in memory.
@@ -197,7 +198,7 @@ func TestHonestCluster(t *testing.T) {
 					if n, first := unserved(h); name == "quiet" && n > 0 {
 						t.Errorf("%d were not served, without faults; the first: %s", n, first)
 					}
-				})
+				}, groupstest.PerMember)
 			})
 		}
 	}
