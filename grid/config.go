@@ -59,9 +59,9 @@ type Config struct {
 	// Copies is the replication factor, limited by the number of members; default 3.
 	Copies int
 	// Groups is the number of raft groups that the partitions are divided among, from 1 to 8, fixed
-	// when the grid is formed. The default is one per founding member, so that every member leads one.
-	// If the members share a machine, a single group gives the highest write throughput. A group has
-	// at most Copies members.
+	// when the grid is formed. By default a new grid has one group while it has at most Copies members, so
+	// that a transaction commits in one round, and one group per member beyond that. A group has at most
+	// Copies members.
 	Groups int
 	// Together keeps all keys of [DefaultSpace] in one partition: see space.Definition. It applies only when a
 	// new grid is formed, so give it to all founding members.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -125,6 +126,9 @@ func (a *app) showScale(s *scale.Status) error {
 	x := &s.Settings
 	a.Notef("groups %s, moves %s, lost-after %s, grow-after %s, shrink-after %s, copy-rate %s",
 		x.Groups, x.Moves, x.LostAfter, x.GrowAfter, x.ShrinkAfter, humanize.IBytes(uint64(x.CopyRate)))
+	if warning := scale.SplitWarning(s.WantedCopies); x.Groups == scale.PreferOne && !strings.Contains(strings.Join(s.Notes, "\n"), warning) {
+		a.Notef("%s", warning)
+	}
 	if t := s.Target; t != nil {
 		a.Notef("scaled to %d members: %s-%[1]d and higher are kept out", t.Members, t.Prefix)
 	}
@@ -176,7 +180,7 @@ func (a *app) scaleSetCommand() *cobra.Command {
 		},
 	}
 	p := c.Flags()
-	p.StringVar(&s.Groups, "groups", "", "number of raft groups, or auto for one per member")
+	p.StringVar(&s.Groups, "groups", "", "number of raft groups; auto for one per member; or prefer-one for one group until there are more members than copies")
 	p.StringVar(&s.Moves, "moves", "", "auto, or manual: groups and partitions move only when you move them")
 	p.StringVar(&s.LostAfter, "lost-after", "", "how long a member may be away before its replicas are rebuilt, or never")
 	p.StringVar(&s.GrowAfter, "grow-after", "", "how long to wait after the cluster grows before adding groups")

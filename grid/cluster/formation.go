@@ -203,7 +203,7 @@ func (f bootstrapper) bootstrap(ctx context.Context) error {
 	}
 	if form.Cluster.IsZero() {
 		rand.Read(form.Cluster[:])
-		level = newestOfAll(peers)
+		level, roll.settings = newestOfAll(peers), control.DefaultSettings()
 	}
 	form.Partitions = cmp.Or(form.Partitions, PartitionsFor(len(form.Members)))
 	return f.bootstrapWith(ctx, form, level, &roll)

@@ -143,7 +143,9 @@ func (in inspector) Agreed() *overview.View {
 		Formed: s.Formed(), Level: int(s.Level), Copies: s.Copies, Members: in.agreedMembers(s), Groups: agreedGroups(s),
 		Partitions: make([]overview.Partition, len(s.Table)), Spaces: []overview.Space{}, Sinks: []overview.Sink{},
 	}
-	if !v.Formed {
+	if v.Formed {
+		v.GroupPolicy = groupsSetting(s)
+	} else {
 		v.Waiting = "this member has yet to hear from the leader of its cluster"
 		if why := in.n.unformed.Load(); why != nil {
 			v.Waiting = strings.TrimPrefix(*why, "cluster: ")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/status/scale"
 )
 
 const (
@@ -30,7 +31,9 @@ type groupBalancer struct {
 	n *localNode
 
 	want   int       // the wanted number of groups
-	steady time.Time // when want last changed
+	steady time.Time // when want last changed; zero if an operator has asked for the change
+	// otherPolicy says that the last round saw a policy other than control.PrefersOneGroup.
+	otherPolicy bool
 
 	weighed time.Time
 	pays    time.Time // since when moves have been worthwhile; zero if they are not
@@ -44,10 +47,7 @@ type groupBalancer struct {
 func (sp *groupBalancer) round(ctx context.Context) error {
 	n, s, now := sp.n, sp.n.control.State(), time.Now()
 	x, have := control.ScaleOf(s), len(s.Groups)
-	if want := control.WantedGroups(s); want != sp.want {
-		sp.want, sp.steady = want, now
-		clear(sp.moved)
-	}
+	sp.noteWanted(s, now)
 	sp.noteSetback(x.GivenUp, now)
 	delay := x.Pace().GrowAfter
 	if sp.want < have {
@@ -60,6 +60,10 @@ func (sp *groupBalancer) round(ctx context.Context) error {
 	retire := &control.RetireGroup{Group: GroupID(have)}
 	switch {
 	case sp.want > have:
+		if have == 1 && control.PrefersOneGroup(s) {
+			n.log.Warn("the group is split, because there are more members than copies; transactions across groups need two-phase commit",
+				"to_keep_one", scale.KeepOneGroup)
+		}
 		n.log.Info("a group is added", "group", have+1)
 		return n.decideOrFail(ctx, &control.AddGroup{Group: GroupID(have + 1)})
 	case sp.want < have && control.Try(s, retire).Code == OK:
@@ -70,6 +74,20 @@ func (sp *groupBalancer) round(ctx context.Context) error {
 		return sp.spread(ctx, s)
 	}
 	return nil
+}
+
+// noteWanted starts the delay when the wanted number of groups changes. The delay guards against
+// members that come and go, so a merge that an operator asks for does not wait.
+func (sp *groupBalancer) noteWanted(s *State, now time.Time) {
+	if want := control.WantedGroups(s); want != sp.want {
+		sp.want, sp.steady = want, now
+		clear(sp.moved)
+	}
+	preferOne := control.PrefersOneGroup(s)
+	if preferOne && sp.otherPolicy && sp.want == 1 {
+		sp.steady = time.Time{}
+	}
+	sp.otherPolicy = !preferOne
 }
 
 // rebalanceBlocker returns why groups and partitions cannot be rebalanced at the moment, or "".

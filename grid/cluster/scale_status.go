@@ -80,11 +80,8 @@ func (r *scaleReport) planf(size int64, format string, args ...any) {
 func (r *scaleReport) settings() scale.Settings {
 	p := r.x.Pace()
 	v := scale.Settings{
-		Groups: strconv.Itoa(control.WantedGroups(r.s)), Moves: scale.Auto, CopyRate: p.CopyRate,
+		Groups: groupsSetting(r.s), Moves: scale.Auto, CopyRate: p.CopyRate,
 		LostAfter: p.LostAfter.String(), GrowAfter: p.GrowAfter.String(), ShrinkAfter: p.ShrinkAfter.String(),
-	}
-	if r.x.Follow {
-		v.Groups = scale.Auto
 	}
 	if r.x.Manual {
 		v.Moves = scale.Manual
@@ -93,6 +90,17 @@ func (r *scaleReport) settings() scale.Settings {
 		v.LostAfter = scale.Never
 	}
 	return v
+}
+
+// groupsSetting returns the policy for the number of groups, as scale set takes it.
+func groupsSetting(s *State) string {
+	switch {
+	case control.PrefersOneGroup(s):
+		return scale.PreferOne
+	case control.ScaleOf(s).Follow:
+		return scale.Auto
+	}
+	return strconv.Itoa(control.WantedGroups(s))
 }
 
 func (r *scaleReport) group(g *Group, weights []control.Weight) {
@@ -238,6 +246,9 @@ func (r *scaleReport) planPartitions(weights []control.Weight) {
 		r.notef("groups are retired once the number of members has been steady for %v", pace.ShrinkAfter)
 	case want == have && !r.x.Uneven:
 		r.notef("partitions move if the groups stay this uneven for %v", unevenTime)
+	}
+	if have == 1 && want > 1 && control.PrefersOneGroup(r.s) {
+		r.notef("the group is about to split: %s", scale.SplitWarning(r.s.Copies))
 	}
 	for g := have + 1; g <= want; g++ {
 		r.planf(0, "add group %d", g)

@@ -69,15 +69,23 @@ type storedSettings struct {
 	KeyEvents string `json:"key_events,omitempty"`
 	Manual    bool   `json:"manual,omitempty"`
 	Pace      Pace   `json:"pace,omitzero"`
+	PreferOne bool   `json:"prefer_one_group,omitempty"`
 }
 
 // Settings returns what a cold start or a restore brings back beside spaces, sinks, readers and users, as
-// JSON. It is "" if all are at their defaults, and below space.LevelOperations. Applications do not need it.
+// JSON. It is "" if all are zero, and below space.LevelOperations. Applications do not need it.
 func (s *State) Settings() string {
-	stored := storedSettings{Backups: s.backups, KeyEvents: s.keyEvents, Manual: s.scale.Manual, Pace: s.scale.pace}
+	stored := storedSettings{Backups: s.backups, KeyEvents: s.keyEvents, Manual: s.scale.Manual, Pace: s.scale.pace, PreferOne: s.scale.preferOne}
 	if s.Level < space.LevelOperations || stored == (storedSettings{}) {
 		return ""
 	}
+	return stored.text()
+}
+
+// DefaultSettings returns the settings of a new grid, as opposed to a cold start, for WithSettings.
+func DefaultSettings() string { return storedSettings{PreferOne: true}.text() }
+
+func (stored storedSettings) text() string {
 	b, err := json.Marshal(stored) //nolint:musttag // the names of Pace's fields are released, and so fixed
 	if err != nil {
 		panic(err) // it has only strings and numbers
@@ -85,16 +93,21 @@ func (s *State) Settings() string {
 	return string(b)
 }
 
-// WithSettings returns a copy of s with the settings that State.Settings has returned.
+// WithSettings returns a copy of a [FirstState] with the settings that State.Settings has returned. If
+// they call for one group, the cluster starts with one.
 func WithSettings(s *State, text string) (*State, error) {
 	if text == "" {
 		return s, nil
 	}
 	var stored storedSettings
-	if err := json.Unmarshal([]byte(text), &stored); err != nil { //nolint:musttag // as in Settings
+	if err := json.Unmarshal([]byte(text), &stored); err != nil { //nolint:musttag // as in text
 		return nil, fmt.Errorf("cluster: the settings in the stores do not read: %w", err)
 	}
 	next := *s
 	next.backups, next.keyEvents, next.scale.Manual, next.scale.pace = stored.Backups, stored.KeyEvents, stored.Manual, stored.Pace
+	next.scale.preferOne = stored.PreferOne && s.Level >= space.LevelOnePhase
+	if PrefersOneGroup(&next) && WantedGroups(&next) == 1 {
+		next.placeGroups(1, len(s.Table), s.Groups[0].Durability)
+	}
 	return &next, nil
 }

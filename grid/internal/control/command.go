@@ -37,7 +37,8 @@ type Form struct {
 	// new one counts on from it.
 	Version uint64
 	// Groups that carry the partitions, 1 to MaxGroups, until an operator says otherwise; 0: see
-	// [GroupsFor], and from then on as many as there are members.
+	// [GroupsFor], and from then on as many as there are members. The member that forms a new
+	// cluster also applies [SetScale.PreferOneGroup].
 	Groups int
 }
 

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -114,7 +115,7 @@ func (s *State) allows(command Command) Reply {
 		reply.Version = s.Version
 		return reply
 	}
-	return s.allowsTarget(command)
+	return cmp.Or(s.allowsPolicy(command), s.allowsTarget(command))
 }
 
 // Proposable refuses an encoded command that a member might not be able to read: nothing of

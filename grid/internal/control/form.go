@@ -71,14 +71,18 @@ func (c *Form) apply(d *draft) Reply {
 		return refuse(CodeInvalid, "%v", err)
 	}
 	groups := min(cmp.Or(c.Groups, GroupsFor(len(members), partitions)), partitions)
-	replicas, table := InitialPlacement(members, partitions, copies, groups)
-	d.Groups = make([]Group, len(replicas))
-	for i, rs := range replicas {
-		d.Groups[i] = Group{ID: GroupID(i + 1), Version: 1, Durability: c.Durability, Stage: Unborn, Replicas: rs}
-	}
-	d.Table = table
+	d.placeGroups(groups, partitions, c.Durability)
 	d.changed, d.routed = true, true
 	return Reply{}
+}
+
+// placeGroups sets the groups and the table of a cluster whose groups have yet to begin.
+func (s *State) placeGroups(groups, partitions int, durability Durability) {
+	replicas, table := InitialPlacement(s.Members, partitions, s.Copies, groups)
+	s.Groups, s.Table = make([]Group, len(replicas)), table
+	for i, rs := range replicas {
+		s.Groups[i] = Group{ID: GroupID(i + 1), Version: 1, Durability: durability, Stage: Unborn, Replicas: rs}
+	}
 }
 
 // StoreSinkName is the name of the sink that stands for the members' own stores.

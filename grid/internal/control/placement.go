@@ -23,10 +23,9 @@ func PartitionsFor(members int) int {
 	return fewPartitions
 }
 
-// GroupsFor returns how many groups a new cluster gets unless it is told: one per
+// GroupsFor returns how many groups a cluster is formed with if they follow its members: one per
 // member, at most [MaxGroups] and never more than partitions. So every member leads, and
-// writes have all processors. Agreement is paid per round of a group: where members share
-// a machine, or few clients write, fewer groups do more.
+// writes have all processors. See [PrefersOneGroup] for clusters whose members each hold all data.
 func GroupsFor(members, partitions int) int {
 	return max(1, min(members, MaxGroups, partitions))
 }

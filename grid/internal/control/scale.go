@@ -38,6 +38,10 @@ type Scale struct {
 	// number wanted, 0 for as many as there are.
 	Follow bool
 	Groups int
+	// preferOne limits Follow to clusters with more active members than copies, and keeps one group
+	// in the others. A fixed number of groups leaves it set, so that a cold start, which forgets that
+	// number, returns to this policy. From space.LevelOnePhase on.
+	preferOne bool
 	// Manual leaves groups and partitions where they are, but for what an operator moves.
 	Manual bool
 	pace   Pace
@@ -176,8 +180,11 @@ func (s *State) foldGroups() {
 	s.scale = Scale{}
 }
 
-// fieldScale is the number of the state's field that holds the Scale.
-const fieldScale = 20
+// Numbers of the state's fields that hold the Scale.
+const (
+	fieldScale     = 20
+	fieldPreferOne = 65 // present if Scale.preferOne is set
+)
 
 func (x *Scale) encode(e *codec.Encoder) {
 	e.Bool(x.Follow)

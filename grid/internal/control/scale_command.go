@@ -35,6 +35,10 @@ type SetScale struct {
 	// CopyRate bounds what a member receives of copies, in bytes per second, from 1 MiB up. At
 	// first 64 MiB. Above that, copies do not give way to requests: see Urgent.
 	CopyRate int64
+	// PreferOneGroup keeps one group while there are no more active members than copies, and one for
+	// each member beyond that. New clusters start with it. It excludes Groups, and needs
+	// space.LevelOnePhase.
+	PreferOneGroup bool
 }
 
 // MovePartition begins to move a partition to another group. It is refused with [CodeBusy]
@@ -127,6 +131,9 @@ func (c *SetScale) encode(e *codec.Encoder) {
 	putPace(e, Pace{c.LostAfter, c.GrowAfter, c.ShrinkAfter, c.CopyRate})
 	e.Int(int64(c.Groups))
 	codec.PutOptional(e, c.Manual, func(e *codec.Encoder, v *bool) { e.Bool(*v) })
+	if c.PreferOneGroup { // earlier releases reject the extra byte
+		e.Bool(true)
+	}
 }
 
 func (c *MovePartition) encode(e *codec.Encoder) {
@@ -165,7 +172,7 @@ func decodeScaling(d *codec.Decoder, kind commandKind) Command {
 		p := readPace(d)
 		return &SetScale{
 			LostAfter: p.LostAfter, GrowAfter: p.GrowAfter, ShrinkAfter: p.ShrinkAfter, CopyRate: p.CopyRate,
-			Groups: int(d.Int()), Manual: codec.Optional(d, (*codec.Decoder).Bool),
+			Groups: int(d.Int()), Manual: codec.Optional(d, (*codec.Decoder).Bool), PreferOneGroup: d.More() && d.Bool(),
 		}
 	case kindMovePartition:
 		return &MovePartition{Partition: readPartition(d), To: readGroupID(d)}

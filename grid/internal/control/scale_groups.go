@@ -3,20 +3,27 @@ package control
 import (
 	"cmp"
 	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/space"
 )
 
 func (c *SetScale) apply(d *draft) Reply {
 	switch most := min(GroupLimit, len(d.Table)); {
 	case c.Groups > most:
 		return refuse(CodeInvalid, "%d groups: want 1 to %d", c.Groups, most)
+	case c.Groups != 0 && c.PreferOneGroup:
+		return refuse(CodeInvalid, "set either Groups or PreferOneGroup")
 	case c.GrowAfter < 0 || c.ShrinkAfter < 0:
 		return refuse(CodeInvalid, "a delay cannot be negative")
 	case c.CopyRate != 0 && c.CopyRate < MinCopyRate:
 		return refuse(CodeInvalid, "a rate of %d bytes per second: want 1 MiB or more", c.CopyRate)
 	}
 	old, x := d.scale, &d.scale
-	if c.Groups != 0 {
-		x.Follow, x.Groups = c.Groups < 0, max(c.Groups, 0)
+	switch {
+	case c.Groups > 0:
+		x.Follow, x.Groups = false, c.Groups
+	case c.Groups < 0, c.PreferOneGroup:
+		x.Follow, x.Groups, x.preferOne = true, 0, c.PreferOneGroup
 	}
 	if c.Manual != nil {
 		x.Manual = *c.Manual
@@ -25,8 +32,18 @@ func (c *SetScale) apply(d *draft) Reply {
 		LostAfter: cmp.Or(c.LostAfter, x.pace.LostAfter), GrowAfter: cmp.Or(c.GrowAfter, x.pace.GrowAfter),
 		ShrinkAfter: cmp.Or(c.ShrinkAfter, x.pace.ShrinkAfter), CopyRate: cmp.Or(c.CopyRate, x.pace.CopyRate),
 	}
-	d.changed = x.pace != old.pace || x.Follow != old.Follow || x.Groups != old.Groups || x.Manual != old.Manual
+	d.changed = x.pace != old.pace || x.Follow != old.Follow || x.Groups != old.Groups || x.Manual != old.Manual || x.preferOne != old.preferOne
 	return Reply{}
+}
+
+// allowsPolicy refuses SetScale.PreferOneGroup below its level.
+func (s *State) allowsPolicy(command Command) Reply {
+	if c, ok := command.(*SetScale); !ok || !c.PreferOneGroup || s.Level >= space.LevelOnePhase {
+		return Reply{}
+	}
+	reply := refuse(CodeLevel, "groups prefer-one needs level %d, and the grid is at %d", space.LevelOnePhase, s.Level)
+	reply.Version = s.Version
+	return reply
 }
 
 func (c *SetUneven) apply(d *draft) Reply {
@@ -34,12 +51,21 @@ func (c *SetUneven) apply(d *draft) Reply {
 	return Reply{}
 }
 
-// WantedGroups returns how many groups the cluster should have.
+// PrefersOneGroup reports whether the cluster keeps one group while every member holds all data. It
+// reports the policy, whatever the present number of groups, and is false while that number is fixed.
+func PrefersOneGroup(s *State) bool { return s.scale.Follow && s.scale.preferOne }
+
+// WantedGroups returns how many groups the cluster should have. Load has no part in it, because a new
+// group would start copies at the peak.
 func WantedGroups(s *State) int {
 	if !s.scale.Follow {
 		return cmp.Or(s.scale.Groups, len(s.Groups))
 	}
-	return max(1, min(len(newLayout(s.Members, 0).ids), GroupLimit, len(s.Table)))
+	active := len(newLayout(s.Members, 0).ids)
+	if s.scale.preferOne && active <= s.Copies {
+		return 1
+	}
+	return max(1, min(active, GroupLimit, len(s.Table)))
 }
 
 func (c *AddGroup) apply(d *draft) Reply {

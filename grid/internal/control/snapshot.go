@@ -116,6 +116,9 @@ func AtLevel(s *State, level space.Level) *State {
 	}
 	seen := *s
 	seen.Level = level
+	if level < space.LevelOnePhase {
+		seen.scale.preferOne = false
+	}
 	if level < space.LevelOrigins {
 		seen.hosting = hostTable{}
 	}
@@ -176,6 +179,9 @@ func PutState(e *codec.Encoder, s *State) {
 	if s.backups != "" {
 		e.Field(fieldBackups, func(e *codec.Encoder) { e.B = append(e.B, s.backups...) })
 	}
+	if s.scale.preferOne {
+		e.Field(fieldPreferOne, func(e *codec.Encoder) { e.Bool(true) })
+	}
 }
 
 // Numbers of the fields behind all others: never reused.
@@ -188,6 +194,9 @@ func (s *State) decodeNumbered(d *codec.Decoder) {
 		switch number, value := d.Field(); number {
 		case fieldScale:
 			s.scale = readScale(value)
+			d.Err = value.Err
+		case fieldPreferOne:
+			s.scale.preferOne = value.Bool()
 			d.Err = value.Err
 		case fieldTarget:
 			s.target = readTarget(value)

@@ -78,6 +78,14 @@ func Set(ctx context.Context, g *grid.Grid, s scale.Settings) error {
 	if err != nil {
 		return err
 	}
+	if c.PreferOneGroup { // a member of an earlier release would call the command damaged
+		if err := g.Router().Agree(ctx); err != nil {
+			return err
+		}
+		if level := g.Router().State().Level; level < space.LevelOnePhase {
+			return &cluster.Error{Code: cluster.CodeLevel, Detail: fmt.Sprintf("groups %s needs level %d, and the grid is at %d", scale.PreferOne, space.LevelOnePhase, level)}
+		}
+	}
 	return order(ctx, g, c)
 }
 
@@ -88,8 +96,10 @@ func SetCommand(s scale.Settings) (*cluster.SetScale, error) {
 	case s.Groups == "":
 	case s.Groups == scale.Auto:
 		c.Groups = -1
+	case s.Groups == scale.PreferOne:
+		c.PreferOneGroup = true
 	case err != nil || n < 1:
-		return nil, invalidf("groups %q: write a number, or auto", s.Groups)
+		return nil, invalidf("groups %q: write a number, prefer-one or auto", s.Groups)
 	default:
 		c.Groups = n
 	}

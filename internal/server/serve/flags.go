@@ -65,7 +65,7 @@ func (f *Flags) Register(c *cobra.Command) {
 	p.StringVar(&f.Config.Zone, "zone", "", "failure domain: members in one zone may fail together")
 	p.IntVar(&f.Config.Partitions, "partitions", 0, "number of partitions in a new cluster, which cannot be changed later; 64 if up to eight members form it (default 256)")
 	p.IntVar(&f.Config.Copies, "copies", 0, "replicas per partition in a new cluster (default 3)")
-	p.IntVar(&f.Config.Groups, "groups", 0, "number of raft groups in a new cluster; use fewer if members share a machine (default: one per member)")
+	p.IntVar(&f.Config.Groups, "groups", 0, "fixed number of raft groups in a new cluster (default: one, and one per member once there are more members than copies)")
 	p.BoolVar(&f.Config.Together, "together", false, "in a new cluster, keep all keys of the space default (Redis database 0) in one partition: faster scripts and transactions, on one leader")
 	p.BoolVar(&f.Config.AcceptLoss, "accept-loss", false, "cold start without waiting for missing members; data that only they had is lost")
 	p.IntVar(&f.portBase, "port-base", portBase, "first of four ports on loopback: RESP, HTTP, members, gossip")

@@ -18,6 +18,8 @@ type View struct {
 	Waiting string    `json:"waiting,omitempty"` // why it is not
 	Level   int       `json:"level"`
 	Copies  int       `json:"copies"`
+	// GroupPolicy is the scale setting for the number of groups. Earlier releases leave it empty.
+	GroupPolicy string `json:"group_policy,omitempty"`
 
 	Alarms     []Alarm     `json:"alarms"` // the gravest first
 	Members    []Member    `json:"members"`

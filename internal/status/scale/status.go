@@ -1,6 +1,7 @@
 package scale
 
 import (
+	"fmt"
 	"slices"
 	"time"
 )
@@ -42,7 +43,7 @@ type Target struct {
 // Settings are those of the whole cluster, as operators write them. In a request, an empty
 // one stays as it is.
 type Settings struct {
-	Groups      string `json:"groups,omitempty"`       // a number, or "auto"
+	Groups      string `json:"groups,omitempty"`       // a number, "prefer-one" or "auto"
 	LostAfter   string `json:"lost_after,omitempty"`   // a duration, or "never"
 	GrowAfter   string `json:"grow_after,omitempty"`   // a duration
 	ShrinkAfter string `json:"shrink_after,omitempty"` // a duration
@@ -55,7 +56,18 @@ const (
 	Auto   = "auto"
 	Manual = "manual"
 	Never  = "never"
+	// PreferOne keeps one group while every member holds all data, and is like Auto beyond that.
+	PreferOne = "prefer-one"
 )
+
+// KeepOneGroup is the command that keeps one group with any number of members.
+const KeepOneGroup = "spacegrid scale set --groups 1"
+
+// SplitWarning says what members beyond the number of copies cost under PreferOne, and how to avoid it.
+func SplitWarning(copies int) string {
+	return fmt.Sprintf("with more members than copies (%d), transactions across groups need two-phase commit, which is slower "+
+		"(%s keeps one group, and leaves the other members without data)", copies, KeepOneGroup)
+}
 
 // Member is one member of the cluster.
 type Member struct {
