@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/spacegrid/spacegrid/internal/status/overview"
@@ -12,6 +13,33 @@ func TestDoctorRatesReadyMembers(t *testing.T) {
 		v := &overview.View{Formed: true, Members: []overview.Member{{State: state}, {State: "no answer"}}}
 		if got := checkCluster(v); got.Result != want {
 			t.Errorf("%s is rated %s, want %s", got.Says, got.Result, want)
+		}
+	}
+}
+
+// Doctor warns of groups that could be one, and of a split that is to come. It names the command for each.
+func TestDoctorRatesGroups(t *testing.T) {
+	for name, x := range map[string]struct {
+		level, members, groups int
+		policy, result, says   string
+	}{
+		"new":           {13, 3, 1, "prefer-one", foundOK, "more members than copies (3)"},
+		"upgraded":      {13, 3, 3, "auto", foundWarning, "commit: spacegrid scale set --groups prefer-one"},
+		"not upgraded":  {11, 3, 3, "", foundWarning, "after spacegrid upgrade finish, spacegrid scale set --groups prefer-one"},
+		"merging":       {13, 3, 2, "prefer-one", foundOK, "to be merged"},
+		"before split":  {13, 4, 1, "prefer-one", foundWarning, "spacegrid scale set --groups 1"},
+		"after split":   {13, 4, 4, "prefer-one", foundOK, "two-phase commit"},
+		"kept together": {13, 4, 1, "1", foundOK, "1"},
+	} {
+		v := &overview.View{
+			Level: x.level, Copies: 3, GroupPolicy: x.policy, Members: []overview.Member{{Place: "leaving"}},
+			Groups: make([]overview.Group, 1+x.groups), Partitions: make([]overview.Partition, 8),
+		}
+		for range x.members {
+			v.Members = append(v.Members, overview.Member{Place: "active"})
+		}
+		if got := checkGroups(v); got.Result != x.result || !strings.Contains(got.Says, x.says) {
+			t.Errorf("%s: %+v, want %s with %q", name, got, x.result, x.says)
 		}
 	}
 }
