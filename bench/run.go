@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/proof/pacer"
 )
 
 const (
@@ -77,17 +79,17 @@ var errGrace = errors.New("bench: no answer within the grace after the end of th
 // preloading, which are bounded by 30 s and 2 min. A client that can go on no
 // more ends the run with its error.
 func Run(ctx context.Context, w Workload, l Load, dial Dial) (Result, error) {
-	return runPaced(ctx, w, l, dial, newPacer, nil)
+	return runPaced(ctx, w, l, dial, pacer.New, nil)
 }
 
 // RunMetered is Run at a server that consists of some processes, given by their ids. On Linux the
 // result has the processor time that they and this process used for an operation.
 func RunMetered(ctx context.Context, w Workload, l Load, dial Dial, server []int) (Result, error) {
-	return runPaced(ctx, w, l, dial, newPacer, server)
+	return runPaced(ctx, w, l, dial, pacer.New, server)
 }
 
 // runPaced is Run with a pacer of choice, and metered if the target has processes of its own.
-func runPaced(ctx context.Context, w Workload, l Load, dial Dial, newPacer func() (pacer, error), server []int) (Result, error) {
+func runPaced(ctx context.Context, w Workload, l Load, dial Dial, newPacer func() (pacer.Pacer, error), server []int) (Result, error) {
 	w, l = w.withDefaults(), l.withDefaults()
 	if err := errors.Join(w.validate(), l.validate()); err != nil {
 		return Result{}, err
@@ -181,7 +183,7 @@ type run struct {
 	w        Workload
 	l        Load
 	pool     []byte
-	newPacer func() (pacer, error)
+	newPacer func() (pacer.Pacer, error)
 	begin    time.Time
 	// What completes (closed load) or is due (open load) from here, and before
 	// there, is measured.
@@ -254,14 +256,14 @@ func (r *run) open(ctx context.Context, i int, c Client) error {
 	if err != nil {
 		return err
 	}
-	defer pace.close()
+	defer pace.Close()
 	plan := schedule{clients: r.l.Clients, rate: r.l.Rate}
 	total := plan.before(i, r.to)
 	for k := 0; k < total; {
 		due := plan.due(i, k)
 		now := r.now()
 		if now < due {
-			if !pace.pause(ctx, due-now) {
+			if !pace.Pause(ctx, due-now) {
 				return r.giveUp(ctx, i, k, total, plan)
 			}
 			now = r.now()

@@ -10,11 +10,13 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/proof/pacer"
 )
 
 // simulate is Run by the clock of a synctest bubble.
 func simulate(ctx context.Context, w Workload, l Load, dial Dial) (Result, error) {
-	return runPaced(ctx, w, l, dial, func() (pacer, error) { return timerPacer{}, nil }, nil)
+	return runPaced(ctx, w, l, dial, func() (pacer.Pacer, error) { return pacer.Runtime{}, nil }, nil)
 }
 
 // stalling answers in service time, and not at all from one moment until
@@ -258,3 +260,6 @@ func (k *keyCounter) dial(context.Context, int) (Client, error) {
 		return out, nil
 	}), nil
 }
+
+// pause waits for d and reports whether ctx is still alive.
+func pause(ctx context.Context, d time.Duration) bool { return pacer.Runtime{}.Pause(ctx, d) }

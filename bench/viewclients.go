@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/pacer"
 )
 
 // itemOverhead is the encoded size of a viewItem without its key and data.
@@ -136,7 +137,7 @@ type visibilityProbe struct {
 	key    string
 	writer *grid.Eventual[viewItem]
 	views  []*grid.Eventual[viewItem]
-	pace   pacer
+	pace   pacer.Pacer
 }
 
 // Do writes a new value, and polls until all views have it.
@@ -151,7 +152,7 @@ func (p *visibilityProbe) Do(ctx context.Context, _ []Op) (Outcome, error) {
 			return Outcome{}, err
 		case bytes.Equal(seen.Data, item.Data):
 			waiting = waiting[1:]
-		case !p.pace.pause(ctx, probePoll):
+		case !p.pace.Pause(ctx, probePoll):
 			return Outcome{}, errors.Join(errors.New("bench: a write did not become visible"), context.Cause(ctx))
 		}
 	}
@@ -159,6 +160,6 @@ func (p *visibilityProbe) Do(ctx context.Context, _ []Op) (Outcome, error) {
 }
 
 func (p *visibilityProbe) Close() error {
-	p.pace.close()
+	p.pace.Close()
 	return nil
 }

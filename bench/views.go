@@ -13,6 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/pacer"
 )
 
 const (
@@ -193,7 +194,7 @@ func (b *viewBench) visible(ctx context.Context) error {
 	cells, err := b.plan.inTurns(ctx, b.w, l, b.side("visible-on-all", "eventual", func(ctx context.Context) (Result, error) {
 		return b.besideWrites(ctx, writesBesideProbes, len(views), b.dialEventual, func() (Result, error) {
 			return Run(ctx, b.w, l, func(_ context.Context, client int) (Client, error) {
-				pace, err := newPacer()
+				pace, err := pacer.New()
 				return &visibilityProbe{key: "probe" + strconv.Itoa(client), writer: views[client%len(views)], views: views, pace: pace}, err
 			})
 		})

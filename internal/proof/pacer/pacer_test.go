@@ -1,6 +1,6 @@
 //go:build proof
 
-package bench
+package pacer
 
 import (
 	"context"
@@ -11,16 +11,16 @@ import (
 // A pacer never wakes early, and the one that is used wakes soon after: on a
 // busy machine now and then late, but not always.
 func TestPacer(t *testing.T) {
-	p, err := newPacer()
+	p, err := New()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer p.close()
+	defer p.Close()
 	for _, d := range []time.Duration{time.Nanosecond, 300 * time.Microsecond, 5 * time.Millisecond} {
 		best := time.Hour
 		for range 20 {
 			begin := time.Now()
-			if !p.pause(t.Context(), d) {
+			if !p.Pause(t.Context(), d) {
 				t.Fatal("the context has not ended")
 			}
 			took := time.Since(begin)
@@ -35,7 +35,7 @@ func TestPacer(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
-	if p.pause(ctx, time.Hour) {
+	if p.Pause(ctx, time.Hour) {
 		t.Error("the context has ended")
 	}
 }

@@ -1,4 +1,4 @@
-package bench
+package pacer
 
 import (
 	"context"
@@ -22,16 +22,16 @@ const clockMonotonic = 1
 // microseconds.
 type kernelPacer struct{ file *os.File }
 
-// newPacer returns the most exact pacer there is. The caller closes it.
-func newPacer() (pacer, error) {
+// New returns the most exact pacer there is. The caller closes it.
+func New() (Pacer, error) {
 	fd, _, errno := syscall.Syscall(syscall.SYS_TIMERFD_CREATE, clockMonotonic, syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
 	if errno != 0 {
-		return nil, fmt.Errorf("bench: make a timer: %w", errno)
+		return nil, fmt.Errorf("pacer: make a timer: %w", errno)
 	}
 	return kernelPacer{file: os.NewFile(fd, "timer")}, nil
 }
 
-func (p kernelPacer) pause(ctx context.Context, d time.Duration) bool {
+func (p kernelPacer) Pause(ctx context.Context, d time.Duration) bool {
 	if d > precise {
 		begin := time.Now()
 		if !pause(ctx, d-precise) {
@@ -70,4 +70,4 @@ func (p kernelPacer) set(d time.Duration) error {
 	return nil
 }
 
-func (p kernelPacer) close() { p.file.Close() }
+func (p kernelPacer) Close() { p.file.Close() }
