@@ -75,18 +75,31 @@ func (s *Server) log() string  { return filepath.Join(s.dir, "log") }
 
 // create makes the server's folder and its configuration.
 func (s *Server) create(ctx context.Context, settings []string) error {
+	//nolint:gosec // a program of PostgreSQL, and arguments of our own
+	cmd := exec.CommandContext(ctx, filepath.Join(s.bin, "initdb"), "--pgdata", s.data(), "--username", "postgres",
+		"--auth", "trust", "--encoding", "UTF8", "--no-locale", "--no-sync")
+	if err := s.initialize(cmd); err != nil {
+		return err
+	}
+	return s.configure(ctx, append([]string{"shared_buffers = 64MB", "max_connections = 50", "autovacuum_naptime = 5s"}, settings...))
+}
+
+// initialize gives the folder to the server's user, and runs the program that fills it.
+func (s *Server) initialize(cmd *exec.Cmd) error {
 	if s.owner != nil {
 		if err := os.Chown(s.dir, int(s.owner.uid), int(s.owner.gid)); err != nil {
 			return err
 		}
 	}
-	//nolint:gosec // a program of PostgreSQL, and arguments of our own
-	cmd := exec.CommandContext(ctx, filepath.Join(s.bin, "initdb"), "--pgdata", s.data(), "--username", "postgres",
-		"--auth", "trust", "--encoding", "UTF8", "--no-locale", "--no-sync")
 	s.prepare(cmd)
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("pgtest: initdb: %w\n%s", err, out)
+		return fmt.Errorf("pgtest: %s: %w\n%s", filepath.Base(cmd.Path), err, out)
 	}
+	return nil
+}
+
+// configure chooses the server's port, and appends its addresses and settings to postgresql.conf.
+func (s *Server) configure(ctx context.Context, settings []string) error {
 	var err error
 	if s.port, err = freePort(ctx); err != nil {
 		return err
@@ -96,9 +109,6 @@ func (s *Server) create(ctx context.Context, settings []string) error {
 		"listen_addresses = '127.0.0.1'",
 		"port = " + strconv.Itoa(s.port),
 		"unix_socket_directories = '" + s.dir + "'",
-		"shared_buffers = 64MB",
-		"max_connections = 50",
-		"autovacuum_naptime = 5s",
 	}, settings...) {
 		fmt.Fprintln(&conf, line)
 	}
