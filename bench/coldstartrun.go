@@ -58,7 +58,7 @@ func launch(ctx context.Context, s Start, plans []Member) (*members, error) {
 	m := &members{plans: plans}
 	var err error
 	if s.Program == "" {
-		err = m.startInside(ctx)
+		err = m.startInside(ctx, 0)
 	} else {
 		err = m.launchProcesses(s)
 	}

@@ -7,7 +7,8 @@
 // line offers: [KV] drives any server that speaks RESP, [Embedded] a member
 // inside this process, [Replicated] a cluster of three, [Takes] consumers of a
 // space that grows, [Pump] the way of changes into databases, [ColdStart] members
-// that have only their stores, [Views] views and eventual spaces, and [Compare] puts the figures of Spacegrid and of a
+// that have only their stores, [Views] views and eventual spaces, [Transact] and
+// [TPCB] transactions, and [Compare] puts the figures of Spacegrid and of a
 // peer side by side, measured in turns in the same run on the same machine.
 //
 // # Promises

@@ -8,14 +8,16 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/spacegrid/spacegrid/gateway/resp"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/proof/delay"
 )
 
 // startInside opens the members in this process, each with its door for Redis
-// clients.
-func (m *members) startInside(ctx context.Context) error {
+// clients, and with a round trip added between them.
+func (m *members) startInside(ctx context.Context, roundTrip time.Duration) error {
 	grids := make([]*grid.Grid, len(m.plans))
 	errs := make([]error, len(m.plans))
 	var wg sync.WaitGroup
@@ -23,7 +25,7 @@ func (m *members) startInside(ctx context.Context) error {
 		wg.Go(func() { // they wait for each other
 			grids[i], errs[i] = grid.Open(ctx, grid.Config{
 				Name: plan.Name, Listen: plan.Listen, Gossip: plan.Gossip, Join: plan.Seeds, Expect: plan.Expect,
-				RESP: plan.RESP, HTTP: plan.HTTP, Dir: plan.Dir, Groups: plan.Groups,
+				RESP: plan.RESP, HTTP: plan.HTTP, Dir: plan.Dir, Groups: plan.Groups, Tune: delay.Tune(roundTrip),
 			})
 			if errs[i] == nil {
 				errs[i] = grids[i].Ready(ctx)

@@ -70,6 +70,9 @@ type Start struct {
 	Args func(Member) []string
 	// Groups is that of every Member.
 	Groups int
+
+	// delay is a round trip that is added between members in this process.
+	delay time.Duration
 }
 
 // members are those that were started for a run.
@@ -103,7 +106,7 @@ func startPlanned(ctx context.Context, s Start, plans []Member, within time.Dura
 	defer cancel()
 	var err error
 	if s.Program == "" {
-		err = m.startInside(ctx)
+		err = m.startInside(ctx, s.delay)
 	} else {
 		err = m.startProcesses(ctx, s)
 	}

@@ -9,14 +9,17 @@ import (
 	"runtime/pprof"
 	"slices"
 	"strings"
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/proof/delay"
 )
 
 // The goals of the transaction benchmark.
 const (
-	acrossAtLeast   = 1.0 / 3 // several partitions, as a share of one partition
-	changeAtLeast   = 1.0 / 3 // an uncontended Transact, as a share of Change
-	postgresAtLeast = 5       // the hot item, as a multiple of PostgreSQL
-	mediansAtMost   = 20      // the longest wait, in medians
+	acrossAtLeast       = 0.85    // several partitions, as a share of one partition
+	acrossGroupsAtLeast = 0.5     // the same with more members than copies
+	changeAtLeast       = 1.0 / 3 // an uncontended Transact, as a share of Change
+	mediansAtMost       = 20      // the longest wait, in medians
 )
 
 const (
@@ -29,11 +32,15 @@ const (
 	viaTransact = "transact"
 	viaHandler  = "handler"
 	viaMulti    = "multi"
+	viaScript   = "script"
 	viaChange   = "change"
 	viaPostgres = "postgres"
+	viaQuorum   = "quorum"
 
 	// figureRuns is how often the function of a transaction or a handler ran for each sale.
 	figureRuns = "runs_per_sale"
+	// figureRoundTrips is the median latency divided by the round trip between members.
+	figureRoundTrips = "median_round_trips"
 )
 
 // saleShape says what a sale buys: cart different items, drawn evenly from a catalog.
@@ -49,6 +56,17 @@ var (
 	saleShapes = []saleShape{hotItem, manyItems, hotCarts}
 )
 
+// goals returns the rates to reach, as multiples of one PostgreSQL server and of three. 0 is no goal.
+func (s saleShape) goals(callers int) (postgres, quorum float64) {
+	switch s {
+	case hotItem:
+		return 5, 20
+	case manyItems:
+		return byCallers(callers, 2, 4), 2
+	}
+	return 0, 0
+}
+
 // TransactConfig selects the cells of [Transact]. An empty list selects all.
 type TransactConfig struct {
 	// Callers are the numbers of concurrent callers. Default 64 and 1,024.
@@ -57,8 +75,18 @@ type TransactConfig struct {
 	Shapes []string
 	// Layouts say whether the keys of a sale are in "one" partition or in "several".
 	Layouts []string
-	// Via are the ways to sell: "transact", "handler" and "multi", and the baselines "change" and "postgres".
+	// Via are the ways to sell: "transact", "handler", "multi" and "script", and the baselines "change",
+	// "postgres" (one server) and "quorum" (three servers with quorum commit, driven by pgbench).
 	Via []string
+	// Members is the number of durable members. Default 3.
+	Members int
+	// Groups is the number of raft groups. The default is that of grid.Config.
+	Groups int
+	// Delay is a round trip that is added between members, and between PostgreSQL's servers.
+	Delay time.Duration
+	// Through is the member, numbered from 1, whose handle or Redis port all callers use. With 0 they are
+	// spread over all members. It cannot be combined with Clients.
+	Through int
 	// Clients is how many remote clients the Go callers share. With 0 they use the members' own handles.
 	Clients int
 	// ProfileDir, if set, is a directory that gets a CPU profile of each cell.
@@ -74,6 +102,7 @@ type TransactConfig struct {
 // withDefaults fills in the defaults and validates the selection.
 func (c TransactConfig) withDefaults() (TransactConfig, error) {
 	orDefault(&c.Runs, 1)
+	orDefault(&c.Members, transactMembers)
 	if len(c.Callers) == 0 {
 		c.Callers = []int{64, 1024}
 	}
@@ -81,7 +110,12 @@ func (c TransactConfig) withDefaults() (TransactConfig, error) {
 	errs := []error{
 		chooseFrom(&c.Shapes, "shape", hotItem.name, manyItems.name, hotCarts.name),
 		chooseFrom(&c.Layouts, "layout", layoutOne, layoutSeveral),
-		chooseFrom(&c.Via, "way to sell", viaTransact, viaHandler, viaMulti, viaChange, viaPostgres),
+		chooseFrom(&c.Via, "way to sell", viaTransact, viaHandler, viaMulti, viaScript, viaChange, viaPostgres, viaQuorum),
+		checkCount(c.Members, "members", membersMax),
+		delay.Check(c.Delay),
+	}
+	if c.Through < 0 || c.Through > c.Members || c.Through > 0 && c.Clients > 0 {
+		errs = append(errs, fmt.Errorf("bench: callers through member %d (give 0 to %d, and no remote clients)", c.Through, c.Members))
 	}
 	if slices.Min(c.Callers) < 1 || slices.Max(c.Callers) > clientsMax {
 		errs = append(errs, fmt.Errorf("bench: %v callers (give 1 to %d)", c.Callers, clientsMax))
@@ -108,7 +142,7 @@ func chooseFrom(chosen *[]string, what string, all ...string) error {
 	return nil
 }
 
-// Transact measures sales on three durable members in this process. A sale takes one of each of its
+// Transact measures sales on durable members in this process. A sale takes one of each of its
 // items from the stock and writes an order, atomically. PostgreSQL runs the same transaction if it
 // is installed. Failed sales are counted in the report. Transact returns an error if the stock and
 // the orders disagree after a cell, together with the cells before that one.
@@ -119,27 +153,28 @@ func Transact(ctx context.Context, cfg TransactConfig) (report Report, err error
 	report = newReport("transact", cfg.Load.withDefaults().Seed)
 	b := &transactBench{cfg: cfg, plan: plan{runs: cfg.Runs, progress: cfg.Progress}, report: &report}
 	if slices.Contains(cfg.Via, viaPostgres) {
-		if b.postgres, err = startSalesDatabase(ctx, &report); err != nil {
+		if b.postgres, err = startSalesDatabase(ctx, &report, 1, 0); err != nil {
 			return report, err
 		}
 		defer func() { err = errors.Join(err, b.postgres.close()) }()
 	}
-	cluster, err := startDurable(ctx, Start{}, transactMembers)
+	if slices.Contains(cfg.Via, viaQuorum) {
+		if b.quorum, err = startQuorumDatabase(ctx, &report, cfg.Delay); err != nil {
+			return report, err
+		}
+		defer func() { err = errors.Join(err, b.quorum.close()) }()
+	}
+	cluster, err := startDurable(ctx, Start{Groups: cfg.Groups, delay: cfg.Delay}, cfg.Members)
 	if err != nil {
 		return report, err
 	}
 	defer func() { err = errors.Join(err, cluster.close()) }()
-	b.site = &salesSite{members: cluster.members}
+	b.site = &salesSite{members: cluster.members, through: cfg.Through}
 	defer func() { err = errors.Join(err, b.site.close()) }()
 	if err := b.site.open(ctx, cfg.Clients); err != nil {
 		return report, err
 	}
-	where := "use the members' own handles"
-	if cfg.Clients > 0 {
-		where = fmt.Sprintf("share %d remote clients", cfg.Clients)
-	}
-	report.notef("transact: %d members on disk run in the measuring process; Go callers %s, and each MULTI caller has a connection to one member's Redis port", transactMembers, where)
-	report.notef("transact: after every cell, the stock of each item was verified against the orders, and the orders against the acknowledged sales")
+	cfg.describe(&report)
 	for _, callers := range cfg.Callers {
 		for _, shape := range saleShapes {
 			if !slices.Contains(cfg.Shapes, shape.name) {
@@ -154,57 +189,73 @@ func Transact(ctx context.Context, cfg TransactConfig) (report Report, err error
 	return report, nil
 }
 
+// describe notes the setup in the report.
+func (c TransactConfig) describe(report *Report) {
+	where := "use the members' own handles"
+	if c.Clients > 0 {
+		where = fmt.Sprintf("share %d remote clients", c.Clients)
+	}
+	report.notef("transact: %d members on disk run in the measuring process; Go callers %s, and each caller of MULTI or a script has a connection to one member's Redis port", c.Members, where)
+	report.notef("transact: after every cell, the stock of each item was verified against the orders, and the orders against the acknowledged sales")
+	if c.Groups > 0 {
+		report.notef("transact: the number of raft groups is set to %d", c.Groups)
+	}
+	if c.Through > 0 {
+		report.notef("transact: all callers use member %d", c.Through)
+	}
+	if c.Delay > 0 {
+		report.notef("transact: a round trip of %v is added between members, and between PostgreSQL's servers", c.Delay)
+	}
+}
+
 // transactBench is one run of Transact.
 type transactBench struct {
 	cfg      TransactConfig
 	plan     plan
 	report   *Report
 	site     *salesSite
-	postgres *salesDatabase // nil if it is not measured
-	failures int64          // of the grid's cells
+	postgres *salesDatabase  // nil if it is not measured
+	quorum   *quorumDatabase // likewise
+	failures int64           // of the grid's cells
 }
+
+// saleBaselines are the cells that the grid's sales are compared with. One that is not measured is nil.
+type saleBaselines struct{ postgres, quorum, change *Cell }
 
 // row measures all selected cells of one shape and number of callers, and compares them.
 func (b *transactBench) row(ctx context.Context, shape saleShape, callers int) error {
-	var postgres, change *Cell
-	var err error
-	if b.postgres != nil {
-		if postgres, err = b.cell(ctx, saleKeys{saleShape: shape}, callers, viaPostgres, b.postgres); err != nil {
-			return err
-		}
+	base, err := b.baselines(ctx, shape, callers)
+	if err != nil {
+		return err
 	}
-	if shape == manyItems && slices.Contains(b.cfg.Via, viaChange) {
-		if change, err = b.cell(ctx, saleKeys{saleShape: shape}, callers, viaChange, &goShop{site: b.site, via: viaChange}); err != nil {
-			return err
-		}
-	}
-	for _, via := range []string{viaTransact, viaHandler, viaMulti} {
+	postgresAtLeast, quorumAtLeast := shape.goals(callers)
+	for _, via := range []string{viaTransact, viaHandler, viaMulti, viaScript} {
 		var one *Cell
 		for _, layout := range []string{layoutOne, layoutSeveral} {
 			if !slices.Contains(b.cfg.Via, via) || !slices.Contains(b.cfg.Layouts, layout) {
 				continue
 			}
 			var s shop = &goShop{site: b.site, via: via}
-			if via == viaMulti {
-				s = &redisShop{site: b.site}
+			if via == viaMulti || via == viaScript {
+				s = &redisShop{site: b.site, via: via}
 			}
 			c, err := b.cell(ctx, saleKeys{saleShape: shape, layout: layout}, callers, via, s)
 			if err != nil {
 				return err
 			}
-			if layout == layoutOne {
+			switch {
+			case layout == layoutOne:
 				one = c
-			} else {
+			case b.cfg.Members > transactMembers:
+				b.compare(c, one, "one partition", acrossGroupsAtLeast)
+			default:
 				b.compare(c, one, "one partition", acrossAtLeast)
 			}
 			if via == viaTransact && layout == layoutOne {
-				b.compare(c, change, viaChange, changeAtLeast)
+				b.compare(c, base.change, viaChange, changeAtLeast)
 			}
-			if shape == hotItem {
-				b.compare(c, postgres, viaPostgres, postgresAtLeast)
-			} else {
-				b.compare(c, postgres, viaPostgres, 0)
-			}
+			b.compare(c, base.postgres, viaPostgres, postgresAtLeast)
+			b.compare(c, base.quorum, viaQuorum, quorumAtLeast)
 			if l := c.Result.Latency; l.P50 > 0 {
 				b.report.limit("longest wait, "+c.Name+" by "+via, l.Max/l.P50, mediansAtMost, "medians")
 			}
@@ -212,6 +263,21 @@ func (b *transactBench) row(ctx context.Context, shape saleShape, callers int) e
 		}
 	}
 	return nil
+}
+
+// baselines measures the selected baselines of a row.
+func (b *transactBench) baselines(ctx context.Context, shape saleShape, callers int) (base saleBaselines, err error) {
+	keys := saleKeys{saleShape: shape}
+	if b.postgres != nil {
+		base.postgres, err = b.cell(ctx, keys, callers, viaPostgres, b.postgres)
+	}
+	if err == nil && b.quorum != nil {
+		base.quorum, err = b.cell(ctx, keys, callers, viaQuorum, b.quorum)
+	}
+	if err == nil && shape == manyItems && slices.Contains(b.cfg.Via, viaChange) {
+		base.change, err = b.cell(ctx, keys, callers, viaChange, &goShop{site: b.site, via: viaChange})
+	}
+	return base, err
 }
 
 // compare adds the ratio of a cell to its baseline, if the baseline was measured.
@@ -253,9 +319,13 @@ func (b *transactBench) measure(ctx context.Context, s shop, keys saleKeys, l Lo
 	}
 	var counts saleCounts
 	before := readCores(nil)
-	before.ok = before.ok && s != shop(b.postgres) // its processes would count as foreign
+	before.ok = before.ok && s != shop(b.postgres) && s != shop(b.quorum) // their processes would count as foreign
 	b.site.runs.Store(0)
-	r, err = Run(ctx, Workload{Keys: 1}, l, counts.dial(s, keys, l.Seed))
+	if s == shop(b.quorum) {
+		r, err = b.quorum.sell(ctx, l, &counts)
+	} else {
+		r, err = Run(ctx, Workload{Keys: 1}, l, counts.dial(s, keys, l.Seed))
+	}
 	others = readCores(nil).others(before)
 	if err = errors.Join(err, stop()); err != nil {
 		return r, nil, err
@@ -268,10 +338,24 @@ func (b *transactBench) measure(ctx context.Context, s shop, keys saleKeys, l Lo
 	if runs, sold := b.site.runs.Load(), counts.sold.Load(); runs > 0 && sold > 0 {
 		r.Figures = Figures{figureRuns: float64(runs) / float64(sold)}
 	}
+	if s != shop(b.postgres) {
+		addRoundTrips(&r, b.cfg.Delay)
+	}
 	if err := verifySales(ctx, s, counts.sold.Load(), r.Failed+r.Unanswered); err != nil {
 		return r, nil, err
 	}
 	return r, others, s.empty(ctx)
+}
+
+// addRoundTrips adds figureRoundTrips to a result, if there is a delay.
+func addRoundTrips(r *Result, roundTrip time.Duration) {
+	if roundTrip == 0 {
+		return
+	}
+	if r.Figures == nil {
+		r.Figures = Figures{}
+	}
+	r.Figures[figureRoundTrips] = r.Latency.P50 / micros(int64(roundTrip))
 }
 
 // startProfile starts a CPU profile of this process in dir, unless dir is empty.

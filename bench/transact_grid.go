@@ -51,6 +51,7 @@ var (
 // salesSite is the grid that sells. Every run gets new spaces.
 type salesSite struct {
 	members *members
+	through int // the member that all callers use, from 1; with 0 they are spread
 	remote  []*grid.Grid
 	// spaces are those of the current run, by handle: first the members', then the remote clients'.
 	spaces atomic.Pointer[[]salesSpaces]
@@ -86,6 +87,14 @@ func (s *salesSite) open(ctx context.Context, clients int) error {
 		s.remote = append(s.remote, g)
 	}
 	return nil
+}
+
+// pick returns the index of the member or client, out of n, that a caller uses.
+func (s *salesSite) pick(caller, n int) int {
+	if s.through > 0 {
+		caller = s.through - 1
+	}
+	return caller % n
 }
 
 func (s *salesSite) close() (err error) {
@@ -155,7 +164,7 @@ func (s *goShop) till(_ context.Context, caller int) (till, error) {
 	if len(s.site.remote) > 0 {
 		handles = handles[len(s.site.members.grids):]
 	}
-	in, method := handles[caller%len(handles)], sellAcross
+	in, method := handles[s.site.pick(caller, len(handles))], sellAcross
 	if s.keys.layout == layoutOne {
 		method = sellInOne
 	}
@@ -206,15 +215,19 @@ func (s *goShop) empty(ctx context.Context) error {
 	return errors.Join(in.g.DropSpace(ctx, in.stock.Definition().Name), in.g.DropSpace(ctx, in.orders.Definition().Name))
 }
 
-// redisShop sells by MULTI, with a DECR for each item and a SET of the order. Its callers are spread
-// over the Redis ports of all members.
+// redisShop sells by MULTI or by a script, with a DECR for each item and a SET of the order. Each caller
+// has a connection to a member's Redis port.
 type redisShop struct {
 	site *salesSite
+	via  string
 	keys saleKeys
 }
 
 // redisSpace is the space of database 0.
 const redisSpace = "default"
+
+// saleScript takes the keys of the items and then that of the order, and the order's lines.
+const saleScript = `for i = 1, #KEYS - 1 do redis.call('DECR', KEYS[i]) end return redis.call('SET', KEYS[#KEYS], ARGV[1])`
 
 func (s *redisShop) stock(ctx context.Context, keys saleKeys) error {
 	s.keys = keys
@@ -237,11 +250,21 @@ func (s *redisShop) call(ctx context.Context, name string, args ...string) error
 
 func (s *redisShop) till(ctx context.Context, caller int) (till, error) {
 	plans := s.site.members.plans
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", plans[caller%len(plans)].RESP)
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", plans[s.site.pick(caller, len(plans))].RESP)
 	if err != nil {
 		return till{}, err
 	}
 	c := &bidClient{respClient: &respClient{conn: conn, r: bufio.NewReaderSize(conn, hotBuffer)}}
+	if s.via == viaScript {
+		return till{close: c.Close, sell: func(ctx context.Context, items []int, order string) error {
+			args := []string{saleScript, strconv.Itoa(len(items) + 1)}
+			for _, item := range items {
+				args = append(args, s.keys.item(item))
+			}
+			_, err := c.call(ctx, "EVAL", append(args, s.keys.order(items, order), orderLines(items))...)
+			return err
+		}}, nil
+	}
 	var commands [][]string
 	return till{close: c.Close, sell: func(ctx context.Context, items []int, order string) error {
 		c.follow(ctx)

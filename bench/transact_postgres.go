@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -19,15 +20,19 @@ const salesPool = 32
 // prepared statements. It inserts the order first and updates the items in ascending order, which
 // keeps row locks short and avoids deadlocks.
 type salesDatabase struct {
-	server  *pgtest.Server
+	servers *postgresServers
 	pool    *pgxpool.Pool
 	catalog int
 }
 
-// startSalesDatabase starts the server. If PostgreSQL is not installed, it notes that in the report
+// startSalesDatabase starts the servers. If PostgreSQL is not installed, it notes that in the report
 // and returns nil.
-func startSalesDatabase(ctx context.Context, report *Report) (*salesDatabase, error) {
-	server, err := pgtest.Start("fsync = on", "synchronous_commit = on", "max_wal_size = 4GB", "shared_buffers = 256MB")
+func startSalesDatabase(ctx context.Context, report *Report, count int, roundTrip time.Duration) (*salesDatabase, error) {
+	connections, pooled := salesPool, salesPool
+	if count > 1 {
+		connections, pooled = pgbenchConnections, 1 // the pool only sets up and audits
+	}
+	servers, err := startPostgres(ctx, count, connections, roundTrip)
 	if errors.Is(err, pgtest.ErrMissing) {
 		report.notef("transact: PostgreSQL is left out: its server programs are not installed (on Debian: apt-get install postgresql)")
 		return nil, nil
@@ -35,21 +40,23 @@ func startSalesDatabase(ctx context.Context, report *Report) (*salesDatabase, er
 	if err != nil {
 		return nil, err
 	}
-	pool, err := pgxpool.New(ctx, fmt.Sprintf("%s pool_max_conns=%d pool_min_conns=%[2]d", server.DSN("postgres"), salesPool))
+	pool, err := pgxpool.New(ctx, fmt.Sprintf("%s pool_max_conns=%d pool_min_conns=%[2]d", servers.primary.DSN("postgres"), pooled))
 	if err != nil {
-		return nil, errors.Join(err, server.Close())
+		return nil, errors.Join(err, servers.close())
 	}
-	report.notef("transact: PostgreSQL is one server without replicas, with fsync on and a pool of %d connections; a sale is one round trip", salesPool)
-	return &salesDatabase{server: server, pool: pool}, nil
+	if count == 1 {
+		report.notef("transact: %s is one PostgreSQL server without replicas, with fsync on and a pool of %d connections; a sale is one round trip", viaPostgres, salesPool)
+	}
+	return &salesDatabase{servers: servers, pool: pool}, nil
 }
 
-// close stops the server. d may be nil.
+// close stops the servers. d may be nil.
 func (d *salesDatabase) close() error {
 	if d == nil {
 		return nil
 	}
 	d.pool.Close()
-	return d.server.Close()
+	return d.servers.close()
 }
 
 func (d *salesDatabase) stock(ctx context.Context, keys saleKeys) error {

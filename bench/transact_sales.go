@@ -170,15 +170,22 @@ func (a *salesAudit) check(acknowledged, unknown int64) error {
 	return nil
 }
 
-// verifySales audits a shop. A sale that got no answer may commit during the audit, so a mismatch
-// after such sales is final only after settleTimeout.
+// verifySales audits a shop.
 func verifySales(ctx context.Context, s shop, acknowledged, unknown int64) error {
-	for deadline := time.Now().Add(settleTimeout); ; backoff.Pause(ctx, settlePause) {
+	return settle(ctx, unknown > 0, func() error {
 		a, err := s.audit(ctx)
-		if err == nil {
-			err = a.check(acknowledged, unknown)
+		if err != nil {
+			return err
 		}
-		if err == nil || unknown == 0 || ctx.Err() != nil || time.Now().After(deadline) {
+		return a.check(acknowledged, unknown)
+	})
+}
+
+// settle runs a check. A transaction that got no answer may commit during the check, so if some are
+// pending, an error is final only after settleTimeout.
+func settle(ctx context.Context, pending bool, check func() error) error {
+	for deadline := time.Now().Add(settleTimeout); ; backoff.Pause(ctx, settlePause) {
+		if err := check(); err == nil || !pending || ctx.Err() != nil || time.Now().After(deadline) {
 			return err
 		}
 	}

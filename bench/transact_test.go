@@ -21,8 +21,25 @@ func TestTransact(t *testing.T) {
 			t.Errorf("%s by %s: %+v", c.Name, c.Target, c.Result)
 		}
 	}
-	if len(report.Cells) != 8 || len(report.Ratios) != 10 {
-		t.Errorf("%d cells and %d ratios, want 8 and 10; notes: %q", len(report.Cells), len(report.Ratios), report.Notes)
+	if len(report.Cells) != 11 || len(report.Ratios) != 21 {
+		t.Errorf("%d cells and %d ratios, want 11 and 21; notes: %q", len(report.Cells), len(report.Ratios), report.Notes)
+	}
+}
+
+// With a delay, no sale is faster than one round trip: neither on four members nor on PostgreSQL's quorum.
+func TestTransactDelay(t *testing.T) {
+	const roundTrip = 10 * time.Millisecond
+	report, err := Transact(t.Context(), TransactConfig{
+		Callers: []int{2}, Shapes: []string{"cart"}, Layouts: []string{"several"}, Via: []string{"script", "quorum"},
+		Members: 4, Groups: 2, Through: 4, Delay: roundTrip, Load: Load{Warmup: -1, Duration: 100 * time.Millisecond, Grace: 30 * time.Second},
+	})
+	if err != nil || len(report.Cells) != 2 {
+		t.Fatalf("%d cells: %v; notes: %q", len(report.Cells), err, report.Notes)
+	}
+	for i := range report.Cells {
+		if c := &report.Cells[i]; c.Result.Latency.Min < micros(int64(roundTrip)) || c.Result.Figures[figureRoundTrips] < 1 || c.Result.Failed > 0 {
+			t.Errorf("%s by %s: %+v", c.Name, c.Target, c.Result)
+		}
 	}
 }
 
@@ -57,8 +74,9 @@ func TestSalesAudit(t *testing.T) {
 // A selection that names nothing known is refused before anything starts.
 func TestTransactSelection(t *testing.T) {
 	for _, cfg := range []TransactConfig{
-		{Shapes: []string{"carts"}}, {Layouts: []string{"two"}}, {Via: []string{"script"}}, {Callers: []int{0}}, {Clients: -1},
-		{Via: []string{"change"}, Shapes: []string{"cart"}},
+		{Shapes: []string{"carts"}}, {Layouts: []string{"two"}}, {Via: []string{"lua"}}, {Callers: []int{0}}, {Clients: -1},
+		{Via: []string{"change"}, Shapes: []string{"cart"}}, {Members: membersMax + 1}, {Delay: -1}, {Delay: time.Second},
+		{Through: 4}, {Through: 1, Clients: 1},
 	} {
 		if report, err := Transact(t.Context(), cfg); err == nil || report.Command != "" {
 			t.Errorf("%+v was accepted", cfg)

@@ -31,6 +31,14 @@ func (f *flags) register(c *cobra.Command) {
 	p.IntVar(&f.runs, "runs", 1, "how often each cell is measured; the report has the median")
 }
 
+// registerCluster adds the flags for the cluster of a benchmark of transactions.
+func registerCluster(c *cobra.Command, members, groups *int, delay *time.Duration) {
+	p := c.Flags()
+	p.IntVar(members, "members", 3, "durable members")
+	p.IntVar(groups, "groups", 0, "raft groups (default: as for spacegrid serve)")
+	p.DurationVar(delay, "delay", 0, "round trip to add between members, and between PostgreSQL's servers, such as 20ms")
+}
+
 // Command returns spacegrid bench.
 func Command(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
@@ -43,7 +51,7 @@ func Command(a *cli.App) *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	c.AddCommand(kvCommand(a), embeddedCommand(a), replicatedCommand(a), takesCommand(a), pumpCommand(a), coldStartCommand(a), failoverCommand(a), hotCommand(a), compareCommand(a), growthCommand(a), viewsCommand(a), servicesCommand(a))
-	c.AddCommand(transactCommand(a))
+	c.AddCommand(transactCommand(a), tpcbCommand(a), memberCommand(a))
 	return c
 }
 
