@@ -9,4 +9,11 @@
 //	LIBRARY ADDRESS work               to print "done N" for each job that it runs, until SIGTERM.
 //
 // That of Celery also takes await-idle, and then exits once its worker has no jobs.
+//
+// `make queues-bench` times some of the libraries beside Valkey. Its programs, bench.js and bench.py, take
+//
+//	LOAD ADDRESS NAME WARMUP DURATION
+//
+// NAME is that of the queue or the prefix of the keys, and the times are in seconds. They check their
+// results, and print the operations per second and the number of failed operations.
 package libraries
