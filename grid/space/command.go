@@ -398,11 +398,18 @@ func (d *decoder) txnID() TxnID { return TxnID{Session: SessionID(d.u64()), Numb
 
 // DecodeCommand reads what Command.Append wrote into c, whose Ops are reused.
 // The slices in c alias b.
-func DecodeCommand(c *Command, b []byte) error {
+func DecodeCommand(c *Command, b []byte) error { return decodeCommand(c, b, false) }
+
+// decodeCommand is DecodeCommand. With ofCommit, b is a part of a one-phase commit, which has the limit of a commit
+// although it may lack the OpPrepare.
+func decodeCommand(c *Command, b []byte, ofCommit bool) error {
 	if len(b) > MaxCommandBytes {
 		return &Error{Code: CodeTooLarge, Detail: "command", Hint: "split it"}
 	}
 	ops, parts := c.Ops[:0], c.Parts[:0]
+	if cap(ops) > maxScratchOps {
+		ops = nil
+	}
 	*c = Command{}
 	d := decoder{b: b}
 	if v := d.u8(); v != commandFormat {
@@ -429,7 +436,12 @@ func DecodeCommand(c *Command, b []byte) error {
 		c.Attempt = d.u8()
 	}
 	const opMin = 5
-	for range d.count(MaxOps, opMin) {
+	n := d.count(MaxCommitOps, opMin)
+	if n > MaxOps && !ofCommit && OpCode(d.b[0]) != OpPrepare {
+		d.fail()
+		n = 0
+	}
+	for range n {
 		ops = append(ops, Op{})
 		d.op(&ops[len(ops)-1])
 	}

@@ -25,6 +25,10 @@ const (
 	MaxAttempts     = 1 << 16 // claims of one entry that are counted
 )
 
+// MaxCommitOps replaces MaxOps, from LevelOnePhase on, for a command that prepares or commits a transaction. With keys
+// of usual lengths, such a command reaches MaxCommandBytes first.
+const MaxCommitOps = MaxCommandBytes / 32
+
 // DefaultScanLimit is the number of entries a template without a usable index
 // may examine in one partition when the definition does not say otherwise.
 const DefaultScanLimit = 10_000

@@ -357,11 +357,12 @@ func (pr *prepared) abort(n, failed int, code Code) {
 	pr.results[failed].Code = code
 }
 
-// maxScratch and maxScratchEdits bound the buffers that are kept from one command
-// to the next.
+// maxScratch, maxScratchEdits and maxScratchOps bound the buffers that are kept from one
+// command to the next. Only the commit of a large transaction exceeds the last.
 const (
 	maxScratch      = 1 << 20
 	maxScratchEdits = 256
+	maxScratchOps   = 2 * maxTouched
 )
 
 // dropEffects forgets the entries that were touched so far.
@@ -383,6 +384,9 @@ func (pr *prepared) reset() {
 	pr.merging, pr.committing, pr.stepped, pr.validated = false, false, false, false
 	pr.results, pr.made, pr.returned = pr.results[:0], pr.made[:0], 0
 	pr.mutated, pr.searches, pr.checked, pr.listed = 0, 0, 0, 0
+	if cap(pr.results) > maxScratchOps {
+		pr.effects, pr.results, pr.made = nil, nil, nil
+	}
 	if cap(pr.edits) > maxScratchEdits {
 		pr.edits = nil
 	}

@@ -152,7 +152,7 @@ func DecodeReply(b []byte) (Reply, error) {
 	r.Seq = Seq(d.uvarint())
 	r.Epoch = Epoch(d.uvarint())
 	const resultMin, entryMin = 4, 6
-	if n := d.count(MaxOps, resultMin); n > 0 {
+	if n := d.count(MaxCommitOps, resultMin); n > 0 {
 		r.Results = make([]Result, n)
 	}
 	for i := range r.Results {

@@ -194,6 +194,8 @@ func (p *Partition) applyTxn(c *Command) Reply {
 	code, failed := CodeInvalid, 0
 	switch {
 	case o.Txn == (TxnID{}) || c.Independent:
+	case len(c.Ops) > MaxOps && p.Level() < LevelOnePhase:
+		code = CodeTooLarge
 	case o.Code == OpPrepare && p.commitsAtOnce(o):
 		code, failed = p.commitTxn(c)
 	case o.Code == OpPrepare:
@@ -249,6 +251,9 @@ func (p *Partition) prepareTxn(c *Command) (Code, int) {
 	for _, k := range steps {
 		k.key, k.value = bytes.Clone(k.key), bytes.Clone(k.value)
 		t.steps, t.bytes = append(t.steps, k), t.bytes+len(k.key)+len(k.value)
+	}
+	if len(t.keys)+len(t.steps) > MaxLockedKeys { // no retry would fit, and a snapshot could not hold it
+		return CodeTooLarge, 0
 	}
 	if len(p.txns.locks)+len(t.keys) > MaxLockedKeys || p.txns.bytes+t.bytes > maxPreparedBytes || p.txns.guards+len(t.guards) > maxGuards {
 		return CodeFull, 0

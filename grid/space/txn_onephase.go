@@ -302,7 +302,7 @@ func (p *Partition) applyDecided(now Time, b []byte) (reply []byte, err error) {
 	d, c := decoder{b: b[1:]}, &p.prep.command
 	flags, txn, reply := d.u8(), d.txnID(), d.bytes()
 	home := flags&decidedHome != 0
-	if d.failed || DecodeCommand(c, d.b) != nil || len(c.Ops) == 0 || c.Session == 0 || home && len(reply) == 0 {
+	if d.failed || decodeCommand(c, d.b, true) != nil || len(c.Ops) == 0 || c.Session == 0 || home && len(reply) == 0 {
 		return nil, &CorruptError{What: "part of a transaction"}
 	}
 	keeps := false

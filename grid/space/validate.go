@@ -13,8 +13,12 @@ import (
 // so that equality of values is equality of bytes. The error is an *Error that
 // says which operation is wrong and how.
 func (c *Command) Validate() error {
-	if len(c.Ops) == 0 || len(c.Ops) > MaxOps {
-		return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("a command has 1 to %d operations, not %d", MaxOps, len(c.Ops))}
+	limit := MaxOps
+	if len(c.Ops) > 0 && c.Ops[0].Code == OpPrepare {
+		limit = MaxCommitOps
+	}
+	if len(c.Ops) == 0 || len(c.Ops) > limit {
+		return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("a command has 1 to %d operations, not %d", limit, len(c.Ops))}
 	}
 	if len(c.Parts) > 0 {
 		return c.validateParts()
