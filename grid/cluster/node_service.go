@@ -170,6 +170,9 @@ func (h *groupReplica) admitOps(ctx context.Context, l *leadership, p *hostedPar
 		// The partition would only prepare it, or refuse it. Its level follows the grid's shortly.
 		return fmt.Errorf("%w: this commit needs level %d", ErrUnavailable, space.LevelSnapshots)
 	}
+	if len(c.Ops) > space.MaxOps && p.Level() < space.LevelOnePhase { // a replica of an earlier release could not decode it
+		return fmt.Errorf("%w: a commit of more than %d operations needs level %d", ErrUnavailable, space.MaxOps, space.LevelOnePhase)
+	}
 	if p.Level() < space.LevelStructures && slices.ContainsFunc(c.Ops, func(o space.Op) bool { return o.Code == space.OpStructure || o.Label != nil }) {
 		return fmt.Errorf("%w: structures and labels need level %d", ErrUnavailable, space.LevelStructures)
 	}

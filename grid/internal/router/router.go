@@ -210,7 +210,7 @@ func (c *Call) size() int {
 // operations.
 func (r *Router) Do(ctx context.Context, calls []*Call) {
 	if table := r.State().Table; len(calls) == 1 && int(calls[0].Partition) < len(table) && table[calls[0].Partition] != 0 {
-		if !refuseUnsendable(calls[0]) {
+		if !r.refuseUnsendable(calls[0]) {
 			r.submitBatched(ctx, table[calls[0].Partition], calls)
 		}
 		return
@@ -222,7 +222,7 @@ func (r *Router) Do(ctx context.Context, calls []*Call) {
 			}
 			return
 		}
-		if of = slices.DeleteFunc(of, refuseUnsendable); len(of) > 0 {
+		if of = slices.DeleteFunc(of, r.refuseUnsendable); len(of) > 0 {
 			r.submitBatched(ctx, g, of)
 		}
 	})
@@ -230,9 +230,13 @@ func (r *Router) Do(ctx context.Context, calls []*Call) {
 
 // refuseUnsendable fails a call that no member could decode, or that has a blocking operation,
 // which would delay every other reply in its request. It reports whether it failed the call.
-func refuseUnsendable(c *Call) bool {
-	if len(c.Ops) > space.MaxOps {
-		c.Err = errTooLarge(fmt.Sprintf("%d operations for one partition, more than the %d of one command", len(c.Ops), space.MaxOps))
+func (r *Router) refuseUnsendable(c *Call) bool {
+	limit := space.MaxOps
+	if len(c.Ops) > limit && c.Ops[0].Code == space.OpPrepare {
+		limit = r.maxCommitOps()
+	}
+	if len(c.Ops) > limit {
+		c.Err = errTooLarge(fmt.Sprintf("%d operations for one partition, more than the %d of one command", len(c.Ops), limit))
 		return true
 	}
 	for i := range c.Ops {

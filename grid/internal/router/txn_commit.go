@@ -30,9 +30,17 @@ func (t *Coordinator) newID(ctx context.Context) space.TxnID {
 	return space.TxnID{Session: t.r.mu.session, Number: t.number.Add(1)}
 }
 
+// maxCommitOps returns the limit on the operations of a command that prepares or commits.
+func (r *Router) maxCommitOps() int {
+	if r.State().Level < space.LevelOnePhase {
+		return space.MaxOps
+	}
+	return space.MaxCommitOps
+}
+
 // commitOne commits a transaction within one partition.
 func (t *Coordinator) commitOne(ctx context.Context, p *TxnPart) error {
-	if t.r.State().Level < space.LevelSnapshots || len(p.Ops) >= space.MaxOps || onlyChecks(p) {
+	if t.r.State().Level < space.LevelSnapshots || len(p.Ops) >= t.r.maxCommitOps() || onlyChecks(p) {
 		c := &Call{Partition: p.Partition, Ops: p.Ops, Once: true}
 		t.r.Do(ctx, []*Call{c})
 		p.Results = c.Reply.Results
@@ -88,9 +96,10 @@ func (t *Coordinator) decideApart(ctx context.Context, ref TxnRef, parts []*TxnP
 	return ref, err
 }
 
-// onlyChecks reports whether a part only validates reads of entries that exist, or searches.
+// onlyChecks reports whether a part only validates reads of entries that exist, or searches, and fits into
+// an ordinary command.
 func onlyChecks(p *TxnPart) bool {
-	return !slices.ContainsFunc(p.Ops, func(o space.Op) bool {
+	return len(p.Ops) <= space.MaxOps && !slices.ContainsFunc(p.Ops, func(o space.Op) bool {
 		return o.Code != space.OpCheckMatch && (o.Code != space.OpCheck || o.Match == 0)
 	})
 }
