@@ -21,6 +21,7 @@ func (tx *Tx) prefetch() error {
 	for i, key := range tx.port.Likely {
 		keys[i] = txnKey{tx.port.Space, string(key)}
 	}
+	tx.queueState.likely = keys
 	if err := tx.awaitTurn(keys...); err != nil {
 		return err
 	}

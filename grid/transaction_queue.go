@@ -81,6 +81,7 @@ type txWaiter struct {
 	number   uint64 // arrival order; lower numbers go first
 	deadline time.Time
 	patience time.Duration // how long its batch waits for it to run; 0 is txRunTimeout
+	likely   []txnKey      // the keys that it will probably read in its turn
 	admitted chan *txBatch // capacity 1; nil means that the queue has ended
 	queue    *txKeyQueue   // guarded by txKeyQueues.mu
 }
@@ -134,7 +135,7 @@ func (p *txQueueState) waitIn(ctx context.Context, q *txKeyQueue) (*txWaiter, er
 	if len(q.waiting) >= maxTxQueue {
 		return nil, ErrLineFull
 	}
-	t := &txWaiter{number: p.number, patience: p.patience, admitted: make(chan *txBatch, 1), queue: q}
+	t := &txWaiter{number: p.number, patience: p.patience, likely: p.likely, admitted: make(chan *txBatch, 1), queue: q}
 	t.deadline, _ = ctx.Deadline()
 	at, _ := slices.BinarySearchFunc(q.waiting, t.number, waiterOrder)
 	q.waiting = slices.Insert(q.waiting, at, t)

@@ -43,6 +43,7 @@ func (qs *txKeyQueues) serve(ctx context.Context, to routes, q *txKeyQueue) {
 		if batch.merges {
 			locks.acquire(ctx, batch, keys, first || time.Since(lost) < barrierTime)
 		}
+		batch.prefetch(ctx, to, qs.likelyKeys(q))
 		began := time.Now()
 		qs.fill(ctx, q, batch, window)
 		batch.seal()

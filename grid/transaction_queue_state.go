@@ -46,6 +46,7 @@ type txRetryState struct {
 type txRunState struct {
 	batch       *txBatch  // the batch in which it is running, or nil
 	admitted    time.Time // to that batch
+	likely      []txnKey  // what a port has announced that it will read
 	waited      bool      // it has waited in a queue
 	speculative bool      // it has read an uncommitted write
 	validated   bool      // it came as far as the validation of its reads
