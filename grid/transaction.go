@@ -72,6 +72,9 @@ type Tx struct {
 	// port is set in a port's transaction, and prefetched once its likely keys have been read.
 	port       *hosting.PortTxn
 	prefetched map[txnKey]*cluster.Found
+	// steps has the writes of a transaction that runs in steps, and parent is that transaction in each step.
+	steps  *mergedCommit
+	parent *Tx
 	// snapshot is set if the run reads from one, and searchedSnapshot if it has searched there.
 	snapshot         *handle.GridSnapshot
 	searchedSnapshot bool
@@ -187,6 +190,9 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 		defer cancel()
 	}
 	options := hosting.OptionsOf(ctx)
+	if options.Txn != nil && options.Txn.Steps > 0 {
+		f = inSteps(f)
+	}
 	var before error // why the previous attempt failed
 	for wait, state, run := transactionWait, g.newQueueState(ctx), (*Tx).run; ; {
 		tx := &Tx{g: g, ctx: ctx, queueState: txQueueState{txRetryState: state}, retried: before != nil, unversioned: options.Unversioned, port: options.Txn}
@@ -478,6 +484,9 @@ func (tx *Tx) checkLimits() error {
 func (tx *Tx) fetch(x *txEntry, versioned bool) error {
 	if tx.local() {
 		return tx.fetchLocal(x)
+	}
+	if tx.parent != nil {
+		return tx.fetchFromParent(x)
 	}
 	if tx.snapshot != nil {
 		return tx.failed(tx.fetchFromSnapshot(x))

@@ -43,6 +43,9 @@ func (tx *Tx) commit(writes bool) error {
 // parts returns the operations of the commit by partition, and the partition of
 // the first write, -1 if there is none.
 func (tx *Tx) parts(writes bool) (parts map[space.PartitionID]*cluster.TxnPart, home int) {
+	if writes && tx.steps != nil {
+		return tx.partsOfSteps()
+	}
 	parts, home = map[space.PartitionID]*cluster.TxnPart{}, -1
 	label := hosting.OptionsOf(tx.ctx).Labeler
 	add := func(p space.PartitionID, op space.Op) {

@@ -30,10 +30,10 @@ func newMergedCommit() *mergedCommit {
 	return &mergedCommit{parts: map[space.PartitionID]*mergedPart{}, steps: map[txnKey]int{}}
 }
 
-// add appends the parts of the transaction with the given number. They have only checks, writes, takes and
-// operations on structures.
+// add appends the parts of the transaction with the given number. They have only checks, writes, takes,
+// operations on structures and OpStep.
 func (m *mergedCommit) add(number int, parts []*cluster.TxnPart) {
-	for _, p := range parts {
+	for p := range splitAtSteps(parts) {
 		part := m.parts[p.Partition]
 		if part == nil {
 			part = &mergedPart{step: 1}

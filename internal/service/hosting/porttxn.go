@@ -34,6 +34,12 @@ type PortTxn struct {
 	Likely [][]byte
 	Space  space.ID
 
+	// Steps, if not 0, makes it a sequence of up to that many transactions that share one commit. Each attempt
+	// calls the function once for each, with its number in Step, on the writes of those before it. The sequence
+	// ends early if the commit is full, or before a later step that returns an error, whose writes are discarded.
+	// An error of the first step is that of the whole. It needs space.LevelStructures.
+	Steps, Step int
+
 	// On a leader, Receivers counts the subscribers of a channel.
 	Receivers func(to pubsub.Topic) (int, error)
 	// There, the port's handler sets these for the commit: the user whose rights it needs, and the
