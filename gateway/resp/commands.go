@@ -55,7 +55,7 @@ type CommandsConfig struct {
 // they are staged in a shared batch, and the replies are written in order after the batch has run.
 // A multi-step command, such as RENAME, flushes the batch and then runs standalone. Within a
 // pipeline, operations on the same key take effect in the order sent, and operations on different
-// keys may take effect in any order.
+// keys may take effect in any order. The scripts and MULTI blocks of a pipeline share commits.
 //
 // A transaction is atomic, whichever keys it uses. Outside a transaction, MSET and DEL are atomic
 // within each partition, but see [CommandsConfig.AtomicMSET]. A command whose outcome is unknown
@@ -214,12 +214,18 @@ func (h *Commands) Serve(ctx context.Context, s *Session, commands []Command) {
 	cs.labels.events = h.feed.events().on()
 	began := time.Since(h.started) // reads one clock; time.Now reads two
 	defer func() { cs.counts.end(&h.meters, time.Since(h.started)-began) }()
-	for _, c := range commands {
+	for i, apartUntil := 0, 0; i < len(commands); {
+		if i >= apartUntil && mayBeginTxn(commands[i]) {
+			answered, apart := cs.shareCommit(commands[i:])
+			i, apartUntil = i+answered, i+apart
+			continue
+		}
 		cs.counts.begin()
-		cs.dispatch(c)
+		cs.dispatch(commands[i])
 		if cs.counts.dispatched(); s.Closing() {
 			return
 		}
+		i++
 	}
 	cs.flush()
 	cs.releaseBuffer()

@@ -44,7 +44,9 @@ type connState struct {
 	overlay *txnOverlay
 	// forwarded is the script that this connState runs for another port, as the leader of its keys.
 	forwarded *script
-	pending   []pendingReply
+	// followsUncommitted says that the running transaction shares its commit with earlier ones of the pipeline.
+	followsUncommitted bool
+	pending            []pendingReply
 	// emptied lists hashes that lost their last field and must be removed.
 	emptied []emptiedHash
 	// spaces caches the space ID and mode of each database, for one version of the cluster state.

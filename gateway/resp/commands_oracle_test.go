@@ -329,7 +329,7 @@ func dialTwins(t *testing.T, redis, member, protocol string) twins {
 	return c
 }
 
-// compare sends commands to both as one pipeline. A transaction is a pipeline of its own.
+// compare sends commands to both as one pipeline.
 func (c twins) compare(commands ...[]string) {
 	var pipeline strings.Builder
 	for _, command := range commands {
@@ -351,14 +351,14 @@ func (c twins) compare(commands ...[]string) {
 			c.t.Fatalf("%q: got %v, Redis answers %v\nin %q", command, got, want, commands)
 		}
 	}
-	for _, command := range commands {
+	for at, command := range commands {
 		want, got := readReply(c.t, c.theirs.r), readReply(c.t, c.ours.r)
 		if command[0] != "EXEC" || want.text != got.text {
 			check(command, want, got)
 			continue
 		}
 		for i := range want.elements {
-			check(commands[1+i], want.elements[i], got.elements[i])
+			check(commands[at-len(want.elements)+i], want.elements[i], got.elements[i])
 		}
 	}
 }
@@ -385,8 +385,10 @@ func TestAgainstRedis(t *testing.T) {
 						c.compare([]string{"WATCH", s.key(), s.key()})
 						other.compare([]string{"SET", s.key(), s.value()})
 						fallthrough
-					case 1, 2, 3:
+					case 1, 2:
 						c.compare(s.transaction()...)
+					case 3: // they share a commit
+						c.compare(slices.Concat(s.transaction(), s.commands(), s.transaction(), s.transaction())...)
 					case 4:
 						// Redis counts a key that has expired until a client accesses it.
 						other.compare(append([]string{"EXISTS"}, s.keys()...), []string{"KEYS", s.of("*", "*[0-2]")}, []string{"DBSIZE"})

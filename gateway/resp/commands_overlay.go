@@ -390,14 +390,9 @@ func (o crossPartitionTxn) write(c *entryCopy, e grid.Entry, kept bool) error {
 	return o.tx.Write(c.name, e)
 }
 
+// take deletes the entry, as a plain DEL does. A take would return it in the reply to the commit, whose size is limited.
 func (o crossPartitionTxn) take(c *entryCopy) error {
-	_, err := o.tx.Take(c.name, c.key)
-	if errors.Is(err, grid.ErrWrongKind) { // a structure
-		_, err = o.tx.Delete(c.name, c.key)
-	}
-	if isNotFound(err) {
-		return nil
-	}
+	_, err := o.tx.Delete(c.name, c.key)
 	return err
 }
 
@@ -407,15 +402,24 @@ type singlePartitionTxn struct {
 	cs     *connState
 	commit *grid.Batch
 	writes int
+	// ahead has the reads of the likely keys of port, and prefetched their indexes.
+	port       *hosting.PortTxn
+	ahead      *grid.Batch
+	prefetched map[entryKey]int
 }
 
 func (o *singlePartitionTxn) read(c *entryCopy) (e grid.Entry, ok bool, err error) {
 	if o.commit.Len() >= space.MaxOps {
 		return e, false, errTxnKeyLimit
 	}
-	b := o.cs.commands.grid.NewBatch()
-	at := b.Get(c.space, c.key)
-	o.cs.run(b)
+	o.prefetch()
+	b := o.ahead
+	at, known := o.prefetched[entryKey{c.space, string(c.key)}]
+	if !known {
+		b = o.cs.commands.grid.NewBatch()
+		at = b.Get(c.space, c.key)
+		o.cs.run(b)
+	}
 	found, err := b.Entry(at)
 	if err != nil && !isNotFound(err) {
 		return e, false, err

@@ -2,6 +2,7 @@ package resp
 
 import (
 	"cmp"
+	"context"
 	"errors"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -35,9 +36,23 @@ func (x *txnReplies) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
+// size returns the bytes of the replies and messages.
+func (x *txnReplies) size() int {
+	n := len(x.encoded)
+	for _, m := range x.messages {
+		n += len(m.Payload)
+	}
+	return n
+}
+
 // execOnOverlay runs a transaction on an overlay and writes the reply to EXEC.
 func (cs *connState) execOnOverlay(commands []Command, watches []watchedKey) {
 	x, err := cs.commit(commands, watches)
+	cs.replyExec(commands, x, err)
+}
+
+// replyExec writes the reply to EXEC, and runs the local commands of a transaction that has committed.
+func (cs *connState) replyExec(commands []Command, x *txnReplies, err error) {
 	if err != nil {
 		cs.replyTxnError(err)
 		return
@@ -124,13 +139,14 @@ func (cs *connState) afterCommit(x *txnReplies) {
 // commitInPartition commits with one atomic command, which is cheaper than a transaction of the grid.
 // It is purely optimistic, so after a few conflicts such a transaction takes over, and waits for its turn.
 func (cs *connState) commitInPartition(commands []Command, watches []watchedKey) (x *txnReplies, err error) {
+	port := cs.portTxn(commands, watches)
 	for try := range execTries {
 		if try == optimisticTries {
 			if x, err = cs.commitAcross(commands, watches); !errors.Is(err, space.ErrTooLarge) {
 				break
 			}
 		}
-		part := &singlePartitionTxn{cs: cs, commit: cs.commands.grid.NewAtomicBatch()}
+		part := &singlePartitionTxn{cs: cs, commit: cs.commands.grid.NewAtomicBatch(), port: port}
 		if x, err = cs.buildOverlay(part, commands, watches); err == nil {
 			err = part.runCommit()
 		}
@@ -146,11 +162,7 @@ func (cs *connState) commitInPartition(commands []Command, watches []watchedKey)
 
 // commitAcross commits with a transaction of the grid, which may use any keys.
 func (cs *connState) commitAcross(commands []Command, watches []watchedKey) (x *txnReplies, err error) {
-	options := hosting.Options{Txn: cs.portTxn(commands), Unversioned: len(watches) == 0}
-	if cs.labelsWrites() {
-		options.Labeler = cs.overlayLabel
-	}
-	err = cs.commands.grid.Transact(hosting.WithOptions(cs.ctx, options), func(tx *grid.Tx) (err error) {
+	err = cs.commands.grid.Transact(cs.txnContext(cs.portTxn(commands, watches), len(watches) == 0), func(tx *grid.Tx) (err error) {
 		x, err = cs.buildOverlay(crossPartitionTxn{tx}, commands, watches)
 		return err
 	})
@@ -161,6 +173,15 @@ func (cs *connState) commitAcross(commands []Command, watches []watchedKey) (x *
 		err = &space.Error{Code: e.Code, Detail: e.Detail, Hint: "split it; nothing was changed"}
 	}
 	return x, err
+}
+
+// txnContext returns the context for a transaction of the grid.
+func (cs *connState) txnContext(port *hosting.PortTxn, unversioned bool) context.Context {
+	options := hosting.Options{Txn: port, Unversioned: unversioned}
+	if cs.labelsWrites() {
+		options.Labeler = cs.overlayLabel
+	}
+	return hosting.WithOptions(cs.ctx, options)
 }
 
 // buildOverlay makes one attempt: it runs the commands on a new overlay and passes the resulting

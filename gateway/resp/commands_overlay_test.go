@@ -160,7 +160,7 @@ func TestExecBeyondTheBounds(t *testing.T) {
 	for i := range hosting.MaxPortTxnKeys + 1 {
 		many = append(many, strconv.Itoa(i), "v")
 	}
-	if reply, err := p.transaction(many); err != nil || !strings.HasPrefix(reply, "-ERR a transaction on more than 16384 keys (split it") {
+	if reply, err := p.transaction(many); err != nil || !strings.HasPrefix(reply, "-ERR a transaction on more than 131072 keys (split it") {
 		t.Errorf("%.100s, %v", reply, err)
 	}
 	p.check(t, "0", "DBSIZE")

@@ -5,8 +5,6 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/network/access"
-	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 // EVAL and SCRIPT.
@@ -17,9 +15,6 @@ import (
 
 // scripting is the group of EVAL and SCRIPT.
 const scripting Group = "scripting"
-
-// maxPrefetch limits the declared keys that are read in advance.
-const maxPrefetch = 256
 
 const textNoScript = "NOSCRIPT No matching script. Please use EVAL."
 
@@ -78,33 +73,6 @@ func (cs *connState) hasScript(commands []Command) bool {
 		}
 	}
 	return false
-}
-
-// portTxn describes a transaction to the grid. It will probably read the keys of its scripts.
-func (cs *connState) portTxn(commands []Command) *hosting.PortTxn {
-	t, db := &hosting.PortTxn{}, cs.session.DB()
-	for _, c := range commands {
-		if spec, _ := cs.commands.table.Resolve(c); !spec.isEval() {
-			continue
-		}
-		keys, _, _ := splitEval(c)
-		for _, key := range keys {
-			if len(t.Likely) < maxPrefetch && checkKey(key) == nil && cs.mayRead(db, key) {
-				t.Likely = append(t.Likely, key)
-			}
-		}
-	}
-	if len(t.Likely) > 0 {
-		var err error
-		if t.Space, err = cs.spaceOf(db); err != nil {
-			t.Likely = nil // the script meets the same error
-		}
-	}
-	return t
-}
-
-func (cs *connState) mayRead(db int, key []byte) bool {
-	return cs.login.who == nil || cs.login.who.May(access.Need{Right: access.Read, Name: databaseName(db), Key: key}) == nil
 }
 
 func evalOnOverlay(cs *connState, c Command) {

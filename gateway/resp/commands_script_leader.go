@@ -25,7 +25,8 @@ import (
 // therefore produces all errors about limits and rights.
 
 const (
-	// leaderScriptSteps limits a run on a leader to some tens of milliseconds, since others wait behind it.
+	// leaderScriptSteps limits a run on a leader, or behind others in a shared commit, to some tens of milliseconds,
+	// since others wait for it.
 	leaderScriptSteps = 2_000_000
 	// maxForwardedBytes limits the command that is forwarded.
 	maxForwardedBytes = 256 << 10

@@ -63,7 +63,7 @@ func (cs *connState) runScript(s *script, keys, args [][]byte, readOnly bool) {
 	r.globals.Set(lua.String("ARGV"), listOf(args))
 	db := cs.session.DB()
 	config := lua.Config{Limits: lua.Limits{Steps: scriptSteps, Bytes: scriptBytes}, Globals: r.globals, Seed: rand.Int32()}
-	if cs.forwarded != nil {
+	if cs.forwarded != nil || cs.followsUncommitted {
 		config.Limits.Steps = leaderScriptSteps
 	}
 	err := s.program.Run(config, r.reply)
@@ -179,6 +179,9 @@ func (r *scriptRunner) call(s *lua.State, args []lua.Value) (reply lua.Value, fa
 	}
 	if refusal != "" {
 		return newRecord(s, fieldError, lua.String(refusal)), true
+	}
+	if cs.followsUncommitted && !spec.usesKeys() && !spec.isStateless() {
+		s.Abort(errEndsSharedCommit) // a command such as KEYS would miss the writes of the earlier transactions
 	}
 	if time.Since(r.started)-cs.overlay.waited >= r.cs.commands.scriptTimeout {
 		s.Abort(errScriptTime)

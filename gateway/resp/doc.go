@@ -39,7 +39,7 @@
 //
 //   - MULTI, MSETNX, RENAME and COPY accept keys from any slots and are atomic. MSET, DEL and other
 //     multi-key commands also accept any keys, but are atomic across partitions only inside MULTI.
-//     A transaction that spans partitions has at most 16,384 keys and 16 MiB.
+//     A transaction that spans partitions has at most 131,072 keys and 16 MiB.
 //   - FLUSHDB, FLUSHALL and SPACE.* cannot be queued in MULTI or called by a script.
 //   - A script is a transaction. It may use any keys, and has limits on steps and memory.
 //   - A watched key that was absent and is absent again counts as unchanged. A key that was written

@@ -15,9 +15,10 @@ import (
 // transaction has read.
 const KeepLease time.Duration = math.MinInt64
 
-// The limits of a port's transaction. Its share in one partition must also fit into one command.
+// The limits of a port's transaction. Its share in one partition must also fit into one command, where a key
+// usually takes a check and a write.
 const (
-	MaxPortTxnKeys  = 16384
+	MaxPortTxnKeys  = space.MaxCommitOps / 2
 	MaxPortTxnBytes = 16 << 20
 )
 
