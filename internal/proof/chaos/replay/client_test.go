@@ -24,18 +24,32 @@ type client struct {
 	start  time.Time // of the round
 }
 
-// perform sends a request and records its replies and times. It returns an error if the connection broke.
-func (c *client) perform(q *request) error {
-	q.member, q.call = c.member, time.Since(c.start)
-	defer func() { q.end = time.Since(c.start) }()
-	if q.kind == watched {
+// perform sends requests as one pipeline, and records their replies and times. It returns an error if the connection broke.
+func (c *client) perform(requests ...*request) error {
+	call := time.Since(c.start)
+	if q := requests[0]; q.kind == watched {
 		replies, err := c.send([]string{"WATCH", q.guard.keys[0]}, q.guard.args)
 		if q.guard.got = replies[1]; err != nil || replies[0].failed() || outcomeOf(replies[1]) != done {
 			q.kind = multi
 			c.send([]string{"UNWATCH"})
 		}
 	}
-	replies, err := c.send(q.encode()...)
+	var lines [][]string
+	starts := []int{0}
+	for _, q := range requests {
+		lines = append(lines, q.encode()...)
+		starts = append(starts, len(lines))
+	}
+	replies, err := c.send(lines...)
+	end := time.Since(c.start)
+	for i, q := range requests {
+		q.member, q.call, q.end = c.member, call, end
+		q.record(replies[starts[i]:starts[i+1]])
+	}
+	return err
+}
+
+func (q *request) record(replies []reply) {
 	if q.kind.atomic() {
 		q.got = replies[len(replies)-1]
 		replies = q.got.items
@@ -43,7 +57,6 @@ func (c *client) perform(q *request) error {
 	for i := range min(len(replies), len(q.commands)) {
 		q.commands[i].got = replies[i]
 	}
-	return err
 }
 
 func (q *request) encode() (lines [][]string) {

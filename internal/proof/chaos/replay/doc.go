@@ -3,7 +3,7 @@
 //
 // A run consists of short rounds, each on keys of its own. In a round, one client fills the keys, clients
 // on all members send drawn commands, pipelines, transactions and scripts at once, and one client reads
-// every key. The commands are drawn from testdata/forms.txt.
+// every key. Some pipelines have several transactions and scripts. The commands are drawn from testdata/forms.txt.
 //
 // The record of a round is divided into steps, which are the units that the manual calls atomic. The
 // round passes if its steps have a serial order that respects real time and the order of pipelines, and in

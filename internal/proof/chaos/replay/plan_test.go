@@ -52,6 +52,9 @@ type request struct {
 	logEntry string  // what it appends to the log, if anything
 	alone    bool    // no other client is active
 	beyond   bool    // it may exceed a documented limit of transactions
+	// pipelined means that it is sent together with the request before it, which is then previous.
+	pipelined bool
+	previous  *request
 
 	member    int
 	call, end time.Duration // since the start of the round
@@ -237,7 +240,32 @@ func (d *drawer) requests(n int, kinds []requestKind, forms []form, alone bool) 
 		}
 		list = append(list, q)
 	}
+	if r.level >= space.LevelAtomic && r.db != eventual {
+		d.pipelineSome(list)
+	}
 	return list
+}
+
+// pipelineSome joins requests into pipelines that have transactions and scripts, which then share commits. Plain
+// requests are never joined to each other, because they have no order between partitions.
+func (d *drawer) pipelineSome(list []*request) {
+	for i := 1; i < len(list); i++ {
+		q, previous := list[i], list[i-1]
+		q.pipelined = q.kind != watched && previous.kind != watched && (q.kind.atomic() || previous.kind.atomic()) && d.IntN(2) == 0
+	}
+}
+
+// pipelines divides requests into those that are sent together.
+func pipelines(requests []*request) (all [][]*request) {
+	for i, q := range requests {
+		if i == 0 || !q.pipelined {
+			all = append(all, nil)
+		} else {
+			q.previous = requests[i-1]
+		}
+		all[len(all)-1] = append(all[len(all)-1], q)
+	}
+	return all
 }
 
 func (d *drawer) addCommands(q *request, n int, forms []form) {

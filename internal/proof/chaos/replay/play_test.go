@@ -24,13 +24,13 @@ func (s *stage) play(r *round, midway func()) {
 	var writersDone atomic.Bool
 	work := func(c *client, requests []*request, after func()) {
 		defer c.Close()
-		for _, q := range requests {
-			err := c.perform(q)
+		for _, together := range pipelines(requests) {
+			err := c.perform(together...)
 			if err != nil && !r.faults {
-				s.t.Errorf("%v: the connection broke in a %s: %v", r, q.kind, err)
+				s.t.Errorf("%v: the connection broke in a %s: %v", r, together[0].kind, err)
 			}
 			sentMu.Lock()
-			r.sent = append(r.sent, q)
+			r.sent = append(r.sent, together...)
 			sentMu.Unlock()
 			if after(); err != nil || writersDone.Load() {
 				return

@@ -17,12 +17,13 @@ const reduceTime = 10 * time.Second
 func (s *stage) reduce(r *round, m *model) (report string) {
 	requests := append([]*request{r.fill}, slices.Concat(r.writers...)...)
 	type place struct{ request, command int }
+	followsDirectly := func(i int, places []place) bool { return i > 0 && places[i-1].request == places[i].request-1 }
 	fails := func(places []place) bool {
 		var list []*request
 		for i, p := range places {
 			q := requests[p.request]
 			if i == 0 || places[i-1].request != p.request {
-				list = append(list, &request{kind: q.kind, guard: q.guard, declared: q.declared, alone: true})
+				list = append(list, &request{kind: q.kind, guard: q.guard, declared: q.declared, pipelined: q.pipelined && followsDirectly(i, places), alone: true})
 			}
 			c, last := q.commands[p.command], list[len(list)-1]
 			c.got = reply{}

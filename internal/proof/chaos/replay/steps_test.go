@@ -76,6 +76,7 @@ func newHistory(r *round) (*history, error) {
 			return h, fmt.Errorf("%w: %v\n%s", err, q.got, describe(q, q.commands))
 		}
 	}
+	h.orderPipelines()
 	previous := -1
 	for i, entry := range log {
 		n := slices.IndexFunc(h.steps, func(s *step) bool { return s.request.logEntry == entry })
@@ -90,6 +91,19 @@ func newHistory(r *round) (*history, error) {
 		previous = n
 	}
 	return h, nil
+}
+
+// orderPipelines puts the steps of a request after those of the requests that were sent before it in one pipeline.
+func (h *history) orderPipelines() {
+	for n, s := range h.steps {
+		for q := s.request.previous; q != nil; q = q.previous {
+			for i, e := range h.steps[:n] {
+				if e.request == q && e.end != never {
+					s.after = append(s.after, i)
+				}
+			}
+		}
+	}
 }
 
 func (h *history) add(q *request, o outcome, commands ...command) *step {
