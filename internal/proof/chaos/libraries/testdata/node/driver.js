@@ -93,6 +93,22 @@ async function bullmq() {
   await worker.close();
   await queue.obliterate();
   assert.equal(await queue.getCompletedCount(), 0);
+  for (const name of ["large", "{large}"]) await removeManyJobs(new Queue(name, options));
+}
+
+// drain and clean remove all jobs with one script, and obliterate a thousand with each.
+async function removeManyJobs(queue) {
+  const jobs = Array.from({ length: 10000 }, (_, n) => ({ name: "report", data: { n } }));
+  for (const remove of [() => queue.drain(), () => queue.clean(0, 0, "wait"), () => queue.obliterate()]) {
+    for (let n = 0; n < jobs.length; n += 1000) await queue.addBulk(jobs.slice(n, n + 1000));
+    assert.equal(await queue.getWaitingCount(), jobs.length);
+    const began = Date.now();
+    // The error of a script quotes all of its source.
+    await remove().catch((error) => assert.fail(`${queue.name}: ${remove}: ${error.message}`));
+    console.log(`${queue.name}: ${remove} took ${Date.now() - began} ms`);
+    assert.equal(await queue.getWaitingCount(), 0);
+  }
+  await queue.close();
 }
 
 const drivers = { redlock, "rate-limiter-flexible": rateLimiter, "socket.io": socketIO, bullmq };
