@@ -205,3 +205,21 @@ func TestPipelinesOutliveALeader(t *testing.T) {
 		}
 	}, smallGrid, slow)
 }
+
+// BenchmarkPipelinedScripts times a pipeline of 16 calls of a limiter on one member.
+func BenchmarkPipelinedScripts(b *testing.B) {
+	const scripts = 16
+	_, address := startCommands(b, CommandsConfig{})
+	p, pipeline := dialPeer(b, address), []byte(strings.Repeat(limiter+"a\r\n", scripts))
+	b.ReportAllocs()
+	for b.Loop() {
+		if _, err := p.Write(pipeline); err != nil {
+			b.Fatal(err)
+		}
+		for range scripts {
+			if reply, err := showReply(p.r); err != nil || reply[0] == '-' {
+				b.Fatal(reply, err)
+			}
+		}
+	}
+}
