@@ -15,9 +15,10 @@ import (
 // transaction has read.
 const KeepLease time.Duration = math.MinInt64
 
-// The limits of a port's transaction. Its share in one partition must also fit into one command.
+// The limits of a port's transaction. Its share in one partition must also fit into one command, where a key
+// usually takes a check and a write.
 const (
-	MaxPortTxnKeys  = 16384
+	MaxPortTxnKeys  = space.MaxCommitOps / 2
 	MaxPortTxnBytes = 16 << 20
 )
 
@@ -33,6 +34,12 @@ type PortTxn struct {
 	// and validated only if it does read them.
 	Likely [][]byte
 	Space  space.ID
+
+	// Steps, if not 0, makes it a sequence of up to that many transactions that share one commit. Each attempt
+	// calls the function once for each, with its number in Step, on the writes of those before it. The sequence
+	// ends early if the commit is full, or before a later step that returns an error, whose writes are discarded.
+	// An error of the first step is that of the whole. It needs space.LevelStructures.
+	Steps, Step int
 
 	// On a leader, Receivers counts the subscribers of a channel.
 	Receivers func(to pubsub.Topic) (int, error)
