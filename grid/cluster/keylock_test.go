@@ -39,15 +39,18 @@ func (h commitHook) Submit(ctx context.Context, g GroupID, subs []Submission) []
 	return submit()
 }
 
+// hookedRouter returns a router that uses two-phase commit.
 func hookedRouter(n *localNode, commit func(submit func() []Outcome) []Outcome) *Router {
-	return NewRouter(RouterConfig{Topology: topology{&n.controlPlane}, Self: n.name, Local: commitHook{n, commit}})
+	return routerAt(n, space.LevelOnePhase-1, commitHook{n, commit})
 }
 
 // An advisory lock lets its owner commit, aborts other transactions and makes plain writes wait, for no
 // longer than its lease.
 func TestAnAdvisoryLockOrdersWriters(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := alone(t, NodeConfig{Partitions: 4}).Router()
+	inBothProtocols(t, func(t *testing.T, level space.Level) {
+		n := alone(t, NodeConfig{Partitions: 4})
+		r := routerAt(n, level, n)
+		defer r.Close()
 		id, keys := defaultSpace(t, r), keysApart(r, 2)
 		a, b := partOf(r, writeOp(id, keys[0], "1")), partOf(r, writeOp(id, keys[1], "1"))
 		lockKey(t, r, id, keys[0], 1)
@@ -72,17 +75,17 @@ func TestAnAdvisoryLockOrdersWriters(t *testing.T) {
 
 // The retry of a commit that has taken effect gets its reply, although another has locked the key since.
 func TestARetriedCommitIsNotAbortedByALock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBothProtocols(t, func(t *testing.T, level space.Level) {
 		n := alone(t, NodeConfig{Partitions: 4})
 		id, keys, lost := defaultSpace(t, n.Router()), keysApart(n.Router(), 2), false
-		r := hookedRouter(n, func(submit func() []Outcome) []Outcome {
+		r := routerAt(n, level, commitHook{n, func(submit func() []Outcome) []Outcome {
 			outs := submit()
 			if !lost {
 				lost, outs[0] = true, Outcome{Err: ErrIndeterminate}
 				lockKey(t, n.Router(), id, keys[0], 1)
 			}
 			return outs
-		})
+		}})
 		defer r.Close()
 		err := r.Transact(t.Context(), []*TxnPart{partOf(r, writeOp(id, keys[0], "1")), partOf(r, writeOp(id, keys[1], "1"))})
 		if got, _ := read(t, r, id, keys[1]); err != nil || got != "1" {

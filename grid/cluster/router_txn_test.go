@@ -39,9 +39,10 @@ func writeOp(id space.ID, key, value string) space.Op {
 // TestTransactIsAllOrNothing: over several partitions it takes effect everywhere,
 // or, when an operation is refused, nowhere; and it leaves no lock.
 func TestTransactIsAllOrNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBothProtocols(t, func(t *testing.T, level space.Level) {
 		n := alone(t, NodeConfig{Partitions: 4})
-		r := n.Router()
+		r := routerAt(n, level, n)
+		defer r.Close()
 		id := defaultSpace(t, r)
 		keys := keysApart(r, 3)
 		take := func(key string) space.Op {
@@ -455,10 +456,10 @@ func (d deaf) Submit(ctx context.Context, g GroupID, subs []Submission) []Outcom
 // decided neither commits nor gives up, and says so; its status tells. It goes on to ask,
 // so that the keys are not locked until TxnTime is over.
 func TestLostDecisionIsUnknown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBothProtocols(t, func(t *testing.T, level space.Level) {
 		n := alone(t, NodeConfig{Partitions: 4})
 		id := defaultSpace(t, n.Router())
-		r := NewRouter(RouterConfig{Topology: topology{&n.controlPlane}, Self: n.name, Local: deaf{n, time.Now().Add(2 * time.Second)}})
+		r := routerAt(n, level, deaf{n, time.Now().Add(2 * time.Second)})
 		defer r.Close()
 		keys := keysApart(r, 2)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -36,6 +36,7 @@ func FuzzCommand(f *testing.F) {
 	}
 	for _, c := range []space.Command{
 		prepareOps(1, put("a", "2"), space.Op{Code: space.OpCheckMatch, Space: 2, Template: encode(map[string]any{"a": int64(1)}), Match: 1}),
+		onePhase(1, []space.TxnID{txn(2)}, []space.Op{put("a", "2")}, []space.Op{put("b", "2")}),
 		decideTxn(1, true, 90), finishTxn(txn(1), true), settleTxn(txn(1), 5),
 		command(put("a", "2"), contentCheck("a", "2")), space.LevelCommand(space.NewestLevel),
 	} {
