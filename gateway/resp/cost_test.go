@@ -1,0 +1,147 @@
+package resp
+
+import (
+	"context"
+	"errors"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/gridtest"
+	"github.com/spacegrid/spacegrid/processingunit"
+)
+
+// requestKind is a request, and the most that it may cost with three members, one group and no contention.
+type requestKind struct {
+	name string
+	send func(*costClient)
+	// The round trips between members, if the request enters at the leader and at a follower.
+	atLeader, atFollower float64
+	entries              float64 // of the log
+	allocations          float64 // in a grid of one member, including those of the test's client
+}
+
+// costClient is the ways into a grid through one member.
+type costClient struct {
+	t    *testing.T
+	g    *grid.Grid
+	port *portClient
+}
+
+func (c *costClient) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// sell reads and writes the stock, and writes an order in another partition or the same.
+func sell(tx *grid.Tx, order string) error {
+	if _, err := tx.Read("default", []byte("stock")); err != nil && !errors.Is(err, grid.ErrNotFound) {
+		return err
+	}
+	return errors.Join(tx.Write("default", grid.Entry{Key: []byte("stock"), Value: []byte("1")}), tx.Write("default", grid.Entry{Key: []byte(order), Value: []byte("1")}))
+}
+
+type saleRequest struct {
+	Item  string `grid:"item,routing"`
+	Order string `grid:"order"`
+}
+
+var (
+	sellInOne  = processingunit.Method[saleRequest, bool]{Unit: "shop", Name: "one"}
+	sellAcross = processingunit.Method[saleRequest, bool]{Unit: "shop", Name: "across"}
+)
+
+func shopUnit() *processingunit.Unit {
+	u := processingunit.New("shop")
+	serve := func(_ context.Context, tx *grid.Tx, r saleRequest) (bool, error) { return true, sell(tx, r.Order) }
+	sellInOne.Handle(u, serve)
+	sellAcross.HandleAcross(u, serve)
+	return u
+}
+
+func requestKinds() []requestKind {
+	redis := func(line string) func(*costClient) {
+		return func(c *costClient) {
+			if replies := c.port.ask(line); strings.Contains(replies, "-") {
+				c.t.Fatalf("%s: %s", line, replies)
+			}
+		}
+	}
+	transact := func(order string) func(*costClient) {
+		return func(c *costClient) {
+			c.must(c.g.Transact(c.t.Context(), func(tx *grid.Tx) error { return sell(tx, order) }))
+		}
+	}
+	call := func(m processingunit.Method[saleRequest, bool], order string) func(*costClient) {
+		return func(c *costClient) {
+			_, err := m.Call(c.t.Context(), c.g, saleRequest{Item: "stock", Order: order})
+			c.must(err)
+		}
+	}
+	const script = `EVAL "return redis.call('set', KEYS[2], redis.call('incr', KEYS[1]))" 2 stock `
+	return []requestKind{
+		{"SET", redis("SET stock 1"), 1, 2, 1, 16},
+		{"GET", redis("GET stock"), 1, 1, 0, 15},
+		{"MULTI in one partition", redis("MULTI;INCR stock;SET {stock}order 1;EXEC"), 1, 2, 1, 125},
+		{"MULTI in two", redis("MULTI;INCR stock;SET order 1;EXEC"), 1, 2, 1, 260},
+		{"a script in one partition", redis(script + "{stock}order"), 1, 2, 1, 275},
+		{"a script in two", redis(script + "order"), 1, 2, 1, 280},
+		{"a pipeline of 16 scripts", redis(repeated(16, script+"order#")), 1, 2, 1, 3300},
+		{"Transact in one partition", transact("{stock}order"), 1, 2, 1, 97},
+		{"Transact in two", transact("order"), 1, 2, 1, 105},
+		{"a handler in one partition", call(sellInOne, "{stock}order"), 1, 2, 1, 100},
+		{"a handler in two", call(sellAcross, "order"), 1, 2, 1, 180},
+	}
+}
+
+// costRuns is the number of requests that a cost is the average of. The grid's own work adds less than costNoise to that.
+const costRuns, costNoise = 40, 0.2
+
+// Every kind of write takes one log entry, and one request if it enters at a follower. That includes a transaction which
+// reads what its predecessor has written.
+func TestRoundTripsAndLogEntries(t *testing.T) {
+	const roundTrip = 2 * time.Millisecond
+	_, slow := slowLinks()
+	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		c.Deploy(shopUnit)
+		leader := c.Leader("stock")
+		for _, member := range []int{leader, (leader + 1) % 3} {
+			client := &costClient{t, c.Member(member), portOf(t, c.Member(member))()}
+			for _, kind := range requestKinds() {
+				kind.send(client) // for handshakes and caches
+				began, before := time.Now(), logEntries(t, c.Member(leader))
+				for range costRuns {
+					kind.send(client)
+				}
+				trips, want := float64(time.Since(began))/float64(costRuns*roundTrip), kind.atFollower
+				entries := float64(logEntries(t, c.Member(leader))-before) / costRuns
+				if member == leader {
+					want = kind.atLeader
+				}
+				if math.Abs(trips-want) > costNoise || math.Abs(entries-kind.entries) > costNoise {
+					t.Errorf("%s: %.2f round trips and %.2f log entries, want %v and %v", kind.name, trips, entries, want, kind.entries)
+				}
+			}
+		}
+	}, slow)
+}
+
+// No kind of request allocates more than its budget. The race detector empties pools, and so gets twice as much.
+func TestAllocations(t *testing.T) {
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		c.Deploy(shopUnit)
+		client := &costClient{t, c.Member(0), portOf(t, c.Member(0))()}
+		for _, kind := range requestKinds() {
+			if testing.Short() {
+				kind.allocations *= 2
+			}
+			if n := testing.AllocsPerRun(costRuns, func() { kind.send(client) }); n > kind.allocations {
+				t.Errorf("%s: %v allocations, want at most %v", kind.name, n, kind.allocations)
+			}
+		}
+	})
+}
