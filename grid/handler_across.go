@@ -8,13 +8,15 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/network/tracing"
 )
 
 // A handler that may use any partition runs in Transact, on the member that leads the partition of its
-// routing key. All callers of a hot key therefore share that member's queue and its batches.
+// routing key, unless a follower has committed it first. All callers of a hot key therefore
+// share that member's queue and its batches.
 //
 // The commit is not one command of that partition, whose session table could recognize a retry. So every
 // call writes a deduplication record in its transaction, as a call with a request id does. Without an id,
@@ -41,6 +43,19 @@ func (h *handlerRegistry) Across(call *cluster.Invocation) bool {
 // InvokeAcross runs such a call, and returns the operations of its response. left is the time until the
 // call's identity expires. The handler runs on a goroutine of its own, so that one which hangs blocks nobody.
 func (h *handlerRegistry) InvokeAcross(ctx context.Context, call *cluster.Invocation, left time.Duration) ([]space.Op, error) {
+	return h.invokeAcross(ctx, call, left, false)
+}
+
+// TryAcross is InvokeAcross on a follower, which leaves a call to the leader after its second conflict. The first
+// may be due to a stale replica.
+func (h *handlerRegistry) TryAcross(ctx context.Context, call *cluster.Invocation, left time.Duration) ([]space.Op, error) {
+	return h.invokeAcross(ctx, call, left, true)
+}
+
+// Hosts reports whether the handler of a call is registered.
+func (h *handlerRegistry) Hosts(call *cluster.Invocation) bool { return h.find(call) != nil }
+
+func (h *handlerRegistry) invokeAcross(ctx context.Context, call *cluster.Invocation, left time.Duration, onFollower bool) ([]space.Op, error) {
 	handler, g := h.find(call), h.grid.Load()
 	if handler == nil || g == nil {
 		return nil, fmt.Errorf("%w: unit %s is being deployed", ErrUnavailable, call.Unit)
@@ -50,7 +65,7 @@ func (h *handlerRegistry) InvokeAcross(ctx context.Context, call *cluster.Invoca
 	if err := g.handle.OpenAnswers(ctx); err != nil {
 		return nil, acrossError(err)
 	}
-	x := &acrossCall{handler: handler, call: call, keep: handler.Remember, answer: make(chan error, 2)}
+	x := &acrossCall{handler: handler, call: call, keep: handler.Remember, onFollower: onFollower, answer: make(chan error, 2)}
 	if x.named = *call; call.ID == "" {
 		x.named.ID, x.keep = fmt.Sprintf("\x00%x.%x", call.Session, call.Sequence), left+recordMargin
 	}
@@ -77,6 +92,8 @@ type acrossCall struct {
 	call    *cluster.Invocation
 	named   cluster.Invocation // the call with the id of its record
 	keep    time.Duration      // the lease of the record
+	// onFollower says that this member does not lead, and rerun that the handler has run twice here.
+	onFollower, rerun bool
 	// answer gets the result of the transaction, and before that the error of a run that is abandoned.
 	answer    chan error
 	abandoned atomic.Bool
@@ -91,6 +108,12 @@ type acrossCall struct {
 func (x *acrossCall) run(tx *Tx) error {
 	if x.abandoned.Load() {
 		return errAbandoned
+	}
+	if x.onFollower && tx.retried {
+		if x.rerun {
+			return rpc.ErrLeaderOnly
+		}
+		x.rerun, tx.queueState.contended = true, nil // the queues are the leader's
 	}
 	tx.call, tx.unversioned = x.call, true
 	key := dedupKey(&x.named, tx.g.Partitions())

@@ -27,7 +27,7 @@ func newHotKeyScheduler(h *groupReplica) *hotkey.Scheduler {
 // invoke runs a handler call and returns the reply of its command. See [hotkey.Scheduler.Invoke].
 func (h *groupReplica) invoke(ctx context.Context, l *leadership, p *hostedPartition, call *Invocation) ([]byte, error) {
 	if invoker := h.n.across(call); invoker != nil {
-		return invokeAcross(withTrace(ctx, call), invoker, l, p, call)
+		return invokeAcross(withTrace(ctx, call), invoker.InvokeAcross, l.now(call.Partition), p, call)
 	}
 	return h.hotKeys.Invoke(ctx, &l.hotKeys, p, call)
 }

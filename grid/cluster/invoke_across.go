@@ -15,7 +15,14 @@ type acrossInvoker interface {
 	// InvokeAcross runs the call and returns its OpRespond operations. left is the time until the call's
 	// identity expires, which is five seconds after the caller's deadline.
 	InvokeAcross(ctx context.Context, call *Invocation, left time.Duration) ([]space.Op, error)
+	// TryAcross is InvokeAcross for a follower. It returns rpc.ErrLeaderOnly instead of queuing for a contended entry.
+	TryAcross(ctx context.Context, call *Invocation, left time.Duration) ([]space.Op, error)
+	// Hosts reports whether the handler of a call, of either kind, is registered.
+	Hosts(call *Invocation) bool
 }
+
+// acrossFunc is InvokeAcross or TryAcross.
+type acrossFunc func(ctx context.Context, call *Invocation, left time.Duration) ([]space.Op, error)
 
 // across returns the invoker of a call whose handler may use any partition, and nil for other calls.
 func (n *localNode) across(call *Invocation) acrossInvoker {
@@ -27,15 +34,15 @@ func (n *localNode) across(call *Invocation) acrossInvoker {
 
 // invokeAcross answers a call as Apply would: it refuses an identity whose earlier attempts cannot be
 // known any more, and turns the response into a reply. The reply has no Seq, since the writes may lie anywhere.
-func invokeAcross(ctx context.Context, invoker acrossInvoker, l *leadership, p *hostedPartition, call *Invocation) ([]byte, error) {
-	reply := space.Reply{Failed: -1, Clock: l.now(call.Partition)}
+func invokeAcross(ctx context.Context, invoke acrossFunc, now space.Time, p *hostedPartition, call *Invocation) ([]byte, error) {
+	reply := space.Reply{Failed: -1, Clock: now}
 	switch left := call.Deadline.Sub(reply.Clock); {
 	case call.History != p.History():
 		reply.Code = space.CodeHistory
 	case left <= 0:
 		reply.Code = space.CodeLate
 	default:
-		ops, err := invoker.InvokeAcross(ctx, call, left)
+		ops, err := invoke(ctx, call, left)
 		if err != nil {
 			return nil, err
 		}

@@ -161,7 +161,9 @@ func (c *meteredService) Explain(ctx context.Context, g GroupID, q Match) (Expla
 func (c *meteredService) Invoke(ctx context.Context, g GroupID, call Invocation) ([]byte, error) {
 	began := time.Now()
 	b, err := c.Service.Invoke(ctx, g, call)
-	c.one(ctx, "invoke", began, space.OK, err)
+	if !errors.Is(err, rpc.ErrLeaderOnly) { // the leader counts that call
+		c.one(ctx, "invoke", began, space.OK, err)
+	}
 	return b, err
 }
 

@@ -563,6 +563,9 @@ func (h *groupReplica) match(ctx context.Context, l *leadership, q *Match, id sp
 }
 
 func (n *localNode) Invoke(ctx context.Context, g GroupID, call Invocation) ([]byte, error) {
+	if g&rpc.OnFollower != 0 {
+		return n.invokeOnFollower(ctx, g&^rpc.OnFollower, &call)
+	}
 	h, l, err := n.leading(g)
 	if err != nil {
 		return nil, err

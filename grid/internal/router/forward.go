@@ -260,6 +260,9 @@ func (x *Forwarder) Explain(ctx context.Context, g control.GroupID, q rpc.Match)
 
 // Invoke implements rpc.Service.
 func (x *Forwarder) Invoke(ctx context.Context, g control.GroupID, call rpc.Invocation) ([]byte, error) {
+	if g&rpc.OnFollower != 0 {
+		return x.Service.Invoke(ctx, g, call)
+	}
 	to, over := ownerGroup(x.Router.State(), g, call.Partition), x.Router.linksFor(call.Partition)
 	return forwardTo(ctx, x, g, to, over, func(ctx context.Context, svc rpc.Service, to control.GroupID) ([]byte, error) {
 		return svc.Invoke(ctx, to, call)

@@ -25,8 +25,8 @@ func (x *pendingInvocation) begin(id commandIdentity, ok bool) bool {
 	return ok
 }
 
-// Invoke runs a unit's handler on the leader of a key's partition, and returns the reply to the
-// command that commits the handler's transaction. It blocks and retries like Do.
+// Invoke runs a unit's handler on a replica of a key's partition, usually its leader, and returns the reply
+// to the command that commits the handler's transaction. It blocks and retries like Do.
 func (r *Router) Invoke(ctx context.Context, unit, handler string, p space.PartitionID, key, body []byte) (space.Reply, error) {
 	return r.InvokeOnce(ctx, "", unit, handler, p, key, body)
 }
@@ -53,7 +53,14 @@ func (r *Router) InvokeOnce(ctx context.Context, id, unit, handler string, p spa
 	load := r.keyLoads.of(key)
 	load.calls.Add(1)
 	defer load.calls.Add(-1)
-	if out, asked := r.invokeBatched(ctx, &x, load); errors.Is(out.Err, rpc.ErrNoLine) {
+	r.followers.inProgress.Add(1)
+	defer r.followers.inProgress.Add(-1)
+	if r.invokeOnFollower(ctx, &x, load) {
+		return x.call.Reply, x.call.Err
+	}
+	if x.call.begun { // the follower's attempt may have taken effect, so the identity must stay
+		r.invokeAlone(ctx, &x, "", nil)
+	} else if out, asked := r.invokeBatched(ctx, &x, load); errors.Is(out.Err, rpc.ErrNoLine) {
 		r.invokeAlone(ctx, &x, "", nil)
 	} else if reason := r.handleInvokeOutcome(&x, out); reason != nil {
 		r.invokeAlone(ctx, &x, asked, reason)

@@ -69,6 +69,7 @@ type Router struct {
 	// per-key queue use up a connection's request slots, and must not block other requests.
 	invocations [invocationLinks]rpc.Links
 	keyLoads    keyLoadTable
+	followers   followerCalls
 	waits       waitPool
 	txns        *Coordinator
 

@@ -39,6 +39,10 @@ func Indeterminate(reason error) error { return fmt.Errorf("%w: %v", ErrIndeterm
 // back off and retry.
 var ErrOverloaded = errors.New("cluster: too many requests are waiting on the member (slow down and repeat)")
 
+// ErrLeaderOnly is a follower's answer to a call of a handler that it leaves to the leader. The call had no effect.
+// It crosses the wire as ErrOverloaded.
+var ErrLeaderOnly = fmt.Errorf("%w: the call needs the leader", ErrOverloaded)
+
 // ErrUnknownHandler is returned when the leader has no such unit or handler.
 var ErrUnknownHandler = errors.New("cluster: no such unit or handler on the leading member (deploy the unit on every member)")
 

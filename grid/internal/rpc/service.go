@@ -66,6 +66,10 @@ type Service interface {
 	Inspect(ctx context.Context, what string) ([]byte, error)
 }
 
+// OnFollower is a flag in the group ID of Invoke. It asks a replica to run the call even if it does not lead. From
+// space.LevelOnePhase on.
+const OnFollower control.GroupID = 1 << 18
+
 // Level is the consistency level of a read.
 type Level uint8
 

@@ -17,6 +17,8 @@
 // wrong guess aborts and is retried. A handler error that produces no command is validated on the
 // leader instead (refusal.go).
 //
+// A follower may run a call too, and leaves it to the leader if it meets contention (follower.go).
+//
 // The package reaches raft and the partitions only through [Leader]. Its tests need a running member,
 // so they are in package cluster (hotkey_test.go, hotkey_batch_test.go).
 package hotkey

@@ -115,7 +115,7 @@ func (sc *Scheduler) invokeAlone(l Leader, p Partition, q *queuedCall, passed bo
 // attempt wins if there is one.
 func (sc *Scheduler) runAlone(l Leader, p Partition, q *queuedCall, passed bool) (rpc.Outcome, retryDecision) {
 	ctx, call, since := q.ctx, q.call, p.Changelog().Last()
-	ops, err := sc.handleAsync(l, p, q)
+	ops, err := sc.runDetached(q, func() ([]space.Op, error) { return sc.handle(l, p, q) })
 	if err != nil {
 		if abandoned, ok := errors.AsType[abandonedError](err); ok {
 			return rpc.Outcome{Err: abandoned.error}, retryDecision{final: true}
@@ -212,13 +212,13 @@ func spentReply() []byte {
 	return r.Append(nil)
 }
 
-// handleAsync runs handle on its own goroutine, so that a handler that hangs blocks neither its
+// runDetached runs a call's handler on its own goroutine, so that one that hangs blocks neither its
 // caller nor the member.
-func (sc *Scheduler) handleAsync(l Leader, p Partition, q *queuedCall) ([]space.Op, error) {
+func (sc *Scheduler) runDetached(q *queuedCall, handle func() ([]space.Op, error)) ([]space.Op, error) {
 	var ops []space.Op
 	go func() {
 		var err error
-		ops, err = sc.handle(l, p, q)
+		ops, err = handle()
 		q.finish(rpc.Outcome{Reply: []byte{}, Err: err})
 	}()
 	select {

@@ -71,6 +71,11 @@ type Reader interface {
 	Validate(ctx context.Context, p Partition, set ReadSet) (ReadSet, error)
 	// ValidateAll does the same for several sets, in place and against one state of p.
 	ValidateAll(ctx context.Context, p Partition, sets []ReadSet) error
+	viewReader
+}
+
+// viewReader is what a [View] reads beside its partition's memory.
+type viewReader interface {
 	// ReadArchived looks up an entry that is not in memory.
 	ReadArchived(ctx context.Context, p Partition, id space.ID, key []byte) (rpc.Found, error)
 	// EnsureDefined gives p the definition of a space if it lacks it.

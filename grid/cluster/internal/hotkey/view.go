@@ -15,7 +15,7 @@ import (
 type View struct {
 	ctx context.Context //nolint:containedctx // of the one run that the view is for
 	sc  *Scheduler
-	l   Leader
+	l   viewReader
 	q   *queuedCall
 	p   Partition
 	// now is the leader's time on the partition's clock. Entries that have expired by then are
