@@ -88,5 +88,5 @@
 // # Limitations
 //
 // Partitioning is visible to the application. Operations on several partitions are atomic only
-// inside [Grid.Transact], which costs two extra round trips.
+// inside [Grid.Transact], which takes two more raft rounds if they are in several groups.
 package grid

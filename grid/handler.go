@@ -12,9 +12,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
-// Handler is application code that runs as one transaction on the leader of a partition, next to
-// its data, like a stored procedure. Package processingunit registers handlers. A Handler must be
-// safe for concurrent use.
+// Handler is application code that runs as one transaction next to its data, like a stored
+// procedure: on the leader of a partition or, in a grid that prefers one group, on any of its replicas.
+// Package processingunit registers handlers. A Handler must be safe for concurrent use.
 //
 // Handlers use optimistic concurrency control. What Serve reads through tx is validated at commit,
 // and its writes commit in the same log record as its response. If something that it read has
@@ -139,7 +139,7 @@ func (h *handlerRegistry) find(call *cluster.Invocation) *hostedHandler {
 	return h.byName[handlerName{call.Unit, call.Handler}]
 }
 
-// Call sends a request to a unit's handler on the leader of the key's partition, and returns the
+// Call sends a request to a unit's handler on a member that holds the key's partition, and returns the
 // response. The handler's transaction takes effect exactly once, even if the request is retried. If
 // the handler rejects the request, the error is a *HandlerError. ErrLineFull means that too many
 // calls are queued for the same entry.

@@ -177,9 +177,10 @@ type txQuery struct {
 //   - ErrTooLarge, if it exceeds a limit such as [MaxTransactionKeys].
 //   - An *[UnknownTransactionError].
 //
-// A transaction in one partition commits with a single command. One that spans several uses
-// two-phase commit, which costs two extra round trips: it is prepared in the other partitions,
-// committed in the partition of its first write, and finished in the others.
+// On a member, f reads that member's replicas, which may be stale like any other read that the commit
+// validates. A transaction whose partitions share a raft group commits with one request and one log entry.
+// Across groups it uses two-phase commit, which takes two more raft rounds: it is prepared in the other
+// partitions, committed in the partition of its first write, and finished in the others.
 func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 	if g.closed.Load() {
 		return ErrClosed

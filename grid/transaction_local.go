@@ -12,7 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// A handler's transaction is local: it reads one partition's memory on the leader, and the member
+// A handler's transaction is local: it reads one partition's memory, usually on the leader, and the member
 // commits it.
 
 // leaderView is the partition as a local transaction sees it. The views of a cluster.Node implement

@@ -1,7 +1,7 @@
 // Package processingunit runs application code next to the data that it works on. A [Unit] declares
 // spaces and these kinds of functions:
 //
-//   - A [Method] handles a request as one transaction on the leader of its partition.
+//   - A [Method] handles a request as one transaction on a member that holds its partition.
 //   - A [Service] or a route of [Unit.HTTP] handles a request on any instance, member or worker.
 //   - [Claim] consumes a space as a job queue. Each entry is a [Job], optionally a saga of [Steps].
 //   - [Every] runs on a schedule, in one process at a time.

@@ -37,9 +37,9 @@ func (m Method[Request, Response]) Handle(u *Unit, serve func(ctx context.Contex
 }
 
 // HandleAcross is Handle for a handler whose transaction may use any partitions, within the limits of
-// grid.Grid.Transact. It still runs on the leader of the request's routing key, takes effect exactly once,
+// grid.Grid.Transact. It still runs on a member that holds its routing key, takes effect exactly once,
 // and works with CallOnce. Route it by its most contended key: the callers of that key then share their
-// commits. Each call costs a deduplication record, and a two-phase commit if it leaves its partition. Its
+// commits. Each call costs a deduplication record, and a two-phase commit if it spans raft groups. Its
 // queries search all partitions.
 func (m Method[Request, Response]) HandleAcross(u *Unit, serve func(ctx context.Context, tx *grid.Tx, request Request) (Response, error)) {
 	m.handle(u, serve, true)
