@@ -84,7 +84,7 @@ func TestPreferOneGroupNeedsItsLevel(t *testing.T) {
 	c.gets(OK, &RaiseLevel{space.LevelOnePhase, c.State().Version})
 	c.wants(3, false)
 	c.gets(CodeInvalid, &SetScale{PreferOneGroup: true, Groups: 2})
-	if c.gets(OK, set) != c.gets(OK, set) {
+	if version := c.gets(OK, set); c.gets(OK, set) != version {
 		t.Error("a repeat changes the state")
 	}
 	c.gets(OK, &SetScale{CopyRate: MinCopyRate})

@@ -129,7 +129,8 @@ func Run(ctx context.Context, c Config) (_ *Result, err error) {
 	if c.Scene != "grow" { // which splits and merges the one group of a new grid; the others need several throughout
 		settings.Groups = scale.Auto
 	}
-	err = inOrder(ctx, r.settled(sc.first), r.set(settings), r.settled(sc.first), r.fill,
+	configure := func(ctx context.Context) error { return inOrder(ctx, r.set(settings), r.settled(sc.first)) }
+	err = inOrder(ctx, r.settled(sc.first), configure, r.fill,
 		func(ctx context.Context) error { return sc.play(r, ctx) }, r.readBack)
 	if err != nil {
 		r.complainf("%v", err)
