@@ -61,10 +61,11 @@ func (tx *Tx) readSettled(x *txEntry) (cluster.Found, error) {
 	return tx.g.router.ReadSettled(tx.ctx, get)
 }
 
-// speculates reports whether the run reads the replicas of its member. A retry asks the leaders, so that a replica
-// which lags cannot starve it. In a batch it need not, because the request for locks has brought the replicas up to date.
+// speculates reports whether the run reads the replicas of its member. A retry asks the leaders, because a search may
+// have contradicted a replica that lags. It need not if a reply has brought the replicas up to date: that to a batch's
+// request for locks, or that to the commit of a port, which does not search.
 func (tx *Tx) speculates() bool {
-	return tx.g.node != nil && (!tx.retried || tx.queueState.batch != nil)
+	return tx.g.node != nil && (!tx.retried || tx.queueState.batch != nil || tx.port != nil)
 }
 
 // readAll reads entries that the commit will validate.
