@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,7 +72,7 @@ func (c ReplicatedConfig) addTo(ctx context.Context, report *Report, others ...t
 		return err
 	}
 	defer func() { err = errors.Join(err, g.Close()) }()
-	report.notef("replicated writes: %s, %d groups; the primary and its backups in the measuring process; callers beside them, over TCP", m.where(), cmp.Or(c.Start.Groups, c.Members))
+	report.notef("replicated writes: %s, %d groups; the primary and its backups in the measuring process; callers beside them, over TCP", m.where(), len(g.Router().State().Groups))
 	for _, callers := range c.Callers {
 		load := c.Load
 		load.Clients = callers

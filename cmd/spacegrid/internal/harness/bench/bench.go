@@ -116,7 +116,7 @@ func replicatedCommand(a *cli.App) *cobra.Command {
 	}
 	f.register(c)
 	c.Flags().IntVar(&cfg.Members, "members", 0, "member processes (default 3)")
-	c.Flags().IntVar(&groups, "groups", 0, "groups that agree on writes (default: one for each member)")
+	c.Flags().IntVar(&groups, "groups", 0, "groups that agree on writes (default: as for spacegrid serve)")
 	c.Flags().IntSliceVar(&cfg.Callers, "callers", nil, "callers at once, each number a cell (default 64,1024)")
 	return c
 }
@@ -144,7 +144,7 @@ func compareCommand(a *cli.App) *cobra.Command {
 	c.Flags().StringSliceVar(&cfg.Parts, "only", nil, "what is compared: all, or some of "+strings.Join(bench.Parts(), ", ")+" (default resp,replicated)")
 	c.Flags().StringSliceVar(&cfg.Parts, "parts", nil, "the same as --only, such as resp, replicated (default both)")
 	c.Flags().StringVar(&cfg.Peers, "peers", "", "the program of bench/peers, built; without it NATS, etcd, Olric and Valkey are left out")
-	c.Flags().IntVar(&groups, "groups", 0, "groups that agree on writes (default: one for each member)")
+	c.Flags().IntVar(&groups, "groups", 0, "groups that agree on writes (default: as for spacegrid serve)")
 	return c
 }
 
