@@ -24,6 +24,10 @@ import (
 // skipped, because they install from package registries.
 const selectEnv = "SPACEGRID_LIBRARIES"
 
+// leastRemovedJobs is how many jobs BullMQ removes at once, unless -libraries.jobs is more. That many took more operations
+// than a commit has below level 13, and need little of the time that a script may take on a busy machine.
+const leastRemovedJobs = 1000
+
 // roundTime limits one use of a library, on a busy machine.
 const roundTime = 3 * time.Minute
 
@@ -111,7 +115,8 @@ func (l library) start(t *testing.T, address string, args ...string) *process.Pr
 	source, dir, err := l.language.paths()
 	must(t, err)
 	script := `cd "$INSTALLED" && ` + l.language.driver + ` "$@"`
-	return start(t, l.name, []string{"SOURCE=" + source, "INSTALLED=" + dir}, append([]string{"sh", "-c", script, "sh", l.name, address}, args...)...)
+	env := []string{"SOURCE=" + source, "INSTALLED=" + dir, "JOBS=" + strconv.Itoa(max(*jobCount, leastRemovedJobs))}
+	return start(t, l.name, env, append([]string{"sh", "-c", script, "sh", l.name, address}, args...)...)
 }
 
 // startServers starts three members and returns their Redis ports. With -libraries.redis it starts

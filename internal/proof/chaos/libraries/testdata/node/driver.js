@@ -98,7 +98,7 @@ async function bullmq() {
 
 // drain and clean remove all jobs with one script, and obliterate a thousand with each.
 async function removeManyJobs(queue) {
-  const jobs = Array.from({ length: 10000 }, (_, n) => ({ name: "report", data: { n } }));
+  const jobs = Array.from({ length: Number(process.env.JOBS) }, (_, n) => ({ name: "report", data: { n } }));
   for (const remove of [() => queue.drain(), () => queue.clean(0, 0, "wait"), () => queue.obliterate()]) {
     for (let n = 0; n < jobs.length; n += 1000) await queue.addBulk(jobs.slice(n, n + 1000));
     assert.equal(await queue.getWaitingCount(), jobs.length);
