@@ -257,7 +257,7 @@ func isRetryable(err error) bool {
 // markRetryable wraps a commit error in a retryableError if it is caused by contention or is
 // transient.
 func (tx *Tx) markRetryable(err error) error {
-	if isContention(err) {
+	if isContention(err) && (tx.port == nil || !outOfMemory(err)) { // a port's client is told, as for a plain write
 		return &retryableError{err}
 	}
 	if errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrClosed) && tx.ctx.Err() == nil {
@@ -271,6 +271,12 @@ func isContention(err error) bool {
 	return err != nil && slices.ContainsFunc([]error{
 		ErrConflict, ErrLocked, space.ErrFull, cluster.ErrTxnTooSlow, &space.Error{Code: space.CodeTrimmed},
 	}, func(other error) bool { return errors.Is(err, other) })
+}
+
+// outOfMemory reports whether a commit was refused by the memory limit of a space. It has waited for room before.
+func outOfMemory(err error) bool {
+	refused, ok := errors.AsType[*space.Error](err)
+	return ok && refused.Code == space.CodeFull && refused.Detail != ""
 }
 
 // TransactionStatus reports whether a transaction was committed. If so, it is applied in every

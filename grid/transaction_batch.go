@@ -269,7 +269,7 @@ func commitTogether(ctx context.Context, to routes, members []*txMember) (commit
 	err := to.Transact(ctx, parts)
 	contended, met := contendedKey(parts)
 	// A refusal is about the writes of one member, and is no answer for the others.
-	refused := len(members) > 1 && err != nil && !isContention(err) && !errors.Is(err, ErrIndeterminate) && !errors.Is(err, ErrUnavailable)
+	refused := len(members) > 1 && err != nil && (!isContention(err) || outOfMemory(err)) && !errors.Is(err, ErrIndeterminate) && !errors.Is(err, ErrUnavailable)
 	suspect = -1
 	if p, at := failedOp(parts); refused && p != nil {
 		suspect = merged.writer(p.Partition, at)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -43,5 +44,28 @@ func TestSpaceReadFindsArchivedEntries(t *testing.T) {
 	}
 	if reply := call("SPACE.DESCRIBE", "ev"); !strings.Contains(reply, `"warning" "the space has a memory limit`) {
 		t.Error(reply)
+	}
+}
+
+// A script or a MULTI that writes to a full space gets OOM as a plain write does, and its neighbours in a pipeline commit.
+func TestTransactionsInAFullSpace(t *testing.T) {
+	g, err := grid.Open(t.Context(), grid.Config{
+		Name: "m1", Dir: t.TempDir(), InMemory: true, Partitions: 4, Tune: func(n *cluster.NodeConfig) { n.HoldBackWait = time.Millisecond },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = g.Close() })
+	p := portOf(t, g)()
+	p.expect(fmt.Sprint("SPACE.CREATE db1 SHAPE any MEMORYLIMIT ", space.LeastMemoryLimit(4), ";SELECT 1"), `.*;\+OK`)
+	const fill = `EVAL "return redis.call('set', KEYS[1], string.rep('v', 200000), 'ex', 999)" 1 {a}`
+	p.expect(fill+"1", `\+OK`) // an entry with a lease stays in memory
+	const oom = `-OOM .*store is behind[^;]*`
+	began := time.Now()
+	p.expect(fill+"2", oom)
+	p.expect("MULTI;SET b 1;SET {a}3 1;EXEC", `.*;`+oom)
+	p.expect(`EVAL "return redis.call('incr', 'b')" 0;`+fill+`4;EVAL "return redis.call('incr', 'b')" 0`, "1;"+oom+";2")
+	if took := time.Since(began); took >= cluster.DefaultTimeout {
+		t.Errorf("they have been retried until their deadline, for %v", took)
 	}
 }

@@ -248,7 +248,7 @@ func (r *scaleReport) planPartitions(weights []control.Weight) {
 		r.notef("partitions move if the groups stay this uneven for %v", unevenTime)
 	}
 	if have == 1 && want > 1 && control.PrefersOneGroup(r.s) {
-		r.notef("the group is about to split: %s", scale.SplitWarning(r.s.Copies))
+		r.notef("the group is about to split: %s", scale.SplitWarning(r.s.Copies, false))
 	}
 	for g := have + 1; g <= want; g++ {
 		r.planf(0, "add group %d", g)
