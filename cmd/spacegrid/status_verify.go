@@ -32,7 +32,7 @@ type comparedPartition struct {
 func (a *app) verify(ctx context.Context, g *grid.Grid) error {
 	all := askAll[[]comparedPartition](ctx, g, "verify")
 	t := &cli.Table{Header: []string{"PARTITION", "GROUP", "LEADER", "SEQ", "RESULT", "DIFFERS"}}
-	equal, partitions, misplaced, differ := 0, 0, uint64(0), false
+	equal, reported, misplaced, differ := map[int]bool{}, map[int]bool{}, uint64(0), false // two leaders may report a partition
 	for i := range all {
 		for _, p := range all[i].Answer {
 			var odd []string
@@ -42,10 +42,10 @@ func (a *app) verify(ctx context.Context, g *grid.Grid) error {
 				}
 			}
 			slices.Sort(odd)
-			partitions++
+			reported[p.Partition] = true
 			misplaced += p.Misplaced
 			if p.Result == "equal" {
-				equal++
+				equal[p.Partition] = true
 				continue
 			}
 			result := p.Result
@@ -56,7 +56,10 @@ func (a *app) verify(ctx context.Context, g *grid.Grid) error {
 			t.Add(p.Partition, p.Group, all[i].Member, p.Seq, result, cmp.Or(strings.Join(odd, " "), "-"))
 		}
 	}
-	a.Notef("the replicas of %d of %d partitions are equal", equal, partitions)
+	a.Notef("the replicas of %d of %d partitions are equal", len(equal), g.Partitions())
+	if missed := g.Partitions() - len(reported); missed > 0 {
+		a.Notef("%d partitions were not compared, because they had no leader or it changed meanwhile: run this again", missed)
+	}
 	if misplaced > 0 {
 		a.noteMisplaced(misplaced)
 	}
