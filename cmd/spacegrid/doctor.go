@@ -140,7 +140,7 @@ func checkGroups(v *overview.View) finding {
 		}
 		f.Says += "spacegrid scale set --groups " + scale.PreferOne
 	case preferOne:
-		f.Says += "; " + scale.SplitWarning(v.Copies)
+		f.Says += "; " + scale.SplitWarning(v.Copies, holdAll)
 		if !holdAll && groups == 1 && len(v.Partitions) > 1 { // the split is yet to come
 			f.Result = foundWarning
 		}

@@ -23,7 +23,7 @@ func TestDoctorRatesGroups(t *testing.T) {
 		level, members, groups int
 		policy, result, says   string
 	}{
-		"new":           {13, 3, 1, "prefer-one", foundOK, "more members than copies (3)"},
+		"new":           {13, 3, 1, "prefer-one", foundOK, "more than 3 members would split"},
 		"upgraded":      {13, 3, 3, "auto", foundWarning, "commit: spacegrid scale set --groups prefer-one"},
 		"not upgraded":  {11, 3, 3, "", foundWarning, "after spacegrid upgrade finish, spacegrid scale set --groups prefer-one"},
 		"merging":       {13, 3, 2, "prefer-one", foundOK, "to be merged"},

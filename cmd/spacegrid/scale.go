@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -126,8 +125,9 @@ func (a *app) showScale(s *scale.Status) error {
 	x := &s.Settings
 	a.Notef("groups %s, moves %s, lost-after %s, grow-after %s, shrink-after %s, copy-rate %s",
 		x.Groups, x.Moves, x.LostAfter, x.GrowAfter, x.ShrinkAfter, humanize.IBytes(uint64(x.CopyRate)))
-	if warning := scale.SplitWarning(s.WantedCopies); x.Groups == scale.PreferOne && !strings.Contains(strings.Join(s.Notes, "\n"), warning) {
-		a.Notef("%s", warning)
+	// A split that is about to happen is among the notes.
+	if holdAll := len(s.Members) <= s.WantedCopies; x.Groups == scale.PreferOne && holdAll == (len(s.Groups) == 1) {
+		a.Notef("%s", scale.SplitWarning(s.WantedCopies, holdAll))
 	}
 	if t := s.Target; t != nil {
 		a.Notef("scaled to %d members: %s-%[1]d and higher are kept out", t.Members, t.Prefix)

@@ -63,8 +63,12 @@ const (
 // KeepOneGroup is the command that keeps one group with any number of members.
 const KeepOneGroup = "spacegrid scale set --groups 1"
 
-// SplitWarning says what members beyond the number of copies cost under PreferOne, and how to avoid it.
-func SplitWarning(copies int) string {
+// SplitWarning says what members beyond the number of copies cost under PreferOne, and how to avoid it. holdAll says
+// that there are no such members yet.
+func SplitWarning(copies int, holdAll bool) string {
+	if holdAll {
+		return fmt.Sprintf("more than %d members would split the group, and transactions across groups are slower", copies)
+	}
 	return fmt.Sprintf("with more members than copies (%d), transactions across groups need two-phase commit, which is slower "+
 		"(%s keeps one group, and leaves the other members without data)", copies, KeepOneGroup)
 }
