@@ -26,7 +26,7 @@ func TestRQRunsEveryJob(t *testing.T) {
 	if i < 0 {
 		t.Skip("SKIPPED: " + selectEnv + " does not select rq")
 	}
-	_, addresses := startServers(t) // three members have three groups by default
+	_, addresses := startServers(t)
 	lines := make(chan string)
 	launch := func(n int, args ...string) {
 		p := libraries[i].start(t, addresses[n%len(addresses)], args...)
