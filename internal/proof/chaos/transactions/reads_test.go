@@ -111,8 +111,9 @@ func readsOfOneMoment(t *testing.T) {
 		}
 		for _, kit := range slices.Repeat(kits, k.readers) {
 			readers.repeat(0, func(ctx context.Context) error {
-				// A kind that has its count goes on slowly, so that it meets every kill.
-				if k.answered.Load() < k.wanted || backoff.Pause(readers.Running(), time.Second) {
+				// A kind that has its count goes on slowly, so that it meets every kill. With one group a plain query is
+				// one short request, and needs many tries to see a part of a transfer.
+				if k.answered.Load() < k.wanted || k == plain && k.wrong.Load() == 0 || backoff.Pause(readers.Running(), time.Second) {
 					k.step(ctx, kit)
 				}
 				return nil
@@ -125,7 +126,7 @@ func readsOfOneMoment(t *testing.T) {
 				return fmt.Errorf("%s has %d answers of %d", k.name, k.answered.Load(), k.wanted)
 			}
 		}
-		if short() && plain.wrong.Load() == 0 {
+		if plain.wrong.Load() == 0 {
 			return errors.New("no plain query has seen a part of a transfer")
 		}
 		if kills.Load() < int64(sized(killsWanted)) {
