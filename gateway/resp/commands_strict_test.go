@@ -298,3 +298,23 @@ func TestRenewalsThatArriveAfterTheExpiry(t *testing.T) {
 		p.expect("SPACE.COUNT db1-collisions", "1")
 	}, smallGrid)
 }
+
+// A lease that a pending write grants runs while the grid has no leader, also in a partition that has no lease yet.
+func TestPendingLeasesRunWithoutALeader(t *testing.T) {
+	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		writer := (c.Leader("anew") + 1) % 3 // a leader would put the writes into its log
+		p := portOf(t, c.Member(writer))()
+		p.ask("SPACE.CREATE db1 MODE eventual")
+		p.expect("SELECT 1;GET anew", `\+OK;nil`)
+		time.Sleep(time.Second)
+		c.Isolate(writer)
+		c.Cut((writer+1)%3, (writer+2)%3)
+		p.expect("SET anew 5 PX 100;SET renewed 7 PX 2000", `\+OK;\+OK`)
+		time.Sleep(time.Second)
+		p.expect("INCR anew;EXPIRE renewed 600", "1;1")
+		time.Sleep(30 * time.Second)
+		c.Heal()
+		time.Sleep(10 * time.Second)
+		portOf(t, c.Member(1))().expect("SELECT 1;MGET anew renewed;TTL renewed", `\+OK;\["1" "7"\];5[56]\d`)
+	}, smallGrid)
+}

@@ -23,10 +23,11 @@ func ClockCommand(skip time.Duration, zero int64) Command {
 func (p *Partition) Zero() int64 { return p.wall - int64(p.wallAt) }
 
 // Leased reports whether any entry has a lease that ends, claimed and locked ones included.
-// Only the goroutine that applies may call it.
+// From LevelOnePhase on, an eventual space always counts: its pending writes may have leases, and
+// their times must not lie before the start of the clock. Only the goroutine that applies may call it.
 func (p *Partition) Leased() bool {
 	for _, sp := range p.spaces.Load().all {
-		if _, _, ok := sp.leases.Min(); ok {
+		if _, _, ok := sp.leases.Min(); ok || sp.def.Mode == Eventual && p.Level() >= LevelOnePhase {
 			return true
 		}
 	}
