@@ -255,7 +255,9 @@ func (b *Batch) Get(id space.ID, key []byte) int {
 		return b.DoIn(p, space.Op{Code: space.OpRead, Space: id, Key: key})
 	}
 	b.steps = append(b.steps, batchStep{lookup: len(b.lookups)})
-	b.lookups = append(b.lookups, cluster.Lookup{Get: cluster.Get{Partition: p, Space: id, Key: key}})
+	b.lookups = append(b.lookups, cluster.Lookup{}) // filled in place, since it is large to copy
+	get := &b.lookups[len(b.lookups)-1].Get
+	get.Partition, get.Space, get.Key = p, id, key
 	return len(b.steps) - 1
 }
 

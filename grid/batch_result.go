@@ -64,6 +64,11 @@ func (b *Batch) Outcome() (failed int, err error) {
 // Entry returns the entry found by the read at an index, or its error. It is Result for reads, with
 // fewer allocations.
 func (b *Batch) Entry(at int) (space.Entry, error) {
+	if s := &b.steps[at]; !b.copies && s.refuse == nil && s.op == 0 && s.local == 0 && b.syncErr.read == nil {
+		if l := &b.lookups[s.lookup]; l.Err == nil && l.Found.Code == space.OK {
+			return l.Found.Entry, nil // a port's GET, which should copy the entry only once
+		}
+	}
 	e, err := b.sharedEntry(at)
 	if b.copies {
 		e.Key, e.Value = typed.CopyPair(e.Key, e.Value)

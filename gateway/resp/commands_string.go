@@ -39,16 +39,17 @@ func stringActions() map[string]commandAction {
 // str returns the string that a read found. If the read failed or found another type, str writes
 // the error reply and done is true.
 func (cs *connState) str(at int) (value []byte, ok, done bool) {
-	e, ok, err := cs.entry(at)
-	switch {
+	switch e, err := cs.batch.Entry(at); {
+	case err == nil && e.Kind == space.KindBytes:
+		return e.Value, true, false
+	case err == nil && isEmptyHash(&e), isNotFound(err):
+		return nil, false, false
 	case err != nil:
 		cs.fail(err)
-		return nil, false, true
-	case ok && e.Kind != space.KindBytes:
+	default:
 		cs.error(textWrongType)
-		return nil, false, true
 	}
-	return e.Value, ok, false
+	return nil, false, true
 }
 
 func stageGet(cs *connState, c Command) { cs.addReply(c, cs.get(c.Args[1]), 1, answerGet) }

@@ -112,10 +112,13 @@ func SlotRange(p PartitionID, count int) (first, last uint16) {
 }
 
 func hashTag(key []byte) []byte {
-	if _, rest, opens := bytes.Cut(key, []byte("{")); opens {
-		if n := bytes.IndexByte(rest, '}'); n > 0 {
-			return rest[:n]
-		}
+	// Every request passes here, and bytes.Cut takes three calls to find one byte.
+	start := bytes.IndexByte(key, '{') + 1
+	if start == 0 {
+		return key
+	}
+	if n := bytes.IndexByte(key[start:], '}'); n > 0 {
+		return key[start : start+n]
 	}
 	return key
 }
