@@ -1,27 +1,21 @@
 package elastic
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
-	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 const (
 	// quota is the part of a processor that each member gets, so that six and their clients fit
-	// on two. It is looked after every quotaEvery.
-	quota      = 0.2
-	quotaEvery = 10 * time.Millisecond
+	// on two.
+	quota = 0.2
 	// So many writers for each member write batches, each to one partition, for writeTime. The
 	// same number for all would measure the time of a round, and not what the members can take.
 	writers    = 128
@@ -54,7 +48,7 @@ func (r *run) saturate(ctx context.Context) (float64, error) {
 	var done atomic.Int64
 	var wg sync.WaitGroup
 	for _, m := range r.running() {
-		wg.Go(func() { stop(limit(limited, m)) })
+		wg.Go(func() { stop(m.Throttle(limited, quota)) })
 	}
 	for range writers * len(r.running()) {
 		wg.Go(func() {
@@ -79,34 +73,4 @@ func (r *run) saturate(ctx context.Context) (float64, error) {
 	wg.Wait()
 	r.result.Requests += int(count)
 	return float64(count) / writeTime.Seconds(), err
-}
-
-// limit freezes a member whenever it has had more than its quota, until ctx ends.
-func limit(ctx context.Context, m *lab.Member) error {
-	began := time.Now()
-	before, err := processorTime(m.PID())
-	unwaited, cancel := context.WithCancel(ctx)
-	cancel()
-	for err == nil && backoff.Pause(ctx, quotaEvery) {
-		var used time.Duration
-		used, err = processorTime(m.PID())
-		if ahead := time.Duration(float64(used-before)/quota) - time.Since(began); err == nil && ahead > 0 {
-			_ = m.Pause(unwaited) // the signal is sent; to see the threads stop would take too long
-			time.Sleep(ahead)
-			err = m.Resume()
-		}
-	}
-	return err
-}
-
-// processorTime returns what a process has used. Linux counts it in hundredths of a second.
-func processorTime(pid int) (time.Duration, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0, err
-	}
-	fields := strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:]))
-	var user, system int64
-	_, err = fmt.Sscan(fields[11]+" "+fields[12], &user, &system)
-	return time.Duration(user+system) * 10 * time.Millisecond, err
 }

@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -19,6 +20,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
+	"github.com/spacegrid/spacegrid/member"
 )
 
 const (
@@ -47,6 +49,11 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == callerCommand {
 		fmt.Fprintln(os.Stderr, runCaller(os.Args[2:]))
 		os.Exit(1)
+	}
+	if len(os.Args) > 1 && os.Args[1] == memberCommand {
+		os.Args = slices.Delete(os.Args, 1, 2)
+		member.Main(busyUnit())
+		return
 	}
 	redis.SetLogger(quietLog{})
 	labtest.Main(m)
