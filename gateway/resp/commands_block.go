@@ -129,7 +129,7 @@ func (cs *connState) await(c Command, keys [][]byte, timeout time.Duration, b bl
 // isPassing reports whether a try has had no effect, and may succeed if it is repeated.
 func isPassing(err error) bool {
 	return !errors.Is(err, grid.ErrIndeterminate) &&
-		(errors.Is(err, grid.ErrUnavailable) || errors.Is(err, grid.ErrLocked) || errors.Is(err, grid.ErrConflict) || errors.Is(err, errTxnConflict))
+		(errors.Is(err, grid.ErrUnavailable) || errors.Is(err, grid.ErrLocked) || errors.Is(err, grid.ErrConflict))
 }
 
 // block waits until a command is done, and otherwise returns why it is not. failed says that its first try has failed.

@@ -79,7 +79,8 @@ func TestResultsBeyondOneReply(t *testing.T) {
 	})
 }
 
-// A MULTI that no command of a partition can carry is refused with one error that names the limit.
+// A MULTI may have more keys than a plain command. One that is too large for its partition is refused with one error
+// that names the limit.
 func TestExecBeyondOneCommand(t *testing.T) {
 	_, address := startCommands(t, CommandsConfig{})
 	p := dialPeer(t, address)
@@ -91,15 +92,12 @@ func TestExecBeyondOneCommand(t *testing.T) {
 		return p.pipeline(t, append(lines, "EXEC")...)()[n+1]
 	}
 	large := strings.Repeat("x", 1_000_000)
-	for limit, got := range map[string]string{
-		"8 MiB": exec(9, func(i int) string { return fmt.Sprintf("SET {t}%d %s", i, large) }),
-		"4096":  exec(5000, func(i int) string { return fmt.Sprintf("SET {t}%d v", i) }),
-	} {
-		if !strings.HasPrefix(got, "-ERR") || !strings.Contains(got, limit) {
-			t.Errorf("past %s: %.200s", limit, got)
-		}
+	if got := exec(9, func(i int) string { return fmt.Sprintf("SET {t}%d %s", i, large) }); !strings.HasPrefix(got, "-ERR") || !strings.Contains(got, "8 MiB") {
+		t.Errorf("past 8 MiB: %.200s", got)
 	}
 	p.check(t, "0", "DBSIZE")
+	exec(5000, func(i int) string { return fmt.Sprintf("SET {t}%d v", i) })
+	p.check(t, "5000", "DBSIZE")
 	if got := exec(5000, func(int) string { return "INCR n" }); !strings.HasSuffix(got, " 4999 5000]") {
 		t.Errorf("many commands on one key: %.200s", got)
 	}

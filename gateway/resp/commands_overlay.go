@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -35,18 +34,13 @@ const (
 var (
 	errWatched       = errors.New("resp: a watched key has changed")
 	errTxnReplyLimit = errors.New("the replies of a transaction have at most 64 MiB together (split it)")
-	errTxnConflict   = errors.New("resp: others have changed what the draft was written from")
-	errTxnKeyLimit   = &space.Error{
-		Code: space.CodeTooLarge, Detail: "a transaction in one partition reads and writes at most " + strconv.Itoa(space.MaxOps) + " keys",
-		Hint: "nothing was changed; split it",
-	}
 )
 
 // txnOverlay holds the uncommitted state of the entries that a transaction touches. It replaces the
 // batch of a connState, and applies each operation immediately.
 type txnOverlay struct {
 	cs      *connState
-	backend txnBackend
+	tx      *grid.Tx // supplies the entries, and collects their changes for the commit
 	scratch *space.Partition
 
 	defs    map[space.ID]*space.Definition
@@ -97,26 +91,14 @@ type opOutcome struct {
 	err    error
 }
 
-// txnBackend supplies an overlay with entries, and collects its changes for the commit.
-type txnBackend interface {
-	// read returns an entry, and makes the commit validate its version. ok is false if the entry is
-	// absent.
-	read(c *entryCopy) (e grid.Entry, ok bool, err error)
-	// write adds a write to the commit. e.Lease counts from the commit. kept means that the entry
-	// keeps its existing lease.
-	write(c *entryCopy, e grid.Entry, kept bool) error
-	// take adds the removal of the entry to the commit, if the entry exists.
-	take(c *entryCopy) error
-}
-
 var _ opBatch = (*txnOverlay)(nil)
 
-func newTxnOverlay(cs *connState, from txnBackend) *txnOverlay {
+func newTxnOverlay(cs *connState, tx *grid.Tx) *txnOverlay {
 	// Only the resulting entries are sent to the grid, so the grid's level does not matter.
 	pages, level := space.New(0, space.History{1}), space.LevelCommand(space.NewestLevel)
 	pages.Apply(overlayClock, &level)
 	return &txnOverlay{
-		cs: cs, backend: from, scratch: pages,
+		cs: cs, tx: tx, scratch: pages,
 		defs: map[space.ID]*space.Definition{}, copies: map[entryKey]*entryCopy{},
 	}
 }
@@ -259,15 +241,19 @@ func (ov *txnOverlay) add(at entryKey, c *entryCopy) {
 	ov.order = append(ov.order, c)
 }
 
-// copy loads an entry from the backend into the overlay.
+// copy loads an entry from the transaction into the overlay.
 func (ov *txnOverlay) copy(at entryKey) (*entryCopy, error) {
 	defer ov.noteWait(time.Now())
 	c := &entryCopy{wasRead: true}
 	ov.add(at, c)
-	var err error
-	if c.found, c.exists, err = ov.backend.read(c); err != nil || !c.exists {
+	found, err := ov.tx.Read(c.name, c.key)
+	switch {
+	case isNotFound(err):
+		return c, nil
+	case err != nil:
 		return c, err
 	}
+	c.found, c.exists = found, true
 	op := space.Op{Code: space.OpWrite, Space: c.space, Key: c.key, Value: c.found.Value, Kind: c.found.Kind, Lease: space.Forever}
 	if op.Value == nil {
 		op.Value = []byte{}
@@ -317,7 +303,7 @@ func (ov *txnOverlay) checkWatch(w watchedKey) error {
 	return nil
 }
 
-// finish passes the overlay's changes to the backend.
+// finish passes the overlay's changes to the transaction.
 func (ov *txnOverlay) finish() error {
 	for _, c := range ov.order {
 		if err := ov.passOn(c); err != nil {
@@ -336,7 +322,7 @@ func (ov *txnOverlay) spansPartitions() bool {
 	return s.several
 }
 
-// passOn passes the change of one entry to the backend, unless it has that already.
+// passOn passes the change of one entry to the transaction, unless it has that already.
 func (ov *txnOverlay) passOn(c *entryCopy) (err error) {
 	ov.writeBackBits(c)
 	e, code := ov.scratch.Get(c.space, c.key)
@@ -344,7 +330,8 @@ func (ov *txnOverlay) passOn(c *entryCopy) (err error) {
 	case code == space.OK && e.Version == c.version, code != space.OK && c.wasRead && !c.exists:
 		return nil
 	case code != space.OK:
-		err = ov.backend.take(c)
+		// A take would return the entry in the reply to the commit, whose size is limited.
+		_, err = ov.tx.Delete(c.name, c.key)
 	case c.structure != 0:
 		return ov.passOnLease(c, &e)
 	default:
@@ -354,112 +341,15 @@ func (ov *txnOverlay) passOn(c *entryCopy) (err error) {
 	return err
 }
 
-func (ov *txnOverlay) write(c *entryCopy, e *space.Entry) (err error) {
-	lease, kept := space.Forever, c.exists && e.Deadline == c.end && c.found.Deadline != space.Never
+func (ov *txnOverlay) write(c *entryCopy, e *space.Entry) error {
+	var lease time.Duration
 	switch {
 	case e.Deadline == space.Never:
-	case kept: // recomputed, because time has passed since the read
-		lease, err = ov.cs.timeUntil(c.space, c.key, c.found.Deadline)
+		lease = space.Forever
+	case c.exists && e.Deadline == c.end && c.found.Deadline != space.Never:
+		lease = hosting.KeepLease
 	default:
-		lease = e.Deadline.Sub(overlayClock)
+		lease = max(e.Deadline.Sub(overlayClock), 1)
 	}
-	if err != nil {
-		return err
-	}
-	if e.Deadline != space.Never {
-		lease = max(lease, 1)
-	}
-	return ov.backend.write(c, grid.Entry{Key: c.key, Value: e.Value, Kind: e.Kind, Lease: lease}, kept)
-}
-
-// crossPartitionTxn is the txnBackend for keys in several partitions. It wraps a grid transaction.
-type crossPartitionTxn struct{ tx *grid.Tx }
-
-func (o crossPartitionTxn) read(c *entryCopy) (e grid.Entry, ok bool, err error) {
-	e, err = o.tx.Read(c.name, c.key)
-	if isNotFound(err) {
-		return e, false, nil
-	}
-	return e, err == nil, err
-}
-
-func (o crossPartitionTxn) write(c *entryCopy, e grid.Entry, kept bool) error {
-	if kept {
-		e.Lease = hosting.KeepLease
-	}
-	return o.tx.Write(c.name, e)
-}
-
-// take deletes the entry, as a plain DEL does. A take would return it in the reply to the commit, whose size is limited.
-func (o crossPartitionTxn) take(c *entryCopy) error {
-	_, err := o.tx.Delete(c.name, c.key)
-	return err
-}
-
-// singlePartitionTxn is the txnBackend for keys in one partition. It validates the reads and
-// applies the writes in one atomic command.
-type singlePartitionTxn struct {
-	cs     *connState
-	commit *grid.Batch
-	writes int
-	// ahead has the reads of the likely keys of port, and prefetched their indexes.
-	port       *hosting.PortTxn
-	ahead      *grid.Batch
-	prefetched map[entryKey]int
-}
-
-func (o *singlePartitionTxn) read(c *entryCopy) (e grid.Entry, ok bool, err error) {
-	if o.commit.Len() >= space.MaxOps {
-		return e, false, errTxnKeyLimit
-	}
-	o.prefetch()
-	b := o.ahead
-	at, known := o.prefetched[entryKey{c.space, string(c.key)}]
-	if !known {
-		b = o.cs.commands.grid.NewBatch()
-		at = b.Get(c.space, c.key)
-		o.cs.run(b)
-	}
-	found, err := b.Entry(at)
-	if err != nil && !isNotFound(err) {
-		return e, false, err
-	}
-	o.commit.Do(space.Op{Code: space.OpCheck, Space: c.space, Key: c.key, Match: found.Version})
-	return grid.Entry{Value: found.Value, Kind: found.Kind, Version: found.Version, Deadline: found.Deadline}, err == nil, nil
-}
-
-func (o *singlePartitionTxn) write(c *entryCopy, e grid.Entry, kept bool) error {
-	op := space.Op{Code: space.OpWrite, Space: c.space, Key: c.key, Value: e.Value, Kind: e.Kind, Lease: e.Lease, Label: o.cs.overlayLabel(c.space, c.key)}
-	if kept {
-		op.Flags = space.FlagKeepLease
-	}
-	o.commit.Do(op)
-	o.writes++
-	return nil
-}
-
-func (o *singlePartitionTxn) take(c *entryCopy) error {
-	if !c.wasRead {
-		var err error
-		if _, c.exists, err = o.read(c); err != nil || !c.exists {
-			return err
-		}
-	}
-	o.commit.Do(space.Op{Code: space.OpTake, Space: c.space, Key: c.key, Label: o.cs.overlayLabel(c.space, c.key)})
-	o.writes++
-	return nil
-}
-
-// runCommit commits the transaction. It returns errTxnConflict if an entry has changed since it was
-// read, or is locked.
-func (o *singlePartitionTxn) runCommit() error {
-	if o.writes == 0 && o.commit.Len() < 2 {
-		return nil // a single read is already atomic
-	}
-	_ = o.cs.commands.grid.Run(o.cs.ctx, o.commit) // Outcome has its error too
-	failed, err := o.commit.Outcome()
-	if failed >= 0 && (errors.Is(err, space.ErrConflict) || errors.Is(err, space.ErrLocked) || isNotFound(err)) {
-		return errTxnConflict
-	}
-	return err
+	return ov.tx.Write(c.name, grid.Entry{Key: c.key, Value: e.Value, Kind: e.Kind, Lease: lease})
 }

@@ -12,9 +12,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 )
 
-// execTries limits the attempts to commit a single-partition overlay transaction. After optimisticTries, it
-// waits in the queue of its contended key, unless it is too large for that.
-const execTries, optimisticTries = 256, 2
+// optimisticTries is how often a command tries a compare-and-swap before it waits in the queue of its contended key.
+const optimisticTries = 2
 
 // txnReplies buffers the encoded replies of an overlay transaction until it commits.
 type txnReplies struct {
@@ -79,7 +78,7 @@ func (cs *connState) queueContended(c Command) {
 		cs.error(textTryAgain)
 		return
 	}
-	cs.replyOne(cs.committed(cs.commitAcross([]Command{c}, nil)))
+	cs.execOneOnOverlay(c)
 }
 
 // replyOne replies for a transaction of one command.
@@ -108,10 +107,17 @@ func (cs *connState) replyTxnError(err error) {
 // commit runs a transaction on an overlay, retries it after conflicts, and returns the replies of
 // the attempt that committed. After an error other than ErrIndeterminate, nothing has taken effect.
 func (cs *connState) commit(commands []Command, watches []watchedKey) (x *txnReplies, err error) {
-	if _, same := cs.locate(commands, watches); same && !cs.hasScript(commands) {
-		return cs.committed(cs.commitInPartition(commands, watches))
+	err = cs.commands.grid.Transact(cs.txnContext(cs.portTxn(commands, watches), len(watches) == 0), func(tx *grid.Tx) (err error) {
+		x, err = cs.buildOverlay(tx, commands, watches)
+		return err
+	})
+	if e, ok := errors.AsType[*space.Error](err); ok && e.Code == space.CodeTooLarge {
+		if e.Detail == "" { // the overlay has checked the sizes of values, so this is about elements
+			return nil, structop.ErrTooManyEdits
+		}
+		err = &space.Error{Code: e.Code, Detail: e.Detail, Hint: "split it; nothing was changed"}
 	}
-	return cs.committed(cs.commitAcross(commands, watches))
+	return cs.committed(x, err)
 }
 
 // committed completes a transaction, unless its commit has failed.
@@ -136,45 +142,6 @@ func (cs *connState) afterCommit(x *txnReplies) {
 	}
 }
 
-// commitInPartition commits with one atomic command, which is cheaper than a transaction of the grid.
-// It is purely optimistic, so after a few conflicts such a transaction takes over, and waits for its turn.
-func (cs *connState) commitInPartition(commands []Command, watches []watchedKey) (x *txnReplies, err error) {
-	port := cs.portTxn(commands, watches)
-	for try := range execTries {
-		if try == optimisticTries {
-			if x, err = cs.commitAcross(commands, watches); !errors.Is(err, space.ErrTooLarge) {
-				break
-			}
-		}
-		part := &singlePartitionTxn{cs: cs, commit: cs.commands.grid.NewAtomicBatch(), port: port}
-		if x, err = cs.buildOverlay(part, commands, watches); err == nil {
-			err = part.runCommit()
-		}
-		if errors.Is(err, errNeedsTransact) || errors.Is(err, grid.ErrCrossPartition) { // such as MOVE to a database that is Together
-			return cs.commitAcross(commands, watches)
-		}
-		if !errors.Is(err, errTxnConflict) {
-			break
-		}
-	}
-	return x, err
-}
-
-// commitAcross commits with a transaction of the grid, which may use any keys.
-func (cs *connState) commitAcross(commands []Command, watches []watchedKey) (x *txnReplies, err error) {
-	err = cs.commands.grid.Transact(cs.txnContext(cs.portTxn(commands, watches), len(watches) == 0), func(tx *grid.Tx) (err error) {
-		x, err = cs.buildOverlay(crossPartitionTxn{tx}, commands, watches)
-		return err
-	})
-	if e, ok := errors.AsType[*space.Error](err); ok && e.Code == space.CodeTooLarge {
-		if e.Detail == "" { // the overlay has checked the sizes of values, so this is about elements
-			return x, structop.ErrTooManyEdits
-		}
-		err = &space.Error{Code: e.Code, Detail: e.Detail, Hint: "split it; nothing was changed"}
-	}
-	return x, err
-}
-
 // txnContext returns the context for a transaction of the grid.
 func (cs *connState) txnContext(port *hosting.PortTxn, unversioned bool) context.Context {
 	options := hosting.Options{Txn: port, Unversioned: unversioned}
@@ -185,10 +152,10 @@ func (cs *connState) txnContext(port *hosting.PortTxn, unversioned bool) context
 }
 
 // buildOverlay makes one attempt: it runs the commands on a new overlay and passes the resulting
-// changes to the backend, without committing them.
-func (cs *connState) buildOverlay(from txnBackend, commands []Command, watches []watchedKey) (*txnReplies, error) {
+// changes to tx, without committing them.
+func (cs *connState) buildOverlay(tx *grid.Tx, commands []Command, watches []watchedKey) (*txnReplies, error) {
 	cs.beginAttempt()
-	x := newTxnOverlay(cs, from)
+	x := newTxnOverlay(cs, tx)
 	for _, w := range watches {
 		if err := x.checkWatch(w); err != nil {
 			return nil, err

@@ -59,15 +59,3 @@ func writesBlindly(spec *Spec, c Command) bool {
 func (cs *connState) mayRead(db int, key []byte) bool {
 	return cs.login.who == nil || cs.login.who.May(access.Need{Right: access.Read, Name: databaseName(db), Key: key}) == nil
 }
-
-// prefetch reads the likely keys of a transaction in one partition, unless it has done so.
-func (o *singlePartitionTxn) prefetch() {
-	if o.prefetched != nil || len(o.port.Likely) < 2 {
-		return
-	}
-	o.ahead, o.prefetched = o.cs.commands.grid.NewBatch(), make(map[entryKey]int, len(o.port.Likely))
-	for _, key := range o.port.Likely {
-		o.prefetched[entryKey{o.port.Space, string(key)}] = o.ahead.Get(o.port.Space, key)
-	}
-	o.cs.run(o.ahead)
-}

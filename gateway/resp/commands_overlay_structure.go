@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/structop"
@@ -13,9 +12,6 @@ import (
 // An overlay does not copy the elements of a structure. It passes operations on them straight to a transaction of
 // the grid. The private partition holds the structure's entry as bytes, so that commands on keys and leases work on it
 // as on any other, and entryCopy.structure has its real kind.
-
-// errNeedsTransact ends an attempt on a singlePartitionTxn that has met a structure.
-var errNeedsTransact = errors.New("resp: the transaction uses a structure")
 
 // executeAny is apply for an operation that may be for a structure, or meet one. c is nil before a blind write.
 func (ov *txnOverlay) executeAny(c *entryCopy, op space.Op) (r space.Result, err error) {
@@ -51,15 +47,6 @@ func (c *entryCopy) structureKind() space.Kind {
 	return c.structure
 }
 
-// transaction returns the grid's transaction, or fails the overlay if it has none.
-func (ov *txnOverlay) transaction() (*grid.Tx, error) {
-	if across, ok := ov.backend.(crossPartitionTxn); ok {
-		return across.tx, nil
-	}
-	ov.failed = errNeedsTransact
-	return nil, ov.failed
-}
-
 // onStructure runs an OpStructure.
 func (ov *txnOverlay) onStructure(c *entryCopy, op space.Op) (space.Result, error) {
 	// A read of a small hash or of an absent key needs only the copy.
@@ -67,21 +54,17 @@ func (ov *txnOverlay) onStructure(c *entryCopy, op space.Op) (space.Result, erro
 		r := ov.apply(op)
 		return r, r.Code.Err()
 	}
-	tx, err := ov.transaction()
-	if err != nil {
-		return space.Result{}, err
-	}
 	if c.structure == 0 {
 		if ov.failed = ov.passOn(c); ov.failed != nil {
 			return space.Result{}, ov.failed
 		}
 	}
-	r, err := tx.Do(c.name, op)
+	r, err := ov.tx.Do(c.name, op)
 	if err != nil {
 		return ov.refusal(err)
 	}
 	if !structure.IsRead(op.Value) {
-		ov.failed = ov.mirror(tx, c)
+		ov.failed = ov.mirror(c)
 	}
 	return r, ov.failed
 }
@@ -97,8 +80,8 @@ func (ov *txnOverlay) refusal(err error) (space.Result, error) {
 }
 
 // mirror makes the private partition show the entry that the transaction has after a write to a structure.
-func (ov *txnOverlay) mirror(tx *grid.Tx, c *entryCopy) error {
-	e, err := tx.Read(c.name, c.key)
+func (ov *txnOverlay) mirror(c *entryCopy) error {
+	e, err := ov.tx.Read(c.name, c.key)
 	switch {
 	case isNotFound(err):
 		ov.apply(space.Op{Code: space.OpTake, Space: c.space, Key: c.key})
@@ -127,10 +110,7 @@ func (ov *txnOverlay) passOnLease(c *entryCopy, e *space.Entry) error {
 	if e.Deadline != space.Never {
 		op.Lease = max(e.Deadline.Sub(overlayClock), 1)
 	}
-	tx, err := ov.transaction()
-	if err == nil {
-		_, err = tx.Do(c.name, op)
-	}
+	_, err := ov.tx.Do(c.name, op)
 	return err
 }
 

@@ -70,7 +70,7 @@ func (cs *connState) commitShared(txns []pipelinedTxn) (replies []*txnReplies, e
 		} else if bytes >= sharedReplyBytes || time.Since(firstRan) >= sharedRunTime {
 			return errEndsSharedCommit
 		}
-		x, err := cs.buildOverlay(crossPartitionTxn{tx}, txns[port.Step].commands(), nil)
+		x, err := cs.buildOverlay(tx, txns[port.Step].commands(), nil)
 		if err != nil {
 			return err
 		}

@@ -65,16 +65,6 @@ func splitEval(c Command) (keys, args [][]byte, refusal string) {
 	}
 }
 
-// hasScript reports whether a transaction runs a script, so that its keys are not known in advance.
-func (cs *connState) hasScript(commands []Command) bool {
-	for _, c := range commands {
-		if spec, _ := cs.commands.table.Resolve(c); spec.isEval() {
-			return true
-		}
-	}
-	return false
-}
-
 func evalOnOverlay(cs *connState, c Command) {
 	spec, _ := cs.commands.table.Resolve(c)
 	keys, args, refusal := splitEval(c)

@@ -182,7 +182,7 @@ func (h leaderScripts) Serve(ctx context.Context, tx *grid.Txn, body []byte) (re
 	}
 	cs.ctx, cs.forwarded, cs.labels.events = access.With(ctx, cs.login.who), s, request.Events
 	cs.acquireBuffer()
-	x, err := cs.buildOverlay(crossPartitionTxn{tx.Tx}, []Command{{Args: request.Args}}, nil)
+	x, err := cs.buildOverlay(tx.Tx, []Command{{Args: request.Args}}, nil)
 	labels := cs.labels.overlay
 	if cs.releaseBuffer(); err != nil {
 		return nil, err

@@ -18,18 +18,19 @@ import (
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
+	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
 func togetherGrid(c *grid.Config) { smallGrid(c); c.Together = true }
 
-// slowLinks returns a network that delays the messages between three members by a millisecond, so that requests
+// slowLinks returns a network that delays the messages between up to five members by a millisecond, so that requests
 // overlap in virtual time, and the option that makes a cluster use it.
 func slowLinks() (*wire.Network, gridtest.Option) {
 	links := wire.NewNetwork()
 	return links, func(c *grid.Config) {
 		c.Tune = func(n *cluster.NodeConfig) {
 			n.Network.Listen, n.Network.Dial = links.Listen, links.Dialer(string(n.Name))
-			for _, other := range []string{"m1", "m2", "m3"} {
+			for _, other := range []string{"m1", "m2", "m3", "m4", "m5"} {
 				links.Delay(string(n.Name), other, time.Millisecond)
 			}
 		}
@@ -133,6 +134,44 @@ func TestHotScriptsShareLogEntries(t *testing.T) {
 			t.Errorf("reads have written %d log entries", entries)
 		}
 	})
+}
+
+// At a hot sorted set, a script is much faster on the leader than in the ports, which take turns and may have no
+// replica. A declared key of another partition keeps it in the ports. Time is virtual, so it counts round trips.
+func TestHotScriptsGainOnTheLeader(t *testing.T) {
+	const window = `EVAL "local n = redis.call('incr', KEYS[1]) redis.call('zremrangebyscore', KEYS[2], 0, n - 100) ` +
+		`redis.call('zadd', KEYS[2], n, n) return redis.call('zcard', KEYS[2])" `
+	const callers, rounds = 30, 8
+	for _, members := range sweeptest.Cases([]int{3, 5}) {
+		_, slow := slowLinks()
+		gridtest.Run(t, members, func(t *testing.T, c *gridtest.Cluster) {
+			var clients []*portClient
+			for n := range members {
+				connect := portOf(t, c.Member(n))
+				for range callers / members {
+					clients = append(clients, connect())
+				}
+			}
+			run := func(keys string) time.Duration {
+				began := time.Now()
+				var wg sync.WaitGroup
+				for _, p := range clients {
+					wg.Go(func() {
+						for range rounds {
+							p.expect(window+keys, `\d+`)
+						}
+					})
+				}
+				wg.Wait()
+				return time.Since(began)
+			}
+			onLeader, inPorts := run("2 {a}n {a}w"), run("3 {a}n {a}w b")
+			t.Logf("%d members: %v on the leader, %v in the ports", members, onLeader, inPorts)
+			if onLeader >= inPorts {
+				t.Error("the leader gains nothing")
+			}
+		}, slow)
+	}
 }
 
 // A script takes effect and publishes once, although its leader is killed and a plain writer aborts scripts that

@@ -23,6 +23,11 @@ import (
 // overlay also suffers from contention, but it waits for the conflicting transactions.
 const snapshotTries = 4
 
+var (
+	errNeedsTransact = errors.New("resp: the transaction uses a structure")
+	errTxnConflict   = errors.New("resp: others have changed what the transaction has read")
+)
+
 // readSnapshot holds the reads of a read-only transaction and their results. It replaces the batch
 // of a connState.
 type readSnapshot struct {

@@ -88,6 +88,7 @@ func requestKinds() []requestKind {
 		{"GET", redis("GET stock"), 1, 1, 0, 15},
 		{"MULTI in one partition", redis("MULTI;INCR stock;SET {stock}order 1;EXEC"), 1, 2, 1, 125},
 		{"MULTI in two", redis("MULTI;INCR stock;SET order 1;EXEC"), 1, 2, 1, 260},
+		{"MULTI with a command of several steps", redis("MULTI;RPUSH {stock}list 1;COPY stock {stock}copy REPLACE;EXEC"), 1, 2, 1, 400},
 		{"a script in one partition", redis(script + "{stock}order"), 1, 2, 1, 275},
 		{"a script in two", redis(script + "order"), 1, 2, 1, 280},
 		{"a pipeline of 16 scripts", redis(repeated(16, script+"order#")), 1, 2, 1, 3300},
@@ -128,6 +129,30 @@ func TestRoundTripsAndLogEntries(t *testing.T) {
 			}
 		}
 	}, slow)
+}
+
+// Across groups, the round trips of a transaction do not grow with its keys, nor those of a pipeline with its scripts.
+// Each of the three raft rounds takes at most two, and the reads at most two more.
+func TestRoundTripsAcrossGroups(t *testing.T) {
+	const roundTrip, members, most = 2 * time.Millisecond, 5, 8
+	_, slow := slowLinks()
+	gridtest.Run(t, members, func(t *testing.T, c *gridtest.Cluster) {
+		for member := range members {
+			p := portOf(t, c.Member(member))()
+			for _, line := range []string{
+				`EVAL "return redis.call('set', KEYS[2], redis.call('incr', KEYS[1]))" 2 stock order`,
+				"MULTI;" + repeated(20, "INCRBY n# 1") + ";EXEC",
+				repeated(20, `EVAL "return redis.call('incr', KEYS[1])" 1 {t#}`),
+			} {
+				p.expect(line, `[^-]*`) // for handshakes and caches
+				began := time.Now()
+				p.expect(line, `[^-]*`)
+				if trips := time.Since(began) / roundTrip; trips > most {
+					t.Errorf("%.40s: %d round trips at member %d, want at most %d", line, trips, member, most)
+				}
+			}
+		}
+	}, slow, func(c *grid.Config) { c.Partitions, c.Groups = 16, members })
 }
 
 // No kind of request allocates more than its budget. The race detector empties pools, and so gets twice as much.
