@@ -24,16 +24,13 @@ func (n *localNode) invokeOnFollower(ctx context.Context, g GroupID, call *Invoc
 	if _, _, led := h.group.Leader(); p == nil || !led {
 		return nil, rpc.ErrLeaderOnly
 	}
-	catchUp := func(ctx context.Context) (space.Time, bool) {
-		now, err := n.router.Clock(ctx, call.Partition)
-		return now, err == nil && h.group.CatchUp(ctx)
-	}
+	clock := func(ctx context.Context) (space.Time, error) { return n.router.Clock(ctx, call.Partition) }
 	if !handlers.Across(call) {
 		submit := func(ctx context.Context, sub Submission) Outcome { return router.SubmitFor(ctx, n.router, g, sub) }
-		return h.hotKeys.InvokeOnFollower(ctx, hotkey.Follower{Partition: p, CatchUp: catchUp, Submit: submit}, call)
+		return h.hotKeys.InvokeOnFollower(ctx, hotkey.Follower{Partition: p, Clock: clock, CatchUp: h.group.CatchUp, Submit: submit}, call)
 	}
-	now, ok := catchUp(ctx)
-	if !ok {
+	now, err := clock(ctx)
+	if err != nil {
 		return nil, rpc.ErrLeaderOnly
 	}
 	return invokeAcross(withTrace(ctx, call), handlers.TryAcross, now, p, call)

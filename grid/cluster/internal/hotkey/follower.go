@@ -16,9 +16,11 @@ const followerRuns = 2
 // Follower is a replica that does not lead, and runs one call.
 type Follower struct {
 	Partition Partition
-	// CatchUp waits until the replica has what its member's commands have been told is committed. It returns an
-	// estimate of the partition's clock, and false if the replica lags.
-	CatchUp func(context.Context) (now space.Time, ok bool)
+	// Clock estimates the time on the partition's clock.
+	Clock func(context.Context) (space.Time, error)
+	// CatchUp waits until the replica has what its member's commands have been told is committed. It returns
+	// false if the replica lags.
+	CatchUp func(context.Context) bool
 	// Submit sends a command to the leader, and waits for its outcome.
 	Submit func(context.Context, rpc.Submission) rpc.Outcome
 }
@@ -53,8 +55,10 @@ func (sc *Scheduler) InvokeOnFollower(ctx context.Context, f Follower, call *rpc
 
 // runOnFollower runs the handler once, and returns the operations that commit its response or its refusal.
 func (sc *Scheduler) runOnFollower(f Follower, q *queuedCall) ([]space.Op, error) {
-	now, ok := f.CatchUp(q.ctx)
-	if !ok {
+	// Most calls use entries that have not changed lately, so a replica that lags still gets a first run. Otherwise
+	// a CPU quota, which makes followers lag, would send all calls to the leader when it is busiest.
+	now, err := f.Clock(q.ctx)
+	if err != nil || !f.CatchUp(q.ctx) && q.attempt > 0 {
 		return nil, rpc.ErrLeaderOnly
 	}
 	ops, err := sc.runDetached(q, func() ([]space.Op, error) {

@@ -40,18 +40,18 @@ type busySale struct {
 }
 
 var (
-	sellTagged = processingunit.Method[busySale, bool]{Unit: "busy", Name: "tagged"}
-	sellAcross = processingunit.Method[busySale, bool]{Unit: "busy", Name: "across"}
+	sellTagged = processingunit.Method[busySale, int]{Unit: "busy", Name: "tagged"}
+	sellAcross = processingunit.Method[busySale, int]{Unit: "busy", Name: "across"}
 )
 
 func busyUnit() *processingunit.Unit {
 	u := processingunit.New("busy")
-	sell := func(_ context.Context, tx *grid.Tx, r busySale) (bool, error) {
+	sell := func(_ context.Context, tx *grid.Tx, r busySale) (pid int, err error) {
 		if _, err := tx.Read(grid.DefaultSpace, []byte(r.Item)); err != nil && !errors.Is(err, grid.ErrNotFound) {
-			return false, err
+			return 0, err
 		}
 		value := hashRepeatedly(r.Hashes)
-		return true, errors.Join(
+		return os.Getpid(), errors.Join(
 			tx.Write(grid.DefaultSpace, grid.Entry{Key: []byte(r.Item), Value: value}),
 			tx.Write(grid.DefaultSpace, grid.Entry{Key: []byte(r.Order), Value: value}),
 		)
@@ -95,23 +95,25 @@ func BenchmarkHandlersWithQuota(b *testing.B) {
 		labtest.StartWhole(b, l)
 		labtest.Must(b, l.AwaitAligned(b.Context(), patience))
 		g := labtest.Dial(b, l.Connect)
-		for _, method := range []processingunit.Method[busySale, bool]{sellTagged, sellAcross} {
-			rate := callThrottled(b, l, func() error {
+		for _, method := range []processingunit.Method[busySale, int]{sellTagged, sellAcross} {
+			rate, busiest := callThrottled(b, l, func() (int, error) {
 				sale := busySale{Item: strconv.Itoa(rand.IntN(quotaItems)), Order: strconv.FormatUint(rand.Uint64(), 36), Hashes: hashes}
 				if method.Name == sellTagged.Name {
 					sale.Order += "{" + sale.Item + "}"
 				}
-				_, err := method.Call(b.Context(), g, sale)
-				return err
+				return method.Call(b.Context(), g, sale)
 			})
-			b.ReportMetric(rate, fmt.Sprintf("%s-groups=%d/s", method.Name, max(groups, 1)))
+			name := fmt.Sprintf("%s-groups=%d", method.Name, max(groups, 1))
+			b.ReportMetric(rate, name+"/s")
+			b.ReportMetric(busiest, name+"-busiest")
 		}
 		l.KillAll()
 	}
 }
 
-// callThrottled returns the calls per second that throttled members complete.
-func callThrottled(b *testing.B, l *lab.Lab, call func() error) float64 {
+// callThrottled returns the calls per second that throttled members complete, and the largest share that one of them
+// has run. call returns the process that ran the handler.
+func callThrottled(b *testing.B, l *lab.Lab, call func() (pid int, err error)) (rate, busiest float64) {
 	ctx, unthrottle := context.WithCancel(b.Context())
 	load := labtest.NewLoad(b)
 	defer load.Stop()
@@ -123,15 +125,27 @@ func callThrottled(b *testing.B, l *lab.Lab, call func() error) float64 {
 			}
 		})
 	}
-	var calls atomic.Int64
+	calls := map[int]*atomic.Int64{}
+	for _, m := range l.All() {
+		calls[m.PID()] = new(atomic.Int64)
+	}
 	for range quotaCallers {
 		load.Repeat(0, func(int) error {
-			defer calls.Add(1)
-			return call()
+			pid, err := call()
+			if err == nil {
+				calls[pid].Add(1)
+			}
+			return err
 		})
 	}
 	time.Sleep(quotaWarmup)
-	before := calls.Load()
+	for _, n := range calls {
+		n.Store(0)
+	}
 	time.Sleep(quotaMeasure)
-	return float64(calls.Load()-before) / quotaMeasure.Seconds()
+	var all, most int64
+	for _, n := range calls {
+		all, most = all+n.Load(), max(most, n.Load())
+	}
+	return float64(all) / quotaMeasure.Seconds(), float64(most) / float64(all)
 }
