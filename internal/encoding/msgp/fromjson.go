@@ -22,8 +22,12 @@ const maxJSONDepth = 3 * MaxDepth
 // and escapes of half a surrogate pair, which could not be given back
 // (ErrJSON), and values beyond MaxDepth or MaxValue. dst is then returned as
 // it was. Memory is proportional to src.
-func FromJSON(dst, src []byte) ([]byte, error) {
-	p := jsonParser{builder: newBuilder(dst), src: src}
+func FromJSON(dst, src []byte) ([]byte, error) { return FromJSONWithDigits(dst, src, nil) }
+
+// FromJSONWithDigits is FromJSON, except that a number becomes the string of its digits if keep, which may be
+// nil, says so. keep gets the names and positions that lead to the number, which it must not retain.
+func FromJSONWithDigits(dst, src []byte, keep func(steps []string, digits []byte) bool) ([]byte, error) {
+	p := jsonParser{builder: newBuilder(dst), src: src, keep: keep}
 	err := p.document()
 	if err != nil {
 		return dst, failAt(p.pos, err)
@@ -36,6 +40,9 @@ type jsonParser struct {
 	builder
 	src []byte
 	pos int
+
+	keep  func(steps []string, digits []byte) bool
+	steps []string // to the current value, if keep is set
 }
 
 func (p *jsonParser) document() error {
@@ -108,7 +115,7 @@ func (p *jsonParser) value(depth int) error {
 	case c == '"':
 		err = p.text()
 	case c == '-' || c >= '0' && c <= '9':
-		err = p.number()
+		err = p.number(depth)
 	default:
 		err = p.word()
 	}
@@ -138,6 +145,9 @@ func (p *jsonParser) array(depth int) error {
 	at, n := p.size(), 0
 	p.dst = append(p.dst, codeFixArray)
 	for end := p.accept(']'); !end; n++ {
+		if p.keep != nil {
+			p.steps = append(p.steps[:depth], strconv.Itoa(n))
+		}
 		if err := p.value(depth + 1); err != nil {
 			return err
 		}
@@ -185,8 +195,13 @@ func (p *jsonParser) member(depth int) error {
 		return p.unexpected("a name in quotes")
 	}
 	p.key()
+	start := len(p.dst)
 	if err := p.text(); err != nil {
 		return err
+	}
+	if p.keep != nil {
+		name, _, _ := ReadString(p.dst[start:])
+		p.steps = append(p.steps[:depth], string(name))
 	}
 	p.val()
 	if err := p.expect(':'); err != nil {
@@ -200,7 +215,7 @@ func (p *jsonParser) member(depth int) error {
 }
 
 // number parses -?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?
-func (p *jsonParser) number() error {
+func (p *jsonParser) number(depth int) error {
 	start := p.pos
 	if p.src[p.pos] == '-' {
 		p.pos++
@@ -230,6 +245,10 @@ func (p *jsonParser) number() error {
 		if p.digits() == 0 {
 			return p.unexpected("a digit")
 		}
+	}
+	if p.keep != nil && p.keep(p.steps[:depth], p.src[start:p.pos]) {
+		p.dst = AppendString(p.dst, p.src[start:p.pos])
+		return nil
 	}
 	return p.appendNumber(string(p.src[start:p.pos]), integral)
 }

@@ -23,6 +23,13 @@ func AppendValue(dst []byte, v any) ([]byte, error) {
 	return w.dst, nil
 }
 
+// Digits is a Go value together with the decimal number that it stands for, such as a float and the digits
+// that were rounded to it. AppendValue appends Value. Text is for a field that turns out to be a decimal.
+type Digits struct {
+	Value any
+	Text  string
+}
+
 type valueWriter struct{ builder }
 
 // value appends v, which depth containers enclose. The types that decoding
@@ -51,6 +58,8 @@ func (w *valueWriter) value(v any, depth int) error {
 		return w.slice(v, depth)
 	case map[string]any:
 		return w.fields(v, depth)
+	case Digits:
+		return w.value(v.Value, depth)
 	default:
 		return w.reflected(reflect.ValueOf(v), depth)
 	}
