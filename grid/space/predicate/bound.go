@@ -31,7 +31,7 @@ type Bound struct {
 // Paths gives it. It is false if it demands nothing that an index could use.
 // The parts of an `and` are intersected; an `or` demands what covers all its
 // parts, if each demands something.
-func (p *Predicate) Bound(path string) (Bound, bool) { return p.root.bound(path) }
+func (p *Predicate) Bound(path string) (Bound, bool) { return p.root.bound(path, false) }
 
 // Admits reports whether the bound holds for an encoded canonical value.
 func (b Bound) Admits(v []byte) bool {
@@ -55,23 +55,28 @@ func (b Bound) Admits(v []byte) bool {
 // compareSpelled is the order of values, and of bytes among equal ones.
 func compareSpelled(a, b []byte) int { return cmp.Or(msgp.Compare(a, b), bytes.Compare(a, b)) }
 
-func (c *cond) bound(name string) (Bound, bool) {
+func (c *cond) bound(name string, decimal bool) (Bound, bool) {
 	switch c.op {
 	case opNever:
 		return nothing(), true
 	case opAnd:
-		return c.boundOfAll(name)
+		return c.boundOfAll(name, decimal)
 	case opOr:
-		return c.boundOfAny(name)
+		return c.boundOfAny(name, decimal)
 	}
-	if c.left.op != termField || c.left.path.name != name {
+	switch {
+	case c.left.op != termField || c.left.path.name != name:
 		return Bound{}, false
+	case c.op == opNotNull:
+		return Bound{Low: encodedNull, LowOpen: true}, true
+	case c.left.decimal != decimal:
+		return Bound{}, false
+	case decimal:
+		return c.decimalBound()
 	}
 	switch c.op {
 	case opIn:
 		return among(c.list), true
-	case opNotNull:
-		return Bound{Low: encodedNull, LowOpen: true}, true
 	case opPrefix:
 		return startingWith(c.right.value), true
 	case opEq, opLt, opLe, opGt, opGe:
@@ -82,9 +87,9 @@ func (c *cond) bound(name string) (Bound, bool) {
 	return Bound{}, false
 }
 
-func (c *cond) boundOfAll(name string) (all Bound, some bool) {
+func (c *cond) boundOfAll(name string, decimal bool) (all Bound, some bool) {
 	for i := range c.kids {
-		b, ok := c.kids[i].bound(name)
+		b, ok := c.kids[i].bound(name, decimal)
 		if ok && some {
 			b = intersect(all, b)
 		}
@@ -95,9 +100,9 @@ func (c *cond) boundOfAll(name string) (all Bound, some bool) {
 	return all, some
 }
 
-func (c *cond) boundOfAny(name string) (hull Bound, all bool) {
+func (c *cond) boundOfAny(name string, decimal bool) (hull Bound, all bool) {
 	for i := range c.kids {
-		b, ok := c.kids[i].bound(name)
+		b, ok := c.kids[i].bound(name, decimal)
 		if !ok {
 			return Bound{}, false
 		}

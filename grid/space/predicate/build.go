@@ -69,6 +69,9 @@ func negate(c cond) cond {
 
 // comparison compares two terms.
 func comparison(op condOp, left, right term) (cond, *Error) {
+	if left.decimal || right.decimal {
+		return decimalComparison(op, left, right)
+	}
 	if left.op == termConstant {
 		if right.op == termConstant {
 			return comparedConstants(op, left.value, right.value)
@@ -127,6 +130,9 @@ func plainNumber(v []byte) []byte {
 // membership asks whether the value of left is one of list, which it may
 // reorder.
 func membership(left term, list [][]byte) (cond, *Error) {
+	if left.decimal {
+		return decimalMembership(left, constants(list))
+	}
 	if len(list) > MaxList {
 		return cond{}, refuse("ask for a range, or keep the list in a field", "a list of %d values, more than %d", len(list), MaxList)
 	}
@@ -187,6 +193,9 @@ func containing(left, element term) (cond, *Error) {
 
 // calculation applies an operator of arithmetic to one term or two.
 func calculation(op termOp, kids ...term) (term, *Error) {
+	if slices.ContainsFunc(kids, term.onlyDecimal) {
+		return decimalCalculation(op, kids)
+	}
 	constant := true
 	for _, kid := range kids {
 		if kid.op != termConstant {
@@ -203,5 +212,9 @@ func calculation(op termOp, kids ...term) (term, *Error) {
 	if n.form == unknownNumber {
 		return term{}, refuse("write the value that is meant", "a constant is out of range, or divided by zero")
 	}
-	return term{op: termConstant, value: n.append(nil)}, nil
+	folded := term{op: termConstant, value: n.append(nil)}
+	if n.form == floatNumber || slices.ContainsFunc(kids, func(kid term) bool { return kid.exact != nil }) {
+		folded.exact = foldedDigits(op, kids)
+	}
+	return folded, nil
 }

@@ -1,6 +1,10 @@
 package predicate
 
-import "github.com/spacegrid/spacegrid/internal/encoding/msgp"
+import (
+	"slices"
+
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+)
 
 // Type is what a space declares of a field. Whatever it is, a field may be
 // absent.
@@ -18,9 +22,11 @@ const (
 	Time               // a timestamp
 	List               // an array
 	Map                // fields of its own, each a path
+	// Decimal is an exact number, which is stored as text. See space.Field.
+	Decimal
 )
 
-var typeNames = [...]string{"any", "bool", "int", "float", "number", "string", "bytes", "time", "list", "map"}
+var typeNames = [...]string{"any", "bool", "int", "float", "number", "string", "bytes", "time", "list", "map", "decimal"}
 
 // String returns the name of the type in lower case.
 func (t Type) String() string {
@@ -80,6 +86,9 @@ func (c checker) cond(on *cond) *Error {
 	right, err := c.term(&on.right)
 	if err != nil {
 		return err
+	}
+	if on.left.decimal {
+		return nil
 	}
 	switch on.op {
 	case opContains, opNotContains, opAny, opNotAny:
@@ -149,11 +158,21 @@ func (c checker) term(t *term) (Type, *Error) {
 	case termNone:
 		return Any, nil
 	case termConstant:
+		if t.decimal {
+			return Number, nil
+		}
 		return typeOf(t.value), nil
 	case termField:
 		declared, ok := c.known(t.path.name)
-		if !ok {
+		switch {
+		case !ok:
 			return Any, c.unknown(t.path)
+		case declared == Decimal: // it is a number in comparisons, and text in patterns
+			return Any, nil
+		case t.decimal && !slices.Contains([]class{classNull, classNumber, classString, classBytes}, declared.class()):
+			return Any, refuse("compare decimals with numbers", "%s is %s, which is no decimal", t.path.name, declared)
+		case t.decimal:
+			return Number, nil
 		}
 		return declared, nil
 	}

@@ -13,10 +13,15 @@ func (p *Predicate) Cost() int { return p.cost }
 // containsCost is what a search through a list in an entry counts.
 const containsCost = 64
 
+// decimalCost is what an operation on decimals counts in addition, since long ones allocate.
+const decimalCost = 32
+
 // measure counts what the limits are about.
 type measure struct {
 	nodes, depth, cost int
 	extended           bool // see Extended
+	decimal            bool // see HasDecimals
+	strayDecimal       bool // a decimal term is in a leaf that compares no numbers
 }
 
 // cond counts a condition that lies at the given level, 1 for the outermost.
@@ -29,6 +34,9 @@ func (m *measure) cond(c *cond, level int) {
 	m.term(&c.right, level+1)
 	m.cost += bits.Len(uint(len(c.list)))
 	m.extended = m.extended || c.op >= opLike
+	if c.left.decimal || c.right.decimal {
+		m.decimal, m.strayDecimal = true, m.strayDecimal || !c.op.takesDecimals()
+	}
 	switch {
 	case c.op == opContains, c.op == opNotContains:
 		m.cost += containsCost
@@ -48,6 +56,10 @@ func (m *measure) term(t *term, level int) {
 		m.cost += len(t.path.steps) - 1 // the node itself counts one
 	case termConstant:
 		m.cost-- // it is there already
+	default:
+		if t.decimal {
+			m.cost += decimalCost
+		}
 	}
 	m.node(level)
 	for i := range t.kids {

@@ -50,6 +50,8 @@ func (c cond) substituted(field *path, value []byte) cond {
 
 func (t term) substituted(field *path, value []byte) (_ term, err *Error) {
 	switch {
+	case t.op == termField && t.path.name == field.name && t.decimal:
+		return term{op: termConstant, value: value}.asDecimal()
 	case t.op == termField && t.path.name == field.name:
 		return term{op: termConstant, value: value}, nil
 	case t.kids == nil:

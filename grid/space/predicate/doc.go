@@ -61,6 +61,17 @@
 //     has the sign of the dividend. With a float on either side both are
 //     floats. NaN is refused as a constant and is never a result.
 //
+// # Decimals
+//
+// A comparison is one of exact decimals if it has a field that its space declares so
+// ([Predicate.WithDecimals]), a term such as decimal(price) or decimal '12.50', an integer
+// beyond 64 bits, or numeric text in a computation. Text, integers and floats are then
+// all read as numbers, by their digits, and every operator is exact, also division.
+// NaN is equal to itself and above infinity. What is no number is null, and so is a
+// computation with NaN, an infinity or an operand of more than 200 digits.
+//
+// # Logic
+//
 // Logic has three values, as in SQL. Not unknown is unknown; `and` is false if
 // one side is, `or` true if one side is, and otherwise unknown if one side is.
 // An entry matches only what is true of it: neither `a = 1` nor `not a = 1`

@@ -11,7 +11,7 @@ import (
 // the term, the count and the constants, else the terms, one or two; for any the term
 // and the condition. A term is
 // its op and the path as count and strings, the constant, or the terms. Counts,
-// strings and constants are canonical msgpack.
+// strings and constants are canonical msgpack. A decimal leaf begins with opDecimal.
 
 // version is the first byte of an encoding. Another layout gets another number.
 const version = 1
@@ -23,6 +23,12 @@ const extendedVersion = 2
 // `any`. Releases before 0.5 cannot decode it.
 func Extended(encoding []byte) bool { return len(encoding) > 0 && encoding[0] == extendedVersion }
 
+// decimalVersion replaces both if the predicate compares decimals.
+const decimalVersion = 3
+
+// HasDecimals reports whether an encoded predicate compares decimals. Releases before 0.6 cannot decode it.
+func HasDecimals(encoding []byte) bool { return len(encoding) > 0 && encoding[0] == decimalVersion }
+
 // Append appends the encoding of the predicate, at most MaxEncoded bytes.
 // Predicates whose normal forms are the same have the same bytes: so have
 // `a = 1 and (b > 2 and c is null)` and `1.0 = a and not b <= 4 / 2 and c is
@@ -30,6 +36,9 @@ func Extended(encoding []byte) bool { return len(encoding) > 0 && encoding[0] ==
 func (p *Predicate) Append(dst []byte) []byte { return append(dst, p.encoding...) }
 
 func (c *cond) append(dst []byte) []byte {
+	if c.left.decimal {
+		dst = append(dst, byte(opDecimal))
+	}
 	dst = append(dst, byte(c.op))
 	switch c.op {
 	case opAnd, opOr:
@@ -81,7 +90,7 @@ func Decode(b []byte) (*Predicate, error) {
 	if len(b) > MaxEncoded {
 		return nil, placed(refuse("", "an encoding of %d bytes, more than %d", len(b), MaxEncoded), 0)
 	}
-	if len(b) == 0 || b[0] != version && b[0] != extendedVersion {
+	if len(b) == 0 || b[0] < version || b[0] > decimalVersion {
 		return nil, placed(refuse("encode it with Append of this version", "no predicate, or one of another version"), 0)
 	}
 	d := decoder{b: bytes.Clone(b), pos: 1}
@@ -104,9 +113,10 @@ func Decode(b []byte) (*Predicate, error) {
 
 // decoder reads conditions. Constants share memory with b.
 type decoder struct {
-	b     []byte
-	pos   int
-	nodes int
+	b       []byte
+	pos     int
+	nodes   int
+	decimal bool // the terms are those of a decimal leaf
 }
 
 // enter counts a node at the given level and reads its op.
@@ -125,6 +135,9 @@ func (d *decoder) enter(level int) (byte, *Error) {
 }
 
 func (d *decoder) cond(level int) (cond, *Error) {
+	if d.decimal = d.pos < len(d.b) && condOp(d.b[d.pos]) == opDecimal; d.decimal {
+		d.pos++
+	}
 	code, err := d.enter(level)
 	if err != nil {
 		return cond{}, err
@@ -243,9 +256,12 @@ func (d *decoder) term(level int) (term, *Error) {
 	switch op := termOp(code); op {
 	case termField:
 		p, err := d.path()
-		return term{op: op, path: p}, err
+		return term{op: op, path: p, decimal: d.decimal}, err
 	case termConstant:
 		v, err := d.constant()
+		if d.decimal && err == nil {
+			return term{op: op, value: v}.asDecimal()
+		}
 		return term{op: op, value: v}, err
 	case termNeg, termAdd, termSub, termMul, termDiv, termMod:
 		n := 2

@@ -18,6 +18,7 @@ func FuzzParse(f *testing.F) {
 	f.Add(`not (a.b = -1 or "c d" not in (1, 'x', x'00')) and e contains {f: [ts '2026-11-22T10:00:00Z', null]}`)
 	f.Add(`a + 1 * -b / 2 % 3 - 4.5e1 between -9223372036854775808 and 18446744073709551615 or c is not null`)
 	f.Add(`a not ilike '%x_\%' or not any(b, _.c like '%y' and any(d, _ > 1))`)
+	f.Add(`decimal(a) / 3 + '0.10' > decimal 'NaN' or b % 2 in (99999999999999999999, 1.5) or -decimal(e) is null`)
 	f.Add(`a like 'x%' or b prefix 'it''s' or float = float '-Inf' or $1 < :x or ? = {a:true}`)
 	fields, err := msgp.AppendValue(nil, map[string]any{"a": 1, "b": "x", "e": []any{1, "x"}})
 	if err != nil {
@@ -47,6 +48,7 @@ func FuzzDecode(f *testing.F) {
 		f.Add(parsed(f, m.text).Append(nil), fields)
 	}
 	f.Add(parsed(f, `-a % 2 + b * 3 > 1.5 and not (c contains [1] or d.e prefix 'x') and f in (1, 'x')`).Append(nil), fields)
+	f.Add(parsed(f, `decimal(price) * 2 / 3 > 1.5 and decimal(status) not in (1, decimal 'NaN')`).Append(nil), fields)
 	f.Fuzz(func(t *testing.T, encoding, fields []byte) {
 		p, err := Decode(encoding)
 		if err != nil {

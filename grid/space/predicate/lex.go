@@ -16,6 +16,7 @@ const (
 	tokenBytes                // x'00ff'
 	tokenTime                 // ts '…'
 	tokenFloat                // float '…'
+	tokenDecimal              // decimal '…'
 	tokenNumber               // digits, perhaps with fraction and exponent
 	tokenPositional           // ?
 	tokenNumbered             // $1
@@ -57,7 +58,7 @@ var keywords = map[string]keyword{
 
 // typed are the words that, before a quote, make it more than a string. Elsewhere
 // they are names.
-var typed = map[string]tokenKind{"x": tokenBytes, "ts": tokenTime, "float": tokenFloat}
+var typed = map[string]tokenKind{"x": tokenBytes, "ts": tokenTime, "float": tokenFloat, "decimal": tokenDecimal}
 
 // timeHint is for those who write a time as another language does.
 const timeHint = `a time is written ts '2026-12-24T09:00:00Z', or as an argument: in JSON {"$time":"2026-12-24T09:00:00Z"}`

@@ -9,8 +9,8 @@ func (p *parser) in(left term) (cond, *Error) {
 	if err := p.advance(); err != nil {
 		return cond{}, err
 	}
-	var members [][]byte
-	at := p.tok.at
+	var members []term
+	at, number := p.tok.at, p.constants
 	open, err := p.accept("(")
 	if err == nil && open {
 		members, err = p.members()
@@ -19,23 +19,23 @@ func (p *parser) in(left term) (cond, *Error) {
 		if v, err = p.literal(); err == nil && classOf(v) != classList {
 			err = placed(refuse("write `in (1, 2)`, or pass a list", "%s behind `in`", classOf(v)), at)
 		}
-		members = elements(nil, v)
+		members = p.elements(nil, v, number)
 	}
 	if err != nil {
 		return cond{}, err
 	}
-	return membership(left, members)
+	return membershipOfTerms(left, members)
 }
 
 // members reads the constants before a closing parenthesis. A parameter that is
 // a list stands for its elements.
-func (p *parser) members() (list [][]byte, err *Error) {
+func (p *parser) members() (list []term, err *Error) {
 	if p.symbol(")") {
 		return nil, p.unexpected("a value")
 	}
 	for {
 		first := p.tok
-		nodes := p.nodes
+		nodes, number := p.nodes, p.constants
 		e, err := p.sum()
 		if err != nil {
 			return nil, err
@@ -48,9 +48,9 @@ func (p *parser) members() (list [][]byte, err *Error) {
 		case t.op != termConstant:
 			return nil, placed(refuse("write `x = a or x = b`", "the members of a list are constants"), first.at)
 		case first.parameter() && classOf(t.value) == classList:
-			list = elements(list, t.value)
+			list = p.elements(list, t.value, number)
 		default:
-			list = append(list, t.value)
+			list = append(list, t)
 		}
 		if len(list) > MaxList {
 			return nil, placed(refuse("ask for a range", "a list of more than %d values", MaxList), first.at)
@@ -64,19 +64,19 @@ func (p *parser) members() (list [][]byte, err *Error) {
 }
 
 // elements appends the elements of an encoded list to list; more than MaxList
-// are not needed to refuse them.
-func elements(list [][]byte, v []byte) [][]byte {
+// are not needed to refuse them. number is that of its first constant.
+func (p *parser) elements(list []term, v []byte, number int) []term {
 	n, rest, err := msgp.ReadArrayHeader(v)
 	if err != nil {
 		return list
 	}
-	for range min(n, MaxList+1) {
+	for i := range min(n, MaxList+1) {
 		behind, err := msgp.Skip(rest)
 		if err != nil {
 			break
 		}
 		end := len(rest) - len(behind)
-		list = append(list, rest[:end:end])
+		list = append(list, term{op: termConstant, value: rest[:end:end], exact: p.digits[number+i]})
 		rest = behind
 	}
 	return list

@@ -58,6 +58,9 @@ func (c *cond) holds(e *entry) bool {
 	case opAny, opNotAny:
 		return c.holdsOfElements(e.locate(c.left.path))
 	}
+	if c.left.decimal {
+		return c.holdsOfDecimals(e)
+	}
 	// Most leaves compare a field with a constant; they need no room.
 	if c.left.op == termField && c.right.op == termConstant {
 		return c.leaf(e.locate(c.left.path), c.right.value)
@@ -123,19 +126,7 @@ func compares(op condOp, a, b []byte) bool {
 	case opNe:
 		return !equal(class, a, b)
 	}
-	if !class.ordered() {
-		return false
-	}
-	order := msgp.Compare(a, b)
-	switch op {
-	case opLt:
-		return order < 0
-	case opLe:
-		return order <= 0
-	case opGt:
-		return order > 0
-	}
-	return order >= 0
+	return class.ordered() && op.accepts(msgp.Compare(a, b))
 }
 
 // equal compares two values of one class. Canonical values with the same bytes

@@ -35,6 +35,9 @@ const (
 	opNotILike condOp = 22
 	opAny      condOp = 23
 	opNotAny   condOp = 24
+
+	// opDecimal precedes a decimal leaf in an encoding of decimalVersion.
+	opDecimal condOp = 25
 )
 
 // opposites holds, for each op, the one that is true where it is false, false
@@ -74,9 +77,10 @@ type cond struct {
 	op   condOp
 	kids []cond // of junctions: at least two, none of the same op, no constant
 
-	left  term     // of leaves: what is looked at, never a constant
-	right term     // of comparisons, prefix, contains and like
-	list  [][]byte // of in: canonical constants, ascending by msgp.Compare, no two equal, at least two
+	left  term          // of leaves: what is looked at, never a constant
+	right term          // of comparisons, prefix, contains and like
+	list  [][]byte      // of in: canonical constants, ascending by msgp.Compare, no two equal, at least two
+	exact *exactMembers // of a decimal in, and of an in whose members have digits
 
 	element *cond // of any: its paths start at an element of the list
 }
@@ -98,10 +102,12 @@ const (
 
 // term is a value: of a field, a constant, or computed. It is immutable.
 type term struct {
-	op    termOp
-	path  *path  // of a field
-	value []byte // of a constant: canonical, never null
-	kids  []term // of arithmetic: two, of a negation one; not all constants
+	op      termOp
+	decimal bool           // see decimal.go
+	exact   *exactConstant // of a decimal constant, and of one whose value is not its digits
+	path    *path          // of a field
+	value   []byte         // of a constant: canonical, never null
+	kids    []term         // of arithmetic: two, of a negation one; not all constants
 }
 
 // class is what two values must have in common to be compared: a kind, with

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
@@ -99,11 +100,36 @@ func (p *parser) primary() (expr, *Error) {
 			return p.descend(p.parenthesis)
 		}
 	}
+	if p.tok.kind == tokenDecimal || p.tok.kind == tokenNumber && longInteger(p.tok.text) {
+		t, err := decimalLiteral(p.tok.text)
+		if err != nil {
+			return expr{}, placed(err, at)
+		}
+		if err := p.advance(); err != nil {
+			return expr{}, err
+		}
+		return p.made(at, t)
+	}
+	number := p.constants
 	v, err := p.literal()
 	if err != nil {
 		return expr{}, err
 	}
-	return p.made(at, term{op: termConstant, value: v})
+	t := term{op: termConstant, value: v}
+	if classOf(v) != classList {
+		t.exact = p.digits[number]
+	}
+	return p.made(at, t)
+}
+
+// longInteger reports whether the text of a number is an integer beyond 64 bits, which only a decimal holds.
+func longInteger(s string) bool {
+	const alwaysFit = 18 // digits
+	if len(s) <= alwaysFit || strings.ContainsAny(s, ".eE") {
+		return false
+	}
+	_, err := numberConstant(s)
+	return err != nil
 }
 
 // made counts a term.
@@ -152,6 +178,8 @@ func (p *parser) field() (expr, *Error) {
 	switch {
 	case p.symbol("(") && len(steps) == 1 && strings.EqualFold(steps[0], "any"):
 		return p.descend(p.anyElement)
+	case p.symbol("(") && len(steps) == 1 && strings.EqualFold(steps[0], "decimal"):
+		return p.descend(p.decimalField)
 	case p.symbol("("):
 		return expr{}, placed(refuse("compare the field itself; ilike ignores case; "+timeHint, "%s( looks like a function; there are none", excerpt(steps[len(steps)-1])), p.tok.at)
 	case p.symbol("["):
@@ -187,6 +215,7 @@ func (p *parser) literal() ([]byte, *Error) {
 func (p *parser) constant(t token) ([]byte, *Error) {
 	switch t.kind {
 	case tokenString:
+		p.countConstant("")
 		return appendText(t.text), nil
 	case tokenBytes:
 		return msgp.AppendBytes(nil, []byte(t.text)), nil
@@ -199,12 +228,19 @@ func (p *parser) constant(t token) ([]byte, *Error) {
 	case tokenFloat:
 		return floatConstant(t.text)
 	case tokenNumber:
-		return numberConstant(t.text)
+		v, err := numberConstant(t.text)
+		if msgp.KindOf(v) == msgp.Float && decimal.RoundedByFloat([]byte(t.text)) {
+			p.countConstant(t.text)
+		} else {
+			p.countConstant("")
+		}
+		return v, err
 	case tokenPositional, tokenNumbered, tokenNamed:
 		v, err := p.args.take(t)
 		if err != nil {
 			return nil, err
 		}
+		p.noteDigits(v)
 		return encoded(v)
 	case tokenWord:
 		switch t.word {

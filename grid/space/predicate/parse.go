@@ -43,6 +43,9 @@ type parser struct {
 	depth int // of recursion
 	nodes int // terms made so far, so that no text builds more than it may keep
 	bytes int // of constants so far
+
+	constants int                    // numbers, strings and arguments so far; the elements of a list count one by one
+	digits    map[int]*exactConstant // of those among them whose value is not their digits
 }
 
 // expr is what a piece of text says: a condition, or a term, which may still

@@ -44,6 +44,8 @@ func finish(root cond) (*Predicate, *Error) {
 	var m measure
 	m.cond(&root, 1)
 	switch {
+	case m.strayDecimal:
+		return nil, refuse("compare it with =, <, between or in", "a decimal has no prefix, pattern or elements, and is not an element")
 	case m.depth > MaxDepth:
 		return nil, refuse("write it flatter", "nested %d levels deep, more than %d", m.depth, MaxDepth)
 	case m.nodes > MaxNodes:
@@ -52,7 +54,10 @@ func finish(root cond) (*Predicate, *Error) {
 		return nil, refuse("split it, or look at fewer fields", "a cost of %d steps, more than %d", m.cost, MaxCost)
 	}
 	encoding := root.append(append(make([]byte, 0, usualEncoded), version))
-	if m.extended {
+	switch {
+	case m.decimal:
+		encoding[0] = decimalVersion
+	case m.extended:
 		encoding[0] = extendedVersion
 	}
 	if len(encoding) > MaxEncoded {
@@ -77,7 +82,8 @@ func finished(root cond, err *Error) (*Predicate, error) {
 // Match reports whether the predicate is true of fields, a canonical msgpack
 // map, as [msgp.Canonical] makes it. False and unknown are both no match.
 // Fields that are no map have no fields; a map that is not canonical gives a
-// wrong answer at worst. Match neither decodes nor allocates nor keeps fields.
+// wrong answer at worst. Match neither decodes nor keeps fields, and allocates
+// only for decimals of more than 18 digits.
 func (p *Predicate) Match(fields []byte) bool {
 	e := entry{fields: fields}
 	return p.root.holds(&e)

@@ -160,7 +160,7 @@ func TestRefusals(t *testing.T) {
 		{`a = 1.`, nil, 4, "not a number"},
 		{`a = 1e`, nil, 4, "not a number"},
 		{`a = 1.e5`, nil, 4, "not a number"},
-		{`a = 99999999999999999999`, nil, 4, "99999999999999999999.0"},
+		{`a = [99999999999999999999]`, nil, 5, "99999999999999999999.0"},
 		{`a = 1e999`, nil, 4, "float '+Inf'"},
 		{`a = float 'NaN'`, nil, 4, "NaN"},
 		{`a = x'0'`, nil, 4, "hexadecimal"},

@@ -7,7 +7,7 @@ package predicate
 // gives it, and returns one or more canonical values: the test then holds for any of them. op is "=" for
 // =, <> and in, "<" for the other comparisons, "prefix" or "contains". It is also called with a nil
 // constant, and its values ignored, for a field that is computed with (op "+") or ordered against another
-// field (op "<"). An error of replace is returned as it is.
+// field (op "<"). Comparisons of decimals stay as they are. An error of replace is returned as it is.
 func (p *Predicate) Rewrite(replace func(path, op string, constant []byte) ([][]byte, error)) (*Predicate, error) {
 	root, err := constantRewriter(replace).cond(p.root)
 	if err != nil {
@@ -29,6 +29,8 @@ func (replace constantRewriter) cond(c cond) (cond, error) {
 			}
 		}
 		return junction(c.op, kids), nil
+	case c.left.decimal:
+		return c, nil
 	case c.element != nil:
 		return replace.elements(c)
 	case c.op.pattern():

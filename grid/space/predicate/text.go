@@ -69,7 +69,7 @@ func (w *writer) cond(c *cond) {
 	if c.list != nil {
 		for i, member := range c.list {
 			w.b.WriteString([...]string{"(", ", "}[min(i, 1)])
-			w.value(member)
+			w.term(&term{op: termConstant, value: member, decimal: c.left.decimal}, 0)
 		}
 		w.b.WriteByte(')')
 	}
@@ -100,8 +100,15 @@ func (w *writer) term(t *term, binding int) {
 	}
 	switch t.op {
 	case termField:
+		if t.decimal {
+			w.b.WriteString("decimal(")
+			defer w.b.WriteByte(')')
+		}
 		w.path(t.path)
 	case termConstant:
+		if t.decimal {
+			w.b.WriteString("decimal ")
+		}
 		w.value(t.value)
 	case termNeg:
 		// In parentheses whatever binds more loosely than a field: two signs in
