@@ -260,6 +260,12 @@ func (p *Partition) prepareOp(o *Op, i int) Code {
 	if sp == nil {
 		return CodeNoSpace
 	}
+	if sp.hasDecimals {
+		var code Code
+		if o, code = p.conformed(sp, o); code != OK {
+			return code
+		}
+	}
 	if o.searches() && sp.archives() {
 		return CodeArchived
 	}

@@ -10,16 +10,17 @@ import (
 // another field are made at once.
 func (sp *entries) redefine(def Definition) *entries {
 	next := *sp
-	next.def = def
+	next.def, next.hasDecimals = def, def.HasDecimals()
 	next.indexes = make([]*fieldIndex, len(def.Indexes))
 	for i, x := range def.Indexes {
-		at := slices.IndexFunc(sp.indexes, func(old *fieldIndex) bool { return old.sameAs(x) })
+		decimals := def.decimalsIn(x)
+		at := slices.IndexFunc(sp.indexes, func(old *fieldIndex) bool { return old.sameAs(x) && old.decimals == decimals })
 		if at >= 0 {
 			next.indexes[i] = sp.indexes[at]
 			next.indexes[i].Index = x
 			continue
 		}
-		next.indexes[i] = &fieldIndex{Index: x, end: sp.nextOrder}
+		next.indexes[i] = &fieldIndex{Index: x, decimals: decimals, end: sp.nextOrder}
 	}
 	if def.Group != sp.def.Group {
 		next.regroup()

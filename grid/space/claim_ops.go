@@ -138,6 +138,10 @@ func (p *Partition) prepareNack(o *Op, i int, number Seq, c claim, n int) Code {
 	if o.Lease < 0 || o.Lease > MaxClaimLease {
 		return CodeInvalid
 	}
+	o, code := p.conformed(e.space, o)
+	if code != OK {
+		return code
+	}
 	value, count := e.entry.Value, 0
 	if len(o.Mutations) > 0 {
 		changed, n, code := p.prep.mutate(p.Level(), e.entry.Kind, value, o.Mutations)

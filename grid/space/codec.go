@@ -142,8 +142,9 @@ func appendDefinition(dst []byte, d *Definition) []byte {
 	dst = binary.AppendVarint(dst, int64(d.ClaimLease))
 	dst = binary.AppendVarint(dst, int64(d.MaxAttempts))
 	dst = binary.AppendUvarint(dst, uint64(d.DeadLetter))
-	dst = binary.AppendUvarint(dst, uint64(len(d.Fields)))
-	for _, f := range d.Fields {
+	listed := d.listedFields()
+	dst = binary.AppendUvarint(dst, uint64(len(listed)))
+	for _, f := range listed {
 		dst = append(appendString(dst, f.Path), byte(f.Type))
 	}
 	if d.MemoryLimit != 0 {
@@ -176,7 +177,11 @@ func (d *decoder) definition() (v Definition) {
 	v.MaxAttempts = int(d.varint())
 	v.DeadLetter = ID(d.uvarint())
 	for range d.count(MaxFields, 2) {
-		v.Fields = append(v.Fields, Field{Path: d.string(), Type: predicate.Type(d.u8())})
+		f := Field{Path: d.string(), Type: predicate.Type(d.u8())}
+		if f.isDecimal() { // only the numbered field declares one
+			d.fail()
+		}
+		v.Fields = append(v.Fields, f)
 	}
 	if shape&hasMemoryLimit != 0 {
 		if v.MemoryLimit = d.varint(); v.MemoryLimit == 0 {

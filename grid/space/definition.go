@@ -99,7 +99,8 @@ type Definition struct {
 	// Fields declares fields and their types, so that a template or a predicate
 	// that could match nothing is refused: see CheckFilter. Package grid converts
 	// what is written to these types where nothing is lost, and refuses the rest;
-	// entries that are there already stay. Empty: nothing is known of the fields.
+	// entries that are there already stay. Empty: nothing is known of the fields. If all are
+	// decimals, filters may name other fields too.
 	Fields []Field
 	// Lease is granted when a write asks for none. 0 is forever.
 	Lease time.Duration
@@ -181,6 +182,10 @@ type Field struct {
 	// dot in it is written in double quotes.
 	Path string
 	Type predicate.Type
+	// Precision and Scale are those of a predicate.Decimal: it has at most Precision digits, up to
+	// MaxDecimalDigits, of which exactly Scale follow the point. If both are 0, it keeps the scale that it
+	// is written with. A decimal is stored as text such as "12.50", and needs LevelDecimal.
+	Precision, Scale uint8
 }
 
 // Sink is a place that wants every change, as the partitions know it.
@@ -237,13 +242,17 @@ func (d *Definition) Validate() error {
 		return bad("a space of opaque bytes has no fields to declare, index or take keys from")
 	case len(d.Fields) > MaxFields:
 		return bad("at most %d declared fields", MaxFields)
+	case d.HasDecimals() && len(d.numberedFields()) > MaxExtraBytes:
+		return bad("the paths of its decimal fields take more than %d bytes; declare another field too", MaxExtraBytes)
 	}
 	for i, f := range d.Fields {
 		switch {
 		case f.Path == "" || len(f.Path) > MaxNameBytes:
 			return bad("the path of a declared field has 1 to %d bytes", MaxNameBytes)
-		case f.Type > predicate.Map:
+		case f.Type > predicate.Decimal:
 			return bad("field %s has the unknown type %d", f.Path, f.Type)
+		case d.decimalProblem(f) != "":
+			return bad("field %s: %s", f.Path, d.decimalProblem(f))
 		case slices.ContainsFunc(d.Fields[:i], func(g Field) bool { return g.Path == f.Path }):
 			return bad("field %s is declared twice", f.Path)
 		}

@@ -16,6 +16,7 @@ const (
 	fieldLargeHashes = 21
 	fieldTogether    = 25
 	fieldSource      = 32
+	fieldDecimals    = 40
 )
 
 // numberedFields returns the numbered fields of d: the known ones, followed by d.Extra.
@@ -27,7 +28,7 @@ func (d *Definition) numberedFields() []byte {
 	b = appendIntField(b, fieldOrigins, int64(d.Origins))
 	b = appendIntField(b, fieldLargeHashes, int64(boolByte(d.LargeHashes)))
 	b = appendIntField(b, fieldTogether, int64(boolByte(d.Together)))
-	return append(d.Source.appendField(b), d.Extra...)
+	return append(d.appendDecimals(d.Source.appendField(b)), d.Extra...)
 }
 
 // readNumberedFields sets the known fields of d from b, and keeps the others in d.Extra. It
@@ -54,6 +55,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 			d.Together = value.varint() != 0
 		case fieldSource:
 			d.Source = value.source()
+		case fieldDecimals:
+			d.readDecimals(&value)
 		default:
 			d.Extra = append(d.Extra, start[:len(start)-len(fields.b)]...)
 			continue
@@ -68,6 +71,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 // Level returns the lowest level at which a grid accepts the definition.
 func (d *Definition) Level() Level {
 	switch {
+	case d.HasDecimals():
+		return LevelDecimal
 	case d.LargeHashes, d.Together:
 		return LevelStructures
 	case len(d.numberedFields()) > len(d.Extra):
@@ -79,11 +84,12 @@ func (d *Definition) Level() Level {
 }
 
 // Bare returns a copy of d without numbered fields, as a program of version 0.1.0-dev reads it.
-// The copy shares its indexes and declared fields with d.
+// The copy may share its indexes and declared fields with d.
 func (d *Definition) Bare() Definition {
 	bare := *d
 	bare.Mode, bare.MaxSize, bare.OfflineFor, bare.Collisions, bare.Origins, bare.Extra = Partitioned, 0, 0, 0, 0, nil
 	bare.Source, bare.LargeHashes, bare.Together = Source{}, false, false
+	bare.Fields = d.listedFields()
 	return bare
 }
 

@@ -9,28 +9,29 @@ import (
 
 // entries is one space in one partition: the records, their leases and indexes.
 type entries struct {
-	def        Definition
-	table      *arena.Table
-	nextOrder  uint64         // of the next new entry; from 1
-	leases     *pairtree.Tree // (deadline, order) of the visible entries with a lease
-	hidden     *hiddenRuns
-	groups     *groups       // nil if the definition names no group
-	indexes    []*fieldIndex // as in def.Indexes
-	archived   *archived
-	structures *structureTable
-	expired    *expiredEntries // empty unless the space is eventual
-	seed       maphash.Seed
+	def         Definition
+	table       *arena.Table
+	nextOrder   uint64         // of the next new entry; from 1
+	leases      *pairtree.Tree // (deadline, order) of the visible entries with a lease
+	hidden      *hiddenRuns
+	groups      *groups       // nil if the definition names no group
+	indexes     []*fieldIndex // as in def.Indexes
+	archived    *archived
+	structures  *structureTable
+	expired     *expiredEntries // empty unless the space is eventual
+	seed        maphash.Seed
+	hasDecimals bool // def.HasDecimals
 }
 
 func newEntries(def Definition, seed maphash.Seed) *entries {
 	sp := &entries{
 		def: def, table: arena.New(seed), nextOrder: 1, seed: seed,
 		leases: new(pairtree.Tree), hidden: new(hiddenRuns), groups: newGroups(&def, seed), archived: new(archived),
-		structures: new(structureTable), expired: new(expiredEntries),
+		structures: new(structureTable), expired: new(expiredEntries), hasDecimals: def.HasDecimals(),
 	}
 	sp.indexes = make([]*fieldIndex, len(def.Indexes))
 	for i, x := range def.Indexes {
-		sp.indexes[i] = &fieldIndex{Index: x}
+		sp.indexes[i] = &fieldIndex{Index: x, decimals: def.decimalsIn(x)}
 	}
 	return sp
 }

@@ -54,7 +54,7 @@ func (p *Partition) Explain(id ID, template, pred []byte, limit int, allowScan b
 	if sp == nil {
 		return Explanation{}, CodeNoSpace
 	}
-	f, code := p.filter(template, pred)
+	f, code := p.filter(p.boundFilter(sp, template, pred))
 	if code != OK {
 		return Explanation{}, code
 	}
@@ -205,10 +205,14 @@ func (e *Explanation) inPartitions(n int) string {
 func conditions(x *fieldIndex, f *filter) string {
 	parts := make([]string, len(x.Fields))
 	for i, field := range x.Fields {
-		b, _ := f.bound(field)
-		if b.Equal != nil {
+		switch b, _ := x.bound(f, i); {
+		case x.decimals.has(i) && b.Equal != nil:
+			parts[i] = fmt.Sprintf("%s = any of %d decimals", field, len(b.Equal))
+		case x.decimals.has(i):
+			parts[i] = field + " ordered: a range of decimals"
+		case b.Equal != nil:
 			parts[i] = field + anyOf(b.Equal)
-		} else {
+		default:
 			parts[i] = field + " ordered: " + between(field, b)
 		}
 	}

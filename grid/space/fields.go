@@ -16,13 +16,13 @@ import (
 // nothing in a space whose fields are declared: it names an unknown field, or
 // compares one with what its type never equals. The error is an *Error that
 // names the field and the known ones. Nil is returned for a space that declares
-// no fields, and for a nil template or predicate.
+// no fields but decimals, and for a nil template or predicate.
 func (d *Definition) CheckFilter(template, pred []byte) error {
 	f, code := newFilter(template, pred)
 	if code != OK {
 		return &Error{Code: code, Detail: fmt.Sprintf("space %q: the template or the predicate cannot be read", d.Name)}
 	}
-	if len(d.Fields) == 0 {
+	if !d.ListsFields() {
 		return nil
 	}
 	for i := range f.fields {
@@ -47,7 +47,7 @@ func (d *Definition) CheckFilter(template, pred []byte) error {
 // fields and one of the index is not among them. The error is an *Error. Validate does
 // not ask for this: a field may be declared no more while an index on it is there.
 func (d *Definition) CheckIndexes() error {
-	if len(d.Fields) == 0 {
+	if !d.ListsFields() {
 		return nil
 	}
 	for _, x := range d.Indexes {
@@ -82,7 +82,7 @@ func (d *Definition) checkEqual(path string, value []byte) error {
 // typeAdmits reports whether a value of a kind can be in a field of a type. Any
 // field may be nil.
 func typeAdmits(t predicate.Type, k msgp.Kind) bool {
-	if t == predicate.Any || k == msgp.Nil {
+	if t == predicate.Any || t == predicate.Decimal || k == msgp.Nil {
 		return true
 	}
 	switch k {
@@ -132,7 +132,7 @@ func (d *Definition) detailed(path string) bool {
 func (d *Definition) refuseFilter(detail string) error {
 	known := make([]string, len(d.Fields))
 	for i, f := range d.Fields {
-		known[i] = f.Path + " " + f.Type.String()
+		known[i] = f.Path + " " + f.TypeName()
 	}
 	slices.Sort(known)
 	hint := "the declared fields are " + strings.Join(known, ", ")

@@ -13,8 +13,8 @@ import (
 // loudly, with the field and the known ones by name; what could match passes.
 func TestFiltersAreHeldAgainstDeclaredFields(t *testing.T) {
 	def := Definition{ID: 1, Name: "seats", Fields: []Field{
-		{"section", predicate.String}, {"price", predicate.Number}, {"row", predicate.Int}, {"at.x", predicate.Float},
-		{"extra", predicate.Map}, {"tags", predicate.List}, {`"dotted.name"`, predicate.Bool},
+		{Path: "section", Type: predicate.String}, {Path: "price", Type: predicate.Number}, {Path: "row", Type: predicate.Int}, {Path: "at.x", Type: predicate.Float},
+		{Path: "extra", Type: predicate.Map}, {Path: "tags", Type: predicate.List}, {Path: `"dotted.name"`, Type: predicate.Bool},
 	}}
 	if err := def.Validate(); err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestFiltersAreHeldAgainstDeclaredFields(t *testing.T) {
 // binary form.
 func TestDefinitionsThatCannotWorkAreRefused(t *testing.T) {
 	good := Definition{
-		ID: 1, Name: "s", Routing: "a", Fields: []Field{{"a", predicate.String}, {"b.c", predicate.Any}},
+		ID: 1, Name: "s", Routing: "a", Fields: []Field{{Path: "a", Type: predicate.String}, {Path: "b.c", Type: predicate.Any}},
 		Indexes: []Index{{"x", []string{"a", "b.c"}, false}, {"y", []string{"a", "b.c"}, true}},
 	}
 	back, err := DecodeDefinition(AppendDefinition(nil, &good))
@@ -105,11 +105,11 @@ func TestAnIndexIsOnDeclaredFields(t *testing.T) {
 		ok       bool
 	}{
 		{"g", nil, true},
-		{"g", []Field{{"n", predicate.Int}}, false},
-		{"g", []Field{{"n", predicate.Int}, {"g", predicate.Any}}, true},
-		{"a.b", []Field{{"a", predicate.Map}}, true},
-		{"a.b", []Field{{"a.c", predicate.Int}}, false},
-		{`5" nails`, []Field{{`"5"" nails"`, predicate.Bool}}, true},
+		{"g", []Field{{Path: "n", Type: predicate.Int}}, false},
+		{"g", []Field{{Path: "n", Type: predicate.Int}, {Path: "g", Type: predicate.Any}}, true},
+		{"a.b", []Field{{Path: "a", Type: predicate.Map}}, true},
+		{"a.b", []Field{{Path: "a.c", Type: predicate.Int}}, false},
+		{`5" nails`, []Field{{Path: `"5"" nails"`, Type: predicate.Bool}}, true},
 	} {
 		d := Definition{Name: "s", Indexes: []Index{{Name: "x", Fields: []string{x.index}}}, Fields: x.declared}
 		if err := d.CheckIndexes(); (err == nil) != x.ok {

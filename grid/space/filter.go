@@ -90,7 +90,7 @@ func (p *Partition) filter(template, pred []byte) (filter, Code) {
 	if code != OK || len(pred) == 0 {
 		return f, code
 	}
-	if predicate.Extended(pred) && p.Level() < LevelStructures {
+	if p.Level() < PredicateLevel(pred) {
 		return filter{}, CodeInvalid // as a replica of an earlier release decides
 	}
 	var err error
@@ -98,6 +98,17 @@ func (p *Partition) filter(template, pred []byte) (filter, Code) {
 		return filter{}, CodeInvalid
 	}
 	return f, OK
+}
+
+// PredicateLevel returns the lowest level at which a grid accepts an encoded predicate.
+func PredicateLevel(encoded []byte) Level {
+	switch {
+	case predicate.HasDecimals(encoded):
+		return LevelDecimal
+	case predicate.Extended(encoded):
+		return LevelStructures
+	}
+	return LevelFirst
 }
 
 func parseTemplate(b []byte) ([]templateField, Code) {

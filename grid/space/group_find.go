@@ -80,7 +80,7 @@ func (sp *entries) matchHeads(f *filter, allowScan bool, fn func(arena.Record) b
 		return OK
 	}
 	if _, ok := sp.plan(f); !ok {
-		limit := sp.def.scanLimit()
+		limit := sp.scanLimit()
 		if allowScan {
 			limit = int(^uint(0) >> 1)
 		}

@@ -19,10 +19,11 @@ import (
 // enters it at once, wherever it lies.
 type fieldIndex struct {
 	Index
-	hashed pairtree.Set[pairtree.Pair]   // of a hash index
-	sorted pairtree.Set[pairtree.Triple] // of an ordered one
-	next   uint64
-	end    uint64
+	decimals decimalFields
+	hashed   pairtree.Set[pairtree.Pair]   // of a hash index
+	sorted   pairtree.Set[pairtree.Triple] // of an ordered one
+	next     uint64
+	end      uint64
 }
 
 // built reports whether every entry that has the fields is in the index.
@@ -48,6 +49,9 @@ type indexKey struct{ hi, lo uint64 }
 
 // key returns the key of a value, and false if the value lacks one of the fields.
 func (x *fieldIndex) key(seed maphash.Seed, value []byte) (indexKey, bool) {
+	if x.decimals != 0 {
+		return x.keyWithDecimals(seed, value)
+	}
 	var h maphash.Hash
 	h.SetSeed(seed)
 	for _, f := range x.equalFields() {

@@ -66,6 +66,10 @@ const (
 	// a grid keep one group while every member holds all data.
 	LevelOnePhase Level = 13
 
+	// LevelDecimal lets a space declare decimal fields, and lets predicates, mutations, orders and aggregates
+	// be exact on them.
+	LevelDecimal Level = 14
+
 	// NewestLevel is the highest one that this program knows.
-	NewestLevel = LevelOnePhase
+	NewestLevel = LevelDecimal
 )

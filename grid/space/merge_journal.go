@@ -63,7 +63,7 @@ func (j *journalWriter) add(u *Update, before *Entry, m *Merged) {
 		}
 	}
 	fields = append(fields, msgp.FieldEdit{Name: "reason", Value: msgp.AppendString(nil, reason)})
-	fields = appendStamp(appendLost(fields, &lost), "lost_at", lostAt)
+	fields = appendStamp(appendLost(fields, &lost, u.level()), "lost_at", lostAt)
 	if kept != nil {
 		fields = appendStamp(appendValue(fields, "kept", kept.Kind, kept.Value), "kept_at", kept.Stamp)
 	}
@@ -76,7 +76,7 @@ func (j *journalWriter) add(u *Update, before *Entry, m *Merged) {
 
 // appendLost describes an operation that lost: its name, the value that it would have written and,
 // unless that value says it all, the encoded command.
-func appendLost(fields []msgp.FieldEdit, o *Op) []msgp.FieldEdit {
+func appendLost(fields []msgp.FieldEdit, o *Op, level Level) []msgp.FieldEdit {
 	name := "write"
 	switch o.Code {
 	case OpWrite:
@@ -87,7 +87,7 @@ func appendLost(fields []msgp.FieldEdit, o *Op) []msgp.FieldEdit {
 	case OpChange:
 		name = "change"
 		var scratch prepared
-		if value, _, code := scratch.mutate(LevelOrigins, o.Kind, emptyValue(o.Kind), o.Mutations); code == OK && len(value) <= MaxEventualBytes {
+		if value, _, code := scratch.mutate(level, o.Kind, emptyValue(o.Kind), o.Mutations); code == OK && len(value) <= MaxEventualBytes {
 			fields = appendValue(fields, "lost", o.Kind, value)
 		}
 	case OpTake:

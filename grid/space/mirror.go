@@ -32,7 +32,11 @@ func NewMirror(def *Definition) *Mirror {
 	return &Mirror{newEntries(indexesOf(def), maphash.MakeSeed())}
 }
 
-func indexesOf(def *Definition) Definition { return Definition{Indexes: def.Clone().Indexes} }
+// indexesOf returns what the indexes of a definition depend on.
+func indexesOf(def *Definition) Definition {
+	c := def.Clone()
+	return Definition{Indexes: c.Indexes, Fields: c.Fields}
+}
 
 // Put adds or replaces an entry, and copies it. An entry that is claimed is removed instead. It
 // fails with a *CorruptError if no partition could have held the entry together with the others.

@@ -117,6 +117,11 @@ func (m *Mutation) applyAt(dst, value []byte, at *msgp.Place, level Level) ([]by
 	case MutAdd, MutAddFloat:
 		out, code := m.addAt(dst, at, level)
 		return out, created, code
+	case MutAddDecimal, MutLowestDecimal, MutHighestDecimal:
+		if level >= LevelDecimal {
+			out, code := m.decimalAt(dst, value, at)
+			return out, created, code
+		}
 	case MutAppend, MutSetRange:
 		out, code := m.textAt(dst, at)
 		return out, created, code

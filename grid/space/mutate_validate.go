@@ -12,7 +12,7 @@ func (m *Mutation) validate() *Error {
 	if m.throttles() {
 		return nil
 	}
-	if m.Code < MutSet || m.Code > MutHighest || len(m.Field) > MaxKeyBytes {
+	if m.Code < MutSet || m.Code > MutHighest && !m.ofDecimal() || len(m.Field) > MaxKeyBytes {
 		return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("unknown mutation %d, or a field name over %d bytes", m.Code, MaxKeyBytes)}
 	}
 	if m.Field == "" && (m.Code == MutUnset || m.Code >= MutPush) {
@@ -36,6 +36,9 @@ func (m *Mutation) validate() *Error {
 		if m.Field != "" && msgp.CheckIn(m.Arg, outer) != nil {
 			return m.refuse(CodeTooLarge, fmt.Sprintf("the result would be nested more than %d deep", msgp.MaxDepth), "keep it flatter, or in several entries")
 		}
+	}
+	if m.ofDecimal() {
+		return m.validateDecimal()
 	}
 	return m.validateBounds()
 }

@@ -272,7 +272,7 @@ func (p *Partition) Match(dst []Entry, id ID, template, predicate []byte, from u
 	if p.loading(sp) {
 		return dst, false, CodeLoading
 	}
-	f, code := p.filter(template, predicate)
+	f, code := p.filter(p.boundFilter(sp, template, predicate))
 	if code != OK {
 		return dst, false, code
 	}

@@ -135,8 +135,8 @@ func (x *fieldIndex) routeOver(seed maphash.Seed, f *filter, unbounded []span) (
 	}
 	lists := make([][][]byte, 0, MaxIndexFields)
 	combinations := 1
-	for _, field := range x.equalFields() {
-		b, ok := f.bound(field)
+	for i, field := range x.equalFields() {
+		b, ok := x.bound(f, i)
 		if !ok {
 			return r, obstacle{nothingAsked, field}
 		}
@@ -150,7 +150,7 @@ func (x *fieldIndex) routeOver(seed maphash.Seed, f *filter, unbounded []span) (
 	}
 	places := []span{{}}
 	if x.Ordered {
-		if b, ok := f.bound(x.last()); ok {
+		if b, ok := x.bound(f, len(x.Fields)-1); ok {
 			places = placeSpans(b)
 		} else if places = unbounded; places == nil {
 			return r, obstacle{nothingAsked, x.last()}

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
@@ -23,6 +24,8 @@ type Sort struct {
 	By string
 	// Descending reverses the whole order, including that of ties. It needs By.
 	Descending bool
+	// Decimal orders the values as decimal numbers. It needs LevelDecimal.
+	Decimal bool
 	// After is the position at which the previous page ended, from [Ranking.Page]. Empty is the start.
 	After []byte
 	// Limit is the maximum number of entries, at least 1.
@@ -47,6 +50,7 @@ type Ranking struct {
 	after *rankedEntry   // nil for the first page
 	heap  []*rankedEntry // the last entry is on top
 	bytes int
+	key   []byte // scratch: the key of a decimal
 }
 
 // NewRanking returns an empty ranking. It fails with ErrInvalid if s breaks the rules of its fields.
@@ -74,9 +78,16 @@ func (r *Ranking) Add(e Entry) {
 		if x.by, ok = msgp.FieldPath(e.Value, r.sort.By); !ok || e.Kind != KindFields {
 			return
 		}
+		if r.sort.Decimal {
+			r.key = append(r.key[:0], decimal.Key(r.key[:0], x.by)...)
+			x.by = r.key
+		}
 	}
 	if r.passed(&x) || r.full() && r.compare(&x, r.heap[0]) > 0 {
 		return
+	}
+	if r.sort.Decimal {
+		x.by = bytes.Clone(x.by)
 	}
 	later := func(a, b *rankedEntry) bool { return r.compare(a, b) > 0 }
 	r.heap, r.bytes = append(r.heap, new(x)), r.bytes+x.size()
@@ -135,6 +146,9 @@ func (r *Ranking) Page() (entries []Entry, next []byte) {
 	var by []byte
 	if r.sort.By != "" {
 		by, _ = msgp.FieldPath(last.Value, r.sort.By)
+	}
+	if r.sort.Decimal {
+		by = decimal.Key(nil, by)
 	}
 	return entries, appendBytes(binary.AppendUvarint(appendBytes(nil, by), last.Order), last.Key)
 }

@@ -23,10 +23,11 @@ func (p *Partition) Rank(r *Ranking, id ID, template, pred []byte, allowScan boo
 	case p.loading(sp):
 		return CodeLoading
 	}
-	f, code := p.filter(template, pred)
+	f, code := p.filter(p.boundFilter(sp, template, pred))
 	if code != OK {
 		return code
 	}
+	allowScan = allowScan || sp.sortsIndexedAsText(&r.sort)
 	s := rankSearch{sp: sp, f: &f, ranking: r, allowScan: allowScan, keep: func(x arena.Record) bool { return !p.gone(sp, x) }}
 	return s.run()
 }
@@ -57,7 +58,7 @@ func (s *rankSearch) run() Code {
 	}
 	sorted, isSorted := s.sortedRoute()
 	filtered, isFiltered := s.sp.plan(s.f)
-	if isSorted && (!isFiltered || filtered.index == sorted.index || sorted.count() <= filtered.count() || filtered.count() > s.sp.def.scanLimit()) {
+	if isSorted && (!isFiltered || filtered.index == sorted.index || sorted.count() <= filtered.count() || filtered.count() > s.sp.scanLimit()) {
 		if s.walk(&sorted) {
 			return OK
 		}
@@ -75,7 +76,7 @@ func (s *rankSearch) run() Code {
 // sortedRoute returns the route through the ordered index of the sort field that has the most fields.
 func (s *rankSearch) sortedRoute() (best route, found bool) {
 	for _, x := range s.sp.indexes {
-		if !x.Ordered || x.last() != s.ranking.sort.By || found && len(x.Fields) <= len(best.index.Fields) {
+		if !x.Ordered || x.last() != s.ranking.sort.By || x.ordersDecimals() != s.ranking.sort.Decimal || found && len(x.Fields) <= len(best.index.Fields) {
 			continue
 		}
 		if r, no := x.routeOver(s.sp.seed, s.f, []span{{placedKey(0, place{}), placedKey(0, lastPlace)}}); no == (obstacle{}) {
@@ -96,7 +97,7 @@ func (s *rankSearch) restart() {
 
 // examine offers a record to the ranking. It returns false at the scan limit.
 func (s *rankSearch) examine(r arena.Record) bool {
-	if s.examined++; !s.allowScan && s.examined-1-s.ranking.sort.Limit > s.sp.def.scanLimit() {
+	if s.examined++; !s.allowScan && s.examined-1-s.ranking.sort.Limit > s.sp.scanLimit() {
 		return false
 	}
 	if s.f.matches(kindOf(r), r.Value()) && s.keep(r) {

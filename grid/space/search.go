@@ -55,7 +55,7 @@ func (s *search) offer(r arena.Record, fn found) bool {
 }
 
 func (s *search) scan(allowScan bool, fn found) Code {
-	limit := s.sp.def.scanLimit()
+	limit := s.sp.scanLimit()
 	for r := range s.sp.visible(s.from) {
 		s.examined++
 		if !s.offer(r, fn) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
 	"github.com/spacegrid/spacegrid/grid/space/internal/pairtree"
+	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
@@ -24,7 +25,7 @@ type Top struct {
 }
 
 // MatchTop appends to dst the first Limit entries that match, in the order of
-// msgp.Compare of their values of the field By, or the reverse; of entries whose
+// msgp.Compare of their values of the field By (that of numbers for a decimal), or the reverse; of entries whose
 // values are equal the one with the lower order number comes first, either way.
 //
 // An ordered index whose last field is By serves it if the filter demands one
@@ -39,13 +40,13 @@ func (p *Partition) MatchTop(dst []Entry, q *Top) ([]Entry, Code) {
 	if q.Limit <= 0 || q.Room <= 0 || q.By == "" {
 		return dst, CodeInvalid
 	}
-	f, code := p.filter(q.Template, q.Predicate)
+	f, code := p.filter(p.boundFilter(sp, q.Template, q.Predicate))
 	if code != OK {
 		return dst, code
 	}
-	t := topSearch{p: p, sp: sp, q: q, f: &f, examine: 1<<63 - 1}
+	t := topSearch{p: p, sp: sp, q: q, f: &f, examine: 1<<63 - 1, decimal: sp.def.declaresDecimal(q.By)}
 	if !q.AllowScan {
-		t.examine = q.Limit + min(sp.def.scanLimit(), 1<<62)
+		t.examine = q.Limit + min(sp.scanLimit(), 1<<62)
 	}
 	if x, s, ok := sp.topRoute(&f, q.By); ok {
 		t.walk(x, s)
@@ -73,8 +74,8 @@ func (sp *entries) topRoute(f *filter, by string) (*fieldIndex, span, bool) {
 		var h maphash.Hash
 		h.SetSeed(sp.seed)
 		single := true
-		for _, field := range x.equalFields() {
-			b, ok := f.bound(field)
+		for i := range x.equalFields() {
+			b, ok := x.bound(f, i)
 			if single = ok && len(b.Equal) == 1; !single {
 				break
 			}
@@ -85,7 +86,7 @@ func (sp *entries) topRoute(f *filter, by string) (*fieldIndex, span, bool) {
 		}
 		hash := x.orderedHash(&h)
 		s := span{placedKey(hash, place{}), placedKey(hash, lastPlace)}
-		if b, ok := f.bound(by); ok {
+		if b, ok := x.bound(f, len(x.Fields)-1); ok {
 			spans := placeSpans(b)
 			if len(spans) == 0 {
 				s.low, s.high = s.high, s.low // no value can match: an empty range
@@ -110,6 +111,7 @@ type topSearch struct {
 	values  [][]byte
 	examine int // entries that may still be examined
 	refused bool
+	decimal bool // the field is one
 }
 
 // full reports whether nothing behind what is found is asked for.
@@ -125,6 +127,9 @@ func (t *topSearch) candidate(r arena.Record) (e Entry, value []byte, ok bool) {
 		return Entry{}, nil, false
 	}
 	value, ok = msgp.FieldPath(r.Value(), t.q.By)
+	if ok && t.decimal {
+		value = decimal.Key(nil, value)
+	}
 	return entryOf(r), value, ok
 }
 

@@ -306,6 +306,7 @@ func (p *Partition) kept(c *Command) *preparedTxn {
 	}
 	for i := range c.Ops {
 		if o := &c.Ops[i]; o.Code == OpCheckMatch {
+			o, _ = p.conformed(p.space(o.Space), o) // only writes can fail
 			g := guard{space: o.Space, tmpl: append([]byte(nil), o.Template...), pred: append([]byte(nil), o.Predicate...)}
 			g.parse()
 			t.guards = append(t.guards, g)

@@ -41,6 +41,8 @@ type Update struct {
 	Instance []byte // the name of the writer's process, for the journal
 	Op       Op     // OpWrite, OpTake (a delete), OpChange or OpRenew
 	base     uint64
+	// beforeDecimals is set by a partition below LevelDecimal.
+	beforeDecimals bool
 }
 
 // NewUpdate returns the update of a writer that sees the given entry under the operation's key, or
@@ -238,9 +240,19 @@ func (u *Update) Merge(def *Definition, current *Entry, now Time) Merged {
 	return m
 }
 
+// level returns the level by which the update's mutations are applied.
+func (u *Update) level() Level {
+	if u.beforeDecimals {
+		return LevelOrigins
+	}
+	return LevelDecimal
+}
+
 // apply carries out the update regardless of its base, with the given mutations in place of its own.
 func (u *Update) apply(def *Definition, current *Entry, now Time, mutations []Mutation) Merged {
-	o := &u.Op
+	o := new(u.Op)
+	o.Mutations = mutations
+	_, unfit := def.conformWrite(o)
 	before := Merged{Entry: Entry{Key: o.Key, Kind: o.Kind, Value: emptyValue(o.Kind)}}
 	if current != nil {
 		before.Entry, before.Exists = *current, true
@@ -250,13 +262,15 @@ func (u *Update) apply(def *Definition, current *Entry, now Time, mutations []Mu
 	switch {
 	case current == nil && o.Code != OpWrite && (o.Code != OpChange || o.Flags&FlagCreate == 0):
 		m.Code = CodeNotFound
+	case unfit != nil:
+		m.Code = CodeInvalid
 	case o.Code == OpTake:
 		return Merged{changed: true}
 	case o.Code == OpWrite:
 		e.Kind, e.Value = o.Kind, o.Value
 	case o.Code == OpChange:
 		var scratch prepared
-		e.Value, m.Count, m.Code = scratch.mutate(LevelOrigins, e.Kind, e.Value, mutations)
+		e.Value, m.Count, m.Code = scratch.mutate(u.level(), e.Kind, e.Value, o.Mutations)
 	}
 	if m.Code == OK {
 		m.Code = checkValue(def, e.Kind, len(e.Value))

@@ -166,7 +166,8 @@ func (x *waiter) handOut(e *Entry) Op {
 // mustWait answers a command that found nothing: with CodeWaiting if there is
 // room for one more to wait, otherwise with the reason why not.
 func (p *Partition) mustWait(c *Command) Code {
-	w, o := &p.waits, &c.Ops[0]
+	w := &p.waits
+	o, _ := p.conformed(p.space(c.Ops[0].Space), &c.Ops[0]) // only writes can fail
 	if w.byPlace.len() >= maxWaiters || w.bytes+o.waitBytes() > maxWaiterBytes || p.sessions.waiting(c.Session) >= maxSessionWaiters {
 		return CodeFull
 	}
@@ -181,7 +182,7 @@ func (p *Partition) mustWait(c *Command) Code {
 
 // wait puts a command in line whose answer CodeWaiting has just been kept.
 func (p *Partition) wait(c *Command) {
-	o := &c.Ops[0]
+	o, _ := p.conformed(p.space(c.Ops[0].Space), &c.Ops[0]) // only writes can fail
 	x := &waiter{session: c.Session, sequence: c.Sequence, place: p.waits.place + 1, end: c.Deadline}
 	if o.Wait < c.Deadline.Sub(p.clock) {
 		x.end = p.clock.Add(o.Wait)

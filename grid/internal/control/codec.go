@@ -111,10 +111,18 @@ func spaceID(d *codec.Decoder) space.ID { return space.ID(d.Uint(uint64(^space.I
 func putField(e *codec.Encoder, f *space.Field) {
 	e.String(f.Path)
 	e.Byte(byte(f.Type))
+	if f.Type == predicate.Decimal {
+		e.Byte(f.Precision)
+		e.Byte(f.Scale)
+	}
 }
 
 func field(d *codec.Decoder) space.Field {
-	return space.Field{Path: d.String(space.MaxNameBytes), Type: predicate.Type(d.Byte())}
+	f := space.Field{Path: d.String(space.MaxNameBytes), Type: predicate.Type(d.Byte())}
+	if f.Type == predicate.Decimal {
+		f.Precision, f.Scale = d.Byte(), d.Byte()
+	}
+	return f
 }
 
 func putIndex(e *codec.Encoder, x *space.Index) {

@@ -248,3 +248,14 @@ func (c *SetSink) apply(d *draft) Reply {
 	d.changed = true
 	return Reply{Sink: d.LastSink}
 }
+
+// NewFilter is space.NewFilter with the decimal fields of a space, for clients that know no decimals. A filter
+// that cannot be bound keeps the meaning that it has for its sender, as it does in a partition.
+func (s *State) NewFilter(id space.ID, template, condition []byte) (space.Filter, error) {
+	if def, ok := s.SpaceByID(id); ok {
+		if t, c, err := def.BindFilter(template, condition); err == nil {
+			template, condition = t, c
+		}
+	}
+	return space.NewFilter(template, condition)
+}

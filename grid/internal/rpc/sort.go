@@ -18,7 +18,11 @@ func appendSort(dst []byte, s *space.Sort) []byte {
 		return dst
 	}
 	dst = wire.AppendBool(wire.AppendString(dst, s.By), s.Descending)
-	return binary.AppendUvarint(wire.AppendBytes(dst, s.After), uint64(s.Limit))
+	dst = binary.AppendUvarint(wire.AppendBytes(dst, s.After), uint64(s.Limit))
+	if s.Decimal { // earlier releases refuse the byte
+		dst = wire.AppendBool(dst, true)
+	}
+	return dst
 }
 
 func parseSort(p *wire.Parser) *space.Sort {
@@ -30,6 +34,6 @@ func parseSort(p *wire.Parser) *space.Sort {
 	if limit > maxSortLimit {
 		p.Fail(fmt.Errorf("a sorted page of %d entries, more than %d", limit, maxSortLimit))
 	}
-	s.Limit = int(limit)
+	s.Limit, s.Decimal = int(limit), p.Len() > 0 && p.Bool()
 	return s
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
@@ -29,6 +30,9 @@ func (c *Column) appendCell(dst []byte, x *cell) []byte {
 	}
 	switch c.Func {
 	case FuncSum, FuncAvg:
+		if x.decimalSum != nil {
+			return x.decimalSum.Total().AppendValue(dst)
+		}
 		dst = x.sum.append(dst)
 	case FuncMin, FuncMax:
 		dst = append(dst, x.value...)
@@ -94,7 +98,14 @@ func (p *Partial) decodeCell(d *decoder, c *Column, x *cell) error {
 	}
 	switch c.Func {
 	case FuncSum, FuncAvg:
-		x.n, x.sum = n, d.exact()
+		if x.n = n; p.spec.decimalAt(c.Path) != nil {
+			total, err := decimal.FromValue(d.value())
+			if err != nil {
+				return damaged()
+			}
+			return p.mergeDecimalSum(x, total)
+		}
+		x.sum = d.exact()
 		if err := p.hold(8 * cap(x.sum.limbs)); err != nil {
 			return err
 		}
@@ -143,7 +154,7 @@ func (p *Partial) decodeBest(d *decoder, c *Column, x *cell) error {
 			return damaged()
 		}
 		var ok bool
-		if e.by, ok = valueAt(e.Fields, c.Path); !ok || i > 0 && c.compare(x.best[i-1], e) >= 0 {
+		if e.by, ok = valueAt(e.Fields, c.Path); !ok || i > 0 && p.compareRanked(c, x.best[i-1], e) >= 0 {
 			return damaged()
 		}
 		if err := p.rank(c, x, e, true); err != nil {

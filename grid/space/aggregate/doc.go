@@ -29,7 +29,8 @@
 // Sums are exact whatever the numbers are: integers of any size stay integers,
 // and a sum or an average with floats in it is the float nearest to the true
 // one, since it is rounded once at the end. The integer 1 and the float 1.0 are
-// one group and one distinct value.
+// one group and one distinct value. After [Spec.Bind], decimal fields are ordered and
+// summed exactly too, and an average of them is rounded as PostgreSQL rounds it.
 //
 // What a partial holds is bounded: see [MaxGroups], [MaxDistinct] and
 // [MaxBytes]. Beyond a bound it fails with an error that says what to do, never

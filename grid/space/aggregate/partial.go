@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
@@ -34,11 +35,12 @@ type group struct {
 // cell is the state of one column in one group. Which fields count follows from
 // the function.
 type cell struct {
-	n     uint64              // values seen; for FuncDistinct the size of set
-	sum   *exact              // FuncSum, FuncAvg
-	value []byte              // FuncMin, FuncMax: canonical
-	set   map[string]struct{} // FuncDistinct: canonical values
-	best  []Ranked            // FuncTop, FuncBottom: the best first
+	n          uint64              // values seen; for FuncDistinct the size of set
+	sum        *exact              // FuncSum, FuncAvg
+	decimalSum *decimal.Sum        // in place of sum, for a decimal field
+	value      []byte              // FuncMin, FuncMax: canonical
+	set        map[string]struct{} // FuncDistinct: canonical values
+	best       []Ranked            // FuncTop, FuncBottom: the best first
 }
 
 // Ranked is an entry of a Top or Bottom column.
@@ -82,7 +84,7 @@ func (p *Partial) Add(key, fields []byte) error {
 			p.key = msgp.AppendNil(p.key)
 			continue
 		}
-		p.key = append(p.key, p.plain(v)...)
+		p.key = append(p.key, p.plainAt(path, v)...)
 	}
 	g, err := p.group(p.key)
 	if err != nil {
@@ -131,12 +133,15 @@ func (p *Partial) take(c *Column, x *cell, v, key, fields []byte) error {
 	case FuncCount:
 		x.n++
 	case FuncSum, FuncAvg:
+		if p.spec.decimalAt(c.Path) != nil {
+			return p.sumDecimal(c, x, v, key)
+		}
 		return p.sum(c, x, v, key)
 	case FuncMin, FuncMax:
 		x.n++
 		return p.extreme(c, x, v)
 	case FuncDistinct:
-		return p.distinct(c, x, p.plain(v))
+		return p.distinct(c, x, p.plainAt(c.Path, v))
 	case FuncTop, FuncBottom:
 		x.n++
 		return p.rank(c, x, Ranked{Key: key, Fields: fields, by: v}, true)
@@ -242,7 +247,7 @@ func (p *Partial) plain(v []byte) []byte {
 // one with the lower bytes stays, whichever came first.
 func (p *Partial) extreme(c *Column, x *cell, v []byte) error {
 	if x.value != nil {
-		order := msgp.Compare(v, x.value)
+		order := p.spec.compareAt(c.Path, v, x.value)
 		if c.Func == FuncMax {
 			order = -order
 		}
@@ -276,7 +281,7 @@ func (p *Partial) distinct(c *Column, x *cell, v []byte) error {
 // rank enters an entry if it is among the best; its bytes are copied if they
 // are borrowed.
 func (p *Partial) rank(c *Column, x *cell, e Ranked, borrowed bool) error {
-	at, there := slices.BinarySearchFunc(x.best, e, c.compare)
+	at, there := slices.BinarySearchFunc(x.best, e, func(a, b Ranked) int { return p.compareRanked(c, a, b) })
 	if at == c.N || there {
 		return nil
 	}
@@ -297,9 +302,9 @@ func (p *Partial) rank(c *Column, x *cell, e Ranked, borrowed bool) error {
 
 func (e *Ranked) bytes() int { return rankedBytes + len(e.Key) + len(e.Fields) }
 
-// compare orders the entries of a Top or Bottom column, the best first.
-func (c *Column) compare(a, b Ranked) int {
-	order := msgp.Compare(a.by, b.by)
+// compareRanked orders the entries of a Top or Bottom column, the best first.
+func (p *Partial) compareRanked(c *Column, a, b Ranked) int {
+	order := p.spec.compareAt(c.Path, a.by, b.by)
 	if c.Func == FuncTop {
 		order = -order
 	}
@@ -331,6 +336,8 @@ func (p *Partial) combine(c *Column, to, from *cell) error {
 		to.n += from.n
 	}
 	switch {
+	case from.decimalSum != nil:
+		return p.mergeDecimalSum(to, from.decimalSum.Total())
 	case from.sum != nil:
 		if to.sum == nil {
 			to.sum = &exact{}

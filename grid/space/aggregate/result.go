@@ -27,7 +27,7 @@ type Row struct {
 	// Groups holds the group's values and Values those of the columns: nil for
 	// null, int64 (uint64 and *big.Int beyond its range), float64, bool, string,
 	// []byte, time.Time, []any, map[string]any. A count is an int64, a column of
-	// Top or Bottom a []Ranked.
+	// Top or Bottom a []Ranked, and a decimal a string.
 	Groups []any
 	Values []any
 
@@ -96,7 +96,7 @@ func (p *Partial) row(key []byte, g *group) (Row, error) {
 		row.Groups = append(row.Groups, x)
 	}
 	for i := range g.cells {
-		v, err := p.spec.Columns[i].finish(&g.cells[i])
+		v, err := p.spec.finish(&p.spec.Columns[i], &g.cells[i])
 		if err != nil {
 			return Row{}, err
 		}
@@ -116,7 +116,7 @@ func cut(b []byte) (v, rest []byte) {
 }
 
 // finish returns the column's value.
-func (c *Column) finish(x *cell) (any, error) {
+func (s *Spec) finish(c *Column, x *cell) (any, error) {
 	switch c.Func {
 	case FuncCount, FuncDistinct:
 		return int64(x.n), nil
@@ -125,6 +125,11 @@ func (c *Column) finish(x *cell) (any, error) {
 	}
 	if x.n == 0 {
 		return nil, nil
+	}
+	if t := s.decimalAt(c.Path); t != nil {
+		if text, ok := c.finishDecimal(x, *t); ok {
+			return text, nil
+		}
 	}
 	switch c.Func {
 	case FuncSum:
@@ -186,6 +191,7 @@ func (s *Spec) ordering() func(a, b *Row) int {
 	type place struct {
 		group, column int // one is -1
 		descending    bool
+		compare       func(a, b []byte) int
 	}
 	var places []place
 	for _, o := range s.OrderBy {
@@ -193,15 +199,16 @@ func (s *Spec) ordering() func(a, b *Row) int {
 			group:      slices.Index(s.GroupBy, o.Name),
 			column:     slices.IndexFunc(s.Columns, func(c Column) bool { return c.Title() == o.Name }),
 			descending: o.Descending,
+			compare:    comparer(s.showsDecimal(o.Name)),
 		})
 	}
 	return func(a, b *Row) int {
 		for _, at := range places {
 			var order int
 			if at.column >= 0 {
-				order = msgp.Compare(a.plain[at.column], b.plain[at.column])
+				order = at.compare(a.plain[at.column], b.plain[at.column])
 			} else {
-				order = msgp.Compare(nth(a.key, at.group), nth(b.key, at.group))
+				order = at.compare(nth(a.key, at.group), nth(b.key, at.group))
 			}
 			if at.descending {
 				order = -order
@@ -210,7 +217,7 @@ func (s *Spec) ordering() func(a, b *Row) int {
 				return order
 			}
 		}
-		return compareKeys(a.key, b.key)
+		return s.compareKeys(a.key, b.key)
 	}
 }
 
@@ -222,13 +229,13 @@ func nth(values []byte, n int) (v []byte) {
 }
 
 // compareKeys orders groups by their values. No two have the same.
-func compareKeys(a, b []byte) int {
+func (s *Spec) compareKeys(a, b []byte) int {
 	x, y := a, b
-	for len(x) > 0 && len(y) > 0 {
+	for _, path := range s.GroupBy {
 		var v, w []byte
 		v, x = cut(x)
 		w, y = cut(y)
-		if order := msgp.Compare(v, w); order != 0 {
+		if order := s.compareAt(path, v, w); order != 0 {
 			return order
 		}
 	}

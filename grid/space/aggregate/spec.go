@@ -147,6 +147,8 @@ type Spec struct {
 	OrderBy []Order
 	// Limit cuts the answer behind so many rows. 0 is all.
 	Limit int
+
+	decimals []decimalPath // see Bind
 }
 
 // Validate reports what is wrong with s, or nil.
@@ -233,7 +235,7 @@ func (s *Spec) Append(dst []byte) []byte {
 		dst = appendBytes(dst, c.Path)
 		dst = appendBytes(dst, c.Name)
 	}
-	return dst
+	return s.appendDecimals(dst)
 }
 
 // DecodeSpec reads what Append wrote and validates it. It shares nothing with b.
@@ -249,7 +251,7 @@ func DecodeSpec(b []byte) (Spec, error) {
 		c.Path, c.Name = string(d.bytes()), string(d.bytes())
 		s.Columns = append(s.Columns, c)
 	}
-	if !d.done() {
+	if s.readDecimals(&d); !d.done() {
 		return Spec{}, invalid("", "a damaged specification")
 	}
 	if err := s.Validate(); err != nil {
