@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 )
 
@@ -33,7 +34,8 @@ type Aggregation interface {
 
 type aggregateQuery struct {
 	handle.AggregateQuery
-	err error
+	having *Condition // of Having, which is bound once the columns are known
+	err    error
 }
 
 // Column is a column of an aggregate.
@@ -50,7 +52,8 @@ func Count() Column { return Column{aggregate.Count()} }
 // CountOf counts the entries that have a value at the path.
 func CountOf(path string) Column { return Column{aggregate.CountOf(path)} }
 
-// Sum is the exact sum of the numbers at the path. It is an integer if all of them are.
+// Sum is the exact sum of the numbers at the path. It is an integer if all of them are, and a string such
+// as "12.50" for a decimal field.
 func Sum(path string) Column { return Column{aggregate.Sum(path)} }
 
 // Min is the lowest value at the path.
@@ -59,7 +62,7 @@ func Min(path string) Column { return Column{aggregate.Min(path)} }
 // Max is the highest value at the path.
 func Max(path string) Column { return Column{aggregate.Max(path)} }
 
-// Avg is the mean of the numbers at the path, a float.
+// Avg is the mean of the numbers at the path: a float, or a string for a decimal field.
 func Avg(path string) Column { return Column{aggregate.Avg(path)} }
 
 // Distinct counts the distinct values at the path.
@@ -84,14 +87,7 @@ func GroupBy(paths ...string) Aggregation {
 // refers to column names: Having("sum_price > ?", 1000).
 func Having(text string, args ...any) Aggregation {
 	c := Where(text, args...)
-	return aggregationFunc(func(q *aggregateQuery) {
-		p, err := typed.Predicate(c)
-		if err != nil {
-			q.err = err
-			return
-		}
-		q.Spec.Having = p
-	})
+	return aggregationFunc(func(q *aggregateQuery) { q.having = &c })
 }
 
 // OrderBy sorts the rows by columns or GroupBy paths, most significant first. Prefix a name with a
@@ -161,7 +157,7 @@ func (g *Grid) aggregate(ctx context.Context, def *space.Definition, f Filter, s
 	if err != nil {
 		return nil, err
 	}
-	q, err := newAggregateQuery(def, spec, parts)
+	q, err := g.newAggregateQuery(def, spec, parts)
 	if err != nil {
 		return nil, err
 	}
@@ -179,7 +175,7 @@ func (g *Grid) aggregate(ctx context.Context, def *space.Definition, f Filter, s
 }
 
 // newAggregateQuery adds parts to a spec, and checks the result against a space.
-func newAggregateQuery(def *space.Definition, spec AggregateSpec, parts []Aggregation) (*aggregateQuery, error) {
+func (g *Grid) newAggregateQuery(def *space.Definition, spec AggregateSpec, parts []Aggregation) (*aggregateQuery, error) {
 	// Clip the slices so that the parts do not append into the caller's arrays.
 	spec.GroupBy, spec.Columns, spec.OrderBy = slices.Clip(spec.GroupBy), slices.Clip(spec.Columns), slices.Clip(spec.OrderBy)
 	q := &aggregateQuery{AggregateQuery: handle.AggregateQuery{Spec: spec}}
@@ -189,7 +185,23 @@ func newAggregateQuery(def *space.Definition, spec AggregateSpec, parts []Aggreg
 	if q.err != nil {
 		return nil, q.err
 	}
+	if current, ok := g.unguarded.State().SpaceByID(def.ID); ok {
+		q.Spec.Bind(current)
+	}
+	if err := q.bindHaving(); err != nil {
+		return nil, err
+	}
 	return q, checkPaths(def, &q.Spec)
+}
+
+// bindHaving makes the condition on the rows exact for decimals, if it is a predicate.
+func (q *aggregateQuery) bindHaving() (err error) {
+	if q.having != nil {
+		q.Spec.Having, err = typed.Predicate(*q.having, q.Spec.BindHaving)
+	} else if p, ok := q.Spec.Having.(*predicate.Predicate); ok {
+		q.Spec.Having, err = q.Spec.BindHaving(p)
+	}
+	return err
 }
 
 // checkPaths rejects paths to undeclared fields, if the space declares its fields.
@@ -284,7 +296,7 @@ func (s *Space[T]) checkedColumns(parts []Aggregation) []Aggregation {
 			case aggregate.FuncCount, aggregate.FuncDistinct:
 				continue
 			}
-			if steps, err := predicate.SplitPath(c.Path); err == nil && q.err == nil {
+			if steps, err := predicate.SplitPath(c.Path); err == nil && q.err == nil && !declared.DecimalAt(s.current(), steps) {
 				_, q.err = s.codec.Plan.Compared(steps, op, gocodec.Argument{})
 			}
 		}

@@ -97,6 +97,9 @@ type Number = typed.Number
 // without effect, if the sum would be below or above a bound.
 type Addition[N Number] = typed.Addition[N]
 
+// DecimalAddition is the mutation that [AddDecimal] returns. It has the methods Min and Max of an [Addition].
+type DecimalAddition = typed.DecimalAddition
+
 // Changed is the result of a change: the entry's new Value and Version. Fields counts the fields and
 // elements that were added or removed.
 type Changed[T any] = typed.Changed[T]

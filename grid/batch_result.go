@@ -7,6 +7,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 // Result returns the outcome of the operation at an index. The caller owns the returned entries.
@@ -94,7 +95,7 @@ func (b *Batch) stepResult(s *batchStep) (space.Result, error) {
 		return r, s.refuse
 	case s.local > 0:
 		l := &b.local[s.local-1]
-		return l.result, cmp.Or(l.err, l.result.Code.Err())
+		return l.result, declared.Explain(&l.op, cmp.Or(l.err, l.result.Code.Err()))
 	case s.op == 0:
 		l := &b.lookups[s.lookup]
 		if err := cmp.Or(l.Err, b.syncErr.read); err != nil {
@@ -120,7 +121,10 @@ func (b *Batch) stepResult(s *batchStep) (space.Result, error) {
 	if r.Code == space.CodeReadOnly {
 		return r, b.g.handle.ReadOnlyError(&b.ops[s.op-1])
 	}
-	return r, r.Code.Err()
+	if r.Code != space.OK {
+		return r, declared.Explain(&b.ops[s.op-1], r.Code.Err())
+	}
+	return r, nil
 }
 
 // sharedEntry is Entry without the copy.

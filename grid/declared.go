@@ -32,6 +32,14 @@ func (s *Space[T]) entry(v *T) (Entry, error) {
 	if err := s.checkOpen(); err != nil {
 		return Entry{}, err
 	}
-	current, _ := s.g.current(s.def.ID)
-	return s.codec.Entry(&s.def, current, v)
+	return s.codec.Entry(&s.def, s.current(), v)
+}
+
+// current returns the current definition of the space, or nil if it was dropped or is not open.
+func (s *Space[T]) current() *space.Definition {
+	if s.g == nil {
+		return nil
+	}
+	def, _ := s.g.current(s.def.ID)
+	return def
 }

@@ -58,7 +58,9 @@
 //	orzero        filters treat an absent field as zero, as reads do: for fields that
 //	              older entries lack, or that have omitempty
 //	text          stored as a string, using MarshalText: for UUIDs and addresses
-//	number        stored as a number, using MarshalText: for decimals and big.Int;
+//	decimal       an exact decimal, which OpenSpace declares: for a string, or a type whose
+//	              MarshalText writes a number; decimal=12:2 has 12 digits, 2 after the point
+//	number        stored as a number, using MarshalText: for big.Int and the like;
 //	              a value that a float64 or an integer would round is rejected
 //	json          a struct is stored as the value that its MarshalJSON describes
 //	nullable      a type like sql.NullString is stored as its value, or as nil

@@ -53,7 +53,15 @@ func Highest(path string, v any) Mutation {
 // Add adds n to a number. A missing value counts as 0. The sum is a float if either operand is. A
 // sum of integers that overflows 64 bits fails with [ErrRange]. In a grid below level 3, adding an
 // integer to a float fails with [ErrWrongKind].
+//
+// On a decimal field the sum is exact: a float counts as its shortest digits, so 0.1 is 0.1. See [AddDecimal].
 func Add[N Number](path string, n N) Addition[N] { return typed.Add(path, n) }
+
+// AddDecimal adds an amount exactly to a field that is declared as a decimal; for any other it is ErrInvalid.
+// The amount, and the bounds Min and Max of the result, may be of a type whose MarshalText writes a number,
+// a string such as "0.20", an integer or a float. A missing value counts as 0. A sum that the field's type
+// cannot hold fails with ErrRange, and an addition to NaN with ErrWrongKind.
+func AddDecimal(path string, amount any) DecimalAddition { return typed.AddDecimal(path, amount) }
 
 // If is a precondition: the change fails with [ErrUnmet], without effect, unless the entry matches
 // the predicate. Arguments replace the question marks:

@@ -74,6 +74,18 @@ func (g *Grid) queryPage(ctx context.Context, def *space.Definition, f Filter, o
 	return g.handle.QueryPage(ctx, def, template, condition, o, g.viewRanker(g.localView(def.ID, o.Local), view.Consistency{}))
 }
 
+// QueryWarning returns a warning if a query compares or sorts a field that holds numbers as text and is not
+// declared as a decimal, and otherwise "". sorted are its OrderBy, or the fields that an aggregate ranks. It
+// judges by a few entries, which it reads at most once a minute. Queries log the same warning, once.
+func (g *Grid) QueryWarning(ctx context.Context, spaceName string, f Filter, sorted ...string) string {
+	def, err := g.Describe(ctx, spaceName)
+	if err != nil {
+		return ""
+	}
+	_, condition, _ := filterFor(&def, f) // the query reports an error
+	return g.handle.NumericTextWarning(ctx, def.ID, condition, sorted...)
+}
+
 // viewRanker returns what ranks the entries of a view whose keys the user may read, or nil if v is nil.
 func (g *Grid) viewRanker(v *view.View, c view.Consistency) handle.Ranker {
 	if v == nil {

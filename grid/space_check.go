@@ -21,14 +21,16 @@ func (s *Space[T]) checkOpen() error {
 }
 
 // bound returns a filter with its values in the stored form of T's fields.
-func (s *Space[T]) bound(f Filter) Filter { return s.codec.Bind(f) }
+func (s *Space[T]) bound(f Filter) Filter { return s.codec.Bind(s.current(), f) }
 
 // boundFor is bound for a query, which may have an order.
-func (s *Space[T]) boundFor(f Filter, o QueryOptions) Filter { return s.codec.BindSorted(f, o.OrderBy) }
+func (s *Space[T]) boundFor(f Filter, o QueryOptions) Filter {
+	return s.codec.BindSorted(s.current(), f, o.OrderBy)
+}
 
 // checked returns the parts of a change, to be checked against T when they are applied.
 func (s *Space[T]) checked(parts []ChangePart) []ChangePart {
-	return s.codec.Checked(parts, s.warnUnknown)
+	return s.codec.Checked(s.current(), parts, s.warnUnknown)
 }
 
 // warnUnknown logs the first mutation of a field that T lacks. It is often a misspelling, but a program may
@@ -43,7 +45,7 @@ func (s *Space[T]) warnUnknown(path string) {
 // Nack releases the entry: see [Grid.Nack]. Mutations are checked against T as in [Space.Change].
 func (h Held[T]) Nack(ctx context.Context, o NackOptions, parts ...ChangePart) error {
 	if c, err := typed.NewCodec[T](); err == nil && len(parts) > 0 {
-		parts = c.Checked(parts, nil)
+		parts = c.Checked(nil, parts, nil)
 	}
 	return h.Claim.Nack(ctx, o, parts...)
 }

@@ -10,7 +10,8 @@ import (
 
 // OpenSpace returns a typed view of a space. If the space does not exist, it is created from T's
 // tags. If it exists, missing indexes are added, and are used once they have been built. With the
-// tag option declare, OpenSpace also declares the fields that the space has not declared yet.
+// tag option declare, OpenSpace also declares the fields that the space has not declared yet. It always
+// declares those with the option decimal.
 //
 // It returns ErrSpaceConflict if the space's key, routing or group field differs from T's. If the tag
 // of an index has changed, the new index gets a suffix, as in "price-2", and the old one stays.

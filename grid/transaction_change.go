@@ -46,7 +46,7 @@ func (tx *Tx) change(spaceName string, key any, field func(key any) (any, error)
 		return Entry{}, ErrUnmet
 	}
 	if e.Value, err = space.Mutate(e.Kind, e.Value, op.Mutations); err != nil {
-		return Entry{}, err
+		return Entry{}, declared.Explain(&op, err)
 	}
 	x := tx.lookup(txnKey{def.ID, string(op.Key)})
 	switch {

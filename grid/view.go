@@ -211,7 +211,7 @@ func (v *View[T]) Aggregate(ctx context.Context, f Filter, parts ...Aggregation)
 	if err != nil {
 		return nil, err
 	}
-	q, err := newAggregateQuery(&v.space.typed, AggregateSpec{}, v.space.checkedColumns(parts))
+	q, err := v.space.g.newAggregateQuery(&v.space.typed, AggregateSpec{}, v.space.checkedColumns(parts))
 	if err != nil {
 		return nil, err
 	}

@@ -24,8 +24,10 @@ type (
 	UnfitError  = typed.UnfitError
 
 	Addition[N Number] = typed.Addition[N]
-	Page[T any]        = typed.Page[T]
-	Changed[T any]     = typed.Changed[T]
+	// DecimalAddition is the mutation that [AddDecimal] returns.
+	DecimalAddition = typed.DecimalAddition
+	Page[T any]     = typed.Page[T]
+	Changed[T any]  = typed.Changed[T]
 
 	Login        = handle.Login
 	SpaceOptions = handle.SpaceOptions

@@ -26,7 +26,7 @@ func (s *Space[T]) QueryWith(ctx context.Context, f Filter, o QueryOptions) iter
 			}
 			return yield(v, err) && err == nil
 		}
-		template, condition, err := typed.FilterFor(&s.typed, s.codec.BindSorted(f, o.OrderBy))
+		template, condition, err := typed.FilterFor(&s.typed, s.codec.BindSorted(s.g.current(s.def.ID), f, o.OrderBy))
 		if err != nil {
 			decode(Entry{}, err)
 			return
@@ -38,7 +38,7 @@ func (s *Space[T]) QueryWith(ctx context.Context, f Filter, o QueryOptions) iter
 // QueryPage returns one page of the values that match a filter, in the order of the option OrderBy. Pass
 // the page's Next as the option After to get the following one. A page has up to Limit entries (default 100).
 func (s *Space[T]) QueryPage(ctx context.Context, f Filter, o QueryOptions) (Page[T], error) {
-	template, condition, err := typed.FilterFor(&s.typed, s.codec.BindSorted(f, o.OrderBy))
+	template, condition, err := typed.FilterFor(&s.typed, s.codec.BindSorted(s.g.current(s.def.ID), f, o.OrderBy))
 	if err != nil {
 		return Page[T]{}, err
 	}
@@ -48,7 +48,7 @@ func (s *Space[T]) QueryPage(ctx context.Context, f Filter, o QueryOptions) (Pag
 // Count returns the number of entries that match a filter, archived ones included. A nil filter counts
 // all entries without scanning them.
 func (s *Space[T]) Count(ctx context.Context, f Filter) (int64, error) {
-	template, condition, err := typed.FilterFor(&s.typed, s.codec.Bind(f))
+	template, condition, err := typed.FilterFor(&s.typed, s.codec.Bind(s.g.current(s.def.ID), f))
 	if err == nil {
 		err = s.g.handle.NeedLevelFor(ctx, condition)
 	}

@@ -123,7 +123,7 @@ func (s *Space[T]) updateOnce(ctx context.Context, key any, change func(*T) erro
 // ErrRange, ErrWrongKind or ErrInvalid, nothing has changed. If the change succeeds but the entry does not
 // decode into T, the error is an [*UnfitError].
 func (s *Space[T]) Change(ctx context.Context, key any, parts ...ChangePart) (Changed[T], error) {
-	parts, lease, renews := typed.CutRenewal(s.codec.Checked(parts, nil))
+	parts, lease, renews := typed.CutRenewal(s.codec.Checked(s.g.current(s.def.ID), parts, nil))
 	op, err := typed.KeyedChangeOp(s.def, key, s.codec.KeyField, parts)
 	if err != nil {
 		return Changed[T]{}, err
@@ -139,7 +139,7 @@ func (s *Space[T]) Change(ctx context.Context, key any, parts ...ChangePart) (Ch
 // ErrNotFound. It is atomic within each partition. If a partition fails after others have succeeded, the
 // changed entries are returned with ErrPartial or ErrIndeterminate.
 func (s *Space[T]) ChangeMatch(ctx context.Context, f Filter, limit int, parts ...ChangePart) ([]Changed[T], error) {
-	op, err := typed.ChangeMatchOp(&s.typed, s.codec.Bind(f), limit, s.codec.Checked(parts, nil))
+	op, err := typed.ChangeMatchOp(&s.typed, s.codec.Bind(s.g.current(s.def.ID), f), limit, s.codec.Checked(s.g.current(s.def.ID), parts, nil))
 	if err == nil {
 		err = s.g.conform(&op)
 	}
@@ -200,7 +200,7 @@ func (s *Space[T]) TakeMatch(ctx context.Context, f Filter, options ...WriteOpti
 	for _, o := range options {
 		o(&op)
 	}
-	es, err := s.g.handle.TakeMatch(ctx, &s.typed, s.codec.Bind(f), op)
+	es, err := s.g.handle.TakeMatch(ctx, &s.typed, s.codec.Bind(s.g.current(s.def.ID), f), op)
 	if err != nil {
 		return v, err
 	}

@@ -28,6 +28,12 @@ func Default(path string, v any) Mutation {
 // beyond which the change fails with ErrRange.
 func Add[N Number](path string, n N) Addition[N] { return typed.Add(path, n) }
 
+// AddDecimal adds an amount exactly to a field that is declared as a decimal; for any other it is ErrInvalid.
+// The amount, and the bounds Min and Max of the result, may be of a type whose MarshalText writes a number,
+// a string such as "0.20", an integer or a float. A missing value counts as 0. A sum that the field's type
+// cannot hold fails with ErrRange, and an addition to NaN with ErrWrongKind.
+func AddDecimal(path string, amount any) DecimalAddition { return typed.AddDecimal(path, amount) }
+
 // Append appends text to a string or to bytes.
 func Append(path, text string) Mutation { return typed.Append(path, text) }
 

@@ -74,7 +74,7 @@ func (n *localNode) Aggregate(ctx context.Context, g GroupID, level Level, q Agg
 
 // aggregate aggregates as many leading partitions of q as fit into one time slice.
 func (h *groupReplica) aggregate(ctx context.Context, l *leadership, q *Aggregate) (total *aggregate.Partial, done int, err error) {
-	pass, err := space.NewFilter(q.Template, q.Predicate)
+	pass, err := h.n.control.State().NewFilter(q.Space, q.Template, q.Predicate)
 	if err != nil {
 		return nil, 0, err
 	}

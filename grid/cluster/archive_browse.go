@@ -49,7 +49,7 @@ func (n *localNode) Browse(ctx context.Context, g GroupID, level Level, q Browse
 	if _, code := p.Get(q.Space, nil); code == space.CodeLoading {
 		return Browsed{Code: code}, nil
 	}
-	f, err := space.NewFilter(q.Template, q.Predicate)
+	f, err := h.n.control.State().NewFilter(q.Space, q.Template, q.Predicate)
 	if err != nil {
 		return Browsed{}, err
 	}
@@ -140,7 +140,7 @@ func (n *localNode) browse(ctx context.Context, m MemberID, q *Browse) (Browsed,
 	if !ok {
 		return Browsed{}, space.Position{}, fmt.Errorf("%w: member %s keeps no archive", ErrUnavailable, n.name)
 	}
-	f, err := space.NewFilter(q.Template, q.Predicate)
+	f, err := n.control.State().NewFilter(q.Space, q.Template, q.Predicate)
 	if err != nil {
 		return Browsed{}, space.Position{}, err
 	}

@@ -167,7 +167,7 @@ func (n *localNode) Follow(ctx context.Context, req FollowRequest, send func(Fol
 			return err
 		}
 		var err error
-		if s.view, err = newViewFilter(req.Space, req.View); err != nil {
+		if s.view, err = newViewFilter(n.control.State(), req.Space, req.View); err != nil {
 			return err
 		}
 	}

@@ -26,8 +26,8 @@ type viewFilter struct {
 	unreported bool // a position has advanced since the last marks
 }
 
-func newViewFilter(id space.ID, o *rpc.ViewOptions) (*viewFilter, error) {
-	entries, err := space.NewFilter(o.Template, o.Predicate)
+func newViewFilter(state *State, id space.ID, o *rpc.ViewOptions) (*viewFilter, error) {
+	entries, err := state.NewFilter(id, o.Template, o.Predicate)
 	if err != nil {
 		return nil, err
 	}

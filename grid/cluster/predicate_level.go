@@ -9,14 +9,17 @@ import (
 
 // checkPredicateLevel explains why a partition would refuse a predicate that earlier releases cannot decode.
 func (h *groupReplica) checkPredicateLevel(p *hostedPartition, encoded []byte) error {
+	level, what := space.PredicateLevel(encoded), "a condition with a pattern or any()"
 	switch {
-	case !predicate.Extended(encoded) || p.Level() >= space.LevelStructures:
+	case p.Level() >= level:
 		return nil
-	case h.n.control.State().Level >= space.LevelStructures: // the partition follows shortly, and the client retries
-		return fmt.Errorf("%w: this condition needs level %d", ErrUnavailable, space.LevelStructures)
+	case h.n.control.State().Level >= level: // the partition follows shortly, and the client retries
+		return fmt.Errorf("%w: this condition needs level %d", ErrUnavailable, level)
+	case predicate.HasDecimals(encoded):
+		what = "a comparison of decimals"
 	}
 	return &space.Error{
-		Code: space.CodeInvalid, Detail: fmt.Sprintf("a condition with a pattern or any() needs a grid at level %d", space.LevelStructures),
+		Code: space.CodeInvalid, Detail: fmt.Sprintf("%s needs a grid at level %d", what, level),
 		Hint: "finish the upgrade: spacegrid upgrade finish",
 	}
 }

@@ -223,7 +223,7 @@ type snapshotScan struct {
 // scan reads partitions until the page is full or the time slice is over.
 func (r *snapshotRead) scan(ctx context.Context) (err error) {
 	s := snapshotScan{snapshotRead: r, limit: min(cmp.Or(max(r.Limit, 0), snapshot.MaxPage), snapshot.MaxPage)}
-	if s.filter, err = space.NewFilter(r.Template, r.Predicate); err != nil {
+	if s.filter, err = r.state.NewFilter(r.Space, r.Template, r.Predicate); err != nil {
 		return err
 	}
 	if r.Spec != nil {

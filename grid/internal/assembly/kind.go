@@ -52,6 +52,8 @@ type SinkSettings struct {
 	// with datapump.ErrDroppedSpace if the space is gone, and with
 	// datapump.ErrUnknownSpace if this member has not heard of it yet.
 	SpaceName func(space.ID) (string, error)
+	// Definition returns the current definition of a space, which must not be modified, or nil if it is unknown.
+	Definition func(space.ID) *space.Definition
 	// Watermark returns what the replicas of a partition agree on to be durable in
 	// the sink, for sinks that cannot keep that themselves. If that is nothing, it is
 	// the last change that is no longer kept: the sink begins behind it.

@@ -203,7 +203,7 @@ func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 func (s *sinks) settings(node *cluster.Node, def cluster.Sink) SinkSettings {
 	settings := SinkSettings{
 		Name: def.Name, Config: def.Config, Member: node.Name(), Partitions: len(node.Router().State().Table),
-		Logger: s.log.With("sink", def.Name), SpaceName: s.knownSpace,
+		Logger: s.log.With("sink", def.Name), SpaceName: s.knownSpace, Definition: s.definition,
 		Watermark: func(ctx context.Context, p space.PartitionID) (space.Seq, error) {
 			return node.Watermark(ctx, p, def.ID)
 		},
@@ -220,6 +220,15 @@ func (s *sinks) spaceName(id space.ID) string {
 		return name
 	}
 	return "#" + strconv.FormatUint(uint64(id), 10)
+}
+
+func (s *sinks) definition(id space.ID) *space.Definition {
+	node := s.node.Load()
+	if node == nil {
+		return nil
+	}
+	def, _ := node.Router().State().SpaceByID(id)
+	return def
 }
 
 // knownSpace returns the name of a space that is there. Numbers are given out in

@@ -7,6 +7,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 )
 
@@ -20,6 +21,7 @@ type AggregateQuery struct {
 
 // Aggregate computes an aggregate over the entries that match an encoded filter.
 func (h *Handle) Aggregate(ctx context.Context, def *space.Definition, template, condition []byte, q *AggregateQuery) (*aggregate.Result, error) {
+	h.WarnOfNumericText(ctx, def.ID, condition, declared.RankedPaths(&q.Spec)...)
 	countsAll := q.Spec.CountsOnly() && len(template) == 0 && len(condition) == 0
 	memoryOnly := !q.Archive && !countsAll && !h.complete(def.ID)
 	total, err := h.aggregateTotal(ctx, q, rpc.Aggregate{

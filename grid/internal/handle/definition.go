@@ -25,6 +25,11 @@ func (h *Handle) CreateSpace(ctx context.Context, def space.Definition) (space.D
 	if err := def.CheckIndexes(); err != nil {
 		return space.Definition{}, err
 	}
+	if def.HasDecimals() { // a member of an earlier release would take the declaration for an unknown setting
+		if err := h.NeedLevel(ctx, space.LevelDecimal, "a decimal field"); err != nil {
+			return space.Definition{}, err
+		}
+	}
 	reply, err := h.Router.Control(ctx, &control.CreateSpace{Definition: def})
 	if err != nil {
 		return space.Definition{}, AsRefusal(err)
@@ -83,6 +88,11 @@ func (h *Handle) KnownSpaces(ctx context.Context) []space.Definition {
 func (h *Handle) AlterSpace(ctx context.Context, name string, c *control.AlterSpace) (space.Definition, error) {
 	if c.Lease != nil {
 		if err := h.NeedLevel(ctx, space.LevelStructures, "altering the lease of a space"); err != nil {
+			return space.Definition{}, err
+		}
+	}
+	if (&space.Definition{Fields: c.AddFields}).HasDecimals() {
+		if err := h.NeedLevel(ctx, space.LevelDecimal, "a decimal field"); err != nil {
 			return space.Definition{}, err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 const (
@@ -43,7 +44,7 @@ type limitFiller struct {
 func (h *Handle) AcquireMany(ctx context.Context, def *space.Definition, op space.Op) ([]space.Entry, error) {
 	es, err := h.acquire(ctx, def, op)
 	if err != nil || len(es) >= op.Limit {
-		return es, err
+		return es, declared.Explain(&op, err)
 	}
 	op.Wait = 0
 	f := limitFiller{h: h, op: op}

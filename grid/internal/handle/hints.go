@@ -29,7 +29,9 @@ type partitionHints struct {
 	mu       sync.Mutex
 	byFilter map[string][]space.PartitionID
 
-	memoryOnlyWarned sync.Map // of space.ID: see warnMemoryOnly
+	memoryOnlyWarned  sync.Map // of space.ID: see warnMemoryOnly
+	textSamples       sync.Map // of space.ID to textSample
+	numericTextWarned sync.Map // of textField
 }
 
 // hintKey returns the cache key for an operation's space and filter.

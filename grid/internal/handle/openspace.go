@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/predicate"
 )
 
 // SpaceOptions are the settings of a space that struct tags cannot express. A zero field sets nothing.
@@ -47,9 +48,10 @@ func (h *Handle) OpenSpace(ctx context.Context, c *typed.Layout, name string, o 
 	if err != nil {
 		return nil, err
 	}
-	undeclared := slices.DeleteFunc(slices.Clone(wanted.Fields), func(f space.Field) bool {
-		return slices.ContainsFunc(def.Fields, func(has space.Field) bool { return has.Path == f.Path })
-	})
+	undeclared, err := missingFields(c, &def, &wanted)
+	if err != nil {
+		return nil, err
+	}
 	alter := &control.AlterSpace{Space: def.ID, AddIndexes: missing, AddFields: undeclared}
 	if o.MemoryLimit != 0 && o.MemoryLimit != def.MemoryLimit {
 		alter.MemoryLimit = &o.MemoryLimit
@@ -63,6 +65,25 @@ func (h *Handle) OpenSpace(ctx context.Context, c *typed.Layout, name string, o 
 		}
 	}
 	return &def, nil
+}
+
+// missingFields returns the declarations that an existing space lacks. A decimal replaces the type any, but no
+// other type, since the programs that rely on that may not read decimals.
+func missingFields(l *typed.Layout, def, wanted *space.Definition) (missing []space.Field, err error) {
+	for _, f := range wanted.Fields {
+		i := slices.IndexFunc(def.Fields, func(has space.Field) bool { return has.Path == f.Path })
+		switch {
+		case i < 0, f.Type == predicate.Decimal && def.Fields[i].Type == predicate.Any:
+			missing = append(missing, f)
+		case f.Type == predicate.Decimal && def.Fields[i].Type != predicate.Decimal:
+			return nil, &control.Error{
+				Code: control.CodeSpaceConflict,
+				Detail: fmt.Sprintf("field %s of space %q is declared as %s, and in %s as a decimal; convert it: spacegrid space alter %s --field '%s:%s' --rewrite",
+					f.Path, def.Name, def.Fields[i].Type, l.GoType, def.Name, f.Path, f.TypeName()),
+			}
+		}
+	}
+	return missing, nil
 }
 
 // missingIndexes returns the indexes that an existing space lacks, or why entries of

@@ -62,6 +62,7 @@ func (h *Handle) Query(ctx context.Context, def *space.Definition, template, con
 		h.QuerySorted(ctx, def, template, condition, o, nil, yield)
 		return
 	}
+	h.WarnOfNumericText(ctx, def.ID, condition)
 	if o.Consistent {
 		h.querySnapshot(ctx, def, snapshot.Query{Template: template, Predicate: condition}, o, yield)
 		return
@@ -131,6 +132,9 @@ func (h *Handle) queryGroup(ctx context.Context, q rpc.Match, o QueryOptions, li
 
 // NeedLevelFor rejects an encoded condition that some members may not be able to decode.
 func (h *Handle) NeedLevelFor(ctx context.Context, condition []byte) error {
+	if predicate.HasDecimals(condition) {
+		return h.NeedLevel(ctx, space.LevelDecimal, "a comparison of decimals")
+	}
 	if !predicate.Extended(condition) {
 		return nil
 	}

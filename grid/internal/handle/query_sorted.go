@@ -23,7 +23,7 @@ type Ranker func(ctx context.Context, ranking *space.Ranking, template, conditio
 // QueryPage implements grid.Space.QueryPage for an encoded filter. Unless view is nil, it is read in place
 // of the partitions.
 func (h *Handle) QueryPage(ctx context.Context, def *space.Definition, template, condition []byte, o QueryOptions, view Ranker) (typed.Page[Entry], error) {
-	q, err := h.newSortedQuery(def, template, condition, o, view)
+	q, err := h.newSortedQuery(ctx, def, template, condition, o, view)
 	if err != nil {
 		return typed.Page[Entry]{}, err
 	}
@@ -33,7 +33,7 @@ func (h *Handle) QueryPage(ctx context.Context, def *space.Definition, template,
 
 // QuerySorted is Query with an order or a cursor. view may be nil.
 func (h *Handle) QuerySorted(ctx context.Context, def *space.Definition, template, condition []byte, o QueryOptions, view Ranker, yield func(Entry, error) bool) {
-	q, err := h.newSortedQuery(def, template, condition, o, view)
+	q, err := h.newSortedQuery(ctx, def, template, condition, o, view)
 	if err != nil {
 		yield(Entry{}, err)
 		return
@@ -79,11 +79,15 @@ type sortedQuery struct {
 	view                Ranker // nil if the partitions are read
 }
 
-func (h *Handle) newSortedQuery(def *space.Definition, template, condition []byte, o QueryOptions, view Ranker) (*sortedQuery, error) {
+func (h *Handle) newSortedQuery(ctx context.Context, def *space.Definition, template, condition []byte, o QueryOptions, view Ranker) (*sortedQuery, error) {
 	if o.Consistent && o.Local {
 		return nil, ErrConsistentLocal
 	}
-	query, err := keyset.New(def, o.OrderBy, o.After, o.Limit)
+	if view == nil { // a view must answer without the members
+		h.WarnOfNumericText(ctx, def.ID, condition, o.OrderBy)
+	}
+	current, _ := h.Router.State().SpaceByID(def.ID)
+	query, err := keyset.New(def, current, o.OrderBy, o.After, o.Limit)
 	return &sortedQuery{Query: query, h: h, def: def, template: template, condition: condition, options: o, view: view}, err
 }
 

@@ -39,7 +39,7 @@ type watchedSpace struct {
 
 // WatchSpaces implements grid.Grid.WatchSpaces.
 func (h *Handle) WatchSpaces(ctx context.Context, names []string, o WatchOptions) (*Watcher, error) {
-	if p, err := typed.Predicate(o.Where); o.Template != nil || p != nil || err != nil {
+	if p, err := typed.Predicate(o.Where, nil); o.Template != nil || p != nil || err != nil {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: "a watch of several spaces has no filter", Hint: "watch them one by one"}
 	}
 	of := newScope()

@@ -34,13 +34,17 @@ type Query struct {
 }
 
 // New checks an order and a cursor, either of which may be empty. A limit of 0 is DefaultLimit, and one
-// above MaxLimit is lowered to it. The error is space.ErrInvalid.
-func New(def *space.Definition, orderBy, cursor string, limit int) (*Query, error) {
+// above MaxLimit is lowered to it. def lists the fields that may be named, and current, which may be nil,
+// says which are decimals. The error is space.ErrInvalid.
+func New(def, current *space.Definition, orderBy, cursor string, limit int) (*Query, error) {
 	if limit <= 0 {
 		limit = DefaultLimit
 	}
 	q := &Query{def: def, orderBy: orderBy, Sort: space.Sort{Limit: min(limit, MaxLimit)}}
 	q.Sort.By, q.Sort.Descending = strings.CutPrefix(orderBy, "-")
+	if current != nil {
+		_, q.Sort.Decimal = current.Decimal(q.Sort.By)
+	}
 	if orderBy != "" {
 		if err := q.checkField(); err != nil {
 			return nil, err
@@ -78,6 +82,9 @@ func (q *Query) Cursor(position []byte) string {
 		return ""
 	}
 	sum := crc32.ChecksumIEEE(fmt.Appendf(nil, "%s %s %s", q.def.Name, q.orderBy, position))
+	if q.Sort.Decimal { // a cursor from before the declaration is a position in another order
+		sum = ^sum
+	}
 	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(slices.Clip(position), sum))
 }
 

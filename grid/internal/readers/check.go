@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
@@ -55,7 +56,8 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 	for i, t := range db.tables {
 		d := &described[i]
 		def := space.Definition{
-			Name: t.Space, Shape: space.ShapeFields, Key: d.Key, Fields: d.Fields, Indexes: d.Indexes, Lease: t.Lease,
+			Name: t.Space, Shape: space.ShapeFields, Key: d.Key, Indexes: d.Indexes, Lease: t.Lease,
+			Fields: declared.AtLevel(d.Fields, m.router.State().Level),
 			Source: space.Source{ReadOnly: t.Owner == source.OwnerDatabase, OnMiss: t.OnMiss},
 		}
 		if err := def.Validate(); err != nil {

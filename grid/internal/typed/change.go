@@ -146,8 +146,13 @@ func ChangeMatchOp(def *space.Definition, f Filter, limit int, parts []ChangePar
 func ChangeOp(code space.OpCode, def *space.Definition, parts []ChangePart) (space.Op, error) {
 	op := space.Op{Code: code, Space: def.ID, Flags: space.FlagReturn, Kind: space.KindFields}
 	for _, p := range parts {
-		if c, ok := p.(Condition); ok {
-			p = c.untyped(def)
+		switch part := p.(type) {
+		case Condition:
+			p = part.withDecimals(def).untyped(def)
+		case Mutation:
+			if m, ok := part.forDecimal(def); ok {
+				p = m
+			}
 		}
 		if err := p.amend(&op); err != nil {
 			return space.Op{}, err

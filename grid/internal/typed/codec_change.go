@@ -16,8 +16,9 @@ func (a Addition[N]) asMutation() Mutation { return a.m }
 
 // checkedParts applies the parts of a change after checking them against a struct type.
 type checkedParts struct {
-	layout *Layout
-	parts  []ChangePart
+	layout  *Layout
+	current *space.Definition // may be nil
+	parts   []ChangePart
 	// unknown is called for a mutation of a field that the struct lacks. It may be nil.
 	unknown func(path string)
 }
@@ -29,7 +30,7 @@ func (c *checkedParts) amend(op *space.Op) error {
 		case mutationPart:
 			err = c.mutate(op, p.asMutation())
 		case Condition:
-			if c.layout.Converts || p.args != nil {
+			if p = p.withDecimals(c.current); c.layout.Converts || p.args != nil {
 				p = p.bind(c.layout.Plan.Compared)
 			}
 			err = c.layout.zeros.apply(p).amend(op)
@@ -45,7 +46,8 @@ func (c *checkedParts) amend(op *space.Op) error {
 
 func (c *checkedParts) mutate(op *space.Op, m Mutation) error {
 	known := true
-	if m.err == nil && m.m.Field != c.layout.keyName { // ChangeOp refuses to change the key
+	m, decimal := m.forDecimal(c.current)
+	if m.err == nil && !decimal && m.m.Field != c.layout.keyName { // ChangeOp refuses to change the key
 		known, m.err = c.layout.Plan.Check(&m.m, m.arg)
 	}
 	switch {
@@ -61,7 +63,8 @@ func (c *checkedParts) mutate(op *space.Op, m Mutation) error {
 }
 
 // Checked returns the parts of a change, to be checked against the struct when they are applied.
-// unknown, which may be nil, is called for a mutation of a field that the struct lacks.
-func (l *Layout) Checked(parts []ChangePart, unknown func(path string)) []ChangePart {
-	return []ChangePart{&checkedParts{layout: l, parts: parts, unknown: unknown}}
+// current is the space's definition, and unknown is called for a mutation of a field that the struct lacks.
+// Both may be nil.
+func (l *Layout) Checked(current *space.Definition, parts []ChangePart, unknown func(path string)) []ChangePart {
+	return []ChangePart{&checkedParts{layout: l, current: current, parts: parts, unknown: unknown}}
 }

@@ -33,7 +33,7 @@ type constantBinder func(path []string, op string, a gocodec.Argument) ([][]byte
 // ordinaryValue reports whether a value is of a common type that has only one form.
 func ordinaryValue(v any) bool {
 	switch v.(type) {
-	case nil, bool, int, int64, float64, string, []byte, time.Time, []string, []int:
+	case nil, bool, int, int64, float64, string, []byte, time.Time, []string, []int, msgp.Digits:
 		return true
 	}
 	return false
@@ -72,10 +72,13 @@ func (c *conditionArguments) add(v any) (any, error) {
 	}
 	list := reflect.ValueOf(v)
 	if _, mixed := v.([]any); msgp.KindOf(a.Value) != msgp.Array || a.Literal() && !mixed || list.Kind() != reflect.Slice && list.Kind() != reflect.Array {
-		if a.HasStruct() {
-			return msgp.Decode(a.Value)
+		if _, has := v.(msgp.Digits); has {
+			return v, nil
 		}
-		return v, nil
+		if a.HasStruct() {
+			v, err = msgp.Decode(a.Value)
+		}
+		return withDigits(v, a), err
 	}
 	elements := make([]any, list.Len())
 	for i := range elements {
@@ -86,6 +89,7 @@ func (c *conditionArguments) add(v any) (any, error) {
 		if err != nil {
 			return nil, err
 		}
+		elements[i] = withDigits(elements[i], element)
 	}
 	if parsed, err := msgp.AppendValue(nil, elements); err == nil && !a.Literal() {
 		c.byConstant[string(parsed)] = a
@@ -260,9 +264,10 @@ func (b *boundFilter) addField(name string, v any, binder constantBinder, zeros 
 	return nil
 }
 
-// Bind returns a filter with its values in the stored form of the struct's fields.
-func (l *Layout) Bind(f Filter) Filter {
-	if !l.Converts && !hasArguments(f) && l.zeros == nil {
+// Bind returns a filter with its values in the stored form of the struct's fields. current is the space's
+// definition, or nil.
+func (l *Layout) Bind(current *space.Definition, f Filter) Filter {
+	if f = BindDecimals(current, f); !l.Converts && !hasArguments(f) && l.zeros == nil {
 		return f
 	}
 	return bindFilter(f, l.Plan.Compared, l.zeros)

@@ -80,10 +80,13 @@ func FilterFor(def *space.Definition, f Filter) (template, condition []byte, err
 	if f == nil {
 		return nil, nil, nil
 	}
-	if hasArguments(f) {
+	if f = BindDecimals(def, f); hasArguments(f) {
 		f = bindFilter(f, untypedBinder(def), nil)
 	}
 	if template, condition, err = f.parts(); err != nil {
+		return nil, nil, err
+	}
+	if template, condition, err = def.BindFilter(template, condition); err != nil {
 		return nil, nil, err
 	}
 	return template, condition, def.CheckFilter(template, condition)
@@ -95,9 +98,12 @@ func (t Template) parts() (template, condition []byte, err error) {
 	return template, nil, err
 }
 
-// Predicate returns the parsed form of a condition, or the error that a call with it would return. Both
-// are nil for the zero Condition.
-func Predicate(c Condition) (*predicate.Predicate, error) {
+// Predicate returns the parsed form of a condition, or the error that a call with it would return. bind,
+// which may be nil, makes it exact for decimals. Both are nil for the zero Condition.
+func Predicate(c Condition, bind func(*predicate.Predicate) (*predicate.Predicate, error)) (*predicate.Predicate, error) {
+	if c.err == nil && c.p != nil && bind != nil {
+		c.p, c.err = bind(c.p)
+	}
 	_, _, err := c.parts()
 	return c.p, err
 }

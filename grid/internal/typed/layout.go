@@ -36,6 +36,7 @@ type Layout struct {
 	fields  []space.Field // every stored field, with the type that a filter may compare it with
 	// declared is fields with the types that the option declare gives the space.
 	declared []space.Field
+	decimals []space.Field // those with the option decimal
 	zeros    zeroFields
 
 	Plan     *gocodec.Plan
@@ -159,7 +160,7 @@ func (l *Layout) walk(t reflect.Type, prefix string, depth int) error {
 
 func (l *Layout) addField(path string, stored predicate.Type, form gocodec.Form) {
 	l.declared = append(l.declared, space.Field{Path: path, Type: stored})
-	if stored == predicate.String && form == gocodec.Text {
+	if stored == predicate.String && (form == gocodec.Text || form == gocodec.Decimal) {
 		stored = predicate.Any // filters also look for the bytes from before the field had the option
 	}
 	l.fields = append(l.fields, space.Field{Path: path, Type: stored})
@@ -220,13 +221,15 @@ func (x *layoutField) option(o string) error {
 	case "orzero":
 		x.l.zeros = append(x.l.zeros, zeroField{field: x, path: strings.TrimSuffix(x.path, x.name) + quoted(x.name)})
 		return nil
+	case "decimal":
+		return x.decimal(argument)
 	case "omitempty":
 		return nil
 	}
 	needs, isForm := formNeeds[gocodec.Form(word)]
 	switch {
 	case !isForm:
-		return x.refuse("key, routing, group, lease, index, index=name:n, ordered, omitempty, orzero, text, number, json or nullable", "unknown tag option %q", o)
+		return x.refuse("key, routing, group, lease, index, index=name:n, ordered, omitempty, orzero, text, number, decimal, json or nullable", "unknown tag option %q", o)
 	case x.form != gocodec.Form(word):
 		return x.refuse("it is for "+needs+", and excludes the other forms", "the option %s does not apply to %s", word, x.f.Type)
 	}
@@ -287,9 +290,7 @@ func (x *layoutField) indexed(argument string) error {
 // Definition returns the definition of a space of such entries.
 func (l *Layout) Definition(name string) (space.Definition, error) {
 	def := space.Definition{Name: name, Shape: space.ShapeFields, Key: l.keyName, Routing: l.routingName, Group: l.groupName}
-	if l.declare {
-		def.Fields = slices.Clone(l.declared)
-	}
+	def.Fields = l.declaredFields()
 	for _, ix := range l.indexes {
 		x := space.Index{Name: ix.name, Ordered: ix.sorted != ""}
 		for _, p := range ix.parts {

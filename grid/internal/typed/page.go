@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 )
 
@@ -15,13 +16,16 @@ type Page[T any] struct {
 
 // BindSorted is Bind for a query with an order, which may be empty. The filter fails if the stored form of
 // the sort field would give a wrong order, as the bytes of a decimal do.
-func (l *Layout) BindSorted(f Filter, orderBy string) Filter {
-	if orderBy != "" {
-		if _, err := l.Plan.Compared(strings.Split(strings.TrimPrefix(orderBy, "-"), "."), "<", gocodec.Argument{}); err != nil {
+func (l *Layout) BindSorted(current *space.Definition, f Filter, orderBy string) Filter {
+	if orderBy == "" {
+		return l.Bind(current, f)
+	}
+	if steps := strings.Split(strings.TrimPrefix(orderBy, "-"), "."); !declared.DecimalAt(current, steps) {
+		if _, err := l.Plan.Compared(steps, "<", gocodec.Argument{}); err != nil {
 			return failedFilter{err}
 		}
 	}
-	return l.Bind(f)
+	return l.Bind(current, f)
 }
 
 // DecodePage decodes the result of a query, or passes on its error.

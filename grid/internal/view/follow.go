@@ -146,11 +146,11 @@ func (f *follower) apply(it *Item) error {
 	return f.checkSize(it.Partition)
 }
 
-// followIndexes gives all mirrors the indexes of the space's current definition, if those have changed. The stream
-// alone does not tell: a snapshot has no definition, and may have been taken after the change.
+// followIndexes gives all mirrors the indexes of the space's current definition, if those or the types of
+// its fields have changed. The stream alone does not tell: a snapshot has no definition, and may have been taken after the change.
 func (f *follower) followIndexes() error {
 	def, err := f.v.set.cfg.Cluster.Space(f.v.def.ID)
-	if err != nil || slices.EqualFunc(def.Indexes, f.indexes.Indexes, sameIndex) {
+	if err != nil || slices.EqualFunc(def.Indexes, f.indexes.Indexes, sameIndex) && slices.Equal(def.Fields, f.indexes.Fields) {
 		return nil //nolint:nilerr // The stream reports a space that is gone.
 	}
 	f.indexes = def

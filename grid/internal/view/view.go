@@ -78,7 +78,8 @@ type partition struct {
 func newView(s *Set, def *space.Definition, o Options) *View {
 	v := &View{set: s, def: def.Clone(), options: o, parts: make([]partition, s.cfg.Cluster.Partitions())}
 	v.ctx, v.fail = context.WithCancelCause(s.ctx)
-	v.follower = follower{v: v, indexes: &v.def, loading: make([]*loading, len(v.parts)), sizes: make([]int64, len(v.parts))}
+	v.def.Fields = nil // they may be altered, and the senders of writes have converted them
+	v.follower = follower{v: v, indexes: new(def.Clone()), loading: make([]*loading, len(v.parts)), sizes: make([]int64, len(v.parts))}
 	v.fresh.init()
 	v.load.begin(def)
 	whole := def.Mode != space.Partitioned && !o.filtered()

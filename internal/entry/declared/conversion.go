@@ -41,10 +41,11 @@ var kinds = [...]msgp.Kind{
 	predicate.String: msgp.String, predicate.Bytes: msgp.Bytes, predicate.Time: msgp.Ext, predicate.List: msgp.Array, predicate.Map: msgp.Map,
 }
 
-// admits reports whether a field of a type may hold a value as it is. Any may be nil.
+// admits reports whether a field of a type may hold a value as it is. Any may be nil. Decimals are
+// left to the definition, which Apply also converts them by.
 func admits(t predicate.Type, v []byte) bool {
 	k := msgp.KindOf(v)
-	return t == predicate.Any || k == msgp.Nil || k == kinds[t] || k == msgp.Int && kinds[t] == msgp.Float
+	return t == predicate.Any || t == predicate.Decimal || k == msgp.Nil || k == kinds[t] || k == msgp.Int && kinds[t] == msgp.Float
 }
 
 // convert returns the value of the field's type that says the same as v.

@@ -4,5 +4,6 @@
 // that names the field.
 //
 // This happens before an operation is sent, where the error can say all that. Partitions
-// keep what they are given, so entries that are older than a declaration stay as they are.
+// keep what they are given, except that they convert decimals again. Entries
+// that are older than a declaration stay as they are.
 package declared

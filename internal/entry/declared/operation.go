@@ -18,16 +18,26 @@ func Conform(def *space.Definition, op *space.Op) (err error) {
 	switch {
 	case def.Key == "" && def.Routing == "" && len(def.Fields) == 0:
 	case op.Code == space.OpWrite:
-		op.Value, err = Value(def, op.Key, op.Kind, op.Value)
+		op.Value, err = typedValue(def, op.Key, op.Kind, op.Value)
 	case len(op.Mutations) > 0:
 		op.Mutations, err = mutations(def, op)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return conformDecimals(def, op)
 }
 
 // Value returns what is stored when a value is written under a key: the same slice if it
 // fits as it is. The error is as of Conform.
-func Value(def *space.Definition, key []byte, kind space.Kind, value []byte) (_ []byte, err error) {
+func Value(def *space.Definition, key []byte, kind space.Kind, value []byte) ([]byte, error) {
+	write := space.Op{Code: space.OpWrite, Key: key, Kind: kind, Value: value}
+	err := Conform(def, &write)
+	return write.Value, err
+}
+
+// typedValue is Value for all but the decimal fields.
+func typedValue(def *space.Definition, key []byte, kind space.Kind, value []byte) (_ []byte, err error) {
 	if kind != space.KindFields || msgp.KindOf(value) != msgp.Map || len(key) == 0 {
 		return value, nil
 	}
@@ -87,7 +97,7 @@ func mutations(def *space.Definition, op *space.Op) ([]space.Mutation, error) {
 	ms := make([]space.Mutation, 0, len(op.Mutations))
 	for _, m := range op.Mutations {
 		for _, f := range def.Fields {
-			if f.Type == predicate.Any || plain(f.Path) && f.Path != m.Field {
+			if f.Type == predicate.Any || f.Type == predicate.Decimal || plain(f.Path) && f.Path != m.Field {
 				continue
 			}
 			start, err := fit(def, f, &m)

@@ -19,13 +19,16 @@ type Argument struct {
 	plan      *Plan  // nil if Value is its only form
 	own       []byte // as Marshal returns it
 	text      []byte // a string, if its type has MarshalText
+	digits    string // see Digits
 	hasStruct bool
 }
 
 // NewArgument encodes a value. The error is that of Marshal.
 func NewArgument(v any) (Argument, error) {
 	plain, err := msgp.AppendValue(nil, v)
-	switch v.(type) {
+	switch v := v.(type) {
+	case msgp.Digits:
+		return Argument{Value: plain, digits: v.Text}, err
 	case nil, bool, int, int64, float64, string, []byte, time.Time:
 		if err == nil {
 			return Argument{Value: plain}, nil
@@ -49,6 +52,9 @@ func NewArgument(v any) (Argument, error) {
 	if x := behindPointers(reflect.ValueOf(v)); p.hasText && x.IsValid() && msgp.KindOf(own) != msgp.Nil {
 		if text, err := TextOf(x); err == nil {
 			a.text = msgp.AppendString(nil, text)
+			if p.numeric {
+				a.digits = string(text)
+			}
 		}
 	}
 	return a, nil
@@ -64,6 +70,21 @@ func behindPointers(v reflect.Value) reflect.Value {
 
 // Literal reports whether Value is the only form of the argument.
 func (a Argument) Literal() bool { return a.plan == nil }
+
+// Digits returns the number that the argument states, if Value does not: the text of a Go decimal, or the
+// digits of a rounded float. Otherwise it is empty.
+func (a Argument) Digits() string { return a.digits }
+
+// ForDecimal returns the form of the argument for a decimal field.
+func (a Argument) ForDecimal() []byte {
+	switch {
+	case a.digits != "":
+		return msgp.AppendString(nil, a.digits)
+	case a.plan != nil && a.plan.zeroIsNull && len(a.text) == len(msgp.AppendString(nil, "")):
+		return msgp.AppendNil(nil)
+	}
+	return a.Value
+}
 
 // HasStruct reports whether msgp.AppendValue refuses the Go value.
 func (a Argument) HasStruct() bool { return a.hasStruct }

@@ -11,7 +11,7 @@
 // rules for names, embedded structs, omitempty, marshalers and registered types. Where the library
 // would drop data, this package stores it or returns an error that names the field.
 //
-// The tag options text, number, json and nullable select a [Form] that filters and other languages
+// The tag options text, number, decimal, json and nullable select a [Form] that filters and other languages
 // understand. Decoding accepts the old form too, so a field can get an option while its space has
 // entries.
 //

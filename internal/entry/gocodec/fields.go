@@ -127,8 +127,9 @@ func (p *Plan) embed(f reflect.StructField, x *structField, tag *tagparser.Tag, 
 // nor an integer is stored as its text, which is also the key of the entry.
 func formOf(f reflect.StructField) Form {
 	for _, option := range strings.Split(f.Tag.Get(TagName), ",")[1:] {
-		switch form := Form(option); form {
-		case Text, Number, JSON, Nullable:
+		word, _, _ := strings.Cut(option, "=")
+		switch form := Form(word); form {
+		case Text, Number, Decimal, JSON, Nullable:
 			return form
 		case "key", "routing":
 			if TextKey(f.Type) {

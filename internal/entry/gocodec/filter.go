@@ -7,7 +7,7 @@ import (
 )
 
 // numberHint is the advice for a number that is stored as bytes or text.
-const numberHint = "give the field the tag option number, and write its entries again"
+const numberHint = "give the field the tag option number or decimal, and write its entries again"
 
 // Compared returns the stored values that stand for an argument where a filter applies op to the field at
 // a path; the form that the type writes comes first. op is as in predicate.Rewrite. It fails with
@@ -40,6 +40,8 @@ func (p *Plan) compared(op string, a Argument) ([][]byte, *fieldFailure) {
 		return p.listed[0].plan.direct().compared(op, a)
 	case p.free():
 		return [][]byte{a.formFor(p)}, nil
+	case p.form == Decimal:
+		return [][]byte{a.ForDecimal()}, nil
 	case p.structural():
 		return p.comparedByKind(op, a)
 	case rawBytes && p.form == Default:
@@ -121,7 +123,7 @@ func (p *Plan) comparedByKind(op string, a Argument) ([][]byte, *fieldFailure) {
 // that are stored as bytes or text do not.
 func (p *Plan) ordered() bool {
 	switch {
-	case p.structural(), p.free(), p.form == Number, p.form == Nullable:
+	case p.structural(), p.free(), p.form == Number, p.form == Decimal, p.form == Nullable:
 		return true
 	case p.form == JSON:
 		var zero []byte

@@ -14,6 +14,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
@@ -165,7 +166,7 @@ func (p *Plan) appendMarshaled(dst []byte, v reflect.Value, depth int) ([]byte, 
 		return nil, unstorable(errUnexported)
 	case p.form == Nullable && v.Field(1).Bool():
 		return p.listed[0].plan.append(dst, v.Field(0), depth)
-	case p.form == Nullable, (p.form == Text || p.form == Number) && p.zeroIsNull && v.IsZero():
+	case p.form == Nullable, (p.form == Text || p.form == Number || p.form == Decimal) && p.zeroIsNull && v.IsZero():
 		return msgp.AppendNil(dst), nil
 	case p.writes != byLibrary && nilable(v) && v.IsNil() && (p.form != Default || p.goType.Implements(marshalers[p.writes])):
 		return msgp.AppendNil(dst), nil
@@ -189,6 +190,8 @@ func (p *Plan) marshaled(v reflect.Value) ([]byte, *fieldFailure) {
 	switch p.form {
 	case Number, JSON:
 		return p.marshaledExactly(v)
+	case Decimal:
+		return p.marshaledDecimal(v)
 	case Text:
 		b, err = TextOf(v)
 		b = msgp.AppendString(nil, b)
@@ -223,7 +226,7 @@ func marshalBy(method codecMethod, v reflect.Value) (b []byte, err error) {
 // marshaledExactly converts the text or the JSON of v to a stored value. The conversion may round or
 // respell numbers, so the result is decoded again and must give the same text.
 func (p *Plan) marshaledExactly(v reflect.Value) ([]byte, *fieldFailure) {
-	textOf, hint := TextOf, "round it to 15 digits, or use the tag option text"
+	textOf, hint := TextOf, "round it to 15 digits, or use the tag option decimal"
 	if p.form == JSON {
 		textOf, hint = jsonOf, "write such numbers as JSON strings, or give the type MarshalText and UnmarshalText"
 	}
@@ -245,6 +248,19 @@ func (p *Plan) marshaledExactly(v reflect.Value) ([]byte, *fieldFailure) {
 		}
 	}
 	return nil, invalid(hint, "the %s %.48s would not be read back as it is", p.goType, text)
+}
+
+// marshaledDecimal converts the text of v to plain notation.
+func (p *Plan) marshaledDecimal(v reflect.Value) ([]byte, *fieldFailure) {
+	text, err := TextOf(v)
+	if err != nil {
+		return nil, unstorable(err)
+	}
+	n, err := decimal.Parse(text)
+	if err != nil {
+		return nil, invalid("store a number such as 12.50", "the %s %.48s is no decimal: %v", p.goType, text, err)
+	}
+	return n.AppendValue(nil), nil
 }
 
 func jsonOf(v reflect.Value) ([]byte, error) { return receiverOf(v).(json.Marshaler).MarshalJSON() }
@@ -339,7 +355,7 @@ func (p *Plan) unmarshalerFor(value []byte, v reflect.Value) func() error {
 	switch {
 	case p.form == JSON && (stored != msgp.Bytes || p.reads == byKind) && (stored != msgp.Ext || p.kind != kindTime):
 		return func() error { return unmarshalJSON(to, value) }
-	case p.form == Text && stored == msgp.String, p.form == Number && (stored == msgp.Int || stored == msgp.Float):
+	case (p.form == Text || p.form == Decimal) && stored == msgp.String, (p.form == Number || p.form == Decimal) && (stored == msgp.Int || stored == msgp.Float):
 		return func() error { return unmarshalText(to, value) }
 	case p.reads == byLibrary:
 		return func() error { return decoderOf(value).DecodeValue(v) }

@@ -81,6 +81,8 @@ func (p *Plan) check(m *space.Mutation, a Argument) (failed *fieldFailure) {
 		return nil
 	case p.form == Nullable:
 		return p.listed[0].plan.direct().check(m, a)
+	case m.Code == space.MutAddDecimal, p.form == Decimal && (m.Code == space.MutAdd || m.Code == space.MutAddFloat):
+		return nil // the space's declaration decides
 	case m.Code == space.MutAdd, m.Code == space.MutAddFloat:
 		return p.checkAdd(m)
 	case m.Code == space.MutAppend:

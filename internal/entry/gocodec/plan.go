@@ -54,6 +54,7 @@ const (
 	Default  Form = ""
 	Text     Form = "text"     // a string, from MarshalText
 	Number   Form = "number"   // an integer or a float, from MarshalText; refused unless it is exact
+	Decimal  Form = "decimal"  // a string in plain notation, from MarshalText, for a field that is declared as a decimal
 	JSON     Form = "json"     // the value that MarshalJSON describes
 	Nullable Form = "nullable" // the value of a type like sql.NullString, or nil
 )
@@ -201,7 +202,7 @@ func (p *Plan) supports(form Form) bool {
 	switch form {
 	case Text:
 		return p.hasText
-	case Number:
+	case Number, Decimal:
 		return p.numeric
 	case JSON:
 		return p.hasJSON && (p.kind == kindStruct || p.kind == kindOpaque || p.kind == kindTime)
@@ -237,8 +238,8 @@ func (p *Plan) direct() *Plan {
 func (p *Plan) Stored() (predicate.Type, Form) {
 	p = p.direct()
 	switch {
-	case p.form == Text:
-		return predicate.String, Text
+	case p.form == Text, p.form == Decimal:
+		return predicate.String, p.form
 	case p.form == Number:
 		return predicate.Number, Number
 	case p.form == Nullable:

@@ -28,7 +28,7 @@ func (c caller) sieve(ctx context.Context, id space.ID, template, predicate []by
 	if err := asked.Validate(); err != nil {
 		return nil, err
 	}
-	filter, err := space.NewFilter(template, predicate)
+	filter, err := c.g.State().NewFilter(id, template, predicate)
 	return func(e *space.Entry) bool {
 		return rules.Allow(access.Need{Right: access.Read, Name: name, Key: e.Key}) && filter.Matches(e.Kind, e.Value)
 	}, err

@@ -117,7 +117,7 @@ var errNextBatch = fmt.Errorf("%w: a search has to wait for the calls before it"
 // next batch.
 func (v *View) Search(id space.ID, template, condition []byte, limit int) (found []space.Entry, seq space.Seq, err error) {
 	v.q.searches.Store(true)
-	filter, err := space.NewFilter(template, condition)
+	filter, err := v.sc.cfg.State().NewFilter(id, template, condition)
 	if err == nil {
 		err = v.l.EnsureDefined(v.ctx, v.p, id)
 	}
