@@ -67,7 +67,7 @@ func (f *Filtered) letter(c *space.Change) (refused, err error) {
 	case err != nil:
 		return nil, err
 	default:
-		what, refused = f.pipe.change(name, c, true)
+		what, refused = f.pipe.change(name, f.definitionOf(c.Space), c, true)
 	}
 	if what == leaveOut {
 		c.Op, c.Cause, c.Value, c.Before = space.Claimed, space.NoCause, nil, nil

@@ -17,6 +17,8 @@ type Entry struct {
 	Key    []byte
 	Kind   space.Kind
 	Fields []byte // the value: a canonical msgpack map for space.KindFields; nil for a structure
+
+	def *space.Definition // of its space, for decimal fields; may be nil
 }
 
 // Test lets entries pass, or not. It must be pure and may be called concurrently.
@@ -133,7 +135,7 @@ const (
 // change runs a change of a space through the pipe, in place; Key, Value and
 // Before are replaced, never written to. folded says that the change may stand for
 // several, as in a folded section.
-func (p *Pipe) change(name string, c *space.Change, folded bool) (outcome, error) {
+func (p *Pipe) change(name string, def *space.Definition, c *space.Change, folded bool) (outcome, error) {
 	if !p.PassSpace(name) {
 		return leaveOut, nil
 	}
@@ -142,7 +144,7 @@ func (p *Pipe) change(name string, c *space.Change, folded bool) (outcome, error
 		c.Before = nil
 		return pass, nil
 	}
-	value, ok, err := p.Run(Entry{Space: name, Key: c.Key, Kind: c.Kind, Fields: c.Value})
+	value, ok, err := p.Run(Entry{Space: name, Key: c.Key, Kind: c.Kind, Fields: c.Value, def: def})
 	if err != nil {
 		return leaveOut, err
 	}

@@ -20,8 +20,9 @@ type FullSink interface {
 // Filtered is a sink behind a pipe. It may be used as the sink is.
 type Filtered struct {
 	FullSink
-	pipe  *Pipe
-	known func(space.ID) (string, error)
+	pipe       *Pipe
+	known      func(space.ID) (string, error)
+	definition func(space.ID) *space.Definition // may be nil
 
 	mu    sync.Mutex
 	names map[space.ID]string // learned from changes: at most one for each space of the grid
@@ -34,6 +35,20 @@ var _ FullSink = (*Filtered)(nil)
 // datapump.ErrDroppedSpace. nil knows none but those whose definition comes by.
 func Sink(sink FullSink, pipe *Pipe, known func(space.ID) (string, error)) *Filtered {
 	return &Filtered{FullSink: sink, pipe: pipe, known: known, names: map[space.ID]string{}}
+}
+
+// WithDefinitions lets conditions compare the decimal fields of a space as numbers. definition returns nil for a
+// space that it does not know. It must be called before the sink is used, and returns f.
+func (f *Filtered) WithDefinitions(definition func(space.ID) *space.Definition) *Filtered {
+	f.definition = definition
+	return f
+}
+
+func (f *Filtered) definitionOf(id space.ID) *space.Definition {
+	if f.definition == nil {
+		return nil
+	}
+	return f.definition(id)
 }
 
 // name returns the name of a change's space, after learning it if the change tells.
@@ -91,7 +106,7 @@ func (f *Filtered) section(out, s *datapump.Section) error {
 		case err != nil:
 			return err
 		default:
-			if what, err = f.pipe.change(name, &c, s.Folded); err != nil {
+			if what, err = f.pipe.change(name, f.definitionOf(c.Space), &c, s.Folded); err != nil {
 				return &datapump.RefusedError{Partition: s.Partition, Seq: c.Seq, Err: err}
 			}
 		}
@@ -144,7 +159,7 @@ func (r *filteredResync) SkipsAfter() (space.Seq, bool) {
 func (r *filteredResync) WriteSkipped(ctx context.Context, def *space.Definition, changes []space.Change) error {
 	passed := make([]space.Change, 0, len(changes))
 	for _, c := range changes {
-		if what, err := r.f.pipe.change(def.Name, &c, false); err == nil && what == pass {
+		if what, err := r.f.pipe.change(def.Name, def, &c, false); err == nil && what == pass {
 			passed = append(passed, c)
 		}
 	}
@@ -162,7 +177,7 @@ func (r *filteredResync) Write(ctx context.Context, def *space.Definition, entri
 	passed := make([]space.Entry, 0, len(entries))
 	for i := range entries {
 		e := entries[i]
-		value, ok, err := r.f.pipe.Run(Entry{Space: def.Name, Key: e.Key, Kind: e.Kind, Fields: e.Value})
+		value, ok, err := r.f.pipe.Run(Entry{Space: def.Name, Key: e.Key, Kind: e.Kind, Fields: e.Value, def: def})
 		if err != nil {
 			return &datapump.PartitionError{Partition: r.partition, Err: &datapump.RefusedError{
 				Partition: r.partition, Seq: e.Version, Err: err,

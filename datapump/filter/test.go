@@ -29,8 +29,17 @@ type Where struct {
 	Predicate *predicate.Predicate
 }
 
-// Pass reports whether the predicate is true of the entry.
-func (w Where) Pass(e *Entry) bool { return e.Kind == space.KindFields && w.Predicate.Match(e.Fields) }
+// Pass reports whether the predicate is true of the entry. It compares the decimal fields of the entry's space
+// as numbers, unless it tests one against what is no number.
+func (w Where) Pass(e *Entry) bool {
+	p := w.Predicate
+	if e.def != nil && e.def.HasDecimals() {
+		if bound, err := e.def.BindCondition(p); err == nil {
+			p = bound
+		}
+	}
+	return e.Kind == space.KindFields && p.Match(e.Fields)
+}
 
 // In makes a step apply to the entries of some spaces only, as if it were not there
 // for all others.

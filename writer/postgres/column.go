@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -254,7 +255,7 @@ func appendNumeric(dst, value []byte) ([]byte, string) {
 		}
 		return strconv.AppendFloat(dst, v, 'g', -1, 64), ""
 	case msgp.String:
-		if text := textOf(value); decimal.Match(text) {
+		if text := textOf(value); decimal.Match(text) || slices.Contains([]string{"NaN", "Infinity", "-Infinity"}, string(text)) {
 			return append(dst, text...), ""
 		}
 		return dst, noNumber
@@ -275,7 +276,7 @@ func appendMarshaledNumber(dst, b []byte) ([]byte, string) {
 	if out, ok := pgtable.AppendBinaryDecimal(dst, b); ok {
 		return out, ""
 	}
-	return dst, "the bytes are no number (in Go, give the field the tag option number)"
+	return dst, "the bytes are no number (in Go, give the field the tag option number or decimal)"
 }
 
 // postgresEpoch is the time that timestamps are counted from, in microseconds.

@@ -212,7 +212,7 @@ func resolveType(ctx context.Context, db Querier, oid uint32, modifier int32) (*
 		if err != nil {
 			return nil, err
 		}
-		t.Cast, t.kind, t.length, t.element = b.Cast, b.kind, b.length, b.element
+		t.Cast, t.kind, t.length, t.decimal, t.element = b.Cast, b.kind, b.length, b.decimal, b.element
 	case element != 0:
 		if t.element, err = resolveType(ctx, db, element, modifier); err != nil {
 			return nil, err
@@ -223,8 +223,11 @@ func resolveType(ctx context.Context, db Querier, oid uint32, modifier int32) (*
 	case class == 'c', class == 'p':
 		// Composite and pseudo types have no mapping.
 	case builtin && class == 'b':
-		if t.kind = builtinKind(name, modifier); t.kind == kindText {
+		switch t.kind = builtinKind(name, modifier); t.kind {
+		case kindText:
 			t.length = max(0, int(modifier)-4) // the modifier counts a header of four bytes
+		case kindNumeric:
+			t.decimal = decimalType(modifier)
 		}
 	default:
 		t.kind = kindOther // enums, ranges and the types of extensions

@@ -135,7 +135,7 @@ func (c *Codec) Definition(name string) space.Definition {
 			if strings.ContainsAny(path, `."`) {
 				path = column.SQL()
 			}
-			def.Fields = append(def.Fields, space.Field{Path: path, Type: column.Type.Declared()})
+			def.Fields = append(def.Fields, column.Type.Field(path))
 		}
 	}
 	for _, x := range c.Table.Indexes {

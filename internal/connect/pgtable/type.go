@@ -10,7 +10,9 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
@@ -75,18 +77,35 @@ type Type struct {
 	Cast string
 
 	kind      kind
-	length    int   // of varchar(n), or 0
-	element   *Type // of an array
-	delimiter byte  // between values of this type in an array
+	decimal   decimal.Type // of a numeric
+	length    int          // of varchar(n), or 0
+	element   *Type        // of an array
+	delimiter byte         // between values of this type in an array
 }
 
 // Supported reports whether the type has a mapping.
 func (t *Type) Supported() bool { return t.kind != kindUnsupported }
 
-// Declared returns the type that a space should declare for the field. It is Any where values
-// have several kinds, as floats do because of NaN.
-func (t *Type) Declared() predicate.Type {
+// decimalType returns the type that holds all values of a numeric. That is the one for any scale unless the
+// modifier gives a precision and a scale that a space can declare.
+func decimalType(modifier int32) decimal.Type {
+	precision, scale := (modifier-4)>>16, (modifier-4)&0xffff
+	if modifier < 0 || precision > decimal.MaxPrecision || scale > precision {
+		return decimal.Type{}
+	}
+	return decimal.Type{Precision: uint8(precision), Scale: uint8(scale)}
+}
+
+// Field returns what a space should declare for a field of the type.
+func (t *Type) Field(path string) space.Field {
+	return space.Field{Path: path, Type: t.declared(), Precision: t.decimal.Precision, Scale: t.decimal.Scale}
+}
+
+// declared is Any where values have several kinds, as floats do because of NaN.
+func (t *Type) declared() predicate.Type {
 	switch t.kind {
+	case kindNumeric:
+		return predicate.Decimal
 	case kindBool:
 		return predicate.Bool
 	case kindInteger:

@@ -80,7 +80,7 @@ func withBrokers(kinds map[string]grid.SinkKind, cluster string, allowFile func(
 				case pipe == nil:
 					return sink, nil
 				}
-				return filteredProducer{filteredSink{filter.Sink(sink, pipe, from.SpaceName), sink}, sink}, nil
+				return filteredProducer{filteredSink{filter.Sink(sink, pipe, from.SpaceName).WithDefinitions(from.Definition), sink}, sink}, nil
 			},
 		}
 	}

@@ -227,7 +227,7 @@ func behind(pipe *filter.Pipe, sink closingSink, from grid.SinkSettings) datapum
 	if pipe == nil {
 		return sink
 	}
-	filtered := filteredSink{filter.Sink(sink, pipe, from.SpaceName), sink}
+	filtered := filteredSink{filter.Sink(sink, pipe, from.SpaceName).WithDefinitions(from.Definition), sink}
 	if w, ok := sink.(*postgres.Writer); ok {
 		return filteredPostgres{filtered, w}
 	}
