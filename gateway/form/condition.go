@@ -10,7 +10,6 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // ConditionError says what is wrong with the text of a condition, and where.
@@ -79,13 +78,9 @@ func ParseArgs(text []byte) ([]any, error) {
 	if len(text) == 0 || string(text) == "null" {
 		return nil, nil
 	}
-	b, err := msgp.FromJSON(nil, text)
+	v, err := decodeWithDigits(text)
 	if err != nil {
 		return nil, refuse("a list such as [20, \"A\"], or an object of names", "the arguments are not JSON: %v", err)
-	}
-	v, err := msgp.Decode(b)
-	if err != nil {
-		return nil, err
 	}
 	switch v := v.(type) {
 	case []any:
@@ -103,13 +98,9 @@ func ParseTemplate(text []byte) (grid.Template, error) {
 		return nil, nil
 	}
 	const hint = `name the fields that must be equal: {"row": 3}`
-	b, err := msgp.FromJSON(nil, text)
+	v, err := decodeWithDigits(text)
 	if err != nil {
 		return nil, refuse(hint, "the template is not JSON: %v", err)
-	}
-	v, err := msgp.Decode(b)
-	if err != nil {
-		return nil, err
 	}
 	t, ok := v.(map[string]any)
 	if !ok {
@@ -160,6 +151,9 @@ func Require(op *space.Op, def *space.Definition, text string, args []any) error
 		return nil
 	}
 	p, err := ParseCondition(text, args)
+	if err == nil {
+		p, err = def.BindCondition(p)
+	}
 	if err != nil {
 		return err
 	}

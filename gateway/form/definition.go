@@ -91,7 +91,7 @@ func DefinitionOf(g *grid.Grid, d *space.Definition) Definition {
 		out.Indexes = append(out.Indexes, Index{Name: x.Name, Fields: x.Fields, Ordered: x.Ordered})
 	}
 	for _, f := range d.Fields {
-		out.Fields = append(out.Fields, Field{Path: f.Path, Type: f.Type.String()})
+		out.Fields = append(out.Fields, Field{Path: f.Path, Type: f.TypeName()})
 	}
 	if d.DeadLetter != 0 {
 		out.DeadLetter = g.SpaceName(d.DeadLetter)
@@ -205,11 +205,11 @@ func indexes(list []Index) []space.Index {
 func fields(list []Field) ([]space.Field, error) {
 	var out []space.Field
 	for _, f := range list {
-		t, err := ParseType(f.Type)
+		field, err := ParseField(f.Path, f.Type)
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, space.Field{Path: f.Path, Type: t})
+		out = append(out, field)
 	}
 	return out, nil
 }
@@ -220,13 +220,13 @@ func ParseType(word string) (predicate.Type, error) {
 		return predicate.Any, nil
 	}
 	var names []string
-	for t := predicate.Any; t <= predicate.Map; t++ {
+	for t := predicate.Any; t <= predicate.Decimal; t++ {
 		if t.String() == word {
 			return t, nil
 		}
 		names = append(names, t.String())
 	}
-	return 0, refuse("use "+strings.Join(names, ", "), "unknown type %q of a field", word)
+	return 0, refuse("use "+strings.Join(names, ", ")+", decimal(12,2)", "unknown type %q of a field", word)
 }
 
 // parseLease reads a duration; none and forever are 0.

@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 // MaxMutations bounds the mutations of one change: a record has tens of fields,
@@ -38,7 +39,11 @@ const mutationNames = "set, unset, default, add, add_float, append, set_range, p
 
 // ParseMutations reads a JSON array of mutations, which take effect in order and
 // together.
-func ParseMutations(body []byte) ([]space.Mutation, error) {
+func ParseMutations(body []byte) ([]space.Mutation, error) { return ParseMutationsFor(nil, body) }
+
+// ParseMutationsFor is ParseMutations for a space, whose definition may be nil. Numbers for its decimal fields
+// keep their digits, and an addition to one also takes strings.
+func ParseMutationsFor(def *space.Definition, body []byte) ([]space.Mutation, error) {
 	if bound := (strictjson.Bound{Elements: MaxMutations}); bound.Exceeded("the list", body) != "" {
 		return nil, refuse("split it into several changes", "a change has 1 to %d mutations, and this one has more", MaxMutations)
 	}
@@ -52,7 +57,7 @@ func ParseMutations(body []byte) ([]space.Mutation, error) {
 	ms := make([]space.Mutation, len(list))
 	for i := range list {
 		var err error
-		if ms[i], err = list[i].encode(); err != nil {
+		if ms[i], err = list[i].encode(def); err != nil {
 			return nil, fmt.Errorf("mutation %d: %w", i+1, err)
 		}
 	}
@@ -61,13 +66,17 @@ func ParseMutations(body []byte) ([]space.Mutation, error) {
 
 // encode turns the mutation into the space's form, whose argument is canonical
 // msgpack where it is a value, and raw bytes where it is appended or laid over.
-func (m *mutation) encode() (space.Mutation, error) {
+func (m *mutation) encode(def *space.Definition) (space.Mutation, error) {
 	code, ok := mutationCodes[m.Op]
 	if !ok {
 		return space.Mutation{}, refuse(mutationNames, "unknown op %q", m.Op)
 	}
 	out := space.Mutation{Code: code, Field: m.Field, Offset: m.Offset}
 	if err := m.locate(&out); err != nil {
+		return out, err
+	}
+	if (code == space.MutAdd || code == space.MutAddFloat) && len(m.Value) > 0 && declared.MutatesDecimal(def, &out) {
+		err := m.addDecimal(def, &out)
 		return out, err
 	}
 	if err := m.bound(&out); err != nil {
@@ -79,7 +88,7 @@ func (m *mutation) encode() (space.Mutation, error) {
 	if len(m.Value) == 0 {
 		return out, refuse("", "%s needs a value", m.Op)
 	}
-	value, err := msgp.FromJSON(nil, m.Value)
+	value, err := declared.FromJSON(def, m.Value, declared.Target(&out)...)
 	if err != nil {
 		return out, err
 	}

@@ -73,6 +73,19 @@ var refusalTexts = map[space.Code]string{
 	space.CodeUnprepared: "TRYAGAIN Nothing is prepared for the transaction. The command had no effect.",
 }
 
+// failOfDecimals is fail for a command that may have computed with decimal fields. Its reply then names the key and
+// the field, which the fixed texts for these codes do not.
+func (cs *connState) failOfDecimals(err error, decimals bool) {
+	switch e, ok := errors.AsType[*space.Error](err); {
+	case ok && decimals && e.Detail != "" && e.Code == space.CodeRange:
+		cs.error("OUTOFRANGE " + e.Detail + ". Nothing was changed.")
+	case ok && decimals && e.Detail != "" && e.Code == space.CodeWrongKind:
+		cs.error("WRONGTYPE " + e.Detail + ". Nothing was changed.")
+	default:
+		cs.fail(err)
+	}
+}
+
 func refusalText(e *space.Error) string {
 	switch e.Code {
 	case space.CodeWrongKind:

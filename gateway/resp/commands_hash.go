@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/structop"
 )
 
@@ -401,22 +402,29 @@ func stageHIncrBy(cs *connState, c Command) {
 		cs.refuse(textNotInteger)
 		return
 	}
+	if f, ok := cs.decimalField(c.Args[2]); ok && (f.Precision == 0 || f.Scale > 0) {
+		cs.refuse(textHashInteger + ": the field is declared as " + f.TypeName() + ", to which HINCRBYFLOAT adds exactly")
+		return
+	}
 	cs.stageAddField(c, space.Mutation{Code: space.MutAdd, Arg: msgp.AppendInt(nil, n)}, func(cs *connState, p *pendingReply) {
 		value, ok := cs.incrementedField(p, textHashInteger, textOverflow)
 		if !ok {
 			return
 		}
-		n, err := strconv.ParseInt(string(appendText(nil, value)), 10, 64)
-		if err != nil {
-			panic("resp: a sum is no number: " + err.Error())
+		if n, err := strconv.ParseInt(string(appendText(nil, value)), 10, 64); err == nil {
+			cs.out.Int(n)
+		} else {
+			cs.text(value) // a decimal beyond 64 bits
 		}
-		cs.out.Int(n)
 	})
 }
 
 func stageHIncrByFloat(cs *connState, c Command) {
 	f, ok := parseFloat(c.Args[3])
-	switch {
+	m := space.Mutation{Code: space.MutAddFloat, Arg: msgp.AppendFloat(nil, f)}
+	switch _, decimal := cs.decimalField(c.Args[2]); {
+	case decimal:
+		m = space.Mutation{Code: space.MutAddDecimal, Arg: msgp.AppendString(nil, c.Args[3])}
 	case !ok:
 		cs.refuse(textNotFloat)
 		return
@@ -424,11 +432,21 @@ func stageHIncrByFloat(cs *connState, c Command) {
 		cs.refuse("ERR value is NaN or Infinity")
 		return
 	}
-	cs.stageAddField(c, space.Mutation{Code: space.MutAddFloat, Arg: msgp.AppendFloat(nil, f)}, func(cs *connState, p *pendingReply) {
+	cs.stageAddField(c, m, func(cs *connState, p *pendingReply) {
 		if value, ok := cs.incrementedField(p, textHashFloat, textNotFinite); ok {
 			cs.text(value)
 		}
 	})
+}
+
+// decimalField returns the declaration of a hash's field in the selected database, if it is a decimal.
+func (cs *connState) decimalField(name []byte) (space.Field, bool) {
+	id, err := cs.spaceOf(cs.session.DB())
+	def, ok := cs.commands.grid.Router().State().SpaceByID(id)
+	if err != nil || !ok {
+		return space.Field{}, false
+	}
+	return declared.Decimal(def, []string{string(name)})
 }
 
 func (cs *connState) stageAddField(c Command, m space.Mutation, reply func(*connState, *pendingReply)) {
@@ -446,9 +464,12 @@ func (cs *connState) stageAddField(c Command, m space.Mutation, reply func(*conn
 // read again to tell them apart. It may have changed by then, which affects only the error text.
 func (cs *connState) incrementedField(p *pendingReply, noNumber, outOfRange string) (value []byte, ok bool) {
 	r, err := cs.result(p.at)
-	switch {
-	case err == nil:
+	if err == nil {
 		return msgp.Field(r.Entries[0].Value, string(p.c.Args[2]))
+	}
+	switch _, decimal := cs.decimalField(p.c.Args[2]); {
+	case decimal:
+		cs.failOfDecimals(err, true)
 	case errors.Is(err, space.ErrRange):
 		cs.error(outOfRange)
 	case errors.Is(err, space.ErrWrongKind) && cs.isHash(p.c.Args[1]):

@@ -7,6 +7,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/structop"
 )
 
@@ -151,7 +152,7 @@ func (ov *txnOverlay) changeHash(c *entryCopy, op space.Op) (space.Result, error
 	if e, code := ov.scratch.Get(c.space, c.key); code == space.OK && isEmptyHash(&e) {
 		ov.apply(space.Op{Code: space.OpTake, Space: c.space, Key: c.key})
 	}
-	return r, r.Code.Err()
+	return r, declared.Explain(&op, r.Code.Err())
 }
 
 // changeMap runs an OpChange on a map as a partition does: on a copy of the fields that it names.

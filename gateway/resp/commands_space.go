@@ -95,6 +95,7 @@ type spaceArgs struct {
 	value      []byte // canonical map for fields
 	kind       space.Kind
 	valued     bool
+	def        *space.Definition // for the digits of decimals; may be nil
 }
 
 // parse parses args, accepting only the allowed options.
@@ -183,7 +184,7 @@ func (a *spaceArgs) option(word string, arg []byte) (refusal string) {
 	case "VALUE":
 		a.value, a.kind, a.valued = arg, space.KindBytes, true
 	case "JSON":
-		value, err := msgp.FromJSON(nil, arg)
+		value, err := declared.FromJSON(a.def, arg)
 		if err == nil && msgp.KindOf(value) != msgp.Map {
 			return "ERR the JSON of an entry is an object"
 		}
@@ -267,6 +268,7 @@ func (a *spaceArgs) fields(args [][]byte) (refusal string) {
 // parseSpaceCommand parses a command's options and looks up its space. On failure it replies with
 // the error and returns false.
 func (cs *connState) parseSpaceCommand(c Command, allowed ...string) (def space.Definition, a spaceArgs, ok bool) {
+	a.def = cs.namedDefinition(c)
 	refusal := a.parse(c.Args[2:], allowed...)
 	if refusal != "" {
 		cs.error(refusal)
@@ -279,6 +281,17 @@ func (cs *connState) parseSpaceCommand(c Command, allowed ...string) (def space.
 	}
 	cs.namedSpace = def.ID
 	return def, a, true
+}
+
+// namedDefinition returns the definition of a SPACE command's space, or nil. The command reports why there is none.
+func (cs *connState) namedDefinition(c Command) *space.Definition {
+	if def, ok := cs.commands.grid.Router().State().Space(string(c.Args[1])); ok {
+		return def
+	}
+	if def, err := cs.commands.grid.Describe(cs.ctx, string(c.Args[1])); err == nil {
+		return &def
+	}
+	return nil
 }
 
 // spaceContext is readContext for a SPACE command.

@@ -31,7 +31,7 @@ func spaceAggregate(cs *connState, c Command) {
 		result, err = cs.commands.grid.Aggregate(cs.ctx, def.Name, a.filter, spec, parts...)
 	}
 	if err != nil {
-		cs.fail(err)
+		cs.failOfDecimals(err, def.HasDecimals())
 		return
 	}
 	cs.out.Array(len(result.Rows))
@@ -124,6 +124,9 @@ func spaceExplain(cs *connState, c Command) {
 		if advice := filter.Advice(cs.ctx, cs.commands.grid, def.Name); advice != "" {
 			lines = append(lines, advice)
 		}
+	}
+	if warning := cs.commands.grid.QueryWarning(cs.ctx, def.Name, a.filter); warning != "" {
+		lines = append(lines, warning)
 	}
 	cs.texts(lines)
 }

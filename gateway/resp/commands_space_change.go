@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 // SPACE.CHANGE takes any number of these mutations and applies them in order:
@@ -21,7 +22,7 @@ import (
 // if there is none. With a filter it is an array.
 
 func spaceChange(cs *connState, c Command) {
-	ms, rest, refusal := parseMutations(c.Args[2:])
+	ms, rest, refusal := parseMutations(cs.namedDefinition(c), c.Args[2:])
 	if refusal != "" {
 		cs.error(refusal)
 		return
@@ -72,7 +73,7 @@ func spaceChange(cs *connState, c Command) {
 	case isNotFound(err):
 		cs.out.Null()
 	default:
-		cs.fail(err)
+		cs.failOfDecimals(err, def.HasDecimals())
 	}
 }
 
@@ -85,19 +86,19 @@ var mutationWords = map[string]space.MutationCode{
 var flagWords = map[string]bool{"CREATE": true, "ALLOWSCAN": true}
 
 // parseMutations extracts the mutations from args and returns the remaining arguments.
-func parseMutations(args [][]byte) (ms []space.Mutation, rest [][]byte, refusal string) {
+func parseMutations(def *space.Definition, args [][]byte) (ms []space.Mutation, rest [][]byte, refusal string) {
 	for len(args) > 0 {
 		word := strings.ToUpper(quotable(args[0], refusalQuote))
 		code, ok := mutationWords[word]
 		switch {
 		case word == "JSON" && len(args) > 1:
-			list, err := form.ParseMutations(args[1])
+			list, err := form.ParseMutationsFor(def, args[1])
 			if err != nil {
 				return nil, nil, errorText(err)
 			}
 			ms, args = append(ms, list...), args[2:]
 		case ok:
-			m, n, refusal := parseMutation(code, args)
+			m, n, refusal := parseMutation(def, code, args)
 			if refusal != "" {
 				return nil, nil, refusal
 			}
@@ -116,7 +117,7 @@ func parseMutations(args [][]byte) (ms []space.Mutation, rest [][]byte, refusal 
 
 // parseMutation parses one mutation, starting at its keyword, and also returns its number of
 // arguments.
-func parseMutation(code space.MutationCode, args [][]byte) (m space.Mutation, n int, refusal string) {
+func parseMutation(def *space.Definition, code space.MutationCode, args [][]byte) (m space.Mutation, n int, refusal string) {
 	n = 3
 	if code == space.MutUnset {
 		n = 2
@@ -140,13 +141,20 @@ func parseMutation(code space.MutationCode, args [][]byte) (m space.Mutation, n 
 		m.Arg = fieldValue(args[2])
 		return m, n, ""
 	}
+	number := numberValue
+	if declared.MutatesDecimal(def, &m) {
+		number = func(digits []byte) ([]byte, bool) { return msgp.AppendString(nil, digits), true } // the grid checks them
+	}
 	var ok bool
-	if m.Arg, ok = numberValue(args[2]); !ok {
+	if m.Arg, ok = number(args[2]); !ok {
 		return m, 0, textNotFloat
 	}
-	if msgp.KindOf(m.Arg) == msgp.Float {
+	switch msgp.KindOf(m.Arg) {
+	case msgp.String:
+		m.Code = space.MutAddDecimal
+	case msgp.Float:
 		m.Code = space.MutAddFloat
-	} else {
+	default:
 		m.Offset = space.AddToAny
 	}
 	for ; len(args) > n+1; n += 2 {
@@ -157,7 +165,7 @@ func parseMutation(code space.MutationCode, args [][]byte) (m space.Mutation, n 
 		case !isWord(args[n], "MIN"):
 			return m, n, ""
 		}
-		if *bound, ok = numberValue(args[n+1]); !ok {
+		if *bound, ok = number(args[n+1]); !ok {
 			return m, 0, textNotFloat
 		}
 	}

@@ -69,7 +69,7 @@ func (cs *connState) describe(def *space.Definition) {
 	cs.out.BulkString("fields")
 	cs.out.Map(len(def.Fields))
 	for _, f := range def.Fields {
-		cs.pair(f.Path, f.Type.String())
+		cs.pair(f.Path, f.TypeName())
 	}
 	cs.out.BulkString("indexes")
 	cs.out.Map(len(def.Indexes))
@@ -225,11 +225,11 @@ func (p *definitionParser) parse(args [][]byte, words []string) (refusal string)
 			if len(args) == 0 {
 				return textSyntax
 			}
-			t, err := form.ParseType(strings.ToLower(string(args[0])))
+			f, err := form.ParseField(arg, strings.ToLower(string(args[0])))
 			if err != nil {
 				return errorText(err)
 			}
-			p.alter.AddFields = append(p.alter.AddFields, space.Field{Path: arg, Type: t})
+			p.alter.AddFields = append(p.alter.AddFields, f)
 			args = args[1:]
 		default:
 			if refusal := p.option(word, arg); refusal != "" {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/gateway/form"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 // aggregate computes over the entries that match, beside the data.
@@ -45,6 +46,7 @@ func (s *Server) aggregate(w http.ResponseWriter, r *http.Request) error {
 	if body = append(body, ']'); result.MemoryOnly {
 		body = append(body, memoryOnlyField...)
 	}
+	body = appendWarning(body, s.grid.QueryWarning(r.Context(), r.PathValue("space"), f, declared.RankedPaths(&spec)...))
 	return writeBody(w, http.StatusOK, typeJSON, append(body, "}\n"...))
 }
 

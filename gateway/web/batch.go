@@ -95,7 +95,7 @@ func splitEntries(contentType string, body []byte, limit int) (texts []json.RawM
 
 // keyedFields reads an entry and finds its key.
 func keyedFields(def *space.Definition, text []byte) (key, value []byte, err error) {
-	if value, err = parseFields(text); err != nil {
+	if value, err = parseFields(def, text); err != nil {
 		return nil, nil, err
 	}
 	if def.Key == "" {

@@ -54,7 +54,7 @@ func (s *Server) changeEntry(w http.ResponseWriter, r *http.Request) error {
 		if err != nil {
 			return err
 		}
-		if op.Mutations, err = form.ParseMutations(c.Mutations); err != nil {
+		if op.Mutations, err = form.ParseMutationsFor(def, c.Mutations); err != nil {
 			return err
 		}
 		if c.If != "" || len(c.Args) > 0 {
@@ -85,6 +85,14 @@ func (s *Server) changeEntry(w http.ResponseWriter, r *http.Request) error {
 	return writeEntryBody(w, http.StatusOK, &made)
 }
 
+// parseMutations reads mutations for the space of a request. If there is none, the change reports that.
+func (s *Server) parseMutations(r *http.Request, text []byte) ([]space.Mutation, error) {
+	if def, err := s.space(r); err == nil {
+		return form.ParseMutationsFor(&def, text)
+	}
+	return form.ParseMutations(text)
+}
+
 // changeMatch changes entries that match, one if nothing is said, and answers with
 // what they have become; none is an error.
 func (s *Server) changeMatch(w http.ResponseWriter, r *http.Request) error {
@@ -110,7 +118,7 @@ func (s *Server) changeMatch(w http.ResponseWriter, r *http.Request) error {
 	case m.Limit < 1 || m.Limit > maxTake:
 		return invalid(fmt.Sprintf("a change is of 1 to %d entries", maxTake), "repeat it for more")
 	}
-	ms, err := form.ParseMutations(m.Mutations)
+	ms, err := s.parseMutations(r, m.Mutations)
 	if err != nil {
 		return err
 	}

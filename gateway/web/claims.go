@@ -145,7 +145,7 @@ func (s *Server) nack(w http.ResponseWriter, r *http.Request) error {
 		}
 		var parts []grid.ChangePart
 		if len(q.Mutations) > 0 {
-			ms, err := form.ParseMutations(q.Mutations)
+			ms, err := s.parseMutations(r, q.Mutations)
 			if err != nil {
 				return err
 			}

@@ -120,11 +120,11 @@ func writeEntryBody(w http.ResponseWriter, status int, e *space.Entry) error {
 // writeEntry writes the body under the key of the path: fields if it is JSON,
 // bytes otherwise.
 func (s *Server) writeEntry(w http.ResponseWriter, r *http.Request) error {
-	res, err := s.do(r, space.Op{Code: space.OpWrite}, func(_ *space.Definition, op *space.Op) (err error) {
+	res, err := s.do(r, space.Op{Code: space.OpWrite}, func(def *space.Definition, op *space.Op) (err error) {
 		if op.Lease, err = parseLease(r.URL.Query().Get("lease")); err != nil {
 			return err
 		}
-		op.Kind, op.Value, err = readValue(r)
+		op.Kind, op.Value, err = readValue(def, r)
 		return err
 	})
 	if err != nil {
@@ -136,7 +136,7 @@ func (s *Server) writeEntry(w http.ResponseWriter, r *http.Request) error {
 }
 
 // readValue reads the body as an entry's value.
-func readValue(r *http.Request) (space.Kind, []byte, error) {
+func readValue(def *space.Definition, r *http.Request) (space.Kind, []byte, error) {
 	t, err := mediaType(r)
 	if err != nil {
 		return 0, nil, err
@@ -148,7 +148,7 @@ func readValue(r *http.Request) (space.Kind, []byte, error) {
 	case t == typeBytes:
 		return space.KindBytes, body, nil
 	case t == typeJSON:
-		value, err := parseFields(body)
+		value, err := parseFields(def, body)
 		return space.KindFields, value, err
 	}
 	return 0, nil, problem(codeMediaType, "one entry is application/json or application/octet-stream")

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/structjson"
 )
 
@@ -49,8 +51,8 @@ func appendKey(dst, key []byte) []byte {
 }
 
 // parseFields reads a JSON object as the canonical value of an entry of fields.
-func parseFields(text []byte) ([]byte, error) {
-	value, err := msgp.FromJSON(nil, text)
+func parseFields(def *space.Definition, text []byte) ([]byte, error) {
+	value, err := declared.FromJSON(def, text)
 	if err != nil {
 		return nil, err
 	}

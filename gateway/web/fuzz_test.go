@@ -80,7 +80,7 @@ func FuzzBodies(f *testing.F) {
 				blame(err)
 			}
 			for _, text := range texts {
-				value, err := parseFields(text)
+				value, err := parseFields(nil, text)
 				if err != nil {
 					blame(err)
 				} else if !msgp.IsCanonical(value) {

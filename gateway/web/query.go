@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -205,7 +206,8 @@ func (s *Server) query(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if a.warning = ignoredParameters(r, "stream"); a.warning == "" && a.count == 0 && (m.Where != "" || m.OrderBy != "") {
+	a.warning = cmp.Or(ignoredParameters(r, "stream"), s.grid.QueryWarning(ctx, r.PathValue("space"), f, m.OrderBy))
+	if a.warning == "" && a.count == 0 && (m.Where != "" || m.OrderBy != "") {
 		a.warning = m.advice(s.grid, r)
 	}
 	return a.send(w)
@@ -302,7 +304,7 @@ func (s *Server) streamQuery(w http.ResponseWriter, r *http.Request, m queryRequ
 	if s.memoryOnly(r, m.Archive) {
 		scope = memoryOnlyField
 	}
-	scope = string(appendWarning([]byte(scope), ignoredParameters(r, "stream")))
+	scope = string(appendWarning([]byte(scope), cmp.Or(ignoredParameters(r, "stream"), s.grid.QueryWarning(r.Context(), r.PathValue("space"), f, m.OrderBy))))
 	w.Header().Set("Content-Type", typeLines)
 	w.Header().Set("Cache-Control", "no-store")
 	o := m.options()

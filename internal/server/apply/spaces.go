@@ -93,8 +93,8 @@ func (s *spaceSpec) addField(text string) error {
 	if word == "text" { // as in space create and import
 		word = "string"
 	}
-	t, err := form.ParseType(word)
-	s.def.Fields = append(s.def.Fields, space.Field{Path: path, Type: t})
+	f, err := form.ParseField(path, word)
+	s.def.Fields = append(s.def.Fields, f)
 	return err
 }
 
@@ -207,7 +207,7 @@ func (p *planner) alterIndexes(d *diff, c *cluster.AlterSpace, have, want *space
 func (p *planner) alterFields(d *diff, c *cluster.AlterSpace, have, want *space.Definition) {
 	for _, x := range want.Fields {
 		if !slices.Contains(have.Fields, x) {
-			c.AddFields, d.details = append(c.AddFields, x), append(d.details, fmt.Sprintf("declare field %s:%s", x.Path, x.Type))
+			c.AddFields, d.details = append(c.AddFields, x), append(d.details, fmt.Sprintf("declare field %s:%s", x.Path, x.TypeName()))
 		}
 	}
 	for _, x := range have.Fields {
