@@ -7,4 +7,4 @@ mappings:
       - {name: item, type: bigint}
       - {name: number, type: bigint}
       - {name: buyer, type: text}
-      - {name: cents, type: bigint}
+      - {name: total, type: "numeric(12,2)"}

@@ -8,15 +8,17 @@ import (
 	"os"
 	"time"
 
+	"github.com/shopspring/decimal"
+
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
 // Item is an entry of the catalogue, which every instance has in memory.
 type Item struct {
-	ID    int    `grid:"id,key"`
-	Name  string `grid:"name"`
-	Cents int    `grid:"cents"`
+	ID    int             `grid:"id,key"`
+	Name  string          `grid:"name"`
+	Price decimal.Decimal `grid:"price,decimal=12:2"`
 }
 
 // Counter counts the visits or the orders of an item.
@@ -27,10 +29,10 @@ type Counter struct {
 
 // Order is a purchase, and the buyer's receipt. The orders of an item are numbered from 1.
 type Order struct {
-	Item   int    `grid:"item,routing" json:"item"`
-	Number int    `grid:"number,key"   json:"number"`
-	Buyer  string `grid:"buyer"        json:"buyer"`
-	Cents  int    `grid:"cents"        json:"cents"`
+	Item   int    `grid:"item,routing"       json:"item"`
+	Number int    `grid:"number,key"         json:"number"`
+	Buyer  string `grid:"buyer"              json:"buyer"`
+	Total  string `grid:"total,decimal=12:2" json:"total"` // such as "7.90"
 }
 
 // Visit asks for the page of an item. With a buyer, it also buys the item.
@@ -42,7 +44,7 @@ type Visit struct {
 // Page is the answer to a visit.
 type Page struct {
 	Name  string `grid:"name"            json:"name"`
-	Cents int    `grid:"cents"           json:"cents"` // including shipping
+	Total string `grid:"total"           json:"total"` // including shipping
 	Order *Order `grid:"order,omitempty" json:"order,omitempty"`
 	PID   int    `grid:"pid"             json:"pid"` // of the process that answered
 }
@@ -55,16 +57,16 @@ var (
 	ErrNoItem = processingunit.Refusal("no-item")
 )
 
-// Shipping asks a partner for the cost of shipping an item, in cents.
-type Shipping func(ctx context.Context, item int) (int, error)
+// Shipping asks a partner for the cost of shipping an item.
+type Shipping func(ctx context.Context, item int) (decimal.Decimal, error)
 
 // FlatRate stands in for a partner that takes 50 ms to answer.
-func FlatRate(ctx context.Context, _ int) (int, error) {
+func FlatRate(ctx context.Context, _ int) (decimal.Decimal, error) {
 	select {
 	case <-time.After(50 * time.Millisecond):
-		return 490, nil
+		return decimal.New(490, -2), nil
 	case <-ctx.Done():
-		return 0, ctx.Err()
+		return decimal.Zero, ctx.Err()
 	}
 }
 
@@ -107,9 +109,9 @@ func (s *shop) visit(ctx context.Context, v Visit) (Page, error) {
 	if err != nil {
 		return Page{}, err
 	}
-	page := Page{Name: item.Name, Cents: item.Cents + shipping, PID: os.Getpid()}
+	page := Page{Name: item.Name, Total: item.Price.Add(shipping).StringFixed(2), PID: os.Getpid()}
 	if v.Buyer != "" {
-		order, err := Buy.CallOnce(ctx, s.unit.Grid(), processingunit.RequestID(ctx), Order{Item: v.Item, Buyer: v.Buyer, Cents: page.Cents})
+		order, err := Buy.CallOnce(ctx, s.unit.Grid(), processingunit.RequestID(ctx), Order{Item: v.Item, Buyer: v.Buyer, Total: page.Total})
 		if err != nil {
 			return Page{}, err
 		}

@@ -193,7 +193,7 @@ func runWorkers(t *testing.T) {
 		openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=authority -days 365 -keyout tls.key -out tls.crt
 		kubectl create secret tls authority --cert tls.crt --key tls.key`)
 	r.install(t, chart, "--set certs.authoritySecret=authority,image.repository=shop,program={shop},appPort=8080,workers.units={shop},workers.replicas=2")
-	r.run(t, `echo '{"id":1,"name":"tea","cents":300}' | spacegrid import catalogue - --format jsonl
+	r.run(t, `echo '{"id":1,"name":"tea","price":3.00}' | spacegrid import catalogue - --format jsonl
 		echo '{unit: shop, instances: {min: 7, max: 20}}' | spacegrid unit apply /dev/stdin`)
 	service, secrets := r.serviceIP(t), r.secrets(t)
 	expect := func(client *http.Client, url, want string) {

@@ -22,6 +22,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shopspring/decimal"
+
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/examples/shop/storefront"
 	"github.com/spacegrid/spacegrid/grid"
@@ -136,12 +138,12 @@ func ordersIn(t *testing.T, db *pgtest.Server) map[storefront.Order]bool {
 	conn, err := db.Connect(t.Context(), "postgres")
 	must(t, err)
 	defer conn.Close(t.Context())
-	rows, err := conn.Query(t.Context(), "select item, number, buyer, cents from orders")
+	rows, err := conn.Query(t.Context(), "select item, number, buyer, total::text from orders")
 	must(t, err)
 	orders := map[storefront.Order]bool{}
 	for rows.Next() {
 		var o storefront.Order
-		must(t, rows.Scan(&o.Item, &o.Number, &o.Buyer, &o.Cents))
+		must(t, rows.Scan(&o.Item, &o.Number, &o.Buyer, &o.Total))
 		orders[o] = true
 	}
 	must(t, rows.Err())
@@ -240,8 +242,8 @@ func noRunaway(t *testing.T, base setup) {
 	partner := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {
 		case <-turns.C:
-			cents, _ := storefront.FlatRate(r.Context(), 0)
-			fmt.Fprint(w, cents)
+			cost, _ := storefront.FlatRate(r.Context(), 0)
+			fmt.Fprint(w, cost)
 		case <-r.Context().Done():
 		}
 	}))
@@ -277,7 +279,7 @@ func scatterUnderFaults(t *testing.T, base setup) {
 	wantNoFailure(t, "before the faults", l.stop())
 	var want storefront.Sum
 	for _, c := range l.ended() {
-		want.Orders, want.Cents = want.Orders+1, want.Cents+c.page.Cents
+		want.Orders, want.Total = want.Orders+1, want.Total.Add(decimal.RequireFromString(c.page.Total))
 	}
 
 	var callers sync.WaitGroup
@@ -289,7 +291,7 @@ func scatterUnderFaults(t *testing.T, base setup) {
 	var sums, raises, cutShort int
 	callers.Go(func() {
 		for ; cli.Sleep(calling, 5*time.Millisecond); sums++ {
-			if sum, err := storefront.Revenue.Call(ctx, s.grid, storefront.Threshold{}); err != nil || sum != want {
+			if sum, err := storefront.Revenue.Call(ctx, s.grid, storefront.Threshold{}); err != nil || sum.Orders != want.Orders || !sum.Total.Equal(want.Total) {
 				t.Errorf("the sum is %+v, %v; want %+v", sum, err, want)
 				return
 			}
@@ -300,7 +302,7 @@ func scatterUnderFaults(t *testing.T, base setup) {
 			n, err := 0, grid.ErrUnavailable
 			for limit := 20 * time.Millisecond; ctx.Err() == nil && (errors.Is(err, grid.ErrIndeterminate) || errors.Is(err, grid.ErrUnavailable)); limit *= 2 {
 				attempt, cancel := context.WithTimeout(ctx, limit)
-				n, err = storefront.Reprice.CallOnce(attempt, s.grid, strconv.Itoa(raises), storefront.Surcharge{Cents: 1})
+				n, err = storefront.Reprice.CallOnce(attempt, s.grid, strconv.Itoa(raises), storefront.Surcharge{Amount: decimal.New(1, -2)})
 				if cancel(); errors.Is(err, grid.ErrPartial) {
 					cutShort++
 				}
@@ -338,7 +340,7 @@ func scatterUnderFaults(t *testing.T, base setup) {
 	must(t, err)
 	right := 0
 	for item, err := range catalogue.Query(ctx, nil) {
-		if must(t, err); item.Cents == itemOf(item.ID).Cents+raises {
+		if must(t, err); item.Price.Equal(itemOf(item.ID).Price.Add(decimal.New(int64(raises), -2))) {
 			right++
 		}
 	}

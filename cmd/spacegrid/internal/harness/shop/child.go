@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/shopspring/decimal"
+
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/examples/shop/storefront"
 	"github.com/spacegrid/spacegrid/internal/server/serve"
@@ -60,7 +62,7 @@ func instanceCommand() *cobra.Command {
 	var partner string
 	var panics bool
 	var delay time.Duration
-	u := storefront.New(func(ctx context.Context, item int) (int, error) {
+	u := storefront.New(func(ctx context.Context, item int) (decimal.Decimal, error) {
 		switch {
 		case panics && item%10 == 0:
 			panic("a seeded bug")
@@ -78,16 +80,16 @@ func instanceCommand() *cobra.Command {
 	return c
 }
 
-func askPartner(ctx context.Context, url string) (cents int, err error) {
+func askPartner(ctx context.Context, url string) (cost decimal.Decimal, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
-		return 0, err
+		return cost, err
 	}
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return 0, err
+		return cost, err
 	}
 	defer response.Body.Close()
-	err = json.NewDecoder(response.Body).Decode(&cents)
-	return cents, err
+	err = json.NewDecoder(response.Body).Decode(&cost)
+	return cost, err
 }

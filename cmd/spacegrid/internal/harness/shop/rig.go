@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/shopspring/decimal"
+
 	"github.com/spacegrid/spacegrid/examples/shop/storefront"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -166,7 +168,7 @@ func (r *rig) instances(ctx context.Context) (int, error) {
 }
 
 func itemOf(id int) storefront.Item {
-	return storefront.Item{ID: id, Name: fmt.Sprint("item ", id), Cents: 100 + id%900}
+	return storefront.Item{ID: id, Name: fmt.Sprint("item ", id), Price: decimal.New(int64(100+id%900), -2)}
 }
 
 // fill writes the catalogue.
