@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/gateway/form"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 func (a *app) aggregateCommand() *cobra.Command {
@@ -47,6 +48,7 @@ all partitions at one exact moment.`,
 				if r.MemoryOnly {
 					defer a.noteMemoryOnly(g, args[0]) // below the rows
 				}
+				defer a.noteWarning(g.QueryWarning(ctx, args[0], f, declared.RankedPaths(&spec)...))
 				return a.showRows(r)
 			})
 		},

@@ -65,6 +65,16 @@ func valueText(text string) []byte {
 	return b
 }
 
+// mutationsFor reads the JSON of mutations for a space, whose decimal fields keep the digits of their numbers.
+func mutationsFor(ctx context.Context, g *grid.Grid, name string, text []byte) ([]grid.ChangePart, error) {
+	def, err := g.Describe(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	ms, err := form.ParseMutationsFor(&def, text)
+	return form.Changes(ms), err
+}
+
 func (a *app) changeCommand() *cobra.Command {
 	var list []map[string]any
 	var filter filterFlags
@@ -97,11 +107,7 @@ entries already printed have been changed.`,
 			if err != nil {
 				return err
 			}
-			ms, err := form.ParseMutations(text)
-			if err != nil {
-				return err
-			}
-			parts := form.Changes(ms)
+			var parts []grid.ChangePart
 			if scan {
 				parts = append(parts, grid.AllowScan())
 			}
@@ -111,7 +117,11 @@ entries already printed have been changed.`,
 					return err
 				}
 				return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
-					es, err := g.ChangeMatch(ctx, args[0], f, limit, parts...)
+					ms, err := mutationsFor(ctx, g, args[0], text)
+					if err != nil {
+						return err
+					}
+					es, err := g.ChangeMatch(ctx, args[0], f, limit, append(ms, parts...)...)
 					m := matches{g, args[0], &filter, limit, scan}
 					if len(es) == 0 {
 						return m.none(ctx, err)
@@ -139,7 +149,11 @@ entries already printed have been changed.`,
 				parts = append(parts, grid.OrCreate())
 			}
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
-				changed, err := g.Change(ctx, args[0], args[1], parts...)
+				ms, err := mutationsFor(ctx, g, args[0], text)
+				if err != nil {
+					return err
+				}
+				changed, err := g.Change(ctx, args[0], args[1], append(ms, parts...)...)
 				if err != nil {
 					return absent(args[0], args[1], err)
 				}

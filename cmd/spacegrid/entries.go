@@ -93,7 +93,7 @@ func (a *app) valueOf(def *space.Definition, arg string) ([]byte, grid.Kind, err
 	if def.Shape == space.ShapeBytes || def.Shape == space.ShapeAny && !object {
 		return b, grid.Bytes, nil
 	}
-	value, err := msgp.FromJSON(nil, b)
+	value, err := declared.FromJSON(def, b)
 	if err != nil {
 		return nil, 0, cli.Usagef("the value is not a JSON object: %w", err)
 	}

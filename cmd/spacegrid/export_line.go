@@ -10,7 +10,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 // The names in a line that has an entry's key beside its value:
@@ -82,14 +84,14 @@ func appendValue(dst []byte, e *grid.Entry) ([]byte, error) {
 	return append(dst, `"}`...), nil
 }
 
-// parseLine reads an object of fields, or a line with a key.
-func parseLine(text []byte) (entryLine, error) {
+// parseLine reads an object of fields, or a line with a key. def, which may be nil, says which numbers are decimals.
+func parseLine(def *space.Definition, text []byte) (entryLine, error) {
 	parts := members(text, lineKey, lineValue)
 	if parts == nil {
 		if l, ok, err := parseStructureLine(text); ok {
 			return l, err
 		}
-		return parseFields(text)
+		return parseFields(def, text)
 	}
 	key, err := parseLineKey(parts[0])
 	if err != nil {
@@ -101,7 +103,7 @@ func parseLine(text []byte) (entryLine, error) {
 	} else if parts[1][0] == '"' {
 		l.value, err = parseText(parts[1])
 	} else {
-		l, err = parseFields(parts[1])
+		l, err = parseFields(def, parts[1])
 		l.key = key
 	}
 	if err != nil {
@@ -136,8 +138,8 @@ func parseText(text []byte) ([]byte, error) {
 	return []byte(s), err
 }
 
-func parseFields(text []byte) (entryLine, error) {
-	value, err := msgp.FromJSON(nil, text)
+func parseFields(def *space.Definition, text []byte) (entryLine, error) {
+	value, err := declared.FromJSON(def, text)
 	if err == nil && msgp.KindOf(value) != msgp.Map {
 		err = errors.New("not a JSON object")
 	}

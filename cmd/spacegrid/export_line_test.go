@@ -45,7 +45,7 @@ func TestLineRoundTrip(t *testing.T) {
 			t.Errorf("%.80s, %v; want %s", text, err, x.want)
 			continue
 		}
-		got, err := parseLine(text)
+		got, err := parseLine(nil, text)
 		if got.key == nil {
 			got.key = x.e.Key
 		}
@@ -57,14 +57,14 @@ func TestLineRoundTrip(t *testing.T) {
 
 // A line with a key may be written by hand; what is no entry is refused.
 func TestParseLine(t *testing.T) {
-	if l, err := parseLine([]byte(`{ "$value": {"a":1}, "$key": 7 }`)); err != nil || string(l.key) != "7" || l.kind != grid.Fields {
+	if l, err := parseLine(nil, []byte(`{ "$value": {"a":1}, "$key": 7 }`)); err != nil || string(l.key) != "7" || l.kind != grid.Fields {
 		t.Errorf("%v, %v", l, err)
 	}
-	if l, err := parseLine([]byte(`{"$key":"a","b":1}`)); err != nil || l.key != nil {
+	if l, err := parseLine(nil, []byte(`{"$key":"a","b":1}`)); err != nil || l.key != nil {
 		t.Errorf("an object with a field $key: %v, %v", l, err)
 	}
 	for _, bad := range []string{`[]`, `{"$key":null,"$value":{}}`, `{"$key":"a","$value":1}`, "{\"$key\":\"a\",\"$value\":\"\xff\"}", `{"$key":"a","$value":{"$bytes":"?"}}`} {
-		if l, err := parseLine([]byte(bad)); err == nil || strings.Contains(bad, "$value\":1") && !strings.Contains(err.Error(), lineValue) {
+		if l, err := parseLine(nil, []byte(bad)); err == nil || strings.Contains(bad, "$value\":1") && !strings.Contains(err.Error(), lineValue) {
 			t.Errorf("%s: %v, %v", bad, l, err)
 		}
 	}

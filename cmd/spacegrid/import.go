@@ -220,6 +220,7 @@ func (a *app) importFile(ctx context.Context, name, path string, f *importFlags)
 	if err != nil {
 		return err
 	}
+	rows.def = &def
 	key := newKeySpec(f.key, def.Key)
 	if err := a.chooseTypes(rows, in, f, &def, key, set); err != nil {
 		return err

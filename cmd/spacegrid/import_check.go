@@ -65,6 +65,6 @@ func (r *rowReader) replay(in *importInput, f *importFlags) (*rowReader, error) 
 	if err != nil {
 		return nil, err
 	}
-	again.columns = r.columns
+	again.columns, again.def = r.columns, r.def
 	return again, nil
 }

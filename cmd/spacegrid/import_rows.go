@@ -13,6 +13,8 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/table"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 // maxRowBytes bounds one row of a file.
@@ -33,6 +35,7 @@ type rowReader struct {
 	list       string // the field of the first value that holds a list of objects
 	table      *table.Table
 	database   *databaseRows
+	def        *space.Definition // of the space, for its decimal fields; may be nil
 	columns    []table.Column
 	kept       []keptRow         // read to guess the types, not yet yielded
 	absent     []cellCount       // of each column: the cells that say that there is no value
@@ -155,12 +158,12 @@ func (r *rowReader) next() (entryLine, error) {
 		r.list = table.ListIn(text)
 	}
 	r.noteRounded(text)
-	l, err := parseLine(text)
+	l, err := parseLine(r.def, text)
 	if err == nil {
 		return l, nil
 	}
 	if clean, spare := table.WithoutSpareCommas(text); spare {
-		if l, e := parseLine(clean); e == nil {
+		if l, e := parseLine(r.def, clean); e == nil {
 			return l, nil
 		}
 	}
@@ -172,9 +175,27 @@ func (r *rowReader) noteRounded(text []byte) {
 	if r.rounded != "" {
 		return
 	}
-	if n := table.Rounded(text); n != "" {
+	if n := r.roundedIn(text); n != "" {
 		r.rounded = fmt.Sprintf("row %d: %.40s has more digits than a float keeps; it is rounded, as are others like it (in quotes it would stay as it is, as text)", r.row, n)
 	}
+}
+
+// roundedIn returns the first number in JSON that loses digits, or "". Those of decimal fields lose none.
+func (r *rowReader) roundedIn(text []byte) (number string) {
+	if number = table.Rounded(text); number == "" || r.values == nil || r.def == nil || !r.def.HasDecimals() {
+		return number
+	}
+	number = ""
+	_, _ = msgp.FromJSONWithDigits(nil, text, func(steps []string, digits []byte) bool { // the row reports its own error
+		if len(steps) > 0 && steps[0] == lineValue {
+			steps = steps[1:]
+		}
+		if number == "" && !declared.DecimalAt(r.def, steps) {
+			number = table.Rounded(digits)
+		}
+		return true
+	})
+	return number
 }
 
 // noteDayNumber counts a number that is read as a date. It is done here and not in the survey,

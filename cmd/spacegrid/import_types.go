@@ -80,6 +80,8 @@ func typeUnder(guess table.Type, declared predicate.Type) table.Type {
 		return table.Float
 	case predicate.Number:
 		return min(guess, table.Float)
+	case predicate.Decimal:
+		return table.Decimal
 	case predicate.String:
 		return cellText
 	case predicate.Time:
@@ -99,6 +101,8 @@ func declaredType(t table.Type) predicate.Type {
 		return predicate.Int
 	case table.Float:
 		return predicate.Float
+	case table.Decimal:
+		return predicate.Decimal
 	case table.Bool:
 		return predicate.Bool
 	case table.Date, table.Time:

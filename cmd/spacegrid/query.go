@@ -55,6 +55,7 @@ are more than --limit, the cursor for --after is printed on standard error.
 				if def, err := g.Describe(ctx, args[0]); err == nil && (def.MemoryLimit > 0 && !o.Archive || def.Source.OnMiss) {
 					a.noteMemoryOnly(g, args[0])
 				}
+				a.noteWarning(g.QueryWarning(ctx, args[0], f, o.OrderBy))
 				if len(page.Values) == 0 && !o.Local {
 					if hint := (matches{g, args[0], &filter, o.Limit, o.AllowScan}).misspelt(ctx); hint != "" {
 						a.Notef("%s", cli.Printable(hint))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 )
 
@@ -14,6 +15,13 @@ func (a *app) noteMemoryOnly(g *grid.Grid, space string) {
 		return
 	}
 	a.Notef("warning: only the entries in memory were searched, because space %q has a memory limit: --archive searches all", space)
+}
+
+// noteWarning prints the warning about a search, if there is one.
+func (a *app) noteWarning(text string) {
+	if text != "" {
+		a.Notef("warning: %s", cli.Printable(text))
+	}
 }
 
 // withSearch is WithGrid for commands that call noteMemoryOnly. It silences the handle's own

@@ -92,7 +92,7 @@ func (f *termFlags) register(c *cobra.Command) {
 	f.mode.register(c)
 	c.Flags().StringArrayVar(&f.indexes, "index", nil, "index on a field, or on several: a,b (repeatable)")
 	c.Flags().StringArrayVar(&f.ordered, "ordered", nil, "like --index, but the last field also supports comparisons, ranges and query --order")
-	c.Flags().StringArrayVar(&f.fields, "field", nil, "declare a field and its type as path:type (repeatable)")
+	c.Flags().StringArrayVar(&f.fields, "field", nil, "declare a field and its type as path:type, such as seats:int or 'price:decimal(12,2)' (repeatable)")
 	c.Flags().DurationVar(&f.claimLease, "claim-lease", 0, "default lease of a claim; 0 means 30s")
 	c.Flags().IntVar(&f.maxAttempts, "max-attempts", 0, "how many claims of an entry may end without an ack; 0 means no limit")
 	c.Flags().StringVar(&f.deadLetter, "dead-letter", "", "space that an entry moves to after --max-attempts")
@@ -115,11 +115,11 @@ func (f *termFlags) parse() (indexes []space.Index, fields []space.Field, err er
 		if word == cellText.String() { // what import --type calls it
 			word = predicate.String.String()
 		}
-		t, err := form.ParseType(word)
+		field, err := form.ParseField(path, word)
 		if err != nil {
 			return nil, nil, err
 		}
-		fields = append(fields, space.Field{Path: path, Type: t})
+		fields = append(fields, field)
 	}
 	return indexes, fields, nil
 }
@@ -188,16 +188,18 @@ func (a *app) spaceAlterCommand() *cobra.Command {
 	var terms termFlags
 	var change grid.Alteration
 	var lease time.Duration
-	var largeHashes bool
+	var largeHashes, rewrite, round bool
 	c := &cobra.Command{
 		Use:   "alter NAME",
 		Short: "Change the indexes, declared fields, limits and claim settings of a space",
 		Long: `Change the indexes, declared fields, limits and claim settings of a space. The changes
 are applied atomically. A new index is used once it covers every entry; describe shows
-its progress. Entries that do not fit a declared field are counted, not converted. The
-name and the mode of a space cannot be changed.`,
+its progress. Entries that do not fit a declared field are counted, not converted;
+--rewrite converts the values of a decimal field while the space is in use. The name and
+the mode of a space cannot be changed.`,
 		Example: `  spacegrid space alter seats --ordered price --drop-index section
-  spacegrid space alter jobs --claim-lease 5m --max-attempts 3 --dead-letter failed`,
+  spacegrid space alter jobs --claim-lease 5m --max-attempts 3 --dead-letter failed
+  spacegrid space alter orders --field 'total:decimal(12,2)' --rewrite`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !slices.ContainsFunc(alterable, c.Flags().Changed) {
@@ -228,6 +230,12 @@ name and the mode of a space cannot be changed.`,
 			if c.Flags().Changed("memory-limit") {
 				change.MemoryLimit = (*int64)(&terms.memoryLimit)
 			}
+			switch {
+			case rewrite:
+				return a.alterAndRewrite(c.Context(), args[0], change, round)
+			case round:
+				return cli.Usagef("--round needs --rewrite")
+			}
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
 				def, err := g.AlterSpace(ctx, args[0], change)
 				if err == nil {
@@ -243,6 +251,8 @@ name and the mode of a space cannot be changed.`,
 	terms.register(c)
 	c.Flags().DurationVar(&lease, "lease", 0, "default lease of entries that are written from now on; 0 means no expiry")
 	c.Flags().BoolVar(&largeHashes, "large-hashes", false, largeHashesUsage)
+	c.Flags().BoolVar(&rewrite, "rewrite", false, "convert the stored values of the decimal fields that --field declares; nothing is altered unless all fit")
+	c.Flags().BoolVar(&round, "round", false, "with --rewrite, round values that have more places than the field's scale, half away from zero")
 	c.Flags().StringArrayVar(&change.DropIndexes, "drop-index", nil, "drop the index with this name (repeatable)")
 	c.Flags().StringArrayVar(&change.DropFields, "drop-field", nil, "remove the declaration of a field (repeatable)")
 	return c

@@ -12,14 +12,15 @@ import (
 
 // typeTests are conditions that hold for exactly the values that filters compare with a type. @ is the field.
 var typeTests = map[predicate.Type]string{
-	predicate.Bool:   "@ in (true, false)",
-	predicate.Int:    "@ >= float '-Inf'",
-	predicate.Float:  "@ >= float '-Inf'",
-	predicate.Number: "@ >= float '-Inf'",
-	predicate.String: "@ >= ''",
-	predicate.Bytes:  "@ >= x''",
-	predicate.Time:   "@ >= ts '0000-01-01T00:00:00Z'",
-	predicate.List:   "@ contains 0 or @ not contains 0",
+	predicate.Bool:    "@ in (true, false)",
+	predicate.Int:     "@ >= float '-Inf'",
+	predicate.Float:   "@ >= float '-Inf'",
+	predicate.Number:  "@ >= float '-Inf'",
+	predicate.String:  "@ >= ''",
+	predicate.Bytes:   "@ >= x''",
+	predicate.Time:    "@ >= ts '0000-01-01T00:00:00Z'",
+	predicate.Decimal: "decimal(@) is not null",
+	predicate.List:    "@ contains 0 or @ not contains 0",
 }
 
 // noteOtherTypes counts the entries that hold another type in a field that has just been declared. They stay
@@ -39,7 +40,7 @@ func (a *app) noteOtherTypes(ctx context.Context, g *grid.Grid, name string, fie
 		case err != nil:
 			a.Notef("the space is altered, but its entries were not checked against the type of %s: %v", cli.Printable(f.Path), err)
 		case fitting < all:
-			a.Notef("%d of %d entries hold another type than %s in %s: filters miss them until they are written again", all-fitting, all, f.Type, cli.Printable(f.Path))
+			a.Notef("%d of %d entries hold another type than %s in %s: filters miss them until they are written again", all-fitting, all, f.TypeName(), cli.Printable(f.Path))
 		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 )
 
 // Column says how the cells of a column are read.
@@ -81,6 +83,16 @@ func (c *Column) read(cell string) (any, bool) {
 		}
 		x, err := strconv.ParseFloat(numeralOf(cell).in(c.decimal), 64)
 		return x, err == nil && !math.IsInf(x, 0)
+	case Decimal:
+		if _, err := decimal.Parse([]byte(cell)); err == nil && (c.decimal != ',' || !strings.Contains(cell, ".")) {
+			return cell, true
+		}
+		n := longNumeralOf(cell)
+		digits := n.in(c.decimal)
+		if c.decimal == 0 && (n.point == "" || n.comma == "") { // the survey takes no mark from numbers that a float would round
+			digits = n.point + n.comma
+		}
+		return digits, digits != ""
 	case Bool:
 		pair, truth := truthOf(cell)
 		return truth, pair >= 0
@@ -216,7 +228,7 @@ func (s *Survey) Columns(types []Type) ([]Column, error) {
 		c := Column{Name: s.table.Names[i], Type: t, empty: !s.needless || s.quoted && s.plain}
 		var err error
 		switch t {
-		case Int, Float:
+		case Int, Float, Decimal:
 			c.decimal, err = s.decimalOf(i)
 		case Date, Time:
 			c.dates, err = s.datesOf(i)
@@ -261,7 +273,7 @@ func (e *evidence) misfits(c *Column) []place {
 	switch c.Type {
 	case Int:
 		return []place{e.numbers.misfit, e.parts[0], e.parts[1]}
-	case Float:
+	case Float, Decimal:
 		return []place{e.numbers.misfit}
 	case Bool:
 		return []place{e.truths.misfit}

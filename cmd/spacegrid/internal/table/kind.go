@@ -19,10 +19,11 @@ const (
 	JSON
 	Bytes // only where it is asked for
 	Text
+	Decimal // only where it is asked for; its value is the text of its digits
 	types
 )
 
-var typeNames = [types]string{"int", "float", "bool", "date", "time", "json", "bytes", "text"}
+var typeNames = [types]string{"int", "float", "bool", "date", "time", "json", "bytes", "text", "decimal"}
 
 func (t Type) String() string { return typeNames[t] }
 

@@ -53,6 +53,24 @@ const maxNumeral = 64
 // a decimal comma, an exponent such as E+03, digits of full width, a minus sign of any
 // kind on either side, or brackets for it.
 func numeralOf(cell string) numeral {
+	n := longNumeralOf(cell)
+	n.point, n.comma = heldByFloat(n.point), heldByFloat(n.comma)
+	return n
+}
+
+// heldByFloat returns a numeral, or "" if it has more digits than a float holds.
+func heldByFloat(digits string) string {
+	if digits == "" || strings.ContainsAny(digits, "eE") {
+		return digits
+	}
+	if _, ok := strictFloat(digits); !ok {
+		return ""
+	}
+	return digits
+}
+
+// longNumeralOf is numeralOf for any number of digits.
+func longNumeralOf(cell string) numeral {
 	text := trim(cell)
 	if text == "" || len(text) > maxNumeral || text[0] >= 'A' && text[0] <= 'z' {
 		return numeral{}
@@ -83,13 +101,7 @@ func numeralOf(cell string) numeral {
 		if minus {
 			digits = "-" + digits
 		}
-		if exponent != "" {
-			return digits + exponent
-		}
-		if _, ok := strictFloat(digits); !ok { // more digits than a number holds
-			return ""
-		}
-		return digits
+		return digits + exponent
 	}
 	n.point, n.comma = read('.', ','), read(',', '.')
 	return n
