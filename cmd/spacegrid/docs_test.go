@@ -32,6 +32,9 @@ func TestEntriesPage(t *testing.T) { tryPage(t, "entries.md", 3) }
 // Those of docs/queries.md do.
 func TestQueriesPage(t *testing.T) { tryPage(t, "queries.md", 2) }
 
+// The page on decimals shows what the commands say.
+func TestDecimalsPage(t *testing.T) { tryPage(t, "decimals.md", 2) }
+
 // Those of docs/postgres.md do, with a server.
 func TestPostgresPage(t *testing.T) {
 	dsn := postgresServer.Server(t).NewDatabase(t)

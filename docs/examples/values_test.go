@@ -15,7 +15,7 @@ type Invoice struct {
 	_     struct{}        `grid:",declare,strict"`
 	ID    uuid.UUID       `grid:"id,key"`
 	Buyer uuid.UUID       `grid:"buyer,text,index"`
-	Total decimal.Decimal `grid:"total,number,ordered"`
+	Total decimal.Decimal `grid:"total,decimal,ordered"`
 	Note  sql.NullString  `grid:"note,nullable"`
 }
 
